@@ -18,7 +18,7 @@ import (
 // the state knows of the repository read anew, and without log and network.
 func BenchmarkActivation(b *testing.B) {
 	state := actorstest.NewStateOnDisk(b)
-	w := &waking{b: b, at: make([]time.Duration, b.N), in: make([]time.Duration, b.N), out: make([]time.Duration, b.N)}
+	w := &activationBench{b: b, at: make([]time.Duration, b.N), in: make([]time.Duration, b.N), out: make([]time.Duration, b.N)}
 	w.h = startHarness(b, state, func(c *Config) { c.Partitions, c.MaxActors = 16, b.N+1 }, nil)
 	w.h.proposer.KeepLogs = false
 	w.h.relay.onPacket = func(_ string, p any) {
@@ -29,9 +29,9 @@ func BenchmarkActivation(b *testing.B) {
 	b.StopTimer()
 	w.wake(1)
 	for _, p := range w.h.relay.Partitions() {
-		p.actors.each(func(x *resident) { x.askToGo() })
+		p.registry.each(func(x *activeRepo) { x.requestPassivation() })
 	}
-	actorstest.Await(b, "passivation", func() bool { return w.h.relay.active.Load() == 0 })
+	actorstest.Await(b, "passivation", func() bool { return w.h.relay.activeActors.Load() == 0 })
 	b.StartTimer()
 	w.wake(2)
 	b.StopTimer()
@@ -43,27 +43,27 @@ func BenchmarkActivation(b *testing.B) {
 	w.report("receipt", w.out)
 }
 
-// waking is when each packet was offered, was in its actor's hands, and was answered.
-type waking struct {
+// activationBench is when each packet was offered, was in its actor's hands, and was answered.
+type activationBench struct {
 	b           *testing.B
-	h           *harness
+	h           *relayHarness
 	begin       time.Time
 	at, in, out []time.Duration
 }
 
-// oneResult is a Sink for one packet at a time.
-type oneResult chan PublishResult
+// resultChannel is a Sink for one packet at a time.
+type resultChannel chan PublishResult
 
-func (s oneResult) Results(rs []PublishResult) { s <- rs[0] }
+func (s resultChannel) Results(rs []PublishResult) { s <- rs[0] }
 
 // wake sends each repository its packet under a sequence number. The epoch says which one it is.
-func (w *waking) wake(seq uint64) {
+func (w *activationBench) wake(seq uint64) {
 	const streams = 8
 	w.begin = time.Now()
 	var wg sync.WaitGroup
 	for s := range streams {
 		wg.Go(func() {
-			sink := make(oneResult, 1)
+			sink := make(resultChannel, 1)
 			for i := s; i < len(w.at); i += streams {
 				raw := actorstest.PositionedPacket(fmt.Sprint("acme/repository-", i), "producer", uint64(i+1), seq, "content")
 				f := &Frame{Packets: make([]wire.Packet, 1), Bytes: len(raw), Release: func() {}}
@@ -82,7 +82,7 @@ func (w *waking) wake(seq uint64) {
 	wg.Wait()
 }
 
-func (w *waking) report(name string, took []time.Duration) {
+func (w *activationBench) report(name string, took []time.Duration) {
 	slices.Sort(took)
 	for _, q := range []int{50, 99} {
 		w.b.ReportMetric(float64(took[(len(took)-1)*q/100].Nanoseconds())/1000, fmt.Sprintf("%s-p%d-µs", name, q))

@@ -8,53 +8,53 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// ages has the live actors by when they were last used. What is used again is noticed only when its turn
+// actorLRU has the live actors by when they were last used. What is used again is noticed only when its turn
 // comes, so that a packet costs nothing here. To look at all actors instead whenever some must go took a
 // twentieth of a node's CPU where there were a million repositories.
 //
 // Where there are very many repositories, hardly one is used again before it must go: those that come in the
 // order of their times stand in a row, and only who was used since has to be sorted in.
-type ages struct {
+type actorLRU struct {
 	mu   sync.Mutex
-	row  queue[aged]
-	used lease.Deadlines[*resident]
+	fifo queue[lruItem]
+	heap lease.Deadlines[*activeRepo]
 }
 
-// aged is a resident and when it was last used, as far as it is known here.
-type aged struct {
-	resident *resident
-	at       time.Duration
+// lruItem is a resident and when it was last used, as far as it is known here.
+type lruItem struct {
+	repo   *activeRepo
+	usedAt time.Duration
 }
 
 // add puts a resident in, unless it is there.
-func (a *ages) add(r *resident) {
+func (a *actorLRU) add(r *activeRepo) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if r.inRow || r.age.Waits() {
+	if r.inFIFO || r.lruNode.Waits() {
 		return
 	}
-	at := time.Duration(r.used.Load())
-	if n := a.row.len(); n > 0 && at < a.row.peek(n-1).at {
-		a.sortIn(r, at)
+	at := time.Duration(r.usedAt.Load())
+	if n := a.fifo.len(); n > 0 && at < a.fifo.peek(n-1).usedAt {
+		a.addToHeap(r, at)
 		return
 	}
-	a.row.push(aged{r, at})
-	r.inRow = true
+	a.fifo.push(lruItem{r, at})
+	r.inFIFO = true
 }
 
-func (a *ages) sortIn(r *resident, at time.Duration) {
-	r.age.Value = r
-	a.used.Set(&r.age, at)
+func (a *actorLRU) addToHeap(r *activeRepo, at time.Duration) {
+	r.lruNode.Value = r
+	a.heap.Set(&r.lruNode, at)
 }
 
-// takeSlice bounds how many residents are taken out under one lock: new actors wait for it.
-const takeSlice = 256
+// lruTakeBatch bounds how many residents are taken out under one lock: new actors wait for it.
+const lruTakeBatch = 256
 
-// take removes at most n residents that were not used since a time, the longest unused first.
-func (a *ages) take(n int, since int64) (out []*resident) {
+// takeUnused removes at most n residents that were not used since a time, the longest unused first.
+func (a *actorLRU) takeUnused(n int, since int64) (out []*activeRepo) {
 	for n > 0 {
 		before := len(out)
-		out = a.takeSome(min(n, takeSlice), since, out)
+		out = a.takeBatch(min(n, lruTakeBatch), since, out)
 		if n -= len(out) - before; len(out) == before {
 			break
 		}
@@ -62,16 +62,16 @@ func (a *ages) take(n int, since int64) (out []*resident) {
 	return out
 }
 
-func (a *ages) takeSome(n int, since int64, out []*resident) []*resident {
+func (a *actorLRU) takeBatch(n int, since int64, out []*activeRepo) []*activeRepo {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for n > 0 {
-		r, at := a.oldest(time.Duration(since))
+		r, at := a.popOldest(time.Duration(since))
 		if r == nil {
 			break
 		}
-		if used := time.Duration(r.used.Load()); used > at {
-			a.sortIn(r, used)
+		if used := time.Duration(r.usedAt.Load()); used > at {
+			a.addToHeap(r, used)
 			continue
 		}
 		out = append(out, r)
@@ -80,26 +80,26 @@ func (a *ages) takeSome(n int, since int64, out []*resident) []*resident {
 	return out
 }
 
-// agesAhead is how far ahead in the row it is asked for when one was last used.
-const agesAhead = 8
+// lruPrefetchDistance is how far ahead in the row it is asked for when one was last used.
+const lruPrefetchDistance = 8
 
-// oldest removes and returns who was used longest ago, as far as it is known here, unless that is after since.
-func (a *ages) oldest(since time.Duration) (*resident, time.Duration) {
-	first := a.row.peek(0)
-	inRow := first.resident != nil && first.at <= since
+// popOldest removes and returns who was used longest ago, as far as it is known here, unless that is after since.
+func (a *actorLRU) popOldest(since time.Duration) (*activeRepo, time.Duration) {
+	first := a.fifo.peek(0)
+	inRow := first.repo != nil && first.usedAt <= since
 	if inRow {
-		since = first.at
+		since = first.usedAt
 	}
-	if age, ok := a.used.Due(since); ok {
+	if age, ok := a.heap.Due(since); ok {
 		return age.Value, age.At()
 	}
 	if !inRow {
 		return nil, 0
 	}
-	a.row.pop()
-	first.resident.inRow = false
-	if next := a.row.peek(agesAhead).resident; next != nil {
-		prefetch.Object(&next.used)
+	a.fifo.pop()
+	first.repo.inFIFO = false
+	if next := a.fifo.peek(lruPrefetchDistance).repo; next != nil {
+		prefetch.Object(&next.usedAt)
 	}
-	return first.resident, first.at
+	return first.repo, first.usedAt
 }

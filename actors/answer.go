@@ -8,9 +8,9 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// answers gathers results by sink, so that an entry's receipts for one stream
+// resultGatherer gathers results by sink, so that an entry's receipts for one stream
 // reach it in one call.
-type answers struct {
+type resultGatherer struct {
 	batches []sinkBatch
 	last    int
 	index   map[Sink]int // with many sinks
@@ -21,11 +21,11 @@ type sinkBatch struct {
 	results []PublishResult
 }
 
-// fewSinks is how many are found faster by looking at each.
-const fewSinks = 16
+// linearSearchSinks is how many are found faster by looking at each.
+const linearSearchSinks = 16
 
 // next returns the place of the next result for sink.
-func (a *answers) next(sink Sink) *PublishResult {
+func (a *resultGatherer) next(sink Sink) *PublishResult {
 	if a.last >= len(a.batches) || a.batches[a.last].sink != sink {
 		a.last = a.find(sink)
 	}
@@ -34,8 +34,8 @@ func (a *answers) next(sink Sink) *PublishResult {
 	return &b.results[len(b.results)-1]
 }
 
-func (a *answers) find(sink Sink) int {
-	if len(a.batches) <= fewSinks {
+func (a *resultGatherer) find(sink Sink) int {
+	if len(a.batches) <= linearSearchSinks {
 		for i := range a.batches {
 			if a.batches[i].sink == sink {
 				return i
@@ -47,7 +47,7 @@ func (a *answers) find(sink Sink) int {
 	return a.add(sink)
 }
 
-func (a *answers) add(sink Sink) int {
+func (a *resultGatherer) add(sink Sink) int {
 	n := len(a.batches)
 	if n < cap(a.batches) {
 		a.batches = a.batches[:n+1] // with the memory of its results
@@ -55,9 +55,9 @@ func (a *answers) add(sink Sink) int {
 		a.batches = append(a.batches, sinkBatch{})
 	}
 	a.batches[n].sink = sink
-	if n >= fewSinks {
-		if n == fewSinks {
-			a.index = make(map[Sink]int, 4*fewSinks)
+	if n >= linearSearchSinks {
+		if n == linearSearchSinks {
+			a.index = make(map[Sink]int, 4*linearSearchSinks)
 			for i := range n {
 				a.index[a.batches[i].sink] = i
 			}
@@ -68,7 +68,7 @@ func (a *answers) add(sink Sink) int {
 }
 
 // flush gives each sink its results, and forgets them.
-func (a *answers) flush() {
+func (a *resultGatherer) flush() {
 	for i := range a.batches {
 		b := &a.batches[i]
 		b.sink.Results(b.results)
@@ -78,8 +78,8 @@ func (a *answers) flush() {
 	a.batches, a.last, a.index = a.batches[:0], 0, nil
 }
 
-// answer answers the packets of the entry that has finished.
-func (p *Partition) answer() {
+// answerFinishedEntry answers the packets of the entry that has finished.
+func (p *Partition) answerFinishedEntry() {
 	e := p.loop.finished
 	if e == nil {
 		return
@@ -87,54 +87,54 @@ func (p *Partition) answer() {
 	p.loop.finished = nil
 	switch {
 	case e.err != nil && p.relay.notProposed(e.err):
-		p.deliver(e, intake.NotProposed, nil)
+		p.answerPackets(e, intake.NotProposed, nil)
 	case e.err != nil || e.applied == nil:
-		p.deliver(e, intake.Unknown, nil)
+		p.answerPackets(e, intake.Unknown, nil)
 	case e.applied.Effects.Results.Void:
-		p.deliver(e, intake.NotProposed, nil)
+		p.answerPackets(e, intake.NotProposed, nil)
 	default:
-		p.deliver(e, intake.Decided, e.applied.Effects.Results.Publish)
+		p.answerPackets(e, intake.Decided, e.applied.Effects.Results.Publish)
 	}
-	p.relay.intake.drained(e.bytes)
+	p.relay.intake.addDrained(e.bytes)
 	e.reset()
 }
 
-// answersAhead is how many repositories ahead of the one in hand are fetched from memory.
-const answersAhead = 6
+// reposPrefetchDistance is how many repositories ahead of the one in hand are fetched from memory.
+const reposPrefetchDistance = 6
 
-// deliver gives the packets of an entry their outcomes: decided, or one failure
+// answerPackets gives the packets of an entry their outcomes: decided, or one failure
 // for all. Whoever sent them is answered from here; the actors only learn the
 // outcomes, for their filters and for the resends that wait there, and are not
 // woken for it without need.
-func (p *Partition) deliver(e *entry, failure intake.Failure, decided []repository.PublishResult) {
-	out, t := &p.loop.answers, metric.Tally{}
-	now, full := p.relay.now(), p.relay.isFull()
-	refused := refusalCount{metrics: p.relay.metrics}
-	for i := range e.groups {
-		g := &e.groups[i]
-		if next := i + answersAhead; next < len(e.groups) {
-			prefetch.Object(e.groups[next].resident)
-			prefetch.Object(e.sent[e.groups[next].from].flight)
+func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []repository.PublishResult) {
+	out, t := &p.loop.results, metric.Tally{}
+	now, full := p.relay.now(), p.relay.nearActorLimit()
+	refused := refusalCounter{metrics: p.relay.metrics}
+	for i := range e.repos {
+		g := &e.repos[i]
+		if next := i + reposPrefetchDistance; next < len(e.repos) {
+			prefetch.Object(e.repos[next].repo)
+			prefetch.Object(e.packets[e.repos[next].from].flight)
 		}
-		var first, last *flight
+		var first, last *packetFlight
 		var backlog *refuse.Refusal // the same for all that found the backlog full
 		accepted := 0
 		for at := g.from; at < g.to; at++ {
-			s, o := &e.sent[at], intake.Outcome{Failure: failure}
+			s, o := &e.packets[at], intake.Outcome{Failure: failure}
 			if failure == intake.Decided {
 				o.Result = decided[at]
 			}
 			res := out.next(s.sink)
-			fillResult(res, g.resident.repo, e.ids[s.id:s.end:s.end], s.index, &o)
+			fillResult(res, g.repo.name, e.ids[s.idStart:s.idEnd:s.idEnd], s.index, &o)
 			if res.Duplicate {
-				p.exhume(res)
-				p.relay.noteReusedID(res)
+				p.addDeadLetter(res)
+				p.relay.logReusedID(res)
 			}
-			if res.Refusal == refusedBacklog {
+			if res.Refusal == refusedBacklogFull {
 				if backlog == nil {
-					g.resident.room.accepted += accepted
+					g.repo.backlogDrain.accepted += accepted
 					accepted = 0
-					backlog = p.refuseBacklog(g.resident.repo, now, g.resident.room.wait(now, g.to-at))
+					backlog = p.backlogRefusal(g.repo.name, now, g.repo.backlogDrain.retryAfter(now, g.to-at))
 				}
 				res.Refusal = backlog
 			}
@@ -157,13 +157,13 @@ func (p *Partition) deliver(e *entry, failure intake.Failure, decided []reposito
 			}
 			last = s.flight
 		}
-		g.resident.room.accepted += accepted
-		if full && backlog == nil && p.actors.release(g.resident, int32(g.to-g.from), first) {
+		g.repo.backlogDrain.accepted += accepted
+		if full && backlog == nil && p.registry.recycleAfterEntry(g.repo, int32(g.to-g.from), first) {
 			continue
 		}
-		g.resident.flying.Add(int32(g.from - g.to)) // from here on the resident is the actor's, and so are the flights
+		g.repo.packetsInFlight.Add(int32(g.from - g.to)) // from here on the resident is the actor's, and so are the flights
 		if first != nil {
-			g.resident.mailbox.PostLazy(first, &g.resident.attached)
+			g.repo.mailbox.PostLazy(first, &g.repo.waitingResends)
 		}
 	}
 	out.flush()
@@ -184,22 +184,22 @@ func (e *entry) reset() {
 	}
 	clear(e.settles)
 	clear(e.grants)
-	clear(e.orders)
-	clear(e.groups)
-	clear(e.sent)
-	e.settles, e.grants, e.orders = e.settles[:0], e.grants[:0], e.orders[:0]
-	e.groups, e.sent, e.ids = e.groups[:0], e.sent[:0], e.ids[:0]
+	clear(e.commands)
+	clear(e.repos)
+	clear(e.packets)
+	e.settles, e.grants, e.commands = e.settles[:0], e.grants[:0], e.commands[:0]
+	e.repos, e.packets, e.ids = e.repos[:0], e.packets[:0], e.ids[:0]
 	e.applied, e.err, e.bytes = nil, nil, 0
 }
 
-// refusalCount counts refusals of one kind together: they come in rows.
-type refusalCount struct {
-	metrics *metrics
+// refusalCounter counts refusals of one kind together: they come in rows.
+type refusalCounter struct {
+	metrics *relayMetrics
 	refusal *refuse.Refusal
 	n       int
 }
 
-func (c *refusalCount) add(r *refuse.Refusal) {
+func (c *refusalCounter) add(r *refuse.Refusal) {
 	if c.n > 0 && c.refusal.Reason != r.Reason {
 		c.flush()
 	}
@@ -207,9 +207,9 @@ func (c *refusalCount) add(r *refuse.Refusal) {
 	c.n++
 }
 
-func (c *refusalCount) flush() {
+func (c *refusalCounter) flush() {
 	if c.n > 0 {
-		c.metrics.refused(c.refusal, c.n)
+		c.metrics.countRefusals(c.refusal, c.n)
 	}
 	c.n = 0
 }

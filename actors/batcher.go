@@ -18,66 +18,66 @@ import (
 // entry is one entry on its way: what it carries, and who waits for it. A
 // partition has two: one is in flight while the other one's packets are answered.
 type entry struct {
-	partition *Partition
-	term      uint64
-	settles   []pendingSettle
-	grants    []pendingGrant
-	early     int // grants from there on are of packets that the entry itself brings
-	orders    []pendingOrder
-	groups    []sentGroup
-	sent      []sentPacket
-	queued    []packetRef // while the entry is built
-	ids       []byte      // of all sent packets
-	data      *[]byte     // as it was proposed
-	bytes     int         // of its packets, as they were charged
+	partition       *Partition
+	term            uint64
+	settles         []pendingSettle
+	grants          []pendingGrant
+	firstEarlyGrant int // grants from there on are of packets that the entry itself brings
+	commands        []pendingCommand
+	repos           []repoSpan
+	packets         []proposedPacket
+	queued          []queuedPacket // while the entry is built
+	ids             []byte         // of all sent packets
+	data            *[]byte        // as it was proposed
+	bytes           int            // of its packets, as they were charged
 
 	result  any
 	err     error
 	applied *applied.Result
-	done    func(any, error)
+	onDone  func(any, error)
 }
 
-// sentGroup is the packets of one repository: sent[from:to].
-type sentGroup struct {
-	resident *resident
+// repoSpan is the packets of one repository: sent[from:to].
+type repoSpan struct {
+	repo     *activeRepo
 	from, to int
 	bytes    int // charged
 }
 
-// sentPacket is what is needed to answer a packet once its frame is gone.
-type sentPacket struct {
-	sink    Sink
-	index   uint64
-	flight  *flight
-	arrived time.Duration
-	id, end uint32 // in ids
+// proposedPacket is what is needed to answer a packet once its frame is gone.
+type proposedPacket struct {
+	sink           Sink
+	index          uint64
+	flight         *packetFlight
+	arrived        time.Duration
+	idStart, idEnd uint32 // in ids
 }
 
-// loopState belongs to the partition's goroutine.
-type loopState struct {
-	entries  [2]entry
-	inFlight *entry // proposed, not finished
-	finished *entry // finished, its packets are not answered
-	led      uint64 // the term that the listener knows of, or 0
-	builder  repository.EntryBuilder
-	answers  answers
-	arrivals []Arrival
-	until    time.Duration // few packets wait until then, or 0
-	beat     int64         // in which the last entry was proposed
-	awake    int           // groups, see entryPackets
-	behind   map[string]behind
+// partitionLoop belongs to the partition's goroutine.
+type partitionLoop struct {
+	entries         [2]entry
+	inFlight        *entry // proposed, not finished
+	finished        *entry // finished, its packets are not answered
+	ledTerm         uint64 // the term that the listener knows of, or 0
+	builder         repository.EntryBuilder
+	results         resultGatherer
+	arrivals        []Arrival
+	lingerUntil     time.Duration // few packets wait until then, or 0
+	lastBeat        int64         // in which the last entry was proposed
+	awakeGroups     int           // groups, see entryPackets
+	backlogMessages map[string]cachedMessage
 }
 
-func (l *loopState) init(p *Partition) {
+func (l *partitionLoop) init(p *Partition) {
 	for i := range l.entries {
 		e := &l.entries[i]
 		e.partition = p
-		e.done = e.finish // once, so that a proposal does not allocate it
+		e.onDone = e.proposalDone // once, so that a proposal does not allocate it
 	}
 }
 
-// finish is called once for each proposal, from the engine.
-func (e *entry) finish(result any, err error) {
+// proposalDone is called once for each proposal, from the engine.
+func (e *entry) proposalDone(result any, err error) {
 	e.result, e.err = result, err
 	e.partition.finished <- e // has room: one entry is in flight
 }
@@ -90,34 +90,34 @@ func (p *Partition) run() {
 		select {
 		case <-p.wake:
 		case e := <-p.finished:
-			p.finish(e)
+			p.finishEntry(e)
 		case <-p.quit:
 			p.quitLoop()
 			return
 		}
-		p.follow()
+		p.applyLeadershipChanges()
 		p.propose()
-		p.answer()
-		p.tellDrained()
+		p.answerFinishedEntry()
+		p.signalDrained()
 	}
 }
 
-// finish answers the commands of an entry. That comes before the next entry is
+// finishEntry answers the commands of an entry. That comes before the next entry is
 // filled, so that a grant which follows from a settlement does not wait for
 // another round; the packets' answers come after.
-func (p *Partition) finish(e *entry) {
+func (p *Partition) finishEntry(e *entry) {
 	p.loop.inFlight, p.loop.finished = nil, e
-	p.loop.until = 0
+	p.loop.lingerUntil = 0
 	e.applied, _ = e.result.(*applied.Result)
 	e.result = nil
 	if e.err == nil {
-		p.relay.built.Put(e.data)
+		p.relay.entryBuffers.Put(e.data)
 	}
 	e.data = nil
 	var err error
 	switch {
 	case e.err != nil:
-		err = p.relay.refusalOf(e.err)
+		err = p.relay.proposerRefusal(e.err)
 	case e.applied == nil:
 		err = refuse.StateUnreadable
 	case e.applied.Effects.Results.Void:
@@ -128,9 +128,9 @@ func (p *Partition) finish(e *entry) {
 		return
 	}
 	res := &e.applied.Effects.Results
-	p.count(res)
-	p.loop.awake = res.Awake
-	if len(res.Lanes) > 0 && p.loop.led == e.term {
+	p.countResults(res)
+	p.loop.awakeGroups = res.Awake
+	if len(res.Lanes) > 0 && p.loop.ledTerm == e.term {
 		if l := p.relay.listener(); l != nil {
 			l.Lanes(p, res.Lanes)
 		}
@@ -156,21 +156,21 @@ func (e *entry) answerCommands(err error) {
 		}
 		e.grants[i].done(&res.Grants[i], nil)
 	}
-	for i := range e.orders {
+	for i := range e.commands {
 		if err != nil {
-			e.orders[i].done(nil, err)
+			e.commands[i].done(nil, err)
 			continue
 		}
-		e.orders[i].done(res, nil)
+		e.commands[i].done(res, nil)
 	}
 }
 
-// count adds up what an entry ended.
-func (p *Partition) count(res *repository.Results) {
+// countResults adds up what an entry ended.
+func (p *Partition) countResults(res *repository.Results) {
 	m := p.relay.metrics
 	m.deduplicated.Add(float64(res.Deduped))
 	for _, x := range res.Ended {
-		m.dead.WithLabelValues(p.groupName(x.Group), x.Reason.String()).Add(float64(x.Count))
+		m.deadLetters.WithLabelValues(p.groupName(x.Group), x.Reason.String()).Add(float64(x.Count))
 	}
 }
 
@@ -196,28 +196,28 @@ func (p *Partition) propose() {
 	if e == l.finished {
 		e = &l.entries[1]
 	}
-	if !p.fill(e) {
+	if !p.fillEntry(e) {
 		return
 	}
-	p.expect(e)
+	p.offerEarlyGrants(e)
 	e.build(&l.builder, p.relay)
-	p.relay.metrics.batchPackets.Observe(float64(len(e.sent)))
+	p.relay.metrics.batchPackets.Observe(float64(len(e.packets)))
 	l.inFlight = e
-	l.beat = p.beat().proposed(p.relay.now(), len(e.sent))
-	p.relay.proposer.Propose(p.group, e.term, *e.data, e.done)
+	l.lastBeat = p.currentBeat().recordEntry(p.relay.now(), len(e.packets))
+	p.relay.proposer.Propose(p.group, e.term, *e.data, e.onDone)
 }
 
-// expect tells the listener what an entry brings, which may have it granted at once.
-func (p *Partition) expect(e *entry) {
-	e.early = len(e.grants)
+// offerEarlyGrants tells the listener what an entry brings, which may have it granted at once.
+func (p *Partition) offerEarlyGrants(e *entry) {
+	e.firstEarlyGrant = len(e.grants)
 	l := p.relay.listener()
-	if l == nil || len(e.groups) == 0 || len(e.groups) > mostArrivals || p.loop.led != e.term {
+	if l == nil || len(e.repos) == 0 || len(e.repos) > maxEarlyGrantRepos || p.loop.ledTerm != e.term {
 		return
 	}
 	arrivals := p.loop.arrivals[:0]
-	for i := range e.groups {
-		g := &e.groups[i]
-		arrivals = append(arrivals, Arrival{g.resident.repo, g.to - g.from})
+	for i := range e.repos {
+		g := &e.repos[i]
+		arrivals = append(arrivals, Arrival{g.repo.name, g.to - g.from})
 	}
 	l.Expect(p, e.term, arrivals, func(g *repository.Grant, done func(*repository.GrantResult, error)) {
 		e.grants = append(e.grants, pendingGrant{g, done})
@@ -226,72 +226,72 @@ func (p *Partition) expect(e *entry) {
 	p.loop.arrivals = arrivals
 }
 
-// fill takes what waits, as far as an entry has room. It answers false if there is
+// fillEntry takes what waits, as far as an entry has room. It answers false if there is
 // nothing to propose, or it pays to wait.
-func (p *Partition) fill(e *entry) bool {
+func (p *Partition) fillEntry(e *entry) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.resting = false
+	p.lingering = false
 	e.term = p.term.Load()
 	pending := p.pendingLocked()
 	if e.term == 0 || pending == 0 {
-		p.waits.Store(0)
-		p.loop.until = 0
-		p.waiting = true
+		p.waitingBytes.Store(0)
+		p.loop.lingerUntil = 0
+		p.idle = true
 		return false
 	}
 	urgent := pending > p.batcher.Packets() || p.draining
-	if p.rests(urgent, pending) {
+	if p.lingers(urgent, pending) {
 		return false
 	}
-	limit := p.entryBytes()
+	limit := p.maxEntryBytes()
 	room := max(limit-p.takeCommands(e, p.relay.cfg.EntryBytes/2), limit/2) // neither starves the other
-	e.bytes, _ = p.batcher.Fill(room, p.entryPackets(), func(_ *intake.Flow[packetRef], items []intake.Item[packetRef]) {
-		g := sentGroup{resident: items[0].Value.resident, from: len(e.queued)}
+	e.bytes, _ = p.batcher.Fill(room, p.maxEntryPackets(), func(_ *intake.Flow[queuedPacket], items []intake.Item[queuedPacket]) {
+		g := repoSpan{repo: items[0].Value.repo, from: len(e.queued)}
 		for i := range items {
 			e.queued = append(e.queued, items[i].Value)
 			g.bytes += items[i].Size
 		}
 		g.to = len(e.queued)
-		e.groups = append(e.groups, g)
+		e.repos = append(e.repos, g)
 	})
 	return true
 }
 
-// beat is the one that the partition keeps to.
-func (p *Partition) beat() *beat {
+// currentBeat is the one that the partition keeps to.
+func (p *Partition) currentBeat() *beatClock {
 	switch r := p.relay; {
-	case r.alone(p.group):
-		return &r.ownBeat
-	case int(r.led.Load()) == len(r.partitions):
-		return &r.soleBeat
+	case r.hasNoFollowers(p.group):
+		return &r.noFollowerBeat
+	case int(r.ledPartitions.Load()) == len(r.partitions):
+		return &r.soleLeaderBeat
 	default:
-		return &r.beat
+		return &r.sharedBeat
 	}
 }
 
-// rests says whether the next entry waits for the node's beat. What it is to have came
+// lingers says whether the next entry waits for the node's beat. What it is to have came
 // while the last one was under way, or since, and is not yet much. Where nobody else has
 // the entries, their round is short, and settlements and grants wait, too.
-func (p *Partition) rests(urgent bool, pending int) bool {
+func (p *Partition) lingers(urgent bool, pending int) bool {
 	l := &p.loop
-	if p.patient = p.relay.alone(p.group); p.patient {
-		urgent = p.draining || p.orders.len() > 0
+	if p.commandsLinger = p.relay.hasNoFollowers(p.group); p.commandsLinger {
+		urgent = p.draining || p.commands.len() > 0
 	}
-	if urgent || pending >= manyPackets {
-		l.until = 0
+	if urgent || pending >= noLingerPackets {
+		l.lingerUntil = 0
 		return false
 	}
 	now := p.relay.now()
-	if l.until == 0 {
-		l.until = p.beat().next(now, l.beat)
+	if l.lingerUntil == 0 {
+		l.lingerUntil = p.currentBeat().nextProposal(now, l.lastBeat)
 	}
-	if now >= l.until {
-		l.until = 0
+	if now >= l.lingerUntil {
+		l.lingerUntil = 0
 		return false
 	}
-	p.resting = true
-	p.relay.metronome.rest(p, l.until)
+	p.lingering = true
+	p.relay.beatTimer.wakeAt(p, l.lingerUntil)
 	return true
 }
 
@@ -315,8 +315,8 @@ func (p *Partition) takeCommands(e *entry, limit int) (used int) {
 		used += commandSize + len(g.grant.Repo) + len(g.grant.Session) + g.grant.Worker.Size()
 		e.grants = append(e.grants, g)
 	}
-	for p.settles.len() == 0 && p.grants.len() == 0 && p.orders.len() > 0 && used < limit {
-		e.orders = append(e.orders, p.orders.pop())
+	for p.settles.len() == 0 && p.grants.len() == 0 && p.commands.len() > 0 && used < limit {
+		e.commands = append(e.commands, p.commands.pop())
 		used += commandSize
 	}
 	return used
@@ -325,38 +325,38 @@ func (p *Partition) takeCommands(e *entry, limit int) (used int) {
 // build makes the entry's bytes, and gives the packets' frames and budget back:
 // from here on their bytes are the entry's.
 func (e *entry) build(b *repository.EntryBuilder, relay *Relay) {
-	if e.data, _ = relay.built.Get().(*[]byte); e.data == nil {
+	if e.data, _ = relay.entryBuffers.Get().(*[]byte); e.data == nil {
 		e.data = new([]byte)
 	}
-	b.Reset(slices.Grow((*e.data)[:0], e.size()))
+	b.Reset(slices.Grow((*e.data)[:0], e.estimatedSize()))
 	for i := range e.settles {
 		b.AddSettle(e.settles[i].settle)
 	}
-	for i := range e.grants[:e.early] {
+	for i := range e.grants[:e.firstEarlyGrant] {
 		b.AddGrant(e.grants[i].grant)
 	}
-	for i := range e.orders {
-		e.orders[i].add(b)
+	for i := range e.commands {
+		e.commands[i].add(b)
 	}
-	if len(e.groups) > 0 {
+	if len(e.repos) > 0 {
 		b.BeginPublish()
-		for i := range e.groups {
-			e.addGroup(b, &e.groups[i])
+		for i := range e.repos {
+			e.addRepo(b, &e.repos[i])
 		}
 		b.EndPublish()
-		relay.intake.releaseGroups(e.groups)
-		e.letFramesGo()
+		relay.intake.releaseRepos(e.repos)
+		e.releaseFrames()
 	}
-	for i := e.early; i < len(e.grants); i++ {
+	for i := e.firstEarlyGrant; i < len(e.grants); i++ {
 		b.AddGrant(e.grants[i].grant)
 	}
 	*e.data = b.Bytes()
 }
 
-func (e *entry) size() int {
-	n := envelope.Size + commandSize + e.bytes + (len(e.settles)+len(e.grants)+len(e.orders))*2*commandSize
-	for i := range e.groups {
-		n += len(e.groups[i].resident.repo)
+func (e *entry) estimatedSize() int {
+	n := envelope.Size + commandSize + e.bytes + (len(e.settles)+len(e.grants)+len(e.commands))*2*commandSize
+	for i := range e.repos {
+		n += len(e.repos[i].repo.name)
 	}
 	for i := range e.grants {
 		n += e.grants[i].grant.Worker.Size()
@@ -369,27 +369,27 @@ func (e *entry) size() int {
 	return n
 }
 
-func (e *entry) addGroup(b *repository.EntryBuilder, g *sentGroup) {
-	b.BeginRepo(g.resident.repo)
-	existing := e.partition.mustExist(g.resident.repo)
+func (e *entry) addRepo(b *repository.EntryBuilder, g *repoSpan) {
+	b.BeginRepo(g.repo.name)
+	existing := e.partition.mustExist(g.repo.name)
 	for i := g.from; i < g.to; i++ {
-		e.expect(i)
+		e.prefetchPackets(i)
 		q := &e.queued[i]
 		p := q.in.packet(q.at)
 		addPacket(b, p, existing)
 		from := len(e.ids)
 		e.ids = append(e.ids, p.ID...)
-		e.sent = append(e.sent, sentPacket{
+		e.packets = append(e.packets, proposedPacket{
 			sink: q.in.sink, index: q.in.frame.index(q.at), flight: q.flight, arrived: q.in.arrived,
-			id: uint32(from), end: uint32(len(e.ids)),
+			idStart: uint32(from), idEnd: uint32(len(e.ids)),
 		})
 	}
 	b.EndRepo()
 }
 
-// expect has the packets behind the queued one at i fetched from memory: first what is known of them, then
+// prefetchPackets has the packets behind the queued one at i fetched from memory: first what is known of them, then
 // their bytes.
-func (e *entry) expect(i int) {
+func (e *entry) prefetchPackets(i int) {
 	if next := i + 6; next < len(e.queued) {
 		prefetch.Object(e.queued[next].in.packet(e.queued[next].at))
 	}
@@ -424,28 +424,28 @@ func addPacket(b *repository.EntryBuilder, p *wire.Packet, existing bool) {
 	b.AddPacket(&item)
 }
 
-// letFramesGo drops the packets' references, runs of one frame at once.
-func (e *entry) letFramesGo() {
+// releaseFrames drops the packets' references, runs of one frame at once.
+func (e *entry) releaseFrames() {
 	for i := 0; i < len(e.queued); {
 		in, n := e.queued[i].in, 1
 		for i+n < len(e.queued) && e.queued[i+n].in == in {
 			n++
 		}
-		in.drop(n)
+		in.unref(n)
 		i += n
 	}
 	clear(e.queued)
 	e.queued = e.queued[:0]
 }
 
-// lanesPerEntry bounds the lanes that the packets of an entry may wake, in all groups: what Apply writes for them is in
+// maxLanesPerEntry bounds the lanes that the packets of an entry may wake, in all groups: what Apply writes for them is in
 // memory at once, about a kilobyte each.
-const lanesPerEntry = 1 << 16
+const maxLanesPerEntry = 1 << 16
 
-// leastPackets is how many packets an entry may have in any case.
-const leastPackets = 64
+// minEntryPackets is how many packets an entry may have in any case.
+const minEntryPackets = 64
 
-// entryPackets is how many packets the next entry may have.
-func (p *Partition) entryPackets() int {
-	return min(p.relay.cfg.EntryPackets, max(lanesPerEntry/max(p.loop.awake, 1), leastPackets))
+// maxEntryPackets is how many packets the next entry may have.
+func (p *Partition) maxEntryPackets() int {
+	return min(p.relay.cfg.EntryPackets, max(maxLanesPerEntry/max(p.loop.awakeGroups, 1), minEntryPackets))
 }

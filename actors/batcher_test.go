@@ -22,22 +22,22 @@ func TestCommandsOfAnEntryAreBounded(t *testing.T) {
 	} {
 		p, e := &Partition{}, &entry{}
 		for range 2 {
-			p.orders.push(pendingOrder{})
+			p.commands.push(pendingCommand{})
 			p.grants.push(pendingGrant{grant: &repository.Grant{Repo: ten, Session: ten}})
 			p.settles.push(pendingSettle{settle: &repository.Settle{Repo: ten, Error: ten, Results: []repository.SettleResult{{Result: ten}}}})
 		}
 		used := p.takeCommands(e, limit)
-		actorstest.Equal(t, fmt.Sprint("limit ", limit), [4]int{len(e.settles), len(e.grants), len(e.orders), used}, want)
+		actorstest.Equal(t, fmt.Sprint("limit ", limit), [4]int{len(e.settles), len(e.grants), len(e.commands), used}, want)
 	}
 }
 
 func TestWaitingCommandsAreBounded(t *testing.T) {
-	p, q := &Partition{relay: &Relay{metrics: newMetrics()}}, queue[byte]{items: make([]byte, 65_535)}
+	p, q := &Partition{relay: &Relay{metrics: newRelayMetrics()}}, queue[byte]{items: make([]byte, 65_535)}
 	actorstest.Equal(t, "without a leader", enqueue(p, &q, 0, false), refuse.NotLeader)
 	p.term.Store(1)
 	actorstest.Equal(t, "the last", enqueue(p, &q, 0, false), nil)
-	actorstest.Equal(t, "one more", enqueue(p, &q, 0, false), refusedCommands)
-	actorstest.Equal(t, "counted", p.relay.Overloads(), []Overload{{"commands", 1, refusedCommands.Message}})
+	actorstest.Equal(t, "one more", enqueue(p, &q, 0, false), refusedTooManyCommands)
+	actorstest.Equal(t, "counted", p.relay.Overloads(), []Overload{{"commands", 1, refusedTooManyCommands.Message}})
 	p.draining = true
 	actorstest.Equal(t, "draining", enqueue(p, &q, 0, false), refuse.Stopping)
 }
@@ -50,34 +50,34 @@ func TestRestingPartitionWakesForWhatIsUrgent(t *testing.T) {
 		n     int
 		wakes bool
 	}{{false, settle, 1, true}, {false, grant, 1, true}, {true, order, 1, true}, {true, settle, 63, false}, {true, grant, 63, false}, {true, grant, 64, true}} {
-		p := &Partition{resting: true, patient: c.alone, wake: make(chan struct{}, 1)}
-		p.relay = &Relay{started: time.Now(), cfg: Config{Alone: func(storage.GroupID) bool { return c.alone }}, metronome: &metronome{until: 1}}
+		p := &Partition{lingering: true, commandsLinger: c.alone, wake: make(chan struct{}, 1)}
+		p.relay = &Relay{started: time.Now(), cfg: Config{Alone: func(storage.GroupID) bool { return c.alone }}, beatTimer: &beatTimer{ringsAt: 1}}
 		p.term.Store(1)
-		p.loop.until = math.MaxInt64
+		p.loop.lingerUntil = math.MaxInt64
 		for range c.n {
 			c.add(p)
 		}
 		actorstest.Equal(t, fmt.Sprint(i, ": woken"), len(p.wake) == 1, c.wakes)
-		actorstest.Equal(t, fmt.Sprint(i, ": rests on"), p.rests(true, c.n), !c.wakes)
-		actorstest.Equal(t, fmt.Sprint(i, ": beat forgotten"), p.loop.until == 0, c.wakes)
+		actorstest.Equal(t, fmt.Sprint(i, ": rests on"), p.lingers(true, c.n), !c.wakes)
+		actorstest.Equal(t, fmt.Sprint(i, ": beat forgotten"), p.loop.lingerUntil == 0, c.wakes)
 		p.draining = true
-		actorstest.Equal(t, "rests while it drains", p.rests(true, c.n), false)
+		actorstest.Equal(t, "rests while it drains", p.lingers(true, c.n), false)
 	}
 }
 
 func TestMetronomeRingsForTheEarliest(t *testing.T) {
 	r := &Relay{started: time.Now()}
-	m := actorstest.Must(newMetronome(r))
+	m := actorstest.Must(newBeatTimer(r))
 	r.loops.Add(1)
 	go m.run()
 	late, soon := &Partition{wake: make(chan struct{}, 1)}, &Partition{wake: make(chan struct{}, 1)}
 	for range 3 {
-		m.rest(late, time.Hour)
-		m.rest(late, 2*time.Hour)
+		m.wakeAt(late, time.Hour)
+		m.wakeAt(late, 2*time.Hour)
 		m.mu.Lock()
-		actorstest.Equal(t, "resting, until", []any{len(m.resting), m.until}, []any{1, time.Hour})
+		actorstest.Equal(t, "resting, until", []any{len(m.lingering), m.ringsAt}, []any{1, time.Hour})
 		m.mu.Unlock()
-		m.rest(soon, r.now()+time.Millisecond)
+		m.wakeAt(soon, r.now()+time.Millisecond)
 		actorstest.Receive(t, soon.wake)
 		actorstest.Receive(t, late.wake)
 	}
@@ -90,18 +90,18 @@ func TestEntrySizeFollowsLoad(t *testing.T) {
 	p, other, followed := &Partition{relay: r}, &Partition{}, &Partition{}
 	r.partitions = []*Partition{p, other, followed}
 	for awake, want := range map[int]int{0: 4096, 16: 4096, 32: 2048, 5000: 64} {
-		p.loop.awake = awake
-		actorstest.Equal(t, fmt.Sprint("packets with groups: ", awake), p.entryPackets(), want)
+		p.loop.awakeGroups = awake
+		actorstest.Equal(t, fmt.Sprint("packets with groups: ", awake), p.maxEntryPackets(), want)
 	}
 	p.term.Store(1)
 	other.term.Store(1)
-	other.waits.Store(2000)
-	followed.waits.Store(9000)
-	var flow intake.Flow[packetRef]
-	p.batcher.Push(&flow, packetRef{}, 1000)
-	actorstest.Equal(t, "one entry waits", p.entryBytes(), 1000)
-	p.batcher.Push(&flow, packetRef{}, 5000)
-	actorstest.Equal(t, "three quarters wait here", p.entryBytes(), 1500)
+	other.waitingBytes.Store(2000)
+	followed.waitingBytes.Store(9000)
+	var flow intake.Flow[queuedPacket]
+	p.batcher.Push(&flow, queuedPacket{}, 1000)
+	actorstest.Equal(t, "one entry waits", p.maxEntryBytes(), 1000)
+	p.batcher.Push(&flow, queuedPacket{}, 5000)
+	actorstest.Equal(t, "three quarters wait here", p.maxEntryBytes(), 1500)
 }
 
 // However an entry fails, each kind of command and each packet is told whether it may have taken effect.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// beat has the partitions of a node propose at the same moments while there is a
+// beatClock has the partitions of a node propose at the same moments while there is a
 // steady flow. A small entry costs many times what its packets do: frames, syncs
 // and wake-ups, here and on the followers. Entries of one moment share these, and
 // hold more packets each.
@@ -13,64 +13,64 @@ import (
 // The beats are those of the wall clock, because leaders on other nodes have the
 // same followers. It decides nothing else: a jump of it is harmless. Beats are
 // short, because who waits for each receipt before the next packet pays for them.
-type beat struct {
-	every time.Duration // 0: never wait
-	shift time.Duration // of the relay's clock to the wall's
+type beatClock struct {
+	period     time.Duration // 0: never wait
+	wallOffset time.Duration // of the relay's clock to the wall's
 
-	mu    sync.Mutex
-	index int64 // the beat at hand
-	count int   // packets proposed in it
-	last  int   // and in the one before
+	mu              sync.Mutex
+	index           int64 // the beat at hand
+	packets         int   // packets proposed in it
+	previousPackets int   // and in the one before
 }
 
 const (
-	// manyPackets make an entry worth its round at once.
-	manyPackets = 64
-	// steadyPackets make it worth the partitions' while to wait for each other; fewer
+	// noLingerPackets make an entry worth its round at once.
+	noLingerPackets = 64
+	// steadyFlowPackets make it worth the partitions' while to wait for each other; fewer
 	// a beat do not.
-	steadyPackets = 8
-	// beatStart is the part of a beat, one in so many, in which it is not missed yet.
-	beatStart = 2
+	steadyFlowPackets = 8
+	// beatGraceDivisor is the part of a beat, one in so many, in which it is not missed yet.
+	beatGraceDivisor = 2
 )
 
-// proposed counts an entry's packets, and returns the beat that it belongs to.
-func (b *beat) proposed(now time.Duration, packets int) int64 {
-	if b.every == 0 {
+// recordEntry counts an entry's packets, and returns the beat that it belongs to.
+func (b *beatClock) recordEntry(now time.Duration, packets int) int64 {
+	if b.period == 0 {
 		return 0
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.turn(now)
-	b.count += packets
+	b.advance(now)
+	b.packets += packets
 	return b.index
 }
 
-// next returns when a partition is to propose whose last entry was of the beat
+// nextProposal returns when a partition is to propose whose last entry was of the beat
 // last: with the next beat, or at once, which is 0, if too little is going on or
 // the beat at hand has only begun.
-func (b *beat) next(now time.Duration, last int64) time.Duration {
-	if b.every == 0 {
+func (b *beatClock) nextProposal(now time.Duration, last int64) time.Duration {
+	if b.period == 0 {
 		return 0
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.turn(now)
-	begun := now + b.shift - time.Duration(b.index)*b.every
-	if max(b.count, b.last) < steadyPackets || b.index != last && begun < b.every/beatStart {
+	b.advance(now)
+	begun := now + b.wallOffset - time.Duration(b.index)*b.period
+	if max(b.packets, b.previousPackets) < steadyFlowPackets || b.index != last && begun < b.period/beatGraceDivisor {
 		return 0
 	}
-	return time.Duration(b.index+1)*b.every - b.shift
+	return time.Duration(b.index+1)*b.period - b.wallOffset
 }
 
-func (b *beat) turn(now time.Duration) {
-	at := int64((now + b.shift) / b.every)
+func (b *beatClock) advance(now time.Duration) {
+	at := int64((now + b.wallOffset) / b.period)
 	switch at {
 	case b.index:
 		return
 	case b.index + 1:
-		b.last = b.count
+		b.previousPackets = b.packets
 	default:
-		b.last = 0
+		b.previousPackets = 0
 	}
-	b.index, b.count = at, 0
+	b.index, b.packets = at, 0
 }

@@ -13,30 +13,30 @@ import (
 // The beat is waited for while packets flow, and not otherwise.
 func TestBeatNeedsAFlow(t *testing.T) {
 	const every = 8 * time.Millisecond
-	b := beat{every: every, shift: 1001 * time.Millisecond} // a beat begins at 7 ms, and at 15
-	if at := b.next(0, 0); at != 0 {
+	b := beatClock{period: every, wallOffset: 1001 * time.Millisecond} // a beat begins at 7 ms, and at 15
+	if at := b.nextProposal(0, 0); at != 0 {
 		t.Errorf("idle: waits until %v", at)
 	}
-	last := b.proposed(time.Millisecond, steadyPackets)
-	if at := b.next(2*time.Millisecond, last); at != 7*time.Millisecond {
+	last := b.recordEntry(time.Millisecond, steadyFlowPackets)
+	if at := b.nextProposal(2*time.Millisecond, last); at != 7*time.Millisecond {
 		t.Errorf("busy: waits until %v, want 7ms", at)
 	}
-	if at := b.next(8*time.Millisecond, last); at != 0 {
+	if at := b.nextProposal(8*time.Millisecond, last); at != 0 {
 		t.Errorf("the next beat has only begun: waits until %v", at)
 	}
-	last = b.proposed(8*time.Millisecond, 1)
-	if at := b.next(8*time.Millisecond, last); at != 15*time.Millisecond {
+	last = b.recordEntry(8*time.Millisecond, 1)
+	if at := b.nextProposal(8*time.Millisecond, last); at != 15*time.Millisecond {
 		t.Errorf("proposed in this beat: waits until %v, want 15ms", at)
 	}
-	if at := b.next(11*time.Millisecond, last-1); at != 15*time.Millisecond {
+	if at := b.nextProposal(11*time.Millisecond, last-1); at != 15*time.Millisecond {
 		t.Errorf("missed: waits until %v, want 15ms", at)
 	}
-	if at := b.next(20*time.Millisecond, last); at != 0 {
+	if at := b.nextProposal(20*time.Millisecond, last); at != 0 {
 		t.Errorf("hardly anything in the beat before: waits until %v", at)
 	}
-	b = beat{}
-	b.proposed(0, steadyPackets)
-	if at := b.next(0, 0); at != 0 {
+	b = beatClock{}
+	b.recordEntry(0, steadyFlowPackets)
+	if at := b.nextProposal(0, 0); at != 0 {
 		t.Errorf("without a beat: waits until %v", at)
 	}
 }
@@ -56,13 +56,13 @@ func testBeatGathers(t *testing.T, alone, sole bool) {
 		c.Alone = func(storage.GroupID) bool { return alone }
 	})
 	if !sole {
-		h.relay.led.Add(-1) // as if others led something
+		h.relay.ledPartitions.Add(-1) // as if others led something
 	}
-	b := h.relay.Partitions()[0].beat() // none comes while the test runs, and there is a flow
+	b := h.relay.Partitions()[0].currentBeat() // none comes while the test runs, and there is a flow
 	b.mu.Lock()
-	b.every, b.shift = 24*time.Hour, 12*time.Hour
+	b.period, b.wallOffset = 24*time.Hour, 12*time.Hour
 	b.mu.Unlock()
-	b.proposed(h.relay.now(), steadyPackets)
+	b.recordEntry(h.relay.now(), steadyFlowPackets)
 	sink, next := newSink(t), uint64(0)
 	send := func(n int) (before, from uint64) {
 		before, from = h.proposer.LastIndex(1), next
@@ -89,10 +89,10 @@ func testBeatGathers(t *testing.T, alone, sole bool) {
 		actorstest.Await(t, "packets that rest", func() bool {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			return p.batcher.Packets() == n && p.resting
+			return p.batcher.Packets() == n && p.lingering
 		})
 	}
-	answered(send(manyPackets))
+	answered(send(noLingerPackets))
 	before, from := send(3)
 	resting(3)
 	done := make(chan error, 2)
@@ -119,17 +119,17 @@ func TestBeatOfWhoLeadsAll(t *testing.T) {
 		c.Alone = func(storage.GroupID) bool { return false }
 	})
 	p := h.relay.Partitions()
-	keeps := func(want *beat, when string) {
+	keeps := func(want *beatClock, when string) {
 		t.Helper()
-		actorstest.Await(t, when, func() bool { return p[0].beat() == want })
+		actorstest.Await(t, when, func() bool { return p[0].currentBeat() == want })
 	}
-	keeps(&h.relay.soleBeat, "it leads everything")
+	keeps(&h.relay.soleLeaderBeat, "it leads everything")
 	p[1].LeaderStop(1)
-	keeps(&h.relay.beat, "another one leads a partition")
+	keeps(&h.relay.sharedBeat, "another one leads a partition")
 	p[1].LeaderStop(1) // told twice
 	p[1].LeaderStart(2)
 	p[1].LeaderStart(3) // and without an end in between
-	keeps(&h.relay.soleBeat, "it leads everything again")
+	keeps(&h.relay.soleLeaderBeat, "it leads everything again")
 	p[2].LeaderStop(1)
-	keeps(&h.relay.beat, "another one leads another partition")
+	keeps(&h.relay.sharedBeat, "another one leads another partition")
 }

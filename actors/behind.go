@@ -9,24 +9,24 @@ import (
 )
 
 const (
-	// behindFor is how long the group is remembered that a repository's backlog waits for, and mostBehindKept of how many.
-	behindFor      = 5 * time.Second
-	mostBehindKept = 1024
+	// backlogMessageTTL is how long the group is remembered that a repository's backlog waits for, and mostBehindKept of how many.
+	backlogMessageTTL  = 5 * time.Second
+	maxBacklogMessages = 1024
 )
 
-// behind is the message that names the group which a repository's backlog waits for.
-type behind struct {
+// cachedMessage is the message that names the group which a repository's backlog waits for.
+type cachedMessage struct {
 	message string
 	until   time.Duration
 }
 
-// refuseBacklog is the refusal of packets for which a repository's backlog has no room. It names the group that has to
+// backlogRefusal is the refusal of packets for which a repository's backlog has no room. It names the group that has to
 // settle them, as that may be one that somebody misspelt, and that nobody works for. It is called by the partition's loop.
-func (p *Partition) refuseBacklog(repo []byte, now, wait time.Duration) *refuse.Refusal {
-	r := refusedBacklog.WithRetryAfter(wait)
-	known, ok := p.loop.behind[string(repo)]
+func (p *Partition) backlogRefusal(repo []byte, now, wait time.Duration) *refuse.Refusal {
+	r := refusedBacklogFull.WithRetryAfter(wait)
+	known, ok := p.loop.backlogMessages[string(repo)]
 	if !ok || now >= known.until {
-		known = behind{message: r.Message, until: now + behindFor}
+		known = cachedMessage{message: r.Message, until: now + backlogMessageTTL}
 		err := p.View(func(m *repository.Machine) error {
 			group, err := m.Behind(repo)
 			known.message = backlogMessage(repo, group, m.Config())
@@ -35,10 +35,10 @@ func (p *Partition) refuseBacklog(repo []byte, now, wait time.Duration) *refuse.
 		if err != nil {
 			p.relay.logger.Error("groups that a backlog waits for could not be read", "partition", p.id, "error", err)
 		}
-		if p.loop.behind == nil || len(p.loop.behind) >= mostBehindKept {
-			p.loop.behind = make(map[string]behind)
+		if p.loop.backlogMessages == nil || len(p.loop.backlogMessages) >= maxBacklogMessages {
+			p.loop.backlogMessages = make(map[string]cachedMessage)
 		}
-		p.loop.behind[string(repo)] = known
+		p.loop.backlogMessages[string(repo)] = known
 	}
 	r.Message = known.message
 	return r

@@ -44,7 +44,7 @@ func TestHotRepositoriesCannotRefuseQuietOnes(t *testing.T) {
 }
 
 // heatUp sends to eight repositories in turn until a round takes nothing any more.
-func heatUp(t *testing.T, h *harness, content string) {
+func heatUp(t *testing.T, h *relayHarness, content string) {
 	t.Helper()
 	sink, sent, refused := newSink(t), uint64(0), 0
 	for last := -1; refused-last < 8; {

@@ -11,6 +11,6 @@ type Arrival struct {
 // GrantFunc takes a grant, as Partition.Grant does.
 type GrantFunc func(*repository.Grant, func(*repository.GrantResult, error))
 
-// mostArrivals is how many repositories an entry has at most whose packets are granted in it. Where there are more,
+// maxEarlyGrantRepos is how many repositories an entry has at most whose packets are granted in it. Where there are more,
 // workers hardly wait for packets.
-const mostArrivals = 16
+const maxEarlyGrantRepos = 16

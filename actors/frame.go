@@ -52,39 +52,39 @@ type PublishResult struct {
 	Refusal *refuse.Refusal
 }
 
-// inbound is a frame on its way. refs counts who still needs the frame's bytes:
+// inboundFrame is a frame on its way. refs counts who still needs the frame's bytes:
 // each packet until it is answered or copied into an entry, each message to an
 // actor until it was handled, and Offer itself.
-type inbound struct {
-	relay   *Relay
-	frame   *Frame
-	sink    Sink
-	arrived time.Duration // on the relay's clock
-	refs    atomic.Int32
-	next    []int32 // next[i]: the packet behind i of the same repository, or -1
-	offers  []offer
-	slots   []int32 // hash table over offers, while grouping
-	results []PublishResult
+type inboundFrame struct {
+	relay     *Relay
+	frame     *Frame
+	sink      Sink
+	arrived   time.Duration // on the relay's clock
+	refs      atomic.Int32
+	next      []int32 // next[i]: the packet behind i of the same repository, or -1
+	batches   []repoBatch
+	hashTable []int32 // hash table over offers, while grouping
+	results   []PublishResult
 }
 
-// offer is the packets of one repository in a frame: the message to its actor.
-type offer struct {
-	in       *inbound
-	resident *resident
-	hash     uint64
-	head     int32
-	tail     int32
-	count    int
-	bytes    int
+// repoBatch is the packets of one repository in a frame: the message to its actor.
+type repoBatch struct {
+	in    *inboundFrame
+	repo  *activeRepo
+	hash  uint64
+	head  int32
+	tail  int32
+	count int
+	bytes int
 }
 
-// end marks the end of a chain of packets.
-const end = -1
+// endOfChain marks the end of a chain of packets.
+const endOfChain = -1
 
-func (r *Relay) newInbound(f *Frame, sink Sink) *inbound {
-	in, _ := r.inbounds.Get().(*inbound)
+func (r *Relay) newInboundFrame(f *Frame, sink Sink) *inboundFrame {
+	in, _ := r.framePool.Get().(*inboundFrame)
 	if in == nil {
-		in = &inbound{}
+		in = &inboundFrame{}
 	}
 	n := len(f.Packets)
 	if cap(in.next) < n {
@@ -96,23 +96,23 @@ func (r *Relay) newInbound(f *Frame, sink Sink) *inbound {
 	return in
 }
 
-// drop gives n references up.
-func (in *inbound) drop(n int) {
+// unref gives n references up.
+func (in *inboundFrame) unref(n int) {
 	if n == 0 || in.refs.Add(int32(-n)) > 0 {
 		return
 	}
 	release := in.frame.Release
-	clear(in.offers)
+	clear(in.batches)
 	clear(in.results)
 	in.frame, in.sink = nil, nil
-	in.offers, in.results = in.offers[:0], in.results[:0]
-	in.relay.inbounds.Put(in)
+	in.batches, in.results = in.batches[:0], in.results[:0]
+	in.relay.framePool.Put(in)
 	if release != nil {
 		release()
 	}
 }
 
-func (in *inbound) packet(i int32) *wire.Packet { return &in.frame.Packets[i] }
+func (in *inboundFrame) packet(i int32) *wire.Packet { return &in.frame.Packets[i] }
 
 // index is the place of packet i in its stream.
 func (f *Frame) index(i int32) uint64 {
@@ -122,7 +122,7 @@ func (f *Frame) index(i int32) uint64 {
 	return f.First + uint64(i)
 }
 
-func (in *inbound) result(i int32, refusal *refuse.Refusal) PublishResult {
+func (in *inboundFrame) refusedResult(i int32, refusal *refuse.Refusal) PublishResult {
 	p := in.packet(i)
 	return PublishResult{Index: in.frame.index(i), Repo: p.Repo, ID: p.ID, Refusal: refusal}
 }
@@ -131,57 +131,57 @@ func (in *inbound) result(i int32, refusal *refuse.Refusal) PublishResult {
 // it, so that many tiny packets are bounded as well.
 const packetOverhead = 64
 
-// charge is what a packet counts in every bound of bytes, and about what it takes
+// chargedBytes is what a packet counts in every bound of bytes, and about what it takes
 // in an entry.
-func charge(p *wire.Packet) int { return len(p.Raw) + len(p.ID) + packetOverhead }
+func chargedBytes(p *wire.Packet) int { return len(p.Raw) + len(p.ID) + packetOverhead }
 
-// group validates the packets and chains those of each repository, in order.
+// groupByRepo validates the packets and chains those of each repository, in order.
 // Refused ones are in results then.
-func (in *inbound) group(limits *wire.Limits, seed uint64) {
+func (in *inboundFrame) groupByRepo(limits *wire.Limits, seed uint64) {
 	size := 16
 	for size < 2*len(in.frame.Packets) {
 		size *= 2
 	}
-	if cap(in.slots) < size {
-		in.slots = make([]int32, size)
+	if cap(in.hashTable) < size {
+		in.hashTable = make([]int32, size)
 	}
-	in.slots = in.slots[:size]
-	clear(in.slots)
+	in.hashTable = in.hashTable[:size]
+	clear(in.hashTable)
 	for i := range in.frame.Packets {
 		p := &in.frame.Packets[i]
 		if err := p.Validate(limits); err != nil {
-			in.results = append(in.results, in.result(int32(i), refusedInvalid(err)))
+			in.results = append(in.results, in.refusedResult(int32(i), invalidPacketRefusal(err)))
 			continue
 		}
 		hash := hashRepo(seed, p.Repo)
 		if p.DeliverAfterMs > 0 {
-			if refusal := in.relay.partitions[rangeOf(hash, len(in.relay.partitions))].refuseDelay(p.DeliverAfterMs); refusal != nil {
-				in.results = append(in.results, in.result(int32(i), refusal))
+			if refusal := in.relay.partitions[partitionOfHash(hash, len(in.relay.partitions))].checkDelay(p.DeliverAfterMs); refusal != nil {
+				in.results = append(in.results, in.refusedResult(int32(i), refusal))
 				continue
 			}
 		}
 		if len(p.Kind) > 0 {
 			in.relay.metrics.kinds.count(p.Kind)
 		}
-		in.chain(int32(i), p, hash)
+		in.appendToBatch(int32(i), p, hash)
 	}
 }
 
-// chain appends packet i to its repository's offer.
-func (in *inbound) chain(i int32, p *wire.Packet, hash uint64) {
-	in.next[i] = end
-	mask := uint64(len(in.slots) - 1)
+// appendToBatch appends packet i to its repository's offer.
+func (in *inboundFrame) appendToBatch(i int32, p *wire.Packet, hash uint64) {
+	in.next[i] = endOfChain
+	mask := uint64(len(in.hashTable) - 1)
 	at := hash & mask
-	for ; in.slots[at] != 0; at = (at + 1) & mask {
-		o := &in.offers[in.slots[at]-1]
+	for ; in.hashTable[at] != 0; at = (at + 1) & mask {
+		o := &in.batches[in.hashTable[at]-1]
 		if o.hash == hash && string(in.packet(o.head).Repo) == string(p.Repo) {
 			in.next[o.tail] = i
 			o.tail = i
 			o.count++
-			o.bytes += charge(p)
+			o.bytes += chargedBytes(p)
 			return
 		}
 	}
-	in.offers = append(in.offers, offer{in: in, hash: hash, head: i, tail: i, count: 1, bytes: charge(p)})
-	in.slots[at] = int32(len(in.offers))
+	in.batches = append(in.batches, repoBatch{in: in, hash: hash, head: i, tail: i, count: 1, bytes: chargedBytes(p)})
+	in.hashTable[at] = int32(len(in.batches))
 }

@@ -13,7 +13,7 @@ import (
 
 // A receipt has all its fields, whether an entry, the state or a packet in flight answers.
 func TestReceiptsOfResends(t *testing.T) {
-	withRelay(t, nil, func(t *testing.T, h *harness) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		h.configure(func(c *repository.Config) { c.DedupWindowMs = 60_000 })
 		named := func(content string) []byte {
 			return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte(content)})
@@ -23,16 +23,16 @@ func TestReceiptsOfResends(t *testing.T) {
 			_ = f.Packets[i].Parse(raw) // Offer validates
 		}
 		h.relay.Offer(f, sink)
-		actorstest.Equal(t, "first", sink.await(3), answered{repo: "r", id: "id", seq: 1})
-		actorstest.Equal(t, "same", sink.await(9), answered{repo: "r", id: "id", seq: 1, duplicate: true})
-		differs := answered{repo: "r", id: "id", seq: 1, duplicate: true, contentDiffers: true}
+		actorstest.Equal(t, "first", sink.await(3), publishAnswer{repo: "r", id: "id", seq: 1})
+		actorstest.Equal(t, "same", sink.await(9), publishAnswer{repo: "r", id: "id", seq: 1, duplicate: true})
+		differs := publishAnswer{repo: "r", id: "id", seq: 1, duplicate: true, contentDiffers: true}
 		actorstest.Equal(t, "other content", sink.await(20), differs)
 		actorstest.Equal(t, "invalid", sink.await(21).code(), refuse.CodeInvalidArgument)
 		actorstest.Equal(t, "from the state", h.publish(named("b"))[0], differs)
 		actorstest.Equal(t, "counted", h.counter("waystation_deduplicated_total"), 3)
-		actorstest.Equal(t, "drained bytes are counted", h.relay.intake.bytes.Load() > 0, true)
+		actorstest.Equal(t, "drained bytes are counted", h.relay.intake.drainedBytes.Load() > 0, true)
 
-		result := make(oneResult, 1)
+		result := make(resultChannel, 1)
 		h.leaseAndSettle(repository.Settle{Kind: repository.SettleDead, Failed: 1, Error: []byte("no")})
 		for _, producer := range []string{"", "p"} { // with a new position, an entry decides
 			h.offer(result, 5, actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte("b"), Producer: producer, Epoch: 1, Sequence: 1}))
@@ -43,55 +43,55 @@ func TestReceiptsOfResends(t *testing.T) {
 		actorstest.Pass(0)
 		actorstest.Equal(t, "counted", h.counter("waystation_deduplicated_total"), 5)
 		actorstest.Pass(3 * time.Minute) // no maintenance advances the log time
-		actorstest.Equal(t, "after the window", h.publish(named("a"))[0], answered{repo: "r", id: "id", seq: 2})
+		actorstest.Equal(t, "after the window", h.publish(named("a"))[0], publishAnswer{repo: "r", id: "id", seq: 2})
 	})
 }
 
 func TestPositionsCountBySpelling(t *testing.T) {
-	withRelay(t, nil, func(t *testing.T, h *harness) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		for i, spelling := range []string{"", "a", "b", "", "a", "b"} {
 			f, sink := &Frame{Packets: make([]wire.Packet, 1)}, newSink(t)
 			actorstest.Equal(t, "parse", f.Packets[0].Parse(actorstest.PositionedPacket("r", "p", 1, 1, "x")), nil)
 			f.Packets[0].SentAs = []byte(spelling)
 			h.relay.Offer(f, sink)
-			actorstest.Equal(t, "receipt", sink.await(0), answered{repo: "r", seq: repository.Seq(i%3 + 1), duplicate: i >= 3})
+			actorstest.Equal(t, "receipt", sink.await(0), publishAnswer{repo: "r", seq: repository.Seq(i%3 + 1), duplicate: i >= 3})
 		}
 	})
 }
 
 func TestCollidingRepositoriesStayApart(t *testing.T) {
 	f := &Frame{Packets: []wire.Packet{{Repo: []byte("a")}, {Repo: []byte("b")}, {Repo: []byte("a")}}}
-	in := &inbound{frame: f, next: make([]int32, 3), slots: make([]int32, 16)}
+	in := &inboundFrame{frame: f, next: make([]int32, 3), hashTable: make([]int32, 16)}
 	for i := range int32(3) {
-		in.chain(i, in.packet(i), 15)
+		in.appendToBatch(i, in.packet(i), 15)
 	}
-	actorstest.Equal(t, "chains", in.next, []int32{2, end, end})
+	actorstest.Equal(t, "chains", in.next, []int32{2, endOfChain, endOfChain})
 }
 
 // An offer that finds its actor gone moves to the next one with its bytes, or is refused and gives them back.
 func TestOfferOutlivesItsActor(t *testing.T) {
 	for _, code := range []string{"OK", refuse.CodeUnavailable} {
-		withRelay(t, nil, func(t *testing.T, h *harness) {
+		withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 			released, sink := make(chan struct{}), newSink(t)
 			f := &Frame{Packets: make([]wire.Packet, 1), Release: func() { close(released) }}
 			actorstest.Equal(t, "parse", f.Packets[0].Parse(actorstest.PlainPacket("r", "x")), nil)
-			in := h.relay.newInbound(f, sink)
-			in.group(&h.relay.cfg.Limits, 0)
-			in.locate()
+			in := h.relay.newInboundFrame(f, sink)
+			in.groupByRepo(&h.relay.cfg.Limits, 0)
+			in.findActors()
 			h.relay.intake.reserve(in)
-			old := in.offers[0].resident
+			old := in.batches[0].repo
 			if code == "OK" {
-				old.askToGo()
+				old.requestPassivation()
 			} else {
 				h.proposer.Resign(old.partition.group)
 			}
 			synctest.Wait()
-			in.post(&in.offers[0])
-			h.relay.give(sink, in.results)
-			in.drop(1)
+			in.post(&in.batches[0])
+			h.relay.sendResults(sink, in.results)
+			in.unref(1)
 			actorstest.Equal(t, "answer", sink.await(0).code(), code)
 			actorstest.Receive(t, released)
-			actorstest.Equal(t, "actors that went", h.relay.gone.Load(), 1)
+			actorstest.Equal(t, "actors that went", h.relay.removedActors.Load(), 1)
 		})
 	}
 }

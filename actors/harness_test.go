@@ -19,9 +19,9 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// harness is a relay over fakeProposer and a state in memory, leading all its
+// relayHarness is a relay over fakeProposer and a state in memory, leading all its
 // partitions.
-type harness struct {
+type relayHarness struct {
 	t        testing.TB
 	relay    *Relay
 	proposer *actorstest.Proposer
@@ -41,7 +41,7 @@ func testConfig() Config {
 }
 
 // newHarness starts a relay whose change, if any, was made to testConfig.
-func newHarness(t testing.TB, change func(*Config)) *harness {
+func newHarness(t testing.TB, change func(*Config)) *relayHarness {
 	t.Helper()
 	h := startHarness(t, storage.NewState(memstore.New(), slog.New(slog.DiscardHandler)), change, nil)
 	return h
@@ -49,13 +49,13 @@ func newHarness(t testing.TB, change func(*Config)) *harness {
 
 // startHarness is newHarness over a given state. listen, if any, makes who hears of
 // the partitions before they lead.
-func startHarness(t testing.TB, state *storage.State, change func(*Config), listen func(h *harness) PartitionListener) *harness {
+func startHarness(t testing.TB, state *storage.State, change func(*Config), listen func(h *relayHarness) PartitionListener) *relayHarness {
 	t.Helper()
 	cfg := testConfig()
 	if change != nil {
 		change(&cfg)
 	}
-	h := &harness{
+	h := &relayHarness{
 		t: t, proposer: actorstest.NewProposer(), state: state,
 		registry: prometheus.NewRegistry(), log: &written.Text{},
 	}
@@ -79,14 +79,14 @@ func startHarness(t testing.TB, state *storage.State, change func(*Config), list
 	return h
 }
 
-func (h *harness) awaitLeading() {
+func (h *relayHarness) awaitLeading() {
 	h.t.Helper()
 	for _, p := range h.relay.Partitions() {
 		actorstest.Await(h.t, "leadership", func() bool { _, ok := p.Leading(); return ok })
 	}
 }
 
-func (h *harness) close() {
+func (h *relayHarness) close() {
 	for _, p := range h.relay.Partitions() {
 		h.proposer.Hold(p.Group(), false)
 	}
@@ -99,13 +99,13 @@ func (h *harness) close() {
 	if n := h.relay.intake.used(); n != 0 {
 		h.t.Errorf("intake holds %d bytes after everything was answered", n)
 	}
-	if n := h.relay.active.Load(); n != 0 {
+	if n := h.relay.activeActors.Load(); n != 0 {
 		h.t.Errorf("%d actors are left", n)
 	}
 }
 
 // configure changes the settings that Apply goes by, in all partitions.
-func (h *harness) configure(change func(c *repository.Config)) {
+func (h *relayHarness) configure(change func(c *repository.Config)) {
 	h.t.Helper()
 	for _, p := range h.relay.Partitions() {
 		c := repository.DefaultConfig()
@@ -119,7 +119,7 @@ func (h *harness) configure(change func(c *repository.Config)) {
 }
 
 // command proposes commands to a partition and waits until they are applied.
-func (h *harness) command(p *Partition, add func(*repository.EntryBuilder)) {
+func (h *relayHarness) command(p *Partition, add func(*repository.EntryBuilder)) {
 	h.t.Helper()
 	done := make(chan error, 1)
 	p.Command(add, func(_ *repository.Results, err error) { done <- err })
@@ -134,12 +134,12 @@ func (h *harness) command(p *Partition, add func(*repository.EntryBuilder)) {
 }
 
 // partition is the partition of a repository.
-func (h *harness) partition(repo string) *Partition {
+func (h *relayHarness) partition(repo string) *Partition {
 	return h.relay.Partition(h.relay.PartitionOf([]byte(repo)))
 }
 
 // offer offers packets as one frame and returns what was released and answered.
-func (h *harness) offer(sink Sink, first uint64, raws ...[]byte) (released func() bool) {
+func (h *relayHarness) offer(sink Sink, first uint64, raws ...[]byte) (released func() bool) {
 	h.t.Helper()
 	var mu sync.Mutex
 	n := 0
@@ -166,11 +166,11 @@ func (h *harness) offer(sink Sink, first uint64, raws ...[]byte) (released func(
 }
 
 // publish offers packets and waits for all their answers, in the order given.
-func (h *harness) publish(raws ...[]byte) []answered {
+func (h *relayHarness) publish(raws ...[]byte) []publishAnswer {
 	h.t.Helper()
 	sink := newSink(h.t)
 	released := h.offer(sink, 0, raws...)
-	out := make([]answered, len(raws))
+	out := make([]publishAnswer, len(raws))
 	for i := range raws {
 		out[i] = sink.await(uint64(i))
 	}
@@ -179,12 +179,12 @@ func (h *harness) publish(raws ...[]byte) []answered {
 }
 
 // resident is the repository's resident, which must be there.
-func (h *harness) resident(repo string) *resident {
+func (h *relayHarness) resident(repo string) *activeRepo {
 	h.t.Helper()
-	var found *resident
+	var found *activeRepo
 	actorstest.Await(h.t, "actor of "+repo, func() bool {
-		h.partition(repo).actors.each(func(r *resident) {
-			if string(r.repo) == repo {
+		h.partition(repo).registry.each(func(r *activeRepo) {
+			if string(r.name) == repo {
 				found = r
 			}
 		})
@@ -194,7 +194,7 @@ func (h *harness) resident(repo string) *resident {
 }
 
 // counter is the sum of a metric over its labels.
-func (h *harness) counter(name string) (sum float64) {
+func (h *relayHarness) counter(name string) (sum float64) {
 	h.t.Helper()
 	families, err := h.registry.Gather()
 	if err != nil {
@@ -211,18 +211,18 @@ func (h *harness) counter(name string) (sum float64) {
 }
 
 // applying reports whether an entry is in flight.
-func (h *harness) applying() bool {
+func (h *relayHarness) applying() bool {
 	return slices.ContainsFunc(h.relay.Partitions(), func(p *Partition) bool { return h.proposer.Unapplied(p.Group()) > 0 })
 }
 
-func (h *harness) audit() {
+func (h *relayHarness) audit() {
 	if err := h.relay.CheckInvariants(!h.applying()); err != nil {
 		h.t.Errorf("audit: %v", err)
 	}
 }
 
 // withRelay runs f in a bubble, with a relay that has the group "g".
-func withRelay(t *testing.T, change func(*Config), f func(t *testing.T, h *harness)) {
+func withRelay(t *testing.T, change func(*Config), f func(t *testing.T, h *relayHarness)) {
 	t.Helper()
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, change)
@@ -237,7 +237,7 @@ func withRelay(t *testing.T, change func(*Config), f func(t *testing.T, h *harne
 }
 
 // leaseAndSettle leases the packets of the repository "r" for the group "g", and settles them with s.
-func (h *harness) leaseAndSettle(s repository.Settle) {
+func (h *relayHarness) leaseAndSettle(s repository.Settle) {
 	h.t.Helper()
 	p := h.partition("r")
 	s.Group, s.Repo = 1, []byte("r")

@@ -39,7 +39,7 @@ func TestInstalledStateIsWhole(t *testing.T) {
 
 	// The other replica was there before, with an empty state.
 	other := storage.NewState(memstore.New(), slog.New(slog.DiscardHandler))
-	f := &harness{t: t, proposer: actorstest.NewProposer(), state: other, registry: prometheus.NewRegistry(), log: &written.Text{}}
+	f := &relayHarness{t: t, proposer: actorstest.NewProposer(), state: other, registry: prometheus.NewRegistry(), log: &written.Text{}}
 	cfg := testConfig()
 	var err error
 	if f.relay, err = NewRelay(cfg, f.proposer, other, slog.New(slog.DiscardHandler), f.registry); err != nil {
@@ -81,7 +81,7 @@ func TestInstalledStateIsWhole(t *testing.T) {
 }
 
 // carry puts what p has in from in the place of q's state, as a snapshot does.
-func (h *harness) carry(from *storage.State, p, q *Partition) {
+func (h *relayHarness) carry(from *storage.State, p, q *Partition) {
 	h.t.Helper()
 	var stream bytes.Buffer
 	lower, upper := p.KeyRange()

@@ -15,7 +15,7 @@ func (r *Relay) CheckInvariants(idle bool) error {
 	var c invariantCheck
 	for _, p := range r.partitions {
 		p.mu.Lock()
-		idle = idle && !p.resting
+		idle = idle && !p.lingering
 		p.mu.Unlock()
 	}
 	led := 0
@@ -24,14 +24,14 @@ func (r *Relay) CheckInvariants(idle bool) error {
 			led++
 		}
 		p.mu.Lock()
-		c.require(!idle || p.pendingLocked() == 0 && p.waits.Load() == 0, "nothing waits in an idle partition")
+		c.require(!idle || p.pendingLocked() == 0 && p.waitingBytes.Load() == 0, "nothing waits in an idle partition")
 		p.mu.Unlock()
-		p.actors.each(func(x *resident) { c.checkActor(p, x, idle) })
+		p.registry.each(func(x *activeRepo) { c.checkActor(p, x, idle) })
 		c.errs = append(c.errs, p.CheckWatches())
 	}
-	c.equal("partitions that the relay leads", int(r.led.Load()), led)
-	c.equal("active actors", int(r.active.Load()), c.active)
-	c.equal("passivating actors", int(r.leaving.Load()), c.passivating)
+	c.equal("partitions that the relay leads", int(r.ledPartitions.Load()), led)
+	c.equal("active actors", int(r.activeActors.Load()), c.active)
+	c.equal("passivating actors", int(r.passivatingActors.Load()), c.passivating)
 	if idle {
 		c.equal("intake bytes", r.intake.used(), c.mailboxBytes)
 	}
@@ -44,24 +44,24 @@ type invariantCheck struct {
 	errs                              []error
 }
 
-func (c *invariantCheck) checkActor(p *Partition, x *resident, idle bool) {
+func (c *invariantCheck) checkActor(p *Partition, x *activeRepo, idle bool) {
 	r := p.relay
 	c.active++
 	packets, bytes := x.mailbox.Held()
 	c.mailboxBytes += bytes
 	c.require((packets == 0) == (bytes == 0), "a mailbox holds bytes only with packets")
-	c.require(x.partition == p && x.hash == hashRepo(r.cfg.HashSeed, x.repo), "an actor knows its partition and hash")
-	c.require(!idle || packets > 0 || x.flying.Load() == 0 && x.attached.Load() == 0, "an idle actor has nothing in flight")
+	c.require(x.partition == p && x.hash == hashRepo(r.cfg.HashSeed, x.name), "an actor knows its partition and hash")
+	c.require(!idle || packets > 0 || x.packetsInFlight.Load() == 0 && x.waitingResends.Load() == 0, "an idle actor has nothing in flight")
 	x.mailbox.mu.Lock()
-	c.equal("finished lookups of a mailbox", x.mailbox.visits, x.found)
+	c.equal("finished lookups of a mailbox", x.mailbox.finishedLookups, x.lookups)
 	x.mailbox.mu.Unlock()
-	if x.passing.Load() {
+	if x.passivating.Load() {
 		c.passivating++
 		return
 	}
-	r.ages.mu.Lock()
-	defer r.ages.mu.Unlock()
-	c.require(x.inRow != x.age.Waits(), "the LRU list has each actor once")
+	r.lru.mu.Lock()
+	defer r.lru.mu.Unlock()
+	c.require(x.inFIFO != x.lruNode.Waits(), "the LRU list has each actor once")
 }
 
 func (c *invariantCheck) require(ok bool, rule string) {

@@ -6,42 +6,42 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// mostKinds is how many kinds of packets have a label of their own: a publisher makes them up.
-const mostKinds = 64
+// maxKindLabels is how many kinds of packets have a label of their own: a publisher makes them up.
+const maxKindLabels = 64
 
-// otherKinds is the label of all others.
-const otherKinds = "other"
+// otherKindsLabel is the label of all others.
+const otherKindsLabel = "other"
 
-// kinds counts the packets that come in with a kind.
-type kinds struct {
+// kindCounters counts the packets that come in with a kind.
+type kindCounters struct {
 	*prometheus.CounterVec
-	mu    sync.RWMutex
-	known map[string]prometheus.Counter
+	mu     sync.RWMutex
+	byKind map[string]prometheus.Counter
 }
 
-func newKinds() *kinds {
-	return &kinds{known: map[string]prometheus.Counter{}, CounterVec: prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "waystation_actors_packets_total", Help: "Packets that came in with a kind, by kind; beyond 64 kinds as " + otherKinds + ".",
+func newKindCounters() *kindCounters {
+	return &kindCounters{byKind: map[string]prometheus.Counter{}, CounterVec: prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "waystation_actors_packets_total", Help: "Packets that came in with a kind, by kind; beyond 64 kinds as " + otherKindsLabel + ".",
 	}, []string{"kind"})}
 }
 
-func (k *kinds) count(kind []byte) {
+func (k *kindCounters) count(kind []byte) {
 	k.mu.RLock()
-	c := k.known[string(kind)]
+	c := k.byKind[string(kind)]
 	k.mu.RUnlock()
 	if c == nil {
-		c = k.learn(string(kind))
+		c = k.addKind(string(kind))
 	}
 	c.Inc()
 }
 
-func (k *kinds) learn(kind string) prometheus.Counter {
+func (k *kindCounters) addKind(kind string) prometheus.Counter {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(k.known) >= mostKinds && k.known[kind] == nil {
-		return k.WithLabelValues(otherKinds)
+	if len(k.byKind) >= maxKindLabels && k.byKind[kind] == nil {
+		return k.WithLabelValues(otherKindsLabel)
 	}
 	c := k.WithLabelValues(kind)
-	k.known[kind] = c
+	k.byKind[kind] = c
 	return c
 }

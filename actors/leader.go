@@ -6,41 +6,41 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// follow makes the changes of leadership that the engine told, in order.
-func (p *Partition) follow() {
+// applyLeadershipChanges makes the changes of leadership that the engine told, in order.
+func (p *Partition) applyLeadershipChanges() {
 	for {
 		p.mu.Lock()
-		if len(p.changes) == 0 {
+		if len(p.leadershipChanges) == 0 {
 			p.mu.Unlock()
 			return
 		}
-		c := p.changes[0]
-		p.changes = append(p.changes[:0], p.changes[1:]...)
+		c := p.leadershipChanges[0]
+		p.leadershipChanges = append(p.leadershipChanges[:0], p.leadershipChanges[1:]...)
 		p.mu.Unlock()
-		p.cease(refuse.NotLeader) // a new term ends the old one, told or not
+		p.endTerm(refuse.NotLeader) // a new term ends the old one, told or not
 		if c.lead {
-			p.begin(c.term)
+			p.beginTerm(c.term)
 		}
 	}
 }
 
-// begin opens the intake of a term. No actor of an earlier one is left.
-func (p *Partition) begin(term uint64) {
+// beginTerm opens the intake of a term. No actor of an earlier one is left.
+func (p *Partition) beginTerm(term uint64) {
 	p.mu.Lock()
-	over := len(p.changes) > 0
+	over := len(p.leadershipChanges) > 0
 	p.mu.Unlock()
 	if over {
 		return
 	}
-	p.actors.openAll()
+	p.registry.openAll()
 	p.mu.Lock()
-	if len(p.changes) == 0 {
+	if len(p.leadershipChanges) == 0 {
 		p.setTerm(term)
 	}
 	p.mu.Unlock()
-	p.loop.led = term
+	p.loop.ledTerm = term
 	_ = p.View(func(m *repository.Machine) error { // the callback has no error
-		p.loop.awake = m.Awake()
+		p.loop.awakeGroups = m.Awake()
 		return nil
 	})
 	if l := p.relay.listener(); l != nil {
@@ -48,8 +48,8 @@ func (p *Partition) begin(term uint64) {
 	}
 }
 
-// cease closes the intake: what waits is certainly not proposed, and is refused.
-func (p *Partition) cease(refusal *refuse.Refusal) {
+// endTerm closes the intake: what waits is certainly not proposed, and is refused.
+func (p *Partition) endTerm(refusal *refuse.Refusal) {
 	p.mu.Lock()
 	p.setTerm(0)
 	e := &entry{partition: p}
@@ -59,10 +59,10 @@ func (p *Partition) cease(refusal *refuse.Refusal) {
 	for p.grants.len() > 0 {
 		e.grants = append(e.grants, p.grants.pop())
 	}
-	for p.orders.len() > 0 {
-		e.orders = append(e.orders, p.orders.pop())
+	for p.commands.len() > 0 {
+		e.commands = append(e.commands, p.commands.pop())
 	}
-	p.batcher.DrainAll(func(items []intake.Item[packetRef]) {
+	p.batcher.DrainAll(func(items []intake.Item[queuedPacket]) {
 		for i := range items {
 			e.queued = append(e.queued, items[i].Value)
 		}
@@ -71,9 +71,9 @@ func (p *Partition) cease(refusal *refuse.Refusal) {
 	p.EndWatches()
 	e.answerCommands(refusal)
 	p.refuseQueued(e, refusal)
-	p.actors.stopAll(refusal)
-	if term := p.loop.led; term != 0 {
-		p.loop.led = 0
+	p.registry.stopAll(refusal)
+	if term := p.loop.ledTerm; term != 0 {
+		p.loop.ledTerm = 0
 		if l := p.relay.listener(); l != nil {
 			l.LeaderStopped(p, term)
 		}
@@ -85,24 +85,24 @@ func (p *Partition) cease(refusal *refuse.Refusal) {
 func (p *Partition) refuseQueued(e *entry, refusal *refuse.Refusal) {
 	for i := range e.queued {
 		q := &e.queued[i]
-		*p.loop.answers.next(q.in.sink) = q.in.result(q.at, refusal)
-		p.relay.intake.release(q.resident, charge(q.in.packet(q.at)))
+		*p.loop.results.next(q.in.sink) = q.in.refusedResult(q.at, refusal)
+		p.relay.intake.release(q.repo, chargedBytes(q.in.packet(q.at)))
 	}
-	p.relay.metrics.refused(refusal, len(e.queued))
-	p.loop.answers.flush()
-	e.letFramesGo()
+	p.relay.metrics.countRefusals(refusal, len(e.queued))
+	p.loop.results.flush()
+	e.releaseFrames()
 }
 
-// drain refuses what is new from now on.
-func (p *Partition) drain() {
+// beginDrain refuses what is new from now on.
+func (p *Partition) beginDrain() {
 	p.mu.Lock()
 	p.draining = true
 	p.mu.Unlock()
-	p.signal()
+	p.wakeLoop()
 }
 
-// tellDrained closes drained, once.
-func (p *Partition) tellDrained() {
+// signalDrained closes drained, once.
+func (p *Partition) signalDrained() {
 	p.mu.Lock()
 	empty := p.draining && p.loop.inFlight == nil && p.pendingLocked() == 0
 	p.mu.Unlock()
@@ -119,11 +119,11 @@ func (p *Partition) tellDrained() {
 // quitLoop answers all who still wait. What the engine says of the entry in
 // flight, if it ever does, comes too late.
 func (p *Partition) quitLoop() {
-	p.cease(refuse.Stopping)
-	p.answer()
+	p.endTerm(refuse.Stopping)
+	p.answerFinishedEntry()
 	if e := p.loop.inFlight; e != nil {
 		p.loop.inFlight = nil
 		e.answerCommands(refuse.Unknown)
-		p.deliver(e, intake.Unknown, nil)
+		p.answerPackets(e, intake.Unknown, nil)
 	}
 }

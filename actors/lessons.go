@@ -2,10 +2,10 @@ package actors
 
 import "time"
 
-// teach has the partitions learn which ids the state knows from before this process, so that one
+// runIDLoader has the partitions learn which ids the state knows from before this process, so that one
 // that comes need not be looked up there: one partition after the other, two thirds of the time at
 // most. Until it is through, each new id costs a read for each bucket of the window.
-func (r *Relay) teach() {
+func (r *Relay) runIDLoader() {
 	defer r.loops.Done()
 	for {
 		begin, ids := time.Now(), 0
@@ -18,15 +18,15 @@ func (r *Relay) teach() {
 		select {
 		case <-r.stopping:
 			return
-		case <-r.untaught:
+		case <-r.idLoadWanted:
 		}
 	}
 }
 
-// teachSoon is called when a partition's machine was made anew.
-func (r *Relay) teachSoon() {
+// requestIDLoad is called when a partition's machine was made anew.
+func (r *Relay) requestIDLoad() {
 	select {
-	case r.untaught <- struct{}{}:
+	case r.idLoadWanted <- struct{}{}:
 	default:
 	}
 }

@@ -112,12 +112,12 @@ func TestPassivationLosesNothing(t *testing.T) {
 		})
 	}
 	senders.Wait()
-	if n := h.relay.gone.Load(); n <= repos-4 {
+	if n := h.relay.removedActors.Load(); n <= repos-4 {
 		t.Errorf("%d of %d repositories were passivated", n, repos)
 	}
 	actorstest.Await(t, "the limit of live actors", func() bool {
 		h.relay.passivateOldest()
-		return h.relay.active.Load() <= 4
+		return h.relay.activeActors.Load() <= 4
 	})
 }
 
@@ -126,7 +126,7 @@ func TestIncarnationsHaveNamesOfTheirOwn(t *testing.T) {
 	h := newHarness(t, nil)
 	h.publish(actorstest.PlainPacket("r", "1"))
 	first := h.resident("r")
-	first.askToGo()
+	first.requestPassivation()
 	select {
 	case <-first.done:
 	case <-time.After(actorstest.Patience):
@@ -156,7 +156,7 @@ func TestLeadershipLost(t *testing.T) {
 	h.offer(sink, 0, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
 	actorstest.Await(t, "the proposal", func() bool { return h.proposer.Unapplied(g) == 1 })
 	h.offer(sink, 1, actorstest.PositionedPacket("r", "p", 1, 2, "y")) // gathers behind it
-	actorstest.Await(t, "the second packet", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
+	actorstest.Await(t, "the second packet", func() bool { return h.partition("r").queuedPackets(h.resident("r")) == 1 })
 	h.proposer.Resign(g)
 	if a := sink.await(0); a.code() != refuse.CodeUnknown || a.refusal.RetryAfter <= 0 {
 		t.Errorf("in the log: %+v", a)

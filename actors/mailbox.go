@@ -22,32 +22,32 @@ var (
 // TryPost and never through the actor system; what is in hand counts against the
 // limit too, until it was handled or panicked. All methods may be called at once.
 type Mailbox struct {
-	mu         sync.Mutex
-	system     queue[any]
-	control    queue[any] // beside the limit, and before the work
-	work       queue[parcel]
-	packets    int // queued and in hand
-	bytes      int
-	maxPackets int
-	maxBytes   int
-	running    bool
-	suspended  bool
-	closed     bool
-	visits     int // of those who found the actor: each posts, or leaves
+	mu              sync.Mutex
+	system          queue[any]
+	control         queue[any] // beside the limit, and before the work
+	work            queue[sizedMessage]
+	packets         int // queued and in hand
+	bytes           int
+	maxPackets      int
+	maxBytes        int
+	running         bool
+	suspended       bool
+	closed          bool
+	finishedLookups int // of those who found the actor: each posts, or leaves
 
 	invoker    actor.MessageInvoker
 	dispatcher actor.Dispatcher
-	process    func()
-	home       *incarnation // what it lies in, nil if in nothing
+	runFunc    func()
+	memory     *actorMemory // what it lies in, nil if in nothing
 
-	// room is for the first messages of each kind: most mailboxes never have more.
-	room struct {
+	// inline is for the first messages of each kind: most mailboxes never have more.
+	inline struct {
 		control [2]any
-		work    [2]parcel
+		work    [2]sizedMessage
 	}
 }
 
-type parcel struct {
+type sizedMessage struct {
 	message any
 	packets int
 	bytes   int
@@ -62,8 +62,8 @@ func NewMailbox(maxPackets, maxBytes int) *Mailbox {
 
 func (m *Mailbox) init(maxPackets, maxBytes int) {
 	m.maxPackets, m.maxBytes = maxPackets, maxBytes
-	m.process = m.run // once, so that scheduling does not allocate
-	m.control.items, m.work.items = m.room.control[:0], m.room.work[:0]
+	m.runFunc = m.run // once, so that scheduling does not allocate
+	m.control.items, m.work.items = m.inline.control[:0], m.inline.work[:0]
 }
 
 // TryPost queues a message of so many packets and bytes, or answers
@@ -78,18 +78,18 @@ func (m *Mailbox) TryPost(message any, packets, bytes int) error {
 		m.mu.Unlock()
 		return ErrMailboxFull
 	}
-	m.work.push(parcel{message, packets, bytes})
+	m.work.push(sizedMessage{message, packets, bytes})
 	m.packets += packets
 	m.bytes += bytes
-	m.visits++
+	m.finishedLookups++
 	m.wakeLocked()
 	return nil
 }
 
-// leave is for who found the actor and does not post to it, and is through with it.
-func (m *Mailbox) leave() {
+// skipPost is for who found the actor and does not post to it, and is through with it.
+func (m *Mailbox) skipPost() {
 	m.mu.Lock()
-	m.visits++
+	m.finishedLookups++
 	m.mu.Unlock()
 }
 
@@ -135,11 +135,11 @@ func (m *Mailbox) wakeLocked() {
 }
 
 func (m *Mailbox) schedule() {
-	if d, ours := m.dispatcher.(*dispatcher); ours {
-		d.schedule(task{run: m.process, of: m.home})
+	if d, ours := m.dispatcher.(*actorDispatcher); ours {
+		d.enqueue(actorTask{run: m.runFunc, memory: m.memory})
 		return
 	}
-	m.dispatcher.Schedule(m.process)
+	m.dispatcher.Schedule(m.runFunc)
 }
 
 // CloseIfIdle closes the mailbox if nothing is queued or in hand; nothing that
@@ -162,19 +162,19 @@ func (m *Mailbox) idleLocked() bool {
 	return !m.closed && m.packets == 0 && m.work.len() == 0 && m.control.len() == 0
 }
 
-// closeAfter is CloseIfIdle if so many found the actor, and all have posted or left: then nobody will meet
+// closeForReuse is CloseIfIdle if so many found the actor, and all have posted or left: then nobody will meet
 // the closed mailbox, and it may be opened again for something else.
-func (m *Mailbox) closeAfter(found int) bool {
+func (m *Mailbox) closeForReuse(found int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.visits == found && m.closeIdleLocked()
+	return m.finishedLookups == found && m.closeIdleLocked()
 }
 
 // reopen begins anew after closeAfter.
 func (m *Mailbox) reopen() {
 	m.mu.Lock()
-	m.closed, m.visits = false, 0
-	m.control.items, m.work.items = m.room.control[:0], m.room.work[:0] // they may have grown
+	m.closed, m.finishedLookups = false, 0
+	m.control.items, m.work.items = m.inline.control[:0], m.inline.work[:0] // they may have grown
 	m.mu.Unlock()
 }
 
@@ -233,17 +233,17 @@ func (m *Mailbox) UserMessageCount() int {
 	return m.work.len() + m.control.len()
 }
 
-// expect has fetched from memory what a turn needs of the library's, and lies elsewhere.
-func (m *Mailbox) expect() { prefetch.Held(&m.invoker) }
+// prefetchInvoker has fetched from memory what a turn needs of the library's, and lies elsewhere.
+func (m *Mailbox) prefetchInvoker() { prefetch.Held(&m.invoker) }
 
 func (m *Mailbox) run() {
-	for m.turn() { //nolint:revive // the turn is the body
+	for m.runUntilPanic() { //nolint:revive // the turn is the body
 	}
 }
 
-// turn handles messages until none is left. It answers true if a message
+// runUntilPanic handles messages until none is left. It answers true if a message
 // panicked: the supervisor was told, and has left system messages behind.
-func (m *Mailbox) turn() (again bool) {
+func (m *Mailbox) runUntilPanic() (again bool) {
 	var message any
 	defer func() {
 		if reason := recover(); reason != nil {
@@ -256,46 +256,46 @@ func (m *Mailbox) turn() (again bool) {
 			m.schedule() // behind the others; it counts as running until then
 			return false
 		}
-		kind, p := m.take()
+		kind, p := m.nextMessage()
 		message = p.message
 		switch kind {
-		case takeNothing:
+		case noMessage:
 			return false
-		case takeSystem:
+		case systemMessage:
 			m.handleSystem(p.message)
-		case takeControl:
+		case controlMessage:
 			m.invoker.InvokeUserMessage(p.message)
-		case takeWork:
+		case workMessage:
 			m.handleWork(p)
 		}
 	}
 }
 
-type takeKind uint8
+type messageKind uint8
 
 const (
-	takeNothing takeKind = iota
-	takeSystem
-	takeControl
-	takeWork
+	noMessage messageKind = iota
+	systemMessage
+	controlMessage
+	workMessage
 )
 
-// take removes the next message. With none, the actor is marked as not running
+// nextMessage removes the next message. With none, the actor is marked as not running
 // under the same lock, so that who posts next wakes it.
-func (m *Mailbox) take() (takeKind, parcel) {
+func (m *Mailbox) nextMessage() (messageKind, sizedMessage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
 	case m.system.len() > 0:
-		return takeSystem, parcel{message: m.system.pop()}
+		return systemMessage, sizedMessage{message: m.system.pop()}
 	case m.suspended:
 	case m.control.len() > 0:
-		return takeControl, parcel{message: m.control.pop()}
+		return controlMessage, sizedMessage{message: m.control.pop()}
 	case m.work.len() > 0:
-		return takeWork, m.work.pop()
+		return workMessage, m.work.pop()
 	}
 	m.running = false
-	return takeNothing, parcel{}
+	return noMessage, sizedMessage{}
 }
 
 func (m *Mailbox) handleSystem(message any) {
@@ -316,7 +316,7 @@ func (m *Mailbox) setSuspended(v bool) {
 }
 
 // handleWork gives the slot back in a defer: a message that panics must not keep it.
-func (m *Mailbox) handleWork(p parcel) {
+func (m *Mailbox) handleWork(p sizedMessage) {
 	defer func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()

@@ -23,7 +23,7 @@ func TestMailboxRefusesWhatDoesNotFitWhole(t *testing.T) {
 		{"behind one that is over the limit itself", []post{{1, 1000, nil}, {1, 0, ErrMailboxFull}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			box, _ := newManual(10, 100)
+			box, _ := newManualDispatcher(10, 100)
 			for i, p := range c.posts {
 				if err := box.TryPost(i, p.packets, p.bytes); !errors.Is(err, p.want) {
 					t.Fatalf("post %d: got %v, want %v", i, err, p.want)
@@ -34,7 +34,7 @@ func TestMailboxRefusesWhatDoesNotFitWhole(t *testing.T) {
 }
 
 func TestMailboxOrder(t *testing.T) {
-	box, m := newManual(1, 1)
+	box, m := newManualDispatcher(1, 1)
 	_ = box.TryPost("work", 1, 1)
 	box.PostControl("control 1")
 	box.PostControl("control 2")
@@ -47,7 +47,7 @@ func TestMailboxOrder(t *testing.T) {
 
 // A lazy message costs no turn of its own; an urgent one does.
 func TestMailboxLazyMessages(t *testing.T) {
-	box, m := newManual(10, 100)
+	box, m := newManualDispatcher(10, 100)
 	var urgent atomic.Int32
 	box.PostLazy("lazy", &urgent)
 	if len(m.scheduled) != 0 {
@@ -67,7 +67,7 @@ func TestMailboxLazyMessages(t *testing.T) {
 
 // An actor with much to do lets others have a turn after its throughput.
 func TestMailboxYields(t *testing.T) {
-	box, m := newManual(100, 100)
+	box, m := newManualDispatcher(100, 100)
 	for i := range 10 {
 		_ = box.TryPost(i, 1, 1)
 	}
@@ -85,7 +85,7 @@ func TestMailboxYields(t *testing.T) {
 // A mailbox that was closed takes no work, but the system still reaches its actor:
 // it has to hear that it must stop.
 func TestClosedMailboxHearsTheSystem(t *testing.T) {
-	box, m := newManual(10, 100)
+	box, m := newManualDispatcher(10, 100)
 	_ = box.TryPost("work", 4, 40)
 	box.PostControl("control")
 	if left := box.Close(); !slices.Equal(left, []any{"work"}) {
@@ -114,7 +114,7 @@ func TestCloseIfIdle(t *testing.T) {
 		{"it is closed", func(box *Mailbox) { box.Close() }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			box, m := newManual(10, 100)
+			box, m := newManualDispatcher(10, 100)
 			got := false
 			m.handle = func(x any) {
 				if x == "ask" {
@@ -129,7 +129,7 @@ func TestCloseIfIdle(t *testing.T) {
 			}
 		})
 	}
-	box, m := newManual(10, 100)
+	box, m := newManualDispatcher(10, 100)
 	m.handle = func(any) {
 		if box.CloseIfIdle() {
 			t.Error("closed with work in hand")

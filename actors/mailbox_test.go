@@ -9,9 +9,9 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// manual is a dispatcher that runs actors when the test says so, and an invoker
+// manualDispatcher is a dispatcher that runs actors when the test says so, and an invoker
 // that keeps what it is given.
-type manual struct {
+type manualDispatcher struct {
 	mu        sync.Mutex
 	scheduled []func()
 	handled   []any
@@ -19,15 +19,15 @@ type manual struct {
 	handle    func(message any)
 }
 
-func (m *manual) Schedule(f func()) {
+func (m *manualDispatcher) Schedule(f func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.scheduled = append(m.scheduled, f)
 }
 
-func (m *manual) Throughput() int { return 4 }
+func (m *manualDispatcher) Throughput() int { return 4 }
 
-func (m *manual) run() {
+func (m *manualDispatcher) run() {
 	for {
 		m.mu.Lock()
 		if len(m.scheduled) == 0 {
@@ -41,19 +41,21 @@ func (m *manual) run() {
 	}
 }
 
-func (m *manual) InvokeSystemMessage(x any) { m.handled = append(m.handled, x) }
+func (m *manualDispatcher) InvokeSystemMessage(x any) { m.handled = append(m.handled, x) }
 
-func (m *manual) InvokeUserMessage(x any) {
+func (m *manualDispatcher) InvokeUserMessage(x any) {
 	m.handled = append(m.handled, x)
 	if m.handle != nil {
 		m.handle(x)
 	}
 }
 
-func (m *manual) EscalateFailure(_, message any) { m.escalated = append(m.escalated, message) }
+func (m *manualDispatcher) EscalateFailure(_, message any) {
+	m.escalated = append(m.escalated, message)
+}
 
-func newManual(packets, bytes int) (*Mailbox, *manual) {
-	box, m := NewMailbox(packets, bytes), &manual{}
+func newManualDispatcher(packets, bytes int) (*Mailbox, *manualDispatcher) {
+	box, m := NewMailbox(packets, bytes), &manualDispatcher{}
 	box.RegisterHandlers(m, m)
 	return box, m
 }
@@ -61,7 +63,7 @@ func newManual(packets, bytes int) (*Mailbox, *manual) {
 // The limit counts packets and bytes, queued and in hand; an empty mailbox takes
 // any one message.
 func TestMailboxLimits(t *testing.T) {
-	box, m := newManual(4, 100)
+	box, m := newManualDispatcher(4, 100)
 	for i, step := range []struct {
 		packets, bytes int
 		want           error
@@ -95,7 +97,7 @@ func TestMailboxLimits(t *testing.T) {
 
 // Control messages pass beside a full mailbox, and before its work.
 func TestMailboxControlPasses(t *testing.T) {
-	box, m := newManual(1, 10)
+	box, m := newManualDispatcher(1, 10)
 	if err := box.TryPost("work", 1, 10); err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +112,7 @@ func TestMailboxControlPasses(t *testing.T) {
 
 // A message that panics gives its slot back, and the next one is handled.
 func TestMailboxPanicGivesTheSlotBack(t *testing.T) {
-	box, m := newManual(2, 100)
+	box, m := newManualDispatcher(2, 100)
 	m.handle = func(x any) {
 		if x == "bad" {
 			panic("boom")
@@ -132,7 +134,7 @@ func TestMailboxPanicGivesTheSlotBack(t *testing.T) {
 
 // While an actor is suspended only the system reaches it; nothing is lost.
 func TestMailboxSuspends(t *testing.T) {
-	box, m := newManual(10, 1000)
+	box, m := newManualDispatcher(10, 1000)
 	box.PostSystemMessage(&actor.SuspendMailbox{})
 	if err := box.TryPost("work", 1, 1); err != nil {
 		t.Fatal(err)
@@ -150,7 +152,7 @@ func TestMailboxSuspends(t *testing.T) {
 
 // Closing hands back what was not handled, and then takes nothing.
 func TestMailboxClose(t *testing.T) {
-	box, m := newManual(10, 1000)
+	box, m := newManualDispatcher(10, 1000)
 	for i := range 3 {
 		if err := box.TryPost(i, 1, 1); err != nil {
 			t.Fatal(err)
@@ -177,8 +179,8 @@ func TestMailboxCloseIfIdleRace(t *testing.T) {
 	for range 200 {
 		var handled atomic.Int64
 		box := NewMailbox(1000, 1<<20)
-		d := newDispatcher()
-		box.RegisterHandlers(counting{&handled}, d)
+		d := newActorDispatcher()
+		box.RegisterHandlers(countingInvoker{&handled}, d)
 		var admitted atomic.Int64
 		var senders sync.WaitGroup
 		for range 4 {
@@ -200,8 +202,8 @@ func TestMailboxCloseIfIdleRace(t *testing.T) {
 	}
 }
 
-type counting struct{ n *atomic.Int64 }
+type countingInvoker struct{ n *atomic.Int64 }
 
-func (c counting) InvokeSystemMessage(any)  {}
-func (c counting) InvokeUserMessage(any)    { c.n.Add(1) }
-func (c counting) EscalateFailure(_, _ any) {}
+func (c countingInvoker) InvokeSystemMessage(any)  {}
+func (c countingInvoker) InvokeUserMessage(any)    { c.n.Add(1) }
+func (c countingInvoker) EscalateFailure(_, _ any) {}

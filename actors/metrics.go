@@ -8,21 +8,21 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// metrics are what the publish side and the partitions count. No label ever
+// relayMetrics are what the publish side and the partitions count. No label ever
 // carries a repository.
-type metrics struct {
+type relayMetrics struct {
 	batchPackets    prometheus.Histogram
 	publishDuration *metric.Durations
 	refusals        *prometheus.CounterVec
-	byReason        map[string]*reasonCount
+	byReason        map[string]*reasonCounter
 	deduplicated    prometheus.Counter
 	restarts        prometheus.Counter
-	dead            *prometheus.CounterVec
-	kinds           *kinds
+	deadLetters     *prometheus.CounterVec
+	kinds           *kindCounters
 }
 
-func newMetrics() *metrics {
-	m := &metrics{
+func newRelayMetrics() *relayMetrics {
+	m := &relayMetrics{
 		batchPackets: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "waystation_batch_packets", Help: "Packets in a proposed entry.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 13),
@@ -31,15 +31,15 @@ func newMetrics() *metrics {
 		refusals: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "waystation_refusals_total", Help: "Packets and requests that were refused, by reason.",
 		}, []string{"reason"}),
-		byReason: make(map[string]*reasonCount),
-		kinds:    newKinds(),
+		byReason: make(map[string]*reasonCounter),
+		kinds:    newKindCounters(),
 		deduplicated: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "waystation_deduplicated_total", Help: "Packets that were sent again and got their first receipt.",
 		}),
 		restarts: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "waystation_actor_restarts_total", Help: "Restarts of repository actors that failed.",
 		}),
-		dead: prometheus.NewCounterVec(prometheus.CounterOpts{
+		deadLetters: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "waystation_dead_letters_total", Help: "Packets that became dead letters, by group and reason.",
 		}, []string{"group", "reason"}),
 	}
@@ -49,26 +49,26 @@ func newMetrics() *metrics {
 		refuse.ReasonStopping, refuse.ReasonInternal, refuse.ReasonDisk, refuse.ReasonSnapshot, refuse.ReasonCommands, refuse.ReasonCallers,
 		refuse.ReasonHTTPMemory, refuse.ReasonGRPCMemory, refuse.ReasonAnswerMemory, refuse.ReasonForwarding,
 	} {
-		m.byReason[reason] = &reasonCount{metric: m.refusals.WithLabelValues(reason)}
+		m.byReason[reason] = &reasonCounter{metric: m.refusals.WithLabelValues(reason)}
 	}
 	return m
 }
 
-// register registers all collectors, or none.
-func (r *Relay) register(reg prometheus.Registerer) error {
+// registerMetrics registers all collectors, or none.
+func (r *Relay) registerMetrics(reg prometheus.Registerer) error {
 	gauge := func(name, help string, value func() float64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
 	}
 	collectors := []prometheus.Collector{
 		r.metrics.batchPackets, r.metrics.publishDuration, r.metrics.refusals, r.metrics.deduplicated,
 		r.metrics.restarts,
-		deadCollector{r.metrics.dead, r},
+		deadLetterCollector{r.metrics.deadLetters, r},
 		r.metrics.kinds,
 		gauge("waystation_intake_bytes", "Bytes that were taken in and are not proposed yet.", func() float64 {
 			return float64(r.intake.used())
 		}),
 		gauge("waystation_actors_active", "Active repository actors.", func() float64 {
-			return float64(r.active.Load())
+			return float64(r.activeActors.Load())
 		}),
 		gauge("waystation_actors_parked", "Repositories whose actor kept failing and is stopped.", func() float64 {
 			return float64(len(r.ParkedRepositories()))
@@ -87,9 +87,9 @@ func (r *Relay) register(reg prometheus.Registerer) error {
 	return nil
 }
 
-// depths is Depths, and while there is no group, nothing in a nameless one: a sum over all groups is 0 then, and
+// depthsForMetrics is Depths, and while there is no group, nothing in a nameless one: a sum over all groups is 0 then, and
 // not unknown.
-func (r *Relay) depths() map[string][repository.Ranks]uint64 {
+func (r *Relay) depthsForMetrics() map[string][repository.Ranks]uint64 {
 	all := r.Depths()
 	metric.AddZeros(all, r.cfg.Groups)
 	if len(all) == 0 {
@@ -98,16 +98,16 @@ func (r *Relay) depths() map[string][repository.Ranks]uint64 {
 	return all
 }
 
-// deadCollector has each group's dead letters by all reasons, none of them too: who watches for the first one needs
+// deadLetterCollector has each group's dead letters by all reasons, none of them too: who watches for the first one needs
 // the series before.
-type deadCollector struct {
+type deadLetterCollector struct {
 	*prometheus.CounterVec
 	relay *Relay
 }
 
-func (c deadCollector) Collect(ch chan<- prometheus.Metric) {
+func (c deadLetterCollector) Collect(ch chan<- prometheus.Metric) {
 	c.DeletePartialMatch(prometheus.Labels{"group": ""})
-	for group := range c.relay.depths() {
+	for group := range c.relay.depthsForMetrics() {
 		for reason := repository.ReasonAttempts; reason <= repository.ReasonParked; reason++ {
 			c.WithLabelValues(group, reason.String())
 		}
@@ -125,7 +125,7 @@ type depthCollector struct {
 func (c *depthCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.depth }
 
 func (c *depthCollector) Collect(ch chan<- prometheus.Metric) {
-	for group, waiting := range c.relay.depths() {
+	for group, waiting := range c.relay.depthsForMetrics() {
 		for rank, n := range waiting {
 			ch <- prometheus.MustNewConstMetric(c.depth, prometheus.GaugeValue, float64(n),
 				group, repository.Rank(rank).String())

@@ -16,37 +16,37 @@ import (
 // Offer validates the packets itself. It does not block but for the microseconds
 // in which a passivated actor makes room for its next incarnation.
 func (r *Relay) Offer(f *Frame, sink Sink) {
-	in := r.newInbound(f, sink)
-	defer in.drop(1)
-	in.group(&r.cfg.Limits, r.cfg.HashSeed)
-	defer func() { r.give(sink, in.results) }()
+	in := r.newInboundFrame(f, sink)
+	defer in.unref(1)
+	in.groupByRepo(&r.cfg.Limits, r.cfg.HashSeed)
+	defer func() { r.sendResults(sink, in.results) }()
 	if r.draining.Load() {
-		for i := range in.offers {
-			in.refuseRest(in.offers[i].head, refuse.Stopping)
+		for i := range in.batches {
+			in.refuseChain(in.batches[i].head, refuse.Stopping)
 		}
 		return
 	}
-	if len(in.offers) == 0 {
+	if len(in.batches) == 0 {
 		return
 	}
-	in.locate()
+	in.findActors()
 	r.intake.reserve(in)
-	for i := range in.offers {
-		switch o := &in.offers[i]; {
+	for i := range in.batches {
+		switch o := &in.batches[i]; {
 		case o.count > 0:
 			in.post(o)
-		case o.resident != nil: // it had no room
-			o.resident.mailbox.leave()
+		case o.repo != nil: // it had no room
+			o.repo.mailbox.skipPost()
 		}
 	}
 }
 
-// give counts and hands out answers of one frame.
-func (r *Relay) give(sink Sink, rs []PublishResult) {
+// sendResults counts and hands out answers of one frame.
+func (r *Relay) sendResults(sink Sink, rs []PublishResult) {
 	if len(rs) == 0 {
 		return
 	}
-	refused := refusalCount{metrics: r.metrics}
+	refused := refusalCounter{metrics: r.metrics}
 	duplicates := 0
 	for i := range rs {
 		if rs[i].Refusal != nil {
@@ -62,35 +62,35 @@ func (r *Relay) give(sink Sink, rs []PublishResult) {
 	sink.Results(rs)
 }
 
-// locate finds the residents. An offer that has none is refused and emptied.
-func (in *inbound) locate() {
+// findActors finds the residents. An offer that has none is refused and emptied.
+func (in *inboundFrame) findActors() {
 	r := in.relay
-	for i := range in.offers {
-		o := &in.offers[i]
-		p := r.partitions[rangeOf(o.hash, len(r.partitions))]
-		x, refusal := p.actors.find(o.hash, in.packet(o.head).Repo)
+	for i := range in.batches {
+		o := &in.batches[i]
+		p := r.partitions[partitionOfHash(o.hash, len(r.partitions))]
+		x, refusal := p.registry.find(o.hash, in.packet(o.head).Repo)
 		if refusal != nil {
-			in.refuseRest(o.head, refusal)
+			in.refuseChain(o.head, refusal)
 			o.count, o.bytes = 0, 0
 			continue
 		}
-		o.resident = x
+		o.repo = x
 		prefetch.Object(x) // for post
 	}
 }
 
-// refuseRest answers the packets of a chain from at on.
-func (in *inbound) refuseRest(at int32, refusal *refuse.Refusal) {
-	for ; at != end; at = in.next[at] {
-		in.results = append(in.results, in.result(at, refusal))
+// refuseChain answers the packets of a chain from at on.
+func (in *inboundFrame) refuseChain(at int32, refusal *refuse.Refusal) {
+	for ; at != endOfChain; at = in.next[at] {
+		in.results = append(in.results, in.refusedResult(at, refusal))
 	}
 }
 
 // post hands an offer to its actor. From a successful TryPost on it is the
 // actor's.
-func (in *inbound) post(o *offer) {
-	r, x := in.relay, o.resident
-	x.used.Store(int64(in.arrived))
+func (in *inboundFrame) post(o *repoBatch) {
+	r, x := in.relay, o.repo
+	x.usedAt.Store(int64(in.arrived))
 	in.refs.Add(int32(o.count) + 1)
 	for {
 		err := x.mailbox.TryPost(o, o.count, o.bytes)
@@ -102,41 +102,41 @@ func (in *inbound) post(o *offer) {
 			// Its actor is going. There is no next one before it is gone, or two would answer
 			// for one repository.
 			<-x.done
-			next, why := x.partition.actors.find(o.hash, x.repo)
+			next, why := x.partition.registry.find(o.hash, x.name)
 			if why == nil {
 				r.intake.move(x, next, o.bytes)
-				o.resident, x = next, next
+				o.repo, x = next, next
 				continue
 			}
 			refusal = why
 		} else {
-			refusal = refusedMailbox.ForRepository(x.repo, r.retryDrained(x))
+			refusal = refusedMailboxFull.ForRepository(x.name, r.drainRetryDelay(x))
 		}
-		in.refuseRest(o.head, refusal)
+		in.refuseChain(o.head, refusal)
 		r.intake.release(x, o.bytes)
-		x.mailbox.leave()
+		x.mailbox.skipPost()
 		in.refs.Add(int32(-o.count - 1)) // Offer itself holds one
 		return
 	}
 }
 
 // refuse answers the packets of an offer that was admitted and is not handled.
-func (o *offer) refuse(refusal *refuse.Refusal) {
-	in, x := o.in, o.resident
+func (o *repoBatch) refuse(refusal *refuse.Refusal) {
+	in, x := o.in, o.repo
 	rs := make([]PublishResult, 0, o.count)
-	for at := o.head; at != end; at = in.next[at] {
-		rs = append(rs, in.result(at, refusal))
+	for at := o.head; at != endOfChain; at = in.next[at] {
+		rs = append(rs, in.refusedResult(at, refusal))
 	}
-	in.relay.give(in.sink, rs)
+	in.relay.sendResults(in.sink, rs)
 	in.relay.intake.release(x, o.bytes)
-	in.drop(o.count + 1)
+	in.unref(o.count + 1)
 }
 
 // intakeBudget is the node's intake.Budget with its lock.
 type intakeBudget struct {
-	mu     sync.Mutex
-	budget intake.Budget
-	bytes  atomic.Int64 // that were ever drained
+	mu           sync.Mutex
+	budget       intake.Budget
+	drainedBytes atomic.Int64 // that were ever drained
 }
 
 func (b *intakeBudget) init(limit int) { b.budget = intake.NewBudget(limit) }
@@ -149,65 +149,65 @@ func (b *intakeBudget) used() int {
 
 // reserve charges a frame's offers, under one lock. An offer that has no room as a
 // whole keeps the packets in front that have; the others are refused.
-func (b *intakeBudget) reserve(in *inbound) {
+func (b *intakeBudget) reserve(in *inboundFrame) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for i := range in.offers {
-		o := &in.offers[i]
-		if o.count == 0 || b.budget.ReserveAll(&o.resident.holding, o.bytes) {
+	for i := range in.batches {
+		o := &in.batches[i]
+		if o.count == 0 || b.budget.ReserveAll(&o.repo.budgetShare, o.bytes) {
 			continue
 		}
-		b.reserveSome(in, o)
+		b.reservePrefix(in, o)
 	}
 }
 
-func (b *intakeBudget) reserveSome(in *inbound, o *offer) {
-	count, bytes, last, at := 0, 0, int32(end), o.head
-	for at != end {
-		n := charge(in.packet(at))
-		if !b.budget.Reserve(&o.resident.holding, n) {
+func (b *intakeBudget) reservePrefix(in *inboundFrame, o *repoBatch) {
+	count, bytes, last, at := 0, 0, int32(endOfChain), o.head
+	for at != endOfChain {
+		n := chargedBytes(in.packet(at))
+		if !b.budget.Reserve(&o.repo.budgetShare, n) {
 			break
 		}
 		count, bytes, last = count+1, bytes+n, at
 		at = in.next[at]
 	}
-	wait := b.budget.RetryAfter(&o.resident.holding, o.bytes-bytes, in.relay.now(), b.bytes.Load())
-	in.refuseRest(at, refusedBudget.ForRepository(o.resident.repo, wait))
+	wait := b.budget.RetryAfter(&o.repo.budgetShare, o.bytes-bytes, in.relay.now(), b.drainedBytes.Load())
+	in.refuseChain(at, refusedBudget.ForRepository(o.repo.name, wait))
 	o.count, o.bytes, o.tail = count, bytes, last
-	if last != end {
-		in.next[last] = end
+	if last != endOfChain {
+		in.next[last] = endOfChain
 	}
 }
 
-func (b *intakeBudget) release(r *resident, n int) {
+func (b *intakeBudget) release(r *activeRepo, n int) {
 	if n == 0 {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.budget.Release(&r.holding, n)
+	b.budget.Release(&r.budgetShare, n)
 }
 
-func (b *intakeBudget) releaseGroups(groups []sentGroup) {
+func (b *intakeBudget) releaseRepos(groups []repoSpan) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range groups {
-		b.budget.Release(&groups[i].resident.holding, groups[i].bytes)
+		b.budget.Release(&groups[i].repo.budgetShare, groups[i].bytes)
 	}
 }
 
 // move hands what one incarnation holds to the next. The bytes stay charged.
-func (b *intakeBudget) move(from, to *resident, n int) {
+func (b *intakeBudget) move(from, to *activeRepo, n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.budget.Move(&from.holding, &to.holding, n)
+	b.budget.Move(&from.budgetShare, &to.budgetShare, n)
 }
 
-func (b *intakeBudget) drained(n int) { b.bytes.Add(int64(n)) }
+func (b *intakeBudget) addDrained(n int) { b.drainedBytes.Add(int64(n)) }
 
-// retryDrained is when a resident's queue is likely to be half as long.
-func (r *Relay) retryDrained(x *resident) time.Duration {
+// drainRetryDelay is when a resident's queue is likely to be half as long.
+func (r *Relay) drainRetryDelay(x *activeRepo) time.Duration {
 	r.intake.mu.Lock()
 	defer r.intake.mu.Unlock()
-	return r.intake.budget.RetryDrained(&x.holding, r.now(), r.intake.bytes.Load())
+	return r.intake.budget.RetryDrained(&x.budgetShare, r.now(), r.intake.drainedBytes.Load())
 }

@@ -17,14 +17,14 @@ type Overload struct {
 	Message string
 }
 
-// reasonCount counts the refusals of one reason.
-type reasonCount struct {
+// reasonCounter counts the refusals of one reason.
+type reasonCounter struct {
 	metric    prometheus.Counter
 	overloads atomic.Uint64
 	latest    atomic.Pointer[refuse.Refusal] // set before overloads grows
 }
 
-func (m *metrics) refused(r *refuse.Refusal, n int) {
+func (m *relayMetrics) countRefusals(r *refuse.Refusal, n int) {
 	c, ok := m.byReason[r.Reason]
 	if !ok {
 		return
@@ -36,15 +36,15 @@ func (m *metrics) refused(r *refuse.Refusal, n int) {
 	}
 }
 
-// counted counts one refusal and returns it.
-func (m *metrics) counted(r *refuse.Refusal) *refuse.Refusal {
-	m.refused(r, 1)
+// countRefusal counts one refusal and returns it.
+func (m *relayMetrics) countRefusal(r *refuse.Refusal) *refuse.Refusal {
+	m.countRefusals(r, 1)
 	return r
 }
 
 // CountOverload counts n requests or packets that were refused before they reached the relay. It does not block.
 func (r *Relay) CountOverload(reason, message string, n int) {
-	r.metrics.refused(&refuse.Refusal{Code: refuse.CodeResourceExhausted, Message: message, Reason: reason}, n)
+	r.metrics.countRefusals(&refuse.Refusal{Code: refuse.CodeResourceExhausted, Message: message, Reason: reason}, n)
 }
 
 // Overloads lists the reasons for which there has been a lack of room, in no order.

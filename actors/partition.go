@@ -35,25 +35,25 @@ type Partition struct {
 	*applied.State
 	*maintenance.Spiller
 
-	id     repository.PartitionID
-	group  storage.GroupID
-	relay  *Relay
-	actors registry
+	id       repository.PartitionID
+	group    storage.GroupID
+	relay    *Relay
+	registry actorRegistry
 
-	held atomic.Pointer[func() *refuse.Refusal] // says why packets are refused
+	holdFunc atomic.Pointer[func() *refuse.Refusal] // says why packets are refused
 
-	term  atomic.Uint64 // the term that intake is open for, or 0; set under mu
-	waits atomic.Int64  // bytes of packets that waited when the last entry was filled
+	term         atomic.Uint64 // the term that intake is open for, or 0; set under mu
+	waitingBytes atomic.Int64  // bytes of packets that waited when the last entry was filled
 
-	mu      sync.Mutex // guards what follows
-	batcher intake.Batcher[packetRef]
-	settles queue[pendingSettle]
-	grants  queue[pendingGrant]
-	orders  queue[pendingOrder]
-	changes []leadership
-	waiting bool // the loop waits for something to propose
-	resting bool // the loop waits for its beat, for much, or for something urgent
-	patient bool // then settlements and grants are not urgent
+	mu                sync.Mutex // guards what follows
+	batcher           intake.Batcher[queuedPacket]
+	settles           queue[pendingSettle]
+	grants            queue[pendingGrant]
+	commands          queue[pendingCommand]
+	leadershipChanges []leadershipChange
+	idle              bool // the loop waits for something to propose
+	lingering         bool // the loop waits for its beat, for much, or for something urgent
+	commandsLinger    bool // then settlements and grants are not urgent
 	// draining refuses what is new, with refusedStopping; what waits is proposed.
 	draining bool
 
@@ -61,11 +61,11 @@ type Partition struct {
 	finished chan *entry
 	drained  chan struct{} // closed once nothing waits any more, when draining
 	quit     chan struct{}
-	loop     loopState
+	loop     partitionLoop
 }
 
-// leadership is a change of it, in the order in which the engine told.
-type leadership struct {
+// leadershipChange is a change of it, in the order in which the engine told.
+type leadershipChange struct {
 	term uint64
 	lead bool
 }
@@ -78,15 +78,15 @@ func newPartition(r *Relay, id repository.PartitionID, state *storage.State) (*P
 	}
 	var err error
 	p.State, err = applied.Open(id, state, applied.Config{
-		Machine: r.cfg.Machine, Log: r.proposer, Damaged: r.cfg.Damaged, Reloaded: r.teachSoon,
+		Machine: r.cfg.Machine, Log: r.proposer, Damaged: r.cfg.Damaged, Reloaded: r.requestIDLoad,
 		Leading: func() bool { return p.term.Load() != 0 },
-		Refused: func(why *refuse.Refusal) { r.metrics.refused(why, 1) },
+		Refused: func(why *refuse.Refusal) { r.metrics.countRefusals(why, 1) },
 	})
 	if err != nil {
 		return nil, err
 	}
 	p.group, p.Spiller = p.Group(), maintenance.NewSpiller(p.State)
-	p.actors.partition = p
+	p.registry.partition = p
 	p.loop.init(p)
 	return p, nil
 }
@@ -101,23 +101,23 @@ func (p *Partition) Leading() (term uint64, ok bool) {
 }
 
 // LeaderStart opens the intake, once what was left of an earlier term is answered.
-func (p *Partition) LeaderStart(term uint64) { p.change(leadership{term, true}) }
+func (p *Partition) LeaderStart(term uint64) { p.queueLeadershipChange(leadershipChange{term, true}) }
 
 // LeaderStop closes the intake at once. What waits is refused; what is in flight
 // is answered by its entry.
-func (p *Partition) LeaderStop(term uint64) { p.change(leadership{term, false}) }
+func (p *Partition) LeaderStop(term uint64) { p.queueLeadershipChange(leadershipChange{term, false}) }
 
-func (p *Partition) change(c leadership) {
+func (p *Partition) queueLeadershipChange(c leadershipChange) {
 	p.mu.Lock()
 	if !c.lead {
 		p.setTerm(0)
 	}
-	p.changes = append(p.changes, c)
+	p.leadershipChanges = append(p.leadershipChanges, c)
 	p.mu.Unlock()
 	if !c.lead {
 		p.EndWatches()
 	}
-	p.signal()
+	p.wakeLoop()
 }
 
 // setTerm opens the intake in a term, or closes it, and counts the partitions that this
@@ -125,26 +125,26 @@ func (p *Partition) change(c leadership) {
 func (p *Partition) setTerm(term uint64) {
 	old := p.term.Load()
 	if old == 0 && term != 0 {
-		p.relay.led.Add(1) // first: who sees the term finds it counted
+		p.relay.ledPartitions.Add(1) // first: who sees the term finds it counted
 	}
 	p.term.Store(term)
 	if old != 0 && term == 0 {
-		p.relay.led.Add(-1)
+		p.relay.ledPartitions.Add(-1)
 	}
 }
 
-func (p *Partition) signal() {
+func (p *Partition) wakeLoop() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
 	}
 }
 
-// maxPending bounds the commands that wait for an entry, of each kind. Credits
+// maxPendingCommands bounds the commands that wait for an entry, of each kind. Credits
 // bound them before; this is so that a fault there does not fill the memory.
-const maxPending = 1 << 16
+const maxPendingCommands = 1 << 16
 
-var refusedCommands = &refuse.Refusal{
+var refusedTooManyCommands = &refuse.Refusal{
 	Code: refuse.CodeResourceExhausted, RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonCommands,
 	Message: "the partition has too many commands waiting; try again",
 }
@@ -159,7 +159,7 @@ type pendingGrant struct {
 	done  func(*repository.GrantResult, error)
 }
 
-type pendingOrder struct {
+type pendingCommand struct {
 	add  func(*repository.EntryBuilder)
 	done func(*repository.Results, error)
 }
@@ -185,45 +185,45 @@ func (p *Partition) Grant(g *repository.Grant, done func(*repository.GrantResult
 // The results are those of the whole entry, valid during done only; add and done
 // are called from the partition's goroutine, or done from this call.
 func (p *Partition) Command(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
-	if refusal := enqueue(p, &p.orders, pendingOrder{add, done}, true); refusal != nil {
+	if refusal := enqueue(p, &p.commands, pendingCommand{add, done}, true); refusal != nil {
 		done(nil, refusal)
 	}
 }
 
 func enqueue[T any](p *Partition, q *queue[T], v T, urgent bool) *refuse.Refusal {
 	p.mu.Lock()
-	if refusal := p.closedLocked(); refusal != nil {
+	if refusal := p.closedRefusalLocked(); refusal != nil {
 		p.mu.Unlock()
 		return refusal
 	}
-	if q.len() >= maxPending {
+	if q.len() >= maxPendingCommands {
 		p.mu.Unlock()
-		return p.relay.metrics.counted(refusedCommands)
+		return p.relay.metrics.countRefusal(refusedTooManyCommands)
 	}
 	q.push(v)
-	p.notifyLocked(urgent || !p.patient)
+	p.notifyLocked(urgent || !p.commandsLinger)
 	return nil
 }
 
 // notifyLocked wakes the loop if it waits, or rests and should not, and unlocks.
 // With an entry in flight its completion will do.
 func (p *Partition) notifyLocked(urgent bool) {
-	notify := p.waiting || p.resting && (urgent || p.pendingLocked() >= manyPackets)
+	notify := p.idle || p.lingering && (urgent || p.pendingLocked() >= noLingerPackets)
 	if notify {
-		p.waiting, p.resting = false, false
+		p.idle, p.lingering = false, false
 	}
 	p.mu.Unlock()
 	if notify {
-		p.signal()
+		p.wakeLoop()
 	}
 }
 
 // pendingLocked counts what the next entries are to have.
 func (p *Partition) pendingLocked() int {
-	return p.settles.len() + p.grants.len() + p.orders.len() + p.batcher.Packets()
+	return p.settles.len() + p.grants.len() + p.commands.len() + p.batcher.Packets()
 }
 
-func (p *Partition) closedLocked() *refuse.Refusal {
+func (p *Partition) closedRefusalLocked() *refuse.Refusal {
 	switch {
 	case p.draining:
 		return refuse.Stopping
@@ -239,39 +239,39 @@ func (p *Partition) closedLocked() *refuse.Refusal {
 // receipts. why must be quick and may be called from any goroutine; nil ends it.
 func (p *Partition) Hold(why func() *refuse.Refusal) {
 	if why == nil {
-		p.held.Store(nil)
+		p.holdFunc.Store(nil)
 		return
 	}
-	p.held.Store(&why)
+	p.holdFunc.Store(&why)
 }
 
-func (p *Partition) holding() *refuse.Refusal {
-	if why := p.held.Load(); why != nil {
+func (p *Partition) holdRefusal() *refuse.Refusal {
+	if why := p.holdFunc.Load(); why != nil {
 		return (*why)()
 	}
 	return nil
 }
 
-// push queues packets of one repository, all or none.
-func (p *Partition) push(packets []packetRef) *refuse.Refusal {
-	if refusal := p.holding(); refusal != nil {
+// queuePackets queues packets of one repository, all or none.
+func (p *Partition) queuePackets(packets []queuedPacket) *refuse.Refusal {
+	if refusal := p.holdRefusal(); refusal != nil {
 		return refusal
 	}
 	p.mu.Lock()
-	if refusal := p.closedLocked(); refusal != nil {
+	if refusal := p.closedRefusalLocked(); refusal != nil {
 		p.mu.Unlock()
 		return refusal
 	}
 	for i := range packets {
 		q := &packets[i]
-		p.batcher.Push(&q.resident.flow, *q, charge(q.in.packet(q.at)))
+		p.batcher.Push(&q.repo.flow, *q, chargedBytes(q.in.packet(q.at)))
 	}
 	p.notifyLocked(false)
 	return nil
 }
 
-// queued is the number of the resident's packets that wait for an entry.
-func (p *Partition) queued(r *resident) int {
+// queuedPackets is the number of the resident's packets that wait for an entry.
+func (p *Partition) queuedPackets(r *activeRepo) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return r.flow.Len()
@@ -282,7 +282,7 @@ func (p *Partition) queued(r *resident) int {
 func (p *Partition) Barrier(done func(error)) {
 	p.relay.proposer.ReadIndex(p.group, func(_ uint64, err error) {
 		if err != nil {
-			done(p.relay.refusalOf(err))
+			done(p.relay.proposerRefusal(err))
 			return
 		}
 		done(nil)

@@ -17,14 +17,14 @@ import (
 )
 
 // order proposes what add adds and waits for it.
-func (h *harness) order(p *Partition, add func(*repository.EntryBuilder)) error {
+func (h *relayHarness) order(p *Partition, add func(*repository.EntryBuilder)) error {
 	done := make(chan error, 1)
 	p.Command(add, func(_ *repository.Results, err error) { done <- err })
 	return actorstest.Receive(h.t, done)
 }
 
 // group makes a group known to all partitions.
-func (h *harness) group(name string) repository.GroupConfig {
+func (h *relayHarness) group(name string) repository.GroupConfig {
 	h.t.Helper()
 	cfg := repository.DefaultGroupConfig(name)
 	cfg.ID, cfg.Start = 1, repository.StartLatest // nothing to index first
@@ -37,7 +37,7 @@ func (h *harness) group(name string) repository.GroupConfig {
 }
 
 // grant asks for a lease and copies what it got.
-func (h *harness) grant(p *Partition, g *repository.Grant) (repository.GrantResult, error) {
+func (h *relayHarness) grant(p *Partition, g *repository.Grant) (repository.GrantResult, error) {
 	type outcome struct {
 		res repository.GrantResult
 		err error
@@ -55,7 +55,7 @@ func (h *harness) grant(p *Partition, g *repository.Grant) (repository.GrantResu
 	return o.res, o.err
 }
 
-func (h *harness) settle(p *Partition, s *repository.Settle) (repository.SettleOutcome, error) {
+func (h *relayHarness) settle(p *Partition, s *repository.Settle) (repository.SettleOutcome, error) {
 	type outcome struct {
 		out repository.SettleOutcome
 		err error
@@ -140,7 +140,7 @@ func TestCommandsShareAnEntry(t *testing.T) {
 			settled <- o
 		})
 	h.offer(sink, 1, actorstest.PlainPacket("r", "behind"))
-	actorstest.Await(t, "the packet behind", func() bool { return p.queued(h.resident("r")) == 1 })
+	actorstest.Await(t, "the packet behind", func() bool { return p.queuedPackets(h.resident("r")) == 1 })
 	h.proposer.Hold(g, false)
 	if o := actorstest.Receive(t, settled); o.Code != repository.OK || !o.Ended {
 		t.Errorf("settled: %+v", o)
@@ -201,18 +201,18 @@ func TestManyCommandsGetThrough(t *testing.T) {
 	}
 }
 
-// listening keeps what a partition tells.
-type listening struct {
+// recordingListener keeps what a partition tells.
+type recordingListener struct {
 	mu    sync.Mutex
 	terms []string
 	lanes []repository.LaneEvent
 }
 
-func (l *listening) LeaderStarted(p *Partition, term uint64) { l.note(p, term, "leads") }
+func (l *recordingListener) LeaderStarted(p *Partition, term uint64) { l.note(p, term, "leads") }
 
-func (l *listening) LeaderStopped(p *Partition, term uint64) { l.note(p, term, "stops") }
+func (l *recordingListener) LeaderStopped(p *Partition, term uint64) { l.note(p, term, "stops") }
 
-func (l *listening) note(p *Partition, term uint64, what string) {
+func (l *recordingListener) note(p *Partition, term uint64, what string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if p.ID() == 0 {
@@ -220,21 +220,21 @@ func (l *listening) note(p *Partition, term uint64, what string) {
 	}
 }
 
-func (l *listening) Expect(*Partition, uint64, []Arrival, GrantFunc) {}
+func (l *recordingListener) Expect(*Partition, uint64, []Arrival, GrantFunc) {}
 
-func (l *listening) Lanes(_ *Partition, events []repository.LaneEvent) {
+func (l *recordingListener) Lanes(_ *Partition, events []repository.LaneEvent) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lanes = append(l.lanes, events...)
 }
 
-func (l *listening) seen(repo string) bool {
+func (l *recordingListener) seen(repo string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.ContainsFunc(l.lanes, func(e repository.LaneEvent) bool { return e.Repo == repo })
 }
 
-func (l *listening) history() string {
+func (l *recordingListener) history() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return fmt.Sprint(l.terms)
@@ -243,8 +243,8 @@ func (l *listening) history() string {
 // The listener is told of lanes that become runnable, and of each leadership's
 // end before the next one's start. Commands are taken in between only.
 func TestListenerIsTold(t *testing.T) {
-	l := &listening{}
-	h := startHarness(t, actorstest.NewState(), nil, func(*harness) PartitionListener { return l })
+	l := &recordingListener{}
+	h := startHarness(t, actorstest.NewState(), nil, func(*relayHarness) PartitionListener { return l })
 	h.group("g")
 	h.publish(actorstest.PlainPacket("r", "x"))
 	actorstest.Await(t, "the lane", func() bool { return l.seen("r") })
@@ -316,7 +316,7 @@ func TestRestartKnowsAll(t *testing.T) {
 	}
 	h.close()
 	stopped := h.proposer
-	h = startHarness(t, state, nil, func(next *harness) PartitionListener {
+	h = startHarness(t, state, nil, func(next *relayHarness) PartitionListener {
 		next.proposer.InheritLogs(stopped)
 		return nil
 	})
@@ -357,7 +357,7 @@ func TestStopDrains(t *testing.T) {
 	h.offer(sink, 0, actorstest.PlainPacket("r", "1"))
 	actorstest.Await(t, "the proposal", func() bool { return h.proposer.Unapplied(g) == 1 })
 	h.offer(sink, 1, actorstest.PlainPacket("r", "2"))
-	actorstest.Await(t, "the packet behind", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
+	actorstest.Await(t, "the packet behind", func() bool { return h.partition("r").queuedPackets(h.resident("r")) == 1 })
 	stopped := make(chan error, 2)
 	for range 2 {
 		go func() { stopped <- h.relay.Stop(context.Background()) }()
@@ -392,7 +392,7 @@ func TestStopOutOfTime(t *testing.T) {
 	h.offer(sink, 0, actorstest.PlainPacket("r", "1"))
 	actorstest.Await(t, "the proposal", func() bool { return h.proposer.Unapplied(g) == 1 })
 	h.offer(sink, 1, actorstest.PlainPacket("r", "2"))
-	actorstest.Await(t, "the packet behind", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
+	actorstest.Await(t, "the packet behind", func() bool { return h.partition("r").queuedPackets(h.resident("r")) == 1 })
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if err := h.relay.Stop(ctx); !errors.Is(err, context.Canceled) {
@@ -423,7 +423,7 @@ func TestRestartedActorIsNotSureOfProducers(t *testing.T) {
 	h.offer(sink, 1, actorstest.PlainPacket("r", "poison"))
 	sink.await(1)
 	h.offer(sink, 2, actorstest.PositionedPacket("r", "p", 1, 2, "y"))
-	actorstest.Await(t, "the second packet", func() bool { return h.partition("r").queued(h.resident("r")) == 1 })
+	actorstest.Await(t, "the second packet", func() bool { return h.partition("r").queuedPackets(h.resident("r")) == 1 })
 	h.proposer.Hold(g, false)
 	if a := sink.await(0); a.refusal != nil || a.seq != 1 {
 		t.Errorf("the first: %+v", a)
@@ -447,7 +447,7 @@ func TestAttachedAreAnsweredAtAPanic(t *testing.T) {
 	sink := newSink(t)
 	id := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "i"})
 	h.offer(sink, 0, id, id)
-	actorstest.Await(t, "the resend", func() bool { return h.resident("r").attached.Load() == 1 })
+	actorstest.Await(t, "the resend", func() bool { return h.resident("r").waitingResends.Load() == 1 })
 	h.offer(sink, 2, actorstest.PlainPacket("r", "poison"))
 	if a := sink.await(1); a.code() != refuse.CodeUnavailable || !a.refusal.Retriable() {
 		t.Errorf("the resend: %+v", a)

@@ -21,8 +21,8 @@ func (s *countingSink) Results(rs []PublishResult) {
 
 // However many streams an entry answers, each gets its results in one call.
 func TestAnswersGoInOneCall(t *testing.T) {
-	for _, n := range []int{1, fewSinks - 1, fewSinks, fewSinks + 1, 5 * fewSinks} {
-		var a answers
+	for _, n := range []int{1, linearSearchSinks - 1, linearSearchSinks, linearSearchSinks + 1, 5 * linearSearchSinks} {
+		var a resultGatherer
 		sinks := make([]countingSink, n)
 		for round := range 3 {
 			for i := range 4 * n {
@@ -47,9 +47,9 @@ func TestAnswersGoInOneCall(t *testing.T) {
 
 // Actors that are stuck take a worker each. The others are served all the same.
 func TestStuckActorsDoNotStopTheDispatcher(t *testing.T) {
-	d := newDispatcher()
+	d := newActorDispatcher()
 	block := make(chan struct{})
-	for range d.most {
+	for range d.maxGoroutines {
 		d.Schedule(func() { <-block })
 	}
 	var ran atomic.Bool
@@ -59,8 +59,8 @@ func TestStuckActorsDoNotStopTheDispatcher(t *testing.T) {
 		return d.queue.len() == 0
 	})
 	d.Schedule(func() { ran.Store(true) })
-	d.reinforce() // sees that work was taken
-	d.reinforce() // and now that none was
+	d.growIfStuck() // sees that work was taken
+	d.growIfStuck() // and now that none was
 	actorstest.Await(t, "the work behind the stuck", ran.Load)
 	close(block)
 	d.close()
@@ -68,7 +68,7 @@ func TestStuckActorsDoNotStopTheDispatcher(t *testing.T) {
 
 // Everything scheduled runs once, from whichever goroutine, and before close ends.
 func TestDispatcherRunsAll(t *testing.T) {
-	d := newDispatcher()
+	d := newActorDispatcher()
 	var ran atomic.Int64
 	var senders sync.WaitGroup
 	for range 4 {

@@ -7,86 +7,86 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// passivate asks an actor to stop if it has nothing to do. Stopping an actor from
+// passivateRequest asks an actor to stop if it has nothing to do. Stopping an actor from
 // outside loses what its mailbox holds; so the actor itself closes the mailbox,
 // and only if nothing was admitted since.
-type passivate struct{}
+type passivateRequest struct{}
 
-// sweepInterval is how often idle actors are looked for.
-const sweepInterval = 500 * time.Millisecond
+// passivationInterval is how often idle actors are looked for.
+const passivationInterval = 500 * time.Millisecond
 
-// sweep runs until the relay stops.
-func (r *Relay) sweep() {
+// runPassivation runs until the relay stops.
+func (r *Relay) runPassivation() {
 	defer r.loops.Done()
-	timer := time.NewTimer(cadence.Until(time.Now(), sweepInterval))
+	timer := time.NewTimer(cadence.Until(time.Now(), passivationInterval))
 	defer timer.Stop()
 	for {
 		select {
 		case <-r.stopping:
 			return
 		case <-timer.C:
-			timer.Reset(cadence.Until(time.Now(), sweepInterval))
-			r.dispatcher.reinforce()
+			timer.Reset(cadence.Until(time.Now(), passivationInterval))
+			r.dispatcher.growIfStuck()
 			r.passivateIdle()
-			if !r.isCrowded() {
-				r.spares.dismiss()
+			if !r.manyActors() {
+				r.spareActors.stopAll()
 			}
-		case <-r.crowded:
+		case <-r.tooManyActors:
 		}
 		r.passivateOldest()
 	}
 }
 
-// retryActor is when a repository that found too many others active is likely to get in.
-func (r *Relay) retryActor() time.Duration {
-	r.entry.Lock()
-	defer r.entry.Unlock()
-	return r.entry.After(1, 1, r.now(), r.gone.Load())
+// actorRetryDelay is when a repository that found too many others active is likely to get in.
+func (r *Relay) actorRetryDelay() time.Duration {
+	r.actorRetries.Lock()
+	defer r.actorRetries.Unlock()
+	return r.actorRetries.After(1, 1, r.now(), r.removedActors.Load())
 }
 
-func (r *Relay) sweepSoon() {
+func (r *Relay) requestPassivation() {
 	select {
-	case r.crowded <- struct{}{}:
+	case r.tooManyActors <- struct{}{}:
 	default:
 	}
 }
 
 func (r *Relay) passivateIdle() {
-	for _, x := range r.ages.take(math.MaxInt, int64(r.now()-r.cfg.IdleAfter)) {
-		x.askToGo()
+	for _, x := range r.lru.takeUnused(math.MaxInt, int64(r.now()-r.cfg.IdleAfter)) {
+		x.requestPassivation()
 	}
 }
 
 // passivateOldest brings the number of actors an eighth below the limit, least recently used first, so
 // that they go in batches. Who may not go yet puts itself back.
 func (r *Relay) passivateOldest() {
-	over := int(r.active.Load()) - r.cfg.MaxActors
+	over := int(r.activeActors.Load()) - r.cfg.MaxActors
 	if over < r.cfg.MaxActors/8 {
-		over -= int(r.leaving.Load()) // they are about to go; but not if there are ever more
+		over -= int(r.passivatingActors.Load()) // they are about to go; but not if there are ever more
 	}
 	if over <= 0 {
 		return
 	}
-	for _, x := range r.ages.take(over+r.cfg.MaxActors/8, math.MaxInt64) {
-		x.askToGo()
+	for _, x := range r.lru.takeUnused(over+r.cfg.MaxActors/8, math.MaxInt64) {
+		x.requestPassivation()
 	}
 }
 
-// askToGo posts one request at a time: an actor that is suspended after a failure
+// requestPassivation posts one request at a time: an actor that is suspended after a failure
 // must not gather them. The actor may be spare by now, or another repository's.
-func (r *resident) askToGo() {
-	if !r.passing.CompareAndSwap(false, true) {
+func (r *activeRepo) requestPassivation() {
+	if !r.passivating.CompareAndSwap(false, true) {
 		return
 	}
-	r.relay.leaving.Add(1)
-	if !r.mailbox.PostControl(passivate{}) {
-		r.answerLeave()
+	r.relay.passivatingActors.Add(1)
+	if !r.mailbox.PostControl(passivateRequest{}) {
+		r.endPassivation()
 	}
 }
 
-// answerLeave notes that the request to go, if there is one, has had its answer.
-func (r *resident) answerLeave() {
-	if r.passing.CompareAndSwap(true, false) {
-		r.relay.leaving.Add(-1)
+// endPassivation notes that the request to go, if there is one, has had its answer.
+func (r *activeRepo) endPassivation() {
+	if r.passivating.CompareAndSwap(true, false) {
+		r.relay.passivatingActors.Add(-1)
 	}
 }

@@ -55,7 +55,7 @@ func TestBusyActorsStay(t *testing.T) {
 				h.offer(sink, 1, c.raw(1)) // queued
 				actorstest.Pass(time.Millisecond)
 				x := h.resident("r")
-				x.askToGo()
+				x.requestPassivation()
 				actorstest.Pass(h.relay.cfg.IdleAfter * 2) // asked again and again
 				select {
 				case <-x.done:
@@ -97,31 +97,31 @@ func TestOneRequestToGoAtATime(t *testing.T) {
 // Who was not used for longest goes first, however often others were used since, and nobody twice.
 func TestAgesTakeTheLeastRecentlyUsed(t *testing.T) {
 	for range 500 {
-		var a ages
-		all := make([]*resident, 1+rand.IntN(40))
-		use := func(r *resident) { r.used.Store(max(r.used.Load(), rand.Int64N(60))) }
+		var a actorLRU
+		all := make([]*activeRepo, 1+rand.IntN(40))
+		use := func(r *activeRepo) { r.usedAt.Store(max(r.usedAt.Load(), rand.Int64N(60))) }
 		for i := range all {
-			all[i] = &resident{}
+			all[i] = &activeRepo{}
 			use(all[i])
 			a.add(all[i])
 			use(all[rand.IntN(i+1)])
 			a.add(all[rand.IntN(i+1)]) // is there
 		}
-		slices.SortFunc(all, func(x, y *resident) int { return cmp.Compare(x.used.Load(), y.used.Load()) })
+		slices.SortFunc(all, func(x, y *activeRepo) int { return cmp.Compare(x.usedAt.Load(), y.usedAt.Load()) })
 		since := rand.Int64N(70)
-		old, _ := slices.BinarySearchFunc(all, since+1, func(r *resident, t int64) int { return cmp.Compare(r.used.Load(), t) })
+		old, _ := slices.BinarySearchFunc(all, since+1, func(r *activeRepo, t int64) int { return cmp.Compare(r.usedAt.Load(), t) })
 		n := rand.IntN(len(all) + 2)
-		got := a.take(n, since)
+		got := a.takeUnused(n, since)
 		if len(got) != min(n, old) {
 			t.Fatalf("%d taken, want %d of %d", len(got), n, old)
 		}
-		got = append(got, a.take(len(all), 100)...)
+		got = append(got, a.takeUnused(len(all), 100)...)
 		if len(got) != len(all) {
 			t.Fatalf("%d of %d were there", len(got), len(all))
 		}
 		for i, r := range got {
-			if r.used.Load() != all[i].used.Load() {
-				t.Fatalf("number %d was used at %d, want %d", i, r.used.Load(), all[i].used.Load())
+			if r.usedAt.Load() != all[i].usedAt.Load() {
+				t.Fatalf("number %d was used at %d, want %d", i, r.usedAt.Load(), all[i].usedAt.Load())
 			}
 		}
 	}
@@ -133,7 +133,7 @@ func TestAgesTakeTheLeastRecentlyUsed(t *testing.T) {
 func TestOffersRacePassivation(t *testing.T) {
 	h := newHarness(t, nil)
 	const producers = 4
-	incarnations := map[*resident]bool{}
+	incarnations := map[*activeRepo]bool{}
 	var last [producers]uint64
 	n := uint64(0)
 	for len(incarnations) < 100 {
@@ -144,9 +144,9 @@ func TestOffersRacePassivation(t *testing.T) {
 		for _, p := range rand.Perm(producers + 1) {
 			if p == producers {
 				round.Go(func() {
-					h.partition("r").actors.each(func(x *resident) {
+					h.partition("r").registry.each(func(x *activeRepo) {
 						incarnations[x] = true
-						x.askToGo()
+						x.requestPassivation()
 					})
 				})
 				continue

@@ -36,7 +36,7 @@ func TestResends(t *testing.T) {
 	if h.proposer.LastIndex(h.partition("r").Group()) != before {
 		t.Error("a resend of what is known was proposed")
 	}
-	for i, want := range []answered{
+	for i, want := range []publishAnswer{
 		{repo: "r", id: "the-id", seq: first[0].seq, duplicate: true},
 		{repo: "r", id: "the-id", seq: first[0].seq, duplicate: true, contentDiffers: true},
 		{repo: "r", seq: first[1].seq, duplicate: true},
@@ -56,9 +56,9 @@ func TestResendInFlightAttaches(t *testing.T) {
 	other := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "a", Content: []byte("two")})
 	h.offer(sink, 0, id, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
 	h.offer(sink, 2, id, other, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
-	actorstest.Await(t, "resends in the filter", func() bool { return h.resident("r").attached.Load() == 3 })
+	actorstest.Await(t, "resends in the filter", func() bool { return h.resident("r").waitingResends.Load() == 3 })
 	h.proposer.Hold(g, false)
-	for i, want := range []answered{
+	for i, want := range []publishAnswer{
 		{repo: "r", id: "a", seq: 1},
 		{repo: "r", seq: 2},
 		{repo: "r", id: "a", seq: 1, duplicate: true},

@@ -21,11 +21,11 @@ var (
 		Code: refuse.CodeUnavailable, RetryAfter: 30 * time.Second, Reason: refuse.ReasonParked,
 		Message: "the repository is stopped, because its actor kept failing: its packets are safe; see the node's log, then `repo R --unpark`",
 	}
-	refusedActors = &refuse.Refusal{
+	refusedTooManyActors = &refuse.Refusal{
 		Code: refuse.CodeResourceExhausted, RetryAfter: time.Second, Reason: refuse.ReasonActors,
 		Message: "too many repositories are active at once (--max-actors, --memory-limit); send again later",
 	}
-	refusedMailbox = &refuse.Refusal{
+	refusedMailboxFull = &refuse.Refusal{
 		Code: refuse.CodeResourceExhausted, RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonMailbox,
 		Message: "the repository's mailbox is full (--mailbox-packets, --mailbox-bytes); send again later",
 	}
@@ -37,7 +37,7 @@ var (
 		Code: refuse.CodeResourceExhausted, RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonInFlight,
 		Message: "the producer has too many packets of this repository in flight; wait for receipts",
 	}
-	refusedBacklog = &refuse.Refusal{
+	refusedBacklogFull = &refuse.Refusal{
 		Code: refuse.CodeResourceExhausted, RetryAfter: time.Second, Reason: refuse.ReasonBacklog,
 		Message: "the repository's backlog is full; send again when workers have caught up, or drop the groups that nobody works for",
 	}
@@ -45,7 +45,7 @@ var (
 		Code: refuse.CodeFenced, Field: "position.epoch", Reason: refuse.ReasonFenced,
 		Message: "a newer epoch of this producer is known; only its newest owner may send",
 	}
-	refusedProducer = &refuse.Refusal{
+	refusedUnknownProducer = &refuse.Refusal{
 		Code: refuse.CodeUnknownProducer, Field: "position.producer", Reason: refuse.ReasonUnknownProducer,
 		Message: "nothing is known of this producer and its sequence is not 1; open its next epoch and begin at 1",
 	}
@@ -55,8 +55,8 @@ var (
 	}
 )
 
-// refusedInvalid is for what can never be accepted.
-func refusedInvalid(err error) *refuse.Refusal {
+// invalidPacketRefusal is for what can never be accepted.
+func invalidPacketRefusal(err error) *refuse.Refusal {
 	r := &refuse.Refusal{Code: refuse.CodeInvalidArgument, Message: err.Error(), Reason: refuse.ReasonInvalid}
 	var field *wire.FieldError
 	if errors.As(err, &field) {
@@ -65,26 +65,26 @@ func refusedInvalid(err error) *refuse.Refusal {
 	return r
 }
 
-func refusedGap(expected uint64) *refuse.Refusal {
+func gapRefusal(expected uint64) *refuse.Refusal {
 	return &refuse.Refusal{
 		Code: refuse.CodeGap, Field: "position.sequence", Expected: expected, Reason: refuse.ReasonGap,
 		Message: "leaves a gap: " + strconv.FormatUint(expected, 10) + " is expected; go back to it",
 	}
 }
 
-// refusalOf maps what Apply decided of a packet. It is nil for OK and Duplicate.
-func refusalOf(code repository.Code, expected uint64) *refuse.Refusal {
+// codeRefusal maps what Apply decided of a packet. It is nil for OK and Duplicate.
+func codeRefusal(code repository.Code, expected uint64) *refuse.Refusal {
 	switch code {
 	case repository.OK, repository.Duplicate:
 		return nil
 	case repository.Gap:
-		return refusedGap(expected)
+		return gapRefusal(expected)
 	case repository.Fenced:
 		return refusedFenced
 	case repository.UnknownProducer:
-		return refusedProducer
+		return refusedUnknownProducer
 	case repository.BacklogFull:
-		return refusedBacklog
+		return refusedBacklogFull
 	case repository.TooOld:
 		return refusedTooOld
 	case repository.Void:
@@ -104,16 +104,16 @@ func outcomeRefusal(o *intake.Outcome) *refuse.Refusal {
 	case intake.Unknown:
 		return refuse.Unknown
 	}
-	return refusalOf(o.Result.Code, o.Result.Expected)
+	return codeRefusal(o.Result.Code, o.Result.Expected)
 }
 
-// refuseDelay refuses a packet that retention would end before it is delivered; nil for others.
-func (p *Partition) refuseDelay(deliverAfterMs int64) *refuse.Refusal {
+// checkDelay refuses a packet that retention would end before it is delivered; nil for others.
+func (p *Partition) checkDelay(deliverAfterMs int64) *refuse.Refusal {
 	retained := p.RetentionMs()
 	if retained == 0 || deliverAfterMs < retained {
 		return nil
 	}
-	return refusedInvalid(&wire.FieldError{Field: "deliver_after", Message: fmt.Sprintf(
+	return invalidPacketRefusal(&wire.FieldError{Field: "deliver_after", Message: fmt.Sprintf(
 		"is %v, and packets are retained for %v: the packet would end before it is delivered; send it later",
 		time.Duration(deliverAfterMs)*time.Millisecond, time.Duration(retained)*time.Millisecond)})
 }

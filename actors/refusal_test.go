@@ -27,18 +27,18 @@ func TestOutcomesAsRefusals(t *testing.T) {
 		actorstest.Equal(t, "packet", fmt.Sprint(actorstest.CodeOf(r), " ", r.Retriable(), " ", r.Reason), want)
 		actorstest.Equal(t, "names the expected position", r.Expected == 7, code == repository.Gap)
 	}
-	actorstest.Equal(t, "own delay, and the shared one", []time.Duration{refusedBacklog.WithRetryAfter(5).RetryAfter, refusedBacklog.RetryAfter}, []time.Duration{5, time.Second})
+	actorstest.Equal(t, "own delay, and the shared one", []time.Duration{refusedBacklogFull.WithRetryAfter(5).RetryAfter, refusedBacklogFull.RetryAfter}, []time.Duration{5, time.Second})
 }
 
 // A held partition refuses new packets and answers resends, also where actors are scarce.
 func TestHoldRefusesOnlyNewPackets(t *testing.T) {
-	withRelay(t, func(s *Config) { s.MaxActors = 1 }, func(t *testing.T, h *harness) {
+	withRelay(t, func(s *Config) { s.MaxActors = 1 }, func(t *testing.T, h *relayHarness) {
 		p, first, second := h.partition("r"), actorstest.PositionedPacket("r", "p", 1, 1, "x"), actorstest.PositionedPacket("r", "p", 1, 2, "x")
 		h.publish(first)
 		for reason, why := range map[string]*refuse.Refusal{"disk": refuse.DiskFull(7, p.Behind()), "snapshot": refuse.SnapshotThrottle(7)} {
 			actorstest.Pass(0)
 			p.Hold(func() *refuse.Refusal { return why })
-			actorstest.Equal(t, "resend", h.publish(first)[0], answered{repo: "r", seq: 1, duplicate: true})
+			actorstest.Equal(t, "resend", h.publish(first)[0], publishAnswer{repo: "r", seq: 1, duplicate: true})
 			for _, a := range h.publish(second, second) {
 				actorstest.Equal(t, "refused", a.refusal != nil && a.refusal.Retriable(), true)
 			}
@@ -48,12 +48,12 @@ func TestHoldRefusesOnlyNewPackets(t *testing.T) {
 			actorstest.Equal(t, "counted", actorstest.Gather(t, h.registry)["waystation_refusals_total reason="+reason], 2)
 		}
 		p.Hold(nil)
-		actorstest.Equal(t, "afterwards", h.publish(second)[0], answered{repo: "r", seq: 2})
+		actorstest.Equal(t, "afterwards", h.publish(second)[0], publishAnswer{repo: "r", seq: 2})
 	})
 }
 
 func TestOnlyOldRepositoriesKeepOddNames(t *testing.T) {
-	withRelay(t, nil, func(t *testing.T, h *harness) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		const old, late = "e\u0301", "a\u0301"
 		h.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelCorrected - 1 })
 		actorstest.Equal(t, "old name", h.publish(actorstest.PlainPacket(old, "x"))[0].code(), "OK")
@@ -67,7 +67,7 @@ func TestOnlyOldRepositoriesKeepOddNames(t *testing.T) {
 }
 
 func TestOverloadNamesRepositoryAndFlag(t *testing.T) {
-	withRelay(t, func(s *Config) { s.MailboxPackets = 1 }, func(t *testing.T, h *harness) {
+	withRelay(t, func(s *Config) { s.MailboxPackets = 1 }, func(t *testing.T, h *relayHarness) {
 		busy := make(chan struct{})
 		h.relay.onPacket = func(string, any) { <-busy }
 		sink := newSink(t)
@@ -84,7 +84,7 @@ func TestOverloadNamesRepositoryAndFlag(t *testing.T) {
 func TestBacklogMessagesAreBounded(t *testing.T) {
 	p := actorstest.Must(newPartition(&Relay{}, 0, actorstest.NewState()))
 	for i := range 1025 {
-		_ = p.refuseBacklog(fmt.Append(nil, i), 1, 1)
+		_ = p.backlogRefusal(fmt.Append(nil, i), 1, 1)
 	}
-	actorstest.Equal(t, "memory is bounded", len(p.loop.behind) <= 1024, true)
+	actorstest.Equal(t, "memory is bounded", len(p.loop.backlogMessages) <= 1024, true)
 }

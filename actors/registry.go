@@ -14,48 +14,48 @@ import (
 	"github.com/waystation/waystation/internal/hashtable"
 )
 
-// resident is an active repository: its actor, and what the actor shares with the
+// activeRepo is an active repository: its actor, and what the actor shares with the
 // rest of the partition. Where there are more repositories than actors it is one after
 // another: see spares.
-type resident struct {
+type activeRepo struct {
 	relay     *Relay // stays, where the partition is another one with another repository
 	partition *Partition
-	repo      []byte // its bytes are never changed
+	name      []byte // its bytes are never changed
 	hash      uint64 // of repo
-	place     uint64 // hashtable's
+	tableHash uint64 // hashtable's
 	mailbox   Mailbox
 	pid       *actor.PID
 	done      chan struct{} // closed when the actor is gone and a new one may be made
-	found     int           // offers for which it was found; guarded by the registry's shard
+	lookups   int           // offers for which it was found; guarded by the registry's shard
 
-	flow     intake.Flow[packetRef]    // guarded by the partition's lock
-	room     room                      // the partition's loop's
-	holding  intake.Holding            // guarded by the relay's budget
-	attached atomic.Int32              // resends that wait in the actor's filter
-	flying   atomic.Int32              // packets that were queued for an entry and have no answer
-	used     atomic.Int64              // when a message was last offered, on the relay's clock
-	age      lease.Deadline[*resident] // in the relay's ages, whose lock guards it
-	inRow    bool                      // likewise
-	passing  atomic.Bool               // the sweeper has asked it to go
-	blind    bool                      // an earlier filter was lost with packets in flight; the actor's
+	flow            intake.Flow[queuedPacket]   // guarded by the partition's lock
+	backlogDrain    backlogDrain                // the partition's loop's
+	budgetShare     intake.Holding              // guarded by the relay's budget
+	waitingResends  atomic.Int32                // resends that wait in the actor's filter
+	packetsInFlight atomic.Int32                // packets that were queued for an entry and have no answer
+	usedAt          atomic.Int64                // when a message was last offered, on the relay's clock
+	lruNode         lease.Deadline[*activeRepo] // in the relay's ages, whose lock guards it
+	inFIFO          bool                        // likewise
+	passivating     atomic.Bool                 // the sweeper has asked it to go
+	filterLost      bool                        // an earlier filter was lost with packets in flight; the actor's
 }
 
-// incarnation is a resident with what belongs to it from its first to its last moment, in one piece of
+// actorMemory is a resident with what belongs to it from its first to its last moment, in one piece of
 // memory: where there are very many repositories, actors come and go with nearly each packet.
-type incarnation struct {
-	resident resident
-	actor    repositoryActor // the first one; after a failure there is another
-	filter   intake.Filter[waiter]
-	props    actor.Props
+type actorMemory struct {
+	repo   activeRepo
+	actor  repositoryActor // the first one; after a failure there is another
+	filter intake.Filter[waitingResend]
+	props  actor.Props
 }
 
 // produce is called when the actor starts, and again after each failure.
-func (x *incarnation) produce() actor.Actor {
-	r := &x.resident
+func (x *actorMemory) produce() actor.Actor {
+	r := &x.repo
 	if x.actor.r != nil {
 		return newRepositoryActor(r)
 	}
-	x.filter.Init(r.partition.relay.cfg.InFlight, r.blind)
+	x.filter.Init(r.partition.relay.cfg.InFlight, r.filterLost)
 	x.actor = repositoryActor{r: r, filter: &x.filter}
 	return &x.actor
 }
@@ -63,34 +63,34 @@ func (x *incarnation) produce() actor.Actor {
 // registryShards spread the lock. A partition's registry is one of many already.
 const registryShards = 8
 
-// registry finds a partition's residents by repository. Actors are not found by
+// actorRegistry finds a partition's residents by repository. Actors are not found by
 // their names: a name belongs to one incarnation, so that no message and no
 // restart can reach the next one.
-type registry struct {
+type actorRegistry struct {
 	partition *Partition
 	shards    [registryShards]registryShard
 }
 
 type registryShard struct {
-	mu        sync.Mutex
-	open      bool
-	residents hashtable.Table[resident]
-	parked    map[string]*refuse.Refusal
-	blind     map[string]bool // unparked, and not started yet
+	mu         sync.Mutex
+	open       bool
+	repos      hashtable.Table[activeRepo]
+	parked     map[string]*refuse.Refusal
+	filterLost map[string]bool // unparked, and not started yet
 }
 
-func (g *registry) shard(hash uint64) *registryShard {
+func (g *actorRegistry) shard(hash uint64) *registryShard {
 	return &g.shards[hash%registryShards] // the high bits have chosen the partition
 }
 
 // find returns the repository's resident and starts its actor if there is none.
 // The error is why there can be none.
-func (g *registry) find(hash uint64, repo []byte) (*resident, *refuse.Refusal) {
+func (g *actorRegistry) find(hash uint64, repo []byte) (*activeRepo, *refuse.Refusal) {
 	s, place := g.shard(hash), hashtable.Hash(repo)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r := s.residents.Find(place, func(r *resident) bool { return string(r.repo) == string(repo) }); r != nil {
-		r.found++
+	if r := s.repos.Find(place, func(r *activeRepo) bool { return string(r.name) == string(repo) }); r != nil {
+		r.lookups++
 		return r, nil
 	}
 	switch {
@@ -100,47 +100,47 @@ func (g *registry) find(hash uint64, repo []byte) (*resident, *refuse.Refusal) {
 		return nil, s.parked[string(repo)]
 	}
 	relay := g.partition.relay
-	if relay.active.Load() >= int64(relay.cfg.MaxActors)+int64(relay.cfg.MaxActors/4)+1 {
-		relay.sweepSoon()
-		return nil, refusedActors.WithRetryAfter(relay.retryActor())
+	if relay.activeActors.Load() >= int64(relay.cfg.MaxActors)+int64(relay.cfg.MaxActors/4)+1 {
+		relay.requestPassivation()
+		return nil, refusedTooManyActors.WithRetryAfter(relay.actorRetryDelay())
 	}
-	r := g.start(s, string(repo), hash)
-	r.found++
-	r.place = place
-	s.residents.Put(place, r)
-	relay.ages.add(r)
-	if relay.active.Add(1) > int64(relay.cfg.MaxActors) {
-		relay.sweepSoon()
+	r := g.activate(s, string(repo), hash)
+	r.lookups++
+	r.tableHash = place
+	s.repos.Put(place, r)
+	relay.lru.add(r)
+	if relay.activeActors.Add(1) > int64(relay.cfg.MaxActors) {
+		relay.requestPassivation()
 	}
 	return r, nil
 }
 
-// start makes a repository active, by an actor that is spare or by a new one.
-func (g *registry) start(s *registryShard, repo string, hash uint64) *resident {
-	blind := s.blind[repo]
+// activate makes a repository active, by an actor that is spare or by a new one.
+func (g *actorRegistry) activate(s *registryShard, repo string, hash uint64) *activeRepo {
+	blind := s.filterLost[repo]
 	if blind {
-		delete(s.blind, repo)
-	} else if r := g.partition.relay.spares.take(); r != nil {
-		r.begin(g.partition, repo, hash)
+		delete(s.filterLost, repo)
+	} else if r := g.partition.relay.spareActors.take(); r != nil {
+		r.reassign(g.partition, repo, hash)
 		return r
 	}
 	return g.spawn(repo, hash, blind)
 }
 
 // spawn starts an actor. Its name is a number: it may have several repositories in its life.
-func (g *registry) spawn(repo string, hash uint64, blind bool) *resident {
+func (g *actorRegistry) spawn(repo string, hash uint64, blind bool) *activeRepo {
 	relay := g.partition.relay
-	x := &incarnation{resident: resident{
-		relay: relay, partition: g.partition, repo: nocopy.Bytes(repo), hash: hash, blind: blind, done: make(chan struct{}),
+	x := &actorMemory{repo: activeRepo{
+		relay: relay, partition: g.partition, name: nocopy.Bytes(repo), hash: hash, filterLost: blind, done: make(chan struct{}),
 	}}
-	r := &x.resident
+	r := &x.repo
 	r.mailbox.init(relay.cfg.MailboxPackets, relay.cfg.MailboxBytes)
-	r.mailbox.home = x
-	r.used.Store(int64(relay.now()))
+	r.mailbox.memory = x
+	r.usedAt.Store(int64(relay.now()))
 	props := x.props.Configure(
-		actor.WithProducer(x.produce), actor.WithMailbox(func() actor.Mailbox { return &r.mailbox }), relay.dispatched,
+		actor.WithProducer(x.produce), actor.WithMailbox(func() actor.Mailbox { return &r.mailbox }), relay.withDispatcher,
 	)
-	pid, err := relay.root.SpawnNamed(props, strconv.FormatUint(relay.incarnation.Add(1), 10))
+	pid, err := relay.root.SpawnNamed(props, strconv.FormatUint(relay.lastActorID.Add(1), 10))
 	if err != nil {
 		panic("actors: incarnation is not unique: " + err.Error()) // the counter would have to repeat itself
 	}
@@ -149,31 +149,31 @@ func (g *registry) spawn(repo string, hash uint64, blind bool) *resident {
 }
 
 // remove forgets a resident whose actor has stopped, and lets a new one be made.
-func (g *registry) remove(r *resident) {
-	r.answerLeave() // it closed its mailbox with the request in it
+func (g *actorRegistry) remove(r *activeRepo) {
+	r.endPassivation() // it closed its mailbox with the request in it
 	s := g.shard(r.hash)
 	s.mu.Lock()
-	if s.residents.Delete(r.place, r) {
-		g.partition.relay.active.Add(-1)
-		g.partition.relay.gone.Add(1)
+	if s.repos.Delete(r.tableHash, r) {
+		g.partition.relay.activeActors.Add(-1)
+		g.partition.relay.removedActors.Add(1)
 	}
 	s.mu.Unlock()
 	close(r.done)
 }
 
 // each visits the residents; a shard's lock is held during a visit.
-func (g *registry) each(visit func(r *resident)) {
+func (g *actorRegistry) each(visit func(r *activeRepo)) {
 	for i := range g.shards {
 		s := &g.shards[i]
 		s.mu.Lock()
-		for r := range s.residents.All() {
+		for r := range s.repos.All() {
 			visit(r)
 		}
 		s.mu.Unlock()
 	}
 }
 
-func (g *registry) openAll() {
+func (g *actorRegistry) openAll() {
 	for i := range g.shards {
 		s := &g.shards[i]
 		s.mu.Lock()
@@ -184,13 +184,13 @@ func (g *registry) openAll() {
 
 // stopAll lets no actor start any more, answers what waits in the mailboxes with
 // refusal, and returns once all actors are gone.
-func (g *registry) stopAll(refusal *refuse.Refusal) {
-	var all []*resident
+func (g *actorRegistry) stopAll(refusal *refuse.Refusal) {
+	var all []*activeRepo
 	for i := range g.shards {
 		s := &g.shards[i]
 		s.mu.Lock()
 		s.open = false
-		for r := range s.residents.All() {
+		for r := range s.repos.All() {
 			all = append(all, r)
 		}
 		s.mu.Unlock()
@@ -205,9 +205,9 @@ func (g *registry) stopAll(refusal *refuse.Refusal) {
 
 // stop closes the mailbox, answers what waited in it, and stops the actor. What
 // is in hand is answered by the actor itself.
-func (r *resident) stop(refusal *refuse.Refusal) {
+func (r *activeRepo) stop(refusal *refuse.Refusal) {
 	for _, message := range r.mailbox.Close() {
-		if o, ok := message.(*offer); ok {
+		if o, ok := message.(*repoBatch); ok {
 			o.refuse(refusal)
 		}
 	}
@@ -215,40 +215,40 @@ func (r *resident) stop(refusal *refuse.Refusal) {
 }
 
 // park stops a repository's actor until Unpark.
-func (g *registry) park(r *resident) {
+func (g *actorRegistry) park(r *activeRepo) {
 	s := g.shard(r.hash)
 	s.mu.Lock()
 	if s.parked == nil {
 		s.parked = make(map[string]*refuse.Refusal)
 	}
-	s.parked[string(r.repo)] = refusedParked
+	s.parked[string(r.name)] = refusedParked
 	s.mu.Unlock()
 	r.stop(refusedParked)
 }
 
-func (g *registry) unpark(repo string) bool {
+func (g *actorRegistry) unpark(repo string) bool {
 	s := g.shard(hashRepo(g.partition.relay.cfg.HashSeed, []byte(repo)))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, was := s.parked[repo]
 	delete(s.parked, repo)
 	if was { // what it had queued when it was parked may still be on its way
-		if s.blind == nil {
-			s.blind = make(map[string]bool)
+		if s.filterLost == nil {
+			s.filterLost = make(map[string]bool)
 		}
-		s.blind[repo] = true
+		s.filterLost[repo] = true
 	}
 	return was
 }
 
-func (g *registry) isParked(repo []byte) bool {
+func (g *actorRegistry) isParked(repo []byte) bool {
 	s := g.shard(hashRepo(g.partition.relay.cfg.HashSeed, repo))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.parked[string(repo)] != nil
 }
 
-func (g *registry) listParked(dst []string) []string {
+func (g *actorRegistry) listParked(dst []string) []string {
 	for i := range g.shards {
 		s := &g.shards[i]
 		s.mu.Lock()

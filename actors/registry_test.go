@@ -10,17 +10,17 @@ import (
 )
 
 // residents lists the repositories that have an actor.
-func (h *harness) residents() map[string]bool {
+func (h *relayHarness) residents() map[string]bool {
 	found := map[string]bool{}
 	for _, p := range h.relay.Partitions() {
-		p.actors.each(func(r *resident) { found[string(r.repo)] = true })
+		p.registry.each(func(r *activeRepo) { found[string(r.name)] = true })
 	}
 	return found
 }
 
 // wantTwice offers a new repository's second packet while the first one is in flight: who is wanted once only
 // may be gone with the receipt.
-func (h *harness) wantTwice(repo string) {
+func (h *relayHarness) wantTwice(repo string) {
 	h.t.Helper()
 	g, sink := h.partition(repo).Group(), newSink(h.t)
 	h.proposer.Hold(g, true)
@@ -45,7 +45,7 @@ func TestLeastRecentlyUsedActorsGoFirst(t *testing.T) {
 		h.publish(actorstest.PositionedPacket("r0", "p", 1, 3, "x")) // used again
 		actorstest.Pass(time.Millisecond)
 		h.wantTwice("new")
-		actorstest.Await(t, "room to be made", func() bool { return h.relay.active.Load() <= 14 })
+		actorstest.Await(t, "room to be made", func() bool { return h.relay.activeActors.Load() <= 14 })
 		found := h.residents()
 		for i := range 16 {
 			repo := fmt.Sprint("r", i)
@@ -73,7 +73,7 @@ func TestActorsWantedOnceMakeRoom(t *testing.T) {
 				t.Fatalf("%d repositories are active, %s among them: %v", len(found), repo, found[repo])
 			}
 		}
-		if made := h.relay.incarnation.Load(); made != 13 {
+		if made := h.relay.lastActorID.Load(); made != 13 {
 			t.Errorf("%d actors were made, want 13", made)
 		}
 		if a := h.publish(actorstest.PositionedPacket("r99", "p", 1, 1, "x"), actorstest.PositionedPacket("r99", "p", 1, 2, "y")); a[0].seq != 1 || !a[0].duplicate || a[1].seq != 2 {
@@ -99,7 +99,7 @@ func TestActiveRepositoriesAreBounded(t *testing.T) {
 		if a := sink.await(most); a.code() != refuse.CodeResourceExhausted || a.refusal.RetryAfter <= 0 {
 			t.Errorf("over the limit: got %+v", a.refusal)
 		}
-		if n := h.relay.active.Load(); n != most {
+		if n := h.relay.activeActors.Load(); n != most {
 			t.Errorf("%d actors, want %d", n, most)
 		}
 		for _, p := range h.relay.Partitions() {
@@ -108,7 +108,7 @@ func TestActiveRepositoriesAreBounded(t *testing.T) {
 		for i := range most {
 			sink.await(uint64(i))
 		}
-		actorstest.Await(t, "room to be made", func() bool { return h.relay.active.Load() <= 8 })
+		actorstest.Await(t, "room to be made", func() bool { return h.relay.activeActors.Load() <= 8 })
 		if a := h.publish(actorstest.PositionedPacket("one-more", "p", 1, 1, "x")); a[0].refusal != nil {
 			t.Errorf("with room: got %+v", a[0].refusal)
 		}

@@ -36,52 +36,52 @@ type Proposer interface {
 // Relay is the way in of one node: it takes packets from streams and answers them
 // once they are durable.
 type Relay struct {
-	cfg        Config
-	proposer   Proposer
-	logger     *slog.Logger
-	metrics    *metrics
-	started    time.Time
-	partitions []*Partition
-	intake     intakeBudget
-	beat       beat
-	soleBeat   beat         // while this node leads all partitions
-	ownBeat    beat         // of partitions that nobody else has
-	led        atomic.Int32 // partitions that this node leads
-	metronome  *metronome   // nil if there are no beats
+	cfg            Config
+	proposer       Proposer
+	logger         *slog.Logger
+	metrics        *relayMetrics
+	started        time.Time
+	partitions     []*Partition
+	intake         intakeBudget
+	sharedBeat     beatClock
+	soleLeaderBeat beatClock    // while this node leads all partitions
+	noFollowerBeat beatClock    // of partitions that nobody else has
+	ledPartitions  atomic.Int32 // partitions that this node leads
+	beatTimer      *beatTimer   // nil if there are no beats
 
-	system      *actor.ActorSystem
-	root        *actor.RootContext
-	supervisor  *supervisor
-	dispatcher  *dispatcher
-	dispatched  actor.PropsOption // by the dispatcher
-	incarnation atomic.Uint64
-	active      atomic.Int64
-	gone        atomic.Int64 // actors that ever went
-	leaving     atomic.Int64 // actors that were asked to go and have not answered
-	spares      spares
-	reused      reusedIDs
-	ages        ages
-	entry       struct { // for repositories that found too many active
+	system            *actor.ActorSystem
+	root              *actor.RootContext
+	supervisor        *supervisor
+	dispatcher        *actorDispatcher
+	withDispatcher    actor.PropsOption // by the dispatcher
+	lastActorID       atomic.Uint64
+	activeActors      atomic.Int64
+	removedActors     atomic.Int64 // actors that ever went
+	passivatingActors atomic.Int64 // actors that were asked to go and have not answered
+	spareActors       spareActors
+	reusedIDLog       logThrottle
+	lru               actorLRU
+	actorRetries      struct { // for repositories that found too many active
 		sync.Mutex
 		intake.Turns
 	}
-	heard atomic.Pointer[PartitionListener]
+	partitionListener atomic.Pointer[PartitionListener]
 
-	inbounds sync.Pool // *inbound
-	turns    sync.Pool // *turn
-	built    sync.Pool // *[]byte, for entries
+	framePool    sync.Pool // *inbound
+	handlerPool  sync.Pool // *turn
+	entryBuffers sync.Pool // *[]byte, for entries
 
 	// onPacket, when set before the first packet, is called for each in its actor:
 	// how a test makes an actor fail.
 	onPacket func(repo string, p any)
 
-	crowded  chan struct{} // more actors than there should be
-	untaught chan struct{} // a partition has ids to learn
-	stop     sync.Once
-	draining atomic.Bool
-	stopping chan struct{}
-	stopped  chan struct{}
-	loops    sync.WaitGroup
+	tooManyActors chan struct{} // more actors than there should be
+	idLoadWanted  chan struct{} // a partition has ids to learn
+	stopOnce      sync.Once
+	draining      atomic.Bool
+	stopping      chan struct{}
+	stopped       chan struct{}
+	loops         sync.WaitGroup
 }
 
 // NewRelay opens the partitions from the state and starts their loops. The node
@@ -92,13 +92,13 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 		return nil, fmt.Errorf("open relay: %w", err)
 	}
 	r := &Relay{
-		cfg: cfg, proposer: proposer, logger: logger, metrics: newMetrics(), started: time.Now(),
-		crowded: make(chan struct{}, 1), untaught: make(chan struct{}, 1), stopping: make(chan struct{}), stopped: make(chan struct{}),
+		cfg: cfg, proposer: proposer, logger: logger, metrics: newRelayMetrics(), started: time.Now(),
+		tooManyActors: make(chan struct{}, 1), idLoadWanted: make(chan struct{}, 1), stopping: make(chan struct{}), stopped: make(chan struct{}),
 	}
 	r.intake.init(cfg.IntakeBytes)
-	r.beat.every, r.beat.shift = cfg.Beat, time.Duration(r.started.UnixNano())
-	r.soleBeat.every, r.soleBeat.shift = cfg.SoleBeat, r.beat.shift
-	r.ownBeat.every, r.ownBeat.shift = cfg.OwnBeat, r.beat.shift
+	r.sharedBeat.period, r.sharedBeat.wallOffset = cfg.Beat, time.Duration(r.started.UnixNano())
+	r.soleLeaderBeat.period, r.soleLeaderBeat.wallOffset = cfg.SoleBeat, r.sharedBeat.wallOffset
+	r.noFollowerBeat.period, r.noFollowerBeat.wallOffset = cfg.OwnBeat, r.sharedBeat.wallOffset
 	for id := range cfg.Partitions {
 		p, err := newPartition(r, repository.PartitionID(id), state)
 		if err != nil {
@@ -106,57 +106,57 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 		}
 		r.partitions = append(r.partitions, p)
 	}
-	if err := r.register(reg); err != nil {
+	if err := r.registerMetrics(reg); err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
 	}
 	if max(cfg.Beat, cfg.SoleBeat, cfg.OwnBeat) > 0 {
-		m, err := newMetronome(r)
+		m, err := newBeatTimer(r)
 		if err != nil {
 			return nil, fmt.Errorf("open relay: %w", err)
 		}
-		r.metronome = m
+		r.beatTimer = m
 		r.loops.Add(1)
 		go m.run()
 	}
-	r.supervisor, r.dispatcher = newSupervisor(r), newDispatcher()
-	r.dispatched = actor.WithDispatcher(r.dispatcher)
+	r.supervisor, r.dispatcher = newSupervisor(r), newActorDispatcher()
+	r.withDispatcher = actor.WithDispatcher(r.dispatcher)
 	r.system = actor.NewActorSystem(
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger {
-			return slog.New(quieter{logger.Handler()}) // it has its say for each failure; ours says more
+			return slog.New(warningsOnlyHandler{logger.Handler()}) // it has its say for each failure; ours says more
 		}),
 		// Each interval costs a goroutine that nobody waits for: a short one is gone
 		// before the relay is.
 		actor.WithDeadLetterThrottleCount(1), actor.WithDeadLetterThrottleInterval(10*time.Millisecond),
 	)
-	shareRegistry(r.system)
+	shrinkProcessRegistry(r.system)
 	r.root = r.system.Root.Copy().WithGuardian(r.supervisor)
 	for _, p := range r.partitions {
 		r.loops.Add(1)
 		go p.run()
 	}
 	r.loops.Add(2)
-	go r.sweep()
-	go r.teach()
+	go r.runPassivation()
+	go r.runIDLoader()
 	return r, nil
 }
 
-// systemBuckets is how many buckets of 32 maps the actor system keeps its actors in. It makes 1,024, with
+// actorSystemBuckets is how many buckets of 32 maps the actor system keeps its actors in. It makes 1,024, with
 // hardly an actor in each map: then whoever starts or stops one waits for the memory at each step.
-const systemBuckets = 16
+const actorSystemBuckets = 16
 
-// shareRegistry must be called before there are any actors. What the system itself has registered, its
+// shrinkProcessRegistry must be called before there are any actors. What the system itself has registered, its
 // event stream, is for other machines to find.
-func shareRegistry(s *actor.ActorSystem) {
+func shrinkProcessRegistry(s *actor.ActorSystem) {
 	pids := s.ProcessRegistry.LocalPIDs
-	pids.LocalPIDs = slices.Clone(pids.LocalPIDs[:systemBuckets])
+	pids.LocalPIDs = slices.Clone(pids.LocalPIDs[:actorSystemBuckets])
 }
 
 // Listen names who is told of leaderships and runnable lanes. It must be called
 // before the engine starts.
-func (r *Relay) Listen(l PartitionListener) { r.heard.Store(&l) }
+func (r *Relay) Listen(l PartitionListener) { r.partitionListener.Store(&l) }
 
 func (r *Relay) listener() PartitionListener {
-	if l := r.heard.Load(); l != nil {
+	if l := r.partitionListener.Load(); l != nil {
 		return *l
 	}
 	return nil
@@ -181,10 +181,10 @@ func (r *Relay) PartitionOf(repo []byte) repository.PartitionID {
 // PartitionOf is the range of xxHash64 with seed, of n equal ones, that repo falls
 // into. It is part of the storage format.
 func PartitionOf(seed uint64, n int, repo []byte) repository.PartitionID {
-	return rangeOf(hashRepo(seed, repo), n)
+	return partitionOfHash(hashRepo(seed, repo), n)
 }
 
-func rangeOf(hash uint64, n int) repository.PartitionID {
+func partitionOfHash(hash uint64, n int) repository.PartitionID {
 	return repository.PartitionID(partition.At(hash, n))
 }
 
@@ -193,8 +193,8 @@ func hashRepo(seed uint64, repo []byte) uint64 { return partition.Hash(seed, rep
 // now is the relay's monotonic clock.
 func (r *Relay) now() time.Duration { return time.Since(r.started) }
 
-// alone says that nobody else has a group's entries.
-func (r *Relay) alone(g storage.GroupID) bool { return r.cfg.Alone == nil || r.cfg.Alone(g) }
+// hasNoFollowers says that nobody else has a group's entries.
+func (r *Relay) hasNoFollowers(g storage.GroupID) bool { return r.cfg.Alone == nil || r.cfg.Alone(g) }
 
 // Depths sums what waits by group name and priority, in the partitions that this
 // node leads.
@@ -221,13 +221,13 @@ func (r *Relay) Depths() map[string][repository.Ranks]uint64 {
 
 // Parked says whether a repository's actor kept failing and is stopped.
 func (r *Relay) Parked(repo string) bool {
-	return r.Partition(r.PartitionOf([]byte(repo))).actors.isParked([]byte(repo))
+	return r.Partition(r.PartitionOf([]byte(repo))).registry.isParked([]byte(repo))
 }
 
 // ParkedRepositories lists them, in no order.
 func (r *Relay) ParkedRepositories() (repos []string) {
 	for _, p := range r.partitions {
-		repos = p.actors.listParked(repos)
+		repos = p.registry.listParked(repos)
 	}
 	return repos
 }
@@ -242,7 +242,7 @@ func (r *Relay) Unpark(_ context.Context, repo string) (was bool, err error) {
 	if _, leads := p.Leading(); !leads {
 		return false, refuse.NotLeader
 	}
-	if was = p.actors.unpark(repo); was {
+	if was = p.registry.unpark(repo); was {
 		r.logger.Info("repository unparked", "repository", repo)
 	}
 	return was, nil
@@ -252,8 +252,8 @@ func (r *Relay) notProposed(err error) bool {
 	return r.cfg.NotProposed != nil && r.cfg.NotProposed(err)
 }
 
-// refusalOf maps an error of the Proposer.
-func (r *Relay) refusalOf(err error) *refuse.Refusal {
+// proposerRefusal maps an error of the Proposer.
+func (r *Relay) proposerRefusal(err error) *refuse.Refusal {
 	if r.notProposed(err) {
 		return refuse.NotLeader
 	}
@@ -266,22 +266,22 @@ func (r *Relay) refusalOf(err error) *refuse.Refusal {
 // first.
 func (r *Relay) Stop(ctx context.Context) error {
 	err := error(nil)
-	r.stop.Do(func() {
+	r.stopOnce.Do(func() {
 		defer close(r.stopped)
 		r.draining.Store(true)
 		for _, p := range r.partitions {
-			p.drain()
+			p.beginDrain()
 		}
 		err = r.awaitDrained(ctx)
 		close(r.stopping)
 		for _, p := range r.partitions {
 			close(p.quit)
 		}
-		if r.metronome != nil {
-			_ = r.metronome.alarm.Close() // it was open, so there is no error
+		if r.beatTimer != nil {
+			_ = r.beatTimer.alarm.Close() // it was open, so there is no error
 		}
 		r.loops.Wait()
-		r.spares.dismiss()
+		r.spareActors.stopAll()
 		r.supervisor.close()
 		r.dispatcher.close()
 		r.system.Shutdown()
@@ -301,18 +301,20 @@ func (r *Relay) awaitDrained(ctx context.Context) error {
 	return nil
 }
 
-// quieter lets warnings and errors pass.
-type quieter struct{ slog.Handler }
+// warningsOnlyHandler lets warnings and errors pass.
+type warningsOnlyHandler struct{ slog.Handler }
 
 // Enabled is false below Warn.
-func (q quieter) Enabled(ctx context.Context, level slog.Level) bool {
+func (q warningsOnlyHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	return level >= slog.LevelWarn && q.Handler.Enabled(ctx, level)
 }
 
 // WithAttrs keeps the threshold.
-func (q quieter) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return quieter{q.Handler.WithAttrs(attrs)}
+func (q warningsOnlyHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return warningsOnlyHandler{q.Handler.WithAttrs(attrs)}
 }
 
 // WithGroup keeps the threshold.
-func (q quieter) WithGroup(name string) slog.Handler { return quieter{q.Handler.WithGroup(name)} }
+func (q warningsOnlyHandler) WithGroup(name string) slog.Handler {
+	return warningsOnlyHandler{q.Handler.WithGroup(name)}
+}

@@ -14,75 +14,75 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// waiter is a resend that waits for the outcome of the first.
-type waiter struct {
+// waitingResend is a resend that waits for the outcome of the first.
+type waitingResend struct {
 	sink  Sink
 	index uint64
 	id    string
 }
 
-type flight = intake.Flight[waiter]
+type packetFlight = intake.Flight[waitingResend]
 
-// packetRef is a packet that waits for an entry.
-type packetRef struct {
-	in       *inbound
-	at       int32
-	resident *resident
-	flight   *flight
+// queuedPacket is a packet that waits for an entry.
+type queuedPacket struct {
+	in     *inboundFrame
+	at     int32
+	repo   *activeRepo
+	flight *packetFlight
 }
 
 // repositoryActor is one incarnation of a repository's actor. All it has is its
 // filter: what it forgets by dying, the applied state knows.
 type repositoryActor struct {
-	r      *resident
-	filter *intake.Filter[waiter]
+	r      *activeRepo
+	filter *intake.Filter[waitingResend]
 }
 
-func newRepositoryActor(r *resident) *repositoryActor {
-	return &repositoryActor{r: r, filter: intake.NewFilter[waiter](r.partition.relay.cfg.InFlight, r.blind)}
+func newRepositoryActor(r *activeRepo) *repositoryActor {
+	return &repositoryActor{r: r, filter: intake.NewFilter[waitingResend](r.partition.relay.cfg.InFlight, r.filterLost)}
 }
 
 // Receive handles one message.
 func (a *repositoryActor) Receive(ctx actor.Context) {
-	defer a.guard()
+	defer a.handlePanic()
 	switch m := ctx.Message().(type) {
-	case *offer:
-		a.receive(m)
-	case *flight:
-		a.resolve(m)
-	case passivate:
+	case *repoBatch:
+		a.handleBatch(m)
+	case *packetFlight:
+		a.resolveFlights(m)
+	case passivateRequest:
 		a.passivate()
 	case *actor.Restarting, *actor.Stopping:
-		a.abandon(refuse.Unknown)
+		a.refuseResends(refuse.Unknown)
 	case *actor.Stopped:
-		a.r.partition.actors.remove(a.r)
+		a.r.partition.registry.remove(a.r)
 	}
 }
 
-// guard answers the resends that wait in the filter when a message panics: they
+// handlePanic answers the resends that wait in the filter when a message panics: they
 // need not wait for the restart. The filter is thrown away, because nobody knows
 // what it is in the midst of. It panics on: the supervisor must know.
-func (a *repositoryActor) guard() {
+func (a *repositoryActor) handlePanic() {
 	reason := recover()
 	if reason == nil {
 		return
 	}
 	a.r.partition.relay.logger.Error("repository actor panicked",
-		"repository", string(a.r.repo), "reason", reason, "stack", string(debug.Stack()))
-	a.r.blind = true
-	defer panic(&failure{resident: a.r, reason: reason}) // also if who waits there panics
-	a.abandon(refusedPanic)
+		"repository", string(a.r.name), "reason", reason, "stack", string(debug.Stack()))
+	a.r.filterLost = true
+	defer panic(&actorFailure{repo: a.r, reason: reason}) // also if who waits there panics
+	a.refuseResends(refusedPanic)
 	a.filter = newRepositoryActor(a.r).filter
 }
 
-// failure is what the supervisor is told.
-type failure struct {
-	resident *resident
-	reason   any
+// actorFailure is what the supervisor is told.
+type actorFailure struct {
+	repo   *activeRepo
+	reason any
 }
 
 // String is for who logs it.
-func (f *failure) String() string { return fmt.Sprint(f.reason) }
+func (f *actorFailure) String() string { return fmt.Sprint(f.reason) }
 
 // stopMessage is what the library sends an actor that is to stop.
 var stopMessage = &actor.Stop{}
@@ -90,132 +90,132 @@ var stopMessage = &actor.Stop{}
 // passivate stops the actor if nothing is lost by it. The mailbox takes the message from here: the
 // library would look the actor up by its name to find the same mailbox.
 func (a *repositoryActor) passivate() {
-	a.r.answerLeave()
+	a.r.endPassivation()
 	// Whoever comes next is not blind: so this one stays as long as anything flies that its filter does not know of.
-	idle := a.filter.Idle() && (!a.r.blind || a.r.flying.Load() == 0)
-	if idle && a.r.partition.actors.retire(a.r) {
+	idle := a.filter.Idle() && (!a.r.filterLost || a.r.packetsInFlight.Load() == 0)
+	if idle && a.r.partition.registry.recycle(a.r) {
 		return
 	}
-	if idle && a.r.partition.queued(a.r) == 0 && a.r.mailbox.CloseIfIdle() {
+	if idle && a.r.partition.queuedPackets(a.r) == 0 && a.r.mailbox.CloseIfIdle() {
 		a.r.mailbox.PostSystemMessage(stopMessage)
 		return
 	}
-	a.r.partition.relay.ages.add(a.r)
+	a.r.partition.relay.lru.add(a.r)
 }
 
-// resolve takes the outcomes of an entry, as a chain of flights.
-func (a *repositoryActor) resolve(first *flight) {
+// resolveFlights takes the outcomes of an entry, as a chain of flights.
+func (a *repositoryActor) resolveFlights(first *packetFlight) {
 	for fl := first; fl != nil; {
 		next := fl.Next
 		prefetch.Object(next) // while this one is handled
-		a.filter.Resolve(fl, a.answer)
+		a.filter.Resolve(fl, a.answerResend)
 		fl = next
 	}
-	a.r.attached.Store(int32(a.filter.Waiting()))
+	a.r.waitingResends.Store(int32(a.filter.Waiting()))
 }
 
-// answer gives one resend the outcome of the first.
-func (a *repositoryActor) answer(w waiter, o intake.Outcome) {
-	res := PublishResult{Index: w.index, Repo: a.r.repo, ID: []byte(w.id), Refusal: outcomeRefusal(&o)}
+// answerResend gives one resend the outcome of the first.
+func (a *repositoryActor) answerResend(w waitingResend, o intake.Outcome) {
+	res := PublishResult{Index: w.index, Repo: a.r.name, ID: []byte(w.id), Refusal: outcomeRefusal(&o)}
 	m := a.r.partition.relay.metrics
 	if res.Refusal == nil {
 		res.Seq, res.Duplicate, res.ContentDiffers = o.Result.Seq, true, o.Result.ContentDiffers
 		m.deduplicated.Inc()
-		a.r.partition.relay.noteReusedID(&res)
+		a.r.partition.relay.logReusedID(&res)
 	} else {
-		m.refused(res.Refusal, 1)
+		m.countRefusals(res.Refusal, 1)
 	}
 	w.sink.Results([]PublishResult{res})
 }
 
-// abandon answers the resends that wait in the filter, before it is thrown away.
-func (a *repositoryActor) abandon(refusal *refuse.Refusal) {
-	a.filter.Abandon(func(w waiter) {
-		a.r.partition.relay.metrics.refused(refusal, 1)
-		w.sink.Results([]PublishResult{{Index: w.index, Repo: a.r.repo, ID: []byte(w.id), Refusal: refusal}})
+// refuseResends answers the resends that wait in the filter, before it is thrown away.
+func (a *repositoryActor) refuseResends(refusal *refuse.Refusal) {
+	a.filter.Abandon(func(w waitingResend) {
+		a.r.partition.relay.metrics.countRefusals(refusal, 1)
+		w.sink.Results([]PublishResult{{Index: w.index, Repo: a.r.name, ID: []byte(w.id), Refusal: refusal}})
 	})
-	a.r.attached.Store(0)
+	a.r.waitingResends.Store(0)
 }
 
-// turn is the handling of one offer. Each packet is in exactly one of three
+// batchHandler is the handling of one offer. Each packet is in exactly one of three
 // places: among the results, among the queued ones, or in the chain from at on.
-type turn struct {
-	actor   *repositoryActor
-	offer   *offer
-	at      int32
-	results []PublishResult
-	unsure  []PublishResult // right only if this node still leads
-	queued  []packetRef
-	freed   int // bytes of packets that were answered
-	dropped int // references to the frame
-	sound   bool
-	lone    bool // one packet, where there are very many repositories: see intake.Packet.Likely
+type batchHandler struct {
+	actor       *repositoryActor
+	batch       *repoBatch
+	next        int32
+	results     []PublishResult
+	unconfirmed []PublishResult // right only if this node still leads
+	queued      []queuedPacket
+	freedBytes  int // bytes of packets that were answered
+	frameRefs   int // references to the frame
+	completed   bool
+	likelyNew   bool // one packet, where there are very many repositories: see intake.Packet.Likely
 }
 
-// receive answers or queues each packet of an offer, exactly once, whatever
+// handleBatch answers or queues each packet of an offer, exactly once, whatever
 // happens on the way.
-func (a *repositoryActor) receive(o *offer) {
+func (a *repositoryActor) handleBatch(o *repoBatch) {
 	relay := a.r.partition.relay
-	t, _ := relay.turns.Get().(*turn)
+	t, _ := relay.handlerPool.Get().(*batchHandler)
 	if t == nil {
-		t = &turn{}
+		t = &batchHandler{}
 	}
-	*t = turn{actor: a, offer: o, at: o.head, results: t.results[:0], unsure: t.unsure[:0], queued: t.queued[:0]}
-	t.lone = o.count == 1 && relay.isCrowded() && a.r.partition.holding() == nil
-	defer t.end()
-	for t.at != end {
+	*t = batchHandler{actor: a, batch: o, next: o.head, results: t.results[:0], unconfirmed: t.unconfirmed[:0], queued: t.queued[:0]}
+	t.likelyNew = o.count == 1 && relay.manyActors() && a.r.partition.holdRefusal() == nil
+	defer t.finish()
+	for t.next != endOfChain {
 		if relay.onPacket != nil {
-			relay.onPacket(string(a.r.repo), o.in.packet(t.at))
+			relay.onPacket(string(a.r.name), o.in.packet(t.next))
 		}
-		t.judge()
+		t.filterPacket()
 	}
-	t.push()
-	t.sound = true
+	t.queuePackets()
+	t.completed = true
 }
 
-// judge decides about the next packet.
-func (t *turn) judge() {
-	a, in, i := t.actor, t.offer.in, t.at
+// filterPacket decides about the next packet.
+func (t *batchHandler) filterPacket() {
+	a, in, i := t.actor, t.batch.in, t.next
 	p := in.packet(i)
 	view := intake.Packet{ID: p.ID, ContentCRC: p.CRC}
 	if p.HasPosition {
 		view.Producer, view.Epoch, view.Sequence = producerOf(p), p.Epoch, p.Sequence
-		view.Likely = t.lone
+		view.Likely = t.likelyNew
 	}
 	v, err := a.filter.Offer(&view, a.r)
 	if err != nil {
 		a.r.partition.relay.logger.Error("applied state could not be read", "partition", a.r.partition.id, "error", err)
-		t.settle(in.result(i, refuse.StateUnreadable))
+		t.answer(in.refusedResult(i, refuse.StateUnreadable))
 		return
 	}
 	switch v.Action {
 	case intake.Propose:
-		t.at = in.next[i]
-		t.queued = append(t.queued, packetRef{in: in, at: i, resident: a.r, flight: v.Flight})
+		t.next = in.next[i]
+		t.queued = append(t.queued, queuedPacket{in: in, at: i, repo: a.r, flight: v.Flight})
 	case intake.Attach:
-		w := waiter{sink: in.sink, index: in.frame.index(i), id: string(p.ID)}
+		w := waitingResend{sink: in.sink, index: in.frame.index(i), id: string(p.ID)}
 		a.filter.Attach(v.Flight, p.CRC, w)
-		t.leave(p)
+		t.skip(p)
 	case intake.Busy:
-		t.settle(in.result(i, refusedInFlight.ForRepository(a.r.repo, a.r.partition.relay.retryDrained(a.r))))
+		t.answer(in.refusedResult(i, refusedInFlight.ForRepository(a.r.name, a.r.partition.relay.drainRetryDelay(a.r))))
 	case intake.Answer:
-		res := in.result(i, refusalOf(v.Result.Code, v.Result.Expected))
+		res := in.refusedResult(i, codeRefusal(v.Result.Code, v.Result.Expected))
 		if res.Refusal == nil {
 			res.Seq, res.Duplicate, res.ContentDiffers = v.Result.Seq, true, v.Result.ContentDiffers
-			a.r.partition.exhume(&res)
-			a.r.partition.relay.noteReusedID(&res)
+			a.r.partition.addDeadLetter(&res)
+			a.r.partition.relay.logReusedID(&res)
 		}
 		if code := v.Result.Code; code == repository.Gap || code == repository.UnknownProducer {
-			t.doubt(res)
+			t.answerAfterBarrier(res)
 			return
 		}
-		t.settle(res)
+		t.answer(res)
 	}
 }
 
-// exhume notes whether the packet that res is a duplicate of is a dead letter. Who sends it again under its id may expect
+// addDeadLetter notes whether the packet that res is a duplicate of is a dead letter. Who sends it again under its id may expect
 // that it runs again.
-func (p *Partition) exhume(res *PublishResult) {
+func (p *Partition) addDeadLetter(res *PublishResult) {
 	if !res.Duplicate || len(res.ID) == 0 {
 		return // the client sent it again by itself
 	}
@@ -228,139 +228,139 @@ func (p *Partition) exhume(res *PublishResult) {
 	}
 }
 
-// settle answers the packet in hand.
-func (t *turn) settle(res PublishResult) {
-	p := t.offer.in.packet(t.at)
+// answer answers the packet in hand.
+func (t *batchHandler) answer(res PublishResult) {
+	p := t.batch.in.packet(t.next)
 	t.results = append(t.results, res)
-	t.leave(p)
+	t.skip(p)
 }
 
-// doubt answers the packet in hand with what is missing here. A leader that was
+// answerAfterBarrier answers the packet in hand with what is missing here. A leader that was
 // deposed and has not heard of it says that too, of positions that the next one
 // has accepted; whoever sent the packet would give that number to another one. So
 // the answer waits until a majority has confirmed this leader.
-func (t *turn) doubt(res PublishResult) {
-	t.unsure = append(t.unsure, res)
-	t.freed += charge(t.offer.in.packet(t.at))
-	t.at = t.offer.in.next[t.at]
+func (t *batchHandler) answerAfterBarrier(res PublishResult) {
+	t.unconfirmed = append(t.unconfirmed, res)
+	t.freedBytes += chargedBytes(t.batch.in.packet(t.next))
+	t.next = t.batch.in.next[t.next]
 }
 
-// confirm gives the answers that this node may give only while it leads.
-func (t *turn) confirm() {
-	if len(t.unsure) == 0 {
+// sendAfterBarrier gives the answers that this node may give only while it leads.
+func (t *batchHandler) sendAfterBarrier() {
+	if len(t.unconfirmed) == 0 {
 		return
 	}
-	in, relay, list := t.offer.in, t.actor.r.partition.relay, slices.Clone(t.unsure)
-	clear(t.unsure)
+	in, relay, list := t.batch.in, t.actor.r.partition.relay, slices.Clone(t.unconfirmed)
+	clear(t.unconfirmed)
 	t.actor.r.partition.Barrier(func(err error) {
 		if err != nil {
 			for i := range list {
 				list[i].Refusal = refuse.NotLeader
 			}
 		}
-		relay.give(in.sink, list)
-		in.drop(len(list))
+		relay.sendResults(in.sink, list)
+		in.unref(len(list))
 	})
 }
 
-// leave goes on to the next packet: this one needs its bytes only until the
+// skip goes on to the next packet: this one needs its bytes only until the
 // results are given.
-func (t *turn) leave(p *wire.Packet) {
-	t.freed += charge(p)
-	t.dropped++
-	t.at = t.offer.in.next[t.at]
+func (t *batchHandler) skip(p *wire.Packet) {
+	t.freedBytes += chargedBytes(p)
+	t.frameRefs++
+	t.next = t.batch.in.next[t.next]
 }
 
-// push queues what must be proposed, or answers it if the partition is closed.
-func (t *turn) push() {
+// queuePackets queues what must be proposed, or answers it if the partition is closed.
+func (t *batchHandler) queuePackets() {
 	if len(t.queued) == 0 {
 		return
 	}
 	r, n := t.actor.r, int32(len(t.queued))
-	r.flying.Add(n)
-	if refusal := r.partition.push(t.queued); refusal != nil {
-		r.flying.Add(-n)
+	r.packetsInFlight.Add(n)
+	if refusal := r.partition.queuePackets(t.queued); refusal != nil {
+		r.packetsInFlight.Add(-n)
 		t.refuseQueued(refusal)
 		return
 	}
-	t.emptyQueued()
+	t.clearQueued()
 }
 
-func (t *turn) refuseQueued(refusal *refuse.Refusal) {
+func (t *batchHandler) refuseQueued(refusal *refuse.Refusal) {
 	for i := range t.queued {
 		q := &t.queued[i]
 		if q.flight != nil {
 			q.flight.Outcome = intake.Outcome{Failure: intake.NotProposed}
-			t.actor.filter.Resolve(q.flight, t.actor.answer)
+			t.actor.filter.Resolve(q.flight, t.actor.answerResend)
 		}
-		t.results = append(t.results, q.in.result(q.at, refusal))
-		t.freed += charge(q.in.packet(q.at))
-		t.dropped++
+		t.results = append(t.results, q.in.refusedResult(q.at, refusal))
+		t.freedBytes += chargedBytes(q.in.packet(q.at))
+		t.frameRefs++
 	}
-	t.emptyQueued()
+	t.clearQueued()
 }
 
-func (t *turn) emptyQueued() {
+func (t *batchHandler) clearQueued() {
 	clear(t.queued)
 	t.queued = t.queued[:0]
 }
 
-// end gives the answers. If the turn did not get to its end, because it panicked,
+// finish gives the answers. If the turn did not get to its end, because it panicked,
 // what has none is refused; the actor's guard does the rest.
-func (t *turn) end() {
-	a, in := t.actor, t.offer.in
+func (t *batchHandler) finish() {
+	a, in := t.actor, t.batch.in
 	relay := a.r.partition.relay
-	if !t.sound {
-		t.fail()
+	if !t.completed {
+		t.refuseRemaining()
 	}
-	a.r.attached.Store(int32(a.filter.Waiting()))
-	relay.give(in.sink, t.results)
-	t.confirm()
-	relay.intake.release(a.r, t.freed)
-	in.drop(t.dropped + 1)
+	a.r.waitingResends.Store(int32(a.filter.Waiting()))
+	relay.sendResults(in.sink, t.results)
+	t.sendAfterBarrier()
+	relay.intake.release(a.r, t.freedBytes)
+	in.unref(t.frameRefs + 1)
 	clear(t.results)
-	t.actor, t.offer = nil, nil
-	relay.turns.Put(t)
+	t.actor, t.batch = nil, nil
+	relay.handlerPool.Put(t)
 }
 
-// fail refuses all that is neither answered nor queued.
-func (t *turn) fail() {
+// refuseRemaining refuses all that is neither answered nor queued.
+func (t *batchHandler) refuseRemaining() {
 	for i := range t.queued {
 		q := &t.queued[i]
-		t.results = append(t.results, q.in.result(q.at, refusedPanic))
-		t.freed += charge(q.in.packet(q.at))
-		t.dropped++
+		t.results = append(t.results, q.in.refusedResult(q.at, refusedPanic))
+		t.freedBytes += chargedBytes(q.in.packet(q.at))
+		t.frameRefs++
 	}
-	t.emptyQueued()
-	for t.at != end {
-		t.settle(t.offer.in.result(t.at, refusedPanic))
+	t.clearQueued()
+	for t.next != endOfChain {
+		t.answer(t.batch.in.refusedResult(t.next, refusedPanic))
 	}
 }
 
 // Position implements intake.State.
-func (r *resident) Position(producer []byte) (epoch, last uint64, known bool, err error) {
+func (r *activeRepo) Position(producer []byte) (epoch, last uint64, known bool, err error) {
 	err = r.partition.View(func(m *repository.Machine) error {
-		epoch, last, known, err = m.Position(r.repo, producer)
+		epoch, last, known, err = m.Position(r.name, producer)
 		return err
 	})
 	return epoch, last, known, err
 }
 
 // Receipt implements intake.State.
-func (r *resident) Receipt(producer []byte, epoch, sequence uint64) (seq repository.Seq, code repository.Code, err error) {
+func (r *activeRepo) Receipt(producer []byte, epoch, sequence uint64) (seq repository.Seq, code repository.Code, err error) {
 	err = r.partition.View(func(m *repository.Machine) error {
-		seq, code, err = m.Receipt(r.repo, producer, epoch, sequence)
+		seq, code, err = m.Receipt(r.name, producer, epoch, sequence)
 		return err
 	})
 	return seq, code, err
 }
 
 // FindID implements intake.State.
-func (r *resident) FindID(id []byte) (seq repository.Seq, contentCRC uint32, found bool, err error) {
+func (r *activeRepo) FindID(id []byte) (seq repository.Seq, contentCRC uint32, found bool, err error) {
 	err = r.partition.View(func(m *repository.Machine) error {
-		seq, contentCRC, found, err = m.FindID(r.repo, id, 0)
+		seq, contentCRC, found, err = m.FindID(r.name, id, 0)
 		if now := r.partition.relay.cfg.NowMs; found && now != nil { // most ids are new: the clock is not read for them
-			seq, contentCRC, found, err = m.FindID(r.repo, id, now())
+			seq, contentCRC, found, err = m.FindID(r.name, id, now())
 		}
 		return err
 	})

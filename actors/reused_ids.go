@@ -11,18 +11,18 @@ import (
 // logReusedIDsEvery is the least time between two log lines about reused packet ids.
 const logReusedIDsEvery = 10 * time.Second
 
-// reusedIDs limits the log lines about packets that had the id of a packet with other content.
-type reusedIDs struct {
+// logThrottle limits the log lines about packets that had the id of a packet with other content.
+type logThrottle struct {
 	quietUntil atomic.Int64 // by Relay.now
 }
 
-// noteReusedID reports a duplicate whose content was dropped. Its sender gets a receipt, and may never read the flag in it.
-func (r *Relay) noteReusedID(res *PublishResult) {
+// logReusedID reports a duplicate whose content was dropped. Its sender gets a receipt, and may never read the flag in it.
+func (r *Relay) logReusedID(res *PublishResult) {
 	if !res.ContentDiffers {
 		return
 	}
-	now, until := r.now(), r.reused.quietUntil.Load()
-	if int64(now) < until || !r.reused.quietUntil.CompareAndSwap(until, int64(now+logReusedIDsEvery)) {
+	now, until := r.now(), r.reusedIDLog.quietUntil.Load()
+	if int64(now) < until || !r.reusedIDLog.quietUntil.CompareAndSwap(until, int64(now+logReusedIDsEvery)) {
 		return
 	}
 	r.logger.Warn("packet id reused", event.IDReused.Because(fmt.Sprintf(

@@ -10,7 +10,7 @@ import (
 )
 
 func TestReusedIDIsAnEvent(t *testing.T) {
-	withRelay(t, nil, func(t *testing.T, h *harness) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		named := func(content string) []byte {
 			return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte(content)})
 		}

@@ -8,13 +8,13 @@ import (
 // Who is refused because of a full backlog is told when there is room, by how fast
 // the backlog drains.
 func TestRoomFollowsTheDrain(t *testing.T) {
-	var x room
+	var x backlogDrain
 	at := time.Second
 	full := func(passed time.Duration, accepted, refused int, want time.Duration) {
 		t.Helper()
 		at += passed
 		x.accepted += accepted
-		if got := x.wait(at, refused); got != want {
+		if got := x.retryAfter(at, refused); got != want {
 			t.Errorf("%v later, %d accepted, %d refused: wait %v, want %v", passed, accepted, refused, got, want)
 		}
 	}

@@ -5,27 +5,27 @@ package actors
 // the others, and whoever publishes to many would wait for it in the end. So those that have more than an entry
 // waiting share what they may write by how much it is: an entry gets at most entrySway times EntryBytes, and at least
 // that part of them.
-const entrySway = 2
+const maxShareFactor = 2
 
-// share is how many bytes an entry may have, if usual is the mean over the partitions that are led here, and
+// entryShare is how many bytes an entry may have, if usual is the mean over the partitions that are led here, and
 // own of the bytes that wait in all of them wait in this one.
-func share(usual, led int, own, all int64) int {
-	return int(min(max(int64(usual)*int64(led)*own/all, int64(usual/entrySway)), int64(usual*entrySway)))
+func entryShare(meanBytes, led int, own, all int64) int {
+	return int(min(max(int64(meanBytes)*int64(led)*own/all, int64(meanBytes/maxShareFactor)), int64(meanBytes*maxShareFactor)))
 }
 
-// entryBytes is how many bytes the partition's next entry may have. Its mutex is held.
-func (p *Partition) entryBytes() int {
-	own, usual := int64(p.batcher.Bytes()), p.relay.cfg.EntryBytes
-	p.waits.Store(own)
-	if own <= int64(usual) {
-		return usual // no repository waits for a second entry because of what waits elsewhere
+// maxEntryBytes is how many bytes the partition's next entry may have. Its mutex is held.
+func (p *Partition) maxEntryBytes() int {
+	own, meanBytes := int64(p.batcher.Bytes()), p.relay.cfg.EntryBytes
+	p.waitingBytes.Store(own)
+	if own <= int64(meanBytes) {
+		return meanBytes // no repository waits for a second entry because of what waits elsewhere
 	}
 	led, all := 0, int64(0)
 	for _, x := range p.relay.partitions {
 		if x.term.Load() != 0 {
 			led++
-			all += x.waits.Load()
+			all += x.waitingBytes.Load()
 		}
 	}
-	return share(usual, led, own, all)
+	return entryShare(meanBytes, led, own, all)
 }

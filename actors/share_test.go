@@ -13,11 +13,11 @@ func TestShare(t *testing.T) {
 		{"as much waits everywhere", 6, 100, 600, usual},
 		{"three quarters of that", 6, 75, 600, usual * 3 / 4},
 		{"half as much again", 6, 150, 600, usual * 3 / 2},
-		{"most of all", 6, 500, 600, usual * entrySway},
-		{"next to nothing", 6, 1, 600, usual / entrySway},
+		{"most of all", 6, 500, 600, usual * maxShareFactor},
+		{"next to nothing", 6, 1, 600, usual / maxShareFactor},
 		{"no other one is led here", 1, 600, 600, usual},
 	} {
-		if got := share(usual, x.led, x.own, x.all); got != x.want {
+		if got := entryShare(usual, x.led, x.own, x.all); got != x.want {
 			t.Errorf("%s: %d bytes, want %d", x.name, got, x.want)
 		}
 	}

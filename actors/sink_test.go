@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// answered is a PublishResult that may be kept.
-type answered struct {
+// publishAnswer is a PublishResult that may be kept.
+type publishAnswer struct {
 	repo, id       string
 	seq            repository.Seq
 	duplicate      bool
@@ -19,7 +19,7 @@ type answered struct {
 	refusal        *refuse.Refusal
 }
 
-func (a answered) code() string {
+func (a publishAnswer) code() string {
 	if a.refusal == nil {
 		return "OK"
 	}
@@ -30,11 +30,11 @@ func (a answered) code() string {
 type testSink struct {
 	t     testing.TB
 	mu    sync.Mutex
-	got   map[uint64]answered
+	got   map[uint64]publishAnswer
 	calls int
 }
 
-func newSink(t testing.TB) *testSink { return &testSink{t: t, got: map[uint64]answered{}} }
+func newSink(t testing.TB) *testSink { return &testSink{t: t, got: map[uint64]publishAnswer{}} }
 
 func (s *testSink) Results(rs []PublishResult) {
 	s.mu.Lock()
@@ -45,11 +45,11 @@ func (s *testSink) Results(rs []PublishResult) {
 		if old, twice := s.got[r.Index]; twice {
 			s.t.Errorf("packet %d answered twice: %+v, then %+v", r.Index, old, *r)
 		}
-		s.got[r.Index] = answered{string(r.Repo), string(r.ID), r.Seq, r.Duplicate, r.ContentDiffers, r.Refusal}
+		s.got[r.Index] = publishAnswer{string(r.Repo), string(r.ID), r.Seq, r.Duplicate, r.ContentDiffers, r.Refusal}
 	}
 }
 
-func (s *testSink) answer(i uint64) (answered, bool) {
+func (s *testSink) answer(i uint64) (publishAnswer, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a, ok := s.got[i]
@@ -62,7 +62,7 @@ func (s *testSink) len() int {
 	return len(s.got)
 }
 
-func (s *testSink) await(i uint64) answered {
+func (s *testSink) await(i uint64) publishAnswer {
 	s.t.Helper()
 	actorstest.Await(s.t, fmt.Sprintf("answer to packet %d", i), func() bool { _, ok := s.answer(i); return ok })
 	a, _ := s.answer(i)

@@ -13,7 +13,7 @@ import (
 )
 
 // processes is how many actors the actor system has.
-func (h *harness) processes() (n int) {
+func (h *relayHarness) processes() (n int) {
 	for _, m := range h.relay.system.ProcessRegistry.LocalPIDs.LocalPIDs {
 		n += m.Count()
 	}
@@ -21,10 +21,10 @@ func (h *harness) processes() (n int) {
 }
 
 // spare is how many actors have no repository.
-func (h *harness) spare() int {
-	h.relay.spares.mu.Lock()
-	defer h.relay.spares.mu.Unlock()
-	return len(h.relay.spares.list)
+func (h *relayHarness) spare() int {
+	h.relay.spareActors.mu.Lock()
+	defer h.relay.spareActors.mu.Unlock()
+	return len(h.relay.spareActors.list)
 }
 
 // Many repositories are served by as many actors as may be active at once; and by
@@ -44,7 +44,7 @@ func TestPassivatedActorsAreUsedAgain(t *testing.T) {
 				actorstest.Pass(time.Millisecond)
 			}
 		}
-		if made := h.relay.incarnation.Load(); made > 8+8/4+1 {
+		if made := h.relay.lastActorID.Load(); made > 8+8/4+1 {
 			t.Errorf("%d actors were made", made)
 		}
 		if h.spare() == 0 {
@@ -63,21 +63,21 @@ func TestActorsThatMustNotBeUsedAgain(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		spare bool
-		with  func(t *testing.T, h *harness) (after func())
+		with  func(t *testing.T, h *relayHarness) (after func())
 	}{
-		{"one that has nothing to do may", true, func(_ *testing.T, h *harness) func() {
+		{"one that has nothing to do may", true, func(_ *testing.T, h *relayHarness) func() {
 			h.wantTwice("r")
 			return func() {}
 		}},
-		{"found, and not posted to yet", false, func(t *testing.T, h *harness) func() {
+		{"found, and not posted to yet", false, func(t *testing.T, h *relayHarness) func() {
 			h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"))
 			actorstest.SkipAudits() // an offer stays half done on purpose
-			if _, refusal := h.partition("r").actors.find(hashRepo(h.relay.cfg.HashSeed, []byte("r")), []byte("r")); refusal != nil {
+			if _, refusal := h.partition("r").registry.find(hashRepo(h.relay.cfg.HashSeed, []byte("r")), []byte("r")); refusal != nil {
 				t.Fatal(refusal)
 			}
 			return func() {}
 		}},
-		{"a packet without position and id is in flight", false, func(t *testing.T, h *harness) func() {
+		{"a packet without position and id is in flight", false, func(t *testing.T, h *relayHarness) func() {
 			h.proposer.Hold(h.partition("r").Group(), true)
 			sink := newSink(t)
 			h.offer(sink, 0, actorstest.PlainPacket("r", "x"))
@@ -88,7 +88,7 @@ func TestActorsThatMustNotBeUsedAgain(t *testing.T) {
 				}
 			}
 		}},
-		{"it failed", false, func(_ *testing.T, h *harness) func() {
+		{"it failed", false, func(_ *testing.T, h *relayHarness) func() {
 			var once atomic.Bool
 			h.relay.onPacket = func(string, any) {
 				if once.CompareAndSwap(false, true) {
@@ -105,7 +105,7 @@ func TestActorsThatMustNotBeUsedAgain(t *testing.T) {
 				after := c.with(t, h)
 				actorstest.Pass(h.relay.cfg.RestartMax * 2)
 				x := h.resident("r")
-				x.askToGo()
+				x.requestPassivation()
 				actorstest.Pass(time.Millisecond)
 				stopped := false
 				select {
@@ -121,18 +121,18 @@ func TestActorsThatMustNotBeUsedAgain(t *testing.T) {
 					t.Errorf("the next repository: %+v", a)
 				}
 				after()
-				if h.relay.leaving.Load() != 0 {
-					t.Errorf("%d requests to go have no answer", h.relay.leaving.Load())
+				if h.relay.passivatingActors.Load() != 0 {
+					t.Errorf("%d requests to go have no answer", h.relay.passivatingActors.Load())
 				}
 			})
 		})
 	}
 }
 
-// failsOnce is a sink that panics at the first answer.
-type failsOnce struct{ failed atomic.Bool }
+// panicOnceSink is a sink that panics at the first answer.
+type panicOnceSink struct{ failed atomic.Bool }
 
-func (s *failsOnce) Results([]PublishResult) {
+func (s *panicOnceSink) Results([]PublishResult) {
 	if s.failed.CompareAndSwap(false, true) {
 		panic("sink")
 	}
@@ -150,7 +150,7 @@ func TestFailedActorGoesWhenNothingFlies(t *testing.T) {
 				h.offer(first, 0, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
 				actorstest.Pass(time.Millisecond)
 				if again {
-					h.offer(&failsOnce{}, 0, actorstest.PositionedPacket("r", "p", 1, 1, "x")) // waits in the filter
+					h.offer(&panicOnceSink{}, 0, actorstest.PositionedPacket("r", "p", 1, 1, "x")) // waits in the filter
 					actorstest.Pass(time.Millisecond)
 				}
 				var once atomic.Bool
@@ -161,7 +161,7 @@ func TestFailedActorGoesWhenNothingFlies(t *testing.T) {
 				}
 				h.offer(newSink(t), 0, actorstest.PositionedPacket("r", "p", 1, 2, "x"))
 				actorstest.Pass(2 * h.relay.cfg.RestartMax)
-				h.resident("r").askToGo()
+				h.resident("r").requestPassivation()
 				actorstest.Pass(time.Millisecond)
 				h.publish(actorstest.PositionedPacket(elsewhere(h, "r"), "p", 1, 1, "x"))
 				h.offer(second, 0, actorstest.PositionedPacket("r", "p", 1, 2, "x"))
@@ -173,7 +173,7 @@ func TestFailedActorGoesWhenNothingFlies(t *testing.T) {
 					}
 				}
 				x := h.resident("r")
-				x.askToGo()
+				x.requestPassivation()
 				<-x.done
 			})
 		})
@@ -181,7 +181,7 @@ func TestFailedActorGoesWhenNothingFlies(t *testing.T) {
 }
 
 // elsewhere is a repository in another partition.
-func elsewhere(h *harness, repo string) string {
+func elsewhere(h *relayHarness, repo string) string {
 	for i := 0; ; i++ {
 		if other := fmt.Sprint("other", i); h.partition(other) != h.partition(repo) {
 			return other
@@ -235,7 +235,7 @@ func TestRepositoriesRaceForActors(t *testing.T) {
 	all.Wait()
 	over.Store(true)
 	changes.Wait()
-	if made, gone := h.relay.incarnation.Load(), h.relay.gone.Load(); gone == 0 || made == 0 {
+	if made, gone := h.relay.lastActorID.Load(), h.relay.removedActors.Load(); gone == 0 || made == 0 {
 		t.Errorf("%d actors made, %d gone: nothing raced", made, gone)
 	}
 }
@@ -249,7 +249,7 @@ func TestResendsAmongManyRepositories(t *testing.T) {
 			h.publish(actorstest.PositionedPacket(fmt.Sprint("r", i), "p", 1, 1, "x"))
 			actorstest.Pass(time.Millisecond)
 		}
-		if !h.relay.isCrowded() {
+		if !h.relay.manyActors() {
 			t.Fatal("there is room for more actors")
 		}
 		// resend sends a packet again, and returns how many entries that took.

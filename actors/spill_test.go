@@ -15,7 +15,7 @@ import (
 )
 
 // stored publishes a packet of "r" that is too large to be kept in its record, and returns where it lies.
-func (h *harness) stored() (ref repository.Ref) {
+func (h *relayHarness) stored() (ref repository.Ref) {
 	seq := h.publish(actorstest.PlainPacket("r", strings.Repeat("intact", 1000)))[0].seq
 	_ = h.partition("r").View(func(m *repository.Machine) error {
 		ref = actorstest.Must(m.Packets([]byte("r"), seq, 1, nil))[0].Ref
@@ -25,7 +25,7 @@ func (h *harness) stored() (ref repository.Ref) {
 }
 
 func TestSpillStopsAtBudgetAndErrors(t *testing.T) {
-	withRelay(t, nil, func(t *testing.T, h *harness) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		p, first := h.partition("r"), h.stored().Index
 		for range 4 {
 			h.stored()
@@ -59,7 +59,7 @@ func TestDamagedPayloadIsReported(t *testing.T) {
 	others := false
 	withRelay(t, func(s *Config) {
 		s.Damaged = func(g storage.GroupID, _ error) bool { reports = append(reports, g); return others }
-	}, func(t *testing.T, h *harness) {
+	}, func(t *testing.T, h *relayHarness) {
 		p, ref := h.partition("r"), h.stored()
 		actorstest.Equal(t, "bytes", len(actorstest.Must(p.Payload(ref, []byte("ab")))), 2+int(ref.Length))
 		actorstest.Equal(t, "gone", errors.Is(actorstest.ErrOf(p.Payload(repository.Ref{Index: 1, Length: 1}, nil)), applied.ErrGone), true)
@@ -74,7 +74,7 @@ func TestDamagedPayloadIsReported(t *testing.T) {
 }
 
 func TestCheckReadsEveryPayload(t *testing.T) {
-	withRelay(t, nil, func(t *testing.T, h *harness) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		p, ref, paced := h.partition("r"), h.stored(), 0
 		pace := func(n int) error { paced += n; return nil }
 		h.proposer.Truncate(t, p.group, ref.Index)
@@ -118,7 +118,7 @@ func (r *failingReader) Scan(lower, upper []byte, visit func(key, value []byte) 
 }
 
 func TestEveryFailedReadOfAStateIsReturned(t *testing.T) {
-	withRelay(t, nil, func(t *testing.T, h *harness) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		p := h.partition("r")
 		h.proposer.Truncate(t, p.group, h.stored().Index)
 		h.stored()
@@ -144,7 +144,7 @@ func TestEveryFailedReadOfAStateIsReturned(t *testing.T) {
 }
 
 func TestInstalledStateHasItsIDsLoaded(t *testing.T) {
-	r := &Relay{untaught: make(chan struct{}, 1)}
+	r := &Relay{idLoadWanted: make(chan struct{}, 1)}
 	actorstest.Equal(t, "error", actorstest.Must(newPartition(r, 0, actorstest.NewState())).Installed(), nil)
-	actorstest.Equal(t, "requests to load the ids", len(r.untaught), 1)
+	actorstest.Equal(t, "requests to load the ids", len(r.idLoadWanted), 1)
 }

@@ -12,9 +12,9 @@ import (
 
 func TestStopWaitsForGoroutines(t *testing.T) {
 	type stopper interface{ Stop(context.Context) error }
-	for name, start := range map[string]func(*harness, func()) stopper{
-		"loop":  func(h *harness, f func()) stopper { h.relay.loops.Go(f); return h.relay },
-		"actor": func(h *harness, f func()) stopper { h.relay.dispatcher.Schedule(f); return h.relay },
+	for name, start := range map[string]func(*relayHarness, func()) stopper{
+		"loop":  func(h *relayHarness, f func()) stopper { h.relay.loops.Go(f); return h.relay },
+		"actor": func(h *relayHarness, f func()) stopper { h.relay.dispatcher.Schedule(f); return h.relay },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var ended atomic.Bool
@@ -30,9 +30,9 @@ func TestStopCancelsRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t, nil)
 		restart := func() { t.Error("restarted after Stop") }
-		h.relay.supervisor.after(time.Second, restart)
+		h.relay.supervisor.restartAfter(time.Second, restart)
 		h.close()
-		h.relay.supervisor.after(time.Second, restart)
+		h.relay.supervisor.restartAfter(time.Second, restart)
 		time.Sleep(time.Minute)
 	})
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// sender is a client that sends one producer's packets to one repository, several
+// stormSender is a client that sends one producer's packets to one repository, several
 // at a time, and goes back to the first that has no receipt after any refusal.
-type sender struct {
-	h        *harness
+type stormSender struct {
+	h        *relayHarness
 	repo     string
 	producer string
 	total    uint64
@@ -24,7 +24,7 @@ type sender struct {
 	refused  map[string]int
 }
 
-func (s *sender) run(t *testing.T) {
+func (s *stormSender) run(t *testing.T) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(uint64(len(s.repo)), uint64(len(s.producer))))
 	low := uint64(1) // the first position without a receipt
@@ -52,7 +52,7 @@ func (s *sender) run(t *testing.T) {
 }
 
 // take notes one answer and holds it against the earlier ones.
-func (s *sender) take(t *testing.T, position, low uint64, a answered) {
+func (s *stormSender) take(t *testing.T, position, low uint64, a publishAnswer) {
 	t.Helper()
 	if a.refusal != nil {
 		s.refused[a.refusal.Code]++
@@ -88,10 +88,10 @@ func TestStorm(t *testing.T) {
 	}
 	const repos, producers, each = 6, 2, 400
 	var senders, weather sync.WaitGroup
-	var all []*sender
+	var all []*stormSender
 	for r := range repos {
 		for p := range producers {
-			s := &sender{
+			s := &stormSender{
 				h: h, repo: fmt.Sprint("repository-", r), producer: fmt.Sprint("producer-", p), total: each,
 				receipts: map[uint64]repository.Seq{}, refused: map[string]int{},
 			}
@@ -139,7 +139,7 @@ func TestStorm(t *testing.T) {
 }
 
 // check holds what senders were told against what is stored.
-func check(t *testing.T, h *harness, all []*sender, repos int, each uint64) {
+func check(t *testing.T, h *relayHarness, all []*stormSender, repos int, each uint64) {
 	t.Helper()
 	taken := map[string]string{}
 	for _, s := range all {

@@ -36,16 +36,16 @@ func (s *supervisor) HandleFailure(_ *actor.ActorSystem, sup actor.Supervisor, c
 	}
 	rs.Fail()
 	failures := rs.FailureCount()
-	f, ok := reason.(*failure)
+	f, ok := reason.(*actorFailure)
 	if ok && failures >= cfg.ParkAfter {
-		r := f.resident
+		r := f.repo
 		s.relay.logger.Error("repository stopped: its actor keeps failing",
-			slog.String("repository", string(r.repo)), slog.Int("failures", failures),
-			event.RepositoryStopped.Of(string(r.repo), fmt.Sprintf("the actor of repository %q panicked %d times: its packets are refused until `repo R --unpark`", r.repo, failures)))
-		r.partition.actors.park(r)
+			slog.String("repository", string(r.name)), slog.Int("failures", failures),
+			event.RepositoryStopped.Of(string(r.name), fmt.Sprintf("the actor of repository %q panicked %d times: its packets are refused until `repo R --unpark`", r.name, failures)))
+		r.partition.registry.park(r)
 		return
 	}
-	s.after(backoff(failures, cfg.RestartMin, cfg.RestartMax, rand.Float64()), func() {
+	s.restartAfter(backoff(failures, cfg.RestartMin, cfg.RestartMax, rand.Float64()), func() {
 		s.relay.metrics.restarts.Inc()
 		sup.RestartChildren(child)
 	})
@@ -53,8 +53,8 @@ func (s *supervisor) HandleFailure(_ *actor.ActorSystem, sup actor.Supervisor, c
 
 // backoff is the delay before the restart after so many failures: least·2ⁿ, at
 // most limit, and ± 20 % by jitter in [0,1).
-func backoff(failures int, least, limit time.Duration, jitter float64) time.Duration {
-	d := least
+func backoff(failures int, minDelay, limit time.Duration, jitter float64) time.Duration {
+	d := minDelay
 	for i := 1; i < failures && d < limit; i++ {
 		d *= 2
 	}
@@ -62,7 +62,7 @@ func backoff(failures int, least, limit time.Duration, jitter float64) time.Dura
 	return time.Duration(float64(d) * (0.8 + 0.4*jitter))
 }
 
-func (s *supervisor) after(d time.Duration, f func()) {
+func (s *supervisor) restartAfter(d time.Duration, f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {

@@ -126,10 +126,10 @@ func TestParkedStaysParked(t *testing.T) {
 	})
 }
 
-// gloomySink panics when it is told of its first packet.
-type gloomySink struct{ once sync.Once }
+// panickingSink panics when it is told of its first packet.
+type panickingSink struct{ once sync.Once }
 
-func (s *gloomySink) Results([]PublishResult) { s.once.Do(func() { panic("sink is broken") }) }
+func (s *panickingSink) Results([]PublishResult) { s.once.Do(func() { panic("sink is broken") }) }
 
 // A panic outside of an offer, too, leaves nobody waiting for the restart.
 func TestPanicInAnAnswer(t *testing.T) {
@@ -138,12 +138,12 @@ func TestPanicInAnAnswer(t *testing.T) {
 		g := h.partition("r").Group()
 		h.proposer.Hold(g, true)
 		raw := func(id string) []byte { return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: id}) }
-		sink, gloomy := newSink(t), &gloomySink{}
+		sink, gloomy := newSink(t), &panickingSink{}
 		h.offer(sink, 0, raw("a"), raw("b"))
 		actorstest.Pass(0)
 		h.offer(gloomy, 0, raw("a"))
 		h.offer(sink, 2, raw("b"))
-		actorstest.Await(t, "the resends", func() bool { return h.resident("r").attached.Load() == 2 })
+		actorstest.Await(t, "the resends", func() bool { return h.resident("r").waitingResends.Load() == 2 })
 		start := time.Now()
 		h.proposer.Hold(g, false)
 		for i := range uint64(3) {
@@ -193,7 +193,7 @@ func TestQuarterOfTheIntakeAtOnce(t *testing.T) {
 
 // publishHeld offers n packets of size bytes in one frame, and lets all happen
 // that can.
-func (h *harness) publishHeld(repo string, n, size int) *testSink {
+func (h *relayHarness) publishHeld(repo string, n, size int) *testSink {
 	sink := newSink(h.t)
 	var raws [][]byte
 	for range n {

@@ -13,42 +13,42 @@ import (
 // and holds it against its checksum: in the log, or in the spill. It returns how
 // many there are. ErrDamaged, or the storage's ErrCorrupt, says that this replica
 // has lost one. pace is called with the bytes of each, and may block, or end it.
-func (s *State) Check(r storage.Reader, pace func(bytes int) error) (payloads uint64, err error) {
+func (s *State) Check(r storage.Reader, throttle func(bytes int) error) (payloads uint64, err error) {
 	m, err := repository.New(s.id, Reader(r), s.cfg.Machine)
 	if err != nil {
 		return 0, s.WrapError(err)
 	}
-	c := checker{state: s, m: m, pace: pace}
+	c := payloadChecker{state: s, m: m, throttle: throttle}
 	err = m.References(c.visit)
 	if err != nil {
 		err = s.WrapError(err)
 	}
-	return c.n, err
+	return c.payloads, err
 }
 
-type checker struct {
-	state *State
-	m     *repository.Machine // of the photo
-	pace  func(int) error
-	n     uint64
-	buf   []byte
+type payloadChecker struct {
+	state    *State
+	m        *repository.Machine // of the photo
+	throttle func(int) error
+	payloads uint64
+	buf      []byte
 }
 
-func (c *checker) visit(ref repository.Ref) error {
-	c.n++
+func (c *payloadChecker) visit(ref repository.Ref) error {
+	c.payloads++
 	data, err := c.state.Payload(ref, c.buf[:0])
 	if c.buf = data[:0]; errors.Is(err, ErrGone) {
-		err = c.gone(ref)
+		err = c.checkInSnapshot(ref)
 	}
 	if err != nil {
 		return err
 	}
-	return c.pace(int(ref.Length))
+	return c.throttle(int(ref.Length))
 }
 
-// gone looks into the photo's own spill: what was settled since has no payload any
+// checkInSnapshot looks into the photo's own spill: what was settled since has no payload any
 // more, but what was spilled then must be there.
-func (c *checker) gone(ref repository.Ref) error {
+func (c *payloadChecker) checkInSnapshot(ref repository.Ref) error {
 	data, ok, err := c.m.ReadSpill(ref)
 	switch {
 	case err != nil:

@@ -12,9 +12,9 @@ import (
 
 func TestCheckWantsSpilledPayloads(t *testing.T) {
 	s := actorstest.Must(Open(0, actorstest.NewState(), Config{}))
-	c := checker{state: s, m: s.machine}
-	actorstest.Equal(t, "missing in the spill", errors.Is(c.gone(repository.Ref{Index: c.m.Spilled(), Length: 1}), ErrDamaged), true)
-	actorstest.Equal(t, "not spilled yet", c.gone(repository.Ref{Index: c.m.Spilled() + 1, Length: 1}), nil)
+	c := payloadChecker{state: s, m: s.machine}
+	actorstest.Equal(t, "missing in the spill", errors.Is(c.checkInSnapshot(repository.Ref{Index: c.m.Spilled(), Length: 1}), ErrDamaged), true)
+	actorstest.Equal(t, "not spilled yet", c.checkInSnapshot(repository.Ref{Index: c.m.Spilled() + 1, Length: 1}), nil)
 }
 
 // A partition with damaged records says so until they are cleared away or replaced.

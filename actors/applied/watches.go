@@ -14,7 +14,7 @@ import (
 // MaxWatches bounds those who wait for a packet of one partition.
 const MaxWatches = 1 << 14
 
-var refusedWatches = &refuse.Refusal{
+var refusedTooManyWatches = &refuse.Refusal{
 	Code: refuse.CodeResourceExhausted, RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonCallers,
 	Message: "too many calls wait for packets of this partition; call again later with the same packet id",
 }
@@ -54,8 +54,8 @@ func (s *State) Watch(g repository.GroupID, repo string, rank repository.Rank, s
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if int(x.count.Load()) >= MaxWatches {
-		s.cfg.Refused(refusedWatches)
-		return nil, refusedWatches
+		s.cfg.Refused(refusedTooManyWatches)
+		return nil, refusedTooManyWatches
 	}
 	if !s.cfg.Leading() { // looked at under mu: endAll comes after it is cleared
 		return nil, refuse.NotLeader
@@ -76,12 +76,12 @@ func (s *State) Unwatch(w *Watch) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if w.done != nil {
-		x.end(w)
+		x.endLocked(w)
 	}
 }
 
-// end is Unwatch for who holds mu.
-func (x *watchTable) end(w *Watch) {
+// endLocked is Unwatch for who holds mu.
+func (x *watchTable) endLocked(w *Watch) {
 	for _, key := range w.keys {
 		list := x.byKey[key]
 		for i := range list {
@@ -112,7 +112,7 @@ func (x *watchTable) notify(eff *repository.Effects) {
 		list := x.byKey[string(key)]
 		for i := len(list) - 1; i >= 0; i-- { // end puts the last one, which was looked at, in its place
 			if w := list[i]; dead || w.seq <= cursors[w.rank] {
-				x.end(w)
+				x.endLocked(w)
 				list = list[:len(list)-1]
 			}
 		}
@@ -126,7 +126,7 @@ func (s *State) EndWatches() {
 	defer x.mu.Unlock()
 	for len(x.byKey) > 0 {
 		for _, list := range x.byKey {
-			x.end(list[0])
+			x.endLocked(list[0])
 			break
 		}
 	}

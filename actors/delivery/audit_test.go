@@ -9,47 +9,47 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-func (d *desk) auditDelivery() {
+func (d *deliveryHarness) auditDelivery() {
 	if isClosed(d.service.stopping) {
 		return
 	}
 	// idle: the test holds nothing back, so all that was asked for is decided.
-	idle := !d.applying() && !slices.ContainsFunc(d.taps, func(p *tap) bool {
+	idle := !d.applying() && !slices.ContainsFunc(d.taps, func(p *partitionTap) bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return len(p.barriers)+len(p.commands.calls)+len(p.grants.calls) > 0
 	})
 	led := 0
-	for _, k := range d.service.keepers {
+	for _, k := range d.service.leaders {
 		d.auditKeeper(k, idle)
-		if k.leads() {
+		if k.isLeading() {
 			led++
 		}
 	}
-	d.counts("partitions that delivery leads", int(d.service.led.Load()), led)
-	for _, g := range d.service.all() {
+	d.counts("partitions that delivery leads", int(d.service.ledPartitions.Load()), led)
+	for _, g := range d.service.allGroups() {
 		d.auditLanes(g)
 		d.auditSessions(g, idle)
 	}
 	d.auditRoster()
 }
 
-func (d *desk) auditKeeper(k *keeper, idle bool) {
+func (d *deliveryHarness) auditKeeper(k *partitionLeader, idle bool) {
 	stored := map[laneKey]repository.Token{}
-	_ = d.taps[k.at].Partition.View(func(m *repository.Machine) error {
+	_ = d.taps[k.index].Partition.View(func(m *repository.Machine) error {
 		return m.Leases(func(x repository.Lease) bool { stored[laneKey{x.Group, x.Repo}] = x.Token; return true })
 	})
-	term, _ := d.taps[k.at].Leading()
+	term, _ := d.taps[k.index].Leading()
 	now := k.d.mono()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	d.require(k.term == term, "the keeper has the partition's term")
-	d.require(len(k.answered)+len(k.failed) == 0, "decided renewals are answered")
+	d.require(len(k.confirmedRenewals)+len(k.failedRenewals) == 0, "decided renewals are answered")
 	if !k.serving {
-		d.require(len(k.windows)+k.due.Len()+len(k.renewals)+len(k.round) == 0, "a follower has no windows, deadlines or renewals")
+		d.require(len(k.windows)+k.deadlines.Len()+len(k.queuedRenewals)+len(k.roundRenewals) == 0, "a follower has no windows, deadlines or renewals")
 		return
 	}
-	d.require(!idle || len(k.round) == 0 && (len(k.renewals) == 0 || now < k.nextRound), "renewals wait for the next round only")
+	d.require(!idle || len(k.roundRenewals) == 0 && (len(k.queuedRenewals) == 0 || now < k.nextRoundAt), "renewals wait for the next round only")
 	timed := 0
 	for key, l := range k.leases {
 		d.require(!idle || stored[key] == l.token, "a known lease is in the state")
@@ -58,10 +58,10 @@ func (d *desk) auditKeeper(k *keeper, idle bool) {
 		if l.deadline.Waits() {
 			timed++
 			d.require(l.deadline.At() > now, "no deadline is missed")
-			d.require(int64(l.deadline.At()) == l.until.Load() || l.ranOut(now) && l.deadline.At() <= now+refuse.RetrySoon, "a lease ends at its deadline")
+			d.require(int64(l.deadline.At()) == l.expiresAt.Load() || l.isExpired(now) && l.deadline.At() <= now+refuse.RetrySoon, "a lease ends at its deadline")
 		}
 	}
-	d.counts("deadlines", k.due.Len(), timed)
+	d.counts("deadlines", k.deadlines.Len(), timed)
 	if idle {
 		d.counts("leases", len(k.leases), len(stored))
 	}
@@ -70,10 +70,10 @@ func (d *desk) auditKeeper(k *keeper, idle bool) {
 	}
 }
 
-func (d *desk) auditLanes(g *consumers) {
+func (d *deliveryHarness) auditLanes(g *consumerGroup) {
 	var ranks [repository.Ranks]int
-	ready, aside, busy := 0, 0, g.busy()
-	for i, k := range d.service.keepers {
+	ready, aside, busy := 0, 0, g.hasWorkers()
+	for i, k := range d.service.leaders {
 		k.mu.Lock()
 		w := k.windows[g.id]
 		d.require(g.windows[i].Load() == w, "group and keeper have the same window")
@@ -84,123 +84,123 @@ func (d *desk) auditLanes(g *consumers) {
 				d.counts("lanes of a window", int(w.ready[r].Load()), w.Ready(r))
 				ranks[r] += w.Ready(r)
 				ready += w.Ready(r)
-				queued += len(w.aside.queues[r])
+				queued += len(w.variantLanes.queues[r])
 			}
-			d.counts("lanes set aside", len(w.aside.names), queued)
-			d.require(w.aside.fresh == 0, "lanes that were set aside are announced")
+			d.counts("lanes set aside", len(w.variantLanes.names), queued)
+			d.require(w.variantLanes.unannounced == 0, "lanes that were set aside are announced")
 			aside += queued
 		}
 		k.mu.Unlock()
 	}
 	for r, n := range ranks {
-		d.counts("lanes of a priority", int(g.ranks[r].Load()), n)
+		d.counts("lanes of a priority", int(g.readyByRank[r].Load()), n)
 	}
-	d.counts("lanes of a group", int(g.ready.Load()), ready)
-	d.counts("lanes of a variant", int(g.variants.ready.Load()), aside)
+	d.counts("lanes of a group", int(g.readyLanes.Load()), ready)
+	d.counts("lanes of a variant", int(g.variants.readyLanes.Load()), aside)
 }
 
-func (d *desk) auditSessions(g *consumers, idle bool) {
+func (d *deliveryHarness) auditSessions(g *consumerGroup, idle bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	v, here := g.variants, map[string]presence{}
+	v, here := g.variants, map[string]variantPresence{}
 	hungry, asking, sleeping, stable := 0, 0, 0, 0
 	// A worker that is asked or limited may be woken in vain: then lanes wait for the next nudge.
 	cfg := g.cfg.Load()
-	d.nudges = d.nudges || g.asking.Load() > 0 || cfg.RateLimit+cfg.WorkerRate > 0
+	d.nudges = d.nudges || g.onDemandSessions.Load() > 0 || cfg.RateLimit+cfg.WorkerRate > 0
 	prompt := !d.nudges
 	for _, s := range g.sessions {
-		g.pace.mu.Lock()
-		sleeps := s.sleeps
-		g.pace.mu.Unlock()
-		s.member.tempo.mu.Lock()
-		limited := sleeps || s.member.tempo.sleeper == s
-		s.member.tempo.mu.Unlock()
-		hungry += oneIf(s.hungry)
+		g.limiter.mu.Lock()
+		sleeps := s.throttled
+		g.limiter.mu.Unlock()
+		s.worker.limiter.mu.Lock()
+		limited := sleeps || s.worker.limiter.throttled == s
+		s.worker.limiter.mu.Unlock()
+		hungry += oneIf(s.waiting)
 		sleeping += oneIf(sleeps)
-		d.require((s.hungry && s.varied()) == slices.Contains(v.hungry, s), "a session waits with its own kind")
+		d.require((s.waiting && s.inVariant()) == slices.Contains(v.waiting, s), "a session waits with its own kind")
 		s.mu.Lock()
 		d.auditLeases(s, idle)
-		h := s.handle
-		d.require(h != nil || !s.hungry && !sleeps, "a session without a worker waits for nothing")
+		h := s.conn
+		d.require(h != nil || !s.waiting && !sleeps, "a session without a worker waits for nothing")
 		if h != nil {
-			asking += oneIf(s.asking.on)
-			stable += oneIf(!s.varied())
-			d.require(s.varied() == (h.variant != ""), "a session is of its worker's variant")
+			asking += oneIf(s.onDemand.enabled)
+			stable += oneIf(!s.inVariant())
+			d.require(s.inVariant() == (h.variant != ""), "a session is of its worker's variant")
 			p := here[h.variant]
-			here[h.variant] = presence{connected: p.connected + 1, silent: p.silent + oneIf(h.silent)}
-			if wants := s.credit.Free() > 0 || s.asking.on && !s.asking.told; wants && idle && !s.draining && !limited {
-				d.require(s.hungry, "a session with credit waits for lanes")
-				d.require(!prompt || s.lanes() == 0, "no lane waits while a session has credit")
+			here[h.variant] = variantPresence{connected: p.connected + 1, silent: p.silent + oneIf(h.silent)}
+			if wants := s.credit.Free() > 0 || s.onDemand.enabled && !s.onDemand.readySignalled; wants && idle && !s.draining && !limited {
+				d.require(s.waiting, "a session with credit waits for lanes")
+				d.require(!prompt || s.readyLanes() == 0, "no lane waits while a session has credit")
 			}
 		}
 		s.mu.Unlock()
 	}
-	d.counts("waiting sessions", len(g.hungry)+len(v.hungry), hungry)
-	d.counts("waiting sessions of variants", int(v.idle.Load()), len(v.hungry))
-	d.counts("asking sessions", int(g.asking.Load()), asking)
-	if c := g.crew.Load(); c != nil {
+	d.counts("waiting sessions", len(g.waiting)+len(v.waiting), hungry)
+	d.counts("waiting sessions of variants", int(v.waitingCount.Load()), len(v.waiting))
+	d.counts("asking sessions", int(g.onDemandSessions.Load()), asking)
+	if c := g.stickySet.Load(); c != nil {
 		d.counts("sessions that own repositories", len(c.sessions), stable)
 	}
-	g.pace.mu.Lock()
-	d.counts("sessions that wait for the rate limit", len(g.pace.sleepers), sleeping)
-	d.require(sleeping == 0 || g.pace.alarmAt.After(time.Now()), "the rate limit's alarm is set while a session sleeps")
-	g.pace.mu.Unlock()
+	g.limiter.mu.Lock()
+	d.counts("sessions that wait for the rate limit", len(g.limiter.throttled), sleeping)
+	d.require(sleeping == 0 || g.limiter.timerAt.After(time.Now()), "the rate limit's alarm is set while a session sleeps")
+	g.limiter.mu.Unlock()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for name, p := range v.here {
+	for name, p := range v.presence {
 		d.counts("workers of a variant", p.connected, here[name].connected)
 		d.counts("silent workers of a variant", p.silent, here[name].silent)
 	}
 }
 
 // auditLeases is called with s.mu held.
-func (d *desk) auditLeases(s *session, idle bool) {
+func (d *deliveryHarness) auditLeases(s *session, idle bool) {
 	leases, held, withheld := 0, 0, 0
 	var prev *openLease
 	for l := s.leases; l != nil; prev, l = l, l.next {
 		leases++
-		withheld += oneIf(l.recall != nil)
+		withheld += oneIf(l.hold != nil)
 		d.require(l.linked && l.prev == prev && l.s == s, "the list of leases is consistent")
 		l.mu.Lock()
 		held += l.batch.Held()
 		d.require(!l.batch.Over(), "a lease that ended is unlinked")
 		d.require(!idle || !l.batch.Flying(), "a settlement is decided")
 		// A worker that came back may settle what it held before. If that fails, the packets are pending and not queued.
-		if l.batch.Pending() > 0 && !l.redelivered && s.handle != nil && !s.draining {
-			d.require(l.recall != nil || slices.Contains(s.queue, l), "packets to hand out are queued or recalled")
+		if l.batch.Pending() > 0 && !l.redelivered && s.conn != nil && !s.draining {
+			d.require(l.hold != nil || slices.Contains(s.queue, l), "packets to hand out are queued or recalled")
 		}
 		l.mu.Unlock()
 	}
 	credit := s.credit
 	credit.Alive() // without the packets of lost leases
 	d.counts("credit in use", credit.Held(), held+s.reserved)
-	d.counts("withheld leases", s.withheld, withheld)
-	d.require(!s.running && !s.poked && len(s.inbox) == 0, "the pump has done its work")
+	d.counts("withheld leases", s.heldBack, withheld)
+	d.require(!s.running && !s.wakeRequested && len(s.inbox) == 0, "the pump has done its work")
 	d.require(s.refs.Load() > 0, "a session without references is forgotten")
 	if idle {
-		d.require(s.inflight == 0 && s.reserved == 0, "grants are decided")
-		d.counts("references of a session", int(s.refs.Load()), leases+oneIf(s.handle != nil))
+		d.require(s.grantsInFlight == 0 && s.reserved == 0, "grants are decided")
+		d.counts("references of a session", int(s.refs.Load()), leases+oneIf(s.conn != nil))
 	}
 }
 
-func (d *desk) auditRoster() {
-	r := d.service.roster
+func (d *deliveryHarness) auditRoster() {
+	r := d.service.workers
 	r.mu.Lock()
 	known, gone := maps.Clone(r.known), r.gone.Len()
 	r.mu.Unlock()
 	without := 0
 	for key, m := range known {
-		s, connected := d.service.session(key), false
+		s, connected := d.service.findSession(key), false
 		if s != nil {
 			s.mu.Lock()
-			connected = s.handle != nil && s.handle.self
+			connected = s.conn != nil && s.conn.direct
 			s.mu.Unlock()
 		}
 		without += oneIf(s == nil)
 		r.mu.Lock()
 		d.counts("sessions of a worker", m.sessions, oneIf(s != nil))
 		d.counts("connections of a worker", m.connected, oneIf(connected))
-		d.require((m.place == nil) == (s != nil), "a worker is listed as gone when it has no session")
+		d.require((m.goneElement == nil) == (s != nil), "a worker is listed as gone when it has no session")
 		r.mu.Unlock()
 	}
 	d.counts("workers that are gone", gone, without)
@@ -222,13 +222,13 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-func (d *desk) require(ok bool, rule string) {
+func (d *deliveryHarness) require(ok bool, rule string) {
 	if !ok {
 		d.t.Errorf("audit: violated: %s", rule)
 	}
 }
 
-func (d *desk) counts(what string, counter, actual int) {
+func (d *deliveryHarness) counts(what string, counter, actual int) {
 	if counter != actual {
 		d.t.Errorf("audit: %s: counted %d, there are %d", what, counter, actual)
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestFullBacklogNamesTheSlowestGroup(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.configure(func(c *repository.Config) { c.BacklogPackets = 2 })
 		d.group("h", nil)
 		for _, full := range []bool{false, true} {
@@ -43,7 +43,7 @@ func TestFullBacklogNamesTheSlowestGroup(t *testing.T) {
 
 func TestFullBacklogSaysWhenThereIsRoom(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.relay.Partitions = 1 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.relay.Partitions = 1 })
 		d.group("g", nil)
 		cfg := repository.DefaultConfig()
 		cfg.Version, cfg.BacklogPackets = 2, 4

@@ -7,28 +7,28 @@ import (
 )
 
 const (
-	// paceBurst is for how long a limit adds up while nobody takes packets: so much that
+	// rateBurst is for how long a limit adds up while nobody takes packets: so much that
 	// none of it is lost while a session wakes up, and little beside a second.
-	paceBurst = 100 * time.Millisecond
-	// paceNap is the least time that sessions wait for a limit, so that a high one is not
+	rateBurst = 100 * time.Millisecond
+	// minRateWait is the least time that sessions wait for a limit, so that a high one is not
 	// handed out packet by packet.
-	paceNap = 10 * time.Millisecond
+	minRateWait = 10 * time.Millisecond
 )
 
-// bucket has the tokens of a limit, one for each packet. Whoever has it guards it.
-type bucket struct{ *rate.Limiter }
+// tokenBucket has the tokens of a limit, one for each packet. Whoever has it guards it.
+type tokenBucket struct{ *rate.Limiter }
 
-// part is which part of a limit over the whole cluster this node hands out: that of the
+// ledFraction is which part of a limit over the whole cluster this node hands out: that of the
 // partitions that it leads. One that leads nothing has no lanes either: it must not sleep
 // for ever over it.
-func (d *Service) part() float64 {
-	return float64(max(d.led.Load(), 1)) / float64(len(d.keepers))
+func (d *Service) ledFraction() float64 {
+	return float64(max(d.ledPartitions.Load(), 1)) / float64(len(d.leaders))
 }
 
 // tokens is how many there are, after the limit, in packets a second, was brought up to
 // date.
-func (b *bucket) tokens(now time.Time, perSecond float64) int {
-	limit, burst := rate.Limit(perSecond), 1+int(perSecond*paceBurst.Seconds())
+func (b *tokenBucket) tokens(now time.Time, perSecond float64) int {
+	limit, burst := rate.Limit(perSecond), 1+int(perSecond*rateBurst.Seconds())
 	switch {
 	case b.Limiter == nil:
 		b.Limiter = rate.NewLimiter(limit, burst)
@@ -39,11 +39,11 @@ func (b *bucket) tokens(now time.Time, perSecond float64) int {
 	return int(b.TokensAt(now))
 }
 
-// next is how long there is no token, paceNap at the least.
-func (b *bucket) next(now time.Time) time.Duration {
+// untilNextToken is how long there is no token, paceNap at the least.
+func (b *tokenBucket) untilNextToken(now time.Time) time.Duration {
 	wait := time.Duration(0)
 	if part := float64(b.Limit()); part > 0 {
 		wait = time.Duration((1-b.TokensAt(now))/part*float64(time.Second)) + time.Millisecond // never a little too early
 	}
-	return max(wait, paceNap)
+	return max(wait, minRateWait)
 }

@@ -4,18 +4,18 @@ import "testing"
 
 // A lease of an earlier term is not taken: the leader of this one has found it in the state, or its end.
 func TestLeaseOfAnEarlierTermIsNotTaken(t *testing.T) {
-	l := &openLease{s: &session{g: &consumers{}}, repo: "r"}
-	k := &keeper{term: 5, serving: true, leases: map[laneKey]*openLease{}}
-	if k.register(l, 4) || len(k.leases) != 0 {
+	l := &openLease{s: &session{g: &consumerGroup{}}, repo: "r"}
+	k := &partitionLeader{term: 5, serving: true, leases: map[laneKey]*openLease{}}
+	if k.registerLease(l, 4) || len(k.leases) != 0 {
 		t.Error("the lease was taken")
 	}
 }
 
 // A lease whose expiry was not decided goes on, so that it can be renewed.
 func TestUndecidedExpiryIsForgotten(t *testing.T) {
-	l := &openLease{s: &session{g: &consumers{}}, repo: "r", expiring: true}
-	k := &keeper{leases: map[laneKey]*openLease{}}
-	if k.rearm(l); l.expiring {
+	l := &openLease{s: &session{g: &consumerGroup{}}, repo: "r", expiring: true}
+	k := &partitionLeader{leases: map[laneKey]*openLease{}}
+	if k.retryExpiry(l); l.expiring {
 		t.Error("renewals are refused as if it were about to end")
 	}
 }

@@ -39,7 +39,7 @@ func refusesEach[T any](t *testing.T, required, optional T, bad map[string]T, ca
 }
 
 func TestValidFieldsHideNoInvalidOne(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		const bad = "\xff"
 		ctx, s := t.Context(), d.service
 		for _, call := range []func(query.DeadLetterQuery) error{
@@ -83,7 +83,7 @@ func TestValidFieldsHideNoInvalidOne(t *testing.T) {
 // Listing and discarding select the same dead letters, under every combination of filters.
 func TestDeadFiltersCombine(t *testing.T) {
 	for mask := range 48 {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			repos := d.bury()
 			all, _, _ := d.queries.DeadLetters(t.Context(), query.DeadLetterQuery{Group: "g"})
 			q, want := query.DeadLetterQuery{Group: "g", Reason: []string{"", "rejected", "expired"}[mask/16]}, "012345"
@@ -110,7 +110,7 @@ func TestDeadFiltersCombine(t *testing.T) {
 }
 
 func TestWorkerFiltersCombine(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		all := []string{"ga", "gb", "ha", "hb"}
 		for _, x := range all {
 			d.open(SessionConfig{Group: x[:1], Worker: x[1:]})

@@ -207,26 +207,26 @@ type RenewReply struct {
 // It is a PartitionListener of each of its partitions. What it knows is soft: a
 // new leader finds everything in the replicated state again.
 type Service struct {
-	cfg        Config
-	keepers    []*keeper
-	hash       func(repo []byte) repository.PartitionID
-	source     GroupSource
-	log        *slog.Logger
-	metrics    deliveryMetrics
-	compressor *resultcodec.Compressor
-	roster     *roster
+	cfg         Config
+	leaders     []*partitionLeader
+	hash        func(repo []byte) repository.PartitionID
+	groupSource GroupSource
+	log         *slog.Logger
+	metrics     deliveryMetrics
+	compressor  *resultcodec.Compressor
+	workers     *workerRegistry
 
-	mu     sync.Mutex
-	byID   map[repository.GroupID]*consumers
-	closed bool
+	mu         sync.Mutex
+	groupsByID map[repository.GroupID]*consumerGroup
+	closed     bool
 
-	led        atomic.Int64 // partitions that this node leads
-	variantsAt atomic.Int64 // when to look again which workers are there
+	ledPartitions    atomic.Int64 // partitions that this node leads
+	nextVariantCheck atomic.Int64 // when to look again which workers are there
 
-	worksets, grantOps, settleOps, handing sync.Pool
+	batchPool, grantPool, settlePool, handoutPool sync.Pool
 
-	stopping chan struct{}
-	work     sync.WaitGroup // every goroutine of the service
+	stopping   chan struct{}
+	goroutines sync.WaitGroup // every goroutine of the service
 }
 
 // New makes the service for the given partitions, in the order of their
@@ -244,21 +244,21 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 		cfg.Mono = func() time.Duration { return time.Since(start) }
 	}
 	d := &Service{
-		cfg: cfg, hash: hash, source: groups, log: logger,
-		byID:     map[repository.GroupID]*consumers{},
-		stopping: make(chan struct{}),
+		cfg: cfg, hash: hash, groupSource: groups, log: logger,
+		groupsByID: map[repository.GroupID]*consumerGroup{},
+		stopping:   make(chan struct{}),
 	}
-	d.roster = newRoster(d.mono)
-	d.roster.groups = cfg.Groups
+	d.workers = newWorkerRegistry(d.mono)
+	d.workers.groups = cfg.Groups
 	var err error
 	if d.compressor, err = resultcodec.NewCompressor(); err != nil {
 		return nil, err
 	}
-	if d.metrics, err = newDeliveryMetrics(reg, d.roster); err != nil {
+	if d.metrics, err = newDeliveryMetrics(reg, d.workers); err != nil {
 		return nil, fmt.Errorf("register delivery metrics: %w", err)
 	}
 	for i, p := range partitions {
-		d.keepers = append(d.keepers, newKeeper(d, p, i))
+		d.leaders = append(d.leaders, newPartitionLeader(d, p, i))
 	}
 	if err := reg.Register(&demandCollector{
 		d, prometheus.NewDesc("waystation_actors_demand_repositories",
@@ -270,7 +270,7 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 	}); err != nil {
 		return nil, fmt.Errorf("register the demand of groups: %w", err)
 	}
-	if err := reg.Register(&tempoCollector{d, prometheus.NewDesc("waystation_actors_worker_rate_packets_per_second",
+	if err := reg.Register(&workerRateCollector{d, prometheus.NewDesc("waystation_actors_worker_rate_packets_per_second",
 		"What the workers of a group may get together of the partitions that this node leads, where each has a rate.", []string{"group"}, nil)}); err != nil {
 		return nil, fmt.Errorf("register the rates of workers: %w", err)
 	}
@@ -280,8 +280,8 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 // mono is the monotonic clock of leases, which never use another one.
 func (d *Service) mono() time.Duration { return d.cfg.Mono() }
 
-func (d *Service) keeper(repo string) *keeper {
-	return d.keepers[int(d.hash(nocopy.Bytes(repo)))%len(d.keepers)]
+func (d *Service) leaderOf(repo string) *partitionLeader {
+	return d.leaders[int(d.hash(nocopy.Bytes(repo)))%len(d.leaders)]
 }
 
 // spawn runs f in a goroutine that Stop waits for. It answers false, and does not
@@ -292,9 +292,9 @@ func (d *Service) spawn(f func()) bool {
 	if d.closed {
 		return false
 	}
-	d.work.Add(1)
+	d.goroutines.Add(1)
 	go func() {
-		defer d.work.Done()
+		defer d.goroutines.Done()
 		f()
 	}()
 	return true
@@ -309,14 +309,14 @@ func (d *Service) Stop(ctx context.Context) error {
 		d.closed = true
 		close(d.stopping)
 	}
-	groups := d.groups()
+	groups := d.allGroupsLocked()
 	d.mu.Unlock()
 	for _, g := range groups {
 		g.stop()
 	}
 	ended := make(chan struct{})
 	go func() {
-		d.work.Wait()
+		d.goroutines.Wait()
 		close(ended)
 	}()
 	select {
@@ -327,32 +327,32 @@ func (d *Service) Stop(ctx context.Context) error {
 	}
 }
 
-// all lists the groups that the service knows.
-func (d *Service) all() []*consumers {
+// allGroups lists the groups that the service knows.
+func (d *Service) allGroups() []*consumerGroup {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.groups()
+	return d.allGroupsLocked()
 }
 
-// groups is all for a caller that holds d.mu.
-func (d *Service) groups() []*consumers {
-	out := make([]*consumers, 0, len(d.byID))
-	for _, g := range d.byID {
+// allGroupsLocked is all for a caller that holds d.mu.
+func (d *Service) allGroupsLocked() []*consumerGroup {
+	out := make([]*consumerGroup, 0, len(d.groupsByID))
+	for _, g := range d.groupsByID {
 		out = append(out, g)
 	}
 	return out
 }
 
-// ensure returns the group, made if need be.
-func (d *Service) ensure(ctx context.Context, name string) (*consumers, error) {
+// ensureGroup returns the group, made if need be.
+func (d *Service) ensureGroup(ctx context.Context, name string) (*consumerGroup, error) {
 	if err := checkGroup(name); err != nil {
 		return nil, err
 	}
-	cfg, err := d.source.EnsureGroup(ctx, name)
+	cfg, err := d.groupSource.EnsureGroup(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	g := d.consumers(cfg)
+	g := d.groupFor(cfg)
 	if g == nil {
 		return nil, refuse.Stopping
 	}
@@ -364,50 +364,50 @@ var refusedInactive = &refuse.Refusal{
 	Message: "the group is not active on this node yet; send again",
 }
 
-// known returns a group that is there.
-func (d *Service) known(name string) (*consumers, error) {
+// activeGroup returns a group that is there.
+func (d *Service) activeGroup(name string) (*consumerGroup, error) {
 	if err := checkGroup(name); err != nil {
 		return nil, err
 	}
-	cfg, ok := d.source.Group(name)
+	cfg, ok := d.groupSource.Group(name)
 	if !ok {
-		if why := d.source.Missing(name); why != nil {
+		if why := d.groupSource.Missing(name); why != nil {
 			return nil, why
 		}
 		return nil, refusedInactive
 	}
-	g := d.consumers(cfg)
+	g := d.groupFor(cfg)
 	if g == nil {
 		return nil, refuse.Stopping
 	}
 	return g, nil
 }
 
-// consumers returns the group's sessions; nil once the service is stopped.
-func (d *Service) consumers(cfg repository.GroupConfig) *consumers {
+// groupFor returns the group's sessions; nil once the service is stopped.
+func (d *Service) groupFor(cfg repository.GroupConfig) *consumerGroup {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
 		return nil
 	}
-	g := d.byID[cfg.ID]
+	g := d.groupsByID[cfg.ID]
 	if g == nil {
-		g = newConsumers(d, cfg)
-		d.byID[cfg.ID] = g
+		g = newConsumerGroup(d, cfg)
+		d.groupsByID[cfg.ID] = g
 	}
 	if old := g.cfg.Load(); old.Version < cfg.Version {
-		g.follow(&cfg)
+		g.setConfig(&cfg)
 	}
 	return g
 }
 
-// learn has the groups that are served here go by their newest settings.
-func (d *Service) learn(list []repository.GroupConfig) {
+// updateSettings has the groups that are served here go by their newest settings.
+func (d *Service) updateSettings(list []repository.GroupConfig) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, c := range list {
-		if g := d.byID[c.ID]; g != nil && g.cfg.Load().Version < c.Version {
-			g.follow(&c)
+		if g := d.groupsByID[c.ID]; g != nil && g.cfg.Load().Version < c.Version {
+			g.setConfig(&c)
 		}
 	}
 }
@@ -416,39 +416,39 @@ func (d *Service) learn(list []repository.GroupConfig) {
 // stale.
 func (d *Service) Forget(id repository.GroupID) {
 	d.mu.Lock()
-	g := d.byID[id]
-	delete(d.byID, id)
+	g := d.groupsByID[id]
+	delete(d.groupsByID, id)
 	d.mu.Unlock()
 	if g == nil {
 		return
 	}
-	for _, k := range d.keepers {
-		k.mu.Lock()
-		if w := k.windows[id]; w != nil {
-			k.shut(w)
+	for _, pl := range d.leaders {
+		pl.mu.Lock()
+		if w := pl.windows[id]; w != nil {
+			pl.closeWindowLocked(w)
 		}
-		k.mu.Unlock()
+		pl.mu.Unlock()
 	}
-	g.end(refusedDeleted)
-	d.roster.drop(id)
+	g.endSessions(refusedDeleted)
+	d.workers.removeGroup(id)
 }
 
 // LeaderStarted is called when this node leads a partition from now on. It does
 // not block.
 func (d *Service) LeaderStarted(p *actors.Partition, term uint64) {
-	d.keepers[p.ID()].lead(term)
+	d.leaders[p.ID()].beginTerm(term)
 }
 
 // LeaderStopped is called when this node leads a partition no more. It does not
 // block.
 func (d *Service) LeaderStopped(p *actors.Partition, term uint64) {
-	d.keepers[p.ID()].yield(term)
+	d.leaders[p.ID()].endTerm(term)
 }
 
 // Lanes is called with the lanes that turned runnable. It keeps nothing of
 // events but their repositories' names, and does not block.
 func (d *Service) Lanes(p *actors.Partition, events []repository.LaneEvent) {
-	d.keepers[p.ID()].events(events)
+	d.leaders[p.ID()].addLanes(events)
 }
 
 // Stopping is closed when Stop is called.

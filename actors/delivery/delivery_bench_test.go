@@ -26,7 +26,7 @@ func BenchmarkDeliver(b *testing.B) {
 func benchmarkDeliver(b *testing.B, repos, each int) {
 	const sessions = 8
 	state := actorstest.NewStateOnDisk(b)
-	d := deskOver(b, state, func(s *deskSettings) { s.relay.Partitions = 16 })
+	d := deliveryHarnessOver(b, state, func(s *harnessSettings) { s.relay.Partitions = 16 })
 	d.group("g", nil)
 	b.ReportAllocs()
 	b.ResetTimer()
@@ -58,7 +58,7 @@ func benchmarkDeliver(b *testing.B, repos, each int) {
 }
 
 // backlog publishes n packets, one repository after the other.
-func (d *desk) backlog(n, repos int) {
+func (d *deliveryHarness) backlog(n, repos int) {
 	content := make([]byte, 256)
 	for at := 0; at < n; {
 		var raws [][]byte
@@ -74,7 +74,7 @@ func (d *desk) backlog(n, repos int) {
 }
 
 // grind settles what it gets, until told to stop.
-func (w *worker) grind(b *testing.B, stop chan struct{}, settled func(n int)) {
+func (w *testWorker) grind(b *testing.B, stop chan struct{}, settled func(n int)) {
 	var list []Delivery
 	var out []Settlement
 	answer := func(answers []SettleReply) {
@@ -117,7 +117,7 @@ func BenchmarkResult(b *testing.B) {
 func benchmarkResult(b *testing.B, hot, size int) {
 	const n = 512
 	state := actorstest.NewStateOnDisk(b)
-	d := deskOver(b, state, func(s *deskSettings) { s.query.ResultCacheBytes = hot })
+	d := deliveryHarnessOver(b, state, func(s *harnessSettings) { s.query.ResultCacheBytes = hot })
 	d.group("g", nil)
 	d.backlog(n, n)
 	w := d.open(SessionConfig{Group: "g", Credit: n})

@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// ledger holds what workers see against what they were told.
-type ledger struct {
+// stormLedger holds what workers see against what they were told.
+type stormLedger struct {
 	t  testing.TB
 	mu sync.Mutex
 	// By repository and number: settled for good, as its worker was told; or tried to.
@@ -26,7 +26,7 @@ type ledger struct {
 func packetKey(d *Delivery) string { return fmt.Sprint(d.Repo, "/", d.Seq) }
 
 // taken checks deliveries against what was known before they were taken.
-func (l *ledger) taken(before map[string]bool, list []Delivery) {
+func (l *stormLedger) taken(before map[string]bool, list []Delivery) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range list {
@@ -52,7 +52,7 @@ func (l *ledger) taken(before map[string]bool, list []Delivery) {
 }
 
 // known is a copy of what is settled by now.
-func (l *ledger) known() map[string]bool {
+func (l *stormLedger) known() map[string]bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := make(map[string]bool, len(l.settled))
@@ -63,7 +63,7 @@ func (l *ledger) known() map[string]bool {
 }
 
 // answer notes what came of settlements.
-func (l *ledger) answer(list []Settlement, out []SettleReply) {
+func (l *stormLedger) answer(list []Settlement, out []SettleReply) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range out {
@@ -82,16 +82,16 @@ func (l *ledger) answer(list []Settlement, out []SettleReply) {
 	}
 }
 
-// reckless is a worker that does everything a worker should not.
-type reckless struct {
-	d    *desk
-	l    *ledger
+// recklessWorker is a worker that does everything a worker should not.
+type recklessWorker struct {
+	d    *deliveryHarness
+	l    *stormLedger
 	name string
 	rng  *rand.Rand
 	old  []Settlement // said before, to be said again
 }
 
-func (w *reckless) run(stop <-chan struct{}, calm <-chan struct{}) {
+func (w *recklessWorker) run(stop <-chan struct{}, calm <-chan struct{}) {
 	for {
 		s := w.d.open(SessionConfig{Worker: w.name, Credit: uint32(1 + w.rng.IntN(20)), LeaseMs: 1000})
 		for again := true; again; {
@@ -122,7 +122,7 @@ func (w *reckless) run(stop <-chan struct{}, calm <-chan struct{}) {
 
 // work settles some of list, in some order, some of it twice, with what was said
 // long ago among it.
-func (w *reckless) work(s *worker, list []Delivery, calm <-chan struct{}) {
+func (w *recklessWorker) work(s *testWorker, list []Delivery, calm <-chan struct{}) {
 	chance := func(n int) bool {
 		select {
 		case <-calm:
@@ -182,18 +182,18 @@ func TestDeliveryStorm(t *testing.T) {
 
 func deliveryStorm(t *testing.T, seed uint64, counts map[string]int) {
 	const repos, each, workers = 12, 60, 5
-	d := newDesk(t, func(s *deskSettings) { s.delivery.WindowLanes = 4 })
+	d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 4 })
 	d.group("g", func(c *repository.GroupConfig) {
 		c.MaxBatch, c.BackoffBaseMs, c.MaxAttempts = 5, 20, 1000
 	})
-	l := &ledger{
+	l := &stormLedger{
 		t: t, settled: map[string]bool{}, tokens: map[string]repository.Token{},
 		last: map[string]repository.Seq{}, counts: map[string]int{},
 	}
 	stop, calm := make(chan struct{}), make(chan struct{})
 	var crew sync.WaitGroup
 	for i := range workers {
-		w := &reckless{d: d, l: l, name: fmt.Sprint("worker-", i), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
+		w := &recklessWorker{d: d, l: l, name: fmt.Sprint("worker-", i), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
 		crew.Go(func() { w.run(stop, calm) })
 	}
 	rng := rand.New(rand.NewPCG(seed, 99))
@@ -230,14 +230,14 @@ func deliveryStorm(t *testing.T, seed uint64, counts map[string]int) {
 }
 
 // storm publishes one packet under a position, until it has a receipt.
-func (d *desk) storm(repo string, n int) {
+func (d *deliveryHarness) storm(repo string, n int) {
 	actorstest.Await(d.t, "a receipt", func() bool {
 		return d.publish(actorstest.PositionedPacket(repo, "storm", 1, uint64(n+1), "x"))[0].refusal == nil
 	})
 }
 
 // changeLeader loses a partition's leadership, with an entry in flight or not.
-func (d *desk) changeLeader(rng *rand.Rand) {
+func (d *deliveryHarness) changeLeader(rng *rand.Rand) {
 	p := d.relay.Partition(repository.PartitionID(rng.IntN(len(d.relay.Partitions()))))
 	if rng.IntN(2) == 0 {
 		d.proposer.Hold(p.Group(), true)
@@ -251,7 +251,7 @@ func (d *desk) changeLeader(rng *rand.Rand) {
 }
 
 // rest is how many packets are not settled, of all groups.
-func (d *desk) rest() (n uint64) {
+func (d *deliveryHarness) rest() (n uint64) {
 	for _, waiting := range d.relay.Depths() {
 		for _, k := range waiting {
 			n += k

@@ -14,18 +14,18 @@ import (
 )
 
 func TestDeletedGroupIsForgotten(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.open(SessionConfig{Worker: "gone"}).Close()
 		w, other := d.open(SessionConfig{Worker: "w", Credit: 1}), d.open(SessionConfig{Group: "h", Worker: "o"})
 		d.spread(2)
 		held, g := w.take(1), w.s.g
 		d.service.Forget(g.id)
 		d.service.Forget(g.id)
-		g.watch()
+		g.ensureWindows()
 		actorstest.Equal(t, "session", actorstest.CodeOf(w.Err()), "NOT_FOUND group")
 		actorstest.Equal(t, "session of another group", other.Err(), nil)
-		actorstest.Equal(t, "groups", len(d.service.all()), 1)
-		actorstest.Equal(t, "windows and new sessions", g.windows[0].Load() == nil && g.windows[1].Load() == nil && g.session("x", true) == nil, true)
+		actorstest.Equal(t, "groups", len(d.service.allGroups()), 1)
+		actorstest.Equal(t, "windows and new sessions", g.windows[0].Load() == nil && g.windows[1].Load() == nil && g.acquireSession("x", true) == nil, true)
 		list, _ := d.service.Workers(WorkerQuery{Limit: 9})
 		actorstest.Equal(t, "workers", len(list), 1)
 		for _, p := range d.relay.Partitions() {
@@ -38,7 +38,7 @@ func TestDeletedGroupIsForgotten(t *testing.T) {
 	})
 }
 
-func (d *desk) nothingDue() {
+func (d *deliveryHarness) nothingDue() {
 	d.t.Helper()
 	for _, p := range d.relay.Partitions() {
 		_ = p.View(func(m *repository.Machine) error {
@@ -50,7 +50,7 @@ func (d *desk) nothingDue() {
 
 // Maintenance has one command under way, survives its loss, and works off a backlog without waiting between commands.
 func TestMaintenanceCatchesUp(t *testing.T) {
-	atDesk(t, func(s *deskSettings) { s.delivery.MaintainItems = 2 }, func(t *testing.T, d *desk) {
+	withDelivery(t, func(s *harnessSettings) { s.delivery.MaintainItems = 2 }, func(t *testing.T, d *deliveryHarness) {
 		d.configure(func(c *repository.Config) { c.DedupWindowMs, c.DeadRetentionMs = 60_000, 60_000 })
 		for i := range 20 {
 			d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: fmt.Sprint(i), Content: []byte("x"), TimeToLive: time.Second}))
@@ -71,25 +71,25 @@ func TestMaintenanceCatchesUp(t *testing.T) {
 }
 
 func TestOnlyNewerSettingsAreFollowed(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		g := d.open(SessionConfig{}).s.g
 		for name, tell := range map[string]func(repository.GroupConfig){
 			"update":      d.service.Update,
-			"maintenance": func(c repository.GroupConfig) { d.service.learn([]repository.GroupConfig{c}) },
-			"request":     func(c repository.GroupConfig) { d.service.consumers(c) },
+			"maintenance": func(c repository.GroupConfig) { d.service.updateSettings([]repository.GroupConfig{c}) },
+			"request":     func(c repository.GroupConfig) { d.service.groupFor(c) },
 		} {
 			old := *g.cfg.Load()
 			next := old
 			next.Version, next.RateLimit = old.Version+1, old.RateLimit+10
 			tell(next)
 			tell(old)
-			actorstest.Equal(t, name, []uint64{g.cfg.Load().Version, g.pace.limit.Load()}, []uint64{next.Version, next.RateLimit})
+			actorstest.Equal(t, name, []uint64{g.cfg.Load().Version, g.limiter.limit.Load()}, []uint64{next.Version, next.RateLimit})
 		}
 	})
 }
 
 func TestUnusedCountsFromTheLastWorker(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		unused := func(want string) {
 			t.Helper()
 			idle, ok := d.service.Unused(1)
@@ -121,12 +121,12 @@ func (inactiveGroups) Group(string) (c repository.GroupConfig, ok bool) { return
 func (g inactiveGroups) Missing(string) *refuse.Refusal { return g.why }
 
 func TestInactiveGroupIsNotMissing(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
-		d.service.source = inactiveGroups{}
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+		d.service.groupSource = inactiveGroups{}
 		began := time.Now()
 		actorstest.Equal(t, "result", actorstest.CodeOf(actorstest.ErrOf(d.queries.Result(t.Context(), query.ResultQuery{Group: "g", Repo: "r", Seq: 1, WaitMs: 9000}))), "UNAVAILABLE group")
 		actorstest.Equal(t, "waited", time.Since(began), 5*time.Second)
-		d.service.source = inactiveGroups{why: refuse.Loading}
+		d.service.groupSource = inactiveGroups{why: refuse.Loading}
 		actorstest.Equal(t, "open", actorstest.RefusalIn(actorstest.ErrOf(d.service.Open(t.Context(), SessionConfig{Group: "g", Existing: true}))), refuse.Loading)
 	})
 }
@@ -134,7 +134,7 @@ func TestInactiveGroupIsNotMissing(t *testing.T) {
 // Every call that waits ends with its context, and with the service.
 func TestWaitingCallsEnd(t *testing.T) {
 	for _, want := range []string{"context canceled", refuse.CodeUnavailable} {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			d.send("r", 2)
 			held, s := d.open(SessionConfig{}).take(2), d.service
 			ctx, cancel := context.WithCancel(t.Context())
@@ -174,7 +174,7 @@ func TestWaitingCallsEnd(t *testing.T) {
 }
 
 func TestDemandAndDepthAsMetrics(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		repos, began := d.spread(2), float64(time.Now().UnixMilli())
 		metrics := func(want ...float64) {
 			t.Helper()
@@ -208,7 +208,7 @@ func TestDemandAndDepthAsMetrics(t *testing.T) {
 
 func TestNamelessSeriesEndWithTheFirstGroup(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		for _, want := range []bool{true, false} {
 			m := actorstest.Gather(t, d.registry)
 			for _, name := range []string{

@@ -31,8 +31,8 @@ func TestDeliveryWalk(t *testing.T) {
 		for seed := range uint64(6) {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
 				actorstest.Bubble(t, func(t *testing.T) {
-					x := &walk{rng: rand.New(rand.NewPCG(seed, uint64(len(name)))), varied: name == "variant", askers: seed > 1}
-					x.desk = newDesk(t, func(s *deskSettings) { s.delivery.WindowLanes = 2 + 6*int(seed%2) })
+					x := &randomWalk{rng: rand.New(rand.NewPCG(seed, uint64(len(name)))), varied: name == "variant", askers: seed > 1}
+					x.deliveryHarness = newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 2 + 6*int(seed%2) })
 					x.group("g", func(c *repository.GroupConfig) {
 						c.MaxBatch, c.LeaseMs, c.BackoffBaseMs, c.BackoffMaxMs = 3, 1500, 50, 200
 						settings(c)
@@ -44,24 +44,24 @@ func TestDeliveryWalk(t *testing.T) {
 	}
 }
 
-type walk struct {
-	*desk
+type randomWalk struct {
+	*deliveryHarness
 	rng     *rand.Rand
 	varied  bool
 	askers  bool
-	walkers [3]*walker
+	walkers [3]*walkWorker
 	calls   atomic.Int64 // settlements and renewals without an answer
 	undo    func()       // ends the current fault
 }
 
-type walker struct {
-	*worker
+type walkWorker struct {
+	*testWorker
 	asks     bool
 	held     []Delivery
 	notified atomic.Bool
 }
 
-func (x *walk) run(steps int) {
+func (x *randomWalk) run(steps int) {
 	for i := range x.walkers {
 		x.connect(i)
 	}
@@ -94,8 +94,8 @@ func (x *walk) run(steps int) {
 	actorstest.Equal(x.t, "sessions", len(g.sessions), 0)
 }
 
-func (x *walk) connect(i int) {
-	w := &walker{asks: x.rng.IntN(3) == 0 && x.askers}
+func (x *randomWalk) connect(i int) {
+	w := &walkWorker{asks: x.rng.IntN(3) == 0 && x.askers}
 	cfg := SessionConfig{Ask: w.asks, Credit: 1 + x.rng.Uint32N(8), Self: &WorkerDescription{}, Notify: func() { w.notified.Store(true) }}
 	if i > 0 {
 		cfg.Worker = fmt.Sprint("w", i)
@@ -105,11 +105,11 @@ func (x *walk) connect(i int) {
 	if x.varied && x.rng.IntN(2) == 0 {
 		cfg.Variant = "canary"
 	}
-	w.worker = x.open(cfg)
+	w.testWorker = x.open(cfg)
 	x.walkers[i] = w
 }
 
-func (x *walk) step(i int) (did string) {
+func (x *randomWalk) step(i int) (did string) {
 	w := x.walkers[i]
 	switch n := x.rng.IntN(100); {
 	case n < 12:
@@ -147,7 +147,7 @@ func (x *walk) step(i int) (did string) {
 	return "wait"
 }
 
-func (x *walk) take(w *walker) {
+func (x *randomWalk) take(w *walkWorker) {
 	notified := w.notified.Swap(false)
 	returned, ready := w.Notes()
 	got := w.Take(1+x.rng.IntN(4), nil)
@@ -157,7 +157,7 @@ func (x *walk) take(w *walker) {
 	w.held = append(w.held, got...)
 }
 
-func (x *walk) answer(w *walker) (did string) {
+func (x *randomWalk) answer(w *walkWorker) (did string) {
 	if len(w.held) == 0 {
 		return "nothing"
 	}
@@ -182,7 +182,7 @@ func (x *walk) answer(w *walker) (did string) {
 	return fmt.Sprint("settle ", n)
 }
 
-func (x *walk) fault() (did string) {
+func (x *randomWalk) fault() (did string) {
 	p := x.taps[x.rng.IntN(len(x.taps))]
 	switch x.rng.IntN(6) {
 	case 0:
@@ -215,7 +215,7 @@ func (x *walk) fault() (did string) {
 	return "drop entries"
 }
 
-func (x *walk) heal() {
+func (x *randomWalk) heal() {
 	if x.undo != nil {
 		x.undo()
 		x.undo = nil

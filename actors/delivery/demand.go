@@ -7,53 +7,53 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// mostDemand bounds the repositories that are counted for a group in one partition:
+// maxDemand bounds the repositories that are counted for a group in one partition:
 // beyond it more workers are wanted in any case.
-const mostDemand = 1000
+const maxDemand = 1000
 
 // demandCollector counts, when somebody asks, how many repositories of each group could
 // be worked on at once, in the partitions that this node leads, and in how many of these
 // some can be later. It reads the replicated state, so that it also tells of groups that
 // nobody works for.
 type demandCollector struct {
-	d                 *Service
-	desc, later, next *prometheus.Desc
+	d                         *Service
+	repos, delayed, nextReady *prometheus.Desc
 }
 
 // Describe sends the descriptors.
 func (c *demandCollector) Describe(ch chan<- *prometheus.Desc) {
-	ch <- c.desc
-	ch <- c.later
-	ch <- c.next
+	ch <- c.repos
+	ch <- c.delayed
+	ch <- c.nextReady
 }
 
 // Collect sends each group's demand.
 func (c *demandCollector) Collect(ch chan<- prometheus.Metric) {
-	now, later, next := c.d.demand()
+	now, later, next := c.d.countDemand()
 	metric.AddZeros(now, c.d.cfg.Groups)
 	for group, n := range now {
-		ch <- prometheus.MustNewConstMetric(c.desc, prometheus.GaugeValue, float64(n), group)
-		ch <- prometheus.MustNewConstMetric(c.later, prometheus.GaugeValue, float64(later[group]), group)
+		ch <- prometheus.MustNewConstMetric(c.repos, prometheus.GaugeValue, float64(n), group)
+		ch <- prometheus.MustNewConstMetric(c.delayed, prometheus.GaugeValue, float64(later[group]), group)
 	}
 	for group, ms := range next {
-		ch <- prometheus.MustNewConstMetric(c.next, prometheus.GaugeValue, float64(ms)/1000, group)
+		ch <- prometheus.MustNewConstMetric(c.nextReady, prometheus.GaugeValue, float64(ms)/1000, group)
 	}
 }
 
-// demand returns by group how many repositories can be worked on, in how many partitions some wait for a time, and the
+// countDemand returns by group how many repositories can be worked on, in how many partitions some wait for a time, and the
 // earliest of these times, in log time.
-func (d *Service) demand() (sum, later map[string]int, earliest map[string]int64) {
+func (d *Service) countDemand() (sum, later map[string]int, earliest map[string]int64) {
 	sum, later, earliest = map[string]int{}, map[string]int{}, map[string]int64{}
-	for _, k := range d.keepers {
-		leased, serving := k.leased()
+	for _, pl := range d.leaders {
+		leased, serving := pl.countLeases()
 		if !serving {
 			continue
 		}
-		err := k.p.View(func(m *repository.Machine) error {
+		err := pl.p.View(func(m *repository.Machine) error {
 			var failed error
 			retained, _ := m.Retained()
 			m.Depths(func(g *repository.GroupConfig, waiting [repository.Ranks]uint64, _ uint64) {
-				lanes, _, next, err := m.Runnable(g.ID, nil, d.cfg.NowMs(), mostDemand, nil)
+				lanes, _, next, err := m.Runnable(g.ID, nil, d.cfg.NowMs(), maxDemand, nil)
 				if err != nil {
 					failed = err
 				}
@@ -74,21 +74,21 @@ func (d *Service) demand() (sum, later map[string]int, earliest map[string]int64
 			return failed
 		})
 		if err != nil {
-			d.log.Error("count runnable lanes", "partition", k.p.ID(), "error", err)
+			d.log.Error("count runnable lanes", "partition", pl.p.ID(), "error", err)
 		}
 	}
 	return sum, later, earliest
 }
 
-// leased counts the partition's open leases by group.
-func (k *keeper) leased() (n map[repository.GroupID]int, serving bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if !k.serving {
+// countLeases counts the partition's open leases by group.
+func (pl *partitionLeader) countLeases() (n map[repository.GroupID]int, serving bool) {
+	pl.mu.Lock()
+	defer pl.mu.Unlock()
+	if !pl.serving {
 		return nil, false
 	}
 	n = map[repository.GroupID]int{}
-	for key := range k.leases {
+	for key := range pl.leases {
 		n[key.group]++
 	}
 	return n, true

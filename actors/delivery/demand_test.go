@@ -13,11 +13,11 @@ import (
 // with them.
 func TestDemand(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		want := func(group string, least, most int) {
 			t.Helper()
 			actorstest.Pass(time.Second)
-			if n, _, _ := d.service.demand(); n[group] < least || n[group] > most {
+			if n, _, _ := d.service.countDemand(); n[group] < least || n[group] > most {
 				t.Errorf("demand of %s is %d, want %d to %d", group, n[group], least, most)
 			}
 		}

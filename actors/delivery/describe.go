@@ -19,7 +19,7 @@ func (d *Service) DescribeWorkers(ctx context.Context, lanes []diagnosis.Facts) 
 	for i := range lanes {
 		f := &lanes[i]
 		if v := f.Group.Variant; v.Name != "" {
-			f.InVariant = f.Lane.Matched || (&variantRoute{v, xxhash.Sum64String(v.Name)}).falls(f.Repo)
+			f.InVariant = f.Lane.Matched || (&variantRoute{v, xxhash.Sum64String(v.Name)}).inShare(f.Repo)
 		}
 		if !f.NeedsWorkers() {
 			continue
@@ -28,17 +28,17 @@ func (d *Service) DescribeWorkers(ctx context.Context, lanes []diagnosis.Facts) 
 			f.Workers = slices.Clone(everywhere()[f.Group.Name])
 		}
 		d.mu.Lock()
-		g := d.byID[f.Group.ID]
+		g := d.groupsByID[f.Group.ID]
 		d.mu.Unlock()
 		if g != nil {
-			f.VariantServes, f.GroupLimited = g.variants.route.Load() != nil, g.pace.exhausted()
-			g.addSessions(f)
+			f.VariantServes, f.GroupLimited = g.variants.route.Load() != nil, g.limiter.exhausted()
+			g.describeSessions(f)
 		}
 	}
 }
 
-// addSessions adds the workers that no node has described: those without a name, and those whose node did not answer.
-func (g *consumers) addSessions(f *diagnosis.Facts) {
+// describeSessions adds the workers that no node has described: those without a name, and those whose node did not answer.
+func (g *consumerGroup) describeSessions(f *diagnosis.Facts) {
 	places := make(map[string]int, len(f.Workers))
 	for i := range f.Workers {
 		places[f.Workers[i].ID] = i
@@ -47,13 +47,13 @@ func (g *consumers) addSessions(f *diagnosis.Facts) {
 	sessions := slices.Collect(maps.Values(g.sessions))
 	g.mu.Unlock()
 	for _, s := range sessions {
-		f.WorkerLimited = f.WorkerLimited || s.member.tempo.exhausted(s)
+		f.WorkerLimited = f.WorkerLimited || s.worker.limiter.exhausted(s)
 		at, ok := places[s.name]
 		if !ok {
-			at, f.Workers = len(f.Workers), append(f.Workers, diagnosis.Worker{ID: s.name, Held: s.underLease()})
+			at, f.Workers = len(f.Workers), append(f.Workers, diagnosis.Worker{ID: s.name, Held: s.leasedPackets()})
 		}
 		if w := &f.Workers[at]; !w.Known {
-			w.Connected = s.attached()
+			w.Connected = s.isConnected()
 			if variant := s.variant.Load(); variant != nil {
 				w.Variant = *variant
 			}
@@ -61,14 +61,14 @@ func (g *consumers) addSessions(f *diagnosis.Facts) {
 	}
 	// A worker without a name that holds nothing leaves no trace between its pulls but this time.
 	active := slices.ContainsFunc(f.Workers, func(w diagnosis.Worker) bool { return !w.Known && (w.Connected || w.Held > 0) })
-	if at := g.pulledAt.Load(); at != 0 && !active {
+	if at := g.anonymousLeftAt.Load(); at != 0 && !active {
 		f.Workers = append(f.Workers, diagnosis.Worker{Known: true, SilentMs: (g.d.mono() - time.Duration(at)).Milliseconds()})
 	}
 }
 
 // GroupID returns the id of an active group, or a *refuse.Refusal.
 func (d *Service) GroupID(name string) (repository.GroupID, error) {
-	g, err := d.known(name)
+	g, err := d.activeGroup(name)
 	if err != nil {
 		return 0, err
 	}
@@ -78,13 +78,13 @@ func (d *Service) GroupID(name string) (repository.GroupID, error) {
 // DescribeLease adds the deadline of the lane's lease to f, which only the leader knows. It returns
 // the holder's rate limit in packets a second, or 0 if there is no limit or no lease.
 func (d *Service) DescribeLease(f *diagnosis.Facts) (rate float64) {
-	l, _ := d.keeper(f.Repo).find(f.Group.ID, f.Repo)
+	l, _ := d.leaderOf(f.Repo).findLease(f.Group.ID, f.Repo)
 	if l == nil || l.token != f.Lane.Token {
 		return 0
 	}
-	f.LeasedUntilMs = time.Now().Add(time.Duration(l.until.Load()) - d.mono()).UnixMilli()
+	f.LeasedUntilMs = time.Now().Add(time.Duration(l.expiresAt.Load()) - d.mono()).UnixMilli()
 	if f.Lane.LeasedMs == 0 { // the state has only the session's name
-		f.Lane.Holder.Name = l.s.shown()
+		f.Lane.Holder.Name = l.s.displayName()
 	}
 	return l.s.rate()
 }

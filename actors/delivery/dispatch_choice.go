@@ -20,12 +20,12 @@ type priorityTurns struct {
 	turns lease.Turns
 }
 
-// split says of which priorities the next lanes are, up to want of them.
-func (g *consumers) split(want int, dst []lease.Portion) []lease.Portion {
+// splitByPriority says of which priorities the next lanes are, up to want of them.
+func (g *consumerGroup) splitByPriority(want int, dst []lease.Portion) []lease.Portion {
 	var ready [repository.Ranks]int
 	some, only := 0, repository.Rank(0)
 	for r := range repository.Rank(repository.Ranks) {
-		if ready[r] = int(g.ranks[r].Load()); ready[r] > 0 {
+		if ready[r] = int(g.readyByRank[r].Load()); ready[r] > 0 {
 			some, only = some+1, r
 		}
 	}
@@ -40,31 +40,31 @@ func (g *consumers) split(want int, dst []lease.Portion) []lease.Portion {
 	return g.turns.turns.Split(ready, want, dst)
 }
 
-// unserved gives the turns of lanes back that were picked and not granted.
-func (g *consumers) unserved(r repository.Rank) {
+// returnTurn gives the turns of lanes back that were picked and not granted.
+func (g *consumerGroup) returnTurn(r repository.Rank) {
 	g.turns.mu.Lock()
 	defer g.turns.mu.Unlock()
 	g.turns.turns.Return(r)
 }
 
-// choose says which of the sessions that wait gets what turned ready. It looks at a few
+// chooseWaiting says which of the sessions that wait gets what turned ready. It looks at a few
 // of them only, those that wait for longest or a random stretch: who is woken is no
 // promise, and this is done for nearly every packet. The caller holds g.mu.
-func (g *consumers) choose() int {
+func (g *consumerGroup) chooseWaiting() int {
 	strategy, most := g.cfg.Load().Strategy, 4
-	if strategy == repository.RoundRobin || len(g.hungry) == 1 {
+	if strategy == repository.RoundRobin || len(g.waiting) == 1 {
 		return 0
 	}
 	if strategy == repository.Weighted || strategy == repository.Random {
 		most = 64
 	}
 	first, random := 0, rand.Uint64()
-	if len(g.hungry) > most {
-		first = int(random>>32) % (len(g.hungry) - most + 1)
+	if len(g.waiting) > most {
+		first = int(random>>32) % (len(g.waiting) - most + 1)
 	}
 	var buf [64]lease.Candidate
 	list := buf[:0]
-	for _, s := range g.hungry[first:min(first+most, len(g.hungry))] {
+	for _, s := range g.waiting[first:min(first+most, len(g.waiting))] {
 		list = append(list, s.candidate())
 	}
 	return first + lease.Choose(strategy, list, random&math.MaxUint32)
@@ -76,53 +76,53 @@ func (s *session) candidate() lease.Candidate {
 	return lease.Candidate{Held: s.credit.Held(), Weight: s.weight}
 }
 
-// crew is the sessions that are attached, for groups whose repositories stay with their
+// stickyWorkers is the sessions that are attached, for groups whose repositories stay with their
 // workers. It does not change.
-type crew struct {
-	sessions []*session
-	marks    []uint64
+type stickyWorkers struct {
+	sessions   []*session
+	nameHashes []uint64
 }
 
 // owner is whose of the crew a repository is.
-func (c *crew) owner(repo string) *session {
-	if i := lease.Owner(c.marks, xxhash.Sum64String(repo)); i >= 0 {
+func (c *stickyWorkers) owner(repo string) *session {
+	if i := lease.Owner(c.nameHashes, xxhash.Sum64String(repo)); i >= 0 {
 		return c.sessions[i]
 	}
 	return nil
 }
 
-// sticky returns the group's crew, or nil where the strategy is another one.
-func (g *consumers) sticky() *crew {
+// stickySessions returns the group's crew, or nil where the strategy is another one.
+func (g *consumerGroup) stickySessions() *stickyWorkers {
 	if g.cfg.Load().Strategy != repository.Sticky {
 		return nil
 	}
-	if c := g.crew.Load(); c != nil {
+	if c := g.stickySet.Load(); c != nil {
 		return c
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	c := &crew{}
+	c := &stickyWorkers{}
 	for name, s := range g.sessions {
-		if s.attached() && !s.varied() { // a variant's has repositories of its own
-			c.sessions, c.marks = append(c.sessions, s), append(c.marks, xxhash.Sum64String(name))
+		if s.isConnected() && !s.inVariant() { // a variant's has repositories of its own
+			c.sessions, c.nameHashes = append(c.sessions, s), append(c.nameHashes, xxhash.Sum64String(name))
 		}
 	}
-	g.crew.Store(c)
+	g.stickySet.Store(c)
 	return c
 }
 
-// crewChanged has the crew be made anew when it is needed. It is called after a session
+// resetStickySessions has the crew be made anew when it is needed. It is called after a session
 // was attached or detached.
-func (g *consumers) crewChanged() {
+func (g *consumerGroup) resetStickySessions() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.crew.Store(nil)
+	g.stickySet.Store(nil)
 }
 
-// wakeFor wakes n sessions for lanes of events: where repositories stay with their
+// wakeOwners wakes n sessions for lanes of events: where repositories stay with their
 // workers, those that they belong to, if these wait.
-func (g *consumers) wakeFor(events []repository.LaneEvent, n int) {
-	c := g.sticky()
+func (g *consumerGroup) wakeOwners(events []repository.LaneEvent, n int) {
+	c := g.stickySessions()
 	if c == nil {
 		g.wake(n)
 		return
@@ -133,8 +133,8 @@ func (g *consumers) wakeFor(events []repository.LaneEvent, n int) {
 		}
 		owner := c.owner(events[i].Repo)
 		g.mu.Lock()
-		if at := slices.Index(g.hungry, owner); at >= 0 {
-			g.rouse(at)
+		if at := slices.Index(g.waiting, owner); at >= 0 {
+			g.wakeOneLocked(at)
 			n--
 		}
 		g.mu.Unlock()
@@ -142,40 +142,40 @@ func (g *consumers) wakeFor(events []repository.LaneEvent, n int) {
 	g.wake(n)
 }
 
-// next takes a lane of a priority, if there is one: of the next few rather one that
+// takeLane takes a lane of a priority, if there is one: of the next few rather one that
 // belongs to the session.
-func (ws *workset) next(w *laneWindow, r repository.Rank) (*lease.Lane, bool) {
-	if ws.mine == nil {
+func (cb *commandBatch) takeLane(w *readyWindow, r repository.Rank) (*lease.Lane, bool) {
+	if cb.prefers == nil {
 		return w.Take(r)
 	}
-	return w.TakeFor(r, ws.mine)
+	return w.TakeFor(r, cb.prefers)
 }
 
-// favour has the next lanes be picked for s.
-func (ws *workset) favour(s *session) {
-	ws.mine = nil
-	if c := s.g.sticky(); c != nil {
-		ws.mine = func(repo string) bool { return c.owner(repo) == s }
+// preferOwnRepos has the next lanes be picked for s.
+func (cb *commandBatch) preferOwnRepos(s *session) {
+	cb.prefers = nil
+	if c := s.g.stickySessions(); c != nil {
+		cb.prefers = func(repo string) bool { return c.owner(repo) == s }
 	}
 }
 
-// pick takes up to want lanes: of each priority its share, from the partitions in
+// pickLanes takes up to want lanes: of each priority its share, from the partitions in
 // turn. Whose turn it is goes by turn.
-func (g *consumers) pick(ws *workset, turn, want int) {
-	ws.picks = ws.picks[:0]
-	ws.portions = g.split(want, ws.portions[:0])
-	for _, x := range ws.portions {
-		ws.counts = ws.counts[:0]
+func (g *consumerGroup) pickLanes(cb *commandBatch, turn, want int) {
+	cb.picked = cb.picked[:0]
+	cb.portions = g.splitByPriority(want, cb.portions[:0])
+	for _, x := range cb.portions {
+		cb.counts = cb.counts[:0]
 		for i := range g.windows {
 			n := 0
 			if w := g.windows[i].Load(); w != nil {
 				n = int(w.ready[x.Rank].Load())
 			}
-			ws.counts = append(ws.counts, n)
+			cb.counts = append(cb.counts, n)
 		}
-		ws.shares = lease.Plan(ws.counts, x.Lanes, turn, ws.shares[:0])
-		for _, sh := range ws.shares {
-			g.d.keepers[sh.Partition].take(g, x.Rank, sh.Lanes, ws)
+		cb.shares = lease.Plan(cb.counts, x.Lanes, turn, cb.shares[:0])
+		for _, sh := range cb.shares {
+			g.d.leaders[sh.Partition].takeLanes(g, x.Rank, sh.Lanes, cb)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // load has lanes of one priority that always have something to do.
-func (d *desk) load(name string, priority uint8, lanes int) {
+func (d *deliveryHarness) load(name string, priority uint8, lanes int) {
 	d.t.Helper()
 	var raws [][]byte
 	for i := range lanes {
@@ -29,7 +29,7 @@ func TestPrioritiesShare(t *testing.T) {
 	for _, partitions := range []int{1, 4} {
 		t.Run(fmt.Sprint("partitions=", partitions), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
-				d := newDesk(t, func(s *deskSettings) { s.relay.Partitions, s.delivery.WindowLanes = partitions, 8 })
+				d := newDeliveryHarness(t, func(s *harnessSettings) { s.relay.Partitions, s.delivery.WindowLanes = partitions, 8 })
 				d.group("g", nil)
 				const lanes = 40
 				d.load("low", 2, lanes)
@@ -63,7 +63,7 @@ func TestOneBatchOfDelay(t *testing.T) {
 	for _, credit := range []uint32{batch, 4 * batch} {
 		t.Run(fmt.Sprint("credit=", credit), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
-				d := newDesk(t, func(s *deskSettings) { s.relay.Partitions = 1 })
+				d := newDeliveryHarness(t, func(s *harnessSettings) { s.relay.Partitions = 1 })
 				d.send("hot", 1000)
 				w := d.open(SessionConfig{Credit: credit, MaxBatch: batch})
 				w.allDone(w.take(batch))
@@ -91,7 +91,7 @@ func TestOneBatchOfDelay(t *testing.T) {
 // has its next turn before each of the others had one.
 func TestRepositoriesTakeTurns(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.relay.Partitions, s.delivery.WindowLanes = 1, 8 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.relay.Partitions, s.delivery.WindowLanes = 1, 8 })
 		const lanes, rounds = 40, 6
 		for i := range lanes {
 			d.send(fmt.Sprint("r", i), rounds)
@@ -116,7 +116,7 @@ func TestPrioritiesOfOneRepository(t *testing.T) {
 	for _, others := range []int{0, 3} {
 		t.Run(fmt.Sprint("others=", others), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
-				d := newDesk(t, nil)
+				d := newDeliveryHarness(t, nil)
 				send := func(priority uint8) {
 					d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", Priority: priority, Content: []byte{priority}}))
 				}

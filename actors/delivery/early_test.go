@@ -18,7 +18,7 @@ func TestGrantedWithItsPacket(t *testing.T) {
 		name    string
 		session SessionConfig
 		group   func(*repository.GroupConfig)
-		before  func(d *desk, w *worker)
+		before  func(d *deliveryHarness, w *testWorker)
 		entries uint64
 	}{
 		{name: "a worker that waits", entries: 1},
@@ -26,12 +26,12 @@ func TestGrantedWithItsPacket(t *testing.T) {
 		{name: "repositories that belong to workers", group: func(c *repository.GroupConfig) { c.Strategy = repository.Sticky }, entries: 2},
 		{name: "a rate", group: func(c *repository.GroupConfig) { c.RateLimit = 100 }, entries: 2},
 		{name: "a rate for each worker", group: func(c *repository.GroupConfig) { c.WorkerRate, c.WorkerRateMin = 100, 100 }, entries: 2},
-		{name: "a repository that is worked on", before: func(d *desk, w *worker) { d.send("r", 1); w.take(1) }, entries: 1}, // its packet only
-		{name: "no credit", before: func(d *desk, w *worker) { d.send("s", 4); w.take(4) }, entries: 1},
+		{name: "a repository that is worked on", before: func(d *deliveryHarness, w *testWorker) { d.send("r", 1); w.take(1) }, entries: 1}, // its packet only
+		{name: "no credit", before: func(d *deliveryHarness, w *testWorker) { d.send("s", 4); w.take(4) }, entries: 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
-				d := newDesk(t, nil)
+				d := newDeliveryHarness(t, nil)
 				d.group("g", tc.group)
 				tc.session.Credit = 4
 				w := d.open(tc.session)
@@ -58,14 +58,14 @@ func TestGrantedWithItsPacket(t *testing.T) {
 
 // A repository of which nothing can be granted takes no credit from another one whose packet comes in the same entry.
 func TestNoCreditForAHeldRepository(t *testing.T) {
-	for name, hold := range map[string]func(w *worker, d *Delivery){
-		"by a dead letter": func(w *worker, d *Delivery) { w.settle(dead(d, "broken")).want("OK") },
-		"by a failure":     func(w *worker, d *Delivery) { w.settle(retry(d, "later")).want("OK") },
-		"by a worker":      func(*worker, *Delivery) {},
+	for name, hold := range map[string]func(w *testWorker, d *Delivery){
+		"by a dead letter": func(w *testWorker, d *Delivery) { w.settle(dead(d, "broken")).want("OK") },
+		"by a failure":     func(w *testWorker, d *Delivery) { w.settle(retry(d, "later")).want("OK") },
+		"by a worker":      func(*testWorker, *Delivery) {},
 	} {
 		t.Run(name, func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
-				d := newDesk(t, nil)
+				d := newDeliveryHarness(t, nil)
 				d.group("g", func(c *repository.GroupConfig) {
 					c.OrderPolicy, c.BackoffBaseMs, c.BackoffMaxMs = repository.OrderBlock, 60_000, 60_000
 				})
@@ -103,7 +103,7 @@ func TestNoCreditForAHeldRepository(t *testing.T) {
 // What an entry has in the end nothing to grant for, or not yet, costs the worker no credit.
 func TestGrantedWithNothing(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		w := d.open(SessionConfig{Credit: 1})
 		actorstest.Pass(time.Second)
 		again := wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte("x")}
@@ -137,10 +137,10 @@ func TestEarlyGrantsAreShared(t *testing.T) {
 }
 
 func shareOut(t *testing.T, strategy repository.Strategy, own int) {
-	d := newDesk(t, nil)
+	d := newDeliveryHarness(t, nil)
 	d.group("g", func(c *repository.GroupConfig) { c.Strategy = strategy })
-	var workers []*worker
-	var askers []*asker
+	var workers []*testWorker
+	var askers []*onDemandWorker
 	for i := range 3 {
 		if i < own {
 			workers = append(workers, d.open(SessionConfig{Worker: fmt.Sprint(i), Credit: 2}))
@@ -180,7 +180,7 @@ func shareOut(t *testing.T, strategy repository.Strategy, own int) {
 // A worker whose credit was used up by such grants waits again once it has some.
 func TestEarlyGrantsUseUpCredit(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		w := d.open(SessionConfig{Credit: 1})
 		actorstest.Pass(time.Second)
 		for range 3 {

@@ -20,7 +20,7 @@ import (
 )
 
 func TestFailedBackfillIsRetried(t *testing.T) {
-	atDesk(t, func(s *deskSettings) { s.relay.Partitions, s.delivery.MaintainEvery = 1, time.Hour }, func(t *testing.T, d *desk) {
+	withDelivery(t, func(s *harnessSettings) { s.relay.Partitions, s.delivery.MaintainEvery = 1, time.Hour }, func(t *testing.T, d *deliveryHarness) {
 		d.send("r", 1)
 		d.group("late", nil)
 		d.proposer.DropNext(1)
@@ -31,7 +31,7 @@ func TestFailedBackfillIsRetried(t *testing.T) {
 }
 
 func TestMaintenanceGoesOnAfterAFailedRead(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", Content: []byte("x"), TimeToLive: time.Second}))
 		d.tap("r").failViews(storage.ErrUnavailable)
 		actorstest.Pass(3 * time.Second)
@@ -43,7 +43,7 @@ func TestMaintenanceGoesOnAfterAFailedRead(t *testing.T) {
 
 func TestPullThatEndsEarlyReturnsWhatItHas(t *testing.T) {
 	for _, stop := range []bool{false, true} {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			d.send("r", 1)
 			d.send("日本/コード", 1) // in the other partition
 			defer d.taps[1].holdGrants()()
@@ -61,7 +61,7 @@ func TestPullThatEndsEarlyReturnsWhatItHas(t *testing.T) {
 }
 
 func TestPullIsRefusedWhileItsLeasesAreUnconfirmed(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.send("r", 1)
 		q := PullConfig{Group: "g", Worker: "w"}
 		actorstest.Equal(t, "first pull", len(actorstest.Must(d.service.Pull(t.Context(), q))), 1)
@@ -71,7 +71,7 @@ func TestPullIsRefusedWhileItsLeasesAreUnconfirmed(t *testing.T) {
 }
 
 func TestDeadOrderEndsWithItsContext(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		defer d.taps[0].holdCommands()()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -82,7 +82,7 @@ func TestDeadOrderEndsWithItsContext(t *testing.T) {
 
 func TestStopCancelsTheStopOfAVariant(t *testing.T) {
 	hang := func(ctx context.Context, _ string, _ uint64, _ string) error { <-ctx.Done(); return ctx.Err() }
-	atDesk(t, func(s *deskSettings) { s.delivery.StopVariant = hang }, func(t *testing.T, d *desk) {
+	withDelivery(t, func(s *harnessSettings) { s.delivery.StopVariant = hang }, func(t *testing.T, d *deliveryHarness) {
 		d.open(SessionConfig{}).s.g.variants.stop(&repository.Variant{}, "why")
 		actorstest.Pass(0)
 		began := time.Now()
@@ -92,7 +92,7 @@ func TestStopCancelsTheStopOfAVariant(t *testing.T) {
 }
 
 func TestResultIsKeptThoughItsPacketIsUnreadable(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.send("r", 1)
 		w := d.open(SessionConfig{})
 		x := done(&w.take(1)[0])
@@ -105,7 +105,7 @@ func TestResultIsKeptThoughItsPacketIsUnreadable(t *testing.T) {
 
 func TestSettlementThatApplyRefusesFreesTheLane(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		w := d.open(SessionConfig{})
 		d.send("r", 1)
 		x, p := w.take(1)[0], d.partition("r")
@@ -135,7 +135,7 @@ func TestConstructorsReportFaults(t *testing.T) {
 }
 
 func TestHungVariantWorkerIsReplaced(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.vary(all)
 		hung := d.open(SessionConfig{Variant: "canary", Credit: 1, LeaseMs: 2000})
 		stable := d.open(SessionConfig{})

@@ -21,7 +21,7 @@ import (
 
 // testGroups are groups that a test has given settings, or defaults.
 type testGroups struct {
-	h      *harness
+	h      *relayHarness
 	mu     sync.Mutex
 	byName map[string]repository.GroupConfig
 }
@@ -69,39 +69,39 @@ func (g *testGroups) set(c repository.GroupConfig) repository.GroupConfig {
 	return c
 }
 
-// desk is a harness with a delivery service over it.
-type desk struct {
-	*harness
+// deliveryHarness is a harness with a delivery service over it.
+type deliveryHarness struct {
+	*relayHarness
 	service *Service
 	queries *query.Handler
 	groups  *testGroups
-	taps    []*tap
+	taps    []*partitionTap
 	nudges  bool // see auditSessions
 }
 
-// deskSettings are what a test may change of a desk.
-type deskSettings struct {
+// harnessSettings are what a test may change of a desk.
+type harnessSettings struct {
 	relay    actors.Config
 	delivery Config
 	query    query.Config
 }
 
-func newDesk(t testing.TB, change func(*deskSettings)) *desk {
+func newDeliveryHarness(t testing.TB, change func(*harnessSettings)) *deliveryHarness {
 	t.Helper()
-	return deskOver(t, storage.NewState(memstore.New(), slog.New(slog.DiscardHandler)), change)
+	return deliveryHarnessOver(t, storage.NewState(memstore.New(), slog.New(slog.DiscardHandler)), change)
 }
 
-// deskOver is newDesk over a given state.
-func deskOver(t testing.TB, state *storage.State, change func(*deskSettings)) *desk {
+// deliveryHarnessOver is newDesk over a given state.
+func deliveryHarnessOver(t testing.TB, state *storage.State, change func(*harnessSettings)) *deliveryHarness {
 	t.Helper()
-	set := deskSettings{testConfig(), DefaultConfig(), query.DefaultConfig()}
+	set := harnessSettings{testConfig(), DefaultConfig(), query.DefaultConfig()}
 	if change != nil {
 		change(&set)
 	}
-	d := &desk{}
-	d.harness = startHarness(t, state, func(c *actors.Config) { *c = set.relay }, func(h *harness) actors.PartitionListener {
+	d := &deliveryHarness{}
+	d.relayHarness = startRelayHarness(t, state, func(c *actors.Config) { *c = set.relay }, func(h *relayHarness) actors.PartitionListener {
 		for _, p := range h.relay.Partitions() {
-			d.taps = append(d.taps, &tap{Partition: p})
+			d.taps = append(d.taps, &partitionTap{Partition: p})
 		}
 		d.groups = &testGroups{h: h, byName: map[string]repository.GroupConfig{}}
 		logger := slog.New(slog.NewTextHandler(h.log, nil))
@@ -120,7 +120,7 @@ func deskOver(t testing.TB, state *storage.State, change func(*deskSettings)) *d
 	return d
 }
 
-func (d *desk) stop() {
+func (d *deliveryHarness) stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), actorstest.Patience)
 	defer cancel()
 	if err := d.service.Stop(ctx); err != nil {
@@ -129,10 +129,10 @@ func (d *desk) stop() {
 }
 
 // tap is the partition of a repository, as the service sees it.
-func (d *desk) tap(repo string) *tap { return d.taps[d.partition(repo).ID()] }
+func (d *deliveryHarness) tap(repo string) *partitionTap { return d.taps[d.partition(repo).ID()] }
 
 // group makes a group, or changes one.
-func (d *desk) group(name string, change func(c *repository.GroupConfig)) {
+func (d *deliveryHarness) group(name string, change func(c *repository.GroupConfig)) {
 	d.t.Helper()
 	c := repository.DefaultGroupConfig(name)
 	if change != nil {
@@ -142,7 +142,7 @@ func (d *desk) group(name string, change func(c *repository.GroupConfig)) {
 }
 
 // send publishes n packets of a repository, whose contents are their numbers.
-func (d *desk) send(repo string, n int) {
+func (d *deliveryHarness) send(repo string, n int) {
 	d.t.Helper()
 	var raws [][]byte
 	for i := range n {
@@ -155,14 +155,14 @@ func (d *desk) send(repo string, n int) {
 	}
 }
 
-// worker is a session with what was handed out to it.
-type worker struct {
-	d *desk
+// testWorker is a session with what was handed out to it.
+type testWorker struct {
+	d *deliveryHarness
 	*Connection
 }
 
 // open opens a session of group, or of "g" when cfg names none.
-func (d *desk) open(cfg SessionConfig) *worker {
+func (d *deliveryHarness) open(cfg SessionConfig) *testWorker {
 	d.t.Helper()
 	if cfg.Group == "" {
 		cfg.Group = "g"
@@ -171,11 +171,11 @@ func (d *desk) open(cfg SessionConfig) *worker {
 	if err != nil {
 		d.t.Fatalf("open session: %v", err)
 	}
-	return &worker{d, s}
+	return &testWorker{d, s}
 }
 
 // take waits for n deliveries.
-func (w *worker) take(n int) []Delivery {
+func (w *testWorker) take(n int) []Delivery {
 	w.d.t.Helper()
 	timer := time.NewTimer(actorstest.Patience)
 	defer timer.Stop()
@@ -201,7 +201,7 @@ func seqs(list []Delivery) string {
 }
 
 // want fails the test unless the deliveries have these numbers.
-func (w *worker) want(n int, numbers string) []Delivery {
+func (w *testWorker) want(n int, numbers string) []Delivery {
 	w.d.t.Helper()
 	got := w.take(n)
 	if seqs(got) != numbers {
@@ -211,7 +211,7 @@ func (w *worker) want(n int, numbers string) []Delivery {
 }
 
 // nothing fails the test if there is something to take. Only in a bubble.
-func (w *worker) nothing() {
+func (w *testWorker) nothing() {
 	w.d.t.Helper()
 	actorstest.Pass(0)
 	if got := w.Take(100, nil); len(got) > 0 {
@@ -239,16 +239,16 @@ func dones(list []Delivery) (out []Settlement) {
 	return out
 }
 
-// verdicts collects the answers to one call of Settle.
-type verdicts struct {
+// settleReplies collects the answers to one call of Settle.
+type settleReplies struct {
 	t   testing.TB
 	mu  sync.Mutex
 	got map[int]SettleReply
 }
 
 // settle begins to settle.
-func (w *worker) settle(list ...Settlement) *verdicts {
-	v := &verdicts{t: w.d.t, got: map[int]SettleReply{}}
+func (w *testWorker) settle(list ...Settlement) *settleReplies {
+	v := &settleReplies{t: w.d.t, got: map[int]SettleReply{}}
 	w.Settle(list, func(part []SettleReply) {
 		v.mu.Lock()
 		defer v.mu.Unlock()
@@ -265,7 +265,7 @@ func (w *worker) settle(list ...Settlement) *verdicts {
 	return v
 }
 
-func (v *verdicts) code(i int) string {
+func (v *settleReplies) code(i int) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	x, ok := v.got[i]
@@ -280,7 +280,7 @@ func (v *verdicts) code(i int) string {
 
 // want waits until the answers are these codes. One that shall stay "open" is
 // looked at once the others are there.
-func (v *verdicts) want(codes ...string) {
+func (v *settleReplies) want(codes ...string) {
 	v.t.Helper()
 	open := 0
 	for _, c := range codes {
@@ -303,7 +303,7 @@ func (v *verdicts) want(codes ...string) {
 }
 
 // allDone settles list as done and waits for it.
-func (w *worker) allDone(list []Delivery) {
+func (w *testWorker) allDone(list []Delivery) {
 	w.d.t.Helper()
 	v := w.settle(dones(list)...)
 	for i := range list {
@@ -314,11 +314,11 @@ func (w *worker) allDone(list []Delivery) {
 	}
 }
 
-// atDesk runs f in a bubble, with a delivery service that has the group "g".
-func atDesk(t *testing.T, change func(*deskSettings), f func(t *testing.T, d *desk)) {
+// withDelivery runs f in a bubble, with a delivery service that has the group "g".
+func withDelivery(t *testing.T, change func(*harnessSettings), f func(t *testing.T, d *deliveryHarness)) {
 	t.Helper()
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, change)
+		d := newDeliveryHarness(t, change)
 		d.group("g", nil)
 		actorstest.Pass(time.Millisecond) // a time of 0 means "never" in several places
 		f(t, d)
@@ -326,7 +326,7 @@ func atDesk(t *testing.T, change func(*deskSettings), f func(t *testing.T, d *de
 }
 
 // update changes the settings of the group "g", and has the service follow them at once.
-func (d *desk) update(change func(*repository.GroupConfig)) {
+func (d *deliveryHarness) update(change func(*repository.GroupConfig)) {
 	d.t.Helper()
 	c, _ := d.groups.Group("g")
 	change(&c)
@@ -335,7 +335,7 @@ func (d *desk) update(change func(*repository.GroupConfig)) {
 }
 
 // atOnce takes what a worker gets without any time passing.
-func (w *worker) atOnce() []Delivery {
+func (w *testWorker) atOnce() []Delivery {
 	actorstest.Pass(0)
 	return w.Take(1000, nil)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // awake counts the groups, over all partitions, in whose lanes packets are looked for.
-func (d *desk) awake() (n int) {
+func (d *deliveryHarness) awake() (n int) {
 	for _, p := range d.relay.Partitions() {
 		_ = p.View(func(m *repository.Machine) error { n += m.Awake(); return nil })
 	}
@@ -25,7 +25,7 @@ func (d *desk) awake() (n int) {
 // all that came meanwhile, and what comes then.
 func TestManyIdleGroupsRest(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		partitions := len(d.relay.Partitions())
 		d.send("before", 1)
 		for i := range maintenance.MaxIdleGroups + 4 {
@@ -37,7 +37,7 @@ func TestManyIdleGroupsRest(t *testing.T) {
 			t.Fatal("no group is awake that has just been worked for")
 		}
 		d.open(SessionConfig{Group: "g0", Credit: 1})
-		actorstest.Pass(3 * idleWindow)
+		actorstest.Pass(3 * windowIdleTime)
 		if got := d.awake(); got != partitions {
 			t.Errorf("%d groups are awake in %d partitions, want the one that has a worker", got, partitions)
 		}
@@ -70,7 +70,7 @@ func TestManyIdleGroupsRest(t *testing.T) {
 // it is in the index.
 func TestUrgentPacketsPassABackfill(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.delivery.WindowLanes, s.delivery.MaintainItems = 4, 4 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes, s.delivery.MaintainItems = 4, 4 })
 		for i := range 60 {
 			d.send(fmt.Sprint("old/", i), 1)
 		}
@@ -96,7 +96,7 @@ func TestUrgentPacketsPassABackfill(t *testing.T) {
 // Packets of a group that was given a time to live while it was at rest end with that, though nobody works for it.
 func TestTimeToLiveOfAGroupAtRest(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", nil)
 		d.send("before", 1)
 		d.group("g", func(c *repository.GroupConfig) { c.TimeToLiveMs = 5000 })

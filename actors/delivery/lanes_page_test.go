@@ -11,18 +11,18 @@ import (
 
 func TestFullPageGoesOnWithTheNextPriority(t *testing.T) {
 	for rank, want := range [][]byte{repository.RunnableAt(1), repository.RunnableAt(2), nil} {
-		r, w := repository.Rank(rank), &laneWindow{Window: lease.NewWindow(1), g: &consumers{variants: &variants{}}}
+		r, w := repository.Rank(rank), &readyWindow{Window: lease.NewWindow(1), g: &consumerGroup{variants: &variantRouter{}}}
 		w.BeginPage()
-		next, full := w.fill([]repository.LaneEvent{{Repo: "r", Rank: r}}, []byte("more"))
+		next, full := w.addPage([]repository.LaneEvent{{Repo: "r", Rank: r}}, []byte("more"))
 		w.EndPage(false, 0)
 		w.Take(r)
-		actorstest.Equal(t, "next, full, wants the rest", []any{next, full, w.wants(0)}, []any{want, true, true})
+		actorstest.Equal(t, "next, full, wants the rest", []any{next, full, w.wantsPage(0)}, []any{want, true, true})
 	}
 }
 
 func TestGroupSentToRestIsPagedAgain(t *testing.T) {
-	w := &laneWindow{Window: lease.NewWindow(1)}
-	k := newKeeper(&Service{cfg: Config{NowMs: func() int64 { return 7 }}}, nil, 0)
+	w := &readyWindow{Window: lease.NewWindow(1)}
+	k := newPartitionLeader(&Service{cfg: Config{NowMs: func() int64 { return 7 }}}, nil, 0)
 	k.windows[2] = w
 	actorstest.Equal(t, "unused", k.WithoutWorkers([]repository.GroupID{1, 2}), []repository.GroupID{1})
 	k.MaintenanceDone([]repository.GroupID{1, 2})
@@ -32,13 +32,13 @@ func TestGroupSentToRestIsPagedAgain(t *testing.T) {
 // A grant that comes to nothing has its lane rest, and then asked for again.
 func TestLaneRestsAfterARefusedGrant(t *testing.T) {
 	for wait, code := range map[time.Duration]repository.Code{20 * time.Millisecond: repository.Void, 5 * time.Millisecond: repository.NotReady} {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			d.send("r", 1)
-			a, k := d.asker("w"), d.service.keeper("r")
+			a, k := d.asker("w"), d.service.leaderOf("r")
 			actorstest.Pass(0)
-			ws := &workset{d: d.service}
-			k.take(a.s.g, repository.RankNormal, 1, ws)
-			a.s.grant(ws, &ws.picks[0], nil, 0, 1000, false)
+			ws := &commandBatch{d: d.service}
+			k.takeLanes(a.s.g, repository.RankNormal, 1, ws)
+			a.s.addGrant(ws, &ws.picked[0], nil, 0, 1000, false)
 			ws.grants[0].done(&repository.GrantResult{Code: code}, nil)
 			a.Close()
 			w := d.open(SessionConfig{})
@@ -51,7 +51,7 @@ func TestLaneRestsAfterARefusedGrant(t *testing.T) {
 }
 
 func TestFailedBackfillWaitsBeforeItsRetry(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.send("r", 1)
 		d.group("late", nil)
 		p := d.tap("r")

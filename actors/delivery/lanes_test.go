@@ -12,7 +12,7 @@ import (
 
 // workOff settles everything that comes until there is nothing more, and counts
 // the packets by repository.
-func (w *worker) workOff() map[string]int {
+func (w *testWorker) workOff() map[string]int {
 	w.d.t.Helper()
 	got := map[string]int{}
 	for idle := 0; idle < 3; {
@@ -44,7 +44,7 @@ func TestLateGroupGetsEverything(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
-				d := newDesk(t, func(s *deskSettings) {
+				d := newDeliveryHarness(t, func(s *harnessSettings) {
 					s.delivery.WindowLanes, s.delivery.MaintainItems = c.window, uint32(c.items)
 				})
 				const repos = 300
@@ -69,7 +69,7 @@ func TestLateGroupGetsEverything(t *testing.T) {
 // the next page.
 func TestMoreLanesThanAWindowHolds(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.delivery.WindowLanes = 8 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 8 })
 		w := d.open(SessionConfig{Credit: 1})
 		actorstest.Pass(time.Second)
 		for i := range 200 {
@@ -86,7 +86,7 @@ func TestMoreLanesThanAWindowHolds(t *testing.T) {
 // repository nor another priority of its own.
 func TestDelayedPackets(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		w := d.open(SessionConfig{Credit: 100})
 		start := time.Now()
 		for _, f := range []wire.PacketFields{
@@ -120,9 +120,9 @@ func TestDelayedPackets(t *testing.T) {
 // and not served twice at once.
 func TestBusyLane(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxBatch = 2 })
-		workers := []*worker{d.open(SessionConfig{Credit: 2}), d.open(SessionConfig{Credit: 2})}
+		workers := []*testWorker{d.open(SessionConfig{Credit: 2}), d.open(SessionConfig{Credit: 2})}
 		want, token := repository.Seq(1), repository.Token(0)
 		for i := range 100 {
 			d.send("r", 1+i%3)

@@ -14,7 +14,7 @@ import (
 // next one, if its lease is open: each counts as just renewed.
 func TestLeasesOutliveLeaderships(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 4)
 		w := d.open(SessionConfig{Credit: 10, LeaseMs: 5000})
 		b := w.want(2, "[1 2]")
@@ -49,7 +49,7 @@ func TestLeasesOutliveLeaderships(t *testing.T) {
 // under the next, and not earlier.
 func TestLeaseRunsOutUnderTheNextLeader(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.BackoffBaseMs, c.JitterPercent = 10, 0 })
 		d.send("r", 1)
 		w := d.open(SessionConfig{Credit: 10, LeaseMs: 5000})
@@ -75,7 +75,7 @@ func TestLeaseRunsOutUnderTheNextLeader(t *testing.T) {
 func TestSettlementInTheLogAtAChange(t *testing.T) {
 	for _, ends := range []bool{false, true} {
 		actorstest.Bubble(t, func(t *testing.T) {
-			d := newDesk(t, nil)
+			d := newDeliveryHarness(t, nil)
 			d.send("r", 2)
 			w := d.open(SessionConfig{Credit: 10})
 			b := w.want(2, "[1 2]")
@@ -118,7 +118,7 @@ func TestGrantInTheLogAtAChange(t *testing.T) {
 }
 
 func grantAtAChange(t *testing.T, rate uint64) {
-	d := newDesk(t, nil)
+	d := newDeliveryHarness(t, nil)
 	d.group("g", func(c *repository.GroupConfig) { c.RateLimit = rate })
 	w := d.open(SessionConfig{Worker: "ci", Credit: 10, LeaseMs: 60_000})
 	actorstest.Pass(time.Second)
@@ -158,7 +158,7 @@ func grantAtAChange(t *testing.T, rate uint64) {
 // its credit counts each packet once.
 func TestWorkerComesBackAcrossAChange(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 3)
 		g := d.partition("r").Group()
 		w := d.open(SessionConfig{Worker: "ci", Credit: 10})
@@ -185,7 +185,7 @@ func TestWorkerComesBackAcrossAChange(t *testing.T) {
 // What a worker had not been handed out when its partition's leader changed is no reason for it to get nothing of the others.
 func TestCreditOfAnotherLeader(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		repos := d.spread(2)
 		w := d.open(SessionConfig{Worker: "ci", Credit: 1})
 		actorstest.Pass(time.Second)

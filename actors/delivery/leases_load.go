@@ -9,15 +9,15 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// load finds the leases that are open in the replicated state, each as if it were
+// loadLeases finds the leases that are open in the replicated state, each as if it were
 // renewed now, and opens the groups' windows. It answers false when the term
 // ended first.
-func (k *keeper) load(term uint64, stop <-chan struct{}) bool {
+func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	var open []repository.Lease
 	var groups []repository.GroupConfig
 	for {
 		open = open[:0]
-		err := k.p.View(func(m *repository.Machine) error {
+		err := pl.p.View(func(m *repository.Machine) error {
 			groups = m.Groups()
 			return m.Leases(func(x repository.Lease) bool {
 				open = append(open, x)
@@ -27,11 +27,11 @@ func (k *keeper) load(term uint64, stop <-chan struct{}) bool {
 		if err == nil {
 			break
 		}
-		k.d.log.Error("load leases", "partition", k.p.ID(), "error", err)
+		pl.d.log.Error("load leases", "partition", pl.p.ID(), "error", err)
 		select {
 		case <-stop:
 			return false
-		case <-k.d.stopping:
+		case <-pl.d.stopping:
 			return false
 		case <-time.After(refuse.RetrySoon):
 		}
@@ -40,80 +40,80 @@ func (k *keeper) load(term uint64, stop <-chan struct{}) bool {
 	for _, c := range groups {
 		byID[c.ID] = c
 	}
-	k.mu.Lock()
-	former := maps.Clone(k.leases)
-	k.mu.Unlock()
+	pl.mu.Lock()
+	former := maps.Clone(pl.leases)
+	pl.mu.Unlock()
 	leases := make(map[laneKey]*openLease, len(open))
-	var again recalls
+	var again leaseHolds
 	for i := range open {
-		if l := k.adopt(&open[i], byID, former, &again); l != nil {
+		if l := pl.adoptLease(&open[i], byID, former, &again); l != nil {
 			leases[l.key()] = l
 		}
 	}
-	k.mu.Lock()
-	if k.term != term {
-		k.mu.Unlock()
-		k.abandon(leases)
+	pl.mu.Lock()
+	if pl.term != term {
+		pl.mu.Unlock()
+		pl.suspendAdopted(leases)
 		return false
 	}
-	k.leases, k.serving = leases, true
-	now := k.d.mono()
+	pl.leases, pl.serving = leases, true
+	now := pl.d.mono()
 	for _, l := range leases {
-		k.due.Set(&l.deadline, l.last(now))
+		pl.deadlines.Set(&l.deadline, l.restart(now))
 	}
-	k.mu.Unlock()
-	again.ask()
+	pl.mu.Unlock()
+	again.confirm()
 	for key, l := range former {
 		if leases[key] != l {
 			l.end(nil)
 		}
 	}
-	for _, g := range k.d.all() {
-		g.pace.hurry() // this node's part of the limit grew
-		if g.busy() {
-			k.watch(g)
+	for _, g := range pl.d.allGroups() {
+		g.limiter.recheck() // this node's part of the limit grew
+		if g.hasWorkers() {
+			pl.ensureWindow(g)
 		}
 	}
 	return true
 }
 
-// adopt makes the lease of an open grant known to its session: the same as
+// adoptLease makes the lease of an open grant known to its session: the same as
 // before if this node led before, else one whose packets are all handed out again.
-func (k *keeper) adopt(x *repository.Lease, groups map[repository.GroupID]repository.GroupConfig, former map[laneKey]*openLease, again *recalls) *openLease {
+func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository.GroupID]repository.GroupConfig, former map[laneKey]*openLease, again *leaseHolds) *openLease {
 	var res repository.GrantResult
-	err := k.p.View(func(m *repository.Machine) error {
+	err := pl.p.View(func(m *repository.Machine) error {
 		_, err := m.OpenGrant(x.Group, nocopy.Bytes(x.Repo), &res)
 		return err
 	})
 	cfg, ok := groups[x.Group]
 	switch {
 	case err != nil:
-		k.d.log.Error("load lease", "partition", k.p.ID(), "repository", x.Repo, "group", x.Group, "error", err)
+		pl.d.log.Error("load lease", "partition", pl.p.ID(), "repository", x.Repo, "group", x.Group, "error", err)
 		return nil
 	case !ok || res.Code != repository.OK || res.Token != x.Token || len(res.Items) == 0:
 		return nil
 	}
-	g := k.d.consumers(cfg)
+	g := pl.d.groupFor(cfg)
 	if g == nil {
 		return nil
 	}
 	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token {
-		l.last(k.d.mono())
+		l.restart(pl.d.mono())
 		l.resume(res.Items[0].Seq, again)
 		return l
 	}
-	s := g.session(x.Session, true)
+	s := g.acquireSession(x.Session, true)
 	if s == nil {
 		return nil
 	}
-	defer s.drop()
-	l := newLease(s, k, x.Repo, x.LeaseMs, &res)
-	l.last(k.d.mono())
+	defer s.unref()
+	l := newLease(s, pl, x.Repo, x.LeaseMs, &res)
+	l.restart(pl.d.mono())
 	l.redelivered = true
 	l.batch.Inherit()
 	l.promisedMs = time.Now().UnixMilli() + int64(x.LeaseMs)
 	s.mu.Lock()
-	s.link(l)
+	s.linkLease(l)
 	s.credit.Hold(len(res.Items))
 	again.add(l, nil)
 	s.mu.Unlock()
@@ -121,9 +121,9 @@ func (k *keeper) adopt(x *repository.Lease, groups map[repository.GroupID]reposi
 }
 
 // resume goes on with a lease that this node led before.
-func (l *openLease) resume(first repository.Seq, again *recalls) {
+func (l *openLease) resume(first repository.Seq, again *leaseHolds) {
 	l.s.mu.Lock()
-	asking := l.s.asking.on
+	asking := l.s.onDemand.enabled
 	l.s.mu.Unlock()
 	l.mu.Lock()
 	held := l.batch.Resume(first)
@@ -142,52 +142,52 @@ func (l *openLease) resume(first repository.Seq, again *recalls) {
 // end forgets a lease that the replicated state does not hold any more. Its open
 // settlements are answered with why, or as stale.
 func (l *openLease) end(why *refuse.Refusal) {
-	ws := l.k.d.workset()
-	l.k.forget(l)
+	cb := l.k.d.newBatch()
+	l.k.removeLease(l)
 	l.mu.Lock()
-	answers, held, unseen := l.batch.End(ws.answers[:0])
-	ws.answers = answers
-	ws.answer(l, why)
+	answers, held, unseen := l.batch.End(cb.finished[:0])
+	cb.finished = answers
+	cb.replyFinished(l, why)
 	l.mu.Unlock()
 	s := l.s
 	s.mu.Lock()
-	linked := s.unlink(l)
-	s.giveBack(l, held+unseen, unseen)
+	linked := s.unlinkLease(l)
+	s.releaseCredit(l, held+unseen, unseen)
 	s.mu.Unlock()
-	ws.submit()
+	cb.submit()
 	if linked {
-		s.drop()
+		s.unref()
 	}
 }
 
 // suspend fails what is open of a lease, because this node leads no more.
 func (l *openLease) suspend(why *refuse.Refusal) {
-	ws := l.k.d.workset()
+	cb := l.k.d.newBatch()
 	l.mu.Lock()
 	if l.batch.Flying() {
 		why = refusedSettleUnknown // its entry may still be committed
 	}
-	answers, held, unseen := l.batch.Suspend(ws.answers[:0])
-	ws.answers = answers
-	ws.fail(l, why)
+	answers, held, unseen := l.batch.Suspend(cb.finished[:0])
+	cb.finished = answers
+	cb.refuseFinished(l, why)
 	l.mu.Unlock()
 	s := l.s
 	s.mu.Lock()
-	l.letGo()
+	l.clearHold()
 	s.credit.Lose(held)
-	s.giveBack(l, unseen, unseen)
+	s.releaseCredit(l, unseen, unseen)
 	s.mu.Unlock()
-	ws.submit()
+	cb.submit()
 }
 
-// abandon forgets leases that were adopted in vain.
-func (k *keeper) abandon(leases map[laneKey]*openLease) {
+// suspendAdopted forgets leases that were adopted in vain.
+func (pl *partitionLeader) suspendAdopted(leases map[laneKey]*openLease) {
 	for _, l := range leases {
 		l.suspend(refuse.NotLeader)
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	pl.mu.Lock()
+	defer pl.mu.Unlock()
 	for key, l := range leases {
-		k.leases[key] = l
+		pl.leases[key] = l
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 // A delivery has all its fields, also from a leader that found the lease in the state.
 func TestDeliveryFields(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		accepted := time.Now().UnixMilli()
 		d.send("r", 3)
 		actorstest.Pass(time.Second)
@@ -31,10 +31,10 @@ func TestDeliveryFields(t *testing.T) {
 		actorstest.Equal(t, "lease", []any{c.Worker, c.LeasedUntilMs, c.Token}, []any{"shown", want.ExpiresMs, want.Token})
 		w.allDone(held[:1])
 
-		p, k := d.partition("r"), d.service.keeper("r")
+		p, k := d.partition("r"), d.service.leaderOf("r")
 		d.proposer.Resign(p.Group())
 		actorstest.Pass(time.Second)
-		l, _ := k.find(1, "r")
+		l, _ := k.findLease(1, "r")
 		l.end(nil) // as on a node that never led
 		d.proposer.Lead(p.Group())
 		want.Seq, want.Packet, want.Redelivered, want.ExpiresMs = 2, held[1].Packet, true, time.Now().UnixMilli()+7000
@@ -45,7 +45,7 @@ func TestDeliveryFields(t *testing.T) {
 
 func TestUnchargedRetryNeedsItsLevel(t *testing.T) {
 	for level, attempt := range map[uint64]uint32{repository.Level6: 1, repository.LevelCorrected: 2} {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			d.configure(func(c *repository.Config) { c.FeatureLevel = level })
 			d.send("r", 1)
 			w := d.open(SessionConfig{})
@@ -59,7 +59,7 @@ func TestUnchargedRetryNeedsItsLevel(t *testing.T) {
 
 func TestSettlementAfterItsLeaseIsRecognised(t *testing.T) {
 	for _, o := range []Outcome{OutcomeDone, OutcomeRetry, OutcomeDead, OutcomeRelease} {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			d.send("r", 1)
 			x := done(&d.pull(PullConfig{Group: "g"})[0])
 			x.Outcome = o
@@ -73,7 +73,7 @@ func TestSettlementAfterItsLeaseIsRecognised(t *testing.T) {
 
 // While a lease's expiry is being decided, nothing prolongs it. An expiry that was not proposed is tried again soon.
 func TestExpiringLease(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.send("r", 2)
 		w, p := d.open(SessionConfig{LeaseMs: 1200, Credit: 2}), d.tap("r")
 		held := w.atOnce()
@@ -88,8 +88,8 @@ func TestExpiringLease(t *testing.T) {
 		actorstest.Pass(0)
 		late, _ := before.answer(0)
 		actorstest.Equal(t, "renewal that is confirmed too late", late.Refusal, refusedStale)
-		l, _ := d.service.keeper("r").find(1, "r")
-		l.k.prolong(l)
+		l, _ := d.service.leaderOf("r").findLease(1, "r")
+		l.k.extendLease(l)
 		actorstest.Pass(0)
 		d.proposer.DropNext(1)
 		d.proposer.Hold(p.Group(), false)
@@ -100,10 +100,10 @@ func TestExpiringLease(t *testing.T) {
 
 // Each sign of life gives a worker the credit of its expired leases back, and is noted.
 func TestSignsOfLife(t *testing.T) {
-	for name, sign := range map[string]func(*worker){
-		"heartbeat": func(w *worker) { w.SetCredit(0) }, "renewal": func(w *worker) { w.renew() }, "settlement": func(w *worker) { w.settle() },
+	for name, sign := range map[string]func(*testWorker){
+		"heartbeat": func(w *testWorker) { w.SetCredit(0) }, "renewal": func(w *testWorker) { w.renew() }, "settlement": func(w *testWorker) { w.settle() },
 	} {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			d.send("r", 1)
 			w := d.open(SessionConfig{Worker: "w", LeaseMs: 1000, Credit: 1})
 			w.take(1)
@@ -114,7 +114,7 @@ func TestSignsOfLife(t *testing.T) {
 			actorstest.Equal(t, name, d.known("w").Heard, 0)
 		})
 	}
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.send("r", 1)
 		held := d.pull(PullConfig{Group: "g", Worker: "w", LeaseMs: 9000})
 		actorstest.Equal(t, "lease of a pull", held[0].LeaseMs, 9000)
@@ -133,7 +133,7 @@ func TestSignsOfLife(t *testing.T) {
 // A connection that was replaced has no say over its successor.
 func TestReplacedHandleChangesNothing(t *testing.T) {
 	for _, asks := range []bool{false, true} {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			cfg := SessionConfig{Worker: "w", Credit: 1, Ask: asks}
 			old, w := d.open(cfg), d.open(cfg)
 			d.spread(2)
@@ -144,7 +144,7 @@ func TestReplacedHandleChangesNothing(t *testing.T) {
 			actorstest.Equal(t, "notes", fmt.Sprint(old.Notes()), "0 false")
 			old.Drain()
 			old.Release()
-			old.finish()
+			old.finishPull()
 			old.End(refuse.Stopping)
 			old.Close()
 			held := w.atOnce()
@@ -152,26 +152,26 @@ func TestReplacedHandleChangesNothing(t *testing.T) {
 			w.Return([]LeaseRef{{held[0].Repo, held[0].Token + 1}})
 			w.allDone(held)
 			w.End(refuse.Loading)
-			actorstest.Equal(t, "errors", []error{old.Err(), w.Err()}, []error{refusedTaken, refuse.Loading})
+			actorstest.Equal(t, "errors", []error{old.Err(), w.Err()}, []error{refusedReplaced, refuse.Loading})
 		})
 	}
 }
 
 // A late word of an earlier lease or term leaves the present one alone.
 func TestKeeperIgnoresThePast(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.send("r", 2)
-		w, k := d.open(SessionConfig{Credit: 1}), d.service.keeper("r")
+		w, k := d.open(SessionConfig{Credit: 1}), d.service.leaderOf("r")
 		first := w.take(1)
-		old, _ := k.find(1, "r")
+		old, _ := k.findLease(1, "r")
 		w.allDone(first)
 		second := w.take(1)
 		term, _ := d.tap("r").Leading()
-		k.yield(term - 1)
-		k.forget(old)
-		k.prolong(old)
-		k.rearm(old)
-		_, why := k.prolonged(&renewal{l: old})
+		k.endTerm(term - 1)
+		k.removeLease(old)
+		k.extendLease(old)
+		k.retryExpiry(old)
+		_, why := k.applyRenewal(&renewRequest{l: old})
 		actorstest.Equal(t, "renewal", why, refusedStale)
 		f := diagnosis.Facts{Repo: "r"}
 		f.Group.ID, f.Lane.Token = 1, old.token
@@ -181,15 +181,15 @@ func TestKeeperIgnoresThePast(t *testing.T) {
 		d.service.Expect(d.partition("r"), term-1, []actors.Arrival{{Repo: []byte("x"), Packets: 1}}, nil)
 		actorstest.Pass(0)
 
-		present, _ := k.find(1, "r")
-		k.register(old, term)
-		k.register(present, term) // replaces a lease whose end was not heard of
+		present, _ := k.findLease(1, "r")
+		k.registerLease(old, term)
+		k.registerLease(present, term) // replaces a lease whose end was not heard of
 		actorstest.Pass(0)
 
 		d.proposer.Resign(d.partition("r").Group())
 		actorstest.Pass(0)
-		actorstest.Equal(t, "loaded for a term that is over", k.load(term, nil) || k.serves(), false)
-		actorstest.Equal(t, "a suspended lease has nothing to hand out", present.pending()+w.s.underLease(), 0)
+		actorstest.Equal(t, "loaded for a term that is over", k.loadLeases(term, nil) || k.isServing(), false)
+		actorstest.Equal(t, "a suspended lease has nothing to hand out", present.pending()+w.s.leasedPackets(), 0)
 		d.proposer.Lead(d.partition("r").Group())
 		actorstest.Pass(0)
 		w.allDone(second)
@@ -198,7 +198,7 @@ func TestKeeperIgnoresThePast(t *testing.T) {
 
 // Delivery goes on after the state could not be read: when leases are loaded, the index is paged, or a lane looked at.
 func TestDeliverySurvivesFailedReads(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		p := d.tap("r")
 		d.send("r", 1)
 		p.failViews(storage.ErrUnavailable)
@@ -232,7 +232,7 @@ func TestDeliverySurvivesFailedReads(t *testing.T) {
 
 func TestUnreadablePayloadIsDeadOnlyIfLost(t *testing.T) {
 	for err, dead := range map[error]int{applied.ErrGone: 1, applied.ErrDamaged: 1, storage.ErrCorrupt: 1, applied.ErrGivenUp: 0} {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			d.send("r", 3)
 			a := d.asker("w")
 			a.ask(3)
@@ -250,18 +250,18 @@ func TestUnreadablePayloadIsDeadOnlyIfLost(t *testing.T) {
 
 // However a lease ends before its packets were handed out, the ask for them is served or returned.
 func TestAskOfUnseenPacketsComesBack(t *testing.T) {
-	for name, event := range map[string]func(*asker, *Delivery){
-		"retry":  func(a *asker, x *Delivery) { a.settle(retry(x, "")) },
-		"return": func(a *asker, x *Delivery) { a.Return([]LeaseRef{refOf(x)}) },
-		"drain":  func(a *asker, _ *Delivery) { a.Drain(); a.ask(2) },
-		"expiry": func(*asker, *Delivery) { actorstest.Pass(30 * time.Second) },
-		"resign": func(a *asker, _ *Delivery) { a.d.proposer.Resign(a.d.partition("r").Group()) },
-		"next term": func(a *asker, _ *Delivery) {
+	for name, event := range map[string]func(*onDemandWorker, *Delivery){
+		"retry":  func(a *onDemandWorker, x *Delivery) { a.settle(retry(x, "")) },
+		"return": func(a *onDemandWorker, x *Delivery) { a.Return([]LeaseRef{refOf(x)}) },
+		"drain":  func(a *onDemandWorker, _ *Delivery) { a.Drain(); a.ask(2) },
+		"expiry": func(*onDemandWorker, *Delivery) { actorstest.Pass(30 * time.Second) },
+		"resign": func(a *onDemandWorker, _ *Delivery) { a.d.proposer.Resign(a.d.partition("r").Group()) },
+		"next term": func(a *onDemandWorker, _ *Delivery) {
 			a.d.proposer.Lead(a.d.partition("r").Group())
 			actorstest.Pass(0)
 			a.d.proposer.Lead(a.d.partition("r").Group())
 		},
-		"drain during a grant": func(a *asker, _ *Delivery) {
+		"drain during a grant": func(a *onDemandWorker, _ *Delivery) {
 			a.d.send("s", 2)
 			defer a.d.tap("s").holdGrants()()
 			a.ask(2)
@@ -269,7 +269,7 @@ func TestAskOfUnseenPacketsComesBack(t *testing.T) {
 			a.Drain()
 		},
 	} {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			d.send("r", 4)
 			a := d.asker("w")
 			a.ask(6)
@@ -285,7 +285,7 @@ func TestAskOfUnseenPacketsComesBack(t *testing.T) {
 func TestShortGrantsCostNoTokens(t *testing.T) {
 	for _, rates := range [][2]uint64{{100, 200}, {200, 100}} {
 		for _, dropped := range []int{0, 1} {
-			atDesk(t, func(s *deskSettings) { s.delivery.GrantBytes = 1 }, func(t *testing.T, d *desk) {
+			withDelivery(t, func(s *harnessSettings) { s.delivery.GrantBytes = 1 }, func(t *testing.T, d *deliveryHarness) {
 				d.update(func(c *repository.GroupConfig) {
 					c.RateLimit, c.WorkerRate, c.WorkerRateMin = rates[0], rates[1], rates[1]
 				})
@@ -297,22 +297,22 @@ func TestShortGrantsCostNoTokens(t *testing.T) {
 				a.look()
 				got := 1 - dropped
 				actorstest.Equal(t, "lent, got", []int{a.lent, len(a.got)}, []int{0, got})
-				actorstest.Equal(t, "tokens of the group", a.s.g.pace.take(a.s, 99), int(rates[0]/10)+1-got)
-				actorstest.Equal(t, "tokens of the worker", a.s.member.tempo.take(a.s, 99), int(rates[1]/10)+1-got)
+				actorstest.Equal(t, "tokens of the group", a.s.g.limiter.take(a.s, 99), int(rates[0]/10)+1-got)
+				actorstest.Equal(t, "tokens of the worker", a.s.worker.limiter.take(a.s, 99), int(rates[1]/10)+1-got)
 			})
 		}
 	}
 }
 
 func TestBucketFollowsItsLimit(t *testing.T) {
-	var b bucket
+	var b tokenBucket
 	now := time.Now()
 	for _, limit := range []int{100, 1000, 2} {
 		b.tokens(now, float64(limit))
 		now = now.Add(time.Minute)
 		actorstest.Equal(t, "burst", b.tokens(now, float64(limit)), limit/10+1)
 	}
-	actorstest.Equal(t, "shortest wait", b.next(now), 10*time.Millisecond)
+	actorstest.Equal(t, "shortest wait", b.untilNextToken(now), 10*time.Millisecond)
 	b.AllowN(now, 1)
-	actorstest.Equal(t, "wait for a token", b.next(now), 501*time.Millisecond)
+	actorstest.Equal(t, "wait for a token", b.untilNextToken(now), 501*time.Millisecond)
 }

@@ -13,7 +13,7 @@ import (
 
 // Each documented limit of a request accepts its last value, and refuses the next one by the name of the field.
 func TestRequestLimits(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		ctx, s := t.Context(), d.service
 		text := func(n int) string { return strings.Repeat("x", n) }
 		open := func(c SessionConfig) error { c.Group = "g"; return actorstest.ErrOf(s.Open(ctx, c)) }
@@ -102,7 +102,7 @@ func TestRequestLimits(t *testing.T) {
 }
 
 func TestCreditIsCapped(t *testing.T) {
-	atDesk(t, func(s *deskSettings) { s.delivery.MaxCredit = 3 }, func(t *testing.T, d *desk) {
+	withDelivery(t, func(s *harnessSettings) { s.delivery.MaxCredit = 3 }, func(t *testing.T, d *deliveryHarness) {
 		for i := range 12 {
 			d.send(fmt.Sprint("r", i), 1)
 		}

@@ -9,95 +9,95 @@ import (
 )
 
 // run looks after the partition for one term.
-func (k *keeper) run(term uint64, stop <-chan struct{}) {
-	defer k.retire()
-	if !k.load(term, stop) {
+func (pl *partitionLeader) run(term uint64, stop <-chan struct{}) {
+	defer pl.suspendAll()
+	if !pl.loadLeases(term, stop) {
 		return
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	cfg := &k.d.cfg
+	cfg := &pl.d.cfg
 	scheduler := maintenance.NewScheduler(maintenance.Config{
-		Interval: cfg.MaintainEvery, MaxItems: cfg.MaintainItems, Limit: &k.slice, RestAfter: idleWindow, NowMs: cfg.NowMs,
-	}, k.p, k, k.d.mono())
+		Interval: cfg.MaintainEvery, MaxItems: cfg.MaintainItems, Limit: &pl.itemLimit, RestAfter: windowIdleTime, NowMs: cfg.NowMs,
+	}, pl.p, pl, pl.d.mono())
 	for {
 		select {
 		case <-stop:
 			return
-		case <-k.d.stopping:
+		case <-pl.d.stopping:
 			return
-		case <-k.wakeup:
+		case <-pl.wakeup:
 		case <-timer.C:
 		}
-		next := scheduler.NextTick(k.d.mono())
-		next = k.renew(next) // what is confirmed counts before the deadlines are looked at
-		next = k.expire(next)
-		next = k.look(next)
-		next, err := scheduler.Run(k.d.mono(), next)
+		next := scheduler.NextTick(pl.d.mono())
+		next = pl.runRenewals(next) // what is confirmed counts before the deadlines are looked at
+		next = pl.expireLeases(next)
+		next = pl.refillWindows(next)
+		next, err := scheduler.Run(pl.d.mono(), next)
 		if err != nil {
-			k.d.log.Error("look for maintenance", "partition", k.p.ID(), "error", err)
+			pl.d.log.Error("look for maintenance", "partition", pl.p.ID(), "error", err)
 		}
-		k.nudge()
-		k.d.lookAtVariants()
-		timer.Reset(max(next-k.d.mono(), 0))
+		pl.wakeForWaitingLanes()
+		pl.d.refreshVariants()
+		timer.Reset(max(next-pl.d.mono(), 0))
 	}
 }
 
-// retire ends a term: what waits is answered, and the leases are kept for the case
+// suspendAll ends a term: what waits is answered, and the leases are kept for the case
 // that this node leads again.
-func (k *keeper) retire() {
+func (pl *partitionLeader) suspendAll() {
 	why := refuse.NotLeader
 	select {
-	case <-k.d.stopping:
+	case <-pl.d.stopping:
 		why = refuse.Stopping
 	default:
 	}
-	k.mu.Lock()
-	k.serving = false
-	for _, w := range k.windows {
-		k.shut(w)
+	pl.mu.Lock()
+	pl.serving = false
+	for _, w := range pl.windows {
+		pl.closeWindowLocked(w)
 	}
-	leases := make([]*openLease, 0, len(k.leases))
-	for _, l := range k.leases {
+	leases := make([]*openLease, 0, len(pl.leases))
+	for _, l := range pl.leases {
 		l.expiring = false
-		k.due.Remove(&l.deadline)
+		pl.deadlines.Remove(&l.deadline)
 		leases = append(leases, l)
 	}
-	waiting := append(append(append(k.renewals, k.round...), k.answered...), k.failed...)
-	k.renewals, k.round, k.answered, k.failed = nil, nil, nil, nil
-	k.roundNumber++
-	k.mu.Unlock()
+	waiting := append(append(append(pl.queuedRenewals, pl.roundRenewals...), pl.confirmedRenewals...), pl.failedRenewals...)
+	pl.queuedRenewals, pl.roundRenewals, pl.confirmedRenewals, pl.failedRenewals = nil, nil, nil, nil
+	pl.roundNumber++
+	pl.mu.Unlock()
 	for _, l := range leases {
 		l.suspend(why)
 	}
-	for _, g := range k.d.all() { // who waits for this partition's first word waits no more
+	for _, g := range pl.d.allGroups() { // who waits for this partition's first word waits no more
 		g.wake(1 << 30)
 	}
-	answerRenewals(waiting, func(*renewal) (int64, *refuse.Refusal) { return 0, why })
+	answerRenewals(waiting, func(*renewRequest) (int64, *refuse.Refusal) { return 0, why })
 }
 
-// look reads pages of the index where windows want them, and returns when to look
+// refillWindows reads pages of the index where windows want them, and returns when to look
 // again, at next at the latest.
-func (k *keeper) look(next time.Duration) time.Duration {
-	nowMs, now := k.d.cfg.NowMs(), k.d.mono()
-	k.mu.Lock()
-	list := k.wanted[:0]
-	for _, w := range k.windows {
-		if w.wants(nowMs) {
+func (pl *partitionLeader) refillWindows(next time.Duration) time.Duration {
+	nowMs, now := pl.d.cfg.NowMs(), pl.d.mono()
+	pl.mu.Lock()
+	list := pl.windowBuf[:0]
+	for _, w := range pl.windows {
+		if w.wantsPage(nowMs) {
 			list = append(list, w)
 		}
 	}
-	k.mu.Unlock()
+	pl.mu.Unlock()
 	for i, w := range list {
-		k.page(w)
-		k.backfill(w, false)
+		pl.readPages(w)
+		pl.backfill(w, false)
 		list[i] = nil
 	}
-	k.wanted = list[:0]
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, w := range k.windows {
-		if w.wants(nowMs) { // what was read was taken meanwhile
+	pl.windowBuf = list[:0]
+	pl.mu.Lock()
+	defer pl.mu.Unlock()
+	for _, w := range pl.windows {
+		if w.wantsPage(nowMs) { // what was read was taken meanwhile
 			next = now
 		}
 		if at := w.NextMs(); at != 0 && !w.backfilling {
@@ -107,41 +107,41 @@ func (k *keeper) look(next time.Duration) time.Duration {
 	return next
 }
 
-// idleWindow is how long a window outlives the group's last session.
-const idleWindow = time.Minute
+// windowIdleTime is how long a window outlives the group's last session.
+const windowIdleTime = time.Minute
 
 // RefreshWindows forgets the windows of groups that nobody works for any more, opens those of
 // groups that somebody came back to at that very moment, and has the others' lanes indexed.
-func (k *keeper) RefreshWindows() {
-	for _, g := range k.d.all() {
-		if g.busy() {
-			g.usedMs.Store(k.d.mono().Milliseconds())
-			k.watch(g)
+func (pl *partitionLeader) RefreshWindows() {
+	for _, g := range pl.d.allGroups() {
+		if g.hasWorkers() {
+			g.usedMs.Store(pl.d.mono().Milliseconds())
+			pl.ensureWindow(g)
 		}
 	}
-	k.mu.Lock()
-	list := k.wanted[:0]
-	for _, w := range k.windows {
+	pl.mu.Lock()
+	list := pl.windowBuf[:0]
+	for _, w := range pl.windows {
 		list = append(list, w)
 	}
-	k.mu.Unlock()
+	pl.mu.Unlock()
 	for i, w := range list {
 		list[i] = nil
-		if k.d.mono()-time.Duration(w.g.usedMs.Load())*time.Millisecond < idleWindow {
-			k.backfill(w, true)
+		if pl.d.mono()-time.Duration(w.g.usedMs.Load())*time.Millisecond < windowIdleTime {
+			pl.backfill(w, true)
 			continue
 		}
-		k.mu.Lock()
-		if k.windows[w.g.id] == w {
-			k.shut(w)
+		pl.mu.Lock()
+		if pl.windows[w.g.id] == w {
+			pl.closeWindowLocked(w)
 		}
-		k.mu.Unlock()
+		pl.mu.Unlock()
 	}
-	k.wanted = list[:0]
+	pl.windowBuf = list[:0]
 }
 
-// renewal is a lease that somebody wants prolonged.
-type renewal struct {
+// renewRequest is a lease that somebody wants prolonged.
+type renewRequest struct {
 	call      *renewCall
 	index     int
 	l         *openLease
@@ -151,13 +151,13 @@ type renewal struct {
 type renewCall struct{ done func([]RenewReply) }
 
 // renew takes renewals of the group from whoever shows the right tokens.
-func (g *consumers) renew(list []LeaseRef, done func([]RenewReply)) {
+func (g *consumerGroup) renew(list []LeaseRef, done func([]RenewReply)) {
 	call := &renewCall{done: done}
 	now := time.Now().UnixMilli()
 	var refused []RenewReply
 	for i := range list {
 		x := &list[i]
-		if refusal := g.d.keeper(x.Repo).askRenewal(g.id, x, renewal{call: call, index: i, arrivedMs: now}); refusal != nil {
+		if refusal := g.d.leaderOf(x.Repo).queueRenewal(g.id, x, renewRequest{call: call, index: i, arrivedMs: now}); refusal != nil {
 			refused = append(refused, RenewReply{Index: i, Repo: x.Repo, Token: x.Token, Refusal: refusal})
 		}
 	}
@@ -166,95 +166,95 @@ func (g *consumers) renew(list []LeaseRef, done func([]RenewReply)) {
 	}
 }
 
-func (k *keeper) askRenewal(g repository.GroupID, x *LeaseRef, r renewal) *refuse.Refusal {
+func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r renewRequest) *refuse.Refusal {
 	if x.Repo == "" || len(x.Repo) > maxRepoName {
 		return refuse.Invalid("repo_id", "must be 1 to 512 bytes of UTF-8")
 	}
 	if x.Token == 0 {
 		return refuse.Invalid("lease_token", "must be the delivery's")
 	}
-	k.mu.Lock()
-	if !k.serving {
-		led := k.term != 0
-		k.mu.Unlock()
+	pl.mu.Lock()
+	if !pl.serving {
+		led := pl.term != 0
+		pl.mu.Unlock()
 		if led {
 			return refuse.Loading
 		}
 		return refuse.NotLeader
 	}
-	l := k.leases[laneKey{g, x.Repo}]
+	l := pl.leases[laneKey{g, x.Repo}]
 	if l == nil || l.token != x.Token || l.expiring {
-		k.mu.Unlock()
+		pl.mu.Unlock()
 		return refusedStale
 	}
 	r.l = l
-	first := len(k.renewals) == 0
-	k.renewals = append(k.renewals, r)
-	k.mu.Unlock()
-	l.s.hear()
+	first := len(pl.queuedRenewals) == 0
+	pl.queuedRenewals = append(pl.queuedRenewals, r)
+	pl.mu.Unlock()
+	l.s.markHeard()
 	if first {
-		k.poke()
+		pl.wake()
 	}
 	return nil
 }
 
-// renew confirms renewals: one round of heartbeats for all that came before it
+// runRenewals confirms renewals: one round of heartbeats for all that came before it
 // began, and not more often than every RenewEvery. It returns when to look again,
 // at next at the latest.
-func (k *keeper) renew(next time.Duration) time.Duration {
-	now := k.d.mono()
-	k.mu.Lock()
-	answered, failed := k.answered, k.failed
-	k.answered, k.failed = nil, nil
-	begin := len(k.renewals) > 0 && len(k.round) == 0
-	if begin && now < k.nextRound {
-		next, begin = min(next, k.nextRound), false
+func (pl *partitionLeader) runRenewals(next time.Duration) time.Duration {
+	now := pl.d.mono()
+	pl.mu.Lock()
+	answered, failed := pl.confirmedRenewals, pl.failedRenewals
+	pl.confirmedRenewals, pl.failedRenewals = nil, nil
+	begin := len(pl.queuedRenewals) > 0 && len(pl.roundRenewals) == 0
+	if begin && now < pl.nextRoundAt {
+		next, begin = min(next, pl.nextRoundAt), false
 	}
-	number := k.roundNumber
+	number := pl.roundNumber
 	if begin {
-		k.round, k.renewals = k.renewals, nil
-		k.nextRound = now + k.d.cfg.RenewEvery
+		pl.roundRenewals, pl.queuedRenewals = pl.queuedRenewals, nil
+		pl.nextRoundAt = now + pl.d.cfg.RenewEvery
 	}
-	k.mu.Unlock()
+	pl.mu.Unlock()
 	if begin {
-		k.p.Barrier(func(err error) { k.confirmed(number, err) })
+		pl.p.Barrier(func(err error) { pl.finishRound(number, err) })
 	}
-	answerRenewals(answered, k.prolonged)
-	answerRenewals(failed, func(*renewal) (int64, *refuse.Refusal) { return 0, refuse.NotLeader })
+	answerRenewals(answered, pl.applyRenewal)
+	answerRenewals(failed, func(*renewRequest) (int64, *refuse.Refusal) { return 0, refuse.NotLeader })
 	return next
 }
 
-// confirmed ends a round. It is called from the engine; late, perhaps, when the
+// finishRound ends a round. It is called from the engine; late, perhaps, when the
 // round's term is over and its renewals were refused: what waits by then came after
 // the barrier began, and must have one of its own.
-func (k *keeper) confirmed(number uint64, err error) {
-	k.mu.Lock()
-	if k.roundNumber != number {
-		k.mu.Unlock()
+func (pl *partitionLeader) finishRound(number uint64, err error) {
+	pl.mu.Lock()
+	if pl.roundNumber != number {
+		pl.mu.Unlock()
 		return
 	}
 	if err == nil {
-		k.answered = append(k.answered, k.round...)
+		pl.confirmedRenewals = append(pl.confirmedRenewals, pl.roundRenewals...)
 	} else {
-		k.failed = append(k.failed, k.round...)
+		pl.failedRenewals = append(pl.failedRenewals, pl.roundRenewals...)
 	}
-	k.round = nil
-	k.roundNumber++
-	k.mu.Unlock()
-	k.poke()
+	pl.roundRenewals = nil
+	pl.roundNumber++
+	pl.mu.Unlock()
+	pl.wake()
 }
 
-// prolonged counts a renewed lease from now on again, here; to the worker it is
+// applyRenewal counts a renewed lease from now on again, here; to the worker it is
 // promised from when its renewal arrived.
-func (k *keeper) prolonged(r *renewal) (expiresMs int64, refusal *refuse.Refusal) {
+func (pl *partitionLeader) applyRenewal(r *renewRequest) (expiresMs int64, refusal *refuse.Refusal) {
 	l := r.l
-	k.mu.Lock()
-	if k.leases[l.key()] != l || l.expiring || !k.serving {
-		k.mu.Unlock()
+	pl.mu.Lock()
+	if pl.leases[l.key()] != l || l.expiring || !pl.serving {
+		pl.mu.Unlock()
 		return 0, refusedStale
 	}
-	k.due.Set(&l.deadline, l.last(k.d.mono()))
-	k.mu.Unlock()
+	pl.deadlines.Set(&l.deadline, l.restart(pl.d.mono()))
+	pl.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.promisedMs = max(l.promisedMs, r.arrivedMs+int64(l.leaseMs))
@@ -262,7 +262,7 @@ func (k *keeper) prolonged(r *renewal) (expiresMs int64, refusal *refuse.Refusal
 }
 
 // answerRenewals answers those of one call together as far as they stand together.
-func answerRenewals(list []renewal, decide func(*renewal) (int64, *refuse.Refusal)) {
+func answerRenewals(list []renewRequest, decide func(*renewRequest) (int64, *refuse.Refusal)) {
 	for i := 0; i < len(list); {
 		n := 1
 		for i+n < len(list) && list[i+n].call == list[i].call {

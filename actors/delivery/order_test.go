@@ -24,7 +24,7 @@ func content(t *testing.T, x *Delivery) []byte {
 
 func TestDeliveryInOrder(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 40)
 		w := d.open(SessionConfig{Credit: 100})
 		first := w.take(32) // a batch
@@ -47,7 +47,7 @@ func TestDeliveryInOrder(t *testing.T) {
 // comes behind it goes back uncharged, and the lane waits for its head alone.
 func TestFailureInMidBatchKeepsTheOrder(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxBatch = 4 })
 		d.send("r", 6)
 		w := d.open(SessionConfig{Credit: 100})
@@ -73,7 +73,7 @@ func TestFailureInMidBatchKeepsTheOrder(t *testing.T) {
 // then.
 func TestDoneOutOfOrder(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 4)
 		w := d.open(SessionConfig{Credit: 100})
 		b := w.want(4, "[1 2 3 4]")
@@ -91,7 +91,7 @@ func TestDoneOutOfOrder(t *testing.T) {
 // The same, with a failure that the gap hides: what was done behind it is not.
 func TestDoneBehindAFailureGoesBack(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 3)
 		w := d.open(SessionConfig{Credit: 100})
 		b := w.want(3, "[1 2 3]")
@@ -108,7 +108,7 @@ func TestDoneBehindAFailureGoesBack(t *testing.T) {
 
 func TestBackoffOfALaneGrows(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxAttempts = 10; c.BackoffMaxMs = 8000 })
 		d.send("r", 2)
 		w := d.open(SessionConfig{Credit: 100})
@@ -130,7 +130,7 @@ func TestBackoffOfALaneGrows(t *testing.T) {
 // A lane that backs off stands in nobody's way.
 func TestBackoffDelaysNoOtherRepository(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		w := d.open(SessionConfig{Credit: 100})
 		d.send("bad", 1)
 		b := w.want(1, "[1]")
@@ -148,7 +148,7 @@ func TestBackoffDelaysNoOtherRepository(t *testing.T) {
 
 func TestDeadAfterMaxAttempts(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxAttempts = 3 })
 		d.send("r", 2)
 		w := d.open(SessionConfig{Credit: 1})
@@ -170,7 +170,7 @@ func TestDeadAfterMaxAttempts(t *testing.T) {
 
 func TestDeadAtOnce(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 3)
 		w := d.open(SessionConfig{Credit: 10})
 		b := w.want(3, "[1 2 3]")
@@ -184,7 +184,7 @@ func TestDeadAtOnce(t *testing.T) {
 }
 
 // dead is the first page of dead letters.
-func (d *desk) dead(q query.DeadLetterQuery) []query.DeadLetter {
+func (d *deliveryHarness) dead(q query.DeadLetterQuery) []query.DeadLetter {
 	d.t.Helper()
 	list, _, err := d.queries.DeadLetters(d.t.Context(), q)
 	if err != nil {
@@ -195,7 +195,7 @@ func (d *desk) dead(q query.DeadLetterQuery) []query.DeadLetter {
 
 func TestPriorities(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		for i, priority := range []uint8{2, 0, 1, 2, 0, 1} { // low, normal, high
 			if a := d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", Content: []byte{byte(i)}, Priority: priority})); a[0].refusal != nil {
 				t.Fatal(a[0].refusal)

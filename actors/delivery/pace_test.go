@@ -11,9 +11,9 @@ import (
 
 // limited is a desk with a group that gets so many packets a second, and n packets in
 // each of some repositories.
-func limited(t *testing.T, limit uint64, repos, n int) *desk {
+func limited(t *testing.T, limit uint64, repos, n int) *deliveryHarness {
 	t.Helper()
-	d := newDesk(t, nil)
+	d := newDeliveryHarness(t, nil)
 	d.group("g", func(c *repository.GroupConfig) { c.RateLimit = limit })
 	for i := range repos {
 		d.send(fmt.Sprint("r", i), n)
@@ -22,7 +22,7 @@ func limited(t *testing.T, limit uint64, repos, n int) *desk {
 }
 
 // work has the workers settle all that they get, for so long, and says how much it was.
-func work(list []*worker, d time.Duration) (n int) {
+func work(list []*testWorker, d time.Duration) (n int) {
 	for end := time.Now().Add(d); time.Now().Before(end); actorstest.Pass(5 * time.Millisecond) {
 		for _, w := range list {
 			if got := w.Take(1000, nil); len(got) > 0 {
@@ -46,7 +46,7 @@ func TestRateLimit(t *testing.T) {
 		t.Run(fmt.Sprint(c.limit), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
 				d := limited(t, c.limit, c.repos, c.n)
-				var list []*worker
+				var list []*testWorker
 				for i := range 5 {
 					list = append(list, d.open(SessionConfig{Worker: fmt.Sprint("w", i), Credit: 100}))
 				}
@@ -74,7 +74,7 @@ func TestRateLimitOfOneRepository(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := limited(t, 10, 1, 1000)
 		w := d.open(SessionConfig{Worker: "w", Credit: 100})
-		if got := work([]*worker{w}, 10*time.Second); got < 95 || got > 110 {
+		if got := work([]*testWorker{w}, 10*time.Second); got < 95 || got > 110 {
 			t.Fatalf("got %d packets in ten seconds, want about 100", got)
 		}
 	})
@@ -94,7 +94,7 @@ func TestRateLimitEnds(t *testing.T) {
 				d.group("g", func(c *repository.GroupConfig) { c.RateLimit = limit })
 				cfg, _ := d.groups.Group("g")
 				d.service.Update(cfg)
-				actorstest.Pass(paceNap)
+				actorstest.Pass(minRateWait)
 				if n := len(w.Take(100, nil)); n != 27 {
 					t.Fatalf("got %d packets without the limit, want all of the other 9 repositories", n)
 				}
@@ -136,7 +136,7 @@ func TestRateLimitWorkerLeaves(t *testing.T) {
 		first, second := d.open(SessionConfig{Worker: "a", Credit: 1}), d.open(SessionConfig{Worker: "b", Credit: 10})
 		actorstest.Pass(0)
 		first.Close()
-		if got := work([]*worker{second}, 20*time.Second); got < 9 {
+		if got := work([]*testWorker{second}, 20*time.Second); got < 9 {
 			t.Fatalf("got %d packets, want the others", got)
 		}
 	})
@@ -149,7 +149,7 @@ func TestRateLimitFollowsLeadership(t *testing.T) {
 		other := d.relay.Partitions()[1].Group()
 		d.proposer.Resign(other)
 		actorstest.Pass(time.Second)
-		list := []*worker{d.open(SessionConfig{Worker: "w", Credit: 100})}
+		list := []*testWorker{d.open(SessionConfig{Worker: "w", Credit: 100})}
 		if n := work(list, 10*time.Second); n < 480 || n > 520 {
 			t.Fatalf("got %d packets in ten seconds from half of the partitions, want about 500", n)
 		}

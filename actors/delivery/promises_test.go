@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// lot is what a test knows of one packet.
-type lot struct {
+// grantedBatch is what a test knows of one packet.
+type grantedBatch struct {
 	rank      repository.Rank
 	delivered bool
 	done      bool // a settlement as done was acknowledged
@@ -22,24 +22,24 @@ type lot struct {
 }
 
 // over says whether the packet may be settled, as far as the test can know.
-func (l *lot) over() bool { return l.done || l.maybe || l.dead }
+func (l *grantedBatch) over() bool { return l.done || l.maybe || l.dead }
 
-// crowd drives workers, senders and faults at random and holds what comes against
+// promiseChecker drives workers, senders and faults at random and holds what comes against
 // the promises: order, one token at a time, nothing after its settlement, nothing lost.
-type crowd struct {
-	*desk
+type promiseChecker struct {
+	*deliveryHarness
 	rng     *rand.Rand
 	repos   []string
-	sent    map[string]uint64 // positions with a receipt
-	lots    map[string][]*lot // by repository, in the order of numbers
+	sent    map[string]uint64          // positions with a receipt
+	lots    map[string][]*grantedBatch // by repository, in the order of numbers
 	token   map[string]repository.Token
 	within  map[string]repository.Seq // the last number handed out under the token
-	workers []*hand
+	workers []*checkedWorker
 }
 
-// hand is a worker with what it has not settled.
-type hand struct {
-	*worker
+// checkedWorker is a worker with what it has not settled.
+type checkedWorker struct {
+	*testWorker
 	name string
 	has  []Delivery
 }
@@ -51,17 +51,17 @@ func TestPromisesToWorkers(t *testing.T) {
 	}
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			actorstest.Bubble(t, func(t *testing.T) { newCrowd(t, seed).run(700) })
+			actorstest.Bubble(t, func(t *testing.T) { newPromiseChecker(t, seed).run(700) })
 		})
 	}
 }
 
-func newCrowd(t *testing.T, seed uint64) *crowd {
-	c := &crowd{
-		rng: rand.New(rand.NewPCG(seed, 1)), sent: map[string]uint64{}, lots: map[string][]*lot{},
+func newPromiseChecker(t *testing.T, seed uint64) *promiseChecker {
+	c := &promiseChecker{
+		rng: rand.New(rand.NewPCG(seed, 1)), sent: map[string]uint64{}, lots: map[string][]*grantedBatch{},
 		token: map[string]repository.Token{}, within: map[string]repository.Seq{},
 	}
-	c.desk = newDesk(t, func(s *deskSettings) { s.delivery.WindowLanes = 4; s.delivery.MaintainItems = 3 })
+	c.deliveryHarness = newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 4; s.delivery.MaintainItems = 3 })
 	c.group("g", func(g *repository.GroupConfig) { g.MaxAttempts, g.MaxBatch, g.BackoffMaxMs = 4, 5, 4000 })
 	for i := range 9 {
 		c.repos = append(c.repos, fmt.Sprint("r", i))
@@ -71,20 +71,20 @@ func newCrowd(t *testing.T, seed uint64) *crowd {
 		if i > 0 {
 			name = fmt.Sprint("w", i)
 		}
-		c.workers = append(c.workers, &hand{name: name})
+		c.workers = append(c.workers, &checkedWorker{name: name})
 		c.reopen(c.workers[i])
 	}
 	return c
 }
 
-func (c *crowd) reopen(w *hand) {
-	if w.worker != nil {
+func (c *promiseChecker) reopen(w *checkedWorker) {
+	if w.testWorker != nil {
 		w.Close()
 	}
-	w.worker = c.open(SessionConfig{Worker: w.name, Credit: uint32(1 + c.rng.IntN(12)), LeaseMs: 5000})
+	w.testWorker = c.open(SessionConfig{Worker: w.name, Credit: uint32(1 + c.rng.IntN(12)), LeaseMs: 5000})
 }
 
-func (c *crowd) run(steps int) {
+func (c *promiseChecker) run(steps int) {
 	for range steps {
 		actorstest.Pass(0)
 		c.step()
@@ -97,7 +97,7 @@ func (c *crowd) run(steps int) {
 	c.finish()
 }
 
-func (c *crowd) step() {
+func (c *promiseChecker) step() {
 	w := c.workers[c.rng.IntN(len(c.workers))]
 	switch n := c.rng.IntN(100); {
 	case n < 20:
@@ -127,7 +127,7 @@ func (c *crowd) step() {
 
 // changeLeader takes a leadership away, with an entry in the log perhaps, or gives
 // it back.
-func (c *crowd) changeLeader() {
+func (c *promiseChecker) changeLeader() {
 	p := c.relay.Partitions()[c.rng.IntN(2)]
 	if _, ok := p.Leading(); !ok {
 		c.proposer.Lead(p.Group())
@@ -148,7 +148,7 @@ func (c *crowd) changeLeader() {
 	}
 }
 
-func (c *crowd) publishSome() {
+func (c *promiseChecker) publishSome() {
 	repo := c.repos[c.rng.IntN(len(c.repos))]
 	for range 1 + c.rng.IntN(6) {
 		rank := repository.Rank(c.rng.IntN(repository.Ranks))
@@ -161,11 +161,11 @@ func (c *crowd) publishSome() {
 			c.t.Fatalf("%s: position %d got the number %d, want %d", repo, f.Sequence, a.seq, len(c.lots[repo])+1)
 		}
 		c.sent[repo]++
-		c.lots[repo] = append(c.lots[repo], &lot{rank: rank})
+		c.lots[repo] = append(c.lots[repo], &grantedBatch{rank: rank})
 	}
 }
 
-func (c *crowd) takeSome(w *hand) {
+func (c *promiseChecker) takeSome(w *checkedWorker) {
 	list := w.Take(1+c.rng.IntN(8), nil)
 	for i := range list {
 		c.judge(&list[i])
@@ -174,7 +174,7 @@ func (c *crowd) takeSome(w *hand) {
 }
 
 // judge holds one delivery against the promises.
-func (c *crowd) judge(x *Delivery) {
+func (c *promiseChecker) judge(x *Delivery) {
 	lots := c.lots[x.Repo]
 	if int(x.Seq) > len(lots) {
 		c.t.Fatalf("%s %d was never sent", x.Repo, x.Seq)
@@ -204,7 +204,7 @@ func (c *crowd) judge(x *Delivery) {
 
 // settleSome settles a part of what a worker has, out of order; everything as done
 // when it is to be finished.
-func (c *crowd) settleSome(w *hand, all bool) {
+func (c *promiseChecker) settleSome(w *checkedWorker, all bool) {
 	var list []Settlement
 	var kept []Delivery
 	for i := range w.has {
@@ -243,7 +243,7 @@ func (c *crowd) settleSome(w *hand, all bool) {
 }
 
 // finish works everything off without faults, and looks for what was lost.
-func (c *crowd) finish() {
+func (c *promiseChecker) finish() {
 	c.proposer.DropNext(0)
 	for idle := 0; idle < 30; idle++ {
 		actorstest.Pass(time.Second)
@@ -272,15 +272,15 @@ func (c *crowd) finish() {
 }
 
 // leaks looks for what nobody needs any more, and is kept.
-func (c *crowd) leaks() {
-	for _, k := range c.service.keepers {
+func (c *promiseChecker) leaks() {
+	for _, k := range c.service.leaders {
 		k.mu.Lock()
-		if len(k.leases) > 0 || k.due.Len() > 0 {
-			c.t.Errorf("%d leases and %d deadlines are left", len(k.leases), k.due.Len())
+		if len(k.leases) > 0 || k.deadlines.Len() > 0 {
+			c.t.Errorf("%d leases and %d deadlines are left", len(k.leases), k.deadlines.Len())
 		}
 		k.mu.Unlock()
 	}
-	g := c.service.all()[0]
+	g := c.service.allGroups()[0]
 	g.mu.Lock()
 	names := make([]string, 0, len(g.sessions))
 	for name := range g.sessions {
@@ -295,7 +295,7 @@ func (c *crowd) leaks() {
 		if n := w.Held(); n != 0 {
 			s := w.s
 			c.t.Errorf("%s holds %d packets at the end; %d grants under way reserve %d; queue of %d, leases %v, running %v, poked %v",
-				w.Name(), n, s.inflight, s.reserved, len(s.queue), s.leases != nil, s.running, s.poked)
+				w.Name(), n, s.grantsInFlight, s.reserved, len(s.queue), s.leases != nil, s.running, s.wakeRequested)
 		}
 	}
 }

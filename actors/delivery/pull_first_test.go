@@ -11,7 +11,7 @@ import (
 )
 
 // spread sends one packet to each of n repositories, each in another partition.
-func (d *desk) spread(n int) (repos []string) {
+func (d *deliveryHarness) spread(n int) (repos []string) {
 	d.t.Helper()
 	seen := map[repository.PartitionID]bool{}
 	for i := 0; len(repos) < n; i++ {
@@ -26,7 +26,7 @@ func (d *desk) spread(n int) (repos []string) {
 }
 
 // pulling begins a pull of the group "g".
-func (d *desk) pulling(cfg PullConfig) <-chan []Delivery {
+func (d *deliveryHarness) pulling(cfg PullConfig) <-chan []Delivery {
 	cfg.Group = "g"
 	pulled := make(chan []Delivery, 1)
 	go func() {
@@ -48,7 +48,7 @@ func ended(pulled <-chan []Delivery) bool {
 // later than the others: neither its first lanes nor its grant may be missing.
 func TestFirstPullWaitsForEveryPartition(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		late := d.tap(d.spread(2)[0])
 		release := late.holdCommands()
 		pulled := d.pulling(PullConfig{Max: 10, WaitMs: 10_000})
@@ -73,11 +73,11 @@ func TestFirstPullWaitsForEveryPartition(t *testing.T) {
 
 // A partition that says nothing holds what others have for the pull's wait only.
 func TestPullDoesNotWaitForEverForAPartition(t *testing.T) {
-	for name, hold := range map[string]func(p *tap) func(){"lanes": (*tap).holdCommands, "grant": (*tap).holdGrants} {
-		for waitMs, want := range map[uint32]time.Duration{0: coldWait, 5000: 5 * time.Second} {
+	for name, hold := range map[string]func(p *partitionTap) func(){"lanes": (*partitionTap).holdCommands, "grant": (*partitionTap).holdGrants} {
+		for waitMs, want := range map[uint32]time.Duration{0: windowLoadWait, 5000: 5 * time.Second} {
 			t.Run(fmt.Sprint(name, waitMs), func(t *testing.T) {
 				actorstest.Bubble(t, func(t *testing.T) {
-					d := newDesk(t, nil)
+					d := newDeliveryHarness(t, nil)
 					repos := d.spread(2)
 					release := hold(d.tap(repos[0]))
 					start := time.Now()
@@ -101,7 +101,7 @@ func TestPullDoesNotWaitForEverForAPartition(t *testing.T) {
 // A pull that has something lingers for no timer once all partitions are known.
 func TestPullDoesNotLinger(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		for range 3 {
 			d.spread(2)
 			start := time.Now()

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-func (d *desk) pull(cfg PullConfig) []Delivery {
+func (d *deliveryHarness) pull(cfg PullConfig) []Delivery {
 	d.t.Helper()
 	if cfg.Group == "" {
 		cfg.Group = "g"
@@ -27,7 +27,7 @@ func (d *desk) pull(cfg PullConfig) []Delivery {
 
 func TestPullTakesWhatIsThere(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		start := time.Now()
 		if got := d.pull(PullConfig{}); len(got) != 0 {
 			t.Errorf("pulled %s of nothing", seqs(got))
@@ -60,7 +60,7 @@ func TestPullTakesWhatIsThere(t *testing.T) {
 // A pull waits for a first packet, and no longer than it was told.
 func TestPullWaits(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		start := time.Now()
 		if got := d.pull(PullConfig{WaitMs: 10_000}); len(got) != 0 {
 			t.Errorf("pulled %s of nothing", seqs(got))
@@ -87,7 +87,7 @@ func TestPullWaits(t *testing.T) {
 
 func TestPullThatIsGivenUp(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		if _, err := d.service.Pull(ctx, PullConfig{Group: "g", WaitMs: 10_000}); !errors.Is(err, context.DeadlineExceeded) {
@@ -103,7 +103,7 @@ func TestPullThatIsGivenUp(t *testing.T) {
 // Without a majority of the nodes there is nobody to make a new group: the pull says so, soon after its wait.
 func TestPullOfAGroupThatNobodyMakes(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		start := time.Now()
 		_, err := d.service.Pull(t.Context(), PullConfig{Group: "nobody makes it", WaitMs: 1000})
 		var refusal *refuse.Refusal
@@ -116,7 +116,7 @@ func TestPullOfAGroupThatNobodyMakes(t *testing.T) {
 // A worker's own grants come first, and alone: it may have crashed with them.
 func TestPullUnderAName(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("a", 2)
 		first := d.pull(PullConfig{Worker: "ci"})
 		if seqs(first) != "[1 2]" {
@@ -140,7 +140,7 @@ func TestPullUnderAName(t *testing.T) {
 // An answer that no client could take would leave its packets leased to nobody.
 func TestPullIsBoundedByBytes(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.delivery.TakeBytes = 100 << 10 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.TakeBytes = 100 << 10 })
 		for i := range 30 {
 			d.publish(actorstest.Packet(wire.PacketFields{RepoID: fmt.Sprint("r", i), Content: make([]byte, 20<<10)}))
 		}
@@ -166,7 +166,7 @@ func TestPullIsBoundedByBytes(t *testing.T) {
 
 func TestPullsThatAreRefused(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		for _, c := range []struct {
 			cfg   PullConfig
 			field string
@@ -188,7 +188,7 @@ func TestPullsThatAreRefused(t *testing.T) {
 // A hundred pulls at once share what there is: nothing twice, nothing forgotten.
 func TestPullsAtOnce(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxBatch = 3 })
 		const pulls, repos, each = 20, 30, 10
 		got := make(chan Delivery, repos*each*2)

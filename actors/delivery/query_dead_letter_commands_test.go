@@ -12,7 +12,7 @@ import (
 )
 
 // end orders something to be done to all that o names, page by page.
-func (d *desk) end(o query.DeadLetterCommand) (count int) {
+func (d *deliveryHarness) end(o query.DeadLetterCommand) (count int) {
 	d.t.Helper()
 	for {
 		done, err := d.queries.EndDead(d.t.Context(), o)
@@ -38,7 +38,7 @@ func policy(p repository.OrderPolicy) func(*repository.GroupConfig) {
 func TestRedrivenInOrder(t *testing.T) {
 	for _, limit := range []uint32{0, 1, 3} {
 		actorstest.Bubble(t, func(t *testing.T) {
-			d := newDesk(t, func(s *deskSettings) { s.relay.Partitions = 3 })
+			d := newDeliveryHarness(t, func(s *harnessSettings) { s.relay.Partitions = 3 })
 			w := d.open(SessionConfig{Credit: 1})
 			for _, repo := range []string{"a", "b", "c"} {
 				d.send(repo, 3)
@@ -73,7 +73,7 @@ func TestRedrivenInOrder(t *testing.T) {
 func TestBlockedLane(t *testing.T) {
 	for _, action := range []repository.DeadAction{repository.DeadRedrive, repository.DeadDiscard} {
 		actorstest.Bubble(t, func(t *testing.T) {
-			d := newDesk(t, nil)
+			d := newDeliveryHarness(t, nil)
 			d.group("g", policy(repository.OrderBlock))
 			w := d.open(SessionConfig{Credit: 100})
 			d.send("r", 3)
@@ -99,7 +99,7 @@ func TestBlockedLane(t *testing.T) {
 // later runs.
 func TestParkedLane(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", policy(repository.OrderPark))
 		d.send("r", 200)
 		w := d.open(SessionConfig{Credit: 1})
@@ -126,7 +126,7 @@ func TestParkedLane(t *testing.T) {
 
 func TestDeadOrdersRefused(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", nil)
 		for _, c := range []struct {
 			o     query.DeadLetterCommand
@@ -152,7 +152,7 @@ func TestDeadOrdersRefused(t *testing.T) {
 // workers is poison.
 func TestFailuresAreKept(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxAttempts, c.LeaseMs = 3, 1000 })
 		d.send("told", 1)
 		w := d.open(SessionConfig{Credit: 4})

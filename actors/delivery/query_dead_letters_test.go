@@ -17,7 +17,7 @@ import (
 )
 
 // bury makes three dead letters in each of the two partitions, a second apart, and returns the repositories by partition.
-func (d *desk) bury() (repos [2]string) {
+func (d *deliveryHarness) bury() (repos [2]string) {
 	for i := 0; repos[0] == "" || repos[1] == ""; i++ {
 		repo := fmt.Sprint("r", i)
 		repos[d.partition(repo).ID()] = repo
@@ -33,7 +33,7 @@ func (d *desk) bury() (repos [2]string) {
 }
 
 // deadPages is the ids of all dead letters, with a blank between pages.
-func (d *desk) deadPages(q query.DeadLetterQuery) string {
+func (d *deliveryHarness) deadPages(q query.DeadLetterQuery) string {
 	var b strings.Builder
 	for q.Group = "g"; b.Len() < 100; {
 		list, next, err := d.queries.DeadLetters(d.t.Context(), q)
@@ -54,12 +54,12 @@ func (d *desk) deadPages(q query.DeadLetterQuery) string {
 
 func TestDeadPagesAreBounded(t *testing.T) {
 	for room, want := range map[int]string{1: "0 1 2 3 4 5", 2500: "01 23 45", 3700: "012 345"} {
-		atDesk(t, func(s *deskSettings) { s.query.ReplyBytes = room }, func(t *testing.T, d *desk) {
+		withDelivery(t, func(s *harnessSettings) { s.query.ReplyBytes = room }, func(t *testing.T, d *deliveryHarness) {
 			d.bury()
 			actorstest.Equal(t, fmt.Sprint("pages of bytes: ", room), d.deadPages(query.DeadLetterQuery{Packets: true}), want)
 		})
 	}
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		began := time.Now().UnixMilli()
 		repos := d.bury()
 		for want, q := range map[string]query.DeadLetterQuery{
@@ -79,7 +79,7 @@ func TestDeadPagesAreBounded(t *testing.T) {
 }
 
 func TestDeadOrdersOfOneEntryKeepTheirOutcomes(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		repo := d.bury()[0]
 		d.proposer.Hold(1, true)
 		var wg sync.WaitGroup
@@ -97,7 +97,7 @@ func TestDeadOrdersOfOneEntryKeepTheirOutcomes(t *testing.T) {
 
 // No read answers from a state that is unreadable, or that no majority has confirmed.
 func TestReadsReportFaults(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		repo, ctx := d.bury()[0], t.Context()
 		d.send(repo, 1)
 		actorstest.Equal(t, "result", *actorstest.Must(d.queries.Result(ctx, query.ResultQuery{Group: "g", Repo: repo, ID: "1"})),

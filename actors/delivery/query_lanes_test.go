@@ -12,7 +12,7 @@ func TestRepositoryDescribesEachOfManyGroups(t *testing.T) {
 	const groupsPerView = 32 // as in package query
 	for _, n := range []int{groupsPerView, groupsPerView + 1, 2*groupsPerView + 1} {
 		actorstest.Bubble(t, func(t *testing.T) {
-			d := newDesk(t, nil)
+			d := newDeliveryHarness(t, nil)
 			for i := range n {
 				d.group(fmt.Sprint("g", i), nil)
 			}
@@ -28,7 +28,7 @@ func TestRepositoryDescribesEachOfManyGroups(t *testing.T) {
 
 func TestOnlyPacketsInTheLeaseAreShownAsLeased(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("a", nil)
 		for _, priority := range []uint8{2, 0, 1, 1} { // low, normal, high, high
 			d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", Priority: priority}))

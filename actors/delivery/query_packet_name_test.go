@@ -14,7 +14,7 @@ import (
 // A number is an id first. It stands for a packet's number too, except where senders count their packets themselves.
 func TestNumbersAsIDs(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", nil)
 		withID := func(repo, id string) []byte {
 			return actorstest.Packet(wire.PacketFields{RepoID: repo, PacketID: id, Content: []byte(id)})
@@ -64,7 +64,7 @@ func TestNumbersAsIDs(t *testing.T) {
 // Once a packet is done its bytes are gone, and the ids that are still known say how it was sent.
 func TestNumbersOfPacketsThatAreDone(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", nil)
 		d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "3"}), actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "push"}), actorstest.PlainPacket("r", ""))
 		w := d.open(SessionConfig{Group: "g", Credit: 3})

@@ -18,7 +18,7 @@ import (
 
 func TestLookupByNumberAndID(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		accepted := time.Now().UnixMilli()
 		raw := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "the-id", Content: []byte("hello")})
 		d.publish(actorstest.PlainPacket("r", "before"), raw)
@@ -65,7 +65,7 @@ func TestLookupByNumberAndID(t *testing.T) {
 // A packet's state in each group, from waiting to its end.
 func TestStatesOfAPacket(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("a", func(c *repository.GroupConfig) { c.MaxAttempts = 2 })
 		d.group("b", nil)
 		d.send("r", 2)
@@ -119,7 +119,7 @@ func TestStatesOfAPacket(t *testing.T) {
 // What every group has settled is no longer kept, but its number is known.
 func TestLookupOfWhatIsSettled(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		w := d.open(SessionConfig{Credit: 10})
 		w.allDone(w.want(2, "[1 2]"))
@@ -132,7 +132,7 @@ func TestLookupOfWhatIsSettled(t *testing.T) {
 
 func TestReadPackets(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.query.ReplyBytes = 1 << 10 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.query.ReplyBytes = 1 << 10 })
 		for i := range 30 {
 			d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", Content: []byte{byte(i)}, Priority: uint8(i % 3)}))
 		}
@@ -186,7 +186,7 @@ func TestReadPackets(t *testing.T) {
 
 func TestRepositoryInfo(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("a", func(c *repository.GroupConfig) { c.WorkerRate, c.WorkerRateMin = 50, 50 })
 		d.group("b", nil)
 		d.send("r", 5)
@@ -221,7 +221,7 @@ func TestRepositoryInfo(t *testing.T) {
 // Dead letters come page by page, over all partitions, each once.
 func TestDeadLettersByPage(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.relay.Partitions, s.query.ReplyBytes = 5, 30 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.relay.Partitions, s.query.ReplyBytes = 5, 30 })
 		w := d.open(SessionConfig{Credit: 1000})
 		want := map[string]bool{}
 		for i := range 23 {
@@ -275,7 +275,7 @@ func TestDeadLettersByPage(t *testing.T) {
 
 func TestDeadLettersFiltered(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("other", nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxAttempts = 1 })
 		w := d.open(SessionConfig{Credit: 1})
@@ -350,7 +350,7 @@ func TestDeadLettersFiltered(t *testing.T) {
 // may be old.
 func TestReadsWaitForTheirBarrier(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", nil)
 		d.send("r", 1)
 		reads := map[string]func(ctx context.Context) error{
@@ -400,7 +400,7 @@ func TestReadsWaitForTheirBarrier(t *testing.T) {
 // What was spilled and truncated is read and delivered as before.
 func TestSpilledPackets(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		for i := range 10 {
 			d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", Content: []byte{byte(i)}}))
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestLookupFollowsARedrivenPacket(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		expect := func(state string) {
 			t.Helper()
 			for _, seq := range []repository.Seq{1, 2} { // its first number, and its new one
@@ -40,7 +40,7 @@ func TestLookupFollowsARedrivenPacket(t *testing.T) {
 }
 
 func TestLookupFindsTheLastOfManyRedrivenPackets(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		const n = 1100
 		d.update(func(c *repository.GroupConfig) { c.OrderPolicy = repository.OrderPark })
 		d.send("r", n/2)

@@ -15,7 +15,7 @@ import (
 )
 
 // because checks the status of a repository's last group.
-func (d *desk) because(repo string, reason diagnosis.Reason, text string) query.GroupCursor {
+func (d *deliveryHarness) because(repo string, reason diagnosis.Reason, text string) query.GroupCursor {
 	d.t.Helper()
 	actorstest.Pass(50 * time.Millisecond)
 	info, err := d.queries.Repository(d.t.Context(), repo)
@@ -31,7 +31,7 @@ func (d *desk) because(repo string, reason diagnosis.Reason, text string) query.
 
 func TestStatusFollowsAFailingPacket(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.configure(func(c *repository.Config) { c.FeatureLevel = repository.Level7 })
 		d.group("g", func(c *repository.GroupConfig) { c.MaxAttempts, c.OrderPolicy = 2, repository.OrderBlock })
 		d.send("r", 2)
@@ -61,46 +61,46 @@ func TestStatusFollowsAFailingPacket(t *testing.T) {
 }
 
 func TestStatusOfWaitingPackets(t *testing.T) {
-	limited := func(limit repository.Dispatch, text string) func(*desk) {
-		return func(d *desk) {
+	limited := func(limit repository.Dispatch, text string) func(*deliveryHarness) {
+		return func(d *deliveryHarness) {
 			d.group("g", func(c *repository.GroupConfig) { c.Dispatch = limit })
 			w := d.open(SessionConfig{})
 			w.allDone(w.take(1))
 			d.because("r", "rate_limited", text)
 		}
 	}
-	for name, test := range map[string]func(*desk){
+	for name, test := range map[string]func(*deliveryHarness){
 		"group's rate":  limited(repository.Dispatch{RateLimit: 1}, "the group's"),
 		"worker's rate": limited(repository.Dispatch{WorkerRate: 1}, "each worker"),
-		"delay": func(d *desk) {
+		"delay": func(d *deliveryHarness) {
 			d.group("g", nil)
 			d.publish(actorstest.Packet(wire.PacketFields{RepoID: "later", DeliverAfter: 6 * time.Hour}))
 			d.because("later", "delayed", "a delay of 6h")
 		},
-		"busy": func(d *desk) {
+		"busy": func(d *deliveryHarness) {
 			d.open(SessionConfig{Credit: 1}).take(1)
 			d.send("other", 1)
 			d.because("other", "workers_busy", "")
 		},
-		"between pulls": func(d *desk) {
+		"between pulls": func(d *deliveryHarness) {
 			got, _ := d.service.Pull(d.t.Context(), PullConfig{Group: "g", Max: 1, WaitMs: 1000})
 			_, _ = d.service.Settle(d.t.Context(), "g", dones(got))
 			d.because("r", "ready", "next pull")
 			actorstest.Pass(30 * time.Second)
 			d.because("r", "no_worker", "")
 		},
-		"parked": func(d *desk) {
+		"parked": func(d *deliveryHarness) {
 			d.group("g", policy(repository.OrderPark))
 			w := d.open(SessionConfig{})
 			w.settle(dead(&w.take(1)[0], "no")).want("OK")
 			d.because("r", "parked", "2 packets are parked")
 		},
-		"variant": func(d *desk) {
+		"variant": func(d *deliveryHarness) {
 			d.vary(repository.Variant{Name: "canary", Share: repository.Whole, Stopped: "it fails"})
 			d.open(SessionConfig{Variant: "canary"})
 			d.because("r", "variant_stopped", "it fails")
 		},
-		"full by bytes, many groups": func(d *desk) {
+		"full by bytes, many groups": func(d *deliveryHarness) {
 			for i := range 33 {
 				d.group(fmt.Sprint("slow", i), nil)
 			}
@@ -113,7 +113,7 @@ func TestStatusOfWaitingPackets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
-				d := newDesk(t, nil)
+				d := newDeliveryHarness(t, nil)
 				d.send("r", 3)
 				test(d)
 			})
@@ -124,7 +124,7 @@ func TestStatusOfWaitingPackets(t *testing.T) {
 // More than a thousand packets are on each side of the group's cursor.
 func TestWaitingIsExact(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("keeps", nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxBatch = 600 })
 		for range 30 {
@@ -144,7 +144,7 @@ func TestWaitingIsExact(t *testing.T) {
 }
 
 func TestUnknownRepositoryPointsToSpelling(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.send("Acme/API", 1)
 		_, err := d.queries.Repository(t.Context(), "acme/api")
 		if r := actorstest.RefusalIn(err); r == nil || r.Code != refuse.CodeNotFound || !strings.Contains(r.Message, "case") {

@@ -14,7 +14,7 @@ import (
 )
 
 // looks is how often memory had a result, and how often the state was read for one.
-func (d *desk) looks() (text string) {
+func (d *deliveryHarness) looks() (text string) {
 	families, err := d.registry.Gather()
 	if err != nil {
 		d.t.Fatal(err)
@@ -33,7 +33,7 @@ func (d *desk) looks() (text string) {
 // time is over or its group is deleted: never longer than the state has it.
 func TestHotResults(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) {
 			c.ResultTTLMs = uint64(time.Hour.Milliseconds())
 			c.SetKindTTL("short", uint64(time.Minute.Milliseconds()))
@@ -68,7 +68,7 @@ func TestHotResults(t *testing.T) {
 func TestHotResultsAreBounded(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		const room = 64 << 10
-		d := newDesk(t, func(s *deskSettings) { s.query.ResultCacheBytes = room })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.query.ResultCacheBytes = room })
 		d.group("g", nil)
 		const n = 64
 		d.send("r", n)

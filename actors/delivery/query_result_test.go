@@ -22,8 +22,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// asked is one call of Result on its way.
-type asked struct {
+// pendingResult is one call of Result on its way.
+type pendingResult struct {
 	mu   sync.Mutex
 	x    *query.PacketResult
 	err  error
@@ -31,8 +31,8 @@ type asked struct {
 }
 
 // ask asks for a result and does not wait for the answer.
-func (d *desk) ask(q query.ResultQuery) *asked {
-	a := &asked{}
+func (d *deliveryHarness) ask(q query.ResultQuery) *pendingResult {
+	a := &pendingResult{}
 	q.Repo, q.Group = "r", "g"
 	go func() {
 		x, err := d.queries.Result(context.Background(), q)
@@ -44,7 +44,7 @@ func (d *desk) ask(q query.ResultQuery) *asked {
 	return a
 }
 
-func (a *asked) String() string {
+func (a *pendingResult) String() string {
 	synctest.Wait()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -60,7 +60,7 @@ func (a *asked) String() string {
 	return fmt.Sprintf("%s %d %.20s%s", a.x.State, a.x.Seq, a.x.Result, a.x.Reason)
 }
 
-func (d *desk) watching() (n int) {
+func (d *deliveryHarness) watching() (n int) {
 	for _, p := range d.relay.Partitions() {
 		n += p.Watches()
 		if err := p.CheckWatches(); err != nil {
@@ -81,7 +81,7 @@ func want(t *testing.T, what string, got fmt.Stringer, want string) {
 // settled as, and nobody else is woken.
 func TestResultIsWaitedFor(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxAttempts = 2 })
 		d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "one"}), actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "two"}),
 			actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "three"}))
@@ -124,15 +124,15 @@ func TestResultIsWaitedFor(t *testing.T) {
 func TestResultWaitEnds(t *testing.T) {
 	for _, x := range []struct {
 		name, want string
-		end        func(d *desk)
+		end        func(d *deliveryHarness)
 	}{
-		{"time", "pending 1 ", func(*desk) { actorstest.Pass(21 * time.Second) }},
-		{"leadership", "UNAVAILABLE ", func(d *desk) { d.partition("r").LeaderStop(1) }},
-		{"service", "UNAVAILABLE ", func(d *desk) { d.stop() }},
+		{"time", "pending 1 ", func(*deliveryHarness) { actorstest.Pass(21 * time.Second) }},
+		{"leadership", "UNAVAILABLE ", func(d *deliveryHarness) { d.partition("r").LeaderStop(1) }},
+		{"service", "UNAVAILABLE ", func(d *deliveryHarness) { d.stop() }},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
-				d := newDesk(t, nil)
+				d := newDeliveryHarness(t, nil)
 				d.group("g", nil)
 				d.send("r", 1)
 				a := d.ask(query.ResultQuery{Seq: 1, WaitMs: 20_000})
@@ -150,7 +150,7 @@ func TestResultWaitEnds(t *testing.T) {
 // A group that is about to be made is waited for, and no other.
 func TestResultWaitsForItsGroup(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 1)
 		a := d.ask(query.ResultQuery{Seq: 1, WaitMs: 20_000})
 		actorstest.Pass(time.Second)
@@ -162,7 +162,7 @@ func TestResultWaitsForItsGroup(t *testing.T) {
 		x.Result = []byte("ok")
 		b.settle(x).want("OK")
 		want(t, "after it", a, "done 1 ok")
-		other := &asked{}
+		other := &pendingResult{}
 		go func() {
 			_, err := d.queries.Result(context.Background(), query.ResultQuery{Repo: "r", Group: "never", Seq: 1, WaitMs: 20_000})
 			other.mu.Lock()
@@ -177,7 +177,7 @@ func TestResultWaitsForItsGroup(t *testing.T) {
 // The table of those who wait is bounded, and full is said at once.
 func TestWatchesAreBounded(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", nil)
 		d.send("r", 1)
 		p := d.partition("r")
@@ -205,7 +205,7 @@ func TestWatchesAreBounded(t *testing.T) {
 // A long result is stored compressed, and one that does not get shorter is not.
 func TestLongResults(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", nil)
 		d.send("r", 3)
 		w := d.open(SessionConfig{Group: "g", Credit: 3})

@@ -13,7 +13,7 @@ import (
 // While a partition has no entries its log time stands still. Results and ids end at their time all the same.
 func TestTimePassesInAQuietPartition(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.ResultTTLMs = uint64(time.Hour.Milliseconds()) })
 		named := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "one"})
 		d.publish(named)

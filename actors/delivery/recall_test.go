@@ -13,7 +13,7 @@ import (
 // one may have done so, and have acknowledged the settlement.
 func TestDeposedLeaderGivesNothingAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 3)
 		first := d.open(SessionConfig{Worker: "ci", Credit: 10})
 		first.want(2, "[1 2]") // the third never reached it
@@ -46,7 +46,7 @@ func TestDeposedLeaderGivesNothingAgain(t *testing.T) {
 // A leader that was wrongly in doubt goes on by itself.
 func TestRecallIsAskedForAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		d.open(SessionConfig{Worker: "ci", Credit: 10}).want(2, "[1 2]")
 		release := d.tap("r").holdBarriers()
@@ -62,7 +62,7 @@ func TestRecallIsAskedForAgain(t *testing.T) {
 // comes meanwhile.
 func TestRecallWaitsForItsOwnRound(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		d.open(SessionConfig{Worker: "ci", Credit: 10}).want(2, "[1 2]")
 		p := d.tap("r")
@@ -91,7 +91,7 @@ func TestRecallWaitsForItsOwnRound(t *testing.T) {
 // from the next leader, too.
 func TestGrantOfTheConnectionBefore(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		p := d.tap("r")
 		grant := p.holdGrants()
@@ -110,7 +110,7 @@ func TestGrantOfTheConnectionBefore(t *testing.T) {
 // was confirmed.
 func TestNewLeaderConfirmsBeforeItGivesAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 3)
 		w := d.open(SessionConfig{Worker: "ci", Credit: 10})
 		w.want(1, "[1]")
@@ -129,7 +129,7 @@ func TestNewLeaderConfirmsBeforeItGivesAgain(t *testing.T) {
 // A lease that has run out is not handed out again, though nobody could take it away yet.
 func TestLeaseThatRanOutIsNotGivenAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		first := d.open(SessionConfig{Worker: "ci", Credit: 10, LeaseMs: 5000})
 		first.want(2, "[1 2]")
@@ -157,7 +157,7 @@ func TestLeaseThatRanOutIsNotGivenAgain(t *testing.T) {
 // a leader that this node has not heard of.
 func TestLeaseThatRanOutIsNotHandedOut(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		w := d.open(SessionConfig{Credit: 10, LeaseMs: 5000})
 		b := w.want(1, "[1]")
@@ -176,7 +176,7 @@ func TestLeaseThatRanOutIsNotHandedOut(t *testing.T) {
 // own, until it says that it is done.
 func TestDrainedBeforeItsRecall(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		b := d.open(SessionConfig{Worker: "ci", Credit: 10}).want(2, "[1 2]")
 		release := d.tap("r").holdBarriers()
@@ -199,7 +199,7 @@ func TestDrainedBeforeItsRecall(t *testing.T) {
 // Who holds nothing waits for no round.
 func TestNewSessionAsksForNoRound(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		p := d.tap("r")
 		defer p.holdBarriers()(nil)

@@ -21,9 +21,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// harness is a relay over fakeProposer and a state in memory, leading all its
+// relayHarness is a relay over fakeProposer and a state in memory, leading all its
 // partitions.
-type harness struct {
+type relayHarness struct {
 	t        testing.TB
 	relay    *actors.Relay
 	proposer *actorstest.Proposer
@@ -42,15 +42,15 @@ func testConfig() actors.Config {
 	return cfg
 }
 
-// startHarness starts a relay over a given state. listen, if any, makes who hears of
+// startRelayHarness starts a relay over a given state. listen, if any, makes who hears of
 // the partitions before they lead.
-func startHarness(t testing.TB, state *storage.State, change func(*actors.Config), listen func(h *harness) actors.PartitionListener) *harness {
+func startRelayHarness(t testing.TB, state *storage.State, change func(*actors.Config), listen func(h *relayHarness) actors.PartitionListener) *relayHarness {
 	t.Helper()
 	cfg := testConfig()
 	if change != nil {
 		change(&cfg)
 	}
-	h := &harness{
+	h := &relayHarness{
 		t: t, proposer: actorstest.NewProposer(), state: state,
 		registry: prometheus.NewRegistry(), log: &written.Text{},
 	}
@@ -74,14 +74,14 @@ func startHarness(t testing.TB, state *storage.State, change func(*actors.Config
 	return h
 }
 
-func (h *harness) awaitLeading() {
+func (h *relayHarness) awaitLeading() {
 	h.t.Helper()
 	for _, p := range h.relay.Partitions() {
 		actorstest.Await(h.t, "leadership", func() bool { _, ok := p.Leading(); return ok })
 	}
 }
 
-func (h *harness) close() {
+func (h *relayHarness) close() {
 	for _, p := range h.relay.Partitions() {
 		h.proposer.Hold(p.Group(), false)
 	}
@@ -100,7 +100,7 @@ func (h *harness) close() {
 }
 
 // configure changes the settings that Apply goes by, in all partitions.
-func (h *harness) configure(change func(c *repository.Config)) {
+func (h *relayHarness) configure(change func(c *repository.Config)) {
 	h.t.Helper()
 	for _, p := range h.relay.Partitions() {
 		c := repository.DefaultConfig()
@@ -114,7 +114,7 @@ func (h *harness) configure(change func(c *repository.Config)) {
 }
 
 // command proposes commands to a partition and waits until they are applied.
-func (h *harness) command(p *actors.Partition, add func(*repository.EntryBuilder)) {
+func (h *relayHarness) command(p *actors.Partition, add func(*repository.EntryBuilder)) {
 	h.t.Helper()
 	done := make(chan error, 1)
 	p.Command(add, func(_ *repository.Results, err error) { done <- err })
@@ -129,12 +129,12 @@ func (h *harness) command(p *actors.Partition, add func(*repository.EntryBuilder
 }
 
 // partition is the partition of a repository.
-func (h *harness) partition(repo string) *actors.Partition {
+func (h *relayHarness) partition(repo string) *actors.Partition {
 	return h.relay.Partition(h.relay.PartitionOf([]byte(repo)))
 }
 
 // offer offers packets as one frame and returns what was released and answered.
-func (h *harness) offer(sink actors.Sink, first uint64, raws ...[]byte) (released func() bool) {
+func (h *relayHarness) offer(sink actors.Sink, first uint64, raws ...[]byte) (released func() bool) {
 	h.t.Helper()
 	var mu sync.Mutex
 	n := 0
@@ -161,11 +161,11 @@ func (h *harness) offer(sink actors.Sink, first uint64, raws ...[]byte) (release
 }
 
 // publish offers packets and waits for all their answers, in the order given.
-func (h *harness) publish(raws ...[]byte) []answered {
+func (h *relayHarness) publish(raws ...[]byte) []publishAnswer {
 	h.t.Helper()
 	sink := newSink(h.t)
 	released := h.offer(sink, 0, raws...)
-	out := make([]answered, len(raws))
+	out := make([]publishAnswer, len(raws))
 	for i := range raws {
 		out[i] = sink.await(uint64(i))
 	}
@@ -174,7 +174,7 @@ func (h *harness) publish(raws ...[]byte) []answered {
 }
 
 // counter is the sum of a metric over its labels.
-func (h *harness) counter(name string) (sum float64) {
+func (h *relayHarness) counter(name string) (sum float64) {
 	h.t.Helper()
 	families, err := h.registry.Gather()
 	if err != nil {
@@ -190,8 +190,8 @@ func (h *harness) counter(name string) (sum float64) {
 	return sum
 }
 
-// answered is a actors.PublishResult that may be kept.
-type answered struct {
+// publishAnswer is a actors.PublishResult that may be kept.
+type publishAnswer struct {
 	repo, id       string
 	seq            repository.Seq
 	duplicate      bool
@@ -199,7 +199,7 @@ type answered struct {
 	refusal        *refuse.Refusal
 }
 
-func (a answered) code() string {
+func (a publishAnswer) code() string {
 	if a.refusal == nil {
 		return "OK"
 	}
@@ -210,11 +210,11 @@ func (a answered) code() string {
 type testSink struct {
 	t     testing.TB
 	mu    sync.Mutex
-	got   map[uint64]answered
+	got   map[uint64]publishAnswer
 	calls int
 }
 
-func newSink(t testing.TB) *testSink { return &testSink{t: t, got: map[uint64]answered{}} }
+func newSink(t testing.TB) *testSink { return &testSink{t: t, got: map[uint64]publishAnswer{}} }
 
 func (s *testSink) Results(rs []actors.PublishResult) {
 	s.mu.Lock()
@@ -225,18 +225,18 @@ func (s *testSink) Results(rs []actors.PublishResult) {
 		if old, twice := s.got[r.Index]; twice {
 			s.t.Errorf("packet %d answered twice: %+v, then %+v", r.Index, old, *r)
 		}
-		s.got[r.Index] = answered{string(r.Repo), string(r.ID), r.Seq, r.Duplicate, r.ContentDiffers, r.Refusal}
+		s.got[r.Index] = publishAnswer{string(r.Repo), string(r.ID), r.Seq, r.Duplicate, r.ContentDiffers, r.Refusal}
 	}
 }
 
-func (s *testSink) answer(i uint64) (answered, bool) {
+func (s *testSink) answer(i uint64) (publishAnswer, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a, ok := s.got[i]
 	return a, ok
 }
 
-func (s *testSink) await(i uint64) answered {
+func (s *testSink) await(i uint64) publishAnswer {
 	s.t.Helper()
 	actorstest.Await(s.t, fmt.Sprintf("answer to packet %d", i), func() bool { _, ok := s.answer(i); return ok })
 	a, _ := s.answer(i)
@@ -244,11 +244,11 @@ func (s *testSink) await(i uint64) answered {
 }
 
 // applying reports whether an entry is in flight.
-func (h *harness) applying() bool {
+func (h *relayHarness) applying() bool {
 	return slices.ContainsFunc(h.relay.Partitions(), func(p *actors.Partition) bool { return h.proposer.Unapplied(p.Group()) > 0 })
 }
 
-func (h *harness) audit() {
+func (h *relayHarness) audit() {
 	if err := h.relay.CheckInvariants(!h.applying()); err != nil {
 		h.t.Errorf("audit: %v", err)
 	}

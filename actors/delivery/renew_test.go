@@ -11,14 +11,14 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// renewals collects the answers to one call of Renew.
-type renewals struct {
+// renewReplies collects the answers to one call of Renew.
+type renewReplies struct {
 	mu  sync.Mutex
 	got map[int]RenewReply
 }
 
-func (w *worker) renew(list ...LeaseRef) *renewals {
-	r := &renewals{got: map[int]RenewReply{}}
+func (w *testWorker) renew(list ...LeaseRef) *renewReplies {
+	r := &renewReplies{got: map[int]RenewReply{}}
 	w.Renew(list, func(part []RenewReply) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -33,7 +33,7 @@ func (w *worker) renew(list ...LeaseRef) *renewals {
 }
 
 // answer is what there is after a while; ok is false when there is nothing.
-func (r *renewals) answer(i int) (x RenewReply, ok bool) {
+func (r *renewReplies) answer(i int) (x RenewReply, ok bool) {
 	actorstest.Pass(time.Second)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -45,7 +45,7 @@ func refOf(x *Delivery) LeaseRef { return LeaseRef{Repo: x.Repo, Token: x.Token}
 
 func TestRenewalProlongs(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 1)
 		w := d.open(SessionConfig{Credit: 10, LeaseMs: 5000})
 		b := w.want(1, "[1]")
@@ -68,7 +68,7 @@ func TestRenewalProlongs(t *testing.T) {
 // this node still leads: another one may have given the lease away.
 func TestRenewalWaitsForItsBarrier(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 1)
 		w := d.open(SessionConfig{Credit: 10, LeaseMs: 10_000})
 		b := w.want(1, "[1]")
@@ -97,7 +97,7 @@ func TestRenewalWaitsForItsBarrier(t *testing.T) {
 // A barrier that fails renews nothing.
 func TestRenewalThatIsNotConfirmed(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 1)
 		w := d.open(SessionConfig{Credit: 10, LeaseMs: 5000})
 		b := w.want(1, "[1]")
@@ -119,7 +119,7 @@ func TestRenewalThatIsNotConfirmed(t *testing.T) {
 // A barrier of an earlier leadership confirms nothing in the next one.
 func TestRenewalOfALaterTerm(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 1)
 		w := d.open(SessionConfig{Credit: 10, LeaseMs: 60_000})
 		b := w.want(1, "[1]")
@@ -155,7 +155,7 @@ func TestRenewalOfALaterTerm(t *testing.T) {
 
 func TestRenewalsThatAreRefused(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 1)
 		w := d.open(SessionConfig{Credit: 10})
 		b := w.want(1, "[1]")
@@ -185,7 +185,7 @@ func TestRenewalsThatAreRefused(t *testing.T) {
 // while only.
 func TestRenewalsShareRounds(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.relay.Partitions = 1 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.relay.Partitions = 1 })
 		d.group("g", func(c *repository.GroupConfig) { c.MaxBatch = 1 })
 		for _, repo := range []string{"a", "b", "c", "d"} {
 			d.send(repo, 1)

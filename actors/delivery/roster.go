@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	// maxRemembered bounds the workers that a node remembers. Those that are gone make
+	// maxKnownWorkers bounds the workers that a node remembers. Those that are gone make
 	// room, the longest gone first.
-	maxRemembered = 4096
-	// rememberFor is how long a worker is remembered that holds nothing, and is
+	maxKnownWorkers = 4096
+	// workerRetention is how long a worker is remembered that holds nothing, and is
 	// connected to nobody.
-	rememberFor = 5 * time.Minute
+	workerRetention = 5 * time.Minute
 )
 
 // WorkerDescription is what a worker says of itself as it connects.
@@ -55,9 +55,9 @@ func (w *WorkerDescription) check() error {
 		return nil
 	}
 	size := 0
-	for k, v := range w.Metadata {
-		size += len(k) + len(v)
-		if k == "" || !utf8.ValidString(k) || !utf8.ValidString(v) {
+	for pl, v := range w.Metadata {
+		size += len(pl) + len(v)
+		if pl == "" || !utf8.ValidString(pl) || !utf8.ValidString(v) {
 			return refuse.Invalid("metadata", "a worker's metadata is UTF-8, and no name is empty")
 		}
 	}
@@ -72,17 +72,17 @@ func (w *WorkerDescription) check() error {
 	return nil
 }
 
-// roster is the workers that this node knows: those that are connected to it, and
+// workerRegistry is the workers that this node knows: those that are connected to it, and
 // those that hold or held leases in partitions that it leads. No other lock is taken
 // under its own.
-type roster struct {
+type workerRegistry struct {
 	limit  int
 	mono   func() time.Duration
 	desc   *prometheus.Desc
 	groups func() []string // see DeliveryConfig.Groups
 
 	mu    sync.Mutex
-	known map[workerKey]*member
+	known map[workerKey]*workerRecord
 	gone  list.List // of members without a session, the longest gone first
 }
 
@@ -91,32 +91,32 @@ type workerKey struct {
 	name  string
 }
 
-// member is one worker of a group. Its sessions come and go; it stays for a while.
-type member struct {
+// workerRecord is one worker of a group. Its sessions come and go; it stays for a while.
+type workerRecord struct {
 	workerKey
 	groupName string
 
-	heard        atomic.Int64 // on the monotonic clock
+	heardAt      atomic.Int64 // on the monotonic clock
 	done, failed atomic.Uint64
-	speed        speed
-	tempo        tempo
+	speed        workerSpeed
+	limiter      workerLimiter
 
 	// Guarded by roster.mu.
-	sessions  int
-	passing   bool          // nobody comes back under its name
-	place     *list.Element // in roster.gone
-	goneAt    time.Duration
-	variant   string
-	self      *WorkerDescription // nil: it was never connected to this node, or has said good-bye
-	connected int                // handles of its own here
-	since     time.Duration
+	sessions    int
+	anonymous   bool          // nobody comes back under its name
+	goneElement *list.Element // in roster.gone
+	goneAt      time.Duration
+	variant     string
+	description *WorkerDescription // nil: it was never connected to this node, or has said good-bye
+	connected   int                // handles of its own here
+	connectedAt time.Duration
 }
 
 // Describe sends the one descriptor.
-func (r *roster) Describe(ch chan<- *prometheus.Desc) { ch <- r.desc }
+func (r *workerRegistry) Describe(ch chan<- *prometheus.Desc) { ch <- r.desc }
 
 // Collect counts the workers that are connected to this node.
-func (r *roster) Collect(ch chan<- prometheus.Metric) {
+func (r *workerRegistry) Collect(ch chan<- prometheus.Metric) {
 	groups := map[string]int{}
 	metric.AddZeros(groups, r.groups)
 	r.mu.Lock()
@@ -131,103 +131,103 @@ func (r *roster) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-func newRoster(mono func() time.Duration) *roster {
-	return &roster{
-		limit: maxRemembered, mono: mono, known: map[workerKey]*member{},
+func newWorkerRegistry(mono func() time.Duration) *workerRegistry {
+	return &workerRegistry{
+		limit: maxKnownWorkers, mono: mono, known: map[workerKey]*workerRecord{},
 		desc: prometheus.NewDesc("waystation_actors_workers", "Workers that are connected to this node.", []string{"group"}, nil),
 	}
 }
 
-// enter returns the member of a new session. When there is no room for it, it counts
+// acquire returns the member of a new session. When there is no room for it, it counts
 // as any other, and is not listed.
-func (r *roster) enter(k workerKey, group string, passing bool) *member {
+func (r *workerRegistry) acquire(pl workerKey, group string, passing bool) *workerRecord {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.prune()
-	m := r.known[k]
+	m := r.known[pl]
 	if m == nil {
-		m = &member{workerKey: k, groupName: group, passing: passing}
+		m = &workerRecord{workerKey: pl, groupName: group, anonymous: passing}
 		if len(r.known) >= r.limit {
 			if oldest := r.gone.Front(); oldest != nil {
-				r.forget(oldest)
+				r.remove(oldest)
 			}
 		}
 		if len(r.known) < r.limit {
-			r.known[k] = m
+			r.known[pl] = m
 		}
 	}
 	m.sessions++
-	if m.place != nil {
-		r.gone.Remove(m.place)
-		m.place = nil
+	if m.goneElement != nil {
+		r.gone.Remove(m.goneElement)
+		m.goneElement = nil
 	}
 	return m
 }
 
-// exit ends a session's reference.
-func (r *roster) exit(m *member) {
+// release ends a session's reference.
+func (r *workerRegistry) release(m *workerRecord) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if m.sessions--; m.sessions > 0 || r.known[m.workerKey] != m {
 		return
 	}
-	if m.passing {
+	if m.anonymous {
 		delete(r.known, m.workerKey)
 		return
 	}
 	m.goneAt = r.mono()
-	m.place = r.gone.PushBack(m)
+	m.goneElement = r.gone.PushBack(m)
 }
 
 // prune forgets who has been gone for long. The caller holds r.mu.
-func (r *roster) prune() {
-	limit := r.mono() - rememberFor
-	for e := r.gone.Front(); e != nil && e.Value.(*member).goneAt <= limit; e = r.gone.Front() { //nolint:forcetypeassert // it has nothing else
-		r.forget(e)
+func (r *workerRegistry) prune() {
+	limit := r.mono() - workerRetention
+	for e := r.gone.Front(); e != nil && e.Value.(*workerRecord).goneAt <= limit; e = r.gone.Front() { //nolint:forcetypeassert // it has nothing else
+		r.remove(e)
 	}
 }
 
-func (r *roster) forget(e *list.Element) {
-	m := r.gone.Remove(e).(*member) //nolint:forcetypeassert // it has nothing else
-	m.place = nil
+func (r *workerRegistry) remove(e *list.Element) {
+	m := r.gone.Remove(e).(*workerRecord) //nolint:forcetypeassert // it has nothing else
+	m.goneElement = nil
 	delete(r.known, m.workerKey)
 }
 
-// drop forgets the workers of a group that was deleted.
-func (r *roster) drop(g repository.GroupID) {
+// removeGroup forgets the workers of a group that was deleted.
+func (r *workerRegistry) removeGroup(g repository.GroupID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for k, m := range r.known {
-		if k.group != g {
+	for pl, m := range r.known {
+		if pl.group != g {
 			continue
 		}
-		if m.place != nil {
-			r.gone.Remove(m.place)
-			m.place = nil
+		if m.goneElement != nil {
+			r.gone.Remove(m.goneElement)
+			m.goneElement = nil
 		}
-		delete(r.known, k)
+		delete(r.known, pl)
 	}
 }
 
 // connect notes that the worker itself is at this node.
-func (r *roster) connect(m *member, self *WorkerDescription, variant string) {
+func (r *workerRegistry) connect(m *workerRecord, self *WorkerDescription, variant string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	m.self, m.variant, m.since = self, variant, r.mono()
+	m.description, m.variant, m.connectedAt = self, variant, r.mono()
 	m.connected++
-	m.heard.Store(int64(m.since))
+	m.heardAt.Store(int64(m.connectedAt))
 }
 
 // disconnect notes the end of a connection. A worker that said good-bye is not missed.
-func (r *roster) disconnect(m *member, goodbye bool) {
+func (r *workerRegistry) disconnect(m *workerRecord, goodbye bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	m.connected--
-	if m.self != nil && m.self.Pulls {
-		m.heard.Store(int64(r.mono())) // it waited until now
+	if m.description != nil && m.description.Pulls {
+		m.heardAt.Store(int64(r.mono())) // it waited until now
 	}
 	if m.connected == 0 && goodbye {
-		m.self = nil
+		m.description = nil
 	}
 }
 
@@ -262,7 +262,7 @@ type WorkerInfo struct {
 // Workers lists workers that this node knows. more says that there are others after
 // the last one.
 func (d *Service) Workers(q WorkerQuery) (out []WorkerInfo, more bool) {
-	found := d.roster.after(&q)
+	found := d.workers.listAfter(&q)
 	if more = len(found) > q.Limit; more {
 		found = found[:q.Limit]
 	}
@@ -271,35 +271,35 @@ func (d *Service) Workers(q WorkerQuery) (out []WorkerInfo, more bool) {
 	for i, m := range found {
 		x := &out[i]
 		x.Group, x.Name = m.groupName, m.name
-		d.roster.mu.Lock()
-		x.Self, x.Variant, x.Connected, x.Since = m.self, m.variant, m.connected > 0, now-m.since
-		d.roster.mu.Unlock()
-		x.Heard = max(now-time.Duration(m.heard.Load()), 0)
+		d.workers.mu.Lock()
+		x.Self, x.Variant, x.Connected, x.Since = m.description, m.variant, m.connected > 0, now-m.connectedAt
+		d.workers.mu.Unlock()
+		x.Heard = max(now-time.Duration(m.heardAt.Load()), 0)
 		x.Done, x.Failed = m.done.Load(), m.failed.Load()
-		if s := d.session(m.workerKey); s != nil {
-			x.Held, x.Rate = s.underLease(), s.rate()
+		if s := d.findSession(m.workerKey); s != nil {
+			x.Held, x.Rate = s.leasedPackets(), s.rate()
 		}
 	}
 	return out, more
 }
 
-// names are those that connected workers say. The caller holds r.mu.
-func (r *roster) names() map[workerKey]bool {
+// connectedNames are those that connected workers say. The caller holds r.mu.
+func (r *workerRegistry) connectedNames() map[workerKey]bool {
 	out := map[workerKey]bool{}
 	for _, m := range r.known {
-		if m.connected > 0 && m.self != nil && m.self.Name != "" {
-			out[workerKey{m.group, m.self.Name}] = true
+		if m.connected > 0 && m.description != nil && m.description.Name != "" {
+			out[workerKey{m.group, m.description.Name}] = true
 		}
 	}
 	return out
 }
 
-func (r *roster) after(q *WorkerQuery) (found []*member) {
+func (r *workerRegistry) listAfter(q *WorkerQuery) (found []*workerRecord) {
 	r.mu.Lock()
 	r.prune()
-	replaced := r.names()
+	replaced := r.connectedNames()
 	for _, m := range r.known {
-		if m.place != nil && m.self != nil && replaced[workerKey{m.group, m.self.Name}] {
+		if m.goneElement != nil && m.description != nil && replaced[workerKey{m.group, m.description.Name}] {
 			continue // it holds nothing, and was started again
 		}
 		if (q.Group == "" || m.groupName == q.Group) && m.compare(q.AfterGroup, q.AfterName) > 0 {
@@ -307,29 +307,29 @@ func (r *roster) after(q *WorkerQuery) (found []*member) {
 		}
 	}
 	r.mu.Unlock()
-	slices.SortFunc(found, func(a, b *member) int { return a.compare(b.groupName, b.name) })
+	slices.SortFunc(found, func(a, b *workerRecord) int { return a.compare(b.groupName, b.name) })
 	return found
 }
 
-func (m *member) compare(group, name string) int {
+func (m *workerRecord) compare(group, name string) int {
 	return cmp.Or(cmp.Compare(m.groupName, group), cmp.Compare(m.name, name))
 }
 
-// session is the worker's, or nil.
-func (d *Service) session(k workerKey) *session {
+// findSession is the worker's, or nil.
+func (d *Service) findSession(pl workerKey) *session {
 	d.mu.Lock()
-	g := d.byID[k.group]
+	g := d.groupsByID[pl.group]
 	d.mu.Unlock()
 	if g == nil {
 		return nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.sessions[k.name]
+	return g.sessions[pl.name]
 }
 
-// underLease counts the packets under the session's leases.
-func (s *session) underLease() (n int) {
+// leasedPackets counts the packets under the session's leases.
+func (s *session) leasedPackets() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for l := s.leases; l != nil; l = l.next {
@@ -340,14 +340,14 @@ func (s *session) underLease() (n int) {
 	return n
 }
 
-// hear notes that the session's worker said something.
-func (s *session) hear() { s.member.heard.Store(int64(s.g.d.mono())) }
+// markHeard notes that the session's worker said something.
+func (s *session) markHeard() { s.worker.heardAt.Store(int64(s.g.d.mono())) }
 
-// count notes what became of packets that the session's worker had.
-func (s *session) count(settled int, kind repository.SettleKind) {
+// countSettled notes what became of packets that the session's worker had.
+func (s *session) countSettled(settled int, kind repository.SettleKind) {
 	if kind == repository.SettleRetry || kind == repository.SettleDead {
-		s.member.failed.Add(1)
+		s.worker.failed.Add(1)
 		settled--
 	}
-	s.member.done.Add(uint64(max(settled, 0)))
+	s.worker.done.Add(uint64(max(settled, 0)))
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // known is what the service says of a worker of group "g".
-func (d *desk) known(name string) *WorkerInfo {
+func (d *deliveryHarness) known(name string) *WorkerInfo {
 	d.t.Helper()
 	list, _ := d.service.Workers(WorkerQuery{Group: "g", Limit: 100})
 	for i := range list {
@@ -25,7 +25,7 @@ func (d *desk) known(name string) *WorkerInfo {
 
 func TestWorkersAreKnown(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 5)
 		w := d.open(SessionConfig{Worker: "w", Credit: 5, Self: &WorkerDescription{Version: "1.4", HeartbeatMs: 10_000}})
 		b := w.take(5)
@@ -49,7 +49,7 @@ func TestWorkersAreKnown(t *testing.T) {
 		if x = d.known("w"); x == nil || x.Connected || x.Self == nil {
 			t.Errorf("after its stream broke: %+v", x)
 		}
-		actorstest.Pass(rememberFor + time.Second)
+		actorstest.Pass(workerRetention + time.Second)
 		if x = d.known("w"); x != nil {
 			t.Errorf("long gone, and still known: %+v", x)
 		}
@@ -59,7 +59,7 @@ func TestWorkersAreKnown(t *testing.T) {
 // A worker that is killed and started again under its name many times is in the list once.
 func TestWorkerIsReplaced(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		self := &WorkerDescription{Name: "indexer"}
 		for i := range 3 {
 			d.open(SessionConfig{Worker: fmt.Sprint("indexer-", i), Name: "indexer", Self: self}).Close()
@@ -76,7 +76,7 @@ func TestWorkerIsReplaced(t *testing.T) {
 
 func TestWorkerThatSaysGoodbye(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		w := d.open(SessionConfig{Worker: "w", Self: &WorkerDescription{}})
 		w.Drain()
 		w.Release()
@@ -95,7 +95,7 @@ func TestWorkerThatSaysGoodbye(t *testing.T) {
 // A lease that runs out is a failure of who held it.
 func TestExpiredLeaseCountsAsFailed(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 3)
 		w := d.open(SessionConfig{Worker: "w", LeaseMs: 5000, Credit: 3, Self: &WorkerDescription{}})
 		w.take(3)
@@ -108,7 +108,7 @@ func TestExpiredLeaseCountsAsFailed(t *testing.T) {
 
 func TestPullersAreKnownByName(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		for _, worker := range []string{"", "ci-7"} {
 			if _, err := d.service.Pull(t.Context(), PullConfig{Group: "g", Worker: worker, Max: 1}); err != nil {
@@ -130,17 +130,17 @@ func TestPullersAreKnownByName(t *testing.T) {
 
 func TestRosterIsBounded(t *testing.T) {
 	now := time.Duration(0)
-	r := newRoster(func() time.Duration { return now })
+	r := newWorkerRegistry(func() time.Duration { return now })
 	r.limit = 3
-	enter := func(i int) *member { return r.enter(workerKey{1, fmt.Sprint(i)}, "g", false) }
-	all := []*member{enter(0), enter(1), enter(2)}
+	enter := func(i int) *workerRecord { return r.acquire(workerKey{1, fmt.Sprint(i)}, "g", false) }
+	all := []*workerRecord{enter(0), enter(1), enter(2)}
 	if extra := enter(3); extra == nil || len(r.known) != 3 || r.known[extra.workerKey] != nil {
 		t.Errorf("%d known of a full roster", len(r.known))
 	} else {
-		r.exit(extra) // unknown: nothing to forget
+		r.release(extra) // unknown: nothing to forget
 	}
-	r.exit(all[1])
-	r.exit(all[0])
+	r.release(all[1])
+	r.release(all[0])
 	enter(4) // takes the place of 1, which has been gone for longest
 	for i, want := range []bool{true, false, true, false, true} {
 		if _, got := r.known[workerKey{1, fmt.Sprint(i)}]; got != want {
@@ -150,7 +150,7 @@ func TestRosterIsBounded(t *testing.T) {
 	if again := enter(0); again != all[0] || r.gone.Len() != 0 {
 		t.Error("a worker that came back is another one")
 	}
-	r.drop(repository.GroupID(1))
+	r.removeGroup(repository.GroupID(1))
 	if len(r.known)+r.gone.Len() != 0 {
 		t.Errorf("%d known after their group was deleted", len(r.known))
 	}
@@ -158,7 +158,7 @@ func TestRosterIsBounded(t *testing.T) {
 
 func TestWorkersInPages(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		for _, at := range []string{"b/2", "a/2", "a/1", "b/1"} {
 			d.open(SessionConfig{Group: at[:1], Worker: at[2:], Self: &WorkerDescription{}})
 		}

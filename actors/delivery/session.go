@@ -63,65 +63,65 @@ const (
 // session is what the node knows of one worker of a group: it lives as long as a
 // handle is attached, a grant is being decided, or a lease is open under its name.
 type session struct {
-	g       *consumers
-	name    string
-	named   bool // by the worker, who may come back
-	refs    atomic.Int32
-	variant atomic.Pointer[string]            // that it works for; nil: it is a stable one
-	label   atomic.Pointer[repository.Worker] // name and version as in SessionConfig; nil: it has neither
-	member  *member
-	turn    atomic.Uint32 // of the partitions, in which lanes are looked for
+	g             *consumerGroup
+	name          string
+	named         bool // by the worker, who may come back
+	refs          atomic.Int32
+	variant       atomic.Pointer[string]            // that it works for; nil: it is a stable one
+	label         atomic.Pointer[repository.Worker] // name and version as in SessionConfig; nil: it has neither
+	worker        *workerRecord
+	nextPartition atomic.Uint32 // of the partitions, in which lanes are looked for
 
-	hungry bool // guarded by g.mu
-	sleeps bool // guarded by g.pace.mu
+	waiting   bool // guarded by g.mu
+	throttled bool // guarded by g.pace.mu
 
-	mu       sync.Mutex
-	handle   *Connection
-	credit   lease.Credit
-	leaseMs  uint32
-	maxBatch uint32
-	weight   uint32
-	draining bool
-	inflight int // grants that are not decided yet
-	reserved int // credit that they hold
-	asking   asking
-	leases   *openLease
-	queue    []*openLease // with packets to be handed out
-	withheld int          // leases that wait for their recall
-	inbox    []deed
-	spare    []deed
-	poked    bool
-	running  bool // a pump runs
+	mu             sync.Mutex
+	conn           *Connection
+	credit         lease.Credit
+	leaseMs        uint32
+	maxBatch       uint32
+	weight         uint32
+	draining       bool
+	grantsInFlight int // grants that are not decided yet
+	reserved       int // credit that they hold
+	onDemand       onDemandCredit
+	leases         *openLease
+	queue          []*openLease // with packets to be handed out
+	heldBack       int          // leases that wait for their recall
+	inbox          []appliedOp
+	spareInbox     []appliedOp
+	wakeRequested  bool
+	running        bool // a pump runs
 }
 
-// deed is something that the apply loop decided, for the session's pump.
-type deed interface{ finish(ws *workset) }
+// appliedOp is something that the apply loop decided, for the session's pump.
+type appliedOp interface{ finish(ws *commandBatch) }
 
 // Open attaches a session to a worker's name. A session that is attached under
 // that name already ends: its worker is thought to have come back. It blocks
 // until the group is active.
 func (d *Service) Open(ctx context.Context, cfg SessionConfig) (*Connection, error) {
-	h, _, err := d.attach(ctx, cfg, false)
+	h, _, err := d.connect(ctx, cfg, false)
 	if err != nil {
 		return nil, err
 	}
-	h.s.poke()
+	h.s.wake()
 	return h, nil
 }
 
-// attach opens a handle; redelivered is how many packets it gets again.
-func (d *Service) attach(ctx context.Context, cfg SessionConfig, pull bool) (h *Connection, redelivered int, err error) {
+// connect opens a handle; redelivered is how many packets it gets again.
+func (d *Service) connect(ctx context.Context, cfg SessionConfig, pull bool) (h *Connection, redelivered int, err error) {
 	if err := cfg.check(); err != nil {
 		return nil, 0, err
 	}
 	if cfg.Existing || cfg.MustExist {
-		if why := d.source.Missing(cfg.Group); why != nil && why.Code == refuse.CodeNotFound && cfg.Existing {
+		if why := d.groupSource.Missing(cfg.Group); why != nil && why.Code == refuse.CodeNotFound && cfg.Existing {
 			return nil, 0, refusedDeleted
 		} else if why != nil {
 			return nil, 0, why
 		}
 	}
-	g, err := d.ensure(ctx, cfg.Group)
+	g, err := d.ensureGroup(ctx, cfg.Group)
 	if err != nil {
 		return nil, 0, refuse.OrUnavailable(err)
 	}
@@ -138,14 +138,14 @@ func (d *Service) attach(ctx context.Context, cfg SessionConfig, pull bool) (h *
 	if cfg.Ask {
 		cfg.Credit = 0
 	}
-	h = &Connection{notify: cfg.Notify, ready: make(chan struct{}, 1), done: make(chan struct{}), pull: pull, self: cfg.Self != nil}
-	s := g.session(cfg.Worker, !cfg.Anonymous)
+	h = &Connection{notify: cfg.Notify, ready: make(chan struct{}, 1), done: make(chan struct{}), pull: pull, direct: cfg.Self != nil}
+	s := g.acquireSession(cfg.Worker, !cfg.Anonymous)
 	if s == nil {
 		return nil, 0, refuse.Stopping
 	}
 	h.s = s
 	redelivered = s.attach(h, &cfg)
-	g.watch()
+	g.ensureWindows()
 	return h, redelivered, nil
 }
 
@@ -191,9 +191,9 @@ func checkGroup(name string) error {
 	return nil
 }
 
-// session returns the named session with one more reference, or a new one, whose
+// acquireSession returns the named session with one more reference, or a new one, whose
 // worker may come back if back says so. It is nil once the group is stopped.
-func (g *consumers) session(name string, back bool) *session {
+func (g *consumerGroup) acquireSession(name string, back bool) *session {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.stopped {
@@ -205,8 +205,8 @@ func (g *consumers) session(name string, back bool) *session {
 		if name == "" {
 			s.name = randomName()
 		}
-		s.turn.Store(uint32(s.name[len(s.name)-1])) // not all begin at the same
-		s.member = g.d.roster.enter(workerKey{g.id, s.name}, g.cfg.Load().Name, !s.named)
+		s.nextPartition.Store(uint32(s.name[len(s.name)-1])) // not all begin at the same
+		s.worker = g.d.workers.acquire(workerKey{g.id, s.name}, g.cfg.Load().Name, !s.named)
 		g.sessions[s.name] = s
 	}
 	s.refs.Add(1)
@@ -221,8 +221,8 @@ func randomName() string {
 	return "anonymous-" + hex.EncodeToString(b[:])
 }
 
-// drop gives one reference up.
-func (s *session) drop() {
+// unref gives one reference up.
+func (s *session) unref() {
 	if s.refs.Add(-1) > 0 {
 		return
 	}
@@ -230,37 +230,37 @@ func (s *session) drop() {
 	defer s.g.mu.Unlock()
 	if s.refs.Load() == 0 && s.g.sessions[s.name] == s {
 		delete(s.g.sessions, s.name)
-		s.g.d.roster.exit(s.member)
+		s.g.d.workers.release(s.worker)
 	}
 }
 
 // attach makes h the session's handle and recalls its open grants, which are handed out
 // again once a majority has confirmed that this node leads. It does not wait for that.
 func (s *session) attach(h *Connection, cfg *SessionConfig) (redelivered int) {
-	if h.self {
-		s.g.d.roster.connect(s.member, cfg.Self, cfg.Variant)
+	if h.direct {
+		s.g.d.workers.connect(s.worker, cfg.Self, cfg.Variant)
 	}
-	s.vary(h, cfg.Variant)
+	s.setVariant(h, cfg.Variant)
 	if cfg.Name != "" || cfg.Version != "" {
 		s.label.Store(&repository.Worker{Name: cfg.Name, Version: cfg.Version})
 	}
 	now := s.g.d.mono()
 	s.mu.Lock()
-	old := s.handle
-	if old != nil && s.asking.on {
-		s.g.asking.Add(-1)
+	old := s.conn
+	if old != nil && s.onDemand.enabled {
+		s.g.onDemandSessions.Add(-1)
 	}
 	if cfg.Ask {
-		s.g.asking.Add(1)
+		s.g.onDemandSessions.Add(1)
 	}
-	s.handle, s.draining = h, false
+	s.conn, s.draining = h, false
 	s.leaseMs, s.maxBatch, s.weight = cfg.LeaseMs, cfg.MaxBatch, cfg.Weight
-	s.credit, s.asking = lease.Credit{}, asking{on: cfg.Ask}
+	s.credit, s.onDemand = lease.Credit{}, onDemandCredit{enabled: cfg.Ask}
 	s.credit.SetLimit(min(int(cfg.Credit), s.g.d.cfg.MaxCredit))
 	s.queue = s.queue[:0]
-	var again recalls // none for most: the worker holds nothing
+	var again leaseHolds // none for most: the worker holds nothing
 	for l := s.leases; l != nil; l = l.next {
-		l.letGo()
+		l.clearHold()
 		l.mu.Lock()
 		held := l.batch.Rewind()
 		l.redelivered = true
@@ -269,105 +269,105 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) (redelivered int) {
 			again.add(l, h)
 		}
 		s.credit.Hold(held)
-		if !l.ranOut(now) {
+		if !l.isExpired(now) {
 			redelivered += held
 		}
 	}
 	s.credit.Hold(s.reserved)
-	h.again = redelivered
+	h.redelivered = redelivered
 	s.mu.Unlock()
-	s.g.crewChanged()
+	s.g.resetStickySessions()
 	if old != nil {
-		old.end(refusedTaken)
-		s.drop()
+		old.end(refusedReplaced)
+		s.unref()
 	}
-	again.ask()
+	again.confirm()
 	return redelivered
 }
 
-// shown is what the session's worker is listed as.
-func (s *session) shown() string {
+// displayName is what the session's worker is listed as.
+func (s *session) displayName() string {
 	if label := s.label.Load(); label != nil && label.Name != "" {
 		return label.Name
 	}
 	return s.name
 }
 
-func (s *session) attached() bool {
+func (s *session) isConnected() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.handle != nil
+	return s.conn != nil
 }
 
 // detach ends the handle, if it is h or h is nil, and its reference. What it held
 // stays leased.
 func (s *session) detach(h *Connection, why *refuse.Refusal) {
 	s.mu.Lock()
-	old := s.handle
+	old := s.conn
 	if old == nil || h != nil && old != h {
 		s.mu.Unlock()
 		return
 	}
-	s.handle = nil
-	if s.asking.on {
-		s.g.asking.Add(-1)
+	s.conn = nil
+	if s.onDemand.enabled {
+		s.g.onDemandSessions.Add(-1)
 	}
 	s.mu.Unlock()
-	s.g.crewChanged()
-	s.g.leave(s)
-	if !s.named && !s.varied() {
-		s.g.pulledAt.Store(max(int64(s.g.d.mono()), 1))
+	s.g.resetStickySessions()
+	s.g.removeWaiting(s)
+	if !s.named && !s.inVariant() {
+		s.g.anonymousLeftAt.Store(max(int64(s.g.d.mono()), 1))
 	}
-	if s.attached() { // again, meanwhile: then it was the new one that waited
-		s.poke()
+	if s.isConnected() { // again, meanwhile: then it was the new one that waited
+		s.wake()
 	}
 	old.end(why)
-	s.drop()
+	s.unref()
 }
 
-// release gives back what was not handed out; with fresh only what was granted
+// releasePending gives back what was not handed out; with fresh only what was granted
 // since the handle was attached.
-func (s *session) release(fresh bool) {
-	ws := s.g.d.workset()
-	defer ws.submit()
+func (s *session) releasePending(fresh bool) {
+	cb := s.g.d.newBatch()
+	defer cb.submit()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for l := s.leases; l != nil && s.withheld > 0; l = l.next {
-		if l.recall != nil {
-			l.letGo()
+	for l := s.leases; l != nil && s.heldBack > 0; l = l.next {
+		if l.hold != nil {
+			l.clearHold()
 			s.queue = append(s.queue, l)
 		}
 	}
 	for _, l := range s.queue {
 		if !fresh || !l.redelivered {
-			n := l.release(ws)
+			n := l.releasePending(cb)
 			s.credit.Release(n)
-			s.unspent(l.by, n)
+			s.refundAsk(l.requester, n)
 		}
 	}
 	clear(s.queue)
 	s.queue = s.queue[:0]
 }
 
-// poke has the pump look for lanes.
-func (s *session) poke() {
+// wake has the pump look for lanes.
+func (s *session) wake() {
 	s.mu.Lock()
-	s.poked = true
-	s.run()
+	s.wakeRequested = true
+	s.startPumpLocked()
 	s.mu.Unlock()
 }
 
 // post hands a decision to the pump. It is called from apply loops.
-func (s *session) post(x deed) {
+func (s *session) post(x appliedOp) {
 	s.mu.Lock()
 	s.inbox = append(s.inbox, x)
-	s.run()
+	s.startPumpLocked()
 	s.mu.Unlock()
 }
 
-// run starts the pump if it does not run: an idle session has no goroutine. The
+// startPumpLocked starts the pump if it does not run: an idle session has no goroutine. The
 // caller holds s.mu.
-func (s *session) run() {
+func (s *session) startPumpLocked() {
 	if !s.running {
 		s.running = s.g.d.spawn(s.pump)
 	}
@@ -377,9 +377,9 @@ func (s *session) run() {
 func (s *session) pump() {
 	for {
 		s.mu.Lock()
-		if len(s.inbox) == 0 && !s.poked {
+		if len(s.inbox) == 0 && !s.wakeRequested {
 			s.running = false
-			h := s.handle
+			h := s.conn
 			s.mu.Unlock()
 			if h != nil && h.pull {
 				h.signal()
@@ -387,18 +387,18 @@ func (s *session) pump() {
 			return
 		}
 		list := s.inbox
-		s.inbox, s.spare, s.poked = s.spare[:0], nil, false
+		s.inbox, s.spareInbox, s.wakeRequested = s.spareInbox[:0], nil, false
 		s.mu.Unlock()
-		ws := s.g.d.workset()
+		cb := s.g.d.newBatch()
 		for i, x := range list {
-			x.finish(ws)
+			x.finish(cb)
 			list[i] = nil
 		}
 		s.mu.Lock()
-		s.spare = list[:0]
+		s.spareInbox = list[:0]
 		s.mu.Unlock()
-		s.fill(ws)
-		ws.submit()
-		s.tellReturned()
+		s.requestGrants(cb)
+		cb.submit()
+		s.signalReturned()
 	}
 }

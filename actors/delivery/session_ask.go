@@ -2,18 +2,18 @@ package delivery
 
 import "github.com/waystation/waystation/actors/repository"
 
-// asking is the credit of a session without any of its own: it gets it packet by
+// onDemandCredit is the credit of a session without any of its own: it gets it packet by
 // packet from whoever asks, and gives back at once what it has no packet for.
-type asking struct {
-	on       bool
-	open     int  // asked for, and neither reserved nor given back
-	returned int  // given back, and not told yet
-	ready    bool // lanes are ready, and not told yet
-	told     bool // since the last ask
+type onDemandCredit struct {
+	enabled        bool
+	open           int  // asked for, and neither reserved nor given back
+	returned       int  // given back, and not told yet
+	ready          bool // lanes are ready, and not told yet
+	readySignalled bool // since the last ask
 }
 
-// giveBack returns what is open, and says whether that is anything to tell.
-func (a *asking) giveBack() bool {
+// returnOpen returns what is open, and says whether that is anything to tell.
+func (a *onDemandCredit) returnOpen() bool {
 	a.returned += a.open
 	a.open = 0
 	return a.returned > 0
@@ -27,18 +27,18 @@ func (a *asking) giveBack() bool {
 func (h *Connection) Ask(n uint32) {
 	s := h.s
 	s.mu.Lock()
-	if s.handle != h || !s.asking.on {
+	if s.conn != h || !s.onDemand.enabled {
 		s.mu.Unlock()
 		return
 	}
-	s.speaks()
-	s.asking.open += int(min(n, uint32(s.g.d.cfg.MaxCredit)))
-	s.asking.told = n == 0
+	s.markResponsiveLocked()
+	s.onDemand.open += int(min(n, uint32(s.g.d.cfg.MaxCredit)))
+	s.onDemand.readySignalled = n == 0
 	if s.draining {
-		s.asking.giveBack() // which the pump tells
+		s.onDemand.returnOpen() // which the pump tells
 	}
 	s.mu.Unlock()
-	s.poke()
+	s.wake()
 }
 
 // Notes says how much of what was asked for is given back, and whether lanes are
@@ -48,17 +48,17 @@ func (h *Connection) Notes() (returned int, ready bool) {
 	s := h.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.handle != h {
+	if s.conn != h {
 		return 0, false
 	}
-	returned, ready = s.asking.returned, s.asking.ready
-	s.asking.returned, s.asking.ready = 0, false
+	returned, ready = s.onDemand.returned, s.onDemand.ready
+	s.onDemand.returned, s.onDemand.ready = 0, false
 	return returned, ready
 }
 
 // Redelivered is how many packets the session gets again, that its worker held when
 // it was opened. They are not asked for.
-func (h *Connection) Redelivered() int { return h.again }
+func (h *Connection) Redelivered() int { return h.redelivered }
 
 // Sticky says whether the group's repositories belong to workers: then none is to get
 // a part of them only.
@@ -66,112 +66,112 @@ func (h *Connection) Sticky() bool { return h.s.g.cfg.Load().Strategy == reposit
 
 // reserve takes up to most of the session's credit. The caller holds s.mu.
 func (s *session) reserve(most int) (n int) {
-	if !s.asking.on {
+	if !s.onDemand.enabled {
 		return s.credit.Reserve(min(s.credit.Free(), most))
 	}
-	n = min(s.asking.open, most)
-	s.asking.open -= n
+	n = min(s.onDemand.open, most)
+	s.onDemand.open -= n
 	s.credit.Hold(n)
 	return n
 }
 
-// unspent gives credit back to the ask that it came of, if by is the handle that
+// refundAsk gives credit back to the ask that it came of, if by is the handle that
 // asked and still there. The caller holds s.mu, and has the pump look after it.
-func (s *session) unspent(by *Connection, n int) {
-	if n <= 0 || !s.asking.on || by == nil || by != s.handle {
+func (s *session) refundAsk(requester *Connection, n int) {
+	if n <= 0 || !s.onDemand.enabled || requester == nil || requester != s.conn {
 		return
 	}
-	s.asking.open += n
+	s.onDemand.open += n
 	if s.draining {
-		s.asking.giveBack()
+		s.onDemand.returnOpen()
 	}
 }
 
-// giveBack releases the credit of packets of a lease that the worker will not settle any more, and has the pump look
+// releaseCredit releases the credit of packets of a lease that the worker will not settle any more, and has the pump look
 // what else there is for it. Of these, unseen were not handed out: whoever asked for them has the ask back. The caller holds s.mu.
-func (s *session) giveBack(l *openLease, freed, unseen int) {
-	by := l.by
-	l.by = nil // what is handed out of it later was not asked for
+func (s *session) releaseCredit(l *openLease, freed, unseen int) {
+	requester := l.requester
+	l.requester = nil // what is handed out of it later was not asked for
 	s.credit.Release(freed)
-	s.unspent(by, unseen)
+	s.refundAsk(requester, unseen)
 	if freed > 0 {
-		s.poked = true
-		s.run()
+		s.wakeRequested = true
+		s.startPumpLocked()
 	}
 }
 
-// missed is unspent for n packets that were about to be handed out and could not be.
-func (s *session) missed(h *Connection, n int) {
+// refundUnreadable is unspent for n packets that were about to be handed out and could not be.
+func (s *session) refundUnreadable(h *Connection, n int) {
 	s.mu.Lock()
-	s.unspent(h, n)
+	s.refundAsk(h, n)
 	s.mu.Unlock()
-	s.poke()
+	s.wake()
 }
 
-// giveAskBack returns what is asked for and not there. While a partition has not
+// returnOpenAsk returns what is asked for and not there. While a partition has not
 // said yet which lanes it has, that is kept: its first word wakes the session.
-func (s *session) giveAskBack() {
+func (s *session) returnOpenAsk() {
 	s.mu.Lock()
-	if !s.asking.on || s.asking.open == 0 {
+	if !s.onDemand.enabled || s.onDemand.open == 0 {
 		s.mu.Unlock()
 		return
 	}
 	s.mu.Unlock()
-	if !s.g.warm() { // asked after the session waits
+	if !s.g.windowsLoaded() { // asked after the session waits
 		return
 	}
 	s.mu.Lock()
-	h, told := s.handle, s.asking.giveBack()
+	h, told := s.conn, s.onDemand.returnOpen()
 	s.mu.Unlock()
 	if told && h != nil {
 		h.signal()
 	}
 }
 
-// tellReturned signals when something is given back that nobody was told of.
-func (s *session) tellReturned() {
+// signalReturned signals when something is given back that nobody was told of.
+func (s *session) signalReturned() {
 	s.mu.Lock()
-	h, told := s.handle, s.asking.returned > 0
+	h, told := s.conn, s.onDemand.returned > 0
 	s.mu.Unlock()
 	if told && h != nil {
 		h.signal()
 	}
 }
 
-// asks says whether the session is to be told of lanes that turn ready.
-func (s *session) asks() bool {
+// wantsReadySignal says whether the session is to be told of lanes that turn ready.
+func (s *session) wantsReadySignal() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.asking.on && !s.asking.told && s.handle != nil && !s.draining
+	return s.onDemand.enabled && !s.onDemand.readySignalled && s.conn != nil && !s.draining
 }
 
-// tellReady says that lanes are ready, if the session is one to be asked and has
+// signalReady says that lanes are ready, if the session is one to be asked and has
 // not been told since; false: it is another's turn.
-func (s *session) tellReady() bool {
+func (s *session) signalReady() bool {
 	s.mu.Lock()
-	h := s.handle
-	if !s.asking.on || s.asking.told || h == nil || s.draining {
+	h := s.conn
+	if !s.onDemand.enabled || s.onDemand.readySignalled || h == nil || s.draining {
 		s.mu.Unlock()
 		return false
 	}
-	s.asking.told, s.asking.ready = true, true
+	s.onDemand.readySignalled, s.onDemand.ready = true, true
 	s.mu.Unlock()
 	h.signal()
 	return true
 }
 
-// nudge wakes a session for lanes that are ready for longer: one that was told may
+// wakeForWaitingLanes wakes a session for lanes that are ready for longer: one that was told may
 // have gone without an answer.
-func (k *keeper) nudge() {
-	k.mu.Lock()
-	k.nudged = k.nudged[:0]
-	for _, w := range k.windows {
-		if w.total+len(w.aside.names) > 0 {
-			k.nudged = append(k.nudged, w.g)
+func (pl *partitionLeader) wakeForWaitingLanes() {
+	pl.mu.Lock()
+	pl.nudgeBuf = pl.nudgeBuf[:0]
+	for _, w := range pl.windows {
+		if w.total+len(w.variantLanes.names) > 0 {
+			pl.nudgeBuf = append(pl.nudgeBuf, w.g)
 		}
 	}
-	k.mu.Unlock()
-	for _, g := range k.nudged {
+	pl.mu.Unlock()
+	for _, g := range pl.nudgeBuf {
 		g.wake(1)
 	}
 }

@@ -8,28 +8,28 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 )
 
-// asker is a worker whose credit is somewhere else: lent counts what it asked for
+// onDemandWorker is a worker whose credit is somewhere else: lent counts what it asked for
 // and has neither got nor got back.
-type asker struct {
-	*worker
+type onDemandWorker struct {
+	*testWorker
 	lent  int
 	ready bool
 	got   []Delivery
 }
 
-func (d *desk) asker(name string) *asker {
+func (d *deliveryHarness) asker(name string) *onDemandWorker {
 	d.t.Helper()
-	return &asker{worker: d.open(SessionConfig{Worker: name, Ask: true})}
+	return &onDemandWorker{testWorker: d.open(SessionConfig{Worker: name, Ask: true})}
 }
 
-func (a *asker) ask(n int) {
+func (a *onDemandWorker) ask(n int) {
 	a.lent += n
 	a.ready = false
 	a.Ask(uint32(n))
 }
 
 // look takes what is there. Only in a bubble.
-func (a *asker) look() {
+func (a *onDemandWorker) look() {
 	a.d.t.Helper()
 	actorstest.Pass(0)
 	list := a.Take(1000, nil)
@@ -47,7 +47,7 @@ func (a *asker) look() {
 	}
 }
 
-func (a *asker) want(lent, got int, ready bool) {
+func (a *onDemandWorker) want(lent, got int, ready bool) {
 	a.d.t.Helper()
 	a.look()
 	if a.lent != lent || len(a.got) != got || a.ready != ready {
@@ -57,7 +57,7 @@ func (a *asker) want(lent, got int, ready bool) {
 
 func TestAskedSessionHoldsNoIdleCredit(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		a := d.asker("w")
 		a.want(0, 0, false)
 		a.ask(5)
@@ -83,7 +83,7 @@ func TestAskedSessionHoldsNoIdleCredit(t *testing.T) {
 
 func TestAskIsGivenBackWhateverHappens(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		a := d.asker("w")
 		for i := range 4 {
 			d.send(fmt.Sprint("repo-", i), 4)
@@ -137,7 +137,7 @@ func TestAskIsGivenBackWhateverHappens(t *testing.T) {
 
 func TestReadyLanesGoToAnotherWhoIsDeclined(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		a, b := d.asker("a"), d.asker("b")
 		a.ask(1)
 		b.ask(1)
@@ -174,9 +174,9 @@ func TestReadyLanesGoToAnotherWhoIsDeclined(t *testing.T) {
 
 func TestAnonymousAskedSessionComesBackToNothing(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("one", 3)
-		a := &asker{worker: d.open(SessionConfig{Worker: "x", Ask: true, Anonymous: true})}
+		a := &onDemandWorker{testWorker: d.open(SessionConfig{Worker: "x", Ask: true, Anonymous: true})}
 		a.ask(3)
 		actorstest.Pass(time.Second)
 		a.Close() // nothing was handed out: it goes back

@@ -5,27 +5,27 @@ import "github.com/waystation/waystation/actors/refuse"
 // Connection is a worker's connection to its session: one stream, or one pull.
 // Its methods are safe for concurrent use.
 type Connection struct {
-	s       *session
-	notify  func()
-	ready   chan struct{}
-	done    chan struct{}
-	err     *refuse.Refusal // why it ended; set before done is closed
-	pull    bool
-	again   int             // packets that it gets again
-	unled   *refuse.Refusal // why it does not get them now; guarded by s.mu
-	self    bool            // the worker is connected to this node
-	left    bool            // it said that it is done; guarded by s.mu
-	silent  bool            // see fallSilent; guarded by s.mu
-	variant string
+	s           *session
+	notify      func()
+	ready       chan struct{}
+	done        chan struct{}
+	err         *refuse.Refusal // why it ended; set before done is closed
+	pull        bool
+	redelivered int             // packets that it gets again
+	holdRefusal *refuse.Refusal // why it does not get them now; guarded by s.mu
+	direct      bool            // the worker is connected to this node
+	released    bool            // it said that it is done; guarded by s.mu
+	silent      bool            // see fallSilent; guarded by s.mu
+	variant     string
 }
 
 func (h *Connection) end(why *refuse.Refusal) {
-	h.unvary()
-	if h.self {
+	h.leaveVariant()
+	if h.direct {
 		h.s.mu.Lock()
-		left := h.left
+		left := h.released
 		h.s.mu.Unlock()
-		h.s.g.d.roster.disconnect(h.s.member, left)
+		h.s.g.d.workers.disconnect(h.s.worker, left)
 	}
 	h.err = why
 	close(h.done)
@@ -37,8 +37,8 @@ func (h *Connection) end(why *refuse.Refusal) {
 // refusedDeleted is why a session ends whose group was deleted.
 var refusedDeleted = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "the group was deleted"}
 
-// refusedTaken is why a session ends whose worker's name another one uses.
-var refusedTaken = &refuse.Refusal{
+// refusedReplaced is why a session ends whose worker's name another one uses.
+var refusedReplaced = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, Field: "worker", RetryAfter: refuse.RetrySoon,
 	Message: "another session was opened under the same worker name",
 }
@@ -79,18 +79,18 @@ func (h *Connection) Name() string { return h.s.name }
 // changes nothing: then it is a heartbeat.
 func (h *Connection) SetCredit(n uint32) {
 	s := h.s
-	s.hear()
+	s.markHeard()
 	s.mu.Lock()
-	if s.handle != h {
+	if s.conn != h {
 		s.mu.Unlock()
 		return
 	}
-	s.speaks()
+	s.markResponsiveLocked()
 	if n > 0 {
 		s.credit.SetLimit(int(min(n, uint32(s.g.d.cfg.MaxCredit))))
 	}
 	s.mu.Unlock()
-	s.poke()
+	s.wake()
 }
 
 // Held is the number of packets that the worker holds, or is about to.
@@ -111,19 +111,19 @@ func (h *Connection) Settle(list []Settlement, done func([]SettleReply)) {
 // Renew prolongs leases of the session's group by their full length. done is
 // called with the outcomes as in Settle.
 func (h *Connection) Renew(list []LeaseRef, done func([]RenewReply)) {
-	h.s.alive()
+	h.s.markAlive()
 	h.s.g.renew(list, done)
 }
 
 // Return gives leases of the group back, uncharged, of which the worker has begun nothing. A lease that is over is
 // passed by. The packets go to whoever has credit, this session included.
 func (h *Connection) Return(list []LeaseRef) {
-	h.s.hear()
+	h.s.markHeard()
 	g := h.s.g
-	ws := g.d.workset()
-	defer ws.submit()
+	cb := g.d.newBatch()
+	defer cb.submit()
 	for _, x := range list {
-		l, _ := g.d.keeper(x.Repo).find(g.id, x.Repo)
+		l, _ := g.d.leaderOf(x.Repo).findLease(g.id, x.Repo)
 		if l == nil || l.token != x.Token {
 			continue
 		}
@@ -131,10 +131,10 @@ func (h *Connection) Return(list []LeaseRef) {
 		unseen := l.batch.Pending()
 		freed := l.batch.GiveUp()
 		unseen -= l.batch.Pending()
-		l.advance(ws)
+		l.advance(cb)
 		l.mu.Unlock()
 		l.s.mu.Lock()
-		l.s.giveBack(l, freed, unseen)
+		l.s.releaseCredit(l, freed, unseen)
 		l.s.mu.Unlock()
 	}
 }
@@ -142,16 +142,16 @@ func (h *Connection) Return(list []LeaseRef) {
 // Returnable says that there is Return: this node knows it.
 func (h *Connection) Returnable() bool { return true }
 
-// alive notes that the worker said something.
-func (s *session) alive() {
-	s.hear()
+// markAlive notes that the worker said something.
+func (s *session) markAlive() {
+	s.markHeard()
 	s.mu.Lock()
 	before := s.credit.Held()
-	s.speaks()
+	s.markResponsiveLocked()
 	freed := before > s.credit.Held()
 	s.mu.Unlock()
 	if freed {
-		s.poke()
+		s.wake()
 	}
 }
 
@@ -161,17 +161,17 @@ func (s *session) alive() {
 func (h *Connection) Drain() {
 	s := h.s
 	s.mu.Lock()
-	if s.handle != h {
+	if s.conn != h {
 		s.mu.Unlock()
 		return
 	}
 	s.draining = true
-	told := s.asking.giveBack()
+	told := s.onDemand.returnOpen()
 	s.mu.Unlock()
 	if told {
 		h.signal()
 	}
-	s.release(true)
+	s.releasePending(true)
 }
 
 // Release gives everything back, uncharged, that the worker holds and has not
@@ -179,19 +179,19 @@ func (h *Connection) Drain() {
 // broke nobody knows what it still does.
 func (h *Connection) Release() {
 	s := h.s
-	ws := s.g.d.workset()
-	defer ws.submit()
+	cb := s.g.d.newBatch()
+	defer cb.submit()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.handle != h {
+	if s.conn != h {
 		return
 	}
-	s.draining, h.left = true, true
+	s.draining, h.released = true, true
 	for l := s.leases; l != nil; l = l.next {
-		l.letGo()
+		l.clearHold()
 		l.mu.Lock()
 		s.credit.Release(l.batch.GiveUp())
-		l.advance(ws)
+		l.advance(cb)
 		l.mu.Unlock()
 	}
 	clear(s.queue)
@@ -205,7 +205,7 @@ func (h *Connection) Close() {
 	s := h.s
 	s.detach(h, nil)
 	if !s.named {
-		s.release(false)
+		s.releasePending(false)
 	}
 }
 

@@ -7,19 +7,19 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// refusedSlow answers a settlement that is in order and was not committed within SettleWait.
-var refusedSlow = &refuse.Refusal{
+// refusedSettleTimeout answers a settlement that is in order and was not committed within SettleWait.
+var refusedSettleTimeout = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, RetryAfter: time.Second,
 	Message: "the settlement was not committed in time, and may still be: settle again under the same token",
 }
 
-// nameAwaited returns out, in which each unanswered settlement of list that waits for an earlier packet names that packet.
-func (g *consumers) nameAwaited(list []Settlement, out []SettleReply) []SettleReply {
+// explainTimeouts returns out, in which each unanswered settlement of list that waits for an earlier packet names that packet.
+func (g *consumerGroup) explainTimeouts(list []Settlement, out []SettleReply) []SettleReply {
 	for i := range list {
-		if out[i].Refusal != refusedSlow {
+		if out[i].Refusal != refusedSettleTimeout {
 			continue
 		}
-		if seq := g.awaited(&list[i]); seq != 0 {
+		if seq := g.firstUnsettled(&list[i]); seq != 0 {
 			out[i].Refusal = &refuse.Refusal{
 				Code: refuse.CodeUnavailable, Field: "sequence", RetryAfter: time.Second, Expected: seq,
 				Message: fmt.Sprintf("packet %d of this lease is not settled yet, and %d takes effect only after it: settle %[1]d, then send this settlement again to confirm it",
@@ -30,9 +30,9 @@ func (g *consumers) nameAwaited(list []Settlement, out []SettleReply) []SettleRe
 	return out
 }
 
-// awaited is the number of the first packet that has to be settled before x takes effect; 0 if there is none.
-func (g *consumers) awaited(x *Settlement) uint64 {
-	l, _ := g.d.keeper(x.Repo).find(g.id, x.Repo)
+// firstUnsettled is the number of the first packet that has to be settled before x takes effect; 0 if there is none.
+func (g *consumerGroup) firstUnsettled(x *Settlement) uint64 {
+	l, _ := g.d.leaderOf(x.Repo).findLease(g.id, x.Repo)
 	if l == nil || l.token != x.Token {
 		return 0
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-func pullOneLease(t *testing.T, n int) (*desk, []Delivery) {
+func pullOneLease(t *testing.T, n int) (*deliveryHarness, []Delivery) {
 	t.Helper()
-	d := newDesk(t, nil)
+	d := newDeliveryHarness(t, nil)
 	d.send("r", n)
 	b, err := d.service.Pull(t.Context(), PullConfig{Group: "g"})
 	if err != nil || len(b) != n {

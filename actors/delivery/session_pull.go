@@ -52,16 +52,16 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 		cfg.Max = defaultPull
 	}
 	wait := time.Duration(cfg.WaitMs) * time.Millisecond
-	opening, cancel := context.WithTimeout(ctx, wait+openWait)
+	opening, cancel := context.WithTimeout(ctx, wait+groupCreationWait)
 	defer cancel()
-	h, redelivered, err := d.attach(opening, SessionConfig{Group: cfg.Group, Worker: cfg.Worker, LeaseMs: cfg.LeaseMs, Self: cfg.Self(), Variant: cfg.Variant}, true)
+	h, redelivered, err := d.connect(opening, SessionConfig{Group: cfg.Group, Worker: cfg.Worker, LeaseMs: cfg.LeaseMs, Self: cfg.Self(), Variant: cfg.Variant}, true)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		return nil, refusedUnmade
+		return nil, refusedGroupTimeout
 	}
 	if err != nil {
 		return nil, err
 	}
-	defer h.finish()
+	defer h.finishPull()
 	if redelivered == 0 {
 		h.SetCredit(uint32(h.Held()) + cfg.Max)
 	}
@@ -74,18 +74,18 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 	return out[:n], err
 }
 
-// openWait is how long a pull waits beyond its own wait for a group that is not there yet.
-const openWait = 5 * time.Second
+// groupCreationWait is how long a pull waits beyond its own wait for a group that is not there yet.
+const groupCreationWait = 5 * time.Second
 
-var refusedUnmade = &refuse.Refusal{
+var refusedGroupTimeout = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, Field: "group", RetryAfter: time.Second,
 	Message: "the group could not be made in time: the cluster may lack a majority of its nodes; pull again",
 }
 
-// coldWait is how long a pull waits, whatever its own wait, for partitions that
+// windowLoadWait is how long a pull waits, whatever its own wait, for partitions that
 // have not had their say yet: else what is there would not be found. An answer
 // that has nothing waits for as long beyond its own wait.
-const coldWait = 2 * time.Second
+const windowLoadWait = 2 * time.Second
 
 // collect takes packets until all that there is for the session's credit is there
 // or one answer has enough bytes, or the wait is over.
@@ -98,22 +98,22 @@ func (h *Connection) collect(ctx context.Context, most int, wait time.Duration) 
 		// Asked before Take: what is decided after that signals again.
 		pending := h.Pending()
 		n := len(out)
-		out = h.take(most-n, room, out)
+		out = h.takeUpTo(most-n, room, out)
 		for i := n; i < len(out); i++ {
 			room -= len(out[i].Packet)
 		}
 		waited, patience := time.Since(start), wait
 		switch {
 		case len(out) > 0 && pending:
-			patience = max(wait, coldWait)
+			patience = max(wait, windowLoadWait)
 		case len(out) > 0:
 			return out, nil
 		case pending && waited >= wait:
-			patience = wait + coldWait
+			patience = wait + windowLoadWait
 		}
 		over := waited >= patience
 		if len(out) == 0 {
-			if why := h.refused(over); why != nil {
+			if why := h.unconfirmedRefusal(over); why != nil {
 				return nil, why
 			}
 		}
@@ -138,18 +138,18 @@ func (h *Connection) collect(ctx context.Context, most int, wait time.Duration) 
 	}
 }
 
-// finish ends a pull. What was granted to it and not returned goes back, but not
+// finishPull ends a pull. What was granted to it and not returned goes back, but not
 // what its worker held before: that waits for the worker's next pull.
-func (h *Connection) finish() {
+func (h *Connection) finishPull() {
 	s := h.s
 	s.mu.Lock()
-	own := s.handle == h
+	own := s.conn == h
 	if own {
 		s.draining = true
 	}
 	s.mu.Unlock()
 	if own {
-		s.release(s.named)
+		s.releasePending(s.named)
 	}
 	s.detach(h, nil)
 }
@@ -159,7 +159,7 @@ func (h *Connection) finish() {
 // lease, since a worker may settle from several threads. After the service's SettleWait
 // it is answered UNAVAILABLE, and still takes effect with them. It also returns when ctx ends.
 func (d *Service) Settle(ctx context.Context, group string, list []Settlement) ([]SettleReply, error) {
-	g, err := d.known(group)
+	g, err := d.activeGroup(group)
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func (d *Service) Settle(ctx context.Context, group string, list []Settlement) (
 	g.settle(nil, list, func(part []SettleReply) { answers <- part })
 	out := make([]SettleReply, len(list))
 	for i := range list {
-		out[i] = SettleReply{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedSlow}
+		out[i] = SettleReply{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedSettleTimeout}
 	}
 	timer := time.NewTimer(d.cfg.SettleWait)
 	defer timer.Stop()
@@ -179,7 +179,7 @@ func (d *Service) Settle(ctx context.Context, group string, list []Settlement) (
 			}
 			n += len(part)
 		case <-timer.C:
-			return g.nameAwaited(list, out), nil
+			return g.explainTimeouts(list, out), nil
 		case <-d.stopping:
 			return nil, refuse.Stopping
 		case <-ctx.Done():
@@ -193,7 +193,7 @@ func (d *Service) Settle(ctx context.Context, group string, list []Settlement) (
 // outcome for each. It blocks until a majority confirmed that this node leads, or
 // until ctx ends.
 func (d *Service) Renew(ctx context.Context, group string, list []LeaseRef) ([]RenewReply, error) {
-	g, err := d.known(group)
+	g, err := d.activeGroup(group)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 // marked as redelivered since that stream did not ask for it.
 func TestGrantOfABrokenStreamReachesTheNext(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 1)
 		open := func() *Connection {
 			h, err := d.service.Open(t.Context(), SessionConfig{Group: "g", Worker: "w", Ask: true})
@@ -25,15 +25,15 @@ func TestGrantOfABrokenStreamReachesTheNext(t *testing.T) {
 		synctest.Wait()
 
 		s := first.s
-		ws := d.service.workset()
+		ws := d.service.newBatch()
 		s.mu.Lock()
-		s.asking.open = 1
+		s.onDemand.open = 1
 		s.mu.Unlock()
-		k, filled := d.service.keeper("r"), make(chan struct{})
+		k, filled := d.service.leaderOf("r"), make(chan struct{})
 		k.mu.Lock() // stops fill where it picks a lane
 		go func() {
 			defer close(filled)
-			s.fill(ws)
+			s.requestGrants(ws)
 		}()
 		for first.Held() == 0 {
 			runtime.Gosched()

@@ -23,11 +23,11 @@ var (
 		Code: refuse.CodeStaleLease, Field: "lease_token",
 		Message: "the lease is over: the packet goes to whoever holds the repository next",
 	}
-	refusedOver = &refuse.Refusal{
+	refusedAfterLeaseEnd = &refuse.Refusal{
 		Code: refuse.CodeStaleLease, Field: "sequence",
 		Message: "the lease ended before this packet, with a failure or a release: it is delivered again",
 	}
-	refusedForeign = &refuse.Refusal{
+	refusedNotInLease = &refuse.Refusal{
 		Code: refuse.CodeInvalidArgument, Field: "sequence",
 		Message: "the lease holds no such packet",
 	}
@@ -44,12 +44,12 @@ var (
 // settleCall is one call of Settle; ticket is one of its settlements.
 type settleCall struct{ done func([]SettleReply) }
 
-type ticket struct {
+type settleTicket struct {
 	call  *settleCall
 	index int32
 }
 
-type reply struct {
+type queuedReply struct {
 	call *settleCall
 	out  SettleReply
 }
@@ -57,42 +57,42 @@ type reply struct {
 // settle takes settlements of the group from whoever shows the right tokens: s,
 // or nobody's session in particular. Those that end leases and the grants that
 // the freed credit allows are enqueued together.
-func (g *consumers) settle(s *session, list []Settlement, done func([]SettleReply)) {
+func (g *consumerGroup) settle(s *session, list []Settlement, done func([]SettleReply)) {
 	call := &settleCall{done: done}
-	ws := g.d.workset()
+	cb := g.d.newBatch()
 	if s != nil {
-		s.alive()
+		s.markAlive()
 	}
 	for i := range list {
 		x := &list[i]
-		t := ticket{call, int32(i)}
+		t := settleTicket{call, int32(i)}
 		if refusal := x.check(); refusal != nil {
-			ws.refuse(t, x.Repo, x.Seq, refusal)
+			cb.addReply(t, x.Repo, x.Seq, refusal)
 			continue
 		}
-		g.settleOne(ws, s, x, t)
+		g.settleOne(cb, s, x, t)
 	}
 	var filled *session
-	for i, l := range ws.touched {
-		if i > 0 && l == ws.touched[i-1] {
+	for i, l := range cb.touched {
+		if i > 0 && l == cb.touched[i-1] {
 			continue
 		}
 		l.mu.Lock()
-		l.advance(ws)
-		again := l.more && l.batch.Ends()
+		l.advance(cb)
+		again := l.laneHasMore && l.batch.Ends()
 		l.mu.Unlock()
 		if again {
-			ws.again = append(ws.again, l)
+			cb.continued = append(cb.continued, l)
 		}
 		if l.s != filled {
 			filled = l.s
-			filled.fill(ws)
+			filled.requestGrants(cb)
 		}
 	}
-	for _, l := range ws.again {
-		l.s.goOn(ws, l)
+	for _, l := range cb.continued {
+		l.s.continueLane(cb, l)
 	}
-	ws.submit()
+	cb.submit()
 }
 
 func (x *Settlement) check() *refuse.Refusal {
@@ -122,20 +122,20 @@ func (x *Settlement) check() *refuse.Refusal {
 }
 
 // settleOne gives one settlement to its lease's batch.
-func (g *consumers) settleOne(ws *workset, s *session, x *Settlement, t ticket) {
-	k := g.d.keeper(x.Repo)
+func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t settleTicket) {
+	pl := g.d.leaderOf(x.Repo)
 	var l *openLease
-	if n := len(ws.touched); n > 0 && ws.touched[n-1].repo == x.Repo && ws.touched[n-1].token == x.Token {
-		l = ws.touched[n-1] // the packets of a lease come together
+	if n := len(cb.touched); n > 0 && cb.touched[n-1].repo == x.Repo && cb.touched[n-1].token == x.Token {
+		l = cb.touched[n-1] // the packets of a lease come together
 	} else {
 		var serving bool
-		if l, serving = k.find(g.id, x.Repo); !serving {
-			ws.refuse(t, x.Repo, x.Seq, k.absent())
+		if l, serving = pl.findLease(g.id, x.Repo); !serving {
+			cb.addReply(t, x.Repo, x.Seq, pl.notServingRefusal())
 			return
 		}
 	}
 	if l == nil || l.token != x.Token {
-		g.settleLate(ws, s, k, x, t)
+		g.settleLate(cb, s, pl, x, t)
 		return
 	}
 	result := x.Result
@@ -144,10 +144,10 @@ func (g *consumers) settleOne(ws *workset, s *session, x *Settlement, t ticket) 
 		ref, held := l.batch.Ref(x.Seq)
 		l.mu.Unlock()
 		if held {
-			result = k.left(ref, result)
+			result = pl.encodeResult(ref, result)
 		}
 	}
-	why := lease.Why{Text: []byte(x.Error), AfterMs: uint64(x.RetryAfterMs), Uncharged: x.Uncharged && k.knowsUncharged()}
+	why := lease.Why{Text: []byte(x.Error), AfterMs: uint64(x.RetryAfterMs), Uncharged: x.Uncharged && pl.supportsUncharged()}
 	l.mu.Lock()
 	unseen := 0 // packets that a failure keeps from being handed out
 	if x.Outcome != OutcomeDone {
@@ -160,40 +160,40 @@ func (g *consumers) settleOne(ws *workset, s *session, x *Settlement, t ticket) 
 	l.mu.Unlock()
 	if freed > 0 {
 		if s == nil { // a call of its own, by whoever shows the token
-			l.s.hear()
+			l.s.markHeard()
 		}
 		l.s.mu.Lock()
 		l.s.credit.Alive()
 		l.s.credit.Release(freed)
-		l.s.unspent(l.by, unseen)
+		l.s.refundAsk(l.requester, unseen)
 		l.s.mu.Unlock()
 	}
 	switch verdict {
 	case lease.Taken:
-		ws.touched = append(ws.touched, l)
+		cb.touched = append(cb.touched, l)
 	case lease.Repeated:
-		ws.refuse(t, x.Repo, x.Seq, nil)
+		cb.addReply(t, x.Repo, x.Seq, nil)
 	case lease.Conflict:
-		ws.refuse(t, x.Repo, x.Seq, refusedConflict)
+		cb.addReply(t, x.Repo, x.Seq, refusedConflict)
 	case lease.Foreign:
-		ws.refuse(t, x.Repo, x.Seq, refusedForeign)
+		cb.addReply(t, x.Repo, x.Seq, refusedNotInLease)
 	case lease.Over:
-		ws.refuse(t, x.Repo, x.Seq, refusedOver)
+		cb.addReply(t, x.Repo, x.Seq, refusedAfterLeaseEnd)
 	}
 }
 
-// knowsUncharged says whether the partition knows uncharged settlements.
-func (k *keeper) knowsUncharged() (yes bool) {
-	err := k.p.View(func(m *repository.Machine) error {
+// supportsUncharged says whether the partition knows uncharged settlements.
+func (pl *partitionLeader) supportsUncharged() (yes bool) {
+	err := pl.p.View(func(m *repository.Machine) error {
 		yes = m.KnowsUncharged()
 		return nil
 	})
 	return err == nil && yes
 }
 
-// absent is why the partition takes no settlement at the moment.
-func (k *keeper) absent() *refuse.Refusal {
-	if k.leads() {
+// notServingRefusal is why the partition takes no settlement at the moment.
+func (pl *partitionLeader) notServingRefusal() *refuse.Refusal {
+	if pl.isLeading() {
 		return refuse.Loading
 	}
 	return refuse.NotLeader
@@ -201,9 +201,9 @@ func (k *keeper) absent() *refuse.Refusal {
 
 // settleLate is for a token that is no open lease's: only Apply knows whether it
 // says again what ended the lease, which is fine, or is stale.
-func (g *consumers) settleLate(ws *workset, s *session, k *keeper, x *Settlement, t ticket) {
+func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLeader, x *Settlement, t settleTicket) {
 	live, buried := false, false
-	err := k.p.View(func(m *repository.Machine) error {
+	err := pl.p.View(func(m *repository.Machine) error {
 		info, err := m.Lane(g.id, nocopy.Bytes(x.Repo))
 		live = info.Token == x.Token
 		if err == nil && (x.Outcome == OutcomeRetry || x.Outcome == OutcomeDead) {
@@ -213,15 +213,15 @@ func (g *consumers) settleLate(ws *workset, s *session, k *keeper, x *Settlement
 	})
 	switch {
 	case err != nil:
-		k.d.log.Error("look up lease", "partition", k.p.ID(), "repository", x.Repo, "error", err)
-		ws.refuse(t, x.Repo, x.Seq, refuse.StateUnreadable)
+		pl.d.log.Error("look up lease", "partition", pl.p.ID(), "repository", x.Repo, "error", err)
+		cb.addReply(t, x.Repo, x.Seq, refuse.StateUnreadable)
 		return
 	case live: // granted, and not known here yet: its packets may not be settled out of their order
-		ws.refuse(t, x.Repo, x.Seq, refuse.Loading)
+		cb.addReply(t, x.Repo, x.Seq, refuse.Loading)
 		return
 	}
-	op := g.d.newSettle()
-	op.s, op.k, op.late, op.repo, op.seq, op.buried = s, k, t, x.Repo, x.Seq, buried
+	op := g.d.newSettleOp()
+	op.s, op.k, op.lateTicket, op.repo, op.seq, op.alreadyDead = s, pl, t, x.Repo, x.Seq, buried
 	op.cmd = repository.Settle{Group: g.id, Repo: nocopy.Bytes(x.Repo), Token: x.Token}
 	switch x.Outcome {
 	case OutcomeDone:
@@ -236,49 +236,49 @@ func (g *consumers) settleLate(ws *workset, s *session, k *keeper, x *Settlement
 	if s != nil {
 		s.refs.Add(1)
 	}
-	ws.settles = append(ws.settles, op)
+	cb.settles = append(cb.settles, op)
 }
 
-// goOn asks for the next grant of a lane whose lease ends with the settlement in
+// continueLane asks for the next grant of a lane whose lease ends with the settlement in
 // ws, unless other lanes wait for the session: then it gets its turn after them.
-func (s *session) goOn(ws *workset, l *openLease) {
-	if s.lanes() > 0 || s.outgrew(l) {
+func (s *session) continueLane(cb *commandBatch, l *openLease) {
+	if s.readyLanes() > 0 || s.laneChangedVariant(l) {
 		return
 	}
-	k := l.k
+	pl := l.k
 	s.mu.Lock()
-	n, leaseMs, by := 0, s.leaseMs, s.handle
-	if s.handle != nil && !s.draining {
-		n = s.reserve(int(s.batch()))
+	n, leaseMs, requester := 0, s.leaseMs, s.conn
+	if s.conn != nil && !s.draining {
+		n = s.reserve(int(s.batchSize()))
 	}
 	s.reserved += n
 	s.mu.Unlock()
 	if n == 0 {
 		return
 	}
-	allowed := s.allow(n)
+	allowed := s.takeTokens(n)
 	if allowed < n {
-		s.unreserve(by, n-allowed)
+		s.unreserve(requester, n-allowed)
 	}
 	if n = allowed; n == 0 {
-		s.giveAskBack()
+		s.returnOpenAsk()
 		return
 	}
-	k.mu.Lock()
-	w, term := k.windows[s.g.id], k.term
+	pl.mu.Lock()
+	w, term := pl.windows[s.g.id], pl.term
 	var lane *lease.Lane
 	ok := false
-	if w != nil && k.serving {
+	if w != nil && pl.serving {
 		if lane, ok = w.Claim(l.repo, repository.RankNormal); ok {
-			w.publish()
+			w.updateCounts()
 		}
 	}
-	k.mu.Unlock()
+	pl.mu.Unlock()
 	if !ok {
-		s.unreserve(by, n)
-		s.disallow(n)
-		s.poke() // it may have seemed to have no credit
+		s.unreserve(requester, n)
+		s.refundTokens(n)
+		s.wake() // it may have seemed to have no credit
 		return
 	}
-	s.grant(ws, &pick{k, w, lane, term}, by, n, leaseMs, l.others)
+	s.addGrant(cb, &pickedLane{pl, w, lane, term}, requester, n, leaseMs, l.hasOtherRanks)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// handed is a packet that is about to be handed out.
-type handed struct {
+// handout is a packet that is about to be handed out.
+type handout struct {
 	l           *openLease
 	at          int
 	item        lease.Item
@@ -25,21 +25,21 @@ type handed struct {
 // disk, but does not wait for packets: it appends none when there are none. The
 // packets' bytes are the caller's.
 func (h *Connection) Take(limit int, dst []Delivery) []Delivery {
-	return h.take(limit, h.s.g.d.cfg.TakeBytes, dst)
+	return h.takeUpTo(limit, h.s.g.d.cfg.TakeBytes, dst)
 }
 
-// take is Take with a bound of its own: it ends with the packet that reaches most
+// takeUpTo is Take with a bound of its own: it ends with the packet that reaches most
 // bytes.
-func (h *Connection) take(limit, most int, dst []Delivery) []Delivery {
-	buf, _ := h.s.g.d.handing.Get().(*[]handed)
+func (h *Connection) takeUpTo(limit, most int, dst []Delivery) []Delivery {
+	buf, _ := h.s.g.d.handoutPool.Get().(*[]handout)
 	if buf == nil {
-		buf = new([]handed)
+		buf = new([]handout)
 	}
-	list, size := h.next(limit, most, (*buf)[:0])
+	list, size := h.dequeue(limit, most, (*buf)[:0])
 	defer func() {
 		clear(list)
 		*buf = list
-		h.s.g.d.handing.Put(buf)
+		h.s.g.d.handoutPool.Put(buf)
 	}()
 	if len(list) == 0 {
 		return dst
@@ -59,7 +59,7 @@ func (h *Connection) take(limit, most int, dst []Delivery) []Delivery {
 		data, err := x.l.k.p.Payload(x.item.Ref, slab)
 		if err != nil {
 			ended = x.l
-			h.s.lost(x, err)
+			h.s.settleUnreadable(x, err)
 			continue
 		}
 		slab = data
@@ -71,29 +71,29 @@ func (h *Connection) take(limit, most int, dst []Delivery) []Delivery {
 		})
 		t.Add(time.Duration(nowMs-x.item.AcceptedMs) * time.Millisecond)
 	}
-	h.s.g.delivered.Add(&t)
+	h.s.g.deliveryTimes.Add(&t)
 	if len(dst)-first < len(list) {
-		h.s.missed(h, len(list)-(len(dst)-first))
+		h.s.refundUnreadable(h, len(list)-(len(dst)-first))
 	}
 	return dst
 }
 
-// next takes packets off the session's queue, as far as their bytes allow.
-func (h *Connection) next(limit, most int, list []handed) (_ []handed, size int) {
+// dequeue takes packets off the session's queue, as far as their bytes allow.
+func (h *Connection) dequeue(limit, most int, list []handout) (_ []handout, size int) {
 	s := h.s
 	now := s.g.d.mono()
 	s.mu.Lock()
-	if s.handle != h || s.draining {
+	if s.conn != h || s.draining {
 		s.mu.Unlock()
 		return nil, 0
 	}
-	var late recalls
+	var late leaseHolds
 	for len(list) < limit && len(s.queue) > 0 && (size < most) {
 		l := s.queue[0]
-		if l.recall == nil && l.ranOut(now) && l.pending() > 0 { // whoever leads may have given it to another worker
+		if l.hold == nil && l.isExpired(now) && l.pending() > 0 { // whoever leads may have given it to another worker
 			late.add(l, nil)
 		}
-		if l.recall != nil { // it is queued again once that is confirmed
+		if l.hold != nil { // it is queued again once that is confirmed
 			s.queue[0] = nil
 			s.queue = s.queue[1:]
 			continue
@@ -108,7 +108,7 @@ func (h *Connection) next(limit, most int, list []handed) (_ []handed, size int)
 			if at == 0 {
 				attempt = l.attempt
 			}
-			list = append(list, handed{l, at, *it, attempt, l.promisedMs, l.redelivered})
+			list = append(list, handout{l, at, *it, attempt, l.promisedMs, l.redelivered})
 			size += int(it.Ref.Length)
 		}
 		empty := l.batch.Pending() == 0
@@ -121,17 +121,17 @@ func (h *Connection) next(limit, most int, list []handed) (_ []handed, size int)
 	}
 	more := len(s.queue) > 0
 	s.mu.Unlock()
-	late.ask()
+	late.confirm()
 	if more {
 		h.signal() // than was asked for
 	}
 	return list, size
 }
 
-// lost settles a packet that cannot be handed out. One whose bytes are damaged or
+// settleUnreadable settles a packet that cannot be handed out. One whose bytes are damaged or
 // gone is dead, and said to be so: it is never served, and never dropped in
 // silence. After any other fault it is tried again later.
-func (s *session) lost(x *handed, err error) {
+func (s *session) settleUnreadable(x *handout, err error) {
 	l, d := x.l, s.g.d
 	l.mu.Lock()
 	over := l.batch.Over()
@@ -146,19 +146,19 @@ func (s *session) lost(x *handed, err error) {
 	}
 	d.log.Error("deliver packet", "partition", l.k.p.ID(), "repository", l.repo, "sequence", uint64(x.item.Seq),
 		"group", s.g.cfg.Load().Name, "dead", outcome == lease.Dead, "error", err)
-	ws := s.g.d.workset()
+	cb := s.g.d.newBatch()
 	l.mu.Lock()
 	unseen := l.batch.Pending()
 	freed := l.batch.Lose(x.at, outcome, []byte(err.Error()))
 	unseen -= l.batch.Pending()
-	l.advance(ws)
+	l.advance(cb)
 	l.mu.Unlock()
 	s.mu.Lock()
 	s.credit.Release(freed)
-	s.unspent(l.by, unseen)
+	s.refundAsk(l.requester, unseen)
 	s.mu.Unlock()
-	s.fill(ws)
-	ws.submit()
+	s.requestGrants(cb)
+	cb.submit()
 }
 
 // Pending says whether more may come at once: grants are not decided yet, or wait for
@@ -167,8 +167,8 @@ func (s *session) lost(x *handed, err error) {
 // wakes the session, before it counts as warm, so that is asked first.
 func (h *Connection) Pending() bool {
 	s := h.s
-	warm := s.g.warm()
+	warm := s.g.windowsLoaded()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.handle == h && (s.inflight > 0 || s.running || s.withheld > 0 || !warm && s.credit.Free() > 0)
+	return s.conn == h && (s.grantsInFlight > 0 || s.running || s.heldBack > 0 || !warm && s.credit.Free() > 0)
 }

@@ -15,7 +15,7 @@ import (
 // tokens and uncharged: what it had in hand, and what never reached it.
 func TestWorkerComesBack(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 5)
 		first := d.open(SessionConfig{Worker: "ci-7", Credit: 10})
 		b := first.want(3, "[1 2 3]")
@@ -39,7 +39,7 @@ func TestWorkerComesBack(t *testing.T) {
 // The same, while the first connection seems to live still: it is ended, and says why.
 func TestWorkersNameIsTaken(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		first := d.open(SessionConfig{Worker: "ci-7", Credit: 10})
 		b := first.want(2, "[1 2]")
@@ -69,7 +69,7 @@ func TestWorkersNameIsTaken(t *testing.T) {
 // that it had not.
 func TestClosedSessionKeepsWhatItHas(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxBatch = 4 })
 		d.send("had", 1)
 		w := d.open(SessionConfig{Credit: 8, LeaseMs: 5000})
@@ -103,7 +103,7 @@ func TestClosedSessionKeepsWhatItHas(t *testing.T) {
 // and uncharged, what it has it may settle and renew.
 func TestDrainedSession(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxBatch = 4 })
 		d.send("r", 8)
 		w := d.open(SessionConfig{Credit: 8})
@@ -133,7 +133,7 @@ func TestDrainedSession(t *testing.T) {
 // A worker that gives up says so: even what it has in hand goes back at once.
 func TestReleasedSession(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 4)
 		w := d.open(SessionConfig{Credit: 8})
 		b := w.want(3, "[1 2 3]")
@@ -155,7 +155,7 @@ func TestReleasedSession(t *testing.T) {
 // A worker that is busy gives back what it has not begun: it goes to another one at once, uncharged and in order.
 func TestReturnedLeases(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("busy", 1)
 		d.send("r", 3)
 		w := d.open(SessionConfig{Credit: 4})
@@ -185,7 +185,7 @@ func TestReturnedLeases(t *testing.T) {
 // A packet that no worker was handed is not charged when its lease ends.
 func TestLeaseThatNobodySawIsNotCharged(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 1)
 		w := d.open(SessionConfig{Worker: "w", Credit: 1, LeaseMs: 1000})
 		actorstest.Pass(time.Millisecond) // it is granted
@@ -203,7 +203,7 @@ func TestLeaseThatNobodySawIsNotCharged(t *testing.T) {
 // more as it settles.
 func TestCreditIsNeverExceeded(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		for i := range 20 {
 			d.send(fmt.Sprint("r", i), 7)
 		}
@@ -231,7 +231,7 @@ func TestCreditIsNeverExceeded(t *testing.T) {
 
 func TestCreditChanges(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		for i := range 10 {
 			d.send(fmt.Sprint("r", i), 1)
 		}
@@ -254,7 +254,7 @@ func TestCreditChanges(t *testing.T) {
 // What becomes of a session's settings.
 func TestSessionSettings(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.delivery.MaxCredit = 5 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.MaxCredit = 5 })
 		for _, c := range []struct {
 			cfg   SessionConfig
 			field string
@@ -295,8 +295,8 @@ func TestSessionSettings(t *testing.T) {
 // Sessions share what there is.
 func TestSessionsShareLanes(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
-		workers := []*worker{d.open(SessionConfig{Credit: 4}), d.open(SessionConfig{Credit: 4}), d.open(SessionConfig{Credit: 4})}
+		d := newDeliveryHarness(t, nil)
+		workers := []*testWorker{d.open(SessionConfig{Credit: 4}), d.open(SessionConfig{Credit: 4}), d.open(SessionConfig{Credit: 4})}
 		for i := range 12 {
 			d.send(fmt.Sprint("r", i), 1)
 		}
@@ -315,7 +315,7 @@ func TestSessionsShareLanes(t *testing.T) {
 // A group is its own: what one has settled, another has still to do.
 func TestGroupsAreIndependent(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		a, b := d.open(SessionConfig{Group: "a", Credit: 10}), d.open(SessionConfig{Group: "b", Credit: 10})
 		d.send("r", 2)
 		ga := a.want(2, "[1 2]")
@@ -332,7 +332,7 @@ func TestGroupsAreIndependent(t *testing.T) {
 
 func TestStoppedServiceEndsItsSessions(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		notified := make(chan struct{}, 100)
 		w := d.open(SessionConfig{Credit: 10, Notify: func() { notified <- struct{}{} }})

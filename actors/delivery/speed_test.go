@@ -10,7 +10,7 @@ import (
 
 // leases takes what there is and settles it, packet by packet of each repository, each
 // after so long. It returns the packets of the first lease.
-func (w *worker) leases(each time.Duration) int {
+func (w *testWorker) leases(each time.Duration) int {
 	list := map[LeaseRef][]Delivery{}
 	got := w.take(1)
 	first := LeaseRef{got[0].Repo, got[0].Token}
@@ -42,7 +42,7 @@ func TestBatchFollowsSpeed(t *testing.T) {
 	for _, repos := range []int{1, 3} { // the next grant comes with the last one's end, or is looked for
 		t.Run(fmt.Sprint(repos), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
-				d := newDesk(t, nil)
+				d := newDeliveryHarness(t, nil)
 				d.group("g", nil)
 				for i := range repos {
 					d.send(fmt.Sprint("r", i), 1000)
@@ -70,7 +70,7 @@ func TestBatchFollowsSpeed(t *testing.T) {
 // What is known of a worker's speed outlives its connection.
 func TestSpeedIsRemembered(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", nil)
 		d.send("r", 200)
 		actorstest.Pass(time.Second) // what is handed out as the node's clock begins is not measured

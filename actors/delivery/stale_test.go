@@ -14,7 +14,7 @@ import (
 // What a settlement is answered that does not take effect.
 func TestSettlementsThatAreRefused(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 3)
 		w := d.open(SessionConfig{Credit: 10})
 		b := w.want(3, "[1 2 3]")
@@ -57,7 +57,7 @@ func TestSettlementsThatAreRefused(t *testing.T) {
 // another one of the same packet is not.
 func TestSettlingTwice(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 3)
 		w := d.open(SessionConfig{Credit: 10})
 		b := w.want(3, "[1 2 3]")
@@ -84,7 +84,7 @@ func TestSettlingTwice(t *testing.T) {
 // token; one whose turn has not come is answered at last, and counts all the same.
 func TestUnarySettlements(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 3)
 		b, err := d.service.Pull(context.Background(), PullConfig{Group: "g"})
 		if err != nil || seqs(b) != "[1 2 3]" {
@@ -121,7 +121,7 @@ func TestUnarySettlements(t *testing.T) {
 	})
 }
 
-func (d *desk) lookup(repo string, seq repository.Seq) *query.PacketInfo {
+func (d *deliveryHarness) lookup(repo string, seq repository.Seq) *query.PacketInfo {
 	d.t.Helper()
 	info, err := d.queries.Lookup(d.t.Context(), repo, query.PacketName{Seq: seq})
 	if err != nil {
@@ -134,7 +134,7 @@ func (d *desk) lookup(repo string, seq repository.Seq) *query.PacketInfo {
 // then is refused, and the next one gets the packets with a higher token.
 func TestLeaseExpires(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.BackoffBaseMs, c.JitterPercent = 1000, 0 })
 		d.send("r", 2)
 		slow := d.open(SessionConfig{Credit: 2, LeaseMs: 5000})
@@ -170,7 +170,7 @@ func TestLeaseExpires(t *testing.T) {
 func TestPauseOfTheNodeIsNoLeaseTime(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		begin := time.Now()
-		d := newDesk(t, func(s *deskSettings) {
+		d := newDeliveryHarness(t, func(s *harnessSettings) {
 			s.delivery.Mono = func() time.Duration { // paused for a minute, a second after its start
 				ran := time.Since(begin)
 				return max(min(ran, time.Second), ran-time.Minute)
@@ -192,7 +192,7 @@ func TestPauseOfTheNodeIsNoLeaseTime(t *testing.T) {
 // from there.
 func TestSettlingProlongs(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 8)
 		w := d.open(SessionConfig{Credit: 10, LeaseMs: 1000})
 		b := w.want(8, "[1 2 3 4 5 6 7 8]")
@@ -207,7 +207,7 @@ func TestSettlingProlongs(t *testing.T) {
 // else a hung one would be handed lane after lane, and charge each an attempt.
 func TestHungWorkerGetsNoMore(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", func(c *repository.GroupConfig) { c.MaxAttempts, c.BackoffMaxMs = 100, 1000 })
 		for _, repo := range []string{"a", "b", "c"} {
 			d.send(repo, 1)

@@ -14,7 +14,7 @@ import (
 )
 
 func TestDeliveryStopRunsOutOfTime(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		began, s := time.Now(), d.service
 		s.spawn(func() { time.Sleep(3 * time.Second) })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -28,7 +28,7 @@ func TestDeliveryStopRunsOutOfTime(t *testing.T) {
 }
 
 func TestLoadingLeasesEndsWithTheTermAndTheService(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		p := d.tap("r")
 		p.failViews(storage.ErrUnavailable)
 		d.proposer.Lead(p.Group())
@@ -47,7 +47,7 @@ func TestLoadingLeasesEndsWithTheTermAndTheService(t *testing.T) {
 func TestStopWaitsForGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ended atomic.Bool
-		s := newDesk(t, nil).service
+		s := newDeliveryHarness(t, nil).service
 		s.spawn(func() { time.Sleep(time.Second); ended.Store(true) })
 		actorstest.Equal(t, "error", s.Stop(t.Context()), nil)
 		actorstest.Equal(t, "has ended", ended.Load(), true)

@@ -10,7 +10,7 @@ import (
 )
 
 // crewOf is workers that wait, with weights 1, 2 and 5.
-func (d *desk) crewOf(strategy repository.Strategy) (list []*worker) {
+func (d *deliveryHarness) crewOf(strategy repository.Strategy) (list []*testWorker) {
 	d.t.Helper()
 	d.group("g", func(c *repository.GroupConfig) { c.Strategy = strategy })
 	for i, weight := range []uint32{1, 2, 5} {
@@ -21,7 +21,7 @@ func (d *desk) crewOf(strategy repository.Strategy) (list []*worker) {
 }
 
 // whoGets publishes a packet and says which worker has it.
-func (d *desk) whoGets(list []*worker, repo string) (at int, x Delivery) {
+func (d *deliveryHarness) whoGets(list []*testWorker, repo string) (at int, x Delivery) {
 	d.t.Helper()
 	d.send(repo, 1)
 	actorstest.Pass(0)
@@ -54,7 +54,7 @@ func TestStrategies(t *testing.T) {
 	} {
 		t.Run(c.strategy.String(), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
-				d := newDesk(t, nil)
+				d := newDeliveryHarness(t, nil)
 				list := d.crewOf(c.strategy)
 				var got [3]float64
 				for i := range rounds {
@@ -74,7 +74,7 @@ func TestStrategies(t *testing.T) {
 // Who has fewer packets in hand gets the next ones until it has as many as the others.
 func TestLeastLoadedEvensOut(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		list := d.crewOf(repository.LeastLoaded)
 		held := map[int][]Delivery{}
 		for i := range 30 {
@@ -94,7 +94,7 @@ func TestLeastLoadedEvensOut(t *testing.T) {
 // another one at once when it has none, or is gone.
 func TestStickyRepositories(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		list := d.crewOf(repository.Sticky)
 		homes := map[string]int{}
 		owners := map[int]int{}
@@ -140,7 +140,7 @@ func TestStickyRepositories(t *testing.T) {
 // Settings that change while workers are connected count within a moment.
 func TestStrategyChanges(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		list := d.crewOf(repository.RoundRobin)
 		d.group("g", func(c *repository.GroupConfig) { c.Strategy = repository.Sticky })
 		actorstest.Pass(2 * time.Second)

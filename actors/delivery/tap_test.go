@@ -8,16 +8,16 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// tap is a partition whose barriers, commands, grants and payloads a test can hold
+// partitionTap is a partition whose barriers, commands, grants and payloads a test can hold
 // or spoil.
-type tap struct {
+type partitionTap struct {
 	*actors.Partition
 	mu       sync.Mutex
 	holds    bool
 	barriers []func(error) // held
 	rounds   int           // barriers asked for
-	commands holding
-	grants   holding
+	commands callGate
+	grants   callGate
 	spoil    func(data []byte, err error) ([]byte, error)
 	viewErr  error
 	change   func(*repository.Settle) // for the next settlement
@@ -25,7 +25,7 @@ type tap struct {
 }
 
 // Barrier is the partition's, unless it is held.
-func (p *tap) Barrier(done func(error)) {
+func (p *partitionTap) Barrier(done func(error)) {
 	p.mu.Lock()
 	p.rounds++
 	if p.holds {
@@ -38,7 +38,7 @@ func (p *tap) Barrier(done func(error)) {
 }
 
 // Payload is the partition's, spoiled if the test says so.
-func (p *tap) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
+func (p *partitionTap) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
 	data, err := p.Partition.Payload(ref, dst)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -50,7 +50,7 @@ func (p *tap) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
 
 // holdBarriers lets no barrier pass until the returned function is called with
 // their outcome.
-func (p *tap) holdBarriers() (release func(error)) {
+func (p *partitionTap) holdBarriers() (release func(error)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.holds = true
@@ -65,14 +65,14 @@ func (p *tap) holdBarriers() (release func(error)) {
 	}
 }
 
-// holding keeps calls back for as long as it is on.
-type holding struct {
+// callGate keeps calls back for as long as it is on.
+type callGate struct {
 	on    bool
 	calls []func()
 }
 
 // keep answers whether call was kept. The caller holds the tap's lock.
-func (x *holding) keep(call func()) bool {
+func (x *callGate) keep(call func()) bool {
 	if x.on {
 		x.calls = append(x.calls, call)
 	}
@@ -80,14 +80,14 @@ func (x *holding) keep(call func()) bool {
 }
 
 // hold keeps calls back until the returned function is called.
-func (p *tap) hold(x *holding) (release func()) {
+func (p *partitionTap) hold(x *callGate) (release func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x.on = true
 	return func() {
 		p.mu.Lock()
 		calls := x.calls
-		*x = holding{}
+		*x = callGate{}
 		p.mu.Unlock()
 		for _, call := range calls {
 			call()
@@ -96,13 +96,13 @@ func (p *tap) hold(x *holding) (release func()) {
 }
 
 // holdCommands lets no command of maintenance or backfill reach the partition.
-func (p *tap) holdCommands() (release func()) { return p.hold(&p.commands) }
+func (p *partitionTap) holdCommands() (release func()) { return p.hold(&p.commands) }
 
 // holdGrants lets no grant reach the partition.
-func (p *tap) holdGrants() (release func()) { return p.hold(&p.grants) }
+func (p *partitionTap) holdGrants() (release func()) { return p.hold(&p.grants) }
 
 // Command is the partition's, unless it is held or refused.
-func (p *tap) Command(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
+func (p *partitionTap) Command(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
 	p.mu.Lock()
 	if p.refuse > 0 {
 		p.refuse--
@@ -118,7 +118,7 @@ func (p *tap) Command(add func(*repository.EntryBuilder), done func(*repository.
 }
 
 // Grant is the partition's, unless it is held.
-func (p *tap) Grant(g *repository.Grant, done func(*repository.GrantResult, error)) {
+func (p *partitionTap) Grant(g *repository.Grant, done func(*repository.GrantResult, error)) {
 	p.mu.Lock()
 	kept := p.grants.keep(func() { p.Partition.Grant(g, done) })
 	p.mu.Unlock()
@@ -128,7 +128,7 @@ func (p *tap) Grant(g *repository.Grant, done func(*repository.GrantResult, erro
 }
 
 // failPayloads makes every read of a payload fail with err; nil ends that.
-func (p *tap) failPayloads(err error) {
+func (p *partitionTap) failPayloads(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.spoil = nil
@@ -138,14 +138,14 @@ func (p *tap) failPayloads(err error) {
 }
 
 // failViews makes every read of the state fail with err; nil ends that.
-func (p *tap) failViews(err error) {
+func (p *partitionTap) failViews(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.viewErr = err
 }
 
 // View is the partition's, unless the test makes it fail.
-func (p *tap) View(f func(*repository.Machine) error) error {
+func (p *partitionTap) View(f func(*repository.Machine) error) error {
 	p.mu.Lock()
 	err := p.viewErr
 	p.mu.Unlock()
@@ -156,14 +156,14 @@ func (p *tap) View(f func(*repository.Machine) error) error {
 }
 
 // changeNextSettle passes the next settlement through change.
-func (p *tap) changeNextSettle(change func(*repository.Settle)) {
+func (p *partitionTap) changeNextSettle(change func(*repository.Settle)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.change = change
 }
 
 // Settle is the partition's, after the test's change.
-func (p *tap) Settle(s *repository.Settle, done func(repository.SettleOutcome, error)) {
+func (p *partitionTap) Settle(s *repository.Settle, done func(repository.SettleOutcome, error)) {
 	p.mu.Lock()
 	change := p.change
 	p.change = nil

@@ -9,59 +9,59 @@ import (
 	"github.com/waystation/waystation/actors/lease"
 )
 
-// tempoNap is the longest time that a worker sleeps over its rate, before it looks whether
+// maxWorkerRateWait is the longest time that a worker sleeps over its rate, before it looks whether
 // there still is one.
-const tempoNap = time.Second
+const maxWorkerRateWait = time.Second
 
-// tempo keeps a worker to its rate, where its group has one for each: as far as this node
+// workerLimiter keeps a worker to its rate, where its group has one for each: as far as this node
 // leads, like pace. The rate itself follows what this node sees of the worker's settlements.
-type tempo struct {
+type workerLimiter struct {
 	mu sync.Mutex // no session's or group's is taken under it
 	lease.Tempo
-	bucket  bucket
-	sleeper *session
-	alarm   *time.Timer
+	bucket    tokenBucket
+	throttled *session
+	timer     *time.Timer
 }
 
-// allow answers how many of up to want packets, at least 1, the session may be granted now,
+// takeTokens answers how many of up to want packets, at least 1, the session may be granted now,
 // by its worker's rate and its group's limit. Where that is 0 it sleeps, and is poked once
 // there are some.
-func (s *session) allow(want int) int {
-	n := s.member.tempo.take(s, want)
+func (s *session) takeTokens(want int) int {
+	n := s.worker.limiter.take(s, want)
 	if n == 0 {
-		s.cede()
+		s.wakeAnother()
 		return 0
 	}
-	allowed := s.g.pace.take(s, n)
-	s.member.tempo.give(s, n-allowed)
+	allowed := s.g.limiter.take(s, n)
+	s.worker.limiter.refund(s, n-allowed)
 	return allowed
 }
 
-// disallow returns what was allowed and not granted.
-func (s *session) disallow(n int) {
-	s.member.tempo.give(s, n)
-	s.g.pace.give(n)
+// refundTokens returns what was allowed and not granted.
+func (s *session) refundTokens(n int) {
+	s.worker.limiter.refund(s, n)
+	s.g.limiter.refund(n)
 }
 
-// cede lets another worker have what this one was woken for, and may not have.
-func (s *session) cede() {
-	if s.lanes() > 0 {
+// wakeAnother lets another worker have what this one was woken for, and may not have.
+func (s *session) wakeAnother() {
+	if s.readyLanes() > 0 {
 		s.g.wake(1)
 	}
 }
 
 // tokens is how many packets the worker may get at once; ok is false if its group has no
 // rate for each. The caller holds t.mu.
-func (t *tempo) tokens(s *session, now time.Time) (n int, ok bool) {
+func (t *workerLimiter) tokens(s *session, now time.Time) (n int, ok bool) {
 	least, most := s.g.cfg.Load().WorkerRates()
 	if most == 0 {
 		return 0, false
 	}
 	t.Bound(float64(least), float64(most))
-	return t.bucket.tokens(now, t.Rate()*s.g.d.part()), true
+	return t.bucket.tokens(now, t.Rate()*s.g.d.ledFraction()), true
 }
 
-func (t *tempo) take(s *session, want int) int {
+func (t *workerLimiter) take(s *session, want int) int {
 	if s.g.cfg.Load().WorkerRate == 0 {
 		return want
 	}
@@ -76,15 +76,15 @@ func (t *tempo) take(s *session, want int) int {
 		t.bucket.AllowN(now, n)
 		return n
 	}
-	if s.lanes() > 0 {
+	if s.readyLanes() > 0 {
 		t.Held()
 	}
-	t.sleep(s, now)
+	t.throttle(s, now)
 	return 0
 }
 
-// ready says whether there is anything to take. Where there is not, s sleeps.
-func (t *tempo) ready(s *session) bool {
+// hasTokens says whether there is anything to take. Where there is not, s sleeps.
+func (t *workerLimiter) hasTokens(s *session) bool {
 	if s.g.cfg.Load().WorkerRate == 0 {
 		return true
 	}
@@ -94,19 +94,19 @@ func (t *tempo) ready(s *session) bool {
 	if n, ok := t.tokens(s, now); n > 0 || !ok {
 		return true
 	}
-	t.sleep(s, now)
+	t.throttle(s, now)
 	return false
 }
 
 // exhausted says whether the worker's rate holds packets back at the moment.
-func (t *tempo) exhausted(s *session) bool {
+func (t *workerLimiter) exhausted(s *session) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n, ok := t.tokens(s, time.Now())
-	return ok && (n <= 0 || t.sleeper != nil)
+	return ok && (n <= 0 || t.throttled != nil)
 }
 
-func (t *tempo) give(s *session, n int) {
+func (t *workerLimiter) refund(s *session, n int) {
 	if n <= 0 || s.g.cfg.Load().WorkerRate == 0 {
 		return
 	}
@@ -118,41 +118,41 @@ func (t *tempo) give(s *session, n int) {
 	}
 }
 
-// sleep has s be poked once there is a token. The caller holds t.mu.
-func (t *tempo) sleep(s *session, now time.Time) {
-	if t.sleeper == s {
+// throttle has s be poked once there is a token. The caller holds t.mu.
+func (t *workerLimiter) throttle(s *session, now time.Time) {
+	if t.throttled == s {
 		return
 	}
-	t.sleeper = s
-	wait := min(t.bucket.next(now), tempoNap)
-	if t.alarm == nil {
-		t.alarm = time.AfterFunc(wait, t.ring)
+	t.throttled = s
+	wait := min(t.bucket.untilNextToken(now), maxWorkerRateWait)
+	if t.timer == nil {
+		t.timer = time.AfterFunc(wait, t.onTimer)
 		return
 	}
-	t.alarm.Reset(wait)
+	t.timer.Reset(wait)
 }
 
-func (t *tempo) ring() {
+func (t *workerLimiter) onTimer() {
 	t.mu.Lock()
-	s := t.sleeper
-	t.sleeper = nil
+	s := t.throttled
+	t.throttled = nil
 	t.mu.Unlock()
 	if s != nil {
-		s.poke()
+		s.wake()
 	}
 }
 
-// note has the worker's rate follow n packets of a repository that were settled now as
+// adaptRate has the worker's rate follow n packets of a repository that were settled now as
 // done, and one more that failed if failed says so, since it began with them.
-func (s *session) note(since, now time.Duration, n int, failed bool) {
+func (s *session) adaptRate(since, now time.Duration, n int, failed bool) {
 	if s.g.cfg.Load().WorkerRate == 0 {
 		return
 	}
-	t := &s.member.tempo
+	t := &s.worker.limiter
 	t.mu.Lock()
 	change := t.Settled(since, now, n, failed)
 	t.mu.Unlock()
-	cuts, group := s.g.d.metrics.slowed, s.g.cfg.Load().Name
+	cuts, group := s.g.d.metrics.rateCuts, s.g.cfg.Load().Name
 	switch change {
 	case lease.Slow:
 		cuts.WithLabelValues(group, "slow").Inc()
@@ -167,30 +167,30 @@ func (s *session) rate() float64 {
 	if s.g.cfg.Load().WorkerRate == 0 {
 		return 0
 	}
-	t := &s.member.tempo
+	t := &s.worker.limiter
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.Rate() * s.g.d.part()
+	return t.Rate() * s.g.d.ledFraction()
 }
 
-// tempoCollector tells what the workers of each group may get together from this node,
+// workerRateCollector tells what the workers of each group may get together from this node,
 // where they have a rate.
-type tempoCollector struct {
+type workerRateCollector struct {
 	d    *Service
 	desc *prometheus.Desc
 }
 
 // Describe sends the one descriptor.
-func (c *tempoCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
+func (c *workerRateCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
 
 // Collect sends each group's sum.
-func (c *tempoCollector) Collect(ch chan<- prometheus.Metric) {
-	for _, g := range c.d.all() {
+func (c *workerRateCollector) Collect(ch chan<- prometheus.Metric) {
+	for _, g := range c.d.allGroups() {
 		if g.cfg.Load().WorkerRate == 0 {
 			continue
 		}
 		for _, cause := range []string{"slow", "failures"} {
-			c.d.metrics.slowed.WithLabelValues(g.cfg.Load().Name, cause) // an alert on growth needs the 0 before
+			c.d.metrics.rateCuts.WithLabelValues(g.cfg.Load().Name, cause) // an alert on growth needs the 0 before
 		}
 		sum := 0.0
 		g.mu.Lock()

@@ -11,9 +11,9 @@ import (
 
 // slowed is a desk with a group whose workers get between least and most packets a second
 // each, and n packets in each of some repositories.
-func slowed(t *testing.T, least, most uint64, repos, n int) *desk {
+func slowed(t *testing.T, least, most uint64, repos, n int) *deliveryHarness {
 	t.Helper()
-	d := newDesk(t, nil)
+	d := newDeliveryHarness(t, nil)
 	d.group("g", func(c *repository.GroupConfig) { c.WorkerRateMin, c.WorkerRate = least, most })
 	for i := range repos {
 		d.send(fmt.Sprint("r", i), n)
@@ -27,7 +27,7 @@ func TestWorkerRateRises(t *testing.T) {
 		t.Run(fmt.Sprint(c.workers, "/", c.repos), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
 				d := slowed(t, 0, 100, c.repos, c.n)
-				var list []*worker
+				var list []*testWorker
 				for i := range c.workers {
 					list = append(list, d.open(SessionConfig{Worker: fmt.Sprint("w", i), Credit: 100}))
 				}
@@ -52,7 +52,7 @@ func TestWorkerRateRises(t *testing.T) {
 }
 
 // workers are those that the node knows.
-func (d *desk) workers() []WorkerInfo {
+func (d *deliveryHarness) workers() []WorkerInfo {
 	list, _ := d.service.Workers(WorkerQuery{Limit: 100})
 	return list
 }
@@ -64,7 +64,7 @@ func TestWorkerRateFalls(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
 				d := slowed(t, 10, 100, 3000, 3)
 				good, bad := d.open(SessionConfig{Worker: "good", Credit: 100}), d.open(SessionConfig{Worker: "bad", Credit: 100})
-				work([]*worker{good, bad}, 12*time.Second)
+				work([]*testWorker{good, bad}, 12*time.Second)
 				var held []Delivery
 				for range 300 { // 100 ms each
 					got := bad.Take(1000, nil)
@@ -82,7 +82,7 @@ func TestWorkerRateFalls(t *testing.T) {
 						}
 						bad.settle(list...)
 					}
-					work([]*worker{good}, 100*time.Millisecond)
+					work([]*testWorker{good}, 100*time.Millisecond)
 				}
 				for _, x := range d.workers() {
 					if x.Name == "bad" && x.Rate > 30 || x.Name == "good" && x.Rate < 90 {
@@ -102,7 +102,7 @@ func TestWorkerRateCedes(t *testing.T) {
 	for _, ask := range []bool{true, false} {
 		t.Run(fmt.Sprint(ask), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
-				d := newDesk(t, nil)
+				d := newDeliveryHarness(t, nil)
 				d.group("g", func(c *repository.GroupConfig) { // two packets at once, or one
 					c.WorkerRate, c.Strategy = 10, repository.RoundRobin
 					if ask {
@@ -139,7 +139,7 @@ func TestWorkerRateWithinLimit(t *testing.T) {
 				d.group("g", func(g *repository.GroupConfig) {
 					g.RateLimit, g.WorkerRateMin, g.WorkerRate = uint64(c.limit), uint64(c.rate), uint64(c.rate)
 				})
-				var list []*worker
+				var list []*testWorker
 				for i := range c.workers {
 					list = append(list, d.open(SessionConfig{Worker: fmt.Sprint("w", i), Credit: 100}))
 				}
@@ -165,7 +165,7 @@ func TestWorkerRateEnds(t *testing.T) {
 		cfg, _ := d.groups.Group("g")
 		cfg.WorkerRateMin, cfg.WorkerRate, cfg.Version = 0, 0, cfg.Version+1
 		d.service.Update(cfg)
-		actorstest.Pass(tempoNap)
+		actorstest.Pass(maxWorkerRateWait)
 		if n := len(w.Take(100, nil)); n < 60 {
 			t.Fatalf("got %d packets without the limit, want all of one partition", n)
 		}

@@ -19,7 +19,7 @@ import (
 // letter then, with its reason, and what is behind it goes on.
 func TestExpiredPacketsAreDeadLetters(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.delivery.MaintainItems = 10 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.MaintainItems = 10 })
 		d.group("g", nil)
 		for i := range 35 {
 			d.publish(actorstest.Packet(wire.PacketFields{RepoID: fmt.Sprint("r", i%3), TimeToLive: 10 * time.Second}))
@@ -51,7 +51,7 @@ func TestExpiredPacketsAreDeadLetters(t *testing.T) {
 // A packet under a lease is exempt until that ends.
 func TestLeasedPacketsDoNotExpire(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		w := d.open(SessionConfig{Credit: 10, LeaseMs: 60_000})
 		d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", TimeToLive: 5 * time.Second}))
 		b := w.want(1, "[1]")
@@ -71,7 +71,7 @@ func TestLeasedPacketsDoNotExpire(t *testing.T) {
 // What is past its retention ends without anybody asking.
 func TestRetention(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.group("g", nil)
 		d.configure(func(c *repository.Config) { c.RetentionMs, c.DeadRetentionMs = 60_000, 120_000 })
 		d.send("r", 3)
@@ -91,10 +91,10 @@ func TestRetention(t *testing.T) {
 // session, and come back with the next.
 func TestWindowsOfIdleGroupsAreShut(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		w := d.open(SessionConfig{Credit: 10})
 		open := func() (n int) {
-			for _, k := range d.service.keepers {
+			for _, k := range d.service.leaders {
 				k.mu.Lock()
 				n += len(k.windows)
 				k.mu.Unlock()
@@ -124,7 +124,7 @@ func TestWindowsOfIdleGroupsAreShut(t *testing.T) {
 func TestDamagedPacketIsDead(t *testing.T) {
 	for _, damage := range []error{applied.ErrDamaged, applied.ErrGone, storage.ErrCorrupt} {
 		actorstest.Bubble(t, func(t *testing.T) {
-			d := newDesk(t, nil)
+			d := newDeliveryHarness(t, nil)
 			d.send("r", 3)
 			p := d.tap("r")
 			reads := 0
@@ -156,7 +156,7 @@ func TestDamagedPacketIsDead(t *testing.T) {
 // A fault of reading that may pass is tried again.
 func TestUnreadablePacketIsTriedAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.send("r", 2)
 		p := d.tap("r")
 		reads := 0

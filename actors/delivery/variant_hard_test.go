@@ -16,7 +16,7 @@ var all = repository.Variant{Name: "canary", Share: repository.Whole, Epoch: 1, 
 // More of its repositories wait than a node keeps in memory, and there is nobody else.
 func TestVariantGetsWhatWaitsBeyondTheWindow(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.delivery.WindowLanes = 8 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 8 })
 		d.vary(all)
 		canary := d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 1})
 		const repos = 200
@@ -40,22 +40,22 @@ func TestVariantGetsWhatWaitsBeyondTheWindow(t *testing.T) {
 // the variant's workers would look for.
 func TestVariantForgetsAShutWindow(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.vary(all)
 		canary := d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 10})
 		d.send("a", 1)
 		canary.allDone(canary.want(1, "[1]"))
 		actorstest.Pass(time.Second)
-		k := d.service.keeper("a")
+		k := d.service.leaderOf("a")
 		k.mu.Lock()
 		w := k.windows[canary.s.g.id]
 		k.mu.Unlock()
 		d.proposer.Resign(d.partition("a").Group())
 		actorstest.Pass(time.Second)
 		k.mu.Lock()
-		w.fill([]repository.LaneEvent{{Repo: "a"}}, nil)
+		w.addPage([]repository.LaneEvent{{Repo: "a"}}, nil)
 		k.mu.Unlock()
-		if n := canary.s.g.variants.ready.Load(); n != 0 {
+		if n := canary.s.g.variants.readyLanes.Load(); n != 0 {
 			t.Fatalf("%d lanes count as ready, of no partition", n)
 		}
 		d.proposer.Lead(d.partition("a").Group())
@@ -68,7 +68,7 @@ func TestVariantForgetsAShutWindow(t *testing.T) {
 // Workers of a variant that gets nothing do not stand in the way.
 func TestVariantBesideAnother(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.vary(all)
 		canary := d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 10})
 		actorstest.Pass(time.Second)
@@ -86,7 +86,7 @@ func TestVariantBesideAnother(t *testing.T) {
 // One that hangs on an open connection is as good as none, until it speaks.
 func TestVariantThatHangs(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.vary(all)
 		stable := d.open(SessionConfig{Worker: "s", Credit: 100})
 		canary := d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 1, LeaseMs: 2000})
@@ -110,11 +110,11 @@ func TestVariantThatHangs(t *testing.T) {
 // What matched is the variant's, however many matched before.
 func TestVariantKnowsTheNewestMatches(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.vary(repository.Variant{Name: "canary", MatchName: "tag", MatchValue: "x", Epoch: 1, Run: 1})
 		stable, canary := d.open(SessionConfig{Worker: "s", Credit: 100}), d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 100})
-		for i := range maxMatched {
-			canary.s.g.variants.learn(fmt.Sprint("x", i))
+		for i := range maxMatchedRepos {
+			canary.s.g.variants.addMatched(fmt.Sprint("x", i))
 		}
 		d.publish(actorstest.Packet(wire.PacketFields{RepoID: "a", Content: []byte("x"), Metadata: map[string]string{"tag": "x"}}))
 		canary.want(1, "[1]")

@@ -15,16 +15,16 @@ import (
 
 // How long a variant's repositories wait for its last worker depends on how that worker went.
 func TestVariantWaitsForItsWorker(t *testing.T) {
-	for wait, leave := range map[time.Duration]func(*desk, *worker){
-		0:               func(_ *desk, w *worker) { w.Release() },
-		5 * time.Second: func(*desk, *worker) {},
-		20 * time.Second: func(d *desk, w *worker) {
+	for wait, leave := range map[time.Duration]func(*deliveryHarness, *testWorker){
+		0:               func(_ *deliveryHarness, w *testWorker) { w.Release() },
+		5 * time.Second: func(*deliveryHarness, *testWorker) {},
+		20 * time.Second: func(d *deliveryHarness, w *testWorker) {
 			w.Release() // its good-bye does not shorten the wait for the other one
 			d.send("held", 1)
 			actorstest.Equal(d.t, "pulled", len(d.pull(PullConfig{Group: "g", Variant: "canary", LeaseMs: 20_000})), 1)
 		},
 	} {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			d.vary(all)
 			stable, w := d.open(SessionConfig{}), d.open(SessionConfig{Variant: "canary"})
 			leave(d, w)
@@ -36,7 +36,7 @@ func TestVariantWaitsForItsWorker(t *testing.T) {
 			v := w.s.g.variants
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			actorstest.Equal(t, "variants that are remembered", len(v.here), 0)
+			actorstest.Equal(t, "variants that are remembered", len(v.presence), 0)
 		})
 	}
 }
@@ -49,7 +49,7 @@ func TestLanesFollowTheVariant(t *testing.T) {
 		"renamed": func(v *repository.Variant) { v.Name, v.Epoch = "blue", 2 },
 		"match":   func(v *repository.Variant) { v.MatchValue, v.Epoch = "y", 2 },
 	} {
-		atDesk(t, nil, func(t *testing.T, d *desk) {
+		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			v := repository.Variant{Name: "canary", MatchName: "tag", MatchValue: "x", Epoch: 1, Run: 1}
 			d.vary(v)
 			stable, canary := d.open(SessionConfig{}), d.open(SessionConfig{Variant: "canary", Credit: 1})
@@ -71,7 +71,7 @@ func TestLanesFollowTheVariant(t *testing.T) {
 // Only failures of its own workers stop a variant. The cluster is told until it has heard, and a new run starts afresh.
 func TestVariantStopIsRepeated(t *testing.T) {
 	var calls atomic.Int32
-	atDesk(t, func(s *deskSettings) {
+	withDelivery(t, func(s *harnessSettings) {
 		s.delivery.StopVariant = func(_ context.Context, group string, run uint64, why string) error {
 			actorstest.Equal(t, "stop", []any{group, run, why}, []any{"g", uint64(7), "2 of 3 settlements failed"})
 			if calls.Add(1) < 3 {
@@ -79,11 +79,11 @@ func TestVariantStopIsRepeated(t *testing.T) {
 			}
 			return nil
 		}
-	}, func(t *testing.T, d *desk) {
+	}, func(t *testing.T, d *deliveryHarness) {
 		v := all
 		v.Run, v.MaxFailures = 7, 100
 		d.vary(v)
-		run := func(w *worker, outcomes ...Outcome) {
+		run := func(w *testWorker, outcomes ...Outcome) {
 			for _, o := range outcomes {
 				x := done(&w.take(1)[0])
 				x.Outcome = o
@@ -117,7 +117,7 @@ func TestVariantStopIsRepeated(t *testing.T) {
 }
 
 func TestAsideLanesTakeTurns(t *testing.T) {
-	var a asideLanes
+	var a variantLaneQueue
 	for i := range 30 {
 		a.push(fmt.Sprint(i), repository.Rank(i/10), 30)
 	}
@@ -132,7 +132,7 @@ func TestAsideLanesTakeTurns(t *testing.T) {
 
 // A stable worker gets no lane that matched: neither its own next batch, nor one whose match the leader has forgotten.
 func TestMatchedLaneLeavesStableWorkers(t *testing.T) {
-	atDesk(t, nil, func(t *testing.T, d *desk) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.vary(repository.Variant{Name: "canary", MatchName: "tag", MatchValue: "x", Epoch: 1, Run: 1})
 		d.send("r", 2)
 		stable, canary := d.open(SessionConfig{Credit: 1}), d.open(SessionConfig{Variant: "canary", Ask: true})
@@ -144,7 +144,7 @@ func TestMatchedLaneLeavesStableWorkers(t *testing.T) {
 		v.mu.Lock()
 		clear(v.matched)
 		v.mu.Unlock()
-		canary.s.g.d.keeper("r").events([]repository.LaneEvent{{Group: 1, Repo: "r", Rank: repository.RankNormal}})
+		canary.s.g.d.leaderOf("r").addLanes([]repository.LaneEvent{{Group: 1, Repo: "r", Rank: repository.RankNormal}})
 		stable.nothing()
 		canary.Ask(9)
 		actorstest.Equal(t, "the variant gets", seqs(canary.atOnce()), "[2 3]")

@@ -15,7 +15,7 @@ import (
 )
 
 // vary gives group "g" a variant.
-func (d *desk) vary(v repository.Variant) {
+func (d *deliveryHarness) vary(v repository.Variant) {
 	d.t.Helper()
 	c := repository.DefaultGroupConfig("g")
 	c.Variant = v
@@ -33,7 +33,7 @@ func reposOf(list []Delivery) (out []string) {
 
 // drainAll takes and settles what a worker is given, until there is no more. Only in a
 // bubble.
-func (w *worker) drainAll() (all []Delivery) {
+func (w *testWorker) drainAll() (all []Delivery) {
 	w.d.t.Helper()
 	for {
 		actorstest.Pass(10 * time.Millisecond)
@@ -54,7 +54,7 @@ func half(v *repository.Variant) {
 // has something, and one of each is enough for all to be done.
 func TestVariantGetsItsShare(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		var v repository.Variant
 		half(&v)
 		d.vary(v)
@@ -81,7 +81,7 @@ func TestVariantGetsItsShare(t *testing.T) {
 // TestVariantWithoutWorkers: its repositories are not left alone.
 func TestVariantWithoutWorkers(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.vary(repository.Variant{Name: "canary", Share: repository.Whole, Epoch: 1, Run: 1})
 		stable := d.open(SessionConfig{Worker: "s", Credit: 100})
 		d.send("a", 1)
@@ -103,7 +103,7 @@ func TestVariantWithoutWorkers(t *testing.T) {
 // order, and for a worker that comes later too.
 func TestPacketTakesItsRepositoryToTheVariant(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.vary(repository.Variant{Name: "canary", MatchName: "x-debug-tag", MatchValue: "canary", Epoch: 1, Run: 1})
 		stable, canary := d.open(SessionConfig{Worker: "s", Credit: 100}), d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 100})
 		d.send("a", 1)
@@ -128,7 +128,7 @@ func TestPacketTakesItsRepositoryToTheVariant(t *testing.T) {
 // lane, and whatever became of the packet that asked for the variant.
 func TestNextLeaderKnowsWhatMatched(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.vary(repository.Variant{Name: "canary", MatchName: "tag", MatchValue: "x", Epoch: 1, Run: 1})
 		canary := d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 100})
 		d.send("a", 1) // nobody is there for it yet
@@ -164,12 +164,12 @@ func TestNextLeaderKnowsWhatMatched(t *testing.T) {
 // worked off, each repository's in order.
 func TestComingAndGoing(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, func(s *deskSettings) { s.delivery.WindowLanes = 8 })
+		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 8 })
 		const repos, rounds = 40, 30
 		v := repository.Variant{Name: "canary", MatchName: "tag", MatchValue: "x", Epoch: 1}
 		last := map[string]repository.Seq{}
 		all := 0
-		work := func(w *worker) {
+		work := func(w *testWorker) {
 			list := w.Take(1000, nil)
 			for i := range list {
 				x := &list[i]
@@ -182,7 +182,7 @@ func TestComingAndGoing(t *testing.T) {
 			all += len(list)
 		}
 		stable := d.open(SessionConfig{Worker: "s", Credit: 7})
-		var canary *worker
+		var canary *testWorker
 		for round := range rounds {
 			v.Share, v.Run = uint64(round*1237%repository.Whole), v.Run+1
 			if round%3 == 0 {
@@ -231,7 +231,7 @@ func TestComingAndGoing(t *testing.T) {
 func TestFailingVariantIsStopped(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		stopped := make(chan string, 10)
-		d := newDesk(t, func(s *deskSettings) {
+		d := newDeliveryHarness(t, func(s *harnessSettings) {
 			s.delivery.StopVariant = func(_ context.Context, group string, run uint64, why string) error {
 				stopped <- fmt.Sprint(group, " ", run, ": ", why)
 				return nil
@@ -272,7 +272,7 @@ func TestFailingVariantIsStopped(t *testing.T) {
 // used up its attempts, and stable workers do all packets.
 func TestFailingVariantCostsNoPackets(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDesk(t, nil)
+		d := newDeliveryHarness(t, nil)
 		d.vary(repository.Variant{Name: "canary", Share: repository.Whole, MaxFailures: 2000, Epoch: 1, Run: 7})
 		stable, canary := d.open(SessionConfig{Worker: "s", Credit: 1000}), d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 1000})
 		const repos, each = 3, 8
@@ -300,23 +300,23 @@ func TestFailingVariantCostsNoPackets(t *testing.T) {
 }
 
 func TestTrialCountsTheLastSettlements(t *testing.T) {
-	var x trial
-	if x.note(1, 20, settledFailed, 2000) || x.note(1, 80, settledDone, 2000) {
+	var x variantTrial
+	if x.record(1, 20, settledFailed, 2000) || x.record(1, 80, settledDone, 2000) {
 		t.Error("20 of 100 are not more than 20 %")
 	}
-	if x.note(1, 60, settledDone, 2000) || x.failures != 0 {
+	if x.record(1, 60, settledDone, 2000) || x.failures != 0 {
 		t.Errorf("%d failures left of those that are long past", x.failures)
 	}
-	if x.note(1, 20, settledFailed, 2000) || !x.note(1, 1, settledFailed, 2000) || x.note(1, 50, settledFailed, 2000) || !x.failed(1) {
+	if x.record(1, 20, settledFailed, 2000) || !x.record(1, 1, settledFailed, 2000) || x.record(1, 50, settledFailed, 2000) || !x.failed(1) {
 		t.Errorf("the 21st failure stops it, once: %+v", x)
 	}
-	if x.note(2, 20, settledFailed, 2000) || x.failed(2) {
+	if x.record(2, 20, settledFailed, 2000) || x.failed(2) {
 		t.Error("another run begins with nothing")
 	}
-	if !x.note(2, 1, settledFailed, 2000) {
+	if !x.record(2, 1, settledFailed, 2000) {
 		t.Error("after 21 failures 20 % of 100 can't be kept any more")
 	}
-	if x.note(3, 99, settledDead, 0) || x.note(4, 99, settledLast, repository.Whole) {
+	if x.record(3, 99, settledDead, 0) || x.record(4, 99, settledLastAttempt, repository.Whole) {
 		t.Error("stopped without a limit")
 	}
 }
@@ -325,19 +325,19 @@ func TestTrialCountsTheLastSettlements(t *testing.T) {
 // once it has packets made dead letters; one bad packet among good ones does not stop it.
 func TestTrialSparesPackets(t *testing.T) {
 	for name, x := range map[string]struct {
-		outcomes []outcome
+		outcomes []trialOutcome
 		stops    bool
 	}{
-		"the first packet's last attempt":     {[]outcome{settledFailed, settledFailed, settledFailed, settledLast}, true},
-		"one bad packet among good ones":      {[]outcome{settledDone, settledFailed, settledDone, settledFailed, settledDone, settledFailed, settledDone, settledLast}, false},
-		"a dead letter may be right":          {[]outcome{settledDead, settledDead, settledDead, settledDead}, false},
-		"everything is a dead letter":         {[]outcome{settledDead, settledDead, settledDead, settledDead, settledDead}, true},
-		"some dead letters, most things done": {[]outcome{settledDone, settledDone, settledDone, settledDone, settledDead, settledDead}, false},
+		"the first packet's last attempt":     {[]trialOutcome{settledFailed, settledFailed, settledFailed, settledLastAttempt}, true},
+		"one bad packet among good ones":      {[]trialOutcome{settledDone, settledFailed, settledDone, settledFailed, settledDone, settledFailed, settledDone, settledLastAttempt}, false},
+		"a dead letter may be right":          {[]trialOutcome{settledDead, settledDead, settledDead, settledDead}, false},
+		"everything is a dead letter":         {[]trialOutcome{settledDead, settledDead, settledDead, settledDead, settledDead}, true},
+		"some dead letters, most things done": {[]trialOutcome{settledDone, settledDone, settledDone, settledDone, settledDead, settledDead}, false},
 	} {
-		var tried trial
+		var tried variantTrial
 		stopped := false
 		for _, o := range x.outcomes {
-			stopped = tried.note(1, 1, o, 2000)
+			stopped = tried.record(1, 1, o, 2000)
 		}
 		if stopped != x.stops {
 			t.Errorf("%s: stopped %v", name, stopped)
@@ -346,7 +346,7 @@ func TestTrialSparesPackets(t *testing.T) {
 }
 
 func TestAsideLanesAreBounded(t *testing.T) {
-	var a asideLanes
+	var a variantLaneQueue
 	for i, repo := range []string{"low", "normal", "high", "high", "more"} {
 		rank := repository.Rank(max(2-i, 0))
 		there, added := a.push(repo, rank, 3)

@@ -17,22 +17,22 @@ import (
 // failures are measured.
 const trialSettlements = 100
 
-// fewestDead is from how many settlements on a variant is stopped early that has packets made dead letters: a single one may
+// minSettlementsForDead is from how many settlements on a variant is stopped early that has packets made dead letters: a single one may
 // be right.
-const fewestDead = 5
+const minSettlementsForDead = 5
 
-// outcome is how a settlement of a variant's worker ended.
-type outcome uint8
+// trialOutcome is how a settlement of a variant's worker ended.
+type trialOutcome uint8
 
 const (
-	settledDone   outcome = iota
-	settledFailed         // the packet is tried again
-	settledLast           // it is tried again for the last time
-	settledDead           // it is a dead letter
+	settledDone        trialOutcome = iota
+	settledFailed                   // the packet is tried again
+	settledLastAttempt              // it is tried again for the last time
+	settledDead                     // it is a dead letter
 )
 
-// trial remembers how the last settlements of a variant's workers ended.
-type trial struct {
+// variantTrial remembers how the last settlements of a variant's workers ended.
+type variantTrial struct {
 	run      uint64 // of the variant
 	ended    bool   // it failed
 	outcomes [trialSettlements]bool
@@ -41,14 +41,14 @@ type trial struct {
 }
 
 // failed says whether the variant did in that run.
-func (t *trial) failed(run uint64) bool { return t.ended && t.run == run }
+func (t *variantTrial) failed(run uint64) bool { return t.ended && t.run == run }
 
-// note adds n settlements, and says, once for each run, whether the variant is to be stopped. That is as soon as more have
+// record adds n settlements, and says, once for each run, whether the variant is to be stopped. That is as soon as more have
 // failed than most allows of trialSettlements, in hundredths of a percent, however few there were. Where a packet would be
 // lost to the variant, it is earlier: once more than half of what it did has failed.
-func (t *trial) note(run uint64, n int, o outcome, most uint64) bool {
+func (t *variantTrial) record(run uint64, n int, o trialOutcome, most uint64) bool {
 	if t.run != run {
-		*t = trial{run: run}
+		*t = variantTrial{run: run}
 	}
 	failed := o != settledDone
 	for range n {
@@ -64,25 +64,25 @@ func (t *trial) note(run uint64, n int, o outcome, most uint64) bool {
 	if t.ended || n == 0 || most == 0 || most >= repository.Whole {
 		return false
 	}
-	t.ended = uint64(t.failures)*repository.Whole > most*trialSettlements || t.loses(o, most)
+	t.ended = uint64(t.failures)*repository.Whole > most*trialSettlements || t.losesPackets(o, most)
 	return t.ended
 }
 
-// loses says whether the variant costs packets that stable workers might have done.
-func (t *trial) loses(o outcome, most uint64) bool {
-	if o != settledLast && (o != settledDead || t.seen < fewestDead) {
+// losesPackets says whether the variant costs packets that stable workers might have done.
+func (t *variantTrial) losesPackets(o trialOutcome, most uint64) bool {
+	if o != settledLastAttempt && (o != settledDead || t.seen < minSettlementsForDead) {
 		return false
 	}
-	return uint64(t.failures)*repository.Whole > max(most, repository.Whole/2)*uint64(t.judged())
+	return uint64(t.failures)*repository.Whole > max(most, repository.Whole/2)*uint64(t.sampleSize())
 }
 
-// judged is of how many settlements failures are.
-func (t *trial) judged() int { return min(t.seen, trialSettlements) }
+// sampleSize is of how many settlements failures are.
+func (t *variantTrial) sampleSize() int { return min(t.seen, trialSettlements) }
 
-// judge counts settlements of the session's worker, and how long it had the packets,
+// countForVariant counts settlements of the session's worker, and how long it had the packets,
 // and stops a variant that fails too often. attempt is that of the packet that failed.
 // No lock may be held.
-func (s *session) judge(settled int, kind repository.SettleKind, attempt uint32, t *metric.Tally) {
+func (s *session) countForVariant(settled int, kind repository.SettleKind, attempt uint32, t *metric.Tally) {
 	v := s.g.variants
 	group := s.g.cfg.Load()
 	cfg := &group.Variant
@@ -97,21 +97,21 @@ func (s *session) judge(settled int, kind repository.SettleKind, attempt uint32,
 	case kind == repository.SettleDead:
 		how = settledDead
 	case failed > 0 && uint64(attempt)+1 >= group.MaxAttempts:
-		how = settledLast
+		how = settledLastAttempt
 	}
 	done := max(settled-failed, 0)
-	if c := v.countsOf(s.varied()); c != nil {
+	if c := v.countersOf(s.inVariant()); c != nil {
 		c.done.Add(float64(done))
 		c.failed.Add(float64(failed))
 		c.processed.Add(t)
 	}
-	if !s.entitled() {
+	if !s.inActiveVariant() {
 		return
 	}
 	v.mu.Lock()
-	stop := v.trial.note(cfg.Run, done, settledDone, cfg.MaxFailures)
-	stop = v.trial.note(cfg.Run, failed, how, cfg.MaxFailures) || stop
-	failures, judged := v.trial.failures, v.trial.judged()
+	stop := v.trial.record(cfg.Run, done, settledDone, cfg.MaxFailures)
+	stop = v.trial.record(cfg.Run, failed, how, cfg.MaxFailures) || stop
+	failures, judged := v.trial.failures, v.trial.sampleSize()
 	v.mu.Unlock()
 	if stop {
 		v.stop(cfg, fmt.Sprintf("%d of %d settlements failed", failures, judged))
@@ -120,11 +120,11 @@ func (s *session) judge(settled int, kind repository.SettleKind, attempt uint32,
 
 // stop has the stable workers get everything again: here at once, elsewhere as soon as
 // the group's settings say so.
-func (v *variants) stop(cfg *repository.Variant, why string) {
+func (v *variantRouter) stop(cfg *repository.Variant, why string) {
 	d, group := v.g.d, v.g.cfg.Load().Name
 	d.log.Warn("variant stopped", slog.String("group", group), slog.String("variant", cfg.Name),
 		event.VariantStopped.Of(group, fmt.Sprintf("variant %q of group %q: %s; the stable workers get its repositories", cfg.Name, group, why)))
-	d.metrics.stops.WithLabelValues(group).Inc()
+	d.metrics.variantStops.WithLabelValues(group).Inc()
 	run := cfg.Run
 	d.spawn(func() {
 		v.refresh()
@@ -153,36 +153,36 @@ func (v *variants) stop(cfg *repository.Variant, why string) {
 	})
 }
 
-// variantCounts are the counters of a group's stable workers, or of its variant's.
-type variantCounts struct {
+// variantCounters are the counters of a group's stable workers, or of its variant's.
+type variantCounters struct {
 	done, failed prometheus.Counter
 	processed    *metric.Durations
 }
 
-// stableWorkers is what those without a variant are labelled.
-const stableWorkers = "stable"
+// stableLabel is what those without a variant are labelled.
+const stableLabel = "stable"
 
-// countsOf returns the counters of the group's workers; nil without a variant.
-func (v *variants) countsOf(varied bool) *variantCounts {
+// countersOf returns the counters of the group's workers; nil without a variant.
+func (v *variantRouter) countersOf(varied bool) *variantCounters {
 	cfg := v.g.cfg.Load()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if name := cfg.Variant.Name; v.counted != name {
-		v.counted, v.counts = name, [2]*variantCounts{}
+	if name := cfg.Variant.Name; v.countersName != name {
+		v.countersName, v.counters = name, [2]*variantCounters{}
 		if name != "" {
-			v.counts = [2]*variantCounts{v.g.d.metrics.variant(cfg.Name, stableWorkers), v.g.d.metrics.variant(cfg.Name, name)}
+			v.counters = [2]*variantCounters{v.g.d.metrics.variantCounters(cfg.Name, stableLabel), v.g.d.metrics.variantCounters(cfg.Name, name)}
 		}
 	}
 	if varied {
-		return v.counts[1]
+		return v.counters[1]
 	}
-	return v.counts[0]
+	return v.counters[0]
 }
 
-func (m *deliveryMetrics) variant(group, name string) *variantCounts {
-	m.stops.WithLabelValues(group) // an alert on growth needs the 0 before
-	return &variantCounts{
-		done: m.varied.WithLabelValues(group, name, "done"), failed: m.varied.WithLabelValues(group, name, "failed"),
-		processed: m.variedProcess.With(group, name),
+func (m *deliveryMetrics) variantCounters(group, name string) *variantCounters {
+	m.variantStops.WithLabelValues(group) // an alert on growth needs the 0 before
+	return &variantCounters{
+		done: m.variantSettlements.WithLabelValues(group, name, "done"), failed: m.variantSettlements.WithLabelValues(group, name, "failed"),
+		processed: m.variantProcess.With(group, name),
 	}
 }

@@ -26,15 +26,15 @@ type DeadLetterProgress struct {
 	Next string
 }
 
-// deadEntry is how many dead letters one command looks at.
-const deadEntry = 256
+// lettersPerCommand is how many dead letters one command looks at.
+const lettersPerCommand = 256
 
 // EndDead redrives or discards dead letters, by partition, repository and number.
 // It ends before a partition that this node does not lead; the first one it must.
 // After an error of the first partition it is not known what was done: the same
 // order again does the rest.
 func (h *Handler) EndDead(ctx context.Context, o DeadLetterCommand) (done DeadLetterProgress, err error) {
-	if err := checkDead(&o.DeadLetterQuery); err != nil {
+	if err := checkDeadLetterQuery(&o.DeadLetterQuery); err != nil {
 		return done, err
 	}
 	if o.Seq != 0 && o.Repo == "" {
@@ -44,19 +44,19 @@ func (h *Handler) EndDead(ctx context.Context, o DeadLetterCommand) (done DeadLe
 	if err != nil {
 		return done, err
 	}
-	from, last, after, err := h.span(&o.DeadLetterQuery)
+	from, last, after, err := h.partitionRange(&o.DeadLetterQuery)
 	if err != nil {
 		return done, err
 	}
 	for at := from; at <= last; {
 		if done.Looked >= int(o.Limit) {
-			done.Next = deadCursor(at, after)
+			done.Next = formatCursor(at, after)
 			return done, nil
 		}
-		page, err := h.endDeadIn(ctx, h.partitions[at], g, &o, after, min(int(o.Limit)-done.Looked, deadEntry))
+		page, err := h.runDeadLetterCommand(ctx, h.partitions[at], g, &o, after, min(int(o.Limit)-done.Looked, lettersPerCommand))
 		switch {
 		case err != nil && (at > from || done.Looked > 0):
-			done.Next = deadCursor(at, after) // whoever goes on there is told
+			done.Next = formatCursor(at, after) // whoever goes on there is told
 			return done, nil
 		case err != nil:
 			return done, err
@@ -73,13 +73,13 @@ func (h *Handler) EndDead(ctx context.Context, o DeadLetterCommand) (done DeadLe
 // LogTimeMs is log time now, in Unix milliseconds.
 func (h *Handler) LogTimeMs() int64 { return h.cfg.NowMs() }
 
-// deadCursor is where to go on: in a partition, behind a dead letter.
-func deadCursor(at int, after []byte) string {
+// formatCursor is where to go on: in a partition, behind a dead letter.
+func formatCursor(at int, after []byte) string {
 	return strconv.Itoa(at) + "." + hex.EncodeToString(after)
 }
 
-// endDeadIn is one command to one partition.
-func (h *Handler) endDeadIn(ctx context.Context, p Partition, g repository.GroupID, o *DeadLetterCommand, after []byte, limit int) (repository.DeadOutcome, error) {
+// runDeadLetterCommand is one command to one partition.
+func (h *Handler) runDeadLetterCommand(ctx context.Context, p Partition, g repository.GroupID, o *DeadLetterCommand, after []byte, limit int) (repository.DeadOutcome, error) {
 	f := o.filter()
 	f.Group, f.Seq, f.After, f.Tag = g, o.Seq, after, h.commandTag.Add(1)
 	type answer struct {
@@ -90,7 +90,7 @@ func (h *Handler) endDeadIn(ctx context.Context, p Partition, g repository.Group
 	p.Command(func(e *repository.EntryBuilder) { e.AddDead(o.Action, &f, uint32(limit)) }, func(res *repository.Results, err error) {
 		a := answer{err: err}
 		if err == nil {
-			a.out, a.err = deadOutcome(res, f.Tag)
+			a.out, a.err = findCommandOutcome(res, f.Tag)
 		}
 		done <- a
 	})
@@ -106,7 +106,7 @@ func (h *Handler) endDeadIn(ctx context.Context, p Partition, g repository.Group
 	}
 }
 
-func deadOutcome(res *repository.Results, tag uint64) (repository.DeadOutcome, error) {
+func findCommandOutcome(res *repository.Results, tag uint64) (repository.DeadOutcome, error) {
 	for i := range res.Dead {
 		if x := res.Dead[i]; x.Tag == tag {
 			if x.Code != repository.OK {

@@ -44,23 +44,23 @@ func (x *DeadLetter) textSize() int {
 	return n
 }
 
-// deadRoom is what a page of dead letters may still have, in bytes.
-type deadRoom struct {
-	read   int // of packets that are read for their ids alone
-	answer int // of the answer
-	any    bool
+// pageBudget is what a page of dead letters may still have, in bytes.
+type pageBudget struct {
+	readBytes  int // of packets that are read for their ids alone
+	replyBytes int // of the answer
+	nonEmpty   bool
 }
 
-// takes says whether the answer has room for a dead letter; the first one it has in any case.
-func (r *deadRoom) takes(x *DeadLetter, packets bool) bool {
+// admit says whether the answer has room for a dead letter; the first one it has in any case.
+func (r *pageBudget) admit(x *DeadLetter, packets bool) bool {
 	n := x.textSize()
 	if packets {
 		n += int(x.Ref.Length)
 	}
-	if r.any && n > r.answer {
+	if r.nonEmpty && n > r.replyBytes {
 		return false
 	}
-	r.any, r.answer = true, r.answer-n
+	r.nonEmpty, r.replyBytes = true, r.replyBytes-n
 	return true
 }
 
@@ -69,21 +69,21 @@ func (r *deadRoom) takes(x *DeadLetter, packets bool) bool {
 // this node does not lead; the first one it must. It also ends before it has more than
 // Config.ReplyBytes, unless its first letter alone does. It blocks for a quorum round.
 func (h *Handler) DeadLetters(ctx context.Context, q DeadLetterQuery) (dead []DeadLetter, next string, err error) {
-	if err := checkDead(&q); err != nil {
+	if err := checkDeadLetterQuery(&q); err != nil {
 		return nil, "", err
 	}
 	g, err := h.delivery.GroupID(q.Group)
 	if err != nil {
 		return nil, "", err
 	}
-	from, last, after, err := h.span(&q)
+	from, last, after, err := h.partitionRange(&q)
 	if err != nil {
 		return nil, "", err
 	}
-	room := deadRoom{read: deadBytes, answer: h.cfg.ReplyBytes}
+	room := pageBudget{readBytes: maxBytesReadForIDs, replyBytes: h.cfg.ReplyBytes}
 	filter := q.filter()
 	for at := from; at <= last; at, after = at+1, nil {
-		page, cursor, err := h.deadIn(ctx, h.partitions[at], g, &q, &filter, after, int(q.Limit)-len(dead), &room)
+		page, cursor, err := h.readDeadLetters(ctx, h.partitions[at], g, &q, &filter, after, int(q.Limit)-len(dead), &room)
 		if at > from && errors.Is(err, refuse.NotLeader) {
 			return dead, strconv.Itoa(at) + ".", nil // what is led elsewhere is the next page
 		}
@@ -107,14 +107,14 @@ func (q *DeadLetterQuery) filter() repository.DeadFilter {
 	}
 }
 
-func checkDead(q *DeadLetterQuery) error {
+func checkDeadLetterQuery(q *DeadLetterQuery) error {
 	switch {
-	case q.Limit > maxRead:
+	case q.Limit > maxPageSize:
 		return refuse.Invalid("limit", "must be at most 1,000")
 	case q.UntilMs != 0 && q.SinceMs > q.UntilMs:
 		return refuse.Invalid("since", "is after until")
 	case q.Limit == 0:
-		q.Limit = defaultRead
+		q.Limit = defaultPageSize
 	}
 	if q.Repo != "" {
 		if err := refuse.CheckRepository(q.Repo); err != nil {
@@ -130,8 +130,8 @@ func checkDead(q *DeadLetterQuery) error {
 	return nil
 }
 
-// span is the partitions that a query goes over, and where in the first it starts.
-func (h *Handler) span(q *DeadLetterQuery) (from, last int, after []byte, err error) {
+// partitionRange is the partitions that a query goes over, and where in the first it starts.
+func (h *Handler) partitionRange(q *DeadLetterQuery) (from, last int, after []byte, err error) {
 	last = len(h.partitions) - 1
 	if q.Repo != "" {
 		from = h.partitionIndex(q.Repo)
@@ -149,10 +149,10 @@ func (h *Handler) span(q *DeadLetterQuery) (from, last int, after []byte, err er
 	return at, last, after, nil
 }
 
-// deadIn reads one partition's part of a page. It stops early when the reading of
+// readDeadLetters reads one partition's part of a page. It stops early when the reading of
 // packets, for their ids, would take too many bytes.
-func (h *Handler) deadIn(ctx context.Context, p Partition, g repository.GroupID, q *DeadLetterQuery, filter *repository.DeadFilter, after []byte, limit int, room *deadRoom) (dead []DeadLetter, next []byte, err error) {
-	if err := barrier(ctx, p); err != nil {
+func (h *Handler) readDeadLetters(ctx context.Context, p Partition, g repository.GroupID, q *DeadLetterQuery, filter *repository.DeadFilter, after []byte, limit int, room *pageBudget) (dead []DeadLetter, next []byte, err error) {
+	if err := awaitBarrier(ctx, p); err != nil {
 		return nil, nil, err
 	}
 	for next = after; ; {
@@ -170,14 +170,14 @@ func (h *Handler) deadIn(ctx context.Context, p Partition, g repository.GroupID,
 				continue
 			}
 			x := DeadLetter{DeadLetter: list[i]}
-			if !room.takes(&x, q.Packets) {
+			if !room.admit(&x, q.Packets) {
 				if i > 0 {
 					before = list[i-1].Cursor()
 				}
 				return dead, append([]byte{}, before...), nil // not nil: there is more
 			}
-			if room.read -= int(x.Ref.Length); room.read > 0 || q.Packets {
-				x.PacketID, x.Packet = h.deadPacket(p, &list[i])
+			if room.readBytes -= int(x.Ref.Length); room.readBytes > 0 || q.Packets {
+				x.PacketID, x.Packet = h.readDeadPacket(p, &list[i])
 			}
 			if !q.Packets {
 				x.Packet = nil
@@ -193,9 +193,9 @@ func (h *Handler) deadIn(ctx context.Context, p Partition, g repository.GroupID,
 	}
 }
 
-// deadPacket reads a dead letter's packet, and its id if it has one. When the packet can't be read, the log says so.
-func (h *Handler) deadPacket(p Partition, x *repository.DeadLetter) (id string, content []byte) {
-	b, err := payload(p, x.Ref)
+// readDeadPacket reads a dead letter's packet, and its id if it has one. When the packet can't be read, the log says so.
+func (h *Handler) readDeadPacket(p Partition, x *repository.DeadLetter) (id string, content []byte) {
+	b, err := readPayload(p, x.Ref)
 	if err != nil {
 		h.log.Error("read dead letter", "partition", p.ID(), "repository", x.Repo, "sequence", uint64(x.Seq), "error", err)
 		return "", nil

@@ -90,7 +90,7 @@ type Handler struct {
 	log        *slog.Logger
 
 	decompressor *resultcodec.Decompressor
-	results      *hotResults
+	results      *resultCache
 	commandTag   atomic.Uint64 // tells apart the dead letter commands that share an entry
 }
 
@@ -115,7 +115,7 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 	if h.decompressor, err = resultcodec.NewDecompressor(); err != nil {
 		return nil, err
 	}
-	if h.results, err = newHotResults(cfg.ResultCacheBytes, reg); err != nil {
+	if h.results, err = newResultCache(cfg.ResultCacheBytes, reg); err != nil {
 		return nil, err
 	}
 	return h, nil

@@ -36,10 +36,10 @@ func TestSettingsRefuseZero(t *testing.T) {
 
 func TestDamagedResultIsRefused(t *testing.T) {
 	h := actorstest.Must(newHandler(DefaultConfig(), prometheus.NewRegistry()))
-	actorstest.Equal(t, "a damaged result", actorstest.CodeOf(actorstest.ErrOf(h.unpacked(&repository.Result{Packed: true, Data: []byte("result")}))), refuse.CodeInternal)
+	actorstest.Equal(t, "a damaged result", actorstest.CodeOf(actorstest.ErrOf(h.decodeResult(&repository.Result{Packed: true, Data: []byte("result")}))), refuse.CodeInternal)
 }
 
 func TestUndecidedDeadLetterCommandsAreRefused(t *testing.T) {
 	res := &repository.Results{Dead: []repository.DeadOutcome{{Tag: 1, Code: repository.UnknownGroup}}}
-	actorstest.Equal(t, "errors", []error{actorstest.ErrOf(deadOutcome(res, 1)), actorstest.ErrOf(deadOutcome(res, 2))}, []error{refuse.Loading, refuse.NotLeader})
+	actorstest.Equal(t, "errors", []error{actorstest.ErrOf(findCommandOutcome(res, 1)), actorstest.ErrOf(findCommandOutcome(res, 2))}, []error{refuse.Loading, refuse.NotLeader})
 }

@@ -36,14 +36,14 @@ func ParseSequence(text string) repository.Seq {
 	return repository.Seq(n)
 }
 
-// resolve returns the number of a packet that is named by an id or by a number. Senders that count their packets
+// resolveName returns the number of a packet that is named by an id or by a number. Senders that count their packets
 // themselves give them numbers as ids: then a number that is no known id must not stand for another packet.
-func (h *Handler) resolve(ctx context.Context, p Partition, repo, name string) (seq repository.Seq, err error) {
-	find := func(m *repository.Machine) error { seq, err = findPacket(m, repo, name, h.cfg.NowMs()); return err }
+func (h *Handler) resolveName(ctx context.Context, p Partition, repo, name string) (seq repository.Seq, err error) {
+	find := func(m *repository.Machine) error { seq, err = sequenceOfID(m, repo, name, h.cfg.NowMs()); return err }
 	if err := p.View(find); err == nil {
 		return seq, nil // what applied state knows is so
 	}
-	if err := barrier(ctx, p); err != nil {
+	if err := awaitBarrier(ctx, p); err != nil {
 		return 0, err
 	}
 	number := ParseSequence(name)
@@ -54,7 +54,7 @@ func (h *Handler) resolve(ctx context.Context, p Partition, repo, name string) (
 			return err
 		}
 		seq = number
-		ref, err = payloadOf(m, repo, number)
+		ref, err = payloadRef(m, repo, number)
 		return err
 	})
 	if err != nil || seq != number {
@@ -68,8 +68,8 @@ func (h *Handler) resolve(ctx context.Context, p Partition, repo, name string) (
 	return number, err
 }
 
-// payloadOf is where a packet's bytes lie that is retained, or a dead letter; the zero Ref if it is neither.
-func payloadOf(m *repository.Machine, repo string, seq repository.Seq) (ref repository.Ref, err error) {
+// payloadRef is where a packet's bytes lie that is retained, or a dead letter; the zero Ref if it is neither.
+func payloadRef(m *repository.Machine, repo string, seq repository.Seq) (ref repository.Ref, err error) {
 	items, err := m.Packets(nocopy.Bytes(repo), seq, 1, nil)
 	if err != nil || len(items) > 0 && items[0].Seq == seq {
 		if err == nil {
@@ -89,7 +89,7 @@ func payloadOf(m *repository.Machine, repo string, seq repository.Seq) (ref repo
 // remembered.
 func (h *Handler) idOf(p Partition, repo string, seq repository.Seq, ref repository.Ref) (id string, err error) {
 	if ref != (repository.Ref{}) {
-		b, err := payload(p, ref)
+		b, err := readPayload(p, ref)
 		var packet wire.Packet
 		if err != nil || b != nil && packet.Parse(b) == nil {
 			return string(packet.ID), err

@@ -12,10 +12,10 @@ import (
 
 // The bounds of reads.
 const (
-	defaultRead = 100
-	maxRead     = 1000
-	// deadBytes bounds what a page of dead letters reads for the packets' ids.
-	deadBytes = 64 << 20
+	defaultPageSize = 100
+	maxPageSize     = 1000
+	// maxBytesReadForIDs bounds what a page of dead letters reads for the packets' ids.
+	maxBytesReadForIDs = 64 << 20
 )
 
 // StoredPacket is a retained packet.
@@ -43,39 +43,39 @@ type PacketInfo struct {
 	Groups []PacketState
 }
 
-// barrier returns once what was committed before the call is applied here.
-func barrier(ctx context.Context, p Partition) error {
+// awaitBarrier returns once what was committed before the call is applied here.
+func awaitBarrier(ctx context.Context, p Partition) error {
 	done := make(chan error, 1)
 	p.Barrier(func(err error) { done <- err })
 	select {
 	case err := <-done:
-		return asRefusalOf(err)
+		return barrierError(err)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func asRefusalOf(err error) error {
+func barrierError(err error) error {
 	if err == nil {
 		return nil
 	}
 	return refuse.OrUnavailable(err)
 }
 
-// read runs f on the state of the repository's partition, behind a barrier.
-func (h *Handler) read(ctx context.Context, repo string, f func(m *repository.Machine) error) (Partition, error) {
+// viewAfterBarrier runs f on the state of the repository's partition, behind a barrier.
+func (h *Handler) viewAfterBarrier(ctx context.Context, repo string, f func(m *repository.Machine) error) (Partition, error) {
 	if err := refuse.CheckRepository(repo); err != nil {
 		return nil, err
 	}
 	p := h.partitionOf(repo)
-	if err := barrier(ctx, p); err != nil {
+	if err := awaitBarrier(ctx, p); err != nil {
 		return nil, err
 	}
 	return p, refuse.OrInternal(p.View(f))
 }
 
-// payload reads what ref refers to; nil when it is not kept any more.
-func payload(p Partition, ref repository.Ref) ([]byte, error) {
+// readPayload reads what ref refers to; nil when it is not kept any more.
+func readPayload(p Partition, ref repository.Ref) ([]byte, error) {
 	b, err := p.Payload(ref, nil)
 	switch {
 	case errors.Is(err, applied.ErrGone):
@@ -98,7 +98,7 @@ func (h *Handler) Lookup(ctx context.Context, repo string, name PacketName) (*Pa
 	}
 	if name.Seq == 0 && name.OrNumber {
 		var err error
-		if name.Seq, err = h.resolve(ctx, h.partitionOf(repo), repo, name.ID); err != nil {
+		if name.Seq, err = h.resolveName(ctx, h.partitionOf(repo), repo, name.ID); err != nil {
 			return nil, err
 		}
 	}
@@ -106,9 +106,9 @@ func (h *Handler) Lookup(ctx context.Context, repo string, name PacketName) (*Pa
 	var ref repository.Ref
 	var accepted int64
 	kept := false
-	p, err := h.read(ctx, repo, func(m *repository.Machine) error {
+	p, err := h.viewAfterBarrier(ctx, repo, func(m *repository.Machine) error {
 		if info.Seq == 0 {
-			found, err := findPacket(m, repo, name.ID, h.cfg.NowMs())
+			found, err := sequenceOfID(m, repo, name.ID, h.cfg.NowMs())
 			if err != nil {
 				return err
 			}
@@ -128,7 +128,7 @@ func (h *Handler) Lookup(ctx context.Context, repo string, name PacketName) (*Pa
 		if len(items) > 0 && items[0].Seq == info.Seq {
 			ref, accepted, kept = items[0].Ref, items[0].AcceptedMs, true
 		}
-		info.Groups, err = h.states(m, repo, info.Seq, func(r repository.Ref, acceptedMs int64) {
+		info.Groups, err = h.groupStates(m, repo, info.Seq, func(r repository.Ref, acceptedMs int64) {
 			if !kept {
 				ref, accepted, kept = r, acceptedMs, true
 			}
@@ -138,7 +138,7 @@ func (h *Handler) Lookup(ctx context.Context, repo string, name PacketName) (*Pa
 	if err != nil || !kept {
 		return info, err
 	}
-	b, err := payload(p, ref)
+	b, err := readPayload(p, ref)
 	if err != nil || b == nil {
 		return info, err
 	}
@@ -146,9 +146,9 @@ func (h *Handler) Lookup(ctx context.Context, repo string, name PacketName) (*Pa
 	return info, nil
 }
 
-// states lists what each group made of a packet, and follows it through redrives. It calls found for each dead letter
+// groupStates lists what each group made of a packet, and follows it through redrives. It calls found for each dead letter
 // or redriven packet that keeps the content.
-func (h *Handler) states(m *repository.Machine, repo string, seq repository.Seq, found func(ref repository.Ref, acceptedMs int64)) ([]PacketState, error) {
+func (h *Handler) groupStates(m *repository.Machine, repo string, seq repository.Seq, found func(ref repository.Ref, acceptedMs int64)) ([]PacketState, error) {
 	var out []PacketState
 	for _, g := range m.Groups() {
 		x := PacketState{Group: g.Name, State: "done"}
@@ -194,14 +194,14 @@ func (h *Handler) states(m *repository.Machine, repo string, seq repository.Seq,
 // means 100), and no more bytes than one answer may have. It blocks for a quorum
 // round.
 func (h *Handler) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) (packets []StoredPacket, head repository.Seq, err error) {
-	if limit > maxRead {
+	if limit > maxPageSize {
 		return nil, 0, refuse.Invalid("limit", "must be at most 1,000")
 	}
 	if limit == 0 {
-		limit = defaultRead
+		limit = defaultPageSize
 	}
 	var items []repository.StoredItem
-	p, err := h.read(ctx, repo, func(m *repository.Machine) error {
+	p, err := h.viewAfterBarrier(ctx, repo, func(m *repository.Machine) error {
 		info, _, err := m.Repo(nocopy.Bytes(repo))
 		if err != nil {
 			return err
@@ -218,7 +218,7 @@ func (h *Handler) ReadPackets(ctx context.Context, repo string, from repository.
 		if size += int(items[i].Ref.Length); size > h.cfg.ReplyBytes && len(packets) > 0 {
 			break
 		}
-		b, err := payload(p, items[i].Ref)
+		b, err := readPayload(p, items[i].Ref)
 		if err != nil {
 			return nil, 0, err
 		}

@@ -15,8 +15,8 @@ const (
 	// groupsPerView and recordsPerView bound what is read while the partition is locked.
 	groupsPerView  = 32
 	recordsPerView = 1024
-	// countFor bounds the time that one call spends counting. Numbers that are incomplete by then are marked as capped.
-	countFor = 3 * time.Second
+	// maxCountTime bounds the time that one call spends counting. Numbers that are incomplete by then are marked as capped.
+	maxCountTime = 3 * time.Second
 )
 
 // GroupCursor is where a group stands in a repository.
@@ -69,27 +69,27 @@ func (h *Handler) Repository(ctx context.Context, repo string) (*RepositoryInfo,
 		}
 		return err
 	}
-	p, err := h.read(ctx, repo, step)
+	p, err := h.viewAfterBarrier(ctx, repo, step)
 	for err == nil && read < len(lanes) {
-		err = viewAgain(ctx, p, step)
+		err = yieldAndView(ctx, p, step)
 	}
 	if err != nil {
 		return nil, err
 	}
 	info.Partition = p.ID()
 	for i := range lanes { // before counting, which a lease may not outlast
-		info.Groups = append(info.Groups, h.cursor(&lanes[i]))
+		info.Groups = append(info.Groups, h.groupCursor(&lanes[i]))
 	}
 	h.delivery.DescribeWorkers(ctx, lanes)
-	if err := h.count(ctx, p, lanes); err != nil {
+	if err := h.finishCounts(ctx, p, lanes); err != nil {
 		return nil, err
 	}
 	info.diagnose(lanes, p.Parked(repo))
 	return info, nil
 }
 
-// viewAgain lets those who wait for the partition go first.
-func viewAgain(ctx context.Context, p Partition, f func(*repository.Machine) error) error {
+// yieldAndView lets those who wait for the partition go first.
+func yieldAndView(ctx context.Context, p Partition, f func(*repository.Machine) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -112,9 +112,9 @@ func (info *RepositoryInfo) readHead(m *repository.Machine, repo string) error {
 	return nil
 }
 
-// count completes the lanes' counts. They take turns, so that a long one does not use up the time of the others.
-func (h *Handler) count(ctx context.Context, p Partition, lanes []diagnosis.Facts) error {
-	for more, end := true, h.cfg.Mono()+countFor; more && h.cfg.Mono() < end; {
+// finishCounts completes the lanes' counts. They take turns, so that a long one does not use up the time of the others.
+func (h *Handler) finishCounts(ctx context.Context, p Partition, lanes []diagnosis.Facts) error {
+	for more, end := true, h.cfg.Mono()+maxCountTime; more && h.cfg.Mono() < end; {
 		more = false
 		for i := range lanes {
 			c := &lanes[i].Lane.Count
@@ -122,7 +122,7 @@ func (h *Handler) count(ctx context.Context, p Partition, lanes []diagnosis.Fact
 				continue
 			}
 			more = true
-			if err := viewAgain(ctx, p, func(m *repository.Machine) error { return m.Count(c, recordsPerView) }); err != nil {
+			if err := yieldAndView(ctx, p, func(m *repository.Machine) error { return m.Count(c, recordsPerView) }); err != nil {
 				return err
 			}
 		}
@@ -147,8 +147,8 @@ func (info *RepositoryInfo) diagnose(lanes []diagnosis.Facts, stopped bool) {
 	}
 }
 
-// cursor is where a lane stands. It adds to f what only the leader knows of the lease.
-func (h *Handler) cursor(f *diagnosis.Facts) GroupCursor {
+// groupCursor is where a lane stands. It adds to f what only the leader knows of the lease.
+func (h *Handler) groupCursor(f *diagnosis.Facts) GroupCursor {
 	lane := &f.Lane
 	c := GroupCursor{
 		Group: f.Group.Name, Cursors: lane.Cursors, Attempts: lane.Next.Attempts, Token: lane.Token,

@@ -44,12 +44,12 @@ type PacketResult struct {
 	LastError string
 }
 
-// groupPatience is how long who waits for a result waits for its group: its first
+// maxGroupWait is how long who waits for a result waits for its group: its first
 // worker may be about to make it.
-const groupPatience = 5 * time.Second
+const maxGroupWait = 5 * time.Second
 
-// groupLook is how often the group is looked for meanwhile, in memory.
-const groupLook = 50 * time.Millisecond
+// groupPollInterval is how often the group is looked for meanwhile, in memory.
+const groupPollInterval = 50 * time.Millisecond
 
 // Result returns what a worker of a group left with a packet. It blocks for a quorum
 // round unless the result is there already, and for as long as the query says while the
@@ -68,22 +68,22 @@ func (h *Handler) Result(ctx context.Context, q ResultQuery) (*PacketResult, err
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
-	g, err := h.patient(ctx, q.Group, min(wait, groupPatience))
+	g, err := h.awaitGroup(ctx, q.Group, min(wait, maxGroupWait))
 	if err != nil {
 		return nil, err
 	}
 	p := h.partitionOf(q.Repo)
 	if q.Seq == 0 && q.OrNumber {
-		if q.Seq, err = h.resolve(ctx, p, q.Repo, q.ID); err != nil {
+		if q.Seq, err = h.resolveName(ctx, p, q.Repo, q.ID); err != nil {
 			return nil, err
 		}
 	}
-	a := &resultCall{h: h, p: p, g: g, q: &q}
+	a := &resultCall{h: h, p: p, group: g, q: &q}
 	return a.run(ctx, timer.C)
 }
 
-// patient returns a group that is there, or comes or becomes active within patience.
-func (h *Handler) patient(ctx context.Context, name string, patience time.Duration) (repository.GroupID, error) {
+// awaitGroup returns a group that is there, or comes or becomes active within patience.
+func (h *Handler) awaitGroup(ctx context.Context, name string, patience time.Duration) (repository.GroupID, error) {
 	for begun := time.Now(); ; {
 		g, err := h.delivery.GroupID(name)
 		r, ok := err.(*refuse.Refusal) //nolint:errorlint // what known returns
@@ -91,7 +91,7 @@ func (h *Handler) patient(ctx context.Context, name string, patience time.Durati
 			return g, err
 		}
 		select {
-		case <-time.After(groupLook):
+		case <-time.After(groupPollInterval):
 		case <-h.delivery.Stopping():
 			return 0, refuse.Stopping
 		case <-ctx.Done():
@@ -102,43 +102,43 @@ func (h *Handler) patient(ctx context.Context, name string, patience time.Durati
 
 // resultCall is one call of Result.
 type resultCall struct {
-	h *Handler
-	p Partition
-	g repository.GroupID
-	q *ResultQuery
+	h     *Handler
+	p     Partition
+	group repository.GroupID
+	q     *ResultQuery
 }
 
 // run looks, and waits for the packet's lane where there is nothing to see yet. What
 // applied state says to be settled is, so only the rest asks a majority.
 func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*PacketResult, error) {
-	if x, _, err := a.look(); err == nil && x != nil && x.Kept {
+	if x, _, err := a.check(); err == nil && x != nil && x.Kept {
 		return x, nil
 	}
-	if err := barrier(ctx, a.p); err != nil {
+	if err := awaitBarrier(ctx, a.p); err != nil {
 		return nil, err
 	}
 	for first := true; ; first = false {
-		x, at, err := a.look()
+		x, at, err := a.check()
 		if err != nil {
 			return nil, err
 		}
 		if x.State != ResultPending {
-			return a.settled(x, first)
+			return a.settledResult(x, first)
 		}
 		if a.q.WaitMs == 0 {
 			return x, nil
 		}
-		w, err := a.p.Watch(a.g, a.q.Repo, at.Rank, at.Seq)
+		w, err := a.p.Watch(a.group, a.q.Repo, at.Rank, at.Seq)
 		if err != nil {
 			return nil, err
 		}
 		// What was settled before the watch began is seen now.
-		if x, _, err = a.look(); err == nil && x.State == ResultPending {
-			err = a.sleep(ctx, w, over)
+		if x, _, err = a.check(); err == nil && x.State == ResultPending {
+			err = a.wait(ctx, w, over)
 		}
 		a.p.Unwatch(w)
 		switch {
-		case err == errOver: //nolint:errorlint // sleep's own
+		case err == errWaitOver: //nolint:errorlint // sleep's own
 			return x, nil
 		case err != nil:
 			return nil, err
@@ -146,9 +146,9 @@ func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*PacketRes
 	}
 }
 
-// settled is the answer about a packet that is: NOT_FOUND if it was done before the
+// settledResult is the answer about a packet that is: NOT_FOUND if it was done before the
 // call and nothing is kept of it.
-func (a *resultCall) settled(x *PacketResult, first bool) (*PacketResult, error) {
+func (a *resultCall) settledResult(x *PacketResult, first bool) (*PacketResult, error) {
 	if x.State == ResultDone && !x.Kept && first && !a.q.Empty {
 		return nil, &refuse.Refusal{
 			Code: refuse.CodeNotFound, Field: "sequence",
@@ -158,9 +158,9 @@ func (a *resultCall) settled(x *PacketResult, first bool) (*PacketResult, error)
 	return x, nil
 }
 
-var errOver = &refuse.Refusal{Code: refuse.CodeUnavailable, Message: "the wait is over"}
+var errWaitOver = &refuse.Refusal{Code: refuse.CodeUnavailable, Message: "the wait is over"}
 
-func (a *resultCall) sleep(ctx context.Context, w *applied.Watch, over <-chan time.Time) error {
+func (a *resultCall) wait(ctx context.Context, w *applied.Watch, over <-chan time.Time) error {
 	select {
 	case <-w.Done:
 		if _, leads := a.p.Leading(); !leads {
@@ -168,7 +168,7 @@ func (a *resultCall) sleep(ctx context.Context, w *applied.Watch, over <-chan ti
 		}
 		return nil
 	case <-over:
-		return errOver
+		return errWaitOver
 	case <-a.h.delivery.Stopping():
 		return refuse.Stopping
 	case <-ctx.Done():
@@ -176,23 +176,23 @@ func (a *resultCall) sleep(ctx context.Context, w *applied.Watch, over <-chan ti
 	}
 }
 
-// look says how the packet stands, and where to wait for it while it is pending.
-func (a *resultCall) look() (x *PacketResult, at repository.Standing, err error) {
+// check says how the packet stands, and where to wait for it while it is pending.
+func (a *resultCall) check() (x *PacketResult, at repository.Standing, err error) {
 	var kept repository.Result
 	found, seq, now := false, a.q.Seq, a.h.cfg.NowMs()
 	err = a.p.View(func(m *repository.Machine) error {
 		if seq == 0 {
-			if seq, err = findPacket(m, a.q.Repo, a.q.ID, now); err != nil {
+			if seq, err = sequenceOfID(m, a.q.Repo, a.q.ID, now); err != nil {
 				return err
 			}
 		}
-		if x = a.h.results.get(a.hotKey(seq), max(now, m.LogTime())); x != nil {
+		if x = a.h.results.get(a.cacheKey(seq), max(now, m.LogTime())); x != nil {
 			return nil
 		}
-		if kept, found, err = m.ResultOf(a.g, nocopy.Bytes(a.q.Repo), seq, now); err != nil || found {
+		if kept, found, err = m.ResultOf(a.group, nocopy.Bytes(a.q.Repo), seq, now); err != nil || found {
 			return err
 		}
-		at, err = m.Standing(a.g, nocopy.Bytes(a.q.Repo), seq)
+		at, err = m.Standing(a.group, nocopy.Bytes(a.q.Repo), seq)
 		return err
 	})
 	switch {
@@ -201,18 +201,18 @@ func (a *resultCall) look() (x *PacketResult, at repository.Standing, err error)
 	case x != nil:
 		return x, at, nil
 	case found:
-		if x, err = a.h.unpacked(&kept); err == nil {
-			a.h.results.put(a.hotKey(seq), x)
+		if x, err = a.h.decodeResult(&kept); err == nil {
+			a.h.results.put(a.cacheKey(seq), x)
 		}
 		return x, at, err
 	}
-	x, err = stands(&at)
+	x, err = resultWithoutData(&at)
 	return x, at, err
 }
 
-func (a *resultCall) hotKey(seq repository.Seq) hotKey { return hotKey{a.g, a.q.Repo, seq} }
+func (a *resultCall) cacheKey(seq repository.Seq) resultKey { return resultKey{a.group, a.q.Repo, seq} }
 
-func (h *Handler) unpacked(kept *repository.Result) (*PacketResult, error) {
+func (h *Handler) decodeResult(kept *repository.Result) (*PacketResult, error) {
 	data, err := h.decompressor.Decompress(kept)
 	if err != nil {
 		return nil, refuse.OrInternal(err)
@@ -220,8 +220,8 @@ func (h *Handler) unpacked(kept *repository.Result) (*PacketResult, error) {
 	return &PacketResult{Seq: kept.Seq, State: ResultDone, Kept: true, Result: data, ExpiresMs: kept.UntilMs}, nil
 }
 
-// stands is the answer about a packet of which no result is kept.
-func stands(at *repository.Standing) (*PacketResult, error) {
+// resultWithoutData is the answer about a packet of which no result is kept.
+func resultWithoutData(at *repository.Standing) (*PacketResult, error) {
 	switch at.State {
 	case repository.StateWaiting:
 		return &PacketResult{Seq: at.Seq, State: ResultPending}, nil
@@ -235,8 +235,8 @@ func stands(at *repository.Standing) (*PacketResult, error) {
 	return nil, &refuse.Refusal{Code: refuse.CodeNotFound, Field: "sequence", Message: "the repository has no packet of this number"}
 }
 
-// findPacket is the number of the packet that had an id.
-func findPacket(m *repository.Machine, repo, id string, now int64) (repository.Seq, error) {
+// sequenceOfID is the number of the packet that had an id.
+func sequenceOfID(m *repository.Machine, repo, id string, now int64) (repository.Seq, error) {
 	seq, _, ok, err := m.FindID(nocopy.Bytes(repo), nocopy.Bytes(id), now)
 	if err == nil && !ok {
 		err = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "packet_id", Message: "no packet of this repository had this id within the dedup window"}

@@ -9,36 +9,36 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// hotResults keeps results that were asked for lately, unpacked, in front of the
+// resultCache keeps results that were asked for lately, unpacked, in front of the
 // state. A result never changes once its packet is done, and a deleted group's id is
 // never given again, so what is kept is right for as long as its own time to live has
 // not passed. Which number an id has, and what time it is, the caller reads in the
 // applied state: these do change. It is safe for concurrent use.
-type hotResults struct {
-	cache *otter.Cache[hotKey, *PacketResult]
-	looks *prometheus.CounterVec
+type resultCache struct {
+	cache   *otter.Cache[resultKey, *PacketResult]
+	lookups *prometheus.CounterVec
 }
 
-// hotKey is a packet by the number that it was asked for under.
-type hotKey struct {
+// resultKey is a packet by the number that it was asked for under.
+type resultKey struct {
 	group repository.GroupID
 	repo  string
 	seq   repository.Seq
 }
 
-// hotCost is what a kept result takes in memory beside its bytes and its repository's
+// cachedResultOverhead is what a kept result takes in memory beside its bytes and its repository's
 // name, about.
-const hotCost = 256
+const cachedResultOverhead = 256
 
-func newHotResults(bytes int, reg prometheus.Registerer) (*hotResults, error) {
-	h := &hotResults{looks: prometheus.NewCounterVec(prometheus.CounterOpts{
+func newResultCache(bytes int, reg prometheus.Registerer) (*resultCache, error) {
+	h := &resultCache{lookups: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "waystation_actors_results_total", Help: "Results of packets that were returned, by whether memory had them or the state was read.",
 	}, []string{"from"})}
 	var err error
-	h.cache, err = otter.New(&otter.Options[hotKey, *PacketResult]{
+	h.cache, err = otter.New(&otter.Options[resultKey, *PacketResult]{
 		MaximumWeight: uint64(bytes),
-		Weigher: func(k hotKey, x *PacketResult) uint32 {
-			return uint32(hotCost + len(k.repo) + len(x.Result))
+		Weigher: func(k resultKey, x *PacketResult) uint32 {
+			return uint32(cachedResultOverhead + len(k.repo) + len(x.Result))
 		},
 		Executor: func(f func()) { f() }, // no goroutine that nobody waits for
 	})
@@ -46,23 +46,23 @@ func newHotResults(bytes int, reg prometheus.Registerer) (*hotResults, error) {
 		return nil, fmt.Errorf("make cache of results: %w", err)
 	}
 	for _, from := range []string{"memory", "state"} {
-		h.looks.WithLabelValues(from)
+		h.lookups.WithLabelValues(from)
 	}
 	size := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "waystation_actors_hot_results_bytes", Help: "Memory that results take which were asked for lately.",
 	}, func() float64 { return float64(h.cache.WeightedSize()) })
-	if err := reg.Register(h.looks); err != nil {
+	if err := reg.Register(h.lookups); err != nil {
 		return nil, fmt.Errorf("register metrics of results: %w", err)
 	}
 	if err := reg.Register(size); err != nil {
-		reg.Unregister(h.looks)
+		reg.Unregister(h.lookups)
 		return nil, fmt.Errorf("register metrics of results: %w", err)
 	}
 	return h, nil
 }
 
 // get returns a result that has not ended at a log time, or nil.
-func (h *hotResults) get(k hotKey, nowMs int64) *PacketResult {
+func (h *resultCache) get(k resultKey, nowMs int64) *PacketResult {
 	x, ok := h.cache.GetIfPresent(k)
 	switch {
 	case !ok:
@@ -71,12 +71,12 @@ func (h *hotResults) get(k hotKey, nowMs int64) *PacketResult {
 		h.cache.Invalidate(k)
 		return nil
 	}
-	h.looks.WithLabelValues("memory").Inc()
+	h.lookups.WithLabelValues("memory").Inc()
 	return x
 }
 
 // put keeps a result that was read from the state. Nobody may change it any more.
-func (h *hotResults) put(k hotKey, x *PacketResult) {
-	h.looks.WithLabelValues("state").Inc()
+func (h *resultCache) put(k resultKey, x *PacketResult) {
+	h.lookups.WithLabelValues("state").Inc()
 	h.cache.Set(k, x)
 }
