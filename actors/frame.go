@@ -1,11 +1,13 @@
 package actors
 
 import (
+	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/prefetch"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -24,6 +26,14 @@ type Frame struct {
 	// Release is called once, from any goroutine, when no packet's bytes are needed
 	// any more; nil is allowed. It must not block.
 	Release func()
+}
+
+// index is the place of packet i in its stream.
+func (f *Frame) index(i int32) uint64 {
+	if f.Indexes != nil {
+		return f.Indexes[i]
+	}
+	return f.First + uint64(i)
 }
 
 // Sink takes the answers to the packets of one stream.
@@ -96,44 +106,7 @@ func (r *Relay) newInboundFrame(f *Frame, sink Sink) *inboundFrame {
 	return in
 }
 
-// unref gives n references up.
-func (in *inboundFrame) unref(n int) {
-	if n == 0 || in.refs.Add(int32(-n)) > 0 {
-		return
-	}
-	release := in.frame.Release
-	clear(in.batches)
-	clear(in.results)
-	in.frame, in.sink = nil, nil
-	in.batches, in.results = in.batches[:0], in.results[:0]
-	in.relay.framePool.Put(in)
-	if release != nil {
-		release()
-	}
-}
-
 func (in *inboundFrame) packet(i int32) *wire.Packet { return &in.frame.Packets[i] }
-
-// index is the place of packet i in its stream.
-func (f *Frame) index(i int32) uint64 {
-	if f.Indexes != nil {
-		return f.Indexes[i]
-	}
-	return f.First + uint64(i)
-}
-
-func (in *inboundFrame) refusedResult(i int32, refusal *refuse.Refusal) PublishResult {
-	p := in.packet(i)
-	return PublishResult{Index: in.frame.index(i), Repo: p.Repo, ID: p.ID, Refusal: refusal}
-}
-
-// packetOverhead is charged for each packet beside its bytes: what is kept about
-// it, so that many tiny packets are bounded as well.
-const packetOverhead = 64
-
-// chargedBytes is what a packet counts in every bound of bytes, and about what it takes
-// in an entry.
-func chargedBytes(p *wire.Packet) int { return len(p.Raw) + len(p.ID) + packetOverhead }
 
 // groupByRepo validates the packets and chains those of each repository, in order.
 // Refused ones are in results then.
@@ -184,4 +157,95 @@ func (in *inboundFrame) appendToBatch(i int32, p *wire.Packet, hash uint64) {
 	}
 	in.batches = append(in.batches, repoBatch{in: in, hash: hash, head: i, tail: i, count: 1, bytes: chargedBytes(p)})
 	in.hashTable[at] = int32(len(in.batches))
+}
+
+// findActors finds the residents. An offer that has none is refused and emptied.
+func (in *inboundFrame) findActors() {
+	r := in.relay
+	for i := range in.batches {
+		o := &in.batches[i]
+		p := r.partitions[partitionOfHash(o.hash, len(r.partitions))]
+		x, refusal := p.registry.find(o.hash, in.packet(o.head).Repo)
+		if refusal != nil {
+			in.refuseChain(o.head, refusal)
+			o.count, o.bytes = 0, 0
+			continue
+		}
+		o.repo = x
+		prefetch.Object(x) // for post
+	}
+}
+
+// post hands an offer to its actor. From a successful TryPost on it is the
+// actor's.
+func (in *inboundFrame) post(o *repoBatch) {
+	r, x := in.relay, o.repo
+	x.usedAt.Store(int64(in.arrived))
+	in.refs.Add(int32(o.count) + 1)
+	for {
+		err := x.mailbox.TryPost(o, o.count, o.bytes)
+		if err == nil {
+			return
+		}
+		var refusal *refuse.Refusal
+		if errors.Is(err, ErrMailboxClosed) {
+			// Its actor is going. There is no next one before it is gone, or two would answer
+			// for one repository.
+			<-x.done
+			next, why := x.partition.registry.find(o.hash, x.name)
+			if why == nil {
+				r.intake.move(x, next, o.bytes)
+				o.repo, x = next, next
+				continue
+			}
+			refusal = why
+		} else {
+			refusal = refusedMailboxFull.ForRepository(x.name, r.drainRetryDelay(x))
+		}
+		in.refuseChain(o.head, refusal)
+		r.intake.release(x, o.bytes)
+		x.mailbox.skipPost()
+		in.refs.Add(int32(-o.count - 1)) // Offer itself holds one
+		return
+	}
+}
+
+// refuseChain answers the packets of a chain from at on.
+func (in *inboundFrame) refuseChain(at int32, refusal *refuse.Refusal) {
+	for ; at != endOfChain; at = in.next[at] {
+		in.results = append(in.results, in.refusedResult(at, refusal))
+	}
+}
+
+func (in *inboundFrame) refusedResult(i int32, refusal *refuse.Refusal) PublishResult {
+	p := in.packet(i)
+	return PublishResult{Index: in.frame.index(i), Repo: p.Repo, ID: p.ID, Refusal: refusal}
+}
+
+// unref gives n references up.
+func (in *inboundFrame) unref(n int) {
+	if n == 0 || in.refs.Add(int32(-n)) > 0 {
+		return
+	}
+	release := in.frame.Release
+	clear(in.batches)
+	clear(in.results)
+	in.frame, in.sink = nil, nil
+	in.batches, in.results = in.batches[:0], in.results[:0]
+	in.relay.framePool.Put(in)
+	if release != nil {
+		release()
+	}
+}
+
+// refuse answers the packets of an offer that was admitted and is not handled.
+func (o *repoBatch) refuse(refusal *refuse.Refusal) {
+	in, x := o.in, o.repo
+	rs := make([]PublishResult, 0, o.count)
+	for at := o.head; at != endOfChain; at = in.next[at] {
+		rs = append(rs, in.refusedResult(at, refusal))
+	}
+	in.relay.sendResults(in.sink, rs)
+	in.relay.intake.release(x, o.bytes)
+	in.unref(o.count + 1)
 }

@@ -28,6 +28,15 @@ type PartitionListener interface {
 	Lanes(p *Partition, events []repository.LaneEvent)
 }
 
+// Arrival is a repository for which an entry has packets that is about to be proposed.
+type Arrival struct {
+	Repo    []byte
+	Packets int
+}
+
+// GrantFunc takes a grant, as Partition.Grant does.
+type GrantFunc func(*repository.Grant, func(*repository.GrantResult, error))
+
 // Partition is one partition on this node. For the engine it is the state machine:
 // Applied, Apply, Spill, Durable, LeaderStart and LeaderStop; for the relay it
 // fills entries and hands out what they came to. All methods may be called at once.
@@ -64,12 +73,6 @@ type Partition struct {
 	loop     partitionLoop
 }
 
-// leadershipChange is a change of it, in the order in which the engine told.
-type leadershipChange struct {
-	term uint64
-	lead bool
-}
-
 func newPartition(r *Relay, id repository.PartitionID, state *storage.State) (*Partition, error) {
 	p := &Partition{
 		id: id, relay: r,
@@ -100,54 +103,9 @@ func (p *Partition) Leading() (term uint64, ok bool) {
 	return term, term != 0
 }
 
-// LeaderStart opens the intake, once what was left of an earlier term is answered.
-func (p *Partition) LeaderStart(term uint64) { p.queueLeadershipChange(leadershipChange{term, true}) }
-
-// LeaderStop closes the intake at once. What waits is refused; what is in flight
-// is answered by its entry.
-func (p *Partition) LeaderStop(term uint64) { p.queueLeadershipChange(leadershipChange{term, false}) }
-
-func (p *Partition) queueLeadershipChange(c leadershipChange) {
-	p.mu.Lock()
-	if !c.lead {
-		p.setTerm(0)
-	}
-	p.leadershipChanges = append(p.leadershipChanges, c)
-	p.mu.Unlock()
-	if !c.lead {
-		p.EndWatches()
-	}
-	p.wakeLoop()
-}
-
-// setTerm opens the intake in a term, or closes it, and counts the partitions that this
-// node leads. The caller holds p.mu.
-func (p *Partition) setTerm(term uint64) {
-	old := p.term.Load()
-	if old == 0 && term != 0 {
-		p.relay.ledPartitions.Add(1) // first: who sees the term finds it counted
-	}
-	p.term.Store(term)
-	if old != 0 && term == 0 {
-		p.relay.ledPartitions.Add(-1)
-	}
-}
-
-func (p *Partition) wakeLoop() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
-}
-
 // maxPendingCommands bounds the commands that wait for an entry, of each kind. Credits
 // bound them before; this is so that a fault there does not fill the memory.
 const maxPendingCommands = 1 << 16
-
-var refusedTooManyCommands = &refuse.Refusal{
-	Code: refuse.CodeResourceExhausted, RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonCommands,
-	Message: "the partition has too many commands waiting; try again",
-}
 
 type pendingSettle struct {
 	settle *repository.Settle
@@ -205,34 +163,6 @@ func enqueue[T any](p *Partition, q *queue[T], v T, urgent bool) *refuse.Refusal
 	return nil
 }
 
-// notifyLocked wakes the loop if it waits, or rests and should not, and unlocks.
-// With an entry in flight its completion will do.
-func (p *Partition) notifyLocked(urgent bool) {
-	notify := p.idle || p.lingering && (urgent || p.pendingLocked() >= noLingerPackets)
-	if notify {
-		p.idle, p.lingering = false, false
-	}
-	p.mu.Unlock()
-	if notify {
-		p.wakeLoop()
-	}
-}
-
-// pendingLocked counts what the next entries are to have.
-func (p *Partition) pendingLocked() int {
-	return p.settles.len() + p.grants.len() + p.commands.len() + p.batcher.Packets()
-}
-
-func (p *Partition) closedRefusalLocked() *refuse.Refusal {
-	switch {
-	case p.draining:
-		return refuse.Stopping
-	case p.term.Load() == 0:
-		return refuse.NotLeader
-	}
-	return nil
-}
-
 // Hold has each packet refused with what why returns, unless that is nil: now, and
 // as long as this partition is led here, until Hold is called again. Settlements,
 // grants and all other commands go on, and resends of what was accepted get their
@@ -275,6 +205,41 @@ func (p *Partition) queuedPackets(r *activeRepo) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return r.flow.Len()
+}
+
+// notifyLocked wakes the loop if it waits, or rests and should not, and unlocks.
+// With an entry in flight its completion will do.
+func (p *Partition) notifyLocked(urgent bool) {
+	notify := p.idle || p.lingering && (urgent || p.pendingLocked() >= noLingerPackets)
+	if notify {
+		p.idle, p.lingering = false, false
+	}
+	p.mu.Unlock()
+	if notify {
+		p.wakeLoop()
+	}
+}
+
+func (p *Partition) wakeLoop() {
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+}
+
+// pendingLocked counts what the next entries are to have.
+func (p *Partition) pendingLocked() int {
+	return p.settles.len() + p.grants.len() + p.commands.len() + p.batcher.Packets()
+}
+
+func (p *Partition) closedRefusalLocked() *refuse.Refusal {
+	switch {
+	case p.draining:
+		return refuse.Stopping
+	case p.term.Load() == 0:
+		return refuse.NotLeader
+	}
+	return nil
 }
 
 // Barrier calls done once everything that was acknowledged before the call is

@@ -71,22 +71,3 @@ func (r *Relay) passivateOldest() {
 		x.requestPassivation()
 	}
 }
-
-// requestPassivation posts one request at a time: an actor that is suspended after a failure
-// must not gather them. The actor may be spare by now, or another repository's.
-func (r *activeRepo) requestPassivation() {
-	if !r.passivating.CompareAndSwap(false, true) {
-		return
-	}
-	r.relay.passivatingActors.Add(1)
-	if !r.mailbox.PostControl(passivateRequest{}) {
-		r.endPassivation()
-	}
-}
-
-// endPassivation notes that the request to go, if there is one, has had its answer.
-func (r *activeRepo) endPassivation() {
-	if r.passivating.CompareAndSwap(true, false) {
-		r.relay.passivatingActors.Add(-1)
-	}
-}

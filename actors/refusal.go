@@ -55,6 +55,18 @@ var (
 	}
 )
 
+var refusedTooManyCommands = &refuse.Refusal{
+	Code: refuse.CodeResourceExhausted, RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonCommands,
+	Message: "the partition has too many commands waiting; try again",
+}
+
+// refusedSpelling is for a packet that was sent on under a name which nobody asked about, or before the partition
+// judged names: whoever forwards it finds the right name the next time.
+var refusedSpelling = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, Field: "repo_id", RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonInvalid,
+	Message: "a new repository may not have this name; send again, and the node finds the right name or says what is wrong",
+}
+
 // invalidPacketRefusal is for what can never be accepted.
 func invalidPacketRefusal(err error) *refuse.Refusal {
 	r := &refuse.Refusal{Code: refuse.CodeInvalidArgument, Message: err.Error(), Reason: refuse.ReasonInvalid}

@@ -3,62 +3,13 @@ package actors
 import (
 	"strconv"
 	"sync"
-	"sync/atomic"
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/internal/nocopy"
-	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/hashtable"
 )
-
-// activeRepo is an active repository: its actor, and what the actor shares with the
-// rest of the partition. Where there are more repositories than actors it is one after
-// another: see spares.
-type activeRepo struct {
-	relay     *Relay // stays, where the partition is another one with another repository
-	partition *Partition
-	name      []byte // its bytes are never changed
-	hash      uint64 // of repo
-	tableHash uint64 // hashtable's
-	mailbox   Mailbox
-	pid       *actor.PID
-	done      chan struct{} // closed when the actor is gone and a new one may be made
-	lookups   int           // offers for which it was found; guarded by the registry's shard
-
-	flow            intake.Flow[queuedPacket]   // guarded by the partition's lock
-	backlogDrain    backlogDrain                // the partition's loop's
-	budgetShare     intake.Holding              // guarded by the relay's budget
-	waitingResends  atomic.Int32                // resends that wait in the actor's filter
-	packetsInFlight atomic.Int32                // packets that were queued for an entry and have no answer
-	usedAt          atomic.Int64                // when a message was last offered, on the relay's clock
-	lruNode         lease.Deadline[*activeRepo] // in the relay's ages, whose lock guards it
-	inFIFO          bool                        // likewise
-	passivating     atomic.Bool                 // the sweeper has asked it to go
-	filterLost      bool                        // an earlier filter was lost with packets in flight; the actor's
-}
-
-// actorMemory is a resident with what belongs to it from its first to its last moment, in one piece of
-// memory: where there are very many repositories, actors come and go with nearly each packet.
-type actorMemory struct {
-	repo   activeRepo
-	actor  repositoryActor // the first one; after a failure there is another
-	filter intake.Filter[waitingResend]
-	props  actor.Props
-}
-
-// produce is called when the actor starts, and again after each failure.
-func (x *actorMemory) produce() actor.Actor {
-	r := &x.repo
-	if x.actor.r != nil {
-		return newRepositoryActor(r)
-	}
-	x.filter.Init(r.partition.relay.cfg.InFlight, r.filterLost)
-	x.actor = repositoryActor{r: r, filter: &x.filter}
-	return &x.actor
-}
 
 // registryShards spread the lock. A partition's registry is one of many already.
 const registryShards = 8
@@ -201,17 +152,6 @@ func (g *actorRegistry) stopAll(refusal *refuse.Refusal) {
 	for _, r := range all {
 		<-r.done
 	}
-}
-
-// stop closes the mailbox, answers what waited in it, and stops the actor. What
-// is in hand is answered by the actor itself.
-func (r *activeRepo) stop(refusal *refuse.Refusal) {
-	for _, message := range r.mailbox.Close() {
-		if o, ok := message.(*repoBatch); ok {
-			o.refuse(refusal)
-		}
-	}
-	r.partition.relay.root.Stop(r.pid)
 }
 
 // park stops a repository's actor until Unpark.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -138,17 +137,6 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 	go r.runPassivation()
 	go r.runIDLoader()
 	return r, nil
-}
-
-// actorSystemBuckets is how many buckets of 32 maps the actor system keeps its actors in. It makes 1,024, with
-// hardly an actor in each map: then whoever starts or stops one waits for the memory at each step.
-const actorSystemBuckets = 16
-
-// shrinkProcessRegistry must be called before there are any actors. What the system itself has registered, its
-// event stream, is for other machines to find.
-func shrinkProcessRegistry(s *actor.ActorSystem) {
-	pids := s.ProcessRegistry.LocalPIDs
-	pids.LocalPIDs = slices.Clone(pids.LocalPIDs[:actorSystemBuckets])
 }
 
 // Listen names who is told of leaderships and runnable lanes. It must be called
@@ -301,20 +289,31 @@ func (r *Relay) awaitDrained(ctx context.Context) error {
 	return nil
 }
 
-// warningsOnlyHandler lets warnings and errors pass.
-type warningsOnlyHandler struct{ slog.Handler }
-
-// Enabled is false below Warn.
-func (q warningsOnlyHandler) Enabled(ctx context.Context, level slog.Level) bool {
-	return level >= slog.LevelWarn && q.Handler.Enabled(ctx, level)
+// runIDLoader has the partitions learn which ids the state knows from before this process, so that one
+// that comes need not be looked up there: one partition after the other, two thirds of the time at
+// most. Until it is through, each new id costs a read for each bucket of the window.
+func (r *Relay) runIDLoader() {
+	defer r.loops.Done()
+	for {
+		begin, ids := time.Now(), 0
+		for _, p := range r.partitions {
+			ids += p.LoadIDs(r.stopping, r.logger)
+		}
+		if ids > 0 {
+			r.logger.Info("packet ids of earlier are known", "ids", ids, "took", time.Since(begin).Round(time.Millisecond))
+		}
+		select {
+		case <-r.stopping:
+			return
+		case <-r.idLoadWanted:
+		}
+	}
 }
 
-// WithAttrs keeps the threshold.
-func (q warningsOnlyHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return warningsOnlyHandler{q.Handler.WithAttrs(attrs)}
-}
-
-// WithGroup keeps the threshold.
-func (q warningsOnlyHandler) WithGroup(name string) slog.Handler {
-	return warningsOnlyHandler{q.Handler.WithGroup(name)}
+// requestIDLoad is called when a partition's machine was made anew.
+func (r *Relay) requestIDLoad() {
+	select {
+	case r.idLoadWanted <- struct{}{}:
+	default:
+	}
 }

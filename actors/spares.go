@@ -3,8 +3,6 @@ package actors
 import (
 	"sync"
 
-	"github.com/waystation/waystation/actors/intake"
-	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/prefetch"
 )
@@ -108,27 +106,4 @@ func (g *actorRegistry) recycleAfterEntry(r *activeRepo, n int32, flights *packe
 	r.packetsInFlight.Store(0)
 	g.makeSpare(s, r)
 	return true
-}
-
-// closeIdleMailbox closes the mailbox of an actor that does not run. Who holds the mailbox's lock then has all that is
-// the actor's.
-func (r *activeRepo) closeIdleMailbox(flights *packetFlight) bool {
-	m := &r.mailbox
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.running || m.suspended || m.system.len() > 0 || m.finishedLookups != r.lookups || r.filterLost || !m.idleLocked() {
-		return false
-	}
-	m.closed = m.memory.filter.Land(flights)
-	return m.closed
-}
-
-// reassign gives a spare actor its next repository.
-func (r *activeRepo) reassign(p *Partition, repo string, hash uint64) {
-	r.partition, r.name, r.hash, r.lookups = p, nocopy.Bytes(repo), hash, 0
-	r.backlogDrain, r.budgetShare = backlogDrain{}, intake.Holding{}
-	r.usedAt.Store(int64(p.relay.now()))
-	r.flow.Renew()
-	r.mailbox.memory.filter.Renew()
-	r.mailbox.reopen()
 }

@@ -7,13 +7,6 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// refusedSpelling is for a packet that was sent on under a name which nobody asked about, or before the partition
-// judged names: whoever forwards it finds the right name the next time.
-var refusedSpelling = &refuse.Refusal{
-	Code: refuse.CodeUnavailable, Field: "repo_id", RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonInvalid,
-	Message: "a new repository may not have this name; send again, and the node finds the right name or says what is wrong",
-}
-
 // Spelling says what this node's replica of the partition knows of a name that a new repository may not have. What is
 // final is true even if the replica is behind, or has another leader.
 func (r *Relay) Spelling(repo string) (spelling repository.Spelling, err error) {

@@ -10,7 +10,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/waystation/waystation/actors/diagnosis"
-	"github.com/waystation/waystation/actors/repository"
 )
 
 // DescribeWorkers adds to each lane who could take it, and which limits hold them back.
@@ -64,15 +63,6 @@ func (g *consumerGroup) describeSessions(f *diagnosis.Facts) {
 	if at := g.anonymousLeftAt.Load(); at != 0 && !active {
 		f.Workers = append(f.Workers, diagnosis.Worker{Known: true, SilentMs: (g.d.mono() - time.Duration(at)).Milliseconds()})
 	}
-}
-
-// GroupID returns the id of an active group, or a *refuse.Refusal.
-func (d *Service) GroupID(name string) (repository.GroupID, error) {
-	g, err := d.activeGroup(name)
-	if err != nil {
-		return 0, err
-	}
-	return g.id, nil
 }
 
 // DescribeLease adds the deadline of the lane's lease to f, which only the leader knows. It returns

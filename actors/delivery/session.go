@@ -1,63 +1,13 @@
 package delivery
 
 import (
-	"context"
 	"crypto/rand"
-	"encoding/hex"
-	"fmt"
 	"sync"
 	"sync/atomic"
-	"unicode/utf8"
 
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/messages/reponame"
-)
-
-// SessionConfig opens a session.
-type SessionConfig struct {
-	Group string
-	// Worker identifies the worker's process, which gets its open grants again when it
-	// comes back under it. Empty: a random one, under which nobody can come back.
-	Worker string
-	// Name is what the worker is listed as; others may have the same. Empty: Worker.
-	Name string
-	// Version of the worker's program. It is recorded with its leases and failures.
-	Version string
-	// LeaseMs is 1,000 to 43,200,000; 0: the group's.
-	LeaseMs uint32
-	// MaxBatch packets of one repository in one grant; 0: the group's.
-	MaxBatch uint32
-	// Credit is how many packets the worker holds at once; 0: one batch.
-	Credit uint32
-	// Weight is the worker's share where several wait and the group's strategy goes by
-	// that; 0: 1.
-	Weight uint32
-	// Ask opens a session without credit, which gets what Session.Ask asks for: its
-	// worker is at another node, or gets packets from several.
-	Ask bool
-	// Existing says that the group is not to be made: whoever asks has seen it.
-	Existing bool
-	// MustExist is the same at the worker's request, who may have mistyped the name.
-	MustExist bool
-	// Anonymous says that nobody comes back under Worker, as with an empty one.
-	Anonymous bool
-	// Self is what the worker says of itself; nil if it is connected to another node.
-	// It is not changed.
-	Self *WorkerDescription
-	// Variant is the group's that the worker works for; empty: it is a stable one.
-	Variant string
-	// Notify, if set, is called when Take may have something, from any goroutine;
-	// it must not block. Ready tells the same.
-	Notify func()
-}
-
-const (
-	minLeaseMs    = 1000
-	maxLeaseMs    = 12 * 3600 * 1000
-	maxGroupName  = 128
-	maxWorkerName = 128
 )
 
 // session is what the node knows of one worker of a group: it lives as long as a
@@ -96,143 +46,6 @@ type session struct {
 
 // appliedOp is something that the apply loop decided, for the session's pump.
 type appliedOp interface{ finish(ws *commandBatch) }
-
-// Open attaches a session to a worker's name. A session that is attached under
-// that name already ends: its worker is thought to have come back. It blocks
-// until the group is active.
-func (d *Service) Open(ctx context.Context, cfg SessionConfig) (*Connection, error) {
-	h, _, err := d.connect(ctx, cfg, false)
-	if err != nil {
-		return nil, err
-	}
-	h.s.wake()
-	return h, nil
-}
-
-// connect opens a handle; redelivered is how many packets it gets again.
-func (d *Service) connect(ctx context.Context, cfg SessionConfig, pull bool) (h *Connection, redelivered int, err error) {
-	if err := cfg.check(); err != nil {
-		return nil, 0, err
-	}
-	if cfg.Existing || cfg.MustExist {
-		if why := d.groupSource.Missing(cfg.Group); why != nil && why.Code == refuse.CodeNotFound && cfg.Existing {
-			return nil, 0, refusedDeleted
-		} else if why != nil {
-			return nil, 0, why
-		}
-	}
-	g, err := d.ensureGroup(ctx, cfg.Group)
-	if err != nil {
-		return nil, 0, refuse.OrUnavailable(err)
-	}
-	group := g.cfg.Load()
-	if cfg.LeaseMs == 0 {
-		cfg.LeaseMs = uint32(group.LeaseMs)
-	}
-	if cfg.MaxBatch == 0 || uint64(cfg.MaxBatch) > group.MaxBatch {
-		cfg.MaxBatch = uint32(group.MaxBatch)
-	}
-	if cfg.Credit == 0 && !pull {
-		cfg.Credit = cfg.MaxBatch
-	}
-	if cfg.Ask {
-		cfg.Credit = 0
-	}
-	h = &Connection{notify: cfg.Notify, ready: make(chan struct{}, 1), done: make(chan struct{}), pull: pull, direct: cfg.Self != nil}
-	s := g.acquireSession(cfg.Worker, !cfg.Anonymous)
-	if s == nil {
-		return nil, 0, refuse.Stopping
-	}
-	h.s = s
-	redelivered = s.attach(h, &cfg)
-	g.ensureWindows()
-	return h, redelivered, nil
-}
-
-func (c *SessionConfig) check() error {
-	if c.LeaseMs != 0 && (c.LeaseMs < minLeaseMs || c.LeaseMs > maxLeaseMs) {
-		return refuse.Invalid("lease_ms", "must be 0 or between 1,000 and 43,200,000")
-	}
-	if len(c.Worker) > maxWorkerName || !utf8.ValidString(c.Worker) {
-		return refuse.Invalid("worker", "must be at most 128 bytes of UTF-8")
-	}
-	if len(c.Name) > maxWorkerName || !utf8.ValidString(c.Name) {
-		return refuse.Invalid("name", "must be at most 128 bytes of UTF-8")
-	}
-	if err := checkVariant(c.Variant); err != nil {
-		return err
-	}
-	return c.Self.check()
-}
-
-// CheckGroup says what is wrong with a group's name, as a *Refusal; nil if nothing is.
-func CheckGroup(name string) error { return checkGroup(name) }
-
-// CheckNewGroup says what is wrong with the name of a group that is to be made. A line break or a blank at an end, which
-// scripts leave there, would make another group that gets all packets again.
-func CheckNewGroup(name string) error {
-	if err := checkGroup(name); err != nil {
-		return err
-	}
-	if _, err := reponame.Canonical(name); err == nil { // groups follow the rule for blanks and control characters
-		return nil
-	}
-	remedy := "name the group by visible characters"
-	if better := reponame.Nearest(name); better != "" {
-		remedy = fmt.Sprintf("write %q", better)
-	}
-	return refuse.Invalid("group", fmt.Sprintf("%q has a blank at an end, or a control character, which a new group's name may not: %s", name, remedy))
-}
-
-func checkGroup(name string) error {
-	if name == "" || len(name) > maxGroupName || !utf8.ValidString(name) {
-		return refuse.Invalid("group", "must be 1 to 128 bytes of UTF-8")
-	}
-	return nil
-}
-
-// acquireSession returns the named session with one more reference, or a new one, whose
-// worker may come back if back says so. It is nil once the group is stopped.
-func (g *consumerGroup) acquireSession(name string, back bool) *session {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.stopped {
-		return nil
-	}
-	s := g.sessions[name]
-	if s == nil {
-		s = &session{g: g, name: name, named: name != "" && back}
-		if name == "" {
-			s.name = randomName()
-		}
-		s.nextPartition.Store(uint32(s.name[len(s.name)-1])) // not all begin at the same
-		s.worker = g.d.workers.acquire(workerKey{g.id, s.name}, g.cfg.Load().Name, !s.named)
-		g.sessions[s.name] = s
-	}
-	s.refs.Add(1)
-	return s
-}
-
-// randomName is a session's name that nobody else can know. The prefix keeps it
-// apart from workers' names in what people see.
-func randomName() string {
-	var b [12]byte
-	_, _ = rand.Read(b[:]) // never fails, says its documentation
-	return "anonymous-" + hex.EncodeToString(b[:])
-}
-
-// unref gives one reference up.
-func (s *session) unref() {
-	if s.refs.Add(-1) > 0 {
-		return
-	}
-	s.g.mu.Lock()
-	defer s.g.mu.Unlock()
-	if s.refs.Load() == 0 && s.g.sessions[s.name] == s {
-		delete(s.g.sessions, s.name)
-		s.g.d.workers.release(s.worker)
-	}
-}
 
 // attach makes h the session's handle and recalls its open grants, which are handed out
 // again once a majority has confirmed that this node leads. It does not wait for that.
@@ -299,56 +112,6 @@ func (s *session) isConnected() bool {
 	return s.conn != nil
 }
 
-// detach ends the handle, if it is h or h is nil, and its reference. What it held
-// stays leased.
-func (s *session) detach(h *Connection, why *refuse.Refusal) {
-	s.mu.Lock()
-	old := s.conn
-	if old == nil || h != nil && old != h {
-		s.mu.Unlock()
-		return
-	}
-	s.conn = nil
-	if s.onDemand.enabled {
-		s.g.onDemandSessions.Add(-1)
-	}
-	s.mu.Unlock()
-	s.g.resetStickySessions()
-	s.g.removeWaiting(s)
-	if !s.named && !s.inVariant() {
-		s.g.anonymousLeftAt.Store(max(int64(s.g.d.mono()), 1))
-	}
-	if s.isConnected() { // again, meanwhile: then it was the new one that waited
-		s.wake()
-	}
-	old.end(why)
-	s.unref()
-}
-
-// releasePending gives back what was not handed out; with fresh only what was granted
-// since the handle was attached.
-func (s *session) releasePending(fresh bool) {
-	cb := s.g.d.newBatch()
-	defer cb.submit()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for l := s.leases; l != nil && s.heldBack > 0; l = l.next {
-		if l.hold != nil {
-			l.clearHold()
-			s.queue = append(s.queue, l)
-		}
-	}
-	for _, l := range s.queue {
-		if !fresh || !l.redelivered {
-			n := l.releasePending(cb)
-			s.credit.Release(n)
-			s.refundAsk(l.requester, n)
-		}
-	}
-	clear(s.queue)
-	s.queue = s.queue[:0]
-}
-
 // wake has the pump look for lanes.
 func (s *session) wake() {
 	s.mu.Lock()
@@ -400,5 +163,137 @@ func (s *session) pump() {
 		s.requestGrants(cb)
 		cb.submit()
 		s.signalReturned()
+	}
+}
+
+// linkLease puts l in the list of the session's leases, and counts it as a reference.
+// The caller holds s.mu.
+func (s *session) linkLease(l *openLease) {
+	s.refs.Add(1)
+	l.linked = true
+	l.next = s.leases
+	if l.next != nil {
+		l.next.prev = l
+	}
+	s.leases = l
+}
+
+// unlinkLease takes l out again; it answers false if it was not in. The caller holds
+// s.mu, and drops the reference once it does not.
+func (s *session) unlinkLease(l *openLease) bool {
+	if !l.linked {
+		return false
+	}
+	l.linked = false
+	l.clearHold()
+	if l.prev != nil {
+		l.prev.next = l.next
+	} else if s.leases == l {
+		s.leases = l.next
+	}
+	if l.next != nil {
+		l.next.prev = l.prev
+	}
+	l.prev, l.next = nil, nil
+	return true
+}
+
+// leasedPackets counts the packets under the session's leases.
+func (s *session) leasedPackets() (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l := s.leases; l != nil; l = l.next {
+		l.mu.Lock()
+		n += l.batch.Held()
+		l.mu.Unlock()
+	}
+	return n
+}
+
+// markAlive notes that the worker said something.
+func (s *session) markAlive() {
+	s.markHeard()
+	s.mu.Lock()
+	before := s.credit.Held()
+	s.markResponsiveLocked()
+	freed := before > s.credit.Held()
+	s.mu.Unlock()
+	if freed {
+		s.wake()
+	}
+}
+
+// markHeard notes that the session's worker said something.
+func (s *session) markHeard() { s.worker.heardAt.Store(int64(s.g.d.mono())) }
+
+// countSettled notes what became of packets that the session's worker had.
+func (s *session) countSettled(settled int, kind repository.SettleKind) {
+	if kind == repository.SettleRetry || kind == repository.SettleDead {
+		s.worker.failed.Add(1)
+		settled--
+	}
+	s.worker.done.Add(uint64(max(settled, 0)))
+}
+
+// releasePending gives back what was not handed out; with fresh only what was granted
+// since the handle was attached.
+func (s *session) releasePending(fresh bool) {
+	cb := s.g.d.newBatch()
+	defer cb.submit()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l := s.leases; l != nil && s.heldBack > 0; l = l.next {
+		if l.hold != nil {
+			l.clearHold()
+			s.queue = append(s.queue, l)
+		}
+	}
+	for _, l := range s.queue {
+		if !fresh || !l.redelivered {
+			n := l.releasePending(cb)
+			s.credit.Release(n)
+			s.refundAsk(l.requester, n)
+		}
+	}
+	clear(s.queue)
+	s.queue = s.queue[:0]
+}
+
+// detach ends the handle, if it is h or h is nil, and its reference. What it held
+// stays leased.
+func (s *session) detach(h *Connection, why *refuse.Refusal) {
+	s.mu.Lock()
+	old := s.conn
+	if old == nil || h != nil && old != h {
+		s.mu.Unlock()
+		return
+	}
+	s.conn = nil
+	if s.onDemand.enabled {
+		s.g.onDemandSessions.Add(-1)
+	}
+	s.mu.Unlock()
+	s.g.resetStickySessions()
+	s.g.removeWaiting(s)
+	if !s.named && !s.inVariant() {
+		s.g.anonymousLeftAt.Store(max(int64(s.g.d.mono()), 1))
+	}
+	if s.isConnected() { // again, meanwhile: then it was the new one that waited
+		s.wake()
+	}
+	old.end(why)
+	s.unref()
+}
+
+// unref gives one reference up.
+func (s *session) unref() {
+	if s.refs.Add(-1) > 0 {
+		return
+	}
+	s.g.mu.Lock()
+	defer s.g.mu.Unlock()
+	if s.refs.Load() == 0 && s.g.sessions[s.name] == s {
+		delete(s.g.sessions, s.name)
+		s.g.d.workers.release(s.worker)
 	}
 }

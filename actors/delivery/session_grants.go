@@ -8,194 +8,18 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// commandBatch is what one round of a session gathers before it lets go of its locks:
-// settlements and grants to be enqueued together, so that they share an entry,
-// and answers to be given. Worksets are pooled.
-type commandBatch struct {
-	d              *Service
-	settles        []*settleOp
-	grants         []*grantOp
-	prefers        func(repo string) bool // lanes that are rather taken than others; nil: any
-	picked         []pickedLane
-	portions       []lease.Portion
-	counts         []int
-	shares         []lease.Share
-	previews       []lanePreview
-	averagePackets int // packets of a lane, times 16
-	finished       []lease.Answer[settleTicket]
-	replies        []queuedReply
-	touched        []*openLease
-	continued      []*openLease
-}
+// maxLanesPerRound bounds the lanes that a session takes from the windows at
+// once, so that one with much credit does not take every lane before the others
+// have looked.
+const maxLanesPerRound = 64
 
-func (d *Service) newBatch() *commandBatch {
-	cb, _ := d.batchPool.Get().(*commandBatch)
-	if cb == nil {
-		cb = &commandBatch{d: d}
-	}
-	return cb
-}
-
-// submit enqueues what was gathered, gives the answers, and hands ws back. No lock
-// may be held.
-func (cb *commandBatch) submit() {
-	for i, op := range cb.settles {
-		cb.settles[i] = nil
-		op.k.p.Settle(&op.cmd, op.onDone)
-	}
-	for i, op := range cb.grants {
-		cb.grants[i] = nil
-		op.k.p.Grant(&op.cmd, op.onDone)
-	}
-	cb.sendReplies()
-	cb.prefers = nil
-	clear(cb.picked)
-	clear(cb.touched)
-	clear(cb.continued)
-	cb.settles, cb.grants, cb.picked = cb.settles[:0], cb.grants[:0], cb.picked[:0]
-	cb.touched, cb.continued = cb.touched[:0], cb.continued[:0]
-	cb.d.batchPool.Put(cb)
-}
-
-// grantOp is a grant on its way. It is pooled: what it keeps of the result is its
-// own copy.
-type grantOp struct {
-	s         *session
-	requester *Connection // whose credit it uses
-	k         *partitionLeader
-	w         *readyWindow
-	lane      *lease.Lane
-	term      uint64
-	reserved  int
-	atMs      int64 // wall clock before it was proposed: the promise counts from here
-	cmd       repository.Grant
-	res       repository.GrantResult
-	err       error
-	onDone    func(*repository.GrantResult, error)
-}
-
-func (d *Service) newGrantOp() *grantOp {
-	op, _ := d.grantPool.Get().(*grantOp)
-	if op == nil {
-		op = &grantOp{}
-		op.onDone = op.done // once, so that a grant does not allocate it
-	}
-	return op
-}
-
-// done takes the outcome in the apply loop: the window first, because an event of
-// a later entry must find the lane gone.
-func (op *grantOp) done(res *repository.GrantResult, err error) {
-	op.err = err
-	items := op.res.Items[:0]
-	op.res = repository.GrantResult{Items: items}
-	// Refused without a decision: the lane rests a little, or it would be asked
-	// for again at once, for as long as there is no leader or too much to do.
-	fate, readyMs := delayLane, op.k.d.cfg.NowMs()+refusedGrantDelayMs
-	if err == nil {
-		op.res = *res
-		op.res.Items = append(items, res.Items...)
-		switch res.Code {
-		case repository.Void:
-		case repository.NotReady:
-			readyMs = max(res.ReadyMs, op.k.d.cfg.NowMs()+clockSlackMs)
-		default:
-			fate = dropLane
-		}
-	}
-	op.k.finishLane(op.w, op.lane, fate, readyMs)
-	op.s.post(op)
-}
-
-// finish makes the lease known and its packets deliverable.
-func (op *grantOp) finish(cb *commandBatch) {
-	s, pl := op.s, op.k
-	defer s.unref()
-	defer op.recycle()
-	var l *openLease
-	if op.err == nil && op.res.Code == repository.OK {
-		l = newLease(s, pl, op.lane.Repo, op.cmd.LeaseMs, &op.res)
-		l.promisedMs = op.atMs + int64(op.cmd.LeaseMs)
-		if !pl.registerLease(l, op.term) {
-			l = nil // the partition was led anew meanwhile, which found the lease
-		}
-	} else if op.err == nil && op.res.Code == repository.UnknownGroup {
-		pl.d.log.Debug("grant lease", "group", s.g.cfg.Load().Name, "partition", pl.p.ID(), "error", "the partition does not know the group: it was deleted")
-	}
-	s.mu.Lock()
-	s.grantsInFlight--
-	s.reserved -= op.reserved
-	if l == nil {
-		s.credit.Release(op.reserved)
-		s.refundAsk(op.requester, op.reserved)
-		s.mu.Unlock()
-		s.refundTokens(op.reserved)
-		return
-	}
-	s.credit.Release(op.reserved - len(op.res.Items))
-	s.refundAsk(op.requester, op.reserved-len(op.res.Items))
-	s.linkLease(l)
-	l.requester = op.requester
-	h := s.conn
-	var back leaseHolds
-	switch {
-	case s.draining || h == nil && !s.named:
-		n := l.releasePending(cb)
-		s.credit.Release(n)
-		s.refundAsk(op.requester, n)
-	case h != nil && h != op.requester: // the worker came back since, and may have been elsewhere
-		l.mu.Lock()
-		l.redelivered = s.onDemand.enabled // the ask that it came of ended with the old handle
-		l.mu.Unlock()
-		back.add(l, nil)
-	default:
-		s.queue = append(s.queue, l)
-	}
-	s.mu.Unlock()
-	s.refundTokens(op.reserved - len(op.res.Items))
-	back.confirm()
-	if h != nil && !h.pull && back == nil { // a pull waits for all of them, and the pump tells it
-		h.signal()
-	}
-}
-
-func (op *grantOp) recycle() {
-	d, items := op.k.d, op.res.Items[:0]
-	*op = grantOp{onDone: op.onDone, res: repository.GrantResult{Items: items}}
-	d.grantPool.Put(op)
-}
-
-// linkLease puts l in the list of the session's leases, and counts it as a reference.
-// The caller holds s.mu.
-func (s *session) linkLease(l *openLease) {
-	s.refs.Add(1)
-	l.linked = true
-	l.next = s.leases
-	if l.next != nil {
-		l.next.prev = l
-	}
-	s.leases = l
-}
-
-// unlinkLease takes l out again; it answers false if it was not in. The caller holds
-// s.mu, and drops the reference once it does not.
-func (s *session) unlinkLease(l *openLease) bool {
-	if !l.linked {
-		return false
-	}
-	l.linked = false
-	l.clearHold()
-	if l.prev != nil {
-		l.prev.next = l.next
-	} else if s.leases == l {
-		s.leases = l.next
-	}
-	if l.next != nil {
-		l.next.prev = l.prev
-	}
-	l.prev, l.next = nil, nil
-	return true
-}
+// How long a lane rests, in milliseconds: one that the core called not ready
+// though this node's clock says it is, because the log's time runs a little
+// behind; and one whose grant was not decided at all.
+const (
+	clockSlackMs        = 5
+	refusedGrantDelayMs = 20
+)
 
 // requestGrants asks for grants until the session's credit or the lanes are used up. The
 // grants are in ws then.
@@ -248,19 +72,6 @@ func (s *session) requestGrants(cb *commandBatch) {
 		}
 	}
 }
-
-// unreserve gives credit back that was reserved for grants which are not asked for.
-func (s *session) unreserve(requester *Connection, n int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.reserved -= n
-	s.credit.Release(n)
-	s.refundAsk(requester, n)
-}
-
-// packetsPerLane is about how many packets a lane had lately, so that no more lanes are
-// taken than the credit will do for.
-func (cb *commandBatch) packetsPerLane() int { return max(cb.averagePackets>>4, 1) }
 
 // passOnWakeup lets another session have what this one has no credit for, unless this one
 // is to be asked for it first.
@@ -345,6 +156,50 @@ func previewLane(m *repository.Machine, g repository.GroupID, l *lease.Lane, now
 	return lanePreview{waiting: int(min(most, 1<<20)), readyMs: info.ReadyMs, mixedRanks: info.Mixed, matched: info.Matched}
 }
 
+// continueLane asks for the next grant of a lane whose lease ends with the settlement in
+// ws, unless other lanes wait for the session: then it gets its turn after them.
+func (s *session) continueLane(cb *commandBatch, l *openLease) {
+	if s.readyLanes() > 0 || s.laneChangedVariant(l) {
+		return
+	}
+	pl := l.k
+	s.mu.Lock()
+	n, leaseMs, requester := 0, s.leaseMs, s.conn
+	if s.conn != nil && !s.draining {
+		n = s.reserve(int(s.batchSize()))
+	}
+	s.reserved += n
+	s.mu.Unlock()
+	if n == 0 {
+		return
+	}
+	allowed := s.takeTokens(n)
+	if allowed < n {
+		s.unreserve(requester, n-allowed)
+	}
+	if n = allowed; n == 0 {
+		s.returnOpenAsk()
+		return
+	}
+	pl.mu.Lock()
+	w, term := pl.windows[s.g.id], pl.term
+	var lane *lease.Lane
+	ok := false
+	if w != nil && pl.serving {
+		if lane, ok = w.Claim(l.repo, repository.RankNormal); ok {
+			w.updateCounts()
+		}
+	}
+	pl.mu.Unlock()
+	if !ok {
+		s.unreserve(requester, n)
+		s.refundTokens(n)
+		s.wake() // it may have seemed to have no credit
+		return
+	}
+	s.addGrant(cb, &pickedLane{pl, w, lane, term}, requester, n, leaseMs, l.hasOtherRanks)
+}
+
 func (s *session) addGrant(cb *commandBatch, p *pickedLane, requester *Connection, n int, leaseMs uint32, inTurn bool) {
 	s.refs.Add(1)
 	s.mu.Lock()
@@ -364,4 +219,103 @@ func (s *session) addCountedGrant(cb *commandBatch, p *pickedLane, requester *Co
 		MaxItems: uint32(n), MaxBytes: s.g.d.cfg.GrantBytes, LeaseMs: leaseMs, InTurn: inTurn,
 	}
 	cb.grants = append(cb.grants, op)
+}
+
+// grantOp is a grant on its way. It is pooled: what it keeps of the result is its
+// own copy.
+type grantOp struct {
+	s         *session
+	requester *Connection // whose credit it uses
+	k         *partitionLeader
+	w         *readyWindow
+	lane      *lease.Lane
+	term      uint64
+	reserved  int
+	atMs      int64 // wall clock before it was proposed: the promise counts from here
+	cmd       repository.Grant
+	res       repository.GrantResult
+	err       error
+	onDone    func(*repository.GrantResult, error)
+}
+
+// done takes the outcome in the apply loop: the window first, because an event of
+// a later entry must find the lane gone.
+func (op *grantOp) done(res *repository.GrantResult, err error) {
+	op.err = err
+	items := op.res.Items[:0]
+	op.res = repository.GrantResult{Items: items}
+	// Refused without a decision: the lane rests a little, or it would be asked
+	// for again at once, for as long as there is no leader or too much to do.
+	fate, readyMs := delayLane, op.k.d.cfg.NowMs()+refusedGrantDelayMs
+	if err == nil {
+		op.res = *res
+		op.res.Items = append(items, res.Items...)
+		switch res.Code {
+		case repository.Void:
+		case repository.NotReady:
+			readyMs = max(res.ReadyMs, op.k.d.cfg.NowMs()+clockSlackMs)
+		default:
+			fate = dropLane
+		}
+	}
+	op.k.finishLane(op.w, op.lane, fate, readyMs)
+	op.s.post(op)
+}
+
+// finish makes the lease known and its packets deliverable.
+func (op *grantOp) finish(cb *commandBatch) {
+	s, pl := op.s, op.k
+	defer s.unref()
+	defer op.recycle()
+	var l *openLease
+	if op.err == nil && op.res.Code == repository.OK {
+		l = newLease(s, pl, op.lane.Repo, op.cmd.LeaseMs, &op.res)
+		l.promisedMs = op.atMs + int64(op.cmd.LeaseMs)
+		if !pl.registerLease(l, op.term) {
+			l = nil // the partition was led anew meanwhile, which found the lease
+		}
+	} else if op.err == nil && op.res.Code == repository.UnknownGroup {
+		pl.d.log.Debug("grant lease", "group", s.g.cfg.Load().Name, "partition", pl.p.ID(), "error", "the partition does not know the group: it was deleted")
+	}
+	s.mu.Lock()
+	s.grantsInFlight--
+	s.reserved -= op.reserved
+	if l == nil {
+		s.credit.Release(op.reserved)
+		s.refundAsk(op.requester, op.reserved)
+		s.mu.Unlock()
+		s.refundTokens(op.reserved)
+		return
+	}
+	s.credit.Release(op.reserved - len(op.res.Items))
+	s.refundAsk(op.requester, op.reserved-len(op.res.Items))
+	s.linkLease(l)
+	l.requester = op.requester
+	h := s.conn
+	var back leaseHolds
+	switch {
+	case s.draining || h == nil && !s.named:
+		n := l.releasePending(cb)
+		s.credit.Release(n)
+		s.refundAsk(op.requester, n)
+	case h != nil && h != op.requester: // the worker came back since, and may have been elsewhere
+		l.mu.Lock()
+		l.redelivered = s.onDemand.enabled // the ask that it came of ended with the old handle
+		l.mu.Unlock()
+		back.add(l, nil)
+	default:
+		s.queue = append(s.queue, l)
+	}
+	s.mu.Unlock()
+	s.refundTokens(op.reserved - len(op.res.Items))
+	back.confirm()
+	if h != nil && !h.pull && back == nil { // a pull waits for all of them, and the pump tells it
+		h.signal()
+	}
+}
+
+func (op *grantOp) recycle() {
+	d, items := op.k.d, op.res.Items[:0]
+	*op = grantOp{onDone: op.onDone, res: repository.GrantResult{Items: items}}
+	d.grantPool.Put(op)
 }

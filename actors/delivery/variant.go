@@ -2,15 +2,14 @@ package delivery
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-	"unicode/utf8"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/waystation/waystation/actors/internal/nocopy"
-	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -194,36 +193,46 @@ func (v *variantRouter) disconnect(name string, away time.Duration) {
 	}
 }
 
-// refreshVariants finds workers that are gone for too long, for all groups, at most
-// once a second.
-func (d *Service) refreshVariants() {
-	now, at := int64(d.mono()), d.nextVariantCheck.Load()
-	if now < at || !d.nextVariantCheck.CompareAndSwap(at, now+int64(time.Second)) {
+// pickLanes takes up to want lanes, the partitions in turn.
+func (v *variantRouter) pickLanes(cb *commandBatch, turn, want int) {
+	cb.picked = cb.picked[:0]
+	for i := range v.g.d.leaders {
+		if len(cb.picked) >= want || v.readyLanes.Load() <= 0 {
+			return
+		}
+		v.g.d.leaders[(turn+i)%len(v.g.d.leaders)].takeVariantLanes(v.g, turn, want-len(cb.picked), cb)
+	}
+}
+
+// wake lets sessions of the variant look for lanes, as many as there are; all of them
+// where every session is woken.
+func (v *variantRouter) wake(n int) {
+	if n < 1<<30 {
+		n = int(v.readyLanes.Load())
+	}
+	if n <= 0 || v.waitingCount.Load() == 0 {
 		return
 	}
-	for _, g := range d.allGroups() {
-		if g.cfg.Load().Variant.Name != "" || g.variants.route.Load() != nil {
-			g.variants.refresh()
+	v.g.mu.Lock()
+	defer v.g.mu.Unlock()
+	all := n >= len(v.waiting) // those who get nothing, too: the route may have changed
+	kept := v.waiting[:0]
+	for _, s := range v.waiting {
+		if n > 0 && (all || s.inActiveVariant()) {
+			s.waiting = false
+			s.wake()
+			n--
+			continue
 		}
+		kept = append(kept, s)
 	}
+	clear(v.waiting[len(kept):])
+	v.waiting = kept
+	v.waitingCount.Store(int32(len(v.waiting)))
 }
 
-// Update has a group that is served here go by new settings at once.
-func (d *Service) Update(cfg repository.GroupConfig) {
-	d.mu.Lock()
-	g := d.groupsByID[cfg.ID]
-	if g != nil && g.cfg.Load().Version < cfg.Version {
-		g.setConfig(&cfg)
-	}
-	d.mu.Unlock()
-	if g != nil {
-		g.variants.refresh()
-	}
-}
-
-func checkVariant(name string) error {
-	if len(name) > maxVariantName || !utf8.ValidString(name) {
-		return refuse.Invalid("variant", "must be at most 64 bytes of UTF-8")
-	}
-	return nil
+// removeWaiting takes a session off those that wait. The caller holds g.mu.
+func (v *variantRouter) removeWaiting(s *session) {
+	v.waiting = slices.DeleteFunc(v.waiting, func(x *session) bool { return x == s })
+	v.waitingCount.Store(int32(len(v.waiting)))
 }

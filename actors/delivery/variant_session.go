@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"slices"
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/nocopy"
@@ -109,12 +108,6 @@ func (s *session) addWaiting() {
 		g.variants.waiting = append(g.variants.waiting, s)
 		g.variants.waitingCount.Store(int32(len(g.variants.waiting)))
 	}
-}
-
-// removeWaiting takes a session off those that wait. The caller holds g.mu.
-func (v *variantRouter) removeWaiting(s *session) {
-	v.waiting = slices.DeleteFunc(v.waiting, func(x *session) bool { return x == s })
-	v.waitingCount.Store(int32(len(v.waiting)))
 }
 
 // returnTurn gives the turn of a lane back that was picked and not granted. A variant's

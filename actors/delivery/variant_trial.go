@@ -6,8 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/waystation/waystation/actors/internal/metric"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/event"
@@ -153,12 +151,6 @@ func (v *variantRouter) stop(cfg *repository.Variant, why string) {
 	})
 }
 
-// variantCounters are the counters of a group's stable workers, or of its variant's.
-type variantCounters struct {
-	done, failed prometheus.Counter
-	processed    *metric.Durations
-}
-
 // stableLabel is what those without a variant are labelled.
 const stableLabel = "stable"
 
@@ -177,12 +169,4 @@ func (v *variantRouter) countersOf(varied bool) *variantCounters {
 		return v.counters[1]
 	}
 	return v.counters[0]
-}
-
-func (m *deliveryMetrics) variantCounters(group, name string) *variantCounters {
-	m.variantStops.WithLabelValues(group) // an alert on growth needs the 0 before
-	return &variantCounters{
-		done: m.variantSettlements.WithLabelValues(group, name, "done"), failed: m.variantSettlements.WithLabelValues(group, name, "failed"),
-		processed: m.variantProcess.With(group, name),
-	}
 }

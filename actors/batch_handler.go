@@ -1,0 +1,195 @@
+package actors
+
+import (
+	"slices"
+
+	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// batchHandler is the handling of one offer. Each packet is in exactly one of three
+// places: among the results, among the queued ones, or in the chain from at on.
+type batchHandler struct {
+	actor       *repositoryActor
+	batch       *repoBatch
+	next        int32
+	results     []PublishResult
+	unconfirmed []PublishResult // right only if this node still leads
+	queued      []queuedPacket
+	freedBytes  int // bytes of packets that were answered
+	frameRefs   int // references to the frame
+	completed   bool
+	likelyNew   bool // one packet, where there are very many repositories: see intake.Packet.Likely
+}
+
+// handleBatch answers or queues each packet of an offer, exactly once, whatever
+// happens on the way.
+func (a *repositoryActor) handleBatch(o *repoBatch) {
+	relay := a.r.partition.relay
+	t, _ := relay.handlerPool.Get().(*batchHandler)
+	if t == nil {
+		t = &batchHandler{}
+	}
+	*t = batchHandler{actor: a, batch: o, next: o.head, results: t.results[:0], unconfirmed: t.unconfirmed[:0], queued: t.queued[:0]}
+	t.likelyNew = o.count == 1 && relay.manyActors() && a.r.partition.holdRefusal() == nil
+	defer t.finish()
+	for t.next != endOfChain {
+		if relay.onPacket != nil {
+			relay.onPacket(string(a.r.name), o.in.packet(t.next))
+		}
+		t.filterPacket()
+	}
+	t.queuePackets()
+	t.completed = true
+}
+
+// filterPacket decides about the next packet.
+func (t *batchHandler) filterPacket() {
+	a, in, i := t.actor, t.batch.in, t.next
+	p := in.packet(i)
+	view := intake.Packet{ID: p.ID, ContentCRC: p.CRC}
+	if p.HasPosition {
+		view.Producer, view.Epoch, view.Sequence = producerOf(p), p.Epoch, p.Sequence
+		view.Likely = t.likelyNew
+	}
+	v, err := a.filter.Offer(&view, a.r)
+	if err != nil {
+		a.r.partition.relay.logger.Error("applied state could not be read", "partition", a.r.partition.id, "error", err)
+		t.answer(in.refusedResult(i, refuse.StateUnreadable))
+		return
+	}
+	switch v.Action {
+	case intake.Propose:
+		t.next = in.next[i]
+		t.queued = append(t.queued, queuedPacket{in: in, at: i, repo: a.r, flight: v.Flight})
+	case intake.Attach:
+		w := waitingResend{sink: in.sink, index: in.frame.index(i), id: string(p.ID)}
+		a.filter.Attach(v.Flight, p.CRC, w)
+		t.skip(p)
+	case intake.Busy:
+		t.answer(in.refusedResult(i, refusedInFlight.ForRepository(a.r.name, a.r.partition.relay.drainRetryDelay(a.r))))
+	case intake.Answer:
+		res := in.refusedResult(i, codeRefusal(v.Result.Code, v.Result.Expected))
+		if res.Refusal == nil {
+			res.Seq, res.Duplicate, res.ContentDiffers = v.Result.Seq, true, v.Result.ContentDiffers
+			a.r.partition.addDeadLetter(&res)
+			a.r.partition.relay.logReusedID(&res)
+		}
+		if code := v.Result.Code; code == repository.Gap || code == repository.UnknownProducer {
+			t.answerAfterBarrier(res)
+			return
+		}
+		t.answer(res)
+	}
+}
+
+// answer answers the packet in hand.
+func (t *batchHandler) answer(res PublishResult) {
+	p := t.batch.in.packet(t.next)
+	t.results = append(t.results, res)
+	t.skip(p)
+}
+
+// answerAfterBarrier answers the packet in hand with what is missing here. A leader that was
+// deposed and has not heard of it says that too, of positions that the next one
+// has accepted; whoever sent the packet would give that number to another one. So
+// the answer waits until a majority has confirmed this leader.
+func (t *batchHandler) answerAfterBarrier(res PublishResult) {
+	t.unconfirmed = append(t.unconfirmed, res)
+	t.freedBytes += chargedBytes(t.batch.in.packet(t.next))
+	t.next = t.batch.in.next[t.next]
+}
+
+// skip goes on to the next packet: this one needs its bytes only until the
+// results are given.
+func (t *batchHandler) skip(p *wire.Packet) {
+	t.freedBytes += chargedBytes(p)
+	t.frameRefs++
+	t.next = t.batch.in.next[t.next]
+}
+
+// queuePackets queues what must be proposed, or answers it if the partition is closed.
+func (t *batchHandler) queuePackets() {
+	if len(t.queued) == 0 {
+		return
+	}
+	r, n := t.actor.r, int32(len(t.queued))
+	r.packetsInFlight.Add(n)
+	if refusal := r.partition.queuePackets(t.queued); refusal != nil {
+		r.packetsInFlight.Add(-n)
+		t.refuseQueued(refusal)
+		return
+	}
+	t.clearQueued()
+}
+
+func (t *batchHandler) refuseQueued(refusal *refuse.Refusal) {
+	for i := range t.queued {
+		q := &t.queued[i]
+		if q.flight != nil {
+			q.flight.Outcome = intake.Outcome{Failure: intake.NotProposed}
+			t.actor.filter.Resolve(q.flight, t.actor.answerResend)
+		}
+		t.results = append(t.results, q.in.refusedResult(q.at, refusal))
+		t.freedBytes += chargedBytes(q.in.packet(q.at))
+		t.frameRefs++
+	}
+	t.clearQueued()
+}
+
+func (t *batchHandler) clearQueued() {
+	clear(t.queued)
+	t.queued = t.queued[:0]
+}
+
+// finish gives the answers. If the turn did not get to its end, because it panicked,
+// what has none is refused; the actor's guard does the rest.
+func (t *batchHandler) finish() {
+	a, in := t.actor, t.batch.in
+	relay := a.r.partition.relay
+	if !t.completed {
+		t.refuseRemaining()
+	}
+	a.r.waitingResends.Store(int32(a.filter.Waiting()))
+	relay.sendResults(in.sink, t.results)
+	t.sendAfterBarrier()
+	relay.intake.release(a.r, t.freedBytes)
+	in.unref(t.frameRefs + 1)
+	clear(t.results)
+	t.actor, t.batch = nil, nil
+	relay.handlerPool.Put(t)
+}
+
+// refuseRemaining refuses all that is neither answered nor queued.
+func (t *batchHandler) refuseRemaining() {
+	for i := range t.queued {
+		q := &t.queued[i]
+		t.results = append(t.results, q.in.refusedResult(q.at, refusedPanic))
+		t.freedBytes += chargedBytes(q.in.packet(q.at))
+		t.frameRefs++
+	}
+	t.clearQueued()
+	for t.next != endOfChain {
+		t.answer(t.batch.in.refusedResult(t.next, refusedPanic))
+	}
+}
+
+// sendAfterBarrier gives the answers that this node may give only while it leads.
+func (t *batchHandler) sendAfterBarrier() {
+	if len(t.unconfirmed) == 0 {
+		return
+	}
+	in, relay, list := t.batch.in, t.actor.r.partition.relay, slices.Clone(t.unconfirmed)
+	clear(t.unconfirmed)
+	t.actor.r.partition.Barrier(func(err error) {
+		if err != nil {
+			for i := range list {
+				list[i].Refusal = refuse.NotLeader
+			}
+		}
+		relay.sendResults(in.sink, list)
+		in.unref(len(list))
+	})
+}

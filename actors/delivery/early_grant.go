@@ -1,0 +1,110 @@
+package delivery
+
+import (
+	"slices"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// wantsEarlyGrants says whether there are workers that wait, and each may have any lane at once. Those without credit of their own
+// are asked for it first, and must not come after the others for that.
+func (g *consumerGroup) wantsEarlyGrants() bool {
+	c := g.cfg.Load()
+	if _, paced := c.WorkerRates(); paced > 0 || c.RateLimit > 0 || c.Strategy == repository.Sticky {
+		return false
+	}
+	if g.onDemandSessions.Load() > 0 || g.readyLanes.Load() > 0 || g.variants.route.Load() != nil {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.waiting) > 0
+}
+
+// grantEarly prepares the grants of a group's lanes that have nothing to do until the arrivals are there.
+func (pl *partitionLeader) grantEarly(cb *commandBatch, w *readyWindow, term uint64, arrivals []actors.Arrival) {
+	var idle uint64 // a bit for each
+	err := pl.p.View(func(m *repository.Machine) error {
+		for i := range arrivals {
+			info, err := m.Lane(w.g.id, arrivals[i].Repo)
+			if err != nil {
+				return err
+			}
+			if !info.Waiting && info.Blocked == 0 && !info.Parking { // what is leased waits as well
+				idle |= 1 << i
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return // whoever needs the lanes is told of it
+	}
+	for i := range arrivals {
+		if idle&(1<<i) == 0 {
+			continue
+		}
+		lane, ok := pl.claimEarly(w, string(arrivals[i].Repo))
+		if !ok {
+			continue
+		}
+		s, requester, n, leaseMs := w.g.reserveForEarlyGrant(arrivals[i].Packets)
+		if s == nil {
+			pl.finishLane(w, lane, dropLane, 0)
+			return
+		}
+		s.addCountedGrant(cb, &pickedLane{pl, w, lane, term}, requester, n, leaseMs, n > 1)
+	}
+}
+
+func (pl *partitionLeader) claimEarly(w *readyWindow, repo string) (*lease.Lane, bool) {
+	pl.mu.Lock()
+	defer pl.mu.Unlock()
+	if w.closed {
+		return nil, false
+	}
+	return w.ClaimAhead(repo, repository.RankNormal)
+}
+
+// reserveForEarlyGrant reserves credit for up to n packets of one of the sessions that wait, as the group's strategy chooses. It counts as
+// one more grant of that, with a reference. Without credit a session waits no more: its pump sees to that once it has some.
+func (g *consumerGroup) reserveForEarlyGrant(n int) (s *session, requester *Connection, got int, leaseMs uint32) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for len(g.waiting) > 0 {
+		i := g.chooseWaiting()
+		s = g.waiting[i]
+		var more bool
+		got, more, requester, leaseMs = s.reserveEarly(n)
+		g.waiting = slices.Delete(g.waiting, i, i+1)
+		if s.waiting = more; more {
+			g.waiting = append(g.waiting, s) // behind the others
+		}
+		switch {
+		case got > 0:
+			return s, requester, got, leaseMs
+		case more: // it began to ask meanwhile, or to work for a variant
+			return nil, nil, 0, 0
+		}
+	}
+	return nil, nil, 0, 0
+}
+
+// reserveEarly reserves credit for a grant of up to n packets, and says whether there is more.
+func (s *session) reserveEarly(n int) (got int, more bool, requester *Connection, leaseMs uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.onDemand.enabled || s.inVariant() {
+		return 0, true, nil, 0
+	}
+	if s.conn == nil || s.draining {
+		return 0, false, nil, 0
+	}
+	if got = s.credit.Reserve(min(n, int(s.batchSize()))); got > 0 {
+		s.refs.Add(1)
+		s.reserved += got
+		s.grantsInFlight++
+	}
+	return got, s.credit.Free() > 0, s.conn, s.leaseMs
+}

@@ -1,0 +1,187 @@
+package delivery
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors/internal/metric"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// deliveryMetrics are what the delivery side counts.
+type deliveryMetrics struct {
+	delivery      *metric.DurationsVec
+	process       *metric.DurationsVec
+	rateLimitWait *metric.DurationsVec
+	expired       prometheus.Counter
+	damaged       prometheus.Counter
+
+	variantSettlements *prometheus.CounterVec
+	variantProcess     *metric.DurationsVec
+	variantStops       *prometheus.CounterVec
+	rateCuts           *prometheus.CounterVec
+}
+
+func newDeliveryMetrics(reg prometheus.Registerer, workers prometheus.Collector) (m deliveryMetrics, err error) {
+	m = deliveryMetrics{
+		delivery:      metric.NewDurationsVec("waystation_delivery_duration_seconds", "From a packet's acceptance to its hand-out.", "group"),
+		process:       metric.NewDurationsVec("waystation_process_duration_seconds", "From a packet's hand-out to its settlement.", "group"),
+		rateLimitWait: metric.NewDurationsVec("waystation_actors_rate_limit_wait_seconds", "How long workers waited for their group's rate limit while repositories were ready.", "group"),
+		expired: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "waystation_actors_expired_leases_total", Help: "Leases that ran out.",
+		}),
+		damaged: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "waystation_actors_damaged_payloads_total", Help: "Packets whose stored bytes are not those that were accepted.",
+		}),
+		variantSettlements: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "waystation_actors_variant_settlements_total", Help: "Settlements of groups with a variant, by whose workers they are.",
+		}, []string{"group", "variant", "outcome"}),
+		variantProcess: metric.NewDurationsVec("waystation_actors_variant_process_seconds", "From a packet's hand-out to its settlement, by whose workers had it.", "group", "variant"),
+		variantStops: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "waystation_actors_variant_stops_total", Help: "Variants that were stopped because they failed too often.",
+		}, []string{"group"}),
+		rateCuts: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "waystation_actors_worker_rate_cuts_total", Help: "How often a worker's rate was cut, because its packets took longer or failed.",
+		}, []string{"group", "cause"}),
+	}
+	m.delivery.ReportEmpty, m.process.ReportEmpty = true, true
+	collectors := []prometheus.Collector{m.delivery, m.process, m.rateLimitWait, m.expired, m.damaged, m.variantSettlements, m.variantProcess, m.variantStops, m.rateCuts, workers}
+	for i, c := range collectors {
+		if err := reg.Register(c); err != nil {
+			for _, done := range collectors[:i] {
+				reg.Unregister(done)
+			}
+			return m, err
+		}
+	}
+	return m, nil
+}
+
+// variantCounters are the counters of a group's stable workers, or of its variant's.
+type variantCounters struct {
+	done, failed prometheus.Counter
+	processed    *metric.Durations
+}
+
+func (m *deliveryMetrics) variantCounters(group, name string) *variantCounters {
+	m.variantStops.WithLabelValues(group) // an alert on growth needs the 0 before
+	return &variantCounters{
+		done: m.variantSettlements.WithLabelValues(group, name, "done"), failed: m.variantSettlements.WithLabelValues(group, name, "failed"),
+		processed: m.variantProcess.With(group, name),
+	}
+}
+
+// maxDemand bounds the repositories that are counted for a group in one partition:
+// beyond it more workers are wanted in any case.
+const maxDemand = 1000
+
+// demandCollector counts, when somebody asks, how many repositories of each group could
+// be worked on at once, in the partitions that this node leads, and in how many of these
+// some can be later. It reads the replicated state, so that it also tells of groups that
+// nobody works for.
+type demandCollector struct {
+	d                         *Service
+	repos, delayed, nextReady *prometheus.Desc
+}
+
+// Describe sends the descriptors.
+func (c *demandCollector) Describe(ch chan<- *prometheus.Desc) {
+	ch <- c.repos
+	ch <- c.delayed
+	ch <- c.nextReady
+}
+
+// Collect sends each group's demand.
+func (c *demandCollector) Collect(ch chan<- prometheus.Metric) {
+	now, later, next := c.d.countDemand()
+	metric.AddZeros(now, c.d.cfg.Groups)
+	for group, n := range now {
+		ch <- prometheus.MustNewConstMetric(c.repos, prometheus.GaugeValue, float64(n), group)
+		ch <- prometheus.MustNewConstMetric(c.delayed, prometheus.GaugeValue, float64(later[group]), group)
+	}
+	for group, ms := range next {
+		ch <- prometheus.MustNewConstMetric(c.nextReady, prometheus.GaugeValue, float64(ms)/1000, group)
+	}
+}
+
+// countDemand returns by group how many repositories can be worked on, in how many partitions some wait for a time, and the
+// earliest of these times, in log time.
+func (d *Service) countDemand() (sum, later map[string]int, earliest map[string]int64) {
+	sum, later, earliest = map[string]int{}, map[string]int{}, map[string]int64{}
+	for _, pl := range d.leaders {
+		leased, serving := pl.countLeases()
+		if !serving {
+			continue
+		}
+		err := pl.p.View(func(m *repository.Machine) error {
+			var failed error
+			retained, _ := m.Retained()
+			m.Depths(func(g *repository.GroupConfig, waiting [repository.Ranks]uint64, _ uint64) {
+				lanes, _, next, err := m.Runnable(g.ID, nil, d.cfg.NowMs(), maxDemand, nil)
+				if err != nil {
+					failed = err
+				}
+				if next > 0 {
+					later[g.Name]++
+					if at := earliest[g.Name]; at == 0 || next < at {
+						earliest[g.Name] = next
+					}
+				}
+				n := len(lanes)
+				// Of a group that starts at a time nobody knows before that how many wait.
+				unknown := g.Start == repository.StartTime && retained > 0
+				if n == 0 && m.Backfilling(g.ID) && (waiting != [repository.Ranks]uint64{} || unknown) {
+					n = 1 // its repositories are indexed once somebody works for it
+				}
+				sum[g.Name] += n + leased[g.ID]
+			})
+			return failed
+		})
+		if err != nil {
+			d.log.Error("count runnable lanes", "partition", pl.p.ID(), "error", err)
+		}
+	}
+	return sum, later, earliest
+}
+
+// countLeases counts the partition's open leases by group.
+func (pl *partitionLeader) countLeases() (n map[repository.GroupID]int, serving bool) {
+	pl.mu.Lock()
+	defer pl.mu.Unlock()
+	if !pl.serving {
+		return nil, false
+	}
+	n = map[repository.GroupID]int{}
+	for key := range pl.leases {
+		n[key.group]++
+	}
+	return n, true
+}
+
+// workerRateCollector tells what the workers of each group may get together from this node,
+// where they have a rate.
+type workerRateCollector struct {
+	d    *Service
+	desc *prometheus.Desc
+}
+
+// Describe sends the one descriptor.
+func (c *workerRateCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
+
+// Collect sends each group's sum.
+func (c *workerRateCollector) Collect(ch chan<- prometheus.Metric) {
+	for _, g := range c.d.allGroups() {
+		if g.cfg.Load().WorkerRate == 0 {
+			continue
+		}
+		for _, cause := range []string{"slow", "failures"} {
+			c.d.metrics.rateCuts.WithLabelValues(g.cfg.Load().Name, cause) // an alert on growth needs the 0 before
+		}
+		sum := 0.0
+		g.mu.Lock()
+		for _, s := range g.sessions {
+			sum += s.rate()
+		}
+		g.mu.Unlock()
+		ch <- prometheus.MustNewConstMetric(c.desc, prometheus.GaugeValue, sum, g.cfg.Load().Name)
+	}
+}

@@ -1,0 +1,56 @@
+package delivery
+
+import (
+	"time"
+
+	"github.com/waystation/waystation/actors/refuse"
+)
+
+var refusedInactive = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, Field: "group", RetryAfter: 100 * time.Millisecond,
+	Message: "the group is not active on this node yet; send again",
+}
+
+var refusedGroupTimeout = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, Field: "group", RetryAfter: time.Second,
+	Message: "the group could not be made in time: the cluster may lack a majority of its nodes; pull again",
+}
+
+// refusedDeleted is why a session ends whose group was deleted.
+var refusedDeleted = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "the group was deleted"}
+
+// refusedReplaced is why a session ends whose worker's name another one uses.
+var refusedReplaced = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, Field: "worker", RetryAfter: refuse.RetrySoon,
+	Message: "another session was opened under the same worker name",
+}
+
+// The refusals of settlements and renewals.
+var (
+	refusedStale = &refuse.Refusal{
+		Code: refuse.CodeStaleLease, Field: "lease_token",
+		Message: "the lease is over: the packet goes to whoever holds the repository next",
+	}
+	refusedAfterLeaseEnd = &refuse.Refusal{
+		Code: refuse.CodeStaleLease, Field: "sequence",
+		Message: "the lease ended before this packet, with a failure or a release: it is delivered again",
+	}
+	refusedNotInLease = &refuse.Refusal{
+		Code: refuse.CodeInvalidArgument, Field: "sequence",
+		Message: "the lease holds no such packet",
+	}
+	refusedConflict = &refuse.Refusal{
+		Code: refuse.CodeInvalidArgument, Field: "outcome",
+		Message: "the packet was settled with another outcome before",
+	}
+	refusedSettleUnknown = &refuse.Refusal{
+		Code: refuse.CodeUnknown, RetryAfter: refuse.RetrySoon,
+		Message: "the outcome is unknown; settle again under the same token",
+	}
+)
+
+// refusedSettleTimeout answers a settlement that is in order and was not committed within SettleWait.
+var refusedSettleTimeout = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, RetryAfter: time.Second,
+	Message: "the settlement was not committed in time, and may still be: settle again under the same token",
+}

@@ -1,0 +1,175 @@
+package delivery
+
+import (
+	"context"
+	"time"
+
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// renewRequest is a lease that somebody wants prolonged.
+type renewRequest struct {
+	call      *renewCall
+	index     int
+	l         *openLease
+	arrivedMs int64 // wall clock; the promise counts from here
+}
+
+type renewCall struct{ done func([]RenewReply) }
+
+// Renew prolongs leases of a group, whichever session holds them, and returns an
+// outcome for each. It blocks until a majority confirmed that this node leads, or
+// until ctx ends.
+func (d *Service) Renew(ctx context.Context, group string, list []LeaseRef) ([]RenewReply, error) {
+	g, err := d.activeGroup(group)
+	if err != nil {
+		return nil, err
+	}
+	answers := make(chan []RenewReply, len(list))
+	g.renew(list, func(part []RenewReply) { answers <- part })
+	out := make([]RenewReply, len(list))
+	for n := 0; n < len(list); {
+		select {
+		case part := <-answers:
+			for _, x := range part {
+				out[x.Index] = x
+			}
+			n += len(part)
+		case <-d.stopping:
+			return nil, refuse.Stopping
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return out, nil
+}
+
+// renew takes renewals of the group from whoever shows the right tokens.
+func (g *consumerGroup) renew(list []LeaseRef, done func([]RenewReply)) {
+	call := &renewCall{done: done}
+	now := time.Now().UnixMilli()
+	var refused []RenewReply
+	for i := range list {
+		x := &list[i]
+		if refusal := g.d.leaderOf(x.Repo).queueRenewal(g.id, x, renewRequest{call: call, index: i, arrivedMs: now}); refusal != nil {
+			refused = append(refused, RenewReply{Index: i, Repo: x.Repo, Token: x.Token, Refusal: refusal})
+		}
+	}
+	if len(refused) > 0 {
+		done(refused)
+	}
+}
+
+func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r renewRequest) *refuse.Refusal {
+	if x.Repo == "" || len(x.Repo) > maxRepoName {
+		return refuse.Invalid("repo_id", "must be 1 to 512 bytes of UTF-8")
+	}
+	if x.Token == 0 {
+		return refuse.Invalid("lease_token", "must be the delivery's")
+	}
+	pl.mu.Lock()
+	if !pl.serving {
+		led := pl.term != 0
+		pl.mu.Unlock()
+		if led {
+			return refuse.Loading
+		}
+		return refuse.NotLeader
+	}
+	l := pl.leases[laneKey{g, x.Repo}]
+	if l == nil || l.token != x.Token || l.expiring {
+		pl.mu.Unlock()
+		return refusedStale
+	}
+	r.l = l
+	first := len(pl.queuedRenewals) == 0
+	pl.queuedRenewals = append(pl.queuedRenewals, r)
+	pl.mu.Unlock()
+	l.s.markHeard()
+	if first {
+		pl.wake()
+	}
+	return nil
+}
+
+// runRenewals confirms renewals: one round of heartbeats for all that came before it
+// began, and not more often than every RenewEvery. It returns when to look again,
+// at next at the latest.
+func (pl *partitionLeader) runRenewals(next time.Duration) time.Duration {
+	now := pl.d.mono()
+	pl.mu.Lock()
+	answered, failed := pl.confirmedRenewals, pl.failedRenewals
+	pl.confirmedRenewals, pl.failedRenewals = nil, nil
+	begin := len(pl.queuedRenewals) > 0 && len(pl.roundRenewals) == 0
+	if begin && now < pl.nextRoundAt {
+		next, begin = min(next, pl.nextRoundAt), false
+	}
+	number := pl.roundNumber
+	if begin {
+		pl.roundRenewals, pl.queuedRenewals = pl.queuedRenewals, nil
+		pl.nextRoundAt = now + pl.d.cfg.RenewEvery
+	}
+	pl.mu.Unlock()
+	if begin {
+		pl.p.Barrier(func(err error) { pl.finishRound(number, err) })
+	}
+	answerRenewals(answered, pl.applyRenewal)
+	answerRenewals(failed, func(*renewRequest) (int64, *refuse.Refusal) { return 0, refuse.NotLeader })
+	return next
+}
+
+// finishRound ends a round. It is called from the engine; late, perhaps, when the
+// round's term is over and its renewals were refused: what waits by then came after
+// the barrier began, and must have one of its own.
+func (pl *partitionLeader) finishRound(number uint64, err error) {
+	pl.mu.Lock()
+	if pl.roundNumber != number {
+		pl.mu.Unlock()
+		return
+	}
+	if err == nil {
+		pl.confirmedRenewals = append(pl.confirmedRenewals, pl.roundRenewals...)
+	} else {
+		pl.failedRenewals = append(pl.failedRenewals, pl.roundRenewals...)
+	}
+	pl.roundRenewals = nil
+	pl.roundNumber++
+	pl.mu.Unlock()
+	pl.wake()
+}
+
+// applyRenewal counts a renewed lease from now on again, here; to the worker it is
+// promised from when its renewal arrived.
+func (pl *partitionLeader) applyRenewal(r *renewRequest) (expiresMs int64, refusal *refuse.Refusal) {
+	l := r.l
+	pl.mu.Lock()
+	if pl.leases[l.key()] != l || l.expiring || !pl.serving {
+		pl.mu.Unlock()
+		return 0, refusedStale
+	}
+	pl.deadlines.Set(&l.deadline, l.restart(pl.d.mono()))
+	pl.mu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.promisedMs = max(l.promisedMs, r.arrivedMs+int64(l.leaseMs))
+	return l.promisedMs, nil
+}
+
+// answerRenewals answers those of one call together as far as they stand together.
+func answerRenewals(list []renewRequest, decide func(*renewRequest) (int64, *refuse.Refusal)) {
+	for i := 0; i < len(list); {
+		n := 1
+		for i+n < len(list) && list[i+n].call == list[i].call {
+			n++
+		}
+		out := make([]RenewReply, n)
+		for j := range out {
+			r := &list[i+j]
+			expires, refusal := decide(r)
+			out[j] = RenewReply{Index: r.index, Repo: r.l.repo, Token: r.l.token, ExpiresMs: expires, Refusal: refusal}
+		}
+		list[i].call.done(out)
+		i += n
+	}
+}

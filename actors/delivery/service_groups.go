@@ -1,0 +1,193 @@
+package delivery
+
+import (
+	"context"
+	"fmt"
+	"time"
+	"unicode/utf8"
+
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/reponame"
+)
+
+// CheckGroup says what is wrong with a group's name, as a *Refusal; nil if nothing is.
+func CheckGroup(name string) error { return checkGroup(name) }
+
+// CheckNewGroup says what is wrong with the name of a group that is to be made. A line break or a blank at an end, which
+// scripts leave there, would make another group that gets all packets again.
+func CheckNewGroup(name string) error {
+	if err := checkGroup(name); err != nil {
+		return err
+	}
+	if _, err := reponame.Canonical(name); err == nil { // groups follow the rule for blanks and control characters
+		return nil
+	}
+	remedy := "name the group by visible characters"
+	if better := reponame.Nearest(name); better != "" {
+		remedy = fmt.Sprintf("write %q", better)
+	}
+	return refuse.Invalid("group", fmt.Sprintf("%q has a blank at an end, or a control character, which a new group's name may not: %s", name, remedy))
+}
+
+func checkGroup(name string) error {
+	if name == "" || len(name) > maxGroupName || !utf8.ValidString(name) {
+		return refuse.Invalid("group", "must be 1 to 128 bytes of UTF-8")
+	}
+	return nil
+}
+
+// ensureGroup returns the group, made if need be.
+func (d *Service) ensureGroup(ctx context.Context, name string) (*consumerGroup, error) {
+	if err := checkGroup(name); err != nil {
+		return nil, err
+	}
+	cfg, err := d.groupSource.EnsureGroup(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	g := d.groupFor(cfg)
+	if g == nil {
+		return nil, refuse.Stopping
+	}
+	return g, nil
+}
+
+// activeGroup returns a group that is there.
+func (d *Service) activeGroup(name string) (*consumerGroup, error) {
+	if err := checkGroup(name); err != nil {
+		return nil, err
+	}
+	cfg, ok := d.groupSource.Group(name)
+	if !ok {
+		if why := d.groupSource.Missing(name); why != nil {
+			return nil, why
+		}
+		return nil, refusedInactive
+	}
+	g := d.groupFor(cfg)
+	if g == nil {
+		return nil, refuse.Stopping
+	}
+	return g, nil
+}
+
+// GroupID returns the id of an active group, or a *refuse.Refusal.
+func (d *Service) GroupID(name string) (repository.GroupID, error) {
+	g, err := d.activeGroup(name)
+	if err != nil {
+		return 0, err
+	}
+	return g.id, nil
+}
+
+// groupFor returns the group's sessions; nil once the service is stopped.
+func (d *Service) groupFor(cfg repository.GroupConfig) *consumerGroup {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.closed {
+		return nil
+	}
+	g := d.groupsByID[cfg.ID]
+	if g == nil {
+		g = newConsumerGroup(d, cfg)
+		d.groupsByID[cfg.ID] = g
+	}
+	if old := g.cfg.Load(); old.Version < cfg.Version {
+		g.setConfig(&cfg)
+	}
+	return g
+}
+
+// allGroups lists the groups that the service knows.
+func (d *Service) allGroups() []*consumerGroup {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.allGroupsLocked()
+}
+
+// allGroupsLocked is all for a caller that holds d.mu.
+func (d *Service) allGroupsLocked() []*consumerGroup {
+	out := make([]*consumerGroup, 0, len(d.groupsByID))
+	for _, g := range d.groupsByID {
+		out = append(out, g)
+	}
+	return out
+}
+
+// Update has a group that is served here go by new settings at once.
+func (d *Service) Update(cfg repository.GroupConfig) {
+	d.mu.Lock()
+	g := d.groupsByID[cfg.ID]
+	if g != nil && g.cfg.Load().Version < cfg.Version {
+		g.setConfig(&cfg)
+	}
+	d.mu.Unlock()
+	if g != nil {
+		g.variants.refresh()
+	}
+}
+
+// updateSettings has the groups that are served here go by their newest settings.
+func (d *Service) updateSettings(list []repository.GroupConfig) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, c := range list {
+		if g := d.groupsByID[c.ID]; g != nil && g.cfg.Load().Version < c.Version {
+			g.setConfig(&c)
+		}
+	}
+}
+
+// refreshVariants finds workers that are gone for too long, for all groups, at most
+// once a second.
+func (d *Service) refreshVariants() {
+	now, at := int64(d.mono()), d.nextVariantCheck.Load()
+	if now < at || !d.nextVariantCheck.CompareAndSwap(at, now+int64(time.Second)) {
+		return
+	}
+	for _, g := range d.allGroups() {
+		if g.cfg.Load().Variant.Name != "" || g.variants.route.Load() != nil {
+			g.variants.refresh()
+		}
+	}
+}
+
+// Unused is for how long no worker has been here for a group; ok is false if none was since the start.
+func (d *Service) Unused(id repository.GroupID) (idle time.Duration, ok bool) {
+	d.mu.Lock()
+	g := d.groupsByID[id]
+	d.mu.Unlock()
+	if g == nil {
+		return 0, false
+	}
+	g.mu.Lock()
+	sessions := len(g.sessions) // a worker is there, or holds packets
+	g.mu.Unlock()
+	if sessions > 0 {
+		return 0, true
+	}
+	at := g.usedMs.Load()
+	return d.mono() - time.Duration(at)*time.Millisecond, at > 0
+}
+
+// Forget ends the sessions of a group that was deleted. What they hold is refused as
+// stale.
+func (d *Service) Forget(id repository.GroupID) {
+	d.mu.Lock()
+	g := d.groupsByID[id]
+	delete(d.groupsByID, id)
+	d.mu.Unlock()
+	if g == nil {
+		return
+	}
+	for _, pl := range d.leaders {
+		pl.mu.Lock()
+		if w := pl.windows[id]; w != nil {
+			pl.closeWindowLocked(w)
+		}
+		pl.mu.Unlock()
+	}
+	g.endSessions(refusedDeleted)
+	d.workers.removeGroup(id)
+}

@@ -1,0 +1,65 @@
+package actors
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+)
+
+// Kinds are the publishers' to choose, and labels take memory: there is an end to them.
+func TestKindsAreBounded(t *testing.T) {
+	k, reg := newKindCounters(), prometheus.NewRegistry()
+	reg.MustRegister(k)
+	for round := range 2 {
+		for i := range 10 * maxKindLabels {
+			k.count(fmt.Append(nil, "kind", i))
+		}
+		families, err := reg.Gather()
+		if err != nil || len(families) != 1 || len(families[0].GetMetric()) != maxKindLabels+1 {
+			t.Fatalf("%v, %v", families, err)
+		}
+		for _, m := range families[0].GetMetric() {
+			want := round + 1
+			if m.GetLabel()[0].GetValue() == otherKindsLabel {
+				want *= 9 * maxKindLabels
+			}
+			if int(m.GetCounter().GetValue()) != want {
+				t.Errorf("%v, want %d", m, want)
+			}
+		}
+	}
+}
+
+// The metrics have their fixed names, and count what has happened.
+func TestMetrics(t *testing.T) {
+	h := newHarness(t, nil)
+	h.group("g")
+	pos := actorstest.PositionedPacket("r", "p", 1, 1, "x")
+	h.publish(pos, actorstest.PositionedPacket("r", "p", 1, 2, "y"), actorstest.PositionedPacket("r", "p", 1, 9, "z"), actorstest.PlainPacket("", "no name"))
+	h.publish(pos)
+	for metric, want := range map[string]float64{
+		"waystation_deduplicated_total":                  1,
+		"waystation_actors_active":                       1,
+		"waystation_actors_parked":                       0,
+		"waystation_intake_bytes":                        0,
+		"waystation_actor_restarts_total":                0,
+		"waystation_batch_packets":                       1 + 2,
+		"waystation_publish_duration_seconds":            2,
+		"waystation_refusals_total reason=gap":           1,
+		"waystation_refusals_total reason=invalid":       1,
+		"waystation_refusals_total reason=mailbox":       0,
+		"waystation_queue_depth group=g priority=high":   0,
+		"waystation_queue_depth group=g priority=normal": 2,
+		"waystation_queue_depth group=g priority=low":    0,
+	} {
+		if got, ok := actorstest.Gather(t, h.registry)[metric]; !ok || got != want {
+			t.Errorf("%s is %v (there: %v), want %v", metric, got, ok, want)
+		}
+	}
+	if _, err := NewRelay(testConfig(), h.proposer, h.state, h.relay.logger, h.registry); err == nil {
+		t.Error("a second relay registered the same metrics")
+	}
+}

@@ -1,0 +1,168 @@
+package actors
+
+import (
+	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// leadershipChange is a change of it, in the order in which the engine told.
+type leadershipChange struct {
+	term uint64
+	lead bool
+}
+
+// LeaderStart opens the intake, once what was left of an earlier term is answered.
+func (p *Partition) LeaderStart(term uint64) { p.queueLeadershipChange(leadershipChange{term, true}) }
+
+// LeaderStop closes the intake at once. What waits is refused; what is in flight
+// is answered by its entry.
+func (p *Partition) LeaderStop(term uint64) { p.queueLeadershipChange(leadershipChange{term, false}) }
+
+func (p *Partition) queueLeadershipChange(c leadershipChange) {
+	p.mu.Lock()
+	if !c.lead {
+		p.setTerm(0)
+	}
+	p.leadershipChanges = append(p.leadershipChanges, c)
+	p.mu.Unlock()
+	if !c.lead {
+		p.EndWatches()
+	}
+	p.wakeLoop()
+}
+
+// setTerm opens the intake in a term, or closes it, and counts the partitions that this
+// node leads. The caller holds p.mu.
+func (p *Partition) setTerm(term uint64) {
+	old := p.term.Load()
+	if old == 0 && term != 0 {
+		p.relay.ledPartitions.Add(1) // first: who sees the term finds it counted
+	}
+	p.term.Store(term)
+	if old != 0 && term == 0 {
+		p.relay.ledPartitions.Add(-1)
+	}
+}
+
+// applyLeadershipChanges makes the changes of leadership that the engine told, in order.
+func (p *Partition) applyLeadershipChanges() {
+	for {
+		p.mu.Lock()
+		if len(p.leadershipChanges) == 0 {
+			p.mu.Unlock()
+			return
+		}
+		c := p.leadershipChanges[0]
+		p.leadershipChanges = append(p.leadershipChanges[:0], p.leadershipChanges[1:]...)
+		p.mu.Unlock()
+		p.endTerm(refuse.NotLeader) // a new term ends the old one, told or not
+		if c.lead {
+			p.beginTerm(c.term)
+		}
+	}
+}
+
+// beginTerm opens the intake of a term. No actor of an earlier one is left.
+func (p *Partition) beginTerm(term uint64) {
+	p.mu.Lock()
+	over := len(p.leadershipChanges) > 0
+	p.mu.Unlock()
+	if over {
+		return
+	}
+	p.registry.openAll()
+	p.mu.Lock()
+	if len(p.leadershipChanges) == 0 {
+		p.setTerm(term)
+	}
+	p.mu.Unlock()
+	p.loop.ledTerm = term
+	_ = p.View(func(m *repository.Machine) error { // the callback has no error
+		p.loop.awakeGroups = m.Awake()
+		return nil
+	})
+	if l := p.relay.listener(); l != nil {
+		l.LeaderStarted(p, term)
+	}
+}
+
+// endTerm closes the intake: what waits is certainly not proposed, and is refused.
+func (p *Partition) endTerm(refusal *refuse.Refusal) {
+	p.mu.Lock()
+	p.setTerm(0)
+	e := &entry{partition: p}
+	for p.settles.len() > 0 {
+		e.settles = append(e.settles, p.settles.pop())
+	}
+	for p.grants.len() > 0 {
+		e.grants = append(e.grants, p.grants.pop())
+	}
+	for p.commands.len() > 0 {
+		e.commands = append(e.commands, p.commands.pop())
+	}
+	p.batcher.DrainAll(func(items []intake.Item[queuedPacket]) {
+		for i := range items {
+			e.queued = append(e.queued, items[i].Value)
+		}
+	})
+	p.mu.Unlock()
+	p.EndWatches()
+	e.answerCommands(refusal)
+	p.refuseQueued(e, refusal)
+	p.registry.stopAll(refusal)
+	if term := p.loop.ledTerm; term != 0 {
+		p.loop.ledTerm = 0
+		if l := p.relay.listener(); l != nil {
+			l.LeaderStopped(p, term)
+		}
+	}
+}
+
+// refuseQueued answers packets that are not proposed. Their actors are about to
+// stop: the filters need not know.
+func (p *Partition) refuseQueued(e *entry, refusal *refuse.Refusal) {
+	for i := range e.queued {
+		q := &e.queued[i]
+		*p.loop.results.next(q.in.sink) = q.in.refusedResult(q.at, refusal)
+		p.relay.intake.release(q.repo, chargedBytes(q.in.packet(q.at)))
+	}
+	p.relay.metrics.countRefusals(refusal, len(e.queued))
+	p.loop.results.flush()
+	e.releaseFrames()
+}
+
+// beginDrain refuses what is new from now on.
+func (p *Partition) beginDrain() {
+	p.mu.Lock()
+	p.draining = true
+	p.mu.Unlock()
+	p.wakeLoop()
+}
+
+// signalDrained closes drained, once.
+func (p *Partition) signalDrained() {
+	p.mu.Lock()
+	empty := p.draining && p.loop.inFlight == nil && p.pendingLocked() == 0
+	p.mu.Unlock()
+	if !empty {
+		return
+	}
+	select {
+	case <-p.drained:
+	default:
+		close(p.drained)
+	}
+}
+
+// quitLoop answers all who still wait. What the engine says of the entry in
+// flight, if it ever does, comes too late.
+func (p *Partition) quitLoop() {
+	p.endTerm(refuse.Stopping)
+	p.answerFinishedEntry()
+	if e := p.loop.inFlight; e != nil {
+		p.loop.inFlight = nil
+		e.answerCommands(refuse.Unknown)
+		p.answerPackets(e, intake.Unknown, nil)
+	}
+}

@@ -1,0 +1,151 @@
+package actors
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/internal/metric"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/event"
+	"github.com/waystation/waystation/internal/prefetch"
+)
+
+// answerFinishedEntry answers the packets of the entry that has finished.
+func (p *Partition) answerFinishedEntry() {
+	e := p.loop.finished
+	if e == nil {
+		return
+	}
+	p.loop.finished = nil
+	switch {
+	case e.err != nil && p.relay.notProposed(e.err):
+		p.answerPackets(e, intake.NotProposed, nil)
+	case e.err != nil || e.applied == nil:
+		p.answerPackets(e, intake.Unknown, nil)
+	case e.applied.Effects.Results.Void:
+		p.answerPackets(e, intake.NotProposed, nil)
+	default:
+		p.answerPackets(e, intake.Decided, e.applied.Effects.Results.Publish)
+	}
+	p.relay.intake.addDrained(e.bytes)
+	e.reset()
+}
+
+// reposPrefetchDistance is how many repositories ahead of the one in hand are fetched from memory.
+const reposPrefetchDistance = 6
+
+// answerPackets gives the packets of an entry their outcomes: decided, or one failure
+// for all. Whoever sent them is answered from here; the actors only learn the
+// outcomes, for their filters and for the resends that wait there, and are not
+// woken for it without need.
+func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []repository.PublishResult) {
+	out, t := &p.loop.results, metric.Tally{}
+	now, full := p.relay.now(), p.relay.nearActorLimit()
+	refused := refusalCounter{metrics: p.relay.metrics}
+	for i := range e.repos {
+		g := &e.repos[i]
+		if next := i + reposPrefetchDistance; next < len(e.repos) {
+			prefetch.Object(e.repos[next].repo)
+			prefetch.Object(e.packets[e.repos[next].from].flight)
+		}
+		var first, last *packetFlight
+		var backlog *refuse.Refusal // the same for all that found the backlog full
+		accepted := 0
+		for at := g.from; at < g.to; at++ {
+			s, o := &e.packets[at], intake.Outcome{Failure: failure}
+			if failure == intake.Decided {
+				o.Result = decided[at]
+			}
+			res := out.next(s.sink)
+			fillResult(res, g.repo.name, e.ids[s.idStart:s.idEnd:s.idEnd], s.index, &o)
+			if res.Duplicate {
+				p.addDeadLetter(res)
+				p.relay.logReusedID(res)
+			}
+			if res.Refusal == refusedBacklogFull {
+				if backlog == nil {
+					g.repo.backlogDrain.accepted += accepted
+					accepted = 0
+					backlog = p.backlogRefusal(g.repo.name, now, g.repo.backlogDrain.retryAfter(now, g.to-at))
+				}
+				res.Refusal = backlog
+			}
+			if failure == intake.Decided && o.Result.Code == repository.OK {
+				accepted++
+			}
+			if res.Refusal == nil {
+				t.Add(now - s.arrived)
+			} else {
+				refused.add(res.Refusal)
+			}
+			if s.flight == nil {
+				continue
+			}
+			s.flight.Outcome, s.flight.Next = o, nil
+			if first == nil {
+				first = s.flight
+			} else {
+				last.Next = s.flight
+			}
+			last = s.flight
+		}
+		g.repo.backlogDrain.accepted += accepted
+		if full && backlog == nil && p.registry.recycleAfterEntry(g.repo, int32(g.to-g.from), first) {
+			continue
+		}
+		g.repo.packetsInFlight.Add(int32(g.from - g.to)) // from here on the resident is the actor's, and so are the flights
+		if first != nil {
+			g.repo.mailbox.PostLazy(first, &g.repo.waitingResends)
+		}
+	}
+	out.flush()
+	refused.flush()
+	p.relay.metrics.publishDuration.Add(&t)
+}
+
+func fillResult(res *PublishResult, repo, id []byte, index uint64, o *intake.Outcome) {
+	*res = PublishResult{
+		Index: index, Repo: repo, ID: id, Seq: o.Result.Seq, ContentDiffers: o.Result.ContentDiffers,
+		Duplicate: o.Result.Code == repository.Duplicate, Refusal: outcomeRefusal(o),
+	}
+}
+
+// addDeadLetter notes whether the packet that res is a duplicate of is a dead letter. Who sends it again under its id may expect
+// that it runs again.
+func (p *Partition) addDeadLetter(res *PublishResult) {
+	if !res.Duplicate || len(res.ID) == 0 {
+		return // the client sent it again by itself
+	}
+	err := p.View(func(m *repository.Machine) (err error) {
+		res.DeadGroup, res.DeadSeq, err = m.Buried(res.Repo, res.Seq)
+		return err
+	})
+	if err != nil {
+		p.relay.logger.Error("dead letters could not be read", "partition", p.id, "error", err)
+	}
+}
+
+// logReusedIDsEvery is the least time between two log lines about reused packet ids.
+const logReusedIDsEvery = 10 * time.Second
+
+// logThrottle limits the log lines about packets that had the id of a packet with other content.
+type logThrottle struct {
+	quietUntil atomic.Int64 // by Relay.now
+}
+
+// logReusedID reports a duplicate whose content was dropped. Its sender gets a receipt, and may never read the flag in it.
+func (r *Relay) logReusedID(res *PublishResult) {
+	if !res.ContentDiffers {
+		return
+	}
+	now, until := r.now(), r.reusedIDLog.quietUntil.Load()
+	if int64(now) < until || !r.reusedIDLog.quietUntil.CompareAndSwap(until, int64(now+logReusedIDsEvery)) {
+		return
+	}
+	r.logger.Warn("packet id reused", event.IDReused.Because(fmt.Sprintf(
+		"a packet for %q was not stored: its id %q is that of packet %d, which has other content; give each packet its own id",
+		res.Repo, res.ID, res.Seq)))
+}
