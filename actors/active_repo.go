@@ -12,42 +12,42 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// activeRepo is an active repository: its actor, and what the actor shares with the
-// rest of the partition. Where there are more repositories than actors it is one after
-// another: see spares.
+// activeRepo is a repository that has an actor, with the state that the actor shares with its
+// partition. When there are more repositories than actors, one activeRepo serves several
+// repositories in turn; see spareActors.
 type activeRepo struct {
-	relay     *Relay // stays, where the partition is another one with another repository
+	relay     *Relay // constant, while partition changes with the repository
 	partition *Partition
-	name      []byte // its bytes are never changed
-	hash      uint64 // of repo
-	tableHash uint64 // hashtable's
+	name      []byte // its bytes never change
+	hash      uint64 // of name; selects the partition and the registry shard
+	tableHash uint64 // of name; the key in registryShard.repos
 	mailbox   Mailbox
 	pid       *actor.PID
-	done      chan struct{} // closed when the actor is gone and a new one may be made
-	lookups   int           // offers for which it was found; guarded by the registry's shard
+	done      chan struct{} // closed when the actor has stopped and a new one may start
+	lookups   int           // how often find returned it; guarded by the shard's lock
 
 	flow            intake.Flow[queuedPacket]   // guarded by the partition's lock
-	backlogDrain    backlogDrain                // the partition's loop's
-	budgetShare     intake.Holding              // guarded by the relay's budget
+	backlogDrain    backlogDrain                // owned by the partition loop
+	budgetShare     intake.Holding              // guarded by the intake budget's lock
 	waitingResends  atomic.Int32                // resends that wait in the actor's filter
-	packetsInFlight atomic.Int32                // packets that were queued for an entry and have no answer
-	usedAt          atomic.Int64                // when a message was last offered, on the relay's clock
-	lruNode         lease.Deadline[*activeRepo] // in the relay's ages, whose lock guards it
-	inFIFO          bool                        // likewise
-	passivating     atomic.Bool                 // the sweeper has asked it to go
-	filterLost      bool                        // an earlier filter was lost with packets in flight; the actor's
+	packetsInFlight atomic.Int32                // queued or proposed, and not answered yet
+	usedAt          atomic.Int64                // arrival of the last batch, on the relay's clock
+	lruNode         lease.Deadline[*activeRepo] // guarded by the actorLRU's lock
+	inFIFO          bool                        // guarded by the actorLRU's lock
+	passivating     atomic.Bool                 // a passivateRequest is pending
+	filterLost      bool                        // a filter was lost with packets in flight; owned by the actor
 }
 
-// actorMemory is a resident with what belongs to it from its first to its last moment, in one piece of
-// memory: where there are very many repositories, actors come and go with nearly each packet.
+// actorMemory holds all parts of an actor in one allocation. With very many repositories, an actor
+// starts or stops for nearly every packet.
 type actorMemory struct {
 	repo   activeRepo
-	actor  repositoryActor // the first one; after a failure there is another
+	actor  repositoryActor // the first instance; a restart allocates another
 	filter intake.Filter[waitingResend]
 	props  actor.Props
 }
 
-// produce is called when the actor starts, and again after each failure.
+// produce is called when the actor starts, and again at each restart.
 func (x *actorMemory) produce() actor.Actor {
 	r := &x.repo
 	if x.actor.r != nil {
@@ -80,7 +80,7 @@ func (r *activeRepo) Receipt(producer []byte, epoch, sequence uint64) (seq repos
 func (r *activeRepo) FindID(id []byte) (seq repository.Seq, contentCRC uint32, found bool, err error) {
 	err = r.partition.View(func(m *repository.Machine) error {
 		seq, contentCRC, found, err = m.FindID(r.name, id, 0)
-		if now := r.partition.relay.cfg.NowMs; found && now != nil { // most ids are new: the clock is not read for them
+		if now := r.partition.relay.cfg.NowMs; found && now != nil { // most ids are new, and need no clock reading
 			seq, contentCRC, found, err = m.FindID(r.name, id, now())
 		}
 		return err
@@ -88,8 +88,9 @@ func (r *activeRepo) FindID(id []byte) (seq repository.Seq, contentCRC uint32, f
 	return seq, contentCRC, found, err
 }
 
-// requestPassivation posts one request at a time: an actor that is suspended after a failure
-// must not gather them. The actor may be spare by now, or another repository's.
+// requestPassivation asks the actor to stop if it is idle. At most one request is pending, so that
+// requests do not pile up at an actor that is suspended after a panic. The actor may be spare by
+// now, or serve another repository.
 func (r *activeRepo) requestPassivation() {
 	if !r.passivating.CompareAndSwap(false, true) {
 		return
@@ -100,15 +101,16 @@ func (r *activeRepo) requestPassivation() {
 	}
 }
 
-// endPassivation notes that the request to go, if there is one, has had its answer.
+// endPassivation marks the pending request, if any, as handled.
 func (r *activeRepo) endPassivation() {
 	if r.passivating.CompareAndSwap(true, false) {
 		r.relay.passivatingActors.Add(-1)
 	}
 }
 
-// closeIdleMailbox closes the mailbox of an actor that does not run. Who holds the mailbox's lock then has all that is
-// the actor's.
+// closeIdleMailbox resolves flights in the filter and closes the mailbox, if the actor is idle and
+// has no other flights. While the actor is not running, the mailbox's lock gives access to the
+// actor's state.
 func (r *activeRepo) closeIdleMailbox(flights *packetFlight) bool {
 	m := &r.mailbox
 	m.mu.Lock()
@@ -130,8 +132,8 @@ func (r *activeRepo) reassign(p *Partition, repo string, hash uint64) {
 	r.mailbox.reopen()
 }
 
-// stop closes the mailbox, answers what waited in it, and stops the actor. What
-// is in hand is answered by the actor itself.
+// stop closes the mailbox, refuses the queued batches and stops the actor. The actor itself answers
+// the batch that it is handling.
 func (r *activeRepo) stop(refusal *refuse.Refusal) {
 	for _, message := range r.mailbox.Close() {
 		if o, ok := message.(*repoBatch); ok {

@@ -8,25 +8,25 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// actorLRU has the live actors by when they were last used. What is used again is noticed only when its turn
-// comes, so that a packet costs nothing here. To look at all actors instead whenever some must go took a
-// twentieth of a node's CPU where there were a million repositories.
+// actorLRU orders the active actors by their last use. The order is updated lazily, when an actor
+// reaches the front, so a packet costs nothing here. Scanning all actors at each eviction instead
+// took 5 % of a node's CPU with a million repositories.
 //
-// Where there are very many repositories, hardly one is used again before it must go: those that come in the
-// order of their times stand in a row, and only who was used since has to be sorted in.
+// With very many repositories, few are used again before their eviction. Actors that are added in
+// time order therefore go into a cheap FIFO, and only the others into the heap.
 type actorLRU struct {
 	mu   sync.Mutex
 	fifo queue[lruItem]
 	heap lease.Deadlines[*activeRepo]
 }
 
-// lruItem is a resident and when it was last used, as far as it is known here.
+// lruItem is an actor with the time of its last use when it was added.
 type lruItem struct {
 	repo   *activeRepo
 	usedAt time.Duration
 }
 
-// add puts a resident in, unless it is there.
+// add inserts r unless it is present.
 func (a *actorLRU) add(r *activeRepo) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -47,10 +47,10 @@ func (a *actorLRU) addToHeap(r *activeRepo, at time.Duration) {
 	a.heap.Set(&r.lruNode, at)
 }
 
-// lruTakeBatch bounds how many residents are taken out under one lock: new actors wait for it.
+// lruTakeBatch bounds the actors that are removed under one lock, because new actors wait for it.
 const lruTakeBatch = 256
 
-// takeUnused removes at most n residents that were not used since a time, the longest unused first.
+// takeUnused removes at most n actors that were not used after since, least recently used first.
 func (a *actorLRU) takeUnused(n int, since int64) (out []*activeRepo) {
 	for n > 0 {
 		before := len(out)
@@ -80,10 +80,11 @@ func (a *actorLRU) takeBatch(n int, since int64, out []*activeRepo) []*activeRep
 	return out
 }
 
-// lruPrefetchDistance is how far ahead in the row it is asked for when one was last used.
+// lruPrefetchDistance is how many items ahead in the FIFO usedAt is prefetched.
 const lruPrefetchDistance = 8
 
-// popOldest removes and returns who was used longest ago, as far as it is known here, unless that is after since.
+// popOldest removes the actor with the oldest recorded use, and returns it with that time. It
+// returns nil if that time is after since.
 func (a *actorLRU) popOldest(since time.Duration) (*activeRepo, time.Duration) {
 	first := a.fifo.peek(0)
 	inRow := first.repo != nil && first.usedAt <= since

@@ -8,18 +8,19 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// actorSystemBuckets is how many buckets of 32 maps the actor system keeps its actors in. It makes 1,024, with
-// hardly an actor in each map: then whoever starts or stops one waits for the memory at each step.
+// actorSystemBuckets is the number of buckets, of 32 maps each, in protoactor's process registry.
+// The default of 1,024 leaves most maps nearly empty, so that each start and stop of an actor
+// misses the CPU cache several times.
 const actorSystemBuckets = 16
 
-// shrinkProcessRegistry must be called before there are any actors. What the system itself has registered, its
-// event stream, is for other machines to find.
+// shrinkProcessRegistry must be called before the first actor starts. It makes the system's event
+// stream unreachable by name, which matters only to remote actors.
 func shrinkProcessRegistry(s *actor.ActorSystem) {
 	pids := s.ProcessRegistry.LocalPIDs
 	pids.LocalPIDs = slices.Clone(pids.LocalPIDs[:actorSystemBuckets])
 }
 
-// warningsOnlyHandler lets warnings and errors pass.
+// warningsOnlyHandler drops log records below the level Warn.
 type warningsOnlyHandler struct{ slog.Handler }
 
 // Enabled is false below Warn.

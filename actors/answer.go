@@ -1,11 +1,11 @@
 package actors
 
-// resultGatherer gathers results by sink, so that an entry's receipts for one stream
-// reach it in one call.
+// resultGatherer groups results by sink, so that a stream receives all receipts of an entry in one
+// call.
 type resultGatherer struct {
 	batches []sinkBatch
 	last    int
-	index   map[Sink]int // with many sinks
+	index   map[Sink]int // used above linearSearchSinks
 }
 
 type sinkBatch struct {
@@ -13,10 +13,10 @@ type sinkBatch struct {
 	results []PublishResult
 }
 
-// linearSearchSinks is how many are found faster by looking at each.
+// linearSearchSinks is the number of sinks up to which a linear search is faster than a map.
 const linearSearchSinks = 16
 
-// next returns the place of the next result for sink.
+// next appends a result for sink, and returns it for the caller to fill in.
 func (a *resultGatherer) next(sink Sink) *PublishResult {
 	if a.last >= len(a.batches) || a.batches[a.last].sink != sink {
 		a.last = a.find(sink)
@@ -42,7 +42,7 @@ func (a *resultGatherer) find(sink Sink) int {
 func (a *resultGatherer) add(sink Sink) int {
 	n := len(a.batches)
 	if n < cap(a.batches) {
-		a.batches = a.batches[:n+1] // with the memory of its results
+		a.batches = a.batches[:n+1] // reuses the old results slice
 	} else {
 		a.batches = append(a.batches, sinkBatch{})
 	}
@@ -59,7 +59,7 @@ func (a *resultGatherer) add(sink Sink) int {
 	return n
 }
 
-// flush gives each sink its results, and forgets them.
+// flush sends each sink its results and empties the gatherer.
 func (a *resultGatherer) flush() {
 	for i := range a.batches {
 		b := &a.batches[i]

@@ -9,19 +9,20 @@ import (
 )
 
 const (
-	// backlogMessageTTL is how long the group is remembered that a repository's backlog waits for, and mostBehindKept of how many.
+	// backlogMessageTTL and maxBacklogMessages bound the cache of refusal messages.
 	backlogMessageTTL  = 5 * time.Second
 	maxBacklogMessages = 1024
 )
 
-// cachedMessage is the message that names the group which a repository's backlog waits for.
+// cachedMessage is the refusal message for one repository with a full backlog.
 type cachedMessage struct {
 	message string
 	until   time.Duration
 }
 
-// backlogRefusal is the refusal of packets for which a repository's backlog has no room. It names the group that has to
-// settle them, as that may be one that somebody misspelt, and that nobody works for. It is called by the partition's loop.
+// backlogRefusal refuses packets of a repository whose backlog is full. The message names the
+// slowest group, because that may be a misspelt group without workers. Only the partition loop
+// calls it.
 func (p *Partition) backlogRefusal(repo []byte, now, wait time.Duration) *refuse.Refusal {
 	r := refusedBacklogFull.WithRetryAfter(wait)
 	known, ok := p.loop.backlogMessages[string(repo)]
@@ -53,31 +54,32 @@ func backlogMessage(repo []byte, group string, c repository.Config) string {
 		"Send again when the group's workers have caught up; if nobody works for it, delete the group", full, group)
 }
 
-// Behind is the group that has the most to settle in the partition; empty: none has anything.
+// Behind returns the group with the most unsettled packets in the partition, or "" if there are
+// none.
 func (p *Partition) Behind() (group string) {
 	_ = p.View(func(m *repository.Machine) error { group = m.Busiest(); return nil })
 	return group
 }
 
-// backlogDrain estimates when a repository whose backlog is full takes packets again. Between
-// two moments at which it is full, as many are accepted as leave it: settled by all
-// groups, expired or dropped. It belongs to the partition's loop.
+// backlogDrain estimates when a full backlog will accept packets again. Between two moments at
+// which the backlog is full, it accepts as many packets as leave it by settlement, expiry or
+// retention. The partition loop owns it.
 type backlogDrain struct {
-	fullAt   time.Duration // when it was last found full, on the relay's clock; 0: never
-	accepted int           // since then
-	rate     float64       // packets that leave a second; 0: not known
+	fullAt   time.Duration // when the backlog was last full, on the relay's clock; 0: never
+	accepted int           // packets accepted since fullAt
+	rate     float64       // packets that leave per second; 0: unknown
 }
 
 const (
 	minBacklogRetry = 100 * time.Millisecond
 	maxBacklogRetry = 30 * time.Second
-	// defaultBacklogRetry is for a backlog that was not full before.
+	// defaultBacklogRetry applies while the rate is unknown.
 	defaultBacklogRetry = time.Second
-	// minDrainSample is the least time that says something about the rate.
+	// minDrainSample is the shortest interval from which a rate is computed.
 	minDrainSample = 50 * time.Millisecond
 )
 
-// retryAfter returns in how long n packets that were refused now are likely to have room.
+// retryAfter estimates how long it takes until n refused packets fit.
 func (x *backlogDrain) retryAfter(now time.Duration, n int) time.Duration {
 	passed := now - x.fullAt
 	switch {
@@ -86,13 +88,13 @@ func (x *backlogDrain) retryAfter(now time.Duration, n int) time.Duration {
 	case passed >= minDrainSample:
 		rate := float64(x.accepted) / passed.Seconds()
 		if x.rate > 0 {
-			rate = (x.rate + rate) / 2 // nothing left: half as fast, each time
+			rate = (x.rate + rate) / 2 // halves with each sample in which no packet leaves
 		}
 		x.fullAt, x.accepted, x.rate = now, 0, rate
 	}
 	if x.rate == 0 {
 		return defaultBacklogRetry
 	}
-	wait := float64(n) / x.rate // seconds: beyond all bounds if hardly anything leaves
+	wait := float64(n) / x.rate // seconds; would overflow a Duration at a very low rate
 	return time.Duration(min(max(wait, minBacklogRetry.Seconds()), maxBacklogRetry.Seconds()) * float64(time.Second))
 }

@@ -9,23 +9,22 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// batchHandler is the handling of one offer. Each packet is in exactly one of three
-// places: among the results, among the queued ones, or in the chain from at on.
+// batchHandler is the state of an actor while it handles one repoBatch. Each packet is in exactly
+// one place: answered (results, unconfirmed), queued, or in the chain that starts at next.
 type batchHandler struct {
 	actor       *repositoryActor
 	batch       *repoBatch
 	next        int32
 	results     []PublishResult
-	unconfirmed []PublishResult // right only if this node still leads
+	unconfirmed []PublishResult // valid only if this node still leads
 	queued      []queuedPacket
-	freedBytes  int // bytes of packets that were answered
-	frameRefs   int // references to the frame
+	freedBytes  int // budget to release for answered packets
+	frameRefs   int // references to the frame that finish drops
 	completed   bool
-	likelyNew   bool // one packet, where there are very many repositories: see intake.Packet.Likely
+	likelyNew   bool // a single packet while many repositories are active; see intake.Packet.Likely
 }
 
-// handleBatch answers or queues each packet of an offer, exactly once, whatever
-// happens on the way.
+// handleBatch answers or queues each packet of a batch exactly once, even if it panics.
 func (a *repositoryActor) handleBatch(o *repoBatch) {
 	relay := a.r.partition.relay
 	t, _ := relay.handlerPool.Get().(*batchHandler)
@@ -45,7 +44,8 @@ func (a *repositoryActor) handleBatch(o *repoBatch) {
 	t.completed = true
 }
 
-// filterPacket decides about the next packet.
+// filterPacket runs the next packet through the filter. This is where the leader recognises a
+// duplicate without proposing it. Apply decides about all packets that pass.
 func (t *batchHandler) filterPacket() {
 	a, in, i := t.actor, t.batch.in, t.next
 	p := in.packet(i)
@@ -85,32 +85,32 @@ func (t *batchHandler) filterPacket() {
 	}
 }
 
-// answer answers the packet in hand.
+// answer answers the current packet.
 func (t *batchHandler) answer(res PublishResult) {
 	p := t.batch.in.packet(t.next)
 	t.results = append(t.results, res)
 	t.skip(p)
 }
 
-// answerAfterBarrier answers the packet in hand with what is missing here. A leader that was
-// deposed and has not heard of it says that too, of positions that the next one
-// has accepted; whoever sent the packet would give that number to another one. So
-// the answer waits until a majority has confirmed this leader.
+// answerAfterBarrier refuses the current packet for a gap or an unknown producer. A deposed leader
+// would give the same refusal for positions that its successor has accepted, and the sender would
+// then reuse those positions for other packets. The refusal therefore waits until a majority has
+// confirmed this leader.
 func (t *batchHandler) answerAfterBarrier(res PublishResult) {
 	t.unconfirmed = append(t.unconfirmed, res)
 	t.freedBytes += chargedBytes(t.batch.in.packet(t.next))
 	t.next = t.batch.in.next[t.next]
 }
 
-// skip goes on to the next packet: this one needs its bytes only until the
-// results are given.
+// skip advances to the next packet. The bytes of p are needed only until the results are sent.
 func (t *batchHandler) skip(p *wire.Packet) {
 	t.freedBytes += chargedBytes(p)
 	t.frameRefs++
 	t.next = t.batch.in.next[t.next]
 }
 
-// queuePackets queues what must be proposed, or answers it if the partition is closed.
+// queuePackets hands the new packets to the partition's batcher, or refuses them if the partition
+// accepts none.
 func (t *batchHandler) queuePackets() {
 	if len(t.queued) == 0 {
 		return
@@ -144,8 +144,8 @@ func (t *batchHandler) clearQueued() {
 	t.queued = t.queued[:0]
 }
 
-// finish gives the answers. If the turn did not get to its end, because it panicked,
-// what has none is refused; the actor's guard does the rest.
+// finish sends the answers. After a panic it first refuses the packets that have no answer;
+// handlePanic does the rest.
 func (t *batchHandler) finish() {
 	a, in := t.actor, t.batch.in
 	relay := a.r.partition.relay
@@ -162,7 +162,7 @@ func (t *batchHandler) finish() {
 	relay.handlerPool.Put(t)
 }
 
-// refuseRemaining refuses all that is neither answered nor queued.
+// refuseRemaining refuses the packets that are neither answered nor handed to the batcher.
 func (t *batchHandler) refuseRemaining() {
 	for i := range t.queued {
 		q := &t.queued[i]
@@ -176,7 +176,7 @@ func (t *batchHandler) refuseRemaining() {
 	}
 }
 
-// sendAfterBarrier gives the answers that this node may give only while it leads.
+// sendAfterBarrier sends the unconfirmed answers once a majority has confirmed this leader.
 func (t *batchHandler) sendAfterBarrier() {
 	if len(t.unconfirmed) == 0 {
 		return

@@ -8,35 +8,34 @@ import (
 	"github.com/waystation/waystation/internal/alarm"
 )
 
-// beatClock has the partitions of a node propose at the same moments while there is a
-// steady flow. A small entry costs many times what its packets do: frames, syncs
-// and wake-ups, here and on the followers. Entries of one moment share these, and
-// hold more packets each.
+// beatClock makes the partitions of a node propose at the same moments, the beats, while packets
+// flow steadily. A small entry costs many times more than its packets, in frames, fsyncs and
+// wake-ups on the leader and the followers. Entries of one beat share these costs, and each holds
+// more packets (ADR 0025).
 //
-// The beats are those of the wall clock, because leaders on other nodes have the
-// same followers. It decides nothing else: a jump of it is harmless. Beats are
-// short, because who waits for each receipt before the next packet pays for them.
+// Beats follow the wall clock, because leaders on other nodes have the same followers. A jump of
+// that clock is harmless. Beats are short, because they delay a sender that waits for each receipt.
 type beatClock struct {
-	period     time.Duration // 0: never wait
-	wallOffset time.Duration // of the relay's clock to the wall's
+	period     time.Duration // 0: never linger
+	wallOffset time.Duration // wall clock minus the relay's clock
 
 	mu              sync.Mutex
-	index           int64 // the beat at hand
-	packets         int   // packets proposed in it
-	previousPackets int   // and in the one before
+	index           int64 // the current beat
+	packets         int   // proposed in the current beat
+	previousPackets int   // proposed in the previous beat
 }
 
 const (
-	// noLingerPackets make an entry worth its round at once.
+	// noLingerPackets is the number of packets and commands from which an entry is proposed at
+	// once.
 	noLingerPackets = 64
-	// steadyFlowPackets make it worth the partitions' while to wait for each other; fewer
-	// a beat do not.
+	// steadyFlowPackets is the number of packets per beat below which lingering does not pay.
 	steadyFlowPackets = 8
-	// beatGraceDivisor is the part of a beat, one in so many, in which it is not missed yet.
+	// beatGraceDivisor: during the first 1/n of a beat, a partition may still propose in that beat.
 	beatGraceDivisor = 2
 )
 
-// recordEntry counts an entry's packets, and returns the beat that it belongs to.
+// recordEntry counts the packets of a proposed entry and returns its beat.
 func (b *beatClock) recordEntry(now time.Duration, packets int) int64 {
 	if b.period == 0 {
 		return 0
@@ -48,9 +47,9 @@ func (b *beatClock) recordEntry(now time.Duration, packets int) int64 {
 	return b.index
 }
 
-// nextProposal returns when a partition is to propose whose last entry was of the beat
-// last: with the next beat, or at once, which is 0, if too little is going on or
-// the beat at hand has only begun.
+// nextProposal returns when a partition should propose, given the beat of its last entry. That is
+// the next beat, or 0 for "now" if few packets flow or the partition can still join the current
+// beat.
 func (b *beatClock) nextProposal(now time.Duration, last int64) time.Duration {
 	if b.period == 0 {
 		return 0
@@ -78,14 +77,14 @@ func (b *beatClock) advance(now time.Duration) {
 	b.index, b.packets = at, 0
 }
 
-// beatTimer wakes the partitions that rest until a beat. A beat is a millisecond or
-// few, and a timer of Go's late by as much.
+// beatTimer wakes the partitions that linger until a beat. It uses an alarm of the operating
+// system, because a Go timer is often late by a whole beat.
 type beatTimer struct {
 	relay *Relay
 	alarm *alarm.Alarm
 
 	mu        sync.Mutex
-	ringsAt   time.Duration // when the alarm rings; 0: nobody rests
+	ringsAt   time.Duration // 0: no partition lingers
 	lingering []*Partition
 }
 
@@ -97,14 +96,14 @@ func newBeatTimer(r *Relay) (*beatTimer, error) {
 	return &beatTimer{relay: r, alarm: a}, nil
 }
 
-// wakeAt has p's loop woken at until, a time of the relay's, or before: it looks at the
-// clock itself, and rests again if that was for another one's sake.
+// wakeAt wakes p's loop at until, on the relay's clock, or earlier. A loop that was woken early
+// checks the clock and lingers again.
 func (m *beatTimer) wakeAt(p *Partition, until time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.ringsAt == 0 || until < m.ringsAt {
 		if m.alarm.Set(until-m.relay.now()) != nil {
-			p.wakeLoop() // it is closed, and the loop about to be told to end
+			p.wakeLoop() // the alarm is closed: the relay is stopping
 			return
 		}
 		m.ringsAt = until
@@ -114,7 +113,7 @@ func (m *beatTimer) wakeAt(p *Partition, until time.Duration) {
 	}
 }
 
-// run wakes who rests until the alarm is closed.
+// run wakes the lingering partitions at each alarm, until the alarm is closed.
 func (m *beatTimer) run() {
 	defer m.relay.loops.Done()
 	var woken []*Partition

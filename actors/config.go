@@ -10,72 +10,73 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Config is what a Relay needs to know.
+// Config configures a Relay.
 type Config struct {
-	// Partitions is the number of partitions, fixed when a cluster is made.
+	// Partitions is the number of partitions, fixed when the cluster is created.
 	Partitions int
 	// HashSeed spreads repositories over partitions; part of the storage format.
 	HashSeed uint64
-	// Limits bound what a packet may be.
+	// Limits bound the size of a packet and of its fields. Offer refuses a packet that exceeds
+	// them.
 	Limits wire.Limits
-	// Machine is handed to each partition's replicated core.
+	// Machine configures each partition's core.
 	Machine repository.Options
 
-	// MailboxPackets and MailboxBytes bound what waits at one repository's actor.
+	// MailboxPackets and MailboxBytes bound the mailbox of one repository's actor.
 	MailboxPackets int
 	MailboxBytes   int
-	// IntakeBytes bounds what the node holds and has not proposed yet.
+	// IntakeBytes bounds the packets that the node has received and not proposed yet.
 	IntakeBytes int
 	// InFlight bounds a producer's unanswered packets of one repository.
 	InFlight int
-	// EntryBytes and EntryPackets bound an entry; one bigger packet makes one alone. Where more waits in one
-	// partition than in the others, its entries get up to twice EntryBytes, and theirs less, see share.
+	// EntryBytes and EntryPackets bound an entry. A larger packet gets an entry of its own. A
+	// partition with a longer queue than the others gets up to twice EntryBytes; see entry_size.go.
 	EntryBytes   int
 	EntryPackets int
-	// Beat is how far apart the moments are at which all partitions of the node
-	// propose while packets flow steadily and Alone says that there are followers;
-	// 0: whenever each one can.
+	// Beat is the interval at which partitions with followers propose together while packets flow
+	// steadily; see beatClock. 0 means that each proposes as soon as it can.
 	Beat time.Duration
-	// SoleBeat is the same where this node leads all partitions: nobody else's entries are
-	// to come at the same moment.
+	// SoleBeat replaces Beat while this node leads all partitions, and so need not align with other
+	// leaders.
 	SoleBeat time.Duration
-	// OwnBeat is the same for partitions that have no followers.
+	// OwnBeat replaces Beat for partitions without followers.
 	OwnBeat time.Duration
 
-	// MaxActors bounds the active repositories; the least recently used ones above
-	// it are passivated, and from three quarters on whoever was wanted once.
+	// MaxActors bounds the active repositories. Above it, the least recently used actors are
+	// passivated. Above three quarters of it, an actor that got only one batch is recycled at once.
 	MaxActors int
-	// IdleAfter is when an unused actor is passivated.
+	// IdleAfter is how long an actor may be unused before it is passivated.
 	IdleAfter time.Duration
 	// RestartMin and RestartMax bound the delay before a failed actor's restart.
 	RestartMin time.Duration
 	RestartMax time.Duration
-	// ParkAfter is how many failures without a pause of FailureWindow park a
-	// repository.
+	// ParkAfter is the number of panics that parks a repository. The count restarts after
+	// FailureWindow without a panic.
 	ParkAfter     int
 	FailureWindow time.Duration
 
-	// NowMs is the log's time source in Unix milliseconds, by which the dedup window ends while a partition has no
-	// entries; nil: it ends with the next entry.
+	// NowMs returns the log time in Unix milliseconds. It ends the dedup window of an id while the
+	// partition has no entries. If nil, the window ends with the next entry.
 	NowMs func() int64
-	// Alone says that a group has no other replica, so that its entries cost little;
-	// nil: none has. It must not block.
+	// Alone reports whether a raft group has no other replica, which makes its entries cheap. It
+	// must not block. Nil means always.
 	Alone func(g storage.GroupID) bool
 	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
 	Groups func() []string
-	// StandsIn says that a partition has no leader, and that this node reports its depth from its own replica; nil: never.
+	// StandsIn reports whether this node reports the queue depth of a leaderless partition from its
+	// own replica. Nil means never.
 	StandsIn func(g storage.GroupID) bool
-	// NotProposed says that an error of the Proposer means: certainly not
-	// proposed. All others mean that the outcome is unknown; nil: all do.
+	// NotProposed reports whether an error of the Proposer means that the entry was certainly not
+	// proposed. After any other error the outcome is unknown. Nil means never.
 	NotProposed func(error) bool
-	// Damaged is told of a payload that is not what was accepted, by log, spill or
-	// checksum, and says whether other replicas have it: this one is then given up,
-	// and nothing is decided by it. It may be called at any time and must not block;
-	// nil: there are no others.
+	// Damaged reports a damaged payload in the log or the spill. It returns true if other replicas
+	// have the payload; this replica is then replaced, and the packet does not become a dead
+	// letter. It may be called at any time and must not block. Nil means that there are no other
+	// replicas.
 	Damaged func(g storage.GroupID, err error) bool
 }
 
-// DefaultConfig returns the contract's defaults.
+// DefaultConfig returns the documented defaults.
 func DefaultConfig() Config {
 	return Config{
 		Partitions:     6,
@@ -95,7 +96,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate joins everything that is wrong with c.
+// Validate returns all faults of c, joined.
 func (c *Config) Validate() error {
 	var errs []error
 	for _, v := range []struct {

@@ -7,19 +7,18 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// actorDispatcher runs actors on a few goroutines that stay: a goroutine for each turn,
-// as the library's own does it, grows its stack anew each time, which was a tenth
-// of all the CPU of the way in. Actors do not wait for one another, so that few
-// suffice; for one that is stuck all the same, reinforce adds another.
+// actorDispatcher runs actors on a few long-lived goroutines. Protoactor's own dispatcher starts a
+// goroutine for each run, and growing those stacks took a tenth of the intake's CPU. Actors do not
+// wait for each other, so a few goroutines suffice. growIfStuck adds one if they are all blocked.
 type actorDispatcher struct {
 	mu               sync.Mutex
 	ready            *sync.Cond
 	queue            queue[actorTask]
-	idle             int // workers that wait
+	idle             int // goroutines that wait for a task
 	goroutines       int
-	maxGoroutines    int // workers that may run at once
+	maxGoroutines    int // only growIfStuck exceeds it
 	taken            uint64
-	takenAtLastCheck uint64 // taken, when reinforce last looked
+	takenAtLastCheck uint64 // taken, at the last growIfStuck
 	closed           bool
 	done             sync.WaitGroup
 }
@@ -33,10 +32,10 @@ func newActorDispatcher() *actorDispatcher {
 // Schedule runs f soon, in the order of the calls.
 func (d *actorDispatcher) Schedule(f func()) { d.enqueue(actorTask{run: f}) }
 
-// actorTask is a turn of an actor.
+// actorTask is one run of an actor's mailbox.
 type actorTask struct {
 	run    func()
-	memory *actorMemory // whose it is, if known: it is fetched from memory before its turn
+	memory *actorMemory // prefetched before the run; may be nil
 }
 
 func (d *actorDispatcher) enqueue(t actorTask) {
@@ -44,14 +43,14 @@ func (d *actorDispatcher) enqueue(t actorTask) {
 	defer d.mu.Unlock()
 	d.queue.push(t)
 	switch {
-	case d.idle >= d.queue.len(): // one that waits is idle until it has woken up
+	case d.idle >= d.queue.len(): // a signalled goroutine counts as idle until it wakes
 		d.ready.Signal()
 	case d.goroutines < d.maxGoroutines && !d.closed:
 		d.startLocked()
 	}
 }
 
-// Throughput is how many messages an actor may handle before others have a turn.
+// Throughput is how many messages an actor may handle before it yields to others.
 func (d *actorDispatcher) Throughput() int { return 64 }
 
 func (d *actorDispatcher) startLocked() {
@@ -60,7 +59,7 @@ func (d *actorDispatcher) startLocked() {
 	go d.runTasks()
 }
 
-// taskPrefetchDistance is how many turns are between one and the one whose actor is fetched meanwhile.
+// taskPrefetchDistance is how many tasks ahead an actor's memory is prefetched.
 const taskPrefetchDistance = 2
 
 func (d *actorDispatcher) runTasks() {
@@ -89,8 +88,7 @@ func (d *actorDispatcher) runTasks() {
 	}
 }
 
-// growIfStuck starts one more worker if nothing was taken from a queue that is not
-// empty since the last call.
+// growIfStuck starts another goroutine if tasks wait and none was taken since the last call.
 func (d *actorDispatcher) growIfStuck() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -100,7 +98,7 @@ func (d *actorDispatcher) growIfStuck() {
 	d.takenAtLastCheck = d.taken
 }
 
-// close ends the workers once the queue is empty, and waits for them.
+// close waits until the queue is empty and the goroutines have ended.
 func (d *actorDispatcher) close() {
 	d.mu.Lock()
 	d.closed = true

@@ -1,20 +1,26 @@
-// Package actors is the relay on one node: repositories as actors in front of
-// the replicated core, and the sessions that hand packets to workers.
+// Package actors is a packet's way into a node, from a received frame to its receipt.
 //
-// A packet's way in: Relay.Offer groups a frame by repository and posts each
-// group to the repository's actor, whose mailbox refuses at once when it is
-// full. The actor's filter (package intake) answers what is known, attaches
-// resends to what is in flight, and queues the rest with its Partition. The
-// partition has one entry in flight; what gathers meanwhile is the next entry.
-// When an entry commits, Apply (package repository) has decided each packet's
-// outcome, and the partition answers the sinks.
+// Read offer.go first. Relay.Offer validates a frame, groups its packets by repository (frame.go),
+// and posts each batch to the mailbox of the repository's actor. A full mailbox refuses at once.
+// The actor runs the packets through its filter (batch_handler.go), which answers known duplicates
+// and attaches resends to packets in flight. The other packets are queued with the Partition, whose
+// loop proposes them and sends the receipts. The comment in partition_loop.go describes that loop.
 //
-// Who owns what: the engine's apply loop calls Apply and Spill; one goroutine per
-// partition builds entries and hands out outcomes; a repository's actor owns its
-// filter. Machine is guarded by Partition.View. Nothing here knows raft or gRPC:
-// replication is the Proposer, answers go to a Sink.
+// An actor is only a cache of the applied state. Stopping one at any moment loses no packet,
+// because the entry that carries a packet also records the sink that waits for it.
 //
-// A repository actor is a soft cache over the applied state: killing one at any
-// moment loses nothing, because whoever waits for a packet is kept by the entry
-// that carries it, not by the actor.
+// The package knows neither raft nor gRPC. It reaches replication through Proposer, senders through
+// Sink, and the way out through PartitionListener.
+//
+// # Subpackages
+//
+//	delivery     the way out: sessions, leases, dispatch, variants
+//	query        packets, results, status and dead letters
+//	applied      a partition's applied state on each replica
+//	maintenance  expiry, retention and the spill
+//	refuse       refusals and their codes
+//	idfill       made-up packet ids for the load test
+//
+// The deterministic cores are repository (Apply), intake (filter, batcher, budget), lease and
+// diagnosis.
 package actors

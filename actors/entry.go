@@ -13,21 +13,22 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// entry is one entry on its way: what it carries, and who waits for it. A
-// partition has two: one is in flight while the other one's packets are answered.
+// entry is a raft entry from its filling to its last answer: its content, and the callers that wait
+// for it. A partition has two, so that one can be in flight while the packets of the other are
+// answered.
 type entry struct {
 	partition       *Partition
 	term            uint64
 	settles         []pendingSettle
 	grants          []pendingGrant
-	firstEarlyGrant int // grants from there on are of packets that the entry itself brings
+	firstEarlyGrant int // grants from this index on are for the entry's own packets
 	commands        []pendingCommand
 	repos           []repoSpan
 	packets         []proposedPacket
-	queued          []queuedPacket // while the entry is built
-	ids             []byte         // of all sent packets
-	data            *[]byte        // as it was proposed
-	bytes           int            // of its packets, as they were charged
+	queued          []queuedPacket // only until the entry is built
+	ids             []byte         // the ids of all packets, concatenated
+	data            *[]byte        // the proposed bytes
+	bytes           int            // chargedBytes of its packets
 
 	result  any
 	err     error
@@ -35,24 +36,24 @@ type entry struct {
 	onDone  func(any, error)
 }
 
-// repoSpan is the packets of one repository: sent[from:to].
+// repoSpan locates the packets of one repository: entry.packets[from:to].
 type repoSpan struct {
 	repo     *activeRepo
 	from, to int
-	bytes    int // charged
+	bytes    int // chargedBytes of these packets
 }
 
-// proposedPacket is what is needed to answer a packet once its frame is gone.
+// proposedPacket is the data that is needed to answer a packet after its frame was released.
 type proposedPacket struct {
 	sink           Sink
 	index          uint64
 	flight         *packetFlight
 	arrived        time.Duration
-	idStart, idEnd uint32 // in ids
+	idStart, idEnd uint32 // in entry.ids
 }
 
-// build makes the entry's bytes, and gives the packets' frames and budget back:
-// from here on their bytes are the entry's.
+// build encodes the entry. That copies the packets, so it releases their frames and their intake
+// budget.
 func (e *entry) build(b *repository.EntryBuilder, relay *Relay) {
 	if e.data, _ = relay.entryBuffers.Get().(*[]byte); e.data == nil {
 		e.data = new([]byte)
@@ -116,8 +117,8 @@ func (e *entry) addRepo(b *repository.EntryBuilder, g *repoSpan) {
 	b.EndRepo()
 }
 
-// prefetchPackets has the packets behind the queued one at i fetched from memory: first what is known of them, then
-// their bytes.
+// prefetchPackets prefetches the packets after queued[i]: the parsed fields six ahead, and the
+// bytes two ahead.
 func (e *entry) prefetchPackets(i int) {
 	if next := i + 6; next < len(e.queued) {
 		prefetch.Object(e.queued[next].in.packet(e.queued[next].at))
@@ -130,8 +131,8 @@ func (e *entry) prefetchPackets(i int) {
 // crcField is the key of CodePacket.content_crc32c, fixed32.
 const crcField = 13<<3 | 5
 
-// addPacket copies a packet into the entry: as it came, and with its content's
-// checksum behind it if the sender gave none, so that a worker can check it.
+// addPacket copies a packet into the entry unchanged. If the sender gave no checksum of the
+// content, it appends one, so that workers can verify the content.
 func addPacket(b *repository.EntryBuilder, p *wire.Packet, existing bool) {
 	item := repository.PublishItem{
 		Raw: p.Raw, ContentCRC: p.CRC, Rank: repository.RankOf(p.Priority), ID: p.ID,
@@ -141,7 +142,7 @@ func addPacket(b *repository.EntryBuilder, p *wire.Packet, existing bool) {
 	if p.HasPosition {
 		item.Producer, item.Epoch, item.Sequence = producerOf(p), p.Epoch, p.Sequence
 	}
-	table := crc32.MakeTable(crc32.Castagnoli) // the package's own table: no cost
+	table := crc32.MakeTable(crc32.Castagnoli) // returns a shared table, without allocating
 	item.RawCRC = crc32.Checksum(p.Raw, table)
 	var tail [5]byte
 	if !p.HasCRC {
@@ -153,7 +154,8 @@ func addPacket(b *repository.EntryBuilder, p *wire.Packet, existing bool) {
 	b.AddPacket(&item)
 }
 
-// releaseFrames drops the packets' references, runs of one frame at once.
+// releaseFrames drops the packets' references to their frames, with one call for neighbours from
+// the same frame.
 func (e *entry) releaseFrames() {
 	for i := 0; i < len(e.queued); {
 		in, n := e.queued[i].in, 1
@@ -167,10 +169,10 @@ func (e *entry) releaseFrames() {
 	e.queued = e.queued[:0]
 }
 
-// proposalDone is called once for each proposal, from the engine.
+// proposalDone is called by the Proposer, once for each proposal.
 func (e *entry) proposalDone(result any, err error) {
 	e.result, e.err = result, err
-	e.partition.finished <- e // has room: one entry is in flight
+	e.partition.finished <- e // never blocks: only one entry is in flight
 }
 
 func (e *entry) answerCommands(err error) {

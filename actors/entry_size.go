@@ -1,24 +1,25 @@
 package actors
 
-// What the partitions of a node propose is written and synced together, so that each entry takes about as long
-// as all of them. Were they all of the same size, the partition with the busiest repositories would fall behind
-// the others, and whoever publishes to many would wait for it in the end. So those that have more than an entry
-// waiting share what they may write by how much it is: an entry gets at most entrySway times EntryBytes, and at least
-// that part of them.
+// maxShareFactor bounds an entry's share: between EntryBytes/n and EntryBytes·n.
+//
+// The entries of a node's partitions are written and synced together, so each takes about as long
+// as all of them. With equal sizes, the partition with the busiest repositories would fall behind,
+// and would eventually delay every sender that publishes to many repositories. A partition with
+// more than one entry's worth of packets therefore gets a share in proportion to its queue.
 const maxShareFactor = 2
 
-// entryShare is how many bytes an entry may have, if usual is the mean over the partitions that are led here, and
-// own of the bytes that wait in all of them wait in this one.
+// entryShare returns the byte limit of an entry. own is the bytes that wait in its partition, and
+// all is the bytes that wait in the led partitions together.
 func entryShare(meanBytes, led int, own, all int64) int {
 	return int(min(max(int64(meanBytes)*int64(led)*own/all, int64(meanBytes/maxShareFactor)), int64(meanBytes*maxShareFactor)))
 }
 
-// maxEntryBytes is how many bytes the partition's next entry may have. Its mutex is held.
+// maxEntryBytes returns the byte limit of the next entry. The caller holds p.mu.
 func (p *Partition) maxEntryBytes() int {
 	own, meanBytes := int64(p.batcher.Bytes()), p.relay.cfg.EntryBytes
 	p.waitingBytes.Store(own)
 	if own <= int64(meanBytes) {
-		return meanBytes // no repository waits for a second entry because of what waits elsewhere
+		return meanBytes // a short queue is never split because of other partitions
 	}
 	led, all := 0, int64(0)
 	for _, x := range p.relay.partitions {
@@ -30,14 +31,14 @@ func (p *Partition) maxEntryBytes() int {
 	return entryShare(meanBytes, led, own, all)
 }
 
-// maxLanesPerEntry bounds the lanes that the packets of an entry may wake, in all groups: what Apply writes for them is in
-// memory at once, about a kilobyte each.
+// maxLanesPerEntry bounds the lanes that an entry's packets may make ready, over all groups. Apply
+// holds the writes for all of them in memory, about a kilobyte each.
 const maxLanesPerEntry = 1 << 16
 
-// minEntryPackets is how many packets an entry may have in any case.
+// minEntryPackets is the lowest packet limit, however many groups there are.
 const minEntryPackets = 64
 
-// maxEntryPackets is how many packets the next entry may have.
+// maxEntryPackets returns the packet limit of the next entry.
 func (p *Partition) maxEntryPackets() int {
 	return min(p.relay.cfg.EntryPackets, max(maxLanesPerEntry/max(p.loop.awakeGroups, 1), minEntryPackets))
 }

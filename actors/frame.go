@@ -11,24 +11,24 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Frame is what a client sent at once. It belongs to the Relay from Offer until
-// Release is called.
+// Frame is the packets that a client sent in one message. The Relay owns it from Offer until it
+// calls Release.
 type Frame struct {
-	// Packets are views of the frame's bytes, parsed; Offer validates them.
+	// Packets are parsed views of the frame's bytes. Offer validates them.
 	Packets []wire.Packet
 	// First is the index of Packets[0] in its stream.
 	First uint64
-	// Indexes are the packets' indexes in their stream where these are not First,
-	// First+1, …: of a frame that another node takes a part of. Nil otherwise.
+	// Indexes lists the packets' indexes in their stream if these are not consecutive, because a
+	// part of the frame was forwarded to another node. Otherwise it is nil.
 	Indexes []uint64
 	// Bytes is the size of the buffer that the packets alias.
 	Bytes int
-	// Release is called once, from any goroutine, when no packet's bytes are needed
-	// any more; nil is allowed. It must not block.
+	// Release is called once, from any goroutine, when the packets' bytes are no longer needed. It
+	// must not block, and may be nil.
 	Release func()
 }
 
-// index is the place of packet i in its stream.
+// index returns the index of packet i in its stream.
 func (f *Frame) index(i int32) uint64 {
 	if f.Indexes != nil {
 		return f.Indexes[i]
@@ -36,48 +36,49 @@ func (f *Frame) index(i int32) uint64 {
 	return f.First + uint64(i)
 }
 
-// Sink takes the answers to the packets of one stream.
+// Sink receives the answers to the packets of one stream.
 type Sink interface {
-	// Results is called with answers, in any order between repositories; each packet
-	// gets exactly one. It may be called from several goroutines at once, and before
-	// Offer returns. It must neither block, nor keep rs or the slices in it. Sinks
-	// are compared: implement it with a pointer.
+	// Results receives exactly one answer for each packet, in any order between repositories. It
+	// may be called concurrently, and before Offer returns. It must not block, and must not keep rs
+	// or the slices in it. Sinks are compared with ==, so implement Sink on a pointer.
 	Results(rs []PublishResult)
 }
 
 // PublishResult is the answer to one packet: a receipt, or a refusal.
 type PublishResult struct {
-	// Index is the packet's place in its stream.
+	// Index is the packet's index in its stream.
 	Index uint64
-	// Repo and ID are the packet's own. They are valid during the call only.
+	// Repo and ID are the packet's. They are valid only during Sink.Results.
 	Repo, ID []byte
-	// Seq is the packet's number; Duplicate and ContentDiffers are as in a Receipt.
+	// Seq is the packet's sequence. Duplicate and ContentDiffers are as in a Receipt.
 	Seq            repository.Seq
 	Duplicate      bool
 	ContentDiffers bool
-	// DeadGroup gave the packet up that an id names which is sent again, and has it under DeadSeq. Empty: none did.
+	// DeadGroup is set if the packet is a duplicate by id and the original is a dead letter of that
+	// group. DeadSeq is the dead letter's sequence.
 	DeadGroup string
 	DeadSeq   repository.Seq
 	// Refusal is nil for a receipt.
 	Refusal *refuse.Refusal
 }
 
-// inboundFrame is a frame on its way. refs counts who still needs the frame's bytes:
-// each packet until it is answered or copied into an entry, each message to an
-// actor until it was handled, and Offer itself.
+// inboundFrame is a Frame during intake. refs counts the users of the frame's bytes: Offer itself,
+// each batch until its actor has handled it, and each packet until it is answered or copied into an
+// entry.
 type inboundFrame struct {
 	relay     *Relay
 	frame     *Frame
 	sink      Sink
 	arrived   time.Duration // on the relay's clock
 	refs      atomic.Int32
-	next      []int32 // next[i]: the packet behind i of the same repository, or -1
+	next      []int32 // next[i] is the next packet of the same repository, or endOfChain
 	batches   []repoBatch
-	hashTable []int32 // hash table over offers, while grouping
+	hashTable []int32 // index+1 into batches; used while grouping
 	results   []PublishResult
 }
 
-// repoBatch is the packets of one repository in a frame: the message to its actor.
+// repoBatch is the packets of one repository in a frame. It is the message to the repository's
+// actor.
 type repoBatch struct {
 	in    *inboundFrame
 	repo  *activeRepo
@@ -108,8 +109,8 @@ func (r *Relay) newInboundFrame(f *Frame, sink Sink) *inboundFrame {
 
 func (in *inboundFrame) packet(i int32) *wire.Packet { return &in.frame.Packets[i] }
 
-// groupByRepo validates the packets and chains those of each repository, in order.
-// Refused ones are in results then.
+// groupByRepo validates the packets against limits, and chains those of each repository in order.
+// It adds the refusals of invalid packets to results.
 func (in *inboundFrame) groupByRepo(limits *wire.Limits, seed uint64) {
 	size := 16
 	for size < 2*len(in.frame.Packets) {
@@ -140,7 +141,7 @@ func (in *inboundFrame) groupByRepo(limits *wire.Limits, seed uint64) {
 	}
 }
 
-// appendToBatch appends packet i to its repository's offer.
+// appendToBatch appends packet i to its repository's batch.
 func (in *inboundFrame) appendToBatch(i int32, p *wire.Packet, hash uint64) {
 	in.next[i] = endOfChain
 	mask := uint64(len(in.hashTable) - 1)
@@ -159,7 +160,8 @@ func (in *inboundFrame) appendToBatch(i int32, p *wire.Packet, hash uint64) {
 	in.hashTable[at] = int32(len(in.batches))
 }
 
-// findActors finds the residents. An offer that has none is refused and emptied.
+// findActors finds or starts the actor of each batch. A batch that gets no actor is refused and
+// emptied.
 func (in *inboundFrame) findActors() {
 	r := in.relay
 	for i := range in.batches {
@@ -172,12 +174,12 @@ func (in *inboundFrame) findActors() {
 			continue
 		}
 		o.repo = x
-		prefetch.Object(x) // for post
+		prefetch.Object(x) // post needs it soon
 	}
 }
 
-// post hands an offer to its actor. From a successful TryPost on it is the
-// actor's.
+// post puts a batch into its actor's mailbox, or refuses it. After a successful TryPost the actor
+// owns the batch.
 func (in *inboundFrame) post(o *repoBatch) {
 	r, x := in.relay, o.repo
 	x.usedAt.Store(int64(in.arrived))
@@ -189,8 +191,8 @@ func (in *inboundFrame) post(o *repoBatch) {
 		}
 		var refusal *refuse.Refusal
 		if errors.Is(err, ErrMailboxClosed) {
-			// Its actor is going. There is no next one before it is gone, or two would answer
-			// for one repository.
+			// The actor is stopping. Wait until it has stopped, because a repository must never
+			// have two actors.
 			<-x.done
 			next, why := x.partition.registry.find(o.hash, x.name)
 			if why == nil {
@@ -205,12 +207,12 @@ func (in *inboundFrame) post(o *repoBatch) {
 		in.refuseChain(o.head, refusal)
 		r.intake.release(x, o.bytes)
 		x.mailbox.skipPost()
-		in.refs.Add(int32(-o.count - 1)) // Offer itself holds one
+		in.refs.Add(int32(-o.count - 1)) // cannot reach 0: Offer holds a reference
 		return
 	}
 }
 
-// refuseChain answers the packets of a chain from at on.
+// refuseChain refuses the packets of a chain, starting at the packet at.
 func (in *inboundFrame) refuseChain(at int32, refusal *refuse.Refusal) {
 	for ; at != endOfChain; at = in.next[at] {
 		in.results = append(in.results, in.refusedResult(at, refusal))
@@ -222,7 +224,7 @@ func (in *inboundFrame) refusedResult(i int32, refusal *refuse.Refusal) PublishR
 	return PublishResult{Index: in.frame.index(i), Repo: p.Repo, ID: p.ID, Refusal: refusal}
 }
 
-// unref gives n references up.
+// unref drops n references. The last one releases the frame.
 func (in *inboundFrame) unref(n int) {
 	if n == 0 || in.refs.Add(int32(-n)) > 0 {
 		return
@@ -238,7 +240,7 @@ func (in *inboundFrame) unref(n int) {
 	}
 }
 
-// refuse answers the packets of an offer that was admitted and is not handled.
+// refuse refuses a batch that was removed from a mailbox without being handled.
 func (o *repoBatch) refuse(refusal *refuse.Refusal) {
 	in, x := o.in, o.repo
 	rs := make([]PublishResult, 0, o.count)

@@ -9,19 +9,18 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// packetOverhead is charged for each packet beside its bytes: what is kept about
-// it, so that many tiny packets are bounded as well.
+// packetOverhead is charged for each packet's bookkeeping, so that the byte limits also bound the
+// number of tiny packets.
 const packetOverhead = 64
 
-// chargedBytes is what a packet counts in every bound of bytes, and about what it takes
-// in an entry.
+// chargedBytes is a packet's size for all byte limits, and about its size in an entry.
 func chargedBytes(p *wire.Packet) int { return len(p.Raw) + len(p.ID) + packetOverhead }
 
 // intakeBudget is the node's intake.Budget with its lock.
 type intakeBudget struct {
 	mu           sync.Mutex
 	budget       intake.Budget
-	drainedBytes atomic.Int64 // that were ever drained
+	drainedBytes atomic.Int64 // total of all answered entries; gives the drain rate
 }
 
 func (b *intakeBudget) init(limit int) { b.budget = intake.NewBudget(limit) }
@@ -32,8 +31,8 @@ func (b *intakeBudget) used() int {
 	return b.budget.Used()
 }
 
-// reserve charges a frame's offers, under one lock. An offer that has no room as a
-// whole keeps the packets in front that have; the others are refused.
+// reserve charges all batches of a frame under one lock. A batch that does not fit keeps the
+// leading packets that do, and the others are refused.
 func (b *intakeBudget) reserve(in *inboundFrame) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,7 +80,7 @@ func (b *intakeBudget) releaseRepos(groups []repoSpan) {
 	}
 }
 
-// move hands what one incarnation holds to the next. The bytes stay charged.
+// move transfers n charged bytes from a stopped actor to its successor.
 func (b *intakeBudget) move(from, to *activeRepo, n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -90,7 +89,7 @@ func (b *intakeBudget) move(from, to *activeRepo, n int) {
 
 func (b *intakeBudget) addDrained(n int) { b.drainedBytes.Add(int64(n)) }
 
-// drainRetryDelay is when a resident's queue is likely to be half as long.
+// drainRetryDelay estimates how long it takes until the repository's queue is half as long.
 func (r *Relay) drainRetryDelay(x *activeRepo) time.Duration {
 	r.intake.mu.Lock()
 	defer r.intake.mu.Unlock()

@@ -11,36 +11,37 @@ import (
 )
 
 var (
-	// ErrMailboxFull says that a mailbox is over its limit: try again later.
+	// ErrMailboxFull means that the message would exceed the mailbox's limit.
 	ErrMailboxFull = errors.New("mailbox is full")
-	// ErrMailboxClosed says that the actor is stopping: the message was not taken.
+	// ErrMailboxClosed means that the actor is stopping and the message was not queued.
 	ErrMailboxClosed = errors.New("mailbox is closed")
 )
 
-// Mailbox is an actor.Mailbox that refuses. The library's bounded ones spin the
-// sender or drop in silence, and its middleware cannot refuse. Work enters through
-// TryPost and never through the actor system; what is in hand counts against the
-// limit too, until it was handled or panicked. All methods may be called at once.
+// Mailbox is a bounded actor.Mailbox that refuses messages when it is full. Protoactor's bounded
+// mailboxes make the sender spin or drop messages silently, and its middleware cannot refuse.
+//
+// Work enters through TryPost, never through the actor system. A message counts against the limit
+// until its handler has returned or panicked. A Mailbox is safe for concurrent use.
 type Mailbox struct {
 	mu              sync.Mutex
 	system          queue[any]
-	control         queue[any] // beside the limit, and before the work
+	control         queue[any] // not limited, and handled before work
 	work            queue[sizedMessage]
-	packets         int // queued and in hand
+	packets         int // queued or being handled
 	bytes           int
 	maxPackets      int
 	maxBytes        int
 	running         bool
 	suspended       bool
 	closed          bool
-	finishedLookups int // of those who found the actor: each posts, or leaves
+	finishedLookups int // registry lookups that ended with a post or skipPost
 
 	invoker    actor.MessageInvoker
 	dispatcher actor.Dispatcher
 	runFunc    func()
-	memory     *actorMemory // what it lies in, nil if in nothing
+	memory     *actorMemory // the allocation that contains the mailbox, or nil
 
-	// inline is for the first messages of each kind: most mailboxes never have more.
+	// inline backs the queues while they are short, which most always are.
 	inline struct {
 		control [2]any
 		work    [2]sizedMessage
@@ -53,7 +54,7 @@ type sizedMessage struct {
 	bytes   int
 }
 
-// NewMailbox returns a mailbox for so many packets and bytes.
+// NewMailbox returns a mailbox with the given limits.
 func NewMailbox(maxPackets, maxBytes int) *Mailbox {
 	m := &Mailbox{}
 	m.init(maxPackets, maxBytes)
@@ -66,8 +67,8 @@ func (m *Mailbox) init(maxPackets, maxBytes int) {
 	m.control.items, m.work.items = m.inline.control[:0], m.inline.work[:0]
 }
 
-// TryPost queues a message of so many packets and bytes, or answers
-// ErrMailboxFull or ErrMailboxClosed at once. An empty mailbox takes any size.
+// TryPost queues a message of the given size, or returns ErrMailboxFull or ErrMailboxClosed. It
+// never blocks. An empty mailbox accepts a message of any size.
 func (m *Mailbox) TryPost(message any, packets, bytes int) error {
 	m.mu.Lock()
 	switch {
@@ -86,15 +87,15 @@ func (m *Mailbox) TryPost(message any, packets, bytes int) error {
 	return nil
 }
 
-// skipPost is for who found the actor and does not post to it, and is through with it.
+// skipPost ends a registry lookup that posts nothing. The caller must not use the actor afterwards.
 func (m *Mailbox) skipPost() {
 	m.mu.Lock()
 	m.finishedLookups++
 	m.mu.Unlock()
 }
 
-// PostControl queues a message beside the limit, and before the work. It answers
-// false if the mailbox is closed.
+// PostControl queues a message that is not limited and is handled before work. It returns false if
+// the mailbox is closed.
 func (m *Mailbox) PostControl(message any) bool {
 	m.mu.Lock()
 	if m.closed {
@@ -106,9 +107,9 @@ func (m *Mailbox) PostControl(message any) bool {
 	return true
 }
 
-// PostLazy is PostControl without waking the actor for it, unless urgent is above
-// zero: it is seen before the next message. urgent is read under the mailbox's
-// lock, so that what the actor stored in its last turn counts.
+// PostLazy is like PostControl, but wakes the actor only if urgent is positive. Otherwise the
+// message is handled before the next one that wakes the actor. urgent is read under the mailbox's
+// lock, so the value from the actor's last run is visible.
 func (m *Mailbox) PostLazy(message any, urgent *atomic.Int32) bool {
 	m.mu.Lock()
 	if m.closed {
@@ -124,7 +125,7 @@ func (m *Mailbox) PostLazy(message any, urgent *atomic.Int32) bool {
 	return true
 }
 
-// wakeLocked schedules the actor if it does not run, and unlocks.
+// wakeLocked schedules the actor unless it is running, and releases m.mu.
 func (m *Mailbox) wakeLocked() {
 	start := !m.running
 	m.running = true
@@ -142,8 +143,8 @@ func (m *Mailbox) schedule() {
 	m.dispatcher.Schedule(m.runFunc)
 }
 
-// CloseIfIdle closes the mailbox if nothing is queued or in hand; nothing that
-// was admitted can be lost then. The actor calls it from a control message.
+// CloseIfIdle closes the mailbox if no work is queued or being handled, so that no admitted message
+// is lost. The actor calls it while it handles a control message.
 func (m *Mailbox) CloseIfIdle() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -162,24 +163,25 @@ func (m *Mailbox) idleLocked() bool {
 	return !m.closed && m.packets == 0 && m.work.len() == 0 && m.control.len() == 0
 }
 
-// closeForReuse is CloseIfIdle if so many found the actor, and all have posted or left: then nobody will meet
-// the closed mailbox, and it may be opened again for something else.
-func (m *Mailbox) closeForReuse(found int) bool {
+// closeForReuse is like CloseIfIdle, but also requires that all lookups, found in number, have
+// finished. No sender can then meet the closed mailbox, so it may be reopened for another
+// repository.
+func (m *Mailbox) closeForReuse(lookups int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.finishedLookups == found && m.closeIdleLocked()
+	return m.finishedLookups == lookups && m.closeIdleLocked()
 }
 
-// reopen begins anew after closeAfter.
+// reopen resets the mailbox after closeForReuse.
 func (m *Mailbox) reopen() {
 	m.mu.Lock()
 	m.closed, m.finishedLookups = false, 0
-	m.control.items, m.work.items = m.inline.control[:0], m.inline.work[:0] // they may have grown
+	m.control.items, m.work.items = m.inline.control[:0], m.inline.work[:0] // drops grown slices
 	m.mu.Unlock()
 }
 
-// Close closes the mailbox and returns the work that is still queued: it must be
-// answered by the caller. What is in hand is answered by the actor.
+// Close closes the mailbox and returns the queued work, which the caller must answer. The actor
+// answers the message that it is handling.
 func (m *Mailbox) Close() (left []any) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -194,7 +196,7 @@ func (m *Mailbox) Close() (left []any) {
 	return left
 }
 
-// Held is what is queued and in hand.
+// Held returns the size of the work that is queued or being handled.
 func (m *Mailbox) Held() (packets, bytes int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -204,8 +206,8 @@ func (m *Mailbox) Held() (packets, bytes int) {
 // PostUserMessage is for the actor system's own messages, such as a poison pill.
 func (m *Mailbox) PostUserMessage(message any) { m.PostControl(message) }
 
-// PostSystemMessage queues a message of the actor's life cycle, before all others. The news that it has
-// started waits for the first of these: an actor is made for a packet that comes right behind.
+// PostSystemMessage queues a life cycle message, which is handled before all others. Started does
+// not wake the actor, because the packet that it was started for follows at once.
 func (m *Mailbox) PostSystemMessage(message any) {
 	m.mu.Lock()
 	m.system.push(message)
@@ -226,14 +228,14 @@ func (m *Mailbox) RegisterHandlers(invoker actor.MessageInvoker, dispatcher acto
 // Start does nothing: posting starts the actor.
 func (m *Mailbox) Start() {}
 
-// UserMessageCount is the number of queued messages that are not the system's.
+// UserMessageCount returns the number of queued work and control messages.
 func (m *Mailbox) UserMessageCount() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.work.len() + m.control.len()
 }
 
-// prefetchInvoker has fetched from memory what a turn needs of the library's, and lies elsewhere.
+// prefetchInvoker prefetches protoactor's context, which is a separate allocation.
 func (m *Mailbox) prefetchInvoker() { prefetch.Held(&m.invoker) }
 
 func (m *Mailbox) run() {
@@ -241,8 +243,8 @@ func (m *Mailbox) run() {
 	}
 }
 
-// runUntilPanic handles messages until none is left. It answers true if a message
-// panicked: the supervisor was told, and has left system messages behind.
+// runUntilPanic handles messages until none is left or the actor must yield. It returns true if a
+// message panicked; the supervisor has then queued system messages that must be handled.
 func (m *Mailbox) runUntilPanic() (again bool) {
 	var message any
 	defer func() {
@@ -253,7 +255,7 @@ func (m *Mailbox) runUntilPanic() (again bool) {
 	}()
 	for handled := 0; ; handled++ {
 		if handled == m.dispatcher.Throughput() {
-			m.schedule() // behind the others; it counts as running until then
+			m.schedule() // yields; running stays true
 			return false
 		}
 		kind, p := m.nextMessage()
@@ -280,8 +282,8 @@ const (
 	workMessage
 )
 
-// nextMessage removes the next message. With none, the actor is marked as not running
-// under the same lock, so that who posts next wakes it.
+// nextMessage removes the next message. If there is none, it clears running under the same lock, so
+// that the next post wakes the actor.
 func (m *Mailbox) nextMessage() (messageKind, sizedMessage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -315,7 +317,8 @@ func (m *Mailbox) setSuspended(v bool) {
 	m.suspended = v
 }
 
-// handleWork gives the slot back in a defer: a message that panics must not keep it.
+// handleWork releases the message's share of the limit in a defer, so that a panic does not leak
+// it.
 func (m *Mailbox) handleWork(p sizedMessage) {
 	defer func() {
 		m.mu.Lock()

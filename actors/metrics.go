@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// relayMetrics are what the publish side and the partitions count. No label ever
+// relayMetrics are the metrics of the way in. refusal_metrics.go counts the refusals. No label ever
 // carries a repository.
 type relayMetrics struct {
 	batchPackets    prometheus.Histogram
@@ -89,8 +89,8 @@ func (r *Relay) registerMetrics(reg prometheus.Registerer) error {
 	return nil
 }
 
-// depthsForMetrics is Depths, and while there is no group, nothing in a nameless one: a sum over all groups is 0 then, and
-// not unknown.
+// depthsForMetrics is Depths with zeros for all known groups. Without any group it returns one with
+// an empty name, so that a sum over the series is 0 and not absent.
 func (r *Relay) depthsForMetrics() map[string][repository.Ranks]uint64 {
 	all := r.Depths()
 	metric.AddZeros(all, r.cfg.Groups)
@@ -100,8 +100,8 @@ func (r *Relay) depthsForMetrics() map[string][repository.Ranks]uint64 {
 	return all
 }
 
-// deadLetterCollector has each group's dead letters by all reasons, none of them too: who watches for the first one needs
-// the series before.
+// deadLetterCollector exports a series for each group and reason even while it is 0, because an
+// alert on the first dead letter needs an earlier sample.
 type deadLetterCollector struct {
 	*prometheus.CounterVec
 	relay *Relay
@@ -117,8 +117,7 @@ func (c deadLetterCollector) Collect(ch chan<- prometheus.Metric) {
 	c.CounterVec.Collect(ch)
 }
 
-// depthCollector sums what waits over the partitions that this node leads or stands in for, when
-// somebody asks.
+// depthCollector exports Relay.Depths at each scrape.
 type depthCollector struct {
 	relay *Relay
 	depth *prometheus.Desc
@@ -135,13 +134,13 @@ func (c *depthCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// maxKindLabels is how many kinds of packets have a label of their own: a publisher makes them up.
+// maxKindLabels bounds the values of the label kind, because senders choose them.
 const maxKindLabels = 64
 
-// otherKindsLabel is the label of all others.
+// otherKindsLabel is the label of the kinds beyond maxKindLabels.
 const otherKindsLabel = "other"
 
-// kindCounters counts the packets that come in with a kind.
+// kindCounters counts the received packets by kind. Packets without a kind are not counted.
 type kindCounters struct {
 	*prometheus.CounterVec
 	mu     sync.RWMutex

@@ -2,10 +2,9 @@ package actors
 
 import "github.com/waystation/waystation/actors/refuse"
 
-// Offer takes a frame in. Each of its packets is answered once through sink, now
-// or later; f.Release is called when the frame's bytes are not needed any more.
-// Offer validates the packets itself. It does not block but for the microseconds
-// in which a passivated actor makes room for its next incarnation.
+// Offer validates and admits the packets of a frame. Each packet is answered once through sink,
+// during the call or later. f.Release is called when the frame's bytes are no longer needed. Offer
+// blocks only for the microseconds in which a passivated actor finishes stopping.
 func (r *Relay) Offer(f *Frame, sink Sink) {
 	in := r.newInboundFrame(f, sink)
 	defer in.unref(1)
@@ -26,13 +25,13 @@ func (r *Relay) Offer(f *Frame, sink Sink) {
 		switch o := &in.batches[i]; {
 		case o.count > 0:
 			in.post(o)
-		case o.repo != nil: // it had no room
+		case o.repo != nil: // the intake budget refused the whole batch
 			o.repo.mailbox.skipPost()
 		}
 	}
 }
 
-// sendResults counts and hands out answers of one frame.
+// sendResults counts and sends answers that needed no entry.
 func (r *Relay) sendResults(sink Sink, rs []PublishResult) {
 	if len(rs) == 0 {
 		return
@@ -43,7 +42,7 @@ func (r *Relay) sendResults(sink Sink, rs []PublishResult) {
 		if rs[i].Refusal != nil {
 			refused.add(rs[i].Refusal)
 		} else {
-			duplicates++ // what is answered without an entry was accepted before
+			duplicates++ // a receipt without an entry is always for a duplicate
 		}
 	}
 	refused.flush()

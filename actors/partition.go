@@ -12,34 +12,35 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// PartitionListener follows what happens in a partition on its leader. It is
-// called from the partition's goroutine, and must never block.
+// PartitionListener is notified of events on a partition's leader; package delivery implements it.
+// The partition loop calls it, so it must never block.
 type PartitionListener interface {
-	// LeaderStarted says that the partition is led here and takes commands.
+	// LeaderStarted reports that this node leads the partition and accepts commands.
 	LeaderStarted(p *Partition, term uint64)
-	// LeaderStopped follows every LeaderStarted. What was not answered until then is
-	// answered with a Refusal of its own.
+	// LeaderStopped follows every LeaderStarted. Each unanswered command gets its own refusal.
 	LeaderStopped(p *Partition, term uint64)
-	// Expect is called before an entry is proposed that has packets. What it calls grant for is decided by the
-	// entry, behind these. arrivals are reused.
+	// Expect announces the packets of an entry before it is proposed. Grants that are passed to
+	// grant during the call go into the same entry, after the packets. arrivals is reused.
 	Expect(p *Partition, term uint64, arrivals []Arrival, grant GrantFunc)
-	// Lanes are the lanes that an entry of this leader made runnable. It is called
-	// after the entry's settlements and grants were answered. events is reused.
+	// Lanes reports the lanes that an entry of this leader made ready. It is called after the
+	// entry's settlements and grants were answered. events is reused.
 	Lanes(p *Partition, events []repository.LaneEvent)
 }
 
-// Arrival is a repository for which an entry has packets that is about to be proposed.
+// Arrival is the number of packets for one repository in an entry that is about to be proposed.
 type Arrival struct {
 	Repo    []byte
 	Packets int
 }
 
-// GrantFunc takes a grant, as Partition.Grant does.
+// GrantFunc queues a grant, like Partition.Grant.
 type GrantFunc func(*repository.Grant, func(*repository.GrantResult, error))
 
-// Partition is one partition on this node. For the engine it is the state machine:
-// Applied, Apply, Spill, Durable, LeaderStart and LeaderStop; for the relay it
-// fills entries and hands out what they came to. All methods may be called at once.
+// Partition is one partition on this node. It is safe for concurrent use.
+//
+// For the raft engine it is the state machine: the embedded State and Spiller, with LeaderStart and
+// LeaderStop. While this node leads, it also batches packets and commands into entries; see
+// partition_loop.go.
 type Partition struct {
 	*applied.State
 	*maintenance.Spiller
@@ -49,26 +50,26 @@ type Partition struct {
 	relay    *Relay
 	registry actorRegistry
 
-	holdFunc atomic.Pointer[func() *refuse.Refusal] // says why packets are refused
+	holdFunc atomic.Pointer[func() *refuse.Refusal] // see Hold
 
-	term         atomic.Uint64 // the term that intake is open for, or 0; set under mu
-	waitingBytes atomic.Int64  // bytes of packets that waited when the last entry was filled
+	term         atomic.Uint64 // the term in which intake is open, or 0; written under mu
+	waitingBytes atomic.Int64  // of the queued packets when the last entry was filled
 
-	mu                sync.Mutex // guards what follows
+	mu                sync.Mutex // guards the fields up to draining
 	batcher           intake.Batcher[queuedPacket]
 	settles           queue[pendingSettle]
 	grants            queue[pendingGrant]
 	commands          queue[pendingCommand]
 	leadershipChanges []leadershipChange
 	idle              bool // the loop waits for something to propose
-	lingering         bool // the loop waits for its beat, for much, or for something urgent
-	commandsLinger    bool // then settlements and grants are not urgent
-	// draining refuses what is new, with refusedStopping; what waits is proposed.
+	lingering         bool // the loop waits for its beat, a full entry or an urgent command
+	commandsLinger    bool // settlements and grants are not urgent
+	// draining refuses new requests. Queued requests are still proposed.
 	draining bool
 
 	wake     chan struct{}
 	finished chan *entry
-	drained  chan struct{} // closed once nothing waits any more, when draining
+	drained  chan struct{} // closed when draining and nothing is queued or in flight
 	quit     chan struct{}
 	loop     partitionLoop
 }
@@ -94,17 +95,17 @@ func newPartition(r *Relay, id repository.PartitionID, state *storage.State) (*P
 	return p, nil
 }
 
-// Parked says whether the repository's actor kept failing and is stopped.
+// Parked reports whether the repository is parked because its actor kept panicking.
 func (p *Partition) Parked(repo string) bool { return p.relay.Parked(repo) }
 
-// Leading is the term in which this node leads the partition and takes commands.
+// Leading returns the term in which this node leads the partition and accepts commands.
 func (p *Partition) Leading() (term uint64, ok bool) {
 	term = p.term.Load()
 	return term, term != 0
 }
 
-// maxPendingCommands bounds the commands that wait for an entry, of each kind. Credits
-// bound them before; this is so that a fault there does not fill the memory.
+// maxPendingCommands bounds each of the three command queues. The sessions' credit normally keeps
+// them much shorter; this limit protects the memory if that fails.
 const maxPendingCommands = 1 << 16
 
 type pendingSettle struct {
@@ -122,26 +123,26 @@ type pendingCommand struct {
 	done func(*repository.Results, error)
 }
 
-// Settle puts a settlement into the next entry. s and its slices must not be
-// changed until done is called: once, with the outcome or a *Refusal, from the
-// partition's goroutine or this call; it must be short and never block.
+// Settle queues a settlement for the next entry. done is called once, with the outcome or a
+// *refuse.Refusal, from the partition loop or from this call. It must be short and must not block.
+// s and its slices must not change until then.
 func (p *Partition) Settle(s *repository.Settle, done func(repository.SettleOutcome, error)) {
 	if refusal := enqueue(p, &p.settles, pendingSettle{s, done}, false); refusal != nil {
 		done(repository.SettleOutcome{}, refusal)
 	}
 }
 
-// Grant puts a grant into the next entry, as Settle does: into the same one as
-// the settlements that were given before. The result is valid during done only.
+// Grant queues a grant for the next entry, like Settle. The grant is applied after all settlements
+// that were queued before it. The result is valid only during done.
 func (p *Partition) Grant(g *repository.Grant, done func(*repository.GrantResult, error)) {
 	if refusal := enqueue(p, &p.grants, pendingGrant{g, done}, false); refusal != nil {
 		done(nil, refusal)
 	}
 }
 
-// Command puts what add adds into the next entry, behind settlements and grants.
-// The results are those of the whole entry, valid during done only; add and done
-// are called from the partition's goroutine, or done from this call.
+// Command queues other commands for the next entry, after the settlements and grants. The partition
+// loop calls add to append them. done is called as in Settle, with the results of the whole entry,
+// which are valid only during that call.
 func (p *Partition) Command(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
 	if refusal := enqueue(p, &p.commands, pendingCommand{add, done}, true); refusal != nil {
 		done(nil, refusal)
@@ -163,10 +164,9 @@ func enqueue[T any](p *Partition, q *queue[T], v T, urgent bool) *refuse.Refusal
 	return nil
 }
 
-// Hold has each packet refused with what why returns, unless that is nil: now, and
-// as long as this partition is led here, until Hold is called again. Settlements,
-// grants and all other commands go on, and resends of what was accepted get their
-// receipts. why must be quick and may be called from any goroutine; nil ends it.
+// Hold makes the partition refuse new packets whenever why returns a refusal, until Hold is called
+// again. Commands continue, and resends of accepted packets still get their receipts. why must be
+// fast and safe for concurrent use. Hold(nil) removes it.
 func (p *Partition) Hold(why func() *refuse.Refusal) {
 	if why == nil {
 		p.holdFunc.Store(nil)
@@ -200,15 +200,15 @@ func (p *Partition) queuePackets(packets []queuedPacket) *refuse.Refusal {
 	return nil
 }
 
-// queuedPackets is the number of the resident's packets that wait for an entry.
+// queuedPackets returns the number of r's packets that wait for an entry.
 func (p *Partition) queuedPackets(r *activeRepo) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return r.flow.Len()
 }
 
-// notifyLocked wakes the loop if it waits, or rests and should not, and unlocks.
-// With an entry in flight its completion will do.
+// notifyLocked releases p.mu, and wakes the loop if it is idle or should stop lingering. While an
+// entry is in flight, its completion wakes the loop.
 func (p *Partition) notifyLocked(urgent bool) {
 	notify := p.idle || p.lingering && (urgent || p.pendingLocked() >= noLingerPackets)
 	if notify {
@@ -227,7 +227,7 @@ func (p *Partition) wakeLoop() {
 	}
 }
 
-// pendingLocked counts what the next entries are to have.
+// pendingLocked counts the queued commands and packets.
 func (p *Partition) pendingLocked() int {
 	return p.settles.len() + p.grants.len() + p.commands.len() + p.batcher.Packets()
 }
@@ -242,8 +242,8 @@ func (p *Partition) closedRefusalLocked() *refuse.Refusal {
 	return nil
 }
 
-// Barrier calls done once everything that was acknowledged before the call is
-// applied here, confirmed by a majority; or with a *Refusal.
+// Barrier is a read barrier. It calls done once a majority has confirmed this leader, and
+// everything that was acknowledged before the call is applied here. An error is a *refuse.Refusal.
 func (p *Partition) Barrier(done func(error)) {
 	p.relay.proposer.ReadIndex(p.group, func(_ uint64, err error) {
 		if err != nil {

@@ -6,17 +6,17 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// leadershipChange is a change of it, in the order in which the engine told.
+// leadershipChange is a queued call of LeaderStart or LeaderStop.
 type leadershipChange struct {
 	term uint64
 	lead bool
 }
 
-// LeaderStart opens the intake, once what was left of an earlier term is answered.
+// LeaderStart opens the intake, after the requests of the previous term are answered.
 func (p *Partition) LeaderStart(term uint64) { p.queueLeadershipChange(leadershipChange{term, true}) }
 
-// LeaderStop closes the intake at once. What waits is refused; what is in flight
-// is answered by its entry.
+// LeaderStop closes the intake at once. Queued requests are refused, and the entry in flight is
+// answered when the Proposer reports on it.
 func (p *Partition) LeaderStop(term uint64) { p.queueLeadershipChange(leadershipChange{term, false}) }
 
 func (p *Partition) queueLeadershipChange(c leadershipChange) {
@@ -32,12 +32,12 @@ func (p *Partition) queueLeadershipChange(c leadershipChange) {
 	p.wakeLoop()
 }
 
-// setTerm opens the intake in a term, or closes it, and counts the partitions that this
-// node leads. The caller holds p.mu.
+// setTerm opens the intake for a term, or closes it with 0, and updates the count of led
+// partitions. The caller holds p.mu.
 func (p *Partition) setTerm(term uint64) {
 	old := p.term.Load()
 	if old == 0 && term != 0 {
-		p.relay.ledPartitions.Add(1) // first: who sees the term finds it counted
+		p.relay.ledPartitions.Add(1) // first, so that a reader of the term finds it counted
 	}
 	p.term.Store(term)
 	if old != 0 && term == 0 {
@@ -45,7 +45,7 @@ func (p *Partition) setTerm(term uint64) {
 	}
 }
 
-// applyLeadershipChanges makes the changes of leadership that the engine told, in order.
+// applyLeadershipChanges executes the queued changes in order.
 func (p *Partition) applyLeadershipChanges() {
 	for {
 		p.mu.Lock()
@@ -56,14 +56,15 @@ func (p *Partition) applyLeadershipChanges() {
 		c := p.leadershipChanges[0]
 		p.leadershipChanges = append(p.leadershipChanges[:0], p.leadershipChanges[1:]...)
 		p.mu.Unlock()
-		p.endTerm(refuse.NotLeader) // a new term ends the old one, told or not
+		p.endTerm(refuse.NotLeader) // a new term ends the old one, even without LeaderStop
 		if c.lead {
 			p.beginTerm(c.term)
 		}
 	}
 }
 
-// beginTerm opens the intake of a term. No actor of an earlier one is left.
+// beginTerm opens the intake unless a newer change is queued. All actors of earlier terms have
+// stopped.
 func (p *Partition) beginTerm(term uint64) {
 	p.mu.Lock()
 	over := len(p.leadershipChanges) > 0
@@ -78,7 +79,7 @@ func (p *Partition) beginTerm(term uint64) {
 	}
 	p.mu.Unlock()
 	p.loop.ledTerm = term
-	_ = p.View(func(m *repository.Machine) error { // the callback has no error
+	_ = p.View(func(m *repository.Machine) error { // the callback cannot fail
 		p.loop.awakeGroups = m.Awake()
 		return nil
 	})
@@ -87,7 +88,8 @@ func (p *Partition) beginTerm(term uint64) {
 	}
 }
 
-// endTerm closes the intake: what waits is certainly not proposed, and is refused.
+// endTerm closes the intake, refuses the queued requests, which were certainly not proposed, and
+// stops all actors.
 func (p *Partition) endTerm(refusal *refuse.Refusal) {
 	p.mu.Lock()
 	p.setTerm(0)
@@ -119,8 +121,8 @@ func (p *Partition) endTerm(refusal *refuse.Refusal) {
 	}
 }
 
-// refuseQueued answers packets that are not proposed. Their actors are about to
-// stop: the filters need not know.
+// refuseQueued refuses the packets of an entry that will not be proposed. The filters are not
+// updated, because their actors are about to stop.
 func (p *Partition) refuseQueued(e *entry, refusal *refuse.Refusal) {
 	for i := range e.queued {
 		q := &e.queued[i]
@@ -132,7 +134,7 @@ func (p *Partition) refuseQueued(e *entry, refusal *refuse.Refusal) {
 	e.releaseFrames()
 }
 
-// beginDrain refuses what is new from now on.
+// beginDrain makes the partition refuse new requests.
 func (p *Partition) beginDrain() {
 	p.mu.Lock()
 	p.draining = true
@@ -140,7 +142,7 @@ func (p *Partition) beginDrain() {
 	p.wakeLoop()
 }
 
-// signalDrained closes drained, once.
+// signalDrained closes p.drained once the drain is complete.
 func (p *Partition) signalDrained() {
 	p.mu.Lock()
 	empty := p.draining && p.loop.inFlight == nil && p.pendingLocked() == 0
@@ -155,8 +157,8 @@ func (p *Partition) signalDrained() {
 	}
 }
 
-// quitLoop answers all who still wait. What the engine says of the entry in
-// flight, if it ever does, comes too late.
+// quitLoop answers all waiting callers. The outcome of the entry in flight is reported as unknown,
+// and a later report of the Proposer is ignored.
 func (p *Partition) quitLoop() {
 	p.endTerm(refuse.Stopping)
 	p.answerFinishedEntry()

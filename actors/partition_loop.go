@@ -9,18 +9,18 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// partitionLoop belongs to the partition's goroutine.
+// partitionLoop is the state that only the partition's goroutine uses.
 type partitionLoop struct {
 	entries         [2]entry
 	inFlight        *entry // proposed, not finished
-	finished        *entry // finished, its packets are not answered
-	ledTerm         uint64 // the term that the listener knows of, or 0
+	finished        *entry // finished, but its packets are not answered yet
+	ledTerm         uint64 // the term that was reported to the listener, or 0
 	builder         repository.EntryBuilder
 	results         resultGatherer
 	arrivals        []Arrival
-	lingerUntil     time.Duration // few packets wait until then, or 0
-	lastBeat        int64         // in which the last entry was proposed
-	awakeGroups     int           // groups, see entryPackets
+	lingerUntil     time.Duration // the beat that a small entry waits for, or 0
+	lastBeat        int64         // the beat of the last proposal
+	awakeGroups     int           // groups that are not dormant; see maxEntryPackets
 	backlogMessages map[string]cachedMessage
 }
 
@@ -32,8 +32,44 @@ func (l *partitionLoop) init(p *Partition) {
 	}
 }
 
-// run is the partition's loop: one entry in flight; what gathers meanwhile is the
-// next one. No timer decides the size of an entry, the queue does.
+// run is the partition loop. It turns the queued packets and commands of a partition into raft
+// entries, and the entries' results into answers.
+//
+// Actors queue packets (queuePackets), and package delivery queues settlements, grants and
+// maintenance (Settle, Grant, Command). These callers only append under p.mu. One goroutine does
+// the rest, so entries need no further locking and all callbacks run in log order.
+//
+// Exactly one entry is in flight. Whatever is queued during its round trip becomes the next entry,
+// so entries grow with the load and no timer sets their size. It also means that an entry is built
+// on the state that it will be applied to, and that an entry which fails has no successor in flight
+// that could overtake it.
+//
+// Each pass of the loop takes these steps:
+//
+//  1. finishEntry: when the Proposer reports on the entry in flight, answer its
+//     settlements and grants, and report the lanes that became ready. This comes
+//     first so that the grants which follow can join the very next entry.
+//  2. applyLeadershipChanges: at the end of a term, refuse what is queued and
+//     stop all actors, whose filters are valid for one term only.
+//  3. propose: fill the next entry. Commands get about half of it, settlements
+//     before grants, so that a lane can be settled and granted again in one
+//     entry. The batcher fills the rest fairly from all repositories. A small
+//     entry may linger until the node's next beat, to share an fsync (beat.go).
+//     If workers are waiting, the listener adds grants for the entry's own
+//     packets. Encoding copies the packets, which frees their frames and budget.
+//  4. answerFinishedEntry: send the receipts of the finished entry. This is the
+//     slowest step, so it runs while the next entry is being replicated. That is
+//     why the partition has two entry structs.
+//
+// The loop decides nothing about a packet: Apply assigns sequences and detects duplicates,
+// identically on every replica. The loop sends receipts straight to the sinks, not through the
+// actors. A receipt therefore survives an actor's panic, and costs no wake-up of the actor, which
+// reads the outcomes before its next batch.
+//
+// An entry ends in one of three ways. If it was applied, each packet has its outcome. If it was
+// certainly not proposed, or was voided because the term had changed, its packets are refused and
+// can simply be sent again. Otherwise the outcome is unknown, and the sender must resend with the
+// same id or position, so that Apply recognises a duplicate.
 func (p *Partition) run() {
 	defer p.relay.loops.Done()
 	for {
@@ -73,8 +109,8 @@ func (p *Partition) propose() {
 	p.relay.proposer.Propose(p.group, e.term, *e.data, e.onDone)
 }
 
-// fillEntry takes what waits, as far as an entry has room. It answers false if there is
-// nothing to propose, or it pays to wait.
+// fillEntry moves queued commands and packets into e, up to its limits. It returns false if there
+// is nothing to propose or the entry should linger.
 func (p *Partition) fillEntry(e *entry) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -92,7 +128,7 @@ func (p *Partition) fillEntry(e *entry) bool {
 		return false
 	}
 	limit := p.maxEntryBytes()
-	room := max(limit-p.takeCommands(e, p.relay.cfg.EntryBytes/2), limit/2) // neither starves the other
+	room := max(limit-p.takeCommands(e, p.relay.cfg.EntryBytes/2), limit/2) // commands and packets cannot starve each other
 	e.bytes, _ = p.batcher.Fill(room, p.maxEntryPackets(), func(_ *intake.Flow[queuedPacket], items []intake.Item[queuedPacket]) {
 		g := repoSpan{repo: items[0].Value.repo, from: len(e.queued)}
 		for i := range items {
@@ -105,9 +141,9 @@ func (p *Partition) fillEntry(e *entry) bool {
 	return true
 }
 
-// lingers says whether the next entry waits for the node's beat. What it is to have came
-// while the last one was under way, or since, and is not yet much. Where nobody else has
-// the entries, their round is short, and settlements and grants wait, too.
+// lingers reports whether the next entry waits for the node's beat, and sets the timer if so. Only
+// a small entry without urgent commands lingers. Without followers a round trip is short, so
+// settlements and grants are not urgent either. The caller holds p.mu.
 func (p *Partition) lingers(urgent bool, pending int) bool {
 	l := &p.loop
 	if p.commandsLinger = p.relay.hasNoFollowers(p.group); p.commandsLinger {
@@ -130,7 +166,7 @@ func (p *Partition) lingers(urgent bool, pending int) bool {
 	return true
 }
 
-// currentBeat is the one that the partition keeps to.
+// currentBeat returns the beat that applies to the partition now.
 func (p *Partition) currentBeat() *beatClock {
 	switch r := p.relay; {
 	case r.hasNoFollowers(p.group):
@@ -142,12 +178,12 @@ func (p *Partition) currentBeat() *beatClock {
 	}
 }
 
-// commandSize is about what a command takes beside its texts.
+// commandSize is the approximate size of a command without its strings.
 const commandSize = 64
 
-// takeCommands moves the commands that fit into the entry, settlements before
-// grants before the others: what is settled in an entry can be granted in it. It
-// answers how many bytes they take.
+// takeCommands moves queued commands into e until they reach limit bytes, and returns their size.
+// Settlements go first, then grants, then the others, so that a lane can be settled and granted
+// again in one entry.
 func (p *Partition) takeCommands(e *entry, limit int) (used int) {
 	for p.settles.len() > 0 && used < limit {
 		s := p.settles.pop()
@@ -169,11 +205,11 @@ func (p *Partition) takeCommands(e *entry, limit int) (used int) {
 	return used
 }
 
-// maxEarlyGrantRepos is how many repositories an entry has at most whose packets are granted in it. Where there are more,
-// workers hardly wait for packets.
+// maxEarlyGrantRepos is the largest number of repositories in an entry that gets early grants.
+// Under a higher load, workers rarely wait for packets.
 const maxEarlyGrantRepos = 16
 
-// offerEarlyGrants tells the listener what an entry brings, which may have it granted at once.
+// offerEarlyGrants lets the listener grant the entry's packets in the entry itself (ADR 0030).
 func (p *Partition) offerEarlyGrants(e *entry) {
 	e.firstEarlyGrant = len(e.grants)
 	l := p.relay.listener()
@@ -192,9 +228,8 @@ func (p *Partition) offerEarlyGrants(e *entry) {
 	p.loop.arrivals = arrivals
 }
 
-// finishEntry answers the commands of an entry. That comes before the next entry is
-// filled, so that a grant which follows from a settlement does not wait for
-// another round; the packets' answers come after.
+// finishEntry answers the commands of the finished entry, and reports its ready lanes.
+// answerFinishedEntry answers its packets later.
 func (p *Partition) finishEntry(e *entry) {
 	p.loop.inFlight, p.loop.finished = nil, e
 	p.loop.lingerUntil = 0
@@ -227,7 +262,7 @@ func (p *Partition) finishEntry(e *entry) {
 	}
 }
 
-// countResults adds up what an entry ended.
+// countResults adds an entry's duplicates and dead letters to the metrics.
 func (p *Partition) countResults(res *repository.Results) {
 	m := p.relay.metrics
 	m.deduplicated.Add(float64(res.Deduped))
@@ -237,7 +272,7 @@ func (p *Partition) countResults(res *repository.Results) {
 }
 
 func (p *Partition) groupName(id repository.GroupID) (name string) {
-	_ = p.View(func(m *repository.Machine) error { // the callback has no error
+	_ = p.View(func(m *repository.Machine) error { // the callback cannot fail
 		for _, g := range m.Groups() {
 			if g.ID == id {
 				name = g.Name

@@ -34,13 +34,12 @@ func (p *Partition) answerFinishedEntry() {
 	e.reset()
 }
 
-// reposPrefetchDistance is how many repositories ahead of the one in hand are fetched from memory.
+// reposPrefetchDistance is how many repositories ahead answerPackets prefetches.
 const reposPrefetchDistance = 6
 
-// answerPackets gives the packets of an entry their outcomes: decided, or one failure
-// for all. Whoever sent them is answered from here; the actors only learn the
-// outcomes, for their filters and for the resends that wait there, and are not
-// woken for it without need.
+// answerPackets sends the outcomes of an entry's packets to their sinks: decided, or the same
+// failure for all. It then passes the outcomes to the actors for their filters. An actor is woken
+// for that only if resends wait in its filter.
 func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []repository.PublishResult) {
 	out, t := &p.loop.results, metric.Tally{}
 	now, full := p.relay.now(), p.relay.nearActorLimit()
@@ -52,7 +51,7 @@ func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []re
 			prefetch.Object(e.packets[e.repos[next].from].flight)
 		}
 		var first, last *packetFlight
-		var backlog *refuse.Refusal // the same for all that found the backlog full
+		var backlog *refuse.Refusal // shared by the repository's refused packets
 		accepted := 0
 		for at := g.from; at < g.to; at++ {
 			s, o := &e.packets[at], intake.Outcome{Failure: failure}
@@ -96,7 +95,7 @@ func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []re
 		if full && backlog == nil && p.registry.recycleAfterEntry(g.repo, int32(g.to-g.from), first) {
 			continue
 		}
-		g.repo.packetsInFlight.Add(int32(g.from - g.to)) // from here on the resident is the actor's, and so are the flights
+		g.repo.packetsInFlight.Add(int32(g.from - g.to)) // from here on, only the actor may use g.repo and the flights
 		if first != nil {
 			g.repo.mailbox.PostLazy(first, &g.repo.waitingResends)
 		}
@@ -113,11 +112,11 @@ func fillResult(res *PublishResult, repo, id []byte, index uint64, o *intake.Out
 	}
 }
 
-// addDeadLetter notes whether the packet that res is a duplicate of is a dead letter. Who sends it again under its id may expect
-// that it runs again.
+// addDeadLetter sets DeadGroup and DeadSeq if res is the duplicate of a dead letter. A user who
+// publishes the id again may wrongly expect the packet to run again.
 func (p *Partition) addDeadLetter(res *PublishResult) {
 	if !res.Duplicate || len(res.ID) == 0 {
-		return // the client sent it again by itself
+		return // without an id, a duplicate is the client's automatic resend
 	}
 	err := p.View(func(m *repository.Machine) (err error) {
 		res.DeadGroup, res.DeadSeq, err = m.Buried(res.Repo, res.Seq)
@@ -131,12 +130,13 @@ func (p *Partition) addDeadLetter(res *PublishResult) {
 // logReusedIDsEvery is the least time between two log lines about reused packet ids.
 const logReusedIDsEvery = 10 * time.Second
 
-// logThrottle limits the log lines about packets that had the id of a packet with other content.
+// logThrottle limits how often a log line is written.
 type logThrottle struct {
-	quietUntil atomic.Int64 // by Relay.now
+	quietUntil atomic.Int64 // on the relay's clock
 }
 
-// logReusedID reports a duplicate whose content was dropped. Its sender gets a receipt, and may never read the flag in it.
+// logReusedID logs a duplicate whose content differs from the original and was dropped. The sender
+// gets a receipt, and may never check the flag in it.
 func (r *Relay) logReusedID(res *PublishResult) {
 	if !res.ContentDiffers {
 		return

@@ -7,15 +7,14 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// passivateRequest asks an actor to stop if it has nothing to do. Stopping an actor from
-// outside loses what its mailbox holds; so the actor itself closes the mailbox,
-// and only if nothing was admitted since.
+// passivateRequest asks an actor to stop if it is idle. Stopping an actor from outside would lose
+// the messages in its mailbox, so the actor closes the mailbox itself, and only if it is empty.
 type passivateRequest struct{}
 
-// passivationInterval is how often idle actors are looked for.
+// passivationInterval is the time between two checks for idle actors.
 const passivationInterval = 500 * time.Millisecond
 
-// runPassivation runs until the relay stops.
+// runPassivation stops idle and surplus actors until the relay stops.
 func (r *Relay) runPassivation() {
 	defer r.loops.Done()
 	timer := time.NewTimer(cadence.Until(time.Now(), passivationInterval))
@@ -37,7 +36,7 @@ func (r *Relay) runPassivation() {
 	}
 }
 
-// actorRetryDelay is when a repository that found too many others active is likely to get in.
+// actorRetryDelay estimates when a repository that was refused for MaxActors can get an actor.
 func (r *Relay) actorRetryDelay() time.Duration {
 	r.actorRetries.Lock()
 	defer r.actorRetries.Unlock()
@@ -57,12 +56,13 @@ func (r *Relay) passivateIdle() {
 	}
 }
 
-// passivateOldest brings the number of actors an eighth below the limit, least recently used first, so
-// that they go in batches. Who may not go yet puts itself back.
+// passivateOldest asks the least recently used actors to stop, if there are more than MaxActors. It
+// aims an eighth below the limit, so that actors stop in batches. A busy actor adds itself to the
+// LRU list again.
 func (r *Relay) passivateOldest() {
 	over := int(r.activeActors.Load()) - r.cfg.MaxActors
 	if over < r.cfg.MaxActors/8 {
-		over -= int(r.passivatingActors.Load()) // they are about to go; but not if there are ever more
+		over -= int(r.passivatingActors.Load()) // count pending requests, unless the surplus keeps growing
 	}
 	if over <= 0 {
 		return

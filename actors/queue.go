@@ -1,6 +1,6 @@
 package actors
 
-// queue is a slice with a moving head. It gives its memory back when it was long.
+// queue is a FIFO in a slice. It frees a large slice when it becomes empty.
 type queue[T any] struct {
 	items []T
 	head  int
@@ -25,7 +25,7 @@ func (q *queue[T]) pop() T {
 	return v
 }
 
-// peek is what pop would return after n others, or nothing.
+// peek returns the item at offset n from the head, or the zero value.
 func (q *queue[T]) peek(n int) (v T) {
 	if n < q.len() {
 		v = q.items[q.head+n]

@@ -60,14 +60,15 @@ var refusedTooManyCommands = &refuse.Refusal{
 	Message: "the partition has too many commands waiting; try again",
 }
 
-// refusedSpelling is for a packet that was sent on under a name which nobody asked about, or before the partition
-// judged names: whoever forwards it finds the right name the next time.
+// refusedSpelling refuses a packet that would create a repository with an invalid name. Either the
+// name was not checked before forwarding, or the partition did not restrict names yet. At the next
+// attempt the entry node resolves the name.
 var refusedSpelling = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, Field: "repo_id", RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonInvalid,
 	Message: "a new repository may not have this name; send again, and the node finds the right name or says what is wrong",
 }
 
-// invalidPacketRefusal is for what can never be accepted.
+// invalidPacketRefusal refuses a packet that can never be accepted.
 func invalidPacketRefusal(err error) *refuse.Refusal {
 	r := &refuse.Refusal{Code: refuse.CodeInvalidArgument, Message: err.Error(), Reason: refuse.ReasonInvalid}
 	var field *wire.FieldError
@@ -84,7 +85,7 @@ func gapRefusal(expected uint64) *refuse.Refusal {
 	}
 }
 
-// codeRefusal maps what Apply decided of a packet. It is nil for OK and Duplicate.
+// codeRefusal maps Apply's code for a packet to a refusal. It returns nil for OK and Duplicate.
 func codeRefusal(code repository.Code, expected uint64) *refuse.Refusal {
 	switch code {
 	case repository.OK, repository.Duplicate:
@@ -107,8 +108,7 @@ func codeRefusal(code repository.Code, expected uint64) *refuse.Refusal {
 	return refuse.StateUnreadable
 }
 
-// outcomeRefusal maps the outcome of a packet that was proposed. It is nil if it was
-// accepted.
+// outcomeRefusal maps the outcome of a proposed packet to a refusal. It returns nil for a receipt.
 func outcomeRefusal(o *intake.Outcome) *refuse.Refusal {
 	switch o.Failure {
 	case intake.NotProposed:
@@ -119,7 +119,7 @@ func outcomeRefusal(o *intake.Outcome) *refuse.Refusal {
 	return codeRefusal(o.Result.Code, o.Result.Expected)
 }
 
-// checkDelay refuses a packet that retention would end before it is delivered; nil for others.
+// checkDelay refuses a delay so long that retention would drop the packet before its delivery.
 func (p *Partition) checkDelay(deliverAfterMs int64) *refuse.Refusal {
 	retained := p.RetentionMs()
 	if retained == 0 || deliverAfterMs < retained {

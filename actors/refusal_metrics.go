@@ -12,9 +12,10 @@ import (
 type reasonCounter struct {
 	metric    prometheus.Counter
 	overloads atomic.Uint64
-	latest    atomic.Pointer[refuse.Refusal] // set before overloads grows
+	latest    atomic.Pointer[refuse.Refusal] // stored before overloads is incremented
 }
 
+// countRefusals adds n to waystation_refusals_total. Every refused packet is counted here.
 func (m *relayMetrics) countRefusals(r *refuse.Refusal, n int) {
 	c, ok := m.byReason[r.Reason]
 	if !ok {
@@ -33,7 +34,7 @@ func (m *relayMetrics) countRefusal(r *refuse.Refusal) *refuse.Refusal {
 	return r
 }
 
-// refusalCounter counts refusals of one kind together: they come in rows.
+// refusalCounter batches consecutive refusals of one reason into one update of the metrics.
 type refusalCounter struct {
 	metrics *relayMetrics
 	refusal *refuse.Refusal
@@ -55,12 +56,12 @@ func (c *refusalCounter) flush() {
 	c.n = 0
 }
 
-// Overload sums up the refusals of one reason that were caused by lack of room.
+// Overload summarises the RESOURCE_EXHAUSTED refusals of one reason.
 type Overload struct {
 	// Reason is the label of waystation_refusals_total, and Total its count since the start.
 	Reason string
 	Total  uint64
-	// Message is that of the latest refusal.
+	// Message is the message of the latest refusal.
 	Message string
 }
 
@@ -69,7 +70,7 @@ func (r *Relay) CountOverload(reason, message string, n int) {
 	r.metrics.countRefusals(&refuse.Refusal{Code: refuse.CodeResourceExhausted, Message: message, Reason: reason}, n)
 }
 
-// Overloads lists the reasons for which there has been a lack of room, in no order.
+// Overloads lists the reasons that have had RESOURCE_EXHAUSTED refusals, in no order.
 func (r *Relay) Overloads() (list []Overload) {
 	for reason, c := range r.metrics.byReason {
 		if total := c.overloads.Load(); total > 0 {

@@ -11,12 +11,13 @@ import (
 	"github.com/waystation/waystation/internal/hashtable"
 )
 
-// registryShards spread the lock. A partition's registry is one of many already.
+// registryShards is the number of locks in a registry. It is small because each partition has its
+// own registry.
 const registryShards = 8
 
-// actorRegistry finds a partition's residents by repository. Actors are not found by
-// their names: a name belongs to one incarnation, so that no message and no
-// restart can reach the next one.
+// actorRegistry maps a partition's repositories to their actors. It does not use protoactor's
+// names: each spawned actor gets a unique name, so that no late message or restart can reach its
+// successor.
 type actorRegistry struct {
 	partition *Partition
 	shards    [registryShards]registryShard
@@ -27,15 +28,15 @@ type registryShard struct {
 	open       bool
 	repos      hashtable.Table[activeRepo]
 	parked     map[string]*refuse.Refusal
-	filterLost map[string]bool // unparked, and not started yet
+	filterLost map[string]bool // unparked repositories whose actor has not started yet
 }
 
 func (g *actorRegistry) shard(hash uint64) *registryShard {
-	return &g.shards[hash%registryShards] // the high bits have chosen the partition
+	return &g.shards[hash%registryShards] // the high bits select the partition
 }
 
-// find returns the repository's resident and starts its actor if there is none.
-// The error is why there can be none.
+// find returns the repository's actor, starting one if necessary, or a refusal. The caller must end
+// the lookup with a successful TryPost or with skipPost.
 func (g *actorRegistry) find(hash uint64, repo []byte) (*activeRepo, *refuse.Refusal) {
 	s, place := g.shard(hash), hashtable.Hash(repo)
 	s.mu.Lock()
@@ -66,23 +67,23 @@ func (g *actorRegistry) find(hash uint64, repo []byte) (*activeRepo, *refuse.Ref
 	return r, nil
 }
 
-// activate makes a repository active, by an actor that is spare or by a new one.
+// activate gives a repository a spare actor or a new one.
 func (g *actorRegistry) activate(s *registryShard, repo string, hash uint64) *activeRepo {
-	blind := s.filterLost[repo]
-	if blind {
+	filterLost := s.filterLost[repo]
+	if filterLost {
 		delete(s.filterLost, repo)
 	} else if r := g.partition.relay.spareActors.take(); r != nil {
 		r.reassign(g.partition, repo, hash)
 		return r
 	}
-	return g.spawn(repo, hash, blind)
+	return g.spawn(repo, hash, filterLost)
 }
 
-// spawn starts an actor. Its name is a number: it may have several repositories in its life.
-func (g *actorRegistry) spawn(repo string, hash uint64, blind bool) *activeRepo {
+// spawn starts an actor. Its name is a number, because it may serve several repositories in turn.
+func (g *actorRegistry) spawn(repo string, hash uint64, filterLost bool) *activeRepo {
 	relay := g.partition.relay
 	x := &actorMemory{repo: activeRepo{
-		relay: relay, partition: g.partition, name: nocopy.Bytes(repo), hash: hash, filterLost: blind, done: make(chan struct{}),
+		relay: relay, partition: g.partition, name: nocopy.Bytes(repo), hash: hash, filterLost: filterLost, done: make(chan struct{}),
 	}}
 	r := &x.repo
 	r.mailbox.init(relay.cfg.MailboxPackets, relay.cfg.MailboxBytes)
@@ -93,15 +94,15 @@ func (g *actorRegistry) spawn(repo string, hash uint64, blind bool) *activeRepo 
 	)
 	pid, err := relay.root.SpawnNamed(props, strconv.FormatUint(relay.lastActorID.Add(1), 10))
 	if err != nil {
-		panic("actors: incarnation is not unique: " + err.Error()) // the counter would have to repeat itself
+		panic("actors: incarnation is not unique: " + err.Error()) // only if the counter repeated
 	}
 	r.pid = pid
 	return r
 }
 
-// remove forgets a resident whose actor has stopped, and lets a new one be made.
+// remove deletes a stopped actor, so that a new one may start for its repository.
 func (g *actorRegistry) remove(r *activeRepo) {
-	r.endPassivation() // it closed its mailbox with the request in it
+	r.endPassivation() // a request may have been dropped when the mailbox closed
 	s := g.shard(r.hash)
 	s.mu.Lock()
 	if s.repos.Delete(r.tableHash, r) {
@@ -112,7 +113,7 @@ func (g *actorRegistry) remove(r *activeRepo) {
 	close(r.done)
 }
 
-// each visits the residents; a shard's lock is held during a visit.
+// each calls visit for each active repository, under the lock of its shard.
 func (g *actorRegistry) each(visit func(r *activeRepo)) {
 	for i := range g.shards {
 		s := &g.shards[i]
@@ -133,8 +134,8 @@ func (g *actorRegistry) openAll() {
 	}
 }
 
-// stopAll lets no actor start any more, answers what waits in the mailboxes with
-// refusal, and returns once all actors are gone.
+// stopAll prevents new actors from starting, refuses the batches in all mailboxes, and waits until
+// all actors have stopped.
 func (g *actorRegistry) stopAll(refusal *refuse.Refusal) {
 	var all []*activeRepo
 	for i := range g.shards {
@@ -172,7 +173,7 @@ func (g *actorRegistry) unpark(repo string) bool {
 	defer s.mu.Unlock()
 	_, was := s.parked[repo]
 	delete(s.parked, repo)
-	if was { // what it had queued when it was parked may still be on its way
+	if was { // packets from before the parking may still be in flight
 		if s.filterLost == nil {
 			s.filterLost = make(map[string]bool)
 		}

@@ -18,22 +18,22 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Proposer is what the relay needs of replication; the cluster's engine has it.
+// Proposer is what the relay needs from replication. The cluster's raft engine implements it.
 type Proposer interface {
-	// Propose appends one entry to a group's log. The engine fills in the envelope,
-	// and owns data until done is called, and for good if that is with an error. done
-	// is called once: with what Apply returned, or with an error.
+	// Propose appends one entry to a raft group's log, and fills in its envelope. done is called
+	// once, with the result of Apply or an error. The Proposer owns data until then, and forever
+	// after an error.
 	Propose(g storage.GroupID, term uint64, data []byte, done func(result any, err error))
-	// ReadIndex calls done once what was committed before the call is applied here,
-	// as a quorum has confirmed.
+	// ReadIndex calls done once a majority has confirmed this leader, and all entries that were
+	// committed before the call are applied here.
 	ReadIndex(g storage.GroupID, done func(index uint64, err error))
-	// ReadAt appends n bytes of an entry, from offset off, to dst; a truncated entry
-	// gives storage.ErrCompacted.
+	// ReadAt appends n bytes of an entry, from offset off, to dst. It returns storage.ErrCompacted
+	// for a truncated entry.
 	ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte) ([]byte, error)
 }
 
-// Relay is the way in of one node: it takes packets from streams and answers them
-// once they are durable.
+// Relay is the way into one node. It admits packets from streams, and sends their receipts once
+// they are durable. It is safe for concurrent use.
 type Relay struct {
 	cfg            Config
 	proposer       Proposer
@@ -43,39 +43,39 @@ type Relay struct {
 	partitions     []*Partition
 	intake         intakeBudget
 	sharedBeat     beatClock
-	soleLeaderBeat beatClock    // while this node leads all partitions
-	noFollowerBeat beatClock    // of partitions that nobody else has
-	ledPartitions  atomic.Int32 // partitions that this node leads
-	beatTimer      *beatTimer   // nil if there are no beats
+	soleLeaderBeat beatClock // while this node leads all partitions
+	noFollowerBeat beatClock
+	ledPartitions  atomic.Int32
+	beatTimer      *beatTimer // nil if there are no beats
 
 	system            *actor.ActorSystem
 	root              *actor.RootContext
 	supervisor        *supervisor
 	dispatcher        *actorDispatcher
-	withDispatcher    actor.PropsOption // by the dispatcher
+	withDispatcher    actor.PropsOption
 	lastActorID       atomic.Uint64
 	activeActors      atomic.Int64
-	removedActors     atomic.Int64 // actors that ever went
-	passivatingActors atomic.Int64 // actors that were asked to go and have not answered
+	removedActors     atomic.Int64 // total since the start
+	passivatingActors atomic.Int64 // with a pending passivateRequest
 	spareActors       spareActors
 	reusedIDLog       logThrottle
 	lru               actorLRU
-	actorRetries      struct { // for repositories that found too many active
+	actorRetries      struct { // spreads the retries of repositories that were refused for MaxActors
 		sync.Mutex
 		intake.Turns
 	}
 	partitionListener atomic.Pointer[PartitionListener]
 
-	framePool    sync.Pool // *inbound
-	handlerPool  sync.Pool // *turn
-	entryBuffers sync.Pool // *[]byte, for entries
+	framePool    sync.Pool // *inboundFrame
+	handlerPool  sync.Pool // *batchHandler
+	entryBuffers sync.Pool // *[]byte
 
-	// onPacket, when set before the first packet, is called for each in its actor:
-	// how a test makes an actor fail.
+	// onPacket is called in the actor for each packet. Tests set it, before the first packet, to
+	// make an actor panic.
 	onPacket func(repo string, p any)
 
-	tooManyActors chan struct{} // more actors than there should be
-	idLoadWanted  chan struct{} // a partition has ids to learn
+	tooManyActors chan struct{} // wakes runPassivation
+	idLoadWanted  chan struct{} // wakes runIDLoader
 	stopOnce      sync.Once
 	draining      atomic.Bool
 	stopping      chan struct{}
@@ -83,9 +83,9 @@ type Relay struct {
 	loops         sync.WaitGroup
 }
 
-// NewRelay opens the partitions from the state and starts their loops. The node
-// hands each Partition to its engine; packets are refused until that has made this
-// node the partition's leader. Stop must be called.
+// NewRelay opens the partitions in state and starts their loops. The caller gives each Partition to
+// the raft engine. A partition refuses packets until the engine calls its LeaderStart. The caller
+// must call Stop.
 func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.Logger, reg prometheus.Registerer) (*Relay, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("open relay: %w", err)
@@ -121,10 +121,10 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 	r.withDispatcher = actor.WithDispatcher(r.dispatcher)
 	r.system = actor.NewActorSystem(
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger {
-			return slog.New(warningsOnlyHandler{logger.Handler()}) // it has its say for each failure; ours says more
+			return slog.New(warningsOnlyHandler{logger.Handler()}) // the supervisor logs failures in more detail
 		}),
-		// Each interval costs a goroutine that nobody waits for: a short one is gone
-		// before the relay is.
+		// Each interval starts a goroutine that cannot be waited for. With a short interval it ends
+		// before the relay does.
 		actor.WithDeadLetterThrottleCount(1), actor.WithDeadLetterThrottleInterval(10*time.Millisecond),
 	)
 	shrinkProcessRegistry(r.system)
@@ -139,8 +139,7 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 	return r, nil
 }
 
-// Listen names who is told of leaderships and runnable lanes. It must be called
-// before the engine starts.
+// Listen sets the listener of all partitions. It must be called before the raft engine starts.
 func (r *Relay) Listen(l PartitionListener) { r.partitionListener.Store(&l) }
 
 func (r *Relay) listener() PartitionListener {
@@ -150,7 +149,7 @@ func (r *Relay) listener() PartitionListener {
 	return nil
 }
 
-// Config is what the relay was made with.
+// Config returns the relay's configuration.
 func (r *Relay) Config() Config { return r.cfg }
 
 // Partitions lists all partitions by id. The slice must not be changed.
@@ -166,8 +165,8 @@ func (r *Relay) PartitionOf(repo []byte) repository.PartitionID {
 	return PartitionOf(r.cfg.HashSeed, r.cfg.Partitions, repo)
 }
 
-// PartitionOf is the range of xxHash64 with seed, of n equal ones, that repo falls
-// into. It is part of the storage format.
+// PartitionOf returns the partition of repo among n. The space of xxHash64 with seed is divided
+// into n equal ranges. This is part of the storage format.
 func PartitionOf(seed uint64, n int, repo []byte) repository.PartitionID {
 	return partitionOfHash(hashRepo(seed, repo), n)
 }
@@ -181,19 +180,17 @@ func hashRepo(seed uint64, repo []byte) uint64 { return partition.Hash(seed, rep
 // now is the relay's monotonic clock.
 func (r *Relay) now() time.Duration { return time.Since(r.started) }
 
-// hasNoFollowers says that nobody else has a group's entries.
 func (r *Relay) hasNoFollowers(g storage.GroupID) bool { return r.cfg.Alone == nil || r.cfg.Alone(g) }
 
-// Depths sums what waits by group name and priority, in the partitions that this
-// node leads.
-// It includes partitions without a leader for which this node stands in.
+// Depths returns the waiting packets by group name and priority. It sums over the partitions that
+// this node leads or stands in for; see Config.StandsIn.
 func (r *Relay) Depths() map[string][repository.Ranks]uint64 {
 	sum := make(map[string][repository.Ranks]uint64)
 	for _, p := range r.partitions {
 		if _, ok := p.Leading(); !ok && (r.cfg.StandsIn == nil || !r.cfg.StandsIn(p.Group())) {
 			continue
 		}
-		_ = p.View(func(m *repository.Machine) error { // the callback has no error
+		_ = p.View(func(m *repository.Machine) error { // the callback cannot fail
 			m.Depths(func(g *repository.GroupConfig, waiting [repository.Ranks]uint64, _ uint64) {
 				total := sum[g.Name]
 				for i := range total {
@@ -207,12 +204,12 @@ func (r *Relay) Depths() map[string][repository.Ranks]uint64 {
 	return sum
 }
 
-// Parked says whether a repository's actor kept failing and is stopped.
+// Parked reports whether a repository is parked because its actor kept panicking.
 func (r *Relay) Parked(repo string) bool {
 	return r.Partition(r.PartitionOf([]byte(repo))).registry.isParked([]byte(repo))
 }
 
-// ParkedRepositories lists them, in no order.
+// ParkedRepositories lists the parked repositories, in no order.
 func (r *Relay) ParkedRepositories() (repos []string) {
 	for _, p := range r.partitions {
 		repos = p.registry.listParked(repos)
@@ -220,8 +217,8 @@ func (r *Relay) ParkedRepositories() (repos []string) {
 	return repos
 }
 
-// Unpark lets a parked repository's actor start again, on the node that leads its
-// partition. It answers whether it was parked, and does not block.
+// Unpark lets a parked repository's actor start again, and reports whether it was parked. This node
+// must lead the repository's partition. Unpark does not block.
 func (r *Relay) Unpark(_ context.Context, repo string) (was bool, err error) {
 	if err := refuse.CheckRepository(repo); err != nil {
 		return false, err
@@ -240,7 +237,7 @@ func (r *Relay) notProposed(err error) bool {
 	return r.cfg.NotProposed != nil && r.cfg.NotProposed(err)
 }
 
-// proposerRefusal maps an error of the Proposer.
+// proposerRefusal maps an error of the Proposer to a refusal.
 func (r *Relay) proposerRefusal(err error) *refuse.Refusal {
 	if r.notProposed(err) {
 		return refuse.NotLeader
@@ -248,10 +245,9 @@ func (r *Relay) proposerRefusal(err error) *refuse.Refusal {
 	return refuse.Unknown
 }
 
-// Stop refuses what is new, waits until what was taken in is answered or ctx ends,
-// and then stops everything; whoever still waits is told that the outcome is
-// unknown. It must be called before the engine stops. A second call waits for the
-// first.
+// Stop refuses new requests, waits until the admitted ones are answered or ctx ends, and then stops
+// all goroutines. An entry that is still in flight is answered with an unknown outcome. Stop must
+// be called before the raft engine stops. A second call waits for the first.
 func (r *Relay) Stop(ctx context.Context) error {
 	err := error(nil)
 	r.stopOnce.Do(func() {
@@ -266,7 +262,7 @@ func (r *Relay) Stop(ctx context.Context) error {
 			close(p.quit)
 		}
 		if r.beatTimer != nil {
-			_ = r.beatTimer.alarm.Close() // it was open, so there is no error
+			_ = r.beatTimer.alarm.Close() // cannot fail: the alarm is open
 		}
 		r.loops.Wait()
 		r.spareActors.stopAll()
@@ -289,9 +285,8 @@ func (r *Relay) awaitDrained(ctx context.Context) error {
 	return nil
 }
 
-// runIDLoader has the partitions learn which ids the state knows from before this process, so that one
-// that comes need not be looked up there: one partition after the other, two thirds of the time at
-// most. Until it is through, each new id costs a read for each bucket of the window.
+// runIDLoader loads the stored packet ids of one partition after the other; see
+// applied.State.LoadIDs. It runs at the start and after each requestIDLoad.
 func (r *Relay) runIDLoader() {
 	defer r.loops.Done()
 	for {
@@ -310,7 +305,7 @@ func (r *Relay) runIDLoader() {
 	}
 }
 
-// requestIDLoad is called when a partition's machine was made anew.
+// requestIDLoad is called when a partition's core was rebuilt.
 func (r *Relay) requestIDLoad() {
 	select {
 	case r.idLoadWanted <- struct{}{}:

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// waitingResend is a resend that waits for the outcome of the first.
+// waitingResend is a resend that waits for the outcome of the original packet.
 type waitingResend struct {
 	sink  Sink
 	index uint64
@@ -28,8 +28,8 @@ type queuedPacket struct {
 	flight *packetFlight
 }
 
-// repositoryActor is one incarnation of a repository's actor. All it has is its
-// filter: what it forgets by dying, the applied state knows.
+// repositoryActor is the actor of one repository. Its only state is its filter, which can be
+// rebuilt from the applied state.
 type repositoryActor struct {
 	r      *activeRepo
 	filter *intake.Filter[waitingResend]
@@ -56,9 +56,8 @@ func (a *repositoryActor) Receive(ctx actor.Context) {
 	}
 }
 
-// handlePanic answers the resends that wait in the filter when a message panics: they
-// need not wait for the restart. The filter is thrown away, because nobody knows
-// what it is in the midst of. It panics on: the supervisor must know.
+// handlePanic refuses the resends in the filter, so that they need not wait for the restart. It
+// replaces the filter, which may be inconsistent, and panics again to notify the supervisor.
 func (a *repositoryActor) handlePanic() {
 	reason := recover()
 	if reason == nil {
@@ -67,28 +66,29 @@ func (a *repositoryActor) handlePanic() {
 	a.r.partition.relay.logger.Error("repository actor panicked",
 		"repository", string(a.r.name), "reason", reason, "stack", string(debug.Stack()))
 	a.r.filterLost = true
-	defer panic(&actorFailure{repo: a.r, reason: reason}) // also if who waits there panics
+	defer panic(&actorFailure{repo: a.r, reason: reason}) // deferred, in case a sink panics too
 	a.refuseResends(refusedPanic)
 	a.filter = newRepositoryActor(a.r).filter
 }
 
-// actorFailure is what the supervisor is told.
+// actorFailure is the panic value that the supervisor receives.
 type actorFailure struct {
 	repo   *activeRepo
 	reason any
 }
 
-// String is for who logs it.
+// String returns the original panic value, for logs.
 func (f *actorFailure) String() string { return fmt.Sprint(f.reason) }
 
-// stopMessage is what the library sends an actor that is to stop.
+// stopMessage is protoactor's message that stops an actor.
 var stopMessage = &actor.Stop{}
 
-// passivate stops the actor if nothing is lost by it. The mailbox takes the message from here: the
-// library would look the actor up by its name to find the same mailbox.
+// passivate recycles or stops the actor if it is idle. It posts stopMessage directly, which saves
+// protoactor's lookup of the same mailbox by name.
 func (a *repositoryActor) passivate() {
 	a.r.endPassivation()
-	// Whoever comes next is not blind: so this one stays as long as anything flies that its filter does not know of.
+	// A successor would trust its empty filter. So an actor that lost a filter stays until the
+	// packets that this filter tracked are answered.
 	idle := a.filter.Idle() && (!a.r.filterLost || a.r.packetsInFlight.Load() == 0)
 	if idle && a.r.partition.registry.recycle(a.r) {
 		return
@@ -100,18 +100,18 @@ func (a *repositoryActor) passivate() {
 	a.r.partition.relay.lru.add(a.r)
 }
 
-// resolveFlights takes the outcomes of an entry, as a chain of flights.
+// resolveFlights passes the outcomes of an entry, a chain of flights, to the filter.
 func (a *repositoryActor) resolveFlights(first *packetFlight) {
 	for fl := first; fl != nil; {
 		next := fl.Next
-		prefetch.Object(next) // while this one is handled
+		prefetch.Object(next)
 		a.filter.Resolve(fl, a.answerResend)
 		fl = next
 	}
 	a.r.waitingResends.Store(int32(a.filter.Waiting()))
 }
 
-// answerResend gives one resend the outcome of the first.
+// answerResend answers a resend with the outcome of the original packet.
 func (a *repositoryActor) answerResend(w waitingResend, o intake.Outcome) {
 	res := PublishResult{Index: w.index, Repo: a.r.name, ID: []byte(w.id), Refusal: outcomeRefusal(&o)}
 	m := a.r.partition.relay.metrics
@@ -125,7 +125,7 @@ func (a *repositoryActor) answerResend(w waitingResend, o intake.Outcome) {
 	w.sink.Results([]PublishResult{res})
 }
 
-// refuseResends answers the resends that wait in the filter, before it is thrown away.
+// refuseResends refuses the resends in the filter before the filter is discarded.
 func (a *repositoryActor) refuseResends(refusal *refuse.Refusal) {
 	a.filter.Abandon(func(w waitingResend) {
 		a.r.partition.relay.metrics.countRefusals(refusal, 1)

@@ -7,18 +7,18 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// spareActors are actors without a repository. Where there are more repositories than actors,
-// nearly each packet is for one that has none, and another one must go for it. To stop an
-// actor and to start the next costs more than all that it does for the packet; so one that
-// goes to make room keeps its mailbox, its place in the actor system and its memory for
-// whoever comes next, in whatever partition.
+// spareActors is the pool of actors without a repository. With more repositories than actors,
+// nearly every packet evicts one actor and needs another. Stopping and starting an actor costs more
+// than handling the packet. An evicted actor therefore keeps its mailbox, its PID and its memory,
+// and serves the next repository of any partition.
 //
-// What must hold is that nobody has anything to do with the repository before: nobody has
-// found the actor and not posted to it yet, no entry has a packet of its, and it never
-// failed, because what a failed one had in flight nobody knows. Where that does not hold
-// the actor stops, and what is late finds a closed mailbox and memory that is nobody else's.
+// An actor may be reused only when its old repository is finished: no sender is between lookup and
+// post, no entry has one of its packets, and it has never panicked, which would have lost track of
+// its flights. Otherwise the actor stops, so that a late message finds a closed mailbox and not
+// another repository.
 //
-// Actors are made only when none is spare: there are never more than may be active at once.
+// A new actor starts only when none is spare, so the pool does not raise the total number of
+// actors.
 type spareActors struct {
 	mu   sync.Mutex
 	list []spareActor
@@ -26,7 +26,7 @@ type spareActors struct {
 
 type spareActor struct {
 	repo   *activeRepo
-	memory *actorMemory // what it lies in
+	memory *actorMemory // for prefetching
 }
 
 func (s *spareActors) put(r *activeRepo) {
@@ -35,7 +35,7 @@ func (s *spareActors) put(r *activeRepo) {
 	s.list = append(s.list, spareActor{r, r.mailbox.memory})
 }
 
-// take returns the actor that became spare last, of which most is still at hand, or nil.
+// take returns the newest spare actor, which is most likely in the CPU cache, or nil.
 func (s *spareActors) take() *activeRepo {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +47,7 @@ func (s *spareActors) take() *activeRepo {
 	s.list[n-1] = spareActor{}
 	s.list = s.list[:n-1]
 	if n > 1 {
-		prefetch.Object(s.list[n-2].memory) // who is next
+		prefetch.Object(s.list[n-2].memory) // for the next call
 	}
 	return r
 }
@@ -55,16 +55,16 @@ func (s *spareActors) take() *activeRepo {
 // stopAll stops all spare actors.
 func (s *spareActors) stopAll() {
 	for r := s.take(); r != nil; r = s.take() {
-		r.stop(refuse.Stopping) // nothing waits there
+		r.stop(refuse.Stopping) // its mailbox is empty
 	}
 }
 
-// manyActors says that more than half of the actors that there may be have a repository.
+// manyActors reports whether more than half of MaxActors are active.
 func (r *Relay) manyActors() bool { return r.activeActors.Load() > int64(r.cfg.MaxActors/2) }
 
-// recycle makes an actor spare that has nothing to do. It is called by the actor itself, which
-// may touch nothing of its own afterwards: it may have the next repository already. It answers
-// false if the actor must stop instead, or has something to do.
+// recycle makes an idle actor spare. The actor calls it, and must not touch its own state after a
+// success, because it may serve the next repository already. recycle returns false if the actor is
+// busy or must stop instead.
 func (g *actorRegistry) recycle(r *activeRepo) bool {
 	relay := g.partition.relay
 	if r.filterLost || r.packetsInFlight.Load() != 0 || !relay.manyActors() {
@@ -80,7 +80,7 @@ func (g *actorRegistry) recycle(r *activeRepo) bool {
 	return true
 }
 
-// makeSpare takes a repository from its actor, which is spare then.
+// makeSpare moves r from the registry to the pool. The caller holds s.mu.
 func (g *actorRegistry) makeSpare(s *registryShard, r *activeRepo) {
 	relay := g.partition.relay
 	s.repos.Delete(r.tableHash, r)
@@ -89,13 +89,13 @@ func (g *actorRegistry) makeSpare(s *registryShard, r *activeRepo) {
 	relay.spareActors.put(r)
 }
 
-// nearActorLimit says that there is hardly room for more live actors.
+// nearActorLimit reports whether more than three quarters of MaxActors are active.
 func (r *Relay) nearActorLimit() bool { return r.activeActors.Load() > int64(r.cfg.MaxActors/4*3) }
 
-// recycleAfterEntry is retire for an actor that had one offer only, whose packets get their outcomes now: where there
-// are very many repositories, hardly one is wanted again before another one needs the room. The actor rests,
-// and does not learn of it; n packets and flights, a chain, are all that it has. It answers false if it has
-// more, or is wanted, and leaves all as it is.
+// recycleAfterEntry recycles an actor without waking it, when the only batch that it ever got is
+// answered. With very many repositories, few are used again before their actor is evicted. n is the
+// number of answered packets, and flights their chain. If the actor has any other work,
+// recycleAfterEntry changes nothing and returns false.
 func (g *actorRegistry) recycleAfterEntry(r *activeRepo, n int32, flights *packetFlight) bool {
 	s := g.shard(r.hash)
 	s.mu.Lock()

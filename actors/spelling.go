@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Spelling says what this node's replica of the partition knows of a name that a new repository may not have. What is
-// final is true even if the replica is behind, or has another leader.
+// Spelling looks up, in this node's replica, a name that is not allowed for a new repository. A
+// final answer is valid even if the replica is behind or is a follower.
 func (r *Relay) Spelling(repo string) (spelling repository.Spelling, err error) {
 	err = r.Partition(r.PartitionOf([]byte(repo))).View(func(m *repository.Machine) error {
 		spelling, err = m.Spelling([]byte(repo))
@@ -17,20 +17,22 @@ func (r *Relay) Spelling(repo string) (spelling repository.Spelling, err error) 
 	return spelling, refuse.OrInternal(err)
 }
 
-// mustExist says whether packets of the repository are for one that exists already. It is called while an entry is
-// built: none is in flight, so the settings by which that is judged are those that the entry will be applied under.
+// mustExist reports whether Apply may accept packets under this name only if the repository exists.
+// No entry is in flight while one is built, so the settings that it reads are those under which the
+// entry is applied.
 func (p *Partition) mustExist(repo []byte) (must bool) {
 	if reponame.Ordinary(repo) {
 		return false
 	}
-	_ = p.View(func(m *repository.Machine) error { // the callback has no error
+	_ = p.View(func(m *repository.Machine) error { // the callback cannot fail
 		must = m.JudgesNames()
 		return nil
 	})
 	return must
 }
 
-// producerOf is the name under which a packet's position counts.
+// producerOf returns the producer name for a packet's position. Each spelling of a repository's
+// name has its own positions.
 func producerOf(p *wire.Packet) []byte {
 	if len(p.SentAs) == 0 {
 		return p.Producer

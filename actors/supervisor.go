@@ -12,10 +12,10 @@ import (
 	"github.com/waystation/waystation/internal/event"
 )
 
-// supervisor restarts failed repository actors after min·2ⁿ with a cap and
-// jitter; the library's "exponential" strategy is linear and has no cap. One is
-// shared by all actors of a relay: it is called from the failing actor's own
-// goroutine, so that a storm in one delays no other.
+// supervisor restarts a failed actor with exponential back-off, and parks a repository whose actor
+// keeps failing. Protoactor's "exponential" strategy is linear and has no cap. All actors of a
+// relay share one supervisor. It runs on the failing actor's goroutine, so the failures of one
+// actor delay no other.
 type supervisor struct {
 	relay *Relay
 
@@ -51,8 +51,8 @@ func (s *supervisor) HandleFailure(_ *actor.ActorSystem, sup actor.Supervisor, c
 	})
 }
 
-// backoff is the delay before the restart after so many failures: least·2ⁿ, at
-// most limit, and ± 20 % by jitter in [0,1).
+// backoff returns the delay before a restart. It starts at minDelay and doubles with each failure,
+// up to limit. jitter in [0,1) varies it by ±20 %.
 func backoff(failures int, minDelay, limit time.Duration, jitter float64) time.Duration {
 	d := minDelay
 	for i := 1; i < failures && d < limit; i++ {
@@ -81,7 +81,7 @@ func (s *supervisor) restartAfter(d time.Duration, f func()) {
 	s.timers[t] = struct{}{}
 }
 
-// close cancels the restarts that are due.
+// close cancels the pending restarts.
 func (s *supervisor) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

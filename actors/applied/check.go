@@ -9,10 +9,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Check reads every payload that r, a photo of the partition's state, refers to,
-// and holds it against its checksum: in the log, or in the spill. It returns how
-// many there are. ErrDamaged, or the storage's ErrCorrupt, says that this replica
-// has lost one. pace is called with the bytes of each, and may block, or end it.
+// Check verifies the checksum of every payload that the snapshot r refers to, in the log or the
+// spill, and returns the number of payloads. ErrDamaged or storage.ErrCorrupt means that this
+// replica has lost one. throttle is called with the size of each payload; it may block, or end the
+// check with an error.
 func (s *State) Check(r storage.Reader, throttle func(bytes int) error) (payloads uint64, err error) {
 	m, err := repository.New(s.id, Reader(r), s.cfg.Machine)
 	if err != nil {
@@ -28,7 +28,7 @@ func (s *State) Check(r storage.Reader, throttle func(bytes int) error) (payload
 
 type payloadChecker struct {
 	state    *State
-	m        *repository.Machine // of the photo
+	m        *repository.Machine // of the snapshot
 	throttle func(int) error
 	payloads uint64
 	buf      []byte
@@ -46,8 +46,8 @@ func (c *payloadChecker) visit(ref repository.Ref) error {
 	return c.throttle(int(ref.Length))
 }
 
-// checkInSnapshot looks into the photo's own spill: what was settled since has no payload any
-// more, but what was spilled then must be there.
+// checkInSnapshot checks a payload that is gone from the live state, because it was settled after
+// the snapshot. If it was spilled before the snapshot, the snapshot must contain it.
 func (c *payloadChecker) checkInSnapshot(ref repository.Ref) error {
 	data, ok, err := c.m.ReadSpill(ref)
 	switch {

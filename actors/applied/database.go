@@ -8,7 +8,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// IndexIn is the same of partition id's records in any state.
+// IndexIn returns the applied index and the raft configuration of partition id in r, without
+// opening a State.
 func IndexIn(r storage.Reader, id repository.PartitionID) (index uint64, conf []byte, err error) {
 	appliedKey, confKey := repository.PositionKeys(id)
 	v, err := r.Get(appliedKey)
@@ -28,8 +29,7 @@ func IndexIn(r storage.Reader, id repository.PartitionID) (index uint64, conf []
 	return index, conf, nil
 }
 
-// LogTimeIn is the log time that partition id's records in any state are of, in
-// milliseconds since the Unix epoch; 0 if none.
+// LogTimeIn returns the log time of partition id in r, in Unix milliseconds, or 0 if there is none.
 func LogTimeIn(r storage.Reader, id repository.PartitionID) (int64, error) {
 	m, err := repository.New(id, Reader(r), repository.Options{})
 	if err != nil {
@@ -38,7 +38,7 @@ func LogTimeIn(r storage.Reader, id repository.PartitionID) (int64, error) {
 	return m.LogTime(), nil
 }
 
-// recordOverhead is what a batch takes for a record beside key and value, at most.
+// recordOverhead bounds the bytes that a batch needs for a record, besides its key and value.
 const recordOverhead = 24
 
 // Commit writes eff to db in one batch.
@@ -62,13 +62,12 @@ func Commit(db *storage.State, eff *repository.Effects) error {
 // Reader adapts a view of the state database for the core.
 func Reader(r storage.Reader) repository.Reader { return stateReader{r} }
 
-// stateReader makes a repository.Reader of a storage.State. One goroutine at a
-// time: the partition's lock sees to that.
+// stateReader implements repository.Reader. It is not safe for concurrent use.
 type stateReader struct {
 	state storage.Reader
 }
 
-// Get returns the value of key, in memory of its own.
+// Get returns a copy of the value of key.
 func (r stateReader) Get(key []byte) ([]byte, bool, error) {
 	v, err := r.state.Get(key)
 	if errors.Is(err, storage.ErrNotFound) {
@@ -82,14 +81,14 @@ func (r stateReader) Scan(lower, upper []byte, visit func(key, value []byte) boo
 	return r.state.Scan(lower, upper, visit)
 }
 
-// Near implements repository.NearReader, where the state can.
+// Near implements repository.NearReader. It returns r itself for anything but the live database.
 func (r stateReader) Near() (near repository.Reader, done func()) {
 	s, ok := r.state.(*storage.State)
 	if !ok {
 		return r, func() {}
 	}
 	n := s.Near()
-	return stateReader{n}, func() { _ = n.Close() } // whoever read has been told of errors
+	return stateReader{n}, func() { _ = n.Close() } // the reads have already returned any error
 }
 
 // emptyReader is a state without records.

@@ -10,25 +10,24 @@ import (
 )
 
 var (
-	// ErrGone says that a payload is neither in the log nor spilled: look its record
-	// up again, it may have been settled meanwhile.
+	// ErrGone means that a payload is neither in the log nor in the spill. The packet may have been
+	// settled since its record was read.
 	ErrGone = errors.New("payload is gone")
-	// ErrDamaged says that a payload's bytes are not those that were accepted. It is
-	// never served.
+	// ErrDamaged means that a payload fails its checksum. Such a payload is never served.
 	ErrDamaged = errors.New("payload is damaged")
-	// ErrGivenUp says that this replica's copy of a payload is damaged, and that the
-	// replica is to be replaced: others have it.
+	// ErrGivenUp means that a payload is damaged on this replica only. The replica will be
+	// replaced.
 	ErrGivenUp = errors.New("replica is given up")
 )
 
-// Payload appends the packet that ref refers to, as its sender's protobuf bytes,
-// to dst: from the log, or from the spill once that prefix is truncated. The
-// error wraps ErrGone or ErrDamaged, or is the storage's.
+// Payload appends the packet that ref refers to, in the sender's protobuf encoding, to dst. It
+// reads the log, or the spill if the entry is truncated. The error wraps ErrGone, ErrDamaged,
+// ErrGivenUp or an error of the storage.
 func (s *State) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
 	dst, err := s.readPayload(ref, dst)
 	damaged := errors.Is(err, ErrDamaged) || errors.Is(err, storage.ErrCorrupt)
 	if report := s.cfg.Damaged; damaged && report != nil && report(s.Group(), err) {
-		err = fmt.Errorf("%w: %s", ErrGivenUp, err.Error()) // no kind of damage: others have it
+		err = fmt.Errorf("%w: %s", ErrGivenUp, err.Error()) // does not wrap the damage, so that no dead letter follows
 	}
 	return dst, err
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// MaxWatches bounds those who wait for a packet of one partition.
+// MaxWatches bounds the open watches of one partition.
 const MaxWatches = 1 << 14
 
 var refusedTooManyWatches = &refuse.Refusal{
@@ -19,19 +19,19 @@ var refusedTooManyWatches = &refuse.Refusal{
 	Message: "too many calls wait for packets of this partition; call again later with the same packet id",
 }
 
-// Watch is one who waits for what becomes of a packet. Done is closed once there may be
-// something to see, or the partition is led here no more.
+// Watch is a caller's wait for the settlement of a packet. Done is closed when the packet may be
+// settled or dead, or when this node stops leading the partition.
 type Watch struct {
 	Done <-chan struct{}
 
 	done chan struct{}
-	keys [2]string // the lane's, and that of the packet's dead letter
+	keys [2]string // the state keys of the lane and of the packet's dead letter
 	rank repository.Rank
 	seq  repository.Seq
 }
 
-// watchTable are those who wait for packets of one partition. Applying an entry costs
-// nothing while nobody waits, and a look at each lane that it writes otherwise.
+// watchTable holds a partition's open watches. While it is empty, it costs Apply nothing. Otherwise
+// Apply looks up each lane that it writes.
 type watchTable struct {
 	count atomic.Int32
 
@@ -39,14 +39,13 @@ type watchTable struct {
 	byKey map[string][]*Watch
 }
 
-// Watch has w.Done closed once the group has settled the packet of this number and
-// priority, or given it up. The caller looks at the state after it has called Watch,
-// and calls Unwatch in any case. It is refused when too many wait, or the partition
-// is not led here.
+// Watch starts a wait until group g has settled the packet or made it a dead letter. The caller
+// must check the state after this call, and must call Unwatch. Watch refuses if there are too many
+// watches or this node does not lead the partition.
 func (s *State) Watch(g repository.GroupID, repo string, rank repository.Rank, seq repository.Seq) (*Watch, error) {
 	w := &Watch{done: make(chan struct{}), rank: rank, seq: seq}
 	w.Done = w.done
-	_ = s.View(func(m *repository.Machine) error { // the callback has no error
+	_ = s.View(func(m *repository.Machine) error { // the callback cannot fail
 		w.keys = [2]string{string(m.LaneKey(g, nocopy.Bytes(repo))), string(m.DeadKey(g, nocopy.Bytes(repo), seq))}
 		return nil
 	})
@@ -57,7 +56,7 @@ func (s *State) Watch(g repository.GroupID, repo string, rank repository.Rank, s
 		s.cfg.Refused(refusedTooManyWatches)
 		return nil, refusedTooManyWatches
 	}
-	if !s.cfg.Leading() { // looked at under mu: endAll comes after it is cleared
+	if !s.cfg.Leading() { // checked under x.mu, so that EndWatches cannot miss this watch
 		return nil, refuse.NotLeader
 	}
 	if x.byKey == nil {
@@ -80,7 +79,7 @@ func (s *State) Unwatch(w *Watch) {
 	}
 }
 
-// endLocked is Unwatch for who holds mu.
+// endLocked removes w and closes its channel. The caller holds x.mu.
 func (x *watchTable) endLocked(w *Watch) {
 	for _, key := range w.keys {
 		list := x.byKey[key]
@@ -101,7 +100,7 @@ func (x *watchTable) endLocked(w *Watch) {
 	x.count.Add(-1)
 }
 
-// notify wakes those who wait for what an entry did.
+// notify ends the watches whose packets an entry has settled.
 func (x *watchTable) notify(eff *repository.Effects) {
 	if x.count.Load() == 0 {
 		return
@@ -110,7 +109,7 @@ func (x *watchTable) notify(eff *repository.Effects) {
 	defer x.mu.Unlock()
 	eff.Watched(func(key []byte, cursors [repository.Ranks]repository.Seq, dead bool) {
 		list := x.byKey[string(key)]
-		for i := len(list) - 1; i >= 0; i-- { // end puts the last one, which was looked at, in its place
+		for i := len(list) - 1; i >= 0; i-- { // backwards, because endLocked moves the last watch to i
 			if w := list[i]; dead || w.seq <= cursors[w.rank] {
 				x.endLocked(w)
 				list = list[:len(list)-1]
@@ -119,7 +118,7 @@ func (x *watchTable) notify(eff *repository.Effects) {
 	})
 }
 
-// endAll wakes everybody: the partition is led here no more.
+// EndWatches ends all watches. It is called when this node stops leading the partition.
 func (s *State) EndWatches() {
 	x := &s.watches
 	x.mu.Lock()

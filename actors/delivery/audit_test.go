@@ -21,7 +21,7 @@ func (d *deliveryHarness) auditDelivery() {
 	})
 	led := 0
 	for _, k := range d.service.leaders {
-		d.auditKeeper(k, idle)
+		d.auditLeader(k, idle)
 		if k.isLeading() {
 			led++
 		}
@@ -31,16 +31,16 @@ func (d *deliveryHarness) auditDelivery() {
 		d.auditLanes(g)
 		d.auditSessions(g, idle)
 	}
-	d.auditRoster()
+	d.auditWorkers()
 }
 
-func (d *deliveryHarness) auditKeeper(k *partitionLeader, idle bool) {
+func (d *deliveryHarness) auditLeader(k *partitionLeader, idle bool) {
 	stored := map[laneKey]repository.Token{}
 	_ = d.taps[k.index].Partition.View(func(m *repository.Machine) error {
 		return m.Leases(func(x repository.Lease) bool { stored[laneKey{x.Group, x.Repo}] = x.Token; return true })
 	})
 	term, _ := d.taps[k.index].Leading()
-	now := k.d.mono()
+	now := k.service.mono()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	d.require(k.term == term, "the keeper has the partition's term")
@@ -183,7 +183,7 @@ func (d *deliveryHarness) auditLeases(s *session, idle bool) {
 	}
 }
 
-func (d *deliveryHarness) auditRoster() {
+func (d *deliveryHarness) auditWorkers() {
 	r := d.service.workers
 	r.mu.Lock()
 	known, gone := maps.Clone(r.known), r.gone.Len()

@@ -84,7 +84,7 @@ func TestValidFieldsHideNoInvalidOne(t *testing.T) {
 func TestDeadFiltersCombine(t *testing.T) {
 	for mask := range 48 {
 		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
-			repos := d.bury()
+			repos := d.makeDeadLetters()
 			all, _, _ := d.queries.DeadLetters(t.Context(), query.DeadLetterQuery{Group: "g"})
 			q, want := query.DeadLetterQuery{Group: "g", Reason: []string{"", "rejected", "expired"}[mask/16]}, "012345"
 			for i, filter := range []struct {

@@ -6,27 +6,27 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// commandBatch is what one round of a session gathers before it lets go of its locks:
-// settlements and grants to be enqueued together, so that they share an entry,
-// and answers to be given. Worksets are pooled.
+// commandBatch collects settlements, grants and replies while locks are held. submit then queues
+// the commands together, so that they can share an entry, and sends the replies. It also holds the
+// scratch space for picking lanes. Batches are pooled.
 type commandBatch struct {
-	d              *Service
+	service        *Service
 	settles        []*settleOp
 	grants         []*grantOp
-	prefers        func(repo string) bool // lanes that are rather taken than others; nil: any
+	prefers        func(repo string) bool // lanes to pick first; nil: no preference
 	picked         []pickedLane
 	portions       []lease.Portion
 	counts         []int
 	shares         []lease.Share
 	previews       []lanePreview
-	averagePackets int // packets of a lane, times 16
+	averagePackets int // moving average of packets per lane, times 16
 	finished       []lease.Answer[settleTicket]
 	replies        []queuedReply
 	touched        []*openLease
 	continued      []*openLease
 }
 
-// preferOwnRepos has the next lanes be picked for s.
+// preferOwnRepos makes takeLane prefer the repositories that s owns under the sticky strategy.
 func (cb *commandBatch) preferOwnRepos(s *session) {
 	cb.prefers = nil
 	if c := s.g.stickySessions(); c != nil {
@@ -34,8 +34,7 @@ func (cb *commandBatch) preferOwnRepos(s *session) {
 	}
 }
 
-// takeLane takes a lane of a priority, if there is one: of the next few rather one that
-// belongs to the session.
+// takeLane takes a lane of priority r from w. Among the next few lanes it takes a preferred one.
 func (cb *commandBatch) takeLane(w *readyWindow, r repository.Rank) (*lease.Lane, bool) {
 	if cb.prefers == nil {
 		return w.Take(r)
@@ -43,8 +42,8 @@ func (cb *commandBatch) takeLane(w *readyWindow, r repository.Rank) (*lease.Lane
 	return w.TakeFor(r, cb.prefers)
 }
 
-// packetsPerLane is about how many packets a lane had lately, so that no more lanes are
-// taken than the credit will do for.
+// packetsPerLane is the recent average. It keeps a session from picking more lanes than its credit
+// covers.
 func (cb *commandBatch) packetsPerLane() int { return max(cb.averagePackets>>4, 1) }
 
 type queuedReply struct {
@@ -52,12 +51,12 @@ type queuedReply struct {
 	out  SettleReply
 }
 
-// addReply notes the answer to a settlement; nil: it took effect.
+// addReply adds the reply to a settlement. A nil refusal means that it took effect.
 func (cb *commandBatch) addReply(t settleTicket, repo string, seq repository.Seq, why *refuse.Refusal) {
 	cb.replies = append(cb.replies, queuedReply{t.call, SettleReply{Index: int(t.index), Repo: repo, Seq: seq, Refusal: why}})
 }
 
-// markDead adds to the replies from an index on that a packet became a dead letter.
+// markDead marks the reply for seq, among the replies from index from on, as a dead letter.
 func (cb *commandBatch) markDead(from int, seq repository.Seq) {
 	for i := from; i < len(cb.replies); i++ {
 		out := &cb.replies[i].out
@@ -65,8 +64,8 @@ func (cb *commandBatch) markDead(from int, seq repository.Seq) {
 	}
 }
 
-// replyFinished notes ws.answers: those that are over are refused with why, or as
-// refusedOver; the others took effect.
+// replyFinished turns cb.finished into replies. Settlements that the end of the lease overtook are
+// refused with why, or with refusedAfterLeaseEnd if why is nil. The others took effect.
 func (cb *commandBatch) replyFinished(l *openLease, why *refuse.Refusal) {
 	if why == nil {
 		why = refusedAfterLeaseEnd
@@ -81,7 +80,7 @@ func (cb *commandBatch) replyFinished(l *openLease, why *refuse.Refusal) {
 	clear(cb.finished)
 }
 
-// refuseFinished refuses all of ws.answers.
+// refuseFinished refuses all settlements in cb.finished.
 func (cb *commandBatch) refuseFinished(l *openLease, why *refuse.Refusal) {
 	for _, a := range cb.finished {
 		cb.addReply(a.Ticket, l.repo, a.Seq, why)
@@ -89,16 +88,16 @@ func (cb *commandBatch) refuseFinished(l *openLease, why *refuse.Refusal) {
 	clear(cb.finished)
 }
 
-// submit enqueues what was gathered, gives the answers, and hands ws back. No lock
-// may be held.
+// submit queues the commands, sends the replies and returns cb to the pool. The caller must hold no
+// lock.
 func (cb *commandBatch) submit() {
 	for i, op := range cb.settles {
 		cb.settles[i] = nil
-		op.k.p.Settle(&op.cmd, op.onDone)
+		op.leader.partition.Settle(&op.cmd, op.onDone)
 	}
 	for i, op := range cb.grants {
 		cb.grants[i] = nil
-		op.k.p.Grant(&op.cmd, op.onDone)
+		op.leader.partition.Grant(&op.cmd, op.onDone)
 	}
 	cb.sendReplies()
 	cb.prefers = nil
@@ -107,10 +106,10 @@ func (cb *commandBatch) submit() {
 	clear(cb.continued)
 	cb.settles, cb.grants, cb.picked = cb.settles[:0], cb.grants[:0], cb.picked[:0]
 	cb.touched, cb.continued = cb.touched[:0], cb.continued[:0]
-	cb.d.batchPool.Put(cb)
+	cb.service.batchPool.Put(cb)
 }
 
-// sendReplies gives the answers, those of one call together as far as they stand together.
+// sendReplies sends consecutive replies to the same call together.
 func (cb *commandBatch) sendReplies() {
 	for i := 0; i < len(cb.replies); {
 		n := 1

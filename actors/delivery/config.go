@@ -9,46 +9,45 @@ import (
 	"github.com/waystation/waystation/actors/diagnosis"
 )
 
-// Config is what a DeliveryService needs to know.
+// Config configures a Service.
 type Config struct {
 	// WindowLanes bounds the ready lanes that are kept in memory, for each group,
 	// partition and priority.
 	WindowLanes int
-	// GrantBytes bounds the packets of one grant; a bigger packet makes one alone.
+	// GrantBytes bounds the packets of one grant. A larger packet is granted alone.
 	GrantBytes uint32
-	// TakeBytes bounds what one Take or ReadPackets returns; likewise.
+	// TakeBytes bounds the packets of one Take or Pull. A larger packet is returned alone.
 	TakeBytes int
 	// MaxCredit bounds the packets that one session holds.
 	MaxCredit int
-	// RenewEvery is the least time between two rounds in which a partition
-	// confirms renewals.
+	// RenewEvery is the minimum time between two renewal rounds of a partition.
 	RenewEvery time.Duration
-	// MaintainEvery is how often a leader looks for what has expired.
+	// MaintainEvery is the time between a leader's checks for due maintenance.
 	MaintainEvery time.Duration
-	// MaintainItems bounds what one entry of maintenance or backfill works on.
+	// MaintainItems bounds the items of one maintenance or backfill command.
 	MaintainItems uint32
-	// SettleWait is the longest that a unary settlement waits for the packets before its
-	// own; then it is answered UNAVAILABLE, and takes effect with them.
+	// SettleWait is how long Service.Settle waits for the settlements of earlier packets. It then
+	// answers UNAVAILABLE, but the settlement still takes effect after them.
 	SettleWait time.Duration
 	// MaxWait bounds how long a Pull may wait.
 	MaxWait time.Duration
-	// StopVariant has a group's variant get nothing any more, if it is still the one of
-	// that run, and returns once that is decided. why is shown with the group's
-	// settings. nil: a variant that fails is stopped on this node alone.
+	// StopVariant stops a group's variant in the whole cluster, if run is still its current run,
+	// and returns once that is committed. why is shown with the group's settings. If nil, a failing
+	// variant is stopped on this node only.
 	StopVariant func(ctx context.Context, group string, run uint64, why string) error
 	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
 	Groups func() []string
-	// Workers returns the workers of all nodes by group, to explain why a repository waits. The result is not changed.
-	// nil: only this node's sessions are considered.
+	// Workers returns the workers of all nodes by group, to explain why a repository waits. The
+	// Service does not modify the result. If nil, only this node's sessions are considered.
 	Workers func(ctx context.Context) map[string][]diagnosis.Worker
-	// NowMs is the log's time source in Unix milliseconds; nil: the wall clock.
+	// NowMs returns the log time in Unix milliseconds. Nil means the wall clock.
 	NowMs func() int64
-	// Mono is the monotonic clock by which leases expire. It should not count pauses of this process, in which
-	// no worker could renew or settle; nil: the time since NewDelivery.
+	// Mono is the monotonic clock by which leases expire. It should skip pauses of this process, in
+	// which no worker could renew or settle. Nil means the time since New.
 	Mono func() time.Duration
 }
 
-// DefaultConfig returns the contract's defaults.
+// DefaultConfig returns the documented defaults.
 func DefaultConfig() Config {
 	return Config{
 		WindowLanes: 1024, GrantBytes: 4 << 20, TakeBytes: 4 << 20, MaxCredit: 16_384,
@@ -57,7 +56,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate joins everything that is wrong with c.
+// Validate returns all faults of c, joined.
 func (c *Config) Validate() error {
 	var errs []error
 	for _, v := range []struct {

@@ -5,8 +5,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Connection is a worker's connection to its session: one stream, or one pull.
-// Its methods are safe for concurrent use.
+// Connection connects a worker to its session for one stream or one pull. It is safe for concurrent
+// use.
 type Connection struct {
 	s           *session
 	notify      func()
@@ -14,26 +14,26 @@ type Connection struct {
 	done        chan struct{}
 	err         *refuse.Refusal // why it ended; set before done is closed
 	pull        bool
-	redelivered int             // packets that it gets again
-	holdRefusal *refuse.Refusal // why it does not get them now; guarded by s.mu
+	redelivered int             // packets that the worker held before, and gets again
+	holdRefusal *refuse.Refusal // why those are held back; guarded by s.mu
 	direct      bool            // the worker is connected to this node
-	released    bool            // it said that it is done; guarded by s.mu
-	silent      bool            // see fallSilent; guarded by s.mu
+	released    bool            // the worker called Release; guarded by s.mu
+	silent      bool            // see markSilent; guarded by s.mu
 	variant     string
 }
 
 // Name is the session's name: the worker's, or a random one.
 func (h *Connection) Name() string { return h.s.name }
 
-// Redelivered is how many packets the session gets again, that its worker held when
-// it was opened. They are not asked for.
+// Redelivered returns the number of packets that the worker held when it connected, and gets again.
+// They need no Ask.
 func (h *Connection) Redelivered() int { return h.redelivered }
 
-// Sticky says whether the group's repositories belong to workers: then none is to get
-// a part of them only.
+// Sticky reports whether the group's strategy assigns repositories to fixed workers. Each worker
+// must then have a session with every leader.
 func (h *Connection) Sticky() bool { return h.s.g.cfg.Load().Strategy == repository.Sticky }
 
-// Ready receives when Take may have something. One receiver at a time.
+// Ready signals that Take or Notes may return something. Only one goroutine may receive at a time.
 func (h *Connection) Ready() <-chan struct{} { return h.ready }
 
 func (h *Connection) signal() {
@@ -46,8 +46,8 @@ func (h *Connection) signal() {
 	}
 }
 
-// SetCredit replaces the number of packets that the worker holds at once; 0
-// changes nothing: then it is a heartbeat.
+// SetCredit sets how many packets the worker holds at once. 0 changes nothing, and serves as a
+// heartbeat.
 func (h *Connection) SetCredit(n uint32) {
 	s := h.s
 	s.markHeard()
@@ -58,17 +58,16 @@ func (h *Connection) SetCredit(n uint32) {
 	}
 	s.markResponsiveLocked()
 	if n > 0 {
-		s.credit.SetLimit(int(min(n, uint32(s.g.d.cfg.MaxCredit))))
+		s.credit.SetLimit(int(min(n, uint32(s.g.service.cfg.MaxCredit))))
 	}
 	s.mu.Unlock()
 	s.wake()
 }
 
-// Ask asks a session that was opened with Ask for up to n packets. What is ready is
-// handed out by Take; for the rest of the ask Notes says that it is returned, once
-// it is known that there is no more. Asking for 0 says that the worker takes no
-// more at the moment: what is ready is another's then. It does not block, and does not
-// call Notify itself.
+// Ask requests up to n packets from a session that was opened with SessionConfig.Ask. Take returns
+// the packets that are ready. Once there are no more, Notes reports the rest of the credit as
+// returned. Ask(0) declines a ready signal, which then goes to another session. Ask does not block,
+// and does not call Notify itself.
 func (h *Connection) Ask(n uint32) {
 	s := h.s
 	s.mu.Lock()
@@ -77,18 +76,17 @@ func (h *Connection) Ask(n uint32) {
 		return
 	}
 	s.markResponsiveLocked()
-	s.onDemand.open += int(min(n, uint32(s.g.d.cfg.MaxCredit)))
+	s.onDemand.open += int(min(n, uint32(s.g.service.cfg.MaxCredit)))
 	s.onDemand.readySignalled = n == 0
 	if s.draining {
-		s.onDemand.returnOpen() // which the pump tells
+		s.onDemand.returnOpen() // the pump signals it
 	}
 	s.mu.Unlock()
 	s.wake()
 }
 
-// Notes says how much of what was asked for is given back, and whether lanes are
-// ready though nothing is asked for: that is said once until the next ask. Ready
-// signals when there is something new.
+// Notes returns, and resets, the credit from Ask that found no packets. ready reports that lanes
+// are ready while no Ask is open; it is true only once between two calls of Ask.
 func (h *Connection) Notes() (returned int, ready bool) {
 	s := h.s
 	s.mu.Lock()
@@ -101,37 +99,35 @@ func (h *Connection) Notes() (returned int, ready bool) {
 	return returned, ready
 }
 
-// Held is the number of packets that the worker holds, or is about to.
+// Held returns the number of packets that the worker holds or is being granted.
 func (h *Connection) Held() int {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
 	return h.s.credit.Held()
 }
 
-// Settle ends deliveries of the session's group. done is called with the
-// outcomes, each settlement once, in one or more calls: some before Settle
-// returns, the others from a goroutine of the service's; it must not block. list
-// is not kept, but the results in it are.
+// Settle settles deliveries of the session's group. done receives one reply for each settlement, in
+// one or more calls, during Settle or later from another goroutine. It must not block. Settle does
+// not keep list, but it keeps the Result slices.
 func (h *Connection) Settle(list []Settlement, done func([]SettleReply)) {
 	h.s.g.settle(h.s, list, done)
 }
 
-// Renew prolongs leases of the session's group by their full length. done is
-// called with the outcomes as in Settle.
+// Renew extends leases of the session's group by their full length. done is called as in Settle.
 func (h *Connection) Renew(list []LeaseRef, done func([]RenewReply)) {
 	h.s.markAlive()
 	h.s.g.renew(list, done)
 }
 
-// Return gives leases of the group back, uncharged, of which the worker has begun nothing. A lease that is over is
-// passed by. The packets go to whoever has credit, this session included.
+// Return releases leases that the worker has not started on, without counting an attempt. It skips
+// leases that have ended. The packets go to any session with credit, including this one.
 func (h *Connection) Return(list []LeaseRef) {
 	h.s.markHeard()
 	g := h.s.g
-	cb := g.d.newBatch()
+	cb := g.service.newBatch()
 	defer cb.submit()
 	for _, x := range list {
-		l, _ := g.d.leaderOf(x.Repo).findLease(g.id, x.Repo)
+		l, _ := g.service.leaderOf(x.Repo).findLease(g.id, x.Repo)
 		if l == nil || l.token != x.Token {
 			continue
 		}
@@ -147,12 +143,12 @@ func (h *Connection) Return(list []LeaseRef) {
 	}
 }
 
-// Returnable says that there is Return: this node knows it.
+// Returnable reports that this node supports Return.
 func (h *Connection) Returnable() bool { return true }
 
-// Drain ends deliveries: what was never handed out goes back at once, uncharged.
-// Settlements and renewals go on until Close. What the worker may have from before it
-// came back stays its own until it is settled, or Release.
+// Drain stops deliveries, and releases the packets that were never handed out without counting an
+// attempt. Settlements and renewals continue until Close. Leases from before a reconnect stay with
+// the worker until they are settled or released.
 func (h *Connection) Drain() {
 	s := h.s
 	s.mu.Lock()
@@ -161,20 +157,19 @@ func (h *Connection) Drain() {
 		return
 	}
 	s.draining = true
-	told := s.onDemand.returnOpen()
+	signal := s.onDemand.returnOpen()
 	s.mu.Unlock()
-	if told {
+	if signal {
 		h.signal()
 	}
 	s.releasePending(true)
 }
 
-// Release gives everything back, uncharged, that the worker holds and has not
-// settled. It is for a worker that has drained and says so: of one whose stream
-// broke nobody knows what it still does.
+// Release gives up all unsettled packets of the worker, without counting an attempt. Call it only
+// when the worker reports that it has drained. A worker whose stream broke may still be processing.
 func (h *Connection) Release() {
 	s := h.s
-	cb := s.g.d.newBatch()
+	cb := s.g.service.newBatch()
 	defer cb.submit()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,9 +188,9 @@ func (h *Connection) Release() {
 	s.queue = s.queue[:0]
 }
 
-// Close ends the handle. What the worker holds stays leased until it is settled,
-// or until the lease ends: a broken stream frees nothing. What was never handed
-// out goes back, unless the worker's name lets it come back for it.
+// Close ends the connection. The worker's packets stay leased until they are settled or the lease
+// expires, so a broken stream frees nothing. Packets that were never handed out are released,
+// unless the worker has a name under which it can reconnect.
 func (h *Connection) Close() {
 	s := h.s
 	s.detach(h, nil)
@@ -204,8 +199,7 @@ func (h *Connection) Close() {
 	}
 }
 
-// End ends the session from the node's side, as if another one had taken its
-// name: Done is closed, and Err is why.
+// End ends the connection from the node's side. Done is closed, and Err returns why.
 func (h *Connection) End(why *refuse.Refusal) { h.s.detach(h, why) }
 
 func (h *Connection) end(why *refuse.Refusal) {
@@ -214,7 +208,7 @@ func (h *Connection) end(why *refuse.Refusal) {
 		h.s.mu.Lock()
 		left := h.released
 		h.s.mu.Unlock()
-		h.s.g.d.workers.disconnect(h.s.worker, left)
+		h.s.g.service.workers.disconnect(h.s.worker, left)
 	}
 	h.err = why
 	close(h.done)
@@ -223,11 +217,11 @@ func (h *Connection) end(why *refuse.Refusal) {
 	}
 }
 
-// Done is closed when the session ended without Close: the node stops, or another
-// session was opened under the same worker name. Err says which.
+// Done is closed when the connection has ended: by Close or End, because the node stops or the
+// group was deleted, or because another connection uses the same worker name.
 func (h *Connection) Done() <-chan struct{} { return h.done }
 
-// Err is why Done was closed.
+// Err returns the reason why Done was closed. It is nil before that, and after Close.
 func (h *Connection) Err() error {
 	select {
 	case <-h.done:

@@ -21,25 +21,23 @@ type handout struct {
 	redelivered bool
 }
 
-// Take hands out up to limit packets and appends them to dst. It may read from the
-// disk, but does not wait for packets: it appends none when there are none. The
-// packets' bytes are the caller's.
+// Take appends up to limit deliveries to dst. It may read from the disk, but does not wait for
+// packets to arrive. The caller owns the packets' bytes.
 func (h *Connection) Take(limit int, dst []Delivery) []Delivery {
-	return h.takeUpTo(limit, h.s.g.d.cfg.TakeBytes, dst)
+	return h.takeUpTo(limit, h.s.g.service.cfg.TakeBytes, dst)
 }
 
-// takeUpTo is Take with a bound of its own: it ends with the packet that reaches most
-// bytes.
-func (h *Connection) takeUpTo(limit, most int, dst []Delivery) []Delivery {
-	buf, _ := h.s.g.d.handoutPool.Get().(*[]handout)
+// takeUpTo is Take with a byte limit. It stops after the packet that reaches maxBytes.
+func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
+	buf, _ := h.s.g.service.handoutPool.Get().(*[]handout)
 	if buf == nil {
 		buf = new([]handout)
 	}
-	list, size := h.dequeue(limit, most, (*buf)[:0])
+	list, size := h.dequeue(limit, maxBytes, (*buf)[:0])
 	defer func() {
 		clear(list)
 		*buf = list
-		h.s.g.d.handoutPool.Put(buf)
+		h.s.g.service.handoutPool.Put(buf)
 	}()
 	if len(list) == 0 {
 		return dst
@@ -49,14 +47,14 @@ func (h *Connection) takeUpTo(limit, most int, dst []Delivery) []Delivery {
 	first := len(dst)
 	var t metric.Tally
 	nowMs := time.Now().UnixMilli()
-	var ended *openLease // at a packet that could not be read
+	var ended *openLease // the last lease with an unreadable packet
 	for i := range list {
 		x := &list[i]
 		if x.l == ended {
-			continue // it goes back with the others behind that one
+			continue // released together with the packets after the unreadable one
 		}
 		n := len(slab)
-		data, err := x.l.k.p.Payload(x.item.Ref, slab)
+		data, err := x.l.leader.partition.Payload(x.item.Ref, slab)
 		if err != nil {
 			ended = x.l
 			h.s.settleUnreadable(x, err)
@@ -78,28 +76,28 @@ func (h *Connection) takeUpTo(limit, most int, dst []Delivery) []Delivery {
 	return dst
 }
 
-// dequeue takes packets off the session's queue, as far as their bytes allow.
-func (h *Connection) dequeue(limit, most int, list []handout) (_ []handout, size int) {
+// dequeue removes packets from the session's queue, up to the limits.
+func (h *Connection) dequeue(limit, maxBytes int, list []handout) (_ []handout, size int) {
 	s := h.s
-	now := s.g.d.mono()
+	now := s.g.service.mono()
 	s.mu.Lock()
 	if s.conn != h || s.draining {
 		s.mu.Unlock()
 		return nil, 0
 	}
 	var late leaseHolds
-	for len(list) < limit && len(s.queue) > 0 && (size < most) {
+	for len(list) < limit && len(s.queue) > 0 && (size < maxBytes) {
 		l := s.queue[0]
-		if l.hold == nil && l.isExpired(now) && l.pending() > 0 { // whoever leads may have given it to another worker
+		if l.hold == nil && l.isExpired(now) && l.pending() > 0 { // a new leader may have granted the lane to another worker
 			late.add(l, nil)
 		}
-		if l.hold != nil { // it is queued again once that is confirmed
+		if l.hold != nil { // leaseHold.finish queues it again
 			s.queue[0] = nil
 			s.queue = s.queue[1:]
 			continue
 		}
 		l.mu.Lock()
-		for len(list) < limit && size < most {
+		for len(list) < limit && size < maxBytes {
 			it, at, ok := l.batch.Hand(now)
 			if !ok {
 				break
@@ -123,30 +121,30 @@ func (h *Connection) dequeue(limit, most int, list []handout) (_ []handout, size
 	s.mu.Unlock()
 	late.confirm()
 	if more {
-		h.signal() // than was asked for
+		h.signal() // packets remain in the queue
 	}
 	return list, size
 }
 
-// settleUnreadable settles a packet that cannot be handed out. One whose bytes are damaged or
-// gone is dead, and said to be so: it is never served, and never dropped in
-// silence. After any other fault it is tried again later.
+// settleUnreadable settles a packet whose payload cannot be read. A damaged or missing payload
+// becomes a dead letter, so that it is neither served nor dropped silently. After any other error
+// the packet is retried.
 func (s *session) settleUnreadable(x *handout, err error) {
-	l, d := x.l, s.g.d
+	l, d := x.l, s.g.service
 	l.mu.Lock()
 	over := l.batch.Over()
 	l.mu.Unlock()
 	if over {
-		return // and so may the packet be
+		return // the lease has ended, so the packet may simply be settled
 	}
 	outcome := lease.Retry
 	if errors.Is(err, applied.ErrDamaged) || errors.Is(err, storage.ErrCorrupt) || errors.Is(err, applied.ErrGone) {
 		outcome = lease.Dead
 		d.metrics.damaged.Inc()
 	}
-	d.log.Error("deliver packet", "partition", l.k.p.ID(), "repository", l.repo, "sequence", uint64(x.item.Seq),
+	d.log.Error("deliver packet", "partition", l.leader.partition.ID(), "repository", l.repo, "sequence", uint64(x.item.Seq),
 		"group", s.g.cfg.Load().Name, "dead", outcome == lease.Dead, "error", err)
-	cb := s.g.d.newBatch()
+	cb := s.g.service.newBatch()
 	l.mu.Lock()
 	unseen := l.batch.Pending()
 	freed := l.batch.Lose(x.at, outcome, []byte(err.Error()))
@@ -161,10 +159,9 @@ func (s *session) settleUnreadable(x *handout, err error) {
 	cb.submit()
 }
 
-// Pending says whether more may come at once: grants are not decided yet, or wait for
-// their recall, lanes are just being looked for, or there is credit left and partitions
-// that have not said yet which lanes they have. Each partition publishes its lanes, and
-// wakes the session, before it counts as warm, so that is asked first.
+// Pending reports whether more packets may arrive very soon: grants are in flight, leases are held
+// back, the pump is running, or credit is left and a window has not loaded. It checks the windows
+// first, because a window wakes the sessions before it counts as loaded.
 func (h *Connection) Pending() bool {
 	s := h.s
 	warm := s.g.windowsLoaded()

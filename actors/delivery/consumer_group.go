@@ -11,37 +11,37 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// consumerGroup is one group's sessions on this node, and its windows of runnable
-// lanes in the partitions that the node leads.
+// consumerGroup holds one group's sessions on this node, and its ready windows in the partitions
+// that the node leads. dispatch.go matches the two.
 type consumerGroup struct {
-	d                *Service
+	service          *Service
 	id               repository.GroupID
 	cfg              atomic.Pointer[repository.GroupConfig]
-	windows          []atomic.Pointer[readyWindow]  // by partition; nil: not led, or not looked at
+	windows          []atomic.Pointer[readyWindow]  // by partition; nil: not led, or not opened
 	readyLanes       atomic.Int64                   // lanes in all windows
-	readyByRank      [repository.Ranks]atomic.Int64 // the same, by priority
+	readyByRank      [repository.Ranks]atomic.Int64 // readyLanes by priority
 	turns            priorityTurns
-	onDemandSessions atomic.Int32 // attached sessions without credit of their own
-	usedMs           atomic.Int64 // when a session was last there, on the monotonic clock
+	onDemandSessions atomic.Int32 // connected sessions that were opened with Ask
+	usedMs           atomic.Int64 // when the group last had a connected worker, on the monotonic clock
 
-	anonymousLeftAt atomic.Int64 // when a stable worker without a name last left: nanoseconds on the monotonic clock; 0: never
+	anonymousLeftAt atomic.Int64 // when a stable worker without a name last disconnected, in ns on the monotonic clock; 0: never
 
-	deliveryTimes *metric.Durations // from acceptance to the worker
-	processTimes  *metric.Durations // from there to its settlement
+	deliveryTimes *metric.Durations // from acceptance to hand-out
+	processTimes  *metric.Durations // from hand-out to settlement
 
 	variants *variantRouter
 	limiter  groupLimiter
 
 	mu        sync.Mutex
-	stickySet atomic.Pointer[stickyWorkers] // nil: to be made
+	stickySet atomic.Pointer[stickyWorkers] // nil: must be rebuilt
 	sessions  map[string]*session
-	waiting   []*session // with credit and without a lane, longest first
+	waiting   []*session // sessions with credit and no lane, oldest first
 	stopped   bool
 }
 
 func newConsumerGroup(d *Service, cfg repository.GroupConfig) *consumerGroup {
 	g := &consumerGroup{
-		d: d, id: cfg.ID, windows: make([]atomic.Pointer[readyWindow], len(d.leaders)), sessions: map[string]*session{},
+		service: d, id: cfg.ID, windows: make([]atomic.Pointer[readyWindow], len(d.leaders)), sessions: map[string]*session{},
 		deliveryTimes: d.metrics.delivery.With(cfg.Name), processTimes: d.metrics.process.With(cfg.Name),
 	}
 	g.limiter.g = g
@@ -50,15 +50,15 @@ func newConsumerGroup(d *Service, cfg repository.GroupConfig) *consumerGroup {
 	return g
 }
 
-// setConfig has the group go by cfg, which is kept. It may be called under the service's lock.
+// setConfig switches the group to cfg, which it keeps. The caller may hold the service's lock.
 func (g *consumerGroup) setConfig(cfg *repository.GroupConfig) {
 	g.cfg.Store(cfg)
 	g.limiter.setLimit(cfg.RateLimit)
 }
 
-// acquireSession returns the named session with one more reference, or a new one, whose
-// worker may come back if back says so. It is nil once the group is stopped.
-func (g *consumerGroup) acquireSession(name string, back bool) *session {
+// acquireSession returns the named session with a new reference, and creates it if necessary. It
+// returns nil once the group is stopped.
+func (g *consumerGroup) acquireSession(name string, resumable bool) *session {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.stopped {
@@ -66,41 +66,40 @@ func (g *consumerGroup) acquireSession(name string, back bool) *session {
 	}
 	s := g.sessions[name]
 	if s == nil {
-		s = &session{g: g, name: name, named: name != "" && back}
+		s = &session{g: g, name: name, named: name != "" && resumable}
 		if name == "" {
 			s.name = randomName()
 		}
-		s.nextPartition.Store(uint32(s.name[len(s.name)-1])) // not all begin at the same
-		s.worker = g.d.workers.acquire(workerKey{g.id, s.name}, g.cfg.Load().Name, !s.named)
+		s.nextPartition.Store(uint32(s.name[len(s.name)-1])) // spreads the sessions over the partitions
+		s.worker = g.service.workers.acquire(workerKey{g.id, s.name}, g.cfg.Load().Name, !s.named)
 		g.sessions[s.name] = s
 	}
 	s.refs.Add(1)
 	return s
 }
 
-// randomName is a session's name that nobody else can know. The prefix keeps it
-// apart from workers' names in what people see.
+// randomName returns a session name that cannot be guessed. The prefix distinguishes it from
+// workers' names in listings.
 func randomName() string {
 	var b [12]byte
-	_, _ = rand.Read(b[:]) // never fails, says its documentation
+	_, _ = rand.Read(b[:]) // documented never to fail
 	return "anonymous-" + hex.EncodeToString(b[:])
 }
 
-// ensureWindows makes sure that the group has a window in every partition that the node
-// leads.
+// ensureWindows opens the group's window in every partition that this node leads.
 func (g *consumerGroup) ensureWindows() {
-	g.usedMs.Store(g.d.mono().Milliseconds())
-	for i, pl := range g.d.leaders {
+	g.usedMs.Store(g.service.mono().Milliseconds())
+	for i, pl := range g.service.leaders {
 		if g.windows[i].Load() == nil {
 			pl.ensureWindow(g)
 		}
 	}
 }
 
-// windowsLoaded says whether every partition had its say, once since this node leads it:
-// what is not found now is not there, or comes behind other lanes of its partition.
+// windowsLoaded reports whether the group's windows in all led partitions have been loaded; see
+// markLoaded. Only then does an empty window mean that no lane is ready.
 func (g *consumerGroup) windowsLoaded() bool {
-	for i, pl := range g.d.leaders {
+	for i, pl := range g.service.leaders {
 		w := g.windows[i].Load()
 		if w == nil && pl.isLeading() || w != nil && !w.loaded.Load() {
 			return false
@@ -109,7 +108,7 @@ func (g *consumerGroup) windowsLoaded() bool {
 	return true
 }
 
-// hasWorkers says whether anyone works for the group.
+// hasWorkers reports whether any session is connected.
 func (g *consumerGroup) hasWorkers() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -121,7 +120,7 @@ func (g *consumerGroup) hasWorkers() bool {
 	return false
 }
 
-// stop ends every session's handle.
+// stop ends all connections, because the service stops.
 func (g *consumerGroup) stop() { g.endSessions(refuse.Stopping) }
 
 func (g *consumerGroup) endSessions(why *refuse.Refusal) {
@@ -137,7 +136,7 @@ func (g *consumerGroup) endSessions(why *refuse.Refusal) {
 	}
 }
 
-// isStopped says that the group was deleted, or the service is stopped.
+// isStopped reports whether the group was deleted or the service has stopped.
 func (g *consumerGroup) isStopped() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

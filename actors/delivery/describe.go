@@ -12,7 +12,8 @@ import (
 	"github.com/waystation/waystation/actors/diagnosis"
 )
 
-// DescribeWorkers adds to each lane who could take it, and which limits hold them back.
+// DescribeWorkers adds to each lane the workers that could lease it, and the limits that delay
+// them.
 func (d *Service) DescribeWorkers(ctx context.Context, lanes []diagnosis.Facts) {
 	everywhere := sync.OnceValue(func() map[string][]diagnosis.Worker { return d.cfg.Workers(ctx) })
 	for i := range lanes {
@@ -36,7 +37,8 @@ func (d *Service) DescribeWorkers(ctx context.Context, lanes []diagnosis.Facts) 
 	}
 }
 
-// describeSessions adds the workers that no node has described: those without a name, and those whose node did not answer.
+// describeSessions adds the workers that Config.Workers did not list, because they have no name or
+// their node did not answer.
 func (g *consumerGroup) describeSessions(f *diagnosis.Facts) {
 	places := make(map[string]int, len(f.Workers))
 	for i := range f.Workers {
@@ -58,10 +60,10 @@ func (g *consumerGroup) describeSessions(f *diagnosis.Facts) {
 			}
 		}
 	}
-	// A worker without a name that holds nothing leaves no trace between its pulls but this time.
+	// Between its pulls, this time is the only trace of an anonymous worker without leases.
 	active := slices.ContainsFunc(f.Workers, func(w diagnosis.Worker) bool { return !w.Known && (w.Connected || w.Held > 0) })
 	if at := g.anonymousLeftAt.Load(); at != 0 && !active {
-		f.Workers = append(f.Workers, diagnosis.Worker{Known: true, SilentMs: (g.d.mono() - time.Duration(at)).Milliseconds()})
+		f.Workers = append(f.Workers, diagnosis.Worker{Known: true, SilentMs: (g.service.mono() - time.Duration(at)).Milliseconds()})
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// addWaiting puts a session behind those that wait for lanes.
+// addWaiting appends a connected session to the list of sessions that wait for lanes.
 func (g *consumerGroup) addWaiting(s *session) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -22,7 +22,7 @@ func (g *consumerGroup) addWaiting(s *session) {
 	}
 }
 
-// removeWaiting takes a session off those that wait for lanes.
+// removeWaiting removes a session from all waiting lists.
 func (g *consumerGroup) removeWaiting(s *session) {
 	g.limiter.remove(s)
 	g.mu.Lock()
@@ -34,8 +34,8 @@ func (g *consumerGroup) removeWaiting(s *session) {
 	}
 }
 
-// wakeOwners wakes n sessions for lanes of events: where repositories stay with their
-// workers, those that they belong to, if these wait.
+// wakeOwners wakes n sessions for the lanes in events. Under the sticky strategy it wakes the
+// lanes' owners first, if they are waiting.
 func (g *consumerGroup) wakeOwners(events []repository.LaneEvent, n int) {
 	c := g.stickySessions()
 	if c == nil {
@@ -57,8 +57,10 @@ func (g *consumerGroup) wakeOwners(events []repository.LaneEvent, n int) {
 	g.wake(n)
 }
 
-// wake lets up to n sessions look for lanes again: those that the group's strategy
-// chooses.
+// wakeAll is the argument of wake that wakes every waiting session.
+const wakeAll = 1 << 30
+
+// wake wakes up to n waiting sessions, chosen by the group's strategy, so that they pick lanes.
 func (g *consumerGroup) wake(n int) {
 	g.variants.wake(n)
 	if n <= 0 {
@@ -80,7 +82,7 @@ func (g *consumerGroup) wake(n int) {
 	}
 }
 
-// wakeOneLocked lets one of the sessions that wait look for lanes. The caller holds g.mu.
+// wakeOneLocked wakes g.waiting[i]. The caller holds g.mu.
 func (g *consumerGroup) wakeOneLocked(i int) {
 	s := g.waiting[i]
 	g.waiting = slices.Delete(g.waiting, i, i+1)
@@ -88,9 +90,10 @@ func (g *consumerGroup) wakeOneLocked(i int) {
 	s.wake()
 }
 
-// chooseWaiting says which of the sessions that wait gets what turned ready. It looks at a few
-// of them only, those that wait for longest or a random stretch: who is woken is no
-// promise, and this is done for nearly every packet. The caller holds g.mu.
+// chooseWaiting decides which worker gets a ready repository. It returns the index in g.waiting
+// that the group's strategy selects. It runs for nearly every packet, so it compares only a random
+// range of the waiting sessions; the choice is a preference, not a guarantee. The caller holds
+// g.mu.
 func (g *consumerGroup) chooseWaiting() int {
 	strategy, most := g.cfg.Load().Strategy, 4
 	if strategy == repository.RoundRobin || len(g.waiting) == 1 {
@@ -117,8 +120,8 @@ func (s *session) candidate() lease.Candidate {
 	return lease.Candidate{Held: s.credit.Held(), Weight: s.weight}
 }
 
-// pickLanes takes up to want lanes: of each priority its share, from the partitions in
-// turn. Whose turn it is goes by turn.
+// pickLanes moves up to want lanes into cb.picked. Each priority gets its share, which is spread
+// over the partitions, starting at turn.
 func (g *consumerGroup) pickLanes(cb *commandBatch, turn, want int) {
 	cb.picked = cb.picked[:0]
 	cb.portions = g.splitByPriority(want, cb.portions[:0])
@@ -133,20 +136,19 @@ func (g *consumerGroup) pickLanes(cb *commandBatch, turn, want int) {
 		}
 		cb.shares = lease.Plan(cb.counts, x.Lanes, turn, cb.shares[:0])
 		for _, sh := range cb.shares {
-			g.d.leaders[sh.Partition].takeLanes(g, x.Rank, sh.Lanes, cb)
+			g.service.leaders[sh.Partition].takeLanes(g, x.Rank, sh.Lanes, cb)
 		}
 	}
 }
 
-// priorityTurns are a group's turns of the priorities, for all of its sessions. Its
-// lock is taken once a round that has lanes of several priorities, and held for well
-// under a microsecond.
+// priorityTurns shares the lanes among the priorities, for all sessions of a group. Its lock is
+// taken only when several priorities have ready lanes, and for well under a microsecond.
 type priorityTurns struct {
 	mu    sync.Mutex
 	turns lease.Turns
 }
 
-// splitByPriority says of which priorities the next lanes are, up to want of them.
+// splitByPriority divides up to want lanes among the priorities.
 func (g *consumerGroup) splitByPriority(want int, dst []lease.Portion) []lease.Portion {
 	var ready [repository.Ranks]int
 	some, only := 0, repository.Rank(0)
@@ -166,21 +168,20 @@ func (g *consumerGroup) splitByPriority(want int, dst []lease.Portion) []lease.P
 	return g.turns.turns.Split(ready, want, dst)
 }
 
-// returnTurn gives the turns of lanes back that were picked and not granted.
+// returnTurn refunds the priority's turn for a lane that was picked and not granted.
 func (g *consumerGroup) returnTurn(r repository.Rank) {
 	g.turns.mu.Lock()
 	defer g.turns.mu.Unlock()
 	g.turns.turns.Return(r)
 }
 
-// stickyWorkers is the sessions that are attached, for groups whose repositories stay with their
-// workers. It does not change.
+// stickyWorkers is an immutable list of the connected stable sessions, for the sticky strategy.
 type stickyWorkers struct {
 	sessions   []*session
 	nameHashes []uint64
 }
 
-// owner is whose of the crew a repository is.
+// owner returns the session that a repository is assigned to, or nil if there is no session.
 func (c *stickyWorkers) owner(repo string) *session {
 	if i := lease.Owner(c.nameHashes, xxhash.Sum64String(repo)); i >= 0 {
 		return c.sessions[i]
@@ -188,7 +189,7 @@ func (c *stickyWorkers) owner(repo string) *session {
 	return nil
 }
 
-// stickySessions returns the group's crew, or nil where the strategy is another one.
+// stickySessions returns the current list, or nil if the group's strategy is not sticky.
 func (g *consumerGroup) stickySessions() *stickyWorkers {
 	if g.cfg.Load().Strategy != repository.Sticky {
 		return nil
@@ -200,7 +201,7 @@ func (g *consumerGroup) stickySessions() *stickyWorkers {
 	defer g.mu.Unlock()
 	c := &stickyWorkers{}
 	for name, s := range g.sessions {
-		if s.isConnected() && !s.inVariant() { // a variant's has repositories of its own
+		if s.isConnected() && !s.inVariant() { // a variant has its own repositories
 			c.sessions, c.nameHashes = append(c.sessions, s), append(c.nameHashes, xxhash.Sum64String(name))
 		}
 	}
@@ -208,8 +209,7 @@ func (g *consumerGroup) stickySessions() *stickyWorkers {
 	return c
 }
 
-// resetStickySessions has the crew be made anew when it is needed. It is called after a session
-// was attached or detached.
+// resetStickySessions discards the list after a session has connected or disconnected.
 func (g *consumerGroup) resetStickySessions() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -8,8 +8,9 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// wantsEarlyGrants says whether there are workers that wait, and each may have any lane at once. Those without credit of their own
-// are asked for it first, and must not come after the others for that.
+// wantsEarlyGrants reports whether packets may be granted in the entry that publishes them (ADR
+// 0030). Workers must be waiting, and nothing may restrict which of them gets a lane. On-demand
+// sessions rule it out, because they need an Ask first and would always lose to the others.
 func (g *consumerGroup) wantsEarlyGrants() bool {
 	c := g.cfg.Load()
 	if _, paced := c.WorkerRates(); paced > 0 || c.RateLimit > 0 || c.Strategy == repository.Sticky {
@@ -23,23 +24,23 @@ func (g *consumerGroup) wantsEarlyGrants() bool {
 	return len(g.waiting) > 0
 }
 
-// grantEarly prepares the grants of a group's lanes that have nothing to do until the arrivals are there.
+// grantEarly adds a grant to cb for each arrival whose lane is idle.
 func (pl *partitionLeader) grantEarly(cb *commandBatch, w *readyWindow, term uint64, arrivals []actors.Arrival) {
-	var idle uint64 // a bit for each
-	err := pl.p.View(func(m *repository.Machine) error {
+	var idle uint64 // one bit for each arrival
+	err := pl.partition.View(func(m *repository.Machine) error {
 		for i := range arrivals {
 			info, err := m.Lane(w.g.id, arrivals[i].Repo)
 			if err != nil {
 				return err
 			}
-			if !info.Waiting && info.Blocked == 0 && !info.Parking { // what is leased waits as well
+			if !info.Waiting && info.Blocked == 0 && !info.Parking { // a leased lane also counts as Waiting
 				idle |= 1 << i
 			}
 		}
 		return nil
 	})
 	if err != nil {
-		return // whoever needs the lanes is told of it
+		return // the regular grant will meet the same error
 	}
 	for i := range arrivals {
 		if idle&(1<<i) == 0 {
@@ -67,8 +68,9 @@ func (pl *partitionLeader) claimEarly(w *readyWindow, repo string) (*lease.Lane,
 	return w.ClaimAhead(repo, repository.RankNormal)
 }
 
-// reserveForEarlyGrant reserves credit for up to n packets of one of the sessions that wait, as the group's strategy chooses. It counts as
-// one more grant of that, with a reference. Without credit a session waits no more: its pump sees to that once it has some.
+// reserveForEarlyGrant reserves credit for up to n packets from a waiting session that the strategy
+// chooses. It counts a grant in flight and a reference on that session. A session without credit
+// leaves the waiting list, and its pump adds it again later.
 func (g *consumerGroup) reserveForEarlyGrant(n int) (s *session, requester *Connection, got int, leaseMs uint32) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -79,19 +81,20 @@ func (g *consumerGroup) reserveForEarlyGrant(n int) (s *session, requester *Conn
 		got, more, requester, leaseMs = s.reserveEarly(n)
 		g.waiting = slices.Delete(g.waiting, i, i+1)
 		if s.waiting = more; more {
-			g.waiting = append(g.waiting, s) // behind the others
+			g.waiting = append(g.waiting, s) // at the end of the list
 		}
 		switch {
 		case got > 0:
 			return s, requester, got, leaseMs
-		case more: // it began to ask meanwhile, or to work for a variant
+		case more: // the session has become on-demand or joined a variant
 			return nil, nil, 0, 0
 		}
 	}
 	return nil, nil, 0, 0
 }
 
-// reserveEarly reserves credit for a grant of up to n packets, and says whether there is more.
+// reserveEarly reserves credit for one grant of up to n packets, and reports whether credit is
+// left.
 func (s *session) reserveEarly(n int) (got int, more bool, requester *Connection, leaseMs uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

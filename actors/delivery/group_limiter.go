@@ -9,36 +9,35 @@ import (
 	"github.com/waystation/waystation/actors/internal/metric"
 )
 
-// groupLimiter keeps a group to its rate limit, as far as this node leads: the limit is divided
-// by partitions, so that leaders need not talk of it. A session takes tokens before it
-// looks for lanes, one for each packet that it may be granted, and gives back what it did
-// not need. One that finds none sleeps until there are some.
+// groupLimiter enforces a group's rate limit on this node. Each node gets a share by the number of
+// partitions that it leads, so leaders need no coordination. A session takes one token for each
+// packet before it picks lanes, and refunds the unused tokens. A session that gets none is
+// throttled until there are some.
 type groupLimiter struct {
 	g     *consumerGroup
-	limit atomic.Uint64 // packets a second, over the whole cluster; 0: none
+	limit atomic.Uint64 // packets per second in the whole cluster; 0: no limit
 
-	mu        sync.Mutex // may be taken under the service's lock; no session's or group's is taken under it
+	mu        sync.Mutex // may be taken under the service's lock; no session or group lock is taken under it
 	bucket    tokenBucket
-	throttled []throttledSession // longest first, each once
+	throttled []throttledSession // oldest first
 	timer     *time.Timer
-	timerAt   time.Time         // zero: it is not set, and nobody sleeps
-	waitTimes *metric.Durations // nil until there was a limit
+	timerAt   time.Time         // zero: the timer is not set, and no session is throttled
+	waitTimes *metric.Durations // nil until the group has had a limit
 }
 
 type throttledSession struct {
 	s     *session
-	since time.Time // zero: there was no lane that had to wait
+	since time.Time // zero if no lane was ready, so that the wait is not measured
 }
 
-// setLimit changes the limit. Who sleeps is woken by it, if there is something to be had now.
+// setLimit changes the limit, and rechecks the throttled sessions.
 func (p *groupLimiter) setLimit(limit uint64) {
 	if p.limit.Swap(limit) != limit {
 		p.recheck()
 	}
 }
 
-// recheck has sleeping sessions looked at again at once: for them the limit, or this node's
-// part of it, is another one.
+// recheck fires the timer at once, because the limit or this node's share has changed.
 func (p *groupLimiter) recheck() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -47,8 +46,8 @@ func (p *groupLimiter) recheck() {
 	}
 }
 
-// take answers how many of up to want packets, at least 1, s may be granted now. Where
-// that is 0 the session sleeps, and is poked once there are some.
+// take takes up to want tokens for s; want is at least 1. If it returns 0, s is throttled and will
+// be woken.
 func (p *groupLimiter) take(s *session, want int) int {
 	if p.limit.Load() == 0 {
 		return want
@@ -65,7 +64,7 @@ func (p *groupLimiter) take(s *session, want int) int {
 	return n
 }
 
-// hasTokens says whether there is anything to take. Where there is not, s sleeps.
+// hasTokens reports whether a token is available. If not, it throttles s.
 func (p *groupLimiter) hasTokens(s *session) bool {
 	if p.limit.Load() == 0 {
 		return true
@@ -80,7 +79,7 @@ func (p *groupLimiter) hasTokens(s *session) bool {
 	return false
 }
 
-// exhausted says whether the limit holds packets back at the moment.
+// exhausted reports whether the limit is delaying packets now.
 func (p *groupLimiter) exhausted() bool {
 	if p.limit.Load() == 0 {
 		return false
@@ -90,7 +89,7 @@ func (p *groupLimiter) exhausted() bool {
 	return len(p.throttled) > 0 || p.tokens(time.Now()) <= 0
 }
 
-// refund returns what was taken and not granted.
+// refund returns unused tokens.
 func (p *groupLimiter) refund(n int) {
 	if n <= 0 || p.limit.Load() == 0 {
 		return
@@ -99,15 +98,15 @@ func (p *groupLimiter) refund(n int) {
 	defer p.mu.Unlock()
 	now := time.Now()
 	p.tokens(now)
-	p.bucket.AllowN(now, -n) // adds them; what is over the burst is dropped
+	p.bucket.AllowN(now, -n) // adds tokens, up to the burst
 	if len(p.throttled) > 0 {
 		p.armAt(now)
 	}
 }
 
-// remove forgets that s sleeps.
+// remove removes s from the throttled sessions.
 func (p *groupLimiter) remove(s *session) {
-	if p.limit.Load() == 0 { // then all are being woken
+	if p.limit.Load() == 0 { // the timer is about to wake all of them
 		return
 	}
 	p.mu.Lock()
@@ -118,15 +117,15 @@ func (p *groupLimiter) remove(s *session) {
 	}
 }
 
-// tokens is how many there are for this node's part of the limit. The caller holds p.mu.
+// tokens returns the available tokens of this node's share. The caller holds p.mu.
 func (p *groupLimiter) tokens(now time.Time) int {
 	if p.waitTimes == nil {
-		p.waitTimes = p.g.d.metrics.rateLimitWait.With(p.g.cfg.Load().Name)
+		p.waitTimes = p.g.service.metrics.rateLimitWait.With(p.g.cfg.Load().Name)
 	}
-	return p.bucket.tokens(now, float64(p.limit.Load())*p.g.d.ledFraction())
+	return p.bucket.tokens(now, float64(p.limit.Load())*p.g.service.ledFraction())
 }
 
-// throttle puts s behind those that wait for the limit. The caller holds p.mu.
+// throttle appends s to the throttled sessions. The caller holds p.mu.
 func (p *groupLimiter) throttle(s *session, now time.Time) {
 	if s.throttled {
 		return
@@ -140,12 +139,12 @@ func (p *groupLimiter) throttle(s *session, now time.Time) {
 	p.armForNextToken(now)
 }
 
-// armForNextToken sets the alarm for the next token. The caller holds p.mu.
+// armForNextToken sets the timer for the next token. The caller holds p.mu.
 func (p *groupLimiter) armForNextToken(now time.Time) {
 	p.armAt(now.Add(p.bucket.untilNextToken(now)))
 }
 
-// armAt sets the alarm, unless it rings before. The caller holds p.mu.
+// armAt sets the timer unless it already fires earlier. The caller holds p.mu.
 func (p *groupLimiter) armAt(at time.Time) {
 	if !p.timerAt.IsZero() && !at.Before(p.timerAt) {
 		return
@@ -158,8 +157,7 @@ func (p *groupLimiter) armAt(at time.Time) {
 	p.timer.Reset(time.Until(at))
 }
 
-// onTimer wakes as many sessions as there are tokens, or all where there is no limit any
-// more.
+// onTimer wakes one session for each token, or all sessions if the limit was removed.
 func (p *groupLimiter) onTimer() {
 	p.mu.Lock()
 	now, n := time.Now(), len(p.throttled)

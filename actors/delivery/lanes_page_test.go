@@ -36,7 +36,7 @@ func TestLaneRestsAfterARefusedGrant(t *testing.T) {
 			d.send("r", 1)
 			a, k := d.asker("w"), d.service.leaderOf("r")
 			actorstest.Pass(0)
-			ws := &commandBatch{d: d.service}
+			ws := &commandBatch{service: d.service}
 			k.takeLanes(a.s.g, repository.RankNormal, 1, ws)
 			a.s.addGrant(ws, &ws.picked[0], nil, 0, 1000, false)
 			ws.grants[0].done(&repository.GrantResult{Code: code}, nil)

@@ -10,56 +10,57 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// partitionLeader looks after one partition while this node leads it: its windows, leases,
-// renewals and maintenance. One goroutine runs for each term.
+// partitionLeader is the delivery state of one partition: its ready windows (leader_lanes.go),
+// leases (leader_leases.go) and renewals (renew.go). It exists for every partition, and runs one
+// goroutine during each term in which this node leads.
 type partitionLeader struct {
-	d         *Service
-	p         Partition
-	index     int // the partition's place in the service
+	service   *Service
+	partition Partition
+	index     int // in Service.leaders
 	wakeup    chan struct{}
 	itemLimit maintenance.ItemLimit
 
-	pageBuf   []repository.LaneEvent // the goroutine's own, as is wanted
+	pageBuf   []repository.LaneEvent // scratch space of run, like windowBuf and nudgeBuf
 	windowBuf []*readyWindow
 	nudgeBuf  []*consumerGroup
-	wakeBuf   []groupWakeup // the partition's own goroutine's, as is early
+	wakeBuf   []groupWakeup // scratch space of the partition loop, like earlyBuf
 	earlyBuf  []*readyWindow
 
 	mu                sync.Mutex
-	term              uint64 // led by this node; 0: not
-	serving           bool   // and its leases are known
+	term              uint64 // 0: this node does not lead
+	serving           bool   // this node leads and has loaded the leases
 	stop              chan struct{}
-	loopEnded         chan struct{} // closed when the goroutine of the term before is gone
+	loopEnded         chan struct{} // closed when run of the latest term has returned
 	leases            map[laneKey]*openLease
 	deadlines         lease.Deadlines[*openLease]
 	windows           map[repository.GroupID]*readyWindow
 	queuedRenewals    []renewRequest
-	roundRenewals     []renewRequest // waits for the read barrier
-	confirmedRenewals []renewRequest // the barrier said that this node still led
-	failedRenewals    []renewRequest // it did not
+	roundRenewals     []renewRequest // wait for the read barrier
+	confirmedRenewals []renewRequest // the barrier confirmed this leader
+	failedRenewals    []renewRequest // the barrier failed
 
 	nextRoundAt time.Duration
-	roundNumber uint64 // of the round that waits, or that comes next
+	roundNumber uint64 // of the round in progress, or else of the next round
 }
 
 func newPartitionLeader(d *Service, p Partition, at int) *partitionLeader {
 	return &partitionLeader{
-		d: d, p: p, index: at, wakeup: make(chan struct{}, 1),
+		service: d, partition: p, index: at, wakeup: make(chan struct{}, 1),
 		leases: map[laneKey]*openLease{}, windows: map[repository.GroupID]*readyWindow{},
 	}
 }
 
-// beginTerm begins a term.
+// beginTerm starts run, after the run of the previous term has returned.
 func (pl *partitionLeader) beginTerm(term uint64) {
 	pl.mu.Lock()
 	before := pl.loopEnded
 	if pl.term == 0 {
-		pl.d.ledPartitions.Add(1)
+		pl.service.ledPartitions.Add(1)
 	}
 	stop, ended := make(chan struct{}), make(chan struct{})
 	pl.term, pl.stop, pl.loopEnded = term, stop, ended
 	pl.mu.Unlock()
-	ok := pl.d.spawn(func() {
+	ok := pl.service.spawn(func() {
 		defer close(ended)
 		if before != nil {
 			<-before
@@ -71,7 +72,7 @@ func (pl *partitionLeader) beginTerm(term uint64) {
 	}
 }
 
-// run looks after the partition for one term.
+// run loads the leases, and then handles the partition's timed work until the term ends.
 func (pl *partitionLeader) run(term uint64, stop <-chan struct{}) {
 	defer pl.suspendAll()
 	if !pl.loadLeases(term, stop) {
@@ -79,34 +80,34 @@ func (pl *partitionLeader) run(term uint64, stop <-chan struct{}) {
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	cfg := &pl.d.cfg
+	cfg := &pl.service.cfg
 	scheduler := maintenance.NewScheduler(maintenance.Config{
 		Interval: cfg.MaintainEvery, MaxItems: cfg.MaintainItems, Limit: &pl.itemLimit, RestAfter: windowIdleTime, NowMs: cfg.NowMs,
-	}, pl.p, pl, pl.d.mono())
+	}, pl.partition, pl, pl.service.mono())
 	for {
 		select {
 		case <-stop:
 			return
-		case <-pl.d.stopping:
+		case <-pl.service.stopping:
 			return
 		case <-pl.wakeup:
 		case <-timer.C:
 		}
-		next := scheduler.NextTick(pl.d.mono())
-		next = pl.runRenewals(next) // what is confirmed counts before the deadlines are looked at
+		next := scheduler.NextTick(pl.service.mono())
+		next = pl.runRenewals(next) // before expiry, so that a confirmed renewal saves its lease
 		next = pl.expireLeases(next)
 		next = pl.refillWindows(next)
-		next, err := scheduler.Run(pl.d.mono(), next)
+		next, err := scheduler.Run(pl.service.mono(), next)
 		if err != nil {
-			pl.d.log.Error("look for maintenance", "partition", pl.p.ID(), "error", err)
+			pl.service.log.Error("look for maintenance", "partition", pl.partition.ID(), "error", err)
 		}
 		pl.wakeForWaitingLanes()
-		pl.d.refreshVariants()
-		timer.Reset(max(next-pl.d.mono(), 0))
+		pl.service.refreshVariants()
+		timer.Reset(max(next-pl.service.mono(), 0))
 	}
 }
 
-// wake has the goroutine look what is to be done.
+// wake makes run do another pass.
 func (pl *partitionLeader) wake() {
 	select {
 	case pl.wakeup <- struct{}{}:
@@ -120,14 +121,14 @@ func (pl *partitionLeader) isLeading() bool {
 	return pl.term != 0
 }
 
-// isServing says whether this node leads and knows the leases.
+// isServing reports whether this node leads and has loaded the leases.
 func (pl *partitionLeader) isServing() bool {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	return pl.serving
 }
 
-// notServingRefusal is why the partition takes no settlement at the moment.
+// notServingRefusal returns the refusal for a request while isServing is false.
 func (pl *partitionLeader) notServingRefusal() *refuse.Refusal {
 	if pl.isLeading() {
 		return refuse.Loading
@@ -135,7 +136,7 @@ func (pl *partitionLeader) notServingRefusal() *refuse.Refusal {
 	return refuse.NotLeader
 }
 
-// endTerm ends a term.
+// endTerm stops serving at once, and tells run to return.
 func (pl *partitionLeader) endTerm(term uint64) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -143,19 +144,19 @@ func (pl *partitionLeader) endTerm(term uint64) {
 		return
 	}
 	pl.term, pl.serving = 0, false
-	pl.d.ledPartitions.Add(-1)
+	pl.service.ledPartitions.Add(-1)
 	for _, w := range pl.windows {
 		pl.closeWindowLocked(w)
 	}
 	close(pl.stop)
 }
 
-// suspendAll ends a term: what waits is answered, and the leases are kept for the case
-// that this node leads again.
+// suspendAll cleans up after a term. It refuses the pending settlements and renewals, and keeps the
+// leases in memory in case this node leads again.
 func (pl *partitionLeader) suspendAll() {
 	why := refuse.NotLeader
 	select {
-	case <-pl.d.stopping:
+	case <-pl.service.stopping:
 		why = refuse.Stopping
 	default:
 	}
@@ -177,21 +178,22 @@ func (pl *partitionLeader) suspendAll() {
 	for _, l := range leases {
 		l.suspend(why)
 	}
-	for _, g := range pl.d.allGroups() { // who waits for this partition's first word waits no more
-		g.wake(1 << 30)
+	for _, g := range pl.service.allGroups() { // wake the sessions that wait for this partition's window to load
+		g.wake(wakeAll)
 	}
 	answerRenewals(waiting, func(*renewRequest) (int64, *refuse.Refusal) { return 0, why })
 }
 
-// windowIdleTime is how long a window outlives the group's last session.
+// windowIdleTime is how long a window stays open after the group's last worker has disconnected.
 const windowIdleTime = time.Minute
 
-// RefreshWindows forgets the windows of groups that nobody works for any more, opens those of
-// groups that somebody came back to at that very moment, and has the others' lanes indexed.
+// RefreshWindows implements maintenance.Groups. It closes the windows of groups without workers,
+// and continues the backfill of the others. It also reopens a window that was closed just as a
+// worker connected.
 func (pl *partitionLeader) RefreshWindows() {
-	for _, g := range pl.d.allGroups() {
+	for _, g := range pl.service.allGroups() {
 		if g.hasWorkers() {
-			g.usedMs.Store(pl.d.mono().Milliseconds())
+			g.usedMs.Store(pl.service.mono().Milliseconds())
 			pl.ensureWindow(g)
 		}
 	}
@@ -203,7 +205,7 @@ func (pl *partitionLeader) RefreshWindows() {
 	pl.mu.Unlock()
 	for i, w := range list {
 		list[i] = nil
-		if pl.d.mono()-time.Duration(w.g.usedMs.Load())*time.Millisecond < windowIdleTime {
+		if pl.service.mono()-time.Duration(w.g.usedMs.Load())*time.Millisecond < windowIdleTime {
 			pl.backfill(w, true)
 			continue
 		}
@@ -218,10 +220,10 @@ func (pl *partitionLeader) RefreshWindows() {
 
 // UpdateSettings implements maintenance.Groups.
 func (pl *partitionLeader) UpdateSettings(groups []repository.GroupConfig) {
-	pl.d.updateSettings(groups)
+	pl.service.updateSettings(groups)
 }
 
-// WithoutWorkers keeps of a list the groups that nobody works for here, and has not lately.
+// WithoutWorkers implements maintenance.Groups. A group that had a worker recently has a window.
 func (pl *partitionLeader) WithoutWorkers(list []repository.GroupID) []repository.GroupID {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -234,10 +236,11 @@ func (pl *partitionLeader) WithoutWorkers(list []repository.GroupID) []repositor
 	return out
 }
 
-// MaintenanceDone has groups looked for in the index again that somebody came back to while they were sent to rest.
+// MaintenanceDone implements maintenance.Groups. A worker may have connected while its group was
+// being made dormant, so the window of such a group reads the index again.
 func (pl *partitionLeader) MaintenanceDone(list []repository.GroupID) {
 	defer pl.wake()
-	now := pl.d.cfg.NowMs()
+	now := pl.service.cfg.NowMs()
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	for _, id := range list {

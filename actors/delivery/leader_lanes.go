@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// ensureWindow opens the group's window in this partition, if the node leads it.
+// ensureWindow opens the group's window in this partition, if this node serves it.
 func (pl *partitionLeader) ensureWindow(g *consumerGroup) {
 	pl.mu.Lock()
 	opened := pl.serving && pl.windows[g.id] == nil && !g.isStopped()
@@ -22,17 +22,17 @@ func (pl *partitionLeader) ensureWindow(g *consumerGroup) {
 	}
 }
 
-// openWindowLocked makes the group's window. The caller holds k.mu.
+// openWindowLocked creates the group's window. The caller holds pl.mu.
 func (pl *partitionLeader) openWindowLocked(g *consumerGroup) {
-	w := &readyWindow{Window: lease.NewWindow(pl.d.cfg.WindowLanes), g: g}
+	w := &readyWindow{Window: lease.NewWindow(pl.service.cfg.WindowLanes), g: g}
 	pl.windows[g.id] = w
 	g.windows[pl.index].Store(w)
 }
 
-// refillWindows reads pages of the index where windows want them, and returns when to look
-// again, at next at the latest.
+// refillWindows reads the ready index for the windows that need lanes. It returns the time of its
+// next call, which is next at the latest.
 func (pl *partitionLeader) refillWindows(next time.Duration) time.Duration {
-	nowMs, now := pl.d.cfg.NowMs(), pl.d.mono()
+	nowMs, now := pl.service.cfg.NowMs(), pl.service.mono()
 	pl.mu.Lock()
 	list := pl.windowBuf[:0]
 	for _, w := range pl.windows {
@@ -50,7 +50,7 @@ func (pl *partitionLeader) refillWindows(next time.Duration) time.Duration {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	for _, w := range pl.windows {
-		if w.wantsPage(nowMs) { // what was read was taken meanwhile
+		if w.wantsPage(nowMs) { // sessions have already taken the lanes that were read
 			next = now
 		}
 		if at := w.NextMs(); at != 0 && !w.backfilling {
@@ -60,8 +60,7 @@ func (pl *partitionLeader) refillWindows(next time.Duration) time.Duration {
 	return next
 }
 
-// readPages reads the index until the window has room for no more of any priority, or the
-// index ends.
+// readPages reads the ready index until it ends or the window is full for every priority.
 func (pl *partitionLeader) readPages(w *readyWindow) {
 	pl.mu.Lock()
 	w.BeginPage()
@@ -72,15 +71,15 @@ func (pl *partitionLeader) readPages(w *readyWindow) {
 		var next []byte
 		var nextMs int64
 		var backfilling bool
-		now := pl.d.cfg.NowMs()
-		err := pl.p.View(func(m *repository.Machine) (err error) {
+		now := pl.service.cfg.NowMs()
+		err := pl.partition.View(func(m *repository.Machine) (err error) {
 			pl.pageBuf, next, nextMs, err = m.Runnable(w.g.id, after, now, 512, pl.pageBuf[:0])
 			backfilling = m.Backfilling(w.g.id)
 			w.g.variants.loadMatches(m, pl.pageBuf)
 			return err
 		})
 		if err != nil {
-			pl.d.log.Error("page runnable lanes", "partition", pl.p.ID(), "error", err)
+			pl.service.log.Error("page runnable lanes", "partition", pl.partition.ID(), "error", err)
 			next, nextMs = nil, now+1000
 		}
 		pl.mu.Lock()
@@ -95,7 +94,7 @@ func (pl *partitionLeader) readPages(w *readyWindow) {
 		if pl.windows[w.g.id] == w {
 			grown = w.updateCounts()
 		}
-		found = found || w.total > 0 // before they are taken
+		found = found || w.total > 0 // before sessions take the lanes
 		first := found && (!backfilling || w.backfilled || !w.Low())
 		pl.mu.Unlock()
 		w.g.wake(grown)
@@ -110,24 +109,25 @@ func (pl *partitionLeader) readPages(w *readyWindow) {
 	}
 }
 
-// prefetchLaneBatch are read ahead at a time: the partition's entries wait for it.
+// prefetchLaneBatch is how many lanes are prefetched in one View, during which Apply waits.
 const prefetchLaneBatch = 16
 
-// prefetchLanes has lanes of a page, which sessions are about to take, in memory by then.
+// prefetchLanes loads the records of lanes that sessions are about to pick into the core's cache.
 func (pl *partitionLeader) prefetchLanes(g repository.GroupID, lanes []repository.LaneEvent) {
 	for some := range slices.Chunk(lanes, prefetchLaneBatch) {
-		_ = pl.p.View(func(m *repository.Machine) error { // without a state there is nothing to read
+		_ = pl.partition.View(func(m *repository.Machine) error { // prefetching is optional
 			m.ReadAhead(g, some)
 			return nil
 		})
 	}
 }
 
-// backfill has lanes indexed from before the group, or its rest, when the window runs low; or steadily, as nothing that
-// comes to them is heard of until then, urgent or not.
+// backfill proposes adding the lanes from before the group's creation or dormancy to the ready
+// index. It does so when the window runs low, or regardless if steadily is set. The steady backfill
+// is needed because even urgent packets on such a lane go unnoticed until it is indexed.
 func (pl *partitionLeader) backfill(w *readyWindow, steadily bool) {
 	wanted := false
-	err := pl.p.View(func(m *repository.Machine) error {
+	err := pl.partition.View(func(m *repository.Machine) error {
 		wanted = m.Backfilling(w.g.id)
 		return nil
 	})
@@ -141,12 +141,12 @@ func (pl *partitionLeader) backfill(w *readyWindow, steadily bool) {
 	}
 	w.backfilling = true
 	pl.mu.Unlock()
-	limit := pl.itemLimit.Current(pl.d.cfg.MaintainItems)
-	pl.p.Command(func(e *repository.EntryBuilder) { e.AddBackfill(w.g.id, limit) }, func(res *repository.Results, err error) {
+	limit := pl.itemLimit.Current(pl.service.cfg.MaintainItems)
+	pl.partition.Command(func(e *repository.EntryBuilder) { e.AddBackfill(w.g.id, limit) }, func(res *repository.Results, err error) {
 		if err == nil && res.Worked >= int(limit) {
-			pl.itemLimit.Observe(limit, res.TookNs, pl.d.cfg.MaintainItems)
+			pl.itemLimit.Observe(limit, res.TookNs, pl.service.cfg.MaintainItems)
 		}
-		again := pl.d.cfg.NowMs() // page once more: only the end of it makes the window warm
+		again := pl.service.cfg.NowMs() // read another page, which also marks the window as loaded
 		if err != nil {
 			again += refuse.RetrySoon.Milliseconds()
 		}
@@ -163,14 +163,14 @@ type groupWakeup struct {
 	n int
 }
 
-// addLanes takes the lanes that an entry made runnable.
+// addLanes adds the lanes that an entry made ready to the windows, and wakes sessions for them.
 func (pl *partitionLeader) addLanes(events []repository.LaneEvent) {
 	pl.mu.Lock()
 	if len(pl.windows) == 0 {
 		pl.mu.Unlock()
 		return
 	}
-	now, delayed := pl.d.cfg.NowMs(), false
+	now, delayed := pl.service.cfg.NowMs(), false
 	for i := range events {
 		e := &events[i]
 		if w := pl.windows[e.Group]; w != nil {
@@ -196,13 +196,13 @@ func (pl *partitionLeader) addLanes(events []repository.LaneEvent) {
 
 // pickedLane is a lane that was taken from a window.
 type pickedLane struct {
-	k    *partitionLeader
-	w    *readyWindow
-	lane *lease.Lane
-	term uint64
+	leader *partitionLeader
+	w      *readyWindow
+	lane   *lease.Lane
+	term   uint64
 }
 
-// takeLanes moves up to n ready lanes of a priority from the group's window to ws.
+// takeLanes moves up to n ready lanes of priority r from the group's window to cb.picked.
 func (pl *partitionLeader) takeLanes(g *consumerGroup, r repository.Rank, n int, cb *commandBatch) {
 	pl.mu.Lock()
 	w := pl.windows[g.id]
@@ -222,27 +222,27 @@ func (pl *partitionLeader) takeLanes(g *consumerGroup, r repository.Rank, n int,
 		cb.picked = append(cb.picked, pickedLane{pl, w, l, pl.term})
 	}
 	w.updateCounts()
-	page := w.wantsPage(pl.d.cfg.NowMs())
+	page := w.wantsPage(pl.service.cfg.NowMs())
 	pl.mu.Unlock()
 	if page {
 		pl.wake()
 	}
 }
 
-// laneAction is what becomes of a lane that was taken from a window.
+// laneAction is how finishLane returns a picked lane to its window.
 type laneAction uint8
 
 const (
 	dropLane  laneAction = iota // leased, or nothing to do
-	keepLane                    // still runnable
-	delayLane                   // runnable later
+	keepLane                    // still ready
+	delayLane                   // ready at a later time
 )
 
-// finishLane ends a pick. It is called from the apply loop too, in the order of the
-// log: an event that comes after it must find the lane gone.
-func (pl *partitionLeader) finishLane(w *readyWindow, l *lease.Lane, fate laneAction, readyMs int64) {
+// finishLane ends the pick of a lane. For a grant, the partition loop calls it in log order, so
+// that a later entry's event finds the lane removed and can add it again.
+func (pl *partitionLeader) finishLane(w *readyWindow, l *lease.Lane, action laneAction, readyMs int64) {
 	pl.mu.Lock()
-	switch fate {
+	switch action {
 	case dropLane:
 		w.Drop(l)
 	case keepLane:
@@ -255,14 +255,14 @@ func (pl *partitionLeader) finishLane(w *readyWindow, l *lease.Lane, fate laneAc
 		grown = w.updateCounts()
 	}
 	pl.mu.Unlock()
-	if fate == delayLane {
+	if action == delayLane {
 		pl.wake()
 	}
 	w.g.wake(grown)
 }
 
-// wakeForWaitingLanes wakes a session for lanes that are ready for longer: one that was told may
-// have gone without an answer.
+// wakeForWaitingLanes wakes one session of each group that still has ready lanes. An on-demand
+// session that was signalled for them may have disconnected without answering.
 func (pl *partitionLeader) wakeForWaitingLanes() {
 	pl.mu.Lock()
 	pl.nudgeBuf = pl.nudgeBuf[:0]
@@ -277,7 +277,7 @@ func (pl *partitionLeader) wakeForWaitingLanes() {
 	}
 }
 
-// closeWindowLocked forgets the group's window. The caller holds k.mu.
+// closeWindowLocked discards the group's window. The caller holds pl.mu.
 func (pl *partitionLeader) closeWindowLocked(w *readyWindow) {
 	w.clearVariantLanes()
 	w.closed = true

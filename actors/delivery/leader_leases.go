@@ -15,15 +15,15 @@ type laneKey struct {
 	repo  string
 }
 
-// loadLeases finds the leases that are open in the replicated state, each as if it were
-// renewed now, and opens the groups' windows. It answers false when the term
-// ended first.
+// loadLeases runs at the start of a term. It adopts the open leases from the applied state, and
+// gives each its full length again, because renewals are not in the log. It then opens the groups'
+// windows. It returns false if the term ended first.
 func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	var open []repository.Lease
 	var groups []repository.GroupConfig
 	for {
 		open = open[:0]
-		err := pl.p.View(func(m *repository.Machine) error {
+		err := pl.partition.View(func(m *repository.Machine) error {
 			groups = m.Groups()
 			return m.Leases(func(x repository.Lease) bool {
 				open = append(open, x)
@@ -33,11 +33,11 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 		if err == nil {
 			break
 		}
-		pl.d.log.Error("load leases", "partition", pl.p.ID(), "error", err)
+		pl.service.log.Error("load leases", "partition", pl.partition.ID(), "error", err)
 		select {
 		case <-stop:
 			return false
-		case <-pl.d.stopping:
+		case <-pl.service.stopping:
 			return false
 		case <-time.After(refuse.RetrySoon):
 		}
@@ -50,9 +50,9 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	former := maps.Clone(pl.leases)
 	pl.mu.Unlock()
 	leases := make(map[laneKey]*openLease, len(open))
-	var again leaseHolds
+	var holds leaseHolds
 	for i := range open {
-		if l := pl.adoptLease(&open[i], byID, former, &again); l != nil {
+		if l := pl.adoptLease(&open[i], byID, former, &holds); l != nil {
 			leases[l.key()] = l
 		}
 	}
@@ -63,19 +63,19 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 		return false
 	}
 	pl.leases, pl.serving = leases, true
-	now := pl.d.mono()
+	now := pl.service.mono()
 	for _, l := range leases {
 		pl.deadlines.Set(&l.deadline, l.restart(now))
 	}
 	pl.mu.Unlock()
-	again.confirm()
+	holds.confirm()
 	for key, l := range former {
 		if leases[key] != l {
 			l.end(nil)
 		}
 	}
-	for _, g := range pl.d.allGroups() {
-		g.limiter.recheck() // this node's part of the limit grew
+	for _, g := range pl.service.allGroups() {
+		g.limiter.recheck() // this node's share of the limit has grown
 		if g.hasWorkers() {
 			pl.ensureWindow(g)
 		}
@@ -83,29 +83,30 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	return true
 }
 
-// adoptLease makes the lease of an open grant known to its session: the same as
-// before if this node led before, else one whose packets are all handed out again.
-func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository.GroupID]repository.GroupConfig, former map[laneKey]*openLease, again *leaseHolds) *openLease {
+// adoptLease attaches a stored lease to its worker's session. It resumes the lease object of an
+// earlier term if the token is the same. Otherwise it creates one, whose unsettled packets are all
+// delivered again.
+func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository.GroupID]repository.GroupConfig, former map[laneKey]*openLease, holds *leaseHolds) *openLease {
 	var res repository.GrantResult
-	err := pl.p.View(func(m *repository.Machine) error {
+	err := pl.partition.View(func(m *repository.Machine) error {
 		_, err := m.OpenGrant(x.Group, nocopy.Bytes(x.Repo), &res)
 		return err
 	})
 	cfg, ok := groups[x.Group]
 	switch {
 	case err != nil:
-		pl.d.log.Error("load lease", "partition", pl.p.ID(), "repository", x.Repo, "group", x.Group, "error", err)
+		pl.service.log.Error("load lease", "partition", pl.partition.ID(), "repository", x.Repo, "group", x.Group, "error", err)
 		return nil
 	case !ok || res.Code != repository.OK || res.Token != x.Token || len(res.Items) == 0:
 		return nil
 	}
-	g := pl.d.groupFor(cfg)
+	g := pl.service.groupFor(cfg)
 	if g == nil {
 		return nil
 	}
 	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token {
-		l.restart(pl.d.mono())
-		l.resume(res.Items[0].Seq, again)
+		l.restart(pl.service.mono())
+		l.resume(res.Items[0].Seq, holds)
 		return l
 	}
 	s := g.acquireSession(x.Session, true)
@@ -114,19 +115,20 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 	}
 	defer s.unref()
 	l := newLease(s, pl, x.Repo, x.LeaseMs, &res)
-	l.restart(pl.d.mono())
+	l.restart(pl.service.mono())
 	l.redelivered = true
 	l.batch.Inherit()
 	l.promisedMs = time.Now().UnixMilli() + int64(x.LeaseMs)
 	s.mu.Lock()
 	s.linkLease(l)
 	s.credit.Hold(len(res.Items))
-	again.add(l, nil)
+	holds.add(l, nil)
 	s.mu.Unlock()
 	return l
 }
 
-// suspendAdopted forgets leases that were adopted in vain.
+// suspendAdopted suspends the leases that were adopted for a term that has already ended. They are
+// kept for the next term.
 func (pl *partitionLeader) suspendAdopted(leases map[laneKey]*openLease) {
 	for _, l := range leases {
 		l.suspend(refuse.NotLeader)
@@ -138,8 +140,8 @@ func (pl *partitionLeader) suspendAdopted(leases map[laneKey]*openLease) {
 	}
 }
 
-// registerLease makes a lease known that was granted in the given term. It answers
-// false if the partition was led anew since, which has found the lease itself.
+// registerLease starts the deadline of a lease that was granted in term. It returns false if that
+// term has ended; the next leader then loads the lease itself.
 func (pl *partitionLeader) registerLease(l *openLease, term uint64) bool {
 	pl.mu.Lock()
 	if pl.term != term || !pl.serving {
@@ -148,10 +150,10 @@ func (pl *partitionLeader) registerLease(l *openLease, term uint64) bool {
 	}
 	key := l.key()
 	if old := pl.leases[key]; old != nil {
-		pl.deadlines.Remove(&old.deadline) // ended: its session has yet to hear of it
+		pl.deadlines.Remove(&old.deadline) // old has ended, but its session has not processed that yet
 	}
 	pl.leases[key] = l
-	earliest := pl.deadlines.Set(&l.deadline, l.restart(pl.d.mono()))
+	earliest := pl.deadlines.Set(&l.deadline, l.restart(pl.service.mono()))
 	pl.mu.Unlock()
 	if earliest {
 		pl.wake()
@@ -159,34 +161,34 @@ func (pl *partitionLeader) registerLease(l *openLease, term uint64) bool {
 	return true
 }
 
-// findLease returns the lane's lease, if this node leads the partition and knows one.
+// findLease returns the lane's lease or nil. The lease is current only if serving is true.
 func (pl *partitionLeader) findLease(g repository.GroupID, repo string) (l *openLease, serving bool) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	return pl.leases[laneKey{g, repo}], pl.serving
 }
 
-// extendLease counts the lease from now on again, here: a settlement that took effect
-// shows that the worker lives. What was promised to it stays.
+// extendLease restarts the deadline after a settlement, which shows that the worker is alive. The
+// expiry time that was promised to the worker does not change.
 func (pl *partitionLeader) extendLease(l *openLease) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	if pl.leases[l.key()] == l && !l.expiring {
-		pl.deadlines.Set(&l.deadline, l.restart(pl.d.mono()))
+		pl.deadlines.Set(&l.deadline, l.restart(pl.service.mono()))
 	}
 }
 
-// expireLeases has the leases taken away whose time is up, and returns when to look
-// again, at next at the latest.
+// expireLeases proposes the end of each lease whose deadline has passed. It returns the time of its
+// next call, which is next at the latest.
 func (pl *partitionLeader) expireLeases(next time.Duration) time.Duration {
-	cb := pl.d.newBatch()
+	cb := pl.service.newBatch()
 	defer cb.submit()
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	if !pl.serving {
 		return next
 	}
-	now := pl.d.mono()
+	now := pl.service.mono()
 	for {
 		d, ok := pl.deadlines.Due(now)
 		if !ok {
@@ -197,21 +199,21 @@ func (pl *partitionLeader) expireLeases(next time.Duration) time.Duration {
 		}
 		l := d.Value
 		l.expiring = true
-		op := pl.d.newSettleOp()
-		op.l, op.s, op.k, op.expire = l, l.s, pl, true
+		op := pl.service.newSettleOp()
+		op.l, op.s, op.leader, op.expire = l, l.s, pl, true
 		op.cmd = repository.Settle{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, Kind: l.expiryKind()}
 		l.s.refs.Add(1)
 		cb.settles = append(cb.settles, op)
 	}
 }
 
-// retryExpiry gives a lease another while whose expiry was not decided.
+// retryExpiry schedules another attempt after an expiry command was not applied.
 func (pl *partitionLeader) retryExpiry(l *openLease) {
 	pl.mu.Lock()
 	l.expiring = false
 	again := pl.serving && pl.leases[l.key()] == l
 	if again {
-		pl.deadlines.Set(&l.deadline, pl.d.mono()+refuse.RetrySoon)
+		pl.deadlines.Set(&l.deadline, pl.service.mono()+refuse.RetrySoon)
 	}
 	pl.mu.Unlock()
 	if again {

@@ -11,38 +11,38 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// openLease is a lease that this node's leader knows of. batch and what stands
-// with it are guarded by mu, under which only those of speed and tempo are taken.
+// openLease is the leader's record of a lease. mu guards the fields below it. Only the locks of
+// workerSpeed and workerLimiter are taken under mu.
 type openLease struct {
 	s             *session
-	k             *partitionLeader
+	leader        *partitionLeader
 	repo          string
 	token         repository.Token
 	attempt       uint32 // of the first packet
 	leaseMs       uint32
-	laneHasMore   bool // the lane had more than was granted
-	hasOtherRanks bool // and packets of other priorities
-	suspect       bool // the first packet may have killed its workers
+	laneHasMore   bool // the lane had more packets than were granted
+	hasOtherRanks bool // the lane had packets of other priorities
+	suspect       bool // the first packet may have crashed its workers
 
-	deadline  lease.Deadline[*openLease] // guarded by k.mu
-	expiring  bool                       // guarded by k.mu
-	expiresAt atomic.Int64               // nanoseconds on the service's clock: then its time is up
+	deadline  lease.Deadline[*openLease] // guarded by leader.mu
+	expiring  bool                       // an expiry command is in flight; guarded by leader.mu
+	expiresAt atomic.Int64               // in ns on the monotonic clock
 
-	next, prev *openLease // of the session; guarded by s.mu, as are linked, by and recall
+	next, prev *openLease // the session's list; s.mu guards the fields up to hold
 	linked     bool
-	requester  *Connection // whose ask it came of, as far as it was not handed out
-	hold       *leaseHold  // what its packets wait for; nil: nothing
+	requester  *Connection // whose Ask paid for the packets that are not handed out yet
+	hold       *leaseHold  // nil: the packets may be handed out
 
 	mu          sync.Mutex
 	batch       lease.Batch[settleTicket]
 	redelivered bool
-	promisedMs  int64         // wall clock until which the worker may count on it
-	settledAt   time.Duration // when it last settled a part
+	promisedMs  int64         // wall-clock time until which the worker may rely on the lease
+	settledAt   time.Duration // when packets were last settled
 }
 
 func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res *repository.GrantResult) *openLease {
 	l := &openLease{
-		s: s, k: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherRanks: res.Others, suspect: res.Suspect,
+		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherRanks: res.Others, suspect: res.Suspect,
 	}
 	l.deadline.Value = l
 	l.batch.Reset(res.Items)
@@ -53,14 +53,14 @@ func (l *openLease) key() laneKey { return laneKey{l.s.g.id, l.repo} }
 
 func (l *openLease) length() time.Duration { return time.Duration(l.leaseMs) * time.Millisecond }
 
-// restart has the lease's time begin at now.
+// restart makes the lease run for its full length from now.
 func (l *openLease) restart(now time.Duration) (until time.Duration) {
 	until = now + l.length()
 	l.expiresAt.Store(int64(until))
 	return until
 }
 
-// isExpired says whether the lease's time is up, be it taken away already or not.
+// isExpired reports whether the lease's time has passed. Its expiry may not be applied yet.
 func (l *openLease) isExpired(now time.Duration) bool { return l.expiresAt.Load() <= int64(now) }
 
 // pending is the number of packets that are still to be handed out.
@@ -70,8 +70,8 @@ func (l *openLease) pending() int {
 	return l.batch.Pending()
 }
 
-// advance answers who cannot take effect any more and adds the next step to ws.
-// The caller holds l.mu.
+// advance refuses the settlements that can no longer take effect, and adds the next settle command
+// to cb, if one is ready. The caller holds l.mu.
 func (l *openLease) advance(cb *commandBatch) {
 	cb.finished = l.batch.Stranded(cb.finished[:0])
 	cb.replyFinished(l, nil)
@@ -79,8 +79,8 @@ func (l *openLease) advance(cb *commandBatch) {
 	if !ok {
 		return
 	}
-	op := l.k.d.newSettleOp()
-	op.l, op.s, op.k, op.step = l, l.s, l.k, step.ID
+	op := l.leader.service.newSettleOp()
+	op.l, op.s, op.leader, op.step = l, l.s, l.leader, step.ID
 	op.cmd = repository.Settle{
 		Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token,
 		Through: step.Through, Kind: step.Kind, Failed: step.Failed, Error: step.Error, Results: step.Results,
@@ -90,8 +90,7 @@ func (l *openLease) advance(cb *commandBatch) {
 	cb.settles = append(cb.settles, op)
 }
 
-// releasePending lets go of what was not handed out, and returns how many packets that
-// is.
+// releasePending releases the packets that were not handed out, and returns their number.
 func (l *openLease) releasePending(cb *commandBatch) (freed int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,19 +99,19 @@ func (l *openLease) releasePending(cb *commandBatch) (freed int) {
 	return freed
 }
 
-// proposeRelease proposes to release what is left of a lease, so that the lane does not
-// stand still until it runs out.
+// proposeRelease proposes releasing the rest of the lease, so that the lane does not stall until
+// the lease expires.
 func (l *openLease) proposeRelease(cb *commandBatch) {
-	op := l.k.d.newSettleOp()
-	op.k, op.repo = l.k, l.repo
+	op := l.leader.service.newSettleOp()
+	op.leader, op.repo = l.leader, l.repo
 	op.lateTicket = settleTicket{call: &settleCall{done: func([]SettleReply) {}}}
 	op.cmd = repository.Settle{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, Kind: repository.SettleRelease}
 	cb.settles = append(cb.settles, op)
 }
 
-// suspend fails what is open of a lease, because this node leads no more.
+// suspend refuses the lease's pending settlements, because this node has stopped leading.
 func (l *openLease) suspend(why *refuse.Refusal) {
-	cb := l.k.d.newBatch()
+	cb := l.leader.service.newBatch()
 	l.mu.Lock()
 	if l.batch.Flying() {
 		why = refusedSettleUnknown // its entry may still be committed
@@ -130,26 +129,27 @@ func (l *openLease) suspend(why *refuse.Refusal) {
 	cb.submit()
 }
 
-// resume goes on with a lease that this node led before.
-func (l *openLease) resume(first repository.Seq, again *leaseHolds) {
+// resume continues a suspended lease in a new term. first is its first unsettled packet.
+func (l *openLease) resume(first repository.Seq, holds *leaseHolds) {
 	l.s.mu.Lock()
-	asking := l.s.onDemand.enabled
+	onDemand := l.s.onDemand.enabled
 	l.s.mu.Unlock()
 	l.mu.Lock()
 	held := l.batch.Resume(first)
-	l.redelivered = l.redelivered || asking // what was asked for was given back
+	l.redelivered = l.redelivered || onDemand // suspend has refunded the Ask
 	pending := l.batch.Pending() > 0
 	l.mu.Unlock()
 	s := l.s
 	s.mu.Lock()
 	s.credit.Hold(held)
 	if pending {
-		again.add(l, nil)
+		holds.add(l, nil)
 	}
 	s.mu.Unlock()
 }
 
-// expiryKind is how the lease ends now that its time is up. What no worker was ever handed is not charged.
+// expiryKind returns how an expired lease is settled. It counts no attempt if no packet was ever
+// handed out.
 func (l *openLease) expiryKind() repository.SettleKind {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -159,11 +159,11 @@ func (l *openLease) expiryKind() repository.SettleKind {
 	return repository.SettleExpire
 }
 
-// endExpired ends a lease that ran out: what its worker has stays charged to its credit
-// until the worker says something.
+// endExpired ends a lease whose expiry was applied. The packets that the worker holds keep using
+// its credit until the worker is heard from, so that a hung worker gets no more.
 func (l *openLease) endExpired() {
-	cb := l.k.d.newBatch()
-	l.k.removeLease(l)
+	cb := l.leader.service.newBatch()
+	l.leader.removeLease(l)
 	l.mu.Lock()
 	answers, held, unseen := l.batch.End(cb.finished[:0])
 	cb.finished = answers
@@ -184,11 +184,11 @@ func (l *openLease) endExpired() {
 	}
 }
 
-// end forgets a lease that the replicated state does not hold any more. Its open
-// settlements are answered with why, or as stale.
+// end removes a lease that is no longer in the applied state. Its pending settlements are refused
+// with why, or as stale if why is nil.
 func (l *openLease) end(why *refuse.Refusal) {
-	cb := l.k.d.newBatch()
-	l.k.removeLease(l)
+	cb := l.leader.service.newBatch()
+	l.leader.removeLease(l)
 	l.mu.Lock()
 	answers, held, unseen := l.batch.End(cb.finished[:0])
 	cb.finished = answers

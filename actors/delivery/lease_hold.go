@@ -7,34 +7,34 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// leaseHold is what a worker holds in one partition and is to get again, because it came
-// back or because the partition is led anew; or to get late, after its lease's time. This
-// node may have been deposed and not know it: then the next leader may have handed out the
-// same packets under the same tokens, and have acknowledged their settlements. So they are
-// withheld until a majority has confirmed, in a round that began after the recall, that
-// this node leads.
+// leaseHold holds back a session's leases in one partition until a majority has confirmed this
+// leader. It applies when packets are to be delivered again, after a reconnect or a change of
+// leader, or after the lease's time has passed.
+//
+// This node may have been deposed without knowing it. Its successor may have delivered the same
+// packets under the same tokens, and acknowledged their settlements. The read barrier therefore
+// starts after the hold begins.
 type leaseHold struct {
 	leaseHoldKey
-	conn   *Connection // that came back; nil: nobody did
+	conn   *Connection // the connection of a worker that reconnected, or nil
 	leases []*openLease
-	err    error // of the round
+	err    error // of the read barrier
 }
 
 type leaseHoldKey struct {
-	s *session
-	k *partitionLeader
+	s      *session
+	leader *partitionLeader
 }
 
-// leaseHolds are those that are about to be asked for. The zero value is an empty one.
+// leaseHolds collects holds whose barriers have not started. The zero value is empty.
 type leaseHolds map[leaseHoldKey]*leaseHold
 
-// add withholds l: none of its packets is handed out before that is confirmed. The
-// caller holds l.s.mu, and calls ask once it does not.
+// add holds back l. The caller holds l.s.mu, and calls confirm after releasing it.
 func (x *leaseHolds) add(l *openLease, h *Connection) {
 	if *x == nil {
 		*x = leaseHolds{}
 	}
-	key := leaseHoldKey{l.s, l.k}
+	key := leaseHoldKey{l.s, l.leader}
 	r := (*x)[key]
 	if r == nil {
 		r = &leaseHold{leaseHoldKey: key, conn: h}
@@ -47,21 +47,22 @@ func (x *leaseHolds) add(l *openLease, h *Connection) {
 	l.hold = r
 }
 
-// confirm begins a round in each partition. It does not block; no lock may be held.
+// confirm starts one read barrier in each partition. It does not block. The caller must hold no
+// lock.
 func (x leaseHolds) confirm() {
 	if len(x) == 0 {
 		return
 	}
 	list := map[*partitionLeader][]*leaseHold{}
 	for _, r := range x {
-		list[r.k] = append(list[r.k], r)
+		list[r.leader] = append(list[r.leader], r)
 	}
 	for pl, l := range list {
 		pl.confirmLeadership(l)
 	}
 }
 
-// clearHold ends what add began. The caller holds l.s.mu.
+// clearHold removes l from its hold. The caller holds l.s.mu.
 func (l *openLease) clearHold() {
 	if l.hold != nil {
 		l.hold = nil
@@ -69,60 +70,60 @@ func (l *openLease) clearHold() {
 	}
 }
 
-// confirmLeadership begins one round for several recalls.
+// confirmLeadership starts one read barrier for several holds.
 func (pl *partitionLeader) confirmLeadership(list []*leaseHold) {
 	for _, r := range list {
 		r.s.refs.Add(1)
 	}
-	pl.p.Barrier(func(err error) {
-		tell := func() {
+	pl.partition.Barrier(func(err error) {
+		postAll := func() {
 			for _, r := range list {
 				r.err = err
 				r.s.post(r)
 			}
 		}
 		if len(list) == 1 {
-			tell()
+			postAll()
 			return
 		}
-		pl.d.spawn(tell) // as many as there are workers: the engine does not wait for it
+		pl.service.spawn(postAll) // one hold for each worker is too much work for the raft engine's goroutine
 	})
 }
 
-// finish hands out what was confirmed. For the rest it asks again for as long as this
-// node thinks that it leads: the end of its term suspends the leases. So it does for a
-// lease that has run out, until that is taken away, or a settlement on its way prolongs it.
+// finish queues the confirmed leases for delivery. After a failed barrier it tries again, until the
+// end of the term suspends the leases. It also tries again for a lease whose time has passed, until
+// that lease is expired or a settlement extends it.
 func (r *leaseHold) finish(*commandBatch) {
 	s := r.s
 	defer s.unref()
-	confirmed := r.err == nil && r.k.isServing()
-	now, told, waits := r.k.d.mono(), false, false
+	confirmed := r.err == nil && r.leader.isServing()
+	now, signal, waits := r.leader.service.mono(), false, false
 	s.mu.Lock()
 	for _, l := range r.leases {
 		switch {
-		case l.hold != r: // recalled anew, given back, suspended or over
+		case l.hold != r: // held again, released, suspended or ended
 		case l.pending() == 0:
 			l.clearHold()
 		case confirmed && !l.isExpired(now):
 			l.clearHold()
 			s.queue = append(s.queue, l)
-			told = true
+			signal = true
 		default:
 			waits = true
 		}
 	}
 	h := s.conn
 	s.mu.Unlock()
-	if h != nil && h == r.conn && (r.err != nil || !r.k.isLeading()) { // asked without s.mu: the keeper's lock comes before it
+	if h != nil && h == r.conn && (r.err != nil || !r.leader.isLeading()) { // without s.mu, because the leader's lock comes first
 		s.mu.Lock()
-		h.holdRefusal, told = r.refusal(), true
+		h.holdRefusal, signal = r.refusal(), true
 		s.mu.Unlock()
 	}
-	if h != nil && told {
+	if h != nil && signal {
 		h.signal()
 	}
 	if waits {
-		s.g.d.spawn(r.retryLater)
+		s.g.service.spawn(r.retryLater)
 	}
 }
 
@@ -139,13 +140,13 @@ func (r *leaseHold) retryLater() {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-		r.k.confirmLeadership([]*leaseHold{r})
-	case <-r.s.g.d.stopping:
+		r.leader.confirmLeadership([]*leaseHold{r})
+	case <-r.s.g.service.stopping:
 	}
 }
 
-// unconfirmedRefusal is why a pull gets nothing though its worker holds packets: no majority has
-// confirmed that this node leads them. over says that the pull waits no longer.
+// unconfirmedRefusal returns the refusal for a pull whose leases are held back, or nil. over means
+// that the pull has stopped waiting.
 func (h *Connection) unconfirmedRefusal(over bool) *refuse.Refusal {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()

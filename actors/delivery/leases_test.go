@@ -89,7 +89,7 @@ func TestExpiringLease(t *testing.T) {
 		late, _ := before.answer(0)
 		actorstest.Equal(t, "renewal that is confirmed too late", late.Refusal, refusedStale)
 		l, _ := d.service.leaderOf("r").findLease(1, "r")
-		l.k.extendLease(l)
+		l.leader.extendLease(l)
 		actorstest.Pass(0)
 		d.proposer.DropNext(1)
 		d.proposer.Hold(p.Group(), false)

@@ -5,20 +5,18 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// LeaderStarted is called when this node leads a partition from now on. It does
-// not block.
+// LeaderStarted implements actors.PartitionListener. It starts loading the partition's leases.
 func (d *Service) LeaderStarted(p *actors.Partition, term uint64) {
 	d.leaders[p.ID()].beginTerm(term)
 }
 
-// Lanes is called with the lanes that turned runnable. It keeps nothing of
-// events but their repositories' names, and does not block.
+// Lanes implements actors.PartitionListener. It keeps only the repository names of events.
 func (d *Service) Lanes(p *actors.Partition, events []repository.LaneEvent) {
 	d.leaders[p.ID()].addLanes(events)
 }
 
-// Expect grants packets in the entry that brings them, if workers wait for some and nothing else of their repositories
-// is to be done: they are delivered a round earlier. It calls grant, from this call, for each of them.
+// Expect implements actors.PartitionListener. If workers are waiting, it grants the packets of idle
+// lanes in the entry that publishes them, which saves one round trip.
 func (d *Service) Expect(p *actors.Partition, term uint64, arrivals []actors.Arrival, grant actors.GrantFunc) {
 	pl := d.leaders[p.ID()]
 	pl.earlyBuf = pl.earlyBuf[:0]
@@ -47,8 +45,7 @@ func (d *Service) Expect(p *actors.Partition, term uint64, arrivals []actors.Arr
 	cb.submit()
 }
 
-// LeaderStopped is called when this node leads a partition no more. It does not
-// block.
+// LeaderStopped implements actors.PartitionListener. It suspends the partition's leases.
 func (d *Service) LeaderStopped(p *actors.Partition, term uint64) {
 	d.leaders[p.ID()].endTerm(term)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// deliveryMetrics are what the delivery side counts.
+// deliveryMetrics are the metrics of the way out.
 type deliveryMetrics struct {
 	delivery      *metric.DurationsVec
 	process       *metric.DurationsVec
@@ -63,21 +63,19 @@ type variantCounters struct {
 }
 
 func (m *deliveryMetrics) variantCounters(group, name string) *variantCounters {
-	m.variantStops.WithLabelValues(group) // an alert on growth needs the 0 before
+	m.variantStops.WithLabelValues(group) // an alert on an increase needs an earlier 0
 	return &variantCounters{
 		done: m.variantSettlements.WithLabelValues(group, name, "done"), failed: m.variantSettlements.WithLabelValues(group, name, "failed"),
 		processed: m.variantProcess.With(group, name),
 	}
 }
 
-// maxDemand bounds the repositories that are counted for a group in one partition:
-// beyond it more workers are wanted in any case.
+// maxDemand bounds the repositories that are counted for a group in one partition. Any higher
+// number would also mean that more workers are needed.
 const maxDemand = 1000
 
-// demandCollector counts, when somebody asks, how many repositories of each group could
-// be worked on at once, in the partitions that this node leads, and in how many of these
-// some can be later. It reads the replicated state, so that it also tells of groups that
-// nobody works for.
+// demandCollector exports countDemand at each scrape. It reads the applied state, so it also covers
+// groups without workers.
 type demandCollector struct {
 	d                         *Service
 	repos, delayed, nextReady *prometheus.Desc
@@ -103,8 +101,9 @@ func (c *demandCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// countDemand returns by group how many repositories can be worked on, in how many partitions some wait for a time, and the
-// earliest of these times, in log time.
+// countDemand returns three values by group, over the partitions that this node leads: the
+// repositories that are ready or leased, the partitions with delayed repositories, and the log time
+// at which the first of those becomes ready.
 func (d *Service) countDemand() (sum, later map[string]int, earliest map[string]int64) {
 	sum, later, earliest = map[string]int{}, map[string]int{}, map[string]int64{}
 	for _, pl := range d.leaders {
@@ -112,7 +111,7 @@ func (d *Service) countDemand() (sum, later map[string]int, earliest map[string]
 		if !serving {
 			continue
 		}
-		err := pl.p.View(func(m *repository.Machine) error {
+		err := pl.partition.View(func(m *repository.Machine) error {
 			var failed error
 			retained, _ := m.Retained()
 			m.Depths(func(g *repository.GroupConfig, waiting [repository.Ranks]uint64, _ uint64) {
@@ -127,17 +126,18 @@ func (d *Service) countDemand() (sum, later map[string]int, earliest map[string]
 					}
 				}
 				n := len(lanes)
-				// Of a group that starts at a time nobody knows before that how many wait.
+				// For a group that starts at a given time, the number of waiting packets is unknown
+				// until the backfill.
 				unknown := g.Start == repository.StartTime && retained > 0
 				if n == 0 && m.Backfilling(g.ID) && (waiting != [repository.Ranks]uint64{} || unknown) {
-					n = 1 // its repositories are indexed once somebody works for it
+					n = 1 // the backfill starts when a worker connects
 				}
 				sum[g.Name] += n + leased[g.ID]
 			})
 			return failed
 		})
 		if err != nil {
-			d.log.Error("count runnable lanes", "partition", pl.p.ID(), "error", err)
+			d.log.Error("count runnable lanes", "partition", pl.partition.ID(), "error", err)
 		}
 	}
 	return sum, later, earliest
@@ -157,8 +157,7 @@ func (pl *partitionLeader) countLeases() (n map[repository.GroupID]int, serving 
 	return n, true
 }
 
-// workerRateCollector tells what the workers of each group may get together from this node,
-// where they have a rate.
+// workerRateCollector exports the sum of the workers' rate limits on this node, by group.
 type workerRateCollector struct {
 	d    *Service
 	desc *prometheus.Desc
@@ -174,7 +173,7 @@ func (c *workerRateCollector) Collect(ch chan<- prometheus.Metric) {
 			continue
 		}
 		for _, cause := range []string{"slow", "failures"} {
-			c.d.metrics.rateCuts.WithLabelValues(g.cfg.Load().Name, cause) // an alert on growth needs the 0 before
+			c.d.metrics.rateCuts.WithLabelValues(g.cfg.Load().Name, cause) // an alert on an increase needs an earlier 0
 		}
 		sum := 0.0
 		g.mu.Lock()

@@ -14,23 +14,24 @@ const (
 	maxPull     = 1024
 )
 
-// PullConfig is one round of Work.
+// PullConfig describes one pull.
 type PullConfig struct {
 	Group string
-	// Max packets: 1 to 1,024; 0: 32.
+	// Max is the largest number of packets, up to 1,024. 0 means 32.
 	Max uint32
-	// WaitMs for a first packet: at most the service's MaxWait.
+	// WaitMs is how long to wait for the first packet, at most Config.MaxWait.
 	WaitMs uint32
-	// LeaseMs is 1,000 to 43,200,000; 0: the group's.
+	// LeaseMs is 1,000 to 43,200,000. 0 means the group's setting.
 	LeaseMs uint32
-	// Worker is as in SessionConfig. Its open grants come first, and alone.
+	// Worker is as in SessionConfig. If the worker holds leases, the pull returns only their
+	// packets.
 	Worker string
 	// Variant is as in SessionConfig.
 	Variant string
 }
 
-// Self is what is known of the pull's worker: nil without a name, since nobody could
-// tell its pulls from those of others.
+// Self describes the pull's worker. It is nil for a worker without a name, whose pulls cannot be
+// told from those of others.
 func (c *PullConfig) Self() *WorkerDescription {
 	if c.Worker == "" {
 		return nil
@@ -38,9 +39,9 @@ func (c *PullConfig) Self() *WorkerDescription {
 	return &WorkerDescription{Pulls: true}
 }
 
-// Pull waits for packets of a group and returns what there is: none when the wait
-// is over. It returns ctx's error if that ends first; what was granted until then
-// and not returned goes back.
+// Pull waits for packets of a group, and returns none if the wait ends first. If ctx ends before
+// there is a packet, it returns ctx's error. Packets that were granted but are not returned are
+// released.
 func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) {
 	if cfg.Max > maxPull {
 		return nil, refuse.Invalid("max", "must be at most 1,024")
@@ -74,26 +75,26 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 	return out[:n], err
 }
 
-// groupCreationWait is how long a pull waits beyond its own wait for a group that is not there yet.
+// groupCreationWait is how long a pull waits for the creation of its group, in addition to its own
+// wait.
 const groupCreationWait = 5 * time.Second
 
-// windowLoadWait is how long a pull waits, whatever its own wait, for partitions that
-// have not had their say yet: else what is there would not be found. An answer
-// that has nothing waits for as long beyond its own wait.
+// windowLoadWait is how long a pull waits for windows to load, however short its own wait is.
+// Otherwise it would miss packets that are ready. A pull without packets waits this long in
+// addition to its own wait.
 const windowLoadWait = 2 * time.Second
 
-// collect takes packets until all that there is for the session's credit is there
-// or one answer has enough bytes, or the wait is over.
-func (h *Connection) collect(ctx context.Context, most int, wait time.Duration) ([]Delivery, error) {
+// collect takes packets until no more are pending, the reply is full, or the wait is over.
+func (h *Connection) collect(ctx context.Context, limit int, wait time.Duration) ([]Delivery, error) {
 	var out []Delivery
-	start, room := time.Now(), h.s.g.d.cfg.TakeBytes
+	start, room := time.Now(), h.s.g.service.cfg.TakeBytes
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for {
-		// Asked before Take: what is decided after that signals again.
+		// Read before takeUpTo, because anything that is granted later signals again.
 		pending := h.Pending()
 		n := len(out)
-		out = h.takeUpTo(most-n, room, out)
+		out = h.takeUpTo(limit-n, room, out)
 		for i := n; i < len(out); i++ {
 			room -= len(out[i].Packet)
 		}
@@ -112,7 +113,7 @@ func (h *Connection) collect(ctx context.Context, most int, wait time.Duration) 
 				return nil, why
 			}
 		}
-		if len(out) >= most || room <= 0 || over { // what is left in the queue is for another pull
+		if len(out) >= limit || room <= 0 || over { // the rest of the queue is for another pull
 			return out, nil
 		}
 		timer.Reset(patience - waited)
@@ -133,8 +134,8 @@ func (h *Connection) collect(ctx context.Context, most int, wait time.Duration) 
 	}
 }
 
-// finishPull ends a pull. What was granted to it and not returned goes back, but not
-// what its worker held before: that waits for the worker's next pull.
+// finishPull ends a pull, and releases the packets that were granted to it but not returned. Leases
+// that the worker held before the pull stay for its next pull.
 func (h *Connection) finishPull() {
 	s := h.s
 	s.mu.Lock()

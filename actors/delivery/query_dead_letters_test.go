@@ -16,8 +16,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// bury makes three dead letters in each of the two partitions, a second apart, and returns the repositories by partition.
-func (d *deliveryHarness) bury() (repos [2]string) {
+// makeDeadLetters makes three dead letters in each of the two partitions, a second apart, and returns the repositories by partition.
+func (d *deliveryHarness) makeDeadLetters() (repos [2]string) {
 	for i := 0; repos[0] == "" || repos[1] == ""; i++ {
 		repo := fmt.Sprint("r", i)
 		repos[d.partition(repo).ID()] = repo
@@ -55,13 +55,13 @@ func (d *deliveryHarness) deadPages(q query.DeadLetterQuery) string {
 func TestDeadPagesAreBounded(t *testing.T) {
 	for room, want := range map[int]string{1: "0 1 2 3 4 5", 2500: "01 23 45", 3700: "012 345"} {
 		withDelivery(t, func(s *harnessSettings) { s.query.ReplyBytes = room }, func(t *testing.T, d *deliveryHarness) {
-			d.bury()
+			d.makeDeadLetters()
 			actorstest.Equal(t, fmt.Sprint("pages of bytes: ", room), d.deadPages(query.DeadLetterQuery{Packets: true}), want)
 		})
 	}
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		began := time.Now().UnixMilli()
-		repos := d.bury()
+		repos := d.makeDeadLetters()
 		for want, q := range map[string]query.DeadLetterQuery{
 			"012 345": {Limit: 3}, "0123 45": {Limit: 4}, "012": {Repo: repos[0]}, "345": {Repo: repos[1]},
 			"12 34": {Limit: 2, SinceMs: began + 1500, UntilMs: began + 5500},
@@ -80,7 +80,7 @@ func TestDeadPagesAreBounded(t *testing.T) {
 
 func TestDeadOrdersOfOneEntryKeepTheirOutcomes(t *testing.T) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
-		repo := d.bury()[0]
+		repo := d.makeDeadLetters()[0]
 		d.proposer.Hold(1, true)
 		var wg sync.WaitGroup
 		for _, c := range [][2]int{{9, 0}, {2, 1}, {0, 2}} {
@@ -98,7 +98,7 @@ func TestDeadOrdersOfOneEntryKeepTheirOutcomes(t *testing.T) {
 // No read answers from a state that is unreadable, or that no majority has confirmed.
 func TestReadsReportFaults(t *testing.T) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
-		repo, ctx := d.bury()[0], t.Context()
+		repo, ctx := d.makeDeadLetters()[0], t.Context()
 		d.send(repo, 1)
 		actorstest.Equal(t, "result", *actorstest.Must(d.queries.Result(ctx, query.ResultQuery{Group: "g", Repo: repo, ID: "1"})),
 			query.PacketResult{Seq: 2, State: query.ResultDead, Reason: "rejected", Attempts: 1, LastError: "why"})

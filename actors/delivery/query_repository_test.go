@@ -14,8 +14,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// because checks the status of a repository's last group.
-func (d *deliveryHarness) because(repo string, reason diagnosis.Reason, text string) query.GroupCursor {
+// statusReason checks the status of a repository's last group.
+func (d *deliveryHarness) statusReason(repo string, reason diagnosis.Reason, text string) query.GroupCursor {
 	d.t.Helper()
 	actorstest.Pass(50 * time.Millisecond)
 	info, err := d.queries.Repository(d.t.Context(), repo)
@@ -35,12 +35,12 @@ func TestStatusFollowsAFailingPacket(t *testing.T) {
 		d.configure(func(c *repository.Config) { c.FeatureLevel = repository.Level7 })
 		d.group("g", func(c *repository.GroupConfig) { c.MaxAttempts, c.OrderPolicy = 2, repository.OrderBlock })
 		d.send("r", 2)
-		d.because("r", "no_worker", "")
+		d.statusReason("r", "no_worker", "")
 		w := d.open(SessionConfig{Worker: "id", Name: "ci-4", Version: "7"})
 		got := w.take(2)
-		d.because("r", "leased", "packet 1 is leased by ci-4 version 7, nothing settled")
+		d.statusReason("r", "leased", "packet 1 is leased by ci-4 version 7, nothing settled")
 		w.allDone(got[:1])
-		d.because("r", "leased", "earlier packets settled")
+		d.statusReason("r", "leased", "earlier packets settled")
 		fail := func(x *Delivery, dead bool) {
 			for range 2 { // the first answer may be lost
 				v := w.settle(retry(x, "schema"))
@@ -50,13 +50,13 @@ func TestStatusFollowsAFailingPacket(t *testing.T) {
 			}
 		}
 		fail(&got[1], false)
-		d.because("r", "backoff", `packet 2 failed 1 of 2 attempts, last with "schema" at ci-4 version 7`)
+		d.statusReason("r", "backoff", `packet 2 failed 1 of 2 attempts, last with "schema" at ci-4 version 7`)
 		fail(&w.take(1)[0], true)
-		if c := d.because("r", "blocked", `dead letter 2 (attempts: "schema"`); c.DeadLetters != 1 || c.LastError != "schema" || c.Attempts != 2 {
+		if c := d.statusReason("r", "blocked", `dead letter 2 (attempts: "schema"`); c.DeadLetters != 1 || c.LastError != "schema" || c.Attempts != 2 {
 			t.Errorf("%+v", c)
 		}
 		d.end(query.DeadLetterCommand{Action: repository.DeadDiscard, DeadLetterQuery: query.DeadLetterQuery{Group: "g"}})
-		d.because("r", "idle", "")
+		d.statusReason("r", "idle", "")
 	})
 }
 
@@ -66,7 +66,7 @@ func TestStatusOfWaitingPackets(t *testing.T) {
 			d.group("g", func(c *repository.GroupConfig) { c.Dispatch = limit })
 			w := d.open(SessionConfig{})
 			w.allDone(w.take(1))
-			d.because("r", "rate_limited", text)
+			d.statusReason("r", "rate_limited", text)
 		}
 	}
 	for name, test := range map[string]func(*deliveryHarness){
@@ -75,30 +75,30 @@ func TestStatusOfWaitingPackets(t *testing.T) {
 		"delay": func(d *deliveryHarness) {
 			d.group("g", nil)
 			d.publish(actorstest.Packet(wire.PacketFields{RepoID: "later", DeliverAfter: 6 * time.Hour}))
-			d.because("later", "delayed", "a delay of 6h")
+			d.statusReason("later", "delayed", "a delay of 6h")
 		},
 		"busy": func(d *deliveryHarness) {
 			d.open(SessionConfig{Credit: 1}).take(1)
 			d.send("other", 1)
-			d.because("other", "workers_busy", "")
+			d.statusReason("other", "workers_busy", "")
 		},
 		"between pulls": func(d *deliveryHarness) {
 			got, _ := d.service.Pull(d.t.Context(), PullConfig{Group: "g", Max: 1, WaitMs: 1000})
 			_, _ = d.service.Settle(d.t.Context(), "g", dones(got))
-			d.because("r", "ready", "next pull")
+			d.statusReason("r", "ready", "next pull")
 			actorstest.Pass(30 * time.Second)
-			d.because("r", "no_worker", "")
+			d.statusReason("r", "no_worker", "")
 		},
 		"parked": func(d *deliveryHarness) {
 			d.group("g", policy(repository.OrderPark))
 			w := d.open(SessionConfig{})
 			w.settle(dead(&w.take(1)[0], "no")).want("OK")
-			d.because("r", "parked", "2 packets are parked")
+			d.statusReason("r", "parked", "2 packets are parked")
 		},
 		"variant": func(d *deliveryHarness) {
 			d.vary(repository.Variant{Name: "canary", Share: repository.Whole, Stopped: "it fails"})
 			d.open(SessionConfig{Variant: "canary"})
-			d.because("r", "variant_stopped", "it fails")
+			d.statusReason("r", "variant_stopped", "it fails")
 		},
 		"full by bytes, many groups": func(d *deliveryHarness) {
 			for i := range 33 {
@@ -108,7 +108,7 @@ func TestStatusOfWaitingPackets(t *testing.T) {
 			got := w.take(3)
 			w.allDone(got)
 			d.configure(func(c *repository.Config) { c.BacklogBytes = uint64(4*len(got[0].Packet) - 1) })
-			d.because("r", "backlog_full", `"slow0"`)
+			d.statusReason("r", "backlog_full", `"slow0"`)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestWaitingIsExact(t *testing.T) {
 		w.allDone(w.take(600))
 		w.allDone(w.take(600))
 		for _, want := range []uint64{1800, 1802} {
-			if c := d.because("r", "leased", ""); c.Waiting != want || c.WaitingCapped {
+			if c := d.statusReason("r", "leased", ""); c.Waiting != want || c.WaitingCapped {
 				t.Errorf("%+v, want %d", c, want)
 			}
 			d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", Priority: 2})) // a gap in the numbers of the others

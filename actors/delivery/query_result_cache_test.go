@@ -13,8 +13,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// looks is how often memory had a result, and how often the state was read for one.
-func (d *deliveryHarness) looks() (text string) {
+// resultLookups is how often memory had a result, and how often the state was read for one.
+func (d *deliveryHarness) resultLookups() (text string) {
 	families, err := d.registry.Gather()
 	if err != nil {
 		d.t.Fatal(err)
@@ -50,7 +50,7 @@ func TestHotResults(t *testing.T) {
 			want(t, "by id", d.ask(query.ResultQuery{ID: "long"}), "done 1 result 1")
 			want(t, "by number", d.ask(query.ResultQuery{Seq: 1}), "done 1 result 1")
 			want(t, "the brief one", d.ask(query.ResultQuery{Seq: 2}), "done 2 result 2")
-			if got, want := d.looks(), fmt.Sprintf("memory %d state 2 ", 3*i+1); got != want {
+			if got, want := d.resultLookups(), fmt.Sprintf("memory %d state 2 ", 3*i+1); got != want {
 				t.Errorf("from memory and from the state: %s, want %s", got, want)
 			}
 		}

@@ -7,26 +7,27 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// readyWindow is a group's window in one partition, guarded by the keeper's lock;
-// the counts can be read without it.
+// readyWindow is the part of a group's ready index that one partition holds in memory. The
+// partitionLeader's lock guards it, except for the atomic fields.
 type readyWindow struct {
 	*lease.Window
 	g            *consumerGroup
 	ready        [repository.Ranks]atomic.Int32
 	total        int
-	backfilling  bool             // a backfill command is under way
-	backfilled   bool             // one has ended
-	loaded       atomic.Bool      // see paged
-	variantLanes variantLaneQueue // for the workers of the variant
-	closed       bool             // shut
+	backfilling  bool        // a backfill command is in flight
+	backfilled   bool        // a backfill command has succeeded
+	loaded       atomic.Bool // see markLoaded
+	variantLanes variantLaneQueue
+	closed       bool
 }
 
-// wantsPage says whether a page should be read now. While lanes are being indexed,
-// their end will ask for one. The caller holds the keeper's lock.
+// wantsPage reports whether a page of the index should be read now. It is false during a backfill
+// command, whose end requests a page. The caller holds the leader's lock.
 func (w *readyWindow) wantsPage(nowMs int64) bool { return !w.backfilling && w.WantsPage(nowMs) }
 
-// addPage adds lanes of a page that goes on at next, and answers where it goes on, and
-// whether it leaves some out: where the window is full, the next priority is next.
+// addPage adds the lanes of a page, whose cursor is next. It returns the cursor to continue at, and
+// whether it skipped lanes. When the window is full for one priority, it continues with the next
+// priority.
 func (w *readyWindow) addPage(lanes []repository.LaneEvent, next []byte) (_ []byte, full bool) {
 	room := true
 	for i := range lanes {
@@ -43,23 +44,22 @@ func (w *readyWindow) addPage(lanes []repository.LaneEvent, next []byte) (_ []by
 	return repository.RunnableAt(rank), true
 }
 
-// markLoaded is called once the window has seen the whole index, or the first lanes of
-// one that is longer or still being filled: no lane that waits for nothing stays
-// unseen in a small index, and nobody waits for the end of a long one. It wakes all
-// who wait for that. The lanes themselves were published before.
+// markLoaded is called once the window has read the whole index, or the first lanes of a long or
+// incomplete one. So no ready lane of a small index is missed, and no pull waits for the end of a
+// long one. It wakes all sessions. The counts are already up to date.
 func (w *readyWindow) markLoaded() {
 	if w.loaded.Load() {
 		return
 	}
-	// An event may have published lanes and not woken anybody yet. A pull that then finds the window warm and its
-	// session idle would return nothing.
+	// addLanes may have counted lanes without having woken a session yet. A pull that then found
+	// the window loaded and its session idle would return nothing.
 	w.g.wake(int(w.g.readyLanes.Load()))
 	w.loaded.Store(true)
-	w.g.wake(1 << 30)
+	w.g.wake(wakeAll)
 }
 
-// updateCounts brings the counts up to date and says by how many lanes it grew. The
-// caller holds the keeper's lock, and wakes that many sessions once it does not.
+// updateCounts updates the atomic counts, and returns the number of new lanes. The caller holds the
+// leader's lock, and wakes that many sessions after releasing it.
 func (w *readyWindow) updateCounts() int {
 	total := 0
 	for r := range repository.Rank(repository.Ranks) {
@@ -75,8 +75,8 @@ func (w *readyWindow) updateCounts() int {
 	return max(grown, 0) + w.takeNewVariantLanes()
 }
 
-// Add is lease.Window.Add, unless the lane is the variant's: in the window it would be
-// taken out and read from the index again and again, for as long as it waits.
+// Add is lease.Window.Add, except that the variant's lanes go to variantLanes. In the window,
+// stable workers would keep dropping such a lane, and it would keep being read from the index.
 func (w *readyWindow) Add(repo string, rank repository.Rank, readyMs, nowMs int64) (grown bool) {
 	if readyMs <= nowMs && w.routeToVariant(repo, rank) {
 		return false
@@ -97,28 +97,30 @@ func (w *readyWindow) Put(l *lease.Lane) bool {
 	return w.Window.Put(l)
 }
 
-// takeNewVariantLanes is how many lanes were set aside since it was asked last: their workers are to be
-// woken. The caller holds the keeper's lock.
+// takeNewVariantLanes returns the number of lanes that were queued for the variant since the last
+// call. The caller holds the leader's lock.
 func (w *readyWindow) takeNewVariantLanes() (n int) {
 	n, w.variantLanes.unannounced = w.variantLanes.unannounced, 0
 	return n
 }
 
-// routeToVariant keeps a lane for the variant's workers and says whether it does. What they
-// are too slow for is the others'. The caller holds the keeper's lock.
+// routeToVariant queues a lane for the variant's workers if it belongs to them, and reports whether
+// it did. When their queue is full, stable workers get the lane. The caller holds the leader's
+// lock.
 func (w *readyWindow) routeToVariant(repo string, rank repository.Rank) bool {
 	v := w.g.variants
 	if w.closed || !v.routes(repo) {
 		return false
 	}
-	there, added := w.variantLanes.push(repo, rank, w.g.d.cfg.WindowLanes)
+	there, added := w.variantLanes.push(repo, rank, w.g.service.cfg.WindowLanes)
 	if added {
 		v.readyLanes.Add(1)
 	}
 	return there
 }
 
-// divertToVariant sets aside a lane that a stable worker has just taken: then it is not for that one.
+// divertToVariant moves a lane that a stable worker has picked to the variant's queue, if it
+// belongs there.
 func (w *readyWindow) divertToVariant(l *lease.Lane) bool {
 	if !w.routeToVariant(l.Repo, l.Rank) {
 		return false
@@ -127,7 +129,7 @@ func (w *readyWindow) divertToVariant(l *lease.Lane) bool {
 	return true
 }
 
-// clearVariantLanes empties what was set aside. The caller holds the keeper's lock.
+// clearVariantLanes empties the variant's queue. The caller holds the leader's lock.
 func (w *readyWindow) clearVariantLanes() {
 	w.g.variants.readyLanes.Add(-int64(len(w.variantLanes.names)))
 	w.variantLanes = variantLaneQueue{}

@@ -16,10 +16,10 @@ var refusedGroupTimeout = &refuse.Refusal{
 	Message: "the group could not be made in time: the cluster may lack a majority of its nodes; pull again",
 }
 
-// refusedDeleted is why a session ends whose group was deleted.
+// refusedDeleted ends the connections of a deleted group.
 var refusedDeleted = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "the group was deleted"}
 
-// refusedReplaced is why a session ends whose worker's name another one uses.
+// refusedReplaced ends a connection when another one uses the same worker name.
 var refusedReplaced = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, Field: "worker", RetryAfter: refuse.RetrySoon,
 	Message: "another session was opened under the same worker name",
@@ -49,7 +49,8 @@ var (
 	}
 )
 
-// refusedSettleTimeout answers a settlement that is in order and was not committed within SettleWait.
+// refusedSettleTimeout answers a settlement that waits for no earlier packet, but was not committed
+// within SettleWait.
 var refusedSettleTimeout = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, RetryAfter: time.Second,
 	Message: "the settlement was not committed in time, and may still be: settle again under the same token",

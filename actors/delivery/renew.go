@@ -8,19 +8,18 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// renewRequest is a lease that somebody wants prolonged.
+// renewRequest is the renewal of one lease.
 type renewRequest struct {
 	call      *renewCall
 	index     int
 	l         *openLease
-	arrivedMs int64 // wall clock; the promise counts from here
+	arrivedMs int64 // wall clock; the promised time counts from here
 }
 
 type renewCall struct{ done func([]RenewReply) }
 
-// Renew prolongs leases of a group, whichever session holds them, and returns an
-// outcome for each. It blocks until a majority confirmed that this node leads, or
-// until ctx ends.
+// Renew extends leases of a group, whichever session holds them, and returns a reply for each. It
+// blocks until a majority has confirmed this leader, or until ctx ends.
 func (d *Service) Renew(ctx context.Context, group string, list []LeaseRef) ([]RenewReply, error) {
 	g, err := d.activeGroup(group)
 	if err != nil {
@@ -45,14 +44,14 @@ func (d *Service) Renew(ctx context.Context, group string, list []LeaseRef) ([]R
 	return out, nil
 }
 
-// renew takes renewals of the group from whoever shows the right tokens.
+// renew queues renewals. The lease token alone authorises a renewal.
 func (g *consumerGroup) renew(list []LeaseRef, done func([]RenewReply)) {
 	call := &renewCall{done: done}
 	now := time.Now().UnixMilli()
 	var refused []RenewReply
 	for i := range list {
 		x := &list[i]
-		if refusal := g.d.leaderOf(x.Repo).queueRenewal(g.id, x, renewRequest{call: call, index: i, arrivedMs: now}); refusal != nil {
+		if refusal := g.service.leaderOf(x.Repo).queueRenewal(g.id, x, renewRequest{call: call, index: i, arrivedMs: now}); refusal != nil {
 			refused = append(refused, RenewReply{Index: i, Repo: x.Repo, Token: x.Token, Refusal: refusal})
 		}
 	}
@@ -93,11 +92,11 @@ func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r ren
 	return nil
 }
 
-// runRenewals confirms renewals: one round of heartbeats for all that came before it
-// began, and not more often than every RenewEvery. It returns when to look again,
-// at next at the latest.
+// runRenewals answers finished renewals, and starts a new round at most every RenewEvery. Renewals
+// are not written to the log. Instead, one read barrier confirms all that arrived before it
+// started. runRenewals returns the time of its next call, which is next at the latest.
 func (pl *partitionLeader) runRenewals(next time.Duration) time.Duration {
-	now := pl.d.mono()
+	now := pl.service.mono()
 	pl.mu.Lock()
 	answered, failed := pl.confirmedRenewals, pl.failedRenewals
 	pl.confirmedRenewals, pl.failedRenewals = nil, nil
@@ -108,20 +107,20 @@ func (pl *partitionLeader) runRenewals(next time.Duration) time.Duration {
 	number := pl.roundNumber
 	if begin {
 		pl.roundRenewals, pl.queuedRenewals = pl.queuedRenewals, nil
-		pl.nextRoundAt = now + pl.d.cfg.RenewEvery
+		pl.nextRoundAt = now + pl.service.cfg.RenewEvery
 	}
 	pl.mu.Unlock()
 	if begin {
-		pl.p.Barrier(func(err error) { pl.finishRound(number, err) })
+		pl.partition.Barrier(func(err error) { pl.finishRound(number, err) })
 	}
 	answerRenewals(answered, pl.applyRenewal)
 	answerRenewals(failed, func(*renewRequest) (int64, *refuse.Refusal) { return 0, refuse.NotLeader })
 	return next
 }
 
-// finishRound ends a round. It is called from the engine; late, perhaps, when the
-// round's term is over and its renewals were refused: what waits by then came after
-// the barrier began, and must have one of its own.
+// finishRound is the callback of a round's barrier. It may arrive after the term has ended and the
+// round was refused. It is then ignored, because newer renewals need a barrier that started after
+// them.
 func (pl *partitionLeader) finishRound(number uint64, err error) {
 	pl.mu.Lock()
 	if pl.roundNumber != number {
@@ -139,8 +138,8 @@ func (pl *partitionLeader) finishRound(number uint64, err error) {
 	pl.wake()
 }
 
-// applyRenewal counts a renewed lease from now on again, here; to the worker it is
-// promised from when its renewal arrived.
+// applyRenewal restarts the lease's deadline from now. The time that is promised to the worker
+// counts from the renewal's arrival, so it ends first.
 func (pl *partitionLeader) applyRenewal(r *renewRequest) (expiresMs int64, refusal *refuse.Refusal) {
 	l := r.l
 	pl.mu.Lock()
@@ -148,7 +147,7 @@ func (pl *partitionLeader) applyRenewal(r *renewRequest) (expiresMs int64, refus
 		pl.mu.Unlock()
 		return 0, refusedStale
 	}
-	pl.deadlines.Set(&l.deadline, l.restart(pl.d.mono()))
+	pl.deadlines.Set(&l.deadline, l.restart(pl.service.mono()))
 	pl.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -156,7 +155,7 @@ func (pl *partitionLeader) applyRenewal(r *renewRequest) (expiresMs int64, refus
 	return l.promisedMs, nil
 }
 
-// answerRenewals answers those of one call together as far as they stand together.
+// answerRenewals sends consecutive replies to the same call together.
 func answerRenewals(list []renewRequest, decide func(*renewRequest) (int64, *refuse.Refusal)) {
 	for i := 0; i < len(list); {
 		n := 1

@@ -16,19 +16,19 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// GroupSource knows the cluster's consumer groups.
+// GroupSource provides the cluster's consumer groups.
 type GroupSource interface {
-	// EnsureGroup returns the group, made if there is none, once all partitions
-	// have applied it. It blocks until then.
+	// EnsureGroup returns the group, and creates it if necessary. It blocks until all partitions
+	// have applied it.
 	EnsureGroup(ctx context.Context, name string) (repository.GroupConfig, error)
-	// Group returns a group that is there.
+	// Group returns an active group.
 	Group(name string) (repository.GroupConfig, bool)
-	// Missing returns nil if the cluster has a group of that name, be it active or not. Else it returns the
-	// refusal: NOT_FOUND, or UNAVAILABLE as long as this node does not know all groups.
+	// Missing returns nil if the group exists, active or not. Otherwise it returns NOT_FOUND, or
+	// UNAVAILABLE while this node does not know all groups yet.
 	Missing(name string) *refuse.Refusal
 }
 
-// Partition is what delivery needs of a partition on this node.
+// Partition is what delivery needs from a partition; *actors.Partition implements it.
 type Partition interface {
 	ID() repository.PartitionID
 	View(f func(m *repository.Machine) error) error
@@ -39,12 +39,11 @@ type Partition interface {
 	Payload(ref repository.Ref, dst []byte) ([]byte, error)
 }
 
-// Service hands packets to workers on the partitions that this node
-// leads: it picks runnable lanes, has them granted, keeps the leases and their
-// settlements in order, and looks after what expires.
+// Service delivers the packets of the partitions that this node leads. It picks ready lanes,
+// proposes their grants, tracks the leases, and proposes their settlements in order. It is safe for
+// concurrent use.
 //
-// It is a PartitionListener of each of its partitions. What it knows is soft: a
-// new leader finds everything in the replicated state again.
+// Its state is only a cache: a new leader rebuilds it from the applied state.
 type Service struct {
 	cfg         Config
 	leaders     []*partitionLeader
@@ -59,18 +58,17 @@ type Service struct {
 	groupsByID map[repository.GroupID]*consumerGroup
 	closed     bool
 
-	ledPartitions    atomic.Int64 // partitions that this node leads
-	nextVariantCheck atomic.Int64 // when to look again which workers are there
+	ledPartitions    atomic.Int64
+	nextVariantCheck atomic.Int64 // on the monotonic clock
 
 	batchPool, grantPool, settlePool, handoutPool sync.Pool
 
 	stopping   chan struct{}
-	goroutines sync.WaitGroup // every goroutine of the service
+	goroutines sync.WaitGroup
 }
 
-// New makes the service for the given partitions, in the order of their
-// ids; hash says which one a repository belongs to. The service must be made the
-// partitions' listener before they lead.
+// New returns a Service for partitions, which are ordered by id. hash maps a repository to its
+// partition. The Service must become the partitions' listener before they are led.
 func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) repository.PartitionID, groups GroupSource, logger *slog.Logger, reg prometheus.Registerer) (*Service, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("validate delivery settings: %w", err)
@@ -116,9 +114,8 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 	return d, nil
 }
 
-// Stop ends every session and waits for the service's goroutines. What workers
-// hold stays leased: they may come back under their names, here or elsewhere.
-// Stop may be called more than once.
+// Stop ends all connections and waits for the service's goroutines. Leases stay open, so that
+// workers can reconnect to this node or another. Stop may be called more than once.
 func (d *Service) Stop(ctx context.Context) error {
 	d.mu.Lock()
 	if !d.closed {
@@ -146,8 +143,7 @@ func (d *Service) Stop(ctx context.Context) error {
 // Stopping is closed when Stop is called.
 func (d *Service) Stopping() <-chan struct{} { return d.stopping }
 
-// spawn runs f in a goroutine that Stop waits for. It answers false, and does not
-// run f, once the service is stopped.
+// spawn runs f in a goroutine that Stop waits for. After Stop it returns false without running f.
 func (d *Service) spawn(f func()) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -162,16 +158,15 @@ func (d *Service) spawn(f func()) bool {
 	return true
 }
 
-// mono is the monotonic clock of leases, which never use another one.
+// mono reads the monotonic clock, the only clock by which leases expire.
 func (d *Service) mono() time.Duration { return d.cfg.Mono() }
 
 func (d *Service) leaderOf(repo string) *partitionLeader {
 	return d.leaders[int(d.hash(nocopy.Bytes(repo)))%len(d.leaders)]
 }
 
-// ledFraction is which part of a limit over the whole cluster this node hands out: that of the
-// partitions that it leads. One that leads nothing has no lanes either: it must not sleep
-// for ever over it.
+// ledFraction is this node's share of a cluster-wide limit: the fraction of the partitions that it
+// leads. It is never 0, so that a throttled session always gets a finite wait.
 func (d *Service) ledFraction() float64 {
 	return float64(max(d.ledPartitions.Load(), 1)) / float64(len(d.leaders))
 }
@@ -179,7 +174,7 @@ func (d *Service) ledFraction() float64 {
 func (d *Service) newBatch() *commandBatch {
 	cb, _ := d.batchPool.Get().(*commandBatch)
 	if cb == nil {
-		cb = &commandBatch{d: d}
+		cb = &commandBatch{service: d}
 	}
 	return cb
 }

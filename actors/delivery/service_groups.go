@@ -11,16 +11,16 @@ import (
 	"github.com/waystation/waystation/messages/reponame"
 )
 
-// CheckGroup says what is wrong with a group's name, as a *Refusal; nil if nothing is.
+// CheckGroup returns a *refuse.Refusal if name is not a valid group name.
 func CheckGroup(name string) error { return checkGroup(name) }
 
-// CheckNewGroup says what is wrong with the name of a group that is to be made. A line break or a blank at an end, which
-// scripts leave there, would make another group that gets all packets again.
+// CheckNewGroup is CheckGroup with the stricter rules for a new group. A line break or a trailing
+// blank, as scripts leave them, would create a second group that gets all packets again.
 func CheckNewGroup(name string) error {
 	if err := checkGroup(name); err != nil {
 		return err
 	}
-	if _, err := reponame.Canonical(name); err == nil { // groups follow the rule for blanks and control characters
+	if _, err := reponame.Canonical(name); err == nil { // the same rule for blanks and control characters as for repositories
 		return nil
 	}
 	remedy := "name the group by visible characters"
@@ -37,7 +37,7 @@ func checkGroup(name string) error {
 	return nil
 }
 
-// ensureGroup returns the group, made if need be.
+// ensureGroup returns the group, and creates it if necessary.
 func (d *Service) ensureGroup(ctx context.Context, name string) (*consumerGroup, error) {
 	if err := checkGroup(name); err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (d *Service) ensureGroup(ctx context.Context, name string) (*consumerGroup,
 	return g, nil
 }
 
-// activeGroup returns a group that is there.
+// activeGroup returns an existing, active group, or a refusal.
 func (d *Service) activeGroup(name string) (*consumerGroup, error) {
 	if err := checkGroup(name); err != nil {
 		return nil, err
@@ -81,7 +81,8 @@ func (d *Service) GroupID(name string) (repository.GroupID, error) {
 	return g.id, nil
 }
 
-// groupFor returns the group's sessions; nil once the service is stopped.
+// groupFor returns this node's state for the group, and updates its settings if cfg is newer. It
+// returns nil after Stop.
 func (d *Service) groupFor(cfg repository.GroupConfig) *consumerGroup {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -99,14 +100,14 @@ func (d *Service) groupFor(cfg repository.GroupConfig) *consumerGroup {
 	return g
 }
 
-// allGroups lists the groups that the service knows.
+// allGroups lists the groups that have state on this node.
 func (d *Service) allGroups() []*consumerGroup {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.allGroupsLocked()
 }
 
-// allGroupsLocked is all for a caller that holds d.mu.
+// allGroupsLocked is allGroups for a caller that holds d.mu.
 func (d *Service) allGroupsLocked() []*consumerGroup {
 	out := make([]*consumerGroup, 0, len(d.groupsByID))
 	for _, g := range d.groupsByID {
@@ -115,7 +116,7 @@ func (d *Service) allGroupsLocked() []*consumerGroup {
 	return out
 }
 
-// Update has a group that is served here go by new settings at once.
+// Update applies a group's new settings at once, if the group has state on this node.
 func (d *Service) Update(cfg repository.GroupConfig) {
 	d.mu.Lock()
 	g := d.groupsByID[cfg.ID]
@@ -128,7 +129,7 @@ func (d *Service) Update(cfg repository.GroupConfig) {
 	}
 }
 
-// updateSettings has the groups that are served here go by their newest settings.
+// updateSettings applies the settings in list that are newer than the known ones.
 func (d *Service) updateSettings(list []repository.GroupConfig) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -139,8 +140,8 @@ func (d *Service) updateSettings(list []repository.GroupConfig) {
 	}
 }
 
-// refreshVariants finds workers that are gone for too long, for all groups, at most
-// once a second.
+// refreshVariants updates the routes of all variants, whose workers may have been absent for too
+// long. It does so at most once a second.
 func (d *Service) refreshVariants() {
 	now, at := int64(d.mono()), d.nextVariantCheck.Load()
 	if now < at || !d.nextVariantCheck.CompareAndSwap(at, now+int64(time.Second)) {
@@ -153,7 +154,8 @@ func (d *Service) refreshVariants() {
 	}
 }
 
-// Unused is for how long no worker has been here for a group; ok is false if none was since the start.
+// Unused returns how long the group has had no session on this node. ok is false if it has had none
+// since the start.
 func (d *Service) Unused(id repository.GroupID) (idle time.Duration, ok bool) {
 	d.mu.Lock()
 	g := d.groupsByID[id]
@@ -162,7 +164,7 @@ func (d *Service) Unused(id repository.GroupID) (idle time.Duration, ok bool) {
 		return 0, false
 	}
 	g.mu.Lock()
-	sessions := len(g.sessions) // a worker is there, or holds packets
+	sessions := len(g.sessions) // connected, or holding leases
 	g.mu.Unlock()
 	if sessions > 0 {
 		return 0, true
@@ -171,8 +173,7 @@ func (d *Service) Unused(id repository.GroupID) (idle time.Duration, ok bool) {
 	return d.mono() - time.Duration(at)*time.Millisecond, at > 0
 }
 
-// Forget ends the sessions of a group that was deleted. What they hold is refused as
-// stale.
+// Forget ends the sessions of a deleted group. Settlements of their leases are refused as stale.
 func (d *Service) Forget(id repository.GroupID) {
 	d.mu.Lock()
 	g := d.groupsByID[id]

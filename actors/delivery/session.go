@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"crypto/rand"
 	"sync"
 	"sync/atomic"
 
@@ -10,20 +9,56 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// session is what the node knows of one worker of a group: it lives as long as a
-// handle is attached, a grant is being decided, or a lease is open under its name.
+// session is a leader node's state for one worker of a group. It lives as long as the worker is
+// connected, a command of it is in flight, or it holds a lease. refs counts these.
+//
+// The life of a session:
+//
+//  1. Connect. Service.Open or Service.Pull attaches a Connection to the session
+//     with the worker's name, and replaces any older connection. Leases belong to
+//     the session, not the connection, so a worker that reconnects finds them.
+//  2. Pick. Credit is the number of packets that the worker accepts. requestGrants
+//     reserves credit, takes tokens from the rate limits, and picks lanes from the
+//     group's ready windows. Without ready lanes, the session joins the group's
+//     waiting list, and the group's strategy decides whom a new lane wakes
+//     (dispatch.go). Sessions pick for themselves, so there is no central
+//     dispatcher that all packets would queue for.
+//  3. Grant. Each picked lane becomes a grant command. Only Apply creates a lease,
+//     so a stale window can waste a command but cannot lease a lane twice.
+//  4. Hand out. The partition loop posts the result to the session's inbox. The
+//     pump registers the lease, queues it and signals the connection. Take reads
+//     the payloads on the caller's goroutine, so a slow disk or worker delays
+//     neither the partition loop nor other sessions.
+//  5. Settle. Settlements arrive in any order, but a lane's cursor moves only over
+//     a prefix. The lease's batch holds them until they form one, and has one
+//     settle command in flight at a time. Credit is freed when a settlement
+//     arrives, so the next grant shares an entry with it. The worker gets its
+//     reply only after Apply.
+//  6. End. A lease ends with its last settlement, a failure, a release or its
+//     expiry. A disconnect ends no lease whose packets the worker has seen,
+//     because the worker may still be processing them.
+//
+// The partition loop must not block, so it only appends results to the inbox. The pump goroutine
+// processes them and then looks for more lanes. It runs only while there is work, so an idle
+// session costs no goroutine. Commands and replies are collected in a commandBatch, and are
+// submitted after all locks are released.
+//
+// A worker that is served by several leaders has a session on each, and one credit for all of them.
+// Its entry node then lends that credit to the sessions on demand (session_credit.go).
+//
+// Lock order: partitionLeader.mu, consumerGroup.mu, session.mu, openLease.mu.
 type session struct {
 	g             *consumerGroup
 	name          string
-	named         bool // by the worker, who may come back
+	named         bool // the worker chose the name, and may reconnect under it
 	refs          atomic.Int32
-	variant       atomic.Pointer[string]            // that it works for; nil: it is a stable one
-	label         atomic.Pointer[repository.Worker] // name and version as in SessionConfig; nil: it has neither
+	variant       atomic.Pointer[string]            // nil: a stable worker
+	label         atomic.Pointer[repository.Worker] // name and version from SessionConfig; nil: neither is set
 	worker        *workerRecord
-	nextPartition atomic.Uint32 // of the partitions, in which lanes are looked for
+	nextPartition atomic.Uint32 // rotates the partition in which picking starts
 
 	waiting   bool // guarded by g.mu
-	throttled bool // guarded by g.pace.mu
+	throttled bool // guarded by g.limiter.mu
 
 	mu             sync.Mutex
 	conn           *Connection
@@ -32,32 +67,32 @@ type session struct {
 	maxBatch       uint32
 	weight         uint32
 	draining       bool
-	grantsInFlight int // grants that are not decided yet
-	reserved       int // credit that they hold
+	grantsInFlight int
+	reserved       int // credit that is reserved for grants
 	onDemand       onDemandCredit
 	leases         *openLease
-	queue          []*openLease // with packets to be handed out
-	heldBack       int          // leases that wait for their recall
+	queue          []*openLease // leases with packets to hand out
+	heldBack       int          // leases in a leaseHold
 	inbox          []appliedOp
 	spareInbox     []appliedOp
 	wakeRequested  bool
-	running        bool // a pump runs
+	running        bool // the pump is running
 }
 
-// appliedOp is something that the apply loop decided, for the session's pump.
-type appliedOp interface{ finish(ws *commandBatch) }
+// appliedOp is a finished command or read barrier in a session's inbox.
+type appliedOp interface{ finish(cb *commandBatch) }
 
-// attach makes h the session's handle and recalls its open grants, which are handed out
-// again once a majority has confirmed that this node leads. It does not wait for that.
+// attach makes h the session's connection. The open leases are held back, and are delivered again
+// once a majority has confirmed this leader. attach does not wait for that.
 func (s *session) attach(h *Connection, cfg *SessionConfig) (redelivered int) {
 	if h.direct {
-		s.g.d.workers.connect(s.worker, cfg.Self, cfg.Variant)
+		s.g.service.workers.connect(s.worker, cfg.Self, cfg.Variant)
 	}
 	s.setVariant(h, cfg.Variant)
 	if cfg.Name != "" || cfg.Version != "" {
 		s.label.Store(&repository.Worker{Name: cfg.Name, Version: cfg.Version})
 	}
-	now := s.g.d.mono()
+	now := s.g.service.mono()
 	s.mu.Lock()
 	old := s.conn
 	if old != nil && s.onDemand.enabled {
@@ -69,9 +104,9 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) (redelivered int) {
 	s.conn, s.draining = h, false
 	s.leaseMs, s.maxBatch, s.weight = cfg.LeaseMs, cfg.MaxBatch, cfg.Weight
 	s.credit, s.onDemand = lease.Credit{}, onDemandCredit{enabled: cfg.Ask}
-	s.credit.SetLimit(min(int(cfg.Credit), s.g.d.cfg.MaxCredit))
+	s.credit.SetLimit(min(int(cfg.Credit), s.g.service.cfg.MaxCredit))
 	s.queue = s.queue[:0]
-	var again leaseHolds // none for most: the worker holds nothing
+	var holds leaseHolds // usually stays nil
 	for l := s.leases; l != nil; l = l.next {
 		l.clearHold()
 		l.mu.Lock()
@@ -79,7 +114,7 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) (redelivered int) {
 		l.redelivered = true
 		l.mu.Unlock()
 		if held > 0 {
-			again.add(l, h)
+			holds.add(l, h)
 		}
 		s.credit.Hold(held)
 		if !l.isExpired(now) {
@@ -94,11 +129,11 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) (redelivered int) {
 		old.end(refusedReplaced)
 		s.unref()
 	}
-	again.confirm()
+	holds.confirm()
 	return redelivered
 }
 
-// displayName is what the session's worker is listed as.
+// displayName is the worker's name in listings.
 func (s *session) displayName() string {
 	if label := s.label.Load(); label != nil && label.Name != "" {
 		return label.Name
@@ -112,7 +147,7 @@ func (s *session) isConnected() bool {
 	return s.conn != nil
 }
 
-// wake has the pump look for lanes.
+// wake makes the pump look for lanes.
 func (s *session) wake() {
 	s.mu.Lock()
 	s.wakeRequested = true
@@ -120,7 +155,7 @@ func (s *session) wake() {
 	s.mu.Unlock()
 }
 
-// post hands a decision to the pump. It is called from apply loops.
+// post adds x to the inbox. It does not block, so the partition loop may call it.
 func (s *session) post(x appliedOp) {
 	s.mu.Lock()
 	s.inbox = append(s.inbox, x)
@@ -128,15 +163,14 @@ func (s *session) post(x appliedOp) {
 	s.mu.Unlock()
 }
 
-// startPumpLocked starts the pump if it does not run: an idle session has no goroutine. The
-// caller holds s.mu.
+// startPumpLocked starts the pump unless it is running. The caller holds s.mu.
 func (s *session) startPumpLocked() {
 	if !s.running {
-		s.running = s.g.d.spawn(s.pump)
+		s.running = s.g.service.spawn(s.pump)
 	}
 }
 
-// pump carries out what was decided, and looks for lanes after it.
+// pump processes the inbox and then requests grants, until there is nothing left to do.
 func (s *session) pump() {
 	for {
 		s.mu.Lock()
@@ -152,7 +186,7 @@ func (s *session) pump() {
 		list := s.inbox
 		s.inbox, s.spareInbox, s.wakeRequested = s.spareInbox[:0], nil, false
 		s.mu.Unlock()
-		cb := s.g.d.newBatch()
+		cb := s.g.service.newBatch()
 		for i, x := range list {
 			x.finish(cb)
 			list[i] = nil
@@ -166,8 +200,7 @@ func (s *session) pump() {
 	}
 }
 
-// linkLease puts l in the list of the session's leases, and counts it as a reference.
-// The caller holds s.mu.
+// linkLease adds l to the session's leases, with a reference. The caller holds s.mu.
 func (s *session) linkLease(l *openLease) {
 	s.refs.Add(1)
 	l.linked = true
@@ -178,8 +211,8 @@ func (s *session) linkLease(l *openLease) {
 	s.leases = l
 }
 
-// unlinkLease takes l out again; it answers false if it was not in. The caller holds
-// s.mu, and drops the reference once it does not.
+// unlinkLease removes l, and reports whether it was linked. The caller holds s.mu, and drops the
+// reference after releasing it.
 func (s *session) unlinkLease(l *openLease) bool {
 	if !l.linked {
 		return false
@@ -210,7 +243,7 @@ func (s *session) leasedPackets() (n int) {
 	return n
 }
 
-// markAlive notes that the worker said something.
+// markAlive records a message from the worker, which also frees the credit of its expired leases.
 func (s *session) markAlive() {
 	s.markHeard()
 	s.mu.Lock()
@@ -223,10 +256,10 @@ func (s *session) markAlive() {
 	}
 }
 
-// markHeard notes that the session's worker said something.
-func (s *session) markHeard() { s.worker.heardAt.Store(int64(s.g.d.mono())) }
+// markHeard records the time of the worker's latest message.
+func (s *session) markHeard() { s.worker.heardAt.Store(int64(s.g.service.mono())) }
 
-// countSettled notes what became of packets that the session's worker had.
+// countSettled adds settled packets to the worker's totals.
 func (s *session) countSettled(settled int, kind repository.SettleKind) {
 	if kind == repository.SettleRetry || kind == repository.SettleDead {
 		s.worker.failed.Add(1)
@@ -235,10 +268,10 @@ func (s *session) countSettled(settled int, kind repository.SettleKind) {
 	s.worker.done.Add(uint64(max(settled, 0)))
 }
 
-// releasePending gives back what was not handed out; with fresh only what was granted
-// since the handle was attached.
+// releasePending releases the packets that were not handed out. With fresh, it keeps the leases
+// that the worker held before it connected.
 func (s *session) releasePending(fresh bool) {
-	cb := s.g.d.newBatch()
+	cb := s.g.service.newBatch()
 	defer cb.submit()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -259,8 +292,8 @@ func (s *session) releasePending(fresh bool) {
 	s.queue = s.queue[:0]
 }
 
-// detach ends the handle, if it is h or h is nil, and its reference. What it held
-// stays leased.
+// detach ends the connection h, or any connection if h is nil, and drops its reference. The leases
+// stay open.
 func (s *session) detach(h *Connection, why *refuse.Refusal) {
 	s.mu.Lock()
 	old := s.conn
@@ -276,16 +309,16 @@ func (s *session) detach(h *Connection, why *refuse.Refusal) {
 	s.g.resetStickySessions()
 	s.g.removeWaiting(s)
 	if !s.named && !s.inVariant() {
-		s.g.anonymousLeftAt.Store(max(int64(s.g.d.mono()), 1))
+		s.g.anonymousLeftAt.Store(max(int64(s.g.service.mono()), 1))
 	}
-	if s.isConnected() { // again, meanwhile: then it was the new one that waited
+	if s.isConnected() { // the worker has reconnected, and removeWaiting may have removed its new wait
 		s.wake()
 	}
 	old.end(why)
 	s.unref()
 }
 
-// unref gives one reference up.
+// unref drops a reference. The last one deletes the session.
 func (s *session) unref() {
 	if s.refs.Add(-1) > 0 {
 		return
@@ -294,6 +327,6 @@ func (s *session) unref() {
 	defer s.g.mu.Unlock()
 	if s.refs.Load() == 0 && s.g.sessions[s.name] == s {
 		delete(s.g.sessions, s.name)
-		s.g.d.workers.release(s.worker)
+		s.g.service.workers.release(s.worker)
 	}
 }

@@ -1,34 +1,34 @@
 package delivery
 
-// onDemandCredit is the credit of a session without any of its own: it gets it packet by
-// packet from whoever asks, and gives back at once what it has no packet for.
+// onDemandCredit is the credit of a session that was opened with Ask. Each Ask lends it credit, and
+// it returns at once the credit that finds no packet, so that another leader can use it.
 type onDemandCredit struct {
 	enabled        bool
-	open           int  // asked for, and neither reserved nor given back
-	returned       int  // given back, and not told yet
-	ready          bool // lanes are ready, and not told yet
-	readySignalled bool // since the last ask
+	open           int  // lent, and neither reserved nor returned
+	returned       int  // returned, and not reported by Notes yet
+	ready          bool // lanes are ready, and Notes has not reported that yet
+	readySignalled bool // since the last Ask
 }
 
-// returnOpen returns what is open, and says whether that is anything to tell.
+// returnOpen returns the open credit, and reports whether Notes has anything returned to report.
 func (a *onDemandCredit) returnOpen() bool {
 	a.returned += a.open
 	a.open = 0
 	return a.returned > 0
 }
 
-// reserve takes up to most of the session's credit. The caller holds s.mu.
-func (s *session) reserve(most int) (n int) {
+// reserve reserves up to limit of the session's credit. The caller holds s.mu.
+func (s *session) reserve(limit int) (n int) {
 	if !s.onDemand.enabled {
-		return s.credit.Reserve(min(s.credit.Free(), most))
+		return s.credit.Reserve(min(s.credit.Free(), limit))
 	}
-	n = min(s.onDemand.open, most)
+	n = min(s.onDemand.open, limit)
 	s.onDemand.open -= n
 	s.credit.Hold(n)
 	return n
 }
 
-// unreserve gives credit back that was reserved for grants which are not asked for.
+// unreserve frees reserved credit for which no grant was requested.
 func (s *session) unreserve(requester *Connection, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -37,8 +37,8 @@ func (s *session) unreserve(requester *Connection, n int) {
 	s.refundAsk(requester, n)
 }
 
-// refundAsk gives credit back to the ask that it came of, if by is the handle that
-// asked and still there. The caller holds s.mu, and has the pump look after it.
+// refundAsk adds n to the open credit, if requester lent it and is still the connection. The caller
+// holds s.mu, and makes sure that the pump runs afterwards.
 func (s *session) refundAsk(requester *Connection, n int) {
 	if n <= 0 || !s.onDemand.enabled || requester == nil || requester != s.conn {
 		return
@@ -49,11 +49,11 @@ func (s *session) refundAsk(requester *Connection, n int) {
 	}
 }
 
-// releaseCredit releases the credit of packets of a lease that the worker will not settle any more, and has the pump look
-// what else there is for it. Of these, unseen were not handed out: whoever asked for them has the ask back. The caller holds s.mu.
+// releaseCredit frees the credit of packets that the worker will no longer settle, and wakes the
+// pump. unseen of them were never handed out, so their Ask is refunded. The caller holds s.mu.
 func (s *session) releaseCredit(l *openLease, freed, unseen int) {
 	requester := l.requester
-	l.requester = nil // what is handed out of it later was not asked for
+	l.requester = nil // later hand-outs of this lease belong to no Ask
 	s.credit.Release(freed)
 	s.refundAsk(requester, unseen)
 	if freed > 0 {
@@ -62,7 +62,7 @@ func (s *session) releaseCredit(l *openLease, freed, unseen int) {
 	}
 }
 
-// refundUnreadable is unspent for n packets that were about to be handed out and could not be.
+// refundUnreadable refunds the Ask for n packets that could not be read.
 func (s *session) refundUnreadable(h *Connection, n int) {
 	s.mu.Lock()
 	s.refundAsk(h, n)
@@ -70,8 +70,8 @@ func (s *session) refundUnreadable(h *Connection, n int) {
 	s.wake()
 }
 
-// returnOpenAsk returns what is asked for and not there. While a partition has not
-// said yet which lanes it has, that is kept: its first word wakes the session.
+// returnOpenAsk returns the open credit, for which there are no packets. It keeps the credit while
+// a window has not loaded; markLoaded wakes the session again.
 func (s *session) returnOpenAsk() {
 	s.mu.Lock()
 	if !s.onDemand.enabled || s.onDemand.open == 0 {
@@ -79,36 +79,37 @@ func (s *session) returnOpenAsk() {
 		return
 	}
 	s.mu.Unlock()
-	if !s.g.windowsLoaded() { // asked after the session waits
+	if !s.g.windowsLoaded() { // checked after the session has joined the waiting list
 		return
 	}
 	s.mu.Lock()
-	h, told := s.conn, s.onDemand.returnOpen()
+	h, signal := s.conn, s.onDemand.returnOpen()
 	s.mu.Unlock()
-	if told && h != nil {
+	if signal && h != nil {
 		h.signal()
 	}
 }
 
-// signalReturned signals when something is given back that nobody was told of.
+// signalReturned signals the connection if there is returned credit to report.
 func (s *session) signalReturned() {
 	s.mu.Lock()
-	h, told := s.conn, s.onDemand.returned > 0
+	h, signal := s.conn, s.onDemand.returned > 0
 	s.mu.Unlock()
-	if told && h != nil {
+	if signal && h != nil {
 		h.signal()
 	}
 }
 
-// wantsReadySignal says whether the session is to be told of lanes that turn ready.
+// wantsReadySignal reports whether this is an on-demand session that should be signalled when lanes
+// become ready.
 func (s *session) wantsReadySignal() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.onDemand.enabled && !s.onDemand.readySignalled && s.conn != nil && !s.draining
 }
 
-// signalReady says that lanes are ready, if the session is one to be asked and has
-// not been told since; false: it is another's turn.
+// signalReady tells an on-demand session that lanes are ready, once between two calls of Ask. If it
+// returns false, another session should be woken.
 func (s *session) signalReady() bool {
 	s.mu.Lock()
 	h := s.conn

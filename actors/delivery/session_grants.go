@@ -8,24 +8,23 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// maxLanesPerRound bounds the lanes that a session takes from the windows at
-// once, so that one with much credit does not take every lane before the others
-// have looked.
+// maxLanesPerRound bounds the lanes that a session picks at once, so that a session with much
+// credit leaves lanes for the others.
 const maxLanesPerRound = 64
 
-// How long a lane rests, in milliseconds: one that the core called not ready
-// though this node's clock says it is, because the log's time runs a little
-// behind; and one whose grant was not decided at all.
+// The delays before a lane is picked again. clockSlackMs applies when Apply found the lane not
+// ready, because log time lags this node's clock. refusedGrantDelayMs applies when the grant was
+// not applied.
 const (
 	clockSlackMs        = 5
 	refusedGrantDelayMs = 20
 )
 
-// requestGrants asks for grants until the session's credit or the lanes are used up. The
-// grants are in ws then.
+// requestGrants adds grants to cb until the session's credit or the ready lanes are used up.
 func (s *session) requestGrants(cb *commandBatch) {
-	// The handle may close between reserving credit and asking for the grant. Without a reference the session would be
-	// forgotten then, and a worker that reconnects would not find the lease.
+	// The connection may close between reserving credit and requesting the grant. Without a
+	// reference the session would be deleted then, and a worker that reconnects would not find the
+	// lease.
 	s.refs.Add(1)
 	defer s.unref()
 	turn := int(s.nextPartition.Add(1))
@@ -34,7 +33,7 @@ func (s *session) requestGrants(cb *commandBatch) {
 		s.mu.Lock()
 		budget, batch, leaseMs, requester := 0, s.batchSize(), s.leaseMs, s.conn
 		if s.conn != nil && !s.draining {
-			budget = s.reserve(s.g.d.cfg.MaxCredit)
+			budget = s.reserve(s.g.service.cfg.MaxCredit)
 		}
 		s.reserved += budget
 		s.mu.Unlock()
@@ -46,7 +45,7 @@ func (s *session) requestGrants(cb *commandBatch) {
 		if allowed < budget {
 			s.unreserve(requester, budget-allowed)
 		}
-		if allowed == 0 { // woken when a limit lets it go on
+		if allowed == 0 { // the limiter wakes the session later
 			s.returnOpenAsk()
 			return
 		}
@@ -54,7 +53,7 @@ func (s *session) requestGrants(cb *commandBatch) {
 		s.pickLanes(cb, turn, max(1, min(allowed/cb.packetsPerLane(), maxLanesPerRound)))
 		for i := 0; i < len(cb.picked); {
 			n := 1
-			for i+n < len(cb.picked) && cb.picked[i+n].k == cb.picked[i].k {
+			for i+n < len(cb.picked) && cb.picked[i+n].leader == cb.picked[i].leader {
 				n++
 			}
 			left = s.grantPicked(cb, cb.picked[i:i+n], requester, left, batch, leaseMs)
@@ -66,38 +65,38 @@ func (s *session) requestGrants(cb *commandBatch) {
 			continue
 		}
 		s.addWaiting()
-		if s.readyLanes() <= 0 { // looked at after it waits, or an event between could pass by
+		if s.readyLanes() <= 0 { // checked after joining the waiting list, so that no event is missed
 			s.returnOpenAsk()
 			return
 		}
 	}
 }
 
-// passOnWakeup lets another session have what this one has no credit for, unless this one
-// is to be asked for it first.
+// passOnWakeup is called by a session without credit. An on-demand session is signalled that lanes
+// are ready. Otherwise another session is woken for them.
 func (s *session) passOnWakeup() {
 	if s.wantsReadySignal() {
 		if !s.worker.limiter.hasTokens(s) {
 			s.wakeAnother()
-			return // told once there is something to ask for
+			return // the limiter wakes the session later
 		}
 		if !s.g.limiter.hasTokens(s) {
 			return // likewise
 		}
-		s.addWaiting() // first: else what turns ready now would wake nobody
+		s.addWaiting() // first, so that a lane that becomes ready now wakes this session
 	}
 	if s.readyLanes() > 0 && !s.signalReady() {
 		s.g.wake(1)
 	}
 }
 
-// grantPicked prepares the grants of picks, which are of one partition, and returns what
-// is left of the credit. It looks at the lanes first, so that a grant reserves no
-// more than there is, and a lane that is leased costs no command.
+// grantPicked adds the grants for picks, which are of one partition, and returns the remaining
+// credit. It reads the lanes first, so that a grant reserves no more credit than it needs and a
+// leased lane costs no command.
 func (s *session) grantPicked(cb *commandBatch, picks []pickedLane, requester *Connection, credit int, batch, leaseMs uint32) (left int) {
-	pl, now := picks[0].k, s.g.d.cfg.NowMs()
+	pl, now := picks[0].leader, s.g.service.cfg.NowMs()
 	cb.previews = cb.previews[:0]
-	err := pl.p.View(func(m *repository.Machine) error {
+	err := pl.partition.View(func(m *repository.Machine) error {
 		for i := range picks {
 			cb.previews = append(cb.previews, previewLane(m, s.g.id, picks[i].lane, now))
 		}
@@ -105,13 +104,13 @@ func (s *session) grantPicked(cb *commandBatch, picks []pickedLane, requester *C
 	})
 	next := 0
 	for ; next < len(picks) && credit > 0; next++ {
-		p, fate, readyMs := &picks[next], dropLane, int64(0)
+		p, action, readyMs := &picks[next], dropLane, int64(0)
 		switch {
 		case err != nil || cb.previews[next].err != nil:
-			fate, readyMs = delayLane, now+refusedGrantDelayMs
+			action, readyMs = delayLane, now+refusedGrantDelayMs
 		case cb.previews[next].readyMs > now:
-			fate, readyMs = delayLane, cb.previews[next].readyMs
-		case cb.previews[next].waiting > 0 && s.reroute(p, &cb.previews[next]): // and is given to whom it is for
+			action, readyMs = delayLane, cb.previews[next].readyMs
+		case cb.previews[next].waiting > 0 && s.reroute(p, &cb.previews[next]): // the lane is for other workers
 			s.returnTurn(p.lane.Rank)
 			continue
 		case cb.previews[next].waiting > 0:
@@ -122,21 +121,21 @@ func (s *session) grantPicked(cb *commandBatch, picks []pickedLane, requester *C
 			continue
 		}
 		s.returnTurn(p.lane.Rank)
-		pl.finishLane(p.w, p.lane, fate, readyMs)
+		pl.finishLane(p.w, p.lane, action, readyMs)
 	}
-	for i := len(picks) - 1; i >= next; i-- { // the last one first: each is put before the others
+	for i := len(picks) - 1; i >= next; i-- { // backwards, because each goes to the front of the window
 		s.returnTurn(picks[i].lane.Rank)
 		pl.finishLane(picks[i].w, picks[i].lane, keepLane, 0)
 	}
 	return credit
 }
 
-// lanePreview is what a lane is like before its grant is asked for.
+// lanePreview is a lane's state just before its grant is requested.
 type lanePreview struct {
 	mixedRanks bool // packets of several priorities wait
-	waiting    int  // at most; 0: leased, or nothing to do
+	waiting    int  // an upper bound; 0: leased or empty
 	readyMs    int64
-	matched    bool // a packet of it asked for the group's variant
+	matched    bool // a packet of the lane matched the group's variant
 	err        error
 }
 
@@ -150,19 +149,19 @@ func previewLane(m *repository.Machine, g repository.GroupID, l *lease.Lane, now
 		return lanePreview{err: err}
 	}
 	most := uint64(1)
-	for r, n := range repo.Counts { // what other groups have still to do is retained, too
+	for r, n := range repo.Counts { // these counts include packets that only other groups still need
 		most = max(most, min(n, uint64(repo.Head-min(repo.Head, info.Cursors[r]))))
 	}
 	return lanePreview{waiting: int(min(most, 1<<20)), readyMs: info.ReadyMs, mixedRanks: info.Mixed, matched: info.Matched}
 }
 
-// continueLane asks for the next grant of a lane whose lease ends with the settlement in
-// ws, unless other lanes wait for the session: then it gets its turn after them.
+// continueLane requests the next grant of a lane whose lease ends with a settlement in cb, so that
+// both share an entry. It does nothing while other lanes are ready, because those go first.
 func (s *session) continueLane(cb *commandBatch, l *openLease) {
 	if s.readyLanes() > 0 || s.laneChangedVariant(l) {
 		return
 	}
-	pl := l.k
+	pl := l.leader
 	s.mu.Lock()
 	n, leaseMs, requester := 0, s.leaseMs, s.conn
 	if s.conn != nil && !s.draining {
@@ -194,7 +193,7 @@ func (s *session) continueLane(cb *commandBatch, l *openLease) {
 	if !ok {
 		s.unreserve(requester, n)
 		s.refundTokens(n)
-		s.wake() // it may have seemed to have no credit
+		s.wake() // the pump may have found no credit while it was reserved here
 		return
 	}
 	s.addGrant(cb, &pickedLane{pl, w, lane, term}, requester, n, leaseMs, l.hasOtherRanks)
@@ -208,63 +207,62 @@ func (s *session) addGrant(cb *commandBatch, p *pickedLane, requester *Connectio
 	s.addCountedGrant(cb, p, requester, n, leaseMs, inTurn)
 }
 
-// addCountedGrant is grant for who has counted the grant, and made the reference that it has.
+// addCountedGrant is addGrant for a caller that has already incremented grantsInFlight and refs.
 func (s *session) addCountedGrant(cb *commandBatch, p *pickedLane, requester *Connection, n int, leaseMs uint32, inTurn bool) {
-	op := s.g.d.newGrantOp()
+	op := s.g.service.newGrantOp()
 	op.requester = requester
-	op.s, op.k, op.w, op.lane, op.term, op.reserved = s, p.k, p.w, p.lane, p.term, n
+	op.s, op.leader, op.w, op.lane, op.term, op.reserved = s, p.leader, p.w, p.lane, p.term, n
 	op.atMs = time.Now().UnixMilli()
 	op.cmd = repository.Grant{
 		Group: s.g.id, Repo: nocopy.Bytes(p.lane.Repo), Session: nocopy.Bytes(s.name), Worker: s.label.Load(),
-		MaxItems: uint32(n), MaxBytes: s.g.d.cfg.GrantBytes, LeaseMs: leaseMs, InTurn: inTurn,
+		MaxItems: uint32(n), MaxBytes: s.g.service.cfg.GrantBytes, LeaseMs: leaseMs, InTurn: inTurn,
 	}
 	cb.grants = append(cb.grants, op)
 }
 
-// grantOp is a grant on its way. It is pooled: what it keeps of the result is its
-// own copy.
+// grantOp is a grant in flight. It is pooled, and keeps its own copy of the result.
 type grantOp struct {
 	s         *session
-	requester *Connection // whose credit it uses
-	k         *partitionLeader
+	requester *Connection // the connection whose credit it uses
+	leader    *partitionLeader
 	w         *readyWindow
 	lane      *lease.Lane
 	term      uint64
 	reserved  int
-	atMs      int64 // wall clock before it was proposed: the promise counts from here
+	atMs      int64 // wall clock before the proposal; the promised time counts from here
 	cmd       repository.Grant
 	res       repository.GrantResult
 	err       error
 	onDone    func(*repository.GrantResult, error)
 }
 
-// done takes the outcome in the apply loop: the window first, because an event of
-// a later entry must find the lane gone.
+// done receives the result in the partition loop. It updates the window at once, because a later
+// entry's event must find the lane removed, and leaves the rest to the pump.
 func (op *grantOp) done(res *repository.GrantResult, err error) {
 	op.err = err
 	items := op.res.Items[:0]
 	op.res = repository.GrantResult{Items: items}
-	// Refused without a decision: the lane rests a little, or it would be asked
-	// for again at once, for as long as there is no leader or too much to do.
-	fate, readyMs := delayLane, op.k.d.cfg.NowMs()+refusedGrantDelayMs
+	// Delay the lane if the grant was not applied. Otherwise it would be requested in a tight loop
+	// while there is no leader or the partition is overloaded.
+	action, readyMs := delayLane, op.leader.service.cfg.NowMs()+refusedGrantDelayMs
 	if err == nil {
 		op.res = *res
 		op.res.Items = append(items, res.Items...)
 		switch res.Code {
 		case repository.Void:
 		case repository.NotReady:
-			readyMs = max(res.ReadyMs, op.k.d.cfg.NowMs()+clockSlackMs)
+			readyMs = max(res.ReadyMs, op.leader.service.cfg.NowMs()+clockSlackMs)
 		default:
-			fate = dropLane
+			action = dropLane
 		}
 	}
-	op.k.finishLane(op.w, op.lane, fate, readyMs)
+	op.leader.finishLane(op.w, op.lane, action, readyMs)
 	op.s.post(op)
 }
 
-// finish makes the lease known and its packets deliverable.
+// finish registers the lease and queues its packets for delivery.
 func (op *grantOp) finish(cb *commandBatch) {
-	s, pl := op.s, op.k
+	s, pl := op.s, op.leader
 	defer s.unref()
 	defer op.recycle()
 	var l *openLease
@@ -272,10 +270,10 @@ func (op *grantOp) finish(cb *commandBatch) {
 		l = newLease(s, pl, op.lane.Repo, op.cmd.LeaseMs, &op.res)
 		l.promisedMs = op.atMs + int64(op.cmd.LeaseMs)
 		if !pl.registerLease(l, op.term) {
-			l = nil // the partition was led anew meanwhile, which found the lease
+			l = nil // the term has ended, and the next leader loads the lease
 		}
 	} else if op.err == nil && op.res.Code == repository.UnknownGroup {
-		pl.d.log.Debug("grant lease", "group", s.g.cfg.Load().Name, "partition", pl.p.ID(), "error", "the partition does not know the group: it was deleted")
+		pl.service.log.Debug("grant lease", "group", s.g.cfg.Load().Name, "partition", pl.partition.ID(), "error", "the partition does not know the group: it was deleted")
 	}
 	s.mu.Lock()
 	s.grantsInFlight--
@@ -292,30 +290,30 @@ func (op *grantOp) finish(cb *commandBatch) {
 	s.linkLease(l)
 	l.requester = op.requester
 	h := s.conn
-	var back leaseHolds
+	var holds leaseHolds
 	switch {
 	case s.draining || h == nil && !s.named:
 		n := l.releasePending(cb)
 		s.credit.Release(n)
 		s.refundAsk(op.requester, n)
-	case h != nil && h != op.requester: // the worker came back since, and may have been elsewhere
+	case h != nil && h != op.requester: // the worker has reconnected, and may have been at another leader
 		l.mu.Lock()
-		l.redelivered = s.onDemand.enabled // the ask that it came of ended with the old handle
+		l.redelivered = s.onDemand.enabled // the Ask ended with the old connection
 		l.mu.Unlock()
-		back.add(l, nil)
+		holds.add(l, nil)
 	default:
 		s.queue = append(s.queue, l)
 	}
 	s.mu.Unlock()
 	s.refundTokens(op.reserved - len(op.res.Items))
-	back.confirm()
-	if h != nil && !h.pull && back == nil { // a pull waits for all of them, and the pump tells it
+	holds.confirm()
+	if h != nil && !h.pull && holds == nil { // a pull waits for all its grants, and the pump signals it
 		h.signal()
 	}
 }
 
 func (op *grantOp) recycle() {
-	d, items := op.k.d, op.res.Items[:0]
+	d, items := op.leader.service, op.res.Items[:0]
 	*op = grantOp{onDone: op.onDone, res: repository.GrantResult{Items: items}}
 	d.grantPool.Put(op)
 }

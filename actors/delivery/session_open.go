@@ -7,41 +7,42 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// SessionConfig opens a session.
+// SessionConfig describes the worker that opens a session.
 type SessionConfig struct {
 	Group string
-	// Worker identifies the worker's process, which gets its open grants again when it
-	// comes back under it. Empty: a random one, under which nobody can come back.
+	// Worker identifies the worker's process, which gets its open leases again when it reconnects
+	// with the same value. If empty, the session gets a random name and cannot be resumed.
 	Worker string
-	// Name is what the worker is listed as; others may have the same. Empty: Worker.
+	// Name is the worker's name in listings, and need not be unique. Empty means Worker.
 	Name string
 	// Version of the worker's program. It is recorded with its leases and failures.
 	Version string
-	// LeaseMs is 1,000 to 43,200,000; 0: the group's.
+	// LeaseMs is 1,000 to 43,200,000. 0 means the group's setting.
 	LeaseMs uint32
-	// MaxBatch packets of one repository in one grant; 0: the group's.
+	// MaxBatch bounds the packets of one grant. 0 means the group's setting.
 	MaxBatch uint32
-	// Credit is how many packets the worker holds at once; 0: one batch.
+	// Credit is how many packets the worker holds at once. 0 means one batch.
 	Credit uint32
-	// Weight is the worker's share where several wait and the group's strategy goes by
-	// that; 0: 1.
+	// Weight is the worker's share under the weighted strategy. 0 means 1.
 	Weight uint32
-	// Ask opens a session without credit, which gets what Session.Ask asks for: its
-	// worker is at another node, or gets packets from several.
+	// Ask opens an on-demand session, which has no credit except through Connection.Ask. It is for
+	// a worker that is connected to another node or is served by several leaders.
 	Ask bool
-	// Existing says that the group is not to be made: whoever asks has seen it.
+	// Existing means that the caller has seen the group. A missing group is then reported as
+	// deleted, and is not created.
 	Existing bool
-	// MustExist is the same at the worker's request, who may have mistyped the name.
+	// MustExist means that the worker does not want a missing group created, since it may have
+	// mistyped the name.
 	MustExist bool
-	// Anonymous says that nobody comes back under Worker, as with an empty one.
+	// Anonymous means that no worker will reconnect as Worker.
 	Anonymous bool
-	// Self is what the worker says of itself; nil if it is connected to another node.
-	// It is not changed.
+	// Self is the worker's description, or nil if the worker is connected to another node. It must
+	// not be modified.
 	Self *WorkerDescription
-	// Variant is the group's that the worker works for; empty: it is a stable one.
+	// Variant is the variant that the worker belongs to. Empty means a stable worker.
 	Variant string
-	// Notify, if set, is called when Take may have something, from any goroutine;
-	// it must not block. Ready tells the same.
+	// Notify, if set, is called whenever Connection.Ready is signalled and when the connection
+	// ends. It is called from any goroutine, and must not block.
 	Notify func()
 }
 
@@ -75,9 +76,9 @@ func checkVariant(name string) error {
 	return nil
 }
 
-// Open attaches a session to a worker's name. A session that is attached under
-// that name already ends: its worker is thought to have come back. It blocks
-// until the group is active.
+// Open connects a worker to its session, and creates the session if necessary. An existing
+// connection of the same Worker ends, because the worker is assumed to have reconnected. Open
+// blocks until the group is active.
 func (d *Service) Open(ctx context.Context, cfg SessionConfig) (*Connection, error) {
 	h, _, err := d.connect(ctx, cfg, false)
 	if err != nil {
@@ -87,7 +88,7 @@ func (d *Service) Open(ctx context.Context, cfg SessionConfig) (*Connection, err
 	return h, nil
 }
 
-// connect opens a handle; redelivered is how many packets it gets again.
+// connect opens a connection. redelivered is the number of packets that the worker gets again.
 func (d *Service) connect(ctx context.Context, cfg SessionConfig, pull bool) (h *Connection, redelivered int, err error) {
 	if err := cfg.check(); err != nil {
 		return nil, 0, err

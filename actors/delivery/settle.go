@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// settleCall is one call of Settle; ticket is one of its settlements.
+// settleCall is one call of Settle. A settleTicket identifies one of its settlements.
 type settleCall struct{ done func([]SettleReply) }
 
 type settleTicket struct {
@@ -22,10 +22,10 @@ type settleTicket struct {
 	index int32
 }
 
-// Settle ends deliveries of a group, whichever session they were made to, and
-// returns an outcome for each. A settlement waits for those of earlier packets of its
-// lease, since a worker may settle from several threads. After the service's SettleWait
-// it is answered UNAVAILABLE, and still takes effect with them. It also returns when ctx ends.
+// Settle settles deliveries of a group, whichever session holds them, and returns a reply for each.
+// A worker may settle from several threads, so a settlement waits for those of earlier packets in
+// its lease. After Config.SettleWait it is answered UNAVAILABLE, but still takes effect after them.
+// Settle also returns when ctx ends.
 func (d *Service) Settle(ctx context.Context, group string, list []Settlement) ([]SettleReply, error) {
 	g, err := d.activeGroup(group)
 	if err != nil {
@@ -57,7 +57,8 @@ func (d *Service) Settle(ctx context.Context, group string, list []Settlement) (
 	return out, nil
 }
 
-// explainTimeouts returns out, in which each unanswered settlement of list that waits for an earlier packet names that packet.
+// explainTimeouts rewrites the reply of each timed-out settlement that waits for an earlier packet,
+// so that it names that packet. It returns out.
 func (g *consumerGroup) explainTimeouts(list []Settlement, out []SettleReply) []SettleReply {
 	for i := range list {
 		if out[i].Refusal != refusedSettleTimeout {
@@ -74,9 +75,9 @@ func (g *consumerGroup) explainTimeouts(list []Settlement, out []SettleReply) []
 	return out
 }
 
-// firstUnsettled is the number of the first packet that has to be settled before x takes effect; 0 if there is none.
+// firstUnsettled returns the first packet that must be settled before x takes effect, or 0.
 func (g *consumerGroup) firstUnsettled(x *Settlement) uint64 {
-	l, _ := g.d.leaderOf(x.Repo).findLease(g.id, x.Repo)
+	l, _ := g.service.leaderOf(x.Repo).findLease(g.id, x.Repo)
 	if l == nil || l.token != x.Token {
 		return 0
 	}
@@ -85,12 +86,11 @@ func (g *consumerGroup) firstUnsettled(x *Settlement) uint64 {
 	return uint64(l.batch.UnsettledBefore(x.Seq))
 }
 
-// settle takes settlements of the group from whoever shows the right tokens: s,
-// or nobody's session in particular. Those that end leases and the grants that
-// the freed credit allows are enqueued together.
+// settle processes settlements. The lease token alone authorises a settlement, so s may be nil. The
+// settle commands are queued together with the grants that the freed credit allows.
 func (g *consumerGroup) settle(s *session, list []Settlement, done func([]SettleReply)) {
 	call := &settleCall{done: done}
-	cb := g.d.newBatch()
+	cb := g.service.newBatch()
 	if s != nil {
 		s.markAlive()
 	}
@@ -126,12 +126,12 @@ func (g *consumerGroup) settle(s *session, list []Settlement, done func([]Settle
 	cb.submit()
 }
 
-// settleOne gives one settlement to its lease's batch.
+// settleOne adds one settlement to its lease's batch.
 func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t settleTicket) {
-	pl := g.d.leaderOf(x.Repo)
+	pl := g.service.leaderOf(x.Repo)
 	var l *openLease
 	if n := len(cb.touched); n > 0 && cb.touched[n-1].repo == x.Repo && cb.touched[n-1].token == x.Token {
-		l = cb.touched[n-1] // the packets of a lease come together
+		l = cb.touched[n-1] // the settlements of a lease usually arrive together
 	} else {
 		var serving bool
 		if l, serving = pl.findLease(g.id, x.Repo); !serving {
@@ -154,7 +154,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	}
 	why := lease.Why{Text: []byte(x.Error), AfterMs: uint64(x.RetryAfterMs), Uncharged: x.Uncharged && pl.supportsUncharged()}
 	l.mu.Lock()
-	unseen := 0 // packets that a failure keeps from being handed out
+	unseen := 0 // packets that this failure keeps from being handed out
 	if x.Outcome != OutcomeDone {
 		unseen = l.batch.Pending()
 	}
@@ -164,7 +164,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	}
 	l.mu.Unlock()
 	if freed > 0 {
-		if s == nil { // a call of its own, by whoever shows the token
+		if s == nil { // a call without a session also shows that the worker is alive
 			l.s.markHeard()
 		}
 		l.s.mu.Lock()
@@ -187,39 +187,39 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	}
 }
 
-// encodeResult makes what a settlement carries of a result: with the packet's id and kind, which
-// Apply goes by and does not see. It may read the packet from the disk. Where that fails
-// the result is kept without them: to refuse it would have the packet run again.
+// encodeResult encodes a result for the settle command. It adds the packet's id and kind, which
+// Apply needs and cannot read, so it may read the packet from the disk. If that fails, the result
+// is stored without them, because a refusal would make the packet run again.
 func (pl *partitionLeader) encodeResult(ref repository.Ref, result []byte) []byte {
 	var x repository.Left
 	var packet wire.Packet
-	raw, err := pl.p.Payload(ref, nil)
+	raw, err := pl.partition.Payload(ref, nil)
 	if err == nil {
 		err = packet.Parse(raw)
 	}
 	if err == nil {
 		x.Kind, x.ID, x.ContentCRC = packet.Kind, packet.ID, packet.CRC
 	} else if !errors.Is(err, applied.ErrGone) {
-		pl.d.log.Error("read settled packet", "partition", pl.p.ID(), "error", err)
+		pl.service.log.Error("read settled packet", "partition", pl.partition.ID(), "error", err)
 	}
-	x.Data, x.Packed = pl.d.compressor.Compress(result)
+	x.Data, x.Packed = pl.service.compressor.Compress(result)
 	return x.Append(make([]byte, 0, len(x.Data)+len(x.Kind)+len(x.ID)+16))
 }
 
-// supportsUncharged says whether the partition knows uncharged settlements.
+// supportsUncharged reports whether the partition's feature level allows uncharged retries.
 func (pl *partitionLeader) supportsUncharged() (yes bool) {
-	err := pl.p.View(func(m *repository.Machine) error {
+	err := pl.partition.View(func(m *repository.Machine) error {
 		yes = m.KnowsUncharged()
 		return nil
 	})
 	return err == nil && yes
 }
 
-// settleLate is for a token that is no open lease's: only Apply knows whether it
-// says again what ended the lease, which is fine, or is stale.
+// settleLate handles a token that belongs to no open lease. Only Apply knows whether the settlement
+// repeats the one that ended the lease, which succeeds, or is stale.
 func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLeader, x *Settlement, t settleTicket) {
 	live, buried := false, false
-	err := pl.p.View(func(m *repository.Machine) error {
+	err := pl.partition.View(func(m *repository.Machine) error {
 		info, err := m.Lane(g.id, nocopy.Bytes(x.Repo))
 		live = info.Token == x.Token
 		if err == nil && (x.Outcome == OutcomeRetry || x.Outcome == OutcomeDead) {
@@ -229,15 +229,15 @@ func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLe
 	})
 	switch {
 	case err != nil:
-		pl.d.log.Error("look up lease", "partition", pl.p.ID(), "repository", x.Repo, "error", err)
+		pl.service.log.Error("look up lease", "partition", pl.partition.ID(), "repository", x.Repo, "error", err)
 		cb.addReply(t, x.Repo, x.Seq, refuse.StateUnreadable)
 		return
-	case live: // granted, and not known here yet: its packets may not be settled out of their order
+	case live: // granted but not registered yet; proposing now could settle packets out of order
 		cb.addReply(t, x.Repo, x.Seq, refuse.Loading)
 		return
 	}
-	op := g.d.newSettleOp()
-	op.s, op.k, op.lateTicket, op.repo, op.seq, op.alreadyDead = s, pl, t, x.Repo, x.Seq, buried
+	op := g.service.newSettleOp()
+	op.s, op.leader, op.lateTicket, op.repo, op.seq, op.alreadyDead = s, pl, t, x.Repo, x.Seq, buried
 	op.cmd = repository.Settle{Group: g.id, Repo: nocopy.Bytes(x.Repo), Token: x.Token}
 	switch x.Outcome {
 	case OutcomeDone:

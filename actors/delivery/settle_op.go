@@ -8,14 +8,15 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// settleOp is a settlement on its way. It is pooled.
+// settleOp is a settle command in flight: a step of an open lease, an expiry, or a late settlement
+// (see settleLate). It is pooled.
 type settleOp struct {
-	s           *session // may be nil for a late one
-	k           *partitionLeader
-	l           *openLease // nil for a late one
+	s           *session // may be nil for a late settlement
+	leader      *partitionLeader
+	l           *openLease // nil for a late settlement
 	step        uint32
 	expire      bool
-	alreadyDead bool // a late one repeats the failure of a packet that is a dead letter
+	alreadyDead bool // a late settlement repeats the failure of a dead letter
 	lateTicket  settleTicket
 	repo        string
 	seq         repository.Seq
@@ -31,8 +32,8 @@ func (op *settleOp) done(out repository.SettleOutcome, err error) {
 		op.s.post(op)
 		return
 	}
-	ok := op.k.d.spawn(func() {
-		cb := op.k.d.newBatch()
+	ok := op.leader.service.spawn(func() {
+		cb := op.leader.service.newBatch()
 		op.finish(cb)
 		cb.submit()
 	})
@@ -53,7 +54,7 @@ func (op *settleOp) finish(cb *commandBatch) {
 	default:
 		op.finishStep(cb)
 	}
-	s, d := op.s, op.k.d
+	s, d := op.s, op.leader.service
 	*op = settleOp{onDone: op.onDone}
 	d.settlePool.Put(op)
 	if s != nil {
@@ -61,7 +62,7 @@ func (op *settleOp) finish(cb *commandBatch) {
 	}
 }
 
-// refusal is why the settlement did not take effect; nil: it did.
+// refusal returns why the settlement did not take effect, or nil.
 func (op *settleOp) refusal() *refuse.Refusal {
 	var r *refuse.Refusal
 	switch {
@@ -76,7 +77,7 @@ func (op *settleOp) refusal() *refuse.Refusal {
 	switch op.out.Code {
 	case repository.OK:
 		return nil
-	case repository.Stale, repository.UnknownGroup: // the group was deleted
+	case repository.Stale, repository.UnknownGroup: // UnknownGroup: the group was deleted
 		return refusedStale
 	case repository.Void:
 		return refuse.NotLeader
@@ -88,18 +89,18 @@ func (op *settleOp) finishExpiry() {
 	l := op.l
 	switch {
 	case op.err != nil || op.out.Code == repository.Void:
-		l.k.retryExpiry(l)
+		l.leader.retryExpiry(l)
 	case op.out.Code == repository.OK:
-		l.k.d.metrics.expired.Inc()
+		l.leader.service.metrics.expired.Inc()
 		if op.cmd.Kind == repository.SettleExpire {
 			l.s.worker.failed.Add(1)
-			now := l.k.d.mono()
+			now := l.leader.service.mono()
 			l.s.adaptRate(now, now, 0, true)
 			l.s.countForVariant(1, repository.SettleExpire, l.attempt, &metric.Tally{})
 		}
 		l.endExpired()
-	default: // it ended otherwise meanwhile, and its session hears of that
-		l.k.d.log.Debug("expire lease", "partition", l.k.p.ID(), "code", op.out.Code)
+	default: // another command has ended the lease, and its result cleans up
+		l.leader.service.log.Debug("expire lease", "partition", l.leader.partition.ID(), "code", op.out.Code)
 	}
 }
 
@@ -108,7 +109,7 @@ func (op *settleOp) finishStep(cb *commandBatch) {
 	l.mu.Lock()
 	if !l.batch.Current(op.step) {
 		l.mu.Unlock()
-		return // given up meanwhile, and answered
+		return // the step was abandoned, and its settlements are answered
 	}
 	if refusal == nil {
 		settled, t := op.finishApplied(cb)
@@ -123,15 +124,15 @@ func (op *settleOp) finishStep(cb *commandBatch) {
 	}
 	l.mu.Unlock()
 	if op.out.Code != repository.Stale && op.out.Code != repository.UnknownGroup {
-		l.k.d.log.Error("settle lease", "partition", l.k.p.ID(), "repository", l.repo, "group", l.s.g.cfg.Load().Name,
+		l.leader.service.log.Error("settle lease", "partition", l.leader.partition.ID(), "repository", l.repo, "group", l.s.g.cfg.Load().Name,
 			"token", uint64(l.token), "code", op.out.Code, "error", "not a settlement of its lease")
 		l.proposeRelease(cb)
 	}
 	l.end(refusal)
 }
 
-// finishApplied goes on after a step that took effect. It is called with l.mu held and
-// gives it up. It returns how many packets were settled, and how long the worker had them.
+// finishApplied continues after a step has taken effect. It is called with l.mu held, and releases
+// it. It returns the number of settled packets and their processing times.
 func (op *settleOp) finishApplied(cb *commandBatch) (n int, t metric.Tally) {
 	l := op.l
 	answers, settled := l.batch.Applied(op.out.Ended, cb.finished[:0])
@@ -142,7 +143,7 @@ func (op *settleOp) finishApplied(cb *commandBatch) (n int, t metric.Tally) {
 		cb.markDead(from, op.cmd.Failed)
 	}
 	n = len(settled)
-	now := l.k.d.mono()
+	now := l.leader.service.mono()
 	for i := range settled {
 		if at := settled[i].HandedAt; at > 0 {
 			t.Add(now - at)
@@ -154,12 +155,12 @@ func (op *settleOp) finishApplied(cb *commandBatch) (n int, t metric.Tally) {
 	if !op.out.Ended {
 		l.advance(cb)
 		l.mu.Unlock()
-		l.k.extendLease(l)
+		l.leader.extendLease(l)
 		return n, t
 	}
 	_, held, unseen := l.batch.End(nil)
 	l.mu.Unlock()
-	l.k.removeLease(l)
+	l.leader.removeLease(l)
 	s := l.s
 	s.mu.Lock()
 	linked := s.unlinkLease(l)

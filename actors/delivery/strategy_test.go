@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// crewOf is workers that wait, with weights 1, 2 and 5.
-func (d *deliveryHarness) crewOf(strategy repository.Strategy) (list []*testWorker) {
+// openWorkers is workers that wait, with weights 1, 2 and 5.
+func (d *deliveryHarness) openWorkers(strategy repository.Strategy) (list []*testWorker) {
 	d.t.Helper()
 	d.group("g", func(c *repository.GroupConfig) { c.Strategy = strategy })
 	for i, weight := range []uint32{1, 2, 5} {
@@ -55,7 +55,7 @@ func TestStrategies(t *testing.T) {
 		t.Run(c.strategy.String(), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
 				d := newDeliveryHarness(t, nil)
-				list := d.crewOf(c.strategy)
+				list := d.openWorkers(c.strategy)
 				var got [3]float64
 				for i := range rounds {
 					at, _ := d.whoGets(list, fmt.Sprint("r", i)) // which it keeps
@@ -75,7 +75,7 @@ func TestStrategies(t *testing.T) {
 func TestLeastLoadedEvensOut(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		list := d.crewOf(repository.LeastLoaded)
+		list := d.openWorkers(repository.LeastLoaded)
 		held := map[int][]Delivery{}
 		for i := range 30 {
 			at, x := d.whoGets(list, fmt.Sprint("r", i))
@@ -95,7 +95,7 @@ func TestLeastLoadedEvensOut(t *testing.T) {
 func TestStickyRepositories(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		list := d.crewOf(repository.Sticky)
+		list := d.openWorkers(repository.Sticky)
 		homes := map[string]int{}
 		owners := map[int]int{}
 		for round := range 5 {
@@ -141,7 +141,7 @@ func TestStickyRepositories(t *testing.T) {
 func TestStrategyChanges(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		list := d.crewOf(repository.RoundRobin)
+		list := d.openWorkers(repository.RoundRobin)
 		d.group("g", func(c *repository.GroupConfig) { c.Strategy = repository.Sticky })
 		actorstest.Pass(2 * time.Second)
 		home := -1

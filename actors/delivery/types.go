@@ -21,19 +21,19 @@ type Delivery struct {
 	ExpiresMs int64
 	// AcceptedMs is the log time of acceptance.
 	AcceptedMs int64
-	// Redelivered: an open grant that is handed to the same worker again.
+	// Redelivered is set if the same worker gets the packet again under the same lease.
 	Redelivered bool
-	// RedriveOf is the dead letter that it was before it was redriven; 0: none.
+	// RedriveOf is the sequence of the dead letter that this packet redrives, or 0.
 	RedriveOf repository.Seq
-	// FirstSeq is the number under which a redriven packet was published; 0: it was never redriven.
+	// FirstSeq is the sequence under which a redriven packet was first published, or 0.
 	FirstSeq repository.Seq
-	// Suspect: each attempt before ended without a word of its worker.
+	// Suspect is set if every earlier attempt ended without a settlement.
 	Suspect bool
 	// Packet is the packet's protobuf bytes as sent. The receiver owns them.
 	Packet []byte
 }
 
-// Outcome is what a worker says of one packet.
+// Outcome is a worker's verdict on one packet.
 type Outcome uint8
 
 // The outcomes, with the values of the public enum.
@@ -41,7 +41,8 @@ const (
 	OutcomeDone  Outcome = 1
 	OutcomeRetry Outcome = 2
 	OutcomeDead  Outcome = 3
-	// OutcomeRelease gives the packet back, and those behind it under the lease. Nothing is charged.
+	// OutcomeRelease gives up the packet and the later ones of its lease, without counting an
+	// attempt.
 	OutcomeRelease Outcome = 4
 )
 
@@ -53,14 +54,14 @@ type Settlement struct {
 	Outcome Outcome
 	// Error, at most 4 KiB, is kept with a retry or a dead letter.
 	Error string
-	// Result, at most 1 MiB, is kept with what is done. It must not be changed
-	// until the settlement is answered.
+	// Result, at most 1 MiB, is stored with OutcomeDone. It must not be modified until the
+	// settlement is answered.
 	Result []byte
-	// RetryAfterMs is the least delay of a retry, in milliseconds, a day at most;
-	// the group's back-off counts where it is longer. 0: that alone.
+	// RetryAfterMs is the minimum delay of a retry, at most a day. The group's back-off applies if
+	// it is longer.
 	RetryAfterMs uint32
-	// Uncharged, with a retry: the attempt does not count, as the packet was not at fault. It does count until the
-	// partition's feature level is repository.Level6.
+	// Uncharged means that a retry does not count as an attempt, because the packet was not at
+	// fault. It is ignored below the feature level repository.Level6.
 	Uncharged bool
 }
 
@@ -99,13 +100,13 @@ const (
 
 // SettleReply answers one settlement.
 type SettleReply struct {
-	// Index is its place in the slice that was given to Settle.
+	// Index is the settlement's index in the list that was passed to Settle.
 	Index int
 	Repo  string
 	Seq   repository.Seq
-	// Refusal is why it did not take effect; nil: it did, durably.
+	// Refusal is nil if the settlement took effect and is durable.
 	Refusal *refuse.Refusal
-	// Dead says that the settlement made the packet a dead letter.
+	// Dead is set if the settlement made the packet a dead letter.
 	Dead bool
 }
 
@@ -117,36 +118,37 @@ type LeaseRef struct {
 
 // RenewReply answers one renewal.
 type RenewReply struct {
-	// Index is its place in the slice that was given to Renew.
+	// Index is the lease's index in the list that was passed to Renew.
 	Index int
 	Repo  string
 	Token repository.Token
 	// ExpiresMs is the wall-clock time until which the lease is promised now.
 	ExpiresMs int64
-	// Refusal is why the lease was not renewed; nil: it was.
+	// Refusal is nil if the lease was renewed.
 	Refusal *refuse.Refusal
 }
 
 // DefaultCredit is the credit of a worker that names neither a credit nor a batch size.
 const DefaultCredit = 32
 
-// OverheadBytes bounds what a delivery has in a message beside its packet, in bytes.
+// OverheadBytes bounds the size of an encoded delivery without its packet.
 const OverheadBytes = 96
 
-// CountFitting is how many of the deliveries, from the first on, go into one message of most bytes. A larger packet goes into a
-// message of its own: stock gRPC clients refuse messages above 4 MiB, and lose all that is in them.
-func CountFitting(list []Delivery, most int) int {
+// CountFitting returns how many leading deliveries fit into a message of maxBytes. A larger packet
+// gets a message of its own. Stock gRPC clients refuse a message above 4 MiB, and lose all
+// deliveries in it.
+func CountFitting(list []Delivery, maxBytes int) int {
 	size := 0
 	for i := range list {
-		if size += len(list[i].Packet) + OverheadBytes; size > most && i > 0 {
+		if size += len(list[i].Packet) + OverheadBytes; size > maxBytes && i > 0 {
 			return i
 		}
 	}
 	return len(list)
 }
 
-// ReleaseSettlements are the settlements that give deliveries back which a pull does not return. A worker that pulls again under its
-// name keeps what it held before.
+// ReleaseSettlements returns the settlements that release deliveries which a pull does not return.
+// It skips redeliveries, because a named worker keeps its earlier leases for its next pull.
 func ReleaseSettlements(list []Delivery) (out []Settlement) {
 	for i := range list {
 		if d := &list[i]; !d.Redelivered {

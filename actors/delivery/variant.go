@@ -15,66 +15,66 @@ import (
 
 const (
 	maxVariantName = 64
-	// variantGrace is how long the variant's repositories wait for workers that were
-	// there a moment ago: one that reconnects, or that is about to pull again.
+	// variantGrace is how long a variant keeps its repositories after its last worker has
+	// disconnected. The worker may be reconnecting, or about to pull again.
 	variantGrace = 5 * time.Second
-	// maxMatchedRepos bounds the repositories that are known to match without a look at
-	// their lanes.
+	// maxMatchedRepos bounds the cache of repositories that match the variant.
 	maxMatchedRepos = 1 << 16
 )
 
-// variantRouter decides which of a group's lanes go to the workers of its variant, as far
-// as this node leads them. That is no business of the replicated state: a lane is
-// leased as any other, whoever gets it, so order and exclusivity hold without it.
+// variantRouter decides which lanes of a group go to its variant's workers, in the partitions that
+// this node leads. The routing is not replicated. A lane is leased in the same way whoever gets it,
+// so order and exclusivity do not depend on the routing.
 //
-// What a repository's name decides needs no memory. What its packets asked for is in
-// its lane: see repository.Variant. So a new leader decides as the one before did.
+// A new leader still routes as the old one did: the share is computed from the repository's name,
+// and a match by a packet is stored in the lane (see repository.Variant).
 type variantRouter struct {
 	g          *consumerGroup
-	route      atomic.Pointer[variantRoute] // nil: stable workers get everything
-	readyLanes atomic.Int64                 // lanes set aside, in all partitions
+	route      atomic.Pointer[variantRoute] // nil: stable workers get all lanes
+	readyLanes atomic.Int64                 // queued for the variant, in all partitions
 
-	waiting      []*session   // of the variant, without a lane, longest first; guarded by g.mu
-	waitingCount atomic.Int32 // how many these are
+	waiting      []*session   // the variant's sessions without a lane, oldest first; guarded by g.mu
+	waitingCount atomic.Int32 // len(waiting)
 
 	mu           sync.Mutex
-	presence     map[string]*variantPresence // workers by variant
-	matched      map[string]struct{}         // repositories that are known to match
+	presence     map[string]*variantPresence // by variant name
+	matched      map[string]struct{}         // cache of the repositories that match
 	trial        variantTrial
-	counters     [2]*variantCounters // of stable workers and the variant's; nil without one
-	countersName string              // the variant's name that they are of
+	counters     [2]*variantCounters // for stable workers and for the variant; nil without a variant
+	countersName string              // the variant that counters belong to
 }
 
-// variantRoute is what the variant gets. It does not change.
+// variantRoute is the immutable rule that selects the variant's repositories.
 type variantRoute struct {
 	repository.Variant
 	seed uint64
 }
 
-// variantPresence is whether workers of a variant are there.
+// variantPresence tracks the workers of one variant.
 type variantPresence struct {
 	connected int
-	silent    int           // of these: a lease ran out in their hands, and they said nothing since
-	until     time.Duration // without one they count as there until then
+	silent    int           // connected workers that have sent nothing since a lease of theirs expired
+	until     time.Duration // the variant counts as present until then, even without workers
 }
 
 func newVariantRouter(g *consumerGroup) *variantRouter {
 	return &variantRouter{g: g, presence: map[string]*variantPresence{}, matched: map[string]struct{}{}}
 }
 
-// inShare says whether the repository is of the variant's share. Names decide, and each
-// variant has a share of its own; a larger one has all of a smaller one.
+// inShare reports whether the hash of the repository's name is in the variant's share. Each variant
+// has its own seed, and raising a share only adds repositories.
 func (r *variantRoute) inShare(repo string) bool {
 	if r.Share == 0 {
 		return false
 	}
 	var d xxhash.Digest
 	d.ResetWithSeed(r.seed)
-	_, _ = d.WriteString(repo) // never fails, says its documentation
+	_, _ = d.WriteString(repo) // documented never to fail
 	return d.Sum64()%repository.Whole < r.Share
 }
 
-// routes says whether a lane is the variant's, as far as is known without a look at it.
+// routes reports whether a repository belongs to the variant, by its name or the cache. It does not
+// read the lane.
 func (v *variantRouter) routes(repo string) bool {
 	r := v.route.Load()
 	return r != nil && (r.inShare(repo) || r.MatchName != "" && v.isMatched(repo))
@@ -87,12 +87,12 @@ func (v *variantRouter) isMatched(repo string) bool {
 	return ok
 }
 
-// addMatched notes that the repository's lane matched.
+// addMatched caches that the repository matches the variant.
 func (v *variantRouter) addMatched(repo string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if _, ok := v.matched[repo]; !ok && len(v.matched) >= maxMatchedRepos {
-		for old := range v.matched { // any: whoever takes its lane learns it again
+		for old := range v.matched { // evict any; the next preview of its lane adds it again
 			delete(v.matched, old)
 			break
 		}
@@ -100,28 +100,29 @@ func (v *variantRouter) addMatched(repo string) {
 	v.matched[repo] = struct{}{}
 }
 
-// observeEvent takes what an event says of its lane.
+// observeEvent caches the match that an event reports.
 func (v *variantRouter) observeEvent(e *repository.LaneEvent) {
 	if e.Matched {
 		v.addMatched(e.Repo)
 	}
 }
 
-// loadMatches looks which lanes of a page of the index matched: events told another leader.
+// loadMatches caches the matches of lanes from the ready index, whose events may have gone to
+// another leader.
 func (v *variantRouter) loadMatches(m *repository.Machine, lanes []repository.LaneEvent) {
 	if r := v.route.Load(); r == nil || r.MatchName == "" {
 		return
 	}
 	for i := range lanes {
 		matched, err := m.Matched(v.g.id, nocopy.Bytes(lanes[i].Repo))
-		if err == nil && matched { // else whoever takes the lane sees it
+		if err == nil && matched { // after an error, the lane's preview finds the match
 			v.addMatched(lanes[i].Repo)
 		}
 	}
 }
 
-// refresh looks at the settings and the workers again. When another route comes of it,
-// the lanes are sorted anew.
+// refresh recomputes the route from the settings, the trial and the workers. If the route changes,
+// all lanes are routed again.
 func (v *variantRouter) refresh() {
 	cfg := &v.g.cfg.Load().Variant
 	v.mu.Lock()
@@ -140,22 +141,23 @@ func (v *variantRouter) refresh() {
 	}
 	v.route.Store(next)
 	v.mu.Unlock()
-	for _, pl := range v.g.d.leaders {
+	for _, pl := range v.g.service.leaders {
 		pl.rerouteLanes(v.g)
 	}
-	v.g.wake(1 << 30)
+	v.g.wake(wakeAll)
 }
 
-// isPresent says whether workers of the variant are there. The caller holds v.mu.
+// isPresent reports whether the variant has a responsive worker, or is within its grace time. The
+// caller holds v.mu.
 func (v *variantRouter) isPresent(name string) bool {
 	p := v.presence[name]
 	if p == nil {
 		return false
 	}
-	return p.connected > p.silent || v.g.d.mono() < p.until
+	return p.connected > p.silent || v.g.service.mono() < p.until
 }
 
-// addSilent notes that n more workers of a variant hang, or fewer.
+// addSilent adds n, which may be negative, to the variant's silent workers.
 func (v *variantRouter) addSilent(name string, n int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -164,9 +166,10 @@ func (v *variantRouter) addSilent(name string, n int) {
 	}
 }
 
-// prunePresence drops variants whose workers are gone. The caller holds v.mu.
+// prunePresence deletes the variants without workers whose grace time has passed. The caller holds
+// v.mu.
 func (v *variantRouter) prunePresence() {
-	now := v.g.d.mono()
+	now := v.g.service.mono()
 	maps.DeleteFunc(v.presence, func(_ string, p *variantPresence) bool { return p.connected == 0 && p.until <= now })
 }
 
@@ -182,32 +185,31 @@ func (v *variantRouter) connect(name string) {
 	v.refresh()
 }
 
-// disconnect ends the connection of a worker that may be back in a while. One that holds
-// leases is given their length: who pulls is away while it works.
+// disconnect records the end of a worker's connection. The variant stays present for away.
 func (v *variantRouter) disconnect(name string, away time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if p := v.presence[name]; p != nil {
 		p.connected--
-		p.until = max(p.until, v.g.d.mono()+away)
+		p.until = max(p.until, v.g.service.mono()+away)
 	}
 }
 
-// pickLanes takes up to want lanes, the partitions in turn.
+// pickLanes moves up to want of the variant's lanes into cb.picked, starting at the partition turn.
 func (v *variantRouter) pickLanes(cb *commandBatch, turn, want int) {
 	cb.picked = cb.picked[:0]
-	for i := range v.g.d.leaders {
+	for i := range v.g.service.leaders {
 		if len(cb.picked) >= want || v.readyLanes.Load() <= 0 {
 			return
 		}
-		v.g.d.leaders[(turn+i)%len(v.g.d.leaders)].takeVariantLanes(v.g, turn, want-len(cb.picked), cb)
+		v.g.service.leaders[(turn+i)%len(v.g.service.leaders)].takeVariantLanes(v.g, turn, want-len(cb.picked), cb)
 	}
 }
 
-// wake lets sessions of the variant look for lanes, as many as there are; all of them
-// where every session is woken.
+// wake wakes one of the variant's sessions for each of its ready lanes, or all of them if n is
+// wakeAll.
 func (v *variantRouter) wake(n int) {
-	if n < 1<<30 {
+	if n < wakeAll {
 		n = int(v.readyLanes.Load())
 	}
 	if n <= 0 || v.waitingCount.Load() == 0 {
@@ -215,7 +217,7 @@ func (v *variantRouter) wake(n int) {
 	}
 	v.g.mu.Lock()
 	defer v.g.mu.Unlock()
-	all := n >= len(v.waiting) // those who get nothing, too: the route may have changed
+	all := n >= len(v.waiting) // including those of other variants, because the route may have changed
 	kept := v.waiting[:0]
 	for _, s := range v.waiting {
 		if n > 0 && (all || s.inActiveVariant()) {
@@ -231,7 +233,7 @@ func (v *variantRouter) wake(n int) {
 	v.waitingCount.Store(int32(len(v.waiting)))
 }
 
-// removeWaiting takes a session off those that wait. The caller holds g.mu.
+// removeWaiting removes s from the variant's waiting list. The caller holds g.mu.
 func (v *variantRouter) removeWaiting(s *session) {
 	v.waiting = slices.DeleteFunc(v.waiting, func(x *session) bool { return x == s })
 	v.waitingCount.Store(int32(len(v.waiting)))

@@ -2,17 +2,17 @@ package delivery
 
 import "github.com/waystation/waystation/actors/repository"
 
-// variantLaneQueue are a partition's lanes that wait for the variant's workers, each once, by
-// priority. Like the window they are a page of the replicated index: what is not here
-// is found there. The keeper's lock guards them.
+// variantLaneQueue holds a partition's ready lanes for the variant's workers, by priority and
+// without duplicates. Like the window, it is only a cache of the ready index. The partitionLeader's
+// lock guards it.
 type variantLaneQueue struct {
 	queues      [repository.Ranks][]string
 	names       map[string]struct{}
-	unannounced int  // that came since somebody was told
-	overflowed  bool // some had no room
+	unannounced int  // lanes added since sessions were last woken
+	overflowed  bool // a lane did not fit
 }
 
-// push says whether the lane is there now, and whether it was not before.
+// push reports whether the lane is in the queue now, and whether this call added it.
 func (a *variantLaneQueue) push(repo string, rank repository.Rank, limit int) (there, added bool) {
 	if _, there = a.names[repo]; there {
 		return true, false
@@ -30,8 +30,8 @@ func (a *variantLaneQueue) push(repo string, rank repository.Rank, limit int) (t
 	return true, true
 }
 
-// pop takes the lane that has waited longest at the highest priority; in each fourth
-// turn the high ones come last, so that the others are never left for good.
+// pop removes the oldest lane of the highest priority. Every fourth turn starts at a lower
+// priority, so that no priority starves.
 func (a *variantLaneQueue) pop(turn int) (repo string, rank repository.Rank, ok bool) {
 	first := repository.Rank(0)
 	if turn%4 == 3 {
@@ -49,19 +49,19 @@ func (a *variantLaneQueue) pop(turn int) (repo string, rank repository.Rank, ok 
 	return "", 0, false
 }
 
-// rerouteLanes reads the index again, for another route.
+// rerouteLanes makes the group's window read the index again after the route has changed.
 func (pl *partitionLeader) rerouteLanes(g *consumerGroup) {
 	pl.mu.Lock()
 	if w := pl.windows[g.id]; w != nil {
 		w.clearVariantLanes()
-		w.Later(pl.d.cfg.NowMs())
+		w.Later(pl.service.cfg.NowMs())
 	}
 	pl.mu.Unlock()
 	pl.wake()
 }
 
-// takeVariantLanes moves up to n lanes that were set aside to ws. One that somebody has in
-// hand comes back once that one is done with it.
+// takeVariantLanes moves up to n of the variant's lanes to cb.picked. A lane that another session
+// has picked is added again when that pick ends.
 func (pl *partitionLeader) takeVariantLanes(g *consumerGroup, turn, n int, cb *commandBatch) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -83,10 +83,10 @@ func (pl *partitionLeader) takeVariantLanes(g *consumerGroup, turn, n int, cb *c
 			w.Window.Add(repo, rank, 0, 0)
 		}
 	}
-	if w.variantLanes.overflowed && len(w.variantLanes.names)*4 < pl.d.cfg.WindowLanes {
+	if w.variantLanes.overflowed && len(w.variantLanes.names)*4 < pl.service.cfg.WindowLanes {
 		w.variantLanes.overflowed = false
-		atMs := pl.d.cfg.NowMs()
-		if n == wanted { // all were being granted: a page right now would find the same lanes again
+		atMs := pl.service.cfg.NowMs()
+		if n == wanted { // all lanes are being granted, and a page right now would find the same ones
 			atMs++
 		}
 		w.Later(atMs)

@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// setVariant makes the session one of a variant, or a stable one. The caller holds no lock.
+// setVariant assigns the session to a variant, or makes it stable. The caller holds no lock.
 func (s *session) setVariant(h *Connection, variant string) {
 	if old := s.variant.Load(); old == nil && variant != "" || old != nil && *old != variant {
 		s.g.removeWaiting(s)
@@ -21,8 +21,8 @@ func (s *session) setVariant(h *Connection, variant string) {
 	}
 }
 
-// markSilent notes that a lease ran out in the hands of a variant's worker. Its
-// repositories do not wait for one that hangs. The caller holds no lock.
+// markSilent records that a lease of a variant's worker has expired, so that the variant's
+// repositories do not wait for a hung worker. The caller holds no lock.
 func (s *session) markSilent() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -32,7 +32,8 @@ func (s *session) markSilent() {
 	}
 }
 
-// markResponsiveLocked ends that. The caller holds s.mu.
+// markResponsiveLocked undoes markSilent, and frees the credit of expired leases. The caller holds
+// s.mu.
 func (s *session) markResponsiveLocked() {
 	s.credit.Alive()
 	if h := s.conn; h != nil && h.silent {
@@ -41,7 +42,8 @@ func (s *session) markResponsiveLocked() {
 	}
 }
 
-// leaveVariant ends what vary began.
+// leaveVariant is called when the connection ends. A worker that holds leases keeps its variant
+// present for one lease length, because a worker that pulls is disconnected while it works.
 func (h *Connection) leaveVariant() {
 	if h.variant == "" {
 		return
@@ -64,13 +66,13 @@ func (h *Connection) leaveVariant() {
 
 func (s *session) inVariant() bool { return s.variant.Load() != nil }
 
-// inActiveVariant says whether the session is of the variant that gets lanes.
+// inActiveVariant reports whether the session belongs to the variant that currently gets lanes.
 func (s *session) inActiveVariant() bool {
 	name, r := s.variant.Load(), s.g.variants.route.Load()
 	return name != nil && r != nil && r.Name == *name
 }
 
-// readyLanes is how many lanes there are for the session, or more.
+// readyLanes returns an upper bound of the lanes that the session could pick.
 func (s *session) readyLanes() int64 {
 	switch {
 	case !s.inVariant():
@@ -81,12 +83,12 @@ func (s *session) readyLanes() int64 {
 	return 0
 }
 
-// pickLanes takes up to want lanes that are for the session.
+// pickLanes picks up to want lanes from the stable workers' lanes or the variant's.
 func (s *session) pickLanes(cb *commandBatch, turn, want int) {
 	switch {
 	case !s.inVariant():
 		s.g.pickLanes(cb, turn, want)
-		s.g.variants.wake(1) // for those that it left to them
+		s.g.variants.wake(1) // for the lanes that the pick diverted to the variant
 	case s.inActiveVariant():
 		s.g.variants.pickLanes(cb, turn, want)
 	default:
@@ -94,7 +96,7 @@ func (s *session) pickLanes(cb *commandBatch, turn, want int) {
 	}
 }
 
-// addWaiting puts the session behind those that wait for the same lanes.
+// addWaiting adds the session to the waiting list of the stable workers or of the variant.
 func (s *session) addWaiting() {
 	if !s.inVariant() {
 		s.g.addWaiting(s)
@@ -110,16 +112,16 @@ func (s *session) addWaiting() {
 	}
 }
 
-// returnTurn gives the turn of a lane back that was picked and not granted. A variant's
-// lanes have had none.
+// returnTurn refunds the priority's turn for a lane that was picked and not granted. A variant's
+// lanes use no turns.
 func (s *session) returnTurn(r repository.Rank) {
 	if !s.inVariant() {
 		s.g.returnTurn(r)
 	}
 }
 
-// reroute says that a lane is not for the session that has looked at it, and gives it to
-// those whose it is.
+// reroute checks a picked lane against its preview. If the lane is for the other kind of worker, it
+// hands the lane over and returns true.
 func (s *session) reroute(p *pickedLane, x *lanePreview) bool {
 	v := s.g.variants
 	if v.route.Load() == nil && !s.inVariant() {
@@ -132,21 +134,20 @@ func (s *session) reroute(p *pickedLane, x *lanePreview) bool {
 		return false
 	}
 	if s.inVariant() {
-		p.k.finishLane(p.w, p.lane, keepLane, 0)
+		p.leader.finishLane(p.w, p.lane, keepLane, 0)
 		return true
 	}
-	p.k.mu.Lock()
+	p.leader.mu.Lock()
 	diverted, grown := p.w.divertToVariant(p.lane), 0
-	if p.k.windows[s.g.id] == p.w {
+	if p.leader.windows[s.g.id] == p.w {
 		grown = p.w.updateCounts()
 	}
-	p.k.mu.Unlock()
+	p.leader.mu.Unlock()
 	s.g.wake(grown)
 	return diverted
 }
 
-// laneChangedVariant says that the lane, which the session is about to go on with, is for others
-// now.
+// laneChangedVariant reports whether the lane of l now belongs to the other kind of worker.
 func (s *session) laneChangedVariant(l *openLease) bool {
 	v := s.g.variants
 	r := v.route.Load()
@@ -155,12 +156,12 @@ func (s *session) laneChangedVariant(l *openLease) bool {
 	}
 	if r.MatchName != "" && !v.isMatched(l.repo) {
 		matched := false
-		err := l.k.p.View(func(m *repository.Machine) (err error) {
+		err := l.leader.partition.View(func(m *repository.Machine) (err error) {
 			matched, err = m.Matched(s.g.id, nocopy.Bytes(l.repo))
 			return err
 		})
 		if err != nil {
-			return true // whoever takes the lane next tells of it
+			return true // the next preview of the lane meets the same error
 		}
 		if matched {
 			v.addMatched(l.repo)

@@ -144,7 +144,7 @@ func TestMatchedLaneLeavesStableWorkers(t *testing.T) {
 		v.mu.Lock()
 		clear(v.matched)
 		v.mu.Unlock()
-		canary.s.g.d.leaderOf("r").addLanes([]repository.LaneEvent{{Group: 1, Repo: "r", Rank: repository.RankNormal}})
+		canary.s.g.service.leaderOf("r").addLanes([]repository.LaneEvent{{Group: 1, Repo: "r", Rank: repository.RankNormal}})
 		stable.nothing()
 		canary.Ask(9)
 		actorstest.Equal(t, "the variant gets", seqs(canary.atOnce()), "[2 3]")

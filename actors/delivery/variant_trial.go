@@ -11,12 +11,12 @@ import (
 	"github.com/waystation/waystation/internal/event"
 )
 
-// trialSettlements is over how many settlements, that this node saw, a variant's
-// failures are measured.
+// trialSettlements is the number of recent settlements on this node over which a variant's failure
+// rate is measured.
 const trialSettlements = 100
 
-// minSettlementsForDead is from how many settlements on a variant is stopped early that has packets made dead letters: a single one may
-// be right.
+// minSettlementsForDead is the smallest sample in which a dead letter can stop a variant early. A
+// single dead letter may be justified.
 const minSettlementsForDead = 5
 
 // trialOutcome is how a settlement of a variant's worker ended.
@@ -24,27 +24,27 @@ type trialOutcome uint8
 
 const (
 	settledDone        trialOutcome = iota
-	settledFailed                   // the packet is tried again
-	settledLastAttempt              // it is tried again for the last time
-	settledDead                     // it is a dead letter
+	settledFailed                   // the packet is retried
+	settledLastAttempt              // the packet has one attempt left
+	settledDead                     // the packet is a dead letter
 )
 
-// variantTrial remembers how the last settlements of a variant's workers ended.
+// variantTrial holds the outcomes of a variant's recent settlements.
 type variantTrial struct {
 	run      uint64 // of the variant
-	ended    bool   // it failed
+	ended    bool   // the variant has failed
 	outcomes [trialSettlements]bool
 	seen     int
 	failures int
 }
 
-// failed says whether the variant did in that run.
+// failed reports whether the variant has failed in the given run.
 func (t *variantTrial) failed(run uint64) bool { return t.ended && t.run == run }
 
-// record adds n settlements, and says, once for each run, whether the variant is to be stopped. That is as soon as more have
-// failed than most allows of trialSettlements, in hundredths of a percent, however few there were. Where a packet would be
-// lost to the variant, it is earlier: once more than half of what it did has failed.
-func (t *variantTrial) record(run uint64, n int, o trialOutcome, most uint64) bool {
+// record adds n settlements, and returns true, once per run, when the variant must be stopped. That
+// is when the failures exceed maxFailures, in hundredths of a percent, of trialSettlements, even if
+// the sample is not full yet. losesPackets can stop it earlier.
+func (t *variantTrial) record(run uint64, n int, o trialOutcome, maxFailures uint64) bool {
 	if t.run != run {
 		*t = variantTrial{run: run}
 	}
@@ -59,27 +59,27 @@ func (t *variantTrial) record(run uint64, n int, o trialOutcome, most uint64) bo
 		}
 		t.seen++
 	}
-	if t.ended || n == 0 || most == 0 || most >= repository.Whole {
+	if t.ended || n == 0 || maxFailures == 0 || maxFailures >= repository.Whole {
 		return false
 	}
-	t.ended = uint64(t.failures)*repository.Whole > most*trialSettlements || t.losesPackets(o, most)
+	t.ended = uint64(t.failures)*repository.Whole > maxFailures*trialSettlements || t.losesPackets(o, maxFailures)
 	return t.ended
 }
 
-// losesPackets says whether the variant costs packets that stable workers might have done.
-func (t *variantTrial) losesPackets(o trialOutcome, most uint64) bool {
+// losesPackets reports whether the variant is turning packets into dead letters that stable workers
+// might have processed. More than half of the sample, and more than maxFailures, must have failed.
+func (t *variantTrial) losesPackets(o trialOutcome, maxFailures uint64) bool {
 	if o != settledLastAttempt && (o != settledDead || t.seen < minSettlementsForDead) {
 		return false
 	}
-	return uint64(t.failures)*repository.Whole > max(most, repository.Whole/2)*uint64(t.sampleSize())
+	return uint64(t.failures)*repository.Whole > max(maxFailures, repository.Whole/2)*uint64(t.sampleSize())
 }
 
-// sampleSize is of how many settlements failures are.
+// sampleSize is the number of settlements that failures refers to.
 func (t *variantTrial) sampleSize() int { return min(t.seen, trialSettlements) }
 
-// countForVariant counts settlements of the session's worker, and how long it had the packets,
-// and stops a variant that fails too often. attempt is that of the packet that failed.
-// No lock may be held.
+// countForVariant updates the variant metrics, and stops a variant that fails too often. attempt is
+// the attempt of the failed packet. The caller must hold no lock.
 func (s *session) countForVariant(settled int, kind repository.SettleKind, attempt uint32, t *metric.Tally) {
 	v := s.g.variants
 	group := s.g.cfg.Load()
@@ -116,10 +116,10 @@ func (s *session) countForVariant(settled int, kind repository.SettleKind, attem
 	}
 }
 
-// stop has the stable workers get everything again: here at once, elsewhere as soon as
-// the group's settings say so.
+// stop routes all lanes to the stable workers: on this node at once, and on the others through the
+// group's settings.
 func (v *variantRouter) stop(cfg *repository.Variant, why string) {
-	d, group := v.g.d, v.g.cfg.Load().Name
+	d, group := v.g.service, v.g.cfg.Load().Name
 	d.log.Warn("variant stopped", slog.String("group", group), slog.String("variant", cfg.Name),
 		event.VariantStopped.Of(group, fmt.Sprintf("variant %q of group %q: %s; the stable workers get its repositories", cfg.Name, group, why)))
 	d.metrics.variantStops.WithLabelValues(group).Inc()
@@ -151,21 +151,22 @@ func (v *variantRouter) stop(cfg *repository.Variant, why string) {
 	})
 }
 
-// stableLabel is what those without a variant are labelled.
+// stableLabel is the variant label of stable workers.
 const stableLabel = "stable"
 
-// countersOf returns the counters of the group's workers; nil without a variant.
-func (v *variantRouter) countersOf(varied bool) *variantCounters {
+// countersOf returns the counters of the variant's workers or the stable ones. It returns nil if
+// the group has no variant.
+func (v *variantRouter) countersOf(inVariant bool) *variantCounters {
 	cfg := v.g.cfg.Load()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if name := cfg.Variant.Name; v.countersName != name {
 		v.countersName, v.counters = name, [2]*variantCounters{}
 		if name != "" {
-			v.counters = [2]*variantCounters{v.g.d.metrics.variantCounters(cfg.Name, stableLabel), v.g.d.metrics.variantCounters(cfg.Name, name)}
+			v.counters = [2]*variantCounters{v.g.service.metrics.variantCounters(cfg.Name, stableLabel), v.g.service.metrics.variantCounters(cfg.Name, name)}
 		}
 	}
-	if varied {
+	if inVariant {
 		return v.counters[1]
 	}
 	return v.counters[0]

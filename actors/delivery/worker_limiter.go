@@ -7,23 +7,21 @@ import (
 	"github.com/waystation/waystation/actors/lease"
 )
 
-// maxWorkerRateWait is the longest time that a worker sleeps over its rate, before it looks whether
-// there still is one.
+// maxWorkerRateWait bounds a throttled worker's wait, so that it notices when its limit is removed.
 const maxWorkerRateWait = time.Second
 
-// workerLimiter keeps a worker to its rate, where its group has one for each: as far as this node
-// leads, like pace. The rate itself follows what this node sees of the worker's settlements.
+// workerLimiter enforces one worker's rate limit, if its group sets one. Each node gets a share, as
+// in groupLimiter. The rate adapts to the settlements of the worker that this node sees.
 type workerLimiter struct {
-	mu sync.Mutex // no session's or group's is taken under it
+	mu sync.Mutex // no session or group lock is taken under it
 	lease.Tempo
 	bucket    tokenBucket
 	throttled *session
 	timer     *time.Timer
 }
 
-// takeTokens answers how many of up to want packets, at least 1, the session may be granted now,
-// by its worker's rate and its group's limit. Where that is 0 it sleeps, and is poked once
-// there are some.
+// takeTokens takes up to want tokens from both the worker's limit and the group's; want is at least
+// 1. If it returns 0, the session is throttled and will be woken.
 func (s *session) takeTokens(want int) int {
 	n := s.worker.limiter.take(s, want)
 	if n == 0 {
@@ -35,28 +33,28 @@ func (s *session) takeTokens(want int) int {
 	return allowed
 }
 
-// refundTokens returns what was allowed and not granted.
+// refundTokens returns unused tokens to both limits.
 func (s *session) refundTokens(n int) {
 	s.worker.limiter.refund(s, n)
 	s.g.limiter.refund(n)
 }
 
-// wakeAnother lets another worker have what this one was woken for, and may not have.
+// wakeAnother wakes another session for the ready lanes that this one may not take.
 func (s *session) wakeAnother() {
 	if s.readyLanes() > 0 {
 		s.g.wake(1)
 	}
 }
 
-// tokens is how many packets the worker may get at once; ok is false if its group has no
-// rate for each. The caller holds t.mu.
+// tokens returns the worker's available tokens. ok is false if its group sets no worker rate. The
+// caller holds t.mu.
 func (t *workerLimiter) tokens(s *session, now time.Time) (n int, ok bool) {
 	least, most := s.g.cfg.Load().WorkerRates()
 	if most == 0 {
 		return 0, false
 	}
 	t.Bound(float64(least), float64(most))
-	return t.bucket.tokens(now, t.Rate()*s.g.d.ledFraction()), true
+	return t.bucket.tokens(now, t.Rate()*s.g.service.ledFraction()), true
 }
 
 func (t *workerLimiter) take(s *session, want int) int {
@@ -81,7 +79,7 @@ func (t *workerLimiter) take(s *session, want int) int {
 	return 0
 }
 
-// hasTokens says whether there is anything to take. Where there is not, s sleeps.
+// hasTokens reports whether a token is available. If not, it throttles s.
 func (t *workerLimiter) hasTokens(s *session) bool {
 	if s.g.cfg.Load().WorkerRate == 0 {
 		return true
@@ -96,7 +94,7 @@ func (t *workerLimiter) hasTokens(s *session) bool {
 	return false
 }
 
-// exhausted says whether the worker's rate holds packets back at the moment.
+// exhausted reports whether the worker's limit is delaying packets now.
 func (t *workerLimiter) exhausted(s *session) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,11 +110,11 @@ func (t *workerLimiter) refund(s *session, n int) {
 	defer t.mu.Unlock()
 	now := time.Now()
 	if _, ok := t.tokens(s, now); ok {
-		t.bucket.AllowN(now, -n) // adds them; what is over the burst is dropped
+		t.bucket.AllowN(now, -n) // adds tokens, up to the burst
 	}
 }
 
-// throttle has s be poked once there is a token. The caller holds t.mu.
+// throttle wakes s when the next token is available. The caller holds t.mu.
 func (t *workerLimiter) throttle(s *session, now time.Time) {
 	if t.throttled == s {
 		return
@@ -140,8 +138,8 @@ func (t *workerLimiter) onTimer() {
 	}
 }
 
-// adaptRate has the worker's rate follow n packets of a repository that were settled now as
-// done, and one more that failed if failed says so, since it began with them.
+// adaptRate adds a sample to the worker's rate: between since and now it finished n packets of a
+// repository, and then failed one if failed is set.
 func (s *session) adaptRate(since, now time.Duration, n int, failed bool) {
 	if s.g.cfg.Load().WorkerRate == 0 {
 		return
@@ -150,7 +148,7 @@ func (s *session) adaptRate(since, now time.Duration, n int, failed bool) {
 	t.mu.Lock()
 	change := t.Settled(since, now, n, failed)
 	t.mu.Unlock()
-	cuts, group := s.g.d.metrics.rateCuts, s.g.cfg.Load().Name
+	cuts, group := s.g.service.metrics.rateCuts, s.g.cfg.Load().Name
 	switch change {
 	case lease.Slow:
 		cuts.WithLabelValues(group, "slow").Inc()
@@ -159,8 +157,7 @@ func (s *session) adaptRate(since, now time.Duration, n int, failed bool) {
 	}
 }
 
-// rate is how many packets a second the session's worker may get now from this node; 0:
-// any number.
+// rate returns the worker's current limit on this node in packets per second, or 0 if it has none.
 func (s *session) rate() float64 {
 	if s.g.cfg.Load().WorkerRate == 0 {
 		return 0
@@ -168,5 +165,5 @@ func (s *session) rate() float64 {
 	t := &s.worker.limiter
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.Rate() * s.g.d.ledFraction()
+	return t.Rate() * s.g.service.ledFraction()
 }

@@ -15,26 +15,23 @@ import (
 )
 
 const (
-	// maxKnownWorkers bounds the workers that a node remembers. Those that are gone make
-	// room, the longest gone first.
+	// maxKnownWorkers bounds the registry. Workers without a session are evicted, oldest first.
 	maxKnownWorkers = 4096
-	// workerRetention is how long a worker is remembered that holds nothing, and is
-	// connected to nobody.
+	// workerRetention is how long a worker stays listed after its session has ended.
 	workerRetention = 5 * time.Minute
 )
 
-// workerRegistry is the workers that this node knows: those that are connected to it, and
-// those that hold or held leases in partitions that it leads. No other lock is taken
-// under its own.
+// workerRegistry lists the workers that are connected to this node, or that hold or recently held
+// leases in its partitions. No other lock is taken under its lock.
 type workerRegistry struct {
 	limit  int
 	mono   func() time.Duration
 	desc   *prometheus.Desc
-	groups func() []string // see DeliveryConfig.Groups
+	groups func() []string // see Config.Groups
 
 	mu    sync.Mutex
 	known map[workerKey]*workerRecord
-	gone  list.List // of members without a session, the longest gone first
+	gone  list.List // the records without a session, oldest first
 }
 
 type workerKey struct {
@@ -42,7 +39,7 @@ type workerKey struct {
 	name  string
 }
 
-// workerRecord is one worker of a group. Its sessions come and go; it stays for a while.
+// workerRecord is one worker of a group. It outlives the worker's sessions by workerRetention.
 type workerRecord struct {
 	workerKey
 	groupName string
@@ -52,14 +49,14 @@ type workerRecord struct {
 	speed        workerSpeed
 	limiter      workerLimiter
 
-	// Guarded by roster.mu.
+	// Guarded by workerRegistry.mu.
 	sessions    int
-	anonymous   bool          // nobody comes back under its name
-	goneElement *list.Element // in roster.gone
+	anonymous   bool          // the worker cannot reconnect
+	goneElement *list.Element // in workerRegistry.gone
 	goneAt      time.Duration
 	variant     string
-	description *WorkerDescription // nil: it was never connected to this node, or has said good-bye
-	connected   int                // handles of its own here
+	description *WorkerDescription // nil: never connected to this node, or shut down cleanly
+	connected   int                // the worker's direct connections to this node
 	connectedAt time.Duration
 }
 
@@ -74,22 +71,22 @@ func newWorkerRegistry(mono func() time.Duration) *workerRegistry {
 	}
 }
 
-// acquire returns the member of a new session. When there is no room for it, it counts
-// as any other, and is not listed.
-func (r *workerRegistry) acquire(pl workerKey, group string, passing bool) *workerRecord {
+// acquire returns the record for a new session. If the registry is full, the record works as usual
+// but is not listed.
+func (r *workerRegistry) acquire(key workerKey, group string, anonymous bool) *workerRecord {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.prune()
-	m := r.known[pl]
+	m := r.known[key]
 	if m == nil {
-		m = &workerRecord{workerKey: pl, groupName: group, anonymous: passing}
+		m = &workerRecord{workerKey: key, groupName: group, anonymous: anonymous}
 		if len(r.known) >= r.limit {
 			if oldest := r.gone.Front(); oldest != nil {
 				r.remove(oldest)
 			}
 		}
 		if len(r.known) < r.limit {
-			r.known[pl] = m
+			r.known[key] = m
 		}
 	}
 	m.sessions++
@@ -100,7 +97,7 @@ func (r *workerRegistry) acquire(pl workerKey, group string, passing bool) *work
 	return m
 }
 
-// connect notes that the worker itself is at this node.
+// connect records a direct connection of the worker to this node.
 func (r *workerRegistry) connect(m *workerRecord, self *WorkerDescription, variant string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,13 +106,14 @@ func (r *workerRegistry) connect(m *workerRecord, self *WorkerDescription, varia
 	m.heardAt.Store(int64(m.connectedAt))
 }
 
-// disconnect notes the end of a connection. A worker that said good-bye is not missed.
+// disconnect records the end of a direct connection. goodbye means that the worker shut down
+// cleanly, so it is not reported as missing.
 func (r *workerRegistry) disconnect(m *workerRecord, goodbye bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	m.connected--
 	if m.description != nil && m.description.Pulls {
-		m.heardAt.Store(int64(r.mono())) // it waited until now
+		m.heardAt.Store(int64(r.mono())) // a pulling worker was alive until now
 	}
 	if m.connected == 0 && goodbye {
 		m.description = nil
@@ -137,7 +135,7 @@ func (r *workerRegistry) release(m *workerRecord) {
 	m.goneElement = r.gone.PushBack(m)
 }
 
-// prune forgets who has been gone for long. The caller holds r.mu.
+// prune deletes the records that are older than workerRetention. The caller holds r.mu.
 func (r *workerRegistry) prune() {
 	limit := r.mono() - workerRetention
 	for e := r.gone.Front(); e != nil && e.Value.(*workerRecord).goneAt <= limit; e = r.gone.Front() { //nolint:forcetypeassert // it has nothing else
@@ -151,19 +149,19 @@ func (r *workerRegistry) remove(e *list.Element) {
 	delete(r.known, m.workerKey)
 }
 
-// removeGroup forgets the workers of a group that was deleted.
+// removeGroup deletes the records of a deleted group.
 func (r *workerRegistry) removeGroup(g repository.GroupID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for pl, m := range r.known {
-		if pl.group != g {
+	for key, m := range r.known {
+		if key.group != g {
 			continue
 		}
 		if m.goneElement != nil {
 			r.gone.Remove(m.goneElement)
 			m.goneElement = nil
 		}
-		delete(r.known, pl)
+		delete(r.known, key)
 	}
 }
 
@@ -173,7 +171,7 @@ func (r *workerRegistry) listAfter(q *WorkerQuery) (found []*workerRecord) {
 	replaced := r.connectedNames()
 	for _, m := range r.known {
 		if m.goneElement != nil && m.description != nil && replaced[workerKey{m.group, m.description.Name}] {
-			continue // it holds nothing, and was started again
+			continue // it has no leases, and has restarted under the same name
 		}
 		if (q.Group == "" || m.groupName == q.Group) && m.compare(q.AfterGroup, q.AfterName) > 0 {
 			found = append(found, m)
@@ -203,7 +201,7 @@ func (r *workerRegistry) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// connectedNames are those that connected workers say. The caller holds r.mu.
+// connectedNames returns the display names of the connected workers. The caller holds r.mu.
 func (r *workerRegistry) connectedNames() map[workerKey]bool {
 	out := map[workerKey]bool{}
 	for _, m := range r.known {

@@ -8,18 +8,19 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// batchLeaseDivisor is which part of its lease a worker may take for a batch, as far as its speed
-// is known: so much less is done again when it dies, and so much sooner its other
-// repositories have their turn.
+// batchLeaseDivisor: a batch is sized so that the worker needs at most 1/n of the lease for it.
+// Smaller batches repeat less work after a crash, and give the worker's other repositories their
+// turn sooner.
 const batchLeaseDivisor = 4
 
-// workerSpeed is how fast a worker was with its last leases. No other lock is taken under its own.
+// workerSpeed estimates a worker's speed from its recent leases. No other lock is taken under its
+// lock.
 type workerSpeed struct {
 	mu sync.Mutex
 	lease.Speed
 }
 
-// batchSize is how many packets of a repository the worker gets at once. The caller holds s.mu.
+// batchSize returns the packet limit of the worker's next grant. The caller holds s.mu.
 func (s *session) batchSize() uint32 {
 	v := &s.worker.speed
 	v.mu.Lock()
@@ -27,8 +28,8 @@ func (s *session) batchSize() uint32 {
 	return uint32(v.Fit(time.Duration(s.leaseMs)*time.Millisecond/batchLeaseDivisor, int(s.maxBatch)))
 }
 
-// recordSpeed notes how long the worker had packets that it settled now. The caller holds l.mu.
-// Of what it got twice, or had before this node led, only the last part says anything.
+// recordSpeed records the processing time of packets that were just settled. A redelivered lease
+// counts only for the worker's rate, because its start time is unknown. The caller holds l.mu.
 func (l *openLease) recordSpeed(now time.Duration, settled []lease.Item, kind repository.SettleKind) {
 	if len(settled) == 0 {
 		return

@@ -7,20 +7,20 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// WorkerDescription is what a worker says of itself as it connects.
+// WorkerDescription is the information that a worker sends when it connects.
 type WorkerDescription struct {
 	// Name is as in SessionConfig.
 	Name string
 	// Version of its program, at most 128 bytes.
 	Version string
-	// Weight is its share where several wait for work; 0: 1.
+	// Weight is as in SessionConfig.
 	Weight uint32
 	// Metadata is at most 16 pairs and 4 KiB.
 	Metadata map[string]string
-	// HeartbeatMs, 1,000 to 600,000: it says something at least so often. 0: it
-	// promises nothing.
+	// HeartbeatMs, 1,000 to 600,000, is the longest time between two messages of the worker. 0
+	// means no promise.
 	HeartbeatMs uint32
-	// Pulls says that it comes and goes: each connection is one pull.
+	// Pulls is set for a worker that connects once for each pull.
 	Pulls bool
 }
 
@@ -56,9 +56,9 @@ func (w *WorkerDescription) check() error {
 
 // WorkerQuery asks for workers in the order of group and name.
 type WorkerQuery struct {
-	// Group: only its workers; empty: those of all groups.
+	// Group selects one group. Empty means all groups.
 	Group string
-	// Only those after this one.
+	// AfterGroup and AfterName are the last worker of the previous page.
 	AfterGroup, AfterName string
 	// Limit must be positive.
 	Limit int
@@ -67,23 +67,22 @@ type WorkerQuery struct {
 // WorkerInfo is a worker as this node knows it.
 type WorkerInfo struct {
 	Group, Name string
-	// Self is what it said as it connected to this node; nil: it is connected to
-	// another one.
+	// Self is the worker's description, or nil if it is connected to another node.
 	Self      *WorkerDescription
 	Variant   string
 	Connected bool
-	// Since is how long ago it connected, Heard how long ago it said something.
+	// Since is the time since the worker connected, and Heard the time since its last message.
 	Since, Heard time.Duration
-	// Held packets are under its leases, in partitions that this node leads; there its
-	// settlements are counted, too.
+	// Held is the number of its leased packets. Held, Done and Failed cover the partitions that
+	// this node leads.
 	Held         int
 	Done, Failed uint64
-	// Rate is how many packets a second it may get from this node; 0: any number.
+	// Rate is its limit on this node in packets per second, or 0 if it has none.
 	Rate float64
 }
 
-// Workers lists workers that this node knows. more says that there are others after
-// the last one.
+// Workers returns a page of the workers that this node knows. more reports that another page
+// follows.
 func (d *Service) Workers(q WorkerQuery) (out []WorkerInfo, more bool) {
 	found := d.workers.listAfter(&q)
 	if more = len(found) > q.Limit; more {
@@ -106,15 +105,15 @@ func (d *Service) Workers(q WorkerQuery) (out []WorkerInfo, more bool) {
 	return out, more
 }
 
-// findSession is the worker's, or nil.
-func (d *Service) findSession(pl workerKey) *session {
+// findSession returns the worker's session, or nil.
+func (d *Service) findSession(key workerKey) *session {
 	d.mu.Lock()
-	g := d.groupsByID[pl.group]
+	g := d.groupsByID[key.group]
 	d.mu.Unlock()
 	if g == nil {
 		return nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.sessions[pl.name]
+	return g.sessions[key.name]
 }

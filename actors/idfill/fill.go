@@ -1,3 +1,5 @@
+// Package idfill writes made-up packet ids into a state database, so that the load test can start
+// with a full dedup window. Production code does not import it.
 package idfill
 
 import (
@@ -13,13 +15,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// fillSpan is how long ago the first of made-up ids came: with a window of an hour, none of them is
-// forgotten in the ten minutes after.
+// fillSpan is the age of the oldest made-up id. With a dedup window of an hour, no id expires in
+// the first ten minutes.
 const fillSpan = 50 * time.Minute
 
-// Fill has the partitions in a state that nothing else uses know that many ids in all, as if
-// packets of repos repositories had brought them evenly until nowMs. It leaves out partitions that
-// know ids already, and returns how many were written.
+// Fill writes ids packet ids into state, which must not be in use. They look as if they had arrived
+// evenly over repos repositories until nowMs. Fill skips partitions that already have ids, and
+// returns the number written.
 func Fill(state *storage.State, partitions, repos, ids int, nowMs int64) (written int, err error) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -28,7 +30,7 @@ func Fill(state *storage.State, partitions, repos, ids int, nowMs int64) (writte
 		turn <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-turn }()
-			f := filling{id: repository.PartitionID(i), state: state, repos: repos/partitions + 1}
+			f := partitionFiller{id: repository.PartitionID(i), state: state, repos: repos/partitions + 1}
 			n := ids*(i+1)/partitions - ids*i/partitions
 			filled, fault := f.run(n, nowMs)
 			mu.Lock()
@@ -45,15 +47,16 @@ func Fill(state *storage.State, partitions, repos, ids int, nowMs int64) (writte
 	return written, errors.Join(err, state.Flush())
 }
 
-// filling is that of one partition: its ids are sorted from the beginning, and become tables at once.
-type filling struct {
+// partitionFiller fills one partition. It generates the ids in sorted order, and installs them directly as
+// tables.
+type partitionFiller struct {
 	id    repository.PartitionID
 	state *storage.State
 	repos int
 	buf   []byte
 }
 
-func (f *filling) run(ids int, nowMs int64) (filled bool, err error) {
+func (f *partitionFiller) run(ids int, nowMs int64) (filled bool, err error) {
 	m, err := repository.New(f.id, applied.Reader(f.state), repository.Options{})
 	if err != nil || ids == 0 {
 		return false, err
@@ -81,7 +84,7 @@ func (f *filling) run(ids int, nowMs int64) (filled bool, err error) {
 
 // spread returns the source of ids for ImportIDs. It spreads total ids evenly over the fillSpan
 // that begins at startMs.
-func (f *filling) spread(total int, startMs int64) func(fromMs, toMs int64) iter.Seq[repository.ImportedID] {
+func (f *partitionFiller) spread(total int, startMs int64) func(fromMs, toMs int64) iter.Seq[repository.ImportedID] {
 	countBefore := func(ms int64) int { return int(int64(total) * (ms - startMs) / fillSpan.Milliseconds()) }
 	return func(fromMs, toMs int64) iter.Seq[repository.ImportedID] {
 		done := countBefore(fromMs)
@@ -100,8 +103,9 @@ func (f *filling) spread(total int, startMs int64) func(fromMs, toMs int64) iter
 	}
 }
 
-// next makes names as long as usual ones, of which the ends are random.
-func (f *filling) next(i, n int) (string, []byte) {
+// next returns the repository and the id number i of n. They have typical lengths, and the id ends
+// pseudo-randomly.
+func (f *partitionFiller) next(i, n int) (string, []byte) {
 	repo := fmt.Appendf(f.buf[:0], "earlier/partition-%02d/repo-%06d", f.id, i*f.repos/n)
 	at := len(repo)
 	f.buf = strconv.AppendUint(repo, 1<<40+uint64(i), 16)

@@ -30,11 +30,11 @@ func TestFillIDs(t *testing.T) {
 	relay := actorstest.Must(actors.NewRelay(cfg, nil, state, slog.New(slog.DiscardHandler), prometheus.NewRegistry()))
 	defer func() { actorstest.Equal(t, "stop", relay.Stop(t.Context()), nil) }()
 	for _, p := range relay.Partitions() {
-		actorstest.Await(t, "lessons", func() (done bool) {
+		actorstest.Await(t, "loading of the ids", func() (done bool) {
 			_ = p.View(func(m *repository.Machine) error { done = m.Lesson() == nil; return nil })
 			return done
 		})
-		f := filling{id: p.ID(), repos: 10/partitions + 1}
+		f := partitionFiller{id: p.ID(), repos: 10/partitions + 1}
 		for i := range 200 { // of the first bucket, one of five
 			repo, id := f.next(i, 200)
 			err := p.View(func(m *repository.Machine) error {

@@ -10,29 +10,28 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// DeadLetterCommand asks for something to be done to dead letters, in their order.
+// DeadLetterCommand redrives or discards dead letters.
 type DeadLetterCommand struct {
 	Action repository.DeadAction
-	// DeadQuery names them; Limit is how many are looked at.
+	// DeadLetterQuery selects the dead letters. Its Limit bounds how many are examined.
 	DeadLetterQuery
-	Seq repository.Seq // only this one of Repo; 0: all
+	Seq repository.Seq // selects one dead letter of Repo; 0: all
 }
 
-// DeadLetterProgress is what became of a DeadOrder.
+// DeadLetterProgress is the result of a DeadLetterCommand.
 type DeadLetterProgress struct {
-	Looked int // at so many
-	Count  int // of those that it was done to
-	// Next is the cursor that goes on; empty at the end.
+	Looked int // dead letters examined
+	Count  int // dead letters redriven or discarded
+	// Next is the cursor to continue at. It is empty at the end.
 	Next string
 }
 
-// lettersPerCommand is how many dead letters one command looks at.
+// lettersPerCommand bounds the dead letters that one replicated command examines.
 const lettersPerCommand = 256
 
-// EndDead redrives or discards dead letters, by partition, repository and number.
-// It ends before a partition that this node does not lead; the first one it must.
-// After an error of the first partition it is not known what was done: the same
-// order again does the rest.
+// EndDead redrives or discards dead letters, in the order of partition, repository and sequence.
+// This node must lead the first partition, and EndDead stops before one that it does not lead.
+// After an error it is unknown what was done; repeating the command does the rest.
 func (h *Handler) EndDead(ctx context.Context, o DeadLetterCommand) (done DeadLetterProgress, err error) {
 	if err := checkDeadLetterQuery(&o.DeadLetterQuery); err != nil {
 		return done, err
@@ -56,7 +55,7 @@ func (h *Handler) EndDead(ctx context.Context, o DeadLetterCommand) (done DeadLe
 		page, err := h.runDeadLetterCommand(ctx, h.partitions[at], g, &o, after, min(int(o.Limit)-done.Looked, lettersPerCommand))
 		switch {
 		case err != nil && (at > from || done.Looked > 0):
-			done.Next = formatCursor(at, after) // whoever goes on there is told
+			done.Next = formatCursor(at, after) // the call that continues there meets the error
 			return done, nil
 		case err != nil:
 			return done, err
@@ -70,15 +69,15 @@ func (h *Handler) EndDead(ctx context.Context, o DeadLetterCommand) (done DeadLe
 	return done, nil
 }
 
-// LogTimeMs is log time now, in Unix milliseconds.
+// LogTimeMs returns the current log time in Unix milliseconds.
 func (h *Handler) LogTimeMs() int64 { return h.cfg.NowMs() }
 
-// formatCursor is where to go on: in a partition, behind a dead letter.
+// formatCursor encodes a partition and the key of the last dead letter that was examined in it.
 func formatCursor(at int, after []byte) string {
 	return strconv.Itoa(at) + "." + hex.EncodeToString(after)
 }
 
-// runDeadLetterCommand is one command to one partition.
+// runDeadLetterCommand proposes one command to p, and waits for its outcome.
 func (h *Handler) runDeadLetterCommand(ctx context.Context, p Partition, g repository.GroupID, o *DeadLetterCommand, after []byte, limit int) (repository.DeadOutcome, error) {
 	f := o.filter()
 	f.Group, f.Seq, f.After, f.Tag = g, o.Seq, after, h.commandTag.Add(1)
@@ -110,10 +109,10 @@ func findCommandOutcome(res *repository.Results, tag uint64) (repository.DeadOut
 	for i := range res.Dead {
 		if x := res.Dead[i]; x.Tag == tag {
 			if x.Code != repository.OK {
-				return x, refuse.Loading // the group has not come to this partition yet
+				return x, refuse.Loading // this partition has not applied the group yet
 			}
 			return x, nil
 		}
 	}
-	return repository.DeadOutcome{}, refuse.NotLeader // proposed in another term
+	return repository.DeadOutcome{}, refuse.NotLeader // the entry was voided by a change of term
 }

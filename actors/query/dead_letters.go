@@ -19,10 +19,11 @@ type DeadLetterQuery struct {
 	Repo   string // empty: all
 	Reason string // empty: all
 	Limit  uint32 // at most 1,000; 0: 100
-	Cursor string // of the page before; empty: the first
-	// SinceMs and UntilMs bound when they were dead, in log time; 0: whenever.
+	Cursor string // from the previous page; empty: the first page
+	// SinceMs and UntilMs bound the log time at which a packet became a dead letter. 0 means no
+	// bound.
 	SinceMs, UntilMs int64
-	// Packets asks for the packets themselves.
+	// Packets requests the payloads too.
 	Packets bool
 }
 
@@ -30,10 +31,10 @@ type DeadLetterQuery struct {
 type DeadLetter struct {
 	repository.DeadLetter
 	PacketID string
-	Packet   []byte // its protobuf bytes as sent, if they were asked for and are still kept
+	Packet   []byte // the payload, if it was requested and is still stored
 }
 
-// Size is about how many bytes the dead letter has in an answer.
+// Size estimates the dead letter's size in a reply, in bytes.
 func (x *DeadLetter) Size() int { return x.textSize() + len(x.PacketID) + len(x.Packet) }
 
 func (x *DeadLetter) textSize() int {
@@ -44,14 +45,15 @@ func (x *DeadLetter) textSize() int {
 	return n
 }
 
-// pageBudget is what a page of dead letters may still have, in bytes.
+// pageBudget is the remaining byte budget of a page of dead letters.
 type pageBudget struct {
-	readBytes  int // of packets that are read for their ids alone
-	replyBytes int // of the answer
+	readBytes  int // for payloads that are read only for their ids
+	replyBytes int
 	nonEmpty   bool
 }
 
-// admit says whether the answer has room for a dead letter; the first one it has in any case.
+// admit charges a dead letter to the budget, and reports whether it fits. The first one always
+// fits.
 func (r *pageBudget) admit(x *DeadLetter, packets bool) bool {
 	n := x.textSize()
 	if packets {
@@ -64,10 +66,10 @@ func (r *pageBudget) admit(x *DeadLetter, packets bool) bool {
 	return true
 }
 
-// DeadLetters returns a page of a group's dead letters, by partition, repository
-// and number, and the cursor of the next one. A page ends before a partition that
-// this node does not lead; the first one it must. It also ends before it has more than
-// Config.ReplyBytes, unless its first letter alone does. It blocks for a quorum round.
+// DeadLetters returns a page of a group's dead letters, in the order of partition, repository and
+// sequence, and the cursor of the next page. This node must lead the first partition, and the page
+// ends before one that it does not lead. A page exceeds Config.ReplyBytes only if its first dead
+// letter does. DeadLetters blocks for a read barrier.
 func (h *Handler) DeadLetters(ctx context.Context, q DeadLetterQuery) (dead []DeadLetter, next string, err error) {
 	if err := checkDeadLetterQuery(&q); err != nil {
 		return nil, "", err
@@ -85,7 +87,7 @@ func (h *Handler) DeadLetters(ctx context.Context, q DeadLetterQuery) (dead []De
 	for at := from; at <= last; at, after = at+1, nil {
 		page, cursor, err := h.readDeadLetters(ctx, h.partitions[at], g, &q, &filter, after, int(q.Limit)-len(dead), &room)
 		if at > from && errors.Is(err, refuse.NotLeader) {
-			return dead, strconv.Itoa(at) + ".", nil // what is led elsewhere is the next page
+			return dead, strconv.Itoa(at) + ".", nil // the next page starts on another leader
 		}
 		if err != nil {
 			return nil, "", err
@@ -130,7 +132,8 @@ func checkDeadLetterQuery(q *DeadLetterQuery) error {
 	return nil
 }
 
-// partitionRange is the partitions that a query goes over, and where in the first it starts.
+// partitionRange returns the partitions that a query covers, and the key after which it starts in
+// the first.
 func (h *Handler) partitionRange(q *DeadLetterQuery) (from, last int, after []byte, err error) {
 	last = len(h.partitions) - 1
 	if q.Repo != "" {
@@ -149,8 +152,8 @@ func (h *Handler) partitionRange(q *DeadLetterQuery) (from, last int, after []by
 	return at, last, after, nil
 }
 
-// readDeadLetters reads one partition's part of a page. It stops early when the reading of
-// packets, for their ids, would take too many bytes.
+// readDeadLetters reads one partition's part of a page. It stops when the reply is full, and omits
+// packet ids once their read budget is used up.
 func (h *Handler) readDeadLetters(ctx context.Context, p Partition, g repository.GroupID, q *DeadLetterQuery, filter *repository.DeadFilter, after []byte, limit int, room *pageBudget) (dead []DeadLetter, next []byte, err error) {
 	if err := awaitBarrier(ctx, p); err != nil {
 		return nil, nil, err
@@ -174,7 +177,7 @@ func (h *Handler) readDeadLetters(ctx context.Context, p Partition, g repository
 				if i > 0 {
 					before = list[i-1].Cursor()
 				}
-				return dead, append([]byte{}, before...), nil // not nil: there is more
+				return dead, append([]byte{}, before...), nil // a cursor that is not nil, because more follows
 			}
 			if room.readBytes -= int(x.Ref.Length); room.readBytes > 0 || q.Packets {
 				x.PacketID, x.Packet = h.readDeadPacket(p, &list[i])
@@ -193,7 +196,8 @@ func (h *Handler) readDeadLetters(ctx context.Context, p Partition, g repository
 	}
 }
 
-// readDeadPacket reads a dead letter's packet, and its id if it has one. When the packet can't be read, the log says so.
+// readDeadPacket returns a dead letter's packet id and payload. It logs a read error, and returns
+// nothing then.
 func (h *Handler) readDeadPacket(p Partition, x *repository.DeadLetter) (id string, content []byte) {
 	b, err := readPayload(p, x.Ref)
 	if err != nil {

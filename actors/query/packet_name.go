@@ -12,11 +12,12 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// PacketName names a packet of a repository: by its number, or by its id if Seq is 0.
+// PacketName identifies a packet of a repository by its sequence, or by its id if Seq is 0.
 type PacketName struct {
 	Seq repository.Seq
 	ID  string
-	// OrNumber says that ID was typed by somebody who may have meant the packet's number. It is an id first.
+	// OrNumber means that a user typed ID and may have meant a sequence. It is tried as an id
+	// first.
 	OrNumber bool
 }
 
@@ -27,7 +28,7 @@ func (n *PacketName) check() error {
 	return nil
 }
 
-// ParseSequence is the packet number that a text may be; 0 if it can only be an id.
+// ParseSequence returns text as a sequence, or 0 if it is not a number in canonical form.
 func ParseSequence(text string) repository.Seq {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || strconv.FormatUint(n, 10) != text {
@@ -36,12 +37,13 @@ func ParseSequence(text string) repository.Seq {
 	return repository.Seq(n)
 }
 
-// resolveName returns the number of a packet that is named by an id or by a number. Senders that count their packets
-// themselves give them numbers as ids: then a number that is no known id must not stand for another packet.
+// resolveName returns the sequence of the packet whose id or sequence is name. Some senders use
+// their own counter as ids. If the packet with that sequence has a numeric id, name is refused as
+// ambiguous, so that an unknown id does not return another packet.
 func (h *Handler) resolveName(ctx context.Context, p Partition, repo, name string) (seq repository.Seq, err error) {
 	find := func(m *repository.Machine) error { seq, err = sequenceOfID(m, repo, name, h.cfg.NowMs()); return err }
 	if err := p.View(find); err == nil {
-		return seq, nil // what applied state knows is so
+		return seq, nil // an id that is found needs no barrier
 	}
 	if err := awaitBarrier(ctx, p); err != nil {
 		return 0, err
@@ -68,7 +70,8 @@ func (h *Handler) resolveName(ctx context.Context, p Partition, repo, name strin
 	return number, err
 }
 
-// payloadRef is where a packet's bytes lie that is retained, or a dead letter; the zero Ref if it is neither.
+// payloadRef locates the payload of a retained packet or a dead letter. It returns the zero Ref for
+// other packets.
 func payloadRef(m *repository.Machine, repo string, seq repository.Seq) (ref repository.Ref, err error) {
 	items, err := m.Packets(nocopy.Bytes(repo), seq, 1, nil)
 	if err != nil || len(items) > 0 && items[0].Seq == seq {
@@ -85,8 +88,8 @@ func payloadRef(m *repository.Machine, repo string, seq repository.Seq) (ref rep
 	return ref, nil
 }
 
-// idOf is the id that a packet was sent under: its own, or, where its bytes are gone, a numeric one that is still
-// remembered.
+// idOf returns a packet's id from its payload. If the payload is gone, it returns a numeric id that
+// is still in the dedup window.
 func (h *Handler) idOf(p Partition, repo string, seq repository.Seq, ref repository.Ref) (id string, err error) {
 	if ref != (repository.Ref{}) {
 		b, err := readPayload(p, ref)

@@ -14,7 +14,7 @@ import (
 const (
 	defaultPageSize = 100
 	maxPageSize     = 1000
-	// maxBytesReadForIDs bounds what a page of dead letters reads for the packets' ids.
+	// maxBytesReadForIDs bounds the payloads that a page of dead letters reads only for their ids.
 	maxBytesReadForIDs = 64 << 20
 )
 
@@ -35,7 +35,7 @@ type PacketState struct {
 	Result    []byte
 }
 
-// PacketInfo is what is known of a packet.
+// PacketInfo is the result of Lookup.
 type PacketInfo struct {
 	Seq repository.Seq
 	// Stored is nil when the content is no longer kept.
@@ -43,7 +43,7 @@ type PacketInfo struct {
 	Groups []PacketState
 }
 
-// awaitBarrier returns once what was committed before the call is applied here.
+// awaitBarrier waits until all entries that were committed before the call are applied here.
 func awaitBarrier(ctx context.Context, p Partition) error {
 	done := make(chan error, 1)
 	p.Barrier(func(err error) { done <- err })
@@ -62,7 +62,8 @@ func barrierError(err error) error {
 	return refuse.OrUnavailable(err)
 }
 
-// viewAfterBarrier runs f on the state of the repository's partition, behind a barrier.
+// viewAfterBarrier waits for a read barrier, and then calls f with the state of the repository's
+// partition.
 func (h *Handler) viewAfterBarrier(ctx context.Context, repo string, f func(m *repository.Machine) error) (Partition, error) {
 	if err := refuse.CheckRepository(repo); err != nil {
 		return nil, err
@@ -74,7 +75,7 @@ func (h *Handler) viewAfterBarrier(ctx context.Context, repo string, f func(m *r
 	return p, refuse.OrInternal(p.View(f))
 }
 
-// readPayload reads what ref refers to; nil when it is not kept any more.
+// readPayload returns the payload at ref, or nil if it is no longer stored.
 func readPayload(p Partition, ref repository.Ref) ([]byte, error) {
 	b, err := p.Payload(ref, nil)
 	switch {
@@ -83,12 +84,12 @@ func readPayload(p Partition, ref repository.Ref) ([]byte, error) {
 	case err != nil:
 		return nil, &refuse.Refusal{Code: refuse.CodeInternal, Message: err.Error()}
 	case b == nil:
-		b = []byte{} // an empty packet is one, too
+		b = []byte{} // nil would mean that it is gone
 	}
 	return b, nil
 }
 
-// Lookup returns one packet and its state in each group. It blocks for a quorum round.
+// Lookup returns one packet and its state in each group. It blocks for a read barrier.
 func (h *Handler) Lookup(ctx context.Context, repo string, name PacketName) (*PacketInfo, error) {
 	if err := name.check(); err != nil {
 		return nil, err
@@ -146,8 +147,8 @@ func (h *Handler) Lookup(ctx context.Context, repo string, name PacketName) (*Pa
 	return info, nil
 }
 
-// groupStates lists what each group made of a packet, and follows it through redrives. It calls found for each dead letter
-// or redriven packet that keeps the content.
+// groupStates returns the packet's state in each group, following redrives. It calls found for each
+// dead letter or redriven packet that still refers to the payload.
 func (h *Handler) groupStates(m *repository.Machine, repo string, seq repository.Seq, found func(ref repository.Ref, acceptedMs int64)) ([]PacketState, error) {
 	var out []PacketState
 	for _, g := range m.Groups() {
@@ -189,10 +190,9 @@ func (h *Handler) groupStates(m *repository.Machine, repo string, seq repository
 	return out, nil
 }
 
-// ReadPackets returns a repository's retained packets in the order of their
-// numbers, without a lease, from a number on: at most limit of them (1,000; 0
-// means 100), and no more bytes than one answer may have. It blocks for a quorum
-// round.
+// ReadPackets returns a repository's retained packets in order, starting at the sequence from,
+// without leasing them. It returns at most limit packets (up to 1,000; 0 means 100) and about
+// Config.ReplyBytes. It blocks for a read barrier.
 func (h *Handler) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) (packets []StoredPacket, head repository.Seq, err error) {
 	if limit > maxPageSize {
 		return nil, 0, refuse.Invalid("limit", "must be at most 1,000")

@@ -19,7 +19,7 @@ const (
 	maxCountTime = 3 * time.Second
 )
 
-// GroupCursor is where a group stands in a repository.
+// GroupCursor describes a group's lane in a repository.
 type GroupCursor struct {
 	Group         string
 	Cursors       [repository.Ranks]repository.Seq
@@ -27,12 +27,12 @@ type GroupCursor struct {
 	Attempts      uint32
 	Token         repository.Token
 	ReadyMs       int64          // log time; 0: now, or nothing waits
-	Waiting       uint64         // at least so many if WaitingCapped
-	Worker        string         // that has the lease
-	Rate          float64        // packets a second that it gets at most; 0: as many as it takes
-	BlockedBy     repository.Seq // the dead letter that holds the lane; 0: none
-	DeadLetters   uint64         // at least so many if DeadCapped
-	LastError     string         // of the packet that is next, or holds the lane
+	Waiting       uint64         // a lower bound if WaitingCapped
+	Worker        string         // the holder of the lease
+	Rate          float64        // the holder's limit in packets per second; 0: none
+	BlockedBy     repository.Seq // the dead letter that blocks the lane; 0: none
+	DeadLetters   uint64         // a lower bound if DeadCapped
+	LastError     string         // of the next packet, or of the blocking dead letter
 	Status        diagnosis.Status
 
 	WaitingCapped, DeadCapped bool
@@ -43,15 +43,15 @@ type RepositoryInfo struct {
 	repository.RepoInfo
 	Partition repository.PartitionID
 	Groups    []GroupCursor
-	// Parked says that the repository's actor kept failing and is stopped, where
-	// another node told so; of this node's the Relay knows.
+	// Parked is set if another node reported the repository as parked. For this node's partitions,
+	// ask actors.Relay.Parked.
 	Parked bool
-	// Full says that the backlog is as large as it may be: packets are refused.
+	// Full is set if the backlog is at its limit, so that new packets are refused.
 	Full bool
 }
 
-// Repository describes a repository, and says for each group why its packets move or wait. It blocks for a quorum round,
-// and for DeliveryConfig.Workers if packets are leased or could be.
+// Repository describes a repository, and explains for each group why its packets move or wait. It
+// blocks for a read barrier, and for Delivery.DescribeWorkers if packets are leased or could be.
 func (h *Handler) Repository(ctx context.Context, repo string) (*RepositoryInfo, error) {
 	info := &RepositoryInfo{}
 	var lanes []diagnosis.Facts
@@ -62,7 +62,7 @@ func (h *Handler) Repository(ctx context.Context, repo string) (*RepositoryInfo,
 				lanes = append(lanes, diagnosis.Facts{Repo: repo, Group: g, NowMs: max(h.cfg.NowMs(), m.LogTime())})
 			}
 		}
-		err := info.readHead(m, repo) // each time, so that no cursor is beyond the head
+		err := info.readHead(m, repo) // in each step, so that no cursor is beyond the head
 		for end := min(read+groupsPerView, len(lanes)); err == nil && read < end; read++ {
 			f := &lanes[read]
 			f.Lane, err = m.LaneDetail(f.Group.ID, nocopy.Bytes(repo), f.NowMs)
@@ -77,7 +77,7 @@ func (h *Handler) Repository(ctx context.Context, repo string) (*RepositoryInfo,
 		return nil, err
 	}
 	info.Partition = p.ID()
-	for i := range lanes { // before counting, which a lease may not outlast
+	for i := range lanes { // before counting, during which a lease may end
 		info.Groups = append(info.Groups, h.groupCursor(&lanes[i]))
 	}
 	h.delivery.DescribeWorkers(ctx, lanes)
@@ -88,7 +88,7 @@ func (h *Handler) Repository(ctx context.Context, repo string) (*RepositoryInfo,
 	return info, nil
 }
 
-// yieldAndView lets those who wait for the partition go first.
+// yieldAndView yields before it locks the partition again, so that Apply can run in between.
 func yieldAndView(ctx context.Context, p Partition, f func(*repository.Machine) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -106,13 +106,15 @@ func (info *RepositoryInfo) readHead(m *repository.Machine, repo string) error {
 		return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "repo_id", Message: "nothing was ever accepted for this repository; " +
 			"compare the name with the sender's receipt: case, slashes and a .git ending count"}
 	}
-	// The limit in bytes is hardly ever reached exactly: the backlog is full once an average packet does not fit.
+	// The byte limit is rarely reached exactly, so the backlog counts as full when an average
+	// packet does not fit.
 	cfg, average := m.Config(), head.BacklogBytes/max(head.Backlog, 1)
 	info.RepoInfo, info.Full = head, head.Backlog >= cfg.BacklogPackets || head.BacklogBytes+average > cfg.BacklogBytes
 	return nil
 }
 
-// finishCounts completes the lanes' counts. They take turns, so that a long one does not use up the time of the others.
+// finishCounts counts the lanes' packets and dead letters. The lanes take turns, so that a long one
+// does not use up all the time.
 func (h *Handler) finishCounts(ctx context.Context, p Partition, lanes []diagnosis.Facts) error {
 	for more, end := true, h.cfg.Mono()+maxCountTime; more && h.cfg.Mono() < end; {
 		more = false
@@ -147,14 +149,14 @@ func (info *RepositoryInfo) diagnose(lanes []diagnosis.Facts, stopped bool) {
 	}
 }
 
-// groupCursor is where a lane stands. It adds to f what only the leader knows of the lease.
+// groupCursor describes a lane. It also adds the leader's facts about the lease to f.
 func (h *Handler) groupCursor(f *diagnosis.Facts) GroupCursor {
 	lane := &f.Lane
 	c := GroupCursor{
 		Group: f.Group.Name, Cursors: lane.Cursors, Attempts: lane.Next.Attempts, Token: lane.Token,
 		BlockedBy: lane.Blocked, LastError: lane.Next.Failure.Error,
 	}
-	if lane.ReadyMs > f.NowMs { // the log's time stands still while nothing happens
+	if lane.ReadyMs > f.NowMs { // NowMs, because log time stands still in an idle partition
 		c.ReadyMs = lane.ReadyMs
 	}
 	c.Rate = h.delivery.DescribeLease(f)

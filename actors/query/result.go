@@ -10,50 +10,50 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// ResultState is what became of a packet in a group.
+// ResultState is the state of a packet in a group, as Result reports it.
 type ResultState string
 
-// The states.
+// The values of ResultState.
 const (
 	ResultPending ResultState = "pending"
 	ResultDone    ResultState = "done"
 	ResultDead    ResultState = "dead"
 )
 
-// ResultQuery names a packet of a group, as PacketName does.
+// ResultQuery identifies a packet, like PacketName, and the group whose result is wanted.
 type ResultQuery struct {
 	Repo, Group string
 	Seq         repository.Seq
 	ID          string
 	OrNumber    bool
-	WaitMs      uint32 // for the result; 0: not at all
-	// Empty has a packet that is done, and of which nothing is kept, answered so, and
-	// not as NOT_FOUND.
+	WaitMs      uint32 // how long to wait for the result; 0: do not wait
+	// Empty makes Result answer "done" instead of NOT_FOUND for a packet that is done and has no
+	// stored result.
 	Empty bool
 }
 
-// PacketResult is what became of a packet in a group.
+// PacketResult is a packet's state and result in one group.
 type PacketResult struct {
 	Seq       repository.Seq
 	State     ResultState
-	Kept      bool // there is a result
+	Kept      bool // a result is stored
 	Result    []byte
-	ExpiresMs int64 // log time at which it ends
+	ExpiresMs int64 // log time at which the result expires
 	Reason    string
 	Attempts  uint32
 	LastError string
 }
 
-// maxGroupWait is how long who waits for a result waits for its group: its first
-// worker may be about to make it.
+// maxGroupWait is how long Result waits for a missing group, which its first worker may be about to
+// create.
 const maxGroupWait = 5 * time.Second
 
-// groupPollInterval is how often the group is looked for meanwhile, in memory.
+// groupPollInterval is the time between checks for that group. A check reads only memory.
 const groupPollInterval = 50 * time.Millisecond
 
-// Result returns what a worker of a group left with a packet. It blocks for a quorum
-// round unless the result is there already, and for as long as the query says while the
-// packet is not settled: then the state is pending. The result must not be changed.
+// Result returns the result that a group's worker stored for a packet. It blocks for a read barrier
+// unless the result is already stored. It then waits up to q.WaitMs for the packet to be settled,
+// and otherwise reports it as pending. The result must not be modified.
 func (h *Handler) Result(ctx context.Context, q ResultQuery) (*PacketResult, error) {
 	wait := time.Duration(q.WaitMs) * time.Millisecond
 	if err := (&PacketName{Seq: q.Seq, ID: q.ID}).check(); err != nil {
@@ -82,7 +82,7 @@ func (h *Handler) Result(ctx context.Context, q ResultQuery) (*PacketResult, err
 	return a.run(ctx, timer.C)
 }
 
-// awaitGroup returns a group that is there, or comes or becomes active within patience.
+// awaitGroup returns the id of a group, and waits up to patience for it to become active.
 func (h *Handler) awaitGroup(ctx context.Context, name string, patience time.Duration) (repository.GroupID, error) {
 	for begun := time.Now(); ; {
 		g, err := h.delivery.GroupID(name)
@@ -108,8 +108,8 @@ type resultCall struct {
 	q     *ResultQuery
 }
 
-// run looks, and waits for the packet's lane where there is nothing to see yet. What
-// applied state says to be settled is, so only the rest asks a majority.
+// run checks the packet, and watches its lane while it is pending. A stored result is final, so
+// only the other answers need a read barrier.
 func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*PacketResult, error) {
 	if x, _, err := a.check(); err == nil && x != nil && x.Kept {
 		return x, nil
@@ -132,7 +132,7 @@ func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*PacketRes
 		if err != nil {
 			return nil, err
 		}
-		// What was settled before the watch began is seen now.
+		// Check again, in case the packet was settled before the watch began.
 		if x, _, err = a.check(); err == nil && x.State == ResultPending {
 			err = a.wait(ctx, w, over)
 		}
@@ -146,8 +146,8 @@ func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*PacketRes
 	}
 }
 
-// settledResult is the answer about a packet that is: NOT_FOUND if it was done before the
-// call and nothing is kept of it.
+// settledResult returns the answer for a settled packet. It is NOT_FOUND if the packet was done
+// before the call and has no stored result.
 func (a *resultCall) settledResult(x *PacketResult, first bool) (*PacketResult, error) {
 	if x.State == ResultDone && !x.Kept && first && !a.q.Empty {
 		return nil, &refuse.Refusal{
@@ -176,7 +176,7 @@ func (a *resultCall) wait(ctx context.Context, w *applied.Watch, over <-chan tim
 	}
 }
 
-// check says how the packet stands, and where to wait for it while it is pending.
+// check returns the packet's state. For a pending packet, at says what to watch.
 func (a *resultCall) check() (x *PacketResult, at repository.Standing, err error) {
 	var kept repository.Result
 	found, seq, now := false, a.q.Seq, a.h.cfg.NowMs()
@@ -220,7 +220,7 @@ func (h *Handler) decodeResult(kept *repository.Result) (*PacketResult, error) {
 	return &PacketResult{Seq: kept.Seq, State: ResultDone, Kept: true, Result: data, ExpiresMs: kept.UntilMs}, nil
 }
 
-// resultWithoutData is the answer about a packet of which no result is kept.
+// resultWithoutData returns the answer for a packet that has no stored result.
 func resultWithoutData(at *repository.Standing) (*PacketResult, error) {
 	switch at.State {
 	case repository.StateWaiting:
@@ -235,7 +235,7 @@ func resultWithoutData(at *repository.Standing) (*PacketResult, error) {
 	return nil, &refuse.Refusal{Code: refuse.CodeNotFound, Field: "sequence", Message: "the repository has no packet of this number"}
 }
 
-// sequenceOfID is the number of the packet that had an id.
+// sequenceOfID looks up a packet id in the dedup window.
 func sequenceOfID(m *repository.Machine, repo, id string, now int64) (repository.Seq, error) {
 	seq, _, ok, err := m.FindID(nocopy.Bytes(repo), nocopy.Bytes(id), now)
 	if err == nil && !ok {

@@ -9,25 +9,24 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// resultCache keeps results that were asked for lately, unpacked, in front of the
-// state. A result never changes once its packet is done, and a deleted group's id is
-// never given again, so what is kept is right for as long as its own time to live has
-// not passed. Which number an id has, and what time it is, the caller reads in the
-// applied state: these do change. It is safe for concurrent use.
+// resultCache holds recently requested results, decompressed. It needs no invalidation: a result
+// never changes once its packet is done, and a deleted group's id is never reused. A cached result
+// is therefore valid until it expires. The sequence of an id can change, so the caller reads that
+// in the applied state. The cache is safe for concurrent use.
 type resultCache struct {
 	cache   *otter.Cache[resultKey, *PacketResult]
 	lookups *prometheus.CounterVec
 }
 
-// resultKey is a packet by the number that it was asked for under.
+// resultKey identifies a packet by the sequence under which it was requested.
 type resultKey struct {
 	group repository.GroupID
 	repo  string
 	seq   repository.Seq
 }
 
-// cachedResultOverhead is what a kept result takes in memory beside its bytes and its repository's
-// name, about.
+// cachedResultOverhead estimates the memory of a cached result without its bytes and its
+// repository's name.
 const cachedResultOverhead = 256
 
 func newResultCache(bytes int, reg prometheus.Registerer) (*resultCache, error) {
@@ -40,7 +39,7 @@ func newResultCache(bytes int, reg prometheus.Registerer) (*resultCache, error) 
 		Weigher: func(k resultKey, x *PacketResult) uint32 {
 			return uint32(cachedResultOverhead + len(k.repo) + len(x.Result))
 		},
-		Executor: func(f func()) { f() }, // no goroutine that nobody waits for
+		Executor: func(f func()) { f() }, // avoids goroutines that cannot be waited for
 	})
 	if err != nil {
 		return nil, fmt.Errorf("make cache of results: %w", err)
@@ -61,7 +60,7 @@ func newResultCache(bytes int, reg prometheus.Registerer) (*resultCache, error) 
 	return h, nil
 }
 
-// get returns a result that has not ended at a log time, or nil.
+// get returns a result that has not expired at the log time nowMs, or nil.
 func (h *resultCache) get(k resultKey, nowMs int64) *PacketResult {
 	x, ok := h.cache.GetIfPresent(k)
 	switch {
@@ -75,7 +74,7 @@ func (h *resultCache) get(k resultKey, nowMs int64) *PacketResult {
 	return x
 }
 
-// put keeps a result that was read from the state. Nobody may change it any more.
+// put caches a result, which must not be modified afterwards.
 func (h *resultCache) put(k resultKey, x *PacketResult) {
 	h.lookups.WithLabelValues("state").Inc()
 	h.cache.Set(k, x)

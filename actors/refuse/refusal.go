@@ -11,27 +11,27 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Refusal is why a packet, a settlement or a call was not accepted. Refusals are
-// shared: never change one.
+// Refusal is the reason why a packet, a settlement or a call was not accepted. Refusals are shared,
+// so they must not be modified.
 type Refusal struct {
 	// Code is one of the Code constants.
 	Code string
-	// Field names the request's field, when one is at fault.
+	// Field names the request's field that is at fault, if any.
 	Field string
 	// Message says what happened and what to do.
 	Message string
-	// RetryAfter is when the same request may succeed; 0: not by waiting.
+	// RetryAfter is the delay after which the same request may succeed. 0 means that waiting does
+	// not help.
 	RetryAfter time.Duration
-	// Expected is the position that a GAP asks for.
+	// Expected is the position that a GAP asks for, or the sequence that must be settled first.
 	Expected uint64
-	// Leader is the public address of the node that leads the packet's partition,
-	// where who refuses knows it and is another one; "" otherwise.
+	// Leader is the public address of the partition's leader, if that is another node and is known.
 	Leader string
 
-	Reason string // the metric's label
+	Reason string // the label in waystation_refusals_total; empty: not counted
 }
 
-// Error is the message, behind the field if there is one.
+// Error returns the message, prefixed by the field if there is one.
 func (r *Refusal) Error() string {
 	if r.Field != "" {
 		return r.Field + ": " + r.Message
@@ -39,24 +39,25 @@ func (r *Refusal) Error() string {
 	return r.Message
 }
 
-// Retriable says whether the same request may succeed later.
+// Retriable reports whether the same request may succeed later.
 func (r *Refusal) Retriable() bool { return r.RetryAfter > 0 }
 
-// WithRetryAfter returns r with another delay.
+// WithRetryAfter returns a copy of r with the delay d.
 func (r *Refusal) WithRetryAfter(d time.Duration) *Refusal {
 	c := *r
 	c.RetryAfter = d
 	return &c
 }
 
-// ForRepository returns r with another delay, and with the repository's name before its message.
+// ForRepository returns a copy of r with the delay d, and with the repository's name before the
+// message.
 func (r *Refusal) ForRepository(repo []byte, d time.Duration) *Refusal {
 	c := r.WithRetryAfter(d)
 	c.Message = string(repo) + ": " + r.Message
 	return c
 }
 
-// The codes of a Refusal: those of Error in the public API.
+// The codes of a Refusal. They are the codes of Error in the public API.
 const (
 	CodeInvalidArgument   = "INVALID_ARGUMENT"
 	CodeNotFound          = "NOT_FOUND"
@@ -94,7 +95,7 @@ const (
 	ReasonCallers         = "callers"
 )
 
-// Reasons for CountOverload: what is full in front of the relay.
+// The reasons for actors.Relay.CountOverload: limits that apply before a request reaches the relay.
 const (
 	ReasonHTTPMemory   = "http_memory"
 	ReasonGRPCMemory   = "grpc_memory"
@@ -102,19 +103,21 @@ const (
 	ReasonForwarding   = "forwarding"
 )
 
-// RetrySoon is the delay of a refusal that has no queue to compute one from: an
-// election, or an actor that comes back.
+// RetrySoon is the delay when there is no queue to estimate one from, as during an election or an
+// actor's restart.
 const RetrySoon = 100 * time.Millisecond
 
-// retryLeaderChange is that of a partition whose leadership is being handed over, as a
-// rule: that takes milliseconds. Should it be an election, clients back off.
+// retryLeaderChange is short because most changes of leader are handovers, which take milliseconds.
+// During an election, clients back off by themselves.
 const retryLeaderChange = 20 * time.Millisecond
 
+// Invalid refuses a request because of one of its fields.
 func Invalid(field, message string) *Refusal {
 	return &Refusal{Code: CodeInvalidArgument, Field: field, Message: message}
 }
 
-// OrUnavailable is err as a Refusal, or as it is when it is a context's.
+// OrUnavailable turns err into a retriable UNAVAILABLE refusal. It returns a refusal or a context's
+// error unchanged. err must not be nil.
 func OrUnavailable(err error) error {
 	var r *Refusal
 	switch {
@@ -124,7 +127,7 @@ func OrUnavailable(err error) error {
 	return &Refusal{Code: CodeUnavailable, RetryAfter: RetrySoon, Message: err.Error()}
 }
 
-// OrInternal marks what went wrong in the state; refusals stay what they are.
+// OrInternal turns err into an INTERNAL refusal. It returns nil or a refusal unchanged.
 func OrInternal(err error) error {
 	var r *Refusal
 	if err == nil || errors.As(err, &r) {
@@ -133,6 +136,7 @@ func OrInternal(err error) error {
 	return &Refusal{Code: CodeInternal, Message: err.Error()}
 }
 
+// CheckRepository refuses a repository name that is empty, too long or not UTF-8.
 func CheckRepository(repo string) error {
 	l := wire.DefaultLimits()
 	if repo == "" || len(repo) > l.RepoID || !utf8.ValidString(repo) {
@@ -141,8 +145,8 @@ func CheckRepository(repo string) error {
 	return nil
 }
 
-// DiskFull is for packets that a voter of their partition has no room for. behind is the group that has the most to
-// settle; empty: none has anything. nodes are the names of the voters that lack room.
+// DiskFull refuses packets because voters of their partition, named by nodes, are below their disk
+// reserve. behind is the group with the most unsettled packets, or empty.
 func DiskFull(after time.Duration, behind string, nodes ...string) *Refusal {
 	r := &Refusal{
 		Code: CodeResourceExhausted, RetryAfter: after, Reason: ReasonDisk,
@@ -157,8 +161,8 @@ func DiskFull(after time.Duration, behind string, nodes ...string) *Refusal {
 	return r
 }
 
-// SnapshotThrottle is for packets that come faster than a replica which is being
-// sent a snapshot could catch up with.
+// SnapshotThrottle refuses packets that arrive so fast that a replica which is receiving a snapshot
+// could not catch up.
 func SnapshotThrottle(after time.Duration) *Refusal {
 	return &Refusal{
 		Code: CodeResourceExhausted, RetryAfter: after, Reason: ReasonSnapshot,

@@ -8,15 +8,15 @@ import (
 	"github.com/waystation/waystation/internal/awaiting"
 )
 
-// audits check that counters equal what they count, and that nobody sleeps while there is work. They run while all
-// goroutines of the current bubble are blocked. The list is nil outside a bubble, so no test of this package may be parallel.
+// audits check that counters equal what they count, and that no goroutine sleeps while it has work.
+// They run while all goroutines of the bubble are blocked. The list is global, and nil outside a
+// bubble, so tests that use this package must not be parallel.
 var audits []func()
 
-// passes counts the calls of pass in the current bubble.
+// passes counts the calls of Pass in the current bubble.
 var passes int
 
-// Bubble runs f where time passes only when nothing else happens. Its relays and delivery services are audited
-// in calls of pass, and at the end.
+// Bubble runs f in a synctest bubble. The audits run in Pass and at the end.
 func Bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -27,11 +27,11 @@ func Bubble(t *testing.T, f func(t *testing.T)) {
 	})
 }
 
-// Pass lets d pass, and all that it brings. Only in a bubble.
+// Pass advances the bubble's time by d, and waits until all goroutines are blocked.
 func Pass(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
-	if passes++; passes <= 64 || passes%64 == 0 { // some tests pass many thousand times
+	if passes++; passes <= 64 || passes%64 == 0 { // some tests call Pass thousands of times
 		AuditAll()
 	}
 }
@@ -44,17 +44,16 @@ func AuditAll() {
 	}
 }
 
-// Patience is how long a test waits for what must happen. It is long, because it
-// is only used up by a test that fails.
+// Patience is the timeout of all waits. It can be long, because only a failing test reaches it.
 const Patience = 30 * time.Second
 
-// Await waits until cond holds. It polls, because what it waits for has no one
-// place that could tell.
+// Await polls until cond holds.
 func Await(t testing.TB, what string, cond func() bool) {
 	t.Helper()
 	awaiting.Until(t, Patience, 200*time.Microsecond, what, cond)
 }
 
+// Receive returns the next value of c, or fails the test after Patience.
 func Receive[T any](t testing.TB, c <-chan T) T {
 	t.Helper()
 	select {

@@ -16,6 +16,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
+// Equal fails the test unless got and want are deeply equal.
 func Equal[T any](t testing.TB, what string, got, want T) {
 	t.Helper()
 	if !reflect.DeepEqual(got, want) {
@@ -46,7 +47,7 @@ func CodeOf(err error) string {
 	return err.Error()
 }
 
-// RefusalIn is the refusal that an error is; nil if it is none.
+// RefusalIn returns the refusal in err, or nil.
 func RefusalIn(err error) *refuse.Refusal {
 	var r *refuse.Refusal
 	if errors.As(err, &r) {
@@ -75,8 +76,8 @@ func Gather(t *testing.T, reg prometheus.Gatherer) map[string]float64 {
 	return all
 }
 
-// WaitsForLock says whether call blocks while mu is held. It reads the goroutine's state, so that it needs neither
-// the race detector nor lucky timing.
+// WaitsForLock reports whether call blocks while mu is held. It finds the goroutine in a stack
+// dump, by this function's name, so it needs neither the race detector nor lucky timing.
 func WaitsForLock(mu sync.Locker, call func()) bool {
 	blocked := regexp.MustCompile(`\[sync\.(RW)?Mutex\.R?Lock.*\n(.+\n)*.*WaitsForLock\.func`)
 	var running sync.WaitGroup
@@ -94,12 +95,13 @@ func WaitsForLock(mu sync.Locker, call func()) bool {
 	return false
 }
 
-// FailingRegistry refuses its n-th collector.
+// FailingRegistry refuses its N-th collector.
 type FailingRegistry struct {
 	*prometheus.Registry
 	N int
 }
 
+// Register implements prometheus.Registerer.
 func (r *FailingRegistry) Register(c prometheus.Collector) error {
 	if r.N--; r.N == 0 {
 		return errors.ErrUnsupported

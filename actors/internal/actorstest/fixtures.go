@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
+// NewState returns an empty state database in memory.
 func NewState() *storage.State {
 	return storage.NewState(memstore.New(), slog.New(slog.DiscardHandler))
 }

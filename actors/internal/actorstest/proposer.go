@@ -13,22 +13,23 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
+// The errors of proposals: certainly not proposed, and outcome unknown.
 var (
 	ErrDropped        = errors.New("fake: proposal dropped")
 	ErrLeadershipLost = errors.New("fake: leadership lost")
 )
 
-// Proposer is the engine's place: entries are applied in the order in which
-// they are proposed, by one goroutine, through the real partitions.
+// Proposer replaces the raft engine. One goroutine applies the entries to the real partitions, in
+// the order in which they were proposed.
 type Proposer struct {
-	Deposed atomic.Bool // another node leads, and nobody has said so here
+	Deposed atomic.Bool // another node leads, and this node does not know
 
 	mu        sync.Mutex
 	machines  map[storage.GroupID]StateMachine
 	logs      map[storage.GroupID]*fakeLog
-	held      map[storage.GroupID]bool // nothing is applied
-	allowed   map[storage.GroupID]int  // but so many entries
-	drop      int                      // so many proposals are dropped
+	held      map[storage.GroupID]bool // no entries are applied
+	allowed   map[storage.GroupID]int  // entries that are applied although held
+	drop      int                      // the number of proposals still to drop
 	clock     func() int64             // log time, ms
 	proposals uint64
 	jobs      []func()
@@ -61,6 +62,7 @@ type fakeWaiter struct {
 	done  func(any, error)
 }
 
+// NewProposer starts a Proposer. The caller must call Stop.
 func NewProposer() *Proposer {
 	f := &Proposer{
 		machines: map[storage.GroupID]StateMachine{}, logs: map[storage.GroupID]*fakeLog{},
@@ -91,8 +93,8 @@ func (f *Proposer) signal() {
 	}
 }
 
-// step runs one job, or applies one entry of each group. It answers false when
-// there was nothing to do.
+// step runs one job, or applies one entry of each raft group. It returns false if there was nothing
+// to do.
 func (f *Proposer) step() bool {
 	f.mu.Lock()
 	if len(f.jobs) > 0 {
@@ -128,7 +130,7 @@ func (f *Proposer) step() bool {
 	return len(todo) > 0
 }
 
-// Propose implements Proposer.
+// Propose implements actors.Proposer.
 func (f *Proposer) Propose(g storage.GroupID, term uint64, data []byte, done func(any, error)) {
 	f.mu.Lock()
 	l := f.logs[g]
@@ -158,7 +160,7 @@ func (f *Proposer) appendLocked(g storage.GroupID, term uint64, data []byte, don
 	l.waiting = append(l.waiting, fakeWaiter{storage.Entry{Index: l.last, Term: term, Data: data}, done})
 }
 
-// ReadIndex implements Proposer.
+// ReadIndex implements actors.Proposer.
 func (f *Proposer) ReadIndex(g storage.GroupID, done func(uint64, error)) {
 	f.mu.Lock()
 	l := f.logs[g]
@@ -177,7 +179,7 @@ func (f *Proposer) ReadIndex(g storage.GroupID, done func(uint64, error)) {
 	f.signal()
 }
 
-// ReadAt implements Proposer.
+// ReadAt implements actors.Proposer.
 func (f *Proposer) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -195,7 +197,7 @@ func (f *Proposer) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byt
 	return append(dst, data[off:off+n]...), nil
 }
 
-// Hold stops applying in a group, or goes on.
+// Hold pauses or resumes applying the entries of a raft group.
 func (f *Proposer) Hold(g storage.GroupID, v bool) {
 	f.mu.Lock()
 	f.held[g] = v
@@ -218,8 +220,8 @@ func (f *Proposer) LastIndex(g storage.GroupID) uint64 {
 	return f.logs[g].last
 }
 
-// Lead makes this node the leader of a group in the next term: its no-op is
-// applied, then the partition is told.
+// Lead makes this node the leader of a raft group in a new term. It applies the term's empty entry,
+// and then calls LeaderStart.
 func (f *Proposer) Lead(g storage.GroupID) {
 	f.mu.Lock()
 	l := f.logs[g]
@@ -237,8 +239,8 @@ func (f *Proposer) Lead(g storage.GroupID) {
 
 func (l *fakeLog) lastTerm() uint64 { return l.last } // any number that only grows
 
-// Resign takes the leadership away. Entries that are in the log stay there: they
-// are applied in their own term later, with nobody waiting.
+// Resign ends this node's leadership. Proposals in flight fail with an unknown outcome, but their
+// entries stay in the log and are applied later.
 func (f *Proposer) Resign(g storage.GroupID) {
 	f.mu.Lock()
 	l, p := f.logs[g], f.machines[g]
@@ -284,7 +286,7 @@ func (f *Proposer) Truncate(t testing.TB, g storage.GroupID, index uint64) {
 	l.truncated = max(l.truncated, index)
 }
 
-// Stop ends it; a second call does nothing.
+// Stop ends the goroutine. It may be called twice.
 func (f *Proposer) Stop() {
 	f.stopping.Do(func() { close(f.quit) })
 	<-f.done
@@ -297,19 +299,21 @@ func (f *Proposer) Proposals() uint64 {
 	return f.proposals
 }
 
+// Unapplied is the number of entries that wait to be applied.
 func (f *Proposer) Unapplied(g storage.GroupID) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.logs[g].waiting)
 }
 
-// DropNext has the next n proposals dropped.
+// DropNext drops the next n proposals.
 func (f *Proposer) DropNext(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.drop = n
 }
 
+// EntryReader returns a function that reads the entries of p's log.
 func (f *Proposer) EntryReader(p StateMachine) func(uint64) ([]byte, error) {
 	return func(i uint64) ([]byte, error) {
 		f.mu.Lock()

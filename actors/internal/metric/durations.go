@@ -1,3 +1,5 @@
+// Package metric has the Prometheus collectors that the actors packages share: a histogram of
+// durations that is updated in batches (durations.go), and its labelled form (vec.go).
 package metric
 
 import (
@@ -14,15 +16,16 @@ const (
 	firstBucketLog2 = 6 // of microseconds
 )
 
-// Tally gathers durations without sharing, to be added to durations at once: an
-// entry has hundreds of packets, and a shared histogram costs more than their
-// whole way through the relay.
+// Tally collects durations in one goroutine, to be added to Durations in one step. An entry has
+// hundreds of packets, and updating a shared histogram for each would cost more than the rest of
+// its way through the relay.
 type Tally struct {
 	counts [durationBuckets + 1]uint32
 	n      uint32
 	sum    time.Duration
 }
 
+// Add counts one duration.
 func (t *Tally) Add(d time.Duration) {
 	us := uint64(max(d, 0) / time.Microsecond)
 	at := 0
@@ -34,17 +37,19 @@ func (t *Tally) Add(d time.Duration) {
 	t.sum += d
 }
 
-// Durations is a histogram that takes tallies.
+// Durations is a histogram that is updated with a Tally. It is safe for concurrent use.
 type Durations struct {
 	desc   *prometheus.Desc
 	counts [durationBuckets + 1]atomic.Uint64
 	sum    atomic.Int64
 }
 
+// NewDurations returns a histogram without labels.
 func NewDurations(name, help string) *Durations {
 	return &Durations{desc: prometheus.NewDesc(name, help, nil, nil)}
 }
 
+// Add adds the counts of t.
 func (d *Durations) Add(t *Tally) {
 	if t.n == 0 {
 		return

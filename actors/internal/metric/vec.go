@@ -6,23 +6,25 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// DurationsVec is one durations for each group, or part of one.
+// DurationsVec is a set of Durations with one or two labels.
 type DurationsVec struct {
 	desc        *prometheus.Desc
-	ReportEmpty bool // there is one before the first group
+	ReportEmpty bool // while there is no series, export one with empty labels
 
 	mu       sync.Mutex
 	byLabels map[[2]string]*Durations // by the labels' values
 	labels   int
 }
 
+// NewDurationsVec returns an empty set with the given label names.
 func NewDurationsVec(name, help string, labels ...string) *DurationsVec {
 	return &DurationsVec{
 		desc: prometheus.NewDesc(name, help, labels, nil), byLabels: map[[2]string]*Durations{}, labels: len(labels),
 	}
 }
 
-// With returns the durations with these labels, to be kept by who adds to them often.
+// With returns the Durations for these label values. It takes a lock, so frequent callers keep the
+// result.
 func (v *DurationsVec) With(labels ...string) *Durations {
 	var key [2]string
 	copy(key[:], labels)
@@ -46,12 +48,13 @@ func (v *DurationsVec) Collect(ch chan<- prometheus.Metric) {
 	for key, d := range v.byLabels {
 		ch <- d.snapshot(key[:v.labels]...)
 	}
-	if v.ReportEmpty && len(v.byLabels) == 0 { // as depths has it
+	if v.ReportEmpty && len(v.byLabels) == 0 { // so that a sum is 0, not absent
 		ch <- (&Durations{desc: v.desc}).snapshot(make([]string, v.labels)...)
 	}
 }
 
-// AddZeros gives every group a value: an alert on 0 does not fire for a series that is absent. groups may be nil.
+// AddZeros adds a zero for each group that has no value, because an alert on 0 does not fire for an
+// absent series. groups may be nil.
 func AddZeros[V any](values map[string]V, groups func() []string) {
 	if groups == nil {
 		return
