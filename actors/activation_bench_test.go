@@ -11,11 +11,10 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// BenchmarkActivation is what a repository's next packet waits for when its actor was passivated:
-// one op is one actor that is woken, of b.N that were all awake once and all went. Eight streams
-// wake them, each the next one when it has the receipt of the last. "activation" is from the offer
-// until the new actor has the packet in hand, "receipt" until the packet is answered, with what
-// the state knows of the repository read anew, and without log and network.
+// BenchmarkActivation measures the latency of a packet whose actor was passivated. One op wakes one
+// of b.N actors. Eight streams wake them, each waiting for the previous receipt. "activation" is
+// the time from Offer until the new actor handles the packet, and "receipt" until the packet is
+// answered. That includes reading the repository's state, but no log and no network.
 func BenchmarkActivation(b *testing.B) {
 	state := actorstest.NewStateOnDisk(b)
 	w := &activationBench{b: b, at: make([]time.Duration, b.N), in: make([]time.Duration, b.N), out: make([]time.Duration, b.N)}
@@ -43,7 +42,7 @@ func BenchmarkActivation(b *testing.B) {
 	w.report("receipt", w.out)
 }
 
-// activationBench is when each packet was offered, was in its actor's hands, and was answered.
+// activationBench records when each packet was offered, handled and answered.
 type activationBench struct {
 	b           *testing.B
 	h           *relayHarness
@@ -56,7 +55,7 @@ type resultChannel chan PublishResult
 
 func (s resultChannel) Results(rs []PublishResult) { s <- rs[0] }
 
-// wake sends each repository its packet under a sequence number. The epoch says which one it is.
+// wake sends each repository a packet at the position seq. The epoch identifies the repository.
 func (w *activationBench) wake(seq uint64) {
 	const streams = 8
 	w.begin = time.Now()

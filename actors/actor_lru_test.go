@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Who was not used for longest goes first, however often others were used since, and nobody twice.
+// The least recently used actor is taken first, and no actor is taken twice.
 func TestAgesTakeTheLeastRecentlyUsed(t *testing.T) {
 	for range 500 {
 		var a actorLRU
@@ -18,7 +18,7 @@ func TestAgesTakeTheLeastRecentlyUsed(t *testing.T) {
 			use(all[i])
 			a.add(all[i])
 			use(all[rand.IntN(i+1)])
-			a.add(all[rand.IntN(i+1)]) // is there
+			a.add(all[rand.IntN(i+1)]) // already present
 		}
 		slices.SortFunc(all, func(x, y *activeRepo) int { return cmp.Compare(x.usedAt.Load(), y.usedAt.Load()) })
 		since := rand.Int64N(70)

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// Who is refused because of a full backlog is told when there is room, by how fast
-// the backlog drains.
+// The retry delay for a full backlog follows the rate at which the backlog drains.
 func TestRoomFollowsTheDrain(t *testing.T) {
 	var x backlogDrain
 	at := time.Second
@@ -18,7 +17,7 @@ func TestRoomFollowsTheDrain(t *testing.T) {
 			t.Errorf("%v later, %d accepted, %d refused: wait %v, want %v", passed, accepted, refused, got, want)
 		}
 	}
-	full(0, 1000, 10, time.Second) // nobody knows yet: what came before filled it
+	full(0, 1000, 10, time.Second) // the rate is still unknown
 	full(2*time.Second, 200, 50, 500*time.Millisecond)
 	full(time.Millisecond, 0, 100, time.Second)
 	full(999*time.Millisecond, 100, 1, 100*time.Millisecond)

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// The beat is waited for while packets flow, and not otherwise.
+// Partitions linger only while packets flow steadily.
 func TestBeatNeedsAFlow(t *testing.T) {
 	const every = 8 * time.Millisecond
 	b := beatClock{period: every, wallOffset: 1001 * time.Millisecond} // a beat begins at 7 ms, and at 15
@@ -41,9 +41,8 @@ func TestBeatNeedsAFlow(t *testing.T) {
 	}
 }
 
-// What comes between two beats shares an entry; much of it, or a command, does not
-// wait for the beat. Of commands, settlements and grants do where nobody else has the
-// entries.
+// Packets that arrive between two beats share an entry. Many packets, or a command, do not wait for
+// the beat. Without followers, settlements and grants do wait.
 func TestBeatGathers(t *testing.T) {
 	t.Run("with followers", func(t *testing.T) { testBeatGathers(t, false, false) })
 	t.Run("with followers, and leading everything", func(t *testing.T) { testBeatGathers(t, false, true) })
@@ -56,9 +55,9 @@ func testBeatGathers(t *testing.T, alone, sole bool) {
 		c.Alone = func(storage.GroupID) bool { return alone }
 	})
 	if !sole {
-		h.relay.ledPartitions.Add(-1) // as if others led something
+		h.relay.ledPartitions.Add(-1) // as if another node led a partition
 	}
-	b := h.relay.Partitions()[0].currentBeat() // none comes while the test runs, and there is a flow
+	b := h.relay.Partitions()[0].currentBeat() // a steady flow, and no beat during the test
 	b.mu.Lock()
 	b.period, b.wallOffset = 24*time.Hour, 12*time.Hour
 	b.mu.Unlock()
@@ -111,8 +110,7 @@ func testBeatGathers(t *testing.T, alone, sole bool) {
 	answered(before, from)
 }
 
-// A node that leads all partitions has beats of its own: nobody else's entries are to come
-// at the same moment.
+// A node that leads all partitions uses SoleBeat.
 func TestBeatOfWhoLeadsAll(t *testing.T) {
 	h := newHarness(t, func(c *Config) {
 		c.Partitions, c.Beat, c.SoleBeat = 3, 5*time.Millisecond, 3*time.Millisecond

@@ -41,9 +41,8 @@ func (s *benchSink) Results(rs []PublishResult) {
 	}
 }
 
-// BenchmarkOfferToReceipt is the way from a parsed frame to its receipts with
-// everything but the network, raft and the log: 8 streams, 1,000 repositories,
-// 1 KiB packets in frames of 64, 4,096 in flight.
+// BenchmarkOfferToReceipt measures the path from a parsed frame to its receipts, without network,
+// raft and log: 8 streams, 1,000 repositories, 1 KiB packets in frames of 64, 4,096 in flight.
 func BenchmarkOfferToReceipt(b *testing.B) {
 	for _, ids := range []bool{false, true} {
 		b.Run(map[bool]string{false: "positions", true: "ids"}[ids], func(b *testing.B) { benchmarkOffer(b, ids) })
@@ -82,8 +81,8 @@ func benchmarkOffer(b *testing.B, ids bool) {
 	b.ReportMetric(float64(total)/float64(calls), "receipts/call")
 }
 
-// cpuTime is what the process has used: unlike the time that passes, it says something on a
-// machine with other work.
+// cpuTime returns the CPU time of the process. Unlike elapsed time, it is meaningful on a busy
+// machine.
 func cpuTime(b *testing.B) time.Duration {
 	var use syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &use); err != nil {

@@ -26,7 +26,7 @@ func TestConfigValidate(t *testing.T) {
 	}
 }
 
-// Where a repository lies is part of the storage format: it may never change.
+// A repository's partition is part of the storage format, and must never change.
 func TestPartitionOfIsFixed(t *testing.T) {
 	// With the seeds 0 and 42.
 	for repo, want := range map[string]string{"acme/api": "2 6", "r": "4 13", "日本/コード": "8 13"} {

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 )
 
-// Actors that are stuck take a worker each. The others are served all the same.
+// Each stuck actor blocks one goroutine, and the other actors still run.
 func TestStuckActorsDoNotStopTheDispatcher(t *testing.T) {
 	d := newActorDispatcher()
 	block := make(chan struct{})

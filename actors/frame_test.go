@@ -68,7 +68,8 @@ func TestCollidingRepositoriesStayApart(t *testing.T) {
 	actorstest.Equal(t, "chains", in.next, []int32{2, endOfChain, endOfChain})
 }
 
-// An offer that finds its actor gone moves to the next one with its bytes, or is refused and gives them back.
+// A batch whose actor has stopped moves to the successor with its budget, or is refused and
+// releases it.
 func TestOfferOutlivesItsActor(t *testing.T) {
 	for _, code := range []string{"OK", refuse.CodeUnavailable} {
 		withRelay(t, nil, func(t *testing.T, h *relayHarness) {

@@ -19,8 +19,7 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// relayHarness is a relay over fakeProposer and a state in memory, leading all its
-// partitions.
+// relayHarness is a relay on an actorstest.Proposer and a state in memory. It leads all partitions.
 type relayHarness struct {
 	t        testing.TB
 	relay    *Relay
@@ -40,15 +39,15 @@ func testConfig() Config {
 	return cfg
 }
 
-// newHarness starts a relay whose change, if any, was made to testConfig.
+// newHarness starts a relay with testConfig, modified by change if that is not nil.
 func newHarness(t testing.TB, change func(*Config)) *relayHarness {
 	t.Helper()
 	h := startHarness(t, storage.NewState(memstore.New(), slog.New(slog.DiscardHandler)), change, nil)
 	return h
 }
 
-// startHarness is newHarness over a given state. listen, if any, makes who hears of
-// the partitions before they lead.
+// startHarness is newHarness with a given state. listen, if not nil, creates the partitions'
+// listener.
 func startHarness(t testing.TB, state *storage.State, change func(*Config), listen func(h *relayHarness) PartitionListener) *relayHarness {
 	t.Helper()
 	cfg := testConfig()
@@ -104,7 +103,7 @@ func (h *relayHarness) close() {
 	}
 }
 
-// configure changes the settings that Apply goes by, in all partitions.
+// configure changes the replicated settings of all partitions.
 func (h *relayHarness) configure(change func(c *repository.Config)) {
 	h.t.Helper()
 	for _, p := range h.relay.Partitions() {
@@ -138,7 +137,7 @@ func (h *relayHarness) partition(repo string) *Partition {
 	return h.relay.Partition(h.relay.PartitionOf([]byte(repo)))
 }
 
-// offer offers packets as one frame and returns what was released and answered.
+// offer offers packets as one frame. The returned function reports whether the frame was released.
 func (h *relayHarness) offer(sink Sink, first uint64, raws ...[]byte) (released func() bool) {
 	h.t.Helper()
 	var mu sync.Mutex
@@ -150,7 +149,7 @@ func (h *relayHarness) offer(sink Sink, first uint64, raws ...[]byte) (released 
 	}}
 	for _, raw := range raws {
 		var p wire.Packet
-		_ = p.Parse(raw) // Validate says it again
+		_ = p.Parse(raw) // Offer reports the error
 		f.Packets = append(f.Packets, p)
 		f.Bytes += len(raw)
 	}
@@ -178,7 +177,7 @@ func (h *relayHarness) publish(raws ...[]byte) []publishAnswer {
 	return out
 }
 
-// resident is the repository's resident, which must be there.
+// resident waits until the repository is active, and returns it.
 func (h *relayHarness) resident(repo string) *activeRepo {
 	h.t.Helper()
 	var found *activeRepo

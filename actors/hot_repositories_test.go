@@ -43,7 +43,7 @@ func TestHotRepositoriesCannotRefuseQuietOnes(t *testing.T) {
 	}
 }
 
-// heatUp sends to eight repositories in turn until a round takes nothing any more.
+// heatUp sends to eight repositories in turn until a whole round is refused.
 func heatUp(t *testing.T, h *relayHarness, content string) {
 	t.Helper()
 	sink, sent, refused := newSink(t), uint64(0), 0

@@ -80,7 +80,7 @@ func TestInstalledStateIsWhole(t *testing.T) {
 	}
 }
 
-// carry puts what p has in from in the place of q's state, as a snapshot does.
+// carry replaces q's state with p's records in from, as a snapshot does.
 func (h *relayHarness) carry(from *storage.State, p, q *Partition) {
 	h.t.Helper()
 	var stream bytes.Buffer

@@ -45,7 +45,7 @@ func TestMailboxOrder(t *testing.T) {
 	}
 }
 
-// A lazy message costs no turn of its own; an urgent one does.
+// A lazy message does not wake the actor; an urgent one does.
 func TestMailboxLazyMessages(t *testing.T) {
 	box, m := newManualDispatcher(10, 100)
 	var urgent atomic.Int32
@@ -65,7 +65,7 @@ func TestMailboxLazyMessages(t *testing.T) {
 	}
 }
 
-// An actor with much to do lets others have a turn after its throughput.
+// A busy actor yields after Throughput messages.
 func TestMailboxYields(t *testing.T) {
 	box, m := newManualDispatcher(100, 100)
 	for i := range 10 {
@@ -82,8 +82,7 @@ func TestMailboxYields(t *testing.T) {
 	}
 }
 
-// A mailbox that was closed takes no work, but the system still reaches its actor:
-// it has to hear that it must stop.
+// A closed mailbox refuses work, but still delivers system messages such as Stop.
 func TestClosedMailboxHearsTheSystem(t *testing.T) {
 	box, m := newManualDispatcher(10, 100)
 	_ = box.TryPost("work", 4, 40)

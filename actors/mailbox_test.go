@@ -9,8 +9,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// manualDispatcher is a dispatcher that runs actors when the test says so, and an invoker
-// that keeps what it is given.
+// manualDispatcher runs actors when the test says so. It is also an invoker that records its
+// messages.
 type manualDispatcher struct {
 	mu        sync.Mutex
 	scheduled []func()
@@ -60,8 +60,8 @@ func newManualDispatcher(packets, bytes int) (*Mailbox, *manualDispatcher) {
 	return box, m
 }
 
-// The limit counts packets and bytes, queued and in hand; an empty mailbox takes
-// any one message.
+// The limit counts the packets and bytes that are queued or being handled. An empty mailbox accepts
+// any message.
 func TestMailboxLimits(t *testing.T) {
 	box, m := newManualDispatcher(4, 100)
 	for i, step := range []struct {
@@ -110,7 +110,7 @@ func TestMailboxControlPasses(t *testing.T) {
 	}
 }
 
-// A message that panics gives its slot back, and the next one is handled.
+// A message that panics releases its share of the limit, and the next one is handled.
 func TestMailboxPanicGivesTheSlotBack(t *testing.T) {
 	box, m := newManualDispatcher(2, 100)
 	m.handle = func(x any) {
@@ -150,7 +150,7 @@ func TestMailboxSuspends(t *testing.T) {
 	}
 }
 
-// Closing hands back what was not handled, and then takes nothing.
+// Close returns the unhandled work, and later posts fail.
 func TestMailboxClose(t *testing.T) {
 	box, m := newManualDispatcher(10, 1000)
 	for i := range 3 {
@@ -173,8 +173,7 @@ func TestMailboxClose(t *testing.T) {
 	}
 }
 
-// While an actor that goes away asks again and again, nothing that was admitted
-// is ever lost: each message is handled, or its sender was told.
+// While CloseIfIdle races with senders, each message is either handled or refused.
 func TestMailboxCloseIfIdleRace(t *testing.T) {
 	for range 200 {
 		var handled atomic.Int64

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 )
 
-// Kinds are the publishers' to choose, and labels take memory: there is an end to them.
+// Senders choose the kinds, so the number of their labels is bounded.
 func TestKindsAreBounded(t *testing.T) {
 	k, reg := newKindCounters(), prometheus.NewRegistry()
 	reg.MustRegister(k)

@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// order proposes what add adds and waits for it.
+// order proposes the commands that add appends, and waits for them.
 func (h *relayHarness) order(p *Partition, add func(*repository.EntryBuilder)) error {
 	done := make(chan error, 1)
 	p.Command(add, func(_ *repository.Results, err error) { done <- err })
@@ -66,7 +66,7 @@ func (h *relayHarness) settle(p *Partition, s *repository.Settle) (repository.Se
 	return o.out, o.err
 }
 
-// What is stored and delivered is what was sent, with its content's checksum.
+// The stored payload is the packet as sent, with its content's checksum.
 func TestPayloadIsWhatWasSent(t *testing.T) {
 	h := newHarness(t, nil)
 	h.group("g")
@@ -107,8 +107,8 @@ func TestPayloadIsWhatWasSent(t *testing.T) {
 	}
 }
 
-// Settlements, grants and packets share an entry, and what is settled in it can
-// be granted in it.
+// Settlements, grants and packets share an entry, and a lane can be settled and granted in the same
+// one.
 func TestCommandsShareAnEntry(t *testing.T) {
 	h := newHarness(t, nil)
 	h.group("g")
@@ -201,7 +201,7 @@ func TestManyCommandsGetThrough(t *testing.T) {
 	}
 }
 
-// recordingListener keeps what a partition tells.
+// recordingListener records a partition's calls.
 type recordingListener struct {
 	mu    sync.Mutex
 	terms []string
@@ -240,8 +240,8 @@ func (l *recordingListener) history() string {
 	return fmt.Sprint(l.terms)
 }
 
-// The listener is told of lanes that become runnable, and of each leadership's
-// end before the next one's start. Commands are taken in between only.
+// The listener gets the ready lanes, and the end of each term before the start of the next.
+// Commands are accepted only during a term.
 func TestListenerIsTold(t *testing.T) {
 	l := &recordingListener{}
 	h := startHarness(t, actorstest.NewState(), nil, func(*relayHarness) PartitionListener { return l })
@@ -330,8 +330,8 @@ func TestRestartKnowsAll(t *testing.T) {
 	}
 }
 
-// A proposal that is dropped is refused as never proposed, one whose fate nobody
-// knows as unknown; both may be sent again, and then each has one number.
+// A dropped proposal is refused as not proposed, and an undecided one as unknown. After a resend,
+// each packet has exactly one sequence.
 func TestDroppedProposal(t *testing.T) {
 	h := newHarness(t, nil)
 	h.proposer.DropNext(1)
@@ -347,8 +347,7 @@ func TestDroppedProposal(t *testing.T) {
 	}
 }
 
-// Stop answers what was taken in before, refuses what comes after, and may be
-// called twice.
+// Stop answers the admitted packets, refuses later ones, and may be called twice.
 func TestStopDrains(t *testing.T) {
 	h := newHarness(t, nil)
 	g := h.partition("r").Group()
@@ -383,7 +382,7 @@ func TestStopDrains(t *testing.T) {
 	}
 }
 
-// A stop that runs out of time answers who still waits, with the truth.
+// A Stop that times out still answers all waiting packets correctly.
 func TestStopOutOfTime(t *testing.T) {
 	h := newHarness(t, nil)
 	g := h.partition("r").Group()
@@ -406,8 +405,8 @@ func TestStopOutOfTime(t *testing.T) {
 	}
 }
 
-// An actor that comes back after a panic does not know what is in flight: it must
-// not refuse the second packet of a producer whose first one is on its way.
+// A restarted actor does not know the packets in flight. It must not refuse a producer's second
+// packet while the first is in flight.
 func TestRestartedActorIsNotSureOfProducers(t *testing.T) {
 	h := newHarness(t, nil)
 	h.relay.onPacket = func(_ string, p any) {
@@ -433,8 +432,8 @@ func TestRestartedActorIsNotSureOfProducers(t *testing.T) {
 	}
 }
 
-// Resends that wait in an actor's filter are answered when it dies; the packet
-// that they wait for is answered by its entry.
+// Resends in an actor's filter are answered when the actor panics. The original packet is answered
+// by its entry.
 func TestAttachedAreAnsweredAtAPanic(t *testing.T) {
 	h := newHarness(t, nil)
 	h.relay.onPacket = func(_ string, p any) {
@@ -458,8 +457,7 @@ func TestAttachedAreAnsweredAtAPanic(t *testing.T) {
 	}
 }
 
-// What a packet may be is checked before anything else; a bad one does not spoil
-// its frame.
+// Packets are validated first, and an invalid one does not affect the rest of its frame.
 func TestInvalidPackets(t *testing.T) {
 	h := newHarness(t, nil)
 	got := h.publish(

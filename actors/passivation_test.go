@@ -29,8 +29,8 @@ func TestIdleActorsGo(t *testing.T) {
 	})
 }
 
-// An actor that is asked to go while something of its is on the way stays: in the
-// filter, or, without a position or an id, in the batcher alone.
+// An actor is not passivated while it has a packet in its filter or, without position and id, only
+// in the batcher.
 func TestBusyActorsStay(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -77,8 +77,8 @@ func TestBusyActorsStay(t *testing.T) {
 	}
 }
 
-// A request to go is not repeated while it waits: else an actor that is suspended
-// for long would gather thousands.
+// A pending passivation request is not repeated. Otherwise a suspended actor would collect
+// thousands.
 func TestOneRequestToGoAtATime(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.RestartMin, c.RestartMax = time.Hour, time.Hour })
@@ -92,9 +92,8 @@ func TestOneRequestToGoAtATime(t *testing.T) {
 	})
 }
 
-// Offers race the handshake from all sides: each is accepted once, in its
-// producer's order, by whichever incarnation. All start together while nothing is
-// on its way, as an actor that has work stays.
+// Offers race with passivation, and each packet is accepted once, in its producer's order. The
+// senders start together on an idle actor, because a busy one is not passivated.
 func TestOffersRacePassivation(t *testing.T) {
 	h := newHarness(t, nil)
 	const producers = 4

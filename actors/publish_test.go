@@ -71,8 +71,7 @@ func TestResendInFlightAttaches(t *testing.T) {
 	}
 }
 
-// TestGapIsConfirmed: what a node misses that does not know that it leads no more
-// says nothing about what the next leader has.
+// A deposed leader must not report a gap, because its successor may have the missing packets.
 func TestGapIsConfirmed(t *testing.T) {
 	h := newHarness(t, nil)
 	h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"))
@@ -90,7 +89,7 @@ func TestGapIsConfirmed(t *testing.T) {
 	}
 }
 
-// A packet is not accepted whose retention ends before its delay.
+// A packet is refused if its delay is longer than the retention.
 func TestDelayBeyondRetention(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, nil)

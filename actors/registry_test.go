@@ -18,8 +18,8 @@ func (h *relayHarness) residents() map[string]bool {
 	return found
 }
 
-// wantTwice offers a new repository's second packet while the first one is in flight: who is wanted once only
-// may be gone with the receipt.
+// wantTwice offers a new repository's second packet while the first is in flight. An actor with a
+// single batch may be recycled with its receipt.
 func (h *relayHarness) wantTwice(repo string) {
 	h.t.Helper()
 	g, sink := h.partition(repo).Group(), newSink(h.t)
@@ -59,7 +59,7 @@ func TestLeastRecentlyUsedActorsGoFirst(t *testing.T) {
 	})
 }
 
-// Who was wanted once makes room at once where there is hardly any, and not for who was there before.
+// Near the actor limit, an actor with a single batch is recycled at once, and older actors stay.
 func TestActorsWantedOnceMakeRoom(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.MaxActors = 16 })
@@ -82,8 +82,7 @@ func TestActorsWantedOnceMakeRoom(t *testing.T) {
 	})
 }
 
-// Actors that are all at work can't make room: what is too much is refused, until
-// some have finished.
+// Busy actors cannot be evicted, so further repositories are refused until some actors are idle.
 func TestActiveRepositoriesAreBounded(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.MaxActors = 8 })

@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// A packet on which the actor panics is refused at once, to be sent again; what
-// came with it is answered too, and other repositories never notice.
+// A packet on which the actor panics gets a retriable refusal at once. The rest of its batch is
+// answered too, and other repositories are unaffected.
 func TestPanicIsARefusal(t *testing.T) {
 	h := newHarness(t, nil)
 	var bad atomic.Bool
@@ -70,7 +70,7 @@ func TestPoisonedRepositoryIsParked(t *testing.T) {
 	actorstest.Await(t, "a receipt after Unpark", func() bool { return h.publish(actorstest.PlainPacket("bad", "y"))[0].refusal == nil })
 }
 
-// Restarts are spaced by least·2ⁿ up to a limit, with jitter.
+// The delay between restarts doubles up to a limit, with jitter.
 func TestBackoffGrows(t *testing.T) {
 	const ms = time.Millisecond
 	for i, want := range []time.Duration{10 * ms, 20 * ms, 40 * ms, 80 * ms, 100 * ms, 100 * ms, 100 * ms} {
@@ -82,8 +82,8 @@ func TestBackoffGrows(t *testing.T) {
 	}
 }
 
-// Actors come and go under load: every packet is answered once and numbered once,
-// in order, whichever incarnation took it.
+// While actors start and stop under load, every packet is answered once and gets one sequence, in
+// order.
 func TestPassivationLosesNothing(t *testing.T) {
 	h := newHarness(t, func(c *Config) { c.MaxActors = 4 })
 	const repos, each = 16, 60
@@ -121,7 +121,7 @@ func TestPassivationLosesNothing(t *testing.T) {
 	})
 }
 
-// An incarnation has a name of its own: what is meant for one never reaches the next.
+// Each spawned actor has its own name, so a message for it never reaches its successor.
 func TestIncarnationsHaveNamesOfTheirOwn(t *testing.T) {
 	h := newHarness(t, nil)
 	h.publish(actorstest.PlainPacket("r", "1"))
@@ -146,8 +146,8 @@ func TestIncarnationsHaveNamesOfTheirOwn(t *testing.T) {
 	}
 }
 
-// When leadership is lost, what is in the log is unknown and what is not is
-// refused; nothing waits for ever, and the next leadership goes on.
+// When leadership is lost, proposed packets have an unknown outcome and queued ones are refused.
+// The next term works normally.
 func TestLeadershipLost(t *testing.T) {
 	h := newHarness(t, nil)
 	g := h.partition("r").Group()
@@ -177,7 +177,7 @@ func TestLeadershipLost(t *testing.T) {
 	}
 }
 
-// After a refusal everything behind it is refused with what is expected.
+// After a gap, all later packets are refused with the expected position.
 func TestGapAfterARefusal(t *testing.T) {
 	h := newHarness(t, nil)
 	if a := h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"), actorstest.PositionedPacket("r", "p", 1, 3, "z"), actorstest.PositionedPacket("r", "p", 1, 4, "z")); a[0].refusal != nil ||
@@ -218,8 +218,8 @@ func TestFullMailboxRefuses(t *testing.T) {
 	}
 }
 
-// One repository takes at most a quarter of what is free of the intake, so that
-// a hot one leaves room for the others; one packet goes in in any case.
+// One repository takes at most a quarter of the free intake budget, so that others still fit. One
+// packet is always admitted.
 func TestIntakeIsShared(t *testing.T) {
 	h := newHarness(t, func(c *Config) {
 		c.Limits.Content, c.Limits.FrameBytes = 64<<10, 128<<10

@@ -27,8 +27,8 @@ func (h *relayHarness) spare() int {
 	return len(h.relay.spareActors.list)
 }
 
-// Many repositories are served by as many actors as may be active at once; and by
-// none when nobody wants them any more.
+// Many repositories are served by a bounded number of actors, which stop when they are no longer
+// used.
 func TestPassivatedActorsAreUsedAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.MaxActors = 8 })
@@ -57,8 +57,8 @@ func TestPassivatedActorsAreUsedAgain(t *testing.T) {
 	})
 }
 
-// An actor is not given another repository as long as anybody may have to do with
-// the one before: it stops, and what is late meets what has stopped.
+// An actor is not reused while its old repository is unfinished. It stops instead, and late
+// messages find a closed mailbox.
 func TestActorsThatMustNotBeUsedAgain(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -138,8 +138,8 @@ func (s *panicOnceSink) Results([]PublishResult) {
 	}
 }
 
-// What is in flight when an actor fails is still the repository's when the actor goes, and known to whoever comes
-// next: also if the failure is not the only one.
+// A failed actor is not passivated while packets from before the failure are in flight, even after
+// several failures.
 func TestFailedActorGoesWhenNothingFlies(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		t.Run(fmt.Sprintf("fails again %v", again), func(t *testing.T) {
@@ -189,8 +189,8 @@ func elsewhere(h *relayHarness, repo string) string {
 	}
 }
 
-// Senders, the sweeper, resends and changes of leadership race for few actors: each answer is
-// about the packet's own repository, and each repository's numbers are its own.
+// Senders, passivation, resends and changes of leader race for a few actors. No answer or sequence
+// is mixed up between repositories.
 func TestRepositoriesRaceForActors(t *testing.T) {
 	h := newHarness(t, func(c *Config) { c.MaxActors = 6 })
 	const senders, repos, rounds = 4, 24, 120
@@ -240,8 +240,8 @@ func TestRepositoriesRaceForActors(t *testing.T) {
 	}
 }
 
-// With many repositories the state is not asked for a packet's position, and Apply finds out that it is a resend. That
-// needs an entry, which a partition that takes no packets would refuse: there the state is asked.
+// With many repositories, the filter skips the lookup of a position and Apply detects a resend.
+// That needs an entry, so a held partition does the lookup after all.
 func TestResendsAmongManyRepositories(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.MaxActors = 4 })

@@ -14,7 +14,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// stored publishes a packet of "r" that is too large to be kept in its record, and returns where it lies.
+// stored publishes a packet of "r" that is too large to be inlined in its record, and returns its
+// reference.
 func (h *relayHarness) stored() (ref repository.Ref) {
 	seq := h.publish(actorstest.PlainPacket("r", strings.Repeat("intact", 1000)))[0].seq
 	_ = h.partition("r").View(func(m *repository.Machine) error {

@@ -51,7 +51,7 @@ func (s *stormSender) run(t *testing.T) {
 	}
 }
 
-// take notes one answer and holds it against the earlier ones.
+// take records one answer, and checks it against the earlier ones.
 func (s *stormSender) take(t *testing.T, position, low uint64, a publishAnswer) {
 	t.Helper()
 	if a.refusal != nil {
@@ -138,7 +138,7 @@ func TestStorm(t *testing.T) {
 	}
 }
 
-// check holds what senders were told against what is stored.
+// check compares the senders' receipts with the stored packets.
 func check(t *testing.T, h *relayHarness, all []*stormSender, repos int, each uint64) {
 	t.Helper()
 	taken := map[string]string{}
@@ -167,7 +167,7 @@ func check(t *testing.T, h *relayHarness, all []*stormSender, repos int, each ui
 	}
 }
 
-// Frames of every kind go back to their owner once, whatever becomes of them.
+// Every frame is released exactly once, whatever happens to its packets.
 func TestFramesAreReleasedOnce(t *testing.T) {
 	h := newHarness(t, func(c *Config) { c.MailboxPackets = 2 })
 	h.relay.onPacket = func(_ string, p any) {

@@ -11,8 +11,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Restarts of an actor that fails again and again are least·2ⁿ apart, up to the
-// limit, ± 20 %; what came meanwhile waits for them.
+// The delay between restarts doubles up to the limit, ±20 %. New packets wait for the restart.
 func TestRestartsBackOff(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) {
@@ -36,7 +35,7 @@ func TestRestartsBackOff(t *testing.T) {
 	})
 }
 
-// The refusal of what an actor failed on does not wait for the restart.
+// The packet on which an actor panicked is refused without waiting for the restart.
 func TestPanicIsRefusedAtOnce(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.RestartMin, c.RestartMax = time.Hour, time.Hour })
@@ -131,7 +130,7 @@ type panickingSink struct{ once sync.Once }
 
 func (s *panickingSink) Results([]PublishResult) { s.once.Do(func() { panic("sink is broken") }) }
 
-// A panic outside of an offer, too, leaves nobody waiting for the restart.
+// A panic outside a batch also answers all waiting packets before the restart.
 func TestPanicInAnAnswer(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.RestartMin, c.RestartMax = time.Hour, time.Hour })
@@ -161,8 +160,8 @@ func TestPanicInAnAnswer(t *testing.T) {
 	})
 }
 
-// A repository gets no more of the intake than its quarter by sending much at
-// once: the frame's first packets go in, the others are refused.
+// A single large frame gets no more than a quarter of the intake budget: its first packets are
+// admitted, and the others are refused.
 func TestQuarterOfTheIntakeAtOnce(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, func(c *Config) {
@@ -191,8 +190,8 @@ func TestQuarterOfTheIntakeAtOnce(t *testing.T) {
 	})
 }
 
-// publishHeld offers n packets of size bytes in one frame, and lets all happen
-// that can.
+// publishHeld offers n packets of size bytes in one frame, and waits until all goroutines are
+// blocked.
 func (h *relayHarness) publishHeld(repo string, n, size int) *testSink {
 	sink := newSink(h.t)
 	var raws [][]byte

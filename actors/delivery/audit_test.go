@@ -13,7 +13,7 @@ func (d *deliveryHarness) auditDelivery() {
 	if isClosed(d.service.stopping) {
 		return
 	}
-	// idle: the test holds nothing back, so all that was asked for is decided.
+	// idle: the test holds nothing back, so every command has finished.
 	idle := !d.applying() && !slices.ContainsFunc(d.taps, func(p *partitionTap) bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -104,7 +104,8 @@ func (d *deliveryHarness) auditSessions(g *consumerGroup, idle bool) {
 	defer g.mu.Unlock()
 	v, here := g.variants, map[string]variantPresence{}
 	hungry, asking, sleeping, stable := 0, 0, 0, 0
-	// A worker that is asked or limited may be woken in vain: then lanes wait for the next nudge.
+	// Waking an on-demand or throttled session may have no effect. Lanes then wait for
+	// wakeForWaitingLanes.
 	cfg := g.cfg.Load()
 	d.nudges = d.nudges || g.onDemandSessions.Load() > 0 || cfg.RateLimit+cfg.WorkerRate > 0
 	prompt := !d.nudges

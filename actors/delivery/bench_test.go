@@ -12,17 +12,16 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// BenchmarkDeliver is the way from a backlog to durable settlements with
-// everything but the network, raft and the log: 8 sessions with a credit of 256,
-// 256-byte packets. An operation is one packet settled.
+// BenchmarkDeliver measures the path from a backlog to applied settlements, without network, raft
+// and log: 8 sessions with a credit of 256, and 256-byte packets. One op is one settled packet.
 func BenchmarkDeliver(b *testing.B) {
 	for _, c := range []struct{ repos, each int }{{50_000, 1}, {1000, 32}} {
 		b.Run(fmt.Sprintf("repositories=%d/backlog=%d", c.repos, c.each), func(b *testing.B) { benchmarkDeliver(b, c.repos, c.each) })
 	}
 }
 
-// benchmarkDeliver works off rounds of a backlog of each packets in repos
-// repositories; only the working off is timed.
+// benchmarkDeliver processes rounds of backlog with each packets in each of repos repositories.
+// Publishing is not timed.
 func benchmarkDeliver(b *testing.B, repos, each int) {
 	const sessions = 8
 	state := actorstest.NewStateOnDisk(b)
@@ -102,8 +101,7 @@ func (w *testWorker) grind(b *testing.B, stop chan struct{}, settled func(n int)
 	}
 }
 
-// BenchmarkResult asks for results of packets that are done: as it is when they were asked
-// for before, and as it is the first time, when the state is read.
+// BenchmarkResult reads results from the cache and from the state.
 func BenchmarkResult(b *testing.B) {
 	for _, c := range []struct {
 		name string

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// The demand is there before any worker is, stays while workers have packets, and ends
-// with them.
+// Demand is reported before any worker connects, includes leased repositories, and ends when they
+// are settled.
 func TestDemand(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -36,7 +36,7 @@ func TestDemand(t *testing.T) {
 		want("late", 20, 20)
 		w.allDone(held)
 		want("late", 0, 0)
-		// How much waits since a time nobody knows before somebody works for the group.
+		// For a group that starts at a time, the backlog is unknown until a worker connects.
 		since := func(ms int64) func(*repository.GroupConfig) {
 			return func(c *repository.GroupConfig) { c.Start, c.StartMs = repository.StartTime, ms }
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// load has lanes of one priority that always have something to do.
+// load publishes a long backlog to several lanes of one priority.
 func (d *deliveryHarness) load(name string, priority uint8, lanes int) {
 	d.t.Helper()
 	var raws [][]byte
@@ -56,8 +56,8 @@ func TestPrioritiesShare(t *testing.T) {
 	}
 }
 
-// A repository with very much to do delays another one's single packet by a batch at
-// most, whether its worker has room for one batch or for several.
+// A repository with a long backlog delays another's single packet by at most one batch, whatever
+// the worker's credit.
 func TestOneBatchOfDelay(t *testing.T) {
 	const batch = 4
 	for _, credit := range []uint32{batch, 4 * batch} {
@@ -87,8 +87,7 @@ func TestOneBatchOfDelay(t *testing.T) {
 	}
 }
 
-// Of more repositories than a window holds, all of which always have more to do, none
-// has its next turn before each of the others had one.
+// With more busy repositories than a window holds, each gets a turn before any gets a second one.
 func TestRepositoriesTakeTurns(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, func(s *harnessSettings) { s.relay.Partitions, s.delivery.WindowLanes = 1, 8 })
@@ -102,7 +101,7 @@ func TestRepositoriesTakeTurns(t *testing.T) {
 		for i := range lanes * rounds {
 			x := w.take(1)
 			w.allDone(x)
-			actorstest.Pass(time.Millisecond) // since when a lane waits is known in milliseconds
+			actorstest.Pass(time.Millisecond) // a lane's ready time has a resolution of a millisecond
 			if turns[x[0].Repo]++; turns[x[0].Repo] > i/lanes+2 {
 				t.Fatalf("delivery %d is the %d. of %s", i+1, turns[x[0].Repo], x[0].Repo)
 			}
@@ -110,8 +109,8 @@ func TestRepositoriesTakeTurns(t *testing.T) {
 	})
 }
 
-// A repository that always has packets of a high priority gets to its low ones too,
-// whether its worker asks for it again and again or looks for others between.
+// A repository with constant high-priority packets also gets its low-priority ones delivered,
+// whether or not its worker serves other repositories in between.
 func TestPrioritiesOfOneRepository(t *testing.T) {
 	for _, others := range []int{0, 3} {
 		t.Run(fmt.Sprint("others=", others), func(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// A worker that waits gets a packet with the entry that brings it; not so where that would pass over others, or over
-// what the group says of who gets what.
+// A waiting worker is granted a packet in the entry that publishes it, unless that would bypass
+// other workers or the group's settings.
 func TestGrantedWithItsPacket(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
@@ -56,7 +56,7 @@ func TestGrantedWithItsPacket(t *testing.T) {
 	}
 }
 
-// A repository of which nothing can be granted takes no credit from another one whose packet comes in the same entry.
+// A repository that cannot be granted takes no credit from another repository in the same entry.
 func TestNoCreditForAHeldRepository(t *testing.T) {
 	for name, hold := range map[string]func(w *testWorker, d *Delivery){
 		"by a dead letter": func(w *testWorker, d *Delivery) { w.settle(dead(d, "broken")).want("OK") },
@@ -100,7 +100,7 @@ func TestNoCreditForAHeldRepository(t *testing.T) {
 	}
 }
 
-// What an entry has in the end nothing to grant for, or not yet, costs the worker no credit.
+// An early grant that finds no packet, or only a delayed one, costs the worker no credit.
 func TestGrantedWithNothing(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -125,7 +125,7 @@ func TestGrantedWithNothing(t *testing.T) {
 	})
 }
 
-// Workers that wait have their turns, whether they have credit of their own or are asked for it first.
+// Waiting workers take turns, whether they have their own credit or are on-demand.
 func TestEarlyGrantsAreShared(t *testing.T) {
 	for _, strategy := range []repository.Strategy{repository.RoundRobin, repository.LeastLoaded, repository.Random, repository.Weighted} {
 		for own := range 4 { // of three workers
@@ -177,7 +177,7 @@ func shareOut(t *testing.T, strategy repository.Strategy, own int) {
 	}
 }
 
-// A worker whose credit was used up by such grants waits again once it has some.
+// A worker whose credit was used up by early grants waits again once it has credit.
 func TestEarlyGrantsUseUpCredit(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// limited is a desk with a group that gets so many packets a second, and n packets in
-// each of some repositories.
+// limited returns a harness whose group has a rate limit, with n packets in each of repos
+// repositories.
 func limited(t *testing.T, limit uint64, repos, n int) *deliveryHarness {
 	t.Helper()
 	d := newDeliveryHarness(t, nil)
@@ -21,7 +21,7 @@ func limited(t *testing.T, limit uint64, repos, n int) *deliveryHarness {
 	return d
 }
 
-// work has the workers settle all that they get, for so long, and says how much it was.
+// work lets the workers settle everything for d, and returns the number of packets.
 func work(list []*testWorker, d time.Duration) (n int) {
 	for end := time.Now().Add(d); time.Now().Before(end); actorstest.Pass(5 * time.Millisecond) {
 		for _, w := range list {
@@ -68,8 +68,7 @@ func TestRateLimit(t *testing.T) {
 	}
 }
 
-// Nor does one repository with a backlog get round it, whose next grant is asked for as its
-// lease ends.
+// The limit also applies to a single repository whose lane is granted again as each lease ends.
 func TestRateLimitOfOneRepository(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := limited(t, 10, 1, 1000)
@@ -80,7 +79,7 @@ func TestRateLimitOfOneRepository(t *testing.T) {
 	})
 }
 
-// Who waits for a limit is not held up by it once it is gone, or higher.
+// A throttled session continues at once when the limit is removed or raised.
 func TestRateLimitEnds(t *testing.T) {
 	for _, limit := range []uint64{0, 100_000} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
@@ -103,8 +102,8 @@ func TestRateLimitEnds(t *testing.T) {
 	}
 }
 
-// A worker that is asked for packet by packet gets its ask back while the limit holds it
-// up, since it may go to another node, and is told when there is something again.
+// A throttled on-demand session returns its credit, which another node may use, and is signalled
+// when there are tokens again.
 func TestRateLimitReturnsAsks(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := limited(t, 2, 10, 1)
@@ -142,7 +141,7 @@ func TestRateLimitWorkerLeaves(t *testing.T) {
 	})
 }
 
-// The limit is divided by the partitions that a node leads, also for who waits already.
+// The limit follows the number of led partitions, also for sessions that are already throttled.
 func TestRateLimitFollowsLeadership(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := limited(t, 100, 100, 40)

@@ -19,7 +19,7 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// testGroups are groups that a test has given settings, or defaults.
+// testGroups implements GroupSource for tests.
 type testGroups struct {
 	h      *relayHarness
 	mu     sync.Mutex
@@ -38,7 +38,7 @@ func (g *testGroups) EnsureGroup(ctx context.Context, name string) (repository.G
 	return g.set(repository.DefaultGroupConfig(name)), nil
 }
 
-// Group is a group that is there.
+// Group returns an existing group.
 func (g *testGroups) Group(name string) (repository.GroupConfig, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -46,7 +46,7 @@ func (g *testGroups) Group(name string) (repository.GroupConfig, bool) {
 	return c, ok
 }
 
-// Missing is a refusal where there is no group: nobody deletes any here.
+// Missing refuses a group that does not exist.
 func (g *testGroups) Missing(name string) *refuse.Refusal {
 	if _, ok := g.Group(name); ok {
 		return nil
@@ -69,7 +69,7 @@ func (g *testGroups) set(c repository.GroupConfig) repository.GroupConfig {
 	return c
 }
 
-// deliveryHarness is a harness with a delivery service over it.
+// deliveryHarness is a relayHarness with a Service and a query.Handler.
 type deliveryHarness struct {
 	*relayHarness
 	service *Service
@@ -79,7 +79,7 @@ type deliveryHarness struct {
 	nudges  bool // see auditSessions
 }
 
-// harnessSettings are what a test may change of a desk.
+// harnessSettings are the settings that a test may change.
 type harnessSettings struct {
 	relay    actors.Config
 	delivery Config
@@ -91,7 +91,7 @@ func newDeliveryHarness(t testing.TB, change func(*harnessSettings)) *deliveryHa
 	return deliveryHarnessOver(t, storage.NewState(memstore.New(), slog.New(slog.DiscardHandler)), change)
 }
 
-// deliveryHarnessOver is newDesk over a given state.
+// deliveryHarnessOver is newDeliveryHarness with a given state.
 func deliveryHarnessOver(t testing.TB, state *storage.State, change func(*harnessSettings)) *deliveryHarness {
 	t.Helper()
 	set := harnessSettings{testConfig(), DefaultConfig(), query.DefaultConfig()}
@@ -155,7 +155,7 @@ func (d *deliveryHarness) send(repo string, n int) {
 	}
 }
 
-// testWorker is a session with what was handed out to it.
+// testWorker is a Connection with helpers for tests.
 type testWorker struct {
 	d *deliveryHarness
 	*Connection
@@ -246,7 +246,7 @@ type settleReplies struct {
 	got map[int]SettleReply
 }
 
-// settle begins to settle.
+// settle settles without waiting for the replies.
 func (w *testWorker) settle(list ...Settlement) *settleReplies {
 	v := &settleReplies{t: w.d.t, got: map[int]SettleReply{}}
 	w.Settle(list, func(part []SettleReply) {
@@ -278,8 +278,8 @@ func (v *settleReplies) code(i int) string {
 	return "OK"
 }
 
-// want waits until the answers are these codes. One that shall stay "open" is
-// looked at once the others are there.
+// want waits until the replies have these codes. A settlement that must stay "open" is checked once
+// the others are answered.
 func (v *settleReplies) want(codes ...string) {
 	v.t.Helper()
 	open := 0

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// awake counts the groups, over all partitions, in whose lanes packets are looked for.
+// awake counts the groups that are not dormant, over all partitions.
 func (d *deliveryHarness) awake() (n int) {
 	for _, p := range d.relay.Partitions() {
 		_ = p.View(func(m *repository.Machine) error { n += m.Awake(); return nil })
@@ -21,8 +21,8 @@ func (d *deliveryHarness) awake() (n int) {
 	return n
 }
 
-// Groups that nobody works for any more go to rest where there are many, and packets cost them nothing. Who comes back gets
-// all that came meanwhile, and what comes then.
+// If many groups have no workers, they become dormant and cost packets nothing. A worker that
+// returns gets all packets, old and new.
 func TestManyIdleGroupsRest(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -66,8 +66,8 @@ func TestManyIdleGroupsRest(t *testing.T) {
 	})
 }
 
-// A worker that has much to do hears of urgent packets, though its group was at rest, or is new, and not all that waits for
-// it is in the index.
+// A busy worker gets urgent packets even while its new or formerly dormant group is being
+// backfilled.
 func TestUrgentPacketsPassABackfill(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes, s.delivery.MaintainItems = 4, 4 })
@@ -93,7 +93,7 @@ func TestUrgentPacketsPassABackfill(t *testing.T) {
 	})
 }
 
-// Packets of a group that was given a time to live while it was at rest end with that, though nobody works for it.
+// A time to live that was set while a group was dormant expires its packets, even without workers.
 func TestTimeToLiveOfAGroupAtRest(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -29,7 +29,7 @@ func TestGroupSentToRestIsPagedAgain(t *testing.T) {
 	actorstest.Equal(t, "next page", w.NextMs(), 7)
 }
 
-// A grant that comes to nothing has its lane rest, and then asked for again.
+// A lane whose grant fails is delayed, and then requested again.
 func TestLaneRestsAfterARefusedGrant(t *testing.T) {
 	for wait, code := range map[time.Duration]repository.Code{20 * time.Millisecond: repository.Void, 5 * time.Millisecond: repository.NotReady} {
 		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {

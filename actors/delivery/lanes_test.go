@@ -10,8 +10,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// workOff settles everything that comes until there is nothing more, and counts
-// the packets by repository.
+// workOff settles deliveries until there are no more, and counts them by repository.
 func (w *testWorker) workOff() map[string]int {
 	w.d.t.Helper()
 	got := map[string]int{}
@@ -31,8 +30,8 @@ func (w *testWorker) workOff() map[string]int {
 	return got
 }
 
-// A group that is made late gets everything that is retained, however many lanes
-// that are, and with windows that hold only some of them.
+// A group that is created late gets all retained packets, even from more lanes than its windows
+// hold.
 func TestLateGroupGetsEverything(t *testing.T) {
 	for _, c := range []struct {
 		name          string
@@ -82,8 +81,8 @@ func TestMoreLanesThanAWindowHolds(t *testing.T) {
 	})
 }
 
-// A packet that is to be delivered later is, and holds up neither another
-// repository nor another priority of its own.
+// A delayed packet is delivered on time, and blocks neither another repository nor another
+// priority.
 func TestDelayedPackets(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -116,8 +115,7 @@ func TestDelayedPackets(t *testing.T) {
 	})
 }
 
-// A lane that turns ready again and again while somebody looks at it is not lost
-// and not served twice at once.
+// A lane that keeps becoming ready while it is picked is neither lost nor leased twice.
 func TestBusyLane(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -2,7 +2,8 @@ package delivery
 
 import "testing"
 
-// A lease of an earlier term is not taken: the leader of this one has found it in the state, or its end.
+// A lease from an earlier term is not registered, because the current term has loaded the leases
+// from the state.
 func TestLeaseOfAnEarlierTermIsNotTaken(t *testing.T) {
 	l := &openLease{s: &session{g: &consumerGroup{}}, repo: "r"}
 	k := &partitionLeader{term: 5, serving: true, leases: map[laneKey]*openLease{}}
@@ -11,7 +12,7 @@ func TestLeaseOfAnEarlierTermIsNotTaken(t *testing.T) {
 	}
 }
 
-// A lease whose expiry was not decided goes on, so that it can be renewed.
+// A lease whose expiry was not applied stays open, and can be renewed.
 func TestUndecidedExpiryIsForgotten(t *testing.T) {
 	l := &openLease{s: &session{g: &consumerGroup{}}, repo: "r", expiring: true}
 	k := &partitionLeader{leases: map[laneKey]*openLease{}}

@@ -10,8 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// What a worker held when the leadership was lost it may still settle under the
-// next one, if its lease is open: each counts as just renewed.
+// Leases survive a change of leader with their full length, and can be settled in the next term.
 func TestLeasesOutliveLeaderships(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -45,8 +44,7 @@ func TestLeasesOutliveLeaderships(t *testing.T) {
 	})
 }
 
-// A lease that the leader of the time before gave runs out after a full length
-// under the next, and not earlier.
+// A lease from the previous term expires a full length after the new term began, and not earlier.
 func TestLeaseRunsOutUnderTheNextLeader(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -70,8 +68,8 @@ func TestLeaseRunsOutUnderTheNextLeader(t *testing.T) {
 	})
 }
 
-// The outcome of a settlement that was in the log when the leadership was lost is
-// unknown; sent again it is fine, whatever became of it.
+// A settlement that was in flight when the leadership was lost has an unknown outcome. Sending it
+// again succeeds either way.
 func TestSettlementInTheLogAtAChange(t *testing.T) {
 	for _, ends := range []bool{false, true} {
 		actorstest.Bubble(t, func(t *testing.T) {
@@ -109,8 +107,8 @@ func TestSettlementInTheLogAtAChange(t *testing.T) {
 	}
 }
 
-// A grant that was committed and never reached its session is handed out under the
-// next leadership: else its lane stood still for a lease.
+// A committed grant that never reached its session is delivered in the next term. Otherwise its
+// lane would stall until the lease expired.
 func TestGrantInTheLogAtAChange(t *testing.T) {
 	for name, rate := range map[string]uint64{"with its packet": 0, "behind it": 1000} { // as with any rate
 		t.Run(name, func(t *testing.T) { actorstest.Bubble(t, func(t *testing.T) { grantAtAChange(t, rate) }) })
@@ -154,8 +152,8 @@ func grantAtAChange(t *testing.T, rate uint64) {
 	}
 }
 
-// A worker that comes back to a new leader under its name gets what it had, and
-// its credit counts each packet once.
+// A worker that reconnects to a new leader gets its leases again, and its credit counts each packet
+// once.
 func TestWorkerComesBackAcrossAChange(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -182,7 +180,8 @@ func TestWorkerComesBackAcrossAChange(t *testing.T) {
 	})
 }
 
-// What a worker had not been handed out when its partition's leader changed is no reason for it to get nothing of the others.
+// Undelivered packets of a partition whose leader changed do not block the worker's credit for
+// other partitions.
 func TestCreditOfAnotherLeader(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

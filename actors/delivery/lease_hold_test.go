@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// A leader that does not know yet that it is deposed hands nothing out again: the next
-// one may have done so, and have acknowledged the settlement.
+// A deposed leader that does not know it yet redelivers nothing. Its successor may already have
+// acknowledged the settlements.
 func TestDeposedLeaderGivesNothingAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -43,7 +43,7 @@ func TestDeposedLeaderGivesNothingAgain(t *testing.T) {
 	})
 }
 
-// A leader that was wrongly in doubt goes on by itself.
+// After a failed barrier, a leader that still leads tries again by itself.
 func TestRecallIsAskedForAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -58,8 +58,8 @@ func TestRecallIsAskedForAgain(t *testing.T) {
 	})
 }
 
-// Only a round that began after the worker came back counts for it. What else there is
-// comes meanwhile.
+// Only a barrier that started after the reconnect releases the hold. Other packets are delivered
+// meanwhile.
 func TestRecallWaitsForItsOwnRound(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -87,8 +87,8 @@ func TestRecallWaitsForItsOwnRound(t *testing.T) {
 	})
 }
 
-// A grant that was asked for before the worker came back is one that it may have had
-// from the next leader, too.
+// A grant that was requested before the reconnect is held back too, because the worker may have got
+// it from another leader.
 func TestGrantOfTheConnectionBefore(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -106,8 +106,8 @@ func TestGrantOfTheConnectionBefore(t *testing.T) {
 	})
 }
 
-// A new leader waits for a round, too: the worker may have come to it after its term
-// was confirmed.
+// A new leader also waits for a barrier, because the worker may have connected after its term was
+// confirmed.
 func TestNewLeaderConfirmsBeforeItGivesAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -126,7 +126,7 @@ func TestNewLeaderConfirmsBeforeItGivesAgain(t *testing.T) {
 	})
 }
 
-// A lease that has run out is not handed out again, though nobody could take it away yet.
+// A lease whose time has passed is not redelivered, even before its expiry is applied.
 func TestLeaseThatRanOutIsNotGivenAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -153,8 +153,8 @@ func TestLeaseThatRanOutIsNotGivenAgain(t *testing.T) {
 	})
 }
 
-// Nor is one handed out at last whose time was up before: it may be another worker's, under
-// a leader that this node has not heard of.
+// Such a lease is not delivered for the first time either. A newer leader may have granted the lane
+// to another worker.
 func TestLeaseThatRanOutIsNotHandedOut(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -172,8 +172,8 @@ func TestLeaseThatRanOutIsNotHandedOut(t *testing.T) {
 	})
 }
 
-// A worker that came back and drains may still be at work on what it has: that stays its
-// own, until it says that it is done.
+// A worker that reconnects and drains may still be processing, so it keeps its leases until it
+// calls Release.
 func TestDrainedBeforeItsRecall(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -196,7 +196,7 @@ func TestDrainedBeforeItsRecall(t *testing.T) {
 	})
 }
 
-// Who holds nothing waits for no round.
+// A worker without leases waits for no barrier.
 func TestNewSessionAsksForNoRound(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -71,7 +71,8 @@ func TestSettlementAfterItsLeaseIsRecognised(t *testing.T) {
 	}
 }
 
-// While a lease's expiry is being decided, nothing prolongs it. An expiry that was not proposed is tried again soon.
+// A lease cannot be extended while its expiry is in flight. An expiry that was not proposed is
+// retried soon.
 func TestExpiringLease(t *testing.T) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.send("r", 2)
@@ -98,7 +99,7 @@ func TestExpiringLease(t *testing.T) {
 	})
 }
 
-// Each sign of life gives a worker the credit of its expired leases back, and is noted.
+// Every message of a worker is recorded, and frees the credit of its expired leases.
 func TestSignsOfLife(t *testing.T) {
 	for name, sign := range map[string]func(*testWorker){
 		"heartbeat": func(w *testWorker) { w.SetCredit(0) }, "renewal": func(w *testWorker) { w.renew() }, "settlement": func(w *testWorker) { w.settle() },
@@ -130,7 +131,7 @@ func TestSignsOfLife(t *testing.T) {
 	})
 }
 
-// A connection that was replaced has no say over its successor.
+// A replaced connection cannot affect its successor.
 func TestReplacedHandleChangesNothing(t *testing.T) {
 	for _, asks := range []bool{false, true} {
 		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
@@ -157,7 +158,7 @@ func TestReplacedHandleChangesNothing(t *testing.T) {
 	}
 }
 
-// A late word of an earlier lease or term leaves the present one alone.
+// A late call for an earlier lease or term does not affect the current one.
 func TestKeeperIgnoresThePast(t *testing.T) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.send("r", 2)
@@ -196,7 +197,7 @@ func TestKeeperIgnoresThePast(t *testing.T) {
 	})
 }
 
-// Delivery goes on after the state could not be read: when leases are loaded, the index is paged, or a lane looked at.
+// Delivery continues after a failed read of the leases, the ready index or a lane.
 func TestDeliverySurvivesFailedReads(t *testing.T) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		p := d.tap("r")
@@ -248,7 +249,7 @@ func TestUnreadablePayloadIsDeadOnlyIfLost(t *testing.T) {
 	}
 }
 
-// However a lease ends before its packets were handed out, the ask for them is served or returned.
+// However a lease ends before its packets are handed out, their Ask is served or returned.
 func TestAskOfUnseenPacketsComesBack(t *testing.T) {
 	for name, event := range map[string]func(*onDemandWorker, *Delivery){
 		"retry":  func(a *onDemandWorker, x *Delivery) { a.settle(retry(x, "")) },
@@ -281,7 +282,8 @@ func TestAskOfUnseenPacketsComesBack(t *testing.T) {
 	}
 }
 
-// A grant that brings less than was reserved gives the rest back: to the ask, the rate limit and the worker's rate.
+// A grant with fewer packets than were reserved refunds the rest to the Ask and to both rate
+// limits.
 func TestShortGrantsCostNoTokens(t *testing.T) {
 	for _, rates := range [][2]uint64{{100, 200}, {200, 100}} {
 		for _, dropped := range []int{0, 1} {

@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Nobody need ask for a packet that its time to live should pass: it is a dead
-// letter then, with its reason, and what is behind it goes on.
+// A packet expires without any request. It becomes a dead letter with that reason, and its lane
+// continues.
 func TestExpiredPacketsAreDeadLetters(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.MaintainItems = 10 })
@@ -68,7 +68,7 @@ func TestLeasedPacketsDoNotExpire(t *testing.T) {
 	})
 }
 
-// What is past its retention ends without anybody asking.
+// Packets past their retention are dropped without any request.
 func TestRetention(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -87,8 +87,8 @@ func TestRetention(t *testing.T) {
 	})
 }
 
-// A group's windows cost memory in each partition: they go a while after its last
-// session, and come back with the next.
+// A group's windows cost memory in each partition. They close a while after its last session, and
+// open again with the next.
 func TestWindowsOfIdleGroupsAreShut(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -119,8 +119,8 @@ func TestWindowsOfIdleGroupsAreShut(t *testing.T) {
 	})
 }
 
-// A packet whose bytes are not those that were accepted is never served, and never
-// dropped in silence: it is a dead letter that says so, and those behind it go on.
+// A damaged packet is neither served nor dropped silently. It becomes a dead letter that names the
+// damage, and its lane continues.
 func TestDamagedPacketIsDead(t *testing.T) {
 	for _, damage := range []error{applied.ErrDamaged, applied.ErrGone, storage.ErrCorrupt} {
 		actorstest.Bubble(t, func(t *testing.T) {
@@ -153,7 +153,7 @@ func TestDamagedPacketIsDead(t *testing.T) {
 	}
 }
 
-// A fault of reading that may pass is tried again.
+// A packet is retried after a read error that may be temporary.
 func TestUnreadablePacketIsTriedAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

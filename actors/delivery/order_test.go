@@ -43,8 +43,8 @@ func TestDeliveryInOrder(t *testing.T) {
 	})
 }
 
-// A failure in mid-batch ends the lease: what was done before it counts, what
-// comes behind it goes back uncharged, and the lane waits for its head alone.
+// A failure in the middle of a batch ends the lease. Earlier packets are done, later ones are
+// released without an attempt, and the failed packet is retried alone.
 func TestFailureInMidBatchKeepsTheOrder(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -69,8 +69,8 @@ func TestFailureInMidBatchKeepsTheOrder(t *testing.T) {
 	})
 }
 
-// What is done out of order takes effect with what is before it, and is answered
-// then.
+// A packet that is settled out of order takes effect, and is answered, together with the packets
+// before it.
 func TestDoneOutOfOrder(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -88,7 +88,7 @@ func TestDoneOutOfOrder(t *testing.T) {
 	})
 }
 
-// The same, with a failure that the gap hides: what was done behind it is not.
+// If an earlier packet then fails, the later settlement does not take effect.
 func TestDoneBehindAFailureGoesBack(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -98,7 +98,7 @@ func TestDoneBehindAFailureGoesBack(t *testing.T) {
 		third := w.settle(done(&b[2]))
 		second := w.settle(retry(&b[1], "no"))
 		third.want(refuse.CodeStaleLease) // at once: it can't take effect any more
-		second.want("open")               // what is before it may fail still
+		second.want("open")               // an earlier packet may still fail
 		w.settle(done(&b[0])).want("OK")
 		second.want("OK")
 		w.allDone(w.want(1, "[2]"))
@@ -127,7 +127,7 @@ func TestBackoffOfALaneGrows(t *testing.T) {
 	})
 }
 
-// A lane that backs off stands in nobody's way.
+// A lane in back-off delays no other lane.
 func TestBackoffDelaysNoOtherRepository(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -12,32 +12,32 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// grantedBatch is what a test knows of one packet.
-type grantedBatch struct {
+// packetRecord is the test's knowledge of one packet.
+type packetRecord struct {
 	rank      repository.Rank
 	delivered bool
 	done      bool // a settlement as done was acknowledged
-	maybe     bool // one is on its way, or its outcome is unknown
-	dead      bool // likewise, of what may make it a dead letter
+	maybe     bool // a settlement as done is in flight, or its outcome is unknown
+	dead      bool // the same for a settlement that may make it a dead letter
 }
 
 // over says whether the packet may be settled, as far as the test can know.
-func (l *grantedBatch) over() bool { return l.done || l.maybe || l.dead }
+func (l *packetRecord) over() bool { return l.done || l.maybe || l.dead }
 
-// promiseChecker drives workers, senders and faults at random and holds what comes against
-// the promises: order, one token at a time, nothing after its settlement, nothing lost.
+// promiseChecker drives workers, senders and faults at random, and checks the promises: order, one
+// token at a time, no delivery after a settlement, and no loss.
 type promiseChecker struct {
 	*deliveryHarness
 	rng     *rand.Rand
 	repos   []string
 	sent    map[string]uint64          // positions with a receipt
-	lots    map[string][]*grantedBatch // by repository, in the order of numbers
+	lots    map[string][]*packetRecord // by repository, in the order of numbers
 	token   map[string]repository.Token
 	within  map[string]repository.Seq // the last number handed out under the token
 	workers []*checkedWorker
 }
 
-// checkedWorker is a worker with what it has not settled.
+// checkedWorker is a worker with its unsettled deliveries.
 type checkedWorker struct {
 	*testWorker
 	name string
@@ -58,7 +58,7 @@ func TestPromisesToWorkers(t *testing.T) {
 
 func newPromiseChecker(t *testing.T, seed uint64) *promiseChecker {
 	c := &promiseChecker{
-		rng: rand.New(rand.NewPCG(seed, 1)), sent: map[string]uint64{}, lots: map[string][]*grantedBatch{},
+		rng: rand.New(rand.NewPCG(seed, 1)), sent: map[string]uint64{}, lots: map[string][]*packetRecord{},
 		token: map[string]repository.Token{}, within: map[string]repository.Seq{},
 	}
 	c.deliveryHarness = newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 4; s.delivery.MaintainItems = 3 })
@@ -161,7 +161,7 @@ func (c *promiseChecker) publishSome() {
 			c.t.Fatalf("%s: position %d got the number %d, want %d", repo, f.Sequence, a.seq, len(c.lots[repo])+1)
 		}
 		c.sent[repo]++
-		c.lots[repo] = append(c.lots[repo], &grantedBatch{rank: rank})
+		c.lots[repo] = append(c.lots[repo], &packetRecord{rank: rank})
 	}
 }
 
@@ -173,7 +173,7 @@ func (c *promiseChecker) takeSome(w *checkedWorker) {
 	w.has = append(w.has, list...)
 }
 
-// judge holds one delivery against the promises.
+// judge checks one delivery against the promises.
 func (c *promiseChecker) judge(x *Delivery) {
 	lots := c.lots[x.Repo]
 	if int(x.Seq) > len(lots) {
@@ -202,8 +202,8 @@ func (c *promiseChecker) judge(x *Delivery) {
 	}
 }
 
-// settleSome settles a part of what a worker has, out of order; everything as done
-// when it is to be finished.
+// settleSome settles some of a worker's deliveries, out of order. With all, it settles every one as
+// done.
 func (c *promiseChecker) settleSome(w *checkedWorker, all bool) {
 	var list []Settlement
 	var kept []Delivery
@@ -242,7 +242,7 @@ func (c *promiseChecker) settleSome(w *checkedWorker, all bool) {
 	actorstest.Pass(0)
 }
 
-// finish works everything off without faults, and looks for what was lost.
+// finish processes the remaining packets without faults, and checks that none was lost.
 func (c *promiseChecker) finish() {
 	c.proposer.DropNext(0)
 	for idle := 0; idle < 30; idle++ {
@@ -271,7 +271,7 @@ func (c *promiseChecker) finish() {
 	c.leaks()
 }
 
-// leaks looks for what nobody needs any more, and is kept.
+// leaks checks that no state is left over.
 func (c *promiseChecker) leaks() {
 	for _, k := range c.service.leaders {
 		k.mu.Lock()

@@ -44,8 +44,8 @@ func ended(pulled <-chan []Delivery) bool {
 	return len(pulled) > 0
 }
 
-// What waits is in the first answer, also when one partition learns of the group
-// later than the others: neither its first lanes nor its grant may be missing.
+// The first pull returns all ready packets, even if one partition applies the group later than the
+// others.
 func TestFirstPullWaitsForEveryPartition(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -71,7 +71,7 @@ func TestFirstPullWaitsForEveryPartition(t *testing.T) {
 	})
 }
 
-// A partition that says nothing holds what others have for the pull's wait only.
+// A silent partition delays the packets of the others only for the pull's wait.
 func TestPullDoesNotWaitForEverForAPartition(t *testing.T) {
 	for name, hold := range map[string]func(p *partitionTap) func(){"lanes": (*partitionTap).holdCommands, "grant": (*partitionTap).holdGrants} {
 		for waitMs, want := range map[uint32]time.Duration{0: windowLoadWait, 5000: 5 * time.Second} {
@@ -87,7 +87,7 @@ func TestPullDoesNotWaitForEverForAPartition(t *testing.T) {
 					if err != nil || len(got) != 1 || got[0].Repo != repos[1] || time.Since(start) != want {
 						t.Errorf("pulled %v, %v after %v, want what the other partition has after %v", got, err, time.Since(start), want)
 					}
-					// Nor is it lost: what comes too late for one pull is for the next.
+					// Packets that were too late for one pull go to the next.
 					release()
 					if got := d.pull(PullConfig{Max: 10, WaitMs: 5000}); len(got) != 1 || got[0].Repo != repos[0] || got[0].Attempt != 1 {
 						t.Errorf("then pulled %v", got)
@@ -98,7 +98,7 @@ func TestPullDoesNotWaitForEverForAPartition(t *testing.T) {
 	}
 }
 
-// A pull that has something lingers for no timer once all partitions are known.
+// Once all windows are loaded, a pull with packets returns without waiting.
 func TestPullDoesNotLinger(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

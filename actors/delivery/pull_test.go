@@ -100,7 +100,7 @@ func TestPullThatIsGivenUp(t *testing.T) {
 	})
 }
 
-// Without a majority of the nodes there is nobody to make a new group: the pull says so, soon after its wait.
+// Without a majority a new group cannot be created. The pull reports that soon after its wait.
 func TestPullOfAGroupThatNobodyMakes(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -113,7 +113,7 @@ func TestPullOfAGroupThatNobodyMakes(t *testing.T) {
 	})
 }
 
-// A worker's own grants come first, and alone: it may have crashed with them.
+// A worker's open leases are returned first, and alone, because it may have crashed with them.
 func TestPullUnderAName(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -137,7 +137,7 @@ func TestPullUnderAName(t *testing.T) {
 	})
 }
 
-// An answer that no client could take would leave its packets leased to nobody.
+// A reply too large for the client would leave its packets leased and unprocessed.
 func TestPullIsBoundedByBytes(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.TakeBytes = 100 << 10 })
@@ -185,7 +185,7 @@ func TestPullsThatAreRefused(t *testing.T) {
 	})
 }
 
-// A hundred pulls at once share what there is: nothing twice, nothing forgotten.
+// A hundred concurrent pulls get each packet exactly once.
 func TestPullsAtOnce(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

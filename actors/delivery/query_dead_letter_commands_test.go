@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// end orders something to be done to all that o names, page by page.
+// end runs a command on all selected dead letters, page by page.
 func (d *deliveryHarness) end(o query.DeadLetterCommand) (count int) {
 	d.t.Helper()
 	for {
@@ -33,8 +33,8 @@ func policy(p repository.OrderPolicy) func(*repository.GroupConfig) {
 	return func(c *repository.GroupConfig) { c.OrderPolicy = p }
 }
 
-// What was redriven comes again in its old order, under new numbers, behind what
-// waits; and only once.
+// Redriven packets are delivered once, in their old order, with new sequences, after the waiting
+// packets.
 func TestRedrivenInOrder(t *testing.T) {
 	for _, limit := range []uint32{0, 1, 3} {
 		actorstest.Bubble(t, func(t *testing.T) {
@@ -68,8 +68,8 @@ func TestRedrivenInOrder(t *testing.T) {
 	}
 }
 
-// A group that blocks gives out nothing behind a dead letter until somebody has
-// looked at it; other repositories go on.
+// With the policy block, a dead letter stops its lane until it is redriven or discarded. Other
+// repositories continue.
 func TestBlockedLane(t *testing.T) {
 	for _, action := range []repository.DeadAction{repository.DeadRedrive, repository.DeadDiscard} {
 		actorstest.Bubble(t, func(t *testing.T) {
@@ -95,8 +95,8 @@ func TestBlockedLane(t *testing.T) {
 	}
 }
 
-// A group that parks makes dead letters of all that waits behind one; what comes
-// later runs.
+// With the policy park, the packets that wait behind a dead letter become dead letters too. Later
+// packets are delivered.
 func TestParkedLane(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// A number is an id first. It stands for a packet's number too, except where senders count their packets themselves.
+// A number is tried as an id first, and then as a sequence, unless the sender uses numeric ids.
 func TestNumbersAsIDs(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -61,7 +61,7 @@ func TestNumbersAsIDs(t *testing.T) {
 	})
 }
 
-// Once a packet is done its bytes are gone, and the ids that are still known say how it was sent.
+// After a packet's payload is gone, the dedup window still shows whether its id was numeric.
 func TestNumbersOfPacketsThatAreDone(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

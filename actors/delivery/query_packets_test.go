@@ -116,7 +116,7 @@ func TestStatesOfAPacket(t *testing.T) {
 	})
 }
 
-// What every group has settled is no longer kept, but its number is known.
+// A packet that all groups have settled has no content, but can still be looked up.
 func TestLookupOfWhatIsSettled(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -346,8 +346,7 @@ func TestDeadLettersFiltered(t *testing.T) {
 	})
 }
 
-// Reads ask a majority first: without one they say so, and don't answer from what
-// may be old.
+// Reads wait for a majority. Without one they fail, and do not answer from stale state.
 func TestReadsWaitForTheirBarrier(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -397,7 +396,7 @@ func TestReadsWaitForTheirBarrier(t *testing.T) {
 	})
 }
 
-// What was spilled and truncated is read and delivered as before.
+// Spilled packets are read and delivered as before.
 func TestSpilledPackets(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -29,8 +29,8 @@ func (d *deliveryHarness) resultLookups() (text string) {
 	return text
 }
 
-// A result that was asked for comes from memory, under whichever name, until its own
-// time is over or its group is deleted: never longer than the state has it.
+// A repeated request is served from the cache, by id or sequence, until the result expires or its
+// group is deleted.
 func TestHotResults(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -64,7 +64,7 @@ func TestHotResults(t *testing.T) {
 	})
 }
 
-// What is kept is bounded by its bytes.
+// The cache is bounded in bytes.
 func TestHotResultsAreBounded(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		const room = 64 << 10

@@ -22,7 +22,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// pendingResult is one call of Result on its way.
+// pendingResult is a call of Result in progress.
 type pendingResult struct {
 	mu   sync.Mutex
 	x    *query.PacketResult
@@ -77,8 +77,7 @@ func want(t *testing.T, what string, got fmt.Stringer, want string) {
 	}
 }
 
-// Who waits for a packet's result gets it once the packet is settled, whatever it is
-// settled as, and nobody else is woken.
+// A waiting call returns when its packet is settled, with any outcome. Other calls keep waiting.
 func TestResultIsWaitedFor(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -174,7 +173,7 @@ func TestResultWaitsForItsGroup(t *testing.T) {
 	})
 }
 
-// The table of those who wait is bounded, and full is said at once.
+// The number of watches is bounded, and one too many is refused at once.
 func TestWatchesAreBounded(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -21,8 +21,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// relayHarness is a relay over fakeProposer and a state in memory, leading all its
-// partitions.
+// relayHarness is a relay on an actorstest.Proposer and a state in memory. It leads all partitions.
+// Package actors has its own copy, because its internal tests cannot import a package that imports
+// it.
 type relayHarness struct {
 	t        testing.TB
 	relay    *actors.Relay
@@ -42,8 +43,8 @@ func testConfig() actors.Config {
 	return cfg
 }
 
-// startRelayHarness starts a relay over a given state. listen, if any, makes who hears of
-// the partitions before they lead.
+// startRelayHarness starts a relay with a given state. listen, if not nil, creates the partitions'
+// listener.
 func startRelayHarness(t testing.TB, state *storage.State, change func(*actors.Config), listen func(h *relayHarness) actors.PartitionListener) *relayHarness {
 	t.Helper()
 	cfg := testConfig()
@@ -99,7 +100,7 @@ func (h *relayHarness) close() {
 	}
 }
 
-// configure changes the settings that Apply goes by, in all partitions.
+// configure changes the replicated settings of all partitions.
 func (h *relayHarness) configure(change func(c *repository.Config)) {
 	h.t.Helper()
 	for _, p := range h.relay.Partitions() {
@@ -133,7 +134,7 @@ func (h *relayHarness) partition(repo string) *actors.Partition {
 	return h.relay.Partition(h.relay.PartitionOf([]byte(repo)))
 }
 
-// offer offers packets as one frame and returns what was released and answered.
+// offer offers packets as one frame. The returned function reports whether the frame was released.
 func (h *relayHarness) offer(sink actors.Sink, first uint64, raws ...[]byte) (released func() bool) {
 	h.t.Helper()
 	var mu sync.Mutex
@@ -145,7 +146,7 @@ func (h *relayHarness) offer(sink actors.Sink, first uint64, raws ...[]byte) (re
 	}}
 	for _, raw := range raws {
 		var p wire.Packet
-		_ = p.Parse(raw) // Validate says it again
+		_ = p.Parse(raw) // Offer reports the error
 		f.Packets = append(f.Packets, p)
 		f.Bytes += len(raw)
 	}
@@ -190,7 +191,7 @@ func (h *relayHarness) counter(name string) (sum float64) {
 	return sum
 }
 
-// publishAnswer is a actors.PublishResult that may be kept.
+// publishAnswer is a copy of an actors.PublishResult.
 type publishAnswer struct {
 	repo, id       string
 	seq            repository.Seq

@@ -32,7 +32,7 @@ func (w *testWorker) renew(list ...LeaseRef) *renewReplies {
 	return r
 }
 
-// answer is what there is after a while; ok is false when there is nothing.
+// answer returns reply i; ok is false if it has not arrived.
 func (r *renewReplies) answer(i int) (x RenewReply, ok bool) {
 	actorstest.Pass(time.Second)
 	r.mu.Lock()
@@ -64,8 +64,8 @@ func TestRenewalProlongs(t *testing.T) {
 	})
 }
 
-// A renewal is worth nothing without a majority that confirms, after it came, that
-// this node still leads: another one may have given the lease away.
+// A renewal needs a barrier that started after it arrived, because a newer leader may have ended
+// the lease.
 func TestRenewalWaitsForItsBarrier(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -181,8 +181,7 @@ func TestRenewalsThatAreRefused(t *testing.T) {
 	})
 }
 
-// However many renewals come, a partition asks for a majority's word once in a
-// while only.
+// Renewals share read barriers, however many arrive.
 func TestRenewalsShareRounds(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, func(s *harnessSettings) { s.relay.Partitions = 1 })

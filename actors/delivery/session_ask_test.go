@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 )
 
-// onDemandWorker is a worker whose credit is somewhere else: lent counts what it asked for
-// and has neither got nor got back.
+// onDemandWorker is a worker with an on-demand session. lent counts the credit that was neither
+// used nor returned.
 type onDemandWorker struct {
 	*testWorker
 	lent  int
@@ -28,7 +28,7 @@ func (a *onDemandWorker) ask(n int) {
 	a.Ask(uint32(n))
 }
 
-// look takes what is there. Only in a bubble.
+// look takes the available deliveries and notes. Only in a bubble.
 func (a *onDemandWorker) look() {
 	a.d.t.Helper()
 	actorstest.Pass(0)

@@ -30,7 +30,7 @@ func TestGrantOfABrokenStreamReachesTheNext(t *testing.T) {
 		s.onDemand.open = 1
 		s.mu.Unlock()
 		k, filled := d.service.leaderOf("r"), make(chan struct{})
-		k.mu.Lock() // stops fill where it picks a lane
+		k.mu.Lock() // blocks requestGrants where it picks a lane
 		go func() {
 			defer close(filled)
 			s.requestGrants(ws)

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// A worker that comes back under its name gets its open grants again, under their
-// tokens and uncharged: what it had in hand, and what never reached it.
+// A worker that reconnects gets its open leases again, with the same tokens and without an attempt,
+// whether or not it had received the packets.
 func TestWorkerComesBack(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -36,7 +36,7 @@ func TestWorkerComesBack(t *testing.T) {
 	})
 }
 
-// The same, while the first connection seems to live still: it is ended, and says why.
+// If the first connection is still open, it is ended with a reason.
 func TestWorkersNameIsTaken(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -65,8 +65,8 @@ func TestWorkersNameIsTaken(t *testing.T) {
 	})
 }
 
-// A broken stream of a worker without a name frees nothing that it had, and all
-// that it had not.
+// When an anonymous worker's stream breaks, its delivered packets stay leased and the others are
+// released.
 func TestClosedSessionKeepsWhatItHas(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -99,8 +99,8 @@ func TestClosedSessionKeepsWhatItHas(t *testing.T) {
 	})
 }
 
-// A drained session gets nothing more; what it never got goes to others at once
-// and uncharged, what it has it may settle and renew.
+// A drained session gets no more packets. Undelivered ones go to others at once without an attempt,
+// and delivered ones can still be settled and renewed.
 func TestDrainedSession(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -130,7 +130,7 @@ func TestDrainedSession(t *testing.T) {
 	})
 }
 
-// A worker that gives up says so: even what it has in hand goes back at once.
+// Release frees even the delivered packets at once.
 func TestReleasedSession(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -152,7 +152,7 @@ func TestReleasedSession(t *testing.T) {
 	})
 }
 
-// A worker that is busy gives back what it has not begun: it goes to another one at once, uncharged and in order.
+// A returned lease goes to another worker at once, in order and without an attempt.
 func TestReturnedLeases(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -251,7 +251,7 @@ func TestCreditChanges(t *testing.T) {
 	})
 }
 
-// What becomes of a session's settings.
+// A session's settings have defaults and limits.
 func TestSessionSettings(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.MaxCredit = 5 })
@@ -292,7 +292,7 @@ func TestSessionSettings(t *testing.T) {
 	})
 }
 
-// Sessions share what there is.
+// Sessions share the ready lanes.
 func TestSessionsShareLanes(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -312,7 +312,7 @@ func TestSessionsShareLanes(t *testing.T) {
 	})
 }
 
-// A group is its own: what one has settled, another has still to do.
+// A packet that one group has settled is still delivered to another.
 func TestGroupsAreIndependent(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// What a settlement is answered that does not take effect.
+// Each settlement that cannot take effect gets the right refusal.
 func TestSettlementsThatAreRefused(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -53,8 +53,8 @@ func TestSettlementsThatAreRefused(t *testing.T) {
 	})
 }
 
-// The same settlement twice is fine, while its lease is open and after its end;
-// another one of the same packet is not.
+// Repeating a settlement succeeds, during its lease and afterwards. A different outcome for the
+// same packet is refused.
 func TestSettlingTwice(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -80,8 +80,8 @@ func TestSettlingTwice(t *testing.T) {
 	})
 }
 
-// Settlements without a session, as HTTP has them, go to whatever lease has the
-// token; one whose turn has not come is answered at last, and counts all the same.
+// A settlement without a session, as over HTTP, finds its lease by the token. One that waits for an
+// earlier packet times out, and still takes effect.
 func TestUnarySettlements(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -130,8 +130,8 @@ func (d *deliveryHarness) lookup(repo string, seq repository.Seq) *query.PacketI
 	return info
 }
 
-// A lease is taken away after its full length, not before; what its worker says
-// then is refused, and the next one gets the packets with a higher token.
+// A lease expires after its full length. Its worker's settlements are then refused, and the next
+// worker gets a higher token.
 func TestLeaseExpires(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -188,8 +188,7 @@ func TestPauseOfTheNodeIsNoLeaseTime(t *testing.T) {
 	})
 }
 
-// A settlement that takes effect shows that the worker lives: its lease counts
-// from there.
+// A settlement that takes effect restarts the lease's deadline.
 func TestSettlingProlongs(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -203,8 +202,8 @@ func TestSettlingProlongs(t *testing.T) {
 	})
 }
 
-// A worker whose lease ran out keeps its credit charged until it says something:
-// else a hung one would be handed lane after lane, and charge each an attempt.
+// The credit of an expired lease stays in use until the worker is heard from. Otherwise a hung
+// worker would get lane after lane, and use up an attempt of each.
 func TestHungWorkerGetsNoMore(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

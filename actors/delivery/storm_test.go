@@ -12,11 +12,12 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// stormLedger holds what workers see against what they were told.
+// stormLedger checks the workers' deliveries against the replies that they got.
 type stormLedger struct {
 	t  testing.TB
 	mu sync.Mutex
-	// By repository and number: settled for good, as its worker was told; or tried to.
+	// By repository and sequence: settlements that were acknowledged, and those that were
+	// attempted.
 	settled map[string]bool
 	tokens  map[string]repository.Token // the newest of each repository
 	last    map[string]repository.Seq   // the highest number delivered yet
@@ -62,7 +63,7 @@ func (l *stormLedger) known() map[string]bool {
 	return out
 }
 
-// answer notes what came of settlements.
+// answer records the replies to settlements.
 func (l *stormLedger) answer(list []Settlement, out []SettleReply) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -88,7 +89,7 @@ type recklessWorker struct {
 	l    *stormLedger
 	name string
 	rng  *rand.Rand
-	old  []Settlement // said before, to be said again
+	old  []Settlement // earlier settlements, to be repeated
 }
 
 func (w *recklessWorker) run(stop <-chan struct{}, calm <-chan struct{}) {
@@ -120,8 +121,7 @@ func (w *recklessWorker) run(stop <-chan struct{}, calm <-chan struct{}) {
 	}
 }
 
-// work settles some of list, in some order, some of it twice, with what was said
-// long ago among it.
+// work settles some of list in random order, with repeats and old settlements among them.
 func (w *recklessWorker) work(s *testWorker, list []Delivery, calm <-chan struct{}) {
 	chance := func(n int) bool {
 		select {

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// openWorkers is workers that wait, with weights 1, 2 and 5.
+// openWorkers opens waiting workers with the weights 1, 2 and 5.
 func (d *deliveryHarness) openWorkers(strategy repository.Strategy) (list []*testWorker) {
 	d.t.Helper()
 	d.group("g", func(c *repository.GroupConfig) { c.Strategy = strategy })
@@ -71,7 +71,7 @@ func TestStrategies(t *testing.T) {
 	}
 }
 
-// Who has fewer packets in hand gets the next ones until it has as many as the others.
+// The worker with fewer packets gets the next ones until the loads are equal.
 func TestLeastLoadedEvensOut(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -90,8 +90,8 @@ func TestLeastLoadedEvensOut(t *testing.T) {
 	})
 }
 
-// A repository stays with its worker while that is there and has room, and goes to
-// another one at once when it has none, or is gone.
+// A repository stays with its worker while that is connected and has credit. Otherwise another
+// worker gets it at once.
 func TestStickyRepositories(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -13,7 +13,7 @@ import (
 // all is a variant that gets every repository.
 var all = repository.Variant{Name: "canary", Share: repository.Whole, Epoch: 1, Run: 1}
 
-// More of its repositories wait than a node keeps in memory, and there is nobody else.
+// The variant has the only workers, and more waiting repositories than a window holds.
 func TestVariantGetsWhatWaitsBeyondTheWindow(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 8 })
@@ -36,8 +36,7 @@ func TestVariantGetsWhatWaitsBeyondTheWindow(t *testing.T) {
 	})
 }
 
-// A window that is shut while a page is being read into it leaves nothing behind that
-// the variant's workers would look for.
+// A window that is closed while a page is being read leaves no lanes counted for the variant.
 func TestVariantForgetsAShutWindow(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -83,7 +82,7 @@ func TestVariantBesideAnother(t *testing.T) {
 	})
 }
 
-// One that hangs on an open connection is as good as none, until it speaks.
+// A hung worker with an open connection does not count as present until it sends something.
 func TestVariantThatHangs(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -107,7 +106,7 @@ func TestVariantThatHangs(t *testing.T) {
 	})
 }
 
-// What matched is the variant's, however many matched before.
+// A repository that matches goes to the variant, even when the cache of matches is full.
 func TestVariantKnowsTheNewestMatches(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// How long a variant's repositories wait for its last worker depends on how that worker went.
+// How long a variant keeps its repositories depends on how its last worker disconnected.
 func TestVariantWaitsForItsWorker(t *testing.T) {
 	for wait, leave := range map[time.Duration]func(*deliveryHarness, *testWorker){
 		0:               func(_ *deliveryHarness, w *testWorker) { w.Release() },
@@ -68,7 +68,8 @@ func TestLanesFollowTheVariant(t *testing.T) {
 	}
 }
 
-// Only failures of its own workers stop a variant. The cluster is told until it has heard, and a new run starts afresh.
+// Only failures of its own workers stop a variant. StopVariant is retried until it succeeds, and a
+// new run starts afresh.
 func TestVariantStopIsRepeated(t *testing.T) {
 	var calls atomic.Int32
 	withDelivery(t, func(s *harnessSettings) {

@@ -50,8 +50,8 @@ func half(v *repository.Variant) {
 	v.Name, v.Share, v.Epoch, v.Run = "canary", repository.Whole/2, 1, 1
 }
 
-// TestVariantGetsItsShare: each repository goes to the same kind of worker whenever it
-// has something, and one of each is enough for all to be done.
+// Each repository always goes to the same kind of worker, and one worker of each kind processes all
+// packets.
 func TestVariantGetsItsShare(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -78,7 +78,7 @@ func TestVariantGetsItsShare(t *testing.T) {
 	})
 }
 
-// TestVariantWithoutWorkers: its repositories are not left alone.
+// Stable workers take over the repositories of a variant without workers.
 func TestVariantWithoutWorkers(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -99,8 +99,8 @@ func TestVariantWithoutWorkers(t *testing.T) {
 	})
 }
 
-// TestPacketTakesItsRepositoryToTheVariant: from the first one on that asks for it, in
-// order, and for a worker that comes later too.
+// A matching packet moves its repository to the variant, in order, even if the variant's worker
+// connects later.
 func TestPacketTakesItsRepositoryToTheVariant(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -124,8 +124,8 @@ func TestPacketTakesItsRepositoryToTheVariant(t *testing.T) {
 	})
 }
 
-// TestNextLeaderKnowsWhatMatched: also where no stable worker is there to look at the
-// lane, and whatever became of the packet that asked for the variant.
+// A new leader finds the matches in the lanes, even without a stable worker and after the matching
+// packet is gone.
 func TestNextLeaderKnowsWhatMatched(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
@@ -160,8 +160,8 @@ func TestNextLeaderKnowsWhatMatched(t *testing.T) {
 	})
 }
 
-// TestComingAndGoing: whatever workers of the variant and its share do, every packet is
-// worked off, each repository's in order.
+// However the variant's workers and share change, every packet is processed, in order within its
+// repository.
 func TestComingAndGoing(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 8 })

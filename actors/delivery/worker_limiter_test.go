@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// slowed is a desk with a group whose workers get between least and most packets a second
-// each, and n packets in each of some repositories.
+// slowed returns a harness whose workers each get between least and most packets a second, with n
+// packets in each of repos repositories.
 func slowed(t *testing.T, least, most uint64, repos, n int) *deliveryHarness {
 	t.Helper()
 	d := newDeliveryHarness(t, nil)
@@ -21,7 +21,7 @@ func slowed(t *testing.T, least, most uint64, repos, n int) *deliveryHarness {
 	return d
 }
 
-// Workers that are quick get to the most, each for itself, also of one repository.
+// Each fast worker reaches the maximum rate, even with a single repository.
 func TestWorkerRateRises(t *testing.T) {
 	for _, c := range []struct{ workers, repos, n int }{{1, 1, 3000}, {1, 300, 10}, {3, 300, 30}} {
 		t.Run(fmt.Sprint(c.workers, "/", c.repos), func(t *testing.T) {
@@ -57,7 +57,7 @@ func (d *deliveryHarness) workers() []WorkerInfo {
 	return list
 }
 
-// One whose packets fail, or take longer, gets fewer; another one is not held up by it.
+// A worker whose packets fail or slow down gets a lower rate. Other workers are unaffected.
 func TestWorkerRateFalls(t *testing.T) {
 	for _, cause := range []string{"failures", "slow"} {
 		t.Run(cause, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestWorkerRateFalls(t *testing.T) {
 	}
 }
 
-// What a worker is woken for and may not have another one gets at once.
+// A lane that a throttled worker was woken for goes to another worker at once.
 func TestWorkerRateCedes(t *testing.T) {
 	for _, ask := range []bool{true, false} {
 		t.Run(fmt.Sprint(ask), func(t *testing.T) {
@@ -151,7 +151,7 @@ func TestWorkerRateWithinLimit(t *testing.T) {
 	}
 }
 
-// Who waits for its rate is not held up by it once the group has none.
+// A throttled worker continues when its group no longer sets a rate.
 func TestWorkerRateEnds(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := slowed(t, 1, 1, 60, 3)
@@ -172,8 +172,7 @@ func TestWorkerRateEnds(t *testing.T) {
 	})
 }
 
-// A worker that is asked for packet by packet gets its ask back while its rate holds it up,
-// and is told when there is something again.
+// A throttled on-demand session returns its credit, and is signalled when there are tokens again.
 func TestWorkerRateReturnsAsks(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := slowed(t, 2, 2, 10, 1)

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 )
 
-// leases takes what there is and settles it, packet by packet of each repository, each
-// after so long. It returns the packets of the first lease.
+// leases takes the available deliveries and settles them one by one, waiting each between two of a
+// repository. It returns the size of the first lease.
 func (w *testWorker) leases(each time.Duration) int {
 	list := map[LeaseRef][]Delivery{}
 	got := w.take(1)
@@ -36,8 +36,8 @@ func (w *testWorker) leases(each time.Duration) int {
 	return len(list[first])
 }
 
-// A worker gets so many packets of a repository as it settles within a quarter of its
-// lease, all that wait at first.
+// A batch has as many packets as the worker settles in a quarter of its lease. The first batch is
+// not limited by speed.
 func TestBatchFollowsSpeed(t *testing.T) {
 	for _, repos := range []int{1, 3} { // the next grant comes with the last one's end, or is looked for
 		t.Run(fmt.Sprint(repos), func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// known is what the service says of a worker of group "g".
+// known returns the service's information about a worker of the group "g".
 func (d *deliveryHarness) known(name string) *WorkerInfo {
 	d.t.Helper()
 	list, _ := d.service.Workers(WorkerQuery{Group: "g", Limit: 100})
@@ -92,7 +92,7 @@ func TestWorkerThatSaysGoodbye(t *testing.T) {
 	})
 }
 
-// A lease that runs out is a failure of who held it.
+// An expired lease counts as a failure of its worker.
 func TestExpiredLeaseCountsAsFailed(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// Ids that were made up are known as others are, each in its partition, and learned after a start.
+// Made-up ids are found like real ones, each in its partition, and are loaded at the start.
 func TestFillIDs(t *testing.T) {
 	state := storage.NewState(memstore.New(), slog.New(slog.DiscardHandler))
 	now := time.Now()

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestUpkeepSlice follows machines on which an item takes from a microsecond to a millisecond.
+// The limit adapts to machines on which an item takes from a microsecond to a millisecond.
 func TestUpkeepSlice(t *testing.T) {
 	for each, want := range map[time.Duration]uint32{
 		time.Microsecond: 1000, 10 * time.Microsecond: 128, 100 * time.Microsecond: 32, time.Millisecond: minItems,
