@@ -34,7 +34,7 @@ func (p *Partition) backlogRefusal(repo []byte, now, wait time.Duration) *refuse
 			return err
 		})
 		if err != nil {
-			p.relay.logger.Error("groups that a backlog waits for could not be read", "partition", p.id, "error", err)
+			p.relay.logger.Error("the slowest group of a full backlog could not be read", "partition", p.id, "error", err)
 		}
 		if p.loop.backlogMessages == nil || len(p.loop.backlogMessages) >= maxBacklogMessages {
 			p.loop.backlogMessages = make(map[string]cachedMessage)
@@ -48,10 +48,10 @@ func (p *Partition) backlogRefusal(repo []byte, now, wait time.Duration) *refuse
 func backlogMessage(repo []byte, group string, c repository.Config) string {
 	full := fmt.Sprintf("%s: the repository's backlog is full (the cluster has --backlog-packets %d, --backlog-bytes %d)", repo, c.BacklogPackets, c.BacklogBytes)
 	if group == "" {
-		return full + ": no group has worked it off. Start a worker, then send again"
+		return full + ": no group has processed it. Start a worker, then send again"
 	}
-	return fmt.Sprintf("%s: it waits for group %q, which has settled the least of it. "+
-		"Send again when the group's workers have caught up; if nobody works for it, delete the group", full, group)
+	return fmt.Sprintf("%s: it waits for group %q, which has the most unsettled packets. "+
+		"Send again when the group's workers have caught up; if the group has no workers, delete it", full, group)
 }
 
 // Behind returns the group with the most unsettled packets in the partition, or "" if there are

@@ -66,7 +66,7 @@ func (r *Relay) registerMetrics(reg prometheus.Registerer) error {
 		r.metrics.restarts,
 		deadLetterCollector{r.metrics.deadLetters, r},
 		r.metrics.kinds,
-		gauge("waystation_intake_bytes", "Bytes that were taken in and are not proposed yet.", func() float64 {
+		gauge("waystation_intake_bytes", "Bytes of packets that were admitted and are not proposed yet.", func() float64 {
 			return float64(r.intake.used())
 		}),
 		gauge("waystation_actors_active", "Active repository actors.", func() float64 {
@@ -149,7 +149,7 @@ type kindCounters struct {
 
 func newKindCounters() *kindCounters {
 	return &kindCounters{byKind: map[string]prometheus.Counter{}, CounterVec: prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "waystation_actors_packets_total", Help: "Packets that came in with a kind, by kind; beyond 64 kinds as " + otherKindsLabel + ".",
+		Name: "waystation_actors_packets_total", Help: "Received packets that have a kind, by kind; beyond 64 kinds as " + otherKindsLabel + ".",
 	}, []string{"kind"})}
 }
 

@@ -39,7 +39,7 @@ var (
 	}
 	refusedBacklogFull = &refuse.Refusal{
 		Code: refuse.CodeResourceExhausted, RetryAfter: time.Second, Reason: refuse.ReasonBacklog,
-		Message: "the repository's backlog is full; send again when workers have caught up, or drop the groups that nobody works for",
+		Message: "the repository's backlog is full; send again when workers have caught up, or delete the groups that have no workers",
 	}
 	refusedFenced = &refuse.Refusal{
 		Code: refuse.CodeFenced, Field: "position.epoch", Reason: refuse.ReasonFenced,
@@ -47,7 +47,7 @@ var (
 	}
 	refusedUnknownProducer = &refuse.Refusal{
 		Code: refuse.CodeUnknownProducer, Field: "position.producer", Reason: refuse.ReasonUnknownProducer,
-		Message: "nothing is known of this producer and its sequence is not 1; open its next epoch and begin at 1",
+		Message: "this producer is unknown and its sequence is not 1; open its next epoch and begin at 1",
 	}
 	refusedTooOld = &refuse.Refusal{
 		Code: refuse.CodeInvalidArgument, Field: "position.sequence", Reason: refuse.ReasonTooOld,
@@ -65,7 +65,7 @@ var refusedTooManyCommands = &refuse.Refusal{
 // attempt the entry node resolves the name.
 var refusedSpelling = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, Field: "repo_id", RetryAfter: refuse.RetrySoon, Reason: refuse.ReasonInvalid,
-	Message: "a new repository may not have this name; send again, and the node finds the right name or says what is wrong",
+	Message: "this name is not allowed for a new repository; send again, and the node corrects the name or reports what is wrong",
 }
 
 // invalidPacketRefusal refuses a packet that can never be accepted.
@@ -81,7 +81,7 @@ func invalidPacketRefusal(err error) *refuse.Refusal {
 func gapRefusal(expected uint64) *refuse.Refusal {
 	return &refuse.Refusal{
 		Code: refuse.CodeGap, Field: "position.sequence", Expected: expected, Reason: refuse.ReasonGap,
-		Message: "leaves a gap: " + strconv.FormatUint(expected, 10) + " is expected; go back to it",
+		Message: "leaves a gap: " + strconv.FormatUint(expected, 10) + " is expected; send again from there",
 	}
 }
 
@@ -126,6 +126,6 @@ func (p *Partition) checkDelay(deliverAfterMs int64) *refuse.Refusal {
 		return nil
 	}
 	return invalidPacketRefusal(&wire.FieldError{Field: "deliver_after", Message: fmt.Sprintf(
-		"is %v, and packets are retained for %v: the packet would end before it is delivered; send it later",
+		"is %v, and packets are retained for %v: the packet would be dropped before it is delivered; send it later",
 		time.Duration(deliverAfterMs)*time.Millisecond, time.Duration(retained)*time.Millisecond)})
 }

@@ -94,7 +94,7 @@ func (g *actorRegistry) spawn(repo string, hash uint64, filterLost bool) *active
 	)
 	pid, err := relay.root.SpawnNamed(props, strconv.FormatUint(relay.lastActorID.Add(1), 10))
 	if err != nil {
-		panic("actors: incarnation is not unique: " + err.Error()) // only if the counter repeated
+		panic("actors: actor name is not unique: " + err.Error()) // only if the counter repeated
 	}
 	r.pid = pid
 	return r

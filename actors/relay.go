@@ -295,7 +295,7 @@ func (r *Relay) runIDLoader() {
 			ids += p.LoadIDs(r.stopping, r.logger)
 		}
 		if ids > 0 {
-			r.logger.Info("packet ids of earlier are known", "ids", ids, "took", time.Since(begin).Round(time.Millisecond))
+			r.logger.Info("stored packet ids are loaded", "ids", ids, "took", time.Since(begin).Round(time.Millisecond))
 		}
 		select {
 		case <-r.stopping:

@@ -99,7 +99,7 @@ func (pl *partitionLeader) run(term uint64, stop <-chan struct{}) {
 		next = pl.refillWindows(next)
 		next, err := scheduler.Run(pl.service.mono(), next)
 		if err != nil {
-			pl.service.log.Error("look for maintenance", "partition", pl.partition.ID(), "error", err)
+			pl.service.log.Error("check for due maintenance", "partition", pl.partition.ID(), "error", err)
 		}
 		pl.wakeForWaitingLanes()
 		pl.service.refreshVariants()

@@ -79,7 +79,7 @@ func (pl *partitionLeader) readPages(w *readyWindow) {
 			return err
 		})
 		if err != nil {
-			pl.service.log.Error("page runnable lanes", "partition", pl.partition.ID(), "error", err)
+			pl.service.log.Error("read ready index", "partition", pl.partition.ID(), "error", err)
 			next, nextMs = nil, now+1000
 		}
 		pl.mu.Lock()

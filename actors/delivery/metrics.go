@@ -27,15 +27,15 @@ func newDeliveryMetrics(reg prometheus.Registerer, workers prometheus.Collector)
 		process:       metric.NewDurationsVec("waystation_process_duration_seconds", "From a packet's hand-out to its settlement.", "group"),
 		rateLimitWait: metric.NewDurationsVec("waystation_actors_rate_limit_wait_seconds", "How long workers waited for their group's rate limit while repositories were ready.", "group"),
 		expired: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "waystation_actors_expired_leases_total", Help: "Leases that ran out.",
+			Name: "waystation_actors_expired_leases_total", Help: "Leases that expired.",
 		}),
 		damaged: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "waystation_actors_damaged_payloads_total", Help: "Packets whose stored bytes are not those that were accepted.",
+			Name: "waystation_actors_damaged_payloads_total", Help: "Packets whose stored bytes are damaged or missing.",
 		}),
 		variantSettlements: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "waystation_actors_variant_settlements_total", Help: "Settlements of groups with a variant, by whose workers they are.",
+			Name: "waystation_actors_variant_settlements_total", Help: "Settlements of groups with a variant, by variant and outcome.",
 		}, []string{"group", "variant", "outcome"}),
-		variantProcess: metric.NewDurationsVec("waystation_actors_variant_process_seconds", "From a packet's hand-out to its settlement, by whose workers had it.", "group", "variant"),
+		variantProcess: metric.NewDurationsVec("waystation_actors_variant_process_seconds", "From a packet's hand-out to its settlement, by variant.", "group", "variant"),
 		variantStops: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "waystation_actors_variant_stops_total", Help: "Variants that were stopped because they failed too often.",
 		}, []string{"group"}),
@@ -137,7 +137,7 @@ func (d *Service) countDemand() (sum, later map[string]int, earliest map[string]
 			return failed
 		})
 		if err != nil {
-			d.log.Error("count runnable lanes", "partition", pl.partition.ID(), "error", err)
+			d.log.Error("count ready lanes", "partition", pl.partition.ID(), "error", err)
 		}
 	}
 	return sum, later, earliest

@@ -13,7 +13,7 @@ var refusedInactive = &refuse.Refusal{
 
 var refusedGroupTimeout = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, Field: "group", RetryAfter: time.Second,
-	Message: "the group could not be made in time: the cluster may lack a majority of its nodes; pull again",
+	Message: "the group could not be created in time: the cluster may lack a majority of its nodes; pull again",
 }
 
 // refusedDeleted ends the connections of a deleted group.
@@ -29,7 +29,7 @@ var refusedReplaced = &refuse.Refusal{
 var (
 	refusedStale = &refuse.Refusal{
 		Code: refuse.CodeStaleLease, Field: "lease_token",
-		Message: "the lease is over: the packet goes to whoever holds the repository next",
+		Message: "the lease has ended: the packet is delivered to the repository's next lease holder",
 	}
 	refusedAfterLeaseEnd = &refuse.Refusal{
 		Code: refuse.CodeStaleLease, Field: "sequence",

@@ -65,7 +65,7 @@ func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r ren
 		return refuse.Invalid("repo_id", "must be 1 to 512 bytes of UTF-8")
 	}
 	if x.Token == 0 {
-		return refuse.Invalid("lease_token", "must be the delivery's")
+		return refuse.Invalid("lease_token", "must be the token of the delivery")
 	}
 	pl.mu.Lock()
 	if !pl.serving {

@@ -99,16 +99,16 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 	}
 	if err := reg.Register(&demandCollector{
 		d, prometheus.NewDesc("waystation_actors_demand_repositories",
-			"Repositories of a group that can be worked on at once: they wait, or a worker has them.", []string{"group"}, nil),
+			"Repositories of a group that are ready or leased.", []string{"group"}, nil),
 		prometheus.NewDesc("waystation_actors_delayed_partitions",
 			"Partitions in which a group has repositories that wait for a time, such as the end of a back-off.", []string{"group"}, nil),
 		prometheus.NewDesc("waystation_actors_next_ready_timestamp_seconds",
-			"When the first of the repositories that wait for a time can be worked on; absent where none waits for one.", []string{"group"}, nil),
+			"When the first delayed repository of a group becomes ready; absent if none is delayed.", []string{"group"}, nil),
 	}); err != nil {
 		return nil, fmt.Errorf("register the demand of groups: %w", err)
 	}
 	if err := reg.Register(&workerRateCollector{d, prometheus.NewDesc("waystation_actors_worker_rate_packets_per_second",
-		"What the workers of a group may get together of the partitions that this node leads, where each has a rate.", []string{"group"}, nil)}); err != nil {
+		"Sum of the rate limits of a group's workers, in the partitions that this node leads.", []string{"group"}, nil)}); err != nil {
 		return nil, fmt.Errorf("register the rates of workers: %w", err)
 	}
 	return d, nil

@@ -23,11 +23,11 @@ func CheckNewGroup(name string) error {
 	if _, err := reponame.Canonical(name); err == nil { // the same rule for blanks and control characters as for repositories
 		return nil
 	}
-	remedy := "name the group by visible characters"
+	remedy := "use only visible characters"
 	if better := reponame.Nearest(name); better != "" {
 		remedy = fmt.Sprintf("write %q", better)
 	}
-	return refuse.Invalid("group", fmt.Sprintf("%q has a blank at an end, or a control character, which a new group's name may not: %s", name, remedy))
+	return refuse.Invalid("group", fmt.Sprintf("%q starts or ends with a blank, or contains a control character, which is not allowed for a new group: %s", name, remedy))
 }
 
 func checkGroup(name string) error {

@@ -72,7 +72,7 @@ func (x *Settlement) check() *refuse.Refusal {
 	case x.Seq == 0:
 		return refuse.Invalid("sequence", "must be at least 1")
 	case x.Token == 0:
-		return refuse.Invalid("lease_token", "must be the delivery's")
+		return refuse.Invalid("lease_token", "must be the token of the delivery")
 	case x.Outcome < OutcomeDone || x.Outcome > OutcomeRelease:
 		return refuse.Invalid("outcome", "must be done, retry, dead or release")
 	case len(x.Error) > maxSettleError || !utf8.ValidString(x.Error):
@@ -80,11 +80,11 @@ func (x *Settlement) check() *refuse.Refusal {
 	case len(x.Result) > resultcodec.MaxBytes:
 		return refuse.Invalid("result", "must be at most 1 MiB")
 	case len(x.Result) > 0 && x.Outcome != OutcomeDone:
-		return refuse.Invalid("result", "goes with the outcome done only")
+		return refuse.Invalid("result", "is allowed only with the outcome done")
 	case x.RetryAfterMs > 0 && x.Outcome != OutcomeRetry:
-		return refuse.Invalid("retry_after_ms", "goes with the outcome retry only")
+		return refuse.Invalid("retry_after_ms", "is allowed only with the outcome retry")
 	case x.Uncharged && x.Outcome != OutcomeRetry:
-		return refuse.Invalid("uncharged", "goes with the outcome retry only")
+		return refuse.Invalid("uncharged", "is allowed only with the outcome retry")
 	case x.RetryAfterMs > maxRetryAfterMs:
 		return refuse.Invalid("retry_after_ms", "must be at most a day")
 	}

@@ -40,14 +40,14 @@ func (w *WorkerDescription) check() error {
 	for pl, v := range w.Metadata {
 		size += len(pl) + len(v)
 		if pl == "" || !utf8.ValidString(pl) || !utf8.ValidString(v) {
-			return refuse.Invalid("metadata", "a worker's metadata is UTF-8, and no name is empty")
+			return refuse.Invalid("metadata", "a worker's metadata must be UTF-8, and its names must not be empty")
 		}
 	}
 	switch {
 	case len(w.Version) > maxWorkerVersion || !utf8.ValidString(w.Version):
 		return refuse.Invalid("version", "must be at most 128 bytes of UTF-8")
 	case len(w.Metadata) > maxWorkerPairs || size > maxWorkerMetadata:
-		return refuse.Invalid("metadata", "a worker's is at most 16 pairs and 4 KiB")
+		return refuse.Invalid("metadata", "a worker's metadata must be at most 16 pairs and 4 KiB")
 	case w.HeartbeatMs != 0 && (w.HeartbeatMs < minHeartbeatMs || w.HeartbeatMs > maxHeartbeatMs):
 		return refuse.Invalid("heartbeat_ms", "must be 0 or between 1,000 and 600,000")
 	}

@@ -37,7 +37,7 @@ func (h *Handler) EndDead(ctx context.Context, o DeadLetterCommand) (done DeadLe
 		return done, err
 	}
 	if o.Seq != 0 && o.Repo == "" {
-		return done, refuse.Invalid("repo_id", "is missing: a sequence is one of a repository")
+		return done, refuse.Invalid("repo_id", "is required with a sequence")
 	}
 	g, err := h.delivery.GroupID(o.Group)
 	if err != nil {

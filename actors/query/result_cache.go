@@ -31,7 +31,7 @@ const cachedResultOverhead = 256
 
 func newResultCache(bytes int, reg prometheus.Registerer) (*resultCache, error) {
 	h := &resultCache{lookups: prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "waystation_actors_results_total", Help: "Results of packets that were returned, by whether memory had them or the state was read.",
+		Name: "waystation_actors_results_total", Help: "Results that were returned, by source: memory or state.",
 	}, []string{"from"})}
 	var err error
 	h.cache, err = otter.New(&otter.Options[resultKey, *PacketResult]{
@@ -42,13 +42,13 @@ func newResultCache(bytes int, reg prometheus.Registerer) (*resultCache, error) 
 		Executor: func(f func()) { f() }, // avoids goroutines that cannot be waited for
 	})
 	if err != nil {
-		return nil, fmt.Errorf("make cache of results: %w", err)
+		return nil, fmt.Errorf("create result cache: %w", err)
 	}
 	for _, from := range []string{"memory", "state"} {
 		h.lookups.WithLabelValues(from)
 	}
 	size := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "waystation_actors_hot_results_bytes", Help: "Memory that results take which were asked for lately.",
+		Name: "waystation_actors_hot_results_bytes", Help: "Memory used by the cache of recently requested results.",
 	}, func() float64 { return float64(h.cache.WeightedSize()) })
 	if err := reg.Register(h.lookups); err != nil {
 		return nil, fmt.Errorf("register metrics of results: %w", err)

@@ -156,7 +156,7 @@ func DiskFull(after time.Duration, behind string, nodes ...string) *Refusal {
 		r.Message += "; nodes under their reserve: " + strings.Join(nodes, ", ")
 	}
 	if behind != "" {
-		r.Message += fmt.Sprintf("; group %q has the most still to settle: if nobody works for it, delete it", behind)
+		r.Message += fmt.Sprintf("; group %q has the most unsettled packets: if it has no workers, delete it", behind)
 	}
 	return r
 }
@@ -180,7 +180,7 @@ var (
 	// Loading means that this node leads the partition, but cannot serve the request yet.
 	Loading = &Refusal{
 		Code: CodeUnavailable, RetryAfter: RetrySoon,
-		Message: "the partition's leader is still finding its leases; send again",
+		Message: "the partition's leader is still loading its leases; send again",
 	}
 	// Unknown means that the request was proposed, and may or may not be committed.
 	Unknown = &Refusal{
