@@ -177,8 +177,8 @@ func (h *relayHarness) publish(raws ...[]byte) []publishAnswer {
 	return out
 }
 
-// resident waits until the repository is active, and returns it.
-func (h *relayHarness) resident(repo string) *activeRepo {
+// awaitActor waits until the repository is active, and returns it.
+func (h *relayHarness) awaitActor(repo string) *activeRepo {
 	h.t.Helper()
 	var found *activeRepo
 	actorstest.Await(h.t, "actor of "+repo, func() bool {

@@ -140,7 +140,7 @@ func TestCommandsShareAnEntry(t *testing.T) {
 			settled <- o
 		})
 	h.offer(sink, 1, actorstest.PlainPacket("r", "behind"))
-	actorstest.Await(t, "the packet behind", func() bool { return p.queuedPackets(h.resident("r")) == 1 })
+	actorstest.Await(t, "the packet behind", func() bool { return p.queuedPackets(h.awaitActor("r")) == 1 })
 	h.proposer.Hold(g, false)
 	if o := actorstest.Receive(t, settled); o.Code != repository.OK || !o.Ended {
 		t.Errorf("settled: %+v", o)
@@ -356,7 +356,7 @@ func TestStopDrains(t *testing.T) {
 	h.offer(sink, 0, actorstest.PlainPacket("r", "1"))
 	actorstest.Await(t, "the proposal", func() bool { return h.proposer.Unapplied(g) == 1 })
 	h.offer(sink, 1, actorstest.PlainPacket("r", "2"))
-	actorstest.Await(t, "the packet behind", func() bool { return h.partition("r").queuedPackets(h.resident("r")) == 1 })
+	actorstest.Await(t, "the packet behind", func() bool { return h.partition("r").queuedPackets(h.awaitActor("r")) == 1 })
 	stopped := make(chan error, 2)
 	for range 2 {
 		go func() { stopped <- h.relay.Stop(context.Background()) }()
@@ -391,7 +391,7 @@ func TestStopOutOfTime(t *testing.T) {
 	h.offer(sink, 0, actorstest.PlainPacket("r", "1"))
 	actorstest.Await(t, "the proposal", func() bool { return h.proposer.Unapplied(g) == 1 })
 	h.offer(sink, 1, actorstest.PlainPacket("r", "2"))
-	actorstest.Await(t, "the packet behind", func() bool { return h.partition("r").queuedPackets(h.resident("r")) == 1 })
+	actorstest.Await(t, "the packet behind", func() bool { return h.partition("r").queuedPackets(h.awaitActor("r")) == 1 })
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if err := h.relay.Stop(ctx); !errors.Is(err, context.Canceled) {
@@ -422,7 +422,7 @@ func TestRestartedActorIsNotSureOfProducers(t *testing.T) {
 	h.offer(sink, 1, actorstest.PlainPacket("r", "poison"))
 	sink.await(1)
 	h.offer(sink, 2, actorstest.PositionedPacket("r", "p", 1, 2, "y"))
-	actorstest.Await(t, "the second packet", func() bool { return h.partition("r").queuedPackets(h.resident("r")) == 1 })
+	actorstest.Await(t, "the second packet", func() bool { return h.partition("r").queuedPackets(h.awaitActor("r")) == 1 })
 	h.proposer.Hold(g, false)
 	if a := sink.await(0); a.refusal != nil || a.seq != 1 {
 		t.Errorf("the first: %+v", a)
@@ -446,7 +446,7 @@ func TestAttachedAreAnsweredAtAPanic(t *testing.T) {
 	sink := newSink(t)
 	id := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "i"})
 	h.offer(sink, 0, id, id)
-	actorstest.Await(t, "the resend", func() bool { return h.resident("r").waitingResends.Load() == 1 })
+	actorstest.Await(t, "the resend", func() bool { return h.awaitActor("r").waitingResends.Load() == 1 })
 	h.offer(sink, 2, actorstest.PlainPacket("r", "poison"))
 	if a := sink.await(1); a.code() != refuse.CodeUnavailable || !a.refusal.Retriable() {
 		t.Errorf("the resend: %+v", a)

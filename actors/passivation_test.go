@@ -16,11 +16,11 @@ func TestIdleActorsGo(t *testing.T) {
 		h := newHarness(t, nil)
 		h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"))
 		actorstest.Pass(h.relay.cfg.IdleAfter - time.Second)
-		if !h.residents()["r"] {
+		if !h.activeRepos()["r"] {
 			t.Fatal("gone before its time")
 		}
 		actorstest.Pass(2 * time.Second)
-		if h.residents()["r"] {
+		if h.activeRepos()["r"] {
 			t.Fatal("still there")
 		}
 		if a := h.publish(actorstest.PositionedPacket("r", "p", 1, 2, "x"), actorstest.PositionedPacket("r", "p", 1, 1, "x")); a[0].seq != 2 || !a[1].duplicate || a[1].seq != 1 {
@@ -52,7 +52,7 @@ func TestBusyActorsStay(t *testing.T) {
 				actorstest.Pass(time.Millisecond)
 				h.offer(sink, 1, c.raw(1)) // queued
 				actorstest.Pass(time.Millisecond)
-				x := h.resident("r")
+				x := h.awaitActor("r")
 				x.requestPassivation()
 				actorstest.Pass(h.relay.cfg.IdleAfter * 2) // asked again and again
 				select {
@@ -84,7 +84,7 @@ func TestOneRequestToGoAtATime(t *testing.T) {
 		h := newHarness(t, func(c *Config) { c.RestartMin, c.RestartMax = time.Hour, time.Hour })
 		h.relay.onPacket = func(string, any) { panic("always") }
 		h.publish(actorstest.PositionedPacket("r", "p", 1, 1, "x"))
-		x := h.resident("r")
+		x := h.awaitActor("r")
 		actorstest.Pass(30 * time.Minute)
 		if n := x.mailbox.UserMessageCount(); n != 1 {
 			t.Errorf("%d messages wait at a suspended actor, want the one request to go", n)

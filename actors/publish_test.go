@@ -56,7 +56,7 @@ func TestResendInFlightAttaches(t *testing.T) {
 	other := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "a", Content: []byte("two")})
 	h.offer(sink, 0, id, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
 	h.offer(sink, 2, id, other, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
-	actorstest.Await(t, "resends in the filter", func() bool { return h.resident("r").waitingResends.Load() == 3 })
+	actorstest.Await(t, "resends in the filter", func() bool { return h.awaitActor("r").waitingResends.Load() == 3 })
 	h.proposer.Hold(g, false)
 	for i, want := range []publishAnswer{
 		{repo: "r", id: "a", seq: 1},

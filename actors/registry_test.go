@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// residents lists the repositories that have an actor.
-func (h *relayHarness) residents() map[string]bool {
+// activeRepos lists the repositories that have an actor.
+func (h *relayHarness) activeRepos() map[string]bool {
 	found := map[string]bool{}
 	for _, p := range h.relay.Partitions() {
 		p.registry.each(func(r *activeRepo) { found[string(r.name)] = true })
@@ -46,7 +46,7 @@ func TestLeastRecentlyUsedActorsGoFirst(t *testing.T) {
 		actorstest.Pass(time.Millisecond)
 		h.wantTwice("new")
 		actorstest.Await(t, "room to be made", func() bool { return h.relay.activeActors.Load() <= 14 })
-		found := h.residents()
+		found := h.activeRepos()
 		for i := range 16 {
 			repo := fmt.Sprint("r", i)
 			if want := i == 0 || i > 3; found[repo] != want {
@@ -69,7 +69,7 @@ func TestActorsWantedOnceMakeRoom(t *testing.T) {
 				t.Fatalf("%s: %+v", repo, a)
 			}
 			actorstest.Pass(time.Millisecond)
-			if found := h.residents(); len(found) > 12 || found[repo] != (i < 12) {
+			if found := h.activeRepos(); len(found) > 12 || found[repo] != (i < 12) {
 				t.Fatalf("%d repositories are active, %s among them: %v", len(found), repo, found[repo])
 			}
 		}

@@ -125,7 +125,7 @@ func TestPassivationLosesNothing(t *testing.T) {
 func TestIncarnationsHaveNamesOfTheirOwn(t *testing.T) {
 	h := newHarness(t, nil)
 	h.publish(actorstest.PlainPacket("r", "1"))
-	first := h.resident("r")
+	first := h.awaitActor("r")
 	first.requestPassivation()
 	select {
 	case <-first.done:
@@ -133,7 +133,7 @@ func TestIncarnationsHaveNamesOfTheirOwn(t *testing.T) {
 		t.Fatal("it did not go")
 	}
 	h.publish(actorstest.PlainPacket("r", "2"))
-	second := h.resident("r")
+	second := h.awaitActor("r")
 	if first.pid.Id == second.pid.Id {
 		t.Fatalf("both are %s", first.pid.Id)
 	}
@@ -141,7 +141,7 @@ func TestIncarnationsHaveNamesOfTheirOwn(t *testing.T) {
 	if a := h.publish(actorstest.PlainPacket("r", "3"))[0]; a.refusal != nil || a.seq != 3 {
 		t.Fatalf("after a late stop: %+v", a)
 	}
-	if h.resident("r") != second {
+	if h.awaitActor("r") != second {
 		t.Error("the second incarnation was stopped in the first one's place")
 	}
 }
@@ -156,7 +156,7 @@ func TestLeadershipLost(t *testing.T) {
 	h.offer(sink, 0, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
 	actorstest.Await(t, "the proposal", func() bool { return h.proposer.Unapplied(g) == 1 })
 	h.offer(sink, 1, actorstest.PositionedPacket("r", "p", 1, 2, "y")) // gathers behind it
-	actorstest.Await(t, "the second packet", func() bool { return h.partition("r").queuedPackets(h.resident("r")) == 1 })
+	actorstest.Await(t, "the second packet", func() bool { return h.partition("r").queuedPackets(h.awaitActor("r")) == 1 })
 	h.proposer.Resign(g)
 	if a := sink.await(0); a.code() != refuse.CodeUnknown || a.refusal.RetryAfter <= 0 {
 		t.Errorf("in the log: %+v", a)

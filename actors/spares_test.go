@@ -104,7 +104,7 @@ func TestActorsThatMustNotBeUsedAgain(t *testing.T) {
 				h := newHarness(t, func(c *Config) { c.MaxActors = 1 })
 				after := c.with(t, h)
 				actorstest.Pass(h.relay.cfg.RestartMax * 2)
-				x := h.resident("r")
+				x := h.awaitActor("r")
 				x.requestPassivation()
 				actorstest.Pass(time.Millisecond)
 				stopped := false
@@ -161,7 +161,7 @@ func TestFailedActorGoesWhenNothingFlies(t *testing.T) {
 				}
 				h.offer(newSink(t), 0, actorstest.PositionedPacket("r", "p", 1, 2, "x"))
 				actorstest.Pass(2 * h.relay.cfg.RestartMax)
-				h.resident("r").requestPassivation()
+				h.awaitActor("r").requestPassivation()
 				actorstest.Pass(time.Millisecond)
 				h.publish(actorstest.PositionedPacket(elsewhere(h, "r"), "p", 1, 1, "x"))
 				h.offer(second, 0, actorstest.PositionedPacket("r", "p", 1, 2, "x"))
@@ -172,7 +172,7 @@ func TestFailedActorGoesWhenNothingFlies(t *testing.T) {
 						t.Errorf("packet %d: %+v, %v", i+1, a, a.refusal)
 					}
 				}
-				x := h.resident("r")
+				x := h.awaitActor("r")
 				x.requestPassivation()
 				<-x.done
 			})

@@ -142,7 +142,7 @@ func TestPanicInAnAnswer(t *testing.T) {
 		actorstest.Pass(0)
 		h.offer(gloomy, 0, raw("a"))
 		h.offer(sink, 2, raw("b"))
-		actorstest.Await(t, "the resends", func() bool { return h.resident("r").waitingResends.Load() == 2 })
+		actorstest.Await(t, "the resends", func() bool { return h.awaitActor("r").waitingResends.Load() == 2 })
 		start := time.Now()
 		h.proposer.Hold(g, false)
 		for i := range uint64(3) {

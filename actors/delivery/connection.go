@@ -29,8 +29,8 @@ func (h *Connection) Name() string { return h.s.name }
 // They need no Ask.
 func (h *Connection) Redelivered() int { return h.redelivered }
 
-// Sticky reports whether the group's strategy assigns repositories to fixed workers. Each worker
-// must then have a session with every leader.
+// Sticky reports whether the group assigns repositories to fixed workers. The entry node must then
+// lend credit to all leaders evenly.
 func (h *Connection) Sticky() bool { return h.s.g.cfg.Load().Strategy == repository.Sticky }
 
 // Ready signals that Take or Notes may return something. Only one goroutine may receive at a time.

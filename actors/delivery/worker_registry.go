@@ -138,13 +138,13 @@ func (r *workerRegistry) release(m *workerRecord) {
 // prune deletes the records that are older than workerRetention. The caller holds r.mu.
 func (r *workerRegistry) prune() {
 	limit := r.mono() - workerRetention
-	for e := r.gone.Front(); e != nil && e.Value.(*workerRecord).goneAt <= limit; e = r.gone.Front() { //nolint:forcetypeassert // it has nothing else
+	for e := r.gone.Front(); e != nil && e.Value.(*workerRecord).goneAt <= limit; e = r.gone.Front() { //nolint:forcetypeassert // the list holds only records
 		r.remove(e)
 	}
 }
 
 func (r *workerRegistry) remove(e *list.Element) {
-	m := r.gone.Remove(e).(*workerRecord) //nolint:forcetypeassert // it has nothing else
+	m := r.gone.Remove(e).(*workerRecord) //nolint:forcetypeassert // the list holds only records
 	m.goneElement = nil
 	delete(r.known, m.workerKey)
 }

@@ -86,7 +86,7 @@ func (h *Handler) Result(ctx context.Context, q ResultQuery) (*PacketResult, err
 func (h *Handler) awaitGroup(ctx context.Context, name string, patience time.Duration) (repository.GroupID, error) {
 	for begun := time.Now(); ; {
 		g, err := h.delivery.GroupID(name)
-		r, ok := err.(*refuse.Refusal) //nolint:errorlint // what known returns
+		r, ok := err.(*refuse.Refusal) //nolint:errorlint // GroupID does not wrap it
 		if err == nil || !ok || r.Code != refuse.CodeNotFound && r.Code != refuse.CodeUnavailable || time.Since(begun) >= patience {
 			return g, err
 		}
@@ -138,7 +138,7 @@ func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*PacketRes
 		}
 		a.p.Unwatch(w)
 		switch {
-		case err == errWaitOver: //nolint:errorlint // sleep's own
+		case err == errWaitOver: //nolint:errorlint // wait does not wrap it
 			return x, nil
 		case err != nil:
 			return nil, err
