@@ -142,5 +142,5 @@ func lastNodeReason(v *meta.View, n identity.NodeID, state meta.NodeState) strin
 			return ""
 		}
 	}
-	return "all other nodes are draining, so none could take its replicas; undo another node's drain first, or start a new node"
+	return "all other nodes are draining: none could take its replicas; undo another node's drain first, or start a new node"
 }
