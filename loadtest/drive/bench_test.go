@@ -12,28 +12,28 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// instant answers at once, from another goroutine, so that what is measured is
+// instantSender answers at once, from another goroutine, so that what is measured is
 // the load test's own share of a packet.
-type instant struct {
+type instantSender struct {
 	answers chan func(client.Receipt, error)
 }
 
-func (i instant) PublishAsync(_ context.Context, _ *client.Packet, done func(client.Receipt, error)) error {
+func (i instantSender) PublishAsync(_ context.Context, _ *client.Packet, done func(client.Receipt, error)) error {
 	i.answers <- done
 	return nil
 }
 
-func (i instant) Flush(context.Context) error { return nil }
+func (i instantSender) Flush(context.Context) error { return nil }
 
 func BenchmarkPublisher(b *testing.B) {
 	loading, end := context.WithCancel(b.Context())
-	stream := &limited{Stream: workload.NewSynthetic(1000, 1024, 0, 1), n: b.N, end: end}
-	sender := instant{make(chan func(client.Receipt, error), 4096)}
-	names := newNames(stream.Repos())
+	stream := &limitedStream{Stream: workload.NewSynthetic(1000, 1024, 0, 1), n: b.N, end: end}
+	sender := instantSender{make(chan func(client.Receipt, error), 4096)}
+	names := newRunNames(stream.Repos())
 	p := &publisher{
 		sender: sender, stream: stream, verifier: verify.New(1000), names: names, clock: clock{begin: time.Now()},
-		random: rand.New(rand.NewPCG(1, 1)), ack: &meter{latency: report.NewLatency(), end: time.Hour},
-		gap: &report.Gap{}, slots: slots{window: 4096},
+		random: rand.New(rand.NewPCG(1, 1)), ackLatency: &latencyMeter{latency: report.NewLatency(), end: time.Hour},
+		gap: &report.Gap{}, slots: slotPool{window: 4096},
 	}
 	answered := make(chan struct{})
 	go func() {

@@ -6,7 +6,7 @@ import (
 )
 
 func TestBurstIsMoreForAWhile(t *testing.T) {
-	b := burst{times: 10, from: 2 * time.Second, lasts: time.Second}
+	b := burst{factor: 10, start: 2 * time.Second, duration: time.Second}
 	for _, c := range []struct {
 		n    int
 		want time.Duration
@@ -28,12 +28,12 @@ func TestBurstIsMoreForAWhile(t *testing.T) {
 }
 
 func TestCourseTellsQuantilesOfItsTime(t *testing.T) {
-	c := newCourse(2 * time.Second)
+	c := newLatencyHistory(2 * time.Second)
 	for i := range 100 {
-		c.note(100*time.Millisecond, time.Duration(i+1)*time.Millisecond)
-		c.note(time.Second, time.Microsecond)
+		c.record(100*time.Millisecond, time.Duration(i+1)*time.Millisecond)
+		c.record(time.Second, time.Microsecond)
 	}
-	c.note(time.Minute, time.Hour) // beyond its end
+	c.record(time.Minute, time.Hour) // beyond its end
 	for _, q := range []struct {
 		q        float64
 		from, to time.Duration

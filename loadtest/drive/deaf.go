@@ -8,27 +8,27 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// deaf are streams that publish and never read an answer. What they send is refused,
+// unreadStreams are streams that publish and never read an answer. What they send is refused,
 // one by one, so that answers gather and nothing else does.
-type deaf struct {
-	r       *run
-	streams atomic.Int64
+type unreadStreams struct {
+	r      *testRun
+	opened atomic.Int64
 }
 
 const (
-	// deafStreams is how many there are, deafPackets how much each sends, if it can: more
+	// unreadStreamCount is how many there are, deafPackets how much each sends, if it can: more
 	// than a node takes from one that does not read.
-	deafStreams = 64
-	deafPackets = 32_768
-	deafFrame   = 1024
+	unreadStreamCount   = 64
+	unreadStreamPackets = 32_768
+	unreadFramePackets  = 1024
 )
 
-// listen begins them. The function that it returns ends them.
-func (d *deaf) listen(ctx context.Context) (stop func()) {
+// start begins them. The function that it returns ends them.
+func (d *unreadStreams) start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup
-	for range deafStreams {
-		all.Go(func() { d.one(ctx) })
+	for range unreadStreamCount {
+		all.Go(func() { d.runStream(ctx) })
 	}
 	return func() {
 		cancel()
@@ -36,18 +36,18 @@ func (d *deaf) listen(ctx context.Context) (stop func()) {
 	}
 }
 
-func (d *deaf) one(ctx context.Context) {
-	api, _ := d.r.direct.api()
+func (d *unreadStreams) runStream(ctx context.Context) {
+	api, _ := d.r.raw.api()
 	stream, err := api.PublishStream(ctx)
 	if err != nil {
 		return
 	}
-	d.streams.Add(1)
-	frame := make([]*waystationv1.CodePacket, deafFrame)
+	d.opened.Add(1)
+	frame := make([]*waystationv1.CodePacket, unreadFramePackets)
 	for i := range frame {
 		frame[i] = &waystationv1.CodePacket{} // without a repository
 	}
-	for range deafPackets / deafFrame {
+	for range unreadStreamPackets / unreadFramePackets {
 		if stream.Send(&waystationv1.PublishStreamRequest{Packets: frame}) != nil {
 			return
 		}

@@ -36,7 +36,7 @@ func TestDialWaitsForAStartingTarget(t *testing.T) {
 	waystationv1.RegisterWaystationServer(server, &startingNode{})
 	go func() { _ = server.Serve(l) }()
 	defer server.Stop()
-	r := &run{cfg: Config{Targets: l.Addr().String()}, o: &options.Options{Connections: 1, Window: 1}, names: newNames(nil)}
+	r := &testRun{cfg: Config{Targets: l.Addr().String()}, o: &options.Options{Connections: 1, Window: 1}, names: newRunNames(nil)}
 	c, err := r.dialSender(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -17,22 +17,22 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// direct speaks the wire protocol by itself, for what the client library rightly
+// rawClient speaks the wire protocol by itself, for what the client library rightly
 // offers nobody: a position that was used before, a lease that has passed on.
 // It talks to one node at a time, and to the next one after a failure. It is the
 // only place of the load test that knows gRPC.
-type direct struct {
-	conns []*grpc.ClientConn
-	apis  []waystationv1.WaystationClient // one for each
-	at    atomic.Uint32
+type rawClient struct {
+	conns   []*grpc.ClientConn
+	apis    []waystationv1.WaystationClient // one for each
+	current atomic.Uint32
 }
 
-func dialDirect(targets string) (*direct, error) {
+func dialRaw(targets string) (*rawClient, error) {
 	params := grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 500 * time.Millisecond},
 		MinConnectTimeout: time.Second,
 	}
-	d := &direct{}
+	d := &rawClient{}
 	for target := range strings.SplitSeq(targets, ",") {
 		// A node that was killed is back within seconds: one that is not there is no
 		// reason to wait, as there are others.
@@ -49,68 +49,68 @@ func dialDirect(targets string) (*direct, error) {
 }
 
 // api is the node to talk to, and what to give to failed if it does not answer.
-func (d *direct) api() (waystationv1.WaystationClient, uint32) {
-	at := d.at.Load()
+func (d *rawClient) api() (waystationv1.WaystationClient, uint32) {
+	at := d.current.Load()
 	return d.apis[int(at)%len(d.apis)], at
 }
 
-// failed turns to the next node, unless somebody did.
-func (d *direct) failed(at uint32) { d.at.CompareAndSwap(at, at+1) }
+// failOver turns to the next node, unless somebody did.
+func (d *rawClient) failOver(at uint32) { d.current.CompareAndSwap(at, at+1) }
 
 const (
-	// deleteTry is how long one node may take to answer, deletePause the time before the next try.
-	deleteTry   = 2 * time.Second
-	deletePause = 100 * time.Millisecond
+	// deleteAttemptTimeout is how long one node may take to answer, deletePause the time before the next try.
+	deleteAttemptTimeout = 2 * time.Second
+	deleteRetryDelay     = 100 * time.Millisecond
 )
 
 // deleteGroup deletes a consumer group, if there is such a one. It tries until the context ends.
-func (d *direct) deleteGroup(ctx context.Context, name string) error {
+func (d *rawClient) deleteGroup(ctx context.Context, name string) error {
 	for {
 		api, at := d.api()
-		try, cancel := context.WithTimeout(ctx, deleteTry)
+		try, cancel := context.WithTimeout(ctx, deleteAttemptTimeout)
 		_, err := api.DeleteGroup(try, &waystationv1.DeleteGroupRequest{Name: name})
 		cancel()
 		if err == nil || status.Code(err) == codes.NotFound {
 			return nil
 		}
-		d.failed(at)
-		if !sleep(ctx, deletePause) {
+		d.failOver(at)
+		if !sleep(ctx, deleteRetryDelay) {
 			return fmt.Errorf("delete group: %w", err)
 		}
 	}
 }
 
-func (d *direct) close() {
+func (d *rawClient) close() {
 	for _, c := range d.conns {
 		_ = c.Close()
 	}
 }
 
-// directStream is a PublishStream whose answers come through a channel, which is
+// rawStream is a PublishStream whose answers come through a channel, which is
 // closed when the stream ends.
-type directStream struct {
+type rawStream struct {
 	stream  grpc.BidiStreamingClient[waystationv1.PublishStreamRequest, waystationv1.PublishStreamResponse]
 	results chan []*waystationv1.PublishResult
 	cancel  context.CancelFunc
-	// failed turns to the next node.
-	failed func()
+	// failOver turns to the next node.
+	failOver func()
 }
 
-func (d *direct) publishStream(ctx context.Context) (*directStream, error) {
+func (d *rawClient) publishStream(ctx context.Context) (*rawStream, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	api, at := d.api()
 	stream, err := api.PublishStream(ctx)
 	if err != nil {
 		cancel()
-		d.failed(at)
+		d.failOver(at)
 		return nil, fmt.Errorf("open stream: %w", err)
 	}
-	s := &directStream{stream: stream, results: make(chan []*waystationv1.PublishResult), cancel: cancel, failed: func() { d.failed(at) }}
+	s := &rawStream{stream: stream, results: make(chan []*waystationv1.PublishResult), cancel: cancel, failOver: func() { d.failOver(at) }}
 	go s.receive(ctx)
 	return s, nil
 }
 
-func (s *directStream) receive(ctx context.Context) {
+func (s *rawStream) receive(ctx context.Context) {
 	defer close(s.results)
 	for {
 		resp, err := s.stream.Recv()
@@ -125,7 +125,7 @@ func (s *directStream) receive(ctx context.Context) {
 	}
 }
 
-func (s *directStream) send(packets []*waystationv1.CodePacket) error {
+func (s *rawStream) send(packets []*waystationv1.CodePacket) error {
 	if err := s.stream.Send(&waystationv1.PublishStreamRequest{Packets: packets}); err != nil {
 		return fmt.Errorf("send frame: %w", err)
 	}
@@ -133,39 +133,39 @@ func (s *directStream) send(packets []*waystationv1.CodePacket) error {
 }
 
 // close ends the stream and waits for its goroutine.
-func (s *directStream) close() {
+func (s *rawStream) close() {
 	s.cancel()
 	for range s.results { //nolint:revive // until it is closed
 	}
 }
 
-// probe tries now and then whether a lease that has passed on is refused.
-type probe struct {
-	direct *direct
+// staleTokenProbe tries now and then whether a lease that has passed on is refused.
+type staleTokenProbe struct {
+	raw    *rawClient
 	group  string
-	next   atomic.Int64
-	// tried and taken count settlements with an old token, and those that were accepted.
-	tried, taken atomic.Int64
+	nextAt atomic.Int64
+	// attempts and accepts count settlements with an old token, and those that were accepted.
+	attempts, accepts atomic.Int64
 }
 
 const (
-	probeEvery   = 50 * time.Millisecond
-	probeTimeout = 2 * time.Second
+	probeInterval = 50 * time.Millisecond
+	probeTimeout  = 2 * time.Second
 )
 
 // due says whether it is time for another try, to one caller only.
-func (p *probe) due(now time.Duration) bool {
-	next := p.next.Load()
-	return int64(now) >= next && p.next.CompareAndSwap(next, int64(now+probeEvery))
+func (p *staleTokenProbe) due(now time.Duration) bool {
+	next := p.nextAt.Load()
+	return int64(now) >= next && p.nextAt.CompareAndSwap(next, int64(now+probeInterval))
 }
 
-// accepted settles a delivery, whose lease is held just now under a newer token,
+// settleWithOldToken settles a delivery, whose lease is held just now under a newer token,
 // with an old one, and says whether the relay took it.
-func (p *probe) accepted(ctx context.Context, d *client.Delivery, oldToken uint64) bool {
+func (p *staleTokenProbe) settleWithOldToken(ctx context.Context, d *client.Delivery, oldToken uint64) bool {
 	// The client ends the connection's retries only with the context.
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	api, at := p.direct.api()
+	api, at := p.raw.api()
 	resp, err := api.Settle(ctx, &waystationv1.SettleRequest{
 		Group: p.group,
 		Settlements: []*waystationv1.Settlement{{
@@ -173,16 +173,16 @@ func (p *probe) accepted(ctx context.Context, d *client.Delivery, oldToken uint6
 		}},
 	})
 	if err != nil {
-		p.direct.failed(at)
+		p.raw.failOver(at)
 		return false
 	}
 	if len(resp.GetResults()) != 1 {
 		return false
 	}
-	p.tried.Add(1)
+	p.attempts.Add(1)
 	if resp.GetResults()[0].GetError() != nil {
 		return false
 	}
-	p.taken.Add(1)
+	p.accepts.Add(1)
 	return true
 }

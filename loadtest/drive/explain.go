@@ -10,27 +10,27 @@ import (
 )
 
 const (
-	explainMost    = 5
+	maxExplained   = 5
 	explainTimeout = 10 * time.Second
 )
 
-// explain asks the relay what it knows of some of the lost packets: whoever looks
+// explainLost asks the relay what it knows of some of the lost packets: whoever looks
 // for the reason begins there. The verdict does not depend on the answers.
-func (r *run) explain(ctx context.Context) {
+func (r *testRun) explainLost(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
-	for _, m := range r.verifier.Missing(r.o.Work, explainMost) {
-		r.missing = append(r.missing, r.describe(ctx, m))
+	for _, m := range r.verifier.Missing(r.o.Work, maxExplained) {
+		r.lostNotes = append(r.lostNotes, r.describeLost(ctx, m))
 	}
 }
 
-func (r *run) describe(ctx context.Context, m verify.Missing) string {
+func (r *testRun) describeLost(ctx context.Context, m verify.Missing) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "lost: %s number %d", r.names.repos[m.Repo], m.Number)
 	if m.Delivered {
 		b.WriteString(" (delivered, no settlement accepted)")
 	}
-	info, err := r.sending.Lookup(ctx, r.names.repos[m.Repo], m.Number)
+	info, err := r.publishClient.Lookup(ctx, r.names.repos[m.Repo], m.Number)
 	if err != nil {
 		fmt.Fprintf(&b, "; the relay says: %v", err)
 		return b.String()

@@ -18,7 +18,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // come from one goroutine, a batch at a time, as those of a client do.
 type fakeRelay struct {
 	// onPublish may change or refuse what becomes of the n-th packet, from 0.
-	onPublish func(n int, o *outcome)
+	onPublish func(n int, o *fakeOutcome)
 	// stall is called before the n-th packet is looked at, and may take its time.
 	stall func(n int)
 
@@ -34,14 +34,14 @@ type fakeRelay struct {
 	answering bool // of what is no longer in flight
 }
 
-// outcome is what the relay does with a packet.
-type outcome struct {
+// fakeOutcome is what the relay does with a packet.
+type fakeOutcome struct {
 	receipt client.Receipt
 	err     error
 	store   bool
 }
 
-func newFakeRelay(t *testing.T, onPublish func(int, *outcome)) *fakeRelay {
+func newFakeRelay(t *testing.T, onPublish func(int, *fakeOutcome)) *fakeRelay {
 	f := &fakeRelay{
 		onPublish: onPublish, stored: map[string][]client.StoredPacket{}, ids: map[string]uint64{},
 		wake: make(chan struct{}, 1),
@@ -85,7 +85,7 @@ func (f *fakeRelay) PublishAsync(_ context.Context, p *client.Packet, done func(
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	o := outcome{store: true, receipt: client.Receipt{RepoID: p.RepoID, PacketID: p.PacketID}}
+	o := fakeOutcome{store: true, receipt: client.Receipt{RepoID: p.RepoID, PacketID: p.PacketID}}
 	o.receipt.Sequence = uint64(len(f.stored[p.RepoID])) + 1
 	if number, known := f.ids[p.RepoID+p.PacketID]; p.PacketID != "" && known {
 		o.receipt.Sequence, o.receipt.Duplicate, o.store = number, true, false

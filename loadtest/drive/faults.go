@@ -28,18 +28,18 @@ type Fleet interface {
 	FolderBytes() int64
 }
 
-// faults happen as long as there is load.
-type faults struct {
+// faultScheduler happen as long as there is load.
+type faultScheduler struct {
 	fleet   Fleet
-	outages *outages
+	outages *outageTracker
 	now     func() time.Duration
 	// warmup and duration of the load; duration includes the warm-up.
 	warmup, duration time.Duration
 }
 
-// run does one fault again and again until ctx ends. What has begun is finished:
+// repeat does one fault again and again until ctx ends. What has begun is finished:
 // a killed node is always started again, under life.
-func (f *faults) run(ctx, life context.Context, fault options.Fault) error {
+func (f *faultScheduler) repeat(ctx, life context.Context, fault options.Fault) error {
 	ticker := time.NewTicker(fault.Every)
 	defer ticker.Stop()
 	for {
@@ -49,7 +49,7 @@ func (f *faults) run(ctx, life context.Context, fault options.Fault) error {
 			return nil
 		}
 		var over func()
-		err := f.fleet.Do(life, fault, func(what string) { over = f.outages.strike(string(fault.Kind), what, f.now()) })
+		err := f.fleet.Do(life, fault, func(what string) { over = f.outages.begin(string(fault.Kind), what, f.now()) })
 		if over != nil {
 			over()
 		}
@@ -59,15 +59,15 @@ func (f *faults) run(ctx, life context.Context, fault options.Fault) error {
 	}
 }
 
-// roll restarts all nodes in turn, once, spread over the time that figures are taken of.
-func (f *faults) roll(ctx context.Context) error {
+// rollingRestart restarts all nodes in turn, once, spread over the time that figures are taken of.
+func (f *faultScheduler) rollingRestart(ctx context.Context) error {
 	turn := func(i, n int) bool {
 		return sleep(ctx, f.warmup+(f.duration-f.warmup)*time.Duration(i)/time.Duration(n)-f.now())
 	}
 	over := func() {}
 	err := f.fleet.RollingRestart(ctx, turn, func(what string) {
 		over()
-		over = f.outages.strike("restart", what, f.now())
+		over = f.outages.begin("restart", what, f.now())
 	})
 	over()
 	if err != nil {
@@ -77,14 +77,14 @@ func (f *faults) roll(ctx context.Context) error {
 }
 
 // resize goes through the numbers of nodes, each for an equal part of the load.
-func (f *faults) resize(ctx context.Context, stages []int) error {
+func (f *faultScheduler) resize(ctx context.Context, stages []int) error {
 	for i, n := range stages {
 		begin := f.duration * time.Duration(i) / time.Duration(len(stages))
 		if !sleep(ctx, begin-f.now()) {
 			return nil
 		}
 		var over func()
-		err := f.fleet.Resize(ctx, n, func(what string) { over = f.outages.strike("resize", what, f.now()) })
+		err := f.fleet.Resize(ctx, n, func(what string) { over = f.outages.begin("resize", what, f.now()) })
 		if over != nil {
 			over()
 		}

@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// leaveTimeout bounds how long a run waits at its end for a target that does not answer.
-const leaveTimeout = 5 * time.Second
+// cleanupTimeout bounds how long a run waits at its end for a target that does not answer.
+const cleanupTimeout = 5 * time.Second
 
-// leave deletes the run's group from a target, also when the run was interrupted: packets that come
+// deleteGroup deletes the run's group from a target, also when the run was interrupted: packets that come
 // later would be kept for it. It returns what is to be told. The workers have ended before.
-func (r *run) leave(ctx context.Context) []string {
+func (r *testRun) deleteGroup(ctx context.Context) []string {
 	if r.cfg.Fleet != nil || !r.o.Work {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	err := r.direct.deleteGroup(ctx, r.names.group)
+	err := r.raw.deleteGroup(ctx, r.names.group)
 	if err == nil {
 		return nil
 	}

@@ -8,22 +8,22 @@ import (
 	"sync"
 )
 
-// lifeline has a client's connections, so that it can die as a process does: what
+// killableDialer has a client's connections, so that it can die as a process does: what
 // was not sent yet never is, the other side is told nothing but that the
 // connection is gone, and there is no way back.
-type lifeline struct {
-	mu    sync.Mutex
-	conns map[net.Conn]struct{}
-	dead  bool
+type killableDialer struct {
+	mu     sync.Mutex
+	conns  map[net.Conn]struct{}
+	killed bool
 }
 
-// errDead is what a dead worker's client gets.
-var errDead = errors.New("this worker is dead")
+// errWorkerKilled is what a dead worker's client gets.
+var errWorkerKilled = errors.New("this worker is dead")
 
-func newLifeline() *lifeline { return &lifeline{conns: make(map[net.Conn]struct{})} }
+func newKillableDialer() *killableDialer { return &killableDialer{conns: make(map[net.Conn]struct{})} }
 
 // dial is for client.WithDialer.
-func (l *lifeline) dial(ctx context.Context, address string) (net.Conn, error) {
+func (l *killableDialer) dial(ctx context.Context, address string) (net.Conn, error) {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -31,20 +31,20 @@ func (l *lifeline) dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dead {
+	if l.killed {
 		_ = c.Close()
-		return nil, errDead
+		return nil, errWorkerKilled
 	}
 	l.conns[c] = struct{}{}
-	return &lifelineConn{Conn: c, line: l}, nil
+	return &killableConn{Conn: c, dialer: l}, nil
 }
 
-// cut ends all connections without a word, and allows no new ones. When it
+// kill ends all connections without a word, and allows no new ones. When it
 // returns nothing more is sent.
-func (l *lifeline) cut() {
+func (l *killableDialer) kill() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.dead = true
+	l.killed = true
 	for c := range l.conns {
 		if tcp, ok := c.(*net.TCPConn); ok {
 			_ = tcp.SetLinger(0) // a reset, and not the rest of what was to be sent
@@ -54,16 +54,16 @@ func (l *lifeline) cut() {
 	clear(l.conns)
 }
 
-type lifelineConn struct {
+type killableConn struct {
 	net.Conn
 
-	line *lifeline
+	dialer *killableDialer
 }
 
 // Close forgets the connection.
-func (c *lifelineConn) Close() error {
-	c.line.mu.Lock()
-	delete(c.line.conns, c.Conn)
-	c.line.mu.Unlock()
+func (c *killableConn) Close() error {
+	c.dialer.mu.Lock()
+	delete(c.dialer.conns, c.Conn)
+	c.dialer.mu.Unlock()
 	return c.Conn.Close()
 }

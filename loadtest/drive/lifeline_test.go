@@ -13,7 +13,7 @@ func TestLifelineCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	line := newLifeline()
+	line := newKillableDialer()
 	conn, err := line.dial(t.Context(), listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -24,7 +24,7 @@ func TestLifelineCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	line.cut()
+	line.kill()
 	if _, err := conn.Write([]byte("late")); err == nil {
 		t.Error("sent after the cut")
 	}
@@ -33,7 +33,7 @@ func TestLifelineCut(t *testing.T) {
 	if _, err := other.Read(make([]byte, 1)); !errors.As(err, &reset) {
 		t.Errorf("the other side reads %v, want a reset", err)
 	}
-	if _, err := line.dial(t.Context(), listener.Addr().String()); !errors.Is(err, errDead) {
+	if _, err := line.dial(t.Context(), listener.Addr().String()); !errors.Is(err, errWorkerKilled) {
 		t.Errorf("dialled again: %v", err)
 	}
 }

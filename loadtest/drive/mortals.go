@@ -12,109 +12,109 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// mortals are workers of whom half die at once, again and again, each with
+// workersDieScenario are workers of whom half die at once, again and again, each with
 // connections of its own. Others, with other names, take their place at once. A
 // handler takes its time, so that there is something to die over.
-type mortals struct {
-	r        *run
-	every    time.Duration
-	holders  *verify.Holders
-	settled  *timeline
-	takeover *report.Latency
+type workersDieScenario struct {
+	r            *testRun
+	killInterval time.Duration
+	holders      *verify.Holders
+	settled      *rateHistory
+	takeover     *report.Latency
 
-	// sessions are all that were ever begun.
-	sessions sync.WaitGroup
-	ctx      context.Context // of the workers, set by start
+	// running are all that were ever begun.
+	running sync.WaitGroup
+	ctx     context.Context // of the workers, set by start
 
 	mu     sync.Mutex
-	living []*mortal
-	born   int
-	deaths []death
+	alive  []*killableWorker
+	nextID int
+	kills  []killEvent
 }
 
-// mortal is one worker.
-type mortal struct {
-	id   int
-	line *lifeline
-	// dead is closed when it dies.
-	dead chan struct{}
-	of   *mortals
+// killableWorker is one worker.
+type killableWorker struct {
+	id     int
+	dialer *killableDialer
+	// killed is closed when it dies.
+	killed   chan struct{}
+	scenario *workersDieScenario
 	// ctx is its life's, cancel ends it.
 	ctx    context.Context
 	cancel context.CancelFunc
 }
 
-// death is when half of them died, and how many repositories they held.
-type death struct {
-	at   time.Duration
-	died int
-	held int
+// killEvent is when half of them died, and how many repositories they held.
+type killEvent struct {
+	at        time.Duration
+	workers   int
+	heldRepos int
 }
 
-// mortalWork is how long a handler takes.
-const mortalWork = 10 * time.Millisecond
+// handlerDuration is how long a handler takes.
+const handlerDuration = 10 * time.Millisecond
 
-func newMortals(r *run) *mortals {
-	m := &mortals{
-		r: r, every: r.o.Scenario.Every, holders: verify.NewHolders(), takeover: report.NewLatency(),
-		settled: newTimeline(r.o.Warmup + r.o.Duration + r.o.Drain),
+func newWorkersDieScenario(r *testRun) *workersDieScenario {
+	m := &workersDieScenario{
+		r: r, killInterval: r.o.Scenario.Every, holders: verify.NewHolders(), takeover: report.NewLatency(),
+		settled: newRateHistory(r.o.Warmup + r.o.Duration + r.o.Drain),
 	}
-	r.mortals = m
+	r.workersDie = m
 	return m
 }
 
 // start begins with as many as there are to be workers; stop ends those that live
 // in order, and waits for all.
-func (m *mortals) start(ctx context.Context) (stop func()) {
+func (m *workersDieScenario) start(ctx context.Context) (stop func()) {
 	working, cancel := context.WithCancel(ctx)
 	m.ctx = working
 	m.mu.Lock()
 	for range m.r.o.Workers {
-		m.bear()
+		m.startWorker()
 	}
 	m.mu.Unlock()
 	return func() {
 		cancel()
-		m.sessions.Wait()
+		m.running.Wait()
 	}
 }
 
-// bear starts one more. It is called under mu.
-func (m *mortals) bear() {
-	w := &mortal{id: m.born, line: newLifeline(), dead: make(chan struct{}), of: m}
+// startWorker starts one more. It is called under mu.
+func (m *workersDieScenario) startWorker() {
+	w := &killableWorker{id: m.nextID, dialer: newKillableDialer(), killed: make(chan struct{}), scenario: m}
 	w.ctx, w.cancel = context.WithCancel(m.ctx)
-	m.born++
-	m.living = append(m.living, w)
-	m.r.spawn(&m.sessions, w.live)
+	m.nextID++
+	m.alive = append(m.alive, w)
+	m.r.spawn(&m.running, w.run)
 }
 
-// live works until the end, its own or that of the run.
-func (w *mortal) live() error {
+// run works until the end, its own or that of the run.
+func (w *killableWorker) run() error {
 	defer w.cancel()
-	r := w.of.r
-	c, err := client.Dial(w.ctx, r.cfg.Targets, client.WithDialer(w.line.dial), client.WithConnections(1),
-		client.WithObserver(client.Observer{OnSettled: w.settled}))
+	r := w.scenario.r
+	c, err := client.Dial(w.ctx, r.cfg.Targets, client.WithDialer(w.dialer.dial), client.WithConnections(1),
+		client.WithObserver(client.Observer{OnSettled: w.onSettled}))
 	if err != nil {
-		return w.unlessOver(err)
+		return w.errorUnlessStopped(err)
 	}
 	ended, closed := make(chan struct{}), make(chan struct{})
 	go func() { // the dead don't drain
 		defer close(closed)
 		select {
-		case <-w.dead:
+		case <-w.killed:
 			_ = c.Close()
 		case <-ended:
 		}
 	}()
-	err = w.unlessOver(c.Work(w.ctx, r.names.group, w.handle, r.workOptions(w.id)...))
+	err = w.errorUnlessStopped(c.Work(w.ctx, r.names.group, w.handle, r.workOptions(w.id)...))
 	close(ended)
 	<-closed
 	_ = c.Close()
 	return err
 }
 
-// unlessOver: what comes of one that is dead is nobody's business.
-func (w *mortal) unlessOver(err error) error {
+// errorUnlessStopped: what comes of one that is dead is nobody's business.
+func (w *killableWorker) errorUnlessStopped(err error) error {
 	if err != nil && w.ctx.Err() == nil {
 		return fmt.Errorf("work: %w", err)
 	}
@@ -122,99 +122,99 @@ func (w *mortal) unlessOver(err error) error {
 }
 
 // handle is the client.Handler.
-func (w *mortal) handle(ctx context.Context, d *client.Delivery) error {
-	m := w.of
+func (w *killableWorker) handle(ctx context.Context, d *client.Delivery) error {
+	m := w.scenario
 	repo, ours := m.r.names.index[d.RepoID]
 	if !ours {
-		return m.r.worker.handle(ctx, d)
+		return m.r.handler.handle(ctx, d)
 	}
 	hold, after, taken := m.holders.Begin(verify.Hold{
-		Repo: repo, Worker: w.id, Token: d.LeaseToken, Expires: m.r.clock.at(d.LeaseExpiresAt),
+		Repo: repo, Worker: w.id, Token: d.LeaseToken, Expires: m.r.clock.tickAt(d.LeaseExpiresAt),
 	}, verify.TickOf(m.r.clock.now()))
 	if taken {
 		m.takeover.Record(repo, after)
 	}
-	err := m.r.worker.handle(ctx, d)
-	timer := time.NewTimer(mortalWork)
+	err := m.r.handler.handle(ctx, d)
+	timer := time.NewTimer(handlerDuration)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-w.dead:
-		return errDead
+	case <-w.killed:
+		return errWorkerKilled
 	}
 	m.holders.End(hold)
 	return err
 }
 
-// settled is the client's hook for answers to settlements.
-func (w *mortal) settled(repoID string, number, token uint64, err error, at time.Time) {
+// onSettled is the client's hook for answers to settlements.
+func (w *killableWorker) onSettled(repoID string, number, token uint64, err error, at time.Time) {
 	if err == nil {
-		w.of.settled.note(at.Sub(w.of.r.clock.begin))
+		w.scenario.settled.record(at.Sub(w.scenario.r.clock.begin))
 	}
-	w.of.r.worker.settled(repoID, number, token, err, at)
+	w.scenario.r.handler.onSettled(repoID, number, token, err, at)
 }
 
-// happen kills half of the workers, those that live longest, every so often.
-func (m *mortals) happen(ctx context.Context) error {
-	for next := m.r.o.Warmup + m.every; sleep(ctx, next-m.r.clock.now()); next += m.every {
-		m.kill()
+// runDuringLoad kills half of the workers, those that live longest, every so often.
+func (m *workersDieScenario) runDuringLoad(ctx context.Context) error {
+	for next := m.r.o.Warmup + m.killInterval; sleep(ctx, next-m.r.clock.now()); next += m.killInterval {
+		m.killHalf()
 	}
 	return nil
 }
 
-func (m *mortals) kill() {
+func (m *workersDieScenario) killHalf() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	half := len(m.living) / 2
-	dying := slices.Clone(m.living[:half])
-	m.living = slices.Delete(m.living, 0, half)
+	half := len(m.alive) / 2
+	dying := slices.Clone(m.alive[:half])
+	m.alive = slices.Delete(m.alive, 0, half)
 	at := m.r.clock.now()
 	ids := make([]int, half)
 	for i, w := range dying {
-		w.line.cut()
+		w.dialer.kill()
 		ids[i] = w.id
 	}
 	held := m.holders.Die(verify.TickOf(m.r.clock.now()), ids...)
 	for _, w := range dying {
-		close(w.dead)
+		close(w.killed)
 		w.cancel()
 	}
-	m.deaths = append(m.deaths, death{at, half, held})
-	what := fmt.Sprintf("%d of %d workers die over %d repositories", half, half+len(m.living), held)
-	m.r.happened(at, what)
-	m.r.watch.event(at, what)
+	m.kills = append(m.kills, killEvent{at, half, held})
+	what := fmt.Sprintf("%d of %d workers die over %d repositories", half, half+len(m.alive), held)
+	m.r.announce(at, what)
+	m.r.sampler.addEvent(at, what)
 	for range half {
-		m.bear()
+		m.startWorker()
 	}
 }
 
-// backShare is the share of the speed before a death that counts as being back.
-const backShare = 0.9
+// recoveredShare is the share of the speed before a death that counts as being back.
+const recoveredShare = 0.9
 
-// conclude tells whether anybody had what somebody else held, and how soon the
+// evaluate tells whether anybody had what somebody else held, and how soon the
 // speed was back.
-func (m *mortals) conclude(t *verify.Totals) *report.Scenario {
+func (m *workersDieScenario) evaluate(t *verify.Totals) *report.Scenario {
 	t.TwoHolders = m.holders.Twice()
 	s := &report.Scenario{Name: string(m.r.o.Scenario.Name)}
 	var back []time.Duration
 	held, late, least := 0, 0, 1.0
-	for i, d := range m.deaths {
+	for i, d := range m.kills {
 		end := m.r.o.Warmup + m.r.o.Duration
-		if i+1 < len(m.deaths) {
-			end = m.deaths[i+1].at
+		if i+1 < len(m.kills) {
+			end = m.kills[i+1].at
 		}
-		again := min(d.at+m.r.o.Lease, end-rateSteps*timeStep)
-		b, ok := m.settled.back(d.at, again, end, m.r.o.Rate*backShare)
-		back, held = append(back, b), held+d.held
+		again := min(d.at+m.r.o.Lease, end-rateSteps*rateStep)
+		b, ok := m.settled.recoveryTime(d.at, again, end, m.r.o.Rate*recoveredShare)
+		back, held = append(back, b), held+d.heldRepos
 		// A moment's halt of the machine is no loss of speed: from then on the mean counts.
 		mean := m.settled.mean(again, end)
 		least = min(least, mean/m.r.o.Rate)
-		if !ok || mean < m.r.o.Rate*backShare {
+		if !ok || mean < m.r.o.Rate*recoveredShare {
 			late++
 		}
 	}
 	q := m.takeover.Quantiles()
-	s.Set("deaths", float64(len(m.deaths)))
+	s.Set("deaths", float64(len(m.kills)))
 	s.Set("held_repositories", float64(held))
 	s.Set("two_holders", float64(t.TwoHolders))
 	s.Set("takeover_p50_ms", q.P50)
@@ -228,12 +228,12 @@ func (m *mortals) conclude(t *verify.Totals) *report.Scenario {
 	s.Set("late", float64(late))
 	s.Set("after_a_lease_least", least)
 	s.Lines = append(s.Lines,
-		fmt.Sprintf("half of the workers died %d times, over %d repositories; two valid leases at a time: %d", len(m.deaths), held, t.TwoHolders),
+		fmt.Sprintf("half of the workers died %d times, over %d repositories; two valid leases at a time: %d", len(m.kills), held, t.TwoHolders),
 		fmt.Sprintf("%.0f%% of the speed is back after %s; from a lease (%v) after each death to the next %.0f%% of it in the mean, at least",
-			backShare*100, spread(back), m.r.o.Lease, least*100),
+			recoveredShare*100, medianAndMax(back), m.r.o.Lease, least*100),
 		fmt.Sprintf("what they held was another's after %.0f ms in the median, %.0f ms at most", q.P50, q.Max))
 	if late > 0 {
-		s.Missed = append(s.Missed, fmt.Sprintf("speed not back within a lease after %d of %d deaths", late, len(m.deaths)))
+		s.Missed = append(s.Missed, fmt.Sprintf("speed not back within a lease after %d of %d deaths", late, len(m.kills)))
 	}
 	s.Plots = append(s.Plots, report.Plot{
 		Title: "Settled, half of the workers killed again and again", X: "seconds", Y: "settled/s",

@@ -15,98 +15,98 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// nuisance are clients that do not behave, beside the load. Their repositories are
+// misbehavingClients are clients that do not behave, beside the load. Their repositories are
 // their own, so that the load's order and numbers can be held against nobody else.
-type nuisance struct {
-	r      *run
+type misbehavingClients struct {
+	r      *testRun
 	random *rand.Rand // of cut
-	// cuts are calls that ended anywhere; resends, copies beyond the first that were
-	// answered; refused, those refused for load; births, lives of the producer that dies.
-	cuts, resends, refused, births atomic.Int64
-	// wrong is what no relay may answer, the first one.
-	wrong atomic.Pointer[string]
+	// truncatedCalls are calls that ended anywhere; resends, copies beyond the first that were
+	// answered; refused, those refused for load; producerRestarts, lives of the producer that dies.
+	truncatedCalls, resends, refused, producerRestarts atomic.Int64
+	// firstViolation is what no relay may answer, the first one.
+	firstViolation atomic.Pointer[string]
 }
 
-func newNuisance(r *run) *nuisance {
-	return &nuisance{r: r, random: rand.New(rand.NewPCG(r.o.Seed, 8))}
+func newMisbehavingClients(r *testRun) *misbehavingClients {
+	return &misbehavingClients{r: r, random: rand.New(rand.NewPCG(r.o.Seed, 8))}
 }
 
 // repo is a repository of theirs.
-func (n *nuisance) repo(name string) string { return "rude-" + n.r.names.group + "/" + name }
+func (n *misbehavingClients) repo(name string) string { return "rude-" + n.r.names.group + "/" + name }
 
-func (n *nuisance) accuse(format string, args ...any) {
+func (n *misbehavingClients) reportViolation(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	n.wrong.CompareAndSwap(nil, &text)
+	n.firstViolation.CompareAndSwap(nil, &text)
 }
 
 const (
-	// cutEvery is the time between two calls that are cut, floodEvery that between two
+	// truncateInterval is the time between two calls that are cut, floodEvery that between two
 	// frames of resends, birthEvery how long a producer lives.
-	cutEvery   = 20 * time.Millisecond
-	floodEvery = 10 * time.Millisecond
-	birthEvery = 500 * time.Millisecond
-	// floodFrame is how many copies a frame has, of as many packets.
-	floodFrame = 64
+	truncateInterval        = 20 * time.Millisecond
+	floodInterval           = 10 * time.Millisecond
+	producerRestartInterval = 500 * time.Millisecond
+	// floodFramePackets is how many copies a frame has, of as many packets.
+	floodFramePackets = 64
 )
 
 // run is all of them, until ctx ends.
-func (n *nuisance) run(ctx context.Context, nodes []client.NodeInfo) {
+func (n *misbehavingClients) run(ctx context.Context, nodes []client.NodeInfo) {
 	var all sync.WaitGroup
-	all.Go(func() { n.cut(ctx, nodes) })
+	all.Go(func() { n.truncateCalls(ctx, nodes) })
 	all.Go(func() { n.flood(ctx) })
-	all.Go(func() { n.dieAndReturn(ctx) })
+	all.Go(func() { n.restartProducer(ctx) })
 	all.Wait()
 }
 
-// cut publishes and hangs up in the midst of it, at any byte: of what did not come
+// truncateCalls publishes and hangs up in the midst of it, at any byte: of what did not come
 // whole nothing may be accepted.
-func (n *nuisance) cut(ctx context.Context, nodes []client.NodeInfo) {
+func (n *misbehavingClients) truncateCalls(ctx context.Context, nodes []client.NodeInfo) {
 	message, err := proto.Marshal(&waystationv1.PublishRequest{Packet: &waystationv1.CodePacket{RepoId: n.repo("cut"), Content: make([]byte, 512)}})
 	if err != nil {
-		n.accuse("encode a packet: %v", err)
+		n.reportViolation("encode a packet: %v", err)
 		return
 	}
 	call := rude.Call(waystationv1.Waystation_Publish_FullMethodName, message)
-	for sleep(ctx, cutEvery) {
+	for sleep(ctx, truncateInterval) {
 		addr := nodes[n.random.IntN(len(nodes))].GRPC
 		if rude.Cut(ctx, addr, call[:n.random.IntN(len(call))]) == nil {
-			n.cuts.Add(1)
+			n.truncatedCalls.Add(1)
 		}
 	}
 }
 
 // flood sends the same packets again and again. Each copy gets the first one's number.
-func (n *nuisance) flood(ctx context.Context) {
+func (n *misbehavingClients) flood(ctx context.Context) {
 	for round := 0; ctx.Err() == nil; round++ {
-		known, end := context.WithTimeout(ctx, floodKnown)
+		known, end := context.WithTimeout(ctx, floodRoundDuration)
 		n.floodRound(known, round)
 		end()
 	}
 }
 
-// floodKnown is how long a node is sure to know the packets: half of its dedup window.
-const floodKnown = 30 * time.Minute
+// floodRoundDuration is how long a node is sure to know the packets: half of its dedup window.
+const floodRoundDuration = 30 * time.Minute
 
-func (n *nuisance) floodRound(ctx context.Context, round int) {
-	packets := make([]*waystationv1.CodePacket, floodFrame)
+func (n *misbehavingClients) floodRound(ctx context.Context, round int) {
+	packets := make([]*waystationv1.CodePacket, floodFramePackets)
 	for i := range packets {
 		packets[i] = &waystationv1.CodePacket{RepoId: n.repo("flood"), PacketId: fmt.Sprintf("%d-%d", round, i), Content: make([]byte, 1024)}
 	}
-	numbers := make([]uint64, floodFrame)
+	numbers := make([]uint64, floodFramePackets)
 	for ctx.Err() == nil {
-		n.floodOnce(ctx, packets, numbers)
-		sleep(ctx, resendPause)
+		n.floodStream(ctx, packets, numbers)
+		sleep(ctx, resendRetryDelay)
 	}
 }
 
-// floodOnce uses one stream, with one frame on its way at a time.
-func (n *nuisance) floodOnce(ctx context.Context, packets []*waystationv1.CodePacket, numbers []uint64) {
-	stream, err := n.r.direct.publishStream(ctx)
+// floodStream uses one stream, with one frame on its way at a time.
+func (n *misbehavingClients) floodStream(ctx context.Context, packets []*waystationv1.CodePacket, numbers []uint64) {
+	stream, err := n.r.raw.publishStream(ctx)
 	if err != nil {
 		return
 	}
 	defer stream.close()
-	for sleep(ctx, floodEvery) {
+	for sleep(ctx, floodInterval) {
 		if stream.send(packets) != nil {
 			return
 		}
@@ -117,13 +117,13 @@ func (n *nuisance) floodOnce(ctx context.Context, packets []*waystationv1.CodePa
 			}
 			left -= len(results)
 			for _, result := range results {
-				n.repeated(result, &numbers[result.GetIndex()%floodFrame])
+				n.checkResend(result, &numbers[result.GetIndex()%floodFramePackets])
 			}
 		}
 	}
 }
 
-func (n *nuisance) repeated(result *waystationv1.PublishResult, number *uint64) {
+func (n *misbehavingClients) checkResend(result *waystationv1.PublishResult, number *uint64) {
 	got := result.GetReceipt()
 	switch {
 	case result.GetError() != nil:
@@ -131,48 +131,48 @@ func (n *nuisance) repeated(result *waystationv1.PublishResult, number *uint64) 
 	case *number == 0:
 		*number = got.GetSequence()
 	case got.GetSequence() != *number || !got.GetDuplicate():
-		n.accuse("a copy of number %d got number %d", *number, got.GetSequence())
+		n.reportViolation("a copy of number %d got number %d", *number, got.GetSequence())
 	default:
 		n.resends.Add(1)
 	}
 }
 
-// dieAndReturn has a producer with a name of its own die again and again. Each life has
+// restartProducer has a producer with a name of its own die again and again. Each life has
 // a higher epoch, and what the one before still sends is refused.
-func (n *nuisance) dieAndReturn(ctx context.Context) {
+func (n *misbehavingClients) restartProducer(ctx context.Context) {
 	name, before := n.repo("producer"), uint64(0)
-	for sleep(ctx, birthEvery) {
-		api, at := n.r.direct.api()
+	for sleep(ctx, producerRestartInterval) {
+		api, at := n.r.raw.api()
 		opened, err := api.OpenProducer(ctx, &waystationv1.OpenProducerRequest{Producer: name})
 		if err != nil {
-			n.r.direct.failed(at)
+			n.r.raw.failOver(at)
 			continue
 		}
 		epoch := opened.GetEpoch()
 		if epoch <= before {
-			n.accuse("a producer that came back got epoch %d after %d", epoch, before)
+			n.reportViolation("a producer that came back got epoch %d after %d", epoch, before)
 		}
-		if code, answered := n.publishAt(ctx, name, epoch); answered && !passing(code) && code != "" {
-			n.accuse("a producer that came back with epoch %d is refused: %s", epoch, code)
+		if code, answered := n.publishInEpoch(ctx, name, epoch); answered && !isRetriable(code) && code != "" {
+			n.reportViolation("a producer that came back with epoch %d is refused: %s", epoch, code)
 		}
 		if before > 0 {
-			if code, answered := n.publishAt(ctx, name, before); answered && !passing(code) && code != client.CodeFenced {
-				n.accuse("a producer of epoch %d is not fenced by epoch %d: %q", before, epoch, code)
+			if code, answered := n.publishInEpoch(ctx, name, before); answered && !isRetriable(code) && code != client.CodeFenced {
+				n.reportViolation("a producer of epoch %d is not fenced by epoch %d: %q", before, epoch, code)
 			}
 		}
 		before = epoch
-		n.births.Add(1)
+		n.producerRestarts.Add(1)
 	}
 }
 
-// passing says whether a refusal is for the moment.
-func passing(code string) bool {
+// isRetriable says whether a refusal is for the moment.
+func isRetriable(code string) bool {
 	return code != "" && (&client.Error{Code: code}).Retriable()
 }
 
-// publishAt publishes the first packet of an epoch. code is that of its refusal, if any.
-func (n *nuisance) publishAt(ctx context.Context, producer string, epoch uint64) (code string, answered bool) {
-	stream, err := n.r.direct.publishStream(ctx)
+// publishInEpoch publishes the first packet of an epoch. code is that of its refusal, if any.
+func (n *misbehavingClients) publishInEpoch(ctx context.Context, producer string, epoch uint64) (code string, answered bool) {
+	stream, err := n.r.raw.publishStream(ctx)
 	if err != nil {
 		return "", false
 	}

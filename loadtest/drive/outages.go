@@ -11,43 +11,43 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// outages measures, for each fault, how long it takes until every partition had a
+// outageTracker measures, for each fault, how long it takes until every partition had a
 // receipt again for a packet that was sent after it struck.
-type outages struct {
-	// of is each repository's partition, by index, from 0 to partitions-1. Only
+type outageTracker struct {
+	// partitionOf is each repository's partition, by index, from 0 to partitions-1. Only
 	// those that have a repository count.
-	of         []int32
-	partitions int
-	// say is told what happens; it must not block.
-	say func(at time.Duration, what string)
+	partitionOf []int32
+	partitions  int
+	// announce is told what happens; it must not block.
+	announce func(at time.Duration, what string)
 
-	// waiting is how many have not ended: the receipts' path looks at no more, as a rule.
-	waiting atomic.Int32
+	// openCount is how many have not ended: the receipts' path looks at no more, as a rule.
+	openCount atomic.Int32
 
 	mu   sync.Mutex
 	open []*outage
 	all  []*outage
-	// striking is how many faults are not over.
-	striking int
+	// activeFaults is how many faults are not over.
+	activeFaults int
 }
 
 // outage is one fault and what followed it.
 type outage struct {
-	kind, what string
-	at         time.Duration
+	kind, description string
+	at                time.Duration
 	// missing are the partitions without a receipt, left how many.
-	missing []bool
-	left    int
-	took    time.Duration
+	missing      []bool
+	missingCount int
+	recovery     time.Duration
 	// alone: no other fault was there while it lasted and its partitions came back.
-	alone bool
-	done  bool
+	alone     bool
+	recovered bool
 }
 
-// newOutages takes each repository's partition; nil when it is not known: then
+// newOutageTracker takes each repository's partition; nil when it is not known: then
 // all are taken for one.
-func newOutages(repos int, partitionOf []int, say func(time.Duration, string)) *outages {
-	o := &outages{of: make([]int32, repos), partitions: 1, say: say}
+func newOutageTracker(repos int, partitionOf []int, say func(time.Duration, string)) *outageTracker {
+	o := &outageTracker{partitionOf: make([]int32, repos), partitions: 1, announce: say}
 	if partitionOf == nil {
 		return o
 	}
@@ -58,42 +58,42 @@ func newOutages(repos int, partitionOf []int, say func(time.Duration, string)) *
 			at = int32(len(dense))
 			dense[p] = at
 		}
-		o.of[r] = at
+		o.partitionOf[r] = at
 	}
 	o.partitions = len(dense)
 	return o
 }
 
-// strike notes a fault, and returns what is to be called when it is over.
-func (o *outages) strike(kind, what string, at time.Duration) (over func()) {
-	x := &outage{kind: kind, what: what, at: at, missing: make([]bool, o.partitions), left: o.partitions}
+// begin notes a fault, and returns what is to be called when it is over.
+func (o *outageTracker) begin(kind, what string, at time.Duration) (over func()) {
+	x := &outage{kind: kind, description: what, at: at, missing: make([]bool, o.partitions), missingCount: o.partitions}
 	for i := range x.missing {
 		x.missing[i] = true
 	}
 	o.mu.Lock()
-	x.alone = o.striking == 0 && len(o.open) == 0
+	x.alone = o.activeFaults == 0 && len(o.open) == 0
 	for _, other := range o.open {
 		other.alone = false
 	}
-	o.striking++
+	o.activeFaults++
 	o.open = append(o.open, x)
 	o.all = append(o.all, x)
-	o.waiting.Add(1)
+	o.openCount.Add(1)
 	o.mu.Unlock()
-	o.say(at, what)
+	o.announce(at, what)
 	return func() {
 		o.mu.Lock()
-		o.striking--
+		o.activeFaults--
 		o.mu.Unlock()
 	}
 }
 
-// receipt notes that a packet of a repository, sent at the given time, has its receipt.
-func (o *outages) receipt(repo int, sent, now time.Duration) {
-	if o == nil || o.waiting.Load() == 0 {
+// recordReceipt notes that a packet of a repository, sent at the given time, has its recordReceipt.
+func (o *outageTracker) recordReceipt(repo int, sent, now time.Duration) {
+	if o == nil || o.openCount.Load() == 0 {
 		return
 	}
-	p := o.of[repo]
+	p := o.partitionOf[repo]
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.open = slices.DeleteFunc(o.open, func(x *outage) bool {
@@ -101,25 +101,25 @@ func (o *outages) receipt(repo int, sent, now time.Duration) {
 			return false
 		}
 		x.missing[p] = false
-		if x.left--; x.left > 0 {
+		if x.missingCount--; x.missingCount > 0 {
 			return false
 		}
-		x.took, x.done = now-x.at, true
-		o.waiting.Add(-1)
-		o.say(now, fmt.Sprintf("%s receipts again %v after: %s", o.whose(), x.took.Round(time.Millisecond), x.what))
+		x.recovery, x.recovered = now-x.at, true
+		o.openCount.Add(-1)
+		o.announce(now, fmt.Sprintf("%s receipts again %v after: %s", o.recoveredSubject(), x.recovery.Round(time.Millisecond), x.description))
 		return true
 	})
 }
 
-func (o *outages) whose() string {
+func (o *outageTracker) recoveredSubject() string {
 	if o.partitions == 1 {
 		return "there are"
 	}
 	return fmt.Sprintf("all %d partitions have", o.partitions)
 }
 
-// count says how many faults there were, by kind, in the order of their first.
-func (o *outages) count() string {
+// countsByKind says how many faults there were, by kind, in the order of their first.
+func (o *outageTracker) countsByKind() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var parts []string
@@ -129,7 +129,7 @@ func (o *outages) count() string {
 	return strings.Join(parts, ", ")
 }
 
-func (o *outages) kinds() (kinds []string) {
+func (o *outageTracker) kinds() (kinds []string) {
 	for _, x := range o.all {
 		if !slices.Contains(kinds, x.kind) {
 			kinds = append(kinds, x.kind)
@@ -138,7 +138,7 @@ func (o *outages) kinds() (kinds []string) {
 	return kinds
 }
 
-func (o *outages) ofKind(kind string) (some []*outage) {
+func (o *outageTracker) ofKind(kind string) (some []*outage) {
 	for _, x := range o.all {
 		if x.kind == kind {
 			some = append(some, x)
@@ -148,18 +148,18 @@ func (o *outages) ofKind(kind string) (some []*outage) {
 }
 
 // events are the faults, for the run's course.
-func (o *outages) events() (events []report.Event) {
+func (o *outageTracker) events() (events []report.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, x := range o.all {
-		events = append(events, report.Event{At: x.at, What: x.what, Back: x.took})
+		events = append(events, report.Event{At: x.at, What: x.description, Back: x.recovery})
 	}
 	return events
 }
 
 // summary is a line for each kind of fault: how long until every partition had a
 // receipt again.
-func (o *outages) summary() (lines []string) {
+func (o *outageTracker) summary() (lines []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, k := range o.kinds() {
@@ -171,10 +171,10 @@ func (o *outages) summary() (lines []string) {
 func summarize(kind string, all []*outage) string {
 	var every, alone []time.Duration
 	for _, x := range all {
-		if x.done {
-			every = append(every, x.took)
+		if x.recovered {
+			every = append(every, x.recovery)
 			if x.alone {
-				alone = append(alone, x.took)
+				alone = append(alone, x.recovery)
 			}
 		}
 	}
@@ -182,9 +182,9 @@ func summarize(kind string, all []*outage) string {
 	if len(every) == 0 {
 		return line + ": the load ended before every partition had a receipt again"
 	}
-	line += fmt.Sprintf(": every partition has receipts again after %s", spread(every))
+	line += fmt.Sprintf(": every partition has receipts again after %s", medianAndMax(every))
 	if len(alone) > 0 && len(alone) < len(every) {
-		line += fmt.Sprintf("; %d of them with no other fault at the time: %s", len(alone), spread(alone))
+		line += fmt.Sprintf("; %d of them with no other fault at the time: %s", len(alone), medianAndMax(alone))
 	}
 	if open := len(all) - len(every); open > 0 {
 		line += fmt.Sprintf("; the load ended before that after %d", open)
@@ -192,8 +192,8 @@ func summarize(kind string, all []*outage) string {
 	return line
 }
 
-// spread is the median and the maximum.
-func spread(d []time.Duration) string {
+// medianAndMax is the median and the maximum.
+func medianAndMax(d []time.Duration) string {
 	slices.Sort(d)
 	ms := func(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
 	return fmt.Sprintf("%v in the median, %v at most", ms(d[(len(d)-1)/2]), ms(d[len(d)-1]))

@@ -16,41 +16,41 @@ import (
 const ms = time.Millisecond
 
 // newTestOutages is for repositories 0 to 3 on partitions 7, 9, 7 and 9.
-func newTestOutages() (o *outages, said *[]string) {
+func newTestOutages() (o *outageTracker, said *[]string) {
 	said = new([]string)
-	o = newOutages(4, []int{7, 9, 7, 9}, func(_ time.Duration, what string) { *said = append(*said, what) })
+	o = newOutageTracker(4, []int{7, 9, 7, 9}, func(_ time.Duration, what string) { *said = append(*said, what) })
 	return o, said
 }
 
 func TestOutageEndsWithTheLastPartition(t *testing.T) {
 	o, said := newTestOutages()
-	o.receipt(0, 1*ms, 2*ms)
-	over := o.strike("kill", "kill node-2", 100*ms)
-	o.receipt(0, 99*ms, 101*ms) // sent before: it tells nothing
-	o.receipt(0, 100*ms, 102*ms)
-	o.receipt(2, 103*ms, 104*ms) // the same partition
+	o.recordReceipt(0, 1*ms, 2*ms)
+	over := o.begin("kill", "kill node-2", 100*ms)
+	o.recordReceipt(0, 99*ms, 101*ms) // sent before: it tells nothing
+	o.recordReceipt(0, 100*ms, 102*ms)
+	o.recordReceipt(2, 103*ms, 104*ms) // the same partition
 	if len(*said) != 1 {
 		t.Fatalf("said %q", *said)
 	}
 	over()
-	o.receipt(3, 500*ms, 850*ms)
-	o.receipt(1, 900*ms, 901*ms)
+	o.recordReceipt(3, 500*ms, 850*ms)
+	o.recordReceipt(1, 900*ms, 901*ms)
 	if want := []string{"kill node-2", "all 2 partitions have receipts again 750ms after: kill node-2"}; !slices.Equal(*said, want) {
 		t.Errorf("said %q", *said)
 	}
-	if got := o.count(); got != "kill 1" {
+	if got := o.countsByKind(); got != "kill 1" {
 		t.Errorf("got %q", got)
 	}
-	if n := o.waiting.Load(); n != 0 {
+	if n := o.openCount.Load(); n != 0 {
 		t.Errorf("%d wait", n)
 	}
 }
 
 func TestOutagesSummary(t *testing.T) {
 	o, _ := newTestOutages()
-	back := func(at time.Duration) { o.receipt(0, at, at); o.receipt(1, at, at) }
+	back := func(at time.Duration) { o.recordReceipt(0, at, at); o.recordReceipt(1, at, at) }
 	strike := func(kind string, at, took time.Duration) {
-		over := o.strike(kind, kind, at)
+		over := o.begin(kind, kind, at)
 		back(at + took)
 		over()
 	}
@@ -58,10 +58,10 @@ func TestOutagesSummary(t *testing.T) {
 	strike("kill", 200*ms, 10*ms)
 	strike("kill", 300*ms, 20*ms)
 	// Of two at the same time, neither tells how long one alone takes.
-	over := o.strike("pause", "pause", 400*ms)
+	over := o.begin("pause", "pause", 400*ms)
 	strike("kill", 410*ms, 90*ms)
 	over()
-	_ = o.strike("powerloss", "powerloss", 600*ms)
+	_ = o.begin("powerloss", "powerloss", 600*ms)
 	want := []string{
 		"4 × kill: every partition has receipts again after 20ms in the median, 90ms at most; 3 of them with no other fault at the time: 20ms in the median, 30ms at most",
 		"1 × pause: every partition has receipts again after 100ms in the median, 100ms at most",
@@ -74,14 +74,14 @@ func TestOutagesSummary(t *testing.T) {
 
 func TestOutagesWithoutPartitions(t *testing.T) {
 	var said []string
-	o := newOutages(2, nil, func(_ time.Duration, what string) { said = append(said, what) })
-	o.strike("kill", "kill it", 0)()
-	o.receipt(1, ms, 2*ms)
+	o := newOutageTracker(2, nil, func(_ time.Duration, what string) { said = append(said, what) })
+	o.begin("kill", "kill it", 0)()
+	o.recordReceipt(1, ms, 2*ms)
 	if want := []string{"kill it", "there are receipts again 2ms after: kill it"}; !slices.Equal(said, want) {
 		t.Errorf("said %q", said)
 	}
-	var none *outages
-	none.receipt(0, 0, 0)
+	var none *outageTracker
+	none.recordReceipt(0, 0, 0)
 }
 
 // fakeFleet notes what is done to it.
@@ -124,15 +124,15 @@ func TestFaultsHappenInTime(t *testing.T) {
 		fleet := &fakeFleet{}
 		o, said := newTestOutages()
 		begin := time.Now()
-		f := &faults{fleet: fleet, outages: o, now: func() time.Duration { return time.Since(begin) }, warmup: time.Second, duration: 4 * time.Second}
+		f := &faultScheduler{fleet: fleet, outages: o, now: func() time.Duration { return time.Since(begin) }, warmup: time.Second, duration: 4 * time.Second}
 		load, end := context.WithTimeout(t.Context(), 2100*ms)
 		defer end()
-		if err := f.run(load, t.Context(), options.Fault{Kind: options.Kill, Every: time.Second}); err != nil {
+		if err := f.repeat(load, t.Context(), options.Fault{Kind: options.Kill, Every: time.Second}); err != nil {
 			t.Fatal(err)
 		}
 		// The restarts are spread over what is measured: at 1, 2 and 3 s.
 		begin = time.Now()
-		if err := f.roll(t.Context()); err != nil || time.Since(begin) != 3*time.Second {
+		if err := f.rollingRestart(t.Context()); err != nil || time.Since(begin) != 3*time.Second {
 			t.Fatalf("%v after %v", err, time.Since(begin))
 		}
 		begin = time.Now()
@@ -142,13 +142,13 @@ func TestFaultsHappenInTime(t *testing.T) {
 		if want := []string{"kill", "kill", "restart", "restart", "restart", "x", "xxx", "xx", "xx"}; !slices.Equal(fleet.does, want) || len(*said) != len(want) {
 			t.Errorf("did %v, said %v", fleet.does, *said)
 		}
-		if o.striking != 0 {
-			t.Errorf("%d are not over", o.striking)
+		if o.activeFaults != 0 {
+			t.Errorf("%d are not over", o.activeFaults)
 		}
 		fleet.err = errors.New("no")
 		for name, err := range map[string]error{
-			"fault kill":      f.run(t.Context(), t.Context(), options.Fault{Kind: options.Kill, Every: time.Second}),
-			"rolling restart": f.roll(t.Context()),
+			"fault kill":      f.repeat(t.Context(), t.Context(), options.Fault{Kind: options.Kill, Every: time.Second}),
+			"rolling restart": f.rollingRestart(t.Context()),
 			"grow":            f.resize(t.Context(), []int{1}),
 		} {
 			if !errors.Is(err, fleet.err) || !strings.Contains(err.Error(), name) {
@@ -163,14 +163,14 @@ func TestScreen(t *testing.T) {
 		live bool
 		want string
 	}{
-		{true, rewritten("one") + "\rkill\033[K\n" + rewritten("one") + rewritten("two") + "\r\033[K"},
+		{true, overwriteLine("one") + "\rkill\033[K\n" + overwriteLine("one") + overwriteLine("two") + "\r\033[K"},
 		{false, "one\nkill\ntwo\n"},
 	} {
 		var b strings.Builder
-		s := &screen{w: &b, live: tc.live}
-		s.show("one")
-		s.remark("kill")
-		s.show("two")
+		s := &progressDisplay{w: &b, live: tc.live}
+		s.setLine("one")
+		s.printAbove("kill")
+		s.setLine("two")
 		s.clear()
 		if b.String() != tc.want {
 			t.Errorf("live %v: %q", tc.live, b.String())

@@ -15,11 +15,11 @@ import (
 
 // profile writes the CPU profiles of the load test and of the nodes into the folder that was asked for, of the
 // time in which figures are taken. A node gives its own on loopback only.
-func (r *run) profile(ctx context.Context) error {
+func (r *testRun) profile(ctx context.Context) error {
 	if err := os.MkdirAll(r.o.Profile, 0o755); err != nil {
 		return fmt.Errorf("profile: %w", err)
 	}
-	info, err := r.sending.Cluster(ctx)
+	info, err := r.publishClient.Cluster(ctx)
 	if err != nil {
 		return fmt.Errorf("profile: find the nodes: %w", err)
 	}
@@ -34,11 +34,11 @@ func (r *run) profile(ctx context.Context) error {
 }
 
 // profileLength is that of the measured time, in whole seconds, which is what a node can be asked for.
-func (r *run) profileLength() time.Duration {
+func (r *testRun) profileLength() time.Duration {
 	return max(r.o.Duration.Truncate(time.Second), time.Second)
 }
 
-func (r *run) profileSelf(ctx context.Context) error {
+func (r *testRun) profileSelf(ctx context.Context) error {
 	return r.profileTo("loadtest", func(w io.Writer) error {
 		if err := pprof.StartCPUProfile(w); err != nil {
 			return err
@@ -49,9 +49,9 @@ func (r *run) profileSelf(ctx context.Context) error {
 	})
 }
 
-func (r *run) profileNode(ctx context.Context, number int, n client.NodeInfo) error {
+func (r *testRun) profileNode(ctx context.Context, number int, n client.NodeInfo) error {
 	return r.profileTo(fmt.Sprintf("node-%d", number), func(w io.Writer) error {
-		profile, err := get(ctx, n.HTTP, fmt.Sprintf("/debug/pprof/profile?seconds=%d", r.profileLength()/time.Second))
+		profile, err := httpGet(ctx, n.HTTP, fmt.Sprintf("/debug/pprof/profile?seconds=%d", r.profileLength()/time.Second))
 		if err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (r *run) profileNode(ctx context.Context, number int, n client.NodeInfo) er
 	})
 }
 
-func (r *run) profileTo(name string, write func(io.Writer) error) error {
+func (r *testRun) profileTo(name string, write func(io.Writer) error) error {
 	f, err := os.Create(filepath.Join(r.o.Profile, name+".pprof"))
 	if err != nil {
 		return fmt.Errorf("profile: %w", err)

@@ -14,30 +14,30 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// limited ends the load after n packets, so that a history is the same each time.
-type limited struct {
+// limitedStream ends the load after n packets, so that a history is the same each time.
+type limitedStream struct {
 	workload.Stream
 	n   int
 	end context.CancelFunc
 }
 
-func (l *limited) Next(buf []byte) (workload.Item, error) {
+func (l *limitedStream) Next(buf []byte) (workload.Item, error) {
 	if l.n--; l.n == 0 {
 		l.end()
 	}
 	return l.Stream.Next(buf)
 }
 
-type setting struct {
+type publishSetup struct {
 	packets, size, window int
 	resend                float64
 	rate                  float64
-	onPublish             func(int, *outcome)
+	onPublish             func(int, *fakeOutcome)
 	stall                 func(int)
 	tamper                func(*fakeRelay)
 }
 
-type trace struct {
+type publishTrace struct {
 	totals    verify.Totals
 	publisher *publisher
 	relay     *fakeRelay
@@ -46,21 +46,21 @@ type trace struct {
 }
 
 // publish sends packets to a fake relay and reads them back.
-func publish(t *testing.T, s setting) (h trace) {
+func publish(t *testing.T, s publishSetup) (h publishTrace) {
 	t.Helper()
 	loading, end := context.WithCancel(t.Context())
 	defer end()
-	stream := &limited{Stream: workload.NewSynthetic(5, s.size, 0, 1), n: s.packets, end: end}
+	stream := &limitedStream{Stream: workload.NewSynthetic(5, s.size, 0, 1), n: s.packets, end: end}
 	f := newFakeRelay(t, s.onPublish)
 	f.stall = s.stall
-	names := newNames(stream.Repos())
+	names := newRunNames(stream.Repos())
 	verifier := verify.New(len(names.repos))
 	resends := newResendQueue(s.window)
-	b := &byID{resendQueue: resends, sender: f}
+	b := &idResender{resendQueue: resends, sender: f}
 	p := &publisher{
 		sender: f, stream: stream, verifier: verifier, names: names, clock: clock{begin: time.Now()},
-		rate: s.rate, withID: true, before: s.resend / 2, after: s.resend / 2, resends: b, random: rand.New(rand.NewPCG(1, 1)),
-		ack: &meter{latency: report.NewLatency(), end: time.Hour}, gap: &report.Gap{}, slots: slots{window: s.window},
+		rate: s.rate, withID: true, resendBeforeShare: s.resend / 2, resendAfterShare: s.resend / 2, resends: b, random: rand.New(rand.NewPCG(1, 1)),
+		ackLatency: &latencyMeter{latency: report.NewLatency(), end: time.Hour}, gap: &report.Gap{}, slots: slotPool{window: s.window},
 	}
 	resending, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -73,7 +73,7 @@ func publish(t *testing.T, s setting) (h trace) {
 	if err := f.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	resends.settle(t.Context())
+	resends.waitIdle(t.Context())
 	stop()
 	if err := <-ended; err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func publish(t *testing.T, s setting) (h trace) {
 	if s.tamper != nil {
 		s.tamper(f)
 	}
-	r := &readback{reader: f, verifier: verifier, names: names}
+	r := &readBack{reader: f, verifier: verifier, names: names}
 	if err := r.run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -100,17 +100,17 @@ func TestPublishAndReadBack(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		name    string
-		setting setting
+		setting publishSetup
 		want    verify.Totals
 	}{
-		{"good, the mark in the content", setting{size: 64}, verify.Totals{Sent: 100, Acked: 100}},
-		{"good, the mark in the metadata", setting{size: 3}, verify.Totals{Sent: 100, Acked: 100}},
-		{"refused for good", setting{size: 64, onPublish: func(n int, o *outcome) {
+		{"good, the mark in the content", publishSetup{size: 64}, verify.Totals{Sent: 100, Acked: 100}},
+		{"good, the mark in the metadata", publishSetup{size: 3}, verify.Totals{Sent: 100, Acked: 100}},
+		{"refused for good", publishSetup{size: 64, onPublish: func(n int, o *fakeOutcome) {
 			if n == 7 {
 				o.err = &client.Error{Code: client.CodeInvalidArgument}
 			}
 		}}, verify.Totals{Sent: 100, Acked: 99, Rejected: 1}},
-		{"outcome unknown", setting{size: 64, onPublish: func(n int, o *outcome) {
+		{"outcome unknown", publishSetup{size: 64, onPublish: func(n int, o *fakeOutcome) {
 			switch n {
 			case 7:
 				o.err = &client.Error{Code: client.CodeUnknown}
@@ -118,23 +118,23 @@ func TestPublishAndReadBack(t *testing.T) {
 				o.err = errors.New("closed")
 			}
 		}}, verify.Totals{Sent: 100, Acked: 98, Unknown: 2}},
-		{"acknowledged and gone", setting{size: 64, tamper: func(f *fakeRelay) {
+		{"acknowledged and gone", publishSetup{size: 64, tamper: func(f *fakeRelay) {
 			repo := anyRepo(f)
 			f.stored[repo] = f.stored[repo][1:]
 		}}, verify.Totals{Sent: 100, Acked: 100, Lost: 1}},
-		{"stored twice under two numbers", setting{size: 64, tamper: func(f *fakeRelay) {
+		{"stored twice under two numbers", publishSetup{size: 64, tamper: func(f *fakeRelay) {
 			repo := anyRepo(f)
 			again := f.stored[repo][0]
 			again.Sequence = uint64(len(f.stored[repo])) + 1
 			f.stored[repo] = append(f.stored[repo], again)
 		}}, verify.Totals{Sent: 100, Acked: 100, Duplicated: 1}},
-		{"content changed", setting{size: 64, tamper: func(f *fakeRelay) {
+		{"content changed", publishSetup{size: 64, tamper: func(f *fakeRelay) {
 			f.stored[anyRepo(f)][1].Content[40] ^= 1
 		}}, verify.Totals{Sent: 100, Acked: 100, Lost: 1, Corrupt: 1}},
-		{"metadata changed", setting{size: 3, tamper: func(f *fakeRelay) {
+		{"metadata changed", publishSetup{size: 3, tamper: func(f *fakeRelay) {
 			f.stored[anyRepo(f)][1].Metadata[workload.MarkKey] = "1.2.3.4"
 		}}, verify.Totals{Sent: 100, Acked: 100, Lost: 1, Corrupt: 1}},
-		{"in another repository", setting{size: 64, tamper: func(f *fakeRelay) {
+		{"in another repository", publishSetup{size: 64, tamper: func(f *fakeRelay) {
 			repo := anyRepo(f)
 			for other := range f.stored {
 				if other != repo {
@@ -158,19 +158,19 @@ func TestPublishAndReadBack(t *testing.T) {
 }
 
 func TestResends(t *testing.T) {
-	h := publish(t, setting{packets: 1000, size: 64, window: 16, resend: 1})
+	h := publish(t, publishSetup{packets: 1000, size: 64, window: 16, resend: 1})
 	want := verify.Totals{Sent: 1000, Acked: 1000, Deduplicated: 1000}
 	if h.totals != want || h.relay.n != 2000 {
 		t.Errorf("%d publishes\n got %+v\nwant %+v", h.relay.n, h.totals, want)
 	}
-	h = publish(t, setting{packets: 1000, size: 64, window: 16, resend: 0.1})
+	h = publish(t, publishSetup{packets: 1000, size: 64, window: 16, resend: 0.1})
 	if d := h.totals.Deduplicated; d < 60 || d > 140 || int(d) != h.relay.n-1000 {
 		t.Errorf("%d deduplicated of %d publishes", d, h.relay.n)
 	}
 }
 
 func TestResendsUnrecognised(t *testing.T) {
-	h := publish(t, setting{packets: 50, size: 64, window: 4, resend: 1, onPublish: func(_ int, o *outcome) {
+	h := publish(t, publishSetup{packets: 50, size: 64, window: 4, resend: 1, onPublish: func(_ int, o *fakeOutcome) {
 		o.receipt.Duplicate = false
 	}})
 	if h.totals.Unmarked != 50 {
@@ -179,7 +179,7 @@ func TestResendsUnrecognised(t *testing.T) {
 }
 
 func TestResendsRefused(t *testing.T) {
-	h := publish(t, setting{packets: 50, size: 64, window: 4, resend: 1, onPublish: func(_ int, o *outcome) {
+	h := publish(t, publishSetup{packets: 50, size: 64, window: 4, resend: 1, onPublish: func(_ int, o *fakeOutcome) {
 		if o.receipt.Duplicate {
 			o.err = &client.Error{Code: client.CodeFenced}
 		}
@@ -193,21 +193,21 @@ func TestResendsRefused(t *testing.T) {
 // nothing for a while must show in it.
 func TestOpenLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := publish(t, setting{packets: 101, size: 64, window: 4, rate: 100})
+		h := publish(t, publishSetup{packets: 101, size: 64, window: 4, rate: 100})
 		if h.took < time.Second || h.took > 1100*time.Millisecond {
 			t.Errorf("101 packets at 100/s took %v", h.took)
 		}
-		if q := h.publisher.ack.latency.Quantiles(); q.Max > 20 {
+		if q := h.publisher.ackLatency.latency.Quantiles(); q.Max > 20 {
 			t.Errorf("idle relay: %v", q)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
-		h := publish(t, setting{packets: 101, size: 64, window: 4, rate: 100, stall: func(n int) {
+		h := publish(t, publishSetup{packets: 101, size: 64, window: 4, rate: 100, stall: func(n int) {
 			if n == 50 {
 				<-time.After(500 * time.Millisecond)
 			}
 		}})
-		if q := h.publisher.ack.latency.Quantiles(); q.Max < 400 || q.P90 < 200 || q.P50 > 20 {
+		if q := h.publisher.ackLatency.latency.Quantiles(); q.Max < 400 || q.P90 < 200 || q.P50 > 20 {
 			t.Errorf("relay away for half a second: %v", q)
 		}
 	})
@@ -218,7 +218,7 @@ func TestDueTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &publisher{clock: clock{begin: time.Now()}, rate: 100, together: 10}
 		for n, want := range map[int]time.Duration{0: 0, 9: 0, 10: 100 * time.Millisecond, 19: 100 * time.Millisecond} {
-			if due := p.due(t.Context(), 0, n); due != want {
+			if due := p.waitUntilDue(t.Context(), 0, n); due != want {
 				t.Errorf("packet %d is due at %v, want %v", n, due, want)
 			}
 		}
@@ -229,14 +229,14 @@ func TestDueTogether(t *testing.T) {
 func TestPublishTwice(t *testing.T) {
 	const window = 8
 	f := newFakeRelay(t, nil)
-	names := newNames([]string{"a", "b"})
+	names := newRunNames([]string{"a", "b"})
 	p := &publisher{
 		sender: f, verifier: verify.New(2), names: names, clock: clock{begin: time.Now()}, random: rand.New(rand.NewPCG(1, 1)),
-		ack: &meter{latency: report.NewLatency()}, gap: &report.Gap{}, slots: slots{window: window},
+		ackLatency: &latencyMeter{latency: report.NewLatency()}, gap: &report.Gap{}, slots: slotPool{window: window},
 	}
 	for range 3 {
 		loading, end := context.WithCancel(t.Context())
-		p.stream = &limited{Stream: workload.NewSynthetic(2, 64, 0, 1), n: 5 * window, end: end}
+		p.stream = &limitedStream{Stream: workload.NewSynthetic(2, 64, 0, 1), n: 5 * window, end: end}
 		if err := p.run(loading); err != nil {
 			t.Fatal(err)
 		}
@@ -255,11 +255,11 @@ func TestPublishTwice(t *testing.T) {
 func TestStreamError(t *testing.T) {
 	broken := errors.New("disk gone")
 	stream := failingStream{workload.NewSynthetic(1, 64, 0, 1), broken}
-	names := newNames(stream.Repos())
+	names := newRunNames(stream.Repos())
 	p := &publisher{
 		sender: newFakeRelay(t, nil), stream: stream, verifier: verify.New(1), names: names,
 		clock: clock{begin: time.Now()}, random: rand.New(rand.NewPCG(1, 1)),
-		ack: &meter{latency: report.NewLatency()}, gap: &report.Gap{}, slots: slots{window: 2},
+		ackLatency: &latencyMeter{latency: report.NewLatency()}, gap: &report.Gap{}, slots: slotPool{window: 2},
 	}
 	if err := p.run(t.Context()); !errors.Is(err, broken) {
 		t.Errorf("got %v", err)
@@ -283,19 +283,19 @@ func TestPlan(t *testing.T) {
 		{"now and then: others are resent in their place", func(n int) bool { return n%5 == 0 }, 100, 100},
 		{"never: resent later", func(int) bool { return false }, 0, 200},
 	} {
-		p := &publisher{before: 0.1, after: 0.1}
+		p := &publisher{resendBeforeShare: 0.1, resendAfterShare: 0.1}
 		random := rand.New(rand.NewPCG(1, 1))
 		var before, after int
 		for n := range 1000 {
-			var s slot
-			p.plan(&s, random.Float64(), tc.safe(n))
+			var s sendSlot
+			p.planResend(&s, random.Float64(), tc.safe(n))
 			switch s.resend {
 			case resendBefore:
 				before++
 			case resendAfter:
 				after++
 			}
-			if holders := s.holders.Load(); (holders == 2) != (s.resend == resendBefore) {
+			if holders := s.refs.Load(); (holders == 2) != (s.resend == resendBefore) {
 				t.Fatalf("%s: %d holders", tc.name, holders)
 			}
 		}

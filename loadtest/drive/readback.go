@@ -15,40 +15,40 @@ type Reader interface {
 	ReadPackets(ctx context.Context, repo string, from uint64, limit int) ([]client.StoredPacket, uint64, error)
 }
 
-// readback looks every repository through, from the first packet to the last,
+// readBack looks every repository through, from the first packet to the last,
 // and has the verifier know what is there.
-type readback struct {
+type readBack struct {
 	reader   Reader
 	verifier *verify.Verifier
-	names    *names
-	// done counts repositories, found packets.
-	done, found atomic.Int64
+	names    *runNames
+	// reposRead counts repositories, packetsFound packets.
+	reposRead, packetsFound atomic.Int64
 }
 
-const readPage = 500
+const readPageSize = 500
 
-// readers is how many repositories are read at once. Each read waits for a round of the voters, which
-// many share: with few readers a million repositories took longer than anyone waits.
-const readers = 64
+// concurrentReaders is how many repositories are read at once. Each read waits for a round of the voters, which
+// many share: with few concurrentReaders a million repositories took longer than anyone waits.
+const concurrentReaders = 64
 
 // run errs when a repository could not be read to its end: what was not read
 // is not known to be lost.
-func (b *readback) run(ctx context.Context) error {
+func (b *readBack) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var next atomic.Int64
 	var wg sync.WaitGroup
-	for range readers {
+	for range concurrentReaders {
 		wg.Go(func() {
 			for ctx.Err() == nil {
 				r := int(next.Add(1)) - 1
 				if r >= len(b.names.repos) {
 					return
 				}
-				if err := b.read(ctx, r); err != nil {
+				if err := b.readRepo(ctx, r); err != nil {
 					cancel(fmt.Errorf("read back %s: %w", b.names.repos[r], err))
 				}
-				b.done.Add(1)
+				b.reposRead.Add(1)
 			}
 		})
 	}
@@ -56,8 +56,8 @@ func (b *readback) run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-func (b *readback) read(ctx context.Context, r int) error {
-	limit := readPage
+func (b *readBack) readRepo(ctx context.Context, r int) error {
+	limit := readPageSize
 	for from := uint64(1); ; {
 		packets, head, err := b.reader.ReadPackets(ctx, b.names.repos[r], from, limit)
 		switch code := client.ErrorCode(err); {
@@ -71,7 +71,7 @@ func (b *readback) read(ctx context.Context, r int) error {
 			return err
 		}
 		for i := range packets {
-			b.note(r, &packets[i])
+			b.recordPacket(r, &packets[i])
 		}
 		if len(packets) == 0 || packets[len(packets)-1].Sequence >= head {
 			return nil
@@ -84,10 +84,10 @@ func (b *readback) read(ctx context.Context, r int) error {
 	}
 }
 
-func (b *readback) note(r int, p *client.StoredPacket) {
-	b.found.Add(1)
-	what, repo, index := b.names.recognise(p.RepoID, p.Content, p.Metadata)
-	if what != ours || repo != r {
+func (b *readBack) recordPacket(r int, p *client.StoredPacket) {
+	b.packetsFound.Add(1)
+	what, repo, index := b.names.identify(p.RepoID, p.Content, p.Metadata)
+	if what != ownPacket || repo != r {
 		b.verifier.Corrupt(r)
 		return
 	}

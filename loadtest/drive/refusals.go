@@ -9,60 +9,60 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// refusals are what the relay refused for now, as the client was told it. Safe for
+// refusalStats are what the relay refused for now, as the client was told it. Safe for
 // several goroutines.
-type refusals struct {
-	delays *report.Latency
-	load   atomic.Int64 // for load
-	away   atomic.Int64 // for want of a leader
-	// bare counts those that did not say when to come again.
-	bare atomic.Int64
-	// least is the shortest delay; 0: none.
-	least atomic.Int64
-	last  atomic.Pointer[string]
+type refusalStats struct {
+	delays     *report.Latency
+	overloaded atomic.Int64 // for load
+	noLeader   atomic.Int64 // for want of a leader
+	// withoutDelay counts those that did not say when to come again.
+	withoutDelay atomic.Int64
+	// minDelay is the shortest delay; 0: none.
+	minDelay    atomic.Int64
+	lastMessage atomic.Pointer[string]
 }
 
-func newRefusals() *refusals { return &refusals{delays: report.NewLatency()} }
+func newRefusalStats() *refusalStats { return &refusalStats{delays: report.NewLatency()} }
 
-// note is the client's OnRefused.
-func (f *refusals) note(_ string, err *client.Error, _ time.Time) {
+// record is the client's OnRefused.
+func (f *refusalStats) record(_ string, err *client.Error, _ time.Time) {
 	if err.Code != client.CodeResourceExhausted {
-		f.away.Add(1)
+		f.noLeader.Add(1)
 	} else {
-		f.load.Add(1)
-		f.last.Store(&err.Message)
+		f.overloaded.Add(1)
+		f.lastMessage.Store(&err.Message)
 	}
 	if err.RetryAfter <= 0 {
-		f.bare.Add(1)
+		f.withoutDelay.Add(1)
 		return
 	}
 	if err.Code != client.CodeResourceExhausted {
 		return
 	}
-	f.delays.Record(int(f.load.Load()), err.RetryAfter)
-	for old := f.least.Load(); old == 0 || int64(err.RetryAfter) < old; old = f.least.Load() {
-		if f.least.CompareAndSwap(old, int64(err.RetryAfter)) {
+	f.delays.Record(int(f.overloaded.Load()), err.RetryAfter)
+	for old := f.minDelay.Load(); old == 0 || int64(err.RetryAfter) < old; old = f.minDelay.Load() {
+		if f.minDelay.CompareAndSwap(old, int64(err.RetryAfter)) {
 			break
 		}
 	}
 }
 
-func (f *refusals) any() bool { return f.load.Load()+f.away.Load() > 0 }
+func (f *refusalStats) any() bool { return f.overloaded.Load()+f.noLeader.Load() > 0 }
 
 // String tells how many there were, and of their delays.
-func (f *refusals) String() string {
-	text := fmt.Sprintf("%d times for load", f.load.Load())
-	if n := f.away.Load(); n > 0 {
+func (f *refusalStats) String() string {
+	text := fmt.Sprintf("%d times for load", f.overloaded.Load())
+	if n := f.noLeader.Load(); n > 0 {
 		text += fmt.Sprintf(", %d for want of a leader", n)
 	}
 	if q := f.delays.Quantiles(); q.Max > 0 {
 		text += fmt.Sprintf(", to come again after %v at least, %.0f ms in the median, %.0f ms at most",
-			time.Duration(f.least.Load()), q.P50, q.Max)
+			time.Duration(f.minDelay.Load()), q.P50, q.Max)
 	}
-	if n := f.bare.Load(); n > 0 {
+	if n := f.withoutDelay.Load(); n > 0 {
 		text += fmt.Sprintf("; %d did not say when", n)
 	}
-	if why := f.last.Load(); why != nil {
+	if why := f.lastMessage.Load(); why != nil {
 		text += " (" + *why + ")"
 	}
 	return text

@@ -102,7 +102,7 @@ func TestResendByPosition(t *testing.T) {
 		{
 			"refused again and again", func(int, *waystationv1.CodePacket) *waystationv1.PublishResult {
 				return refusal(client.CodeGap)
-			}, verify.Totals{Sent: 1, Acked: 1}, 1, resendTries,
+			}, verify.Totals{Sent: 1, Acked: 1}, 1, maxResendTries,
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -120,22 +120,22 @@ func TestResendByPosition(t *testing.T) {
 			v.Found(0, 0, 1)
 			p := &publisher{verifier: v}
 			p.slots.window = 1
-			p.slots.fill(p)
+			p.slots.reset(p)
 			free, _ := p.slots.take(t.Context())
 			s := free[0]
 			s.packet.RepoID = "a"
-			s.holders.Store(1)
+			s.refs.Store(1)
 			api := &fakeAPI{open: func(context.Context) (*fakeStream, error) { return &fakeStream{judge: judge}, nil }}
-			b := &byPosition{resendQueue: newResendQueue(1), direct: &direct{apis: []waystationv1.WaystationClient{api}}, producer: "p"}
+			b := &positionResender{resendQueue: newResendQueue(1), raw: &rawClient{apis: []waystationv1.WaystationClient{api}}, producer: "p"}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			ended := make(chan error, 1)
 			go func() { ended <- b.run(ctx) }()
-			b.again(s)
+			b.enqueue(s)
 			// The slot comes back once the resend is over.
 			if free, _ := p.slots.take(ctx); free == nil {
 				t.Error("the slot is lost")
 			}
-			b.settle(ctx)
+			b.waitIdle(ctx)
 			cancel()
 			if err := <-ended; err != nil {
 				t.Error(err)

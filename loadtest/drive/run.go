@@ -51,17 +51,17 @@ type Result struct {
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	r, err := newRun(ctx, cancel, cfg)
+	r, err := newTestRun(ctx, cancel, cfg)
 	if err != nil {
 		return Result{}, err
 	}
 	defer r.close()
-	err = r.carryOut(ctx)
+	err = r.execute(ctx)
 	if cause := context.Cause(ctx); cause != nil {
 		// What failed first is the reason for all that failed after it.
 		err = cause
 	}
-	left := r.leave(ctx)
+	left := r.deleteGroup(ctx)
 	if err != nil {
 		return Result{Notes: left}, err
 	}
@@ -70,37 +70,37 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	return res, err
 }
 
-// run is one run with its parts.
-type run struct {
+// testRun is one testRun with its parts.
+type testRun struct {
 	cfg      Config
 	o        *options.Options
 	fail     context.CancelCauseFunc
 	verifier *verify.Verifier
-	names    *names
+	names    *runNames
 	clock    clock
 
-	sending, working *client.Client
-	direct           *direct
-	publisher        *publisher
-	resends          *resendQueue
-	resend           func(context.Context) error
-	worker           *worker
-	readback         *readback
-	faults           *faults
-	outages          *outages
-	history          *history.Recorder
-	asker            *asker
-	screen           *screen
-	watch            *watch
-	gap              *report.Gap
-	refusals         *refusals
-	phase            atomic.Pointer[string]
+	publishClient, workClient *client.Client
+	raw                       *rawClient
+	publisher                 *publisher
+	resends                   *resendQueue
+	runResender               func(context.Context) error
+	handler                   *workerHandler
+	readBack                  *readBack
+	faults                    *faultScheduler
+	outages                   *outageTracker
+	history                   *history.Recorder
+	headReader                *headReader
+	display                   *progressDisplay
+	sampler                   *sampler
+	gap                       *report.Gap
+	refusals                  *refusalStats
+	phase                     atomic.Pointer[string]
 	// scenario is what was asked for by name, nil if nothing; mortals are its workers, if
 	// they are to die.
-	scenario scenario
-	mortals  *mortals
-	// silence are connections that say nothing, until the end; nil without.
-	silence *silence
+	scenario   scenario
+	workersDie *workersDieScenario
+	// idleConns are connections that say nothing, until the end; nil without.
+	idleConns *idleConnections
 
 	// partitionOf is each repository's partition, nil when the relay does not tell.
 	partitionOf []int
@@ -110,31 +110,31 @@ type run struct {
 	figures    report.Figures
 	// measured is when figures were taken of the load, from and to.
 	measured [2]time.Duration
-	// longer is how long the load went on after its time, for the stages' sake.
-	longer time.Duration
+	// overtime is how long the load went on after its time, for the stages' sake.
+	overtime time.Duration
 	// confirmed counts packets whose settlement was accepted without an answer.
 	confirmed int
-	// missing describes lost packets, a few.
-	missing []string
+	// lostNotes describes lost packets, a few.
+	lostNotes []string
 }
 
-// maxInFlight bounds the contents that wait for receipts, in bytes.
-const maxInFlight = 256 << 20
+// maxInFlightBytes bounds the contents that wait for receipts, in bytes.
+const maxInFlightBytes = 256 << 20
 
-// maxRun is longer than any run.
-const maxRun = 24 * time.Hour
+// maxRunDuration is longer than any run.
+const maxRunDuration = 24 * time.Hour
 
-// workDepth is how many windows of acknowledged packets may wait for the
+// maxUnsettledWindows is how many windows of acknowledged packets may wait for the
 // workers before a closed loop waits for them.
-const workDepth = 4
+const maxUnsettledWindows = 4
 
-func newRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (_ *run, err error) {
+func newTestRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (_ *testRun, err error) {
 	o := &cfg.Options
-	r := &run{cfg: cfg, o: o, fail: fail, names: newNames(cfg.Stream.Repos()), gap: &report.Gap{}, refusals: newRefusals()}
-	r.screen = &screen{w: cfg.Progress, live: cfg.Live}
+	r := &testRun{cfg: cfg, o: o, fail: fail, names: newRunNames(cfg.Stream.Repos()), gap: &report.Gap{}, refusals: newRefusalStats()}
+	r.display = &progressDisplay{w: cfg.Progress, live: cfg.Live}
 	r.verifier = verify.New(len(r.names.repos))
 	r.figures.Seed = o.Seed
-	r.enter("connecting")
+	r.setPhase("connecting")
 	defer func() {
 		if err != nil {
 			r.close()
@@ -144,42 +144,42 @@ func newRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (_ *r
 		return nil, err
 	}
 	if o.Scenario.Name == options.Crowd {
-		if r.silence, err = weighSilence(ctx, r); err != nil {
+		if r.idleConns, err = openIdleConnections(ctx, r); err != nil {
 			return nil, err
 		}
 	}
 	r.clock = clock{begin: time.Now()}
 	window := o.Window
 	if o.Workload == options.Synthetic {
-		window = min(window, max(8, maxInFlight/max(1, o.Size)))
+		window = min(window, max(8, maxInFlightBytes/max(1, o.Size)))
 	}
 	begin, end := o.Warmup, o.Warmup+o.Duration
 	until := end
 	if o.Staged() {
-		until = maxRun // the load lasts until the nodes are as they were asked to be
+		until = maxRunDuration // the load lasts until the nodes are as they were asked to be
 	}
 	r.publisher = &publisher{
-		sender: r.sending, stream: cfg.Stream, verifier: r.verifier, names: r.names, clock: r.clock,
-		rate: o.Rate, exact: o.Rate > 0, burst: burst{o.Burst.Times, o.Warmup + o.Burst.At, o.Burst.For}, together: o.Together, withID: o.IDs == options.ByID, before: o.Resend / 2, after: o.Resend / 2, random: rand.New(rand.NewPCG(o.Seed, 3)),
-		ack: &meter{latency: report.NewLatency(), begin: begin, end: until}, gap: r.gap,
-		slots: slots{window: window},
+		sender: r.publishClient, stream: cfg.Stream, verifier: r.verifier, names: r.names, clock: r.clock,
+		rate: o.Rate, precise: o.Rate > 0, burst: burst{o.Burst.Times, o.Warmup + o.Burst.At, o.Burst.For}, together: o.Together, withID: o.IDs == options.ByID, resendBeforeShare: o.Resend / 2, resendAfterShare: o.Resend / 2, random: rand.New(rand.NewPCG(o.Seed, 3)),
+		ackLatency: &latencyMeter{latency: report.NewLatency(), begin: begin, end: until}, gap: r.gap,
+		slots: slotPool{window: window},
 	}
-	r.newResends(window)
-	r.worker.verifier, r.worker.clock = r.verifier, r.clock
-	r.worker.delivery = &meter{latency: report.NewLatency(), begin: begin, end: until}
-	r.readback = &readback{reader: r.sending, verifier: r.verifier, names: r.names}
+	r.setUpResends(window)
+	r.handler.verifier, r.handler.clock = r.verifier, r.clock
+	r.handler.deliveryLatency = &latencyMeter{latency: report.NewLatency(), begin: begin, end: until}
+	r.readBack = &readBack{reader: r.publishClient, verifier: r.verifier, names: r.names}
 	if o.Work {
-		r.publisher.backlog = int64(workDepth * window)
+		r.publisher.maxUnsettled = int64(maxUnsettledWindows * window)
 	}
 	r.history = history.New(len(r.names.repos), sampleRepos(len(r.names.repos), o.Seed))
 	r.publisher.history = r.history
-	r.asker = &asker{asker: r.sending, history: r.history, names: r.names, clock: r.clock}
-	r.watch = newWatch(r.clock.now, r.verifier.Live, end, lineEvery(cfg.Live, end))
-	r.publisher.ack.recent, r.worker.delivery.recent = r.watch.ack, r.watch.delivery
-	r.outages = newOutages(len(r.names.repos), r.partitionOf, r.happened)
+	r.headReader = &headReader{reader: r.publishClient, history: r.history, names: r.names, clock: r.clock}
+	r.sampler = newSampler(r.clock.now, r.verifier.Live, end, progressInterval(cfg.Live, end))
+	r.publisher.ackLatency.recent, r.handler.deliveryLatency.recent = r.sampler.ack, r.sampler.delivery
+	r.outages = newOutageTracker(len(r.names.repos), r.partitionOf, r.announce)
 	r.publisher.outages = r.outages
 	if cfg.Fleet != nil {
-		r.faults = &faults{fleet: cfg.Fleet, outages: r.outages, now: r.clock.now, warmup: begin, duration: end}
+		r.faults = &faultScheduler{fleet: cfg.Fleet, outages: r.outages, now: r.clock.now, warmup: begin, duration: end}
 	}
 	r.scenario = newScenario(r)
 	return r, nil
@@ -187,14 +187,14 @@ func newRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (_ *r
 
 // dial connects. The producer has a name of its own so that resends know the
 // positions that the client gives out.
-func (r *run) dial(ctx context.Context) (err error) {
-	if r.direct, err = dialDirect(r.cfg.Targets); err != nil {
+func (r *testRun) dial(ctx context.Context) (err error) {
+	if r.raw, err = dialRaw(r.cfg.Targets); err != nil {
 		return err
 	}
-	r.worker = &worker{names: r.names, probe: &probe{direct: r.direct, group: r.names.group}}
+	r.handler = &workerHandler{names: r.names, probe: &staleTokenProbe{raw: r.raw, group: r.names.group}}
 	ctx, cancel := context.WithTimeoutCause(ctx, connectTimeout, fmt.Errorf("no answer within %v", connectTimeout))
 	defer cancel()
-	r.sending, err = r.dialSender(ctx)
+	r.publishClient, err = r.dialSender(ctx)
 	switch {
 	case speaksHTTP(err):
 		return fmt.Errorf("--target %s: HTTP is spoken there; want the node's gRPC address, at port 7400 by default", r.cfg.Targets)
@@ -202,13 +202,13 @@ func (r *run) dial(ctx context.Context) (err error) {
 		return fmt.Errorf("connect: %w", err)
 	}
 	if r.o.Work {
-		r.working, err = client.Dial(ctx, r.cfg.Targets, client.WithConnections(min(r.o.Workers, r.o.Connections)),
-			client.WithObserver(client.Observer{OnSettled: r.worker.settled}))
+		r.workClient, err = client.Dial(ctx, r.cfg.Targets, client.WithConnections(min(r.o.Workers, r.o.Connections)),
+			client.WithObserver(client.Observer{OnSettled: r.handler.onSettled}))
 		if err != nil {
 			return fmt.Errorf("connect: %w", err)
 		}
 	}
-	cluster, err := r.sending.Cluster(ctx)
+	cluster, err := r.publishClient.Cluster(ctx)
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
@@ -218,13 +218,13 @@ func (r *run) dial(ctx context.Context) (err error) {
 }
 
 // dialSender tries until ctx ends: a target that was started together with the load test may not listen yet.
-func (r *run) dialSender(ctx context.Context) (*client.Client, error) {
+func (r *testRun) dialSender(ctx context.Context) (*client.Client, error) {
 	var refused error
 	for {
 		// The slots bound what is in flight, resends included: the client never has to.
 		c, err := client.Dial(ctx, r.cfg.Targets, client.WithConnections(r.o.Connections),
-			client.WithWindow(2*r.o.Window), client.WithWindowBytes(2*maxInFlight), client.WithProducer(r.names.producer()),
-			client.WithObserver(client.Observer{OnRefused: r.refusals.note}))
+			client.WithWindow(2*r.o.Window), client.WithWindowBytes(2*maxInFlightBytes), client.WithProducer(r.names.producer()),
+			client.WithObserver(client.Observer{OnRefused: r.refusals.record}))
 		switch {
 		case err != nil && ctx.Err() != nil && refused != nil:
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), refused)
@@ -233,7 +233,7 @@ func (r *run) dialSender(ctx context.Context) (*client.Client, error) {
 		}
 		refused = err
 		select {
-		case <-time.After(connectPause):
+		case <-time.After(connectRetryDelay):
 		case <-ctx.Done():
 		}
 	}
@@ -245,42 +245,42 @@ func speaksHTTP(err error) bool {
 }
 
 const (
-	connectTimeout = 5 * time.Second
-	connectPause   = 100 * time.Millisecond
+	connectTimeout    = 5 * time.Second
+	connectRetryDelay = 100 * time.Millisecond
 )
 
-func (r *run) newResends(window int) {
+func (r *testRun) setUpResends(window int) {
 	r.resends = newResendQueue(window)
 	if r.o.IDs == options.ByID {
-		b := &byID{resendQueue: r.resends, sender: r.sending}
-		r.publisher.resends, r.resend = b, b.run
+		b := &idResender{resendQueue: r.resends, sender: r.publishClient}
+		r.publisher.resends, r.runResender = b, b.run
 		return
 	}
-	b := &byPosition{resendQueue: r.resends, direct: r.direct, producer: r.names.producer()}
-	r.publisher.resends, r.resend = b, b.run
+	b := &positionResender{resendQueue: r.resends, raw: r.raw, producer: r.names.producer()}
+	r.publisher.resends, r.runResender = b, b.run
 }
 
 // close ends what newRun began. Everything that uses it has ended before.
-func (r *run) close() {
+func (r *testRun) close() {
 	r.fail(nil)
 	r.background.Wait()
-	if r.silence != nil {
-		r.silence.Close()
+	if r.idleConns != nil {
+		r.idleConns.Close()
 	}
-	for _, c := range []*client.Client{r.sending, r.working} {
+	for _, c := range []*client.Client{r.publishClient, r.workClient} {
 		if c != nil {
 			_ = c.Close()
 		}
 	}
-	if r.direct != nil {
-		r.direct.close()
+	if r.raw != nil {
+		r.raw.close()
 	}
 }
 
-func (r *run) enter(phase string) { r.phase.Store(&phase) }
+func (r *testRun) setPhase(phase string) { r.phase.Store(&phase) }
 
 // spawn runs do in the background; its error ends the run.
-func (r *run) spawn(wg *sync.WaitGroup, do func() error) {
+func (r *testRun) spawn(wg *sync.WaitGroup, do func() error) {
 	wg.Go(func() {
 		if err := do(); err != nil {
 			r.fail(err)
@@ -288,9 +288,9 @@ func (r *run) spawn(wg *sync.WaitGroup, do func() error) {
 	})
 }
 
-// carryOut goes through the phases.
-func (r *run) carryOut(ctx context.Context) error {
-	r.spawn(&r.background, func() error { return r.progress(ctx) })
+// execute goes through the phases.
+func (r *testRun) execute(ctx context.Context) error {
+	r.spawn(&r.background, func() error { return r.showProgress(ctx) })
 	if r.cfg.Fleet != nil {
 		r.spawn(&r.background, func() error {
 			select {
@@ -301,55 +301,55 @@ func (r *run) carryOut(ctx context.Context) error {
 			}
 		})
 	}
-	if b, ok := r.scenario.(*backlog); ok {
+	if b, ok := r.scenario.(*backlogScenario); ok {
 		return b.run(ctx)
 	}
 	stopWorkers := r.startWorkers(ctx)
-	r.load(ctx)
+	r.applyLoad(ctx)
 	r.flush(ctx)
 	var err error
 	if r.o.Work {
 		err = r.drain(ctx)
 		stopWorkers()
 	} else {
-		r.enter("reading back")
-		err = r.readback.run(ctx)
+		r.setPhase("reading back")
+		err = r.readBack.run(ctx)
 	}
 	if err == nil {
-		r.explain(ctx)
+		r.explainLost(ctx)
 	}
 	return err
 }
 
-// load publishes, through warm-up and measurement, while faults are done.
-func (r *run) load(ctx context.Context) {
+// applyLoad publishes, through warm-up and measurement, while faults are done.
+func (r *testRun) applyLoad(ctx context.Context) {
 	loading, stop := context.WithCancel(ctx)
 	defer stop()
 	var load sync.WaitGroup
-	r.spawn(&r.background, func() error { return r.resend(ctx) })
+	r.spawn(&r.background, func() error { return r.runResender(ctx) })
 	r.spawn(&load, func() error { return r.publisher.run(loading) })
-	for i := range historyAskers {
-		r.spawn(&load, func() error { return r.asker.run(loading, r.o.Seed+uint64(i)) })
+	for i := range headReaders {
+		r.spawn(&load, func() error { return r.headReader.run(loading, r.o.Seed+uint64(i)) })
 	}
 	if r.scenario != nil {
-		r.spawn(&load, func() error { return r.scenario.happen(loading) })
+		r.spawn(&load, func() error { return r.scenario.runDuringLoad(loading) })
 	}
 	if r.o.Profile != "" {
 		r.spawn(&load, func() error { return r.profile(ctx) })
 	}
 	var stages sync.WaitGroup
 	r.startFaults(loading, ctx, &load)
-	r.startStages(ctx, &stages)
-	r.enter("warming up")
+	r.startNodeChanges(ctx, &stages)
+	r.setPhase("warming up")
 	sleep(ctx, r.o.Warmup-r.clock.now())
-	r.enter("load")
+	r.setPhase("load")
 	r.gap.Begin(r.clock.now())
 	before := r.usage()
 	begin, from := r.verifier.Live(), r.clock.now()
 	sleep(ctx, r.o.Warmup+r.o.Duration-r.clock.now())
-	r.finishStages(&stages)
+	r.awaitNodeChanges(&stages)
 	end, to := r.verifier.Live(), r.clock.now()
-	r.account(before)
+	r.recordUsage(before)
 	r.gap.End(to)
 	r.figures.Measured = to - from
 	r.measured = [2]time.Duration{from, to}
@@ -359,54 +359,54 @@ func (r *run) load(ctx context.Context) {
 }
 
 // startFaults has happen to the nodes what was asked for, while there is load.
-func (r *run) startFaults(loading, life context.Context, load *sync.WaitGroup) {
+func (r *testRun) startFaults(loading, life context.Context, load *sync.WaitGroup) {
 	if r.faults == nil {
 		return
 	}
 	for _, fault := range r.o.Faults {
-		r.spawn(load, func() error { return r.faults.run(loading, life, fault) })
+		r.spawn(load, func() error { return r.faults.repeat(loading, life, fault) })
 	}
 }
 
-// startStages has the nodes go through what was asked for once, from the first to
+// startNodeChanges has the nodes go through what was asked for once, from the first to
 // the last: under load, and to its end, however long that takes.
-func (r *run) startStages(ctx context.Context, stages *sync.WaitGroup) {
+func (r *testRun) startNodeChanges(ctx context.Context, stages *sync.WaitGroup) {
 	if r.faults == nil {
 		return
 	}
 	if r.o.RollingRestart {
-		r.spawn(stages, func() error { return r.faults.roll(ctx) })
+		r.spawn(stages, func() error { return r.faults.rollingRestart(ctx) })
 	}
 	if len(r.o.Grow) > 0 {
 		r.spawn(stages, func() error { return r.faults.resize(ctx, r.o.Grow) })
 	}
 }
 
-// finishStages waits for them: a run that ended in between would have shown less
+// awaitNodeChanges waits for them: a run that ended in between would have shown less
 // than it was asked for, and not said so.
-func (r *run) finishStages(stages *sync.WaitGroup) {
+func (r *testRun) awaitNodeChanges(stages *sync.WaitGroup) {
 	if !r.o.Staged() {
 		return
 	}
-	r.enter("load, until the nodes are as asked")
+	r.setPhase("load, until the nodes are as asked")
 	begin := r.clock.now()
 	stages.Wait()
-	r.longer = r.clock.now() - begin
+	r.overtime = r.clock.now() - begin
 }
 
 // flush waits for what is in flight. What has no receipt after it counts as unknown.
-func (r *run) flush(ctx context.Context) {
-	r.enter("flushing")
+func (r *testRun) flush(ctx context.Context) {
+	r.setPhase("flushing")
 	ctx, cancel := context.WithTimeout(ctx, max(r.o.Drain, time.Second))
 	defer cancel()
 	// Receipts release the last packets to the resends, which for ids go through the client again.
-	if err := r.sending.Flush(ctx); err == nil {
-		r.resends.settle(ctx)
+	if err := r.publishClient.Flush(ctx); err == nil {
+		r.resends.waitIdle(ctx)
 	}
 }
 
 // usage is what the nodes have taken so far, nil of targets.
-func (r *run) usage() *report.Usage {
+func (r *testRun) usage() *report.Usage {
 	if r.cfg.Fleet == nil {
 		return nil
 	}
@@ -414,38 +414,38 @@ func (r *run) usage() *report.Usage {
 	return &u
 }
 
-// account takes what the nodes took since an earlier look: for the load that is measured, and neither
+// recordUsage takes what the nodes took since an earlier look: for the load that is measured, and neither
 // for their start, the warm-up nor the reading back.
-func (r *run) account(before *report.Usage) {
+func (r *testRun) recordUsage(before *report.Usage) {
 	if now := r.usage(); now != nil && before != nil {
 		spent := now.Since(*before)
 		r.figures.Usage = &spent
 	}
 }
 
-// errNothing says that a run tells nothing.
-var errNothing = errors.New("no packet was acknowledged")
+// errNoReceipts says that a run tells nothing.
+var errNoReceipts = errors.New("no packet was acknowledged")
 
-func (r *run) result() (Result, error) {
+func (r *testRun) result() (Result, error) {
 	t := r.verifier.Totals(r.o.Work)
 	if t.Acked == 0 {
 		if err := r.publisher.lastErr.Load(); err != nil {
-			return Result{}, fmt.Errorf("%w: %w", errNothing, *err)
+			return Result{}, fmt.Errorf("%w: %w", errNoReceipts, *err)
 		}
-		return Result{}, errNothing
+		return Result{}, errNoReceipts
 	}
-	histories := r.history.Check(historyCheck, func(repo int, index uint32) uint64 { return r.verifier.Number(repo, index) })
+	histories := r.history.Check(historyCheckTimeout, func(repo int, index uint32) uint64 { return r.verifier.Number(repo, index) })
 	t.NotLinear = int64(len(histories.Broken))
 	f := r.figures
-	f.Ack, f.Delivery, f.Gap = r.publisher.ack.latency.Quantiles(), r.worker.delivery.latency.Quantiles(), r.gap.Longest()
-	res := Result{Totals: t, Figures: f, Course: r.course(), Notes: slices.Concat(r.notes(), r.historyNotes(histories), r.missing)}
+	f.Ack, f.Delivery, f.Gap = r.publisher.ackLatency.latency.Quantiles(), r.handler.deliveryLatency.latency.Quantiles(), r.gap.Longest()
+	res := Result{Totals: t, Figures: f, Course: r.timeline(), Notes: slices.Concat(r.notes(), r.historyNotes(histories), r.lostNotes)}
 	if r.scenario != nil {
-		res.Scenario = r.scenario.conclude(&res.Totals)
+		res.Scenario = r.scenario.evaluate(&res.Totals)
 	}
 	return res, nil
 }
 
-func (r *run) historyNotes(h history.Result) []string {
+func (r *testRun) historyNotes(h history.Result) []string {
 	notes := []string{h.String()}
 	for _, repo := range h.Broken {
 		notes = append(notes, "no order of its calls explains what was seen of "+r.names.repos[repo])
@@ -453,21 +453,21 @@ func (r *run) historyNotes(h history.Result) []string {
 	return notes
 }
 
-func (r *run) notes() (notes []string) {
+func (r *testRun) notes() (notes []string) {
 	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 	notes = append(notes, r.outages.summary()...)
-	if longer := r.longer.Round(100 * time.Millisecond); longer > 0 {
+	if longer := r.overtime.Round(100 * time.Millisecond); longer > 0 {
 		note("the load went on for %v after --duration, until the nodes had gone through all that was asked for", longer)
 	}
 	if r.o.Work {
-		note("old lease tokens tried: %d", r.worker.probe.tried.Load())
-		if n := r.worker.refused.Load(); n > 0 {
-			note("settlements that were refused: %d (%s)", n, *r.worker.lastRefusal.Load())
+		note("old lease tokens tried: %d", r.handler.probe.attempts.Load())
+		if n := r.handler.refused.Load(); n > 0 {
+			note("settlements that were refused: %d (%s)", n, *r.handler.lastRefusal.Load())
 		}
 		if r.confirmed > 0 {
 			note("settlements whose answer was lost, and that the relay confirms: %d", r.confirmed)
 		}
-		if n := r.worker.foreign.Load(); n > 0 {
+		if n := r.handler.foreign.Load(); n > 0 {
 			note("packets of others that the new group was handed too: %d", n)
 		}
 	}

@@ -10,28 +10,28 @@ import (
 
 // scenario is a course of events with a question of its own.
 type scenario interface {
-	// happen lets it happen while there is load, until ctx ends.
-	happen(ctx context.Context) error
-	// conclude answers the question at the end. What it found to be violated, it adds
+	// runDuringLoad lets it runDuringLoad while there is load, until ctx ends.
+	runDuringLoad(ctx context.Context) error
+	// evaluate answers the question at the end. What it found to be violated, it adds
 	// to the totals.
-	conclude(t *verify.Totals) *report.Scenario
+	evaluate(t *verify.Totals) *report.Scenario
 }
 
 // newScenario prepares what was asked for; nil if nothing was.
-func newScenario(r *run) scenario {
+func newScenario(r *testRun) scenario {
 	switch r.o.Scenario.Name {
 	case options.WorkersDie:
-		return newMortals(r)
+		return newWorkersDieScenario(r)
 	case options.Isolation:
-		return newIsolation(r)
+		return newIsolationScenario(r)
 	case options.Backlog:
-		return newBacklog(r)
+		return newBacklogScenario(r)
 	case options.Overload:
-		return newOverload(r)
+		return newBurstScenario(r)
 	case options.Crowd:
-		return newCrowd(r)
+		return newCrowdScenario(r)
 	case options.Soak:
-		return newSoak(r)
+		return newSoakScenario(r)
 	}
 	return nil
 }

@@ -9,31 +9,31 @@ import (
 	"github.com/waystation/waystation/loadtest/rude"
 )
 
-// silence are thousands of connections that say nothing, and what the nodes took
+// idleConnections are thousands of connections that say nothing, and what the nodes took
 // before they came and with them.
-type silence struct {
+type idleConnections struct {
 	*rude.Silent
 
-	nodes      []client.NodeInfo
-	calm, full vitals
-	// each is what one connection takes of the node's memory, in KiB.
-	each float64
+	nodes         []client.NodeInfo
+	before, after nodeResources
+	// kibPerConn is what one connection takes of the node's memory, in KiB.
+	kibPerConn float64
 }
 
-// calmAfter is how long nodes get to take memory for what just happened, or give it back.
-const calmAfter = 2 * time.Second
+// memorySettleTime is how long nodes get to take memory for what just happened, or give it back.
+const memorySettleTime = 2 * time.Second
 
-// weighSilence opens them, all to one node, while nothing else happens.
-func weighSilence(ctx context.Context, r *run) (*silence, error) {
+// openIdleConnections opens them, all to one node, while nothing else happens.
+func openIdleConnections(ctx context.Context, r *testRun) (*idleConnections, error) {
 	s := r.o.Scenario
-	r.screen.remark(fmt.Sprintf("weighing %d connections that say nothing", s.Connections))
-	info, err := r.sending.Cluster(ctx)
+	r.display.printAbove(fmt.Sprintf("weighing %d connections that say nothing", s.Connections))
+	info, err := r.publishClient.Cluster(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("silence: %w", err)
 	}
-	w := &silence{nodes: info.Nodes}
-	sleep(ctx, calmAfter)
-	if w.calm, err = r.vitals(ctx, w.nodes); err != nil {
+	w := &idleConnections{nodes: info.Nodes}
+	sleep(ctx, memorySettleTime)
+	if w.before, err = r.readResources(ctx, w.nodes); err != nil {
 		return nil, err
 	}
 	addr := w.nodes[0].GRPC
@@ -43,11 +43,11 @@ func weighSilence(ctx context.Context, r *run) (*silence, error) {
 	if w.Silent, err = rude.Silence(ctx, rude.Kind(s.Kind), addr, s.Connections); err != nil {
 		return nil, err
 	}
-	sleep(ctx, calmAfter)
-	if w.full, err = r.vitals(ctx, w.nodes); err != nil {
+	sleep(ctx, memorySettleTime)
+	if w.after, err = r.readResources(ctx, w.nodes); err != nil {
 		w.Close()
 		return nil, err
 	}
-	w.each = (w.full.memory - w.calm.memory) / 1024 / float64(s.Connections)
+	w.kibPerConn = (w.after.memory - w.before.memory) / 1024 / float64(s.Connections)
 	return w, nil
 }

@@ -9,131 +9,135 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// soak looks again and again what the nodes take, under a load that stays the same and
+// soakScenario looks again and again what the nodes take, under a load that stays the same and
 // clients that do not behave, and says what still grows at the end.
-type soak struct {
-	r        *run
-	nuisance *nuisance
-	looks    []look
-	// missed are looks at a node that did not answer.
-	missed int
+type soakScenario struct {
+	r           *testRun
+	misbehaving *misbehavingClients
+	samples     []resourceSample
+	// failedSamples are looks at a node that did not answer.
+	failedSamples int
 }
 
-// look is what the nodes took at a time since the run began.
-type look struct {
+// resourceSample is what the nodes took at a time since the run began.
+type resourceSample struct {
 	at time.Duration
-	vitals
+	nodeResources
 }
 
-func newSoak(r *run) *soak { return &soak{r: r, nuisance: newNuisance(r)} }
+func newSoakScenario(r *testRun) *soakScenario {
+	return &soakScenario{r: r, misbehaving: newMisbehavingClients(r)}
+}
 
 const (
-	// looksWanted is how many looks there are at least, but no more than one a second:
+	// targetSamples is how many looks there are at least, but no more than one a second:
 	// a quarter of them has a median worth comparing.
-	looksWanted = 400
-	lookLeast   = time.Second
-	lookMost    = 10 * time.Second
+	targetSamples     = 400
+	minSampleInterval = time.Second
+	maxSampleInterval = 10 * time.Second
 )
 
-// happen looks until the end of the load.
-func (s *soak) happen(ctx context.Context) error {
-	info, err := s.r.sending.Cluster(ctx)
+// runDuringLoad looks until the end of the load.
+func (s *soakScenario) runDuringLoad(ctx context.Context) error {
+	info, err := s.r.publishClient.Cluster(ctx)
 	if err != nil {
 		return fmt.Errorf("soak: %w", err)
 	}
 	life, end := context.WithCancel(ctx)
 	defer end()
-	s.r.spawn(&s.r.background, func() error { s.nuisance.run(life, info.Nodes); return nil })
-	every := min(max(s.r.o.Duration/looksWanted, lookLeast), lookMost)
+	s.r.spawn(&s.r.background, func() error { s.misbehaving.run(life, info.Nodes); return nil })
+	every := min(max(s.r.o.Duration/targetSamples, minSampleInterval), maxSampleInterval)
 	for next := s.r.o.Warmup; sleep(ctx, next-s.r.clock.now()); next += every {
-		v, err := s.r.vitals(ctx, info.Nodes)
+		v, err := s.r.readResources(ctx, info.Nodes)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err != nil { // it may be paused, or the machine
-			s.missed++
+			s.failedSamples++
 			continue
 		}
-		s.looks = append(s.looks, look{s.r.clock.now(), v})
+		s.samples = append(s.samples, resourceSample{s.r.clock.now(), v})
 	}
 	return nil
 }
 
-// measure is one of the vitals, and what counts as flat: the median of the last quarter of
+// soakMetric is one of the vitals, and what counts as flat: the median of the last quarter of
 // the looks is at most share above that of the quarter before, or so much in all.
-type measure struct {
-	name, title, unit string
-	of                func(*vitals) float64
-	scale             float64
-	share, least      float64
+type soakMetric struct {
+	name, title, unit         string
+	value                     func(*nodeResources) float64
+	scale                     float64
+	maxGrowthShare, minGrowth float64
 }
 
-var measures = []measure{
-	{"memory", "memory (RSS)", "MB", func(v *vitals) float64 { return v.memory }, 1e6, 0.1, 16e6},
-	{"heap", "Go's heap", "MB", func(v *vitals) float64 { return v.heap }, 1e6, 0.1, 16e6},
-	{"files", "open files", "", func(v *vitals) float64 { return v.files }, 1, 0.05, 4},
-	{"goroutines", "goroutines", "", func(v *vitals) float64 { return v.goroutines }, 1, 0.05, 10},
-	{"disk", "data folder", "MB", func(v *vitals) float64 { return v.disk }, 1e6, 0.1, 64e6},
+var soakMetrics = []soakMetric{
+	{"memory", "memory (RSS)", "MB", func(v *nodeResources) float64 { return v.memory }, 1e6, 0.1, 16e6},
+	{"heap", "Go's heap", "MB", func(v *nodeResources) float64 { return v.heap }, 1e6, 0.1, 16e6},
+	{"files", "open files", "", func(v *nodeResources) float64 { return v.files }, 1, 0.05, 4},
+	{"goroutines", "goroutines", "", func(v *nodeResources) float64 { return v.goroutines }, 1, 0.05, 10},
+	{"disk", "data folder", "MB", func(v *nodeResources) float64 { return v.disk }, 1e6, 0.1, 64e6},
 }
 
 // quarters are the medians of the looks' four quarters.
-func (m *measure) quarters(looks []look) (q [4]float64) {
+func (m *soakMetric) quarters(looks []resourceSample) (q [4]float64) {
 	for i := range q {
 		var values []float64
 		for k := i * len(looks) / 4; k < (i+1)*len(looks)/4; k++ {
-			values = append(values, m.of(&looks[k].vitals))
+			values = append(values, m.value(&looks[k].nodeResources))
 		}
 		q[i] = median(values)
 	}
 	return q
 }
 
-// most is the highest value.
-func (m *measure) most(looks []look) (most float64) {
+// peak is the highest value.
+func (m *soakMetric) peak(looks []resourceSample) (most float64) {
 	for i := range looks {
-		most = max(most, m.of(&looks[i].vitals))
+		most = max(most, m.value(&looks[i].nodeResources))
 	}
 	return most
 }
 
-// flat says whether it grows no more.
-func (m *measure) flat(q [4]float64) bool { return q[3]-q[2] <= max(q[2]*m.share, m.least) }
+// isFlat says whether it grows no more.
+func (m *soakMetric) isFlat(q [4]float64) bool {
+	return q[3]-q[2] <= max(q[2]*m.maxGrowthShare, m.minGrowth)
+}
 
-// conclude is the table, and the plot: each measure as a share of its highest value, so that
+// evaluate is the table, and the plot: each measure as a share of its highest value, so that
 // all have room on it.
-func (s *soak) conclude(*verify.Totals) *report.Scenario {
+func (s *soakScenario) evaluate(*verify.Totals) *report.Scenario {
 	made := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
-	if len(s.looks) < 8 || s.missed > len(s.looks)/4 {
-		made.Missed = append(made.Missed, fmt.Sprintf("%d looks at the nodes, and %d that were not answered: nothing to compare", len(s.looks), s.missed))
+	if len(s.samples) < 8 || s.failedSamples > len(s.samples)/4 {
+		made.Missed = append(made.Missed, fmt.Sprintf("%d looks at the nodes, and %d that were not answered: nothing to compare", len(s.samples), s.failedSamples))
 		return made
 	}
 	plot := report.Plot{Title: "What the nodes take, as a share of the most", X: "seconds", Y: "%"}
 	made.Lines = append(made.Lines, fmt.Sprintf("%-14s %12s %12s %12s %12s   medians of %d looks over %v", "", "1st quarter", "2nd", "3rd", "4th",
-		len(s.looks), (s.looks[len(s.looks)-1].at-s.looks[0].at).Round(time.Second)))
-	for i := range measures {
-		m := &measures[i]
-		most := m.most(s.looks)
+		len(s.samples), (s.samples[len(s.samples)-1].at-s.samples[0].at).Round(time.Second)))
+	for i := range soakMetrics {
+		m := &soakMetrics[i]
+		most := m.peak(s.samples)
 		if most == 0 {
 			continue // not known of a target
 		}
-		q := m.quarters(s.looks)
+		q := m.quarters(s.samples)
 		line, verdict := fmt.Sprintf("%-14s", m.title), "flat"
 		for k, v := range q {
 			line += fmt.Sprintf(" %12s", fmt.Sprintf("%.0f %s", v/m.scale, m.unit))
 			made.Set(fmt.Sprintf("%s_q%d", m.name, k+1), v/m.scale)
 		}
-		if !m.flat(q) {
+		if !m.isFlat(q) {
 			verdict = "grows"
 			made.Missed = append(made.Missed, m.title+" still grows")
 		}
 		made.Lines = append(made.Lines, line+"   "+verdict)
 		series := report.Series{Name: m.title}
-		for k := range s.looks {
-			series.Points = append(series.Points, [2]float64{s.looks[k].at.Seconds(), m.of(&s.looks[k].vitals) / most * 100})
+		for k := range s.samples {
+			series.Points = append(series.Points, [2]float64{s.samples[k].at.Seconds(), m.value(&s.samples[k].nodeResources) / most * 100})
 		}
 		plot.Series = append(plot.Series, series)
 	}
 	made.Plots = append(made.Plots, plot)
-	s.nuisance.conclude(made)
+	s.misbehaving.addResults(made)
 	return made
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/waystation/waystation/loadtest/options"
 )
 
-// looksAt are looks whose memory is as given, in MB, and whose files are few.
-func looksAt(memory func(i int) float64) (looks []look) {
+// samplesWithMemory are looks whose memory is as given, in MB, and whose files are few.
+func samplesWithMemory(memory func(i int) float64) (looks []resourceSample) {
 	for i := range 80 {
-		looks = append(looks, look{time.Duration(i) * time.Second, vitals{memory: memory(i) * 1e6, files: 50, goroutines: 100}})
+		looks = append(looks, resourceSample{time.Duration(i) * time.Second, nodeResources{memory: memory(i) * 1e6, files: 50, goroutines: 100}})
 	}
 	return looks
 }
@@ -27,9 +27,9 @@ func TestSoakTellsWhatGrows(t *testing.T) {
 		{"all the time", func(i int) float64 { return 300 + 5*float64(i) }, "memory (RSS) still grows"},
 		{"late", func(i int) float64 { return 300 + 20*float64(max(i-50, 0)) }, "memory (RSS) still grows"},
 	} {
-		s := newSoak(&run{o: &options.Options{Scenario: options.Scenario{Name: options.Soak}}})
-		s.looks = looksAt(c.memory)
-		got := s.conclude(nil)
+		s := newSoakScenario(&testRun{o: &options.Options{Scenario: options.Scenario{Name: options.Soak}}})
+		s.samples = samplesWithMemory(c.memory)
+		got := s.evaluate(nil)
 		if c.missed == "" && len(got.Missed) != 0 || c.missed != "" && (len(got.Missed) != 1 || got.Missed[0] != c.missed) {
 			t.Errorf("%s: missed %q, want %q", c.name, got.Missed, c.missed)
 		}
@@ -37,7 +37,7 @@ func TestSoakTellsWhatGrows(t *testing.T) {
 			t.Errorf("%s: %+v, %d lines", c.name, got.Figures, len(got.Plots[0].Series))
 		}
 	}
-	if got := newSoak(&run{o: &options.Options{}}).conclude(nil); len(got.Missed) != 1 {
+	if got := newSoakScenario(&testRun{o: &options.Options{}}).evaluate(nil); len(got.Missed) != 1 {
 		t.Errorf("without a look: %q", got.Missed)
 	}
 }

@@ -7,15 +7,15 @@ import (
 
 func TestTimelineBack(t *testing.T) {
 	// 100/s, but for what is left out; a speed is taken over half a second.
-	line := func(without ...[2]time.Duration) *timeline {
-		l := newTimeline(10 * time.Second)
+	line := func(without ...[2]time.Duration) *rateHistory {
+		l := newRateHistory(10 * time.Second)
 		for at := time.Duration(0); at < 10*time.Second; at += 10 * time.Millisecond {
 			missing := false
 			for _, w := range without {
 				missing = missing || at >= w[0] && at < w[1]
 			}
 			if !missing {
-				l.note(at)
+				l.record(at)
 			}
 		}
 		return l
@@ -23,7 +23,7 @@ func TestTimelineBack(t *testing.T) {
 	const from, until, end = 2 * time.Second, 4 * time.Second, 8 * time.Second
 	for _, tc := range []struct {
 		name string
-		line *timeline
+		line *rateHistory
 		want time.Duration
 		ok   bool
 	}{
@@ -34,7 +34,7 @@ func TestTimelineBack(t *testing.T) {
 		{"away for another reason", line([2]time.Duration{5 * time.Second, 6 * time.Second}), 0, true},
 		{"not back", line([2]time.Duration{3 * time.Second, 9 * time.Second}), 6 * time.Second, false},
 	} {
-		if got, ok := tc.line.back(from, until, end, 90); got != tc.want || ok != tc.ok {
+		if got, ok := tc.line.recoveryTime(from, until, end, 90); got != tc.want || ok != tc.ok {
 			t.Errorf("%s: %v, %v; want %v, %v", tc.name, got, ok, tc.want, tc.ok)
 		}
 	}

@@ -14,11 +14,11 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// vitals are what the run's nodes take at one moment, together: bytes and counts.
-type vitals struct{ memory, heap, files, goroutines, disk float64 }
+// nodeResources are what the run's nodes take at one moment, together: bytes and counts.
+type nodeResources struct{ memory, heap, files, goroutines, disk float64 }
 
-// of says which metric is which, of those that every Go program has.
-func (v *vitals) of(metric string) *float64 {
+// fieldFor says which metric is which, fieldFor those that every Go program has.
+func (v *nodeResources) fieldFor(metric string) *float64 {
 	switch metric {
 	case "process_resident_memory_bytes":
 		return &v.memory
@@ -32,14 +32,14 @@ func (v *vitals) of(metric string) *float64 {
 	return nil
 }
 
-const vitalsPatience = 5 * time.Second
+const metricsTimeout = 5 * time.Second
 
-// vitals asks each node for its metrics, and measures the data folders.
-func (r *run) vitals(ctx context.Context, nodes []client.NodeInfo) (v vitals, err error) {
-	ctx, cancel := context.WithTimeout(ctx, vitalsPatience)
+// readResources asks each node for its metrics, and measures the data folders.
+func (r *testRun) readResources(ctx context.Context, nodes []client.NodeInfo) (v nodeResources, err error) {
+	ctx, cancel := context.WithTimeout(ctx, metricsTimeout)
 	defer cancel()
 	for _, n := range nodes {
-		if err := v.add(ctx, n.HTTP); err != nil {
+		if err := v.addNode(ctx, n.HTTP); err != nil {
 			return v, fmt.Errorf("read metrics of %s: %w", n.Name, err)
 		}
 	}
@@ -49,9 +49,9 @@ func (r *run) vitals(ctx context.Context, nodes []client.NodeInfo) (v vitals, er
 	return v, nil
 }
 
-// add adds what one node says.
-func (v *vitals) add(ctx context.Context, addr string) error {
-	metrics, err := get(ctx, addr, "/metrics")
+// addNode adds what one node says.
+func (v *nodeResources) addNode(ctx context.Context, addr string) error {
+	metrics, err := httpGet(ctx, addr, "/metrics")
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (v *vitals) add(ctx context.Context, addr string) error {
 	lines := bufio.NewScanner(metrics)
 	for lines.Scan() {
 		name, value, _ := strings.Cut(lines.Text(), " ")
-		to := v.of(name)
+		to := v.fieldFor(name)
 		if to == nil {
 			continue
 		}
@@ -77,8 +77,8 @@ func (v *vitals) add(ctx context.Context, addr string) error {
 	return lines.Err()
 }
 
-// get asks a node over HTTP. The caller closes what it answers.
-func get(ctx context.Context, addr, path string) (io.ReadCloser, error) {
+// httpGet asks a node over HTTP. The caller closes what it answers.
+func httpGet(ctx context.Context, addr, path string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, http.NoBody)
 	if err != nil {
 		return nil, err

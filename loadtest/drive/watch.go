@@ -10,97 +10,97 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// lookEvery is how often a watch looks: no moment is shorter.
-const lookEvery = 200 * time.Millisecond
+// pollInterval is how often a watch looks: no moment is shorter.
+const pollInterval = 200 * time.Millisecond
 
-// mostMoments is how many a run's course is to have, unless it lasts longer than it was to.
-const mostMoments = 240
+// maxSamples is how many a run's course is to have, unless it lasts longer than it was to.
+const maxSamples = 240
 
-// watch looks at a run as it goes on: for the line that is shown meanwhile, and for the
+// sampler looks at a run as it goes on: for the line that is shown meanwhile, and for the
 // pictures of its course.
-type watch struct {
+type sampler struct {
 	now  func() time.Duration
 	live func() verify.Live
 	// ack and delivery have what came since the last look.
 	ack, delivery *report.Latency
 
 	mu sync.Mutex
-	// moment is the one that goes on, line what the next line will tell of.
-	moment, line span
-	course       report.Course
+	// forTimeline is the one that goes on, forProgress what the next forProgress will tell of.
+	forTimeline, forProgress openSample
+	timeline                 report.Course
 }
 
-// newWatch returns one for a run that is to last so long, with a line every so often.
-func newWatch(now func() time.Duration, live func() verify.Live, lasts, line time.Duration) *watch {
-	return &watch{
+// newSampler returns one for a run that is to last so long, with a line every so often.
+func newSampler(now func() time.Duration, live func() verify.Live, lasts, line time.Duration) *sampler {
+	return &sampler{
 		now: now, live: live, ack: report.NewRecent(), delivery: report.NewRecent(),
-		moment: newSpan(momentOf(lasts)), line: newSpan(line),
+		forTimeline: newOpenSample(sampleLength(lasts)), forProgress: newOpenSample(line),
 	}
 }
 
-// momentOf is how long a moment is of a run that lasts so long: a round time.
-func momentOf(lasts time.Duration) time.Duration {
+// sampleLength is how long a moment is of a run that lasts so long: a round time.
+func sampleLength(lasts time.Duration) time.Duration {
 	for _, d := range []time.Duration{
-		lookEvery, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute,
+		pollInterval, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute,
 	} {
-		if lasts <= d*mostMoments {
+		if lasts <= d*maxSamples {
 			return d
 		}
 	}
 	return 5 * time.Minute
 }
 
-// look takes what has come since the last one. It is true with the figures of a line
+// poll takes what has come since the last one. It is true with the figures of a line
 // when it is time for one.
-func (w *watch) look() (report.Moment, bool) {
+func (w *sampler) poll() (report.Moment, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now, live := w.now(), w.live()
-	w.ack.Drain(w.moment.ack, w.line.ack)
-	w.delivery.Drain(w.moment.delivery, w.line.delivery)
-	if m, over := w.moment.end(now, live, 0); over {
-		w.course.Moments = append(w.course.Moments, m)
+	w.ack.Drain(w.forTimeline.ack, w.forProgress.ack)
+	w.delivery.Drain(w.forTimeline.delivery, w.forProgress.delivery)
+	if m, over := w.forTimeline.finish(now, live, 0); over {
+		w.timeline.Moments = append(w.timeline.Moments, m)
 	}
-	return w.line.end(now, live, 0)
+	return w.forProgress.finish(now, live, 0)
 }
 
-// event notes what was done, and that nobody looks how long it shows.
-func (w *watch) event(at time.Duration, what string) {
+// addEvent notes what was done, and that nobody looks how long it shows.
+func (w *sampler) addEvent(at time.Duration, what string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.course.Events = append(w.course.Events, report.Event{At: at, What: what})
+	w.timeline.Events = append(w.timeline.Events, report.Event{At: at, What: what})
 }
 
-// whole is the course up to now. What is left of the last moment counts if it is
+// snapshot is the course up to now. What is left of the last moment counts if it is
 // half a one or more: less would not show the speed.
-func (w *watch) whole() report.Course {
-	w.look()
+func (w *sampler) snapshot() report.Course {
+	w.poll()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c := w.course
-	if m, over := w.moment.end(w.now(), w.live(), w.moment.lasts/2); over {
+	c := w.timeline
+	if m, over := w.forTimeline.finish(w.now(), w.live(), w.forTimeline.length/2); over {
 		c.Moments = append(c.Moments, m)
 	}
 	return c
 }
 
-// span is a time that goes on.
-type span struct {
-	lasts         time.Duration
+// openSample is a time that goes on.
+type openSample struct {
+	length        time.Duration
 	from          time.Duration
 	before        verify.Live
 	ack, delivery *report.Spread
 }
 
-func newSpan(lasts time.Duration) span {
-	return span{lasts: lasts, ack: report.NewSpread(), delivery: report.NewSpread()}
+func newOpenSample(lasts time.Duration) openSample {
+	return openSample{length: lasts, ack: report.NewSpread(), delivery: report.NewSpread()}
 }
 
-// end returns the span's figures, and begins the next one, if it has lasted long enough
+// finish returns the span's figures, and begins the next one, if it has lasted long enough
 // but for early, or for half a look.
-func (s *span) end(now time.Duration, live verify.Live, early time.Duration) (report.Moment, bool) {
+func (s *openSample) finish(now time.Duration, live verify.Live, early time.Duration) (report.Moment, bool) {
 	past := now - s.from
-	if past < s.lasts-max(early, lookEvery/2) {
+	if past < s.length-max(early, pollInterval/2) {
 		return report.Moment{}, false
 	}
 	perSecond := func(n int64) float64 { return float64(n) / past.Seconds() }
@@ -112,9 +112,9 @@ func (s *span) end(now time.Duration, live verify.Live, early time.Duration) (re
 	return m, true
 }
 
-// course is how the run went, with all that was done meanwhile.
-func (r *run) course() report.Course {
-	c := r.watch.whole()
+// timeline is how the run went, with all that was done meanwhile.
+func (r *testRun) timeline() report.Course {
+	c := r.sampler.snapshot()
 	c.Began, c.Begin, c.End = r.clock.begin, r.measured[0], r.measured[1]
 	c.Events = append(c.Events, r.outages.events()...)
 	slices.SortStableFunc(c.Events, func(a, b report.Event) int { return cmp.Compare(a.At, b.At) })

@@ -11,15 +11,15 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// aWatch looks at a run that acknowledges a packet each millisecond, a tenth of a second
+// newTestSampler looks at a run that acknowledges a packet each millisecond, a tenth of a second
 // after it was sent, and settles every second one.
-func aWatch(lasts, line time.Duration) (w *watch, past func(time.Duration)) {
+func newTestSampler(lasts, line time.Duration) (w *sampler, past func(time.Duration)) {
 	var now time.Duration
 	live := func() verify.Live {
 		ms := now.Milliseconds()
 		return verify.Live{Sent: ms, Acked: ms, Settled: ms / 2, Open: ms - ms/2}
 	}
-	w = newWatch(func() time.Duration { return now }, live, lasts, line)
+	w = newSampler(func() time.Duration { return now }, live, lasts, line)
 	return w, func(d time.Duration) {
 		now += d
 		w.ack.Record(0, 100*time.Millisecond)
@@ -27,22 +27,22 @@ func aWatch(lasts, line time.Duration) (w *watch, past func(time.Duration)) {
 }
 
 func TestWatch(t *testing.T) {
-	w, past := aWatch(100*time.Second, time.Second)
+	w, past := newTestSampler(100*time.Second, time.Second)
 	lines := 0
 	for range 13 {
-		past(lookEvery)
-		if m, ok := w.look(); ok {
+		past(pollInterval)
+		if m, ok := w.poll(); ok {
 			lines++
 			if m.To-m.From != time.Second || m.Acked != 1000 || m.Settled != 500 || m.Ack.P50 < 99 || m.Ack.P50 > 101 || m.Delivery.Max != 0 {
 				t.Errorf("line: got %+v", m)
 			}
 		}
 	}
-	w.event(time.Second, "a worker dies")
+	w.addEvent(time.Second, "a worker dies")
 	if lines != 2 {
 		t.Errorf("%d lines in 2.6 seconds", lines)
 	}
-	c := w.whole()
+	c := w.snapshot()
 	// Moments of half a second each, seen at each fifth: the last one is short.
 	if n := len(c.Moments); n < 4 || c.Moments[n-1].To < 2400*time.Millisecond || c.Moments[0].From != 0 {
 		t.Fatalf("%d moments: %+v", n, c.Moments)
@@ -59,51 +59,51 @@ func TestWatch(t *testing.T) {
 
 func TestMoments(t *testing.T) {
 	for lasts, want := range map[time.Duration]time.Duration{
-		0: lookEvery, 18 * time.Second: lookEvery, time.Minute: 500 * time.Millisecond, time.Hour: 30 * time.Second, 10 * time.Hour: 5 * time.Minute,
+		0: pollInterval, 18 * time.Second: pollInterval, time.Minute: 500 * time.Millisecond, time.Hour: 30 * time.Second, 10 * time.Hour: 5 * time.Minute,
 	} {
-		if got := momentOf(lasts); got != want {
+		if got := sampleLength(lasts); got != want {
 			t.Errorf("%v: got %v, want %v", lasts, got, want)
 		}
 	}
 	for lasts, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Minute: 2 * time.Second, time.Hour: 2 * time.Minute} {
-		if got := lineEvery(false, lasts); got != want || lineEvery(true, lasts) != time.Second {
+		if got := progressInterval(false, lasts); got != want || progressInterval(true, lasts) != time.Second {
 			t.Errorf("%v: a line each %v, want %v", lasts, got, want)
 		}
 	}
 }
 
 func TestLine(t *testing.T) {
-	r := &run{o: &options.Options{Work: true}, readback: &readback{}, verifier: verify.New(1), screen: &screen{live: true}}
-	r.outages = newOutages(1, nil, func(time.Duration, string) {})
+	r := &testRun{o: &options.Options{Work: true}, readBack: &readBack{}, verifier: verify.New(1), display: &progressDisplay{live: true}}
+	r.outages = newOutageTracker(1, nil, func(time.Duration, string) {})
 	r.phase = atomic.Pointer[string]{}
-	r.enter("load")
+	r.setPhase("load")
 	m := report.Moment{To: 12 * time.Second, Acked: 98_412, Settled: 97_000, Open: 3210, Ack: report.Quantiles{P50: 4.12, P99: 18, Max: 20}}
 	want := "  12s load  ▅█  98,412 acked/s  97,000 settled/s  ack p50 4.1 p99 18 ms  3,210 open  0 failed"
-	if got := r.line(m, "▅█"); got != want {
+	if got := r.progressLine(m, "▅█"); got != want {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	r.outages.strike("kill", "kill node-1", time.Second)
+	r.outages.begin("kill", "kill node-1", time.Second)
 	r.verifier.Send(0, 0)
 	r.verifier.Reject(0, 0)
-	r.screen.live, r.o.Work = false, false
+	r.display.live, r.o.Work = false, false
 	want = "  12s load  98,412 acked/s  ack p50 4.1 p99 18 ms  faults: kill 1  1 failed"
-	if got := r.line(m, "▅█"); got != want {
+	if got := r.progressLine(m, "▅█"); got != want {
 		t.Errorf("in a log: got  %q\nwant %q", got, want)
 	}
-	r.readback.found.Store(1200)
-	if got := r.line(m, ""); !strings.Contains(got, "1,200 packets of 0 repositories read") {
+	r.readBack.packetsFound.Store(1200)
+	if got := r.progressLine(m, ""); !strings.Contains(got, "1,200 packets of 0 repositories read") {
 		t.Errorf("reading back: got %q", got)
 	}
 }
 
 func TestTrail(t *testing.T) {
-	var tr trail
-	for range trailLength {
+	var tr sparkline
+	for range sparklineLength {
 		tr.add(0)
 	}
 	tr.add(50)
 	tr.add(100)
-	if got := tr.String(); got != strings.Repeat("▁", trailLength-2)+"▅█" {
+	if got := tr.String(); got != strings.Repeat("▁", sparklineLength-2)+"▅█" {
 		t.Errorf("got %s", got)
 	}
 }
