@@ -43,9 +43,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if !fleet.CanPause && o.Has(options.Pause) {
 		return complain(stderr, errors.New("--fault pause: this system cannot pause a process"), "leave it out", exitUsage)
 	}
-	between := fleet.Between(o.Between)
+	between := fleet.NetworkKind(o.Between)
 	if o.Has(options.Partition) && between != fleet.Proxies && !fleet.InNamespace() {
-		code, err := fleet.Inside(ctx, args, stdout, stderr)
+		code, err := fleet.RunInNamespace(ctx, args, stdout, stderr)
 		switch {
 		case err == nil:
 			return code
@@ -174,7 +174,7 @@ func startFleet(ctx context.Context, o *options.Options, dir string, stderr io.W
 	nodes, err = fleet.Start(ctx, fleet.Config{
 		Dir: dir, Cluster: filepath.Base(dir), Nodes: o.Nodes, Replication: o.Replication, Network: network,
 		Lossy: o.Has(options.PowerLoss), Seed: o.Seed, MemoryLimit: o.Scenario.MemoryLimit(),
-		Removed: func(ctx context.Context, going []*fleet.Node, stay int) error {
+		RemoveNodes: func(ctx context.Context, going []*fleet.Node, stay int) error {
 			return remove(ctx, nodes.Targets(), going, stay)
 		},
 	})
@@ -196,7 +196,7 @@ func chooseNetwork(o *options.Options, dir string) (fleet.Network, string, error
 	if !o.Has(options.Partition) {
 		return fleet.Loopback(), "", nil
 	}
-	network, about, err := fleet.NewNetwork(dir, fleet.Between(o.Between))
+	network, about, err := fleet.NewNetwork(dir, fleet.NetworkKind(o.Between))
 	if err != nil {
 		return nil, "", fmt.Errorf("--fault partition: %w", err)
 	}

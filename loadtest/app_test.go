@@ -213,7 +213,7 @@ func TestPartitionsThroughProxies(t *testing.T) {
 }
 
 func TestTarget(t *testing.T) {
-	node, err := fleet.StartNode(t.Context(), t.TempDir(), fleet.Spec{Name: "target", Cluster: "loadtest-target", Join: "none", Replication: 3}, fleet.Here())
+	node, err := fleet.StartNode(t.Context(), t.TempDir(), fleet.Spec{Name: "target", Cluster: "loadtest-target", Join: "none", Replication: 3}, fleet.LoopbackSite())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -57,7 +57,7 @@ func runNode(arg string, stdin io.Reader, stdout, stderr io.Writer) int {
 // prefill has the one node know ids before the load.
 func prefill(ctx context.Context, nodes *fleet.Fleet, o *options.Options, stderr io.Writer) error {
 	begin := time.Now()
-	start, err := nodes.Rest(ctx, func(dataDir string) error {
+	start, err := nodes.WhileStopped(ctx, func(dataDir string) error {
 		cfg := config.Default()
 		cfg.DataDir = dataDir
 		written, err := trial.FillIDs(cfg, o.PrefillIDs, o.Repos)
@@ -72,7 +72,7 @@ func prefill(ctx context.Context, nodes *fleet.Fleet, o *options.Options, stderr
 
 // network is a node's way to the others; nil: straight.
 func network(spec *fleet.Spec) (*server.Network, error) {
-	d := spec.Detour
+	d := spec.ProxyRoute
 	if d == nil {
 		return nil, nil
 	}
@@ -99,7 +99,7 @@ func settings(spec *fleet.Spec) config.Config {
 func obey(orders io.Reader, slow func(time.Duration)) {
 	lines := bufio.NewScanner(orders)
 	for lines.Scan() {
-		if text, ok := strings.CutPrefix(lines.Text(), fleet.SlowOrder); ok {
+		if text, ok := strings.CutPrefix(lines.Text(), fleet.SlowDiskCommand); ok {
 			if d, err := time.ParseDuration(text); err == nil {
 				slow(d)
 			}

@@ -10,7 +10,7 @@ import (
 
 // cutOff cuts the first of three nodes off the others in each way, and looks who
 // reaches whom; cut, if not nil, looks closer at each.
-func cutOff(ctx context.Context, dir string, network Network, cut func(nodes []*Node, way Way) error) error {
+func cutOff(ctx context.Context, dir string, network Network, cut func(nodes []*Node, way CutDirection) error) error {
 	f, err := Start(ctx, Config{Dir: dir, Cluster: "good", Nodes: 3, Replication: 3, Network: network})
 	if err != nil {
 		return err
@@ -26,7 +26,7 @@ func cutOff(ctx context.Context, dir string, network Network, cut func(nodes []*
 		return got == "reached", err // this process must always reach the nodes
 	}
 	look := func(when string, want bool) error {
-		ways := []way{{0, 1}, {1, 0}, {0, 2}, {2, 0}, {1, 2}, {2, 1}}
+		ways := []direction{{0, 1}, {1, 0}, {0, 2}, {2, 0}, {1, 2}, {2, 1}}
 		errs := make([]error, len(ways))
 		var all sync.WaitGroup
 		for i, w := range ways {
@@ -44,7 +44,7 @@ func cutOff(ctx context.Context, dir string, network Network, cut func(nodes []*
 		return err
 	}
 	// A conversation needs both directions: that each is cut alone is for cut to see.
-	for _, way := range []Way{BothWays, Inbound, Outbound} {
+	for _, way := range []CutDirection{BothWays, Inbound, Outbound} {
 		if err := network.Cut(0, []int{1, 2}, way); err != nil {
 			return err
 		}

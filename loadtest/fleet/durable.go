@@ -17,8 +17,8 @@ const (
 	durablePoll     = 10 * time.Millisecond
 )
 
-// description is what GET /v1/cluster tells, as far as it matters here.
-type description struct {
+// clusterStatus is what GET /v1/cluster tells, as far as it matters here.
+type clusterStatus struct {
 	Nodes []struct {
 		ID    string `json:"id"`
 		Name  string `json:"name"`
@@ -31,13 +31,13 @@ type description struct {
 	} `json:"partitions"`
 }
 
-// copiesOf is on how many of n nodes a partition has its voters: an odd number.
-func copiesOf(n, replication int) int { return min((n+1)/2*2-1, replication) }
+// voterCount is on how many of n nodes a partition has its voters: an odd number.
+func voterCount(n, replication int) int { return min((n+1)/2*2-1, replication) }
 
-// lacks says what a partition lacks, or nil. Under load some copy is nearly always
+// checkDurable says what a partition checkDurable, or nil. Under load some copy is nearly always
 // a moment behind: whole are the partitions that had all their copies when they
 // were looked at before, and it is enough to have been seen so once.
-func (d *description) lacks(copies int, whole map[int]bool) (err error) {
+func (d *clusterStatus) checkDurable(copies int, whole map[int]bool) (err error) {
 	if len(d.Partitions) == 0 {
 		return errors.New("no partition is known")
 	}
@@ -54,7 +54,7 @@ func (d *description) lacks(copies int, whole map[int]bool) (err error) {
 	return err
 }
 
-func describe(ctx context.Context, address string) (*description, error) {
+func fetchClusterStatus(ctx context.Context, address string) (*clusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/v1/cluster", http.NoBody)
@@ -69,25 +69,25 @@ func describe(ctx context.Context, address string) (*description, error) {
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("describe cluster: %s", resp.Status)
 	}
-	var d description
+	var d clusterStatus
 	if err := json.NewDecoder(resp.Body).Decode(&d); err != nil {
 		return nil, fmt.Errorf("describe cluster: %w", err)
 	}
 	return &d, nil
 }
 
-// durable waits until every partition lies on as many nodes as it should.
-func (f *Fleet) durable(ctx context.Context) error {
-	copies := copiesOf(f.len(), f.cfg.Replication)
+// waitDurable waits until every partition lies on as many nodes as it should.
+func (f *Fleet) waitDurable(ctx context.Context) error {
+	copies := voterCount(f.len(), f.cfg.Replication)
 	ctx, cancel := context.WithTimeout(ctx, durableTimeout)
 	defer cancel()
 	poll := time.NewTicker(durablePoll)
 	defer poll.Stop()
 	whole := map[int]bool{}
 	for {
-		d, err := describe(ctx, f.first().spec.Addresses.HTTP)
+		d, err := fetchClusterStatus(ctx, f.first().spec.Addresses.HTTP)
 		if err == nil {
-			err = d.lacks(copies, whole)
+			err = d.checkDurable(copies, whole)
 		}
 		if err == nil {
 			return nil
@@ -97,7 +97,7 @@ func (f *Fleet) durable(ctx context.Context) error {
 		case err := <-f.died:
 			return err
 		case <-ctx.Done():
-			return fmt.Errorf("wait for %d durable copies of everything: %w: %w\n%s", copies, err, context.Cause(ctx), f.Tails())
+			return fmt.Errorf("wait for %d durable copies of everything: %w: %w\n%s", copies, err, context.Cause(ctx), f.LogTails())
 		}
 	}
 }

@@ -21,11 +21,11 @@ func (f *Fleet) Do(ctx context.Context, fault options.Fault, began func(what str
 	if fault.Kind == options.Partition && f.len() < 3 {
 		return nil
 	}
-	n, others := f.take(ctx)
+	n, others := f.reserveRandom(ctx)
 	if n == nil {
 		return nil
 	}
-	defer f.give(n)
+	defer f.release(n)
 	switch fault.Kind {
 	case options.Kill:
 		began("kill " + n.Name())
@@ -36,16 +36,16 @@ func (f *Fleet) Do(ctx context.Context, fault options.Fault, began func(what str
 		return n.Pause(ctx, fault.For)
 	case options.SlowDisk:
 		began(fmt.Sprintf("slow disk of %s, %v a sync for %v", n.Name(), fault.Delay, fault.For))
-		return n.Slow(ctx, fault.For, fault.Delay)
+		return n.SlowDisk(ctx, fault.For, fault.Delay)
 	case options.Partition:
-		return f.cut(ctx, n, others, fault.For, began)
+		return f.partition(ctx, n, others, fault.For, began)
 	}
 	return fmt.Errorf("unknown fault %q", fault.Kind)
 }
 
-// take returns a node that nothing is being done to, and the numbers of the
+// reserveRandom returns a node that nothing is being done to, and the numbers of the
 // others; nil when ctx ended before there was one.
-func (f *Fleet) take(ctx context.Context) (n *Node, others []int) {
+func (f *Fleet) reserveRandom(ctx context.Context) (n *Node, others []int) {
 	for {
 		f.mu.Lock()
 		var free []int
@@ -64,7 +64,7 @@ func (f *Fleet) take(ctx context.Context) (n *Node, others []int) {
 				}
 			}
 		}
-		idle := f.idle
+		idle := f.released
 		f.mu.Unlock()
 		if n != nil {
 			return n, others
@@ -77,15 +77,15 @@ func (f *Fleet) take(ctx context.Context) (n *Node, others []int) {
 	}
 }
 
-// takeThis waits until nothing is being done to a node; false when ctx ended first.
-func (f *Fleet) takeThis(ctx context.Context, n *Node) bool {
+// reserve waits until nothing is being done to a node; false when ctx ended first.
+func (f *Fleet) reserve(ctx context.Context, n *Node) bool {
 	for ctx.Err() == nil {
 		f.mu.Lock()
 		free := !f.busy[n]
 		if free {
 			f.busy[n] = true
 		}
-		idle := f.idle
+		idle := f.released
 		f.mu.Unlock()
 		if free {
 			return true
@@ -98,25 +98,25 @@ func (f *Fleet) takeThis(ctx context.Context, n *Node) bool {
 	return false
 }
 
-func (f *Fleet) give(n *Node) {
+func (f *Fleet) release(n *Node) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.busy, n)
-	close(f.idle)
-	f.idle = make(chan struct{})
+	close(f.released)
+	f.released = make(chan struct{})
 }
 
-// cut partitions a node off.
-func (f *Fleet) cut(ctx context.Context, n *Node, others []int, d time.Duration, began func(string)) error {
+// partition partitions a node off.
+func (f *Fleet) partition(ctx context.Context, n *Node, others []int, d time.Duration, began func(string)) error {
 	f.mu.Lock()
-	way := Way(f.random.IntN(3))
+	way := CutDirection(f.random.IntN(3))
 	f.mu.Unlock()
 	i := f.indexOf(n)
 	began(fmt.Sprintf("cut %s off for %v: %v", n.Name(), d, way))
 	if err := f.cfg.Network.Cut(i, others, way); err != nil {
 		return fmt.Errorf("cut %s off: %w", n.Name(), err)
 	}
-	wait(ctx, d)
+	sleep(ctx, d)
 	if err := f.cfg.Network.Heal(i, others); err != nil {
 		return fmt.Errorf("heal %s: %w", n.Name(), err)
 	}
@@ -133,13 +133,13 @@ func (f *Fleet) indexOf(n *Node) int {
 func (f *Fleet) powerLoss(ctx context.Context, began func(string)) error {
 	nodes := f.list()
 	for i, n := range nodes {
-		if !f.takeThis(ctx, n) {
-			f.giveAll(nodes[:i])
+		if !f.reserve(ctx, n) {
+			f.releaseAll(nodes[:i])
 			return nil
 		}
 	}
-	defer f.giveAll(nodes)
-	began("power loss of " + names(nodes))
+	defer f.releaseAll(nodes)
+	began("power loss of " + joinNames(nodes))
 	return restartAll(ctx, nodes)
 }
 
@@ -150,18 +150,18 @@ func restartAll(ctx context.Context, nodes []*Node) error {
 	for _, n := range nodes {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if !n.gone() {
+		if !n.isDown() {
 			hit = append(hit, n)
 		}
 	}
-	if err := each(hit, func(n *Node) error { n.strike(); return nil }); err != nil {
+	if err := forEachNode(hit, func(n *Node) error { n.kill(); return nil }); err != nil {
 		return err
 	}
-	return each(hit, func(n *Node) error { return n.again(ctx) })
+	return forEachNode(hit, func(n *Node) error { return n.restart(ctx) })
 }
 
-// each does something to all nodes at the same time, and returns the first one's error.
-func each(nodes []*Node, do func(*Node) error) error {
+// forEachNode does something to all nodes at the same time, and returns the first one's error.
+func forEachNode(nodes []*Node, do func(*Node) error) error {
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
@@ -176,7 +176,7 @@ func each(nodes []*Node, do func(*Node) error) error {
 	return nil
 }
 
-func names(nodes []*Node) string {
+func joinNames(nodes []*Node) string {
 	var names []string
 	for _, n := range nodes {
 		names = append(names, n.Name())
@@ -190,20 +190,20 @@ func names(nodes []*Node) string {
 func (f *Fleet) RollingRestart(ctx context.Context, turn func(i, n int) bool, began func(what string)) error {
 	nodes := f.list()
 	for i, n := range nodes {
-		if err := f.durable(ctx); err != nil {
+		if err := f.waitDurable(ctx); err != nil {
 			return err
 		}
-		if !turn(i, len(nodes)) || !f.takeThis(ctx, n) {
+		if !turn(i, len(nodes)) || !f.reserve(ctx, n) {
 			return nil
 		}
 		began("restart " + n.Name())
 		err := n.DrainAndRestart(ctx)
-		f.give(n)
+		f.release(n)
 		if err != nil {
 			return err
 		}
 	}
-	return f.durable(ctx)
+	return f.waitDurable(ctx)
 }
 
 // Resize starts nodes and has them join, or drains and removes the last ones,
@@ -226,33 +226,33 @@ func (f *Fleet) Resize(ctx context.Context, n int, began func(what string)) erro
 func (f *Fleet) shrink(ctx context.Context, n int) error {
 	going := f.list()[n:]
 	for i, x := range going {
-		if !f.takeThis(ctx, x) {
-			f.giveAll(going[:i])
+		if !f.reserve(ctx, x) {
+			f.releaseAll(going[:i])
 			return nil
 		}
-		x.leave()
+		x.markLeaving()
 	}
-	defer f.giveAll(going)
-	if err := f.cfg.Removed(ctx, going, n); err != nil {
-		return fmt.Errorf("remove %s: %w", names(going), err)
+	defer f.releaseAll(going)
+	if err := f.cfg.RemoveNodes(ctx, going, n); err != nil {
+		return fmt.Errorf("remove %s: %w", joinNames(going), err)
 	}
 	f.mu.Lock()
 	f.nodes = f.nodes[:n]
 	f.mu.Unlock()
-	err := f.durable(ctx)
-	if ended := each(going, (*Node).Drain); err == nil {
+	err := f.waitDurable(ctx)
+	if ended := forEachNode(going, (*Node).Drain); err == nil {
 		err = ended
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, x := range going {
-		f.former = append(f.former, x.Usage())
+		f.removedUsage = append(f.removedUsage, x.Usage())
 	}
 	return err
 }
 
-func (f *Fleet) giveAll(nodes []*Node) {
+func (f *Fleet) releaseAll(nodes []*Node) {
 	for _, n := range nodes {
-		f.give(n)
+		f.release(n)
 	}
 }

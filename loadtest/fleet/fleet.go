@@ -27,9 +27,9 @@ type Config struct {
 	MemoryLimit string
 	// Seed decides which node a fault hits.
 	Seed uint64
-	// Removed tells the cluster, of which so many nodes stay, that some go for good.
+	// RemoveNodes tells the cluster, of which so many nodes stay, that some go for good.
 	// It returns once the cluster has taken leave of them; they still run.
-	Removed func(ctx context.Context, going []*Node, stay int) error
+	RemoveNodes func(ctx context.Context, going []*Node, stay int) error
 }
 
 // Fleet is the run's own cluster. Its methods may be called at the same time.
@@ -40,27 +40,27 @@ type Fleet struct {
 	mu    sync.Mutex
 	nodes []*Node
 	// busy are the nodes that something is being done to; idle is closed at the next change.
-	busy   map[*Node]bool
-	idle   chan struct{}
-	random *rand.Rand
-	// lives counts the nodes that there were in each place: one that was removed
+	busy     map[*Node]bool
+	released chan struct{}
+	random   *rand.Rand
+	// generations counts the nodes that there were in each place: one that was removed
 	// never comes back, another one does.
-	lives map[int]int
-	// former is what nodes took that were removed.
-	former  []report.Usage
-	watches sync.WaitGroup
-	ending  chan struct{}
-	stop    sync.Once
+	generations map[int]int
+	// removedUsage is what nodes took that were removed.
+	removedUsage []report.Usage
+	watches      sync.WaitGroup
+	stopping     chan struct{}
+	stopOnce     sync.Once
 }
 
-var errNoCut = errors.New("this network cannot be cut")
+var errCannotCut = errors.New("this network cannot be cut")
 
 // Start starts the nodes, the first one first, and waits until every partition
 // lies on as many of them as it should.
 func Start(ctx context.Context, cfg Config) (*Fleet, error) {
 	f := &Fleet{
-		cfg: cfg, died: make(chan error, 1), busy: map[*Node]bool{}, lives: map[int]int{}, idle: make(chan struct{}),
-		random: rand.New(rand.NewPCG(cfg.Seed, 21)), ending: make(chan struct{}),
+		cfg: cfg, died: make(chan error, 1), busy: map[*Node]bool{}, generations: map[int]int{}, released: make(chan struct{}),
+		random: rand.New(rand.NewPCG(cfg.Seed, 21)), stopping: make(chan struct{}),
 	}
 	if err := f.grow(ctx, cfg.Nodes); err != nil {
 		f.Stop()
@@ -94,7 +94,7 @@ func (f *Fleet) grow(ctx context.Context, n int) error {
 		f.mu.Unlock()
 		return err
 	}
-	return f.durable(ctx)
+	return f.waitDurable(ctx)
 }
 
 func withoutNil(nodes []*Node) (kept []*Node) {
@@ -108,16 +108,16 @@ func withoutNil(nodes []*Node) (kept []*Node) {
 
 // add starts node i.
 func (f *Fleet) add(ctx context.Context, i int) error {
-	at, err := f.cfg.Network.Place(i)
+	at, err := f.cfg.Network.Allocate(i)
 	if err != nil {
 		return fmt.Errorf("place node %d: %w", i+1, err)
 	}
 	spec := Spec{
-		Name: f.name(i), Cluster: f.cfg.Cluster, Join: "none", Replication: f.cfg.Replication,
+		Name: f.nextName(i), Cluster: f.cfg.Cluster, Join: "none", Replication: f.cfg.Replication,
 		Lossy: f.cfg.Lossy, Seed: f.cfg.Seed + uint64(i), MemoryLimit: f.cfg.MemoryLimit,
 	}
 	if i > 0 {
-		spec.Join = f.first().spec.gossip()
+		spec.Join = f.first().spec.gossipAddress()
 	}
 	n, err := StartNode(ctx, f.cfg.Dir, spec, at)
 	if err != nil {
@@ -130,25 +130,25 @@ func (f *Fleet) add(ctx context.Context, i int) error {
 		f.nodes = append(f.nodes, n)
 	}
 	f.mu.Unlock()
-	f.watches.Go(func() { f.watch(n) })
+	f.watches.Go(func() { f.forwardDeath(n) })
 	return nil
 }
 
-// name is the next node's in place i.
-func (f *Fleet) name(i int) string {
+// nextName is the next node's in place i.
+func (f *Fleet) nextName(i int) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	name := "node-" + strconv.Itoa(i+1)
-	if f.lives[i]++; f.lives[i] > 1 {
-		name += "-" + strconv.Itoa(f.lives[i])
+	if f.generations[i]++; f.generations[i] > 1 {
+		name += "-" + strconv.Itoa(f.generations[i])
 	}
 	return name
 }
 
-// gossip is where other nodes find this one.
-func (s *Spec) gossip() string {
-	if s.Detour != nil {
-		return s.Detour.Gossip
+// gossipAddress is where other nodes find this one.
+func (s *Spec) gossipAddress() string {
+	if s.ProxyRoute != nil {
+		return s.ProxyRoute.Gossip
 	}
 	if s.Advertise == "" {
 		return s.Addresses.Gossip
@@ -156,15 +156,15 @@ func (s *Spec) gossip() string {
 	return s.Advertise + s.Addresses.Gossip[strings.LastIndexByte(s.Addresses.Gossip, ':'):]
 }
 
-// watch passes a node's unexpected end on.
-func (f *Fleet) watch(n *Node) {
+// forwardDeath passes a node's unexpected end on.
+func (f *Fleet) forwardDeath(n *Node) {
 	select {
 	case err := <-n.Died():
 		select {
 		case f.died <- err:
 		default:
 		}
-	case <-f.ending:
+	case <-f.stopping:
 	}
 }
 
@@ -174,9 +174,9 @@ func (f *Fleet) len() int {
 	return len(f.nodes)
 }
 
-// Rest has the first node rest while something is done to its data folder; see Node.RestAndRestart.
-func (f *Fleet) Rest(ctx context.Context, while func(dataDir string) error) (time.Duration, error) {
-	return f.first().RestAndRestart(ctx, while)
+// WhileStopped has the first node rest while something is done to its data folder; see Node.RestAndRestart.
+func (f *Fleet) WhileStopped(ctx context.Context, while func(dataDir string) error) (time.Duration, error) {
+	return f.first().WhileStopped(ctx, while)
 }
 
 func (f *Fleet) first() *Node {
@@ -207,7 +207,7 @@ func (f *Fleet) Died() <-chan error { return f.died }
 // Usage sums what the nodes have taken so far.
 func (f *Fleet) Usage() report.Usage {
 	f.mu.Lock()
-	all := append([]report.Usage(nil), f.former...)
+	all := append([]report.Usage(nil), f.removedUsage...)
 	f.mu.Unlock()
 	for _, n := range f.list() {
 		all = append(all, n.Usage())
@@ -247,8 +247,8 @@ func sumUsage(all []report.Usage) (sum report.Usage) {
 
 // Stop ends the nodes at once, and gives their network back. A second call does nothing.
 func (f *Fleet) Stop() {
-	f.stop.Do(func() {
-		close(f.ending)
+	f.stopOnce.Do(func() {
+		close(f.stopping)
 		var wg sync.WaitGroup
 		for _, n := range f.list() {
 			wg.Go(n.Stop)
@@ -260,8 +260,8 @@ func (f *Fleet) Stop() {
 	})
 }
 
-// Tails are the ends of the nodes' logs, for errors.
-func (f *Fleet) Tails() string {
+// LogTails are the ends of the nodes' logs, for errors.
+func (f *Fleet) LogTails() string {
 	var b strings.Builder
 	for _, n := range f.list() {
 		fmt.Fprintf(&b, "-- %s:\n%s", n.Name(), n.LogTail())

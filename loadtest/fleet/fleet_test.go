@@ -110,21 +110,21 @@ func TestSlowDiskIsTold(t *testing.T) {
 // Two faults at the same time hit two nodes, and one waits if there is no other.
 func TestFaultsTakeTurns(t *testing.T) {
 	f := startFleet(t, 2, nil)
-	a, others := f.take(t.Context())
-	b, _ := f.take(t.Context())
+	a, others := f.reserveRandom(t.Context())
+	b, _ := f.reserveRandom(t.Context())
 	if a == nil || b == nil || a == b || len(others) != 1 || f.list()[others[0]] != b {
 		t.Fatalf("%v and %v, others %v", a, b, others)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if c, _ := f.take(ctx); c != nil {
+	if c, _ := f.reserveRandom(ctx); c != nil {
 		t.Fatalf("%s is hit twice", c.Name())
 	}
 	if err := f.Do(ctx, options.Fault{Kind: options.PowerLoss}, func(string) { t.Error("struck") }); err != nil {
 		t.Fatal(err)
 	}
-	f.give(b)
-	if c, _ := f.take(t.Context()); c != b {
+	f.release(b)
+	if c, _ := f.reserveRandom(t.Context()); c != b {
 		t.Fatalf("got %v", c)
 	}
 }
@@ -164,7 +164,7 @@ func drained(n *Node) bool {
 func TestResize(t *testing.T) {
 	var removed []*Node
 	f := startFleet(t, 1, func(c *Config) {
-		c.Removed = func(_ context.Context, going []*Node, stay int) error {
+		c.RemoveNodes = func(_ context.Context, going []*Node, stay int) error {
 			if removed = append(removed, going...); stay != 1 {
 				t.Errorf("%d stay", stay)
 			}
@@ -194,7 +194,7 @@ func TestFleetTellsWhyNot(t *testing.T) {
 	_, err := Start(t.Context(), Config{
 		Dir: t.TempDir(), Cluster: "broken-second", Nodes: 3, Replication: 3, Network: Loopback(),
 	})
-	if !errors.Is(err, errEnded) || !strings.Contains(err.Error(), "the reason why") || !strings.Contains(err.Error(), "node-2") {
+	if !errors.Is(err, errExitedEarly) || !strings.Contains(err.Error(), "the reason why") || !strings.Contains(err.Error(), "node-2") {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -213,8 +213,8 @@ func TestAnyNodesEndIsTold(t *testing.T) {
 }
 
 func TestLacks(t *testing.T) {
-	d := func(leader string, copies int) *description {
-		x := &description{}
+	d := func(leader string, copies int) *clusterStatus {
+		x := &clusterStatus{}
 		x.Partitions = append(x.Partitions, struct {
 			ID            int    `json:"id"`
 			Leader        string `json:"leader"`
@@ -223,29 +223,29 @@ func TestLacks(t *testing.T) {
 		return x
 	}
 	for _, tc := range []struct {
-		d    *description
+		d    *clusterStatus
 		want string
 	}{
-		{&description{}, "no partition"},
+		{&clusterStatus{}, "no partition"},
 		{d("", 3), "no leader"},
 		{d("a", 2), "2 durable copies of 3"},
 		{d("a", 3), ""},
 	} {
-		err := tc.d.lacks(3, map[int]bool{})
+		err := tc.d.checkDurable(3, map[int]bool{})
 		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("got %v, want %q", err, tc.want)
 		}
 	}
 	// What has been whole once may be a moment behind, not without a leader.
 	whole := map[int]bool{}
-	if err := errors.Join(d("a", 3).lacks(3, whole), d("a", 2).lacks(3, whole)); err != nil {
+	if err := errors.Join(d("a", 3).checkDurable(3, whole), d("a", 2).checkDurable(3, whole)); err != nil {
 		t.Error(err)
 	}
-	if err := d("", 3).lacks(3, whole); err == nil {
+	if err := d("", 3).checkDurable(3, whole); err == nil {
 		t.Error("without a leader")
 	}
 	for _, tc := range [][3]int{{1, 3, 1}, {2, 3, 1}, {3, 3, 3}, {4, 5, 3}, {9, 3, 3}, {5, 5, 5}, {5, 1, 1}} {
-		if got := copiesOf(tc[0], tc[1]); got != tc[2] {
+		if got := voterCount(tc[0], tc[1]); got != tc[2] {
 			t.Errorf("%d nodes, replication %d: %d copies, want %d", tc[0], tc[1], got, tc[2])
 		}
 	}

@@ -2,52 +2,52 @@ package fleet
 
 import "sync"
 
-// way is from one node to another.
-type way struct{ from, to int }
+// direction is from one node to another.
+type direction struct{ from, to int }
 
-// gate says between which nodes something passes, in each direction.
-type gate struct {
+// trafficGate says between which nodes something passes, in each direction.
+type trafficGate struct {
 	mu      sync.Mutex
-	shut    map[way]bool
+	blocked map[direction]bool
 	changed chan struct{} // closed at each change
 	quit    chan struct{}
 }
 
-func newGate() *gate {
-	return &gate{shut: map[way]bool{}, changed: make(chan struct{}), quit: make(chan struct{})}
+func newTrafficGate() *trafficGate {
+	return &trafficGate{blocked: map[direction]bool{}, changed: make(chan struct{}), quit: make(chan struct{})}
 }
 
-// set shuts or opens ways.
-func (g *gate) set(shut bool, ways ...way) {
+// setBlocked shuts or opens ways.
+func (g *trafficGate) setBlocked(shut bool, ways ...direction) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, w := range ways {
 		if shut {
-			g.shut[w] = true
+			g.blocked[w] = true
 		} else {
-			delete(g.shut, w)
+			delete(g.blocked, w)
 		}
 	}
 	close(g.changed)
 	g.changed = make(chan struct{})
 }
 
-// open says whether all of the ways are, and what tells of a change.
-func (g *gate) open(ways ...way) (bool, <-chan struct{}) {
+// isOpen says whether all of the ways are, and what tells of a change.
+func (g *trafficGate) isOpen(ways ...direction) (bool, <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, w := range ways {
-		if g.shut[w] {
+		if g.blocked[w] {
 			return false, g.changed
 		}
 	}
 	return true, g.changed
 }
 
-// pass waits until a way is open; false when the network ends.
-func (g *gate) pass(w way) bool {
+// waitOpen waits until a way is open; false when the network ends.
+func (g *trafficGate) waitOpen(w direction) bool {
 	for {
-		open, changed := g.open(w)
+		open, changed := g.isOpen(w)
 		if open {
 			return true
 		}

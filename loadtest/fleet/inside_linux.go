@@ -11,19 +11,19 @@ import (
 	"time"
 )
 
-// insideVariable is set for a process that Inside started.
-const insideVariable = "WAYSTATION_LOADTEST_INSIDE"
+// namespaceVariable is set for a process that Inside started.
+const namespaceVariable = "WAYSTATION_LOADTEST_INSIDE"
 
 // InNamespace says whether this process has a network of its own.
-func InNamespace() bool { return os.Getenv(insideVariable) != "" }
+func InNamespace() bool { return os.Getenv(namespaceVariable) != "" }
 
 // ErrNoNamespace says that this system lets this user have no network of its own.
 var ErrNoNamespace = errors.New("no rights to make a network namespace")
 
-// Inside runs this program again with the same arguments, in a network of its
+// RunInNamespace runs this program again with the same arguments, in a network of its
 // own, and returns its exit code. So nothing that the run does to networks
 // touches the machine's. Without rights it errs with ErrNoNamespace.
-func Inside(ctx context.Context, args []string, stdout, stderr io.Writer) (int, error) {
+func RunInNamespace(ctx context.Context, args []string, stdout, stderr io.Writer) (int, error) {
 	if _, err := exec.LookPath("ip"); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrNoNamespace, err)
 	}
@@ -35,8 +35,8 @@ func Inside(ctx context.Context, args []string, stdout, stderr io.Writer) (int, 
 		return 0, fmt.Errorf("%w: %w", ErrNoNamespace, err)
 	}
 	cmd := exec.Command(self, args...) //nolint:gosec // itself
-	cmd.Env = append(os.Environ(), insideVariable+"=1")
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = stdout, stderr, unshared()
+	cmd.Env = append(os.Environ(), namespaceVariable+"=1")
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = stdout, stderr, newNamespaceAttr()
 	// Its end is this process's: whoever reads from it learns of it.
 	hold, err := cmd.StdinPipe()
 	if err != nil {
@@ -70,16 +70,16 @@ func probeNamespace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "ip", "link", "add", bridge, "type", "bridge")
-	cmd.SysProcAttr = unshared()
+	cmd.SysProcAttr = newNamespaceAttr()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	return nil
 }
 
-// unshared gives a process a network namespace, by way of a user namespace where
+// newNamespaceAttr gives a process a network namespace, by way of a user namespace where
 // the user is not root.
-func unshared() *syscall.SysProcAttr {
+func newNamespaceAttr() *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	if uid, gid := os.Geteuid(), os.Getegid(); uid != 0 {
 		attr.Cloneflags |= syscall.CLONE_NEWUSER

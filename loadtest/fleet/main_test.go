@@ -117,8 +117,8 @@ func fakePages(spec *Spec, orders chan string) http.Handler {
 	})
 	mux.HandleFunc("/reach", func(w http.ResponseWriter, r *http.Request) {
 		dial := (&net.Dialer{}).DialContext
-		if spec.Detour != nil {
-			dial = spec.Detour.Dial
+		if spec.ProxyRoute != nil {
+			dial = spec.ProxyRoute.Dial
 		}
 		within, _ := time.ParseDuration(r.URL.Query().Get("within"))
 		if err := echo(r.URL.Query().Get("to"), within, dial); err != nil {

@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// namespaces gives each node a network namespace of its own, joined by a bridge in
+// namespaceNetwork gives each node a network namespace of its own, joined by a bridge in
 // the one that this process is in, which is its own too (see Inside). Nothing of
 // it outlives the processes: no name of it is anywhere but in their memory.
 //
 // A node is cut off by what it believes of its neighbours: frames to the others
 // go to an address on the link that nobody has. So they vanish on the wire, in
 // one direction only if need be, and no call errs.
-type namespaces struct {
+type namespaceNetwork struct {
 	keyFile string
 
 	mu    sync.Mutex
@@ -30,94 +30,94 @@ type namespaces struct {
 }
 
 const (
-	bridge = "ws0"
-	subnet = "10.77.0."
-	hub    = subnet + "254"
-	nobody = "02:77:00:00:00:ff"
+	bridge       = "ws0"
+	subnet       = "10.77.0."
+	bridgeIP     = subnet + "254"
+	blackholeMAC = "02:77:00:00:00:ff"
 )
 
-func hostOf(node int) string { return fmt.Sprintf("%s%d", subnet, node+1) }
-func linkOf(node int) string { return fmt.Sprintf("02:77:00:00:00:%02x", node+1) }
+func ipOf(node int) string  { return fmt.Sprintf("%s%d", subnet, node+1) }
+func macOf(node int) string { return fmt.Sprintf("02:77:00:00:00:%02x", node+1) }
 
 // newNamespaces makes the bridge.
 func newNamespaces(dir string) (Network, error) {
 	var key [32]byte
 	_, _ = rand.Read(key[:]) // never fails
-	n := &namespaces{keyFile: filepath.Join(dir, "gossip.key"), files: map[int]*os.File{}}
+	n := &namespaceNetwork{keyFile: filepath.Join(dir, "gossip.key"), files: map[int]*os.File{}}
 	if err := os.WriteFile(n.keyFile, []byte(base64.StdEncoding.EncodeToString(key[:])+"\n"), 0o600); err != nil {
 		return nil, fmt.Errorf("write gossip key: %w", err)
 	}
-	return n, configure(nil, "link set lo up", "link add "+bridge+" type bridge", "addr add "+hub+"/24 dev "+bridge, "link set "+bridge+" up")
+	return n, runIP(nil, "link set lo up", "link add "+bridge+" type bridge", "addr add "+bridgeIP+"/24 dev "+bridge, "link set "+bridge+" up")
 }
 
-// Place implements Network.
-func (n *namespaces) Place(node int) (Place, error) {
+// Allocate implements Network.
+func (n *namespaceNetwork) Allocate(node int) (Site, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	file := n.files[node]
 	if file == nil {
 		var err error
 		if file, err = newNamespace(); err != nil {
-			return Place{}, err
+			return Site{}, err
 		}
 		n.files[node] = file
-		if err := n.wire(node, file); err != nil {
-			return Place{}, err
+		if err := n.connectToBridge(node, file); err != nil {
+			return Site{}, err
 		}
 	}
-	host := hostOf(node)
-	return Place{
+	host := ipOf(node)
+	return Site{
 		Addresses:     Addresses{GRPC: host + ":7400", HTTP: host + ":7401", Gossip: host + ":7402", Peer: host + ":7403"},
 		GossipKeyFile: n.keyFile,
-		Start:         func(cmd *exec.Cmd) error { return within(file, cmd.Start) },
+		Start:         func(cmd *exec.Cmd) error { return inNamespace(file, cmd.Start) },
 	}, nil
 }
 
-// wire connects a node's namespace with the bridge, and tells it all neighbours'
+// connectToBridge connects a node's namespace with the bridge, and tells it all neighbours'
 // addresses on the link, so that it never has to ask: an answer could be cut off.
-func (n *namespaces) wire(node int, file *os.File) error {
+func (n *namespaceNetwork) connectToBridge(node int, file *os.File) error {
 	port := fmt.Sprintf("ws%d", node+1)
-	err := configure(nil,
-		fmt.Sprintf("link add %s type veth peer name eth0 address %s netns /proc/%d/fd/%d", port, linkOf(node), os.Getpid(), file.Fd()),
+	err := runIP(nil,
+		fmt.Sprintf("link add %s type veth peer name eth0 address %s netns /proc/%d/fd/%d", port, macOf(node), os.Getpid(), file.Fd()),
 		fmt.Sprintf("link set %s master %s up", port, bridge))
 	if err != nil {
 		return err
 	}
-	lines := []string{"link set lo up", "addr add " + hostOf(node) + "/24 dev eth0", "link set eth0 up"}
-	for other := range maxPlaces {
+	lines := []string{"link set lo up", "addr add " + ipOf(node) + "/24 dev eth0", "link set eth0 up"}
+	for other := range maxNamespaceNodes {
 		if other != node {
-			lines = append(lines, neighbour(other, linkOf(other)))
+			lines = append(lines, neighbour(other, macOf(other)))
 		}
 	}
-	return configure(file, lines...)
+	return runIP(file, lines...)
 }
 
-// maxPlaces is how many nodes know of each other.
-const maxPlaces = 16
+// maxNamespaceNodes is how many nodes know of each other.
+const maxNamespaceNodes = 16
 
 func neighbour(node int, link string) string {
-	return "neigh replace " + hostOf(node) + " lladdr " + link + " nud permanent dev eth0"
+	return "neigh replace " + ipOf(node) + " lladdr " + link + " nud permanent dev eth0"
 }
 
 // Cut implements Network.
-func (n *namespaces) Cut(node int, others []int, way Way) error {
-	return n.direct(node, others, way, func(int) string { return nobody })
+func (n *namespaceNetwork) Cut(node int, others []int, way CutDirection) error {
+	return n.setNeighbours(node, others, way, func(int) string { return blackholeMAC })
 }
 
 // Heal implements Network.
-func (n *namespaces) Heal(node int, others []int) error {
-	return n.direct(node, others, BothWays, linkOf)
+func (n *namespaceNetwork) Heal(node int, others []int) error {
+	return n.setNeighbours(node, others, BothWays, macOf)
 }
 
-// direct says where frames between a node and the others go.
-func (n *namespaces) direct(node int, others []int, way Way, link func(int) string) error {
+// setNeighbours says where frames between a node and the others go.
+func (n *namespaceNetwork) setNeighbours(node int, others []int, way CutDirection, link func(int) string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var out []string
 	for _, other := range others {
 		out = append(out, neighbour(other, link(other)))
 		if file := n.files[other]; file != nil && way != Outbound {
-			if err := configure(file, neighbour(node, link(node))); err != nil {
+			if err := runIP(file, neighbour(node, link(node))); err != nil {
 				return err
 			}
 		}
@@ -125,11 +125,11 @@ func (n *namespaces) direct(node int, others []int, way Way, link func(int) stri
 	if way == Inbound || len(out) == 0 {
 		return nil
 	}
-	return configure(n.files[node], out...)
+	return runIP(n.files[node], out...)
 }
 
 // Close implements Network.
-func (n *namespaces) Close() error {
+func (n *namespaceNetwork) Close() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for node, file := range n.files {
@@ -142,7 +142,7 @@ func (n *namespaces) Close() error {
 // newNamespace returns a network namespace that lives as long as the file is open
 // or a process is in it.
 func newNamespace() (file *os.File, err error) {
-	onThread(func() {
+	onDisposableThread(func() {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
 			file, err = os.Open("/proc/thread-self/ns/net")
 		}
@@ -153,10 +153,10 @@ func newNamespace() (file *os.File, err error) {
 	return file, nil
 }
 
-// within calls do in a network namespace; what it starts stays there. do must not
+// inNamespace calls do in a network namespace; what it starts stays there. do must not
 // hand work to other goroutines.
-func within(file *os.File, do func() error) (err error) {
-	onThread(func() {
+func inNamespace(file *os.File, do func() error) (err error) {
+	onDisposableThread(func() {
 		if err = unix.Setns(int(file.Fd()), unix.CLONE_NEWNET); err == nil {
 			err = do()
 		}
@@ -164,8 +164,8 @@ func within(file *os.File, do func() error) (err error) {
 	return err
 }
 
-// onThread runs do on a thread that ends with it, whatever do made of it.
-func onThread(do func()) {
+// onDisposableThread runs do on a thread that ends with it, whatever do made of it.
+func onDisposableThread(do func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -175,8 +175,8 @@ func onThread(do func()) {
 	<-done
 }
 
-// configure has ip carry out commands, in a namespace or, with nil, in this one.
-func configure(file *os.File, lines ...string) error {
+// runIP has ip carry out commands, in a namespace or, with nil, in this one.
+func runIP(file *os.File, lines ...string) error {
 	var stderr bytes.Buffer
 	cmd := exec.Command("ip", "-batch", "-")
 	cmd.Stdin, cmd.Stderr = strings.NewReader(strings.Join(lines, "\n")+"\n"), &stderr
@@ -186,7 +186,7 @@ func configure(file *os.File, lines ...string) error {
 		err = run()
 	} else {
 		// Only its start has to happen there: Run's goroutines copy what it says.
-		if err = within(file, cmd.Start); err == nil {
+		if err = inNamespace(file, cmd.Start); err == nil {
 			err = cmd.Wait()
 		}
 	}

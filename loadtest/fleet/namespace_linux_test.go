@@ -14,7 +14,7 @@ import (
 func TestNamespaces(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var out strings.Builder
-	code, err := Inside(t.Context(), []string{"cut-test"}, &out, &out)
+	code, err := RunInNamespace(t.Context(), []string{"cut-test"}, &out, &out)
 	if errors.Is(err, ErrNoNamespace) {
 		t.Logf("not here: %v", err)
 		return
@@ -47,16 +47,16 @@ func cutAndLook(ctx context.Context) error {
 }
 
 // oneWay looks at the neighbours' entries: which direction goes nowhere.
-func oneWay(nodes []*Node, way Way) error {
+func oneWay(nodes []*Node, way CutDirection) error {
 	for _, d := range []struct {
 		from, to int
 		cut      bool
 	}{{0, 1, way != Inbound}, {1, 0, way != Outbound}} {
-		got, err := get(nodes[d.from].spec.Addresses.HTTP, "/neighbour?of="+hostOf(d.to))
+		got, err := get(nodes[d.from].spec.Addresses.HTTP, "/neighbour?of="+ipOf(d.to))
 		if err != nil {
 			return err
 		}
-		if strings.Contains(got, nobody) != d.cut {
+		if strings.Contains(got, blackholeMAC) != d.cut {
 			return fmt.Errorf("%v: node-%d sends to node-%d at %q", way, d.from+1, d.to+1, got)
 		}
 	}

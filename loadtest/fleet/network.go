@@ -2,12 +2,12 @@ package fleet
 
 import "os/exec"
 
-// Way says which direction of a node's traffic with the others is cut.
-type Way int
+// CutDirection says which direction of a node's traffic with the others is cut.
+type CutDirection int
 
 // The ways.
 const (
-	BothWays Way = iota
+	BothWays CutDirection = iota
 	// Inbound: the node is heard, and hears nothing.
 	Inbound
 	// Outbound: the node hears, and is not heard.
@@ -15,58 +15,58 @@ const (
 )
 
 // String is for people.
-func (w Way) String() string {
+func (w CutDirection) String() string {
 	return [...]string{"both ways", "it hears nothing", "nobody hears it"}[w]
 }
 
 // Network is what the nodes talk over. Nodes are numbered from 0.
 type Network interface {
-	// Place makes room for a node.
-	Place(node int) (Place, error)
+	// Allocate makes room for a node.
+	Allocate(node int) (Site, error)
 	// Cut drops what goes between a node and the others, without a word to either,
 	// until Heal.
-	Cut(node int, others []int, way Way) error
+	Cut(node int, others []int, way CutDirection) error
 	Heal(node int, others []int) error
 	// Close gives back what Place took. The nodes have ended.
 	Close() error
 }
 
-// Place is where a node is run.
-type Place struct {
+// Site is where a node is run.
+type Site struct {
 	Addresses     Addresses
 	Advertise     string
 	GossipKeyFile string
-	// Detour is the way to the others, if not straight.
-	Detour *Detour
+	// ProxyRoute is the way to the others, if not straight.
+	ProxyRoute *ProxyRoute
 	// Start starts a process there; nil: as usual.
 	Start func(*exec.Cmd) error
 	// Started is told each new process; it may be nil.
 	Started func(pid int)
 }
 
-func (p *Place) start(cmd *exec.Cmd) error {
+func (p *Site) start(cmd *exec.Cmd) error {
 	if p.Start == nil {
 		return cmd.Start()
 	}
 	return p.Start(cmd)
 }
 
-func (p *Place) started(pid int) {
+func (p *Site) started(pid int) {
 	if p.Started != nil {
 		p.Started(pid)
 	}
 }
 
-// Here is any free ports of loopback.
-func Here() Place { return Place{Addresses: AnyPort()} }
+// LoopbackSite is any free ports of loopback.
+func LoopbackSite() Site { return Site{Addresses: AnyPort()} }
 
-// loopback is a network without partitions.
-type loopback struct{}
+// loopbackNetwork is a network without partitions.
+type loopbackNetwork struct{}
 
 // Loopback returns a network in which nothing can be cut.
-func Loopback() Network { return loopback{} }
+func Loopback() Network { return loopbackNetwork{} }
 
-func (loopback) Place(int) (Place, error)  { return Here(), nil }
-func (loopback) Cut(int, []int, Way) error { return errNoCut }
-func (loopback) Heal(int, []int) error     { return errNoCut }
-func (loopback) Close() error              { return nil }
+func (loopbackNetwork) Allocate(int) (Site, error)         { return LoopbackSite(), nil }
+func (loopbackNetwork) Cut(int, []int, CutDirection) error { return errCannotCut }
+func (loopbackNetwork) Heal(int, []int) error              { return errCannotCut }
+func (loopbackNetwork) Close() error                       { return nil }

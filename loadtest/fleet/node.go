@@ -23,9 +23,9 @@ const (
 // Node is a node of the run's own, over all its incarnations. Its methods may be
 // called from several goroutines; faults wait for each other.
 type Node struct {
-	spec  Spec
-	place Place
-	log   *os.File
+	spec Spec
+	site Site
+	log  *os.File
 
 	mu      sync.Mutex // held for as long as a fault takes
 	process *process   // nil: it was killed and is not started yet
@@ -33,22 +33,22 @@ type Node struct {
 	leaving bool       // the cluster was told that it goes: it may end by itself
 	died    chan error // one unexpected end at most
 
-	tally   sync.Mutex // of what follows; never held for long: figures are taken while a fault is done
-	usage   usage
-	running int // the process that usage does not count yet; 0: none
+	usageMu    sync.Mutex // of what follows; never held for long: figures are taken while a fault is done
+	usage      usageTotals
+	runningPID int // the process that usage does not count yet; 0: none
 }
 
 // StartNode starts a node in a folder of its own under dir and waits until it
 // serves. Its spec's data folder and, where a port is 0, address are filled in.
-func StartNode(ctx context.Context, dir string, spec Spec, at Place) (*Node, error) {
+func StartNode(ctx context.Context, dir string, spec Spec, at Site) (*Node, error) {
 	log, err := os.Create(filepath.Join(dir, spec.Name+".log"))
 	if err != nil {
 		return nil, fmt.Errorf("start node: %w", err)
 	}
 	spec.DataDir = filepath.Join(dir, spec.Name)
 	spec.Addresses, spec.Advertise, spec.GossipKeyFile = at.Addresses, at.Advertise, at.GossipKeyFile
-	spec.Detour = at.Detour
-	n := &Node{spec: spec, place: at, log: log, died: make(chan error, 1)}
+	spec.ProxyRoute = at.ProxyRoute
+	n := &Node{spec: spec, site: at, log: log, died: make(chan error, 1)}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err := n.start(ctx); err != nil {
@@ -79,35 +79,35 @@ func (n *Node) start(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if try == tries || !errors.Is(err, errEnded) {
+		if try == tries || !errors.Is(err, errExitedEarly) {
 			return fmt.Errorf("start node %s: %w\n%s", n.spec.Name, err, n.LogTail())
 		}
 	}
 }
 
 func (n *Node) tryStart(ctx context.Context) error {
-	p, err := spawn(n.spec, n.log, n.place.start)
+	p, err := spawn(n.spec, n.log, n.site.start)
 	if err != nil {
 		return err
 	}
-	n.place.started(p.pid())
-	addresses, err := p.ready(ctx, n.spec.DataDir)
+	n.site.started(p.pid())
+	addresses, err := p.waitReady(ctx, n.spec.DataDir)
 	if err != nil {
 		p.kill()
 		return err
 	}
 	// The next incarnation is to be found where this one is.
-	n.spec.Addresses.keep(addresses)
+	n.spec.Addresses.update(addresses)
 	n.process = p
-	n.tally.Lock()
-	n.running = p.pid()
-	n.tally.Unlock()
-	go n.watch(p)
+	n.usageMu.Lock()
+	n.runningPID = p.pid()
+	n.usageMu.Unlock()
+	go n.watchExit(p)
 	return nil
 }
 
-// watch reports an end that nobody asked for.
-func (n *Node) watch(p *process) {
+// watchExit reports an end that nobody asked for.
+func (n *Node) watchExit(p *process) {
 	<-p.done
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -127,20 +127,20 @@ func exitReason(err error) error {
 	return err
 }
 
-// gone says that there is no process to do anything to. It is called under mu.
-func (n *Node) gone() bool { return n.stopped || n.process == nil || n.process.ended() }
+// isDown says that there is no process to do anything to. It is called under mu.
+func (n *Node) isDown() bool { return n.stopped || n.process == nil || n.process.exited() }
 
-// strike ends the process without warning and waits for its end. It is called under mu.
-func (n *Node) strike() {
-	n.tallyUp()
+// kill ends the process without warning and waits for its end. It is called under mu.
+func (n *Node) kill() {
+	n.recordUsage()
 	killed := n.process
 	n.process = nil
 	killed.kill()
 	_ = killed.stdin.Close()
 }
 
-// again starts the node after strike. It is called under mu.
-func (n *Node) again(ctx context.Context) error {
+// restart starts the node after strike. It is called under mu.
+func (n *Node) restart(ctx context.Context) error {
 	if err := n.start(ctx); err != nil {
 		// There is no process to stop any more.
 		n.stopped = true
@@ -154,13 +154,13 @@ func (n *Node) again(ctx context.Context) error {
 func (n *Node) KillAndRestart(ctx context.Context, away time.Duration) (time.Duration, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.gone() {
+	if n.isDown() {
 		return 0, nil
 	}
 	begin := time.Now()
-	n.strike()
-	wait(ctx, away)
-	if err := n.again(ctx); err != nil {
+	n.kill()
+	sleep(ctx, away)
+	if err := n.restart(ctx); err != nil {
 		return 0, err
 	}
 	return time.Since(begin), nil
@@ -171,21 +171,21 @@ func (n *Node) KillAndRestart(ctx context.Context, away time.Duration) (time.Dur
 func (n *Node) DrainAndRestart(ctx context.Context) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.gone() {
+	if n.isDown() {
 		return nil
 	}
 	if err := n.drain(); err != nil {
 		return err
 	}
-	return n.again(ctx)
+	return n.restart(ctx)
 }
 
-// RestAndRestart asks the node to end, calls while with its data folder once it has, and starts it on
+// WhileStopped asks the node to end, calls while with its data folder once it has, and starts it on
 // the same data and addresses. It returns how long the start took, until the node served again.
-func (n *Node) RestAndRestart(ctx context.Context, while func(dataDir string) error) (time.Duration, error) {
+func (n *Node) WhileStopped(ctx context.Context, while func(dataDir string) error) (time.Duration, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.gone() {
+	if n.isDown() {
 		return 0, nil
 	}
 	err := n.drain()
@@ -197,12 +197,12 @@ func (n *Node) RestAndRestart(ctx context.Context, while func(dataDir string) er
 		return 0, err
 	}
 	begin := time.Now()
-	err = n.again(ctx)
+	err = n.restart(ctx)
 	return time.Since(begin), err
 }
 
-// leave makes the node's end no accident from now on.
-func (n *Node) leave() {
+// markLeaving makes the node's end no accident from now on.
+func (n *Node) markLeaving() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.leaving = true
@@ -212,7 +212,7 @@ func (n *Node) leave() {
 func (n *Node) Drain() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.gone() {
+	if n.isDown() {
 		return nil
 	}
 	err := n.drain()
@@ -223,11 +223,11 @@ func (n *Node) Drain() error {
 
 // drain is called under mu. A node that does not end is killed.
 func (n *Node) drain() error {
-	n.tallyUp()
+	n.recordUsage()
 	p := n.process
 	n.process = nil
 	defer func() { _ = p.stdin.Close() }()
-	if err := terminate(p); err != nil && !p.ended() && !errors.Is(err, os.ErrProcessDone) {
+	if err := terminate(p); err != nil && !p.exited() && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("drain node %s: %w", n.spec.Name, err)
 	}
 	timer := time.NewTimer(stopTimeout)
@@ -249,47 +249,47 @@ func (n *Node) drain() error {
 func (n *Node) Pause(ctx context.Context, d time.Duration) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.gone() {
+	if n.isDown() {
 		return nil
 	}
 	if err := suspend(n.process.cmd.Process); err != nil {
 		return fmt.Errorf("pause node %s: %w", n.spec.Name, err)
 	}
-	wait(ctx, d)
+	sleep(ctx, d)
 	if err := resume(n.process.cmd.Process); err != nil {
 		return fmt.Errorf("resume node %s: %w", n.spec.Name, err)
 	}
 	return nil
 }
 
-// Slow has every sync of the node's disk take so much longer, for a while or
+// SlowDisk has every sync of the node's disk take so much longer, for a while or
 // until ctx ends.
-func (n *Node) Slow(ctx context.Context, d, delay time.Duration) error {
+func (n *Node) SlowDisk(ctx context.Context, d, delay time.Duration) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.gone() {
+	if n.isDown() {
 		return nil
 	}
-	if err := n.order(delay); err != nil {
+	if err := n.setSyncDelay(delay); err != nil {
 		return err
 	}
-	wait(ctx, d)
-	return n.order(0)
+	sleep(ctx, d)
+	return n.setSyncDelay(0)
 }
 
-func (n *Node) order(delay time.Duration) error {
-	if _, err := io.WriteString(n.process.stdin, SlowOrder+delay.String()+"\n"); err != nil {
+func (n *Node) setSyncDelay(delay time.Duration) error {
+	if _, err := io.WriteString(n.process.stdin, SlowDiskCommand+delay.String()+"\n"); err != nil {
 		return fmt.Errorf("slow node %s: %w", n.spec.Name, err)
 	}
 	return nil
 }
 
-// SlowOrder begins the line on a node's standard input that says how much longer
+// SlowDiskCommand begins the line on a node's standard input that says how much longer
 // each sync is to take.
-const SlowOrder = "slow "
+const SlowDiskCommand = "slow "
 
-// wait waits for d or until ctx ends.
-func wait(ctx context.Context, d time.Duration) {
+// sleep waits for d or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
 	if d <= 0 {
 		return
 	}
@@ -301,21 +301,21 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// tallyUp takes account of a process that is about to end.
-func (n *Node) tallyUp() {
-	n.tally.Lock()
-	defer n.tally.Unlock()
-	if n.running != 0 {
-		n.usage.leave(n.running)
+// recordUsage takes account of a process that is about to end.
+func (n *Node) recordUsage() {
+	n.usageMu.Lock()
+	defer n.usageMu.Unlock()
+	if n.runningPID != 0 {
+		n.usage.addProcess(n.runningPID)
 	}
-	n.running = 0
+	n.runningPID = 0
 }
 
 // Usage returns what the node has taken so far, over all incarnations. It waits for no fault.
 func (n *Node) Usage() report.Usage {
-	n.tally.Lock()
-	defer n.tally.Unlock()
-	return n.usage.total(n.running, n.spec.DataDir)
+	n.usageMu.Lock()
+	defer n.usageMu.Unlock()
+	return n.usage.total(n.runningPID, n.spec.DataDir)
 }
 
 // Stop ends the node and waits for its end. A second call does nothing. The
@@ -327,7 +327,7 @@ func (n *Node) Stop() {
 		return
 	}
 	n.stopped = true
-	n.tallyUp()
+	n.recordUsage()
 	if n.process != nil {
 		n.process.kill()
 		_ = n.process.stdin.Close()

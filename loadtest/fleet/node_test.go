@@ -11,7 +11,7 @@ import (
 
 func start(t *testing.T) *Node {
 	t.Helper()
-	n, err := StartNode(t.Context(), t.TempDir(), Spec{Name: "node-1", Cluster: "good"}, Here())
+	n, err := StartNode(t.Context(), t.TempDir(), Spec{Name: "node-1", Cluster: "good"}, LoopbackSite())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestPause(t *testing.T) {
 	}
 	ctx, cancel = context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	if _, err := n.process.ready(ctx, n.spec.DataDir); err != nil {
+	if _, err := n.process.waitReady(ctx, n.spec.DataDir); err != nil {
 		t.Errorf("the node does not answer after its pause: %v", err)
 	}
 }
@@ -87,8 +87,8 @@ func TestDied(t *testing.T) {
 }
 
 func TestStartTellsWhyNot(t *testing.T) {
-	_, err := StartNode(t.Context(), t.TempDir(), Spec{Name: "node-1", Cluster: "broken"}, Here())
-	if !errors.Is(err, errEnded) || !strings.Contains(err.Error(), "the reason why") {
+	_, err := StartNode(t.Context(), t.TempDir(), Spec{Name: "node-1", Cluster: "broken"}, LoopbackSite())
+	if !errors.Is(err, errExitedEarly) || !strings.Contains(err.Error(), "the reason why") {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -110,7 +110,7 @@ func TestStopTwice(t *testing.T) {
 	n := start(t)
 	n.Stop()
 	n.Stop()
-	if !n.process.ended() {
+	if !n.process.exited() {
 		t.Error("the node lives on")
 	}
 	if took, err := n.KillAndRestart(t.Context(), 0); took != 0 || err != nil {

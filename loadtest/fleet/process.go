@@ -32,8 +32,8 @@ type Spec struct {
 	Replication int    `json:"replication"`
 	// GossipKeyFile is set for nodes beyond loopback, in a network of their own.
 	GossipKeyFile string `json:"gossip_key_file,omitempty"`
-	// Detour is set for nodes with proxies between them.
-	Detour *Detour `json:"detour,omitempty"`
+	// ProxyRoute is set for nodes with proxies between them.
+	ProxyRoute *ProxyRoute `json:"detour,omitempty"`
 	// Lossy has the disk lose at a kill what was not synced; Seed says what of it is lost.
 	Lossy bool   `json:"lossy,omitempty"`
 	Seed  uint64 `json:"seed,omitempty"`
@@ -65,8 +65,8 @@ func anyPort() string {
 	return at
 }
 
-// keep takes over the addresses that are known; a port may be closed.
-func (a *Addresses) keep(known Addresses) {
+// update takes over the addresses that are known; a port may be closed.
+func (a *Addresses) update(known Addresses) {
 	for _, f := range []struct {
 		to   *string
 		from string
@@ -100,7 +100,7 @@ func spawn(spec Spec, log *os.File, start func(*exec.Cmd) error) (*process, erro
 	}
 	p := &process{cmd: exec.Command(self, NodeArgument, string(arg)), done: make(chan struct{})} //nolint:gosec // itself
 	p.cmd.Stdout, p.cmd.Stderr = log, log
-	p.cmd.SysProcAttr = ownGroup()
+	p.cmd.SysProcAttr = ownProcessGroup()
 	if spec.MemoryLimit != "" {
 		p.cmd.Env = append(os.Environ(), "GOMEMLIMIT="+spec.MemoryLimit)
 	}
@@ -119,7 +119,7 @@ func spawn(spec Spec, log *os.File, start func(*exec.Cmd) error) (*process, erro
 
 func (p *process) pid() int { return p.cmd.Process.Pid }
 
-func (p *process) ended() bool {
+func (p *process) exited() bool {
 	select {
 	case <-p.done:
 		return true
@@ -135,21 +135,21 @@ func (p *process) kill() {
 	<-p.done
 }
 
-// errEnded says that a process ended before it was ready.
-var errEnded = errors.New("ended before it was ready")
+// errExitedEarly says that a process ended before it was ready.
+var errExitedEarly = errors.New("ended before it was ready")
 
-// ready waits until the process serves, and returns where.
-func (p *process) ready(ctx context.Context, dataDir string) (Addresses, error) {
+// waitReady waits until the process serves, and returns where.
+func (p *process) waitReady(ctx context.Context, dataDir string) (Addresses, error) {
 	poll := time.NewTicker(5 * time.Millisecond)
 	defer poll.Stop()
 	for {
-		if addresses, ok := p.endpoints(dataDir); ok && answers(ctx, addresses.HTTP) {
+		if addresses, ok := p.endpoints(dataDir); ok && isReady(ctx, addresses.HTTP) {
 			return addresses, nil
 		}
 		select {
 		case <-poll.C:
 		case <-p.done:
-			return Addresses{}, errEnded
+			return Addresses{}, errExitedEarly
 		case <-ctx.Done():
 			return Addresses{}, fmt.Errorf("wait for readiness: %w", context.Cause(ctx))
 		}
@@ -177,7 +177,7 @@ func httpClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 }
 
-func answers(ctx context.Context, address string) bool {
+func isReady(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/readyz", http.NoBody)

@@ -11,33 +11,33 @@ import (
 
 // peer is where other nodes reach this one's peer port.
 func (s *Spec) peer() string {
-	if s.Detour != nil {
-		return s.Detour.Peer
+	if s.ProxyRoute != nil {
+		return s.ProxyRoute.Peer
 	}
 	return s.Addresses.Peer
 }
 
 func TestProxies(t *testing.T) {
-	if err := cutOff(t.Context(), t.TempDir(), newProxies(), nil); err != nil {
+	if err := cutOff(t.Context(), t.TempDir(), newProxyNetwork(), nil); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// ends are the two nodes of a network of proxies, in this process.
-type ends struct {
+// proxiedPair are the two nodes of a network of proxies, in this process.
+type proxiedPair struct {
 	*testing.T
-	at   [2]Place
+	at   [2]Site
 	tcp  [2]net.Listener
 	udp  [2]*net.UDPConn
 	call int
 }
 
-func newEnds(t *testing.T, n Network) *ends {
+func newEnds(t *testing.T, n Network) *proxiedPair {
 	t.Helper()
-	e := &ends{T: t}
+	e := &proxiedPair{T: t}
 	for i := range 2 {
 		var err error
-		if e.at[i], err = n.Place(i); err != nil {
+		if e.at[i], err = n.Allocate(i); err != nil {
 			t.Fatal(err)
 		}
 		if e.tcp[i], err = net.Listen("tcp", e.at[i].Addresses.Peer); err != nil {
@@ -61,9 +61,9 @@ func newEnds(t *testing.T, n Network) *ends {
 const long, short = 60 * time.Second, 150 * time.Millisecond
 
 // connect makes a connection from the first node to the second one.
-func (e *ends) connect() (here, there net.Conn) {
+func (e *proxiedPair) connect() (here, there net.Conn) {
 	e.Helper()
-	here, err := e.at[0].Detour.Dial(e.Context(), "tcp", e.at[1].Detour.Peer)
+	here, err := e.at[0].ProxyRoute.Dial(e.Context(), "tcp", e.at[1].ProxyRoute.Peer)
 	if err != nil {
 		e.Fatal(err)
 	}
@@ -78,8 +78,8 @@ func (e *ends) connect() (here, there net.Conn) {
 	return here, there
 }
 
-// comes says whether what is written to one end comes out of the other.
-func (e *ends) comes(to, from net.Conn, within time.Duration) bool {
+// arrives says whether what is written to one end arrives out of the other.
+func (e *proxiedPair) arrives(to, from net.Conn, within time.Duration) bool {
 	e.Helper()
 	if _, err := to.Write([]byte("line\n")); err != nil {
 		e.Fatal(err)
@@ -87,7 +87,7 @@ func (e *ends) comes(to, from net.Conn, within time.Duration) bool {
 	return e.came(from, within)
 }
 
-func (e *ends) came(from net.Conn, within time.Duration) bool {
+func (e *proxiedPair) came(from net.Conn, within time.Duration) bool {
 	e.Helper()
 	if err := from.SetReadDeadline(time.Now().Add(within)); err != nil {
 		e.Fatal(err)
@@ -103,10 +103,10 @@ func (e *ends) came(from net.Conn, within time.Duration) bool {
 // answer to it back. Packets may be lost or late: they are sent again for as long as one
 // is missing that should come, and twice at least where none should. Those of earlier
 // calls don't count.
-func (e *ends) packet(ping, pong bool) (there, back bool) {
+func (e *proxiedPair) packet(ping, pong bool) (there, back bool) {
 	e.Helper()
 	e.call++
-	door, err := net.ResolveUDPAddr("udp", e.at[1].Detour.Gossip)
+	door, err := net.ResolveUDPAddr("udp", e.at[1].ProxyRoute.Gossip)
 	if err != nil {
 		e.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func (e *ends) packet(ping, pong bool) (there, back bool) {
 		if _, err := e.udp[0].WriteTo([]byte(question), door); err != nil {
 			e.Fatal(err)
 		}
-		at, came := e.hear(1, question)
+		at, came := e.receive(1, question)
 		if !came {
 			continue
 		}
@@ -124,13 +124,13 @@ func (e *ends) packet(ping, pong bool) (there, back bool) {
 		if _, err := e.udp[1].WriteTo([]byte(answer), at); err != nil {
 			e.Fatal(err)
 		}
-		_, back = e.hear(0, answer)
+		_, back = e.receive(0, answer)
 	}
 	return there, back
 }
 
-// hear waits a little for a packet, and says where it came from.
-func (e *ends) hear(node int, want string) (net.Addr, bool) {
+// receive waits a little for a packet, and says where it came from.
+func (e *proxiedPair) receive(node int, want string) (net.Addr, bool) {
 	_ = e.udp[node].SetReadDeadline(time.Now().Add(short)) // shows in the read
 	b := make([]byte, 100)
 	for {
@@ -147,18 +147,18 @@ func (e *ends) hear(node int, want string) (net.Addr, bool) {
 // Each direction is cut alone, for streams and for packets; a stream stands still
 // and loses nothing.
 func TestProxiesCutOneDirection(t *testing.T) {
-	n := newProxies()
+	n := newProxyNetwork()
 	t.Cleanup(func() { _ = n.Close() })
 	e := newEnds(t, n)
 	here, there := e.connect()
-	if !e.comes(here, there, long) || !e.comes(there, here, long) {
+	if !e.arrives(here, there, long) || !e.arrives(there, here, long) {
 		t.Fatal("nothing comes through")
 	}
 	if there, back := e.packet(true, true); !there || !back {
 		t.Fatal("no packet comes through")
 	}
 	for _, x := range []struct {
-		way          Way
+		way          CutDirection
 		out, in      bool // from the first node, and to it
 		pings, pongs bool
 	}{
@@ -175,7 +175,7 @@ func TestProxiesCutOneDirection(t *testing.T) {
 			}
 			return short
 		}
-		if e.comes(here, there, wait(x.out)) != x.out || e.comes(there, here, wait(x.in)) != x.in {
+		if e.arrives(here, there, wait(x.out)) != x.out || e.arrives(there, here, wait(x.in)) != x.in {
 			t.Errorf("%v: a stream passes where it should not, or the other way round", x.way)
 		}
 		if pings, pongs := e.packet(x.pings, x.pongs); pings != x.pings || pongs != x.pongs {
@@ -191,7 +191,7 @@ func TestProxiesCutOneDirection(t *testing.T) {
 }
 
 // open waits until so many sockets of the proxies are open.
-func (e *ends) open(n *proxies, want int) {
+func (e *proxiedPair) open(n *proxyNetwork, want int) {
 	e.Helper()
 	tick, deadline := time.NewTicker(time.Millisecond), time.After(long)
 	defer tick.Stop()
@@ -212,13 +212,13 @@ func (e *ends) open(n *proxies, want int) {
 
 // Who dials into a partition and gives up is nobody that the other side hears of.
 func TestProxiesForgetWhoGaveUp(t *testing.T) {
-	n := newProxies()
+	n := newProxyNetwork()
 	t.Cleanup(func() { _ = n.Close() })
 	e := newEnds(t, n)
 	if err := n.Cut(0, []int{1}, Inbound); err != nil {
 		t.Fatal(err)
 	}
-	lost, err := e.at[0].Detour.Dial(t.Context(), "tcp", e.at[1].Detour.Peer)
+	lost, err := e.at[0].ProxyRoute.Dial(t.Context(), "tcp", e.at[1].ProxyRoute.Peer)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -233,7 +233,7 @@ func TestProxiesForgetWhoGaveUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	here, there := e.connect()
-	if !e.comes(here, there, long) {
+	if !e.arrives(here, there, long) {
 		t.Error("the first to come was another connection")
 	}
 }

@@ -8,26 +8,26 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// usage adds up a node's incarnations. A sample with known unset makes the whole
+// usageTotals adds up a node's incarnations. A sample with known unset makes the whole
 // unknown: figures are left out rather than guessed.
-type usage struct {
-	rss       int64
-	cpu       time.Duration
-	disk      int64
-	unknown   bool
-	unwritten bool // bytes written are not told
+type usageTotals struct {
+	rss         int64
+	cpu         time.Duration
+	disk        int64
+	unknown     bool
+	diskUnknown bool // bytes written are not told
 }
 
-// sample is what the system tells of a process so far.
-type sample struct {
+// processUsage is what the system tells of a process so far.
+type processUsage struct {
 	rss  int64 // peak, bytes
 	cpu  time.Duration
 	disk int64 // bytes written to disk; -1: not told
 }
 
-// leave takes account of an incarnation that is about to end.
-func (u *usage) leave(pid int) {
-	s, ok := read(pid)
+// addProcess takes account of an incarnation that is about to end.
+func (u *usageTotals) addProcess(pid int) {
+	s, ok := readProcessUsage(pid)
 	if !ok {
 		u.unknown = true
 		return
@@ -35,27 +35,27 @@ func (u *usage) leave(pid int) {
 	u.add(s)
 }
 
-func (u *usage) add(s sample) {
+func (u *usageTotals) add(s processUsage) {
 	u.rss = max(u.rss, s.rss)
 	u.cpu += s.cpu
 	if s.disk < 0 {
-		u.unwritten = true
+		u.diskUnknown = true
 		return
 	}
 	u.disk += s.disk
 }
 
 // total returns the sum with the running incarnation, if pid is not 0.
-func (u usage) total(pid int, dataDir string) report.Usage {
+func (u usageTotals) total(pid int, dataDir string) report.Usage {
 	if pid != 0 {
-		u.leave(pid)
+		u.addProcess(pid)
 	}
 	sum := report.Usage{RSSBytes: u.rss, CPU: u.cpu, DiskBytes: u.disk}
 	if u.unknown {
 		sum.RSSBytes, sum.CPU = -1, -1
 	}
 	// A folder in memory, or a system that does not tell: what lies there now.
-	if u.unknown || u.unwritten || u.disk == 0 {
+	if u.unknown || u.diskUnknown || u.disk == 0 {
 		sum.DiskBytes = folderSize(dataDir)
 	}
 	return sum

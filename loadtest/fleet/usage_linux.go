@@ -11,15 +11,15 @@ import (
 // userHertz is the unit of times in /proc, the same on every architecture that Go runs on.
 const userHertz = 100
 
-func read(pid int) (sample, bool) {
+func readProcessUsage(pid int) (processUsage, bool) {
 	status, err1 := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	stat, err2 := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err1 != nil || err2 != nil {
-		return sample{}, false
+		return processUsage{}, false
 	}
 	rss, ok1 := parseField(string(status), "VmHWM:")
 	cpu, ok2 := parseCPU(string(stat))
-	s := sample{rss: rss << 10, cpu: cpu, disk: -1}
+	s := processUsage{rss: rss << 10, cpu: cpu, disk: -1}
 	// Not readable everywhere, e.g. for another user's process.
 	if io, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)); err == nil {
 		if written, ok := parseField(string(io), "write_bytes:"); ok {

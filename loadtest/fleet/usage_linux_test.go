@@ -35,11 +35,11 @@ func TestParseField(t *testing.T) {
 }
 
 func TestReadOwnProcess(t *testing.T) {
-	s, ok := read(os.Getpid())
+	s, ok := readProcessUsage(os.Getpid())
 	if !ok || s.rss < 1<<20 {
 		t.Errorf("got %+v, %v", s, ok)
 	}
-	if _, ok := read(1 << 30); ok {
+	if _, ok := readProcessUsage(1 << 30); ok {
 		t.Error("a process that does not exist was read")
 	}
 }

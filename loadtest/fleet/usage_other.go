@@ -3,4 +3,4 @@
 package fleet
 
 // read knows nothing here: the figures are left out.
-func read(int) (sample, bool) { return sample{}, false }
+func readProcessUsage(int) (processUsage, bool) { return processUsage{}, false }
