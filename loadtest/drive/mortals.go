@@ -194,7 +194,7 @@ const recoveredShare = 0.9
 // evaluate tells whether anybody had what somebody else held, and how soon the
 // speed was back.
 func (m *workersDieScenario) evaluate(t *verify.Totals) *report.Scenario {
-	t.TwoHolders = m.holders.Twice()
+	t.TwoHolders = m.holders.Overlaps()
 	s := &report.Scenario{Name: string(m.r.o.Scenario.Name)}
 	var back []time.Duration
 	held, late, least := 0, 0, 1.0

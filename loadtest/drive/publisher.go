@@ -147,7 +147,7 @@ func (l *sendLoop) send(ctx context.Context, free []*sendSlot) (sent int, err er
 // prefetchNext has fetched from memory what the next packets need.
 func (p *publisher) prefetchNext(free []*sendSlot, sent, drawn int) {
 	if next := sent + prefetchDistance/2; next < drawn {
-		p.verifier.ExpectSend(free[next].repo)
+		p.verifier.PrefetchSend(free[next].repo)
 		prefetch.String(p.names.repos[free[next].repo])
 	}
 	if next := sent + 2*prefetchDistance; next < len(free) {
@@ -197,7 +197,7 @@ func (p *publisher) loadNext(s *sendSlot) error {
 	s.repo, s.item = item.Repo, item
 	prefetch.Slice(item.Content)
 	prefetch.Object(&p.names.repos[item.Repo])
-	p.verifier.Expect(item.Repo)
+	p.verifier.Prefetch(item.Repo)
 	return nil
 }
 

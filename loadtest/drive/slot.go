@@ -62,10 +62,10 @@ func (p *publisher) recordResults(answers []publishResult) {
 			prefetch.Object(answers[next].slot)
 		}
 		if next := i + 8; next < len(answers) {
-			p.verifier.Expect(answers[next].slot.repo)
+			p.verifier.Prefetch(answers[next].slot.repo)
 		}
 		if next := i + 4; next < len(answers) {
-			p.verifier.ExpectAck(answers[next].slot.repo, answers[next].slot.index)
+			p.verifier.PrefetchAck(answers[next].slot.repo, answers[next].slot.index)
 		}
 		answers[i].slot.recordResult(&answers[i], 0)
 	}

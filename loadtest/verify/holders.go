@@ -15,10 +15,10 @@ import (
 // and had not begun with), and nothing that was not so. It may be used by several
 // goroutines.
 type Holders struct {
-	mu    sync.Mutex
-	holds map[int]*Hold
-	twice int64
-	dead  map[int]bool
+	mu       sync.Mutex
+	holds    map[int]*Hold
+	overlaps int64
+	dead     map[int]bool
 }
 
 // Hold is a repository's, of one worker, under one lease.
@@ -48,7 +48,7 @@ func (h *Holders) Begin(n Hold, at Tick) (hold *Hold, after time.Duration, taken
 	}
 	before := h.holds[n.Repo]
 	if before != nil && at < before.Expires && (before.Worker != n.Worker || before.Token > n.Token) {
-		h.twice++
+		h.overlaps++
 	}
 	h.holds[n.Repo] = &n
 	if before == nil || !before.orphan {
@@ -95,9 +95,9 @@ func (h *Holders) Orphans() (n int) {
 	return n
 }
 
-// Twice counts repositories that were handed to a worker while another's lease was valid.
-func (h *Holders) Twice() int64 {
+// Overlaps counts repositories that were handed to a worker while another's lease was valid.
+func (h *Holders) Overlaps() int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.twice
+	return h.overlaps
 }

@@ -71,8 +71,8 @@ func TestHolders(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			h := NewHolders()
 			tc.does(h)
-			if h.Twice() != tc.twice {
-				t.Errorf("%d times, want %d", h.Twice(), tc.twice)
+			if h.Overlaps() != tc.twice {
+				t.Errorf("%d times, want %d", h.Overlaps(), tc.twice)
 			}
 		})
 	}

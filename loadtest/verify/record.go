@@ -1,16 +1,16 @@
 package verify
 
-// record64 holds a packet's number in its low 48 bits and the marks above. One
+// recordWord holds a packet's number in its low 48 bits and the marks above. One
 // word and two ticks a packet are what keeps the verifier small.
-type record64 uint64
+type recordWord uint64
 
 const (
-	numberBits          = 48
-	numberMask record64 = 1<<numberBits - 1
+	numberBits            = 48
+	numberMask recordWord = 1<<numberBits - 1
 )
 
 const (
-	markAcked record64 = 1 << (numberBits + iota)
+	markAcked recordWord = 1 << (numberBits + iota)
 	markRejected
 	markUnknown
 	// markFresh: a receipt that is not marked duplicate was seen.
@@ -19,18 +19,18 @@ const (
 	markSettled
 	markDead
 	markFound
-	// markTwice: already counted as having two numbers.
-	markTwice
+	// markTwoNumbers: already counted as having two numbers.
+	markTwoNumbers
 )
 
-type record struct {
-	word record64
+type packetRecord struct {
+	word recordWord
 	sent Tick
 	// settled is when the settlement's acceptance was seen; of use with markSettled only.
 	settled Tick
 }
 
-func (r *record) is(m record64) bool { return r.word&m != 0 }
+func (r *packetRecord) is(m recordWord) bool { return r.word&m != 0 }
 
 // number is the packet's sequence number as first seen, 0 when none was.
-func (r *record) number() uint64 { return uint64(r.word & numberMask) }
+func (r *packetRecord) number() uint64 { return uint64(r.word & numberMask) }

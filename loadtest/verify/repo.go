@@ -2,50 +2,50 @@ package verify
 
 import "sync"
 
-// repo is what is known of one repository. All under mu. There may be millions, and each is a cache line.
-type repo struct {
-	mu      sync.Mutex
-	records []record
-	first   [1]record // where records begins: many have one
-	rest    *rest     // see more
-	// newestOpen says that the newest packet has no receipt yet.
-	newestOpen bool
+// repoState is what is known of one repository. All under mu. There may be millions, and each is a cache line.
+type repoState struct {
+	mu          sync.Mutex
+	records     []packetRecord
+	first       [1]packetRecord // where records begins: many have one
+	lazyDetails *repoDetails    // see more
+	// newestUnacked says that the newest packet has no receipt yet.
+	newestUnacked bool
 }
 
-// rest is what is known of one that workers have something of, or that is not as it should be.
-type rest struct {
-	// held are the deliveries that no accepted settlement has ended yet: few, as credit bounds them.
-	held []hold
+// repoDetails is what is known of one that workers have something of, or that is not as it should be.
+type repoDetails struct {
+	// pending are the deliveries that no accepted settlement has ended yet: few, as credit bounds them.
+	pending []pendingDelivery
 	// highest is the largest number among first deliveries, by priority.
 	highest [Priorities]uint64
 	// token is the newest one seen.
 	token uint64
 
-	deduplicated, unmarked          int64
-	redelivered, duplicated         int64
-	reordered, stale, corrupt, none int64
+	deduplicated, unmarked                int64
+	redelivered, duplicated               int64
+	reordered, stale, corrupt, unnumbered int64
 }
 
-func (p *repo) more() *rest {
-	if p.rest == nil {
-		p.rest = &rest{}
+func (p *repoState) details() *repoDetails {
+	if p.lazyDetails == nil {
+		p.lazyDetails = &repoDetails{}
 	}
-	return p.rest
+	return p.lazyDetails
 }
 
-type hold struct {
+type pendingDelivery struct {
 	number, token uint64
 	index         uint32
 }
 
-func (p *repo) ack(index uint32, number uint64, duplicate bool) (change Live) {
+func (p *repoState) ack(index uint32, number uint64, duplicate bool) (change Live) {
 	rec := &p.records[index]
-	p.numbered(rec, number)
+	p.checkNumber(rec, number)
 	if duplicate {
-		p.more().deduplicated++
+		p.details().deduplicated++
 	} else if rec.is(markFresh) {
 		// Two receipts that both claim to be the first: the resend was not recognised as one.
-		p.more().unmarked++
+		p.details().unmarked++
 	} else {
 		rec.word |= markFresh
 	}
@@ -54,53 +54,53 @@ func (p *repo) ack(index uint32, number uint64, duplicate bool) (change Live) {
 	}
 	rec.word |= markAcked
 	if int(index) == len(p.records)-1 {
-		p.newestOpen = false
+		p.newestUnacked = false
 	}
-	return Live{Acked: 1, Open: one(!rec.is(markSettled | markDead))}
+	return Live{Acked: 1, Open: countIf(!rec.is(markSettled | markDead))}
 }
 
-// numbered holds a packet to the first number that was seen for it, whoever saw it.
-func (p *repo) numbered(rec *record, number uint64) {
+// checkNumber holds a packet to the first number that was seen for it, whoever saw it.
+func (p *repoState) checkNumber(rec *packetRecord, number uint64) {
 	switch known := rec.number(); {
 	case number == 0 || number > uint64(numberMask):
-		p.more().none++
+		p.details().unnumbered++
 	case known == 0:
-		rec.word |= record64(number)
-	case known != number && !rec.is(markTwice):
-		rec.word |= markTwice
-		p.more().duplicated++
+		rec.word |= recordWord(number)
+	case known != number && !rec.is(markTwoNumbers):
+		rec.word |= markTwoNumbers
+		p.details().duplicated++
 	}
 }
 
-func (p *repo) deliver(d Delivery) Seen {
+func (p *repoState) deliver(d Delivery) DeliveryInfo {
 	if int(d.Index) >= len(p.records) || int(d.Priority) >= Priorities {
-		p.more().corrupt++
-		return Seen{}
+		p.details().corrupt++
+		return DeliveryInfo{}
 	}
 	rec := &p.records[d.Index]
-	p.numbered(rec, d.Number)
-	var seen Seen
+	p.checkNumber(rec, d.Number)
+	var seen DeliveryInfo
 	if rec.is(markDelivered) {
-		p.more().redelivered++
+		p.details().redelivered++
 	} else {
 		rec.word |= markDelivered
 		seen.First, seen.Took = true, d.At.Since(rec.sent)
-		p.ordered(d)
+		p.checkOrder(d)
 	}
 	if rec.is(markSettled) && d.At > rec.settled {
-		p.more().duplicated++
+		p.details().duplicated++
 	}
-	m := p.more()
+	m := p.details()
 	if d.Token > m.token {
 		seen.OldToken, m.token = m.token, d.Token
 	}
-	m.hold(d)
+	m.addPending(d)
 	return seen
 }
 
-// ordered checks that first deliveries only rise.
-func (p *repo) ordered(d Delivery) {
-	m := p.more()
+// checkOrder checks that first deliveries only rise.
+func (p *repoState) checkOrder(d Delivery) {
+	m := p.details()
 	if d.Number <= m.highest[d.Priority] {
 		m.reordered++
 		return
@@ -108,19 +108,19 @@ func (p *repo) ordered(d Delivery) {
 	m.highest[d.Priority] = d.Number
 }
 
-func (m *rest) hold(d Delivery) {
-	for i := range m.held {
-		if h := &m.held[i]; h.number == d.Number {
+func (m *repoDetails) addPending(d Delivery) {
+	for i := range m.pending {
+		if h := &m.pending[i]; h.number == d.Number {
 			h.token, h.index = max(h.token, d.Token), d.Index
 			return
 		}
 	}
-	m.held = append(m.held, hold{number: d.Number, token: d.Token, index: d.Index})
+	m.pending = append(m.pending, pendingDelivery{number: d.Number, token: d.Token, index: d.Index})
 }
 
-func (p *repo) settle(number, token uint64, at Tick) (change Live) {
-	m := p.more()
-	for i, h := range m.held {
+func (p *repoState) settle(number, token uint64, at Tick) (change Live) {
+	m := p.details()
+	for i, h := range m.pending {
 		if h.number != number {
 			continue
 		}
@@ -128,32 +128,32 @@ func (p *repo) settle(number, token uint64, at Tick) (change Live) {
 			// The packet was granted anew, so this settlement came too late to be taken.
 			m.stale++
 		}
-		last := len(m.held) - 1
-		m.held[i] = m.held[last]
-		m.held = m.held[:last]
+		last := len(m.pending) - 1
+		m.pending[i] = m.pending[last]
+		m.pending = m.pending[:last]
 		return p.records[h.index].settle(at)
 	}
 	// The same settlement twice is fine.
 	return Live{}
 }
 
-func (r *record) settle(at Tick) (change Live) {
+func (r *packetRecord) settle(at Tick) (change Live) {
 	if r.is(markSettled) {
 		return Live{}
 	}
-	change = Live{Settled: 1, Open: -one(r.is(markAcked) && !r.is(markDead))}
+	change = Live{Settled: 1, Open: -countIf(r.is(markAcked) && !r.is(markDead))}
 	r.word |= markSettled
 	r.settled = at
 	return change
 }
 
-func (p *repo) dead(number uint64) (change Live) {
+func (p *repoState) dead(number uint64) (change Live) {
 	for i := range p.records {
 		rec := &p.records[i]
 		if rec.number() != number || rec.is(markDead) {
 			continue
 		}
-		change.Open -= one(rec.is(markAcked) && !rec.is(markSettled))
+		change.Open -= countIf(rec.is(markAcked) && !rec.is(markSettled))
 		rec.word |= markDead
 	}
 	return change

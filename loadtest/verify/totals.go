@@ -47,8 +47,8 @@ func (v *Verifier) Totals(worked bool) Totals {
 	return t
 }
 
-func (p *repo) addTo(t *Totals, worked bool) {
-	if m := p.rest; m != nil {
+func (p *repoState) addTo(t *Totals, worked bool) {
+	if m := p.lazyDetails; m != nil {
 		t.Deduplicated += m.deduplicated
 		t.Redelivered += m.redelivered
 		t.Duplicated += m.duplicated
@@ -56,7 +56,7 @@ func (p *repo) addTo(t *Totals, worked bool) {
 		t.StaleAccepted += m.stale
 		t.Unmarked += m.unmarked
 		t.Corrupt += m.corrupt
-		t.Unnumbered += m.none
+		t.Unnumbered += m.unnumbered
 	}
 	t.Sent += int64(len(p.records))
 	// All of a repository's packets come from one producer in the order of their
@@ -76,29 +76,29 @@ func (p *repo) addTo(t *Totals, worked bool) {
 	}
 }
 
-func (r *record) addTo(t *Totals, worked bool) {
+func (r *packetRecord) addTo(t *Totals, worked bool) {
 	switch {
 	case r.is(markAcked):
 		t.Acked++
-		t.Lost += lost(r, worked)
+		t.Lost += lostCount(r, worked)
 	case r.is(markRejected):
 		t.Rejected++
 	default:
 		t.Unknown++
 	}
-	t.Delivered += one(r.is(markDelivered))
-	t.Settled += one(r.is(markSettled))
-	t.Dead += one(r.is(markDead))
+	t.Delivered += countIf(r.is(markDelivered))
+	t.Settled += countIf(r.is(markSettled))
+	t.Dead += countIf(r.is(markDead))
 }
 
-func lost(r *record, worked bool) int64 {
+func lostCount(r *packetRecord, worked bool) int64 {
 	if worked {
-		return one(!r.is(markSettled | markDead))
+		return countIf(!r.is(markSettled | markDead))
 	}
-	return one(!r.is(markFound))
+	return countIf(!r.is(markFound))
 }
 
-func one(b bool) int64 {
+func countIf(b bool) int64 {
 	if b {
 		return 1
 	}
@@ -132,7 +132,7 @@ func (v *Verifier) Missing(worked bool, most int) (missing []Missing) {
 		p.mu.Lock()
 		for i := range p.records {
 			rec := &p.records[i]
-			if len(missing) < most && rec.is(markAcked) && lost(rec, worked) > 0 {
+			if len(missing) < most && rec.is(markAcked) && lostCount(rec, worked) > 0 {
 				missing = append(missing, Missing{r, uint32(i), rec.number(), rec.is(markDelivered)})
 			}
 		}
@@ -151,7 +151,7 @@ func (v *Verifier) Unsettled(r int) (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range p.records {
-		n += int(one(p.records[i].is(markAcked) && lost(&p.records[i], true) > 0))
+		n += int(countIf(p.records[i].is(markAcked) && lostCount(&p.records[i], true) > 0))
 	}
 	return n
 }

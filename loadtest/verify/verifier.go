@@ -39,12 +39,12 @@ const Priorities = 3
 
 // Verifier follows every packet of a run.
 type Verifier struct {
-	repos []repo
-	live  live
+	repos []repoState
+	live  liveCounters
 }
 
-// live are the counters that a progress line shows while the run goes on.
-type live struct {
+// liveCounters are the counters that a progress line shows while the run goes on.
+type liveCounters struct {
 	sent, acked, settled, open, failed atomic.Int64
 }
 
@@ -58,7 +58,7 @@ type Live struct {
 
 // New returns a Verifier for repositories 0 to repos-1.
 func New(repos int) *Verifier {
-	return &Verifier{repos: make([]repo, repos)}
+	return &Verifier{repos: make([]repoState, repos)}
 }
 
 // Live returns the counters so far. It takes no lock.
@@ -80,34 +80,34 @@ func (v *Verifier) Send(r int, at Tick) (index uint32, frontAcked bool) {
 	p := &v.repos[r]
 	p.mu.Lock()
 	index = uint32(len(p.records))
-	frontAcked = !p.newestOpen
-	p.newestOpen = true
+	frontAcked = !p.newestUnacked
+	p.newestUnacked = true
 	switch {
 	case p.records == nil:
 		p.records = p.first[:0]
 	case len(p.records) == cap(p.records):
 		p.records = slices.Grow(p.records, max(4, len(p.records))) // append alone would copy each one four times
 	}
-	p.records = append(p.records, record{sent: at})
+	p.records = append(p.records, packetRecord{sent: at})
 	p.mu.Unlock()
 	v.live.sent.Add(1)
 	return index, frontAcked
 }
 
-// Expect has what is known of repository r fetched from memory.
-func (v *Verifier) Expect(r int) { prefetch.Object(&v.repos[r]) }
+// Prefetch has what is known of repository r fetched from memory.
+func (v *Verifier) Prefetch(r int) { prefetch.Object(&v.repos[r]) }
 
-// ExpectSend has the place for the next packet of repository r fetched, some time after Expect. Only who calls
+// PrefetchSend has the place for the next packet of repository r fetched, some time after Expect. Only who calls
 // Send may call it.
-func (v *Verifier) ExpectSend(r int) {
+func (v *Verifier) PrefetchSend(r int) {
 	p := &v.repos[r]
 	if n := len(p.records); n < cap(p.records) {
 		prefetch.Object(&p.records[:n+1][n])
 	}
 }
 
-// ExpectAck has what is known of packet index fetched, some time after Expect. Only who calls Send may call it.
-func (v *Verifier) ExpectAck(r int, index uint32) { prefetch.Object(&v.repos[r].records[index]) }
+// PrefetchAck has what is known of packet index fetched, some time after Expect. Only who calls Send may call it.
+func (v *Verifier) PrefetchAck(r int, index uint32) { prefetch.Object(&v.repos[r].records[index]) }
 
 // Ack notes a receipt: packet index of repository r has this number. It is
 // called for every receipt, those of resends too.
@@ -125,7 +125,7 @@ func (v *Verifier) Reject(r int, index uint32) { v.markOutcome(r, index, markRej
 // Unknown notes that a packet's outcome was never learned.
 func (v *Verifier) Unknown(r int, index uint32) { v.markOutcome(r, index, markUnknown) }
 
-func (l *live) add(c Live) {
+func (l *liveCounters) add(c Live) {
 	if c.Acked != 0 {
 		l.acked.Add(c.Acked)
 	}
@@ -137,7 +137,7 @@ func (l *live) add(c Live) {
 	}
 }
 
-func (v *Verifier) markOutcome(r int, index uint32, m record64) {
+func (v *Verifier) markOutcome(r int, index uint32, m recordWord) {
 	p := &v.repos[r]
 	p.mu.Lock()
 	p.records[index].word |= m
@@ -156,8 +156,8 @@ type Delivery struct {
 	At Tick
 }
 
-// Seen says what a delivery meant.
-type Seen struct {
+// DeliveryInfo says what a delivery meant.
+type DeliveryInfo struct {
 	// First is set for a packet's first delivery; Took is then the time since it was due to be sent.
 	First bool
 	Took  time.Duration
@@ -166,7 +166,7 @@ type Seen struct {
 }
 
 // Deliver notes that a worker was handed a packet whose content is what was sent.
-func (v *Verifier) Deliver(r int, d Delivery) Seen {
+func (v *Verifier) Deliver(r int, d Delivery) DeliveryInfo {
 	p := &v.repos[r]
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -179,7 +179,7 @@ func (v *Verifier) Deliver(r int, d Delivery) Seen {
 func (v *Verifier) Corrupt(r int) {
 	p := &v.repos[r]
 	p.mu.Lock()
-	p.more().corrupt++
+	p.details().corrupt++
 	p.mu.Unlock()
 }
 
@@ -212,7 +212,7 @@ func (v *Verifier) Confirm(r int, index uint32, at Tick) {
 func (v *Verifier) StaleAccepted(r int) {
 	p := &v.repos[r]
 	p.mu.Lock()
-	p.more().stale++
+	p.details().stale++
 	p.mu.Unlock()
 }
 
@@ -232,9 +232,9 @@ func (v *Verifier) Found(r int, index uint32, number uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if int(index) >= len(p.records) {
-		p.more().corrupt++
+		p.details().corrupt++
 		return
 	}
-	p.numbered(&p.records[index], number)
+	p.checkNumber(&p.records[index], number)
 	p.records[index].word |= markFound
 }

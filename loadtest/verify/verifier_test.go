@@ -268,15 +268,15 @@ func TestDeliverTells(t *testing.T) {
 	v.Send(0, TickOf(time.Millisecond))
 	v.Ack(0, 0, 1, false)
 	first := v.Deliver(0, Delivery{Number: 1, Token: 5, At: TickOf(3 * time.Millisecond)})
-	if want := (Seen{First: true, Took: 2 * time.Millisecond}); first != want {
+	if want := (DeliveryInfo{First: true, Took: 2 * time.Millisecond}); first != want {
 		t.Errorf("first: got %+v, want %+v", first, want)
 	}
 	same := v.Deliver(0, Delivery{Number: 1, Token: 5, At: TickOf(4 * time.Millisecond)})
-	if same != (Seen{}) {
+	if same != (DeliveryInfo{}) {
 		t.Errorf("same token: got %+v", same)
 	}
 	newer := v.Deliver(0, Delivery{Number: 1, Token: 9, At: TickOf(4 * time.Millisecond)})
-	if want := (Seen{OldToken: 5}); newer != want {
+	if want := (DeliveryInfo{OldToken: 5}); newer != want {
 		t.Errorf("newer token: got %+v, want %+v", newer, want)
 	}
 }
