@@ -210,7 +210,7 @@ func carryOut(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.R
 	}
 	made := report.New(result.Totals, result.Figures)
 	made.Add(result.Scenario)
-	made.Course, made.Notes = result.Course, result.Notes
+	made.Timeline, made.Notes = result.Course, result.Notes
 	return made, err
 }
 

@@ -152,7 +152,7 @@ func (o *outageTracker) events() (events []report.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, x := range o.all {
-		events = append(events, report.Event{At: x.at, What: x.description, Back: x.recovery})
+		events = append(events, report.Event{At: x.at, What: x.description, Recovery: x.recovery})
 	}
 	return events
 }

@@ -92,7 +92,7 @@ func (r *testRun) showProgress(ctx context.Context) error {
 }
 
 // progressLine tells of the last moment. What is at its end may be cut off by a narrow terminal.
-func (r *testRun) progressLine(m report.Moment, speeds string) string {
+func (r *testRun) progressLine(m report.Sample, speeds string) string {
 	parts := []string{fmt.Sprintf("%4.0fs %s", m.To.Seconds(), *r.phase.Load())}
 	add := func(format string, args ...any) { parts = append(parts, fmt.Sprintf(format, args...)) }
 	if found := r.readBack.packetsFound.Load(); found > 0 {

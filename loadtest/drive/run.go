@@ -39,7 +39,7 @@ type Config struct {
 type Result struct {
 	Totals  verify.Totals
 	Figures report.Figures
-	Course  report.Course
+	Course  report.Timeline
 	// Scenario is what was found out about one, nil without.
 	Scenario *report.Scenario
 	// Notes are remarks for people: faults that were done, resends that were refused.

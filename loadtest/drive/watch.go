@@ -27,13 +27,13 @@ type sampler struct {
 	mu sync.Mutex
 	// forTimeline is the one that goes on, forProgress what the next forProgress will tell of.
 	forTimeline, forProgress openSample
-	timeline                 report.Course
+	timeline                 report.Timeline
 }
 
 // newSampler returns one for a run that is to last so long, with a line every so often.
 func newSampler(now func() time.Duration, live func() verify.Live, lasts, line time.Duration) *sampler {
 	return &sampler{
-		now: now, live: live, ack: report.NewRecent(), delivery: report.NewRecent(),
+		now: now, live: live, ack: report.NewCoarseLatency(), delivery: report.NewCoarseLatency(),
 		forTimeline: newOpenSample(sampleLength(lasts)), forProgress: newOpenSample(line),
 	}
 }
@@ -52,14 +52,14 @@ func sampleLength(lasts time.Duration) time.Duration {
 
 // poll takes what has come since the last one. It is true with the figures of a line
 // when it is time for one.
-func (w *sampler) poll() (report.Moment, bool) {
+func (w *sampler) poll() (report.Sample, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now, live := w.now(), w.live()
 	w.ack.Drain(w.forTimeline.ack, w.forProgress.ack)
 	w.delivery.Drain(w.forTimeline.delivery, w.forProgress.delivery)
 	if m, over := w.forTimeline.finish(now, live, 0); over {
-		w.timeline.Moments = append(w.timeline.Moments, m)
+		w.timeline.Samples = append(w.timeline.Samples, m)
 	}
 	return w.forProgress.finish(now, live, 0)
 }
@@ -73,13 +73,13 @@ func (w *sampler) addEvent(at time.Duration, what string) {
 
 // snapshot is the course up to now. What is left of the last moment counts if it is
 // half a one or more: less would not show the speed.
-func (w *sampler) snapshot() report.Course {
+func (w *sampler) snapshot() report.Timeline {
 	w.poll()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c := w.timeline
 	if m, over := w.forTimeline.finish(w.now(), w.live(), w.forTimeline.length/2); over {
-		c.Moments = append(c.Moments, m)
+		c.Samples = append(c.Samples, m)
 	}
 	return c
 }
@@ -89,22 +89,22 @@ type openSample struct {
 	length        time.Duration
 	from          time.Duration
 	before        verify.Live
-	ack, delivery *report.Spread
+	ack, delivery *report.Histogram
 }
 
 func newOpenSample(lasts time.Duration) openSample {
-	return openSample{length: lasts, ack: report.NewSpread(), delivery: report.NewSpread()}
+	return openSample{length: lasts, ack: report.NewHistogram(), delivery: report.NewHistogram()}
 }
 
 // finish returns the span's figures, and begins the next one, if it has lasted long enough
 // but for early, or for half a look.
-func (s *openSample) finish(now time.Duration, live verify.Live, early time.Duration) (report.Moment, bool) {
+func (s *openSample) finish(now time.Duration, live verify.Live, early time.Duration) (report.Sample, bool) {
 	past := now - s.from
 	if past < s.length-max(early, pollInterval/2) {
-		return report.Moment{}, false
+		return report.Sample{}, false
 	}
 	perSecond := func(n int64) float64 { return float64(n) / past.Seconds() }
-	m := report.Moment{
+	m := report.Sample{
 		From: s.from, To: now, Acked: perSecond(live.Acked - s.before.Acked), Settled: perSecond(live.Settled - s.before.Settled),
 		Open: live.Open, Failed: live.Failed - s.before.Failed, Ack: s.ack.Take(), Delivery: s.delivery.Take(),
 	}
@@ -113,7 +113,7 @@ func (s *openSample) finish(now time.Duration, live verify.Live, early time.Dura
 }
 
 // timeline is how the run went, with all that was done meanwhile.
-func (r *testRun) timeline() report.Course {
+func (r *testRun) timeline() report.Timeline {
 	c := r.sampler.snapshot()
 	c.Began, c.Begin, c.End = r.clock.begin, r.measured[0], r.measured[1]
 	c.Events = append(c.Events, r.outages.events()...)

@@ -44,11 +44,11 @@ func TestWatch(t *testing.T) {
 	}
 	c := w.snapshot()
 	// Moments of half a second each, seen at each fifth: the last one is short.
-	if n := len(c.Moments); n < 4 || c.Moments[n-1].To < 2400*time.Millisecond || c.Moments[0].From != 0 {
-		t.Fatalf("%d moments: %+v", n, c.Moments)
+	if n := len(c.Samples); n < 4 || c.Samples[n-1].To < 2400*time.Millisecond || c.Samples[0].From != 0 {
+		t.Fatalf("%d moments: %+v", n, c.Samples)
 	}
-	for i, m := range c.Moments {
-		if m.Acked != 1000 || m.Ack.Max == 0 || i > 0 && m.From != c.Moments[i-1].To {
+	for i, m := range c.Samples {
+		if m.Acked != 1000 || m.Ack.Max == 0 || i > 0 && m.From != c.Samples[i-1].To {
 			t.Errorf("moment %d: got %+v", i, m)
 		}
 	}
@@ -77,7 +77,7 @@ func TestLine(t *testing.T) {
 	r.outages = newOutageTracker(1, nil, func(time.Duration, string) {})
 	r.phase = atomic.Pointer[string]{}
 	r.setPhase("load")
-	m := report.Moment{To: 12 * time.Second, Acked: 98_412, Settled: 97_000, Open: 3210, Ack: report.Quantiles{P50: 4.12, P99: 18, Max: 20}}
+	m := report.Sample{To: 12 * time.Second, Acked: 98_412, Settled: 97_000, Open: 3210, Ack: report.Quantiles{P50: 4.12, P99: 18, Max: 20}}
 	want := "  12s load  ▅█  98,412 acked/s  97,000 settled/s  ack p50 4.1 p99 18 ms  3,210 open  0 failed"
 	if got := r.progressLine(m, "▅█"); got != want {
 		t.Errorf("got  %q\nwant %q", got, want)

@@ -54,13 +54,13 @@ func (b band) Last() bool { return b.From > 85 }
 // quantity is what a line shows: its value of a moment, and whether it has one.
 type quantity struct {
 	name, class string
-	of          func(m *Moment) (float64, bool)
+	of          func(m *Sample) (float64, bool)
 }
 
 // latencies are the quantities of a latency.
-func latencies(of func(m *Moment) *Quantiles) []quantity {
+func latencies(of func(m *Sample) *Quantiles) []quantity {
 	one := func(name string, value func(q *Quantiles) float64) quantity {
-		return quantity{name: name, class: name, of: func(m *Moment) (float64, bool) {
+		return quantity{name: name, class: name, of: func(m *Sample) (float64, bool) {
 			q := of(m)
 			return value(q), q.Max > 0
 		}}
@@ -75,11 +75,11 @@ func latencies(of func(m *Moment) *Quantiles) []quantity {
 
 // draw makes a chart of quantities over the run's course; log says that it is of
 // milliseconds, on a logarithmic scale.
-func (c *Course) draw(title string, log bool, all []quantity) *Chart {
+func (c *Timeline) draw(title string, log bool, all []quantity) *Chart {
 	y := axis{log: log, from: chartSize, to: 0, least: math.Inf(1)}
-	for i := range c.Moments {
+	for i := range c.Samples {
 		for _, q := range all {
-			if v, ok := q.of(&c.Moments[i]); ok {
+			if v, ok := q.of(&c.Samples[i]); ok {
 				y.least, y.most = min(y.least, v), max(y.most, v)
 			}
 		}
@@ -89,15 +89,15 @@ func (c *Course) draw(title string, log bool, all []quantity) *Chart {
 	for _, v := range y.ticks() {
 		text := Count(v)
 		if log {
-			text = took(v)
+			text = formatDuration(v)
 		}
 		ch.Y = append(ch.Y, tick{At: 100 - y.place(v)/chartSize*100, Text: text})
 	}
 	for _, q := range all {
 		ch.Lines = append(ch.Lines, chartLine{Name: q.name, Class: q.class, Path: c.path(y, q)})
 	}
-	for i := range c.Moments {
-		ch.Moments = append(ch.Moments, c.values(&c.Moments[i], log, all))
+	for i := range c.Samples {
+		ch.Moments = append(ch.Moments, c.values(&c.Samples[i], log, all))
 	}
 	ch.About = c.about(title, log, all)
 	return ch
@@ -117,11 +117,11 @@ func (a *axis) round() {
 }
 
 // path is a quantity's line, broken where it has no value.
-func (c *Course) path(y axis, q quantity) string {
+func (c *Timeline) path(y axis, q quantity) string {
 	var b strings.Builder
 	drawn := false
-	for i := range c.Moments {
-		m := &c.Moments[i]
+	for i := range c.Samples {
+		m := &c.Samples[i]
 		v, ok := q.of(m)
 		if !ok {
 			drawn = false
@@ -140,24 +140,24 @@ func (c *Course) path(y axis, q quantity) string {
 }
 
 // end of the course.
-func (c *Course) end() time.Duration {
-	if len(c.Moments) == 0 {
+func (c *Timeline) end() time.Duration {
+	if len(c.Samples) == 0 {
 		return time.Second
 	}
-	return c.Moments[len(c.Moments)-1].To
+	return c.Samples[len(c.Samples)-1].To
 }
 
 // at is how far along a time is, in percent.
-func (c *Course) at(t time.Duration) float64 {
+func (c *Timeline) at(t time.Duration) float64 {
 	return min(max(float64(t)/float64(c.end())*100, 0), 100)
 }
 
-func (c *Course) between(from, to time.Duration, text string) band {
+func (c *Timeline) between(from, to time.Duration, text string) band {
 	return band{From: c.at(from), Width: c.at(to) - c.at(from), Text: text}
 }
 
 // times are the ticks of the time's axis.
-func (c *Course) times() (ticks []tick) {
+func (c *Timeline) times() (ticks []tick) {
 	x := axis{most: c.end().Seconds()}
 	for _, v := range x.ticks() {
 		ticks = append(ticks, tick{At: v / x.most * 100, Text: fmt.Sprintf("%g s", v)})
@@ -166,7 +166,7 @@ func (c *Course) times() (ticks []tick) {
 }
 
 // phases are the times that no figures are taken of.
-func (c *Course) phases() (all []band) {
+func (c *Timeline) phases() (all []band) {
 	if c.End == 0 {
 		return nil
 	}
@@ -188,9 +188,9 @@ const manyEvents = 15
 func (ch *Chart) Many() bool { return len(ch.Events) > manyEvents }
 
 // marks are the events, from each until there were receipts from everywhere again.
-func (c *Course) marks() (all []band) {
+func (c *Timeline) marks() (all []band) {
 	for i, e := range c.Events {
-		b := c.between(e.At, e.At+e.Back, e.short())
+		b := c.between(e.At, e.At+e.Recovery, e.label())
 		b.Number, b.Row = i+1, i%eventRows
 		all = append(all, b)
 	}
@@ -198,7 +198,7 @@ func (c *Course) marks() (all []band) {
 }
 
 // values has a moment tell its values.
-func (c *Course) values(m *Moment, log bool, all []quantity) band {
+func (c *Timeline) values(m *Sample, log bool, all []quantity) band {
 	words := []string{seconds(m.To) + " s"}
 	for _, q := range all {
 		v, ok := q.of(m)
@@ -217,12 +217,12 @@ func (c *Course) values(m *Moment, log bool, all []quantity) band {
 }
 
 // about tells each quantity's median and highest value.
-func (c *Course) about(title string, log bool, all []quantity) string {
+func (c *Timeline) about(title string, log bool, all []quantity) string {
 	var parts []string
 	for _, q := range all {
 		var values []float64
-		for i := range c.Moments {
-			if v, ok := q.of(&c.Moments[i]); ok {
+		for i := range c.Samples {
+			if v, ok := q.of(&c.Samples[i]); ok {
 				values = append(values, v)
 			}
 		}
@@ -232,7 +232,7 @@ func (c *Course) about(title string, log bool, all []quantity) string {
 		slices.Sort(values)
 		tell := Count
 		if log {
-			tell = took
+			tell = formatDuration
 		}
 		parts = append(parts, fmt.Sprintf("%s %s in the median, %s at most", q.name, tell(values[len(values)/2]), tell(values[len(values)-1])))
 	}

@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// Course is how a run went, moment by moment. Times are durations since it began.
-type Course struct {
+// Timeline is how a run went, moment by moment. Times are durations since it began.
+type Timeline struct {
 	Began time.Time
 	// Begin and End of the time that figures are taken of; both 0 when that is all of it.
 	Begin, End time.Duration
-	Moments    []Moment
+	Samples    []Sample
 	Events     []Event
 }
 
-// Moment is a short time of a run.
-type Moment struct {
+// Sample is a short time of a run.
+type Sample struct {
 	From, To time.Duration
 	// Acked and Settled are packets a second.
 	Acked, Settled float64
@@ -29,13 +29,13 @@ type Moment struct {
 type Event struct {
 	At   time.Duration
 	What string
-	// Back is how long it took until there were receipts from everywhere again; 0 when
+	// Recovery is how long it took until there were receipts from everywhere again; 0 when
 	// there were none before the load ended, or when nobody looked.
-	Back time.Duration
+	Recovery time.Duration
 }
 
-// short is what was done and to whom, without how: "pause node-1".
-func (e *Event) short() string {
+// label is what was done and to whom, without how: "pause node-1".
+func (e *Event) label() string {
 	what := e.What
 	for _, end := range []string{" for ", " over ", ", ", ": "} {
 		what, _, _ = strings.Cut(what, end)

@@ -23,10 +23,10 @@ func (g *Gap) Event(at time.Duration) {
 	if !g.watching.Load() {
 		return
 	}
-	g.note(int64(at))
+	g.advance(int64(at))
 }
 
-func (g *Gap) note(at int64) {
+func (g *Gap) advance(at int64) {
 	// Goroutines may come a little out of order: only what advances counts.
 	for {
 		last := g.last.Load()
@@ -48,7 +48,7 @@ func (g *Gap) note(at int64) {
 // End stops watching: the time since the last event counts too.
 func (g *Gap) End(at time.Duration) {
 	if g.watching.Swap(false) {
-		g.note(int64(at))
+		g.advance(int64(at))
 	}
 }
 

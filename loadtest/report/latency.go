@@ -23,25 +23,25 @@ type latencyShard struct {
 }
 
 const (
-	shortest = int64(1)
-	longest  = int64(time.Hour / time.Microsecond)
+	minMicros = int64(1)
+	maxMicros = int64(time.Hour / time.Microsecond)
 )
 
 // Significant digits of what is told of a whole run, and of a moment of it.
 const (
-	fine   = 3
-	coarse = 2
+	fineDigits   = 3
+	coarseDigits = 2
 )
 
 func newHistogram(digits int) *hdrhistogram.Histogram {
-	return hdrhistogram.New(shortest, longest, digits)
+	return hdrhistogram.New(minMicros, maxMicros, digits)
 }
 
 // NewLatency returns an empty collection with three significant digits.
-func NewLatency() *Latency { return newLatency(fine) }
+func NewLatency() *Latency { return newLatency(fineDigits) }
 
-// NewRecent returns one with two, which is quick to Drain.
-func NewRecent() *Latency { return newLatency(coarse) }
+// NewCoarseLatency returns one with two, which is quick to Drain.
+func NewCoarseLatency() *Latency { return newLatency(coarseDigits) }
 
 func newLatency(digits int) *Latency {
 	l := &Latency{}
@@ -54,7 +54,7 @@ func newLatency(digits int) *Latency {
 // Record adds d. Callers that give different keys seldom wait for each other.
 func (l *Latency) Record(key int, d time.Duration) {
 	s := &l.shards[uint(key)%latencyShards]
-	us := min(max(d.Microseconds(), shortest), longest)
+	us := min(max(d.Microseconds(), minMicros), maxMicros)
 	s.mu.Lock()
 	// In range, so it cannot err.
 	_ = s.hist.RecordValue(us)
@@ -72,7 +72,7 @@ type Quantiles struct {
 
 // Quantiles returns the figures over everything recorded; zeros when nothing was.
 func (l *Latency) Quantiles() Quantiles {
-	all := newHistogram(fine)
+	all := newHistogram(fineDigits)
 	for i := range l.shards {
 		s := &l.shards[i]
 		s.mu.Lock()
@@ -83,7 +83,7 @@ func (l *Latency) Quantiles() Quantiles {
 }
 
 // Drain adds what was recorded to others, and begins anew without it.
-func (l *Latency) Drain(to ...*Spread) {
+func (l *Latency) Drain(to ...*Histogram) {
 	for i := range l.shards {
 		s := &l.shards[i]
 		s.mu.Lock()
@@ -97,15 +97,15 @@ func (l *Latency) Drain(to ...*Spread) {
 	}
 }
 
-// Spread is how long things took that were drained of a Latency. It is for one goroutine.
-type Spread struct{ hist *hdrhistogram.Histogram }
+// Histogram is how long things took that were drained of a Latency. It is for one goroutine.
+type Histogram struct{ hist *hdrhistogram.Histogram }
 
-// NewSpread returns an empty one, for what comes from a NewRecent.
-func NewSpread() *Spread { return &Spread{newHistogram(coarse)} }
+// NewHistogram returns an empty one, for what comes from a NewRecent.
+func NewHistogram() *Histogram { return &Histogram{newHistogram(coarseDigits)} }
 
 // Take returns the figures over everything in it, zeros when there is nothing, and
 // begins anew.
-func (s *Spread) Take() Quantiles {
+func (s *Histogram) Take() Quantiles {
 	q := quantiles(s.hist)
 	s.hist.Reset()
 	return q

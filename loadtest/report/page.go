@@ -76,19 +76,19 @@ func (p *Page) Figures() []Figure {
 
 // Charts are the pictures of the run's course.
 func (p *Page) Charts() []*Chart {
-	if len(p.Course.Moments) == 0 {
+	if len(p.Timeline.Samples) == 0 {
 		return nil
 	}
-	speeds := []quantity{{"acknowledged", "acked", func(m *Moment) (float64, bool) { return m.Acked, true }}}
+	speeds := []quantity{{"acknowledged", "acked", func(m *Sample) (float64, bool) { return m.Acked, true }}}
 	if p.Worked {
-		speeds = append(speeds, quantity{"settled", "settled", func(m *Moment) (float64, bool) { return m.Settled, true }})
+		speeds = append(speeds, quantity{"settled", "settled", func(m *Sample) (float64, bool) { return m.Settled, true }})
 	}
 	charts := []*Chart{
-		p.Course.draw("Time from sending to receipt", true, latencies(func(m *Moment) *Quantiles { return &m.Ack })),
-		p.Course.draw("Packets a second", false, speeds),
+		p.Timeline.draw("Time from sending to receipt", true, latencies(func(m *Sample) *Quantiles { return &m.Ack })),
+		p.Timeline.draw("Packets a second", false, speeds),
 	}
 	if p.Worked {
-		charts = append(charts, p.Course.draw("Time from sending to delivery", true, latencies(func(m *Moment) *Quantiles { return &m.Delivery })))
+		charts = append(charts, p.Timeline.draw("Time from sending to delivery", true, latencies(func(m *Sample) *Quantiles { return &m.Delivery })))
 	}
 	return charts
 }

@@ -13,22 +13,22 @@ import (
 func aPage(t verify.Totals) *Page {
 	r := New(t, Figures{Measured: 8 * time.Second, Acked: 8000, Nodes: 3, Partitions: 16})
 	r.Notes = []string{"old lease tokens tried: 3 & more"}
-	r.Course = Course{
+	r.Timeline = Timeline{
 		Began: time.Date(2026, 12, 19, 18, 0, 0, 0, time.UTC), Begin: 2 * time.Second, End: 10 * time.Second,
 		Events: []Event{
-			{At: 4 * time.Second, What: "kill node-2", Back: 900 * time.Millisecond},
+			{At: 4 * time.Second, What: "kill node-2", Recovery: 900 * time.Millisecond},
 			{At: 7 * time.Second, What: "pause node-3 for 500ms"},
 		},
 	}
 	p := &Page{Report: &r, Worked: true, Command: `go run ./loadtest --source '<a b>'`, Machine: "linux/amd64, 2 cores"}
 	for i := range 10 {
-		m := Moment{From: time.Duration(i) * time.Second, To: time.Duration(i+1) * time.Second}
+		m := Sample{From: time.Duration(i) * time.Second, To: time.Duration(i+1) * time.Second}
 		if i != 4 {
 			m.Acked, m.Settled = 1000, float64(900+i)
 			m.Ack = Quantiles{P50: 1, P90: 2, P99: 5, P999: 8, Max: 20 + float64(i)}
 			m.Delivery = m.Ack
 		}
-		p.Course.Moments = append(p.Course.Moments, m)
+		p.Timeline.Samples = append(p.Timeline.Samples, m)
 	}
 	return p
 }
@@ -86,7 +86,7 @@ func TestPageNeedsNothingElse(t *testing.T) {
 
 func TestPageOfAFailure(t *testing.T) {
 	p := aPage(verify.Totals{Sent: 9, Acked: 9, Lost: 3})
-	p.Worked, p.Course = false, Course{}
+	p.Worked, p.Timeline = false, Timeline{}
 	page := render(t, p)
 	if !strings.Contains(page, "✗ 3 lost") || !strings.Contains(page, `<b class="bad">3</b><span>lost</span>`) || strings.Contains(page, "held") {
 		t.Error("the page does not say what was violated")
@@ -108,7 +108,7 @@ func TestWords(t *testing.T) {
 		}
 	}
 	for v, want := range map[float64]string{0.01: "10 µs", 1: "1 ms", 100: "100 ms", 10_000: "10 s"} {
-		if got := took(v); got != want {
+		if got := formatDuration(v); got != want {
 			t.Errorf("%v ms: got %s, want %s", v, got, want)
 		}
 	}
@@ -116,7 +116,7 @@ func TestWords(t *testing.T) {
 
 // What is drained is told once, of the time since the last look.
 func TestDrain(t *testing.T) {
-	l, a, b := NewRecent(), NewSpread(), NewSpread()
+	l, a, b := NewCoarseLatency(), NewHistogram(), NewHistogram()
 	for i := range 100 {
 		l.Record(i, time.Duration(i+1)*time.Millisecond)
 	}

@@ -48,9 +48,9 @@ type Report struct {
 	// Scenario is what was found out about one; absent without.
 	Scenario *Scenario `json:"scenario,omitempty"`
 
-	// Course and Notes, remarks for people, are for the page alone.
-	Course Course   `json:"-"`
-	Notes  []string `json:"-"`
+	// Timeline and Notes, remarks for people, are for the page alone.
+	Timeline Timeline `json:"-"`
+	Notes    []string `json:"-"`
 }
 
 // Figures are a run's measurements.
@@ -108,14 +108,14 @@ func New(t verify.Totals, f Figures) Report {
 	}
 	if u := f.Usage; u != nil {
 		acked := float64(max(f.Acked, 1))
-		r.RSSMb = known(u.RSSBytes >= 0, float64(u.RSSBytes)/(1<<20))
-		r.CPUSPerMillion = known(u.CPU >= 0, u.CPU.Seconds()/acked*1e6)
-		r.DiskBytesPerPacket = known(u.DiskBytes >= 0, float64(u.DiskBytes)/acked)
+		r.RSSMb = optional(u.RSSBytes >= 0, float64(u.RSSBytes)/(1<<20))
+		r.CPUSPerMillion = optional(u.CPU >= 0, u.CPU.Seconds()/acked*1e6)
+		r.DiskBytesPerPacket = optional(u.DiskBytes >= 0, float64(u.DiskBytes)/acked)
 	}
 	return r
 }
 
-func known(is bool, value float64) *float64 {
+func optional(is bool, value float64) *float64 {
 	if !is {
 		return nil
 	}

@@ -30,8 +30,8 @@ func Millis(ms float64) string {
 	return Count(ms)
 }
 
-// took is a duration of that many milliseconds, for an axis: 10 µs, 5 ms, 2 s.
-func took(ms float64) string {
+// formatDuration is a duration of that many milliseconds, for an axis: 10 µs, 5 ms, 2 s.
+func formatDuration(ms float64) string {
 	switch {
 	case ms < 1:
 		return fmt.Sprintf("%.3g µs", ms*1000)
