@@ -435,7 +435,7 @@ func (r *testRun) result() (Result, error) {
 		return Result{}, errNoReceipts
 	}
 	histories := r.history.Check(historyCheckTimeout, func(repo int, index uint32) uint64 { return r.verifier.Number(repo, index) })
-	t.NotLinear = int64(len(histories.Broken))
+	t.NotLinear = int64(len(histories.NotLinearizable))
 	f := r.figures
 	f.Ack, f.Delivery, f.Gap = r.publisher.ackLatency.latency.Quantiles(), r.handler.deliveryLatency.latency.Quantiles(), r.gap.Longest()
 	res := Result{Totals: t, Figures: f, Course: r.timeline(), Notes: slices.Concat(r.notes(), r.historyNotes(histories), r.lostNotes)}
@@ -447,7 +447,7 @@ func (r *testRun) result() (Result, error) {
 
 func (r *testRun) historyNotes(h history.Result) []string {
 	notes := []string{h.String()}
-	for _, repo := range h.Broken {
+	for _, repo := range h.NotLinearizable {
 		notes = append(notes, "no order of its calls explains what was seen of "+r.names.repos[repo])
 	}
 	return notes

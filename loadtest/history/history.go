@@ -24,38 +24,38 @@ import (
 // Recorder keeps what happened to the sampled repositories. Times are since the
 // run's begin.
 type Recorder struct {
-	repos   map[int]*repo // the sampled ones, by index
-	sampled []uint64      // a bit for each repository: there may be a million, of which a few are
+	repos   map[int]*repoHistory // the sampled ones, by index
+	sampled []uint64             // a bit for each repository: there may be a million, of which a few are
 	picks   []int
 }
 
-// Most is how many packets of one repository are recorded: what is beyond the
+// MaxRecorded is how many packets of one repository are recorded: what is beyond the
 // first ones is left out, so that a check takes no longer than a moment.
-const Most = 4000
+const MaxRecorded = 4000
 
-// repo is one sampled repository. All under mu.
-type repo struct {
+// repoHistory is one sampled repository. All under mu.
+type repoHistory struct {
 	mu        sync.Mutex
-	publishes []publish // by the packet's index
-	reads     []read
+	publishes []publishCall // by the packet's index
+	reads     []readCall
 }
 
-type publish struct {
+type publishCall struct {
 	call, done time.Duration
 	number     uint64 // 0: none seen
 	open       bool   // no receipt: it may take effect at any later time
 }
 
-type read struct {
+type readCall struct {
 	call, done time.Duration
 	head       uint64
 }
 
 // New returns a Recorder for repositories 0 to repos-1, of which it samples picks.
 func New(repos int, picks []int) *Recorder {
-	r := &Recorder{repos: make(map[int]*repo, len(picks)), sampled: make([]uint64, (repos+63)/64), picks: picks}
+	r := &Recorder{repos: make(map[int]*repoHistory, len(picks)), sampled: make([]uint64, (repos+63)/64), picks: picks}
 	for _, i := range picks {
-		r.repos[i] = &repo{}
+		r.repos[i] = &repoHistory{}
 		r.sampled[i/64] |= 1 << (i % 64)
 	}
 	return r
@@ -70,21 +70,21 @@ func (r *Recorder) Sample() []int { return r.picks }
 // Send notes that packet index of a repository is about to be sent. Packets come
 // in the order of their indexes, from 0.
 func (r *Recorder) Send(repo int, index uint32, at time.Duration) {
-	if !r.Sampled(repo) || index >= Most {
+	if !r.Sampled(repo) || index >= MaxRecorded {
 		return
 	}
 	p := r.repos[repo]
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for int(index) > len(p.publishes) {
-		p.publishes = append(p.publishes, publish{open: true}) // never: they come in order
+		p.publishes = append(p.publishes, publishCall{open: true}) // never: they come in order
 	}
-	p.publishes = append(p.publishes, publish{call: at, open: true})
+	p.publishes = append(p.publishes, publishCall{call: at, open: true})
 }
 
 // Receipt notes the number that a packet's first receipt gives it.
 func (r *Recorder) Receipt(repo int, index uint32, number uint64, at time.Duration) {
-	if !r.Sampled(repo) || index >= Most {
+	if !r.Sampled(repo) || index >= MaxRecorded {
 		return
 	}
 	p := r.repos[repo]
@@ -103,8 +103,8 @@ func (r *Recorder) Read(repo int, head uint64, call, done time.Duration) {
 	p := r.repos[repo]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.reads) < Most {
-		p.reads = append(p.reads, read{call, done, head})
+	if len(p.reads) < MaxRecorded {
+		p.reads = append(p.reads, readCall{call, done, head})
 	}
 }
 
@@ -124,7 +124,7 @@ func (r *Recorder) Check(limit time.Duration, numberOf func(repo int, index uint
 		result.Repositories++
 		switch porcupine.CheckOperationsTimeout(model(), ops, max(time.Until(deadline), time.Millisecond)) {
 		case porcupine.Illegal:
-			result.Broken = append(result.Broken, i)
+			result.NotLinearizable = append(result.NotLinearizable, i)
 		case porcupine.Unknown:
 			result.Unknown++
 		}
@@ -136,24 +136,24 @@ func (r *Recorder) Check(limit time.Duration, numberOf func(repo int, index uint
 type Result struct {
 	// Repositories and Operations were looked at.
 	Repositories, Operations int
-	// Broken are repositories, by index, whose history no single machine could have made.
-	Broken []int
+	// NotLinearizable are repositories, by index, whose history no single machine could have made.
+	NotLinearizable []int
 	// Unknown is how many took too long.
 	Unknown int
 }
 
 // String is for people.
 func (r Result) String() string {
-	s := fmt.Sprintf("histories: %d calls on %d repositories are linearizable", r.Operations, r.Repositories-len(r.Broken)-r.Unknown)
+	s := fmt.Sprintf("histories: %d calls on %d repositories are linearizable", r.Operations, r.Repositories-len(r.NotLinearizable)-r.Unknown)
 	if r.Unknown > 0 {
 		s += fmt.Sprintf("; undecided: %d repositories", r.Unknown)
 	}
 	return s
 }
 
-// input is a call. Numbers are counted among those that were seen (rank), because
+// modelInput is a call. Numbers are counted among those that were seen (rank), because
 // nobody promises that there are no others between.
-type input struct {
+type modelInput struct {
 	read bool
 	rank int
 	// nth is which of the reads of this rank it is, by its begin; of a publish, how
@@ -161,9 +161,9 @@ type input struct {
 	nth int
 }
 
-// counter is a repository: how many packets have their number, and how many reads
+// modelState is a repository: how many packets have their number, and how many reads
 // have been told so.
-type counter struct{ count, told int }
+type modelState struct{ count, reads int }
 
 // model lets a read happen only while its answer is the counter, so all reads of
 // one answer must come before the next packet: asking for that in so many words
@@ -173,14 +173,14 @@ type counter struct{ count, told int }
 // that of their ends.
 func model() porcupine.Model {
 	return porcupine.Model{
-		Init: func() any { return counter{} },
+		Init: func() any { return modelState{} },
 		Step: func(state, in, _ any) (bool, any) {
-			c, _ := state.(counter)
-			x, _ := in.(input)
+			c, _ := state.(modelState)
+			x, _ := in.(modelInput)
 			if x.read {
-				return x.rank == c.count && x.nth == c.told, counter{c.count, c.told + 1}
+				return x.rank == c.count && x.nth == c.reads, modelState{c.count, c.reads + 1}
 			}
-			return x.rank == c.count+1 && x.nth == c.told, counter{c.count + 1, 0}
+			return x.rank == c.count+1 && x.nth == c.reads, modelState{c.count + 1, 0}
 		},
 	}
 }
@@ -189,7 +189,7 @@ func model() porcupine.Model {
 const forever = int64(1) << 62
 
 // operations is called under mu.
-func (p *repo) operations(numberOf func(uint32) uint64) []porcupine.Operation {
+func (p *repoHistory) operations(numberOf func(uint32) uint64) []porcupine.Operation {
 	all := slices.Clone(p.publishes)
 	numbers := make([]uint64, 0, len(all))
 	for i := range all {
@@ -210,7 +210,7 @@ func (p *repo) operations(numberOf func(uint32) uint64) []porcupine.Operation {
 		}
 		return at
 	}
-	ops, told := p.readOperations(numbers, len(all) >= Most, rankOf)
+	ops, told := p.readOperations(numbers, len(all) >= MaxRecorded, rankOf)
 	for _, x := range all {
 		if x.number == 0 {
 			continue // it had no effect that anybody saw
@@ -220,15 +220,15 @@ func (p *repo) operations(numberOf func(uint32) uint64) []porcupine.Operation {
 			end = forever
 		}
 		rank := rankOf(x.number)
-		ops = append(ops, porcupine.Operation{Input: input{rank: rank, nth: told[rank-1]}, Call: int64(x.call), Return: end})
+		ops = append(ops, porcupine.Operation{Input: modelInput{rank: rank, nth: told[rank-1]}, Call: int64(x.call), Return: end})
 	}
 	return ops
 }
 
 // readOperations also returns how many reads there are of each rank.
-func (p *repo) readOperations(numbers []uint64, cut bool, rankOf func(uint64) int) (ops []porcupine.Operation, told map[int]int) {
+func (p *repoHistory) readOperations(numbers []uint64, cut bool, rankOf func(uint64) int) (ops []porcupine.Operation, told map[int]int) {
 	reads := slices.Clone(p.reads)
-	slices.SortStableFunc(reads, func(a, b read) int { return cmp.Compare(a.call, b.call) })
+	slices.SortStableFunc(reads, func(a, b readCall) int { return cmp.Compare(a.call, b.call) })
 	told = map[int]int{}
 	for _, x := range reads {
 		if cut && (len(numbers) == 0 || x.head >= numbers[len(numbers)-1]) {
@@ -236,7 +236,7 @@ func (p *repo) readOperations(numbers []uint64, cut bool, rankOf func(uint64) in
 		}
 		rank := rankOf(x.head)
 		ops = append(ops, porcupine.Operation{
-			Input: input{read: true, rank: rank, nth: told[rank]}, Call: int64(x.call), Return: int64(x.done),
+			Input: modelInput{read: true, rank: rank, nth: told[rank]}, Call: int64(x.call), Return: int64(x.done),
 		})
 		told[rank]++
 	}
