@@ -125,7 +125,7 @@ type laneByLaneStream struct {
 }
 
 // Next is the stream's, for the lane whose turn it is.
-func (t *laneByLaneStream) Next(buf []byte) (workload.Item, error) {
+func (t *laneByLaneStream) Next(buf []byte) (workload.Packet, error) {
 	item, err := t.Stream.Next(buf)
 	item.Repo = t.firstRepo + t.sent/t.depth
 	t.sent++

@@ -85,7 +85,7 @@ type isolationStream struct {
 }
 
 // Next is the stream's, for another repository.
-func (m *isolationStream) Next(buf []byte) (workload.Item, error) {
+func (m *isolationStream) Next(buf []byte) (workload.Packet, error) {
 	item, err := m.Stream.Next(buf)
 	s := m.s
 	if item.Repo >= s.stuck {

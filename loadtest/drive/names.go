@@ -84,7 +84,7 @@ func (n *runNames) identify(repoID string, content []byte, metadata map[string]s
 	if text, inMetadata := metadata[workload.MarkKey]; inMetadata {
 		mark, whole = workload.ParseMark(text, content)
 	} else {
-		mark, whole = workload.Stamped(content)
+		mark, whole = workload.ReadStamp(content)
 	}
 	if !whole || mark.Run != n.runID || int(mark.Repo) >= len(n.repos) || n.repos[mark.Repo] != repoID {
 		return corruptPacket, n.index[repoID], 0
@@ -93,11 +93,11 @@ func (n *runNames) identify(repoID string, content []byte, metadata map[string]s
 }
 
 // fillPacket gives the packet its mark and its names.
-func (n *runNames) fillPacket(p *client.Packet, item workload.Item, index uint32, withID bool) {
+func (n *runNames) fillPacket(p *client.Packet, item workload.Packet, index uint32, withID bool) {
 	mark := workload.Mark{Run: n.runID, Repo: uint32(item.Repo), Index: index}
 	metadata := p.Metadata
 	*p = client.Packet{RepoID: n.repos[item.Repo], Content: item.Content}
-	if item.Own {
+	if item.Writable {
 		mark.Stamp(item.Content)
 	} else {
 		if metadata == nil {

@@ -64,7 +64,7 @@ type repoRangeStream struct {
 }
 
 // Next is the stream's, for a repository from first on.
-func (w *repoRangeStream) Next(buf []byte) (workload.Item, error) {
+func (w *repoRangeStream) Next(buf []byte) (workload.Packet, error) {
 	item, err := w.Stream.Next(buf)
 	item.Repo = w.first + item.Repo%w.repos
 	return item, err

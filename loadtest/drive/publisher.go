@@ -191,7 +191,7 @@ func (p *publisher) loadNext(s *sendSlot) error {
 	if err != nil {
 		return err
 	}
-	if item.Own {
+	if item.Writable {
 		s.buf = item.Content
 	}
 	s.repo, s.item = item.Repo, item

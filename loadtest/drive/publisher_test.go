@@ -21,7 +21,7 @@ type limitedStream struct {
 	end context.CancelFunc
 }
 
-func (l *limitedStream) Next(buf []byte) (workload.Item, error) {
+func (l *limitedStream) Next(buf []byte) (workload.Packet, error) {
 	if l.n--; l.n == 0 {
 		l.end()
 	}
@@ -271,7 +271,7 @@ type failingStream struct {
 	err error
 }
 
-func (f failingStream) Next([]byte) (workload.Item, error) { return workload.Item{}, f.err }
+func (f failingStream) Next([]byte) (workload.Packet, error) { return workload.Packet{}, f.err }
 
 func TestPlan(t *testing.T) {
 	for _, tc := range []struct {

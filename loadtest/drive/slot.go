@@ -16,7 +16,7 @@ type sendSlot struct {
 	p        *publisher
 	packet   client.Packet
 	buf      []byte
-	item     workload.Item
+	item     workload.Packet
 	repo     int
 	index    uint32
 	due      time.Duration

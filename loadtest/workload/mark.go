@@ -29,24 +29,24 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Stamp writes the mark over content's first MarkSize bytes. The rest must not
 // change afterwards.
 func (m Mark) Stamp(content []byte) {
-	m.head(content)
-	binary.BigEndian.PutUint32(content[12:MarkSize], sum(content[:12], content[MarkSize:]))
+	m.putFields(content)
+	binary.BigEndian.PutUint32(content[12:MarkSize], checksum(content[:12], content[MarkSize:]))
 }
 
-func (m Mark) head(b []byte) {
+func (m Mark) putFields(b []byte) {
 	_ = b[11]
 	binary.BigEndian.PutUint32(b, m.Run)
 	binary.BigEndian.PutUint32(b[4:], m.Repo)
 	binary.BigEndian.PutUint32(b[8:], m.Index)
 }
 
-func sum(head, rest []byte) uint32 {
+func checksum(head, rest []byte) uint32 {
 	return crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, rest)
 }
 
-// Stamped returns the mark at content's start; ok says whether there is one and
+// ReadStamp returns the mark at content's start; ok says whether there is one and
 // the content is as it was stamped.
-func Stamped(content []byte) (m Mark, ok bool) {
+func ReadStamp(content []byte) (m Mark, ok bool) {
 	if len(content) < MarkSize {
 		return Mark{}, false
 	}
@@ -55,19 +55,19 @@ func Stamped(content []byte) (m Mark, ok bool) {
 		Repo:  binary.BigEndian.Uint32(content[4:]),
 		Index: binary.BigEndian.Uint32(content[8:]),
 	}
-	return m, binary.BigEndian.Uint32(content[12:]) == sum(content[:12], content[MarkSize:])
+	return m, binary.BigEndian.Uint32(content[12:]) == checksum(content[:12], content[MarkSize:])
 }
 
 // Text returns the mark for the metadata of a packet with this content:
 // "run.repo.index.crc", in hexadecimal.
 func (m Mark) Text(content []byte) string {
 	var head [12]byte
-	m.head(head[:])
+	m.putFields(head[:])
 	b := make([]byte, 0, 36)
 	for _, part := range [...]uint32{m.Run, m.Repo, m.Index} {
 		b = append(strconv.AppendUint(b, uint64(part), 16), '.')
 	}
-	return string(strconv.AppendUint(b, uint64(sum(head[:], content)), 16))
+	return string(strconv.AppendUint(b, uint64(checksum(head[:], content)), 16))
 }
 
 // ParseMark reads what Text wrote; ok says whether it is a mark and belongs to
@@ -84,8 +84,8 @@ func ParseMark(text string, content []byte) (m Mark, ok bool) {
 	}
 	m = Mark{Run: parts[0], Repo: parts[1], Index: parts[2]}
 	var head [12]byte
-	m.head(head[:])
-	return m, parts[3] == sum(head[:], content)
+	m.putFields(head[:])
+	return m, parts[3] == checksum(head[:], content)
 }
 
 // String names the packet in messages to people.

@@ -20,17 +20,17 @@ const cacheBytes = 256 << 20
 type Source struct {
 	root   string
 	repos  []string
-	files  [][]file // by repository
+	files  [][]sourceFile // by repository
 	rng    *rand.Rand
 	order  []int32 // repositories, as often as they have files
-	at     int     // in order
+	next   int     // in order
 	cursor []int   // next file, by repository
 	// Files and Bytes were found; Skipped ones are unreadable, no regular files or over the limit.
 	Files, Skipped int
 	Bytes          int64
 }
 
-type file struct {
+type sourceFile struct {
 	path    string // relative to root, with slashes
 	content []byte // nil: not cached
 	size    int64
@@ -64,7 +64,7 @@ func OpenSource(dir string, seed uint64) (*Source, error) {
 		}
 	}
 	s.cursor = make([]int, len(s.files))
-	s.begin()
+	s.startPass()
 	return s, nil
 }
 
@@ -96,23 +96,23 @@ func (s *Source) visit(byName map[string]int, path string, entry fs.DirEntry, er
 
 // load reads a file; what is unreadable, no regular file or too large is not
 // taken.
-func (s *Source) load(path string, entry fs.DirEntry, walked error) (_ file, ok bool) {
+func (s *Source) load(path string, entry fs.DirEntry, walked error) (_ sourceFile, ok bool) {
 	if walked != nil || !entry.Type().IsRegular() {
-		return file{}, false
+		return sourceFile{}, false
 	}
 	info, err := entry.Info()
 	if err != nil || info.Size() > MaxContent {
-		return file{}, false
+		return sourceFile{}, false
 	}
 	content, err := os.ReadFile(path)
 	if err != nil || len(content) > MaxContent {
-		return file{}, false
+		return sourceFile{}, false
 	}
 	rel, err := filepath.Rel(s.root, path)
 	if err != nil {
-		return file{}, false
+		return sourceFile{}, false
 	}
-	f := file{path: filepath.ToSlash(rel), size: int64(len(content))}
+	f := sourceFile{path: filepath.ToSlash(rel), size: int64(len(content))}
 	if s.Bytes+f.size <= cacheBytes {
 		f.content = content
 	}
@@ -138,27 +138,27 @@ func RepoOf(path, root string) string {
 // Repos are the names of the repositories.
 func (s *Source) Repos() []string { return s.repos }
 
-func (s *Source) begin() {
-	s.at = 0
+func (s *Source) startPass() {
+	s.next = 0
 	clear(s.cursor)
 	s.rng.Shuffle(len(s.order), func(i, j int) { s.order[i], s.order[j] = s.order[j], s.order[i] })
 }
 
 // Next returns the next file. It errs when a file that is not kept in memory
 // can no longer be read.
-func (s *Source) Next(buf []byte) (Item, error) {
-	if s.at == len(s.order) {
-		s.begin()
+func (s *Source) Next(buf []byte) (Packet, error) {
+	if s.next == len(s.order) {
+		s.startPass()
 	}
-	repo := int(s.order[s.at])
-	s.at++
+	repo := int(s.order[s.next])
+	s.next++
 	f := &s.files[repo][s.cursor[repo]]
 	s.cursor[repo]++
-	item := Item{Repo: repo, Path: strings.ToValidUTF8(f.path, "\uFFFD"), Content: f.content}
+	item := Packet{Repo: repo, Path: strings.ToValidUTF8(f.path, "\uFFFD"), Content: f.content}
 	if f.content == nil && f.size > 0 {
 		content, err := os.ReadFile(filepath.Join(s.root, filepath.FromSlash(f.path)))
 		if err != nil {
-			return Item{}, fmt.Errorf("read source: %w", err)
+			return Packet{}, fmt.Errorf("read source: %w", err)
 		}
 		item.Content = content[:min(len(content), MaxContent)]
 	}

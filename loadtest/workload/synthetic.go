@@ -40,7 +40,7 @@ func (s *Synthetic) Repos() []string { return s.repos }
 // taken as it is: with thousands of buffers in turn nothing repeats within a
 // compressor's reach, and making new bytes would cost more than all the rest.
 // It never errs.
-func (s *Synthetic) Next(buf []byte) (Item, error) {
+func (s *Synthetic) Next(buf []byte) (Packet, error) {
 	drawn := s.rng.Uint64()
 	repo := int(scale(uint32(drawn), uint32(len(s.repos))))
 	if s.zipf != nil {
@@ -50,7 +50,7 @@ func (s *Synthetic) Next(buf []byte) (Item, error) {
 		buf = make([]byte, s.size)
 		_, _ = s.fill.Read(buf) // never errs
 	}
-	return Item{Repo: repo, Content: buf, Own: s.size >= MarkSize}, nil
+	return Packet{Repo: repo, Content: buf, Writable: s.size >= MarkSize}, nil
 }
 
 // scale maps a random 32-bit number onto 0 to n-1.

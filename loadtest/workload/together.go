@@ -6,17 +6,17 @@ func Together(s Stream, packets int) Stream {
 	if packets <= 1 {
 		return s
 	}
-	return &together{Stream: s, packets: packets}
+	return &togetherStream{Stream: s, packets: packets}
 }
 
-type together struct {
+type togetherStream struct {
 	Stream
 
 	packets, n, repo int
 }
 
 // Next is the stream's, for the repository whose turn it is.
-func (t *together) Next(buf []byte) (Item, error) {
+func (t *togetherStream) Next(buf []byte) (Packet, error) {
 	item, err := t.Stream.Next(buf)
 	if t.n%t.packets == 0 {
 		t.repo = item.Repo

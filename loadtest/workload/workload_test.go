@@ -15,18 +15,18 @@ func TestMarkInContent(t *testing.T) {
 	for _, size := range []int{MarkSize, MarkSize + 1, 1024} {
 		content := bytes.Repeat([]byte{7}, size)
 		m.Stamp(content)
-		if got, ok := Stamped(content); !ok || got != m {
+		if got, ok := ReadStamp(content); !ok || got != m {
 			t.Fatalf("size %d: got %v, %v", size, got, ok)
 		}
 		for i := range content {
 			content[i] ^= 1
-			if _, ok := Stamped(content); ok {
+			if _, ok := ReadStamp(content); ok {
 				t.Fatalf("size %d: byte %d flipped and not noticed", size, i)
 			}
 			content[i] ^= 1
 		}
 	}
-	if _, ok := Stamped(make([]byte, MarkSize-1)); ok {
+	if _, ok := ReadStamp(make([]byte, MarkSize-1)); ok {
 		t.Error("a short content has a mark")
 	}
 }
@@ -98,7 +98,7 @@ func TestSource(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if string(item.Content) != files[item.Path] || item.Own {
+			if string(item.Content) != files[item.Path] || item.Writable {
 				t.Fatalf("%s: content %q", item.Path, item.Content)
 			}
 			if got, want := s.Repos()[item.Repo], RepoOf(item.Path, "tree"); got != want {
@@ -172,7 +172,7 @@ func TestSynthetic(t *testing.T) {
 	for range 64 {
 		x, _ := a.Next(nil)
 		y, _ := b.Next(nil)
-		if x.Repo != y.Repo || !bytes.Equal(x.Content, y.Content) || len(x.Content) != 1024 || !x.Own {
+		if x.Repo != y.Repo || !bytes.Equal(x.Content, y.Content) || len(x.Content) != 1024 || !x.Writable {
 			t.Fatal("one seed gave two streams, or not what was asked for")
 		}
 		all = append(all, x.Content...)
@@ -187,7 +187,7 @@ func TestSynthetic(t *testing.T) {
 	if packed.Len() < len(all)*95/100 {
 		t.Errorf("%d bytes compress to %d", len(all), packed.Len())
 	}
-	if x, _ := NewSynthetic(1, MarkSize-1, 0, 7).Next(nil); x.Own {
+	if x, _ := NewSynthetic(1, MarkSize-1, 0, 7).Next(nil); x.Writable {
 		t.Error("a mark has no room, yet it is said to")
 	}
 }
@@ -245,7 +245,7 @@ func BenchmarkStamped(b *testing.B) {
 	Mark{}.Stamp(content)
 	b.ReportAllocs()
 	for range b.N {
-		if _, ok := Stamped(content); !ok {
+		if _, ok := ReadStamp(content); !ok {
 			b.Fatal("not recognised")
 		}
 	}
