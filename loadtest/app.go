@@ -96,7 +96,7 @@ const (
 // openStream returns the workload and a line about it.
 func openStream(ctx context.Context, o *options.Options) (workload.Stream, string, error) {
 	if o.Workload == options.Synthetic {
-		repos := o.Repos + o.MoreRepos()
+		repos := o.Repos + o.ExtraRepos()
 		if repos >= manyRepos && o.Rate == 0 {
 			host.LargePages(manyHeap)
 		}

@@ -155,7 +155,7 @@ func newTestRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (
 	}
 	begin, end := o.Warmup, o.Warmup+o.Duration
 	until := end
-	if o.Staged() {
+	if o.ChangesNodes() {
 		until = maxRunDuration // the load lasts until the nodes are as they were asked to be
 	}
 	r.publisher = &publisher{
@@ -385,7 +385,7 @@ func (r *testRun) startNodeChanges(ctx context.Context, stages *sync.WaitGroup) 
 // awaitNodeChanges waits for them: a run that ended in between would have shown less
 // than it was asked for, and not said so.
 func (r *testRun) awaitNodeChanges(stages *sync.WaitGroup) {
-	if !r.o.Staged() {
+	if !r.o.ChangesNodes() {
 		return
 	}
 	r.setPhase("load, until the nodes are as asked")

@@ -26,7 +26,7 @@ func newScenario(r *testRun) scenario {
 		return newIsolationScenario(r)
 	case options.Backlog:
 		return newBacklogScenario(r)
-	case options.Overload:
+	case options.BurstScenario:
 		return newBurstScenario(r)
 	case options.Crowd:
 		return newCrowdScenario(r)

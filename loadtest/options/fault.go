@@ -36,8 +36,8 @@ type Fault struct {
 
 const defaultDelay = 20 * time.Millisecond
 
-// lasts is how long a fault lasts unless told, and whether it can be told.
-func (k FaultKind) lasts() (usual time.Duration, settable, known bool) {
+// defaultDuration is how long a fault defaultDuration unless told, and whether it can be told.
+func (k FaultKind) defaultDuration() (usual time.Duration, settable, known bool) {
 	switch k {
 	case Kill:
 		return 0, true, true
@@ -69,7 +69,7 @@ func ParseFaults(s string) ([]Fault, error) {
 			param = part
 		} else {
 			kind := FaultKind(name)
-			if _, _, known := kind.lasts(); !known {
+			if _, _, known := kind.defaultDuration(); !known {
 				return nil, fmt.Errorf("fault %q: must be kill, pause, partition, powerloss or slowdisk", name)
 			}
 			faults = append(faults, Fault{Kind: kind})
@@ -79,7 +79,7 @@ func ParseFaults(s string) ([]Fault, error) {
 		}
 	}
 	for i := range faults {
-		if err := faults[i].complete(); err != nil {
+		if err := faults[i].applyDefaults(); err != nil {
 			return nil, err
 		}
 	}
@@ -92,7 +92,7 @@ func (f *Fault) set(param string) error {
 	if err != nil {
 		return fmt.Errorf("fault %s: %s=%q is not a duration such as 5s", f.Kind, key, value)
 	}
-	_, settable, _ := f.Kind.lasts()
+	_, settable, _ := f.Kind.defaultDuration()
 	switch {
 	case key == "every":
 		f.Every = d
@@ -109,12 +109,12 @@ func (f *Fault) set(param string) error {
 	return nil
 }
 
-func (f *Fault) complete() error {
+func (f *Fault) applyDefaults() error {
 	if f.Every == 0 {
 		return fmt.Errorf("fault %s: needs every=, such as %s:every=5s", f.Kind, f.Kind)
 	}
 	if f.For == 0 {
-		usual, _, _ := f.Kind.lasts()
+		usual, _, _ := f.Kind.defaultDuration()
 		f.For = min(usual, f.Every/2)
 	}
 	if f.Kind == SlowDisk && f.Delay == 0 {

@@ -123,9 +123,9 @@ func Default() Options {
 	}
 }
 
-// Staged says whether the nodes go through something that has an end of its own. The
+// ChangesNodes says whether the nodes go through something that has an end of its own. The
 // load then lasts until that end, if it is later than Duration's.
-func (o *Options) Staged() bool { return o.RollingRestart || len(o.Grow) > 0 }
+func (o *Options) ChangesNodes() bool { return o.RollingRestart || len(o.Grow) > 0 }
 
 // maxContent is the relay's limit for one packet's content, in bytes.
 const maxContent = 8 << 20
@@ -150,7 +150,7 @@ func (o *Options) Validate() error {
 	need(o.Skew == 0 || o.Workload == Synthetic, "--skew %v: real code is sent as it is; only with --workload synthetic", o.Skew)
 	need(o.Together >= 1 && o.Together <= o.Window, "--together %d: must be 1 to --window packets, %d", o.Together, o.Window)
 	need(o.Together <= 1 || o.Workload == Synthetic && o.Scenario.Name == "", "--together: only with --workload synthetic, and without a scenario")
-	need(o.Profile == "" || len(o.Faults) == 0 && !o.Staged() && o.Scenario.Name != Backlog,
+	need(o.Profile == "" || len(o.Faults) == 0 && !o.ChangesNodes() && o.Scenario.Name != Backlog,
 		"--profile: only of nodes that stay; leave --fault, --rolling-restart, --grow and --scenario backlog out")
 	need(o.Rate >= 0 && o.Rate <= 1e8, "--rate %v: must be 0 (closed loop) to 100000000 packets a second", o.Rate)
 	need(o.Window >= 1 && o.Window <= 1<<20, "--window %d: must be 1 to %d packets", o.Window, 1<<20)
@@ -158,7 +158,7 @@ func (o *Options) Validate() error {
 	need(o.Workers >= 1 && o.Workers <= 1024, "--workers %d: must be 1 to 1024", o.Workers)
 	need(o.Warmup >= 0, "--warmup %v: must not be negative", o.Warmup)
 	need(o.Duration > 0, "--duration %v: must be more than 0", o.Duration)
-	need(o.Warmup+o.Duration <= maxRun, "--warmup and --duration: %v is more than %v together", o.Warmup+o.Duration, maxRun)
+	need(o.Warmup+o.Duration <= maxRunDuration, "--warmup and --duration: %v is more than %v together", o.Warmup+o.Duration, maxRunDuration)
 	need(o.Drain >= 0, "--drain %v: must not be negative", o.Drain)
 	need(o.Lease >= time.Second && o.Lease <= 12*time.Hour, "--lease %v: must be 1s to 12h", o.Lease)
 	need(o.Resend >= 0 && o.Resend <= 1, "--resend %v: must be a share from 0 to 1", o.Resend)
@@ -166,5 +166,5 @@ func (o *Options) Validate() error {
 	return errors.Join(errs...)
 }
 
-// maxRun is what the verifier's clock (32 bits of 10 µs) can count, with room for the drain.
-const maxRun = 10 * time.Hour
+// maxRunDuration is what the verifier's clock (32 bits of 10 µs) can count, with room for the drain.
+const maxRunDuration = 10 * time.Hour

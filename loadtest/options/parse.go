@@ -40,16 +40,16 @@ func Parse(args []string, out io.Writer) (Options, error) {
 	if len(o.Grow) > 0 && !o.NodesGiven {
 		o.Nodes = o.Grow[0]
 	}
-	if !given["workload"] && shapes(given) {
+	if !given["workload"] && hasSyntheticFlag(given) {
 		o.Workload = Synthetic
 	}
 	o.scenarioDefaults(given)
 	return o, o.Validate()
 }
 
-// shapes says whether something was asked of the packets that only synthetic ones have:
+// hasSyntheticFlag says whether something was asked of the packets that only synthetic ones have:
 // then they are meant, and nothing is passed over in silence.
-func shapes(given map[string]bool) bool {
+func hasSyntheticFlag(given map[string]bool) bool {
 	return slices.ContainsFunc([]string{"repos", "size", "skew", "together"}, func(name string) bool { return given[name] })
 }
 

@@ -53,7 +53,7 @@ func TestParse(t *testing.T) {
 			o.Workload, o.Repos, o.Size, o.Resend, o.Drain, o.Batch = Synthetic, 1_000_000, 100, 0, time.Second, 4
 		})},
 		{"--scenario burst:hot=8,memory=256 --rate 10", with(func(o *Options) {
-			o.Scenario = Scenario{Name: Overload, Hot: 8, Memory: 256}
+			o.Scenario = Scenario{Name: BurstScenario, Hot: 8, Memory: 256}
 			o.Workload, o.Rate, o.Duration, o.Window = Synthetic, 10, 60*time.Second, 1<<17
 			o.Burst = Burst{Times: 10, At: 10 * time.Second, For: 10 * time.Second}
 		})},

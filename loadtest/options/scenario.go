@@ -19,8 +19,8 @@ const (
 	Isolation ScenarioName = "isolation"
 	// Backlog has packets wait in many lanes before workers come: few first, many then.
 	Backlog ScenarioName = "backlog"
-	// Overload has far more come than a node with little memory can take, for a while.
-	Overload ScenarioName = "burst"
+	// BurstScenario has far more come than a node with little memory can take, for a while.
+	BurstScenario ScenarioName = "burst"
 	// Crowd has thousands of connections that say nothing, and clients that do not behave.
 	Crowd ScenarioName = "crowd"
 	// Soak has a steady load for long, and looks whether the nodes grow by it.
@@ -59,13 +59,13 @@ func ParseScenario(s string) (Scenario, error) {
 		sc.Every, sc.Hot = time.Second, 0.5
 	case Backlog:
 		sc.Depth, sc.Small = 10, 0.1
-	case Overload:
+	case BurstScenario:
 		sc.Memory = 512
 	case Crowd:
 		sc.Connections, sc.Kind = 10_000, "grpc"
 	case Soak:
 	default:
-		return sc, fmt.Errorf("scenario %q: must be %s, %s, %s, %s, %s or %s", name, WorkersDie, Isolation, Backlog, Overload, Crowd, Soak)
+		return sc, fmt.Errorf("scenario %q: must be %s, %s, %s, %s, %s or %s", name, WorkersDie, Isolation, Backlog, BurstScenario, Crowd, Soak)
 	}
 	for param := range strings.SplitSeq(params, ",") {
 		if param == "" {
@@ -83,9 +83,9 @@ func (s *Scenario) set(param string) (err error) {
 	switch {
 	case key == "every" && s.Every > 0:
 		s.Every, err = time.ParseDuration(value)
-	case key == "memory" && s.Name == Overload:
+	case key == "memory" && s.Name == BurstScenario:
 		s.Memory, err = strconv.Atoi(value)
-	case key == "hot" && (s.Name == Isolation || s.Name == Overload):
+	case key == "hot" && (s.Name == Isolation || s.Name == BurstScenario):
 		s.Hot, err = strconv.ParseFloat(value, 64)
 	case key == "depth" && s.Name == Backlog:
 		s.Depth, err = strconv.Atoi(value)
@@ -130,7 +130,7 @@ func (o *Options) scenarioDefaults(given map[string]bool) {
 		unless("size", func() { o.Size = 100 })
 		unless("resend", func() { o.Resend = 0 })
 		unless("drain", func() { o.Drain = 30 * time.Minute })
-	case Overload:
+	case BurstScenario:
 		unless("rate", func() { o.Rate = 8000 })
 		unless("duration", func() { o.Duration = 60 * time.Second })
 		unless("window", func() { o.Window = 1 << 17 })
@@ -144,11 +144,11 @@ func (o *Options) scenarioDefaults(given map[string]bool) {
 	}
 }
 
-// soakLeast is the shortest time in which there are enough looks to compare.
-const soakLeast = 8 * time.Second
+// minSoakDuration is the shortest time in which there are enough looks to compare.
+const minSoakDuration = 8 * time.Second
 
-// isolationRepos is how many repositories there must be beside the three.
-const isolationRepos = 4
+// minIsolationRepos is how many repositories there must be beside the three.
+const minIsolationRepos = 4
 
 func (o *Options) validateScenario() (errs []error) {
 	need := func(ok bool, format string, args ...any) {
@@ -161,7 +161,7 @@ func (o *Options) validateScenario() (errs []error) {
 		return nil
 	}
 	need(o.Work, "nothing to see without workers; leave --phases out")
-	need(!o.Staged(), "not with --rolling-restart or --grow")
+	need(!o.ChangesNodes(), "not with --rolling-restart or --grow")
 	switch s.Name {
 	case WorkersDie:
 		need(o.Workers >= 2, "half of %d workers is none; use --workers 2 or more", o.Workers)
@@ -170,7 +170,7 @@ func (o *Options) validateScenario() (errs []error) {
 	case Isolation:
 		need(o.Workload == Synthetic, "only with --workload synthetic")
 		need(o.Rate > 0, "--rate 0: latencies are compared at one rate; use --rate")
-		need(o.Repos >= isolationRepos, "--repos %d: must be %d or more", o.Repos, isolationRepos)
+		need(o.Repos >= minIsolationRepos, "--repos %d: must be %d or more", o.Repos, minIsolationRepos)
 		need(s.Every > 0 && 2*s.Every <= o.Duration, "every=%v must be more than 0, and twice within --duration", s.Every)
 		need(s.Hot >= 0 && s.Hot <= 10, "hot=%v must be 0 to 10", s.Hot)
 	case Backlog:
@@ -180,7 +180,7 @@ func (o *Options) validateScenario() (errs []error) {
 		need(o.Targets == "", "needs an empty relay; leave --target out")
 		need(s.Depth >= 1 && float64(s.Depth)*float64(o.Repos) <= 1e8, "depth=%d must be 1 or more, and 100000000 packets at most in all", s.Depth)
 		need(s.Small > 0 && s.Small <= 1, "small=%v must be a share of the lanes", s.Small)
-	case Overload:
+	case BurstScenario:
 		need(o.Workload == Synthetic, "only with --workload synthetic")
 		need(o.Rate > 0, "--rate 0: what is ten times of it? use --rate")
 		need(o.Targets == "", "needs a node with little memory of its own; leave --target out")
@@ -192,7 +192,7 @@ func (o *Options) validateScenario() (errs []error) {
 		need(len(o.Faults) == 0, "not with --fault: what is weighed must stay")
 	case Soak:
 		need(o.Rate > 0, "--rate 0: a load that changes says nothing about what grows; use --rate")
-		need(o.Duration >= soakLeast, "--duration %v: must be %v or more", o.Duration, soakLeast)
+		need(o.Duration >= minSoakDuration, "--duration %v: must be %v or more", o.Duration, minSoakDuration)
 		need(!o.Has(Kill) && !o.Has(PowerLoss), "not with faults that start a node again: it would begin anew")
 	}
 	return errs
@@ -206,12 +206,12 @@ func (s *Scenario) MemoryLimit() string {
 	return strconv.Itoa(s.Memory) + "MiB"
 }
 
-// MoreRepos is how many repositories the scenario needs beside --repos.
-func (o *Options) MoreRepos() int {
+// ExtraRepos is how many repositories the scenario needs beside --repos.
+func (o *Options) ExtraRepos() int {
 	switch o.Scenario.Name {
 	case Backlog:
 		return o.SmallLanes()
-	case Overload:
+	case BurstScenario:
 		return int(o.Scenario.Hot)
 	}
 	return 0
