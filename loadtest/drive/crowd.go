@@ -29,7 +29,7 @@ func (c *crowdScenario) runDuringLoad(ctx context.Context) (err error) {
 	stop := c.unread.start(ctx)
 	defer stop()
 	c.misbehaving.run(ctx, c.r.idleConns.nodes)
-	c.closedByNode = c.r.idleConns.Ended()
+	c.closedByNode = c.r.idleConns.ClosedByNode()
 	// The deaf hold what they hold until stop.
 	c.atEnd, err = c.r.readResources(context.WithoutCancel(ctx), c.r.idleConns.nodes)
 	return err

@@ -66,10 +66,10 @@ func (n *misbehavingClients) truncateCalls(ctx context.Context, nodes []client.N
 		n.reportViolation("encode a packet: %v", err)
 		return
 	}
-	call := rude.Call(waystationv1.Waystation_Publish_FullMethodName, message)
+	call := rude.EncodeCall(waystationv1.Waystation_Publish_FullMethodName, message)
 	for sleep(ctx, truncateInterval) {
 		addr := nodes[n.random.IntN(len(nodes))].GRPC
-		if rude.Cut(ctx, addr, call[:n.random.IntN(len(call))]) == nil {
+		if rude.SendTruncated(ctx, addr, call[:n.random.IntN(len(call))]) == nil {
 			n.truncatedCalls.Add(1)
 		}
 	}

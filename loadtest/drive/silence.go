@@ -12,7 +12,7 @@ import (
 // idleConnections are thousands of connections that say nothing, and what the nodes took
 // before they came and with them.
 type idleConnections struct {
-	*rude.Silent
+	*rude.IdleConns
 
 	nodes         []client.NodeInfo
 	before, after nodeResources
@@ -40,7 +40,7 @@ func openIdleConnections(ctx context.Context, r *testRun) (*idleConnections, err
 	if rude.Kind(s.Kind) == rude.HTTP {
 		addr = w.nodes[0].HTTP
 	}
-	if w.Silent, err = rude.Silence(ctx, rude.Kind(s.Kind), addr, s.Connections); err != nil {
+	if w.IdleConns, err = rude.OpenIdle(ctx, rude.Kind(s.Kind), addr, s.Connections); err != nil {
 		return nil, err
 	}
 	sleep(ctx, memorySettleTime)

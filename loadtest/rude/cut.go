@@ -12,9 +12,9 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// Call is all that a client sends to make one gRPC call with a message, from the
+// EncodeCall is all that a client sends to make one gRPC call with a message, from the
 // first byte of its connection on.
-func Call(method string, message []byte) []byte {
+func EncodeCall(method string, message []byte) []byte {
 	var headers, out bytes.Buffer
 	encoder := hpack.NewEncoder(&headers)
 	for _, h := range [][2]string{
@@ -36,8 +36,8 @@ func Call(method string, message []byte) []byte {
 	return out.Bytes()
 }
 
-// Cut sends what there is of a call, and hangs up.
-func Cut(ctx context.Context, addr string, part []byte) error {
+// SendTruncated sends what there is of a call, and hangs up.
+func SendTruncated(ctx context.Context, addr string, part []byte) error {
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "tcp", addr)
 	if err != nil {

@@ -58,17 +58,17 @@ func TestSilence(t *testing.T) {
 		addr string
 		end  func()
 	}{{HTTP, h.Listener.Addr().String(), h.CloseClientConnections}, {GRPC, addr, g.Stop}} {
-		s, err := Silence(t.Context(), c.kind, c.addr, 100)
+		s, err := OpenIdle(t.Context(), c.kind, c.addr, 100)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.Ended() != 0 {
-			t.Errorf("%s: %d ended at once", c.kind, s.Ended())
+		if s.ClosedByNode() != 0 {
+			t.Errorf("%s: %d ended at once", c.kind, s.ClosedByNode())
 		}
 		c.end()
-		await(t, "the server's ends", func() bool { return s.Ended() == 100 })
+		await(t, "the server's ends", func() bool { return s.ClosedByNode() == 100 })
 		s.Close()
-		if s, err := Silence(t.Context(), c.kind, "127.0.0.1:1", 3); err == nil {
+		if s, err := OpenIdle(t.Context(), c.kind, "127.0.0.1:1", 3); err == nil {
 			s.Close()
 			t.Errorf("%s: nobody is there, and no error", c.kind)
 		}
@@ -77,9 +77,9 @@ func TestSilence(t *testing.T) {
 
 func TestCall(t *testing.T) {
 	_, addr, got := server(t)
-	call := Call("/a.B/C", []byte("\x0a\x05hello"))
+	call := EncodeCall("/a.B/C", []byte("\x0a\x05hello"))
 	for at := range call {
-		if err := Cut(t.Context(), addr, call[:at]); err != nil {
+		if err := SendTruncated(t.Context(), addr, call[:at]); err != nil {
 			t.Fatal(err)
 		}
 	}

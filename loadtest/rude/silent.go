@@ -28,21 +28,21 @@ const (
 	Mute Kind = "mute"
 )
 
-// Silent are connections that are open and send nothing. They answer the node's pings.
-type Silent struct {
-	kind  Kind
-	conns []net.Conn
-	ended atomic.Int64
-	done  sync.WaitGroup
+// IdleConns are connections that are open and send nothing. They answer the node's pings.
+type IdleConns struct {
+	kind         Kind
+	conns        []net.Conn
+	closedByNode atomic.Int64
+	done         sync.WaitGroup
 }
 
 // dialers is how many connections are made at once.
 const dialers = 64
 
-// Silence opens n connections to addr. It returns once the node has answered each, but
+// OpenIdle opens n connections to addr. It returns once the node has answered each, but
 // for those that are Mute. Close ends them.
-func Silence(ctx context.Context, kind Kind, addr string, n int) (*Silent, error) {
-	s := &Silent{kind: kind, conns: make([]net.Conn, n)}
+func OpenIdle(ctx context.Context, kind Kind, addr string, n int) (*IdleConns, error) {
+	s := &IdleConns{kind: kind, conns: make([]net.Conn, n)}
 	errs := make([]error, dialers)
 	var next atomic.Int64
 	var wg sync.WaitGroup
@@ -61,11 +61,11 @@ func Silence(ctx context.Context, kind Kind, addr string, n int) (*Silent, error
 	return s, nil
 }
 
-// Ended is how many connections the node has ended.
-func (s *Silent) Ended() int { return int(s.ended.Load()) }
+// ClosedByNode is how many connections the node has ended.
+func (s *IdleConns) ClosedByNode() int { return int(s.closedByNode.Load()) }
 
 // Close ends all connections, and waits for what read from them.
-func (s *Silent) Close() {
+func (s *IdleConns) Close() {
 	for _, c := range s.conns {
 		if c != nil {
 			_ = c.Close()
@@ -74,22 +74,22 @@ func (s *Silent) Close() {
 	s.done.Wait()
 }
 
-// answerLimit is how long the node may take to answer a new connection.
-const answerLimit = 10 * time.Second
+// handshakeTimeout is how long the node may take to answer a new connection.
+const handshakeTimeout = 10 * time.Second
 
-func (s *Silent) open(ctx context.Context, addr string) (net.Conn, error) {
+func (s *IdleConns) open(ctx context.Context, addr string) (net.Conn, error) {
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	_ = conn.SetDeadline(time.Now().Add(answerLimit)) // a TCP connection has deadlines
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout)) // a TCP connection has deadlines
 	listen := func() error { _, err := io.Copy(io.Discard, conn); return err }
 	switch s.kind {
 	case GRPC:
-		listen, err = greet(conn)
+		listen, err = handshakeHTTP2(conn)
 	case HTTP:
-		err = ask(conn)
+		err = requestHealth(conn)
 	}
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
@@ -97,14 +97,14 @@ func (s *Silent) open(ctx context.Context, addr string) (net.Conn, error) {
 	_ = conn.SetDeadline(time.Time{})
 	s.done.Go(func() {
 		if err := listen(); !errors.Is(err, net.ErrClosed) {
-			s.ended.Add(1) // not by Close
+			s.closedByNode.Add(1) // not by Close
 		}
 	})
 	return conn, nil
 }
 
-// greet makes an HTTP/2 connection. The function that it returns answers what comes in.
-func greet(conn net.Conn) (listen func() error, err error) {
+// handshakeHTTP2 makes an HTTP/2 connection. The function that it returns answers what comes in.
+func handshakeHTTP2(conn net.Conn) (listen func() error, err error) {
 	if _, err := io.WriteString(conn, http2.ClientPreface); err != nil {
 		return nil, err
 	}
@@ -144,8 +144,8 @@ func greet(conn net.Conn) (listen func() error, err error) {
 	}, nil
 }
 
-// ask makes one request, and keeps the connection.
-func ask(conn net.Conn) error {
+// requestHealth makes one request, and keeps the connection.
+func requestHealth(conn net.Conn) error {
 	if _, err := io.WriteString(conn, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
 		return err
 	}
