@@ -22,7 +22,7 @@ import (
 
 // Exit codes.
 const (
-	exitGood     = 0
+	exitOK       = 0
 	exitViolated = 1
 	exitUsage    = 2
 	exitFailed   = 3
@@ -33,15 +33,15 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	o, err := options.Parse(args, stdout)
 	switch {
 	case errors.Is(err, options.ErrHelp):
-		return exitGood
+		return exitOK
 	case err != nil:
-		return complain(stderr, err, "see --help", exitUsage)
+		return printError(stderr, err, "see --help", exitUsage)
 	}
 	if err := errors.Join(checkFile("--json", o.JSON), checkFile("--html", o.HTML)); err != nil {
-		return complain(stderr, err, "name a file in a folder that exists and can be written to", exitUsage)
+		return printError(stderr, err, "name a file in a folder that exists and can be written to", exitUsage)
 	}
 	if !fleet.CanPause && o.Has(options.Pause) {
-		return complain(stderr, errors.New("--fault pause: this system cannot pause a process"), "leave it out", exitUsage)
+		return printError(stderr, errors.New("--fault pause: this system cannot pause a process"), "leave it out", exitUsage)
 	}
 	between := fleet.NetworkKind(o.Between)
 	if o.Has(options.Partition) && between != fleet.Proxies && !fleet.InNamespace() {
@@ -50,9 +50,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		case err == nil:
 			return code
 		case !errors.Is(err, fleet.ErrNoNamespace):
-			return complain(stderr, err, "", exitFailed)
+			return printError(stderr, err, "", exitFailed)
 		case between == fleet.Namespaces:
-			return complain(stderr, err, "run it on Linux with the ip command, as root or with user namespaces, or with --between proxies", exitFailed)
+			return printError(stderr, err, "run it on Linux with the ip command, as root or with user namespaces, or with --between proxies", exitFailed)
 		}
 		fmt.Fprintf(stderr, "loadtest: %v: proxies stand between the nodes\n", err)
 	}
@@ -62,23 +62,23 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	stream, about, err := openStream(ctx, &o)
 	if err != nil {
-		return complain(stderr, err, "see --source in --help", exitUsage)
+		return printError(stderr, err, "see --source in --help", exitUsage)
 	}
 	fmt.Fprintf(stderr, "%s; seed %d\n", about, o.Seed)
-	r, err := test(ctx, o, stream, stderr)
+	r, err := runTest(ctx, o, stream, stderr)
 	if err != nil {
-		return complain(stderr, err, "", exitFailed)
+		return printError(stderr, err, "", exitFailed)
 	}
-	if err := show(&r, &o, command(args, &o), stdout); err != nil {
-		return complain(stderr, err, "", exitFailed)
+	if err := writeReports(&r, &o, reproduceCommand(args, &o), stdout); err != nil {
+		return printError(stderr, err, "", exitFailed)
 	}
 	if !r.OK() {
 		return exitViolated
 	}
-	return exitGood
+	return exitOK
 }
 
-func complain(stderr io.Writer, err error, hint string, code int) int {
+func printError(stderr io.Writer, err error, hint string, code int) int {
 	fmt.Fprintf(stderr, "loadtest: %v\n", err)
 	if hint != "" {
 		fmt.Fprintf(stderr, "loadtest: %s\n", hint)
@@ -89,8 +89,8 @@ func complain(stderr io.Writer, err error, hint string, code int) int {
 // With so many repositories hardly anything that a packet touches is in a cache, and a search for its page takes as
 // long again. At a given rate it is left: who touches a large page first waits for milliseconds.
 const (
-	manyRepos = 100_000
-	manyHeap  = 1 << 30
+	manyRepos     = 100_000
+	largePageHeap = 1 << 30
 )
 
 // openStream returns the workload and a line about it.
@@ -98,7 +98,7 @@ func openStream(ctx context.Context, o *options.Options) (workload.Stream, strin
 	if o.Workload == options.Synthetic {
 		repos := o.Repos + o.ExtraRepos()
 		if repos >= manyRepos && o.Rate == 0 {
-			host.LargePages(manyHeap)
+			host.LargePages(largePageHeap)
 		}
 		return workload.Together(workload.NewSynthetic(repos, o.Size, o.Skew, o.Seed), o.Together),
 			fmt.Sprintf("synthetic: %d repositories, %d bytes a packet", repos, o.Size), nil
@@ -129,11 +129,11 @@ func defaultSource(ctx context.Context) string {
 	return "."
 }
 
-// test starts what has to be started, and carries the run out.
-func test(ctx context.Context, o options.Options, stream workload.Stream, stderr io.Writer) (report.Report, error) {
+// runTest starts what has to be started, and carries the run out.
+func runTest(ctx context.Context, o options.Options, stream workload.Stream, stderr io.Writer) (report.Report, error) {
 	cfg := drive.Config{Options: o, Stream: stream, Targets: o.Targets, Progress: stderr, Live: isTerminal(stderr)}
 	if o.Targets != "" {
-		return carryOut(ctx, cfg, stderr)
+		return driveLoad(ctx, cfg, stderr)
 	}
 	dir, err := makeFolder(&o)
 	if err != nil {
@@ -145,7 +145,7 @@ func test(ctx context.Context, o options.Options, stream workload.Stream, stderr
 		return report.Report{}, err
 	}
 	cfg.Targets, cfg.Fleet = nodes.Targets(), nodes
-	r, err := carryOut(ctx, cfg, stderr)
+	r, err := driveLoad(ctx, cfg, stderr)
 	nodes.Stop()
 	if err == nil && !r.OK() {
 		// What the nodes have on disk and in their logs is the evidence.
@@ -175,7 +175,7 @@ func startFleet(ctx context.Context, o *options.Options, dir string, stderr io.W
 		Dir: dir, Cluster: filepath.Base(dir), Nodes: o.Nodes, Replication: o.Replication, Network: network,
 		Lossy: o.Has(options.PowerLoss), Seed: o.Seed, MemoryLimit: o.Scenario.MemoryLimit(),
 		RemoveNodes: func(ctx context.Context, going []*fleet.Node, stay int) error {
-			return remove(ctx, nodes.Targets(), going, stay)
+			return removeNodes(ctx, nodes.Targets(), going, stay)
 		},
 	})
 	if err != nil {
@@ -203,7 +203,7 @@ func chooseNetwork(o *options.Options, dir string) (fleet.Network, string, error
 	return network, " (" + about + ")", nil
 }
 
-func carryOut(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.Report, error) {
+func driveLoad(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.Report, error) {
 	result, err := drive.Run(ctx, cfg)
 	for _, note := range result.Notes {
 		fmt.Fprintln(stderr, note)
@@ -223,8 +223,8 @@ func removeUnless(kept bool, dir string, stderr io.Writer) {
 	}
 }
 
-// show writes the report for people, and as JSON and as a page where asked for.
-func show(r *report.Report, o *options.Options, command string, stdout io.Writer) error {
+// writeReports writes the report for people, and as JSON and as a page where asked for.
+func writeReports(r *report.Report, o *options.Options, command string, stdout io.Writer) error {
 	if o.HTML != "" {
 		machine := fmt.Sprintf("%s/%s, %d cores", runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
 		page := report.Page{Report: r, Worked: o.Work, Command: command, Machine: machine}
@@ -279,11 +279,11 @@ func isTerminal(w io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0 && os.Getenv("TERM") != "dumb"
 }
 
-// command is what has the same packets sent again: what was typed, and the seed.
-func command(args []string, o *options.Options) string {
+// reproduceCommand is what has the same packets sent again: what was typed, and the seed.
+func reproduceCommand(args []string, o *options.Options) string {
 	words := []string{"go run ./loadtest"}
 	for _, arg := range args {
-		if strings.ContainsFunc(arg, func(r rune) bool { return !strings.ContainsRune(plain, r) }) || arg == "" {
+		if strings.ContainsFunc(arg, func(r rune) bool { return !strings.ContainsRune(shellSafe, r) }) || arg == "" {
 			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 		}
 		words = append(words, arg)
@@ -294,5 +294,5 @@ func command(args []string, o *options.Options) string {
 	return strings.Join(words, " ")
 }
 
-// plain are the characters that no shell gives a meaning.
-const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_=+:,./@%"
+// shellSafe are the characters that no shell gives a meaning.
+const shellSafe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_=+:,./@%"

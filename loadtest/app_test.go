@@ -50,7 +50,7 @@ func TestUsage(t *testing.T) {
 		stdout string
 		stderr string
 	}{
-		{"--help", exitGood, "Exit codes", ""},
+		{"--help", exitOK, "Exit codes", ""},
 		{"--nodes 10", exitUsage, "", "1 to 9"},
 		{"--burst 2x", exitUsage, "", "--rate 0 has no multiple"},
 		{"--source /does/not/exist", exitUsage, "", "--source"},
@@ -102,7 +102,7 @@ const short = " --warmup 100ms --duration 1s --window 256 --json - "
 func TestPublishAndReadBack(t *testing.T) {
 	for _, ids := range []string{"position", "id"} {
 		code, stdout, stderr := loadtest(t, short+"--workload synthetic --repos 50 --phases publish --resend 0.2 --seed 7 --ids "+ids)
-		if code != exitGood {
+		if code != exitOK {
 			t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
 		}
 		r := decode(t, stdout)
@@ -121,7 +121,7 @@ func TestPublishAndReadBack(t *testing.T) {
 func TestProfiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
 	code, stdout, stderr := loadtest(t, short+"--workload synthetic --repos 50 --phases publish --profile "+dir)
-	if code != exitGood {
+	if code != exitOK {
 		t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
 	}
 	for _, name := range []string{"loadtest.pprof", "node-1.pprof"} {
@@ -137,7 +137,7 @@ func TestPrefilledIDs(t *testing.T) {
 	args := short + "--duration 200ms --workload synthetic --repos 50 --phases publish --ids id --prefill-ids 5000 --data " + filepath.Join(t.TempDir(), "data")
 	for _, want := range []string{"5000 ids written", "0 ids written"} {
 		code, stdout, stderr := loadtest(t, args)
-		if code != exitGood || !strings.Contains(stderr, want) {
+		if code != exitOK || !strings.Contains(stderr, want) {
 			t.Fatalf("exit %d, want %q\n%s%s", code, want, stdout, stderr)
 		}
 	}
@@ -156,7 +156,7 @@ func TestKillsUnderLoad(t *testing.T) {
 	}
 	page := filepath.Join(t.TempDir(), "page.html")
 	code, stdout, stderr := loadtest(t, short+"--duration 2s --resend 0.05 --fault kill:every=700ms --source "+dir+" --html "+page)
-	if code != exitGood {
+	if code != exitOK {
 		t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
 	}
 	r := decode(t, stdout)
@@ -185,11 +185,11 @@ func exists(path string) bool {
 // speed to speak of.
 func TestStagesAreFinishedUnderLoad(t *testing.T) {
 	code, stdout, stderr := loadtest(t, short+"--grow 1,2,1 --workload synthetic --repos 20 --rate 200")
-	if code != exitGood || !strings.Contains(stderr, "! shrink from 2 to 1 nodes") {
+	if code != exitOK || !strings.Contains(stderr, "! shrink from 2 to 1 nodes") {
 		t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
 	}
 	code, stdout, stderr = loadtest(t, short+"--rolling-restart --workload synthetic --repos 20 --rate 200")
-	if code != exitGood || !strings.Contains(stderr, "! restart node-1") {
+	if code != exitOK || !strings.Contains(stderr, "! restart node-1") {
 		t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
 	}
 	var r report.Report
@@ -202,7 +202,7 @@ func TestStagesAreFinishedUnderLoad(t *testing.T) {
 // become a cluster, one is cut off, and nothing is lost.
 func TestPartitionsThroughProxies(t *testing.T) {
 	code, stdout, stderr := loadtest(t, short+"--duration 2s --nodes 3 --between proxies --workload synthetic --repos 20 --rate 100 --fault partition:every=1s,for=700ms")
-	if code != exitGood {
+	if code != exitOK {
 		t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
 	}
 	for _, want := range []string{"with proxies between them", "! cut node-"} {
@@ -221,7 +221,7 @@ func TestTarget(t *testing.T) {
 	// Twice, with one seed: the second run must not meet the first one's packets.
 	for range 2 {
 		code, stdout, stderr := loadtest(t, short+"--workload synthetic --repos 20 --rate 500 --seed 1 --target "+node.Address())
-		if code != exitGood {
+		if code != exitOK {
 			t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
 		}
 		r := decode(t, stdout)
@@ -234,12 +234,12 @@ func TestTarget(t *testing.T) {
 // What stands on the page is what a shell takes back.
 func TestCommand(t *testing.T) {
 	o := options.Options{Seed: 7}
-	got := command([]string{"--source", "my code", "--fault=kill:every=5s", "--html", "it's.html", ""}, &o)
+	got := reproduceCommand([]string{"--source", "my code", "--fault=kill:every=5s", "--html", "it's.html", ""}, &o)
 	if want := `go run ./loadtest --source 'my code' --fault=kill:every=5s --html 'it'\''s.html' '' --seed 7`; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	o.SeedGiven = true
-	if got := command([]string{"--seed", "7"}, &o); got != "go run ./loadtest --seed 7" {
+	if got := reproduceCommand([]string{"--seed", "7"}, &o); got != "go run ./loadtest --seed 7" {
 		t.Errorf("got %s", got)
 	}
 }

@@ -39,19 +39,19 @@ func runNode(arg string, stdin io.Reader, stdout, stderr io.Writer) int {
 		return exitFailed
 	}
 	go func() {
-		obey(stdin, disk.Slow)
+		readCommands(stdin, disk.Slow)
 		cancel()
 	}()
-	network, err := network(&spec)
+	network, err := nodeNetwork(&spec)
 	if err != nil {
 		fmt.Fprintf(stderr, "node: %v\n", err)
 		return exitUsage
 	}
-	if err := trial.Run(ctx, settings(&spec), disk, network, stdout, slog.New(slog.NewTextHandler(stderr, nil))); err != nil {
+	if err := trial.Run(ctx, nodeConfig(&spec), disk, network, stdout, slog.New(slog.NewTextHandler(stderr, nil))); err != nil {
 		fmt.Fprintf(stderr, "node: %v\n", err)
 		return exitFailed
 	}
-	return exitGood
+	return exitOK
 }
 
 // prefill has the one node know ids before the load.
@@ -70,8 +70,8 @@ func prefill(ctx context.Context, nodes *fleet.Fleet, o *options.Options, stderr
 	return err
 }
 
-// network is a node's way to the others; nil: straight.
-func network(spec *fleet.Spec) (*server.Network, error) {
+// nodeNetwork is a node's way to the others; nil: straight.
+func nodeNetwork(spec *fleet.Spec) (*server.Network, error) {
 	d := spec.ProxyRoute
 	if d == nil {
 		return nil, nil
@@ -83,8 +83,8 @@ func network(spec *fleet.Spec) (*server.Network, error) {
 	return &server.Network{Gossip: gossip, Peer: d.Peer, Dial: d.Dial}, nil
 }
 
-// settings are a node's, as its spec says.
-func settings(spec *fleet.Spec) config.Config {
+// nodeConfig are a node's, as its spec says.
+func nodeConfig(spec *fleet.Spec) config.Config {
 	cfg := config.Default()
 	cfg.Name, cfg.ClusterName, cfg.DataDir, cfg.Join = spec.Name, spec.Cluster, spec.DataDir, spec.Join
 	cfg.Listen, cfg.HTTP = spec.Addresses.GRPC, spec.Addresses.HTTP
@@ -95,8 +95,8 @@ func settings(spec *fleet.Spec) config.Config {
 	return cfg
 }
 
-// obey carries out the orders that come in, a line each, until they end.
-func obey(orders io.Reader, slow func(time.Duration)) {
+// readCommands carries out the orders that come in, a line each, until they end.
+func readCommands(orders io.Reader, slow func(time.Duration)) {
 	lines := bufio.NewScanner(orders)
 	for lines.Scan() {
 		if text, ok := strings.CutPrefix(lines.Text(), fleet.SlowDiskCommand); ok {

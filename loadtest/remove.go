@@ -18,9 +18,9 @@ const (
 	removePoll    = 100 * time.Millisecond
 )
 
-// remove takes nodes out of the cluster, as an operator would: they hand what they
+// removeNodes takes nodes out of the cluster, as an operator would: they hand what they
 // hold to those that stay, and are then told to be none of the cluster any more.
-func remove(ctx context.Context, targets string, going []*fleet.Node, stay int) error {
+func removeNodes(ctx context.Context, targets string, going []*fleet.Node, stay int) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, removeTimeout, fmt.Errorf("not done within %v", removeTimeout))
 	defer cancel()
 	// Those that go are not to be asked: they may end as soon as they are removed.
@@ -34,7 +34,7 @@ func remove(ctx context.Context, targets string, going []*fleet.Node, stay int) 
 			return err
 		}
 	}
-	if err := emptied(ctx, c, going); err != nil {
+	if err := waitDrained(ctx, c, going); err != nil {
 		return err
 	}
 	for _, n := range going {
@@ -46,13 +46,13 @@ func remove(ctx context.Context, targets string, going []*fleet.Node, stay int) 
 	return nil
 }
 
-// emptied waits until nodes hold nothing.
-func emptied(ctx context.Context, c *client.Client, going []*fleet.Node) error {
+// waitDrained waits until nodes hold nothing.
+func waitDrained(ctx context.Context, c *client.Client, going []*fleet.Node) error {
 	tick := time.NewTicker(removePoll)
 	defer tick.Stop()
 	for {
 		info, err := c.Cluster(ctx)
-		if err == nil && holding(info, going) == 0 {
+		if err == nil && replicasAndLeaders(info, going) == 0 {
 			return nil
 		}
 		select {
@@ -63,8 +63,8 @@ func emptied(ctx context.Context, c *client.Client, going []*fleet.Node) error {
 	}
 }
 
-// holding counts what nodes hold.
-func holding(info *client.ClusterInfo, nodes []*fleet.Node) (n int) {
+// replicasAndLeaders counts what nodes hold.
+func replicasAndLeaders(info *client.ClusterInfo, nodes []*fleet.Node) (n int) {
 	for _, x := range info.Nodes {
 		if slices.ContainsFunc(nodes, func(n *fleet.Node) bool { return n.Name() == x.Name }) {
 			n += int(x.Replicas + x.Leaders)

@@ -48,7 +48,7 @@ const modest = " --workload synthetic --repos 20 --rate 200 --target "
 func TestTargetKeepsNoGroup(t *testing.T) {
 	addr, api := startTarget(t)
 	code, stdout, stderr := loadtest(t, short+modest+addr)
-	if code != exitGood {
+	if code != exitOK {
 		t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
 	}
 	decode(t, stdout)
