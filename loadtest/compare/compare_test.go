@@ -36,7 +36,7 @@ func TestWorkIsDone(t *testing.T) {
 		fsync  bool
 	}{{load.Async, 1, false}, {load.Atomic, 3, true}, {load.Fast, 1, true}} {
 		t.Run(string(c.method), func(t *testing.T) {
-			r, err := jetStream(t.Context(), c.nodes, c.fsync, o.work(c.method, true, 4))
+			r, err := measureJetStream(t.Context(), c.nodes, c.fsync, o.work(c.method, true, 4))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -77,7 +77,7 @@ func TestTables(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	if err := write(&out, &o, all, time.Millisecond); err != nil {
+	if err := writeReport(&out, &o, all, time.Millisecond); err != nil {
 		t.Fatal(err)
 	}
 	for _, line := range []string{

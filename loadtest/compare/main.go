@@ -51,7 +51,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	// Who interrupts it sees what there is.
-	return errors.Join(write(stdout, &o, all, sync), err)
+	return errors.Join(writeReport(stdout, &o, all, sync), err)
 }
 
 // measure takes the rows in turn, so many times.

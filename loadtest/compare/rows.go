@@ -15,7 +15,7 @@ type row struct {
 	workers bool
 	nodes   int
 	system  string
-	how     string
+	method  string
 	fsync   string
 	measure func(context.Context) (load.Result, error)
 	results []load.Result
@@ -27,14 +27,14 @@ func (r *row) name() string {
 	if r.workers {
 		phase = "work"
 	}
-	return fmt.Sprintf("%s/%d/%s/%s/%s", phase, r.nodes, r.system, r.how, r.fsync)
+	return fmt.Sprintf("%s/%d/%s/%s/%s", phase, r.nodes, r.system, r.method, r.fsync)
 }
 
 const (
 	systemWaystation = "Waystation"
 	systemNATS       = "NATS JetStream"
-	always           = "before each receipt"
-	later            = "every 2 min"
+	fsyncAlways      = "before each receipt"
+	fsyncPeriodic    = "every 2 min"
 )
 
 // rows are all that can be measured, in the order of the tables.
@@ -42,8 +42,8 @@ func rows(o *options) []*row {
 	var all []*row
 	for _, workers := range []bool{false, true} {
 		for _, nodes := range []int{1, 3} {
-			all = append(all, ours(o, nodes, workers)...)
-			all = append(all, theirs(o, nodes, workers)...)
+			all = append(all, waystationRows(o, nodes, workers)...)
+			all = append(all, jetStreamRows(o, nodes, workers)...)
 		}
 	}
 	if o.only == nil {
@@ -58,27 +58,29 @@ func rows(o *options) []*row {
 	return some
 }
 
-func ours(o *options, nodes int, workers bool) (all []*row) {
+func waystationRows(o *options, nodes int, workers bool) (all []*row) {
 	for _, way := range []struct{ ids, how string }{{"position", "producer positions"}, {"id", "packet ids"}} {
 		if workers && way.ids == "id" {
 			continue
 		}
 		all = append(all, &row{
-			workers: workers, nodes: nodes, system: systemWaystation, how: way.how, fsync: always,
-			measure: func(ctx context.Context) (load.Result, error) { return waystation(ctx, o, nodes, way.ids, workers) },
+			workers: workers, nodes: nodes, system: systemWaystation, method: way.how, fsync: fsyncAlways,
+			measure: func(ctx context.Context) (load.Result, error) {
+				return measureWaystation(ctx, o, nodes, way.ids, workers)
+			},
 		})
 	}
 	return all
 }
 
-func theirs(o *options, nodes int, workers bool) (all []*row) {
-	for _, fsync := range []string{always, later} {
-		streams := o.streamsFor(nodes, fsync == always, workers)
-		for _, method := range methods(workers, fsync == always) {
+func jetStreamRows(o *options, nodes int, workers bool) (all []*row) {
+	for _, fsync := range []string{fsyncAlways, fsyncPeriodic} {
+		streams := o.streamsFor(nodes, fsync == fsyncAlways, workers)
+		for _, method := range methods(workers, fsync == fsyncAlways) {
 			all = append(all, &row{
-				workers: workers, nodes: nodes, system: systemNATS, how: fmt.Sprintf("%s, %s", method, count(streams, "stream")), fsync: fsync,
+				workers: workers, nodes: nodes, system: systemNATS, method: fmt.Sprintf("%s, %s", method, plural(streams, "stream")), fsync: fsync,
 				measure: func(ctx context.Context) (load.Result, error) {
-					return jetStream(ctx, nodes, fsync == always, o.work(method, workers, streams))
+					return measureJetStream(ctx, nodes, fsync == fsyncAlways, o.work(method, workers, streams))
 				},
 			})
 		}
@@ -86,7 +88,7 @@ func theirs(o *options, nodes int, workers bool) (all []*row) {
 	return all
 }
 
-func count(n int, noun string) string {
+func plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
@@ -104,8 +106,8 @@ func methods(workers, fsync bool) []load.Method {
 	return []load.Method{load.Fast}
 }
 
-// jetStream starts servers, has them do the work, and removes all that they leave.
-func jetStream(ctx context.Context, nodes int, fsync bool, work load.Work) (result load.Result, err error) {
+// measureJetStream starts servers, has them do the work, and removes all that they leave.
+func measureJetStream(ctx context.Context, nodes int, fsync bool, work load.Work) (result load.Result, err error) {
 	dir, err := os.MkdirTemp("", "waystation-compare-")
 	if err != nil {
 		return result, fmt.Errorf("make folder: %w", err)

@@ -16,20 +16,20 @@ import (
 	"github.com/waystation/waystation/loadtest/compare/load"
 )
 
-// write writes the report: what was measured where, the tables, and what they don't show.
-func write(w io.Writer, o *options, all []*row, sync time.Duration) error {
+// writeReport writes the report: what was measured where, the tables, and what they don't show.
+func writeReport(w io.Writer, o *options, all []*row, sync time.Duration) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Waystation %s and NATS JetStream (nats-server %s, nats.go %s) on %s: %d cores, %s/%s, %s; a synced write of 4 KiB takes %.2f ms.\n",
-		cmp.Or(o.build, "(unnamed build)"), broker.Version, module("github.com/nats-io/nats.go"), time.Now().UTC().Format(time.DateOnly),
+		cmp.Or(o.build, "(unnamed build)"), broker.Version, moduleVersion("github.com/nats-io/nats.go"), time.Now().UTC().Format(time.DateOnly),
 		runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version(), float64(sync.Microseconds())/1000)
 	fmt.Fprintf(&b, "%d incompressible bytes a packet, %d repositories, %d connections, %d packets without a receipt at most; load and nodes share the machine.\n",
 		size, repos, connections, window)
 	fmt.Fprintf(&b, "Medians of %s of %v, in turn, each after %v of warm-up. JetStream with file storage and a replica on each node.\n",
-		count(o.rounds, "round"), o.duration, o.warmup)
+		plural(o.rounds, "round"), o.duration, o.warmup)
 	for _, workers := range []bool{false, true} {
 		some := slices.DeleteFunc(slices.Clone(all), func(r *row) bool { return r.workers != workers || len(r.results) == 0 })
 		if len(some) > 0 {
-			table(&b, some, workers)
+			writeTable(&b, some, workers)
 		}
 	}
 	b.WriteString(notes)
@@ -50,7 +50,7 @@ Not the same on both sides:
 - Waystation's load test also checks each packet's way, on the same cores.
 `
 
-func table(b *strings.Builder, rows []*row, workers bool) {
+func writeTable(b *strings.Builder, rows []*row, workers bool) {
 	if workers {
 		b.WriteString("\nPublish and work:\n\n| system | published | nodes | fsync | acked/s | settled/s | published to delivered p50, ms | p99, ms | node CPU, µs a packet |\n|---|---|---|---|---|---|---|---|---|\n")
 	} else {
@@ -58,7 +58,7 @@ func table(b *strings.Builder, rows []*row, workers bool) {
 	}
 	for _, r := range rows {
 		of := func(figure func(load.Result) float64) float64 { return median(r.results, figure) }
-		fmt.Fprintf(b, "| %s | %s | %d | %s | %s ", r.system, r.how, r.nodes, r.fsync, thousands(of(func(r load.Result) float64 { return r.AckedPerS })))
+		fmt.Fprintf(b, "| %s | %s | %d | %s | %s ", r.system, r.method, r.nodes, r.fsync, thousands(of(func(r load.Result) float64 { return r.AckedPerS })))
 		latency := func(r load.Result) load.Quantiles { return r.Ack }
 		if workers {
 			fmt.Fprintf(b, "| %s ", thousands(of(func(r load.Result) float64 { return r.SettledPerS })))
@@ -92,8 +92,8 @@ func thousands(x float64) string {
 	return s
 }
 
-// module returns the version of a library that this program was built with.
-func module(path string) string {
+// moduleVersion returns the version of a library that this program was built with.
+func moduleVersion(path string) string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, d := range info.Deps {
 			if d.Path == path {

@@ -13,11 +13,11 @@ import (
 	"github.com/waystation/waystation/loadtest/compare/load"
 )
 
-// endWithin is how long the load test may take to end when it is interrupted.
-const endWithin = 20 * time.Second
+// interruptTimeout is how long the load test may take to end when it is interrupted.
+const interruptTimeout = 20 * time.Second
 
-// waystation runs the load test, which starts and checks nodes of its own.
-func waystation(ctx context.Context, o *options, nodes int, ids string, workers bool) (load.Result, error) {
+// measureWaystation runs the load test, which starts and checks nodes of its own.
+func measureWaystation(ctx context.Context, o *options, nodes int, ids string, workers bool) (load.Result, error) {
 	phases := "publish"
 	if workers {
 		phases = "publish,work"
@@ -29,7 +29,7 @@ func waystation(ctx context.Context, o *options, nodes int, ids string, workers 
 		"--warmup", o.warmup.String(), "--duration", o.duration.String(), "--json", "-")
 	// It ends its nodes and removes their files before it goes.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = endWithin
+	cmd.WaitDelay = interruptTimeout
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -100,8 +100,8 @@ func freePorts(n int) ([]string, error) {
 	return addresses, nil
 }
 
-// retryAfter is the pause between looks at what is not ready yet.
-const retryAfter = 20 * time.Millisecond
+// retryDelay is the pause between looks at what is not ready yet.
+const retryDelay = 20 * time.Millisecond
 
 // Connect connects to a server, the first one's if name is empty, and waits for it
 // until ctx ends.
@@ -154,7 +154,7 @@ func createStream(ctx context.Context, js jetstream.JetStream, cfg jetstream.Str
 
 // pause waits a moment; false: ctx has ended.
 func pause(ctx context.Context) bool {
-	t := time.NewTimer(retryAfter)
+	t := time.NewTimer(retryDelay)
 	defer t.Stop()
 	select {
 	case <-t.C:

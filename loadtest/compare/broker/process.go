@@ -65,13 +65,13 @@ func start(file string) (*process, error) {
 	return p, nil
 }
 
-// stopPatience is how long a server may take to end by itself.
-const stopPatience = 2 * time.Minute
+// stopTimeout is how long a server may take to end by itself.
+const stopTimeout = 2 * time.Minute
 
 // stop ends the server, and says what went wrong with it.
 func (p *process) stop() error {
 	_ = p.stdin.Close()
-	late := time.AfterFunc(stopPatience, func() { _ = p.cmd.Process.Kill() })
+	late := time.AfterFunc(stopTimeout, func() { _ = p.cmd.Process.Kill() })
 	defer late.Stop()
 	if err := p.cmd.Wait(); err != nil {
 		return errors.Join(fmt.Errorf("server ended: %w", err), errors.New(p.stderr.String()))

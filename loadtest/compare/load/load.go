@@ -70,8 +70,8 @@ type Result struct {
 	CPUMicros float64
 }
 
-// run is one course of some work.
-type run struct {
+// testRun is one course of some work.
+type testRun struct {
 	Work
 	cluster *broker.Cluster
 	clock   clock
@@ -80,19 +80,19 @@ type run struct {
 	conns   []*nats.Conn
 	streams []jetstream.Stream
 	workers []*worker
-	settled progress
-	acked   progress
+	settled paddedCounter
+	acked   paddedCounter
 }
 
-// settleWithin is how long servers may take to be ready, and workers for the rest.
-const settleWithin = 3 * time.Minute
+// waitTimeout is how long servers may take to be ready, and workers for the rest.
+const waitTimeout = 3 * time.Minute
 
 // Run does the work on running servers, and checks that all of it was done.
 func Run(ctx context.Context, cluster *broker.Cluster, nodes int, w Work) (Result, error) {
 	if err := w.Validate(); err != nil {
 		return Result{}, err
 	}
-	r := &run{Work: w, cluster: cluster}
+	r := &testRun{Work: w, cluster: cluster}
 	defer r.close()
 	if err := r.prepare(ctx, nodes); err != nil {
 		return Result{}, err
@@ -124,8 +124,8 @@ func Run(ctx context.Context, cluster *broker.Cluster, nodes int, w Work) (Resul
 }
 
 // prepare makes the streams, and connects to their leaders.
-func (r *run) prepare(ctx context.Context, nodes int) error {
-	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+func (r *testRun) prepare(ctx context.Context, nodes int) error {
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	first, err := r.cluster.Connect(ctx, "")
 	if err != nil {
@@ -155,7 +155,7 @@ func (r *run) prepare(ctx context.Context, nodes int) error {
 	return r.openStreams(ctx)
 }
 
-func (r *run) openStreams(ctx context.Context) error {
+func (r *testRun) openStreams(ctx context.Context) error {
 	for i := range r.Streams {
 		js, err := jetstream.New(r.conns[r.Connections+i])
 		if err != nil {
@@ -170,14 +170,14 @@ func (r *run) openStreams(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) close() {
+func (r *testRun) close() {
 	for _, c := range r.conns {
 		c.Close()
 	}
 }
 
 // measureCPU returns what the servers took in the measured time, or 0.
-func (r *run) measureCPU(ctx context.Context) time.Duration {
+func (r *testRun) measureCPU(ctx context.Context) time.Duration {
 	r.clock.wait(ctx, r.clock.begin)
 	before, ok1 := r.cluster.CPU()
 	r.clock.wait(ctx, r.clock.end)
@@ -190,8 +190,8 @@ func (r *run) measureCPU(ctx context.Context) time.Duration {
 
 // finish waits until what was published is worked off, and asks the servers whether
 // they have what they acknowledged.
-func (r *run) finish(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+func (r *testRun) finish(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for _, w := range r.workers {
 		if err := w.finish(ctx); err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// progress is a count that several goroutines add to, on a cache line of its own.
-type progress struct {
+// paddedCounter is a count that several goroutines add to, on a cache line of its own.
+type paddedCounter struct {
 	atomic.Int64
 	_ [56]byte
 }

@@ -33,8 +33,8 @@ func readMark(data []byte) (mark, error) {
 	}, nil
 }
 
-// packets makes the packets of some repositories. It is for one goroutine.
-type packets struct {
+// packetSource makes the packetSource of some repositories. It is for one goroutine.
+type packetSource struct {
 	clock *clock
 	// repos are the repositories' numbers, subjects and how many packets they had.
 	repos    []int
@@ -45,10 +45,10 @@ type packets struct {
 	id       uint64
 }
 
-// packets makes those of a connection's repositories: a repository has one, so that its
-// packets stay in order.
-func (r *run) packets(conn int) *packets {
-	p := &packets{
+// newPacketSource makes those of a connection's repositories: a repository has one, so that its
+// newPacketSource stay in order.
+func (r *testRun) newPacketSource(conn int) *packetSource {
+	p := &packetSource{
 		clock: &r.clock, random: mathrand.New(mathrand.NewPCG(uint64(conn), 0)), idPrefix: fmt.Sprintf("%d-", conn),
 	}
 	for repo := conn; repo < r.Repos; repo += r.Connections {
@@ -59,10 +59,10 @@ func (r *run) packets(conn int) *packets {
 	return p
 }
 
-// messages returns n with random content. They are filled again and again: with
+// newMessages returns n with random content. They are filled again and again: with
 // thousands in turn nothing repeats within a compressor's reach, and new bytes for
 // each packet would cost more than all the rest.
-func (r *run) messages(n int) []*nats.Msg {
+func (r *testRun) newMessages(n int) []*nats.Msg {
 	all := make([]*nats.Msg, n)
 	for i := range all {
 		data := make([]byte, r.Size)
@@ -73,7 +73,7 @@ func (r *run) messages(n int) []*nats.Msg {
 }
 
 // fill makes m the next packet.
-func (p *packets) fill(m *nats.Msg) {
+func (p *packetSource) fill(m *nats.Msg) {
 	i := p.random.IntN(len(p.repos))
 	p.numbers[i]++
 	p.id++

@@ -13,20 +13,20 @@ import (
 )
 
 // publish sends until the end of the measured time, and waits for all receipts.
-func (r *run) publish(ctx context.Context) (*meter, error) {
-	send := map[Method]func(context.Context, jetstream.JetStream, *packets, *meter) error{
-		Async: r.async, Atomic: r.atomic, Fast: r.fast,
+func (r *testRun) publish(ctx context.Context) (*meter, error) {
+	send := map[Method]func(context.Context, jetstream.JetStream, *packetSource, *meter) error{
+		Async: r.publishAsync, Atomic: r.publishAtomic, Fast: r.publishFast,
 	}[r.Method]
 	group, ctx := errgroup.WithContext(ctx)
 	meters := make([]*meter, r.Connections)
 	for i := range meters {
 		meters[i] = newMeter(&r.clock)
 		group.Go(func() error {
-			js, err := jetstream.New(r.conns[i], jetstream.WithDefaultTimeout(settleWithin))
+			js, err := jetstream.New(r.conns[i], jetstream.WithDefaultTimeout(waitTimeout))
 			if err != nil {
 				return fmt.Errorf("use JetStream: %w", err)
 			}
-			return send(ctx, js, r.packets(i), meters[i])
+			return send(ctx, js, r.newPacketSource(i), meters[i])
 		})
 	}
 	err := group.Wait()
@@ -36,23 +36,23 @@ func (r *run) publish(ctx context.Context) (*meter, error) {
 	return meters[0], err
 }
 
-// backlog is how many windows of packets may wait for workers: else their number would only grow.
-const backlog = 4
+// maxUnsettledWindows is how many windows of packets may wait for workers: else their number would only grow.
+const maxUnsettledWindows = 4
 
-// goOn says whether the load lasts, once there is room for more of it.
-func (r *run) goOn(ctx context.Context) bool {
-	for r.Workers && r.acked.Load()-r.settled.Load() >= int64(backlog*r.Window) && r.clock.now() < r.clock.end {
+// waitForRoom says whether the load lasts, once there is room for more of it.
+func (r *testRun) waitForRoom(ctx context.Context) bool {
+	for r.Workers && r.acked.Load()-r.settled.Load() >= int64(maxUnsettledWindows*r.Window) && r.clock.now() < r.clock.end {
 		r.clock.wait(ctx, r.clock.now()+time.Millisecond)
 	}
 	return r.clock.now() < r.clock.end && ctx.Err() == nil
 }
 
-// async publishes each message by itself; the library passes the receipts on.
-func (r *run) async(ctx context.Context, js jetstream.JetStream, p *packets, m *meter) error {
+// publishAsync publishes each message by itself; the library passes the receipts on.
+func (r *testRun) publishAsync(ctx context.Context, js jetstream.JetStream, p *packetSource, m *meter) error {
 	window := r.Window / r.Connections
 	free := make(chan *nats.Msg, window)
 	failed := make(chan error, 1)
-	for _, msg := range r.messages(window) {
+	for _, msg := range r.newMessages(window) {
 		free <- msg
 	}
 	js, err := jetstream.New(js.Conn(), jetstream.WithPublishAsyncMaxPending(window+1),
@@ -82,7 +82,7 @@ func (r *run) async(ctx context.Context, js jetstream.JetStream, p *packets, m *
 			return nil, ctx.Err()
 		}
 	}
-	for more := true; more; more = r.goOn(ctx) {
+	for more := true; more; more = r.waitForRoom(ctx) {
 		msg, err := take()
 		if err != nil {
 			return err
@@ -100,11 +100,11 @@ func (r *run) async(ctx context.Context, js jetstream.JetStream, p *packets, m *
 	return nil
 }
 
-// atomic publishes one batch after the other. Several smaller ones of a connection at a
+// publishAtomic publishes one batch after the other. Several smaller ones of a connection at a
 // time were slower: a batch has its price.
-func (r *run) atomic(ctx context.Context, js jetstream.JetStream, p *packets, m *meter) error {
-	batch := r.messages(r.Window / r.Connections)
-	for more := true; more; more = r.goOn(ctx) {
+func (r *testRun) publishAtomic(ctx context.Context, js jetstream.JetStream, p *packetSource, m *meter) error {
+	batch := r.newMessages(r.Window / r.Connections)
+	for more := true; more; more = r.waitForRoom(ctx) {
 		for _, msg := range batch {
 			p.fill(msg)
 		}
@@ -127,8 +127,8 @@ func (r *run) atomic(ctx context.Context, js jetstream.JetStream, p *packets, m 
 // fastAcks is how many receipts of a connection may be outstanding.
 const fastAcks = 4
 
-// fast streams messages; each receipt is for all until then.
-func (r *run) fast(ctx context.Context, js jetstream.JetStream, p *packets, m *meter) error {
+// publishFast streams messages; each receipt is for all until then.
+func (r *testRun) publishFast(ctx context.Context, js jetstream.JetStream, p *packetSource, m *meter) error {
 	window := r.Window / r.Connections
 	failed := make(chan error, 1)
 	publisher, err := jetstreamext.NewFastPublisher(js,
@@ -142,7 +142,7 @@ func (r *run) fast(ctx context.Context, js jetstream.JetStream, p *packets, m *m
 	if err != nil {
 		return fmt.Errorf("begin batch: %w", err)
 	}
-	ring := r.messages(2 * window)
+	ring := r.newMessages(2 * window)
 	var sent, acked uint64
 	ack := func(upTo uint64) {
 		for ; acked < upTo; acked++ {
@@ -152,7 +152,7 @@ func (r *run) fast(ctx context.Context, js jetstream.JetStream, p *packets, m *m
 			}
 		}
 	}
-	for more := true; more; more = r.goOn(ctx) {
+	for more := true; more; more = r.waitForRoom(ctx) {
 		if sent-acked == uint64(len(ring)) {
 			return errors.New("publish: the server acknowledges less often than it was asked to")
 		}
@@ -160,20 +160,20 @@ func (r *run) fast(ctx context.Context, js jetstream.JetStream, p *packets, m *m
 		p.fill(msg)
 		got, err := publisher.AddMsg(msg)
 		if err != nil {
-			return errors.Join(fmt.Errorf("publish: %w", err), pending(failed))
+			return errors.Join(fmt.Errorf("publish: %w", err), pollError(failed))
 		}
 		sent++
 		ack(got.AckSequence)
 	}
 	if _, err := publisher.Close(ctx); err != nil {
-		return errors.Join(fmt.Errorf("end batch: %w", err), pending(failed))
+		return errors.Join(fmt.Errorf("end batch: %w", err), pollError(failed))
 	}
 	ack(sent)
-	return pending(failed)
+	return pollError(failed)
 }
 
-// pending returns what a channel has, if anything.
-func pending(c <-chan error) error {
+// pollError returns what a channel has, if anything.
+func pollError(c <-chan error) error {
 	select {
 	case err := <-c:
 		return err

@@ -17,19 +17,19 @@ const credit = 4096
 // worker takes the messages of one stream, one after the other. More than one for a
 // stream would break the order within a repository: JetStream has no lease for it.
 type worker struct {
-	run      *run
+	run      *testRun
 	consumer jetstream.Consumer
 	consume  jetstream.ConsumeContext
 	meter    *meter
-	// seen is the newest number of each repository.
-	seen []uint32
-	// fault is the first thing that was wrong.
-	fault atomic.Pointer[error]
+	// lastNumber is the newest number of each repository.
+	lastNumber []uint32
+	// firstErr is the first thing that was wrong.
+	firstErr atomic.Pointer[error]
 }
 
 // startWorkers starts one for each stream. The function that it returns ends them, and
 // says what they found wrong.
-func (r *run) startWorkers(ctx context.Context) (stop func() error, err error) {
+func (r *testRun) startWorkers(ctx context.Context) (stop func() error, err error) {
 	stop = func() error {
 		var errs []error
 		for _, w := range r.workers {
@@ -41,7 +41,7 @@ func (r *run) startWorkers(ctx context.Context) (stop func() error, err error) {
 		return stop, nil
 	}
 	for i := range r.Streams {
-		w := &worker{run: r, meter: newMeter(&r.clock), seen: make([]uint32, r.Repos)}
+		w := &worker{run: r, meter: newMeter(&r.clock), lastNumber: make([]uint32, r.Repos)}
 		r.workers = append(r.workers, w)
 		if err := w.start(ctx, i); err != nil {
 			return stop, errors.Join(err, stop())
@@ -51,7 +51,7 @@ func (r *run) startWorkers(ctx context.Context) (stop func() error, err error) {
 }
 
 func (w *worker) start(ctx context.Context, stream int) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	w.consumer, err = w.run.streams[stream].CreateConsumer(ctx, jetstream.ConsumerConfig{
 		Durable: "workers", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: credit,
@@ -69,16 +69,16 @@ func (w *worker) start(ctx context.Context, stream int) (err error) {
 // handle looks, and is done.
 func (w *worker) handle(msg jetstream.Msg) {
 	m, err := readMark(msg.Data())
-	if err == nil && (m.repo >= len(w.seen) || m.number != w.seen[m.repo]+1) {
+	if err == nil && (m.repo >= len(w.lastNumber) || m.number != w.lastNumber[m.repo]+1) {
 		err = fmt.Errorf("repository %d: number %d came out of order", m.repo, m.number)
 	}
 	if err == nil {
-		w.seen[m.repo] = m.number
+		w.lastNumber[m.repo] = m.number
 		w.meter.record(m.sent)
 		err = msg.Ack()
 	}
 	if err != nil {
-		w.fault.CompareAndSwap(nil, &err)
+		w.firstErr.CompareAndSwap(nil, &err)
 		return
 	}
 	w.run.settled.Add(1)
@@ -86,7 +86,7 @@ func (w *worker) handle(msg jetstream.Msg) {
 
 // finish waits until the server has all acknowledgements.
 func (w *worker) finish(ctx context.Context) error {
-	for w.fault.Load() == nil {
+	for w.firstErr.Load() == nil {
 		info, err := w.consumer.Info(ctx)
 		if err != nil {
 			return fmt.Errorf("wait for workers: %w", err)
@@ -106,13 +106,13 @@ func (w *worker) stop() error {
 	}
 	w.consume.Stop()
 	<-w.consume.Closed()
-	if err := w.fault.Load(); err != nil {
+	if err := w.firstErr.Load(); err != nil {
 		return fmt.Errorf("work: %w", *err)
 	}
 	return nil
 }
 
-func (r *run) deliveries() *meter {
+func (r *testRun) deliveries() *meter {
 	all := newMeter(&r.clock)
 	for _, w := range r.workers {
 		all.add(w.meter)
