@@ -17,34 +17,34 @@ import (
 // The ports are outside of the range from which systems give ports to connections:
 // Linux begins at 32,768, others far beyond.
 const (
-	first  = 20_000
-	many   = 12_000
-	window = 100 // of one process, before it goes on in the next one's
+	firstPort       = 20_000
+	portCount       = 12_000
+	portsPerProcess = 100 // of one process, before it goes on in the next one's
 )
 
-var errNone = errors.New("no port of loopback is free")
+var errNoFreePort = errors.New("no port of loopback is free")
 
 var (
 	// tried counts the ports that were looked at, so that each is given away once.
 	tried atomic.Uint32
 
 	mu sync.Mutex
-	// ours are the claims of this process, which would end if they were forgotten.
-	ours []net.Listener
+	// claims are the claims of this process, which would end if they were forgotten.
+	claims []net.Listener
 )
 
 // Addr returns an address, 127.0.0.1 with a port, on which nobody listens, neither
 // for streams nor for packets. No call of this process returns it again, nor, as long
 // as this one lives, does a call of another process, on Linux.
 func Addr() (string, error) {
-	for range many {
-		n := uint32(os.Getpid())*window + tried.Add(1) //nolint:gosec // it may begin anew
-		port := first + n%many
-		if at := fmt.Sprintf("127.0.0.1:%d", port); claim(port) && free(at) {
+	for range portCount {
+		n := uint32(os.Getpid())*portsPerProcess + tried.Add(1) //nolint:gosec // it may begin anew
+		port := firstPort + n%portCount
+		if at := fmt.Sprintf("127.0.0.1:%d", port); claim(port) && isFree(at) {
 			return at, nil
 		}
 	}
-	return "", errNone
+	return "", errNoFreePort
 }
 
 // claim says whether no other process has the port, which nobody listens on as long as its
@@ -60,11 +60,11 @@ func claim(port uint32) bool {
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	ours = append(ours, l)
+	claims = append(claims, l)
 	return true
 }
 
-func free(at string) bool {
+func isFree(at string) bool {
 	streams, err := net.Listen("tcp", at)
 	if err != nil {
 		return false

@@ -51,7 +51,7 @@ func TestNobodyElsesPorts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if free(at) {
+	if isFree(at) {
 		t.Error("a port with a listener is free")
 	}
 	streams.Close()
@@ -60,7 +60,7 @@ func TestNobodyElsesPorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer packets.Close()
-	if free(at) {
+	if isFree(at) {
 		t.Error("a port with a socket is free")
 	}
 }
@@ -73,7 +73,7 @@ func TestPortOfANodeThatIsDown(t *testing.T) {
 	}
 	at, port := given(t)
 	runtime.GC() // what is only open is closed with its last reference
-	if !free(at) || claim(uint32(port)) {
+	if !isFree(at) || claim(uint32(port)) {
 		t.Errorf("%s may be had twice", at)
 	}
 }
