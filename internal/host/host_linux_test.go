@@ -21,16 +21,16 @@ const child = "WAYSTATION_TEST_PATIENT"
 func TestMain(m *testing.M) {
 	if os.Getenv(child) != "" {
 		Patient()
-		say()
+		printSlack()
 		os.Exit(0)
 	}
 	goleak.VerifyTestMain(m)
 }
 
-// say prints the process's id, its arguments, whether a marker is left, and the slack
+// printSlack prints the process's id, its arguments, whether a marker is left, and the slack
 // of each thread in nanoseconds.
-func say() {
-	_, marked := os.LookupEnv(again)
+func printSlack() {
+	_, marked := os.LookupEnv(reexecVariable)
 	fmt.Println(os.Getpid(), os.Args[1:], marked)
 	threads, err := filepath.Glob("/proc/self/task/*")
 	if err != nil {
@@ -53,7 +53,7 @@ func TestPatient(t *testing.T) {
 		name        string
 		given, want int
 	}{
-		{"nothing chosen", int(usual), int(slack)},
+		{"nothing chosen", int(defaultTimerSlack), int(timerSlack)},
 		{"chosen by who started it", 70_000, 70_000},
 	} {
 		t.Run(c.name, func(t *testing.T) {

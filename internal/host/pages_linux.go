@@ -13,16 +13,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// large is the size of a large page where there are 4 KiB pages: elsewhere the
+// largePageSize is the size of a largePageSize page where there are 4 KiB pages: elsewhere the
 // kernel rounds.
-const large = 2 << 20
+const largePageSize = 2 << 20
 
 // LargePages has the next n bytes by which Go's heap grows lie in large pages, if
 // the kernel gives any to who asks (/sys/kernel/mm/transparent_hugepage/enabled is
 // "madvise" or "always"). They take no memory before they are used. Call it early,
 // while the heap is small: it collects the garbage.
 func LargePages(n int) *Pages {
-	if n < 2*large {
+	if n < 2*largePageSize {
 		return &Pages{}
 	}
 	// Memory that Go's heap never had is not touched by being allocated; given back,
@@ -31,37 +31,37 @@ func LargePages(n int) *Pages {
 	from, to := uintptr(0), uintptr(0)
 	for _, b := range taken {
 		at := uintptr(unsafe.Pointer(unsafe.SliceData(b)))
-		if at > to+4*large {
+		if at > to+4*largePageSize {
 			from = at // some lay in a gap of the heap, which goes on here
 		}
 		to = max(to, at+uintptr(len(b)))
 	}
-	from, to = (from+large-1)&^(large-1), to&^(large-1)
+	from, to = (from+largePageSize-1)&^(largePageSize-1), to&^(largePageSize-1)
 	_, _, _ = unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_HUGEPAGE)
 	runtime.KeepAlive(taken)
 	debug.FreeOSMemory() // they are used no more
-	return &Pages{next: from, left: int(to-from) / large, begin: unused()}
+	return &Pages{next: from, remaining: int(to-from) / largePageSize, releasedAtStart: releasedHeapBytes()}
 }
 
 // Pages are those that the heap is to grow into, by ascending addresses. Who touches
 // one first waits until the kernel has it: for milliseconds, where a host below has to
 // find the memory.
 type Pages struct {
-	next   uintptr // the first one that is not filled
-	left   int     // so many, from there on
-	filled int
-	begin  uint64 // how much memory Go had asked for, and its heap not used
-	grown  uint64 // by how much the heap has grown into it, at the most
+	next            uintptr // the first one that is not filled
+	remaining       int     // so many, from there on
+	filled          int
+	releasedAtStart uint64 // how much memory Go had asked for, and its heap not used
+	grown           uint64 // by how much the heap has grown into it, at the most
 }
 
-// lookEvery is how often Fill looks how far the heap has grown.
-const lookEvery = 200 * time.Millisecond
+// fillPollInterval is how often Fill looks how far the heap has grown.
+const fillPollInterval = 200 * time.Millisecond
 
 // Fill has the pages there before the heap gets to them: about ahead bytes of them,
 // once it has grown by as many. It returns when ctx ends, or there are no more.
 func (p *Pages) Fill(ctx context.Context, ahead int) {
-	for p.left > 0 {
-		wait := lookEvery
+	for p.remaining > 0 {
+		wait := fillPollInterval
 		if p.fill(uint64(ahead)) {
 			wait = time.Millisecond // others have had to wait for the processor
 		}
@@ -75,28 +75,28 @@ func (p *Pages) Fill(ctx context.Context, ahead int) {
 
 // fill fills one page if there are too few ahead of the heap, and says whether it did.
 func (p *Pages) fill(ahead uint64) bool {
-	if now := unused(); now < p.begin {
-		p.grown = max(p.grown, p.begin-now)
+	if now := releasedHeapBytes(); now < p.releasedAtStart {
+		p.grown = max(p.grown, p.releasedAtStart-now)
 	}
-	if p.left == 0 || p.grown < ahead || uint64(p.filled)*large >= p.grown+ahead {
+	if p.remaining == 0 || p.grown < ahead || uint64(p.filled)*largePageSize >= p.grown+ahead {
 		return false
 	}
 	if populate(p.next) != 0 {
-		p.left = 0 // this kernel can't do it, or has no more memory: the heap waits
+		p.remaining = 0 // this kernel can't do it, or has no more memory: the heap waits
 		return false
 	}
-	p.next, p.left, p.filled = p.next+large, p.left-1, p.filled+1
+	p.next, p.remaining, p.filled = p.next+largePageSize, p.remaining-1, p.filled+1
 	return true
 }
 
 // populate fills a large page, and leaves what is there as it is.
 func populate(page uintptr) unix.Errno {
-	_, _, err := unix.Syscall(unix.SYS_MADVISE, page, large, unix.MADV_POPULATE_WRITE)
+	_, _, err := unix.Syscall(unix.SYS_MADVISE, page, largePageSize, unix.MADV_POPULATE_WRITE)
 	return err
 }
 
-// unused is how much memory Go has asked for, and its heap doesn't use.
-func unused() uint64 {
+// releasedHeapBytes is how much memory Go has asked for, and its heap doesn't use.
+func releasedHeapBytes() uint64 {
 	s := []metrics.Sample{{Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(s)
 	return s[0].Value.Uint64()

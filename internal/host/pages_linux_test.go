@@ -81,11 +81,11 @@ func TestFillAhead(t *testing.T) {
 	}
 	for p.fill(ahead) {
 	}
-	if n := p.filled * large; n < used+ahead || n > used+2*ahead {
+	if n := p.filled * largePageSize; n < used+ahead || n > used+2*ahead {
 		t.Errorf("%d MiB filled for a heap that grew by 64", n>>20)
 	}
 	var there [1]byte
-	_, _, err := unix.Syscall(unix.SYS_MINCORE, p.next-large, 4096, uintptr(unsafe.Pointer(&there[0])))
+	_, _, err := unix.Syscall(unix.SYS_MINCORE, p.next-largePageSize, 4096, uintptr(unsafe.Pointer(&there[0])))
 	if err != 0 || there[0]&1 == 0 {
 		t.Errorf("the last page is not there: %v", err)
 	}
@@ -99,7 +99,7 @@ func TestFillAhead(t *testing.T) {
 // probe gives memory that asked for large pages itself.
 func probe(t *testing.T) uintptr {
 	t.Helper()
-	b, err := unix.Mmap(-1, 0, 2*large, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
+	b, err := unix.Mmap(-1, 0, 2*largePageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// slack is how much later than asked for the kernel may wake a thread. Go's
+	// timerSlack is how much later than asked for the kernel may wake a thread. Go's
 	// scheduler has a thread of its own that looks after the others each 20 µs as
 	// long as anything runs: in a node with some thousand packets a second every
 	// second change between threads was for it. Go's timers are exact to a
 	// millisecond at best.
-	slack = time.Millisecond
-	// usual is what a process has that nobody gave another one.
-	usual = 50 * time.Microsecond
-	// again marks a process that was begun again.
-	again = "WAYSTATION_BEGUN_AGAIN"
+	timerSlack = time.Millisecond
+	// defaultTimerSlack is what a process has that nobody gave another one.
+	defaultTimerSlack = 50 * time.Microsecond
+	// reexecVariable marks a process that was begun reexecVariable.
+	reexecVariable = "WAYSTATION_BEGUN_AGAIN"
 )
 
 // Patient has all threads of this process, and of those that it starts, woken up to
@@ -28,16 +28,16 @@ const (
 // started some before the program begins: so the program is begun again, once, in
 // the same process. Call it first of all, before anything is open.
 func Patient() {
-	if _, ok := os.LookupEnv(again); ok {
-		_ = os.Unsetenv(again)
+	if _, ok := os.LookupEnv(reexecVariable); ok {
+		_ = os.Unsetenv(reexecVariable)
 		return
 	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if current, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err != nil || time.Duration(current) != usual {
+	if current, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err != nil || time.Duration(current) != defaultTimerSlack {
 		return
 	}
-	if unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(slack), 0, 0, 0) != nil {
+	if unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0, 0, 0) != nil {
 		return
 	}
 	program, err := os.Executable()
@@ -45,5 +45,5 @@ func Patient() {
 		return
 	}
 	// It returns only if it failed: then it is this thread alone that is patient.
-	_ = syscall.Exec(program, os.Args, append(os.Environ(), again+"=1"))
+	_ = syscall.Exec(program, os.Args, append(os.Environ(), reexecVariable+"=1"))
 }
