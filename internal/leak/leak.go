@@ -13,8 +13,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// patience is how long goroutines have to end.
-const patience = 30 * time.Second
+// exitTimeout is how long goroutines have to end.
+const exitTimeout = 30 * time.Second
 
 // Main runs the tests, and ends the process. It is all that a TestMain does.
 func Main(m *testing.M) { os.Exit(Run(m)) }
@@ -25,15 +25,15 @@ func Run(m *testing.M) int {
 	if code != 0 {
 		return code
 	}
-	if err := ended(time.Now().Add(patience)); err != nil {
+	if err := waitForGoroutines(time.Now().Add(exitTimeout)); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return 0
 }
 
-// ended looks until none is left; each look takes about half a second.
-func ended(until time.Time) error {
+// waitForGoroutines looks until none is left; each look takes about half a second.
+func waitForGoroutines(until time.Time) error {
 	for {
 		err := goleak.Find()
 		if err == nil || time.Now().After(until) {
