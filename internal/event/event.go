@@ -48,21 +48,21 @@ func (n Name) Because(cause string) slog.Attr { return n.Of("", cause) }
 
 // Of is Because for one subject among several, such as a group. Repetitions are counted by subject.
 func (n Name) Of(subject, cause string) slog.Attr {
-	return slog.Any("", mark{name: n, subject: subject, cause: cause})
+	return slog.Any("", eventAttr{name: n, subject: subject, cause: cause})
 }
 
 // OfNode is Because for an event of another node, given by its name.
 func (n Name) OfNode(node, cause string) slog.Attr {
-	return slog.Any("", mark{name: n, node: node, cause: cause})
+	return slog.Any("", eventAttr{name: n, node: node, cause: cause})
 }
 
-// mark is the attribute that makes a log line an event.
-type mark struct {
+// eventAttr is the attribute that makes a log line an event.
+type eventAttr struct {
 	name                 Name
 	node, subject, cause string
 }
 
 // LogValue implements slog.LogValuer.
-func (m mark) LogValue() slog.Value {
+func (m eventAttr) LogValue() slog.Value {
 	return slog.GroupValue(slog.String("event", string(m.name)), slog.String("cause", m.cause))
 }

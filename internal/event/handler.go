@@ -27,7 +27,7 @@ func (h *handler) Enabled(ctx context.Context, level slog.Level) bool {
 func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
 	for a := range r.Attrs {
-		if m, ok := a.Value.Any().(mark); ok {
+		if m, ok := a.Value.Any().(eventAttr); ok {
 			m.cause = h.rewrite(m.cause)
 			h.journal.add(r.Time, m)
 			a.Value = m.LogValue()

@@ -34,7 +34,7 @@ type Journal struct {
 	totals map[Name]uint64
 }
 
-func (j *Journal) add(at time.Time, m mark) {
+func (j *Journal) add(at time.Time, m eventAttr) {
 	if len(m.cause) > maxCause {
 		m.cause = m.cause[:maxCause] + "…"
 	}
