@@ -6,19 +6,19 @@ import (
 	"testing"
 )
 
-// witness is a test that may fail.
-type witness struct {
+// recordingTB is a test that may fail.
+type recordingTB struct {
 	testing.TB
 	errors  int
 	cleanup func()
 }
 
-func (w *witness) Errorf(string, ...any) { w.errors++ }
-func (w *witness) Cleanup(f func())      { w.cleanup = f }
+func (w *recordingTB) Errorf(string, ...any) { w.errors++ }
+func (w *recordingTB) Cleanup(f func())      { w.cleanup = f }
 
 func TestRacesAreFound(t *testing.T) {
 	for _, found := range []int{0, 1} {
-		w := &witness{TB: t}
+		w := &recordingTB{TB: t}
 		Races(w)
 		_, path, _ := strings.Cut(os.Getenv("GORACE"), "log_path=")
 		for range found {
