@@ -208,10 +208,10 @@ func driveLoad(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.
 	for _, note := range result.Notes {
 		fmt.Fprintln(stderr, note)
 	}
-	made := report.New(result.Totals, result.Figures)
-	made.Add(result.Scenario)
-	made.Timeline, made.Notes = result.Course, result.Notes
-	return made, err
+	r := report.New(result.Totals, result.Figures)
+	r.Add(result.Scenario)
+	r.Timeline, r.Notes = result.Course, result.Notes
+	return r, err
 }
 
 func removeUnless(kept bool, dir string, stderr io.Writer) {

@@ -126,13 +126,13 @@ type laneByLaneStream struct {
 
 // Next is the stream's, for the lane whose turn it is.
 func (t *laneByLaneStream) Next(buf []byte) (workload.Packet, error) {
-	item, err := t.Stream.Next(buf)
-	item.Repo = t.firstRepo + t.sent/t.depth
+	packet, err := t.Stream.Next(buf)
+	packet.Repo = t.firstRepo + t.sent/t.depth
 	t.sent++
 	if t.sent == t.packets {
 		t.stop()
 	}
-	return item, err
+	return packet, err
 }
 
 // fill publishes the stage's packets.
@@ -251,43 +251,43 @@ func (b *backlogScenario) evaluate(t *verify.Totals) *report.Scenario {
 	if b.leftover > 0 {
 		t.Lost = b.lost
 	}
-	made := &report.Scenario{Name: string(b.r.o.Scenario.Name)}
+	result := &report.Scenario{Name: string(b.r.o.Scenario.Name)}
 	plot := report.Plot{Title: "Settled since the first delivery", X: "seconds", Y: "packets"}
 	for _, s := range b.stages {
-		made.Set(s.name+"_packets", float64(s.packets))
-		made.Set(s.name+"_lanes", float64(s.lanes))
-		made.Set(s.name+"_fill_per_s", float64(s.packets)/max(s.fillTime.Seconds(), 1e-9))
-		made.Set(s.name+"_first_ms", inMs(s.firstDelivery))
-		made.Set(s.name+"_settled_per_s", s.rate())
-		made.Set(s.name+"_early_settled_per_s", s.earlyRate)
-		made.Lines = append(made.Lines, fmt.Sprintf("%d packets in %d lanes (published in %.1f s): first delivery %.0f ms after the workers came; %.0f settled/s over %.1f s%s",
-			s.packets, s.lanes, s.fillTime.Seconds(), inMs(s.firstDelivery), s.rate(), s.measured.Seconds(), s.reportCost(made)))
+		result.Set(s.name+"_packets", float64(s.packets))
+		result.Set(s.name+"_lanes", float64(s.lanes))
+		result.Set(s.name+"_fill_per_s", float64(s.packets)/max(s.fillTime.Seconds(), 1e-9))
+		result.Set(s.name+"_first_ms", inMs(s.firstDelivery))
+		result.Set(s.name+"_settled_per_s", s.rate())
+		result.Set(s.name+"_early_settled_per_s", s.earlyRate)
+		result.Lines = append(result.Lines, fmt.Sprintf("%d packets in %d lanes (published in %.1f s): first delivery %.0f ms after the workers came; %.0f settled/s over %.1f s%s",
+			s.packets, s.lanes, s.fillTime.Seconds(), inMs(s.firstDelivery), s.rate(), s.measured.Seconds(), s.reportCost(result)))
 		plot.Series = append(plot.Series, report.Series{Name: fmt.Sprintf("%d packets in %d lanes", s.packets, s.lanes), Points: downsample(s.points)})
 		if s.firstDelivery > firstDeliveryGoal || s.firstDelivery == 0 {
-			made.Missed = append(made.Missed, fmt.Sprintf("first delivery of %d packets after %v", s.packets, s.firstDelivery.Round(time.Millisecond)))
+			result.Missed = append(result.Missed, fmt.Sprintf("first delivery of %d packets after %v", s.packets, s.firstDelivery.Round(time.Millisecond)))
 		}
 	}
 	small, large := b.stages[0], b.stages[1]
 	share := large.rate() / max(small.rate(), 1e-9)
-	made.Set("large_of_small", share)
-	made.Lines = append(made.Lines, fmt.Sprintf("speed of the large backlog: %.2f of the small one's; over its first %d packets %.2f",
+	result.Set("large_of_small", share)
+	result.Lines = append(result.Lines, fmt.Sprintf("speed of the large backlog: %.2f of the small one's; over its first %d packets %.2f",
 		share, small.packets*9/10, large.earlyRate/max(small.earlyRate, 1e-9)))
 	if share < throughputRatioGoal {
-		made.Missed = append(made.Missed, fmt.Sprintf("%.2f of the speed with the larger backlog", share))
+		result.Missed = append(result.Missed, fmt.Sprintf("%.2f of the speed with the larger backlog", share))
 	}
 	if b.leftover > 0 {
-		made.Set("left", float64(b.leftover))
-		made.Lines = append(made.Lines, fmt.Sprintf("%d packets were left waiting; the relay has all of those of %d lanes that were looked at, but %d", b.leftover, b.lanesChecked, b.lost))
+		result.Set("left", float64(b.leftover))
+		result.Lines = append(result.Lines, fmt.Sprintf("%d packets were left waiting; the relay has all of those of %d lanes that were looked at, but %d", b.leftover, b.lanesChecked, b.lost))
 	}
-	made.Plots = append(made.Plots, plot)
-	return made
+	result.Plots = append(result.Plots, plot)
+	return result
 }
 
 // reportCost notes and tells the nodes' CPU time for a packet, where it is known, and the rounds.
-func (s *backlogStage) reportCost(made *report.Scenario) (text string) {
+func (s *backlogStage) reportCost(result *report.Scenario) (text string) {
 	if s.cpu >= 0 && s.handled > 0 {
 		each := float64(s.cpu.Microseconds()) / float64(s.handled)
-		made.Set(s.name+"_cpu_us", each)
+		result.Set(s.name+"_cpu_us", each)
 		text = fmt.Sprintf(", %.1f µs of node CPU each", each)
 	}
 	if s.rounds > 1 {

@@ -18,16 +18,16 @@ const (
 	bucketsPerOctave = 8
 )
 
-func newLatencyHistory(lasts time.Duration) *latencyHistory {
-	return &latencyHistory{steps: make([]latencyBuckets, int(lasts/latencyStep)+1)}
+func newLatencyHistory(length time.Duration) *latencyHistory {
+	return &latencyHistory{steps: make([]latencyBuckets, int(length/latencyStep)+1)}
 }
 
-func (c *latencyHistory) record(due, took time.Duration) {
+func (c *latencyHistory) record(due, latency time.Duration) {
 	i := int(due / latencyStep)
 	if i < 0 || i >= len(c.steps) {
 		return
 	}
-	part := int(math.Log2(float64(max(took.Microseconds(), 1))) * bucketsPerOctave)
+	part := int(math.Log2(float64(max(latency.Microseconds(), 1))) * bucketsPerOctave)
 	c.steps[i][min(part, len(c.steps[i])-1)].Add(1)
 }
 

@@ -40,21 +40,21 @@ const idleConnGoalKiB = 64
 
 // evaluate tells what they weighed, and whether the relay answered anybody wrongly.
 func (c *crowdScenario) evaluate(*verify.Totals) *report.Scenario {
-	s, silent, o := &report.Scenario{Name: string(c.r.o.Scenario.Name)}, c.r.idleConns, &c.r.o.Scenario
+	s, idle, o := &report.Scenario{Name: string(c.r.o.Scenario.Name)}, c.r.idleConns, &c.r.o.Scenario
 	s.Set("silent_connections", float64(o.Connections))
-	s.Set("silent_kib_each", silent.kibPerConn)
+	s.Set("silent_kib_each", idle.kibPerConn)
 	s.Set("silent_ended", float64(c.closedByNode))
-	s.Set("calm_rss_mb", silent.before.memory/1e6)
-	s.Set("silent_rss_mb", silent.after.memory/1e6)
+	s.Set("calm_rss_mb", idle.before.memory/1e6)
+	s.Set("silent_rss_mb", idle.after.memory/1e6)
 	s.Set("end_rss_mb", c.atEnd.memory/1e6)
 	s.Set("deaf_streams", float64(c.unread.opened.Load()))
 	s.Lines = append(s.Lines,
-		fmt.Sprintf("%d connections (%s) that say nothing: %.1f KiB of the node's memory each; %d of them were ended", o.Connections, o.Kind, silent.kibPerConn, c.closedByNode),
-		fmt.Sprintf("memory of the nodes: %.0f MB before they came, %.0f with them, %.0f at the end of the load", silent.before.memory/1e6, silent.after.memory/1e6, c.atEnd.memory/1e6),
+		fmt.Sprintf("%d connections (%s) that say nothing: %.1f KiB of the node's memory each; %d of them were ended", o.Connections, o.Kind, idle.kibPerConn, c.closedByNode),
+		fmt.Sprintf("memory of the nodes: %.0f MB before they came, %.0f with them, %.0f at the end of the load", idle.before.memory/1e6, idle.after.memory/1e6, c.atEnd.memory/1e6),
 		fmt.Sprintf("streams that publish and are never read: %d", c.unread.opened.Load()))
 	c.misbehaving.addResults(s)
-	if silent.kibPerConn > idleConnGoalKiB {
-		s.Missed = append(s.Missed, fmt.Sprintf("a connection that says nothing takes %.0f KiB", silent.kibPerConn))
+	if idle.kibPerConn > idleConnGoalKiB {
+		s.Missed = append(s.Missed, fmt.Sprintf("a connection that says nothing takes %.0f KiB", idle.kibPerConn))
 	}
 	return s
 }

@@ -61,19 +61,19 @@ func newIsolationScenario(r *testRun) *isolationScenario {
 }
 
 // phaseAt is the turn at some time, and how far it is in it; -1 outside of all.
-func (s *isolationScenario) phaseAt(at time.Duration) (turn int, in time.Duration) {
+func (s *isolationScenario) phaseAt(at time.Duration) (phase int, offset time.Duration) {
 	at -= s.r.o.Warmup
-	turn = int(at / s.phaseLength)
-	if at < 0 || turn >= len(s.phaseLatencies) {
+	phase = int(at / s.phaseLength)
+	if at < 0 || phase >= len(s.phaseLatencies) {
 		return -1, 0
 	}
-	return turn, at % s.phaseLength
+	return phase, at % s.phaseLength
 }
 
 // disturbedAt says whether the three are there.
 func (s *isolationScenario) disturbedAt(at time.Duration) bool {
-	turn, _ := s.phaseAt(at)
-	return turn >= 0 && turn%2 == 1
+	phase, _ := s.phaseAt(at)
+	return phase >= 0 && phase%2 == 1
 }
 
 // isolationStream gives some packets to the three while they are there, and none else.
@@ -86,24 +86,24 @@ type isolationStream struct {
 
 // Next is the stream's, for another repository.
 func (m *isolationStream) Next(buf []byte) (workload.Packet, error) {
-	item, err := m.Stream.Next(buf)
+	packet, err := m.Stream.Next(buf)
 	s := m.s
-	if item.Repo >= s.stuck {
-		item.Repo -= 3 // all of the others are drawn, these three a little more often
+	if packet.Repo >= s.stuck {
+		packet.Repo -= 3 // all of the others are drawn, these three a little more often
 	}
 	if err != nil || !s.disturbedAt(s.r.clock.now()) {
-		return item, err
+		return packet, err
 	}
-	few := min(faultyRepoRate/s.r.o.Rate, 0.05)
+	faultyShare := min(faultyRepoRate/s.r.o.Rate, 0.05)
 	switch u := m.random.Float64(); {
-	case u < few:
-		item.Repo = s.stuck
-	case u < 2*few:
-		item.Repo = s.poison
-	case u < 2*few+s.hotShare():
-		item.Repo = s.hot
+	case u < faultyShare:
+		packet.Repo = s.stuck
+	case u < 2*faultyShare:
+		packet.Repo = s.poison
+	case u < 2*faultyShare+s.hotShare():
+		packet.Repo = s.hot
 	}
-	return item, nil
+	return packet, nil
 }
 
 // hotShare of all packets: so many for each of the others'.
@@ -113,10 +113,10 @@ func (s *isolationScenario) hotShare() float64 {
 }
 
 // onFirstDelivery takes the latency of the others.
-func (s *isolationScenario) onFirstDelivery(repo int, due, took time.Duration) {
-	turn, in := s.phaseAt(due)
-	if turn >= 0 && repo < s.stuck && float64(in) >= phaseWarmupShare*float64(s.phaseLength) {
-		s.phaseLatencies[turn].Record(repo, took)
+func (s *isolationScenario) onFirstDelivery(repo int, due, latency time.Duration) {
+	phase, offset := s.phaseAt(due)
+	if phase >= 0 && repo < s.stuck && float64(offset) >= phaseWarmupShare*float64(s.phaseLength) {
+		s.phaseLatencies[phase].Record(repo, latency)
 	}
 }
 
@@ -128,15 +128,15 @@ func (s *isolationScenario) handle(ctx context.Context, repo int, d *client.Deli
 	if s.loadCtx.Err() != nil {
 		return nil
 	}
-	turn, in := s.phaseAt(now)
+	phase, offset := s.phaseAt(now)
 	switch {
 	case repo == s.poison:
 		s.mu.Lock()
 		s.failures[deliveryKey{d.Sequence, d.LeaseToken}] = true
 		s.mu.Unlock()
 		return errPoison
-	case repo == s.stuck && turn%2 == 1:
-		timer := time.NewTimer(s.phaseLength - in)
+	case repo == s.stuck && phase%2 == 1:
+		timer := time.NewTimer(s.phaseLength - offset)
 		defer timer.Stop()
 		select {
 		case <-timer.C:
@@ -162,10 +162,10 @@ func (s *isolationScenario) takeFailure(repo int, number, token uint64) bool {
 // runDuringLoad waits for the end of the load: from then on nothing is stuck or fails.
 func (s *isolationScenario) runDuringLoad(ctx context.Context) error {
 	defer s.endLoad()
-	broken := false
+	disturbed := false
 	for next := s.r.o.Warmup; sleep(ctx, next-s.r.clock.now()); next += s.phaseLength {
-		if now := s.disturbedAt(next); now != broken {
-			broken = now
+		if now := s.disturbedAt(next); now != disturbed {
+			disturbed = now
 			s.r.setPhase(map[bool]string{false: "load without the three", true: "load with the three"}[now])
 		}
 	}
@@ -174,8 +174,8 @@ func (s *isolationScenario) runDuringLoad(ctx context.Context) error {
 
 // evaluate compares.
 func (s *isolationScenario) evaluate(*verify.Totals) *report.Scenario {
-	made := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
-	var p50, p99, most [2][]float64
+	result := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
+	var p50, p99, worst [2][]float64
 	lines := [2]report.Series{{Name: "without the three"}, {Name: "with the three"}}
 	for i, phase := range s.phaseLatencies {
 		q := phase.Quantiles()
@@ -183,33 +183,33 @@ func (s *isolationScenario) evaluate(*verify.Totals) *report.Scenario {
 			continue
 		}
 		k := i % 2
-		p50[k], p99[k], most[k] = append(p50[k], q.P50), append(p99[k], q.P99), append(most[k], q.Max)
+		p50[k], p99[k], worst[k] = append(p50[k], q.P50), append(p99[k], q.P99), append(worst[k], q.Max)
 		at := (s.r.o.Warmup + time.Duration(i)*s.phaseLength + s.phaseLength/2).Seconds()
 		lines[k].Points = append(lines[k].Points, [2]float64{at, q.P99})
 	}
 	if len(p99[0]) == 0 || len(p99[1]) == 0 {
-		made.Missed = append(made.Missed, "nothing to compare")
-		return made
+		result.Missed = append(result.Missed, "nothing to compare")
+		return result
 	}
 	for k, kind := range []string{"without", "with"} {
-		made.Set(kind+"_p50_ms", median(p50[k]))
-		made.Set(kind+"_p99_ms", median(p99[k]))
-		made.Set(kind+"_max_ms", slices.Max(most[k]))
-		made.Set(kind+"_phases", float64(len(p99[k])))
+		result.Set(kind+"_p50_ms", median(p50[k]))
+		result.Set(kind+"_p99_ms", median(p99[k]))
+		result.Set(kind+"_max_ms", slices.Max(worst[k]))
+		result.Set(kind+"_phases", float64(len(p99[k])))
 	}
 	change := median(p99[1])/median(p99[0]) - 1
-	made.Set("p99_change", change)
-	made.Lines = append(made.Lines, fmt.Sprintf("p99 of all others: %.2f ms without the three, %.2f ms with them (%+.1f%%); medians of %d and %d phases of %v in turn",
+	result.Set("p99_change", change)
+	result.Lines = append(result.Lines, fmt.Sprintf("p99 of all others: %.2f ms without the three, %.2f ms with them (%+.1f%%); medians of %d and %d phases of %v in turn",
 		median(p99[0]), median(p99[1]), change*100, len(p99[0]), len(p99[1]), s.phaseLength))
-	made.Lines = append(made.Lines, fmt.Sprintf("p50 %.2f and %.2f ms; of %.0f packets/s the hot one gets %.0f, the stuck and the failing one %d each",
+	result.Lines = append(result.Lines, fmt.Sprintf("p50 %.2f and %.2f ms; of %.0f packets/s the hot one gets %.0f, the stuck and the failing one %d each",
 		median(p50[0]), median(p50[1]), s.r.o.Rate, s.r.o.Rate*s.hotShare(), faultyRepoRate))
-	made.Plots = append(made.Plots, report.Plot{
+	result.Plots = append(result.Plots, report.Plot{
 		Title: "Published to delivered, p99 of all other repositories, phases in turn", X: "seconds", Y: "ms", Series: lines[:],
 	})
 	if change > isolationGoal {
-		made.Missed = append(made.Missed, fmt.Sprintf("p99 of all others %.0f%% higher beside the three", change*100))
+		result.Missed = append(result.Missed, fmt.Sprintf("p99 of all others %.0f%% higher beside the three", change*100))
 	}
-	return made
+	return result
 }
 
 // median of a copy; 0 of none.

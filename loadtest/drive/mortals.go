@@ -166,16 +166,16 @@ func (m *workersDieScenario) killHalf() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	half := len(m.alive) / 2
-	dying := slices.Clone(m.alive[:half])
+	victims := slices.Clone(m.alive[:half])
 	m.alive = slices.Delete(m.alive, 0, half)
 	at := m.r.clock.now()
 	ids := make([]int, half)
-	for i, w := range dying {
+	for i, w := range victims {
 		w.dialer.kill()
 		ids[i] = w.id
 	}
 	held := m.holders.Die(verify.TickOf(m.r.clock.now()), ids...)
-	for _, w := range dying {
+	for _, w := range victims {
 		close(w.killed)
 		w.cancel()
 	}
@@ -196,19 +196,19 @@ const recoveredShare = 0.9
 func (m *workersDieScenario) evaluate(t *verify.Totals) *report.Scenario {
 	t.TwoHolders = m.holders.Overlaps()
 	s := &report.Scenario{Name: string(m.r.o.Scenario.Name)}
-	var back []time.Duration
-	held, late, least := 0, 0, 1.0
+	var recoveries []time.Duration
+	held, late, lowestShare := 0, 0, 1.0
 	for i, d := range m.kills {
 		end := m.r.o.Warmup + m.r.o.Duration
 		if i+1 < len(m.kills) {
 			end = m.kills[i+1].at
 		}
-		again := min(d.at+m.r.o.Lease, end-rateSteps*rateStep)
-		b, ok := m.settled.recoveryTime(d.at, again, end, m.r.o.Rate*recoveredShare)
-		back, held = append(back, b), held+d.heldRepos
+		leaseEnd := min(d.at+m.r.o.Lease, end-rateSteps*rateStep)
+		b, ok := m.settled.recoveryTime(d.at, leaseEnd, end, m.r.o.Rate*recoveredShare)
+		recoveries, held = append(recoveries, b), held+d.heldRepos
 		// A moment's halt of the machine is no loss of speed: from then on the mean counts.
-		mean := m.settled.mean(again, end)
-		least = min(least, mean/m.r.o.Rate)
+		mean := m.settled.mean(leaseEnd, end)
+		lowestShare = min(lowestShare, mean/m.r.o.Rate)
 		if !ok || mean < m.r.o.Rate*recoveredShare {
 			late++
 		}
@@ -220,17 +220,17 @@ func (m *workersDieScenario) evaluate(t *verify.Totals) *report.Scenario {
 	s.Set("takeover_p50_ms", q.P50)
 	s.Set("takeover_max_ms", q.Max)
 	s.Set("lease_ms", float64(m.r.o.Lease.Milliseconds()))
-	if len(back) == 0 {
+	if len(recoveries) == 0 {
 		s.Missed = append(s.Missed, "nobody died")
 		return s
 	}
-	s.Set("back_max_ms", inMs(slices.Max(back)))
+	s.Set("back_max_ms", inMs(slices.Max(recoveries)))
 	s.Set("late", float64(late))
-	s.Set("after_a_lease_least", least)
+	s.Set("after_a_lease_least", lowestShare)
 	s.Lines = append(s.Lines,
 		fmt.Sprintf("half of the workers died %d times, over %d repositories; two valid leases at a time: %d", len(m.kills), held, t.TwoHolders),
 		fmt.Sprintf("%.0f%% of the speed is back after %s; from a lease (%v) after each death to the next %.0f%% of it in the mean, at least",
-			recoveredShare*100, medianAndMax(back), m.r.o.Lease, least*100),
+			recoveredShare*100, medianAndMax(recoveries), m.r.o.Lease, lowestShare*100),
 		fmt.Sprintf("what they held was another's after %.0f ms in the median, %.0f ms at most", q.P50, q.Max))
 	if late > 0 {
 		s.Missed = append(s.Missed, fmt.Sprintf("speed not back within a lease after %d of %d deaths", late, len(m.kills)))

@@ -93,19 +93,19 @@ func (n *runNames) identify(repoID string, content []byte, metadata map[string]s
 }
 
 // fillPacket gives the packet its mark and its names.
-func (n *runNames) fillPacket(p *client.Packet, item workload.Packet, index uint32, withID bool) {
-	mark := workload.Mark{Run: n.runID, Repo: uint32(item.Repo), Index: index}
+func (n *runNames) fillPacket(p *client.Packet, packet workload.Packet, index uint32, withID bool) {
+	mark := workload.Mark{Run: n.runID, Repo: uint32(packet.Repo), Index: index}
 	metadata := p.Metadata
-	*p = client.Packet{RepoID: n.repos[item.Repo], Content: item.Content}
-	if item.Writable {
-		mark.Stamp(item.Content)
+	*p = client.Packet{RepoID: n.repos[packet.Repo], Content: packet.Content}
+	if packet.Writable {
+		mark.Stamp(packet.Content)
 	} else {
 		if metadata == nil {
 			metadata = make(map[string]string, 2)
 		}
-		metadata[workload.MarkKey] = mark.Text(item.Content)
-		if item.Path != "" {
-			metadata["path"] = item.Path
+		metadata[workload.MarkKey] = mark.Text(packet.Content)
+		if packet.Path != "" {
+			metadata["path"] = packet.Path
 		}
 		p.Metadata = metadata
 	}

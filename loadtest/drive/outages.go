@@ -46,8 +46,8 @@ type outage struct {
 
 // newOutageTracker takes each repository's partition; nil when it is not known: then
 // all are taken for one.
-func newOutageTracker(repos int, partitionOf []int, say func(time.Duration, string)) *outageTracker {
-	o := &outageTracker{partitionOf: make([]int32, repos), partitions: 1, announce: say}
+func newOutageTracker(repos int, partitionOf []int, announce func(time.Duration, string)) *outageTracker {
+	o := &outageTracker{partitionOf: make([]int32, repos), partitions: 1, announce: announce}
 	if partitionOf == nil {
 		return o
 	}

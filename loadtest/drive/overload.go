@@ -44,9 +44,9 @@ func newBurstScenario(r *testRun) *burstScenario {
 	s.receipts, s.deliveries = newLatencyHistory(o.Warmup+o.Duration), newLatencyHistory(o.Warmup+o.Duration)
 	r.publisher.onReceipt = s.receipts.record
 	others := len(r.names.repos) - s.hotRepos
-	r.handler.onFirstDelivery = func(repo int, due, took time.Duration) {
+	r.handler.onFirstDelivery = func(repo int, due, latency time.Duration) {
 		if repo < others {
-			s.deliveries.record(due, took)
+			s.deliveries.record(due, latency)
 		}
 	}
 	if s.hotRepos > 0 {
@@ -65,9 +65,9 @@ type repoRangeStream struct {
 
 // Next is the stream's, for a repository from first on.
 func (w *repoRangeStream) Next(buf []byte) (workload.Packet, error) {
-	item, err := w.Stream.Next(buf)
-	item.Repo = w.first + item.Repo%w.repos
-	return item, err
+	packet, err := w.Stream.Next(buf)
+	packet.Repo = w.first + packet.Repo%w.repos
+	return packet, err
 }
 
 // runDuringLoad says what the rate does, or sends to the hot repositories as fast as it goes.
@@ -117,13 +117,13 @@ func (s *burstScenario) publishHot(ctx context.Context) error {
 // recoveryTime is how soon after the overload a whole second's p99 was no longer than in the
 // worst second before; false: not before the end.
 func (s *burstScenario) recoveryTime(c *latencyHistory) (time.Duration, bool) {
-	usual := time.Duration(0)
+	baseline := time.Duration(0)
 	for at := s.r.o.Warmup; at+recoveryInterval <= s.from; at += recoveryInterval {
-		usual = max(usual, c.quantile(0.99, at, at+recoveryInterval))
+		baseline = max(baseline, c.quantile(0.99, at, at+recoveryInterval))
 	}
 	end := s.r.o.Warmup + s.r.o.Duration
 	for at := s.until; at+recoveryInterval <= end; at += latencyStep {
-		if p99 := c.quantile(0.99, at, at+recoveryInterval); p99 > 0 && p99 <= usual {
+		if p99 := c.quantile(0.99, at, at+recoveryInterval); p99 > 0 && p99 <= baseline {
 			return at - s.until, true
 		}
 	}
@@ -132,14 +132,14 @@ func (s *burstScenario) recoveryTime(c *latencyHistory) (time.Duration, bool) {
 
 // evaluate answers.
 func (s *burstScenario) evaluate(*verify.Totals) *report.Scenario {
-	made := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
-	s.reportRefusals(made, "", s.r.refusals)
+	result := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
+	s.reportRefusals(result, "", s.r.refusals)
 	if s.hotRepos > 0 {
-		s.reportHot(made)
+		s.reportHot(result)
 	} else {
-		made.Lines = append(made.Lines, "refused for now: "+s.r.refusals.String())
+		result.Lines = append(result.Lines, "refused for now: "+s.r.refusals.String())
 	}
-	s.reportMemory(made)
+	s.reportMemory(result)
 	end := s.r.o.Warmup + s.r.o.Duration
 	plot := report.Plot{Title: "p99 of what was due in each quarter of a second", X: "seconds", Y: "ms", LogY: true}
 	for _, c := range []struct {
@@ -148,48 +148,48 @@ func (s *burstScenario) evaluate(*verify.Totals) *report.Scenario {
 	}{{"ack", "to the receipt", s.receipts}, {"delivery", "to the delivery", s.deliveries}} {
 		before, during := c.quantile(0.99, s.r.o.Warmup, s.from), c.quantile(0.99, s.from, s.until)
 		longest := c.quantile(1, s.from, end)
-		back, ok := s.recoveryTime(c.latencyHistory)
-		made.Set(c.name+"_before_p99_ms", inMs(before))
-		made.Set(c.name+"_burst_p99_ms", inMs(during))
-		made.Set(c.name+"_longest_ms", inMs(longest))
-		made.Set(c.name+"_back_ms", inMs(back))
+		recovery, ok := s.recoveryTime(c.latencyHistory)
+		result.Set(c.name+"_before_p99_ms", inMs(before))
+		result.Set(c.name+"_burst_p99_ms", inMs(during))
+		result.Set(c.name+"_longest_ms", inMs(longest))
+		result.Set(c.name+"_back_ms", inMs(recovery))
 		line := fmt.Sprintf("%s: p99 %.1f ms before, %.1f ms in the burst, %.0f ms at most; as before ", c.words, inMs(before), inMs(during), inMs(longest))
 		if ok {
-			line += fmt.Sprintf("%v after the burst", back)
+			line += fmt.Sprintf("%v after the burst", recovery)
 		} else {
 			line += "not until the end"
-			made.Missed = append(made.Missed, fmt.Sprintf("latency %s not back %v after the burst", c.words, back))
+			result.Missed = append(result.Missed, fmt.Sprintf("latency %s not back %v after the burst", c.words, recovery))
 		}
-		made.Lines = append(made.Lines, line)
+		result.Lines = append(result.Lines, line)
 		plot.Series = append(plot.Series, report.Series{Name: c.words, Points: c.points(0.99, end)})
 	}
-	made.Plots = append(made.Plots, plot)
-	return made
+	result.Plots = append(result.Plots, plot)
+	return result
 }
 
 func inMs(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 // reportRefusals: each must say when to come again.
-func (s *burstScenario) reportRefusals(made *report.Scenario, of string, f *refusalStats) {
+func (s *burstScenario) reportRefusals(result *report.Scenario, prefix string, f *refusalStats) {
 	q := f.delays.Quantiles()
-	made.Set(of+"refused", float64(f.overloaded.Load()))
-	made.Set(of+"refused_without_delay", float64(f.withoutDelay.Load()))
-	made.Set(of+"delay_least_ms", inMs(time.Duration(f.minDelay.Load())))
-	made.Set(of+"delay_p50_ms", q.P50)
-	made.Set(of+"delay_max_ms", q.Max)
+	result.Set(prefix+"refused", float64(f.overloaded.Load()))
+	result.Set(prefix+"refused_without_delay", float64(f.withoutDelay.Load()))
+	result.Set(prefix+"delay_least_ms", inMs(time.Duration(f.minDelay.Load())))
+	result.Set(prefix+"delay_p50_ms", q.P50)
+	result.Set(prefix+"delay_max_ms", q.Max)
 	if n := f.withoutDelay.Load(); n > 0 {
-		made.Missed = append(made.Missed, fmt.Sprintf("%d refusals without a delay", n))
+		result.Missed = append(result.Missed, fmt.Sprintf("%d refusals without a delay", n))
 	}
 }
 
 // reportHot compares: the hot ones may be refused, the others must not be.
-func (s *burstScenario) reportHot(made *report.Scenario) {
-	s.reportRefusals(made, "hot_", s.hotRefusals)
+func (s *burstScenario) reportHot(result *report.Scenario) {
+	s.reportRefusals(result, "hot_", s.hotRefusals)
 	refused := s.r.refusals.overloaded.Load()
-	made.Lines = append(made.Lines, fmt.Sprintf("%d hot repositories were refused for now: %s", s.hotRepos, s.hotRefusals),
+	result.Lines = append(result.Lines, fmt.Sprintf("%d hot repositories were refused for now: %s", s.hotRepos, s.hotRefusals),
 		fmt.Sprintf("the %d others were refused %d times", len(s.r.names.repos)-s.hotRepos, refused))
 	if refused > 0 {
-		made.Missed = append(made.Missed, fmt.Sprintf("%d packets of quiet repositories refused", refused))
+		result.Missed = append(result.Missed, fmt.Sprintf("%d packets of quiet repositories refused", refused))
 	}
 }
 
@@ -198,14 +198,14 @@ func (s *burstScenario) reportHot(made *report.Scenario) {
 const memorySlack = 0.1
 
 // reportMemory: the nodes' memory is theirs, whatever comes.
-func (s *burstScenario) reportMemory(made *report.Scenario) {
+func (s *burstScenario) reportMemory(result *report.Scenario) {
 	if u := s.r.figures.Usage; u != nil && u.RSSBytes > 0 {
 		rss, limit := u.RSSBytes>>20, int64(s.r.o.Scenario.Memory*s.r.figures.Nodes)
-		made.Set("rss_mb", float64(rss))
-		made.Set("memory_limit_mb", float64(limit))
-		made.Lines = append(made.Lines, fmt.Sprintf("memory: %d MiB at most, of %d", rss, limit))
+		result.Set("rss_mb", float64(rss))
+		result.Set("memory_limit_mb", float64(limit))
+		result.Lines = append(result.Lines, fmt.Sprintf("memory: %d MiB at most, of %d", rss, limit))
 		if float64(rss) > float64(limit)*(1+memorySlack) {
-			made.Missed = append(made.Missed, fmt.Sprintf("%d MiB of memory, of %d", rss, limit))
+			result.Missed = append(result.Missed, fmt.Sprintf("%d MiB of memory, of %d", rss, limit))
 		}
 	}
 }

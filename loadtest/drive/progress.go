@@ -65,11 +65,11 @@ func (r *testRun) announce(at time.Duration, what string) {
 
 // progressInterval is how often there is a new line: each second where it takes the place of the
 // one before, and about thirty times in all where each one stays.
-func progressInterval(live bool, lasts time.Duration) time.Duration {
+func progressInterval(live bool, length time.Duration) time.Duration {
 	if live {
 		return time.Second
 	}
-	return max(time.Second, (lasts / 30).Truncate(time.Second))
+	return max(time.Second, (length / 30).Truncate(time.Second))
 }
 
 // showProgress watches, and shows a line now and then, until ctx ends.

@@ -54,7 +54,7 @@ type publisher struct {
 	gap        *report.Gap
 	outages    *outageTracker
 	// onReceipt, if set, is told of each receipt.
-	onReceipt func(due, took time.Duration)
+	onReceipt func(due, latency time.Duration)
 	history   *history.Recorder
 
 	slots slotPool
@@ -70,12 +70,12 @@ type latencyMeter struct {
 	recent     *report.Latency
 }
 
-func (m *latencyMeter) record(key int, due, took time.Duration) {
+func (m *latencyMeter) record(key int, due, latency time.Duration) {
 	if m.recent != nil {
-		m.recent.Record(key, took)
+		m.recent.Record(key, latency)
 	}
 	if due >= m.begin && due < m.end {
-		m.latency.Record(key, took)
+		m.latency.Record(key, latency)
 	}
 }
 
@@ -93,10 +93,10 @@ func (p *publisher) run(ctx context.Context) error {
 	defer func() { p.recordResults(p.slots.stop()) }()
 	l := sendLoop{p: p, begin: p.clock.now()}
 	for {
-		free, answers := p.slots.take(ctx)
+		free, results := p.slots.take(ctx)
 		switch {
-		case len(answers) > 0:
-			p.recordResults(answers)
+		case len(results) > 0:
+			p.recordResults(results)
 		case len(free) == 0:
 			return nil
 		default:
@@ -187,27 +187,27 @@ func (p *publisher) waitUntilDue(ctx context.Context, begin time.Duration, n int
 
 // loadNext has a slot carry the stream's next packet.
 func (p *publisher) loadNext(s *sendSlot) error {
-	item, err := p.stream.Next(s.buf)
+	packet, err := p.stream.Next(s.buf)
 	if err != nil {
 		return err
 	}
-	if item.Writable {
-		s.buf = item.Content
+	if packet.Writable {
+		s.buf = packet.Content
 	}
-	s.repo, s.item = item.Repo, item
-	prefetch.Slice(item.Content)
-	prefetch.Object(&p.names.repos[item.Repo])
-	p.verifier.Prefetch(item.Repo)
+	s.repo, s.source = packet.Repo, packet
+	prefetch.Slice(packet.Content)
+	prefetch.Object(&p.names.repos[packet.Repo])
+	p.verifier.Prefetch(packet.Repo)
 	return nil
 }
 
 func (p *publisher) send(ctx context.Context, s *sendSlot, due time.Duration) error {
-	item := s.item
+	packet := s.source
 	s.due = due
 	var safe bool
-	s.index, safe = p.verifier.Send(item.Repo, verify.TickOf(due))
-	p.names.fillPacket(&s.packet, item, s.index, p.withID)
-	p.history.Send(item.Repo, s.index, p.clock.now())
+	s.index, safe = p.verifier.Send(packet.Repo, verify.TickOf(due))
+	p.names.fillPacket(&s.packet, packet, s.index, p.withID)
+	p.history.Send(packet.Repo, s.index, p.clock.now())
 	p.planResend(s, p.random.Float64(), safe || p.withID)
 	// The packet counts as sent from here on, so the end of the load must not
 	// cut it short: the client has room for what there are slots for.

@@ -116,22 +116,22 @@ func (b *positionResender) runStream(ctx context.Context) {
 			b.retryLater(ctx, s, errStreamEnded)
 		}
 	}()
-	heard, silence := time.Now(), time.NewTicker(resendTimeout/2)
-	defer silence.Stop()
+	lastAnswer, timeoutCheck := time.Now(), time.NewTicker(resendTimeout/2)
+	defer timeoutCheck.Stop()
 	for {
 		var queue chan *sendSlot
 		if len(inFlight) < maxResendsInFlight {
 			queue = b.queue
 		}
 		select {
-		case <-silence.C:
-			if len(inFlight) > 0 && time.Since(heard) > resendTimeout {
+		case <-timeoutCheck.C:
+			if len(inFlight) > 0 && time.Since(lastAnswer) > resendTimeout {
 				stream.failOver()
 				return
 			}
 		case s := <-queue:
 			if len(inFlight) == 0 {
-				heard = time.Now()
+				lastAnswer = time.Now()
 			}
 			frame := b.collectFrame(s)
 			for _, s := range frame {
@@ -147,7 +147,7 @@ func (b *positionResender) runStream(ctx context.Context) {
 				stream.failOver()
 				return
 			}
-			heard = time.Now()
+			lastAnswer = time.Now()
 			for _, r := range results {
 				if s := inFlight[r.GetIndex()]; s != nil {
 					delete(inFlight, r.GetIndex())

@@ -16,7 +16,7 @@ type sendSlot struct {
 	p        *publisher
 	packet   client.Packet
 	buf      []byte
-	item     workload.Packet
+	source   workload.Packet
 	repo     int
 	index    uint32
 	due      time.Duration
@@ -56,18 +56,18 @@ type publishResult struct {
 
 // recordResults takes answers in. What each is about was last touched some 20 ms ago, so it is fetched from memory while
 // those before it are taken in, one thing after the other.
-func (p *publisher) recordResults(answers []publishResult) {
-	for i := range answers {
-		if next := i + 12; next < len(answers) {
-			prefetch.Object(answers[next].slot)
+func (p *publisher) recordResults(results []publishResult) {
+	for i := range results {
+		if next := i + 12; next < len(results) {
+			prefetch.Object(results[next].slot)
 		}
-		if next := i + 8; next < len(answers) {
-			p.verifier.Prefetch(answers[next].slot.repo)
+		if next := i + 8; next < len(results) {
+			p.verifier.Prefetch(results[next].slot.repo)
 		}
-		if next := i + 4; next < len(answers) {
-			p.verifier.PrefetchAck(answers[next].slot.repo, answers[next].slot.index)
+		if next := i + 4; next < len(results) {
+			p.verifier.PrefetchAck(results[next].slot.repo, results[next].slot.index)
 		}
-		answers[i].slot.recordResult(&answers[i], 0)
+		results[i].slot.recordResult(&results[i], 0)
 	}
 }
 
@@ -150,18 +150,18 @@ func (l *slotPool) reset(p *publisher) {
 
 // take blocks until there are free slots or answers; both are empty when ctx ended first. What it returned before
 // must not be used any more.
-func (l *slotPool) take(ctx context.Context) (free []*sendSlot, answers []publishResult) {
+func (l *slotPool) take(ctx context.Context) (free []*sendSlot, results []publishResult) {
 	for {
 		l.mu.Lock()
 		switch {
 		case len(l.results.items) > 0:
-			answers = l.results.take()
+			results = l.results.take()
 		case len(l.free.items) > 0:
 			free = l.free.take()
 		}
 		l.mu.Unlock()
-		if len(free)+len(answers) > 0 {
-			return free, answers
+		if len(free)+len(results) > 0 {
+			return free, results
 		}
 		select {
 		case <-l.wakeup:

@@ -79,11 +79,11 @@ var soakMetrics = []soakMetric{
 }
 
 // quarters are the medians of the looks' four quarters.
-func (m *soakMetric) quarters(looks []resourceSample) (q [4]float64) {
+func (m *soakMetric) quarters(samples []resourceSample) (q [4]float64) {
 	for i := range q {
 		var values []float64
-		for k := i * len(looks) / 4; k < (i+1)*len(looks)/4; k++ {
-			values = append(values, m.value(&looks[k].nodeResources))
+		for k := i * len(samples) / 4; k < (i+1)*len(samples)/4; k++ {
+			values = append(values, m.value(&samples[k].nodeResources))
 		}
 		q[i] = median(values)
 	}
@@ -91,9 +91,9 @@ func (m *soakMetric) quarters(looks []resourceSample) (q [4]float64) {
 }
 
 // peak is the highest value.
-func (m *soakMetric) peak(looks []resourceSample) (most float64) {
-	for i := range looks {
-		most = max(most, m.value(&looks[i].nodeResources))
+func (m *soakMetric) peak(samples []resourceSample) (most float64) {
+	for i := range samples {
+		most = max(most, m.value(&samples[i].nodeResources))
 	}
 	return most
 }
@@ -106,13 +106,13 @@ func (m *soakMetric) isFlat(q [4]float64) bool {
 // evaluate is the table, and the plot: each measure as a share of its highest value, so that
 // all have room on it.
 func (s *soakScenario) evaluate(*verify.Totals) *report.Scenario {
-	made := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
+	result := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
 	if len(s.samples) < 8 || s.failedSamples > len(s.samples)/4 {
-		made.Missed = append(made.Missed, fmt.Sprintf("%d looks at the nodes, and %d that were not answered: nothing to compare", len(s.samples), s.failedSamples))
-		return made
+		result.Missed = append(result.Missed, fmt.Sprintf("%d looks at the nodes, and %d that were not answered: nothing to compare", len(s.samples), s.failedSamples))
+		return result
 	}
 	plot := report.Plot{Title: "What the nodes take, as a share of the most", X: "seconds", Y: "%"}
-	made.Lines = append(made.Lines, fmt.Sprintf("%-14s %12s %12s %12s %12s   medians of %d looks over %v", "", "1st quarter", "2nd", "3rd", "4th",
+	result.Lines = append(result.Lines, fmt.Sprintf("%-14s %12s %12s %12s %12s   medians of %d looks over %v", "", "1st quarter", "2nd", "3rd", "4th",
 		len(s.samples), (s.samples[len(s.samples)-1].at-s.samples[0].at).Round(time.Second)))
 	for i := range soakMetrics {
 		m := &soakMetrics[i]
@@ -124,20 +124,20 @@ func (s *soakScenario) evaluate(*verify.Totals) *report.Scenario {
 		line, verdict := fmt.Sprintf("%-14s", m.title), "flat"
 		for k, v := range q {
 			line += fmt.Sprintf(" %12s", fmt.Sprintf("%.0f %s", v/m.scale, m.unit))
-			made.Set(fmt.Sprintf("%s_q%d", m.name, k+1), v/m.scale)
+			result.Set(fmt.Sprintf("%s_q%d", m.name, k+1), v/m.scale)
 		}
 		if !m.isFlat(q) {
 			verdict = "grows"
-			made.Missed = append(made.Missed, m.title+" still grows")
+			result.Missed = append(result.Missed, m.title+" still grows")
 		}
-		made.Lines = append(made.Lines, line+"   "+verdict)
+		result.Lines = append(result.Lines, line+"   "+verdict)
 		series := report.Series{Name: m.title}
 		for k := range s.samples {
 			series.Points = append(series.Points, [2]float64{s.samples[k].at.Seconds(), m.value(&s.samples[k].nodeResources) / most * 100})
 		}
 		plot.Series = append(plot.Series, series)
 	}
-	made.Plots = append(made.Plots, plot)
-	s.misbehaving.addResults(made)
-	return made
+	result.Plots = append(result.Plots, plot)
+	s.misbehaving.addResults(result)
+	return result
 }

@@ -16,8 +16,8 @@ const (
 )
 
 // newRateHistory returns one that lasts so long. What comes later is not counted.
-func newRateHistory(lasts time.Duration) *rateHistory {
-	return &rateHistory{steps: make([]atomic.Int64, int(lasts/rateStep)+rateSteps)}
+func newRateHistory(length time.Duration) *rateHistory {
+	return &rateHistory{steps: make([]atomic.Int64, int(length/rateStep)+rateSteps)}
 }
 
 func (t *rateHistory) record(at time.Duration) {

@@ -31,19 +31,19 @@ type sampler struct {
 }
 
 // newSampler returns one for a run that is to last so long, with a line every so often.
-func newSampler(now func() time.Duration, live func() verify.Live, lasts, line time.Duration) *sampler {
+func newSampler(now func() time.Duration, live func() verify.Live, length, line time.Duration) *sampler {
 	return &sampler{
 		now: now, live: live, ack: report.NewCoarseLatency(), delivery: report.NewCoarseLatency(),
-		forTimeline: newOpenSample(sampleLength(lasts)), forProgress: newOpenSample(line),
+		forTimeline: newOpenSample(sampleLength(length)), forProgress: newOpenSample(line),
 	}
 }
 
 // sampleLength is how long a moment is of a run that lasts so long: a round time.
-func sampleLength(lasts time.Duration) time.Duration {
+func sampleLength(length time.Duration) time.Duration {
 	for _, d := range []time.Duration{
 		pollInterval, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute,
 	} {
-		if lasts <= d*maxSamples {
+		if length <= d*maxSamples {
 			return d
 		}
 	}
@@ -92,8 +92,8 @@ type openSample struct {
 	ack, delivery *report.Histogram
 }
 
-func newOpenSample(lasts time.Duration) openSample {
-	return openSample{length: lasts, ack: report.NewHistogram(), delivery: report.NewHistogram()}
+func newOpenSample(length time.Duration) openSample {
+	return openSample{length: length, ack: report.NewHistogram(), delivery: report.NewHistogram()}
 }
 
 // finish returns the span's figures, and begins the next one, if it has lasted long enough

@@ -21,7 +21,7 @@ type workerHandler struct {
 	probe           *staleTokenProbe
 	// onFirstDelivery, if set, is told of each packet's onFirstDelivery delivery; work is what a handler does
 	// with a packet, and what becomes of it: nothing, and done, unless set.
-	onFirstDelivery func(repo int, due, took time.Duration)
+	onFirstDelivery func(repo int, due, latency time.Duration)
 	process         func(ctx context.Context, repo int, d *client.Delivery) error
 	// wasFailure, if set, says whether an accepted settlement was one of a packet that wasFailure:
 	// nothing is settled by it. It is asked once for each.

@@ -210,7 +210,7 @@ func (p *repoHistory) operations(numberOf func(uint32) uint64) []porcupine.Opera
 		}
 		return at
 	}
-	ops, told := p.readOperations(numbers, len(all) >= MaxRecorded, rankOf)
+	ops, readsByRank := p.readOperations(numbers, len(all) >= MaxRecorded, rankOf)
 	for _, x := range all {
 		if x.number == 0 {
 			continue // it had no effect that anybody saw
@@ -220,25 +220,25 @@ func (p *repoHistory) operations(numberOf func(uint32) uint64) []porcupine.Opera
 			end = forever
 		}
 		rank := rankOf(x.number)
-		ops = append(ops, porcupine.Operation{Input: modelInput{rank: rank, nth: told[rank-1]}, Call: int64(x.call), Return: end})
+		ops = append(ops, porcupine.Operation{Input: modelInput{rank: rank, nth: readsByRank[rank-1]}, Call: int64(x.call), Return: end})
 	}
 	return ops
 }
 
 // readOperations also returns how many reads there are of each rank.
-func (p *repoHistory) readOperations(numbers []uint64, cut bool, rankOf func(uint64) int) (ops []porcupine.Operation, told map[int]int) {
+func (p *repoHistory) readOperations(numbers []uint64, cut bool, rankOf func(uint64) int) (ops []porcupine.Operation, readsByRank map[int]int) {
 	reads := slices.Clone(p.reads)
 	slices.SortStableFunc(reads, func(a, b readCall) int { return cmp.Compare(a.call, b.call) })
-	told = map[int]int{}
+	readsByRank = map[int]int{}
 	for _, x := range reads {
 		if cut && (len(numbers) == 0 || x.head >= numbers[len(numbers)-1]) {
 			continue // of packets that are not recorded, or before they are
 		}
 		rank := rankOf(x.head)
 		ops = append(ops, porcupine.Operation{
-			Input: modelInput{read: true, rank: rank, nth: told[rank]}, Call: int64(x.call), Return: int64(x.done),
+			Input: modelInput{read: true, rank: rank, nth: readsByRank[rank]}, Call: int64(x.call), Return: int64(x.done),
 		})
-		told[rank]++
+		readsByRank[rank]++
 	}
-	return ops, told
+	return ops, readsByRank
 }
