@@ -86,14 +86,15 @@ func printError(stderr io.Writer, err error, hint string, code int) int {
 	return code
 }
 
-// With so many repositories hardly anything that a packet touches is in a cache, and a search for its page takes as
-// long again. At a given rate it is left: who touches a large page first waits for milliseconds.
+// With manyRepos repositories, most memory accesses miss the cache, and TLB misses double their
+// cost. So a closed loop uses large pages. A test at a fixed rate does not, because the first
+// access to a large page stalls for milliseconds.
 const (
 	manyRepos     = 100_000
 	largePageHeap = 1 << 30
 )
 
-// openStream returns the workload and a line about it.
+// openStream returns the workload and a one-line description of it.
 func openStream(ctx context.Context, o *options.Options) (workload.Stream, string, error) {
 	if o.Workload == options.Synthetic {
 		repos := o.Repos + o.ExtraRepos()
@@ -118,7 +119,7 @@ func openStream(ctx context.Context, o *options.Options) (workload.Stream, strin
 	return s, about, nil
 }
 
-// defaultSource is real code that every machine with Go has; else what is here.
+// defaultSource returns Go's own source tree, or the current folder if that is not found.
 func defaultSource(ctx context.Context) string {
 	if out, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output(); err == nil {
 		src := filepath.Join(strings.TrimSpace(string(out)), "src")
@@ -129,7 +130,7 @@ func defaultSource(ctx context.Context) string {
 	return "."
 }
 
-// runTest starts what has to be started, and carries the run out.
+// runTest starts the nodes, unless --target is given, and runs the test.
 func runTest(ctx context.Context, o options.Options, stream workload.Stream, stderr io.Writer) (report.Report, error) {
 	cfg := drive.Config{Options: o, Stream: stream, Targets: o.Targets, Progress: stderr, Live: isTerminal(stderr)}
 	if o.Targets != "" {
@@ -148,7 +149,7 @@ func runTest(ctx context.Context, o options.Options, stream workload.Stream, std
 	r, err := driveLoad(ctx, cfg, stderr)
 	nodes.Stop()
 	if err == nil && !r.OK() {
-		// What the nodes have on disk and in their logs is the evidence.
+		// The nodes' data and logs are needed to investigate the failure.
 		fmt.Fprintf(stderr, "kept for a look: %s\n", dir)
 	} else {
 		removeUnless(o.Data != "", dir, stderr)
@@ -156,7 +157,7 @@ func runTest(ctx context.Context, o options.Options, stream workload.Stream, std
 	return r, err
 }
 
-// makeFolder returns where the nodes' data is to be.
+// makeFolder creates the folder for the nodes' data.
 func makeFolder(o *options.Options) (string, error) {
 	if o.Data != "" {
 		return filepath.Clean(o.Data), os.MkdirAll(o.Data, 0o755)
@@ -164,7 +165,7 @@ func makeFolder(o *options.Options) (string, error) {
 	return os.MkdirTemp("", "waystation-loadtest-")
 }
 
-// startFleet starts the run's own nodes.
+// startFleet starts the local nodes.
 func startFleet(ctx context.Context, o *options.Options, dir string, stderr io.Writer) (*fleet.Fleet, error) {
 	network, about, err := chooseNetwork(o, dir)
 	if err != nil {
@@ -191,7 +192,8 @@ func startFleet(ctx context.Context, o *options.Options, dir string, stderr io.W
 	return nodes, nil
 }
 
-// chooseNetwork returns one that can be cut if it is to be.
+// chooseNetwork returns a network that can be cut if a fault needs that, and plain loopback
+// otherwise.
 func chooseNetwork(o *options.Options, dir string) (fleet.Network, string, error) {
 	if !o.Has(options.Partition) {
 		return fleet.Loopback(), "", nil
@@ -223,7 +225,7 @@ func removeUnless(kept bool, dir string, stderr io.Writer) {
 	}
 }
 
-// writeReports writes the report for people, and as JSON and as a page where asked for.
+// writeReports writes the text report, and the JSON and HTML reports if requested.
 func writeReports(r *report.Report, o *options.Options, command string, stdout io.Writer) error {
 	if o.HTML != "" {
 		machine := fmt.Sprintf("%s/%s, %d cores", runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
@@ -243,7 +245,7 @@ func writeReports(r *report.Report, o *options.Options, command string, stdout i
 	return r.WriteText(stdout, o.Work)
 }
 
-// checkFile refuses a file for the result that could not be written after the run.
+// checkFile checks before the test that a report file can be written.
 func checkFile(flag, name string) error {
 	if name == "" || name == "-" {
 		return nil
@@ -254,7 +256,7 @@ func checkFile(flag, name string) error {
 		}
 		return nil
 	}
-	// Another file than the one asked for: a run that fails leaves none.
+	// Use a temporary file, so that a failed test leaves no empty report.
 	f, err := os.CreateTemp(filepath.Dir(name), "loadtest-")
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", flag, name, errors.Unwrap(err))
@@ -279,7 +281,7 @@ func isTerminal(w io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0 && os.Getenv("TERM") != "dumb"
 }
 
-// reproduceCommand is what has the same packets sent again: what was typed, and the seed.
+// reproduceCommand returns a shell command that repeats the test: the arguments and the seed.
 func reproduceCommand(args []string, o *options.Options) string {
 	words := []string{"go run ./loadtest"}
 	for _, arg := range args {
@@ -294,5 +296,5 @@ func reproduceCommand(args []string, o *options.Options) string {
 	return strings.Join(words, " ")
 }
 
-// shellSafe are the characters that no shell gives a meaning.
+// shellSafe holds the characters that need no quoting in a shell.
 const shellSafe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_=+:,./@%"

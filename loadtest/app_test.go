@@ -20,7 +20,7 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// TestMain is the node, too: the fleet starts this very program again.
+// TestMain also runs as a node, because the fleet starts this test binary again.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == fleet.NodeArgument {
 		os.Exit(runNode(os.Args[2], os.Stdin, os.Stdout, os.Stderr))
@@ -109,8 +109,8 @@ func TestPublishAndReadBack(t *testing.T) {
 		if r.Settled != 0 || r.Seed != 7 {
 			t.Errorf("got %+v", r)
 		}
-		// Each goes again with the probability of a fifth: of the few that a busy machine
-		// has got done, that is some more or some less.
+		// Each packet is resent with probability 1/5. A busy machine sends few packets, so allow
+		// for variance.
 		fifth := float64(r.Acked) / 5
 		if off := math.Abs(float64(r.Deduplicated) - fifth); off > max(fifth/4, 5*math.Sqrt(fifth*4/5)) {
 			t.Errorf("--ids %s: %d of %d packets deduplicated, want a fifth\n%s", ids, r.Deduplicated, r.Acked, stderr)
@@ -132,7 +132,7 @@ func TestProfiles(t *testing.T) {
 	}
 }
 
-// Ids that were there before are there once, in a folder that goes from one run to the next.
+// Prefilled ids are written only once into a data folder that two tests share.
 func TestPrefilledIDs(t *testing.T) {
 	args := short + "--duration 200ms --workload synthetic --repos 50 --phases publish --ids id --prefill-ids 5000 --data " + filepath.Join(t.TempDir(), "data")
 	for _, want := range []string{"5000 ids written", "0 ids written"} {
@@ -180,9 +180,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// The load lasts until the nodes have gone through what was asked for, and a restart
-// falls into what is measured: on a slow machine it takes all of that, and there is no
-// speed to speak of.
+// The load lasts until the node changes are complete, and a restart falls into the measured period.
+// On a slow machine the restart fills that whole period, so throughput is not checked.
 func TestStagesAreFinishedUnderLoad(t *testing.T) {
 	code, stdout, stderr := loadtest(t, short+"--grow 1,2,1 --workload synthetic --repos 20 --rate 200")
 	if code != exitOK || !strings.Contains(stderr, "! shrink from 2 to 1 nodes") {
@@ -198,8 +197,8 @@ func TestStagesAreFinishedUnderLoad(t *testing.T) {
 	}
 }
 
-// Real nodes with proxies between them, where there may be no rights for more: they
-// become a cluster, one is cut off, and nothing is lost.
+// Real nodes behind proxies, which need no special rights, form a cluster and lose nothing when one
+// is cut off.
 func TestPartitionsThroughProxies(t *testing.T) {
 	code, stdout, stderr := loadtest(t, short+"--duration 2s --nodes 3 --between proxies --workload synthetic --repos 20 --rate 100 --fault partition:every=1s,for=700ms")
 	if code != exitOK {
@@ -218,7 +217,7 @@ func TestTarget(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer node.Stop()
-	// Twice, with one seed: the second run must not meet the first one's packets.
+	// Run twice with one seed: the second test must not see the first test's packets.
 	for range 2 {
 		code, stdout, stderr := loadtest(t, short+"--workload synthetic --repos 20 --rate 500 --seed 1 --target "+node.Address())
 		if code != exitOK {
@@ -231,7 +230,7 @@ func TestTarget(t *testing.T) {
 	}
 }
 
-// What stands on the page is what a shell takes back.
+// The command on the HTML page is quoted correctly for a shell.
 func TestCommand(t *testing.T) {
 	o := options.Options{Seed: 7}
 	got := reproduceCommand([]string{"--source", "my code", "--fault=kill:every=5s", "--html", "it's.html", ""}, &o)

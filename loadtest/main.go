@@ -1,5 +1,9 @@
-// Loadtest puts load on Waystation nodes, real code or synthetic packets, kills
-// them meanwhile if asked to, and checks that the promises held.
+// Loadtest puts load on Waystation nodes, with real code or synthetic packets, injects faults on
+// request, and checks that the relay kept its promises.
+//
+// Start with app.go. It parses the flags (package options), opens the packet stream (workload),
+// starts the nodes (fleet), runs the test (drive, which feeds verify and history) and writes the
+// result (report).
 package main
 
 import (
@@ -21,18 +25,18 @@ func main() {
 	os.Exit(loadTest())
 }
 
-// loadTest runs until it is done, or told to end.
+// loadTest runs the test until it completes or a signal interrupts it.
 func loadTest() int {
-	// Whoever reads the output may be gone first: what the run has begun is still tidied up.
+	// Ignore a closed output pipe, so that the test still cleans up.
 	signal.Ignore(syscall.SIGPIPE)
 	ends := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // as nohup has it
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP
 		ends = append(ends, syscall.SIGHUP)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), ends...)
 	defer stop()
 	if fleet.InNamespace() {
-		// Whoever started this process holds its input, and is told of the end by it.
+		// The parent process closes standard input to stop this one.
 		go func() {
 			_, _ = io.Copy(io.Discard, os.Stdin)
 			stop()

@@ -21,9 +21,8 @@ import (
 	"github.com/waystation/waystation/node/trial"
 )
 
-// runNode is this program as one of its own nodes: the only place that knows
-// the server. It ends when stdin does, that is with the load test, or when it is
-// asked to drain.
+// runNode runs this program as a node. This is the only file that imports the server. The node
+// stops when stdin is closed, which happens when the load test exits, or when it is asked to drain.
 func runNode(arg string, stdin io.Reader, stdout, stderr io.Writer) int {
 	var spec fleet.Spec
 	if err := json.Unmarshal([]byte(arg), &spec); err != nil {
@@ -32,7 +31,7 @@ func runNode(arg string, stdin io.Reader, stdout, stderr io.Writer) int {
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer cancel()
-	// Each life of a node loses something else.
+	// The process id makes each restart lose different data.
 	disk, err := trial.NewDisk(spec.DataDir, spec.Lossy, spec.Seed<<16+uint64(os.Getpid()))
 	if err != nil {
 		fmt.Fprintf(stderr, "node: %v\n", err)
@@ -54,7 +53,7 @@ func runNode(arg string, stdin io.Reader, stdout, stderr io.Writer) int {
 	return exitOK
 }
 
-// prefill has the one node know ids before the load.
+// prefill writes packet ids into the single node's data folder before the load.
 func prefill(ctx context.Context, nodes *fleet.Fleet, o *options.Options, stderr io.Writer) error {
 	begin := time.Now()
 	start, err := nodes.WhileStopped(ctx, func(dataDir string) error {
@@ -70,7 +69,7 @@ func prefill(ctx context.Context, nodes *fleet.Fleet, o *options.Options, stderr
 	return err
 }
 
-// nodeNetwork is a node's way to the others; nil: straight.
+// nodeNetwork returns the node's route through the proxies, or nil for direct connections.
 func nodeNetwork(spec *fleet.Spec) (*server.Network, error) {
 	d := spec.ProxyRoute
 	if d == nil {
@@ -83,19 +82,19 @@ func nodeNetwork(spec *fleet.Spec) (*server.Network, error) {
 	return &server.Network{Gossip: gossip, Peer: d.Peer, Dial: d.Dial}, nil
 }
 
-// nodeConfig are a node's, as its spec says.
+// nodeConfig converts a spec to a node's configuration.
 func nodeConfig(spec *fleet.Spec) config.Config {
 	cfg := config.Default()
 	cfg.Name, cfg.ClusterName, cfg.DataDir, cfg.Join = spec.Name, spec.Cluster, spec.DataDir, spec.Join
 	cfg.Listen, cfg.HTTP = spec.Addresses.GRPC, spec.Addresses.HTTP
 	cfg.Gossip, cfg.Peer = spec.Addresses.Gossip, spec.Addresses.Peer
 	cfg.Replication, cfg.Advertise = spec.Replication, spec.Advertise
-	// Beyond loopback there is nobody else: the network is the load test's own.
+	// Insecure is safe here: a node that is not on loopback is in the load test's private network.
 	cfg.GossipKeyFile, cfg.Insecure = spec.GossipKeyFile, !spec.Loopback()
 	return cfg
 }
 
-// readCommands carries out the orders that come in, a line each, until they end.
+// readCommands executes one command per line until the input ends.
 func readCommands(orders io.Reader, slow func(time.Duration)) {
 	lines := bufio.NewScanner(orders)
 	for lines.Scan() {

@@ -18,12 +18,12 @@ const (
 	removePoll    = 100 * time.Millisecond
 )
 
-// removeNodes takes nodes out of the cluster, as an operator would: they hand what they
-// hold to those that stay, and are then told to be none of the cluster any more.
+// removeNodes removes nodes as an operator would: it drains them, waits until their replicas have
+// moved, and removes them from the cluster.
 func removeNodes(ctx context.Context, targets string, going []*fleet.Node, stay int) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, removeTimeout, fmt.Errorf("not done within %v", removeTimeout))
 	defer cancel()
-	// Those that go are not to be asked: they may end as soon as they are removed.
+	// Connect only to the remaining nodes. The others may exit as soon as they are removed.
 	c, err := client.Dial(ctx, strings.Join(strings.Split(targets, ",")[:stay], ","))
 	if err != nil {
 		return err
@@ -38,7 +38,7 @@ func removeNodes(ctx context.Context, targets string, going []*fleet.Node, stay 
 		return err
 	}
 	for _, n := range going {
-		// A second try, after an answer that was lost, finds no such node.
+		// A retry after a lost answer finds the node already removed.
 		if err := c.RemoveNode(ctx, n.Name()); err != nil && client.ErrorCode(err) != client.CodeNotFound {
 			return err
 		}
@@ -46,7 +46,7 @@ func removeNodes(ctx context.Context, targets string, going []*fleet.Node, stay 
 	return nil
 }
 
-// waitDrained waits until nodes hold nothing.
+// waitDrained waits until the nodes have no replicas.
 func waitDrained(ctx context.Context, c *client.Client, going []*fleet.Node) error {
 	tick := time.NewTicker(removePoll)
 	defer tick.Stop()
@@ -63,7 +63,7 @@ func waitDrained(ctx context.Context, c *client.Client, going []*fleet.Node) err
 	}
 }
 
-// replicasAndLeaders counts what nodes hold.
+// replicasAndLeaders counts the nodes' replicas and leaderships.
 func replicasAndLeaders(info *client.ClusterInfo, nodes []*fleet.Node) (n int) {
 	for _, x := range info.Nodes {
 		if slices.ContainsFunc(nodes, func(n *fleet.Node) bool { return n.Name() == x.Name }) {

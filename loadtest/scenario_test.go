@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// scenario runs one in a short form. On a busy machine it may miss its goal, which
-// is one of speed; the promises hold there too.
+// scenario runs a short form of a scenario. A busy machine may miss the performance goals, but the
+// promises must hold.
 func scenario(t *testing.T, args string) *report.Scenario {
 	t.Helper()
 	page := filepath.Join(t.TempDir(), "page.html")
@@ -53,8 +53,8 @@ func TestBacklog(t *testing.T) {
 	}
 }
 
-// Far more than a small node takes in: whoever is refused is told when to come again, and
-// nobody else is.
+// When a small node is overloaded, each refusal has a retry delay, and only the hot repositories
+// are refused.
 func TestOverload(t *testing.T) {
 	s := scenario(t, "--scenario burst:hot=8,memory=256 --repos 100 --rate 300 --duration 2s --burst 10x:at=500ms,for=700ms --drain 2m")
 	if _, told := s.Figures["hot_refused"]; !told || s.Figures["refused"] != 0 || s.Figures["hot_refused_without_delay"] != 0 || s.Figures["ack_burst_p99_ms"] <= 0 {

@@ -29,7 +29,7 @@ func startTarget(t *testing.T) (addr string, api waystationv1.WaystationClient) 
 	return nodes.Targets(), waystationv1.NewWaystationClient(conn)
 }
 
-// groups are the names of the target's.
+// groups returns the names of the target's consumer groups.
 func groups(t *testing.T, api waystationv1.WaystationClient) (names []string) {
 	t.Helper()
 	all, err := api.ListGroups(t.Context(), &waystationv1.ListGroupsRequest{})
@@ -44,7 +44,7 @@ func groups(t *testing.T, api waystationv1.WaystationClient) (names []string) {
 
 const modest = " --workload synthetic --repos 20 --rate 200 --target "
 
-// Packets that come to a target later must not be kept for a load test that is over.
+// A finished test must leave no consumer group, for which the target would keep later packets.
 func TestTargetKeepsNoGroup(t *testing.T) {
 	addr, api := startTarget(t)
 	code, stdout, stderr := loadtest(t, short+modest+addr)

@@ -9,14 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Alarm is one moment to be woken at. All methods may be called at the same time,
-// Wait by one goroutine at a time.
+// Alarm is a precise one-shot timer. It is safe for concurrent use, but only one goroutine at a
+// time may call Wait.
 type Alarm struct {
 	file *os.File
 	raw  syscall.RawConn
 }
 
-// New returns an Alarm that is not set. It holds a file until it is closed.
+// New returns an Alarm that is not set. It uses a file descriptor until it is closed.
 func New() (*Alarm, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
@@ -30,10 +30,10 @@ func New() (*Alarm, error) {
 	return a, nil
 }
 
-// Set has the alarm ring once, in d from now, or at once if d is not above 0,
-// instead of when it was to ring before. It errs when the alarm is closed.
+// Set makes the alarm fire once after d, or at once if d is not positive. It replaces the previous
+// setting. It returns an error if the alarm is closed.
 func (a *Alarm) Set(d time.Duration) error {
-	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(d, 1)))} // 0 would be never
+	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(d, 1)))} // 0 would disarm the timer
 	var set error
 	err := a.raw.Control(func(fd uintptr) { set = unix.TimerfdSettime(int(fd), 0, &spec, nil) })
 	if err == nil {
@@ -45,8 +45,8 @@ func (a *Alarm) Set(d time.Duration) error {
 	return nil
 }
 
-// Wait blocks until the alarm rings, or has rung since it was last set and waited
-// for. It errs when the alarm is closed.
+// Wait blocks until the alarm fires. It returns at once if the alarm has fired since the last Set
+// or Wait. It returns an error if the alarm is closed.
 func (a *Alarm) Wait() error {
 	var rings [8]byte
 	if _, err := a.file.Read(rings[:]); err != nil {
@@ -55,5 +55,5 @@ func (a *Alarm) Wait() error {
 	return nil
 }
 
-// Close ends a Wait under way.
+// Close releases the alarm and unblocks Wait.
 func (a *Alarm) Close() error { return a.file.Close() } //nolint:wrapcheck // a file's error names it

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Alarm is one moment to be woken at. All methods may be called at the same time,
-// Wait by one goroutine at a time.
+// Alarm is a one-shot timer. It is safe for concurrent use, but only one goroutine at a time may
+// call Wait.
 type Alarm struct {
 	timer  *time.Timer
 	closed chan struct{}
@@ -24,8 +24,8 @@ func New() (*Alarm, error) {
 	return &Alarm{timer: t, closed: make(chan struct{})}, nil
 }
 
-// Set has the alarm ring once, in d from now, or at once if d is not above 0,
-// instead of when it was to ring before. It errs when the alarm is closed.
+// Set makes the alarm fire once after d, or at once if d is not positive. It replaces the previous
+// setting. It returns an error if the alarm is closed.
 func (a *Alarm) Set(d time.Duration) error {
 	select {
 	case <-a.closed:
@@ -36,8 +36,8 @@ func (a *Alarm) Set(d time.Duration) error {
 	}
 }
 
-// Wait blocks until the alarm rings, or has rung since it was last set and waited
-// for. It errs when the alarm is closed.
+// Wait blocks until the alarm fires. It returns at once if the alarm has fired since the last Set
+// or Wait. It returns an error if the alarm is closed.
 func (a *Alarm) Wait() error {
 	select {
 	case <-a.timer.C:
@@ -47,7 +47,7 @@ func (a *Alarm) Wait() error {
 	}
 }
 
-// Close ends a Wait under way.
+// Close releases the alarm and unblocks Wait.
 func (a *Alarm) Close() error {
 	err := os.ErrClosed
 	a.once.Do(func() {

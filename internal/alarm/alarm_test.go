@@ -15,7 +15,7 @@ func open(t *testing.T) *alarm.Alarm {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = a.Close() }) // some tests do before
+	t.Cleanup(func() { _ = a.Close() }) // some tests close it earlier
 	return a
 }
 
@@ -35,7 +35,7 @@ func TestRingsWhenItIsSetFor(t *testing.T) {
 	}
 }
 
-// What counts is the last Set, also while somebody waits for an earlier one.
+// The last Set applies, even while Wait is blocked on an earlier one.
 func TestSetAnew(t *testing.T) {
 	a := open(t)
 	if err := a.Set(time.Hour); err != nil {

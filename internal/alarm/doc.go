@@ -1,8 +1,7 @@
-// Package alarm wakes goroutines at exact moments.
+// Package alarm wakes goroutines at precise times.
 //
-// Go's own timers are up to two milliseconds late where nothing else is to do: the
-// poller that waits for them counts in whole ones, and a process that asked to be
-// woken less often (see package host) gives the kernel another one. On Linux an
-// [Alarm] is a timer of the kernel's that is a file: the poller hears of it at once,
-// which is some 0.05 ms late. Elsewhere it is a timer of Go's.
+// In an idle process, Go's timers are up to 2 ms late: the network poller waits in whole
+// milliseconds, and the timer slack that package host sets adds another one. On Linux an [Alarm] is
+// a timerfd (alarm_linux.go), which wakes the poller directly and is about 0.05 ms late. On other
+// systems it is a Go timer.
 package alarm

@@ -1,4 +1,4 @@
-// Package awaiting has tests wait for a condition that no one place announces.
+// Package awaiting lets tests poll for a condition that nothing signals.
 package awaiting
 
 import (
@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Until returns once ok says yes, which it is asked every so often, and ends the test if
-// that takes longer than limit.
+// Until calls ok at the interval every until it returns true. It fails the test if that takes
+// longer than limit.
 func Until(t testing.TB, limit, every time.Duration, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.NewTimer(limit)

@@ -1,14 +1,13 @@
-// Package cadence has the periodic loops of a process wake at the same moments. What
-// an idle process costs is not what its loops do but how often it is woken for
-// one of them: a dozen that wake together cost little more than one.
+// Package cadence makes the periodic loops of a process wake at the same moments. An idle process's
+// cost depends on how often it wakes, not on what its loops do, so a dozen loops that wake together
+// cost little more than one.
 package cadence
 
 import "time"
 
-// Until is how long after now a loop is to wake that wakes about every period: at
-// the next multiple of it since the Unix epoch. One that is less than a quarter of
-// period away was meant already, and is passed over: a timer may be a little early.
-// now should be time.Now().
+// Until returns how long a loop with the given period should sleep: until the next multiple of
+// period since the Unix epoch. It skips a multiple that is less than a quarter of period away,
+// because the timer that just fired may have been early for it. now should be time.Now().
 func Until(now time.Time, period time.Duration) time.Duration {
 	d := period - time.Duration(now.UnixNano()%int64(period))
 	if d < period/4 {

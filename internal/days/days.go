@@ -1,4 +1,4 @@
-// Package days reads durations as people write them: with days.
+// Package days parses durations that may include days.
 package days
 
 import (
@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Parse reads what time.ParseDuration reads, and days before it: 7d, 1d12h, -1.5d. A day is 24 hours.
+// Parse is like time.ParseDuration but also accepts leading days: 7d, 1d12h, -1.5d. A day is 24
+// hours.
 func Parse(text string) (time.Duration, error) {
 	number, rest, found := strings.Cut(text, "d")
 	if !found {

@@ -40,7 +40,8 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	return h.next.Handle(ctx, out)
 }
 
-// rewritten keeps the type of a value whose text does not change.
+// rewritten applies rewrite to an attribute's text. A value whose text does not change keeps its
+// type.
 func (h *handler) rewritten(a slog.Attr) slog.Attr {
 	switch v := a.Value.Any().(type) {
 	case string, error, fmt.Stringer:

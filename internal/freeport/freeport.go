@@ -1,7 +1,6 @@
-// Package freeport finds ports of loopback that stay free until they are used, and
-// between two lives of a node that is to come back where it was: for tests and for
-// the load test. What the system chooses for port 0 is no good for that: once it is
-// closed, the next connection of anybody on the machine may get it.
+// Package freeport finds loopback ports for tests and the load test. The ports stay free until they
+// are used, and while a node restarts. A port that the system picks for port 0 does not: once it is
+// closed, any outgoing connection on the machine may take it.
 package freeport
 
 import (
@@ -14,28 +13,26 @@ import (
 	"sync/atomic"
 )
 
-// The ports are outside of the range from which systems give ports to connections:
-// Linux begins at 32,768, others far beyond.
+// The ports are below the ephemeral range, which starts at 32,768 on Linux and higher elsewhere.
 const (
 	firstPort       = 20_000
 	portCount       = 12_000
-	portsPerProcess = 100 // of one process, before it goes on in the next one's
+	portsPerProcess = 100 // the distance between the first ports of consecutive process ids
 )
 
 var errNoFreePort = errors.New("no port of loopback is free")
 
 var (
-	// tried counts the ports that were looked at, so that each is given away once.
+	// tried counts the ports tried, so that each is returned only once.
 	tried atomic.Uint32
 
 	mu sync.Mutex
-	// claims are the claims of this process, which would end if they were forgotten.
+	// claims keeps this process's claim sockets from being garbage collected and closed.
 	claims []net.Listener
 )
 
-// Addr returns an address, 127.0.0.1 with a port, on which nobody listens, neither
-// for streams nor for packets. No call of this process returns it again, nor, as long
-// as this one lives, does a call of another process, on Linux.
+// Addr returns an address on 127.0.0.1 whose port is free for TCP and UDP. This process never gets
+// the address again. On Linux, no other process gets it either while this process runs.
 func Addr() (string, error) {
 	for range portCount {
 		n := uint32(os.Getpid())*portsPerProcess + tried.Add(1) //nolint:gosec // it may begin anew
@@ -47,9 +44,9 @@ func Addr() (string, error) {
 	return "", errNoFreePort
 }
 
-// claim says whether no other process has the port, which nobody listens on as long as its
-// node is down, or has not come up yet. It is kept by a socket with a name and no file, as
-// there are on Linux alone: that ends with its process, however it ends.
+// claim reserves a port against other processes, also while its node is not listening. It returns
+// false if another process has the claim. A claim is an abstract Unix socket, which only Linux has
+// and which ends with its process.
 func claim(port uint32) bool {
 	if runtime.GOOS != "linux" {
 		return true

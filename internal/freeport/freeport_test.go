@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// given is what Addr gives, and the port in it.
+// given returns an address from Addr, and its port.
 func given(t *testing.T) (at string, port int) {
 	t.Helper()
 	at, err := Addr()
@@ -26,8 +26,7 @@ func given(t *testing.T) (at string, port int) {
 	return at, port
 }
 
-// TestNobodyElsesPorts: they are not among those that the system gives to
-// connections, no two are the same, and what somebody listens on is passed over.
+// The ports are distinct and outside the ephemeral range, and ports in use are skipped.
 func TestNobodyElsesPorts(t *testing.T) {
 	low, high := 32_768, 65_535
 	if text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range"); err == nil {
@@ -65,14 +64,14 @@ func TestNobodyElsesPorts(t *testing.T) {
 	}
 }
 
-// TestPortOfANodeThatIsDown: nobody listens on it, and no other process gets it. With many
-// processes that start one after the other, some look at the same ports.
+// No other process gets a port while its node is down. Among many processes that start in turn,
+// some try the same ports.
 func TestPortOfANodeThatIsDown(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("ports are claimed on Linux only")
 	}
 	at, port := given(t)
-	runtime.GC() // what is only open is closed with its last reference
+	runtime.GC() // a socket without a reference would be closed here
 	if !isFree(at) || claim(uint32(port)) {
 		t.Errorf("%s may be had twice", at)
 	}

@@ -4,5 +4,5 @@ package host
 
 import "errors"
 
-// Again returns that it is not supported here.
+// Again returns errors.ErrUnsupported on this system.
 func Again() error { return errors.ErrUnsupported }

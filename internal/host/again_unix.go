@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// Again begins this program anew in the same process, with its arguments and variables. Files that are open are
-// closed, and locks on them end. It returns only if that failed.
+// Again re-executes this program in the same process, with the same arguments and environment. Open
+// files are closed and their locks released. It returns only on failure.
 func Again() error {
 	program, err := os.Executable()
 	if err != nil {

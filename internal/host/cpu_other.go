@@ -4,5 +4,5 @@ package host
 
 import "time"
 
-// CPUTime is how long this process has used cores: not known here, which is 0.
+// CPUTime returns 0, because the CPU time is unknown on this system.
 func CPUTime() time.Duration { return 0 }

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// CPUTime is how long this process has used cores, all of them together; 0 where that
-// is not known.
+// CPUTime returns this process's user plus system time over all cores, or 0 if unknown.
 func CPUTime() time.Duration {
 	var use syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &use); err != nil {

@@ -1,4 +1,5 @@
-// Package host asks the operating system for what suits a process that many wait
-// for: to be woken less often, and larger pages of memory. Where it cannot have
-// them, a process works as well, and costs more.
+// Package host tunes a server process with the operating system's help: fewer wake-ups
+// (slack_linux.go) and large memory pages (pages_linux.go). Without them a process works the same
+// but uses more CPU. The package also reads the process's CPU time and file limit, and re-executes
+// the program.
 package host

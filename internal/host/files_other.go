@@ -4,5 +4,5 @@ package host
 
 import "math"
 
-// OpenFiles is how many files this process may have open: no limit is known here.
+// OpenFiles returns the limit on open files. No limit is known on this system.
 func OpenFiles() int { return math.MaxInt32 }

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// OpenFiles is how many files, connections among them, this process may have open.
-// Go has raised the limit as far as it could.
+// OpenFiles returns the limit on open files, connections included. The Go runtime has already
+// raised it as far as possible.
 func OpenFiles() int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || uint64(limit.Cur) > math.MaxInt32 { //nolint:unconvert // another type on FreeBSD

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// child has this test's program say what Patient made of it.
+// child makes the test binary print the effects of Patient.
 const child = "WAYSTATION_TEST_PATIENT"
 
 func TestMain(m *testing.M) {
@@ -27,8 +27,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// printSlack prints the process's id, its arguments, whether a marker is left, and the slack
-// of each thread in nanoseconds.
+// printSlack prints the process id, the arguments, whether reexecVariable is still set, and each
+// thread's slack in nanoseconds.
 func printSlack() {
 	_, marked := os.LookupEnv(reexecVariable)
 	fmt.Println(os.Getpid(), os.Args[1:], marked)
@@ -38,7 +38,7 @@ func printSlack() {
 	}
 	for _, thread := range threads {
 		slack, err := os.ReadFile(filepath.Join("/proc", filepath.Base(thread), "timerslack_ns"))
-		if errors.Is(err, unix.EPERM) { // without rights a thread sees itself alone
+		if errors.Is(err, unix.EPERM) { // without privileges a thread can read only its own slack
 			continue
 		}
 		if err != nil {

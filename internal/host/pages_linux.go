@@ -13,57 +13,56 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// largePageSize is the size of a largePageSize page where there are 4 KiB pages: elsewhere the
-// kernel rounds.
+// largePageSize applies to systems with 4 KiB pages. On others the kernel rounds.
 const largePageSize = 2 << 20
 
-// LargePages has the next n bytes by which Go's heap grows lie in large pages, if
-// the kernel gives any to who asks (/sys/kernel/mm/transparent_hugepage/enabled is
-// "madvise" or "always"). They take no memory before they are used. Call it early,
-// while the heap is small: it collects the garbage.
+// LargePages asks for large pages for the next n bytes of heap growth. That works if
+// /sys/kernel/mm/transparent_hugepage/enabled is "madvise" or "always". The pages take no memory
+// until they are used. Call it early, while the heap is small, because it runs the garbage
+// collector.
 func LargePages(n int) *Pages {
 	if n < 2*largePageSize {
 		return &Pages{}
 	}
-	// Memory that Go's heap never had is not touched by being allocated; given back,
-	// it is the first that is used again, and keeps what was said of it.
+	// Allocating fresh memory does not touch it. Once freed, it is the first memory that the heap
+	// reuses, and it keeps its madvise setting.
 	taken := Untouched(n)
 	from, to := uintptr(0), uintptr(0)
 	for _, b := range taken {
 		at := uintptr(unsafe.Pointer(unsafe.SliceData(b)))
 		if at > to+4*largePageSize {
-			from = at // some lay in a gap of the heap, which goes on here
+			from = at // the earlier blocks filled gaps in the heap; the fresh range starts here
 		}
 		to = max(to, at+uintptr(len(b)))
 	}
 	from, to = (from+largePageSize-1)&^(largePageSize-1), to&^(largePageSize-1)
 	_, _, _ = unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_HUGEPAGE)
 	runtime.KeepAlive(taken)
-	debug.FreeOSMemory() // they are used no more
+	debug.FreeOSMemory() // frees taken
 	return &Pages{next: from, remaining: int(to-from) / largePageSize, releasedAtStart: releasedHeapBytes()}
 }
 
-// Pages are those that the heap is to grow into, by ascending addresses. Who touches
-// one first waits until the kernel has it: for milliseconds, where a host below has to
-// find the memory.
+// Pages are the large pages that the heap will grow into, in address order. The first access to a
+// page blocks until the kernel provides it, which takes milliseconds if a hypervisor must find the
+// memory.
 type Pages struct {
-	next            uintptr // the first one that is not filled
-	remaining       int     // so many, from there on
+	next            uintptr // the first page that is not filled
+	remaining       int     // the number of pages from next on
 	filled          int
-	releasedAtStart uint64 // how much memory Go had asked for, and its heap not used
-	grown           uint64 // by how much the heap has grown into it, at the most
+	releasedAtStart uint64 // releasedHeapBytes after LargePages
+	grown           uint64 // the most that the heap has grown since then, in bytes
 }
 
-// fillPollInterval is how often Fill looks how far the heap has grown.
+// fillPollInterval is how often Fill checks the heap's growth.
 const fillPollInterval = 200 * time.Millisecond
 
-// Fill has the pages there before the heap gets to them: about ahead bytes of them,
-// once it has grown by as many. It returns when ctx ends, or there are no more.
+// Fill faults pages in before the heap reaches them. Once the heap has grown by ahead bytes, Fill
+// stays about that far in front of it. It returns when ctx ends or no pages remain.
 func (p *Pages) Fill(ctx context.Context, ahead int) {
 	for p.remaining > 0 {
 		wait := fillPollInterval
 		if p.fill(uint64(ahead)) {
-			wait = time.Millisecond // others have had to wait for the processor
+			wait = time.Millisecond // let other threads use the processor between two pages
 		}
 		select {
 		case <-ctx.Done():
@@ -73,7 +72,7 @@ func (p *Pages) Fill(ctx context.Context, ahead int) {
 	}
 }
 
-// fill fills one page if there are too few ahead of the heap, and says whether it did.
+// fill fills one page if too few are ready ahead of the heap, and reports whether it did.
 func (p *Pages) fill(ahead uint64) bool {
 	if now := releasedHeapBytes(); now < p.releasedAtStart {
 		p.grown = max(p.grown, p.releasedAtStart-now)
@@ -82,20 +81,20 @@ func (p *Pages) fill(ahead uint64) bool {
 		return false
 	}
 	if populate(p.next) != 0 {
-		p.remaining = 0 // this kernel can't do it, or has no more memory: the heap waits
+		p.remaining = 0 // unsupported, or out of memory: the heap faults its pages in itself
 		return false
 	}
 	p.next, p.remaining, p.filled = p.next+largePageSize, p.remaining-1, p.filled+1
 	return true
 }
 
-// populate fills a large page, and leaves what is there as it is.
+// populate faults in a large page without changing its contents.
 func populate(page uintptr) unix.Errno {
 	_, _, err := unix.Syscall(unix.SYS_MADVISE, page, largePageSize, unix.MADV_POPULATE_WRITE)
 	return err
 }
 
-// releasedHeapBytes is how much memory Go has asked for, and its heap doesn't use.
+// releasedHeapBytes returns the heap memory that Go has mapped but that has no physical memory.
 func releasedHeapBytes() uint64 {
 	s := []metrics.Sample{{Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(s)

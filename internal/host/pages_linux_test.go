@@ -29,10 +29,10 @@ func TestLargePages(t *testing.T) {
 	runtime.KeepAlive(b)
 }
 
-// What was used before would be cleared, and take memory, if a large piece had it at its beginning.
+// A large allocation that starts in used memory would be zeroed, and so take physical memory.
 func TestUntouched(t *testing.T) {
 	const alone = "WAYSTATION_TEST_UNTOUCHED"
-	if os.Getenv(alone) == "" { // in a process of its own: Go clears what it ever gave away
+	if os.Getenv(alone) == "" { // use a fresh process: Go zeroes all memory that it has handed out before
 		cmd := exec.Command(os.Args[0], "-test.run", "^TestUntouched$")
 		cmd.Env = append(os.Environ(), alone+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -64,7 +64,7 @@ func TestUntouched(t *testing.T) {
 	}
 }
 
-// Pages are filled ahead of the heap once it grows, and keep what it has put there.
+// Pages are filled ahead of a growing heap, and keep their contents.
 func TestFillAhead(t *testing.T) {
 	if err := populate(probe(t)); err != 0 {
 		t.Skipf("this kernel fills no pages: %v", err)
@@ -96,7 +96,7 @@ func TestFillAhead(t *testing.T) {
 	}
 }
 
-// probe gives memory that asked for large pages itself.
+// probe returns memory for which large pages were requested directly.
 func probe(t *testing.T) uintptr {
 	t.Helper()
 	b, err := unix.Mmap(-1, 0, 2*largePageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
@@ -112,8 +112,7 @@ func probe(t *testing.T) uintptr {
 	return uintptr(unsafe.Pointer(&b[0]))
 }
 
-// largeAt says whether the mapping at an address asks for large pages ("hg" among
-// its flags).
+// largeAt reports whether the mapping at an address requests large pages (the flag "hg").
 func largeAt(t *testing.T, address uintptr) bool {
 	t.Helper()
 	f, err := os.Open("/proc/self/smaps")

@@ -4,11 +4,11 @@ package host
 
 import "context"
 
-// LargePages does nothing here: the race detector, for one, would take several
-// times the memory that is not touched.
+// LargePages does nothing in this build. The race detector, for example, would use several times
+// the size of the untouched memory.
 func LargePages(int) *Pages { return &Pages{} }
 
-// Pages are none here.
+// Pages is empty in this build.
 type Pages struct{}
 
 // Fill returns at once.

@@ -10,23 +10,20 @@ import (
 )
 
 const (
-	// timerSlack is how much later than asked for the kernel may wake a thread. Go's
-	// scheduler has a thread of its own that looks after the others each 20 µs as
-	// long as anything runs: in a node with some thousand packets a second every
-	// second change between threads was for it. Go's timers are exact to a
-	// millisecond at best.
+	// timerSlack is how late the kernel may wake a thread. Go's sysmon thread wakes every 20 µs
+	// while any goroutine runs, which causes half of all context switches in a node with a few
+	// thousand packets per second. Go's timers are only accurate to a millisecond anyway.
 	timerSlack = time.Millisecond
-	// defaultTimerSlack is what a process has that nobody gave another one.
+	// defaultTimerSlack is Linux's default.
 	defaultTimerSlack = 50 * time.Microsecond
-	// reexecVariable marks a process that was begun reexecVariable.
+	// reexecVariable is set in the re-executed process.
 	reexecVariable = "WAYSTATION_BEGUN_AGAIN"
 )
 
-// Patient has all threads of this process, and of those that it starts, woken up to
-// a millisecond late, unless somebody chose something else for it (systemd's
-// TimerSlackNSec=). A thread inherits that from the one that starts it, and Go has
-// started some before the program begins: so the program is begun again, once, in
-// the same process. Call it first of all, before anything is open.
+// Patient raises the timer slack of all threads of this process and its children to a millisecond,
+// unless another value was configured (systemd's TimerSlackNSec=). A thread inherits the slack from
+// its creator, and Go starts threads before main runs, so Patient re-executes the program once in
+// the same process. Call it first, before any file is opened.
 func Patient() {
 	if _, ok := os.LookupEnv(reexecVariable); ok {
 		_ = os.Unsetenv(reexecVariable)
@@ -44,6 +41,6 @@ func Patient() {
 	if err != nil {
 		return
 	}
-	// It returns only if it failed: then it is this thread alone that is patient.
+	// Exec returns only on failure. Then only this thread has the new slack.
 	_ = syscall.Exec(program, os.Args, append(os.Environ(), reexecVariable+"=1"))
 }

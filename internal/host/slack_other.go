@@ -2,5 +2,5 @@
 
 package host
 
-// Patient does nothing here.
+// Patient does nothing on this system.
 func Patient() {}

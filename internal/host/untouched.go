@@ -1,10 +1,10 @@
 package host
 
-// untouchedStep is how much is allocated at a time: what Go's heap had before it clears,
-// all of an allocation if it is so for a part of it.
+// untouchedStep is the size of one allocation. It is small because Go zeroes a whole allocation if
+// any part of it was used before.
 const untouchedStep = 1 << 20
 
-// Untouched allocates n bytes, rounded up to MiB, that take addresses and hardly any
+// Untouched allocates n bytes, rounded up to whole MiB. They take address space but almost no
 // memory until they are used.
 func Untouched(n int) (parts [][]byte) {
 	for ; n > 0; n -= untouchedStep {

@@ -1,7 +1,6 @@
-// Package leak ends a test binary with an error when goroutines are left that its
-// tests began, where some of them take their time: what memberlist has begun ends
-// by itself within a probe interval after its end, which grows to eight times as
-// much on a busy machine.
+// Package leak fails a test binary that leaks goroutines, but gives slow goroutines time to exit.
+// Memberlist's goroutines exit within one probe interval after shutdown, and that interval grows up
+// to eightfold on a busy machine.
 package leak
 
 import (
@@ -13,10 +12,10 @@ import (
 	"go.uber.org/goleak"
 )
 
-// exitTimeout is how long goroutines have to end.
+// exitTimeout is how long goroutines may take to exit.
 const exitTimeout = 30 * time.Second
 
-// Main runs the tests, and ends the process. It is all that a TestMain does.
+// Main runs the tests and exits. A TestMain needs nothing else.
 func Main(m *testing.M) { os.Exit(Run(m)) }
 
 // Run runs the tests, and returns the exit code.
@@ -32,7 +31,8 @@ func Run(m *testing.M) int {
 	return 0
 }
 
-// waitForGoroutines looks until none is left; each look takes about half a second.
+// waitForGoroutines polls until no goroutine is left or the deadline passes. Each poll takes about
+// half a second.
 func waitForGoroutines(until time.Time) error {
 	for {
 		err := goleak.Find()

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// recordingTB is a test that may fail.
+// recordingTB records failures instead of failing the test.
 type recordingTB struct {
 	testing.TB
 	errors  int

@@ -1,4 +1,5 @@
-// Package written keeps what tests have programs write, such as their log.
+// Package written captures output in tests: text such as a log (written.go), and the race reports
+// of child processes (races.go).
 package written
 
 import (
@@ -6,8 +7,7 @@ import (
 	"sync"
 )
 
-// Text is what was written to it. The zero value is ready, and its methods may be
-// called from any goroutine.
+// Text is a string buffer that is safe for concurrent use. The zero value is ready to use.
 type Text struct {
 	mu   sync.Mutex
 	text strings.Builder
@@ -20,7 +20,7 @@ func (t *Text) Write(p []byte) (int, error) {
 	return t.text.Write(p)
 }
 
-// String is all that was written so far.
+// String returns all text written so far.
 func (t *Text) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/loadtest/compare/load"
 )
 
-// TestMain is a server when the tests start this program as one.
+// TestMain also runs as a server, because the tests start this binary again.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == broker.Argument {
 		if err := broker.Serve(os.Args[2], os.Stdin); err != nil {
@@ -26,8 +26,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// Each way to publish, with workers: all that was acknowledged is there, and came in
-// order, or the run is an error.
+// With each publish method, all acknowledged packets must be stored and reach the workers in order.
 func TestWorkIsDone(t *testing.T) {
 	o := options{duration: 200 * time.Millisecond}
 	for _, c := range []struct {

@@ -1,5 +1,5 @@
-// Compare has Waystation and NATS JetStream do the same work, in turn, and writes
-// what came of it as tables in Markdown. `make compare` runs it.
+// Compare runs the same load against Waystation and NATS JetStream in turn, and writes the results
+// as Markdown tables. `make compare` runs it. Start with rows.go, which lists the measurements.
 package main
 
 import (
@@ -50,11 +50,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil && ctx.Err() == nil {
 		return err
 	}
-	// Who interrupts it sees what there is.
+	// After an interrupt, write the results so far.
 	return errors.Join(writeReport(stdout, &o, all, sync), err)
 }
 
-// measure takes the rows in turn, so many times.
+// measure measures each row once per round.
 func measure(ctx context.Context, rounds int, all []*row, progress io.Writer) error {
 	for round := range rounds {
 		for i, r := range all {

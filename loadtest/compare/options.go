@@ -11,20 +11,20 @@ import (
 	"github.com/waystation/waystation/loadtest/compare/load"
 )
 
-// options are what the command line says.
+// options holds the flags.
 type options struct {
-	// loadtest is Waystation's load test, built; build is what its version is called.
+	// loadtest is the path of Waystation's load test binary. build is its version, for the report.
 	loadtest, build string
 	rounds          int
 	warmup          time.Duration
 	duration        time.Duration
-	// only says which rows are measured; nil: all.
+	// only selects the rows to measure; nil selects all.
 	only *regexp.Regexp
-	// streams of JetStream that the repositories are spread over; 0: see streamsFor.
+	// streams is the number of JetStream streams; with 0, streamsFor chooses.
 	streams int
 }
 
-// The work, the same as the load test's defaults.
+// The load, which equals the load test's defaults.
 const (
 	repos       = 1000
 	size        = 1024
@@ -67,8 +67,9 @@ func (o *options) validate(rest int) error {
 	return errors.Join(errs...)
 }
 
-// streamsFor says how many streams are used: what was the fastest on two cores. Each is a log
-// that is synced by itself, has a worker of its own, and with several nodes is a raft group.
+// streamsFor returns --streams, or else the number of streams that was fastest on two cores. Each
+// stream is a separately synced log with its own worker, and a raft group if there are several
+// nodes.
 func (o *options) streamsFor(nodes int, fsync, workers bool) int {
 	switch {
 	case o.streams > 0:

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/loadtest/compare/load"
 )
 
-// row is one line of a table: a system that does some work in one way.
+// row is one line of a table: one system under one load in one configuration.
 type row struct {
 	workers bool
 	nodes   int
@@ -21,7 +21,7 @@ type row struct {
 	results []load.Result
 }
 
-// name is what --only looks at.
+// name returns the text that --only matches.
 func (r *row) name() string {
 	phase := "publish"
 	if r.workers {
@@ -37,7 +37,7 @@ const (
 	fsyncPeriodic    = "every 2 min"
 )
 
-// rows are all that can be measured, in the order of the tables.
+// rows returns the selected rows in table order.
 func rows(o *options) []*row {
 	var all []*row
 	for _, workers := range []bool{false, true} {
@@ -95,7 +95,7 @@ func plural(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// methods are all ways to publish, or with workers the fastest one.
+// methods returns all publish methods, or with workers only the fastest.
 func methods(workers, fsync bool) []load.Method {
 	switch {
 	case !workers:
@@ -106,7 +106,7 @@ func methods(workers, fsync bool) []load.Method {
 	return []load.Method{load.Fast}
 }
 
-// measureJetStream starts servers, has them do the work, and removes all that they leave.
+// measureJetStream starts servers, applies the load, and removes the servers' files.
 func measureJetStream(ctx context.Context, nodes int, fsync bool, work load.Work) (result load.Result, err error) {
 	dir, err := os.MkdirTemp("", "waystation-compare-")
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/loadtest/compare/load"
 )
 
-// writeReport writes the report: what was measured where, the tables, and what they don't show.
+// writeReport writes the test conditions, the tables and the notes.
 func writeReport(w io.Writer, o *options, all []*row, sync time.Duration) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Waystation %s and NATS JetStream (nats-server %s, nats.go %s) on %s: %d cores, %s/%s, %s; a synced write of 4 KiB takes %.2f ms.\n",
@@ -39,7 +39,7 @@ func writeReport(w io.Writer, o *options, all []*row, sync time.Duration) error 
 	return nil
 }
 
-// notes say what the figures are silent about.
+// notes lists the differences that the figures do not show.
 const notes = `
 Not the same on both sides:
 - JetStream has no lease for a subject: a stream's packets keep their order only with one worker a stream, as here, and a packet
@@ -73,7 +73,7 @@ func writeTable(b *strings.Builder, rows []*row, workers bool) {
 	}
 }
 
-// median of a figure; of an even number the mean of the middle two.
+// median returns the median of a figure over the results.
 func median(results []load.Result, figure func(load.Result) float64) float64 {
 	all := make([]float64, len(results))
 	for i, r := range results {
@@ -92,7 +92,7 @@ func thousands(x float64) string {
 	return s
 }
 
-// moduleVersion returns the version of a library that this program was built with.
+// moduleVersion returns the version of a library in this binary.
 func moduleVersion(path string) string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, d := range info.Deps {
@@ -104,8 +104,8 @@ func moduleVersion(path string) string {
 	return "of unknown version"
 }
 
-// syncTime is the median time of a synced write where both keep their files: next to
-// nothing in memory, where a comparison of fsync would show nothing.
+// syncTime returns the median time of a synced write in the folder that both systems use. It is
+// near zero on a memory file system, where comparing fsync settings is meaningless.
 func syncTime() (time.Duration, error) {
 	f, err := os.CreateTemp("", "waystation-compare-")
 	if err != nil {

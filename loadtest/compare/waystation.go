@@ -13,10 +13,10 @@ import (
 	"github.com/waystation/waystation/loadtest/compare/load"
 )
 
-// interruptTimeout is how long the load test may take to end when it is interrupted.
+// interruptTimeout is how long the load test may take to exit after an interrupt.
 const interruptTimeout = 20 * time.Second
 
-// measureWaystation runs the load test, which starts and checks nodes of its own.
+// measureWaystation runs the load test, which starts and checks its own nodes.
 func measureWaystation(ctx context.Context, o *options, nodes int, ids string, workers bool) (load.Result, error) {
 	phases := "publish"
 	if workers {
@@ -27,7 +27,7 @@ func measureWaystation(ctx context.Context, o *options, nodes int, ids string, w
 		"--repos", strconv.Itoa(repos), "--size", strconv.Itoa(size), "--window", strconv.Itoa(window),
 		"--connections", strconv.Itoa(connections), "--resend", "0",
 		"--warmup", o.warmup.String(), "--duration", o.duration.String(), "--json", "-")
-	// It ends its nodes and removes their files before it goes.
+	// After an interrupt, the load test stops its nodes and removes their files.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = interruptTimeout
 	var stderr bytes.Buffer
@@ -39,7 +39,8 @@ func measureWaystation(ctx context.Context, o *options, nodes int, ids string, w
 	return readReport(out)
 }
 
-// readReport reads the load test's JSON. A figure that is not there is an error: it was renamed.
+// readReport parses the load test's JSON. A missing figure is an error, so that a renamed field is
+// noticed.
 func readReport(text []byte) (load.Result, error) {
 	type quantiles struct{ P50, P99 *float64 }
 	var report struct {
@@ -47,7 +48,7 @@ func readReport(text []byte) (load.Result, error) {
 		SettledPerS *float64  `json:"settled_per_s"`
 		Ack         quantiles `json:"ack_ms"`
 		Delivery    quantiles `json:"delivery_ms"`
-		// CPU is told on Linux only.
+		// CPU is reported on Linux only.
 		CPU float64 `json:"cpu_s_per_million"`
 	}
 	if err := json.Unmarshal(text, &report); err != nil {

@@ -9,14 +9,13 @@ import (
 	"github.com/waystation/waystation/loadtest/history"
 )
 
-// RepositoryReader is what questions are asked of.
+// RepositoryReader is the part of a client that a headReader needs.
 type RepositoryReader interface {
 	Repository(ctx context.Context, repo string) (*client.RepositoryInfo, error)
 }
 
-// headReader asks the relay, all the time, for the newest number of the repositories
-// whose history is recorded: an answer from a past that is over is as bad as a
-// lost packet to who relies on it.
+// headReader keeps reading the newest sequence (the head) of the repositories whose history is
+// recorded. For a caller that relies on the head, a stale read is as bad as a lost packet.
 type headReader struct {
 	reader  RepositoryReader
 	history *history.Recorder
@@ -25,24 +24,24 @@ type headReader struct {
 }
 
 const (
-	// historyRepos are recorded; historyAsk is the time between two questions, all
-	// in all; historyCheck how long the check may take.
+	// historyRepos is the number of repositories whose history is recorded. headReadInterval is the
+	// time between two reads, over all readers together.
 	historyRepos        = 8
 	headReadInterval    = 5 * time.Millisecond
 	headReadTimeout     = 10 * time.Second
 	historyCheckTimeout = 10 * time.Second
-	// headReaders ask at the same time: one that waits for a leader is no reason
-	// for the others to wait.
+	// headReaders is the number of concurrent readers, so that a read that waits for a leader does
+	// not stop all reads.
 	headReaders = 4
 )
 
-// sampleRepos draws the repositories to be recorded.
+// sampleRepos picks the repositories to record at random.
 func sampleRepos(repos int, seed uint64) []int {
 	random := rand.New(rand.NewPCG(seed, 4))
 	return random.Perm(repos)[:min(repos, historyRepos)]
 }
 
-// run asks until ctx ends. What was not answered tells nothing.
+// run reads until ctx ends. Failed reads are not recorded.
 func (a *headReader) run(ctx context.Context, seed uint64) error {
 	random := rand.New(rand.NewPCG(seed, 5))
 	sample := a.history.Sample()

@@ -15,42 +15,47 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// backlogScenario has packets wait in few lanes, then workers come, some times over; then the
-// same with many lanes, once. The group is there before the packets are.
+// backlogScenario checks that a large backlog is delivered as fast as a small one. It fills a few
+// lanes and then starts the workers, for several rounds. Then it does the same once with many
+// lanes. The consumer group is created before the first packet is published.
 type backlogScenario struct {
 	r      *testRun
 	stages []*backlogStage
-	// firstDeliveryAt is when the first delivery of the stage was, 0 before.
+	// firstDeliveryAt is the time of the current round's first delivery, or 0 before it.
 	firstDeliveryAt atomic.Int64
-	// leftover is how many packets were leftover waiting at the end. Of looked lanes with such packets
-	// the relay had lost so many.
+	// leftover is the number of packets still unsettled at the end. lanesChecked lanes with such
+	// packets were looked up, and lost packets were missing from them.
 	leftover, lost int64
 	lanesChecked   int
 }
 
-// backlogStage is one of the two backlogs and what was seen of it.
+// backlogStage is the small or the large backlog, with its measurements.
 type backlogStage struct {
 	name             string
 	firstRepo, lanes int
 	packets          int
-	// rounds is how often it was filled and worked off: again until it was watched for so long.
+	// rounds counts how often the stage was filled and drained. Rounds repeat until the measured
+	// time reaches minMeasured.
 	rounds      int
 	minMeasured time.Duration
-	fillTime    time.Duration // the last time
-	// firstDelivery is the time from the workers' begin to the firstDelivery delivery, the longest of all rounds.
+	fillTime    time.Duration // of the last round
+	// firstDelivery is the longest time, over all rounds, from the workers' start to the first
+	// delivery.
 	firstDelivery time.Duration
-	// earlyRate is settled/s since then, over as many as the small one has, the first time.
+	// earlyRate is the first round's settled/s, from the first delivery until 90% as many packets
+	// as the small backlog has are settled.
 	earlyRate float64
-	// settled were seen within watched, since the first delivery.
+	// settled packets were counted during the time measured, which starts at each round's first
+	// delivery.
 	settled  int64
 	measured time.Duration
-	// cpu is what the nodes spent for handled packets, from the workers' begin on; -1: not known.
+	// cpu is the nodes' CPU time for the handled packets, from the workers' start; -1 if unknown.
 	cpu     time.Duration
 	handled int64
 	points  [][2]float64 // of the last round
 }
 
-// rate is settled/s.
+// rate returns the packets settled per second.
 func (s *backlogStage) rate() float64 {
 	if s.measured <= 0 {
 		return s.earlyRate
@@ -59,13 +64,12 @@ func (s *backlogStage) rate() float64 {
 }
 
 const (
-	// smallMinMeasured is how long the small backlog is looked at: once it is over before the speed is
-	// what it will be. smallRounds bounds it.
+	// smallMinMeasured is how long the small backlog is measured in total. A single round ends
+	// before the throughput is steady.
 	smallMinMeasured = 3 * time.Second
 	smallMaxRounds   = 20
 )
 
-// needsAnotherRound says whether the stage is to be filled once more.
 func (s *backlogStage) needsAnotherRound() bool {
 	return s.measured < s.minMeasured && s.rounds < smallMaxRounds
 }
@@ -82,17 +86,17 @@ func newBacklogScenario(r *testRun) *backlogScenario {
 	return b
 }
 
-// runDuringLoad has nothing to do: it is all in run.
+// runDuringLoad does nothing: this scenario replaces the normal load with its own run method.
 func (b *backlogScenario) runDuringLoad(context.Context) error { return nil }
 
-// run goes through the stages.
+// run fills and drains both stages.
 func (b *backlogScenario) run(ctx context.Context) error {
-	// What is known of each packet of a million lanes is much to look through, on the cores that the nodes
-	// work on too: that is done half as often.
+	// The verifier's records of a million lanes are costly to scan, and the nodes share the cores.
+	// So collect garbage half as often.
 	defer debug.SetGCPercent(debug.SetGCPercent(200))
 	r := b.r
 	api, _ := r.raw.api()
-	// Who asks for packets makes the group; there are none yet.
+	// A pull creates the consumer group. There are no packets yet.
 	if _, err := api.Pull(ctx, &waystationv1.PullRequest{Group: r.names.group, Max: 1, Worker: r.names.group}); err != nil {
 		return fmt.Errorf("make group: %w", err)
 	}
@@ -116,7 +120,8 @@ func (b *backlogScenario) run(ctx context.Context) error {
 	return b.checkLeftover(ctx)
 }
 
-// laneByLaneStream is a stream of so many packets, depth to each lane before the next one.
+// laneByLaneStream sends depth packets to each lane before it moves to the next lane. It calls stop
+// after the last packet.
 type laneByLaneStream struct {
 	workload.Stream
 
@@ -124,7 +129,7 @@ type laneByLaneStream struct {
 	stop                            context.CancelFunc
 }
 
-// Next is the stream's, for the lane whose turn it is.
+// Next implements workload.Stream.
 func (t *laneByLaneStream) Next(buf []byte) (workload.Packet, error) {
 	packet, err := t.Stream.Next(buf)
 	packet.Repo = t.firstRepo + t.sent/t.depth
@@ -151,11 +156,10 @@ func (b *backlogScenario) fill(ctx context.Context, s *backlogStage) error {
 	return ctx.Err()
 }
 
-// backlogPollInterval is the time between two looks at a stage's progress.
+// backlogPollInterval is the time between two checks of a stage's progress.
 const backlogPollInterval = 20 * time.Millisecond
 
-// drain lets the workers come, and watches until they are through, or long enough
-// in the last stage.
+// drain starts the workers and measures until all packets are settled or --drain has passed.
 func (b *backlogScenario) drain(ctx context.Context, s *backlogStage) error {
 	r := b.r
 	r.setPhase(fmt.Sprintf("working off %d lanes", s.lanes))
@@ -181,7 +185,7 @@ func (b *backlogScenario) drain(ctx context.Context, s *backlogStage) error {
 		if s.earlyRate == 0 && done >= total*9/10 {
 			s.earlyRate = float64(done) / (now - first).Seconds()
 		}
-		// The end, when lanes run dry, is not looked at.
+		// Leave out the last tenth, in which lanes become empty.
 		if done <= int64(s.packets)*9/10 {
 			settled, watched = done, now-first
 		}
@@ -192,7 +196,7 @@ func (b *backlogScenario) drain(ctx context.Context, s *backlogStage) error {
 	return ctx.Err()
 }
 
-// addCPU adds what the nodes took for so many packets.
+// addCPU adds the CPU time that the nodes used for the packets.
 func (s *backlogStage) addCPU(before, now *report.Usage, packets int64) {
 	s.handled += packets
 	if s.cpu < 0 || before == nil || now == nil {
@@ -206,10 +210,10 @@ func (s *backlogStage) addCPU(before, now *report.Usage, packets int64) {
 	s.cpu = -1
 }
 
-// leftoverSampleSize are looked at, of what was left waiting.
+// leftoverSampleSize is the number of lanes that checkLeftover picks at random.
 const leftoverSampleSize = 1000
 
-// checkLeftover asks the relay about lanes with packets left: none may be missing.
+// checkLeftover verifies, for a sample of lanes, that the relay still has all unsettled packets.
 func (b *backlogScenario) checkLeftover(ctx context.Context) error {
 	r := b.r
 	if err := r.reconcile(ctx); err != nil {
@@ -240,13 +244,15 @@ func (b *backlogScenario) checkLeftover(ctx context.Context) error {
 }
 
 const (
-	// firstDeliveryGoal is how soon delivery begins, backlogShare what is left of the speed at
-	// least: two runs over the small backlog differ by as much.
+	// firstDeliveryGoal is the time within which delivery must begin. throughputRatioGoal is the
+	// share of the small backlog's throughput that the large one must reach; two measurements of
+	// the small backlog differ by that much.
 	firstDeliveryGoal   = time.Second
 	throughputRatioGoal = 0.8
 )
 
-// evaluate compares the stages. What is left waiting is not lost: lanes of it were looked at.
+// evaluate compares the stages. Leftover packets count as lost only if checkLeftover did not find
+// them.
 func (b *backlogScenario) evaluate(t *verify.Totals) *report.Scenario {
 	if b.leftover > 0 {
 		t.Lost = b.lost
@@ -283,7 +289,8 @@ func (b *backlogScenario) evaluate(t *verify.Totals) *report.Scenario {
 	return result
 }
 
-// reportCost notes and tells the nodes' CPU time for a packet, where it is known, and the rounds.
+// reportCost records the nodes' CPU time per packet, if known. It returns a text with that time and
+// the number of rounds.
 func (s *backlogStage) reportCost(result *report.Scenario) (text string) {
 	if s.cpu >= 0 && s.handled > 0 {
 		each := float64(s.cpu.Microseconds()) / float64(s.handled)
@@ -296,7 +303,7 @@ func (s *backlogStage) reportCost(result *report.Scenario) (text string) {
 	return text
 }
 
-// downsample leaves few points of many.
+// downsample keeps at most 200 evenly spaced points.
 func downsample(points [][2]float64) (some [][2]float64) {
 	const most = 200
 	step := len(points)/most + 1

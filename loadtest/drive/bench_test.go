@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// instantSender answers at once, from another goroutine, so that what is measured is
-// the load test's own share of a packet.
+// instantSender answers at once from another goroutine, so the benchmark measures only the load
+// test's own cost per packet.
 type instantSender struct {
 	answers chan func(client.Receipt, error)
 }

@@ -2,14 +2,16 @@ package drive
 
 import "time"
 
-// burst is a while in which a publisher's rate is times as high. The zero value is none.
+// burst is a period in which a publisher's rate is multiplied by factor. The zero value means no
+// burst.
 type burst struct {
 	factor float64
-	// start is when it begins, since the publisher did.
+	// start is measured from the publisher's start.
 	start, duration time.Duration
 }
 
-// due is when packet n is to be sent at such a rate, since the publisher began.
+// due returns when packet n is to be sent at the given base rate, measured from the publisher's
+// start.
 func (b burst) due(n int, rate float64) time.Duration {
 	at := time.Duration(float64(n) / rate * float64(time.Second)) // without a burst
 	if b.factor == 0 || at <= b.start {

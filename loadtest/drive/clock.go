@@ -8,14 +8,14 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// clock tells the time since the run began; it never falls.
+// clock is a monotonic clock that starts with the test.
 type clock struct{ begin time.Time }
 
 func (c clock) now() time.Duration { return time.Since(c.begin) }
 
 func (c clock) tickAt(t time.Time) verify.Tick { return verify.TickOf(max(t.Sub(c.begin), 0)) }
 
-// sleep waits for d or until ctx ends; it says whether the time has passed.
+// sleep waits for d. It returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
@@ -30,17 +30,17 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// preciseSleeper wakes a publisher when its packets are due, to some 0.05 ms: a timer of Go's can
-// be two milliseconds late, which would be the latency of each of them.
+// preciseSleeper wakes a publisher within about 0.05 ms of the time its packets are due. A Go timer
+// can be 2 ms late, which would be added to each packet's latency.
 type preciseSleeper struct{ alarm *alarm.Alarm }
 
-// newPreciseSleeper returns a bell that also rings when ctx ends. end must be called.
+// newPreciseSleeper returns a sleeper that also wakes when ctx ends. The caller must call end.
 func newPreciseSleeper(ctx context.Context) (b *preciseSleeper, end func(), err error) {
 	a, err := alarm.New()
 	if err != nil {
 		return nil, nil, err
 	}
-	over := context.AfterFunc(ctx, func() { _ = a.Close() }) // it was open, so there is no error
+	over := context.AfterFunc(ctx, func() { _ = a.Close() }) // cannot fail: the alarm is open
 	return &preciseSleeper{a}, func() {
 		if over() {
 			_ = a.Close()
@@ -48,9 +48,9 @@ func newPreciseSleeper(ctx context.Context) (b *preciseSleeper, end func(), err 
 	}, nil
 }
 
-// sleep blocks for d or until the end of ctx.
+// sleep blocks for d or until the sleeper's context ends.
 func (b *preciseSleeper) sleep(d time.Duration) {
 	if d > 0 && b.alarm.Set(d) == nil {
-		_ = b.alarm.Wait() // an error is that it is closed: so ctx has ended
+		_ = b.alarm.Wait() // fails only when the context has ended and closed the alarm
 	}
 }

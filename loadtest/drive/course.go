@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// latencyHistory is how latencies went over time: coarse counts in steps of what was due in
-// them. Safe for several goroutines.
+// latencyHistory holds a coarse latency histogram for each latencyStep of the test. A packet
+// belongs to the step in which it was due. It is safe for concurrent use.
 type latencyHistory struct{ steps []latencyBuckets }
 
-// latencyBuckets counts by duration, octaveParts parts to an octave from 1 µs on.
+// latencyBuckets is a logarithmic histogram that starts at 1 µs.
 type latencyBuckets [34 * bucketsPerOctave]atomic.Uint32
 
 const (
@@ -31,7 +31,8 @@ func (c *latencyHistory) record(due, latency time.Duration) {
 	c.steps[i][min(part, len(c.steps[i])-1)].Add(1)
 }
 
-// quantile is that of what was due from one time to another, to about 9 %; 0 of nothing.
+// quantile returns the q-quantile, within about 9%, of the packets that were due between from and
+// to. It returns 0 if there were none.
 func (c *latencyHistory) quantile(q float64, from, to time.Duration) time.Duration {
 	var sum bucketTotals
 	total := sum.add(c.steps[min(int(from/latencyStep), len(c.steps)):min(int(to/latencyStep), len(c.steps))])
@@ -61,7 +62,7 @@ func (s *bucketTotals) add(steps []latencyBuckets) (total uint64) {
 	return total
 }
 
-// points are a quantile over time, in seconds and milliseconds.
+// points returns the q-quantile of each step as (seconds, milliseconds).
 func (c *latencyHistory) points(q float64, end time.Duration) (points [][2]float64) {
 	for at := time.Duration(0); at+latencyStep <= end; at += latencyStep {
 		if d := c.quantile(q, at, at+latencyStep); d > 0 {

@@ -8,14 +8,14 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// crowdScenario has, beside the load and the silent connections, clients that do not behave.
-// The load must not notice any of them.
+// crowdScenario runs misbehaving clients beside the load and the idle connections. None of them may
+// affect the load.
 type crowdScenario struct {
 	r           *testRun
 	misbehaving *misbehavingClients
 	unread      *unreadStreams
-	// atEnd is what the nodes take at the end of the load, ended how many of the silent
-	// connections they had ended by then.
+	// atEnd is the nodes' resource use at the end of the load. closedByNode is the number of idle
+	// connections that the nodes had closed by then.
 	atEnd        nodeResources
 	closedByNode int
 }
@@ -24,21 +24,21 @@ func newCrowdScenario(r *testRun) *crowdScenario {
 	return &crowdScenario{r: r, misbehaving: newMisbehavingClients(r), unread: &unreadStreams{r: r}}
 }
 
-// runDuringLoad has the others misbehave until the end of the load.
+// runDuringLoad runs the misbehaving clients until the load ends.
 func (c *crowdScenario) runDuringLoad(ctx context.Context) (err error) {
 	stop := c.unread.start(ctx)
 	defer stop()
 	c.misbehaving.run(ctx, c.r.idleConns.nodes)
 	c.closedByNode = c.r.idleConns.ClosedByNode()
-	// The deaf hold what they hold until stop.
+	// The unread streams are still open here, so their memory is included.
 	c.atEnd, err = c.r.readResources(context.WithoutCancel(ctx), c.r.idleConns.nodes)
 	return err
 }
 
-// idleConnGoalKiB is the goal for one silent connection, in KiB.
+// idleConnGoalKiB is the most node memory that one idle connection may use.
 const idleConnGoalKiB = 64
 
-// evaluate tells what they weighed, and whether the relay answered anybody wrongly.
+// evaluate reports the memory used, and any wrong answer of the relay.
 func (c *crowdScenario) evaluate(*verify.Totals) *report.Scenario {
 	s, idle, o := &report.Scenario{Name: string(c.r.o.Scenario.Name)}, c.r.idleConns, &c.r.o.Scenario
 	s.Set("silent_connections", float64(o.Connections))
@@ -59,7 +59,7 @@ func (c *crowdScenario) evaluate(*verify.Totals) *report.Scenario {
 	return s
 }
 
-// addResults adds what the others did, and what was wrong with the answers.
+// addResults reports what the misbehaving clients did, and the first wrong answer.
 func (n *misbehavingClients) addResults(s *report.Scenario) {
 	s.Set("cut_calls", float64(n.truncatedCalls.Load()))
 	s.Set("copies", float64(n.resends.Load()))

@@ -8,22 +8,22 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// unreadStreams are streams that publish and never read an answer. What they send is refused,
-// one by one, so that answers gather and nothing else does.
+// unreadStreams are publish streams whose answers are never read. Each packet is invalid and gets
+// its own refusal, so answers pile up in the node and nothing is stored.
 type unreadStreams struct {
 	r      *testRun
 	opened atomic.Int64
 }
 
 const (
-	// unreadStreamCount is how many there are, deafPackets how much each sends, if it can: more
-	// than a node takes from one that does not read.
+	// unreadStreamPackets, which each stream tries to send, is more than a node accepts from a
+	// client that does not read.
 	unreadStreamCount   = 64
 	unreadStreamPackets = 32_768
 	unreadFramePackets  = 1024
 )
 
-// start begins them. The function that it returns ends them.
+// start opens the streams. The returned function closes them.
 func (d *unreadStreams) start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup
@@ -45,7 +45,7 @@ func (d *unreadStreams) runStream(ctx context.Context) {
 	d.opened.Add(1)
 	frame := make([]*waystationv1.CodePacket, unreadFramePackets)
 	for i := range frame {
-		frame[i] = &waystationv1.CodePacket{} // without a repository
+		frame[i] = &waystationv1.CodePacket{} // invalid: it has no repository
 	}
 	for range unreadStreamPackets / unreadFramePackets {
 		if stream.Send(&waystationv1.PublishStreamRequest{Packets: frame}) != nil {

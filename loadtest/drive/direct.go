@@ -17,13 +17,12 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// rawClient speaks the wire protocol by itself, for what the client library rightly
-// offers nobody: a position that was used before, a lease that has passed on.
-// It talks to one node at a time, and to the next one after a failure. It is the
-// only place of the load test that knows gRPC.
+// rawClient calls the gRPC API directly, for requests that the client library rightly does not
+// offer: reusing a position, or settling under an old lease token. It uses one node at a time, and
+// fails over to the next node after an error. This is the load test's only use of package grpc.
 type rawClient struct {
 	conns   []*grpc.ClientConn
-	apis    []waystationv1.WaystationClient // one for each
+	apis    []waystationv1.WaystationClient // one per connection
 	current atomic.Uint32
 }
 
@@ -34,8 +33,8 @@ func dialRaw(targets string) (*rawClient, error) {
 	}
 	d := &rawClient{}
 	for target := range strings.SplitSeq(targets, ",") {
-		// A node that was killed is back within seconds: one that is not there is no
-		// reason to wait, as there are others.
+		// Do not wait for a node that is down, because other nodes can answer. A killed node is
+		// back within seconds.
 		conn, err := grpc.NewClient("passthrough:///"+strings.TrimSpace(target), grpc.WithTransportCredentials(insecure.NewCredentials()),
 			grpc.WithConnectParams(params), grpc.WithDefaultCallOptions(grpc.WaitForReady(false)))
 		if err != nil {
@@ -48,22 +47,23 @@ func dialRaw(targets string) (*rawClient, error) {
 	return d, nil
 }
 
-// api is the node to talk to, and what to give to failed if it does not answer.
+// api returns the current node's API, and the value to pass to failOver if the node does not
+// answer.
 func (d *rawClient) api() (waystationv1.WaystationClient, uint32) {
 	at := d.current.Load()
 	return d.apis[int(at)%len(d.apis)], at
 }
 
-// failOver turns to the next node, unless somebody did.
+// failOver switches to the next node, unless another goroutine already did.
 func (d *rawClient) failOver(at uint32) { d.current.CompareAndSwap(at, at+1) }
 
 const (
-	// deleteAttemptTimeout is how long one node may take to answer, deletePause the time before the next try.
+	// deleteAttemptTimeout is how long one node may take to answer.
 	deleteAttemptTimeout = 2 * time.Second
 	deleteRetryDelay     = 100 * time.Millisecond
 )
 
-// deleteGroup deletes a consumer group, if there is such a one. It tries until the context ends.
+// deleteGroup deletes a consumer group if it exists. It retries until ctx ends.
 func (d *rawClient) deleteGroup(ctx context.Context, name string) error {
 	for {
 		api, at := d.api()
@@ -86,13 +86,13 @@ func (d *rawClient) close() {
 	}
 }
 
-// rawStream is a PublishStream whose answers come through a channel, which is
-// closed when the stream ends.
+// rawStream is a PublishStream whose results arrive on a channel. The channel is closed when the
+// stream ends.
 type rawStream struct {
 	stream  grpc.BidiStreamingClient[waystationv1.PublishStreamRequest, waystationv1.PublishStreamResponse]
 	results chan []*waystationv1.PublishResult
 	cancel  context.CancelFunc
-	// failOver turns to the next node.
+	// failOver switches the rawClient to the next node.
 	failOver func()
 }
 
@@ -139,12 +139,12 @@ func (s *rawStream) close() {
 	}
 }
 
-// staleTokenProbe tries now and then whether a lease that has passed on is refused.
+// staleTokenProbe checks from time to time that the relay refuses an old lease token.
 type staleTokenProbe struct {
 	raw    *rawClient
 	group  string
 	nextAt atomic.Int64
-	// attempts and accepts count settlements with an old token, and those that were accepted.
+	// attempts counts the answered settlements with an old token, accepts the accepted ones.
 	attempts, accepts atomic.Int64
 }
 
@@ -153,16 +153,16 @@ const (
 	probeTimeout  = 2 * time.Second
 )
 
-// due says whether it is time for another try, to one caller only.
+// due reports whether it is time for another probe. Only one concurrent caller gets true.
 func (p *staleTokenProbe) due(now time.Duration) bool {
 	next := p.nextAt.Load()
 	return int64(now) >= next && p.nextAt.CompareAndSwap(next, int64(now+probeInterval))
 }
 
-// settleWithOldToken settles a delivery, whose lease is held just now under a newer token,
-// with an old one, and says whether the relay took it.
+// settleWithOldToken settles a delivery with an old token while its lease is held under a newer
+// one. It reports whether the relay accepted the settlement.
 func (p *staleTokenProbe) settleWithOldToken(ctx context.Context, d *client.Delivery, oldToken uint64) bool {
-	// The client ends the connection's retries only with the context.
+	// gRPC stops reconnecting only when the context ends.
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	api, at := p.raw.api()

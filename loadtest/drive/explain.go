@@ -14,8 +14,8 @@ const (
 	explainTimeout = 10 * time.Second
 )
 
-// explainLost asks the relay what it knows of some of the lost packets: whoever looks
-// for the reason begins there. The verdict does not depend on the answers.
+// explainLost looks up a few lost packets on the relay, as a starting point for debugging. The
+// verdict does not depend on the answers.
 func (r *testRun) explainLost(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()

@@ -14,12 +14,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fakeRelay numbers packets and keeps them, and misbehaves as told. Its answers
-// come from one goroutine, a batch at a time, as those of a client do.
+// fakeRelay assigns sequences, stores packets, and misbehaves on request. Like a client, it answers
+// in batches from one goroutine.
 type fakeRelay struct {
-	// onPublish may change or refuse what becomes of the n-th packet, from 0.
+	// onPublish may change the outcome of packet n, counted from 0.
 	onPublish func(n int, o *fakeOutcome)
-	// stall is called before the n-th packet is looked at, and may take its time.
+	// stall is called before packet n is handled, and may block.
 	stall func(n int)
 
 	mu        sync.Mutex

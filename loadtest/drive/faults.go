@@ -9,26 +9,26 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// Fleet are the nodes of the run's own, that faults are done to. began is called
-// as something strikes, with what it is, for people. What has begun is finished,
-// as long as ctx (or life) goes on.
+// Fleet is the cluster that the test started and injects faults into. Each method calls began with
+// a description when the fault or change starts. A fault that has started is completed unless ctx
+// ends.
 type Fleet interface {
-	// Do carries a fault out and returns once it is over.
+	// Do injects a fault and returns when it is over.
 	Do(ctx context.Context, f options.Fault, began func(what string)) error
-	// RollingRestart drains and starts each of its n nodes, in turn: node i once turn(i, n)
-	// has returned; false ends it there.
+	// RollingRestart drains and restarts each of the n nodes in turn. It restarts node i after
+	// turn(i, n) returns true, and stops if turn returns false.
 	RollingRestart(ctx context.Context, turn func(i, n int) bool, began func(what string)) error
 	// Resize changes the number of nodes.
 	Resize(ctx context.Context, n int, began func(what string)) error
-	// Died yields the reason when a node ends by itself.
+	// Died yields the reason when a node exits unexpectedly.
 	Died() <-chan error
-	// Usage is what the nodes have taken so far.
+	// Usage returns the resources that the nodes have used so far.
 	Usage() report.Usage
-	// FolderBytes is what lies in their data folders now.
+	// FolderBytes returns the current size of the nodes' data folders.
 	FolderBytes() int64
 }
 
-// faultScheduler happen as long as there is load.
+// faultScheduler injects faults and node changes during the load.
 type faultScheduler struct {
 	fleet   Fleet
 	outages *outageTracker
@@ -37,8 +37,8 @@ type faultScheduler struct {
 	warmup, duration time.Duration
 }
 
-// repeat does one fault again and again until ctx ends. What has begun is finished:
-// a killed node is always started again, under life.
+// repeat injects a fault periodically until ctx ends. The fault itself runs under the longer-lived
+// context life, so a killed node is always restarted.
 func (f *faultScheduler) repeat(ctx, life context.Context, fault options.Fault) error {
 	ticker := time.NewTicker(fault.Every)
 	defer ticker.Stop()
@@ -59,7 +59,7 @@ func (f *faultScheduler) repeat(ctx, life context.Context, fault options.Fault) 
 	}
 }
 
-// rollingRestart restarts all nodes in turn, once, spread over the time that figures are taken of.
+// rollingRestart restarts each node once, spread evenly over the measured period.
 func (f *faultScheduler) rollingRestart(ctx context.Context) error {
 	turn := func(i, n int) bool {
 		return sleep(ctx, f.warmup+(f.duration-f.warmup)*time.Duration(i)/time.Duration(n)-f.now())
@@ -76,7 +76,7 @@ func (f *faultScheduler) rollingRestart(ctx context.Context) error {
 	return nil
 }
 
-// resize goes through the numbers of nodes, each for an equal part of the load.
+// resize steps through the cluster sizes, giving each an equal share of the load's duration.
 func (f *faultScheduler) resize(ctx context.Context, stages []int) error {
 	for i, n := range stages {
 		begin := f.duration * time.Duration(i) / time.Duration(len(stages))

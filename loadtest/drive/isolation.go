@@ -15,36 +15,39 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// isolationScenario compares how soon packets of all other repositories are delivered
-// while three get no packets and while they do: one whose worker holds it and
-// settles nothing, one that always fails, and one that gets a large share of all
-// packets. Phases of the one and of the other kind take turns, at one rate over
-// all; figures are medians over the phases of a kind.
+// isolationScenario measures how three faulty repositories affect the delivery latency of all
+// others. One is stuck: its worker keeps the lease and settles nothing. One always fails. One is
+// hot: it gets a large share of all packets.
+//
+// Phases with and without the three alternate, at the same total rate. The reported figures are
+// medians over the phases of each kind.
 type isolationScenario struct {
 	r           *testRun
 	phaseLength time.Duration
-	// stuck, poison and hot are the three, the last of all repositories.
+	// stuck, poison and hot are the indexes of the faulty repositories, which are the last three.
 	stuck, poison, hot int
-	// phaseLatencies have the latencies of all others, by turn: with the three in those of odd numbers.
+	// phaseLatencies holds the other repositories' latencies by phase. Odd phases have the faulty
+	// repositories.
 	phaseLatencies []*report.Latency
-	// loadCtx ends at the end of the load: then what was stuck or failed is mended.
+	// loadCtx ends with the load. From then on the stuck and the failing repository are handled
+	// normally.
 	loadCtx context.Context
 	endLoad context.CancelFunc
 
-	// failures are deliveries of the failing repository whose settlement has no answer yet.
+	// mu guards failures: the failing repository's deliveries whose settlement is not answered yet.
 	mu       sync.Mutex
 	failures map[deliveryKey]bool
 }
 
-// deliveryKey names a delivery within its repository.
+// deliveryKey identifies a delivery within its repository.
 type deliveryKey struct{ sequence, token uint64 }
 
 const (
-	// faultyRepoRate is how many packets a second the stuck and the failing repository get each.
+	// faultyRepoRate is the packets per second for each of the stuck and the failing repository.
 	faultyRepoRate = 10
-	// phaseWarmupShare is the share of a phase, at its beginning, that is not looked at.
+	// phaseWarmupShare is the share at the start of each phase that is not measured.
 	phaseWarmupShare = 0.1
-	// isolationGoal is by how much the others' p99 may grow.
+	// isolationGoal is the share by which the other repositories' p99 may grow.
 	isolationGoal = 0.1
 )
 
@@ -60,7 +63,8 @@ func newIsolationScenario(r *testRun) *isolationScenario {
 	return s
 }
 
-// phaseAt is the turn at some time, and how far it is in it; -1 outside of all.
+// phaseAt returns the index of the phase at a time, and the offset into it. The index is -1 outside
+// all phases.
 func (s *isolationScenario) phaseAt(at time.Duration) (phase int, offset time.Duration) {
 	at -= s.r.o.Warmup
 	phase = int(at / s.phaseLength)
@@ -70,13 +74,14 @@ func (s *isolationScenario) phaseAt(at time.Duration) (phase int, offset time.Du
 	return phase, at % s.phaseLength
 }
 
-// disturbedAt says whether the three are there.
+// disturbedAt reports whether the faulty repositories get packets at that time.
 func (s *isolationScenario) disturbedAt(at time.Duration) bool {
 	phase, _ := s.phaseAt(at)
 	return phase >= 0 && phase%2 == 1
 }
 
-// isolationStream gives some packets to the three while they are there, and none else.
+// isolationStream redirects some packets to the faulty repositories in odd phases, and none in even
+// phases.
 type isolationStream struct {
 	workload.Stream
 
@@ -84,12 +89,12 @@ type isolationStream struct {
 	random *rand.Rand
 }
 
-// Next is the stream's, for another repository.
+// Next implements workload.Stream.
 func (m *isolationStream) Next(buf []byte) (workload.Packet, error) {
 	packet, err := m.Stream.Next(buf)
 	s := m.s
 	if packet.Repo >= s.stuck {
-		packet.Repo -= 3 // all of the others are drawn, these three a little more often
+		packet.Repo -= 3 // the three repositories before the faulty ones get these packets too
 	}
 	if err != nil || !s.disturbedAt(s.r.clock.now()) {
 		return packet, err
@@ -106,13 +111,13 @@ func (m *isolationStream) Next(buf []byte) (workload.Packet, error) {
 	return packet, nil
 }
 
-// hotShare of all packets: so many for each of the others'.
+// hotShare returns the hot repository's share of all packets.
 func (s *isolationScenario) hotShare() float64 {
 	hot := s.r.o.Scenario.Hot
 	return hot / (1 + hot)
 }
 
-// onFirstDelivery takes the latency of the others.
+// onFirstDelivery records the latency of the other repositories.
 func (s *isolationScenario) onFirstDelivery(repo int, due, latency time.Duration) {
 	phase, offset := s.phaseAt(due)
 	if phase >= 0 && repo < s.stuck && float64(offset) >= phaseWarmupShare*float64(s.phaseLength) {
@@ -122,7 +127,8 @@ func (s *isolationScenario) onFirstDelivery(repo int, due, latency time.Duration
 
 var errPoison = errors.New("this repository always fails")
 
-// handle holds the stuck repository for as long as it is there, and fails the failing one.
+// handle blocks the stuck repository until its phase ends, and fails each packet of the failing
+// one.
 func (s *isolationScenario) handle(ctx context.Context, repo int, d *client.Delivery) error {
 	now := s.r.clock.now()
 	if s.loadCtx.Err() != nil {
@@ -147,7 +153,7 @@ func (s *isolationScenario) handle(ctx context.Context, repo int, d *client.Deli
 	return nil
 }
 
-// takeFailure says whether this delivery takeFailure, and forgets it.
+// takeFailure reports whether handle failed this delivery, and forgets the delivery.
 func (s *isolationScenario) takeFailure(repo int, number, token uint64) bool {
 	if repo != s.poison {
 		return false
@@ -159,7 +165,7 @@ func (s *isolationScenario) takeFailure(repo int, number, token uint64) bool {
 	return is
 }
 
-// runDuringLoad waits for the end of the load: from then on nothing is stuck or fails.
+// runDuringLoad updates the phase in the progress line. When the load ends, it ends the faults.
 func (s *isolationScenario) runDuringLoad(ctx context.Context) error {
 	defer s.endLoad()
 	disturbed := false
@@ -172,7 +178,7 @@ func (s *isolationScenario) runDuringLoad(ctx context.Context) error {
 	return nil
 }
 
-// evaluate compares.
+// evaluate compares the two kinds of phases.
 func (s *isolationScenario) evaluate(*verify.Totals) *report.Scenario {
 	result := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
 	var p50, p99, worst [2][]float64
@@ -212,7 +218,7 @@ func (s *isolationScenario) evaluate(*verify.Totals) *report.Scenario {
 	return result
 }
 
-// median of a copy; 0 of none.
+// median returns the median, or 0 if x is empty. It does not change x.
 func median(x []float64) float64 {
 	if len(x) == 0 {
 		return 0

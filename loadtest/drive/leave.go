@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// cleanupTimeout bounds how long a run waits at its end for a target that does not answer.
+// cleanupTimeout limits the wait for an unresponsive target at the end of a test.
 const cleanupTimeout = 5 * time.Second
 
-// deleteGroup deletes the run's group from a target, also when the run was interrupted: packets that come
-// later would be kept for it. It returns what is to be told. The workers have ended before.
+// deleteGroup deletes the test's consumer group from a --target cluster, even after an interrupt.
+// Otherwise the cluster would keep all later packets for that group. The workers must have stopped.
+// It returns a note for the user if the deletion fails.
 func (r *testRun) deleteGroup(ctx context.Context) []string {
 	if r.cfg.Fleet != nil || !r.o.Work {
 		return nil

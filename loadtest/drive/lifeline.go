@@ -8,21 +8,20 @@ import (
 	"sync"
 )
 
-// killableDialer has a client's connections, so that it can die as a process does: what
-// was not sent yet never is, the other side is told nothing but that the
-// connection is gone, and there is no way back.
+// killableDialer tracks a client's connections so that the client can be killed like a process:
+// unsent data is dropped, the peer sees only a reset, and the client cannot reconnect.
 type killableDialer struct {
 	mu     sync.Mutex
 	conns  map[net.Conn]struct{}
 	killed bool
 }
 
-// errWorkerKilled is what a dead worker's client gets.
+// errWorkerKilled is returned to the client of a killed worker.
 var errWorkerKilled = errors.New("this worker is dead")
 
 func newKillableDialer() *killableDialer { return &killableDialer{conns: make(map[net.Conn]struct{})} }
 
-// dial is for client.WithDialer.
+// dial is the function for client.WithDialer.
 func (l *killableDialer) dial(ctx context.Context, address string) (net.Conn, error) {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "tcp", address)
@@ -39,15 +38,14 @@ func (l *killableDialer) dial(ctx context.Context, address string) (net.Conn, er
 	return &killableConn{Conn: c, dialer: l}, nil
 }
 
-// kill ends all connections without a word, and allows no new ones. When it
-// returns nothing more is sent.
+// kill resets all connections and refuses new ones. Nothing is sent after it returns.
 func (l *killableDialer) kill() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.killed = true
 	for c := range l.conns {
 		if tcp, ok := c.(*net.TCPConn); ok {
-			_ = tcp.SetLinger(0) // a reset, and not the rest of what was to be sent
+			_ = tcp.SetLinger(0) // reset the connection and drop unsent data
 		}
 		_ = c.Close()
 	}
@@ -60,7 +58,7 @@ type killableConn struct {
 	dialer *killableDialer
 }
 
-// Close forgets the connection.
+// Close closes the connection and stops tracking it.
 func (c *killableConn) Close() error {
 	c.dialer.mu.Lock()
 	delete(c.dialer.conns, c.Conn)

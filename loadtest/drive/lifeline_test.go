@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// One that is cut sends no end in order, and never comes back.
+// A killed dialer resets its connections and never reconnects.
 func TestLifelineCut(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// workersDieScenario are workers of whom half die at once, again and again, each with
-// connections of its own. Others, with other names, take their place at once. A
-// handler takes its time, so that there is something to die over.
+// workersDieScenario periodically kills half of the workers at once and replaces them with workers
+// that have new names. Each worker has its own connections. Handlers take some time, so that
+// workers die while they hold leases.
 type workersDieScenario struct {
 	r            *testRun
 	killInterval time.Duration
@@ -22,7 +22,7 @@ type workersDieScenario struct {
 	settled      *rateHistory
 	takeover     *report.Latency
 
-	// running are all that were ever begun.
+	// running counts the goroutines of all workers, killed ones included.
 	running sync.WaitGroup
 	ctx     context.Context // of the workers, set by start
 
@@ -32,26 +32,25 @@ type workersDieScenario struct {
 	kills  []killEvent
 }
 
-// killableWorker is one worker.
+// killableWorker is one worker with its own client.
 type killableWorker struct {
 	id     int
 	dialer *killableDialer
-	// killed is closed when it dies.
+	// killed is closed when the worker is killed.
 	killed   chan struct{}
 	scenario *workersDieScenario
-	// ctx is its life's, cancel ends it.
+	// ctx ends when the worker is killed or stopped.
 	ctx    context.Context
 	cancel context.CancelFunc
 }
 
-// killEvent is when half of them died, and how many repositories they held.
+// killEvent records when workers were killed, how many, and how many repositories they held.
 type killEvent struct {
 	at        time.Duration
 	workers   int
 	heldRepos int
 }
 
-// handlerDuration is how long a handler takes.
 const handlerDuration = 10 * time.Millisecond
 
 func newWorkersDieScenario(r *testRun) *workersDieScenario {
@@ -63,8 +62,7 @@ func newWorkersDieScenario(r *testRun) *workersDieScenario {
 	return m
 }
 
-// start begins with as many as there are to be workers; stop ends those that live
-// in order, and waits for all.
+// start starts --workers workers. stop shuts down the surviving workers cleanly and waits for all.
 func (m *workersDieScenario) start(ctx context.Context) (stop func()) {
 	working, cancel := context.WithCancel(ctx)
 	m.ctx = working
@@ -79,7 +77,7 @@ func (m *workersDieScenario) start(ctx context.Context) (stop func()) {
 	}
 }
 
-// startWorker starts one more. It is called under mu.
+// startWorker starts one more worker. The caller holds mu.
 func (m *workersDieScenario) startWorker() {
 	w := &killableWorker{id: m.nextID, dialer: newKillableDialer(), killed: make(chan struct{}), scenario: m}
 	w.ctx, w.cancel = context.WithCancel(m.ctx)
@@ -88,7 +86,7 @@ func (m *workersDieScenario) startWorker() {
 	m.r.spawn(&m.running, w.run)
 }
 
-// run works until the end, its own or that of the run.
+// run handles deliveries until the worker is killed or stopped.
 func (w *killableWorker) run() error {
 	defer w.cancel()
 	r := w.scenario.r
@@ -98,7 +96,7 @@ func (w *killableWorker) run() error {
 		return w.errorUnlessStopped(err)
 	}
 	ended, closed := make(chan struct{}), make(chan struct{})
-	go func() { // the dead don't drain
+	go func() { // a killed worker does not drain
 		defer close(closed)
 		select {
 		case <-w.killed:
@@ -113,7 +111,7 @@ func (w *killableWorker) run() error {
 	return err
 }
 
-// errorUnlessStopped: what comes of one that is dead is nobody's business.
+// errorUnlessStopped ignores the errors of a worker that was killed or stopped.
 func (w *killableWorker) errorUnlessStopped(err error) error {
 	if err != nil && w.ctx.Err() == nil {
 		return fmt.Errorf("work: %w", err)
@@ -146,7 +144,7 @@ func (w *killableWorker) handle(ctx context.Context, d *client.Delivery) error {
 	return err
 }
 
-// onSettled is the client's hook for answers to settlements.
+// onSettled is the client's OnSettled hook.
 func (w *killableWorker) onSettled(repoID string, number, token uint64, err error, at time.Time) {
 	if err == nil {
 		w.scenario.settled.record(at.Sub(w.scenario.r.clock.begin))
@@ -154,7 +152,7 @@ func (w *killableWorker) onSettled(repoID string, number, token uint64, err erro
 	w.scenario.r.handler.onSettled(repoID, number, token, err, at)
 }
 
-// runDuringLoad kills half of the workers, those that live longest, every so often.
+// runDuringLoad kills the older half of the workers once per killInterval.
 func (m *workersDieScenario) runDuringLoad(ctx context.Context) error {
 	for next := m.r.o.Warmup + m.killInterval; sleep(ctx, next-m.r.clock.now()); next += m.killInterval {
 		m.killHalf()
@@ -188,11 +186,10 @@ func (m *workersDieScenario) killHalf() {
 	}
 }
 
-// recoveredShare is the share of the speed before a death that counts as being back.
+// recoveredShare is the share of --rate at which throughput counts as recovered.
 const recoveredShare = 0.9
 
-// evaluate tells whether anybody had what somebody else held, and how soon the
-// speed was back.
+// evaluate reports overlapping leases, and how fast throughput recovered.
 func (m *workersDieScenario) evaluate(t *verify.Totals) *report.Scenario {
 	t.TwoHolders = m.holders.Overlaps()
 	s := &report.Scenario{Name: string(m.r.o.Scenario.Name)}
@@ -206,7 +203,8 @@ func (m *workersDieScenario) evaluate(t *verify.Totals) *report.Scenario {
 		leaseEnd := min(d.at+m.r.o.Lease, end-rateSteps*rateStep)
 		b, ok := m.settled.recoveryTime(d.at, leaseEnd, end, m.r.o.Rate*recoveredShare)
 		recoveries, held = append(recoveries, b), held+d.heldRepos
-		// A moment's halt of the machine is no loss of speed: from then on the mean counts.
+		// Use the mean from here on, so that a brief stall of the machine does not count as lost
+		// throughput.
 		mean := m.settled.mean(leaseEnd, end)
 		lowestShare = min(lowestShare, mean/m.r.o.Rate)
 		if !ok || mean < m.r.o.Rate*recoveredShare {

@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// runNames are what a run calls its things on the relay: never used before, so
-// that a target's other work is left alone.
+// runNames holds the names of a test's consumer group and repositories. They are unique to the
+// test, so other work on a target is not affected.
 type runNames struct {
 	runID  uint32
 	group  string
@@ -22,8 +22,8 @@ type runNames struct {
 	index  map[string]int
 }
 
-// newRunNames is random whatever the seed is: a second run with one seed must not
-// meet the first one's repositories.
+// newRunNames ignores the seed: a second test with the same seed must not reuse the first test's
+// repositories.
 func newRunNames(repos []string) *runNames {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
@@ -43,13 +43,13 @@ func newRunNames(repos []string) *runNames {
 	return n
 }
 
-// producer is the name under which the run publishes.
+// producer returns the test's producer name.
 func (n *runNames) producer() string { return n.group }
 
 // maxRepoID is the relay's limit, in bytes.
 const maxRepoID = 512
 
-// shortenRepoID shortens a name that is over the limit, and keeps it apart from others.
+// shortenRepoID truncates a name that exceeds the limit, and appends a checksum to keep it unique.
 func shortenRepoID(name string) string {
 	if len(name) <= maxRepoID {
 		return name
@@ -62,19 +62,20 @@ func shortenRepoID(name string) string {
 	return cut + "-" + hex.EncodeToString(binary.BigEndian.AppendUint32(nil, sum))
 }
 
-// packetOrigin is what a packet that turned up somewhere is.
+// packetOrigin classifies a packet that was delivered or read back.
 type packetOrigin int
 
 const (
-	// foreignPacket: of somebody else.
+	// foreignPacket was not sent by this test.
 	foreignPacket packetOrigin = iota
-	// ownPacket: exactly what was sent.
+	// ownPacket is exactly what this test sent.
 	ownPacket
-	// corruptPacket: in one of our repositories, and not what was sent there.
+	// corruptPacket is in one of this test's repositories but was not sent there in this form.
 	corruptPacket
 )
 
-// identify tells which packet this is. repo is of use unless it is foreign.
+// identify classifies a packet and returns its repository and index. repo is not valid for a
+// foreign packet.
 func (n *runNames) identify(repoID string, content []byte, metadata map[string]string) (what packetOrigin, repo int, index uint32) {
 	if !strings.HasPrefix(repoID, n.prefix) {
 		return foreignPacket, 0, 0
@@ -92,7 +93,7 @@ func (n *runNames) identify(repoID string, content []byte, metadata map[string]s
 	return ownPacket, int(mark.Repo), mark.Index
 }
 
-// fillPacket gives the packet its mark and its names.
+// fillPacket sets p's repository, content and mark, and its id if withID is set.
 func (n *runNames) fillPacket(p *client.Packet, packet workload.Packet, index uint32, withID bool) {
 	mark := workload.Mark{Run: n.runID, Repo: uint32(packet.Repo), Index: index}
 	metadata := p.Metadata

@@ -15,15 +15,14 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// misbehavingClients are clients that do not behave, beside the load. Their repositories are
-// their own, so that the load's order and numbers can be held against nobody else.
+// misbehavingClients run beside the load. They use their own repositories, so they do not disturb
+// the checks of the load's order and sequences.
 type misbehavingClients struct {
 	r      *testRun
-	random *rand.Rand // of cut
-	// truncatedCalls are calls that ended anywhere; resends, copies beyond the first that were
-	// answered; refused, those refused for load; producerRestarts, lives of the producer that dies.
+	random *rand.Rand // used only by truncateCalls
+	// resends counts the answered duplicates, refused the refused copies.
 	truncatedCalls, resends, refused, producerRestarts atomic.Int64
-	// firstViolation is what no relay may answer, the first one.
+	// firstViolation describes the first wrong answer of the relay.
 	firstViolation atomic.Pointer[string]
 }
 
@@ -31,7 +30,7 @@ func newMisbehavingClients(r *testRun) *misbehavingClients {
 	return &misbehavingClients{r: r, random: rand.New(rand.NewPCG(r.o.Seed, 8))}
 }
 
-// repo is a repository of theirs.
+// repo returns the full name of one of these clients' repositories.
 func (n *misbehavingClients) repo(name string) string { return "rude-" + n.r.names.group + "/" + name }
 
 func (n *misbehavingClients) reportViolation(format string, args ...any) {
@@ -40,16 +39,15 @@ func (n *misbehavingClients) reportViolation(format string, args ...any) {
 }
 
 const (
-	// truncateInterval is the time between two calls that are cut, floodEvery that between two
-	// frames of resends, birthEvery how long a producer lives.
+	// The times between two truncated calls, two frames of resends, and two producer restarts.
 	truncateInterval        = 20 * time.Millisecond
 	floodInterval           = 10 * time.Millisecond
 	producerRestartInterval = 500 * time.Millisecond
-	// floodFramePackets is how many copies a frame has, of as many packets.
+	// floodFramePackets is the number of distinct packets in a frame of resends.
 	floodFramePackets = 64
 )
 
-// run is all of them, until ctx ends.
+// run runs all misbehaving clients until ctx ends.
 func (n *misbehavingClients) run(ctx context.Context, nodes []client.NodeInfo) {
 	var all sync.WaitGroup
 	all.Go(func() { n.truncateCalls(ctx, nodes) })
@@ -58,8 +56,8 @@ func (n *misbehavingClients) run(ctx context.Context, nodes []client.NodeInfo) {
 	all.Wait()
 }
 
-// truncateCalls publishes and hangs up in the midst of it, at any byte: of what did not come
-// whole nothing may be accepted.
+// truncateCalls starts publish calls and disconnects at a random byte. The relay must not accept an
+// incomplete packet.
 func (n *misbehavingClients) truncateCalls(ctx context.Context, nodes []client.NodeInfo) {
 	message, err := proto.Marshal(&waystationv1.PublishRequest{Packet: &waystationv1.CodePacket{RepoId: n.repo("cut"), Content: make([]byte, 512)}})
 	if err != nil {
@@ -75,7 +73,7 @@ func (n *misbehavingClients) truncateCalls(ctx context.Context, nodes []client.N
 	}
 }
 
-// flood sends the same packets again and again. Each copy gets the first one's number.
+// flood resends the same packets continuously. Each copy must get the first copy's sequence.
 func (n *misbehavingClients) flood(ctx context.Context) {
 	for round := 0; ctx.Err() == nil; round++ {
 		known, end := context.WithTimeout(ctx, floodRoundDuration)
@@ -84,7 +82,7 @@ func (n *misbehavingClients) flood(ctx context.Context) {
 	}
 }
 
-// floodRoundDuration is how long a node is sure to know the packets: half of its dedup window.
+// floodRoundDuration is half of a node's dedup window, so the node still knows the packets' ids.
 const floodRoundDuration = 30 * time.Minute
 
 func (n *misbehavingClients) floodRound(ctx context.Context, round int) {
@@ -99,7 +97,7 @@ func (n *misbehavingClients) floodRound(ctx context.Context, round int) {
 	}
 }
 
-// floodStream uses one stream, with one frame on its way at a time.
+// floodStream resends over one stream, with one frame in flight at a time.
 func (n *misbehavingClients) floodStream(ctx context.Context, packets []*waystationv1.CodePacket, numbers []uint64) {
 	stream, err := n.r.raw.publishStream(ctx)
 	if err != nil {
@@ -137,8 +135,8 @@ func (n *misbehavingClients) checkResend(result *waystationv1.PublishResult, num
 	}
 }
 
-// restartProducer has a producer with a name of its own die again and again. Each life has
-// a higher epoch, and what the one before still sends is refused.
+// restartProducer reopens one named producer periodically. Each restart must get a higher epoch,
+// and the previous epoch must be fenced.
 func (n *misbehavingClients) restartProducer(ctx context.Context) {
 	name, before := n.repo("producer"), uint64(0)
 	for sleep(ctx, producerRestartInterval) {
@@ -165,12 +163,12 @@ func (n *misbehavingClients) restartProducer(ctx context.Context) {
 	}
 }
 
-// isRetriable says whether a refusal is for the moment.
+// isRetriable reports whether a refusal with this code is temporary.
 func isRetriable(code string) bool {
 	return code != "" && (&client.Error{Code: code}).Retriable()
 }
 
-// publishInEpoch publishes the first packet of an epoch. code is that of its refusal, if any.
+// publishInEpoch publishes the first packet of an epoch. code is the refusal's code, or empty.
 func (n *misbehavingClients) publishInEpoch(ctx context.Context, producer string, epoch uint64) (code string, answered bool) {
 	stream, err := n.r.raw.publishStream(ctx)
 	if err != nil {
@@ -183,7 +181,7 @@ func (n *misbehavingClients) publishInEpoch(ctx context.Context, producer string
 		return "", false
 	}
 	for results := range stream.results {
-		if len(results) > 0 { // else it is news of the cluster
+		if len(results) > 0 { // a message without results is a routing update
 			return results[0].GetError().GetCode(), true
 		}
 	}

@@ -11,41 +11,41 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// outageTracker measures, for each fault, how long it takes until every partition had a
-// receipt again for a packet that was sent after it struck.
+// outageTracker measures the recovery time of each fault: the time until every partition has
+// acknowledged a packet that was sent after the fault began.
 type outageTracker struct {
-	// partitionOf is each repository's partition, by index, from 0 to partitions-1. Only
-	// those that have a repository count.
+	// partitionOf maps a repository's index to a number from 0 to partitions-1. Only partitions
+	// that have a repository are numbered.
 	partitionOf []int32
 	partitions  int
-	// announce is told what happens; it must not block.
+	// announce shows a fault or a recovery to the user. It must not block.
 	announce func(at time.Duration, what string)
 
-	// openCount is how many have not ended: the receipts' path looks at no more, as a rule.
+	// openCount is len(open). While it is 0, recordReceipt takes no lock.
 	openCount atomic.Int32
 
 	mu   sync.Mutex
 	open []*outage
 	all  []*outage
-	// activeFaults is how many faults are not over.
+	// activeFaults is the number of faults that are still in effect.
 	activeFaults int
 }
 
-// outage is one fault and what followed it.
+// outage is one fault and the recovery from it.
 type outage struct {
 	kind, description string
 	at                time.Duration
-	// missing are the partitions without a receipt, left how many.
+	// missing marks the partitions that have no receipt yet.
 	missing      []bool
 	missingCount int
 	recovery     time.Duration
-	// alone: no other fault was there while it lasted and its partitions came back.
+	// alone is set if no other fault overlapped with this one or its recovery.
 	alone     bool
 	recovered bool
 }
 
-// newOutageTracker takes each repository's partition; nil when it is not known: then
-// all are taken for one.
+// newOutageTracker takes each repository's partition. If partitionOf is nil, all repositories count
+// as one partition.
 func newOutageTracker(repos int, partitionOf []int, announce func(time.Duration, string)) *outageTracker {
 	o := &outageTracker{partitionOf: make([]int32, repos), partitions: 1, announce: announce}
 	if partitionOf == nil {
@@ -64,7 +64,7 @@ func newOutageTracker(repos int, partitionOf []int, announce func(time.Duration,
 	return o
 }
 
-// begin notes a fault, and returns what is to be called when it is over.
+// begin records a fault. The caller calls over when the fault has ended.
 func (o *outageTracker) begin(kind, what string, at time.Duration) (over func()) {
 	x := &outage{kind: kind, description: what, at: at, missing: make([]bool, o.partitions), missingCount: o.partitions}
 	for i := range x.missing {
@@ -88,7 +88,7 @@ func (o *outageTracker) begin(kind, what string, at time.Duration) (over func())
 	}
 }
 
-// recordReceipt notes that a packet of a repository, sent at the given time, has its recordReceipt.
+// recordReceipt records a receipt for a packet that was sent at the given time.
 func (o *outageTracker) recordReceipt(repo int, sent, now time.Duration) {
 	if o == nil || o.openCount.Load() == 0 {
 		return
@@ -118,7 +118,7 @@ func (o *outageTracker) recoveredSubject() string {
 	return fmt.Sprintf("all %d partitions have", o.partitions)
 }
 
-// countsByKind says how many faults there were, by kind, in the order of their first.
+// countsByKind lists the number of faults of each kind, in order of first occurrence.
 func (o *outageTracker) countsByKind() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -147,7 +147,7 @@ func (o *outageTracker) ofKind(kind string) (some []*outage) {
 	return some
 }
 
-// events are the faults, for the run's course.
+// events returns the faults for the timeline.
 func (o *outageTracker) events() (events []report.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -157,8 +157,7 @@ func (o *outageTracker) events() (events []report.Event) {
 	return events
 }
 
-// summary is a line for each kind of fault: how long until every partition had a
-// receipt again.
+// summary returns a line with the recovery times of each kind of fault.
 func (o *outageTracker) summary() (lines []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -192,7 +191,7 @@ func summarize(kind string, all []*outage) string {
 	return line
 }
 
-// medianAndMax is the median and the maximum.
+// medianAndMax formats the median and the maximum. It sorts d.
 func medianAndMax(d []time.Duration) string {
 	slices.Sort(d)
 	ms := func(d time.Duration) time.Duration { return d.Round(time.Millisecond) }

@@ -26,7 +26,7 @@ func TestOutageEndsWithTheLastPartition(t *testing.T) {
 	o, said := newTestOutages()
 	o.recordReceipt(0, 1*ms, 2*ms)
 	over := o.begin("kill", "kill node-2", 100*ms)
-	o.recordReceipt(0, 99*ms, 101*ms) // sent before: it tells nothing
+	o.recordReceipt(0, 99*ms, 101*ms) // sent before the fault, so it does not count
 	o.recordReceipt(0, 100*ms, 102*ms)
 	o.recordReceipt(2, 103*ms, 104*ms) // the same partition
 	if len(*said) != 1 {
@@ -57,7 +57,7 @@ func TestOutagesSummary(t *testing.T) {
 	strike("kill", 100*ms, 30*ms)
 	strike("kill", 200*ms, 10*ms)
 	strike("kill", 300*ms, 20*ms)
-	// Of two at the same time, neither tells how long one alone takes.
+	// Overlapping faults do not count as faults that were alone.
 	over := o.begin("pause", "pause", 400*ms)
 	strike("kill", 410*ms, 90*ms)
 	over()
@@ -84,7 +84,7 @@ func TestOutagesWithoutPartitions(t *testing.T) {
 	none.recordReceipt(0, 0, 0)
 }
 
-// fakeFleet notes what is done to it.
+// fakeFleet records its calls.
 type fakeFleet struct {
 	does []string
 	err  error

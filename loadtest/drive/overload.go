@@ -12,28 +12,27 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// burstScenario has more come for a while than the relay can take: of everything, by --burst,
-// or of a few hot repositories, beside which all others keep their rate. It tells who was
-// refused, for how long, and how soon latencies are what they were.
+// burstScenario overloads the relay for a while. Either all repositories get the --burst rate, or a
+// few hot repositories send at full speed while the others keep their rate. It reports the
+// refusals, their retry delays, and how fast latency recovers.
 type burstScenario struct {
 	r *testRun
-	// from and until are when it is overloaded.
+	// from and until delimit the overload.
 	from, until time.Duration
-	// receipts and deliveries are those of the run's own packets, not of hot ones.
+	// receipts and deliveries hold the latencies of all repositories except the hot ones.
 	receipts, deliveries *latencyHistory
-	// hotRepos is how many repositories are, the last of all.
+	// hotRepos is the number of hot repositories. They have the highest indexes.
 	hotRepos     int
 	hotPublisher *publisher
-	hotRefusals  *refusalStats // of the hot ones
+	hotRefusals  *refusalStats
 }
 
 const (
-	// hotPacketBytes is how large a hot repository's packet is, in bytes: many of them are more than
-	// the relay takes in.
+	// hotPacketBytes is large enough for the hot repositories to exceed the relay's intake.
 	hotPacketBytes = 16 << 10
-	// hotWindow is how many packets of a hot repository are on their way: as many as may be.
+	// hotWindow is the number of packets in flight per hot repository: the most that is allowed.
 	hotWindow = 1024
-	// recoveryInterval is what the latencies of a moment are taken over.
+	// recoveryInterval is the length of the intervals whose p99 recoveryTime compares.
 	recoveryInterval = time.Second
 )
 
@@ -56,21 +55,22 @@ func newBurstScenario(r *testRun) *burstScenario {
 	return s
 }
 
-// repoRangeStream is a stream for some of the repositories.
+// repoRangeStream maps a stream's packets onto a range of repositories.
 type repoRangeStream struct {
 	workload.Stream
 
 	first, repos int
 }
 
-// Next is the stream's, for a repository from first on.
+// Next implements workload.Stream.
 func (w *repoRangeStream) Next(buf []byte) (workload.Packet, error) {
 	packet, err := w.Stream.Next(buf)
 	packet.Repo = w.first + packet.Repo%w.repos
 	return packet, err
 }
 
-// runDuringLoad says what the rate does, or sends to the hot repositories as fast as it goes.
+// runDuringLoad shows the burst in the progress line, and publishes to the hot repositories if
+// there are any.
 func (s *burstScenario) runDuringLoad(ctx context.Context) error {
 	if !sleep(ctx, s.from-s.r.clock.now()) {
 		return nil
@@ -85,7 +85,8 @@ func (s *burstScenario) runDuringLoad(ctx context.Context) error {
 	return s.publishHot(ctx)
 }
 
-// publishHot has a client of its own, as the hot repositories' producers would.
+// publishHot publishes at full speed through a separate client, as the hot repositories' producers
+// would.
 func (s *burstScenario) publishHot(ctx context.Context) error {
 	r := s.r
 	window := s.hotRepos * hotWindow
@@ -107,15 +108,15 @@ func (s *burstScenario) publishHot(ctx context.Context) error {
 	if err := s.hotPublisher.run(hot); err != nil {
 		return err
 	}
-	// What was handed over counts as sent: it is to have its receipt.
+	// Packets handed to the client count as sent, so wait for their receipts.
 	flushing, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(r.o.Drain, time.Second))
 	defer cancel()
-	_ = c.Flush(flushing) // what has none is unknown
+	_ = c.Flush(flushing) // packets without a receipt count as unknown
 	return nil
 }
 
-// recoveryTime is how soon after the overload a whole second's p99 was no longer than in the
-// worst second before; false: not before the end.
+// recoveryTime returns how long after the overload the p99 of a whole second was no worse than in
+// the worst second before it. It returns false if that did not happen before the load ended.
 func (s *burstScenario) recoveryTime(c *latencyHistory) (time.Duration, bool) {
 	baseline := time.Duration(0)
 	for at := s.r.o.Warmup; at+recoveryInterval <= s.from; at += recoveryInterval {
@@ -130,7 +131,7 @@ func (s *burstScenario) recoveryTime(c *latencyHistory) (time.Duration, bool) {
 	return end - s.until, false
 }
 
-// evaluate answers.
+// evaluate reports refusals, memory and latencies.
 func (s *burstScenario) evaluate(*verify.Totals) *report.Scenario {
 	result := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
 	s.reportRefusals(result, "", s.r.refusals)
@@ -169,7 +170,7 @@ func (s *burstScenario) evaluate(*verify.Totals) *report.Scenario {
 
 func inMs(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// reportRefusals: each must say when to come again.
+// reportRefusals records the refusal figures. Every refusal must carry a retry delay.
 func (s *burstScenario) reportRefusals(result *report.Scenario, prefix string, f *refusalStats) {
 	q := f.delays.Quantiles()
 	result.Set(prefix+"refused", float64(f.overloaded.Load()))
@@ -182,7 +183,7 @@ func (s *burstScenario) reportRefusals(result *report.Scenario, prefix string, f
 	}
 }
 
-// reportHot compares: the hot ones may be refused, the others must not be.
+// reportHot checks that only the hot repositories were refused.
 func (s *burstScenario) reportHot(result *report.Scenario) {
 	s.reportRefusals(result, "hot_", s.hotRefusals)
 	refused := s.r.refusals.overloaded.Load()
@@ -193,11 +194,11 @@ func (s *burstScenario) reportHot(result *report.Scenario) {
 	}
 }
 
-// memorySlack is what a process may take beyond its GOMEMLIMIT, which is a soft limit: in a
-// cgroup a node plans with a tenth less than there is.
+// memorySlack is the share by which a process may exceed GOMEMLIMIT, which is a soft limit. In a
+// cgroup, a node leaves the same margin of a tenth.
 const memorySlack = 0.1
 
-// reportMemory: the nodes' memory is theirs, whatever comes.
+// reportMemory checks that the nodes stayed within their memory limit.
 func (s *burstScenario) reportMemory(result *report.Scenario) {
 	if u := s.r.figures.Usage; u != nil && u.RSSBytes > 0 {
 		rss, limit := u.RSSBytes>>20, int64(s.r.o.Scenario.Memory*s.r.figures.Nodes)

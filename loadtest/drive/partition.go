@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// partitionsOf is each repository's partition; nil when the relay does not tell
-// how they are found.
+// partitionsOf returns each repository's partition, or nil if the relay does not report its hash
+// seed and partitions.
 func partitionsOf(repos []string, c *client.ClusterInfo) []int {
 	if c.HashSeed == 0 || len(c.Partitions) == 0 {
 		return nil

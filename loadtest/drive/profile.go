@@ -13,8 +13,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// profile writes the CPU profiles of the load test and of the nodes into the folder that was asked for, of the
-// time in which figures are taken. A node gives its own on loopback only.
+// profile writes CPU profiles of the load test and the nodes, taken over the measured period, to
+// the --profile folder. A node serves its profile on loopback only.
 func (r *testRun) profile(ctx context.Context) error {
 	if err := os.MkdirAll(r.o.Profile, 0o755); err != nil {
 		return fmt.Errorf("profile: %w", err)
@@ -33,7 +33,7 @@ func (r *testRun) profile(ctx context.Context) error {
 	return nil
 }
 
-// profileLength is that of the measured time, in whole seconds, which is what a node can be asked for.
+// profileLength returns the measured period in whole seconds, the unit that a node accepts.
 func (r *testRun) profileLength() time.Duration {
 	return max(r.o.Duration.Truncate(time.Second), time.Second)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// progressDisplay is where progress is shown: a line that is rewritten in place where that
-// is possible, and remarks above it, which stay.
+// progressDisplay shows a progress line, which a terminal (live) overwrites in place, and permanent
+// lines above it.
 type progressDisplay struct {
 	w    io.Writer
 	live bool
@@ -22,7 +22,7 @@ type progressDisplay struct {
 	line string
 }
 
-// setLine replaces the line.
+// setLine replaces the progress line.
 func (s *progressDisplay) setLine(line string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,11 +34,11 @@ func (s *progressDisplay) setLine(line string) {
 	}
 }
 
-// overwriteLine takes the place of the terminal's last line. What is longer than that is cut off
-// there: on a second line it could not be overwriteLine.
+// overwriteLine returns the text that replaces the terminal's last line. It turns line wrapping
+// off, because a wrapped line could not be overwritten.
 func overwriteLine(line string) string { return "\r\033[?7l" + line + "\033[K\033[?7h" }
 
-// printAbove writes a line that stays.
+// printAbove writes a permanent line.
 func (s *progressDisplay) printAbove(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,7 +49,7 @@ func (s *progressDisplay) printAbove(text string) {
 	}
 }
 
-// clear takes the line away.
+// clear removes the progress line.
 func (s *progressDisplay) clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,13 +58,13 @@ func (s *progressDisplay) clear() {
 	}
 }
 
-// announce remarks something about the nodes.
+// announce prints an event with its time.
 func (r *testRun) announce(at time.Duration, what string) {
 	r.display.printAbove(fmt.Sprintf("%6.2fs ! %s", at.Seconds(), what))
 }
 
-// progressInterval is how often there is a new line: each second where it takes the place of the
-// one before, and about thirty times in all where each one stays.
+// progressInterval returns the time between progress lines: a second on a terminal, otherwise long
+// enough for about thirty lines in total.
 func progressInterval(live bool, length time.Duration) time.Duration {
 	if live {
 		return time.Second
@@ -72,7 +72,7 @@ func progressInterval(live bool, length time.Duration) time.Duration {
 	return max(time.Second, (length / 30).Truncate(time.Second))
 }
 
-// showProgress watches, and shows a line now and then, until ctx ends.
+// showProgress polls the sampler and shows progress lines until ctx ends.
 func (r *testRun) showProgress(ctx context.Context) error {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
@@ -91,7 +91,7 @@ func (r *testRun) showProgress(ctx context.Context) error {
 	}
 }
 
-// progressLine tells of the last moment. What is at its end may be cut off by a narrow terminal.
+// progressLine formats a sample. A narrow terminal may cut off the end of the line.
 func (r *testRun) progressLine(m report.Sample, speeds string) string {
 	parts := []string{fmt.Sprintf("%4.0fs %s", m.To.Seconds(), *r.phase.Load())}
 	add := func(format string, args ...any) { parts = append(parts, fmt.Sprintf(format, args...)) }
@@ -119,7 +119,7 @@ func (r *testRun) progressLine(m report.Sample, speeds string) string {
 	return strings.Join(parts, "  ")
 }
 
-// sparkline is the speed of the last lines, as a small picture.
+// sparkline draws the throughput of the latest progress lines.
 type sparkline struct{ rates []float64 }
 
 const sparklineLength = 16
@@ -129,7 +129,7 @@ func (t *sparkline) add(speed float64) {
 	t.rates = t.rates[max(0, len(t.rates)-sparklineLength):]
 }
 
-// String has a bar for each, the highest for the highest of them.
+// String returns one bar per rate, scaled to the highest rate.
 func (t *sparkline) String() string {
 	bars := []rune("▁▂▃▄▅▆▇█")
 	most := slices.Max(append([]float64{1}, t.rates...))

@@ -15,14 +15,14 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// Sender is what a publisher needs of a client.
+// Sender is the part of a client that a publisher needs.
 type Sender interface {
 	PublishAsync(ctx context.Context, p *client.Packet, done func(client.Receipt, error)) error
 	Flush(ctx context.Context) error
 }
 
-// publisher sends a stream's packets and notes what becomes of each. It is one
-// goroutine, so that a repository's packets leave in the order of their indexes.
+// publisher sends a stream's packets and records each result. One goroutine sends, so a
+// repository's packets leave in the order of their indexes.
 type publisher struct {
 	sender   Sender
 	stream   workload.Stream
@@ -30,40 +30,40 @@ type publisher struct {
 	names    *runNames
 	clock    clock
 	// rate in packets per second; 0 is a closed loop.
-	rate float64
-	// burst is a time in which it is another one.
+	rate  float64
 	burst burst
-	// precise has packets sent when they are due, by a bell: real time only.
+	// precise makes the publisher wait with a preciseSleeper, which works only in real time.
 	precise bool
-	sleeper *preciseSleeper // while it runs, if exact
-	// together is how many packets are due at once, 0 for 1.
+	sleeper *preciseSleeper // set by run, if precise
+	// together is the number of packets that are due at once; 0 means 1.
 	together int
 	withID   bool
-	// resendBeforeShare and resendAfterShare are the shares of packets that go to resends as well: while
-	// their receipt is on its way, and once it is there.
+	// resendBeforeShare and resendAfterShare are the shares of packets that are resent before and
+	// after their receipt arrives.
 	resendBeforeShare, resendAfterShare float64
 	resends                             resender
-	// deferredResends is how many packets should have been resent before their receipt and
-	// could not: others are, in their place.
+	// deferredResends counts the packets that could not safely be resent before their receipt.
+	// Later packets are resent instead.
 	deferredResends int
 	random          *rand.Rand
-	// maxUnsettled bounds what is acknowledged and not settled in a closed loop; 0: no bound.
+	// maxUnsettled limits the acknowledged but unsettled packets in a closed loop; 0 means no
+	// limit.
 	maxUnsettled int64
 
 	ackLatency *latencyMeter
 	gap        *report.Gap
 	outages    *outageTracker
-	// onReceipt, if set, is told of each receipt.
+	// onReceipt, if set, is called for each receipt.
 	onReceipt func(due, latency time.Duration)
 	history   *history.Recorder
 
 	slots slotPool
-	// lastErr is the newest packet's that got none but an error.
+	// lastErr is the error of the latest packet that failed.
 	lastErr atomic.Pointer[error]
 }
 
-// latencyMeter takes latencies of what was due while figures were taken, and all of them for the
-// run's course, if recent is set.
+// latencyMeter records the latency of the packets that were due in the measured period. If recent
+// is set, it also records every latency there, for the timeline.
 type latencyMeter struct {
 	latency    *report.Latency
 	begin, end time.Duration
@@ -79,7 +79,7 @@ func (m *latencyMeter) record(key int, due, latency time.Duration) {
 	}
 }
 
-// run sends until ctx ends. It errs when the stream does or the sender takes nothing any more.
+// run sends until ctx ends. It returns an error if the stream or the sender fails.
 func (p *publisher) run(ctx context.Context) error {
 	if p.precise {
 		b, end, err := newPreciseSleeper(ctx)
@@ -108,22 +108,23 @@ func (p *publisher) run(ctx context.Context) error {
 	}
 }
 
-// sendLoop is a run's count of packets.
+// sendLoop is the state of one call of publisher.run: its start and the number of packets sent.
 type sendLoop struct {
 	p     *publisher
 	begin time.Duration
 	n     int
 }
 
-// prefetchDistance is how many packets are drawn before the one that is sent, in a closed loop: where they belong is
-// fetched from memory meanwhile.
+// prefetchDistance is how many packets a closed loop loads ahead of the one it sends, so that their
+// memory can be prefetched.
 const prefetchDistance = 4
 
-// send sends a packet with each of the slots. It says how many it has used when ctx ended or there was an error.
+// send sends one packet per free slot. It returns the number of slots used, which is smaller than
+// len(free) if ctx ended or an error occurred.
 func (l *sendLoop) send(ctx context.Context, free []*sendSlot) (sent int, err error) {
 	p, ahead := l.p, prefetchDistance
 	if p.rate > 0 {
-		ahead = 0 // the next one may be due much later
+		ahead = 0 // the next packet may be due much later
 	}
 	for drawn := 0; sent < len(free); sent++ {
 		due := p.waitUntilDue(ctx, l.begin, l.n)
@@ -133,7 +134,7 @@ func (l *sendLoop) send(ctx context.Context, free []*sendSlot) (sent int, err er
 			}
 		}
 		if drawn == sent {
-			return sent, nil // ctx has ended, and what was drawn is sent
+			return sent, nil // ctx has ended, and all loaded packets are sent
 		}
 		p.prefetchNext(free, sent, drawn)
 		if err := p.send(ctx, free[sent], due); err != nil {
@@ -144,7 +145,7 @@ func (l *sendLoop) send(ctx context.Context, free []*sendSlot) (sent int, err er
 	return sent, nil
 }
 
-// prefetchNext has fetched from memory what the next packets need.
+// prefetchNext prefetches the memory that the next packets need.
 func (p *publisher) prefetchNext(free []*sendSlot, sent, drawn int) {
 	if next := sent + prefetchDistance/2; next < drawn {
 		p.verifier.PrefetchSend(free[next].repo)
@@ -155,12 +156,13 @@ func (p *publisher) prefetchNext(free []*sendSlot, sent, drawn int) {
 	}
 }
 
-// sendInterval is how often packets are due at a given rate: those of about a millisecond together, at its beginning.
-// To wake for each one would cost more than all that is done for it. It isn't a whole one, or all packets of a run
-// would come as long before the nodes' beats: some runs had half a millisecond less than others.
+// sendInterval groups the packets of a fixed rate: all packets of an interval are due at its start.
+// Waking for each packet would cost more than sending it. The interval is not exactly 1 ms, because
+// all packets of a test would then arrive at the same offset from the nodes' proposal ticks, and
+// latency would differ by 0.5 ms between tests.
 const sendInterval = 1037 * time.Microsecond
 
-// waitUntilDue waits until packet n is to be sent, or ctx ends, and returns that time.
+// waitUntilDue waits until packet n is due or ctx ends, and returns the due time.
 func (p *publisher) waitUntilDue(ctx context.Context, begin time.Duration, n int) time.Duration {
 	now := p.clock.now()
 	if p.rate > 0 {
@@ -175,7 +177,7 @@ func (p *publisher) waitUntilDue(ctx context.Context, begin time.Duration, n int
 		}
 		return due
 	}
-	// The loop closes over the workers too: else their backlog would only grow.
+	// A closed loop also waits for the workers. Otherwise their backlog would grow without limit.
 	for p.maxUnsettled > 0 && p.verifier.Live().Open >= p.maxUnsettled {
 		if !sleep(ctx, time.Millisecond) {
 			break
@@ -185,7 +187,7 @@ func (p *publisher) waitUntilDue(ctx context.Context, begin time.Duration, n int
 	return now
 }
 
-// loadNext has a slot carry the stream's next packet.
+// loadNext loads the stream's next packet into a slot.
 func (p *publisher) loadNext(s *sendSlot) error {
 	packet, err := p.stream.Next(s.buf)
 	if err != nil {
@@ -209,8 +211,8 @@ func (p *publisher) send(ctx context.Context, s *sendSlot, due time.Duration) er
 	p.names.fillPacket(&s.packet, packet, s.index, p.withID)
 	p.history.Send(packet.Repo, s.index, p.clock.now())
 	p.planResend(s, p.random.Float64(), safe || p.withID)
-	// The packet counts as sent from here on, so the end of the load must not
-	// cut it short: the client has room for what there are slots for.
+	// The packet now counts as sent, so the end of the load must not cancel it. The call does not
+	// block: the client's window has room for all slots.
 	if err := p.sender.PublishAsync(context.WithoutCancel(ctx), &s.packet, s.onResult); err != nil {
 		p.verifier.Reject(s.repo, s.index)
 		return fmt.Errorf("publish: %w", err)
@@ -221,10 +223,9 @@ func (p *publisher) send(ctx context.Context, s *sendSlot, due time.Duration) er
 	return nil
 }
 
-// planResend draws from u, uniform in [0, 1), whether and when a packet is sent again.
-// Before its receipt, a second connection may carry it only if it is safe: if the
-// packet in front has its receipt. Else it could come too early there, and be
-// refused as a gap, for both copies.
+// planResend decides whether and when a packet is resent; u is uniform in [0, 1). A resend before
+// the receipt uses a second connection, so it is safe only if the previous packet has its receipt.
+// Otherwise the resend could overtake that packet, and both copies would be refused as a gap.
 func (p *publisher) planResend(s *sendSlot, u float64, safe bool) {
 	s.tries, s.resend = 0, resendNever
 	s.refs.Store(1)
@@ -241,8 +242,8 @@ func (p *publisher) planResend(s *sendSlot, u float64, safe bool) {
 		s.resend = resendBefore
 		s.refs.Store(2)
 	case p.deferredResends > maxDeferredResends:
-		// With many of a repository in flight it hardly ever is. The share is what
-		// was asked for.
+		// With many packets of a repository in flight, an early resend is rarely safe. Resend after
+		// the receipt instead, to keep the requested share.
 		p.deferredResends--
 		s.resend = resendAfter
 	}
@@ -250,6 +251,6 @@ func (p *publisher) planResend(s *sendSlot, u float64, safe bool) {
 
 const maxDeferredResends = 16
 
-// resender sends a slot's packet a second time under the same id or position,
-// tells the verifier the answer, and releases the slot. again never blocks.
+// resender sends a slot's packet again with the same id or position, reports the result to the
+// verifier, and releases the slot. enqueue never blocks.
 type resender interface{ enqueue(s *sendSlot) }

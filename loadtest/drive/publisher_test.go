@@ -225,7 +225,7 @@ func TestDueTogether(t *testing.T) {
 	})
 }
 
-// A publisher that runs again has the window that it had.
+// A second call of run has the full window again.
 func TestPublishTwice(t *testing.T) {
 	const window = 8
 	f := newFakeRelay(t, nil)

@@ -10,29 +10,27 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// Reader is what a read-back needs of a client.
+// Reader is the part of a client that a readBack needs.
 type Reader interface {
 	ReadPackets(ctx context.Context, repo string, from uint64, limit int) ([]client.StoredPacket, uint64, error)
 }
 
-// readBack looks every repository through, from the first packet to the last,
-// and has the verifier know what is there.
+// readBack reads all packets of every repository and reports them to the verifier.
 type readBack struct {
-	reader   Reader
-	verifier *verify.Verifier
-	names    *runNames
-	// reposRead counts repositories, packetsFound packets.
+	reader                  Reader
+	verifier                *verify.Verifier
+	names                   *runNames
 	reposRead, packetsFound atomic.Int64
 }
 
 const readPageSize = 500
 
-// concurrentReaders is how many repositories are read at once. Each read waits for a round of the voters, which
-// many share: with few concurrentReaders a million repositories took longer than anyone waits.
+// concurrentReaders is the number of repositories read at once. Each read waits for a quorum round,
+// which concurrent reads share. With few readers, a million repositories would take far too long.
 const concurrentReaders = 64
 
-// run errs when a repository could not be read to its end: what was not read
-// is not known to be lost.
+// run returns an error if a repository cannot be read completely, because unread packets must not
+// count as lost.
 func (b *readBack) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -64,7 +62,7 @@ func (b *readBack) readRepo(ctx context.Context, r int) error {
 		case code == client.CodeNotFound:
 			return nil
 		case code == client.CodeResourceExhausted && limit > 1:
-			// More than one answer may hold.
+			// The page is too large for one response.
 			limit /= 2
 			continue
 		case err != nil:

@@ -9,22 +9,21 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// refusalStats are what the relay refused for now, as the client was told it. Safe for
-// several goroutines.
+// refusalStats counts the temporary refusals that a client observed. It is safe for concurrent use.
 type refusalStats struct {
 	delays     *report.Latency
-	overloaded atomic.Int64 // for load
-	noLeader   atomic.Int64 // for want of a leader
-	// withoutDelay counts those that did not say when to come again.
+	overloaded atomic.Int64
+	noLeader   atomic.Int64
+	// withoutDelay counts the refusals that had no retry delay.
 	withoutDelay atomic.Int64
-	// minDelay is the shortest delay; 0: none.
+	// minDelay is the shortest retry delay, or 0 if there was none.
 	minDelay    atomic.Int64
 	lastMessage atomic.Pointer[string]
 }
 
 func newRefusalStats() *refusalStats { return &refusalStats{delays: report.NewLatency()} }
 
-// record is the client's OnRefused.
+// record is the client's OnRefused hook.
 func (f *refusalStats) record(_ string, err *client.Error, _ time.Time) {
 	if err.Code != client.CodeResourceExhausted {
 		f.noLeader.Add(1)
@@ -49,7 +48,7 @@ func (f *refusalStats) record(_ string, err *client.Error, _ time.Time) {
 
 func (f *refusalStats) any() bool { return f.overloaded.Load()+f.noLeader.Load() > 0 }
 
-// String tells how many there were, and of their delays.
+// String summarizes the refusals and their delays.
 func (f *refusalStats) String() string {
 	text := fmt.Sprintf("%d times for load", f.overloaded.Load())
 	if n := f.noLeader.Load(); n > 0 {

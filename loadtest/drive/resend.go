@@ -10,7 +10,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// recordResendResult takes the answer to a resend.
+// recordResendResult reports a resend's receipt to the verifier and releases the slot.
 func (s *sendSlot) recordResendResult(r client.Receipt, err error) {
 	if err == nil {
 		s.p.verifier.Ack(s.repo, s.index, r.Sequence, r.Duplicate)
@@ -18,12 +18,12 @@ func (s *sendSlot) recordResendResult(r client.Receipt, err error) {
 	s.release()
 }
 
-// resendQueue is what both ways of resending share: the packets that wait for
-// it, and how many have no answer yet. It has room for every slot.
+// resendQueue holds the packets that wait to be resent, and counts the unanswered resends. It has
+// room for every slot. Both resenders embed it.
 type resendQueue struct {
 	queue   chan *sendSlot
 	pending atomic.Int64
-	// refused counts resends that were given up, lastRefusal says why.
+	// refused counts the resends that failed for good. lastRefusal is the latest reason.
 	refused     atomic.Int64
 	lastRefusal atomic.Pointer[string]
 }
@@ -35,7 +35,7 @@ func (q *resendQueue) enqueue(s *sendSlot) {
 	q.queue <- s
 }
 
-// finish ends a resend.
+// finish completes a resend.
 func (q *resendQueue) finish(s *sendSlot, r client.Receipt, err error) {
 	if err != nil {
 		q.refused.Add(1)
@@ -46,14 +46,14 @@ func (q *resendQueue) finish(s *sendSlot, r client.Receipt, err error) {
 	q.pending.Add(-1)
 }
 
-// waitIdle waits until nothing waits for an answer, or ctx ends.
+// waitIdle waits until every resend is answered or ctx ends.
 func (q *resendQueue) waitIdle(ctx context.Context) {
 	for q.pending.Load() > 0 && sleep(ctx, 5*time.Millisecond) {
 	}
 }
 
-// idResender resends through the client: behind its first copy, in the same lane, so
-// that it can never come before the packets that were sent before that one.
+// idResender resends through the client. The client keeps a repository's packets in order, so a
+// resend never overtakes its first copy or earlier packets.
 type idResender struct {
 	*resendQueue
 	sender Sender
@@ -73,9 +73,8 @@ func (b *idResender) run(ctx context.Context) error {
 	}
 }
 
-// positionResender resends over a stream of its own, as a client would that has lost
-// its connection: with the position that the first copy has. The two may race;
-// whichever comes first, both must get one number.
+// positionResender resends with the first copy's position over a separate stream, like a client
+// that lost its connection. The two copies may race, and both must get the same sequence.
 type positionResender struct {
 	*resendQueue
 	raw      *rawClient
@@ -83,17 +82,17 @@ type positionResender struct {
 }
 
 const (
-	// firstEpoch is that of a producer name nobody has opened before.
+	// firstEpoch is the epoch of a new producer name.
 	firstEpoch         = 1
 	resendFramePackets = 64
 	maxResendTries     = 400
 	resendRetryDelay   = 50 * time.Millisecond
 	maxResendsInFlight = 256
-	// resendTimeout is how long a node may answer nothing before the next one is asked.
+	// resendTimeout is how long a node may stay silent before the resender fails over.
 	resendTimeout = time.Second
 )
 
-// run resends until ctx ends, over one stream after the other.
+// run resends until ctx ends, and opens a new stream after each failure.
 func (b *positionResender) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		b.runStream(ctx)
@@ -102,7 +101,7 @@ func (b *positionResender) run(ctx context.Context) error {
 	return nil
 }
 
-// runStream uses one stream until it breaks; what has no answer then waits again.
+// runStream resends over one stream until it breaks. Unanswered packets are then queued again.
 func (b *positionResender) runStream(ctx context.Context) {
 	stream, err := b.raw.publishStream(ctx)
 	if err != nil {
@@ -160,7 +159,7 @@ func (b *positionResender) runStream(ctx context.Context) {
 	}
 }
 
-// collectFrame takes what else waits, up to a collectFrame's worth.
+// collectFrame adds waiting packets to first, up to a full frame.
 func (b *positionResender) collectFrame(first *sendSlot) []*sendSlot {
 	frame := []*sendSlot{first}
 	for len(frame) < resendFramePackets {
@@ -203,7 +202,7 @@ func (b *positionResender) handleResult(ctx context.Context, s *sendSlot, r *way
 
 var errStreamEnded = &client.Error{Code: client.CodeUnavailable, Message: "the stream ended"}
 
-// retryLater tries again after a while, a few times.
+// retryLater queues the packet again after a delay, up to maxResendTries times.
 func (b *positionResender) retryLater(ctx context.Context, s *sendSlot, err error) {
 	s.tries++
 	if s.tries >= maxResendTries || ctx.Err() != nil {

@@ -1,5 +1,8 @@
-// Package drive puts the load on: it publishes, works off, reads back and does
-// faults, and feeds the verifier what it sees.
+// Package drive runs a load test: it publishes, runs workers, reads packets back and injects
+// faults, and reports all it observes to the verifier.
+//
+// Start with run.go, which has the phases of a test. publisher.go and worker_handler.go are the two
+// ends of a packet's path. Each scenario_*.go file is one --scenario.
 package drive
 
 import (
@@ -22,32 +25,32 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// Config is what a run needs.
+// Config configures a test.
 type Config struct {
 	Options options.Options
 	Stream  workload.Stream
 	// Targets are the nodes' gRPC addresses.
 	Targets string
-	// Fleet are the run's own nodes, or nil.
+	// Fleet is the cluster that the test started, or nil with --target.
 	Fleet Fleet
-	// Progress gets a line a second; Live rewrites it in place.
+	// Progress receives the progress lines. With Live, each line overwrites the previous one.
 	Progress io.Writer
 	Live     bool
 }
 
-// Result is what a run saw.
+// Result holds what a test observed.
 type Result struct {
 	Totals  verify.Totals
 	Figures report.Figures
 	Course  report.Timeline
-	// Scenario is what was found out about one, nil without.
+	// Scenario is the scenario's result, or nil without a scenario.
 	Scenario *report.Scenario
-	// Notes are remarks for people: faults that were done, resends that were refused.
+	// Notes are remarks for the user, such as injected faults and refused resends.
 	Notes []string
 }
 
-// Run puts the load on and returns what was seen. It errs when the run could
-// not be carried out; broken promises are no error but in the result.
+// Run runs a test. It returns an error only if the test could not be completed. Violated promises
+// are part of the result.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -58,7 +61,7 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	defer r.close()
 	err = r.execute(ctx)
 	if cause := context.Cause(ctx); cause != nil {
-		// What failed first is the reason for all that failed after it.
+		// Report the first failure, which caused the later ones.
 		err = cause
 	}
 	left := r.deleteGroup(ctx)
@@ -70,7 +73,7 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	return res, err
 }
 
-// testRun is one testRun with its parts.
+// testRun is the state of one load test.
 type testRun struct {
 	cfg      Config
 	o        *options.Options
@@ -95,37 +98,38 @@ type testRun struct {
 	gap                       *report.Gap
 	refusals                  *refusalStats
 	phase                     atomic.Pointer[string]
-	// scenario is what was asked for by name, nil if nothing; mortals are its workers, if
-	// they are to die.
+	// scenario is nil without --scenario. workersDie is set for that scenario, which supplies its
+	// own workers.
 	scenario   scenario
 	workersDie *workersDieScenario
-	// idleConns are connections that say nothing, until the end; nil without.
+	// idleConns stay open until the end of the crowd scenario. Otherwise the field is nil.
 	idleConns *idleConnections
 
-	// partitionOf is each repository's partition, nil when the relay does not tell.
+	// partitionOf is each repository's partition, or nil if unknown.
 	partitionOf []int
 
-	// background are the goroutines that end with the run's context.
+	// background counts the goroutines that end with the test's context.
 	background sync.WaitGroup
 	figures    report.Figures
-	// measured is when figures were taken of the load, from and to.
+	// measured is the start and the end of the measured period.
 	measured [2]time.Duration
-	// overtime is how long the load went on after its time, for the stages' sake.
+	// overtime is how long the load continued after --duration, to complete the node changes.
 	overtime time.Duration
-	// confirmed counts packets whose settlement was accepted without an answer.
+	// confirmed counts the packets whose settlement got no answer but which the relay reports as
+	// done.
 	confirmed int
-	// lostNotes describes lost packets, a few.
+	// lostNotes describes a few of the lost packets.
 	lostNotes []string
 }
 
-// maxInFlightBytes bounds the contents that wait for receipts, in bytes.
+// maxInFlightBytes limits the total content of the packets that wait for receipts.
 const maxInFlightBytes = 256 << 20
 
-// maxRunDuration is longer than any run.
+// maxRunDuration is longer than any test.
 const maxRunDuration = 24 * time.Hour
 
-// maxUnsettledWindows is how many windows of acknowledged packets may wait for the
-// workers before a closed loop waits for them.
+// maxUnsettledWindows is how many publish windows of acknowledged packets may be unsettled before a
+// closed loop waits for the workers.
 const maxUnsettledWindows = 4
 
 func newTestRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (_ *testRun, err error) {
@@ -156,7 +160,7 @@ func newTestRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (
 	begin, end := o.Warmup, o.Warmup+o.Duration
 	until := end
 	if o.ChangesNodes() {
-		until = maxRunDuration // the load lasts until the nodes are as they were asked to be
+		until = maxRunDuration // the load lasts until the node changes are complete
 	}
 	r.publisher = &publisher{
 		sender: r.publishClient, stream: cfg.Stream, verifier: r.verifier, names: r.names, clock: r.clock,
@@ -185,8 +189,8 @@ func newTestRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (
 	return r, nil
 }
 
-// dial connects. The producer has a name of its own so that resends know the
-// positions that the client gives out.
+// dial connects the clients. The producer is named, so that resends can reuse the positions that
+// the client assigns.
 func (r *testRun) dial(ctx context.Context) (err error) {
 	if r.raw, err = dialRaw(r.cfg.Targets); err != nil {
 		return err
@@ -217,11 +221,13 @@ func (r *testRun) dial(ctx context.Context) (err error) {
 	return nil
 }
 
-// dialSender tries until ctx ends: a target that was started together with the load test may not listen yet.
+// dialSender retries until ctx ends, because a target that was started together with the load test
+// may not be listening yet.
 func (r *testRun) dialSender(ctx context.Context) (*client.Client, error) {
 	var refused error
 	for {
-		// The slots bound what is in flight, resends included: the client never has to.
+		// The slots limit the packets in flight, resends included, so the client's window is never
+		// full.
 		c, err := client.Dial(ctx, r.cfg.Targets, client.WithConnections(r.o.Connections),
 			client.WithWindow(2*r.o.Window), client.WithWindowBytes(2*maxInFlightBytes), client.WithProducer(r.names.producer()),
 			client.WithObserver(client.Observer{OnRefused: r.refusals.record}))
@@ -260,7 +266,7 @@ func (r *testRun) setUpResends(window int) {
 	r.publisher.resends, r.runResender = b, b.run
 }
 
-// close ends what newRun began. Everything that uses it has ended before.
+// close releases what newTestRun acquired. The load and the workers must have stopped.
 func (r *testRun) close() {
 	r.fail(nil)
 	r.background.Wait()
@@ -279,7 +285,7 @@ func (r *testRun) close() {
 
 func (r *testRun) setPhase(phase string) { r.phase.Store(&phase) }
 
-// spawn runs do in the background; its error ends the run.
+// spawn runs do in a goroutine. An error from do ends the test.
 func (r *testRun) spawn(wg *sync.WaitGroup, do func() error) {
 	wg.Go(func() {
 		if err := do(); err != nil {
@@ -288,7 +294,7 @@ func (r *testRun) spawn(wg *sync.WaitGroup, do func() error) {
 	})
 }
 
-// execute goes through the phases.
+// execute runs the phases of a test: load, flush, then drain or read-back.
 func (r *testRun) execute(ctx context.Context) error {
 	r.spawn(&r.background, func() error { return r.showProgress(ctx) })
 	if r.cfg.Fleet != nil {
@@ -321,7 +327,7 @@ func (r *testRun) execute(ctx context.Context) error {
 	return err
 }
 
-// applyLoad publishes, through warm-up and measurement, while faults are done.
+// applyLoad publishes and injects faults through the warm-up and the measured period.
 func (r *testRun) applyLoad(ctx context.Context) {
 	loading, stop := context.WithCancel(ctx)
 	defer stop()
@@ -358,7 +364,7 @@ func (r *testRun) applyLoad(ctx context.Context) {
 	load.Wait()
 }
 
-// startFaults has happen to the nodes what was asked for, while there is load.
+// startFaults injects the --fault faults while the load lasts.
 func (r *testRun) startFaults(loading, life context.Context, load *sync.WaitGroup) {
 	if r.faults == nil {
 		return
@@ -368,8 +374,8 @@ func (r *testRun) startFaults(loading, life context.Context, load *sync.WaitGrou
 	}
 }
 
-// startNodeChanges has the nodes go through what was asked for once, from the first to
-// the last: under load, and to its end, however long that takes.
+// startNodeChanges starts --rolling-restart or --grow. Either runs once, under load, and to
+// completion, however long that takes.
 func (r *testRun) startNodeChanges(ctx context.Context, stages *sync.WaitGroup) {
 	if r.faults == nil {
 		return
@@ -382,8 +388,8 @@ func (r *testRun) startNodeChanges(ctx context.Context, stages *sync.WaitGroup) 
 	}
 }
 
-// awaitNodeChanges waits for them: a run that ended in between would have shown less
-// than it was asked for, and not said so.
+// awaitNodeChanges waits for the node changes. Ending earlier would silently test less than the
+// user asked for.
 func (r *testRun) awaitNodeChanges(stages *sync.WaitGroup) {
 	if !r.o.ChangesNodes() {
 		return
@@ -394,18 +400,19 @@ func (r *testRun) awaitNodeChanges(stages *sync.WaitGroup) {
 	r.overtime = r.clock.now() - begin
 }
 
-// flush waits for what is in flight. What has no receipt after it counts as unknown.
+// flush waits for the packets in flight. Packets that still have no receipt afterwards count as
+// unknown.
 func (r *testRun) flush(ctx context.Context) {
 	r.setPhase("flushing")
 	ctx, cancel := context.WithTimeout(ctx, max(r.o.Drain, time.Second))
 	defer cancel()
-	// Receipts release the last packets to the resends, which for ids go through the client again.
+	// The last receipts trigger resends, and with --ids id those use the client again.
 	if err := r.publishClient.Flush(ctx); err == nil {
 		r.resends.waitIdle(ctx)
 	}
 }
 
-// usage is what the nodes have taken so far, nil of targets.
+// usage returns the resources that the nodes have used so far, or nil with --target.
 func (r *testRun) usage() *report.Usage {
 	if r.cfg.Fleet == nil {
 		return nil
@@ -414,8 +421,8 @@ func (r *testRun) usage() *report.Usage {
 	return &u
 }
 
-// recordUsage takes what the nodes took since an earlier look: for the load that is measured, and neither
-// for their start, the warm-up nor the reading back.
+// recordUsage records the nodes' resource use since before. That covers the measured period, and
+// excludes startup, warm-up and read-back.
 func (r *testRun) recordUsage(before *report.Usage) {
 	if now := r.usage(); now != nil && before != nil {
 		spent := now.Since(*before)
@@ -423,7 +430,7 @@ func (r *testRun) recordUsage(before *report.Usage) {
 	}
 }
 
-// errNoReceipts says that a run tells nothing.
+// errNoReceipts means that the test has nothing to verify.
 var errNoReceipts = errors.New("no packet was acknowledged")
 
 func (r *testRun) result() (Result, error) {

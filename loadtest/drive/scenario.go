@@ -8,16 +8,15 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// scenario is a course of events with a question of its own.
+// scenario is a special test with its own goals, chosen with --scenario.
 type scenario interface {
-	// runDuringLoad lets it runDuringLoad while there is load, until ctx ends.
+	// runDuringLoad runs beside the load until ctx ends.
 	runDuringLoad(ctx context.Context) error
-	// evaluate answers the question at the end. What it found to be violated, it adds
-	// to the totals.
+	// evaluate returns the scenario's result, and adds the violations that it found to t.
 	evaluate(t *verify.Totals) *report.Scenario
 }
 
-// newScenario prepares what was asked for; nil if nothing was.
+// newScenario returns the chosen scenario, or nil if there is none.
 func newScenario(r *testRun) scenario {
 	switch r.o.Scenario.Name {
 	case options.WorkersDie:

@@ -9,21 +9,22 @@ import (
 	"github.com/waystation/waystation/loadtest/rude"
 )
 
-// idleConnections are thousands of connections that say nothing, and what the nodes took
-// before they came and with them.
+// idleConnections holds thousands of idle connections, and the nodes' resource use before and after
+// they were opened.
 type idleConnections struct {
 	*rude.IdleConns
 
 	nodes         []client.NodeInfo
 	before, after nodeResources
-	// kibPerConn is what one connection takes of the node's memory, in KiB.
+	// kibPerConn is the node memory that one connection uses.
 	kibPerConn float64
 }
 
-// memorySettleTime is how long nodes get to take memory for what just happened, or give it back.
+// memorySettleTime lets the nodes allocate or release memory before it is measured.
 const memorySettleTime = 2 * time.Second
 
-// openIdleConnections opens them, all to one node, while nothing else happens.
+// openIdleConnections opens the connections to one node before the load starts, and measures their
+// memory.
 func openIdleConnections(ctx context.Context, r *testRun) (*idleConnections, error) {
 	s := r.o.Scenario
 	r.display.printAbove(fmt.Sprintf("weighing %d connections that say nothing", s.Connections))

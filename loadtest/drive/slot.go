@@ -11,7 +11,8 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// sendSlot is one packet in flight with all that it needs, so that sending allocates nothing.
+// sendSlot holds one packet in flight with its buffer and callbacks, so that sending does not
+// allocate.
 type sendSlot struct {
 	p        *publisher
 	packet   client.Packet
@@ -21,11 +22,11 @@ type sendSlot struct {
 	index    uint32
 	due      time.Duration
 	onResult func(client.Receipt, error)
-	// onResendResult is the resend's callback, tries how often it was sent.
+	// onResendResult is the resend's callback. tries counts the resend's failed attempts.
 	onResendResult func(client.Receipt, error)
 	tries          int
 	resend         resendPlan
-	// refs are the original and the resend: the slot is free after both.
+	// refs counts the original and the resend. The slot is free when both are complete.
 	refs atomic.Int32
 }
 
@@ -33,9 +34,9 @@ type resendPlan uint8
 
 const (
 	resendNever resendPlan = iota
-	// resendBefore: while the first one's receipt is on its way.
+	// resendBefore resends while the first copy still waits for its receipt.
 	resendBefore
-	// resendAfter: once the receipt is there.
+	// resendAfter resends after the first copy's receipt.
 	resendAfter
 )
 
@@ -45,7 +46,7 @@ func (s *sendSlot) release() {
 	}
 }
 
-// publishResult is what became of a packet.
+// publishResult is a packet's receipt or error.
 type publishResult struct {
 	slot      *sendSlot
 	err       error
@@ -54,8 +55,8 @@ type publishResult struct {
 	duplicate bool
 }
 
-// recordResults takes answers in. What each is about was last touched some 20 ms ago, so it is fetched from memory while
-// those before it are taken in, one thing after the other.
+// recordResults records a batch of results. Their slots and verifier records were last used about
+// 20 ms ago and have left the cache, so the loop prefetches them in three steps.
 func (p *publisher) recordResults(results []publishResult) {
 	for i := range results {
 		if next := i + 12; next < len(results) {
@@ -71,8 +72,8 @@ func (p *publisher) recordResults(results []publishResult) {
 	}
 }
 
-// recordResult takes an answer in. Goroutines that do so at the same time give different keys, and seldom wait for
-// each other.
+// recordResult records one result. Concurrent callers pass different keys to avoid lock contention
+// in the histograms.
 func (s *sendSlot) recordResult(a *publishResult, key int) {
 	p, now := s.p, a.at
 	if a.err == nil {
@@ -94,7 +95,8 @@ func (s *sendSlot) recordResult(a *publishResult, key int) {
 	s.release()
 }
 
-// recordFailure: only a refusal that says so means that the packet is not stored.
+// recordFailure counts a packet as rejected only after an explicit refusal. After other errors it
+// may be stored.
 func (p *publisher) recordFailure(s *sendSlot, err error) {
 	p.lastErr.Store(&err)
 	switch client.ErrorCode(err) {
@@ -105,23 +107,26 @@ func (p *publisher) recordFailure(s *sendSlot, err error) {
 	}
 }
 
-// slotPool are the free ones, and the answers of others that are not taken in yet. The publisher takes all at once,
-// so that it meets the client's goroutines at the lock once a batch and not once a packet.
+// slotPool holds the free slots and the results that are not recorded yet. The publisher takes all
+// of them at once, so it contends with the client's goroutines once per batch instead of once per
+// packet.
 type slotPool struct {
 	window int
-	wakeup chan struct{} // there may be a slot or an answer
+	wakeup chan struct{} // signals that there may be a free slot or a result
 
 	mu      sync.Mutex
 	free    swapBuffer[*sendSlot]
 	results swapBuffer[publishResult]
-	// inline has each answer taken in by whoever brings it: the publisher sleeps until a packet is due, or is gone.
+	// inline makes the client's callback record each result itself. It is set when the publisher
+	// sleeps between packets (a fixed rate) or has stopped.
 	inline bool
 }
 
-// swapBuffer is a list that one goroutine takes as a whole while others add to it.
+// swapBuffer is a list that one goroutine takes as a whole while others append to it. The pool's
+// lock guards it.
 type swapBuffer[T any] struct{ items, spare []T }
 
-// take returns the items. Those that it returned before must not be used any more.
+// take returns the items. It invalidates the slice that the previous call returned.
 func (l *swapBuffer[T]) take() []T {
 	taken := l.items
 	l.items, l.spare = l.spare[:0], taken
@@ -139,7 +144,7 @@ func (l *slotPool) reset(p *publisher) {
 	for i := range all {
 		s := &all[i]
 		s.p, s.onResendResult = p, s.recordResendResult
-		// The callback does not touch the slot, which is in nobody's cache.
+		// The callback does not read the slot, which would be a cache miss.
 		clock := p.clock
 		s.onResult = func(r client.Receipt, err error) {
 			l.addResult(publishResult{slot: s, err: err, sequence: r.Sequence, duplicate: r.Duplicate, at: clock.now()})
@@ -148,8 +153,8 @@ func (l *slotPool) reset(p *publisher) {
 	}
 }
 
-// take blocks until there are free slots or answers; both are empty when ctx ended first. What it returned before
-// must not be used any more.
+// take blocks until there are free slots or results. Both are empty if ctx ends first. It
+// invalidates the slices that earlier calls returned.
 func (l *slotPool) take(ctx context.Context) (free []*sendSlot, results []publishResult) {
 	for {
 		l.mu.Lock()
@@ -171,7 +176,7 @@ func (l *slotPool) take(ctx context.Context) (free []*sendSlot, results []publis
 	}
 }
 
-// addResult keeps an addResult for the publisher, or takes it in.
+// addResult queues a result for the publisher, or records it inline.
 func (l *slotPool) addResult(a publishResult) {
 	l.mu.Lock()
 	direct := l.inline
@@ -186,7 +191,7 @@ func (l *slotPool) addResult(a publishResult) {
 	l.notify()
 }
 
-// stop has answers taken in by whoever brings them, and returns those that are left.
+// stop switches to inline recording and returns the queued results.
 func (l *slotPool) stop() []publishResult {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -9,17 +9,17 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// soakScenario looks again and again what the nodes take, under a load that stays the same and
-// clients that do not behave, and says what still grows at the end.
+// soakScenario samples the nodes' resource use under a steady load with misbehaving clients, and
+// reports which resources still grow at the end.
 type soakScenario struct {
 	r           *testRun
 	misbehaving *misbehavingClients
 	samples     []resourceSample
-	// failedSamples are looks at a node that did not answer.
+	// failedSamples counts the samples that a node did not answer.
 	failedSamples int
 }
 
-// resourceSample is what the nodes took at a time since the run began.
+// resourceSample is the nodes' resource use at one time of the test.
 type resourceSample struct {
 	at time.Duration
 	nodeResources
@@ -30,14 +30,14 @@ func newSoakScenario(r *testRun) *soakScenario {
 }
 
 const (
-	// targetSamples is how many looks there are at least, but no more than one a second:
-	// a quarter of them has a median worth comparing.
+	// targetSamples gives each quarter of the test enough samples for a useful median. The sample
+	// interval stays between the two limits below.
 	targetSamples     = 400
 	minSampleInterval = time.Second
 	maxSampleInterval = 10 * time.Second
 )
 
-// runDuringLoad looks until the end of the load.
+// runDuringLoad takes samples until the load ends.
 func (s *soakScenario) runDuringLoad(ctx context.Context) error {
 	info, err := s.r.publishClient.Cluster(ctx)
 	if err != nil {
@@ -52,7 +52,7 @@ func (s *soakScenario) runDuringLoad(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err != nil { // it may be paused, or the machine
+		if err != nil { // the node or the machine may be paused
 			s.failedSamples++
 			continue
 		}
@@ -61,8 +61,9 @@ func (s *soakScenario) runDuringLoad(ctx context.Context) error {
 	return nil
 }
 
-// soakMetric is one of the vitals, and what counts as flat: the median of the last quarter of
-// the looks is at most share above that of the quarter before, or so much in all.
+// soakMetric is one resource and its growth limit. The resource is flat if the median of the last
+// quarter exceeds that of the third quarter by at most maxGrowthShare or minGrowth, whichever is
+// larger.
 type soakMetric struct {
 	name, title, unit         string
 	value                     func(*nodeResources) float64
@@ -78,7 +79,7 @@ var soakMetrics = []soakMetric{
 	{"disk", "data folder", "MB", func(v *nodeResources) float64 { return v.disk }, 1e6, 0.1, 64e6},
 }
 
-// quarters are the medians of the looks' four quarters.
+// quarters returns the median of each quarter of the samples.
 func (m *soakMetric) quarters(samples []resourceSample) (q [4]float64) {
 	for i := range q {
 		var values []float64
@@ -90,7 +91,6 @@ func (m *soakMetric) quarters(samples []resourceSample) (q [4]float64) {
 	return q
 }
 
-// peak is the highest value.
 func (m *soakMetric) peak(samples []resourceSample) (most float64) {
 	for i := range samples {
 		most = max(most, m.value(&samples[i].nodeResources))
@@ -98,13 +98,13 @@ func (m *soakMetric) peak(samples []resourceSample) (most float64) {
 	return most
 }
 
-// isFlat says whether it grows no more.
+// isFlat reports whether the resource has stopped growing.
 func (m *soakMetric) isFlat(q [4]float64) bool {
 	return q[3]-q[2] <= max(q[2]*m.maxGrowthShare, m.minGrowth)
 }
 
-// evaluate is the table, and the plot: each measure as a share of its highest value, so that
-// all have room on it.
+// evaluate returns a table and a plot. The plot shows each resource as a share of its peak, so that
+// all fit one axis.
 func (s *soakScenario) evaluate(*verify.Totals) *report.Scenario {
 	result := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
 	if len(s.samples) < 8 || s.failedSamples > len(s.samples)/4 {
@@ -118,7 +118,7 @@ func (s *soakScenario) evaluate(*verify.Totals) *report.Scenario {
 		m := &soakMetrics[i]
 		most := m.peak(s.samples)
 		if most == 0 {
-			continue // not known of a target
+			continue // unknown with --target
 		}
 		q := m.quarters(s.samples)
 		line, verdict := fmt.Sprintf("%-14s", m.title), "flat"

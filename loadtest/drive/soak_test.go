@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/loadtest/options"
 )
 
-// samplesWithMemory are looks whose memory is as given, in MB, and whose files are few.
+// samplesWithMemory returns samples with the given memory in MB and few open files.
 func samplesWithMemory(memory func(i int) float64) (looks []resourceSample) {
 	for i := range 80 {
 		looks = append(looks, resourceSample{time.Duration(i) * time.Second, nodeResources{memory: memory(i) * 1e6, files: 50, goroutines: 100}})

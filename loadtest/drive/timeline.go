@@ -5,17 +5,16 @@ import (
 	"time"
 )
 
-// rateHistory counts events in steps of time since the run began. Safe for several
-// goroutines.
+// rateHistory counts events in each rateStep of the test. It is safe for concurrent use.
 type rateHistory struct{ steps []atomic.Int64 }
 
 const (
-	// rateStep is a timeline's resolution, rateSteps how many steps a speed is taken of.
+	// A rate is averaged over rateSteps steps of rateStep each.
 	rateStep  = 50 * time.Millisecond
 	rateSteps = 10
 )
 
-// newRateHistory returns one that lasts so long. What comes later is not counted.
+// newRateHistory returns a history of the given length. It ignores later events.
 func newRateHistory(length time.Duration) *rateHistory {
 	return &rateHistory{steps: make([]atomic.Int64, int(length/rateStep)+rateSteps)}
 }
@@ -26,7 +25,7 @@ func (t *rateHistory) record(at time.Duration) {
 	}
 }
 
-// rate is the speed, in events per second, over the rateSteps from i on.
+// rate returns the events per second over the rateSteps steps that start at step i.
 func (t *rateHistory) rate(i int) float64 {
 	var n int64
 	for k := i; k < i+rateSteps && k < len(t.steps); k++ {
@@ -35,8 +34,8 @@ func (t *rateHistory) rate(i int) float64 {
 	return float64(n) / (rateSteps * rateStep).Seconds()
 }
 
-// recoveryTime returns how long after from the speed was least again, having fallen below it
-// before the time until; 0 if it had not. It is false when it was not by end.
+// recoveryTime returns how long after from the rate reached least again, if it fell below least
+// before until. It returns 0 if the rate did not fall, and false if it had not recovered by end.
 func (t *rateHistory) recoveryTime(from, until, end time.Duration, least float64) (time.Duration, bool) {
 	first, last := int((from+rateStep-1)/rateStep), int(end/rateStep)-rateSteps
 	fallen := false
@@ -54,7 +53,7 @@ func (t *rateHistory) recoveryTime(from, until, end time.Duration, least float64
 	return 0, true
 }
 
-// mean is the speed, in events per second, from one time to another.
+// mean returns the events per second between from and to.
 func (t *rateHistory) mean(from, to time.Duration) float64 {
 	first, last := int((from+rateStep-1)/rateStep), int(to/rateStep)
 	var n int64
@@ -64,7 +63,7 @@ func (t *rateHistory) mean(from, to time.Duration) float64 {
 	return float64(n) / max((time.Duration(last-first)*rateStep).Seconds(), rateStep.Seconds())
 }
 
-// points are the speed over time, in seconds, up to end.
+// points returns (seconds, rate) pairs up to end.
 func (t *rateHistory) points(end time.Duration) (points [][2]float64) {
 	for i := 0; i+rateSteps <= int(end/rateStep); i += rateSteps / 2 {
 		at := time.Duration(i)*rateStep + rateSteps*rateStep/2

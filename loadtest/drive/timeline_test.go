@@ -6,7 +6,7 @@ import (
 )
 
 func TestTimelineBack(t *testing.T) {
-	// 100/s, but for what is left out; a speed is taken over half a second.
+	// 100 events per second except in the given gaps. A rate is averaged over half a second.
 	line := func(without ...[2]time.Duration) *rateHistory {
 		l := newRateHistory(10 * time.Second)
 		for at := time.Duration(0); at < 10*time.Second; at += 10 * time.Millisecond {

@@ -14,10 +14,10 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// nodeResources are what the run's nodes take at one moment, together: bytes and counts.
+// nodeResources is the resource use of all nodes together at one moment, in bytes and counts.
 type nodeResources struct{ memory, heap, files, goroutines, disk float64 }
 
-// fieldFor says which metric is which, fieldFor those that every Go program has.
+// fieldFor returns the field for a standard Go process metric, or nil for other metrics.
 func (v *nodeResources) fieldFor(metric string) *float64 {
 	switch metric {
 	case "process_resident_memory_bytes":
@@ -34,7 +34,7 @@ func (v *nodeResources) fieldFor(metric string) *float64 {
 
 const metricsTimeout = 5 * time.Second
 
-// readResources asks each node for its metrics, and measures the data folders.
+// readResources reads each node's metrics and measures the data folders.
 func (r *testRun) readResources(ctx context.Context, nodes []client.NodeInfo) (v nodeResources, err error) {
 	ctx, cancel := context.WithTimeout(ctx, metricsTimeout)
 	defer cancel()
@@ -49,7 +49,7 @@ func (r *testRun) readResources(ctx context.Context, nodes []client.NodeInfo) (v
 	return v, nil
 }
 
-// addNode adds what one node says.
+// addNode adds one node's metrics.
 func (v *nodeResources) addNode(ctx context.Context, addr string) error {
 	metrics, err := httpGet(ctx, addr, "/metrics")
 	if err != nil {
@@ -77,13 +77,13 @@ func (v *nodeResources) addNode(ctx context.Context, addr string) error {
 	return lines.Err()
 }
 
-// httpGet asks a node over HTTP. The caller closes what it answers.
+// httpGet returns the body of a node's HTTP response. The caller closes it.
 func httpGet(ctx context.Context, addr, path string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, http.NoBody)
 	if err != nil {
 		return nil, err
 	}
-	req.Close = true // a connection that is kept would count, and the node ends it after a while
+	req.Close = true // a kept-alive connection would count as an open file until the node closes it
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return nil, err

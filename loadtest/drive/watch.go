@@ -10,27 +10,28 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// pollInterval is how often a watch looks: no moment is shorter.
+// pollInterval is how often a sampler is polled, and so the shortest sample.
 const pollInterval = 200 * time.Millisecond
 
-// maxSamples is how many a run's course is to have, unless it lasts longer than it was to.
+// maxSamples is the most samples that a timeline has, unless the test lasts longer than planned.
 const maxSamples = 240
 
-// sampler looks at a run as it goes on: for the line that is shown meanwhile, and for the
-// pictures of its course.
+// sampler turns the running test's counters and latencies into samples, for the progress line and
+// for the timeline on the HTML page.
 type sampler struct {
 	now  func() time.Duration
 	live func() verify.Live
-	// ack and delivery have what came since the last look.
+	// ack and delivery hold the latencies recorded since the last poll.
 	ack, delivery *report.Latency
 
 	mu sync.Mutex
-	// forTimeline is the one that goes on, forProgress what the next forProgress will tell of.
+	// forTimeline and forProgress are the two samples being collected.
 	forTimeline, forProgress openSample
 	timeline                 report.Timeline
 }
 
-// newSampler returns one for a run that is to last so long, with a line every so often.
+// newSampler returns a sampler for a test of the given length, with the given time between progress
+// lines.
 func newSampler(now func() time.Duration, live func() verify.Live, length, line time.Duration) *sampler {
 	return &sampler{
 		now: now, live: live, ack: report.NewCoarseLatency(), delivery: report.NewCoarseLatency(),
@@ -38,7 +39,7 @@ func newSampler(now func() time.Duration, live func() verify.Live, length, line 
 	}
 }
 
-// sampleLength is how long a moment is of a run that lasts so long: a round time.
+// sampleLength returns a round sample length for a test of the given length.
 func sampleLength(length time.Duration) time.Duration {
 	for _, d := range []time.Duration{
 		pollInterval, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute,
@@ -50,8 +51,8 @@ func sampleLength(length time.Duration) time.Duration {
 	return 5 * time.Minute
 }
 
-// poll takes what has come since the last one. It is true with the figures of a line
-// when it is time for one.
+// poll collects the data recorded since the last poll. When a progress line is due, it returns that
+// line's sample and true.
 func (w *sampler) poll() (report.Sample, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -64,15 +65,15 @@ func (w *sampler) poll() (report.Sample, bool) {
 	return w.forProgress.finish(now, live, 0)
 }
 
-// addEvent notes what was done, and that nobody looks how long it shows.
+// addEvent adds an event without a recovery time to the timeline.
 func (w *sampler) addEvent(at time.Duration, what string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timeline.Events = append(w.timeline.Events, report.Event{At: at, What: what})
 }
 
-// snapshot is the course up to now. What is left of the last moment counts if it is
-// half a one or more: less would not show the speed.
+// snapshot returns the timeline so far. It includes the unfinished sample if that is at least half
+// complete; a shorter one would not show the true rate.
 func (w *sampler) snapshot() report.Timeline {
 	w.poll()
 	w.mu.Lock()
@@ -84,7 +85,7 @@ func (w *sampler) snapshot() report.Timeline {
 	return c
 }
 
-// openSample is a time that goes on.
+// openSample is a sample that is still being collected.
 type openSample struct {
 	length        time.Duration
 	from          time.Duration
@@ -96,8 +97,8 @@ func newOpenSample(length time.Duration) openSample {
 	return openSample{length: length, ack: report.NewHistogram(), delivery: report.NewHistogram()}
 }
 
-// finish returns the span's figures, and begins the next one, if it has lasted long enough
-// but for early, or for half a look.
+// finish returns the sample and starts the next one, if the sample is long enough. It may be short
+// by early or by half a poll interval, whichever is more.
 func (s *openSample) finish(now time.Duration, live verify.Live, early time.Duration) (report.Sample, bool) {
 	past := now - s.from
 	if past < s.length-max(early, pollInterval/2) {
@@ -112,7 +113,7 @@ func (s *openSample) finish(now time.Duration, live verify.Live, early time.Dura
 	return m, true
 }
 
-// timeline is how the run went, with all that was done meanwhile.
+// timeline returns the test's samples and all its events.
 func (r *testRun) timeline() report.Timeline {
 	c := r.sampler.snapshot()
 	c.Began, c.Begin, c.End = r.clock.begin, r.measured[0], r.measured[1]

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// newTestSampler looks at a run that acknowledges a packet each millisecond, a tenth of a second
-// after it was sent, and settles every second one.
+// newTestSampler samples a test that acknowledges one packet per millisecond with a latency of 100
+// ms, and settles every second packet.
 func newTestSampler(lasts, line time.Duration) (w *sampler, past func(time.Duration)) {
 	var now time.Duration
 	live := func() verify.Live {
@@ -43,7 +43,7 @@ func TestWatch(t *testing.T) {
 		t.Errorf("%d lines in 2.6 seconds", lines)
 	}
 	c := w.snapshot()
-	// Moments of half a second each, seen at each fifth: the last one is short.
+	// Samples of half a second, polled every 200 ms. The last sample is short.
 	if n := len(c.Samples); n < 4 || c.Samples[n-1].To < 2400*time.Millisecond || c.Samples[0].From != 0 {
 		t.Fatalf("%d moments: %+v", n, c.Samples)
 	}

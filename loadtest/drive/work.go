@@ -11,17 +11,16 @@ import (
 )
 
 const (
-	// workerConcurrency and workerCredit keep a session's pipe full: its handlers
-	// only look, so what it can hold bounds what it gets done.
+	// workerConcurrency and workerCredit keep a worker busy. Its handlers do almost nothing, so its
+	// credit limits its throughput.
 	workerConcurrency = 16
 	workerCredit      = 512
-	// workerDrainTimeout is how long handlers may take at the end: they wait for nothing
-	// but a probe.
+	// workerDrainTimeout is how long handlers may take at shutdown. They wait only for a
+	// stale-token probe.
 	workerDrainTimeout = 5 * time.Second
 )
 
-// startWorkers starts the sessions; the function that it returns ends them, and
-// waits for their end.
+// startWorkers starts the workers. The returned function stops them and waits for them.
 func (r *testRun) startWorkers(ctx context.Context) (stop func()) {
 	if !r.o.Work {
 		return func() {}
@@ -48,7 +47,7 @@ func (r *testRun) work(ctx context.Context, i int) error {
 	return nil
 }
 
-// workOptions are those of the i-th session.
+// workOptions returns the options of worker i.
 func (r *testRun) workOptions(i int) []client.WorkOption {
 	all := []client.WorkOption{
 		client.WithWorkerName(fmt.Sprintf("%s-%d", r.names.group, i)), client.WithLease(r.o.Lease),
@@ -61,15 +60,14 @@ func (r *testRun) workOptions(i int) []client.WorkOption {
 }
 
 const (
-	// drainLinger is how long workers stay after everything is settled: a packet
-	// that is handed out once more is to be seen.
+	// drainLinger is how long the workers keep running after all packets are settled, to catch
+	// duplicate deliveries.
 	drainLinger = time.Second
-	// drainStallTimeout is how long nothing may be settled before the relay is asked about the rest.
+	// drainStallTimeout is how long drain waits without progress before it reconciles.
 	drainStallTimeout = 2 * time.Second
 )
 
-// drain waits until everything that is acknowledged is settled or dead, at most
-// as long as was asked for.
+// drain waits up to --drain until every acknowledged packet is settled or dead.
 func (r *testRun) drain(ctx context.Context) error {
 	r.setPhase("draining")
 	deadline, cancel := context.WithTimeout(ctx, r.o.Drain)
@@ -94,8 +92,8 @@ func (r *testRun) drain(ctx context.Context) error {
 	return r.reconcile(ctx)
 }
 
-// reconcile learns from the relay what the workers have not: which packets are dead,
-// and which are done although the answer to their settlement never came.
+// reconcile asks the relay for outcomes that the workers cannot know: dead letters, and packets
+// that are done although the answer to their settlement was lost.
 func (r *testRun) reconcile(ctx context.Context) error {
 	if err := r.handler.recordDeadLetters(ctx, r.workClient); err != nil {
 		return err
@@ -117,7 +115,7 @@ func (r *testRun) reconcile(ctx context.Context) error {
 	return nil
 }
 
-// maxLookups bounds the questions of one round.
+// maxLookups limits the lookups of one reconcile call.
 const maxLookups = 2000
 
 func (r *testRun) isDone(info *client.PacketInfo) bool {

@@ -11,29 +11,29 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// workerHandler notes what workers are handed and what becomes of their settlements.
-// It serves all sessions at the same time.
+// workerHandler reports deliveries and the results of settlements to the verifier. All workers
+// share it.
 type workerHandler struct {
 	verifier        *verify.Verifier
 	names           *runNames
 	clock           clock
 	deliveryLatency *latencyMeter
 	probe           *staleTokenProbe
-	// onFirstDelivery, if set, is told of each packet's onFirstDelivery delivery; work is what a handler does
-	// with a packet, and what becomes of it: nothing, and done, unless set.
+	// onFirstDelivery, if set, is called for each packet's first delivery. process, if set, handles
+	// a packet and decides its outcome; by default every packet is done.
 	onFirstDelivery func(repo int, due, latency time.Duration)
 	process         func(ctx context.Context, repo int, d *client.Delivery) error
-	// wasFailure, if set, says whether an accepted settlement was one of a packet that wasFailure:
-	// nothing is settled by it. It is asked once for each.
+	// wasFailure, if set, reports whether an accepted settlement reported a failure, which leaves
+	// the packet unsettled. It is called once per settlement.
 	wasFailure func(repo int, number, token uint64) bool
-	// foreign counts packets of others that the private group was handed too.
+	// foreign counts the packets of other senders that the test's consumer group received.
 	foreign atomic.Int64
-	// refused counts settlements that were not accepted, lastRefusal says why.
+	// refused counts the settlements that were not accepted. lastRefusal is the latest reason.
 	refused     atomic.Int64
 	lastRefusal atomic.Pointer[string]
 }
 
-// handle is the client.Handler: it looks, and is done.
+// handle is the client.Handler.
 func (w *workerHandler) handle(ctx context.Context, d *client.Delivery) error {
 	now := w.clock.now()
 	what, repo, index := w.names.identify(d.RepoID, d.Content, d.Metadata)
@@ -63,7 +63,7 @@ func (w *workerHandler) handle(ctx context.Context, d *client.Delivery) error {
 	return nil
 }
 
-// onSettled is the client's hook for answers to settlements.
+// onSettled is the client's OnSettled hook.
 func (w *workerHandler) onSettled(repoID string, number, token uint64, err error, at time.Time) {
 	if err != nil {
 		w.refused.Add(1)
@@ -76,7 +76,7 @@ func (w *workerHandler) onSettled(repoID string, number, token uint64, err error
 	}
 }
 
-// recordDeadLetters has the verifier know every recordDeadLetters letter of the group.
+// recordDeadLetters reports all dead letters of the consumer group to the verifier.
 func (w *workerHandler) recordDeadLetters(ctx context.Context, c *client.Client) error {
 	q := client.DeadLetterQuery{Group: w.names.group, Limit: 1000}
 	for {

@@ -15,7 +15,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// fakeAPI answers what the load test calls by itself.
+// fakeAPI answers the calls of the rawClient.
 type fakeAPI struct {
 	waystationv1.WaystationClient
 	settle func(*waystationv1.Settlement) *waystationv1.Error
@@ -32,7 +32,7 @@ func (f *fakeAPI) Settle(_ context.Context, req *waystationv1.SettleRequest, _ .
 	return resp, nil
 }
 
-// newWorker has two repositories with one packet each, sent and acknowledged as number 1.
+// newTestWorker has two repositories with one packet each, acknowledged with sequence 1.
 func newTestWorker(api *fakeAPI) (w *workerHandler, deliver func(repo int, token uint64, change func(*client.Delivery))) {
 	n := newRunNames([]string{"a", "b"})
 	v := verify.New(2)

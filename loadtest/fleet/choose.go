@@ -2,19 +2,19 @@ package fleet
 
 import "fmt"
 
-// NetworkKind says what stands between nodes that can be cut off each other.
+// NetworkKind is the mechanism that lets a test cut nodes off from each other.
 type NetworkKind string
 
 // The kinds of networks.
 const (
-	// Auto is namespaces where there are rights to make them, else proxies.
+	// Auto uses network namespaces if the user may create them, and proxies otherwise.
 	Auto       NetworkKind = "auto"
 	Namespaces NetworkKind = "namespaces"
 	Proxies    NetworkKind = "proxies"
 )
 
-// NewNetwork returns a network of which nodes can be cut off, and says which. dir
-// takes its files.
+// NewNetwork returns a network that can cut nodes off, and a description of it. The network keeps
+// its files in dir.
 func NewNetwork(dir string, kind NetworkKind) (Network, string, error) {
 	if kind == Proxies || !InNamespace() {
 		return newProxyNetwork(), "with proxies between them", nil

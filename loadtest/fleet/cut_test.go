@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// cutOff cuts the first of three nodes off the others in each way, and looks who
-// reaches whom; cut, if not nil, looks closer at each.
+// cutOff cuts the first of three nodes off in each direction, and checks which nodes reach each
+// other. cut, if not nil, makes further checks during each cut.
 func cutOff(ctx context.Context, dir string, network Network, cut func(nodes []*Node, way CutDirection) error) error {
 	f, err := Start(ctx, Config{Dir: dir, Cluster: "good", Nodes: 3, Replication: 3, Network: network})
 	if err != nil {
@@ -18,7 +18,7 @@ func cutOff(ctx context.Context, dir string, network Network, cut func(nodes []*
 	defer f.Stop()
 	nodes := f.list()
 	reaches := func(from, to int, want bool) (bool, error) {
-		within := time.Minute // who can be reached is, at last
+		within := time.Minute // a reachable node answers eventually
 		if !want {
 			within = 700 * time.Millisecond
 		}
@@ -43,7 +43,7 @@ func cutOff(ctx context.Context, dir string, network Network, cut func(nodes []*
 	if err := look("before", true); err != nil {
 		return err
 	}
-	// A conversation needs both directions: that each is cut alone is for cut to see.
+	// An echo needs both directions, so only cut can check that a single direction is blocked.
 	for _, way := range []CutDirection{BothWays, Inbound, Outbound} {
 		if err := network.Cut(0, []int{1, 2}, way); err != nil {
 			return err
@@ -63,7 +63,7 @@ func cutOff(ctx context.Context, dir string, network Network, cut func(nodes []*
 			return err
 		}
 	}
-	// A restart stays where it is.
+	// A restarted node keeps its site.
 	if _, err := nodes[0].KillAndRestart(ctx, 0); err != nil {
 		return err
 	}

@@ -8,17 +8,17 @@ import (
 	"net"
 )
 
-// ProxyRoute is a node's way to the others through proxies.
+// ProxyRoute configures a node that talks to the other nodes through proxies.
 type ProxyRoute struct {
-	// Node is its number.
+	// Node is the node's index.
 	Node int `json:"node"`
-	// Gossip and Peer are where the others reach it: its proxy's ports.
+	// Gossip and Peer are the addresses of the node's proxy, which the other nodes dial.
 	Gossip string `json:"gossip"`
 	Peer   string `json:"peer"`
 }
 
-// proxyPreamble begins each connection to a proxy; the number of the node that dials
-// follows in one byte. A connection's own port does not tell who dials.
+// proxyPreamble starts each connection to a proxy, followed by one byte with the index of the
+// dialing node. The source port does not identify that node.
 const proxyPreamble = "WSFROM"
 
 // Dial connects to another node's proxy.
@@ -33,7 +33,7 @@ func (d *ProxyRoute) Dial(ctx context.Context, network, address string) (net.Con
 	return c, nil
 }
 
-// readPreamble reads which node dialled.
+// readPreamble returns the index of the dialing node.
 func readPreamble(r io.Reader) (node int, err error) {
 	var b [len(proxyPreamble) + 1]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {

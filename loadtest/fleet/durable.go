@@ -9,15 +9,14 @@ import (
 	"time"
 )
 
-// durableTimeout bounds how long the nodes may take to hold what they should;
-// describeTimeout one question.
+// durableTimeout limits the wait for full replication, describeTimeout one status request.
 const (
 	durableTimeout  = 120 * time.Second
 	describeTimeout = 3 * time.Second
 	durablePoll     = 10 * time.Millisecond
 )
 
-// clusterStatus is what GET /v1/cluster tells, as far as it matters here.
+// clusterStatus is the part of the response to GET /v1/cluster that this package needs.
 type clusterStatus struct {
 	Nodes []struct {
 		ID    string `json:"id"`
@@ -31,12 +30,12 @@ type clusterStatus struct {
 	} `json:"partitions"`
 }
 
-// voterCount is on how many of n nodes a partition has its voters: an odd number.
+// voterCount returns a partition's number of voters in a cluster of n nodes. It is always odd.
 func voterCount(n, replication int) int { return min((n+1)/2*2-1, replication) }
 
-// checkDurable says what a partition checkDurable, or nil. Under load some copy is nearly always
-// a moment behind: whole are the partitions that had all their copies when they
-// were looked at before, and it is enough to have been seen so once.
+// checkDurable returns an error if a partition has no leader or too few durable copies. Under load
+// some copy is almost always slightly behind, so it is enough that a partition had all copies once.
+// whole remembers those partitions between calls.
 func (d *clusterStatus) checkDurable(copies int, whole map[int]bool) (err error) {
 	if len(d.Partitions) == 0 {
 		return errors.New("no partition is known")
@@ -76,7 +75,7 @@ func fetchClusterStatus(ctx context.Context, address string) (*clusterStatus, er
 	return &d, nil
 }
 
-// waitDurable waits until every partition lies on as many nodes as it should.
+// waitDurable waits until every partition is fully replicated.
 func (f *Fleet) waitDurable(ctx context.Context) error {
 	copies := voterCount(f.len(), f.cfg.Replication)
 	ctx, cancel := context.WithTimeout(ctx, durableTimeout)

@@ -11,9 +11,9 @@ import (
 	"github.com/waystation/waystation/loadtest/options"
 )
 
-// Do carries a fault out, on a node that nothing else is being done to, and
-// returns once it is over and the node serves again. began is called as it
-// strikes, with what it is. A fault that there are too few nodes for is left out.
+// Do injects a fault into a node that has no other fault, and returns when the node serves again.
+// It calls began with a description when the fault starts. It skips a network partition if there
+// are fewer than three nodes.
 func (f *Fleet) Do(ctx context.Context, fault options.Fault, began func(what string)) error {
 	if fault.Kind == options.PowerLoss {
 		return f.powerLoss(ctx, began)
@@ -43,8 +43,8 @@ func (f *Fleet) Do(ctx context.Context, fault options.Fault, began func(what str
 	return fmt.Errorf("unknown fault %q", fault.Kind)
 }
 
-// reserveRandom returns a node that nothing is being done to, and the numbers of the
-// others; nil when ctx ended before there was one.
+// reserveRandom reserves a random node that is not busy, and returns it with the indexes of the
+// other nodes. It returns nil if ctx ends first.
 func (f *Fleet) reserveRandom(ctx context.Context) (n *Node, others []int) {
 	for {
 		f.mu.Lock()
@@ -77,7 +77,7 @@ func (f *Fleet) reserveRandom(ctx context.Context) (n *Node, others []int) {
 	}
 }
 
-// reserve waits until nothing is being done to a node; false when ctx ended first.
+// reserve waits until n is not busy and reserves it. It returns false if ctx ends first.
 func (f *Fleet) reserve(ctx context.Context, n *Node) bool {
 	for ctx.Err() == nil {
 		f.mu.Lock()
@@ -106,7 +106,7 @@ func (f *Fleet) release(n *Node) {
 	f.released = make(chan struct{})
 }
 
-// partition partitions a node off.
+// partition cuts n off from the other nodes for d, in a random direction.
 func (f *Fleet) partition(ctx context.Context, n *Node, others []int, d time.Duration, began func(string)) error {
 	f.mu.Lock()
 	way := CutDirection(f.random.IntN(3))
@@ -129,7 +129,7 @@ func (f *Fleet) indexOf(n *Node) int {
 	return slices.Index(f.nodes, n)
 }
 
-// powerLoss kills all nodes, whatever else is done to them, and starts them again.
+// powerLoss waits for the other faults to end, then kills and restarts all nodes.
 func (f *Fleet) powerLoss(ctx context.Context, began func(string)) error {
 	nodes := f.list()
 	for i, n := range nodes {
@@ -143,8 +143,8 @@ func (f *Fleet) powerLoss(ctx context.Context, began func(string)) error {
 	return restartAll(ctx, nodes)
 }
 
-// restartAll ends all processes before it waits for any to start: one node alone
-// has no majority to become ready with.
+// restartAll kills all nodes and then restarts them concurrently, because a single node has no
+// majority and would never become ready.
 func restartAll(ctx context.Context, nodes []*Node) error {
 	var hit []*Node
 	for _, n := range nodes {
@@ -160,7 +160,7 @@ func restartAll(ctx context.Context, nodes []*Node) error {
 	return forEachNode(hit, func(n *Node) error { return n.restart(ctx) })
 }
 
-// forEachNode does something to all nodes at the same time, and returns the first one's error.
+// forEachNode calls do for all nodes concurrently, and returns the first error in node order.
 func forEachNode(nodes []*Node, do func(*Node) error) error {
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
@@ -184,9 +184,8 @@ func joinNames(nodes []*Node) string {
 	return strings.Join(names, ", ")
 }
 
-// RollingRestart drains each node and starts it again, in turn, each once the
-// others hold everything and it is its turn, which blocks until then. It ends early,
-// between two nodes, when turn says false.
+// RollingRestart drains and restarts each node in turn. Before each node it waits for full
+// replication and calls turn, which may block. It stops early if turn returns false.
 func (f *Fleet) RollingRestart(ctx context.Context, turn func(i, n int) bool, began func(what string)) error {
 	nodes := f.list()
 	for i, n := range nodes {
@@ -206,8 +205,7 @@ func (f *Fleet) RollingRestart(ctx context.Context, turn func(i, n int) bool, be
 	return f.waitDurable(ctx)
 }
 
-// Resize starts nodes and has them join, or drains and removes the last ones,
-// until there are n.
+// Resize adds nodes, or drains and removes the last nodes, until there are n.
 func (f *Fleet) Resize(ctx context.Context, n int, began func(what string)) error {
 	have := f.len()
 	switch {
@@ -221,8 +219,8 @@ func (f *Fleet) Resize(ctx context.Context, n int, began func(what string)) erro
 	return nil
 }
 
-// shrink takes the last nodes out of the cluster, all at once: what the first gives
-// away must not go to the second.
+// shrink removes the last nodes together, so that replicas do not move from one leaving node to
+// another.
 func (f *Fleet) shrink(ctx context.Context, n int) error {
 	going := f.list()[n:]
 	for i, x := range going {

@@ -13,40 +13,41 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// Config is what a Fleet is made from.
+// Config configures a Fleet.
 type Config struct {
-	// Dir holds the nodes' folders and logs; Cluster is its name.
+	// Dir holds the nodes' folders and logs. Cluster is the cluster's name.
 	Dir, Cluster string
-	// Nodes to start with, and the nodes that hold each partition.
+	// Nodes is the initial number of nodes, Replication the number of replicas per partition.
 	Nodes, Replication int
-	// Network is theirs, and closed by Stop.
+	// Network connects the nodes. Stop closes it.
 	Network Network
-	// Lossy has each node lose at a kill what it had not synced.
+	// Lossy makes a killed node lose the data that it had not synced.
 	Lossy bool
-	// MemoryLimit is each node's GOMEMLIMIT; "": the run's own, if it has any.
+	// MemoryLimit is each node's GOMEMLIMIT. If it is empty, the nodes inherit the variable.
 	MemoryLimit string
 	// Seed decides which node a fault hits.
 	Seed uint64
-	// RemoveNodes tells the cluster, of which so many nodes stay, that some go for good.
-	// It returns once the cluster has taken leave of them; they still run.
+	// RemoveNodes removes the going nodes from the cluster; stay is the number of remaining nodes.
+	// It returns when they are no longer members. It does not stop their processes.
 	RemoveNodes func(ctx context.Context, going []*Node, stay int) error
 }
 
-// Fleet is the run's own cluster. Its methods may be called at the same time.
+// Fleet is a cluster that the load test started. It is safe for concurrent use.
 type Fleet struct {
 	cfg  Config
 	died chan error
 
 	mu    sync.Mutex
 	nodes []*Node
-	// busy are the nodes that something is being done to; idle is closed at the next change.
+	// busy holds the nodes that are reserved for a fault or a change. released is closed and
+	// replaced whenever a node is released.
 	busy     map[*Node]bool
 	released chan struct{}
 	random   *rand.Rand
-	// generations counts the nodes that there were in each place: one that was removed
-	// never comes back, another one does.
+	// generations counts the nodes started at each index. A removed node never returns, so its
+	// successor needs a new name.
 	generations map[int]int
-	// removedUsage is what nodes took that were removed.
+	// removedUsage is the resource use of the removed nodes.
 	removedUsage []report.Usage
 	watches      sync.WaitGroup
 	stopping     chan struct{}
@@ -55,8 +56,8 @@ type Fleet struct {
 
 var errCannotCut = errors.New("this network cannot be cut")
 
-// Start starts the nodes, the first one first, and waits until every partition
-// lies on as many of them as it should.
+// Start starts the first node, then the others, and waits until every partition is fully
+// replicated.
 func Start(ctx context.Context, cfg Config) (*Fleet, error) {
 	f := &Fleet{
 		cfg: cfg, died: make(chan error, 1), busy: map[*Node]bool{}, generations: map[int]int{}, released: make(chan struct{}),
@@ -69,7 +70,7 @@ func Start(ctx context.Context, cfg Config) (*Fleet, error) {
 	return f, nil
 }
 
-// grow adds nodes until there are n, and waits until they hold what they should.
+// grow adds nodes until there are n, and waits for full replication.
 func (f *Fleet) grow(ctx context.Context, n int) error {
 	begin := f.len()
 	if begin == 0 {
@@ -80,7 +81,7 @@ func (f *Fleet) grow(ctx context.Context, n int) error {
 	}
 	errs := make([]error, n)
 	var wg sync.WaitGroup
-	// The order in which nodes are listed is their number's.
+	// Reserve the elements first, so that node i is at index i.
 	f.mu.Lock()
 	f.nodes = append(f.nodes, make([]*Node, max(0, n-begin))...)
 	f.mu.Unlock()
@@ -134,7 +135,7 @@ func (f *Fleet) add(ctx context.Context, i int) error {
 	return nil
 }
 
-// nextName is the next node's in place i.
+// nextName returns the name for a new node at index i.
 func (f *Fleet) nextName(i int) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -145,7 +146,7 @@ func (f *Fleet) nextName(i int) string {
 	return name
 }
 
-// gossipAddress is where other nodes find this one.
+// gossipAddress returns the gossip address that other nodes dial.
 func (s *Spec) gossipAddress() string {
 	if s.ProxyRoute != nil {
 		return s.ProxyRoute.Gossip
@@ -156,7 +157,7 @@ func (s *Spec) gossipAddress() string {
 	return s.Advertise + s.Addresses.Gossip[strings.LastIndexByte(s.Addresses.Gossip, ':'):]
 }
 
-// forwardDeath passes a node's unexpected end on.
+// forwardDeath reports a node's unexpected exit on f.died.
 func (f *Fleet) forwardDeath(n *Node) {
 	select {
 	case err := <-n.Died():
@@ -174,7 +175,7 @@ func (f *Fleet) len() int {
 	return len(f.nodes)
 }
 
-// WhileStopped has the first node rest while something is done to its data folder; see Node.RestAndRestart.
+// WhileStopped calls Node.WhileStopped on the first node.
 func (f *Fleet) WhileStopped(ctx context.Context, while func(dataDir string) error) (time.Duration, error) {
 	return f.first().WhileStopped(ctx, while)
 }
@@ -185,14 +186,14 @@ func (f *Fleet) first() *Node {
 	return f.nodes[0]
 }
 
-// list are the nodes that there are.
+// list returns the nodes that have started.
 func (f *Fleet) list() []*Node {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return withoutNil(f.nodes)
 }
 
-// Targets are the gRPC addresses of all nodes, with commas.
+// Targets returns the gRPC addresses of all nodes, separated by commas.
 func (f *Fleet) Targets() string {
 	var targets []string
 	for _, n := range f.list() {
@@ -201,10 +202,10 @@ func (f *Fleet) Targets() string {
 	return strings.Join(targets, ",")
 }
 
-// Died yields the reason when a node ends without having been told to.
+// Died yields the reason when a node exits unexpectedly.
 func (f *Fleet) Died() <-chan error { return f.died }
 
-// Usage sums what the nodes have taken so far.
+// Usage returns the resources that all nodes have used so far.
 func (f *Fleet) Usage() report.Usage {
 	f.mu.Lock()
 	all := append([]report.Usage(nil), f.removedUsage...)
@@ -215,7 +216,7 @@ func (f *Fleet) Usage() report.Usage {
 	return sumUsage(all)
 }
 
-// FolderBytes is what lies in all data folders now.
+// FolderBytes returns the current size of all data folders.
 func (f *Fleet) FolderBytes() (sum int64) {
 	for _, n := range f.list() {
 		sum += folderSize(n.spec.DataDir)
@@ -223,7 +224,7 @@ func (f *Fleet) FolderBytes() (sum int64) {
 	return sum
 }
 
-// sumUsage: what one node does not tell, the sum does not tell.
+// sumUsage adds the figures. A figure that is unknown for one node is unknown in the sum.
 func sumUsage(all []report.Usage) (sum report.Usage) {
 	for _, u := range all {
 		if u.RSSBytes < 0 || sum.RSSBytes < 0 {
@@ -245,7 +246,7 @@ func sumUsage(all []report.Usage) (sum report.Usage) {
 	return sum
 }
 
-// Stop ends the nodes at once, and gives their network back. A second call does nothing.
+// Stop kills the nodes and closes their network. A second call does nothing.
 func (f *Fleet) Stop() {
 	f.stopOnce.Do(func() {
 		close(f.stopping)
@@ -255,12 +256,12 @@ func (f *Fleet) Stop() {
 		}
 		wg.Wait()
 		f.watches.Wait()
-		// What it leaves behind ends with this process.
+		// Whatever Close fails to release ends with this process.
 		_ = f.cfg.Network.Close()
 	})
 }
 
-// LogTails are the ends of the nodes' logs, for errors.
+// LogTails returns the last lines of each node's log, for error messages.
 func (f *Fleet) LogTails() string {
 	var b strings.Builder
 	for _, n := range f.list() {

@@ -107,7 +107,7 @@ func TestSlowDiskIsTold(t *testing.T) {
 	}
 }
 
-// Two faults at the same time hit two nodes, and one waits if there is no other.
+// Concurrent faults hit different nodes, and a fault waits if no node is free.
 func TestFaultsTakeTurns(t *testing.T) {
 	f := startFleet(t, 2, nil)
 	a, others := f.reserveRandom(t.Context())
@@ -236,7 +236,7 @@ func TestLacks(t *testing.T) {
 			t.Errorf("got %v, want %q", err, tc.want)
 		}
 	}
-	// What has been whole once may be a moment behind, not without a leader.
+	// A partition that was fully replicated once may lag, but must have a leader.
 	whole := map[int]bool{}
 	if err := errors.Join(d("a", 3).checkDurable(3, whole), d("a", 2).checkDurable(3, whole)); err != nil {
 		t.Error(err)

@@ -2,10 +2,10 @@ package fleet
 
 import "sync"
 
-// direction is from one node to another.
+// direction is the traffic from one node to another.
 type direction struct{ from, to int }
 
-// trafficGate says between which nodes something passes, in each direction.
+// trafficGate records which directions are blocked.
 type trafficGate struct {
 	mu      sync.Mutex
 	blocked map[direction]bool
@@ -17,7 +17,7 @@ func newTrafficGate() *trafficGate {
 	return &trafficGate{blocked: map[direction]bool{}, changed: make(chan struct{}), quit: make(chan struct{})}
 }
 
-// setBlocked shuts or opens ways.
+// setBlocked blocks or unblocks directions.
 func (g *trafficGate) setBlocked(shut bool, ways ...direction) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -32,7 +32,7 @@ func (g *trafficGate) setBlocked(shut bool, ways ...direction) {
 	g.changed = make(chan struct{})
 }
 
-// isOpen says whether all of the ways are, and what tells of a change.
+// isOpen reports whether all the directions are open. The channel is closed at the next change.
 func (g *trafficGate) isOpen(ways ...direction) (bool, <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -44,7 +44,7 @@ func (g *trafficGate) isOpen(ways ...direction) (bool, <-chan struct{}) {
 	return true, g.changed
 }
 
-// waitOpen waits until a way is open; false when the network ends.
+// waitOpen waits until a direction is open. It returns false if the network is closed first.
 func (g *trafficGate) waitOpen(w direction) bool {
 	for {
 		open, changed := g.isOpen(w)

@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// namespaceVariable is set for a process that Inside started.
+// namespaceVariable is set in a process that RunInNamespace started.
 const namespaceVariable = "WAYSTATION_LOADTEST_INSIDE"
 
-// InNamespace says whether this process has a network of its own.
+// InNamespace reports whether RunInNamespace started this process.
 func InNamespace() bool { return os.Getenv(namespaceVariable) != "" }
 
-// ErrNoNamespace says that this system lets this user have no network of its own.
+// ErrNoNamespace means that this user cannot create a network namespace.
 var ErrNoNamespace = errors.New("no rights to make a network namespace")
 
-// RunInNamespace runs this program again with the same arguments, in a network of its
-// own, and returns its exit code. So nothing that the run does to networks
-// touches the machine's. Without rights it errs with ErrNoNamespace.
+// RunInNamespace runs this program again with args in a new network namespace, and returns its exit
+// code. The test's network changes then cannot affect the machine. It returns ErrNoNamespace if the
+// user lacks the rights.
 func RunInNamespace(ctx context.Context, args []string, stdout, stderr io.Writer) (int, error) {
 	if _, err := exec.LookPath("ip"); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrNoNamespace, err)
@@ -37,7 +37,7 @@ func RunInNamespace(ctx context.Context, args []string, stdout, stderr io.Writer
 	cmd := exec.Command(self, args...) //nolint:gosec // itself
 	cmd.Env = append(os.Environ(), namespaceVariable+"=1")
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = stdout, stderr, newNamespaceAttr()
-	// Its end is this process's: whoever reads from it learns of it.
+	// The child stops when its standard input is closed, which also happens if this process dies.
 	hold, err := cmd.StdinPipe()
 	if err != nil {
 		return 0, fmt.Errorf("start inside: %w", err)
@@ -64,8 +64,8 @@ func RunInNamespace(ctx context.Context, args []string, stdout, stderr io.Writer
 
 const probeTimeout = 5 * time.Second
 
-// probeNamespace tries whether links can be made in a namespace of one's own:
-// some systems let one have it and then do nothing in it.
+// probeNamespace checks that links can be created in a new namespace. Some systems allow the
+// namespace but no changes in it.
 func probeNamespace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -77,8 +77,8 @@ func probeNamespace(ctx context.Context) error {
 	return nil
 }
 
-// newNamespaceAttr gives a process a network namespace, by way of a user namespace where
-// the user is not root.
+// newNamespaceAttr starts a process in a new network namespace, inside a new user namespace unless
+// the user is root.
 func newNamespaceAttr() *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	if uid, gid := os.Geteuid(), os.Getegid(); uid != 0 {

@@ -8,13 +8,13 @@ import (
 	"io"
 )
 
-// InNamespace says whether this process has a network of its own.
+// InNamespace always returns false on this system.
 func InNamespace() bool { return false }
 
-// ErrNoNamespace says that this system lets this user have no network of its own.
+// ErrNoNamespace means that this user cannot create a network namespace.
 var ErrNoNamespace = errors.New("this system has no network namespaces")
 
-// RunInNamespace always errs with ErrNoNamespace here.
+// RunInNamespace always returns ErrNoNamespace on this system.
 func RunInNamespace(context.Context, []string, io.Writer, io.Writer) (int, error) {
 	return 0, ErrNoNamespace
 }

@@ -19,8 +19,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// TestMain is the node, too, and what runs in a network of its own: the fleet
-// starts this very program again.
+// TestMain also runs as a node and as the process inside a namespace, because the fleet starts this
+// test binary again.
 func TestMain(m *testing.M) {
 	switch {
 	case len(os.Args) == 3 && os.Args[1] == NodeArgument:
@@ -31,9 +31,9 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// fakeNode listens, writes its endpoints, and says that it is ready, and that it
-// holds all there is. Over HTTP it can be asked to end, for its spec, for the
-// orders that it was given, and whether it can reach another address.
+// fakeNode listens, writes its endpoints, and reports that it is ready and fully replicated. Over
+// HTTP it can be told to exit, return its spec or the commands it received, and try to reach
+// another address.
 func fakeNode(arg string) int {
 	var spec Spec
 	if err := json.Unmarshal([]byte(arg), &spec); err != nil {
@@ -130,7 +130,7 @@ func fakePages(spec *Spec, orders chan string) http.Handler {
 	return mux
 }
 
-// get asks a fake node something.
+// get sends a request to a fake node.
 func get(address, path string) (string, error) {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Get("http://" + address + path)
@@ -142,7 +142,7 @@ func get(address, path string) (string, error) {
 	return strings.TrimSpace(string(b)), err
 }
 
-// echo has an address say what it is told, within so long.
+// echo checks that an address echoes a message in time.
 func echo(address string, within time.Duration, dial func(context.Context, string, string) (net.Conn, error)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()

@@ -15,13 +15,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// namespaceNetwork gives each node a network namespace of its own, joined by a bridge in
-// the one that this process is in, which is its own too (see Inside). Nothing of
-// it outlives the processes: no name of it is anywhere but in their memory.
+// namespaceNetwork gives each node its own network namespace. A bridge in this process's private
+// namespace (see RunInNamespace) connects them. The namespaces have no names, so they end with the
+// processes.
 //
-// A node is cut off by what it believes of its neighbours: frames to the others
-// go to an address on the link that nobody has. So they vanish on the wire, in
-// one direction only if need be, and no call errs.
+// A cut changes the nodes' neighbour tables, so that Ethernet frames go to a MAC address that does
+// not exist. The traffic is lost silently, in one direction only if needed, and no system call
+// fails.
 type namespaceNetwork struct {
 	keyFile string
 
@@ -39,7 +39,7 @@ const (
 func ipOf(node int) string  { return fmt.Sprintf("%s%d", subnet, node+1) }
 func macOf(node int) string { return fmt.Sprintf("02:77:00:00:00:%02x", node+1) }
 
-// newNamespaces makes the bridge.
+// newNamespaces creates the bridge and the gossip key.
 func newNamespaces(dir string) (Network, error) {
 	var key [32]byte
 	_, _ = rand.Read(key[:]) // never fails
@@ -73,8 +73,8 @@ func (n *namespaceNetwork) Allocate(node int) (Site, error) {
 	}, nil
 }
 
-// connectToBridge connects a node's namespace with the bridge, and tells it all neighbours'
-// addresses on the link, so that it never has to ask: an answer could be cut off.
+// connectToBridge connects a node's namespace to the bridge. It installs permanent neighbour
+// entries, so the node never depends on an ARP reply that a cut could drop.
 func (n *namespaceNetwork) connectToBridge(node int, file *os.File) error {
 	port := fmt.Sprintf("ws%d", node+1)
 	err := runIP(nil,
@@ -92,7 +92,7 @@ func (n *namespaceNetwork) connectToBridge(node int, file *os.File) error {
 	return runIP(file, lines...)
 }
 
-// maxNamespaceNodes is how many nodes know of each other.
+// maxNamespaceNodes is the number of nodes in each neighbour table.
 const maxNamespaceNodes = 16
 
 func neighbour(node int, link string) string {
@@ -109,7 +109,7 @@ func (n *namespaceNetwork) Heal(node int, others []int) error {
 	return n.setNeighbours(node, others, BothWays, macOf)
 }
 
-// setNeighbours says where frames between a node and the others go.
+// setNeighbours sets the MAC addresses that a node and the others use for each other.
 func (n *namespaceNetwork) setNeighbours(node int, others []int, way CutDirection, link func(int) string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -133,7 +133,7 @@ func (n *namespaceNetwork) Close() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for node, file := range n.files {
-		_ = file.Close() // the namespace goes with its last process
+		_ = file.Close() // the namespace ends with its last process
 		delete(n.files, node)
 	}
 	return nil
@@ -153,8 +153,8 @@ func newNamespace() (file *os.File, err error) {
 	return file, nil
 }
 
-// inNamespace calls do in a network namespace; what it starts stays there. do must not
-// hand work to other goroutines.
+// inNamespace calls do in a network namespace. Processes that do starts stay in it. do must not
+// pass work to other goroutines.
 func inNamespace(file *os.File, do func() error) (err error) {
 	onDisposableThread(func() {
 		if err = unix.Setns(int(file.Fd()), unix.CLONE_NEWNET); err == nil {
@@ -164,7 +164,8 @@ func inNamespace(file *os.File, do func() error) (err error) {
 	return err
 }
 
-// onDisposableThread runs do on a thread that ends with it, whatever do made of it.
+// onDisposableThread runs do on an OS thread that exits afterwards, so do may change the thread's
+// namespace.
 func onDisposableThread(do func()) {
 	done := make(chan struct{})
 	go func() {
@@ -175,7 +176,7 @@ func onDisposableThread(do func()) {
 	<-done
 }
 
-// runIP has ip carry out commands, in a namespace or, with nil, in this one.
+// runIP runs ip commands in a namespace, or in the current namespace if file is nil.
 func runIP(file *os.File, lines ...string) error {
 	var stderr bytes.Buffer
 	cmd := exec.Command("ip", "-batch", "-")
@@ -185,7 +186,7 @@ func runIP(file *os.File, lines ...string) error {
 	if file == nil {
 		err = run()
 	} else {
-		// Only its start has to happen there: Run's goroutines copy what it says.
+		// Only Start must run in the namespace. Other goroutines copy the command's output.
 		if err = inNamespace(file, cmd.Start); err == nil {
 			err = cmd.Wait()
 		}

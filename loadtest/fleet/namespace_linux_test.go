@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestNamespaces runs cutTest in a network of its own. Where there are no rights
-// to have one, that is what it must say.
+// TestNamespaces runs cutTest in a new network namespace. Without the rights for one, the error
+// must say so.
 func TestNamespaces(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var out strings.Builder
@@ -24,7 +24,7 @@ func TestNamespaces(t *testing.T) {
 	}
 }
 
-// cutTest cuts nodes off each other in each way, and looks who reaches whom.
+// cutTest cuts nodes off in each direction, and checks which nodes reach each other.
 func cutTest() int {
 	if err := cutAndLook(context.Background()); err != nil {
 		fmt.Println(err)
@@ -46,7 +46,7 @@ func cutAndLook(ctx context.Context) error {
 	return cutOff(ctx, dir, network, oneWay)
 }
 
-// oneWay looks at the neighbours' entries: which direction goes nowhere.
+// oneWay checks in the neighbour tables which direction is blocked.
 func oneWay(nodes []*Node, way CutDirection) error {
 	for _, d := range []struct {
 		from, to int

@@ -2,45 +2,44 @@ package fleet
 
 import "os/exec"
 
-// CutDirection says which direction of a node's traffic with the others is cut.
+// CutDirection is the direction in which a node's traffic with the other nodes is dropped.
 type CutDirection int
 
-// The ways.
+// The directions of a cut.
 const (
 	BothWays CutDirection = iota
-	// Inbound: the node is heard, and hears nothing.
+	// Inbound drops the traffic to the node.
 	Inbound
-	// Outbound: the node hears, and is not heard.
+	// Outbound drops the traffic from the node.
 	Outbound
 )
 
-// String is for people.
+// String describes the direction for the user.
 func (w CutDirection) String() string {
 	return [...]string{"both ways", "it hears nothing", "nobody hears it"}[w]
 }
 
-// Network is what the nodes talk over. Nodes are numbered from 0.
+// Network connects the nodes, which are numbered from 0.
 type Network interface {
-	// Allocate makes room for a node.
+	// Allocate returns the site at which a node runs.
 	Allocate(node int) (Site, error)
-	// Cut drops what goes between a node and the others, without a word to either,
-	// until Heal.
+	// Cut silently drops the traffic between a node and the others until Heal is called.
 	Cut(node int, others []int, way CutDirection) error
 	Heal(node int, others []int) error
-	// Close gives back what Place took. The nodes have ended.
+	// Close releases all sites. The nodes must have stopped.
 	Close() error
 }
 
-// Site is where a node is run.
+// Site holds a node's addresses and the way to start its process.
 type Site struct {
 	Addresses     Addresses
 	Advertise     string
 	GossipKeyFile string
-	// ProxyRoute is the way to the others, if not straight.
+	// ProxyRoute is nil if the node connects to the others directly.
 	ProxyRoute *ProxyRoute
-	// Start starts a process there; nil: as usual.
+	// Start, if set, starts the process instead of cmd.Start.
 	Start func(*exec.Cmd) error
-	// Started is told each new process; it may be nil.
+	// Started, if set, is called for each new process.
 	Started func(pid int)
 }
 
@@ -57,13 +56,13 @@ func (p *Site) started(pid int) {
 	}
 }
 
-// LoopbackSite is any free ports of loopback.
+// LoopbackSite returns a site with free loopback ports.
 func LoopbackSite() Site { return Site{Addresses: AnyPort()} }
 
-// loopbackNetwork is a network without partitions.
+// loopbackNetwork is a network that cannot be cut.
 type loopbackNetwork struct{}
 
-// Loopback returns a network in which nothing can be cut.
+// Loopback returns a network that cannot be cut.
 func Loopback() Network { return loopbackNetwork{} }
 
 func (loopbackNetwork) Allocate(int) (Site, error)         { return LoopbackSite(), nil }

@@ -13,33 +13,33 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// startTimeout bounds a node's start, recovery included; stopTimeout its end
-// after it was asked to drain.
+// startTimeout limits a node's start, recovery included. stopTimeout limits its exit after it was
+// asked to drain.
 const (
 	startTimeout = 60 * time.Second
 	stopTimeout  = 30 * time.Second
 )
 
-// Node is a node of the run's own, over all its incarnations. Its methods may be
-// called from several goroutines; faults wait for each other.
+// Node is one node of the fleet, across all its restarts. It is safe for concurrent use; faults on
+// one node run one after the other.
 type Node struct {
 	spec Spec
 	site Site
 	log  *os.File
 
-	mu      sync.Mutex // held for as long as a fault takes
-	process *process   // nil: it was killed and is not started yet
+	mu      sync.Mutex // held for the whole duration of a fault
+	process *process   // nil between a kill and the restart
 	stopped bool
-	leaving bool       // the cluster was told that it goes: it may end by itself
-	died    chan error // one unexpected end at most
+	leaving bool       // the node is being removed from the cluster, and may exit by itself
+	died    chan error // holds at most one unexpected exit
 
-	usageMu    sync.Mutex // of what follows; never held for long: figures are taken while a fault is done
+	usageMu    sync.Mutex // guards the fields below; separate from mu, so that Usage works during a fault
 	usage      usageTotals
-	runningPID int // the process that usage does not count yet; 0: none
+	runningPID int // the process not yet included in usage, or 0
 }
 
-// StartNode starts a node in a folder of its own under dir and waits until it
-// serves. Its spec's data folder and, where a port is 0, address are filled in.
+// StartNode starts a node in its own folder under dir and waits until it serves. It fills in the
+// spec's data folder and addresses.
 func StartNode(ctx context.Context, dir string, spec Spec, at Site) (*Node, error) {
 	log, err := os.Create(filepath.Join(dir, spec.Name+".log"))
 	if err != nil {
@@ -58,21 +58,20 @@ func StartNode(ctx context.Context, dir string, spec Spec, at Site) (*Node, erro
 	return n, nil
 }
 
-// Name is the node's name.
+// Name returns the node's name.
 func (n *Node) Name() string { return n.spec.Name }
 
-// Address is where the node's gRPC API listens, in every incarnation.
+// Address returns the node's gRPC address, which stays the same across restarts.
 func (n *Node) Address() string { return n.spec.Addresses.GRPC }
 
-// Died yields the reason when the node ends without having been told to.
+// Died yields the reason when the node exits unexpectedly.
 func (n *Node) Died() <-chan error { return n.died }
 
-// start is called under mu.
+// start starts the process and waits until it is ready. The caller holds mu.
 func (n *Node) start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout, fmt.Errorf("not ready after %v", startTimeout))
 	defer cancel()
-	// A port that was free a moment ago may have become some connection's own
-	// end; that passes.
+	// An outgoing connection may briefly occupy a port that was free a moment ago, so retry.
 	const tries = 3
 	for try := 1; ; try++ {
 		err := n.tryStart(ctx)
@@ -96,7 +95,7 @@ func (n *Node) tryStart(ctx context.Context) error {
 		p.kill()
 		return err
 	}
-	// The next incarnation is to be found where this one is.
+	// After a restart the node must use the same addresses.
 	n.spec.Addresses.update(addresses)
 	n.process = p
 	n.usageMu.Lock()
@@ -106,7 +105,7 @@ func (n *Node) tryStart(ctx context.Context) error {
 	return nil
 }
 
-// watchExit reports an end that nobody asked for.
+// watchExit reports an unexpected exit of p.
 func (n *Node) watchExit(p *process) {
 	<-p.done
 	n.mu.Lock()
@@ -127,10 +126,10 @@ func exitReason(err error) error {
 	return err
 }
 
-// isDown says that there is no process to do anything to. It is called under mu.
+// isDown reports whether the node has no running process. The caller holds mu.
 func (n *Node) isDown() bool { return n.stopped || n.process == nil || n.process.exited() }
 
-// kill ends the process without warning and waits for its end. It is called under mu.
+// kill kills the process and waits for its exit. The caller holds mu.
 func (n *Node) kill() {
 	n.recordUsage()
 	killed := n.process
@@ -139,18 +138,18 @@ func (n *Node) kill() {
 	_ = killed.stdin.Close()
 }
 
-// restart starts the node after strike. It is called under mu.
+// restart starts the node after kill or drain. The caller holds mu.
 func (n *Node) restart(ctx context.Context) error {
 	if err := n.start(ctx); err != nil {
-		// There is no process to stop any more.
+		// No process is left for Stop to kill.
 		n.stopped = true
 		return err
 	}
 	return nil
 }
 
-// KillAndRestart ends the node without warning and, after a while, starts it on
-// the same data and addresses. It returns once it serves again, and how long that took.
+// KillAndRestart kills the node, waits for away, and restarts it with the same data and addresses.
+// It returns when the node serves again, with the time since the kill.
 func (n *Node) KillAndRestart(ctx context.Context, away time.Duration) (time.Duration, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -166,8 +165,8 @@ func (n *Node) KillAndRestart(ctx context.Context, away time.Duration) (time.Dur
 	return time.Since(begin), nil
 }
 
-// DrainAndRestart asks the node to end, waits until it has, and starts it on the
-// same data and addresses. It returns once it serves again.
+// DrainAndRestart shuts the node down cleanly and restarts it with the same data and addresses. It
+// returns when the node serves again.
 func (n *Node) DrainAndRestart(ctx context.Context) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -180,8 +179,8 @@ func (n *Node) DrainAndRestart(ctx context.Context) error {
 	return n.restart(ctx)
 }
 
-// WhileStopped asks the node to end, calls while with its data folder once it has, and starts it on
-// the same data and addresses. It returns how long the start took, until the node served again.
+// WhileStopped shuts the node down cleanly, calls while with its data folder, and restarts it with
+// the same data and addresses. It returns the time from the restart until the node served again.
 func (n *Node) WhileStopped(ctx context.Context, while func(dataDir string) error) (time.Duration, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -201,14 +200,14 @@ func (n *Node) WhileStopped(ctx context.Context, while func(dataDir string) erro
 	return time.Since(begin), err
 }
 
-// markLeaving makes the node's end no accident from now on.
+// markLeaving makes an exit of the node expected from now on.
 func (n *Node) markLeaving() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.leaving = true
 }
 
-// Drain asks the node to end for good, and waits until it has.
+// Drain shuts the node down cleanly and permanently, and waits for its exit.
 func (n *Node) Drain() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -221,7 +220,7 @@ func (n *Node) Drain() error {
 	return err
 }
 
-// drain is called under mu. A node that does not end is killed.
+// drain asks the process to exit, and kills it after stopTimeout. The caller holds mu.
 func (n *Node) drain() error {
 	n.recordUsage()
 	p := n.process
@@ -238,14 +237,14 @@ func (n *Node) drain() error {
 		p.kill()
 		return fmt.Errorf("drain node %s: it did not end within %v\n%s", n.spec.Name, stopTimeout, n.LogTail())
 	}
-	// A node that was removed ends by itself, and says so.
+	// A removed node exits by itself, with an error status.
 	if p.err != nil && !n.leaving {
 		return fmt.Errorf("drain node %s: %w\n%s", n.spec.Name, p.err, n.LogTail())
 	}
 	return nil
 }
 
-// Pause stops the node where it stands, and lets it go on after d or when ctx ends.
+// Pause suspends the node's process, and resumes it after d or when ctx ends.
 func (n *Node) Pause(ctx context.Context, d time.Duration) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -262,8 +261,7 @@ func (n *Node) Pause(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-// SlowDisk has every sync of the node's disk take so much longer, for a while or
-// until ctx ends.
+// SlowDisk adds delay to each of the node's fsyncs, for d or until ctx ends.
 func (n *Node) SlowDisk(ctx context.Context, d, delay time.Duration) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -284,8 +282,8 @@ func (n *Node) setSyncDelay(delay time.Duration) error {
 	return nil
 }
 
-// SlowDiskCommand begins the line on a node's standard input that says how much longer
-// each sync is to take.
+// SlowDiskCommand starts a line on a node's standard input. The rest of the line is the delay to
+// add to each fsync.
 const SlowDiskCommand = "slow "
 
 // sleep waits for d or until ctx ends.
@@ -301,7 +299,7 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// recordUsage takes account of a process that is about to end.
+// recordUsage adds the resource use of a process that is about to exit.
 func (n *Node) recordUsage() {
 	n.usageMu.Lock()
 	defer n.usageMu.Unlock()
@@ -311,15 +309,16 @@ func (n *Node) recordUsage() {
 	n.runningPID = 0
 }
 
-// Usage returns what the node has taken so far, over all incarnations. It waits for no fault.
+// Usage returns the resources that the node has used so far, across restarts. It does not wait for
+// a fault to end.
 func (n *Node) Usage() report.Usage {
 	n.usageMu.Lock()
 	defer n.usageMu.Unlock()
 	return n.usage.total(n.runningPID, n.spec.DataDir)
 }
 
-// Stop ends the node and waits for its end. A second call does nothing. The
-// node's data is of no use to anyone after the run, so it is not asked to drain.
+// Stop kills the node and waits for its exit. A second call does nothing. It does not drain the
+// node, because the test no longer needs its data.
 func (n *Node) Stop() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

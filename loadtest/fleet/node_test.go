@@ -53,7 +53,7 @@ func TestPause(t *testing.T) {
 		return
 	}
 	n := start(t)
-	// A pause ends with its context too; then the node goes on as if nothing had been.
+	// A pause also ends with its context, and the node continues normally.
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := n.Pause(ctx, time.Hour); err != nil {

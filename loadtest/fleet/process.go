@@ -15,33 +15,33 @@ import (
 	"github.com/waystation/waystation/internal/freeport"
 )
 
-// NodeArgument is the first argument that makes this program a node; the second
-// one is its Spec as JSON.
+// NodeArgument is the first argument that makes this program run as a node. The second argument is
+// the node's Spec as JSON.
 const NodeArgument = "node-process"
 
-// Spec is what a node process is told.
+// Spec configures a node process.
 type Spec struct {
 	Name      string    `json:"name"`
 	Cluster   string    `json:"cluster"`
 	DataDir   string    `json:"data_dir"`
 	Addresses Addresses `json:"addresses"`
-	// Advertise is the host under which the other nodes reach this one, if not where it listens.
+	// Advertise is the host that other nodes dial, if it differs from the listen address.
 	Advertise string `json:"advertise,omitempty"`
-	// Join is what --join says: "none", or gossip addresses.
+	// Join is the value of --join: "none", or gossip addresses.
 	Join        string `json:"join"`
 	Replication int    `json:"replication"`
-	// GossipKeyFile is set for nodes beyond loopback, in a network of their own.
+	// GossipKeyFile is set for nodes in network namespaces, which do not listen on loopback.
 	GossipKeyFile string `json:"gossip_key_file,omitempty"`
-	// ProxyRoute is set for nodes with proxies between them.
+	// ProxyRoute is set if the nodes connect through proxies.
 	ProxyRoute *ProxyRoute `json:"detour,omitempty"`
-	// Lossy has the disk lose at a kill what was not synced; Seed says what of it is lost.
+	// Lossy makes a kill lose unsynced data. Seed decides which data is lost.
 	Lossy bool   `json:"lossy,omitempty"`
 	Seed  uint64 `json:"seed,omitempty"`
-	// MemoryLimit is the process's GOMEMLIMIT; "" leaves it as it is.
+	// MemoryLimit is the process's GOMEMLIMIT. If it is empty, the variable is inherited.
 	MemoryLimit string `json:"memory_limit,omitempty"`
 }
 
-// Loopback says whether the node can be reached from this machine only.
+// Loopback reports whether the node listens on loopback only.
 func (s *Spec) Loopback() bool { return s.GossipKeyFile == "" }
 
 // Addresses are where a node listens.
@@ -52,7 +52,7 @@ type Addresses struct {
 	Peer   string `json:"peer"`
 }
 
-// AnyPort chooses free ports of loopback, where a node that was killed can come back.
+// AnyPort returns free loopback ports that stay free while a killed node is down.
 func AnyPort() Addresses {
 	return Addresses{GRPC: anyPort(), HTTP: anyPort(), Gossip: anyPort(), Peer: anyPort()}
 }
@@ -60,12 +60,12 @@ func AnyPort() Addresses {
 func anyPort() string {
 	at, err := freeport.Addr()
 	if err != nil {
-		return "127.0.0.1:0" // the system may know one
+		return "127.0.0.1:0" // let the system choose
 	}
 	return at
 }
 
-// update takes over the addresses that are known; a port may be closed.
+// update copies the non-empty addresses of known. A listener that is turned off has no address.
 func (a *Addresses) update(known Addresses) {
 	for _, f := range []struct {
 		to   *string
@@ -77,18 +77,18 @@ func (a *Addresses) update(known Addresses) {
 	}
 }
 
-// process is one incarnation of a node.
+// process is one operating-system process of a node.
 type process struct {
 	cmd *exec.Cmd
-	// stdin stays open as long as this program lives: its end tells the node to
-	// stop. A line is an order: see Slow.
+	// stdin stays open while this program runs; the node stops when it is closed. Each line is a
+	// command: see SlowDiskCommand.
 	stdin io.WriteCloser
-	// done is closed once the process has ended; err says how.
+	// done is closed when the process has exited. err is then its exit status.
 	done chan struct{}
 	err  error
 }
 
-// spawn starts the process, by means of start, and returns at once.
+// spawn starts the process with start, and does not wait for it.
 func spawn(spec Spec, log *os.File, start func(*exec.Cmd) error) (*process, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -128,17 +128,17 @@ func (p *process) exited() bool {
 	}
 }
 
-// kill ends the process without warning and waits for its end.
+// kill kills the process and waits for its exit.
 func (p *process) kill() {
-	// It errs only when the process has ended, which is what is wanted.
+	// Kill fails only if the process has already exited.
 	_ = p.cmd.Process.Kill()
 	<-p.done
 }
 
-// errExitedEarly says that a process ended before it was ready.
+// errExitedEarly means that a process exited before it was ready.
 var errExitedEarly = errors.New("ended before it was ready")
 
-// waitReady waits until the process serves, and returns where.
+// waitReady waits until the process serves, and returns its addresses.
 func (p *process) waitReady(ctx context.Context, dataDir string) (Addresses, error) {
 	poll := time.NewTicker(5 * time.Millisecond)
 	defer poll.Stop()
@@ -156,7 +156,7 @@ func (p *process) waitReady(ctx context.Context, dataDir string) (Addresses, err
 	}
 }
 
-// endpoints reads what this very process has written about itself.
+// endpoints reads the addresses from endpoints.json, if this process wrote the file.
 func (p *process) endpoints(dataDir string) (Addresses, bool) {
 	b, err := os.ReadFile(filepath.Join(dataDir, "endpoints.json"))
 	if err != nil {
@@ -172,7 +172,7 @@ func (p *process) endpoints(dataDir string) (Addresses, bool) {
 	return file.Addresses, true
 }
 
-// httpClient leaves no connection behind.
+// httpClient returns a client that keeps no connection open.
 func httpClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 }

@@ -8,18 +8,17 @@ import (
 	"sync"
 )
 
-// proxyNetwork is a network on loopback with a proxy in front of each node's gossip and
-// peer ports, under which it is known to the others: for systems without network
-// namespaces. Who is cut off notices as little as behind a dead link: streams stand
-// still and go on later, packets vanish, and connections come to nothing. That a
-// connection begins, the kernel says nevertheless; nothing ever comes of it.
+// proxyNetwork is a loopback network for systems without network namespaces. Each node advertises a
+// proxy in place of its gossip and peer ports. A cut behaves like a dead link: TCP streams stall
+// and resume later, and UDP datagrams are lost. The kernel still accepts a new connection to a
+// proxy, but no data passes.
 type proxyNetwork struct {
 	gate *trafficGate
 	wg   sync.WaitGroup
 
 	mu               sync.Mutex
 	byNode           map[int]*proxy
-	nodeByGossipAddr map[netip.AddrPort]int // nodes by where they gossip from
+	nodeByGossipAddr map[netip.AddrPort]int // keyed by the node's own gossip port
 	open             map[interface{ Close() error }]bool
 	closed           bool
 }
@@ -30,7 +29,7 @@ func newProxyNetwork() *proxyNetwork {
 	}
 }
 
-// Allocate implements Network. A node that is placed again stays where it was.
+// Allocate implements Network. An index that is allocated again keeps its proxy.
 func (n *proxyNetwork) Allocate(node int) (Site, error) {
 	n.mu.Lock()
 	p := n.byNode[node]
@@ -46,7 +45,7 @@ func (n *proxyNetwork) Allocate(node int) (Site, error) {
 	return Site{Addresses: at, ProxyRoute: &ProxyRoute{Node: node, Gossip: p.gossip.Addr().String(), Peer: p.peer.Addr().String()}}, nil
 }
 
-// directionsOf are the ways that are cut with a node.
+// directionsOf returns the directions that a cut of the node blocks.
 func directionsOf(node int, others []int, cut CutDirection) (ways []direction) {
 	for _, other := range others {
 		if cut != Outbound {
@@ -79,19 +78,20 @@ func (n *proxyNetwork) Close() error {
 		close(n.gate.quit)
 	}
 	for c := range n.open {
-		_ = c.Close() // somebody else may have
+		_ = c.Close() // may be closed already
 	}
 	n.mu.Unlock()
 	n.wg.Wait()
 	return nil
 }
 
-// track has Close close c; false when that has been.
+// track registers c to be closed by Close. If the network is closed already, it closes c and
+// returns false.
 func (n *proxyNetwork) track(c interface{ Close() error }) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
-		_ = c.Close() // nobody knows of it
+		_ = c.Close()
 		return false
 	}
 	n.open[c] = true
@@ -102,13 +102,13 @@ func (n *proxyNetwork) closeTracked(c interface{ Close() error }) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.open, c)
-	_ = c.Close() // somebody else may have
+	_ = c.Close() // may be closed already
 }
 
-// portTries are for a port that TCP has free and UDP has not.
+// portTries limits the search for a port that is free for both TCP and UDP.
 const portTries = 20
 
-// listenTCPAndUDP listens on a free port of loopback, for streams and packets alike.
+// listenTCPAndUDP listens on one free loopback port with both protocols.
 func listenTCPAndUDP() (net.Listener, *net.UDPConn, error) {
 	for try := 1; ; try++ {
 		l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -23,7 +23,7 @@ func TestProxies(t *testing.T) {
 	}
 }
 
-// proxiedPair are the two nodes of a network of proxies, in this process.
+// proxiedPair is two in-process nodes of a proxy network.
 type proxiedPair struct {
 	*testing.T
 	at   [2]Site
@@ -78,7 +78,7 @@ func (e *proxiedPair) connect() (here, there net.Conn) {
 	return here, there
 }
 
-// arrives says whether what is written to one end arrives out of the other.
+// arrives reports whether data written to one end can be read from the other.
 func (e *proxiedPair) arrives(to, from net.Conn, within time.Duration) bool {
 	e.Helper()
 	if _, err := to.Write([]byte("line\n")); err != nil {
@@ -99,10 +99,9 @@ func (e *proxiedPair) came(from net.Conn, within time.Duration) bool {
 	return line == "line\n"
 }
 
-// packet says whether a packet from the first node comes to the second one, and an
-// answer to it back. Packets may be lost or late: they are sent again for as long as one
-// is missing that should come, and twice at least where none should. Those of earlier
-// calls don't count.
+// packet reports whether a datagram from the first node reaches the second, and whether the reply
+// returns. Datagrams may be lost or late, so it resends while an expected one is missing, and sends
+// at least twice if none is expected. It ignores datagrams of earlier calls.
 func (e *proxiedPair) packet(ping, pong bool) (there, back bool) {
 	e.Helper()
 	e.call++
@@ -129,7 +128,7 @@ func (e *proxiedPair) packet(ping, pong bool) (there, back bool) {
 	return there, back
 }
 
-// receive waits a little for a packet, and says where it came from.
+// receive waits briefly for a datagram and returns its source.
 func (e *proxiedPair) receive(node int, want string) (net.Addr, bool) {
 	_ = e.udp[node].SetReadDeadline(time.Now().Add(short)) // shows in the read
 	b := make([]byte, 100)
@@ -144,8 +143,7 @@ func (e *proxiedPair) receive(node int, want string) (net.Addr, bool) {
 	}
 }
 
-// Each direction is cut alone, for streams and for packets; a stream stands still
-// and loses nothing.
+// Each direction can be cut separately, for TCP and UDP. A TCP stream stalls and loses no data.
 func TestProxiesCutOneDirection(t *testing.T) {
 	n := newProxyNetwork()
 	t.Cleanup(func() { _ = n.Close() })
@@ -210,7 +208,7 @@ func (e *proxiedPair) open(n *proxyNetwork, want int) {
 	}
 }
 
-// Who dials into a partition and gives up is nobody that the other side hears of.
+// A connection that is dialed during a cut and then abandoned never reaches the other node.
 func TestProxiesForgetWhoGaveUp(t *testing.T) {
 	n := newProxyNetwork()
 	t.Cleanup(func() { _ = n.Close() })

@@ -14,11 +14,11 @@ import (
 	"github.com/waystation/waystation/internal/freeport"
 )
 
-// proxy stands in front of a node.
+// proxy forwards the other nodes' traffic to one node.
 type proxy struct {
 	network *proxyNetwork
 	node    int
-	// nodeGossip and peerAt are the node's own ports.
+	// nodeGossip and nodePeer are the node's own addresses.
 	nodeGossip netip.AddrPort
 	nodePeer   string
 
@@ -26,8 +26,8 @@ type proxy struct {
 	udp          *net.UDPConn
 
 	mu sync.Mutex
-	// senderSockets has, for each other node, the socket that its packets come out of: what
-	// comes back to it goes to that node.
+	// senderSockets holds, for each other node, the socket from which its datagrams are forwarded.
+	// Replies to that socket go back to that node.
 	senderSockets map[int]*net.UDPConn
 }
 
@@ -38,7 +38,7 @@ const (
 	bufferSize         = 64 << 10
 )
 
-// newProxy listens in front of a node, for which it chooses ports.
+// newProxy chooses a node's ports and starts a proxy for them.
 func (n *proxyNetwork) newProxy(node int) (*proxy, error) {
 	p := &proxy{network: n, node: node, senderSockets: map[int]*net.UDPConn{}}
 	gossipAt, err := freeport.Addr()
@@ -74,7 +74,7 @@ func (n *proxyNetwork) newProxy(node int) (*proxy, error) {
 	return p, nil
 }
 
-// acceptLoop takes connections to one of the node's ports.
+// acceptLoop accepts the connections for one of the node's ports.
 func (p *proxy) acceptLoop(l net.Listener, to string) {
 	for {
 		c, err := l.Accept()
@@ -90,9 +90,9 @@ func (p *proxy) acceptLoop(l net.Listener, to string) {
 	}
 }
 
-// serveConn serves one connection to the node.
+// serveConn forwards one connection to the node.
 func (p *proxy) serveConn(c net.Conn, to string) {
-	_ = c.SetReadDeadline(time.Now().Add(preambleTimeout)) // an error shows in the read
+	_ = c.SetReadDeadline(time.Now().Add(preambleTimeout)) // the read reports any error
 	in := bufio.NewReaderSize(c, bufferSize)
 	from, err := readPreamble(in)
 	if err != nil || !p.waitReachable(c, in, from) {
@@ -111,15 +111,15 @@ func (p *proxy) serveConn(c net.Conn, to string) {
 	both.Wait()
 }
 
-// waitReachable waits until both directions are open: without one of them no connection
-// comes about. False when who dialled gave up meanwhile.
+// waitReachable waits until both directions are open, as a TCP handshake would need. It returns
+// false if the dialing node hangs up or the network closes first.
 func (p *proxy) waitReachable(c net.Conn, in *bufio.Reader, from int) bool {
 	for {
 		open, changed := p.network.gate.isOpen(direction{from, p.node}, direction{p.node, from})
 		if open {
 			return c.SetReadDeadline(time.Time{}) == nil
 		}
-		_ = c.SetReadDeadline(time.Now().Add(hangupPollInterval)) // an error shows in the read
+		_ = c.SetReadDeadline(time.Now().Add(hangupPollInterval)) // the read reports any error
 		if n := in.Buffered(); n < in.Size() {
 			if _, err := in.Peek(n + 1); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 				return false
@@ -137,7 +137,7 @@ func (p *proxy) waitReachable(c net.Conn, in *bufio.Reader, from int) bool {
 	}
 }
 
-// copyStream carries what comes from in over to out, while the way is open. back is the
+// copyStream copies from in to out, and stalls while the direction is blocked. back is the
 // connection that in reads from.
 func (p *proxy) copyStream(w direction, out net.Conn, in io.Reader, back net.Conn) {
 	b := make([]byte, bufferSize)
@@ -148,24 +148,24 @@ func (p *proxy) copyStream(w direction, out net.Conn, in io.Reader, back net.Con
 		}
 		if n > 0 {
 			if _, err := out.Write(b[:n]); err != nil {
-				_ = back.Close() // nobody is there any more
+				_ = back.Close() // the receiver is gone
 				return
 			}
 		}
 		switch {
 		case errors.Is(err, io.EOF):
 			if half, ok := out.(*net.TCPConn); ok {
-				_ = half.CloseWrite() // an error says that it is closed
+				_ = half.CloseWrite() // fails only if it is closed already
 			}
 			return
 		case err != nil:
-			_ = out.Close() // it broke off
+			_ = out.Close() // the sender's connection broke
 			return
 		}
 	}
 }
 
-// forwardDatagrams hands packets of other nodes on.
+// forwardDatagrams forwards the other nodes' UDP datagrams to the node.
 func (p *proxy) forwardDatagrams() {
 	b := make([]byte, bufferSize)
 	for {
@@ -174,7 +174,7 @@ func (p *proxy) forwardDatagrams() {
 			return
 		}
 		if err != nil {
-			continue // such as that nobody listened to the last one
+			continue // for example, an earlier datagram found no listener
 		}
 		from, known := p.network.nodeAt(at)
 		if !known {
@@ -184,7 +184,7 @@ func (p *proxy) forwardDatagrams() {
 			continue
 		}
 		if u := p.senderSocket(from, at); u != nil {
-			_, _ = u.WriteToUDPAddrPort(b[:n], p.nodeGossip) // packets may be lost
+			_, _ = u.WriteToUDPAddrPort(b[:n], p.nodeGossip) // UDP may lose datagrams
 		}
 	}
 }
@@ -196,7 +196,8 @@ func (n *proxyNetwork) nodeAt(at netip.AddrPort) (node int, known bool) {
 	return node, known
 }
 
-// senderSocket is where a node's packets come out of; nil at the end.
+// senderSocket returns the socket that forwards a node's datagrams. It returns nil if the socket
+// cannot be opened or the network is closed.
 func (p *proxy) senderSocket(from int, back netip.AddrPort) *net.UDPConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -212,7 +213,7 @@ func (p *proxy) senderSocket(from int, back netip.AddrPort) *net.UDPConn {
 	return u
 }
 
-// forwardReplies hands what the node sends back on to another one.
+// forwardReplies forwards the node's UDP replies to another node.
 func (p *proxy) forwardReplies(u *net.UDPConn, to int, at netip.AddrPort) {
 	b := make([]byte, bufferSize)
 	for {
@@ -221,7 +222,7 @@ func (p *proxy) forwardReplies(u *net.UDPConn, to int, at netip.AddrPort) {
 			return
 		}
 		if open, _ := p.network.gate.isOpen(direction{p.node, to}); err == nil && open {
-			_, _ = p.udp.WriteToUDPAddrPort(b[:n], at) // packets may be lost
+			_, _ = p.udp.WriteToUDPAddrPort(b[:n], at) // UDP may lose datagrams
 		}
 	}
 }

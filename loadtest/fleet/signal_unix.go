@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// CanPause says whether processes can be paused on this system.
+// CanPause reports whether processes can be paused on this system.
 const CanPause = true
 
 func suspend(p *os.Process) error { return p.Signal(syscall.SIGSTOP) }
@@ -16,5 +16,6 @@ func resume(p *os.Process) error  { return p.Signal(syscall.SIGCONT) }
 // terminate asks a node to drain.
 func terminate(p *process) error { return p.cmd.Process.Signal(syscall.SIGTERM) }
 
-// ownProcessGroup keeps a terminal's Ctrl-C from the node: the load test decides when it ends.
+// ownProcessGroup keeps a terminal's Ctrl-C away from the node, so that the load test decides when
+// the node stops.
 func ownProcessGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

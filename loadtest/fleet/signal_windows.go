@@ -6,16 +6,17 @@ import (
 	"syscall"
 )
 
-// CanPause says whether processes can be paused on this system.
+// CanPause reports whether processes can be paused on this system.
 const CanPause = false
 
 func suspend(*os.Process) error { return errors.ErrUnsupported }
 func resume(*os.Process) error  { return errors.ErrUnsupported }
 
-// terminate asks a node to drain: here it is the end of its input that does.
+// terminate asks a node to drain, by closing its standard input.
 func terminate(p *process) error { return p.stdin.Close() }
 
-// ownProcessGroup keeps a terminal's Ctrl-C from the node: the load test decides when it ends.
+// ownProcessGroup keeps a terminal's Ctrl-C away from the node, so that the load test decides when
+// the node stops.
 func ownProcessGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
 }

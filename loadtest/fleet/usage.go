@@ -8,24 +8,24 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// usageTotals adds up a node's incarnations. A sample with known unset makes the whole
-// unknown: figures are left out rather than guessed.
+// usageTotals sums the resource use of a node's processes. If one process cannot be read, the
+// totals are unknown: figures are omitted, never guessed.
 type usageTotals struct {
 	rss         int64
 	cpu         time.Duration
 	disk        int64
 	unknown     bool
-	diskUnknown bool // bytes written are not told
+	diskUnknown bool // the system does not report the bytes written
 }
 
-// processUsage is what the system tells of a process so far.
+// processUsage is the resource use of one process so far.
 type processUsage struct {
 	rss  int64 // peak, bytes
 	cpu  time.Duration
-	disk int64 // bytes written to disk; -1: not told
+	disk int64 // bytes written to disk; -1 if unknown
 }
 
-// addProcess takes account of an incarnation that is about to end.
+// addProcess adds the resource use of a running process.
 func (u *usageTotals) addProcess(pid int) {
 	s, ok := readProcessUsage(pid)
 	if !ok {
@@ -45,7 +45,7 @@ func (u *usageTotals) add(s processUsage) {
 	u.disk += s.disk
 }
 
-// total returns the sum with the running incarnation, if pid is not 0.
+// total returns the totals, including the running process unless pid is 0.
 func (u usageTotals) total(pid int, dataDir string) report.Usage {
 	if pid != 0 {
 		u.addProcess(pid)
@@ -54,7 +54,7 @@ func (u usageTotals) total(pid int, dataDir string) report.Usage {
 	if u.unknown {
 		sum.RSSBytes, sum.CPU = -1, -1
 	}
-	// A folder in memory, or a system that does not tell: what lies there now.
+	// The folder is in memory, or the system does not report writes: use the folder's current size.
 	if u.unknown || u.diskUnknown || u.disk == 0 {
 		sum.DiskBytes = folderSize(dataDir)
 	}
@@ -62,7 +62,7 @@ func (u usageTotals) total(pid int, dataDir string) report.Usage {
 }
 
 func folderSize(dir string) (bytes int64) {
-	// Files come and go below a running node: what is gone counts nothing.
+	// A running node deletes files. Ignore those that disappear during the walk.
 	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return nil //nolint:nilerr // as above

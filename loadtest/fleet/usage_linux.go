@@ -46,8 +46,8 @@ func parseField(text, name string) (int64, bool) {
 	return 0, false
 }
 
-// parseCPU returns user and system time of /proc/pid/stat. The second field is
-// the program's name in parentheses, in which anything may stand.
+// parseCPU returns the user plus system time in /proc/PID/stat. The second field is the program's
+// name in parentheses, and may contain any character.
 func parseCPU(stat string) (time.Duration, bool) {
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
 	const user, system = 11, 12 // after the name

@@ -2,5 +2,5 @@
 
 package fleet
 
-// read knows nothing here: the figures are left out.
+// readProcessUsage is not supported on this system, so the figures are omitted.
 func readProcessUsage(int) (processUsage, bool) { return processUsage{}, false }

@@ -1,14 +1,12 @@
-// Package history checks that what clients saw of a few repositories could have
-// come from one machine that does one thing at a time: whatever was killed or cut
-// off meanwhile, no receipt, and no answer to a question, may come from a past
-// that was over before it was asked.
+// Package history checks that the clients' view of a few repositories is linearizable: whatever
+// faults occur, no receipt and no read may reflect a state that was already outdated when the call
+// began.
 //
-// The model of a repository is a counter: a packet that is published for the
-// first time takes the next number, one that was published before keeps its own,
-// and who asks for the newest number gets the counter. Porcupine looks for an
-// order of all calls, each between its begin and its end, that the model allows.
+// A repository is modelled as a counter. A new packet takes the next sequence, a duplicate keeps
+// its sequence, and a read of the head returns the counter. Porcupine searches for an order of all
+// calls, each between its start and its end, that the model allows.
 //
-// A Recorder may be used by several goroutines.
+// A Recorder is safe for concurrent use.
 package history
 
 import (
@@ -21,19 +19,18 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Recorder keeps what happened to the sampled repositories. Times are since the
-// run's begin.
+// Recorder records the calls on the sampled repositories. Times are measured from the test's start.
 type Recorder struct {
 	repos   map[int]*repoHistory // the sampled ones, by index
-	sampled []uint64             // a bit for each repository: there may be a million, of which a few are
+	sampled []uint64             // one bit per repository, for a fast test among a million
 	picks   []int
 }
 
-// MaxRecorded is how many packets of one repository are recorded: what is beyond the
-// first ones is left out, so that a check takes no longer than a moment.
+// MaxRecorded limits the recorded packets and reads of one repository, to keep the check fast.
+// Later ones are ignored.
 const MaxRecorded = 4000
 
-// repoHistory is one sampled repository. All under mu.
+// repoHistory holds the calls on one sampled repository; mu guards all of it.
 type repoHistory struct {
 	mu        sync.Mutex
 	publishes []publishCall // by the packet's index
@@ -42,7 +39,7 @@ type repoHistory struct {
 
 type publishCall struct {
 	call, done time.Duration
-	number     uint64 // 0: none seen
+	number     uint64 // the sequence; 0 if unknown
 	open       bool   // no receipt: it may take effect at any later time
 }
 
@@ -61,14 +58,14 @@ func New(repos int, picks []int) *Recorder {
 	return r
 }
 
-// Sampled says whether a repository is recorded. A nil Recorder records none.
+// Sampled reports whether a repository is recorded. A nil Recorder records none.
 func (r *Recorder) Sampled(repo int) bool { return r != nil && r.sampled[repo/64]>>(repo%64)&1 != 0 }
 
-// Sample are the recorded repositories. The slice must not be changed.
+// Sample returns the recorded repositories. The caller must not change the slice.
 func (r *Recorder) Sample() []int { return r.picks }
 
-// Send notes that packet index of a repository is about to be sent. Packets come
-// in the order of their indexes, from 0.
+// Send records that a packet is about to be sent. A repository's packets must be reported in index
+// order, from 0.
 func (r *Recorder) Send(repo int, index uint32, at time.Duration) {
 	if !r.Sampled(repo) || index >= MaxRecorded {
 		return
@@ -77,12 +74,12 @@ func (r *Recorder) Send(repo int, index uint32, at time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for int(index) > len(p.publishes) {
-		p.publishes = append(p.publishes, publishCall{open: true}) // never: they come in order
+		p.publishes = append(p.publishes, publishCall{open: true}) // not reached: packets arrive in order
 	}
 	p.publishes = append(p.publishes, publishCall{call: at, open: true})
 }
 
-// Receipt notes the number that a packet's first receipt gives it.
+// Receipt records the sequence in a packet's first receipt.
 func (r *Recorder) Receipt(repo int, index uint32, number uint64, at time.Duration) {
 	if !r.Sampled(repo) || index >= MaxRecorded {
 		return
@@ -95,7 +92,7 @@ func (r *Recorder) Receipt(repo int, index uint32, number uint64, at time.Durati
 	}
 }
 
-// Read notes that who asked for the newest number from call to done was told head.
+// Read records that a read, which lasted from call to done, returned head.
 func (r *Recorder) Read(repo int, head uint64, call, done time.Duration) {
 	if !r.Sampled(repo) {
 		return
@@ -108,10 +105,9 @@ func (r *Recorder) Read(repo int, head uint64, call, done time.Duration) {
 	}
 }
 
-// Check looks for such an order, repository by repository, and returns those
-// (by index) that have none. numberOf tells the number of a packet without a
-// receipt, if it was seen elsewhere: 0 if not. What could not be decided within
-// limit, over all, counts as unknown.
+// Check checks each sampled repository for linearizability. numberOf returns the sequence of a
+// packet without a receipt if it was seen elsewhere, and otherwise 0. Repositories that cannot be
+// decided within limit, in total, count as unknown.
 func (r *Recorder) Check(limit time.Duration, numberOf func(repo int, index uint32) uint64) Result {
 	var result Result
 	deadline := time.Now().Add(limit)
@@ -134,15 +130,15 @@ func (r *Recorder) Check(limit time.Duration, numberOf func(repo int, index uint
 
 // Result is what Check found.
 type Result struct {
-	// Repositories and Operations were looked at.
+	// Repositories and Operations count what was checked.
 	Repositories, Operations int
-	// NotLinearizable are repositories, by index, whose history no single machine could have made.
+	// NotLinearizable holds the indexes of the repositories that failed the check.
 	NotLinearizable []int
-	// Unknown is how many took too long.
+	// Unknown is the number of repositories whose check timed out.
 	Unknown int
 }
 
-// String is for people.
+// String summarizes the result for the user.
 func (r Result) String() string {
 	s := fmt.Sprintf("histories: %d calls on %d repositories are linearizable", r.Operations, r.Repositories-len(r.NotLinearizable)-r.Unknown)
 	if r.Unknown > 0 {
@@ -151,26 +147,24 @@ func (r Result) String() string {
 	return s
 }
 
-// modelInput is a call. Numbers are counted among those that were seen (rank), because
-// nobody promises that there are no others between.
+// modelInput is one call. It uses a sequence's rank among the observed sequences, because the relay
+// does not promise sequences without gaps.
 type modelInput struct {
 	read bool
 	rank int
-	// nth is which of the reads of this rank it is, by its begin; of a publish, how
-	// many reads there are of the rank before.
+	// For a read, nth is its place among the reads of the same rank, by start time. For a publish,
+	// it is the number of reads of the previous rank.
 	nth int
 }
 
-// modelState is a repository: how many packets have their number, and how many reads
-// have been told so.
+// modelState is a repository's number of sequenced packets, and the number of reads that have
+// returned that count.
 type modelState struct{ count, reads int }
 
-// model lets a read happen only while its answer is the counter, so all reads of
-// one answer must come before the next packet: asking for that in so many words
-// takes nothing away, and leaves porcupine no order to try in vain. Without, a
-// single stale answer makes it try all subsets of the reads. For the same reason
-// reads of one answer come in the order of their begins, which never contradicts
-// that of their ends.
+// model allows a read only while the counter equals its answer, so all reads of one answer precede
+// the next packet. Requiring that explicitly (nth) excludes no valid order and prunes Porcupine's
+// search. Without it, one stale answer makes Porcupine try all subsets of the reads. For the same
+// reason, reads of one answer are ordered by start time, which never contradicts their end times.
 func model() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return modelState{} },
@@ -185,10 +179,10 @@ func model() porcupine.Model {
 	}
 }
 
-// forever is the end of calls that have none.
+// forever is the end time of a call that never returned.
 const forever = int64(1) << 62
 
-// operations is called under mu.
+// operations converts the recorded calls for Porcupine. The caller holds mu.
 func (p *repoHistory) operations(numberOf func(uint32) uint64) []porcupine.Operation {
 	all := slices.Clone(p.publishes)
 	numbers := make([]uint64, 0, len(all))
@@ -201,8 +195,8 @@ func (p *repoHistory) operations(numberOf func(uint32) uint64) []porcupine.Opera
 		}
 	}
 	slices.Sort(numbers)
-	// Two packets under one number have one rank: the second can then never be the
-	// counter's next. That is a violation, as it should be.
+	// Two packets with one sequence get the same rank. The model then rejects the second, which is
+	// the intended violation.
 	rankOf := func(number uint64) int {
 		at, found := slices.BinarySearch(numbers, number)
 		if found {
@@ -213,7 +207,7 @@ func (p *repoHistory) operations(numberOf func(uint32) uint64) []porcupine.Opera
 	ops, readsByRank := p.readOperations(numbers, len(all) >= MaxRecorded, rankOf)
 	for _, x := range all {
 		if x.number == 0 {
-			continue // it had no effect that anybody saw
+			continue // no effect was observed
 		}
 		end := int64(x.done)
 		if x.open {
@@ -232,7 +226,7 @@ func (p *repoHistory) readOperations(numbers []uint64, cut bool, rankOf func(uin
 	readsByRank = map[int]int{}
 	for _, x := range reads {
 		if cut && (len(numbers) == 0 || x.head >= numbers[len(numbers)-1]) {
-			continue // of packets that are not recorded, or before they are
+			continue // the read may reflect packets that were not recorded
 		}
 		rank := rankOf(x.head)
 		ops = append(ops, porcupine.Operation{

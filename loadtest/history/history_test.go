@@ -61,8 +61,8 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// A whole run's worth of calls, many at the same time, is decided quickly; and so
-// is one with a single stale answer in it.
+// A full test's calls, many of them concurrent, are checked quickly, even with one stale answer
+// among them.
 func TestCheckMany(t *testing.T) {
 	for _, stale := range []bool{false, true} {
 		r := New(1, []int{0})

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Burst is a rate that is Times as high for a while. The zero value is none.
+// Burst multiplies the rate by Times for a while. The zero value means no burst.
 type Burst struct {
 	Times float64
-	// At is when it begins, after the warm-up, and For how long it lasts.
+	// At is the burst's start, measured from the end of the warm-up. For is its length.
 	At, For time.Duration
 }
 

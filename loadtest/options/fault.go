@@ -6,29 +6,29 @@ import (
 	"time"
 )
 
-// FaultKind names what is done to nodes.
+// FaultKind is a kind of fault.
 type FaultKind string
 
 // The faults.
 const (
-	// Kill ends a node's process without warning and starts it again on the same data and addresses.
+	// Kill kills a node's process and restarts it with the same data and addresses.
 	Kill FaultKind = "kill"
-	// Pause stops a node's process where it stands and lets it go on later.
+	// Pause suspends a node's process and resumes it later.
 	Pause FaultKind = "pause"
 	// Partition cuts a node off the others, in both directions or in one.
 	Partition FaultKind = "partition"
-	// PowerLoss ends all nodes at once, with all that they had not synced.
+	// PowerLoss kills all nodes at once and discards their unsynced data.
 	PowerLoss FaultKind = "powerloss"
-	// SlowDisk lets each sync of a node's disk take longer.
+	// SlowDisk delays each fsync of a node.
 	SlowDisk FaultKind = "slowdisk"
 )
 
-// Fault is something that happens to nodes again and again while there is load.
+// Fault is injected periodically during the load.
 type Fault struct {
 	Kind FaultKind
-	// Every is the time from one to the next; the first one comes after it, too.
+	// Every is the time between two faults, and before the first.
 	Every time.Duration
-	// For is how long it lasts; for a kill, how long the node stays away.
+	// For is the fault's length. For a kill, it is how long the node stays down.
 	For time.Duration
 	// Delay is what a slow disk adds to each sync.
 	Delay time.Duration
@@ -36,7 +36,8 @@ type Fault struct {
 
 const defaultDelay = 20 * time.Millisecond
 
-// defaultDuration is how long a fault defaultDuration unless told, and whether it can be told.
+// defaultDuration returns the kind's default length, whether for= may set it, and whether the kind
+// exists.
 func (k FaultKind) defaultDuration() (usual time.Duration, settable, known bool) {
 	switch k {
 	case Kill:
@@ -53,8 +54,8 @@ func (k FaultKind) defaultDuration() (usual time.Duration, settable, known bool)
 	return 0, false, false
 }
 
-// ParseFaults reads "kill:every=5s,pause:every=7s,for=2s". What has no name of
-// its own belongs to the fault before it.
+// ParseFaults parses "kill:every=5s,pause:every=7s,for=2s". A parameter without a fault name
+// belongs to the preceding fault.
 func ParseFaults(s string) ([]Fault, error) {
 	var faults []Fault
 	for part := range strings.SplitSeq(s, ",") {
@@ -129,7 +130,7 @@ func (f *Fault) applyDefaults() error {
 	return nil
 }
 
-// Has says whether one of the faults is of this kind.
+// Has reports whether a fault of this kind was requested.
 func (o *Options) Has(k FaultKind) bool {
 	for _, f := range o.Faults {
 		if f.Kind == k {

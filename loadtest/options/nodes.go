@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// MaxNodes is how many nodes of its own a run may have.
+// MaxNodes is the most nodes that a test can start.
 const MaxNodes = 9
 
-// quorumNodes is the smallest cluster of which a node may be cut off.
+// quorumNodes is the smallest cluster that keeps a majority when one node is cut off.
 const quorumNodes = 3
 
-// validateNodes reports what is wrong with what is asked of the nodes.
+// validateNodes checks the flags for nodes, targets and faults.
 func (o *Options) validateNodes() (errs []error) {
 	need := func(ok bool, format string, args ...any) {
 		if !ok {
@@ -67,10 +67,10 @@ func (o *Options) validateGrow() (errs []error) {
 	return errs
 }
 
-// maxPrefill is as many ids as take about 100 GB of disk.
+// maxPrefill is the number of ids that takes about 100 GB of disk.
 const maxPrefill = 2_000_000_000
 
-// validateData reports what is wrong with what the nodes' data is to be.
+// validateData checks --prefill-ids and --data.
 func (o *Options) validateData() (errs []error) {
 	if o.PrefillIDs < 0 || o.PrefillIDs > maxPrefill {
 		errs = append(errs, fmt.Errorf("--prefill-ids %d: must be 0 to %d", o.PrefillIDs, maxPrefill))

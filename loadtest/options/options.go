@@ -1,5 +1,5 @@
-// Package options holds what a load test was asked to do: the command line's
-// flags, their defaults, and what makes no sense together.
+// Package options defines the load test's flags, their defaults, and their valid combinations.
+// Start with options.go; parse.go has the flags and the help text.
 package options
 
 import (
@@ -19,10 +19,10 @@ const (
 	Synthetic Workload = "synthetic"
 )
 
-// IDs names the dedup that resends rely on.
+// IDs names the kind of deduplication that resends rely on.
 type IDs string
 
-// The dedups.
+// The kinds of deduplication.
 const (
 	// ByPosition gives packets no id: a resend repeats its producer position.
 	ByPosition IDs = "position"
@@ -30,19 +30,21 @@ const (
 	ByID IDs = "id"
 )
 
-// Options is what one run does.
+// Options configures one test.
 type Options struct {
-	// Nodes of its own that the run starts with.
+	// Nodes is the number of local nodes to start with.
 	Nodes int
-	// NodesGiven says whether Nodes was asked for.
+	// NodesGiven is set if --nodes was given.
 	NodesGiven bool
-	// Replication is how many nodes hold each partition, if there are so many.
+	// Replication is the number of replicas per partition, if there are enough nodes.
 	Replication int
-	// Grow are the numbers of nodes over the run, each for an equal part of it, or longer if it takes longer; empty: no change.
+	// Grow lists the cluster sizes to step through. Each gets an equal share of the test, or longer
+	// if the change needs it. Empty means no change.
 	Grow []int
-	// RollingRestart has each node drained and started again, in turn, spread over Duration.
+	// RollingRestart drains and restarts each node in turn, spread over Duration.
 	RollingRestart bool
-	// Targets are addresses of running nodes, "host:port,host:port"; empty: own nodes.
+	// Targets holds the addresses of running nodes, "host:port,host:port". If it is empty, the test
+	// starts local nodes.
 	Targets string
 
 	Workload Workload
@@ -57,50 +59,50 @@ type Options struct {
 
 	// Rate in packets per second; 0 is a closed loop.
 	Rate float64
-	// Burst is more than Rate for a while.
+	// Burst raises Rate for a while.
 	Burst Burst
-	// Window is how many packets may be without a receipt.
+	// Window limits the packets that wait for a receipt.
 	Window      int
 	Connections int
 	Workers     int
 	Warmup      time.Duration
 	Duration    time.Duration
-	// Drain is how long after the load everything acknowledged may take to be settled.
+	// Drain limits the wait, after the load, for all acknowledged packets to be settled.
 	Drain time.Duration
-	// Lease of a worker.
+	// Lease is the duration of the workers' leases.
 	Lease time.Duration
-	// Batch is how many packets of one repository come under one lease at most, always; 0: as the
-	// client and the relay see fit.
+	// Batch is a fixed limit on the packets delivered under one lease. With 0, the client and the
+	// relay adapt the limit.
 	Batch int
-	// Scenario is a course of events with a question of its own, if one was asked for.
+	// Scenario is the zero value without --scenario.
 	Scenario Scenario
 
 	// Resend is the share of packets, 0 to 1, that are sent again under the same id or position.
 	Resend float64
 	IDs    IDs
-	// PrefillIDs is how many ids that nobody sent the node knows before the load.
+	// PrefillIDs is the number of packet ids written to the node before the load.
 	PrefillIDs int
-	// Data is the folder of the run's own nodes, which is kept; empty: a temporary one.
+	// Data is the local node's data folder, which is kept. If it is empty, a temporary folder is
+	// used.
 	Data string
-	// Work says whether workers take part; without them every repository is read back.
+	// Work is set if workers run. Without workers, every repository is read back.
 	Work   bool
 	Faults []Fault
-	// Between is what stands between nodes that are cut off each other: auto,
-	// namespaces or proxies.
+	// Between is the mechanism that cuts nodes off: auto, namespaces or proxies.
 	Between string
 
 	Seed uint64
-	// SeedGiven says whether Seed was asked for; else the caller draws one.
+	// SeedGiven is set if --seed was given. Otherwise the caller picks a random seed.
 	SeedGiven bool
 	// JSON is the file for the result, "-" for standard output, empty for none.
 	JSON string
-	// HTML is the file for the result as a page, empty for none.
+	// HTML is the file for the HTML report, empty for none.
 	HTML string
 	// Profile is the folder for CPU profiles, empty for none.
 	Profile string
 }
 
-// Default returns the options of a run without any flag.
+// Default returns the options that apply without any flag.
 func Default() Options {
 	return Options{
 		Nodes:       1,
@@ -123,14 +125,14 @@ func Default() Options {
 	}
 }
 
-// ChangesNodes says whether the nodes go through something that has an end of its own. The
-// load then lasts until that end, if it is later than Duration's.
+// ChangesNodes reports whether the test restarts or resizes the cluster. The load then lasts until
+// those changes are complete, even beyond Duration.
 func (o *Options) ChangesNodes() bool { return o.RollingRestart || len(o.Grow) > 0 }
 
 // maxContent is the relay's limit for one packet's content, in bytes.
 const maxContent = 8 << 20
 
-// Validate reports everything that is wrong with the options, joined. It changes nothing.
+// Validate returns all errors in the options, joined. It changes nothing.
 func (o *Options) Validate() error {
 	var errs []error
 	need := func(ok bool, format string, args ...any) {
@@ -166,5 +168,6 @@ func (o *Options) Validate() error {
 	return errors.Join(errs...)
 }
 
-// maxRunDuration is what the verifier's clock (32 bits of 10 µs) can count, with room for the drain.
+// maxRunDuration is the range of the verifier's clock (32 bits of 10 µs), less a margin for the
+// drain.
 const maxRunDuration = 10 * time.Hour

@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// ErrHelp says that help was asked for, and printed.
+// ErrHelp means that Parse printed the help text.
 var ErrHelp = flag.ErrHelp
 
-// Parse reads the command line, without the program's name, over the defaults.
-// Help is written to out. The error names every fault and is meant for the user;
-// the options are of use only without one.
+// Parse applies the arguments, without the program's name, to the defaults. It writes help to out.
+// The error is meant for the user and lists every problem. The options are valid only if the error
+// is nil.
 func Parse(args []string, out io.Writer) (Options, error) {
 	o := Default()
 	phases := "publish,work"
@@ -47,8 +47,8 @@ func Parse(args []string, out io.Writer) (Options, error) {
 	return o, o.Validate()
 }
 
-// hasSyntheticFlag says whether something was asked of the packets that only synthetic ones have:
-// then they are meant, and nothing is passed over in silence.
+// hasSyntheticFlag reports whether a flag was given that applies only to the synthetic workload.
+// Such a flag selects that workload instead of being ignored.
 func hasSyntheticFlag(given map[string]bool) bool {
 	return slices.ContainsFunc([]string{"repos", "size", "skew", "together"}, func(name string) bool { return given[name] })
 }
@@ -104,7 +104,7 @@ func newFlagSet(o *Options, phases *string) *flag.FlagSet {
 	return fs
 }
 
-// parseGrow reads numbers of nodes with commas.
+// parseGrow parses comma-separated node counts.
 func parseGrow(s string) (stages []int, err error) {
 	for part := range strings.SplitSeq(s, ",") {
 		n, err := strconv.Atoi(part)

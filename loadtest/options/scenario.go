@@ -8,41 +8,41 @@ import (
 	"time"
 )
 
-// ScenarioName names a course of events with a question of its own.
+// ScenarioName names a special test with its own goals.
 type ScenarioName string
 
 // The scenarios.
 const (
-	// WorkersDie has half of the workers die at once, again and again.
+	// WorkersDie periodically kills half of the workers at once.
 	WorkersDie ScenarioName = "workers-die"
-	// Isolation has a stuck, a failing and a hot repository come and go among many others.
+	// Isolation turns a stuck, a failing and a hot repository on and off among many others.
 	Isolation ScenarioName = "isolation"
-	// Backlog has packets wait in many lanes before workers come: few first, many then.
+	// Backlog fills lanes before the workers start: first a few lanes, then many.
 	Backlog ScenarioName = "backlog"
-	// BurstScenario has far more come than a node with little memory can take, for a while.
+	// BurstScenario overloads a node with little memory for a while.
 	BurstScenario ScenarioName = "burst"
-	// Crowd has thousands of connections that say nothing, and clients that do not behave.
+	// Crowd adds thousands of idle connections, and misbehaving clients.
 	Crowd ScenarioName = "crowd"
-	// Soak has a steady load for long, and looks whether the nodes grow by it.
+	// Soak runs a long, steady load and checks that the nodes' resource use stops growing.
 	Soak ScenarioName = "soak"
 )
 
-// Scenario is what --scenario asked for; the zero value is none. It sets defaults
-// of other options where those were not given.
+// Scenario is the value of --scenario; the zero value means none. A scenario changes the defaults
+// of other flags.
 type Scenario struct {
 	Name ScenarioName
-	// Every is the time from one kill to the next, or of one phase of Isolation.
+	// Every is the time between two kills (WorkersDie) or the length of a phase (Isolation).
 	Every time.Duration
-	// Hot is how many packets the hot repository gets for each one of all the others; with
-	// Overload, how many repositories are hot.
+	// Hot is the ratio of the hot repository's packets to all other packets (Isolation), or the
+	// number of hot repositories (BurstScenario).
 	Hot float64
-	// Depth is how many packets wait in each lane, and Small the share of the lanes
-	// that the first, smaller backlog has.
+	// Depth is the number of packets in each lane. Small is the size of the small backlog, as a
+	// share of the large backlog's lanes.
 	Depth int
 	Small float64
-	// Memory is the limit of each of the run's own nodes with Overload, in MiB.
+	// Memory is each node's memory limit in MiB (BurstScenario).
 	Memory int
-	// Connections are those of Crowd that say nothing, Kind what they said before: grpc,
+	// Connections is the number of idle connections (Crowd). Kind is what they send first: grpc,
 	// http or mute.
 	Connections int
 	Kind        string
@@ -104,7 +104,7 @@ func (s *Scenario) set(param string) (err error) {
 	return nil
 }
 
-// scenarioDefaults fills in what the scenario needs and nobody gave.
+// scenarioDefaults applies the scenario's defaults to the flags that were not given.
 func (o *Options) scenarioDefaults(given map[string]bool) {
 	unless := func(name string, set func()) {
 		if !given[name] {
@@ -144,10 +144,10 @@ func (o *Options) scenarioDefaults(given map[string]bool) {
 	}
 }
 
-// minSoakDuration is the shortest time in which there are enough looks to compare.
+// minSoakDuration is the shortest test that yields enough samples to compare.
 const minSoakDuration = 8 * time.Second
 
-// minIsolationRepos is how many repositories there must be beside the three.
+// minIsolationRepos is the three faulty repositories plus one other.
 const minIsolationRepos = 4
 
 func (o *Options) validateScenario() (errs []error) {
@@ -198,7 +198,7 @@ func (o *Options) validateScenario() (errs []error) {
 	return errs
 }
 
-// MemoryLimit is the GOMEMLIMIT of the run's own nodes; "" if the scenario sets none.
+// MemoryLimit returns the local nodes' GOMEMLIMIT, or "" if the scenario sets none.
 func (s *Scenario) MemoryLimit() string {
 	if s.Memory == 0 {
 		return ""
@@ -206,7 +206,7 @@ func (s *Scenario) MemoryLimit() string {
 	return strconv.Itoa(s.Memory) + "MiB"
 }
 
-// ExtraRepos is how many repositories the scenario needs beside --repos.
+// ExtraRepos returns the number of repositories that the scenario needs in addition to --repos.
 func (o *Options) ExtraRepos() int {
 	switch o.Scenario.Name {
 	case Backlog:
@@ -217,5 +217,5 @@ func (o *Options) ExtraRepos() int {
 	return 0
 }
 
-// SmallLanes is how many lanes the smaller backlog has.
+// SmallLanes returns the number of lanes in the small backlog.
 func (o *Options) SmallLanes() int { return max(1, int(float64(o.Repos)*o.Scenario.Small)) }

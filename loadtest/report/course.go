@@ -5,36 +5,37 @@ import (
 	"time"
 )
 
-// Timeline is how a run went, moment by moment. Times are durations since it began.
+// Timeline is a test's samples and events. Durations are measured from Began.
 type Timeline struct {
 	Began time.Time
-	// Begin and End of the time that figures are taken of; both 0 when that is all of it.
+	// Begin and End delimit the measured period. Both are 0 if the whole test was measured.
 	Begin, End time.Duration
 	Samples    []Sample
 	Events     []Event
 }
 
-// Sample is a short time of a run.
+// Sample holds the figures of a short interval.
 type Sample struct {
 	From, To time.Duration
-	// Acked and Settled are packets a second.
+	// Acked and Settled are packets per second.
 	Acked, Settled float64
-	// Open are packets that wait for a worker at its end, Failed those that got no receipt in it.
+	// Open counts the unsettled packets at the interval's end. Failed counts the packets that
+	// failed during it.
 	Open, Failed int64
-	// Ack is of the receipts, Delivery of the first deliveries that came in it.
+	// Ack and Delivery are the latencies of the interval's receipts and first deliveries.
 	Ack, Delivery Quantiles
 }
 
-// Event is what was done to the nodes or the workers.
+// Event is a fault or a change that hit the nodes or the workers.
 type Event struct {
 	At   time.Duration
 	What string
-	// Recovery is how long it took until there were receipts from everywhere again; 0 when
-	// there were none before the load ended, or when nobody looked.
+	// Recovery is the time until every partition acknowledged packets again. It is 0 if that did
+	// not happen before the load ended, or was not measured.
 	Recovery time.Duration
 }
 
-// label is what was done and to whom, without how: "pause node-1".
+// label returns the action and its target without details, such as "pause node-1".
 func (e *Event) label() string {
 	what := e.What
 	for _, end := range []string{" for ", " over ", ", ", ": "} {

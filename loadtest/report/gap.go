@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// Gap finds the longest time without an event while it was watched. Times are
-// durations since the run began. Safe for several goroutines.
+// Gap measures the longest time without an event between Begin and End. Times are measured from the
+// test's start. It is safe for concurrent use.
 type Gap struct {
 	last, longest atomic.Int64
 	watching      atomic.Bool
 }
 
-// Begin starts watching.
+// Begin starts measuring.
 func (g *Gap) Begin(at time.Duration) {
 	g.last.Store(int64(at))
 	g.watching.Store(true)
 }
 
-// Event notes that something happened at that time.
+// Event records an event.
 func (g *Gap) Event(at time.Duration) {
 	if !g.watching.Load() {
 		return
@@ -27,7 +27,7 @@ func (g *Gap) Event(at time.Duration) {
 }
 
 func (g *Gap) advance(at int64) {
-	// Goroutines may come a little out of order: only what advances counts.
+	// Concurrent calls may arrive slightly out of order. Ignore times before the last event.
 	for {
 		last := g.last.Load()
 		if at <= last {
@@ -45,7 +45,7 @@ func (g *Gap) advance(at int64) {
 	}
 }
 
-// End stops watching: the time since the last event counts too.
+// End stops measuring. The time since the last event counts as a gap too.
 func (g *Gap) End(at time.Duration) {
 	if g.watching.Swap(false) {
 		g.advance(int64(at))

@@ -7,19 +7,19 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Latency collects durations from several goroutines at the same time, from 1 µs
-// to an hour.
+// Latency is a histogram of durations from 1 µs to an hour. It is safe for concurrent use.
 type Latency struct {
 	shards [latencyShards]latencyShard
 }
 
-// latencyShards keeps goroutines apart; each shard costs about 200 KiB, of NewRecent's 25.
+// latencyShards reduces lock contention. A shard takes about 200 KiB, or 25 KiB in a coarse
+// Latency.
 const latencyShards = 4
 
 type latencyShard struct {
 	mu   sync.Mutex
 	hist *hdrhistogram.Histogram
-	_    [40]byte // a cache line of its own
+	_    [40]byte // pads the shard to a cache line
 }
 
 const (
@@ -27,7 +27,7 @@ const (
 	maxMicros = int64(time.Hour / time.Microsecond)
 )
 
-// Significant digits of what is told of a whole run, and of a moment of it.
+// The significant digits for a whole test and for one sample.
 const (
 	fineDigits   = 3
 	coarseDigits = 2
@@ -37,10 +37,10 @@ func newHistogram(digits int) *hdrhistogram.Histogram {
 	return hdrhistogram.New(minMicros, maxMicros, digits)
 }
 
-// NewLatency returns an empty collection with three significant digits.
+// NewLatency returns an empty Latency with three significant digits.
 func NewLatency() *Latency { return newLatency(fineDigits) }
 
-// NewCoarseLatency returns one with two, which is quick to Drain.
+// NewCoarseLatency returns an empty Latency with two significant digits, which is fast to Drain.
 func NewCoarseLatency() *Latency { return newLatency(coarseDigits) }
 
 func newLatency(digits int) *Latency {
@@ -51,17 +51,17 @@ func newLatency(digits int) *Latency {
 	return l
 }
 
-// Record adds d. Callers that give different keys seldom wait for each other.
+// Record adds d. Callers with different keys rarely contend for a lock.
 func (l *Latency) Record(key int, d time.Duration) {
 	s := &l.shards[uint(key)%latencyShards]
 	us := min(max(d.Microseconds(), minMicros), maxMicros)
 	s.mu.Lock()
-	// In range, so it cannot err.
+	// The value is in range, so this cannot fail.
 	_ = s.hist.RecordValue(us)
 	s.mu.Unlock()
 }
 
-// Quantiles are what is told of a latency, in milliseconds.
+// Quantiles summarizes a latency, in milliseconds.
 type Quantiles struct {
 	P50  float64 `json:"p50"`
 	P90  float64 `json:"p90"`
@@ -70,7 +70,7 @@ type Quantiles struct {
 	Max  float64 `json:"max"`
 }
 
-// Quantiles returns the figures over everything recorded; zeros when nothing was.
+// Quantiles returns the quantiles of all recorded durations, or zeros if there are none.
 func (l *Latency) Quantiles() Quantiles {
 	all := newHistogram(fineDigits)
 	for i := range l.shards {
@@ -82,7 +82,7 @@ func (l *Latency) Quantiles() Quantiles {
 	return quantiles(all)
 }
 
-// Drain adds what was recorded to others, and begins anew without it.
+// Drain adds the recorded durations to each histogram and resets l.
 func (l *Latency) Drain(to ...*Histogram) {
 	for i := range l.shards {
 		s := &l.shards[i]
@@ -97,14 +97,13 @@ func (l *Latency) Drain(to ...*Histogram) {
 	}
 }
 
-// Histogram is how long things took that were drained of a Latency. It is for one goroutine.
+// Histogram collects the durations drained from a Latency. It is not safe for concurrent use.
 type Histogram struct{ hist *hdrhistogram.Histogram }
 
-// NewHistogram returns an empty one, for what comes from a NewRecent.
+// NewHistogram returns an empty Histogram with the precision of NewCoarseLatency.
 func NewHistogram() *Histogram { return &Histogram{newHistogram(coarseDigits)} }
 
-// Take returns the figures over everything in it, zeros when there is nothing, and
-// begins anew.
+// Take returns the quantiles, or zeros if the histogram is empty, and resets it.
 func (s *Histogram) Take() Quantiles {
 	q := quantiles(s.hist)
 	s.hist.Reset()

@@ -8,14 +8,13 @@ import (
 	"strings"
 )
 
-// Page is a report as a page that needs nothing else: no script, no font, no picture
-// from anywhere.
+// Page is a report as a self-contained HTML page, without scripts or external fonts and images.
 type Page struct {
 	*Report
 
-	// Worked says whether workers took part.
+	// Worked is set if workers ran.
 	Worked bool
-	// Command repeats the run; Machine says where it was.
+	// Command repeats the test. Machine describes the machine it ran on.
 	Command string
 	Machine string
 }
@@ -23,7 +22,7 @@ type Page struct {
 //go:embed page.html
 var pageText string
 
-// pageTemplate is parsed by each page: there is one in a run.
+// pageTemplate parses the template on each call; a test writes only one page.
 func pageTemplate() (*template.Template, error) {
 	return template.New("page").Funcs(template.FuncMap{
 		"percent": percent, "count": func(n int64) string { return Count(float64(n)) }, "seconds": seconds, "millis": Millis,
@@ -43,21 +42,21 @@ func (p *Page) Write(w io.Writer) error {
 	return nil
 }
 
-// Promise is one that the run checked, and how often it was broken.
+// Promise is a checked promise and its number of violations.
 type Promise struct {
 	Name   string
 	Broken int64
 }
 
-// Promises are told first.
+// Promises returns the promises for the top of the page.
 func (p *Page) Promises() []Promise {
 	return []Promise{{"lost", p.Lost}, {"duplicated", p.Duplicated}, {"reordered", p.Reordered}, {"stale accepted", p.StaleAccepted}}
 }
 
-// Figure is a number that says how fast it was.
+// Figure is a headline figure.
 type Figure struct{ Value, Unit, Name string }
 
-// Figures are those that are asked for first.
+// Figures returns the headline throughput and latency figures.
 func (p *Page) Figures() []Figure {
 	all := []Figure{
 		{Count(p.AckedPerS), "/s", "acknowledged"},
@@ -74,7 +73,7 @@ func (p *Page) Figures() []Figure {
 		Figure{Millis(p.DeliveryMs.P99), "ms", "delivery, p99"})
 }
 
-// Charts are the pictures of the run's course.
+// Charts returns the charts of the timeline.
 func (p *Page) Charts() []*Chart {
 	if len(p.Timeline.Samples) == 0 {
 		return nil
@@ -93,11 +92,11 @@ func (p *Page) Charts() []*Chart {
 	return charts
 }
 
-// Rows are the summary as a table.
+// Rows returns the text report as table rows.
 func (p *Page) Rows() (rows [][2]string) {
 	var text strings.Builder
 	if err := p.WriteText(&text, p.Worked); err != nil {
-		return nil // a builder takes everything
+		return nil // writing to a strings.Builder cannot fail
 	}
 	for line := range strings.Lines(text.String()) {
 		name, rest, _ := strings.Cut(strings.TrimSpace(line), " ")

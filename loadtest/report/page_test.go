@@ -9,7 +9,8 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// aPage is one of a run of ten seconds: nothing is acknowledged in the fifth, as a node is killed.
+// aPage returns the page of a ten-second test. A node is killed, so the fifth second has no
+// receipts.
 func aPage(t verify.Totals) *Page {
 	r := New(t, Figures{Measured: 8 * time.Second, Acked: 8000, Nodes: 3, Partitions: 16})
 	r.Notes = []string{"old lease tokens tried: 3 & more"}
@@ -55,11 +56,11 @@ func TestPage(t *testing.T) {
 			t.Errorf("%q is not in the page", want)
 		}
 	}
-	// The verdict comes first, the pictures before the words.
+	// The verdict comes first, and the charts come before the summary.
 	if order := regexp.MustCompile(`(?s)<h1.*<pre>.*<figure.*<table>`); !order.MatchString(page) {
 		t.Error("the parts are not in their order")
 	}
-	// Where there were no receipts the lines are broken, and so begin twice.
+	// The latency lines have a gap where there were no receipts, so each has two pieces.
 	for _, path := range regexp.MustCompile(`class="line (?:p50|p99|max)" d="(M[^"]*L[^"]*)"`).FindAllStringSubmatch(page, -1) {
 		if n := strings.Count(path[1], "M"); n != 2 {
 			t.Errorf("%d pieces in %s", n, path[1])
@@ -70,7 +71,7 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// The page is one file: it asks nobody for anything.
+// The page is self-contained.
 func TestPageNeedsNothingElse(t *testing.T) {
 	p := aPage(verify.Totals{Acked: 1})
 	p.Add(&Scenario{Name: "x", Plots: []Plot{{Title: "a plot", X: "x", Y: "y", Series: []Series{{"s", [][2]float64{{1, 1}}}}}}})
@@ -114,7 +115,7 @@ func TestWords(t *testing.T) {
 	}
 }
 
-// What is drained is told once, of the time since the last look.
+// Each drained duration is reported once.
 func TestDrain(t *testing.T) {
 	l, a, b := NewCoarseLatency(), NewHistogram(), NewHistogram()
 	for i := range 100 {

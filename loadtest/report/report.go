@@ -1,5 +1,5 @@
-// Package report turns what a load test saw into figures and a verdict, for
-// people and as JSON.
+// Package report turns a load test's observations into figures and a verdict, and writes them as
+// text, JSON or an HTML page. Start with report.go. plot.go is the chart renderer.
 package report
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// Report is the result of a run: the JSON object, field by field.
+// Report is a test's result. Its fields are those of the JSON report.
 type Report struct {
 	Sent          int64 `json:"sent"`
 	Acked         int64 `json:"acked"`
@@ -35,7 +35,8 @@ type Report struct {
 	DeliveryMs  Quantiles `json:"delivery_ms"`
 	MaxGapMs    float64   `json:"max_gap_ms"`
 
-	// What only the run's own nodes tell, and not on every system; else null: a target may have other work.
+	// These are null with --target, whose nodes may have other work, and on systems that do not
+	// report them.
 	RSSMb              *float64 `json:"rss_mb"`
 	CPUSPerMillion     *float64 `json:"cpu_s_per_million"`
 	DiskBytesPerPacket *float64 `json:"disk_bytes_per_packet"`
@@ -45,17 +46,17 @@ type Report struct {
 	Seed       uint64 `json:"seed"`
 	Verdict    string `json:"verdict"`
 
-	// Scenario is what was found out about one; absent without.
+	// Scenario is nil without --scenario.
 	Scenario *Scenario `json:"scenario,omitempty"`
 
-	// Timeline and Notes, remarks for people, are for the page alone.
+	// Timeline and Notes appear only on the HTML page.
 	Timeline Timeline `json:"-"`
 	Notes    []string `json:"-"`
 }
 
-// Figures are a run's measurements.
+// Figures holds a test's measurements.
 type Figures struct {
-	// Measured is how long figures were taken; Acked and Settled happened in that time.
+	// Measured is the length of the measured period. Acked and Settled count the packets in it.
 	Measured       time.Duration
 	Acked, Settled int64
 	Ack, Delivery  Quantiles
@@ -63,22 +64,22 @@ type Figures struct {
 	Nodes          int
 	Partitions     int
 	Seed           uint64
-	// Usage of the run's own nodes in the measured time, but for the peak; nil for targets.
+	// Usage covers the measured period, except for the memory peak. It is nil with --target.
 	Usage *Usage
 }
 
-// Usage is what the run's own nodes took. A negative value is not known.
+// Usage is the local nodes' resource use. A negative value means unknown.
 type Usage struct {
 	// RSSBytes is the peak, summed over the nodes.
 	RSSBytes int64
 	// CPU of all nodes in user and system mode.
 	CPU time.Duration
-	// DiskBytes were written.
+	// DiskBytes is the number of bytes written.
 	DiskBytes int64
 }
 
-// Since returns what was taken after an earlier look. The peak stays that of all the time; what
-// one of the two does not tell, or cannot have shrunk and did, is not known.
+// Since returns the use since an earlier reading. The memory peak stays that of the whole test. A
+// figure is unknown if it is unknown in either reading, or if it decreased.
 func (u Usage) Since(earlier Usage) Usage {
 	u.CPU = since(u.CPU, earlier.CPU)
 	u.DiskBytes = since(u.DiskBytes, earlier.DiskBytes)
@@ -92,7 +93,7 @@ func since[T ~int64](now, earlier T) T {
 	return now - earlier
 }
 
-// New makes a report of an account and the figures.
+// New builds a report from the totals and the measurements.
 func New(t verify.Totals, f Figures) Report {
 	r := Report{
 		Sent: t.Sent, Acked: t.Acked, Rejected: t.Rejected, Unknown: t.Unknown,
@@ -123,7 +124,7 @@ func optional(is bool, value float64) *float64 {
 	return &value
 }
 
-// round keeps three decimals: no figure here means more.
+// round keeps three decimals, the most that any figure here is accurate to.
 func round(x float64) float64 { return math.Round(x*1000) / 1000 }
 
 // Verdict returns "ok", or what was violated and how often.
@@ -153,7 +154,7 @@ func Verdict(t verify.Totals) string {
 	return strings.Join(violated, ", ")
 }
 
-// OK says whether every promise held.
+// OK reports whether every promise held and every goal was met.
 func (r *Report) OK() bool { return r.Verdict == "ok" }
 
 // WriteJSON writes the report as one indented object and a newline.
@@ -166,7 +167,7 @@ func (r *Report) WriteJSON(w io.Writer) error {
 	return nil
 }
 
-// WriteText writes the report for people. worked says whether workers took part.
+// WriteText writes the text report. worked is true if workers ran.
 func (r *Report) WriteText(w io.Writer, worked bool) error {
 	var b strings.Builder
 	line := func(name, format string, args ...any) {
@@ -215,7 +216,7 @@ func (r *Report) usage() string {
 	return strings.Join(parts, ", ")
 }
 
-// String is one line.
+// String formats the quantiles on one line.
 func (q Quantiles) String() string {
 	return fmt.Sprintf("p50 %.2f ms, p90 %.2f, p99 %.2f, p99.9 %.2f, max %.2f", q.P50, q.P90, q.P99, q.P999, q.Max)
 }

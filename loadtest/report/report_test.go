@@ -44,7 +44,7 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-// The names are a contract: scripts read them, and each is always there. What is not known is null.
+// Scripts rely on the field names. Each field is always present, and null if unknown.
 func TestJSONFields(t *testing.T) {
 	want := strings.Fields(`ack_ms acked acked_per_s cpu_s_per_million dead deduplicated delivered delivery_ms disk_bytes_per_packet
 		duplicated lost max_gap_ms nodes partitions redelivered rejected reordered rss_mb seed sent settled settled_per_s
@@ -84,8 +84,8 @@ func TestJSONFields(t *testing.T) {
 	}
 }
 
-// What a run's nodes took before the measured time is not the load's; of a folder that shrank nobody
-// knows what was written.
+// Resource use before the measured period does not count. If a folder shrank, the bytes written are
+// unknown.
 func TestUsageSince(t *testing.T) {
 	before := Usage{RSSBytes: 1 << 20, CPU: 3 * time.Second, DiskBytes: 500}
 	for _, tc := range []struct{ now, want Usage }{
@@ -115,7 +115,7 @@ func TestFigures(t *testing.T) {
 		{"settled_per_s", r.SettledPerS, 50_000},
 		{"max_gap_ms", r.MaxGapMs, 1.5},
 		{"rss_mb", *r.RSSMb, 100},
-		// Of the measured time, as the packets are by which it is divided: not of all that were sent.
+		// CPU time and packets both refer to the measured period, not to the whole test.
 		{"cpu_s_per_million", *r.CPUSPerMillion, 6},
 		{"disk_bytes_per_packet", *r.DiskBytesPerPacket, 2000},
 	} {
@@ -151,7 +151,7 @@ func TestLatency(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", q.name, q.got, q.want)
 		}
 	}
-	// Beyond the range it is cut, not dropped.
+	// A value beyond the range is clamped, not dropped.
 	l.Record(-1, 2*time.Hour)
 	l.Record(0, -time.Second)
 	if got := l.Quantiles().Max; got < 3.59e6 {

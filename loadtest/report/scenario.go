@@ -2,23 +2,23 @@ package report
 
 import "strings"
 
-// Scenario is what a run found out about a scenario's question.
+// Scenario is a scenario's result.
 type Scenario struct {
 	Name string `json:"name"`
-	// Figures by name; the unit is the name's end.
+	// Figures holds the measurements by name. A name ends with its unit.
 	Figures map[string]float64 `json:"figures"`
-	// Missed are the goals that were not reached. A broken promise is none of them.
+	// Missed lists the missed goals. Violated promises are not listed here.
 	Missed []string `json:"missed,omitempty"`
-	// Plots show more than the figures.
+	// Plots are drawn on the HTML page.
 	Plots []Plot `json:"plots,omitempty"`
-	// Lines are for people.
+	// Lines are added to the text report.
 	Lines []string `json:"-"`
 }
 
-// Plot is a picture of lines.
+// Plot is a line chart.
 type Plot struct {
 	Title string `json:"title"`
-	// X and Y name the axes, with their units; LogX and LogY say that they are logarithmic.
+	// X and Y label the axes, with units. LogX and LogY make an axis logarithmic.
 	X      string   `json:"x"`
 	Y      string   `json:"y"`
 	LogX   bool     `json:"log_x,omitempty"`
@@ -26,13 +26,13 @@ type Plot struct {
 	Series []Series `json:"series"`
 }
 
-// Series is a line of a Plot; its points come in the order of x.
+// Series is one line of a Plot. Its points are sorted by x.
 type Series struct {
 	Name   string       `json:"name"`
 	Points [][2]float64 `json:"points"`
 }
 
-// Set notes a figure, with three decimals.
+// Set records a figure, rounded to three decimals.
 func (s *Scenario) Set(name string, value float64) {
 	if s.Figures == nil {
 		s.Figures = make(map[string]float64)
@@ -40,8 +40,8 @@ func (s *Scenario) Set(name string, value float64) {
 	s.Figures[name] = round(value)
 }
 
-// Add puts a scenario's result into the report; nil adds nothing. A goal that was
-// missed shows in the verdict, after what was violated.
+// Add adds a scenario's result to the report; nil adds nothing. Missed goals appear in the verdict
+// after the violations.
 func (r *Report) Add(s *Scenario) {
 	if s == nil {
 		return

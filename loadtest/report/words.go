@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Count is a number for people, rounded and with its thousands apart: 98,412.
+// Count formats a rounded number with thousands separators: 98,412.
 func Count(v float64) string {
 	digits := strconv.FormatFloat(math.Abs(math.Round(v)), 'f', 0, 64)
 	for i := len(digits) - 3; i > 0; i -= 3 {
@@ -19,7 +19,7 @@ func Count(v float64) string {
 	return digits
 }
 
-// Millis are milliseconds for people, with two digits that say something: 0.83, 4.1, 312.
+// Millis formats milliseconds with about two significant digits or more: 0.83, 4.1, 312.
 func Millis(ms float64) string {
 	switch {
 	case ms < 1:
@@ -30,7 +30,7 @@ func Millis(ms float64) string {
 	return Count(ms)
 }
 
-// formatDuration is a duration of that many milliseconds, for an axis: 10 µs, 5 ms, 2 s.
+// formatDuration formats milliseconds in a fitting unit: 10 µs, 5 ms, 2 s.
 func formatDuration(ms float64) string {
 	switch {
 	case ms < 1:
@@ -41,5 +41,5 @@ func formatDuration(ms float64) string {
 	return fmt.Sprintf("%.4g s", ms/1000)
 }
 
-// seconds of a duration, with one decimal.
+// seconds formats a duration in seconds, with one decimal.
 func seconds(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', 1, 64) }

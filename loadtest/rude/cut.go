@@ -12,8 +12,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// EncodeCall is all that a client sends to make one gRPC call with a message, from the
-// first byte of its connection on.
+// EncodeCall returns all bytes that a client sends on a new connection to make one gRPC call.
 func EncodeCall(method string, message []byte) []byte {
 	var headers, out bytes.Buffer
 	encoder := hpack.NewEncoder(&headers)
@@ -25,7 +24,7 @@ func EncodeCall(method string, message []byte) []byte {
 		{"content-type", "application/grpc"},
 		{"te", "trailers"},
 	} {
-		_ = encoder.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]}) // a buffer takes everything
+		_ = encoder.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]}) // writing to a buffer cannot fail
 	}
 	out.WriteString(http2.ClientPreface)
 	f := http2.NewFramer(&out, nil)
@@ -36,7 +35,7 @@ func EncodeCall(method string, message []byte) []byte {
 	return out.Bytes()
 }
 
-// SendTruncated sends what there is of a call, and hangs up.
+// SendTruncated connects, sends part of a call, and disconnects.
 func SendTruncated(ctx context.Context, addr string, part []byte) error {
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "tcp", addr)

@@ -1,4 +1,4 @@
-// Package rude has clients that do not behave: connections that say nothing, or no
-// more, in great numbers. They are written over plain TCP, so that ten thousand of
-// them cost the load test little, and do what no client library would.
+// Package rude has misbehaving clients: large numbers of idle connections (idle.go) and calls that
+// are cut off (truncate.go). They use plain TCP, so ten thousand of them are cheap, and they can do
+// what no client library would.
 package rude

@@ -15,20 +15,20 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// Kind is what a silent connection has said before it fell silent.
+// Kind is what a connection sends before it becomes idle.
 type Kind string
 
 // The kinds.
 const (
-	// GRPC has made an HTTP/2 connection, as a client does that has nothing to send yet.
+	// GRPC completes the HTTP/2 handshake, like a client that has nothing to send yet.
 	GRPC Kind = "grpc"
-	// HTTP has asked once how the node is, and keeps the connection.
+	// HTTP makes one health request and keeps the connection open.
 	HTTP Kind = "http"
-	// Mute has never said a word.
+	// Mute sends nothing at all.
 	Mute Kind = "mute"
 )
 
-// IdleConns are connections that are open and send nothing. They answer the node's pings.
+// IdleConns are open connections that send nothing except answers to the node's pings.
 type IdleConns struct {
 	kind         Kind
 	conns        []net.Conn
@@ -39,8 +39,8 @@ type IdleConns struct {
 // dialers is how many connections are made at once.
 const dialers = 64
 
-// OpenIdle opens n connections to addr. It returns once the node has answered each, but
-// for those that are Mute. Close ends them.
+// OpenIdle opens n connections to addr. Unless kind is Mute, it waits until the node has answered
+// on each. The caller must call Close.
 func OpenIdle(ctx context.Context, kind Kind, addr string, n int) (*IdleConns, error) {
 	s := &IdleConns{kind: kind, conns: make([]net.Conn, n)}
 	errs := make([]error, dialers)
@@ -61,10 +61,10 @@ func OpenIdle(ctx context.Context, kind Kind, addr string, n int) (*IdleConns, e
 	return s, nil
 }
 
-// ClosedByNode is how many connections the node has ended.
+// ClosedByNode returns the number of connections that the node has closed.
 func (s *IdleConns) ClosedByNode() int { return int(s.closedByNode.Load()) }
 
-// Close ends all connections, and waits for what read from them.
+// Close closes all connections and waits for their reader goroutines.
 func (s *IdleConns) Close() {
 	for _, c := range s.conns {
 		if c != nil {
@@ -83,7 +83,7 @@ func (s *IdleConns) open(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout)) // a TCP connection has deadlines
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout)) // TCP connections support deadlines
 	listen := func() error { _, err := io.Copy(io.Discard, conn); return err }
 	switch s.kind {
 	case GRPC:
@@ -103,7 +103,8 @@ func (s *IdleConns) open(ctx context.Context, addr string) (net.Conn, error) {
 	return conn, nil
 }
 
-// handshakeHTTP2 makes an HTTP/2 connection. The function that it returns answers what comes in.
+// handshakeHTTP2 completes the HTTP/2 handshake. The returned function answers settings and pings
+// until the connection ends.
 func handshakeHTTP2(conn net.Conn) (listen func() error, err error) {
 	if _, err := io.WriteString(conn, http2.ClientPreface); err != nil {
 		return nil, err
@@ -144,7 +145,7 @@ func handshakeHTTP2(conn net.Conn) (listen func() error, err error) {
 	}, nil
 }
 
-// requestHealth makes one request, and keeps the connection.
+// requestHealth makes one HTTP request and keeps the connection open.
 func requestHealth(conn net.Conn) error {
 	if _, err := io.WriteString(conn, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
 		return err

@@ -5,15 +5,13 @@ import (
 	"time"
 )
 
-// Holders watches that no two workers hold a repository at the same time, as far
-// as the workers themselves can tell. A worker holds it from the moment that it
-// begins with a packet until it is through with that packet, or until the lease
-// has run out by the relay's own word. One that died in between never gets
-// through: what it held is held until the lease has run out.
+// Holders checks, from the workers' side, that two workers never hold a repository at the same
+// time. A worker holds a repository from the start of a packet's handler until the handler returns
+// or the lease expires, at the time that the relay stated. A killed worker never returns, so it
+// holds the repository until the lease expires.
 //
-// That sees less than there may be (renewals, packets that a worker was handed
-// and had not begun with), and nothing that was not so. It may be used by several
-// goroutines.
+// The check can miss violations, because it ignores renewals and packets that a worker has received
+// but not started. It reports no false ones. Holders is safe for concurrent use.
 type Holders struct {
 	mu       sync.Mutex
 	holds    map[int]*Hold
@@ -21,30 +19,29 @@ type Holders struct {
 	dead     map[int]bool
 }
 
-// Hold is a repository's, of one worker, under one lease.
+// Hold is one worker's hold on a repository under one lease.
 type Hold struct {
 	Repo, Worker int
 	Token        uint64
 	// Expires is when the lease ends, renewals not counted.
 	Expires Tick
-	// orphan is set when the worker died over it, at died.
+	// orphan is set if the worker was killed during the hold. died is the time of the kill.
 	orphan bool
 	died   Tick
 }
 
-// NewHolders returns a watcher of nobody.
+// NewHolders returns an empty Holders.
 func NewHolders() *Holders {
 	return &Holders{holds: make(map[int]*Hold), dead: make(map[int]bool)}
 }
 
-// Begin notes that a worker begins with a packet. What it returns is for End. taken
-// says that this is the first one after a holder who died, and after is how long
-// ago that was.
+// Begin records that a worker starts on a packet, and returns the hold to pass to End. taken
+// reports whether the previous holder was killed, and after is the time since that kill.
 func (h *Holders) Begin(n Hold, at Tick) (hold *Hold, after time.Duration, taken bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.dead[n.Worker] {
-		return &n, 0, false // its connection is cut: it only does not know yet
+		return &n, 0, false // the worker is killed but has not noticed yet
 	}
 	before := h.holds[n.Repo]
 	if before != nil && at < before.Expires && (before.Worker != n.Worker || before.Token > n.Token) {
@@ -57,7 +54,7 @@ func (h *Holders) Begin(n Hold, at Tick) (hold *Hold, after time.Duration, taken
 	return &n, at.Since(before.died), true
 }
 
-// End notes that a worker is through with the packet, before anybody else is told.
+// End records that a worker has finished the packet. Call it before the settlement is sent.
 func (h *Holders) End(hold *Hold) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -66,8 +63,8 @@ func (h *Holders) End(hold *Hold) {
 	}
 }
 
-// Die notes that workers are dead: nothing that they send reaches the relay any
-// more. It returns how many repositories they held.
+// Die records that workers were killed, so nothing more from them reaches the relay. It returns the
+// number of repositories that they held.
 func (h *Holders) Die(at Tick, workers ...int) (held int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -83,7 +80,7 @@ func (h *Holders) Die(at Tick, workers ...int) (held int) {
 	return held
 }
 
-// Orphans is how many repositories a dead worker held last, and nobody since.
+// Orphans returns the number of repositories whose last holder was killed.
 func (h *Holders) Orphans() (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -95,7 +92,7 @@ func (h *Holders) Orphans() (n int) {
 	return n
 }
 
-// Overlaps counts repositories that were handed to a worker while another's lease was valid.
+// Overlaps returns how often a worker got a repository while another lease on it was valid.
 func (h *Holders) Overlaps() int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

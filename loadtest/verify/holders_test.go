@@ -42,7 +42,7 @@ func TestHolders(t *testing.T) {
 			if n := h.Die(20, 1); n != 1 {
 				t.Errorf("%d held, want 1", n)
 			}
-			h.End(a) // nobody hears it any more
+			h.End(a) // ignored: the worker was killed
 			if _, after, taken := h.Begin(hold(2, 6), until-1); !taken || after != 79*TickLength {
 				t.Errorf("taken over %v, %v after", taken, after)
 			}
@@ -50,7 +50,7 @@ func TestHolders(t *testing.T) {
 		{"of a dead one, in time", func(h *Holders) {
 			h.Begin(hold(1, 5), 10)
 			h.Die(20, 1)
-			h.Begin(hold(1, 5), 11) // it does not know
+			h.Begin(hold(1, 5), 11) // the worker has not noticed the kill
 			if h.Orphans() != 1 {
 				t.Errorf("%d orphans, want 1", h.Orphans())
 			}

@@ -1,7 +1,7 @@
 package verify
 
-// recordWord holds a packet's number in its low 48 bits and the marks above. One
-// word and two ticks a packet are what keeps the verifier small.
+// recordWord holds a packet's sequence in its low 48 bits and the marks above them. One word and
+// two ticks per packet keep the verifier small.
 type recordWord uint64
 
 const (
@@ -13,24 +13,24 @@ const (
 	markAcked recordWord = 1 << (numberBits + iota)
 	markRejected
 	markUnknown
-	// markFresh: a receipt that is not marked duplicate was seen.
+	// markFresh is set by a receipt that is not marked as a duplicate.
 	markFresh
 	markDelivered
 	markSettled
 	markDead
 	markFound
-	// markTwoNumbers: already counted as having two numbers.
+	// markTwoNumbers is set once the packet was counted as having two sequences.
 	markTwoNumbers
 )
 
 type packetRecord struct {
 	word recordWord
 	sent Tick
-	// settled is when the settlement's acceptance was seen; of use with markSettled only.
+	// settled is when the settlement's acceptance was seen. It is valid only with markSettled.
 	settled Tick
 }
 
 func (r *packetRecord) is(m recordWord) bool { return r.word&m != 0 }
 
-// number is the packet's sequence number as first seen, 0 when none was.
+// number returns the first sequence seen for the packet, or 0.
 func (r *packetRecord) number() uint64 { return uint64(r.word & numberMask) }

@@ -2,23 +2,26 @@ package verify
 
 import "sync"
 
-// repoState is what is known of one repository. All under mu. There may be millions, and each is a cache line.
+// repoState is the verifier's state for one repository; mu guards all of it. There may be millions,
+// so it fits one cache line.
 type repoState struct {
 	mu          sync.Mutex
 	records     []packetRecord
-	first       [1]packetRecord // where records begins: many have one
-	lazyDetails *repoDetails    // see more
-	// newestUnacked says that the newest packet has no receipt yet.
+	first       [1]packetRecord // initial storage of records: many repositories get only one packet
+	lazyDetails *repoDetails    // allocated by details
+	// newestUnacked is set while the newest packet has no receipt.
 	newestUnacked bool
 }
 
-// repoDetails is what is known of one that workers have something of, or that is not as it should be.
+// repoDetails is the state that a repository needs only after a delivery, a duplicate receipt or a
+// violation.
 type repoDetails struct {
-	// pending are the deliveries that no accepted settlement has ended yet: few, as credit bounds them.
+	// pending holds the deliveries without an accepted settlement. The workers' credit keeps it
+	// short.
 	pending []pendingDelivery
-	// highest is the largest number among first deliveries, by priority.
+	// highest is the highest sequence among first deliveries, by priority.
 	highest [Priorities]uint64
-	// token is the newest one seen.
+	// token is the newest lease token seen.
 	token uint64
 
 	deduplicated, unmarked                int64
@@ -44,7 +47,7 @@ func (p *repoState) ack(index uint32, number uint64, duplicate bool) (change Liv
 	if duplicate {
 		p.details().deduplicated++
 	} else if rec.is(markFresh) {
-		// Two receipts that both claim to be the first: the resend was not recognised as one.
+		// Two receipts claim to be the first, so the relay did not recognise the resend.
 		p.details().unmarked++
 	} else {
 		rec.word |= markFresh
@@ -59,7 +62,7 @@ func (p *repoState) ack(index uint32, number uint64, duplicate bool) (change Liv
 	return Live{Acked: 1, Open: countIf(!rec.is(markSettled | markDead))}
 }
 
-// checkNumber holds a packet to the first number that was seen for it, whoever saw it.
+// checkNumber checks that a packet always has the same sequence, in receipts, deliveries and reads.
 func (p *repoState) checkNumber(rec *packetRecord, number uint64) {
 	switch known := rec.number(); {
 	case number == 0 || number > uint64(numberMask):
@@ -98,7 +101,7 @@ func (p *repoState) deliver(d Delivery) DeliveryInfo {
 	return seen
 }
 
-// checkOrder checks that first deliveries only rise.
+// checkOrder checks that the sequences of first deliveries increase.
 func (p *repoState) checkOrder(d Delivery) {
 	m := p.details()
 	if d.Number <= m.highest[d.Priority] {
@@ -125,7 +128,7 @@ func (p *repoState) settle(number, token uint64, at Tick) (change Live) {
 			continue
 		}
 		if h.token > token {
-			// The packet was granted anew, so this settlement came too late to be taken.
+			// The packet was granted again, so the relay should have refused this settlement.
 			m.stale++
 		}
 		last := len(m.pending) - 1
@@ -133,7 +136,7 @@ func (p *repoState) settle(number, token uint64, at Tick) (change Live) {
 		m.pending = m.pending[:last]
 		return p.records[h.index].settle(at)
 	}
-	// The same settlement twice is fine.
+	// A repeated settlement is allowed.
 	return Live{}
 }
 

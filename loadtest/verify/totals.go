@@ -1,6 +1,6 @@
 package verify
 
-// Totals is the account of a run.
+// Totals holds a test's packet counts and violations.
 type Totals struct {
 	// Sent = Acked + Rejected + Unknown, in distinct packets.
 	Sent, Acked, Rejected, Unknown int64
@@ -9,33 +9,32 @@ type Totals struct {
 	// Delivered and Settled count distinct packets, Redelivered every further delivery.
 	Delivered, Redelivered, Settled, Dead int64
 
-	// Lost: acknowledged, and neither settled nor dead; without workers,
-	// acknowledged and not found.
+	// Lost counts acknowledged packets that are neither settled nor dead, or, without workers, that
+	// were not read back.
 	Lost int64
-	// Duplicated: packets with two numbers, and deliveries that began after the
-	// acceptance of their packet's settlement was seen.
+	// Duplicated counts packets with two sequences, and deliveries that began after the packet's
+	// settlement was seen to be accepted.
 	Duplicated int64
-	// Reordered: first deliveries that fall, and numbers of one producer that fall.
+	// Reordered counts first deliveries and receipts whose sequence does not increase.
 	Reordered int64
-	// StaleAccepted: settlements with an old token that were taken.
+	// StaleAccepted counts the accepted settlements that had an old lease token.
 	StaleAccepted int64
 
-	// NotLinear: repositories whose history no order of the calls explains. Package
-	// history finds them; Totals leaves it 0.
+	// NotLinear counts repositories whose history is not linearizable. Package history finds them;
+	// Verifier.Totals leaves the field 0.
 	NotLinear int64
-	// TwoHolders: repositories that a worker was handed while another one's lease was
-	// valid. Holders counts them; Totals leaves it 0.
+	// TwoHolders counts overlapping leases. Holders finds them; Verifier.Totals leaves the field 0.
 	TwoHolders int64
-	// Unmarked: receipts of resends that are not marked duplicate.
+	// Unmarked counts receipts of resends that are not marked as duplicates.
 	Unmarked int64
-	// Corrupt: packets that workers or readers got and nobody sent so.
+	// Corrupt counts delivered or read packets that differ from what was sent.
 	Corrupt int64
-	// Unnumbered: receipts and deliveries without a possible number.
+	// Unnumbered counts receipts and deliveries without a valid sequence.
 	Unnumbered int64
 }
 
-// Totals returns the account so far. With worked unset, packets are looked for
-// among those that were read back, not among the settled ones.
+// Totals returns the counts so far. If worked is false, a packet is lost if it was not read back,
+// instead of if it was not settled.
 func (v *Verifier) Totals(worked bool) Totals {
 	var t Totals
 	for i := range v.repos {
@@ -59,8 +58,8 @@ func (p *repoState) addTo(t *Totals, worked bool) {
 		t.Unnumbered += m.unnumbered
 	}
 	t.Sent += int64(len(p.records))
-	// All of a repository's packets come from one producer in the order of their
-	// indexes: its numbers must rise with them.
+	// One producer sends all packets of a repository in index order, so their sequences must
+	// increase with the index.
 	var highest uint64
 	for i := range p.records {
 		rec := &p.records[i]
@@ -105,7 +104,7 @@ func countIf(b bool) int64 {
 	return 0
 }
 
-// Number is a packet's number as first seen by anybody, 0 when nobody saw one.
+// Number returns the first sequence seen for a packet, or 0.
 func (v *Verifier) Number(r int, index uint32) uint64 {
 	p := &v.repos[r]
 	p.mu.Lock()
@@ -121,7 +120,7 @@ type Missing struct {
 	Repo   int
 	Index  uint32
 	Number uint64
-	// Delivered says that a worker had it, though no settlement was accepted.
+	// Delivered is set if a worker received the packet but no settlement was accepted.
 	Delivered bool
 }
 
@@ -144,8 +143,8 @@ func (v *Verifier) Missing(worked bool, most int) (missing []Missing) {
 	return missing
 }
 
-// Unsettled is how many of a repository's packets are acknowledged, and neither
-// settled nor dead.
+// Unsettled returns the number of a repository's packets that are acknowledged but neither settled
+// nor dead.
 func (v *Verifier) Unsettled(r int) (n int) {
 	p := &v.repos[r]
 	p.mu.Lock()

@@ -1,12 +1,12 @@
-// Package verify decides, from what publishers and workers really saw, whether
-// the promises held: nothing acknowledged was lost, nothing numbered or
-// delivered twice, no order broken, no stale lease accepted.
+// Package verify checks the relay's promises against what publishers and workers observed: no
+// acknowledged packet is lost, no packet gets two sequences or is delivered after its settlement,
+// order holds, and no stale lease token is accepted.
 //
-// It is fed one event at a time and asked for Totals at the end. It has no
-// goroutine, clock or IO; time comes in as a Tick. Events of different
-// repositories may be fed at the same time, those of one repository too: each
-// is judged in the order in which it arrives. A packet costs 16 bytes here, so
-// that minutes at hundreds of thousands a second fit beside the node.
+// Start with verifier.go. The caller reports one event at a time and calls Totals at the end. The
+// package has no goroutine, clock or IO; time is passed as a Tick. Events may be reported
+// concurrently, and those of one repository are judged in order of arrival. A packet costs 16
+// bytes, so minutes of load at hundreds of thousands of packets per second fit in memory beside the
+// node.
 package verify
 
 import (
@@ -17,16 +17,16 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// Tick counts 10 µs steps since the run began; it lasts for 11 hours.
+// Tick counts steps of 10 µs since the test began. It overflows after about 11 hours.
 type Tick uint32
 
 // TickLength is the duration of one Tick.
 const TickLength = 10 * time.Microsecond
 
-// TickOf returns the Tick in which d since the run's begin lies.
+// TickOf converts a time since the test began to a Tick.
 func TickOf(d time.Duration) Tick { return Tick(d / TickLength) }
 
-// Since returns the time from one tick to a later one; 0 when it is not later.
+// Since returns the time from earlier to t, or 0 if t is not later.
 func (t Tick) Since(earlier Tick) time.Duration {
 	if t <= earlier {
 		return 0
@@ -37,22 +37,22 @@ func (t Tick) Since(earlier Tick) time.Duration {
 // Priorities is how many priorities a repository's packets may have.
 const Priorities = 3
 
-// Verifier follows every packet of a run.
+// Verifier tracks every packet of a test.
 type Verifier struct {
 	repos []repoState
 	live  liveCounters
 }
 
-// liveCounters are the counters that a progress line shows while the run goes on.
+// liveCounters are the counters behind Live.
 type liveCounters struct {
 	sent, acked, settled, open, failed atomic.Int64
 }
 
-// Live is what has happened so far.
+// Live holds the counts of a running test.
 type Live struct {
-	// Sent, Acked and Settled count distinct packets; Open those that are
-	// acknowledged and neither settled nor known to be dead; Failed those that were
-	// refused for good or whose outcome was not learned.
+	// Sent, Acked and Settled count distinct packets. Open counts those that are acknowledged but
+	// neither settled nor known to be dead. Failed counts those that were refused permanently or
+	// whose outcome is unknown.
 	Sent, Acked, Settled, Open, Failed int64
 }
 
@@ -72,10 +72,9 @@ func (v *Verifier) Live() Live {
 	}
 }
 
-// Send notes that the next packet of repository r is about to be sent, due at
-// the given time, and returns its index within the repository, from 0, and
-// whether the packet in front of it, if any, has its receipt. The caller sends a
-// repository's packets in the order of their indexes.
+// Send records that the next packet of repository r, due at the given time, is about to be sent. It
+// returns the packet's index in the repository, from 0, and whether the previous packet, if any,
+// has its receipt. The caller must send a repository's packets in index order.
 func (v *Verifier) Send(r int, at Tick) (index uint32, frontAcked bool) {
 	p := &v.repos[r]
 	p.mu.Lock()
@@ -86,7 +85,7 @@ func (v *Verifier) Send(r int, at Tick) (index uint32, frontAcked bool) {
 	case p.records == nil:
 		p.records = p.first[:0]
 	case len(p.records) == cap(p.records):
-		p.records = slices.Grow(p.records, max(4, len(p.records))) // append alone would copy each one four times
+		p.records = slices.Grow(p.records, max(4, len(p.records))) // append alone would copy each record four times
 	}
 	p.records = append(p.records, packetRecord{sent: at})
 	p.mu.Unlock()
@@ -94,11 +93,11 @@ func (v *Verifier) Send(r int, at Tick) (index uint32, frontAcked bool) {
 	return index, frontAcked
 }
 
-// Prefetch has what is known of repository r fetched from memory.
+// Prefetch prefetches the state of repository r.
 func (v *Verifier) Prefetch(r int) { prefetch.Object(&v.repos[r]) }
 
-// PrefetchSend has the place for the next packet of repository r fetched, some time after Expect. Only who calls
-// Send may call it.
+// PrefetchSend prefetches the record of repository r's next packet. Call it some time after
+// Prefetch, and only from the goroutine that calls Send.
 func (v *Verifier) PrefetchSend(r int) {
 	p := &v.repos[r]
 	if n := len(p.records); n < cap(p.records) {
@@ -106,11 +105,11 @@ func (v *Verifier) PrefetchSend(r int) {
 	}
 }
 
-// PrefetchAck has what is known of packet index fetched, some time after Expect. Only who calls Send may call it.
+// PrefetchAck prefetches a packet's record. Call it some time after Prefetch, and only from the
+// goroutine that calls Send.
 func (v *Verifier) PrefetchAck(r int, index uint32) { prefetch.Object(&v.repos[r].records[index]) }
 
-// Ack notes a receipt: packet index of repository r has this number. It is
-// called for every receipt, those of resends too.
+// Ack records a receipt with its sequence. Call it for every receipt, including those of resends.
 func (v *Verifier) Ack(r int, index uint32, number uint64, duplicate bool) {
 	p := &v.repos[r]
 	p.mu.Lock()
@@ -119,10 +118,10 @@ func (v *Verifier) Ack(r int, index uint32, number uint64, duplicate bool) {
 	v.live.add(change)
 }
 
-// Reject notes that a packet was refused for good and is not stored.
+// Reject records that a packet was refused permanently and is not stored.
 func (v *Verifier) Reject(r int, index uint32) { v.markOutcome(r, index, markRejected) }
 
-// Unknown notes that a packet's outcome was never learned.
+// Unknown records that a packet's outcome is unknown.
 func (v *Verifier) Unknown(r int, index uint32) { v.markOutcome(r, index, markUnknown) }
 
 func (l *liveCounters) add(c Live) {
@@ -145,9 +144,10 @@ func (v *Verifier) markOutcome(r int, index uint32, m recordWord) {
 	v.live.failed.Add(1)
 }
 
-// Delivery is what a worker was handed.
+// Delivery describes a packet that a worker received.
 type Delivery struct {
-	// Index is what the packet itself says it is; Number, Token and Priority are the relay's words.
+	// Index is read from the packet's mark. Number (the sequence), Token and Priority come from the
+	// relay.
 	Index    uint32
 	Number   uint64
 	Token    uint64
@@ -156,16 +156,17 @@ type Delivery struct {
 	At Tick
 }
 
-// DeliveryInfo says what a delivery meant.
+// DeliveryInfo is what the verifier knows about a delivery.
 type DeliveryInfo struct {
 	// First is set for a packet's first delivery; Took is then the time since it was due to be sent.
 	First bool
 	Took  time.Duration
-	// OldToken is the repository's newest token before this delivery, when this one is newer; else 0.
+	// OldToken is the repository's previous lease token if this delivery has a newer one, and
+	// otherwise 0.
 	OldToken uint64
 }
 
-// Deliver notes that a worker was handed a packet whose content is what was sent.
+// Deliver records that a worker received a packet with the content that was sent.
 func (v *Verifier) Deliver(r int, d Delivery) DeliveryInfo {
 	p := &v.repos[r]
 	p.mu.Lock()
@@ -173,9 +174,8 @@ func (v *Verifier) Deliver(r int, d Delivery) DeliveryInfo {
 	return p.deliver(d)
 }
 
-// Corrupt notes that a packet of repository r, handed to a worker or read back,
-// is not one that was sent there, or not with that content. It does not count
-// as delivered.
+// Corrupt records that a delivered or read packet of repository r was not sent there, or not with
+// that content. The packet does not count as delivered.
 func (v *Verifier) Corrupt(r int) {
 	p := &v.repos[r]
 	p.mu.Lock()
@@ -183,7 +183,7 @@ func (v *Verifier) Corrupt(r int) {
 	p.mu.Unlock()
 }
 
-// Settle notes that a settlement as done was accepted.
+// Settle records that a settlement with the outcome done was accepted.
 func (v *Verifier) Settle(r int, number, token uint64, at Tick) {
 	p := &v.repos[r]
 	p.mu.Lock()
@@ -192,10 +192,9 @@ func (v *Verifier) Settle(r int, number, token uint64, at Tick) {
 	v.live.add(change)
 }
 
-// Confirm notes that the relay, asked about a packet that was delivered and whose
-// settlement has no accepting answer, says that it is done. (The answer was lost
-// with its connection, and the settlement sent again was no longer the lease's.)
-// A packet that no worker had stays what it is.
+// Confirm records that the relay reports a delivered packet as done, although no settlement was
+// seen to be accepted. That happens when the answer is lost with its connection and the lease has
+// ended before the settlement is resent. Confirm ignores a packet that was never delivered.
 func (v *Verifier) Confirm(r int, index uint32, at Tick) {
 	p := &v.repos[r]
 	p.mu.Lock()
@@ -207,8 +206,7 @@ func (v *Verifier) Confirm(r int, index uint32, at Tick) {
 	v.live.add(change)
 }
 
-// StaleAccepted notes that a settlement which was made with an old token on
-// purpose was accepted.
+// StaleAccepted records that the relay accepted a deliberate settlement with an old token.
 func (v *Verifier) StaleAccepted(r int) {
 	p := &v.repos[r]
 	p.mu.Lock()
@@ -216,7 +214,7 @@ func (v *Verifier) StaleAccepted(r int) {
 	p.mu.Unlock()
 }
 
-// Dead notes that the relay lists this number among the dead letters.
+// Dead records that the relay lists this sequence as a dead letter.
 func (v *Verifier) Dead(r int, number uint64) {
 	p := &v.repos[r]
 	p.mu.Lock()
@@ -225,8 +223,7 @@ func (v *Verifier) Dead(r int, number uint64) {
 	v.live.add(change)
 }
 
-// Found notes that a packet was read back under this number with the content
-// that was sent.
+// Found records that a packet was read back with this sequence and the content that was sent.
 func (v *Verifier) Found(r int, index uint32, number uint64) {
 	p := &v.repos[r]
 	p.mu.Lock()

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// clean is what a run of two packets in one repository looks like when all is well.
+// clean reports two packets of one repository without any violation.
 func clean(v *Verifier) {
 	for i := range uint32(2) {
 		v.Send(0, Tick(i))
@@ -281,7 +281,7 @@ func TestDeliverTells(t *testing.T) {
 	}
 }
 
-// TestMemory holds the verifier to its promise of few bytes a packet, growth included.
+// TestMemory checks the verifier's bytes per packet, slice growth included.
 func TestMemory(t *testing.T) {
 	const repos, packets = 1000, 1_000_000
 	var before, after runtime.MemStats

@@ -8,20 +8,19 @@ import (
 	"strings"
 )
 
-// Mark is what a packet carries so that it is recognised wherever it turns up:
-// which one it is, and a checksum by which its content is known to be whole.
+// Mark identifies a packet. It is stored in the packet with a checksum of the content, so that a
+// worker or reader can recognise the packet and detect corruption.
 type Mark struct {
-	// Run tells packets of different runs apart.
+	// Run distinguishes the packets of different tests.
 	Run uint32
-	// Repo and Index name the packet: the how-manieth of which repository.
+	// Repo is the repository's index, Index the packet's index within it.
 	Repo, Index uint32
 }
 
-// MarkSize is how many bytes a Mark takes at the start of a content, and the
-// smallest content that can hold one.
+// MarkSize is the number of bytes that a Mark takes at the start of the content.
 const MarkSize = 16
 
-// MarkKey is the metadata key of a mark that the content has no room for.
+// MarkKey is the metadata key for the mark when the content cannot hold it.
 const MarkKey = "loadtest"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -44,8 +43,8 @@ func checksum(head, rest []byte) uint32 {
 	return crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, rest)
 }
 
-// ReadStamp returns the mark at content's start; ok says whether there is one and
-// the content is as it was stamped.
+// ReadStamp returns the mark at the start of content. ok reports whether there is a mark and its
+// checksum matches.
 func ReadStamp(content []byte) (m Mark, ok bool) {
 	if len(content) < MarkSize {
 		return Mark{}, false
@@ -70,8 +69,8 @@ func (m Mark) Text(content []byte) string {
 	return string(strconv.AppendUint(b, uint64(checksum(head[:], content)), 16))
 }
 
-// ParseMark reads what Text wrote; ok says whether it is a mark and belongs to
-// this content.
+// ParseMark parses the output of Text. ok reports whether text is a mark and its checksum matches
+// content.
 func ParseMark(text string, content []byte) (m Mark, ok bool) {
 	var parts [4]uint32
 	for i := range parts {
@@ -88,5 +87,5 @@ func ParseMark(text string, content []byte) (m Mark, ok bool) {
 	return m, parts[3] == checksum(head[:], content)
 }
 
-// String names the packet in messages to people.
+// String names the packet in messages.
 func (m Mark) String() string { return fmt.Sprintf("packet %d of repository %d", m.Index, m.Repo) }

@@ -11,21 +11,22 @@ import (
 	"github.com/waystation/waystation/messages/reponame"
 )
 
-// cacheBytes is how much of a source is kept in memory. Beyond it files are
-// read anew for each packet.
+// cacheBytes limits the file contents kept in memory. The other files are read again for each
+// packet.
 const cacheBytes = 256 << 20
 
-// Source is a stream that replays the files of a folder: each file a packet,
-// pass after pass. A pass mixes the repositories and keeps each one's order.
+// Source is a stream that replays the files of a folder in repeated passes, one packet per file. A
+// pass interleaves the repositories at random and keeps the order within each.
 type Source struct {
 	root   string
 	repos  []string
 	files  [][]sourceFile // by repository
 	rng    *rand.Rand
-	order  []int32 // repositories, as often as they have files
-	next   int     // in order
+	order  []int32 // each repository, once per file
+	next   int     // index into order
 	cursor []int   // next file, by repository
-	// Files and Bytes were found; Skipped ones are unreadable, no regular files or over the limit.
+	// Files and Bytes count the usable files. Skipped counts those that are unreadable, not
+	// regular, or too large.
 	Files, Skipped int
 	Bytes          int64
 }
@@ -36,8 +37,8 @@ type sourceFile struct {
 	size    int64
 }
 
-// OpenSource finds the files of a folder and reads as many as memory is meant
-// for. It errs when the folder cannot be read or has no file that fits a packet.
+// OpenSource lists the files of a folder and caches up to cacheBytes of them. It returns an error
+// if the folder cannot be read or has no file that fits in a packet.
 func OpenSource(dir string, seed uint64) (*Source, error) {
 	root, err := filepath.Abs(dir)
 	if err == nil {
@@ -94,8 +95,7 @@ func (s *Source) visit(byName map[string]int, path string, entry fs.DirEntry, er
 	return nil
 }
 
-// load reads a file; what is unreadable, no regular file or too large is not
-// taken.
+// load reads a file. It returns false if the file is unreadable, not regular, or too large.
 func (s *Source) load(path string, entry fs.DirEntry, walked error) (_ sourceFile, ok bool) {
 	if walked != nil || !entry.Type().IsRegular() {
 		return sourceFile{}, false
@@ -119,9 +119,8 @@ func (s *Source) load(path string, entry fs.DirEntry, walked error) (_ sourceFil
 	return f, true
 }
 
-// RepoOf returns the repository of a file: the first two elements of its
-// folder, or the source folder's own name for files at its root. Folders may have
-// names that a new repository may not: it gets the nearest one.
+// RepoOf returns a file's repository: the first two elements of its folder, or root for a file at
+// the top level. A name that is not valid for a repository is replaced by the nearest valid one.
 func RepoOf(path, root string) string {
 	folder := strings.Split(path, "/")
 	folder = folder[:len(folder)-1]
@@ -135,7 +134,7 @@ func RepoOf(path, root string) string {
 	return name
 }
 
-// Repos are the names of the repositories.
+// Repos implements Stream.
 func (s *Source) Repos() []string { return s.repos }
 
 func (s *Source) startPass() {
@@ -144,8 +143,7 @@ func (s *Source) startPass() {
 	s.rng.Shuffle(len(s.order), func(i, j int) { s.order[i], s.order[j] = s.order[j], s.order[i] })
 }
 
-// Next returns the next file. It errs when a file that is not kept in memory
-// can no longer be read.
+// Next returns the next file. It returns an error if an uncached file can no longer be read.
 func (s *Source) Next(buf []byte) (Packet, error) {
 	if s.next == len(s.order) {
 		s.startPass()

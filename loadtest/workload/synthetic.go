@@ -33,13 +33,12 @@ func NewSynthetic(repos, size int, skew float64, seed uint64) *Synthetic {
 	return s
 }
 
-// Repos are the names of the repositories.
+// Repos implements Stream.
 func (s *Synthetic) Repos() []string { return s.repos }
 
-// Next returns the next packet, in buf. What this stream has filled before is
-// taken as it is: with thousands of buffers in turn nothing repeats within a
-// compressor's reach, and making new bytes would cost more than all the rest.
-// It never errs.
+// Next returns the next packet and never fails. It reuses the bytes of a buf that it filled
+// earlier. With thousands of buffers in rotation nothing repeats within a compressor's window, and
+// generating new bytes would cost more than everything else.
 func (s *Synthetic) Next(buf []byte) (Packet, error) {
 	drawn := s.rng.Uint64()
 	repo := int(scale(uint32(drawn), uint32(len(s.repos))))
@@ -48,7 +47,7 @@ func (s *Synthetic) Next(buf []byte) (Packet, error) {
 	}
 	if len(buf) != s.size {
 		buf = make([]byte, s.size)
-		_, _ = s.fill.Read(buf) // never errs
+		_, _ = s.fill.Read(buf) // never fails
 	}
 	return Packet{Repo: repo, Content: buf, Writable: s.size >= MarkSize}, nil
 }

@@ -1,7 +1,7 @@
 package workload
 
-// Together returns s with so many packets of a repository after each other, as a change
-// of many files brings them.
+// Together returns a stream that sends the given number of consecutive packets to each chosen
+// repository, like a commit that changes many files.
 func Together(s Stream, packets int) Stream {
 	if packets <= 1 {
 		return s
@@ -15,7 +15,7 @@ type togetherStream struct {
 	packets, n, repo int
 }
 
-// Next is the stream's, for the repository whose turn it is.
+// Next implements Stream.
 func (t *togetherStream) Next(buf []byte) (Packet, error) {
 	item, err := t.Stream.Next(buf)
 	if t.n%t.packets == 0 {

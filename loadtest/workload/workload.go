@@ -1,28 +1,27 @@
-// Package workload makes the packets that a load test sends: real code from a
-// folder, or incompressible bytes. From one seed the order and the contents are
-// the same each time.
+// Package workload generates the packets of a load test: real code from a folder (source.go), or
+// incompressible bytes (synthetic.go). The same seed gives the same order and contents.
 package workload
 
 // MaxContent is the relay's limit for one packet's content, in bytes.
 const MaxContent = 8 << 20
 
-// Packet is one packet to be sent.
+// Packet is one packet to send.
 type Packet struct {
 	// Repo is an index into Stream.Repos.
 	Repo int
 	// Path of the file that is replayed; empty for synthetic packets.
 	Path string
-	// Content is either buf of Next, or shared and not to be changed: see Own.
+	// Content is read-only unless Writable is set.
 	Content []byte
-	// Writable is set when Content is the caller's buffer, in which a Mark has room.
+	// Writable is set if the caller owns Content and a Mark fits in it.
 	Writable bool
 }
 
-// Stream gives packets without an end. It is used by one goroutine.
+// Stream is an endless source of packets. It is not safe for concurrent use.
 type Stream interface {
-	// Repos are the names of the repositories, without a run's prefix.
+	// Repos returns the names of the repositories, without the test's prefix.
 	Repos() []string
-	// Next returns the next packet. buf may be used for its content: it is empty,
-	// or the content of an earlier packet that was the caller's Own.
+	// Next returns the next packet, and may use buf for its content. buf is empty or the content of
+	// an earlier Writable packet.
 	Next(buf []byte) (Packet, error)
 }

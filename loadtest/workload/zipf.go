@@ -35,7 +35,7 @@ func newZipf(n int, skew float64) *zipf {
 			small = append(small, l)
 		}
 	}
-	// What is left differs from 1 by rounding only.
+	// The remaining weights differ from 1 only by rounding errors.
 	for _, i := range append(small, large...) {
 		z.keep[i] = 1
 	}

@@ -14,14 +14,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Config is how servers are run.
+// Config configures the servers.
 type Config struct {
 	// Dir is a folder for their files.
 	Dir string
-	// Nodes is how many there are, and on how many each stream is.
+	// Nodes is the number of servers, and of replicas per stream.
 	Nodes int
-	// Fsync has each write synced before it is acknowledged, instead of every two
-	// minutes, which is the server's default.
+	// Fsync syncs each write before it is acknowledged. The server's default is every two minutes.
 	Fsync bool
 }
 
@@ -32,7 +31,7 @@ type Cluster struct {
 	urls map[string]string
 }
 
-// Start starts the servers. They answer before long, but not at once: see Connect.
+// Start starts the servers but does not wait until they answer: see Connect.
 func Start(cfg Config) (*Cluster, error) {
 	ports, err := freePorts(2 * cfg.Nodes)
 	if err != nil {
@@ -66,7 +65,8 @@ func (c *Cluster) Stop() error {
 	return errors.Join(errs...)
 }
 
-// configuration is a server's file, with defaults wherever they are not what is compared.
+// configuration returns a server's configuration file. Settings that are not being compared keep
+// their defaults.
 func configuration(cfg Config, name, client, peer string, peers []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "server_name: %s\nlisten: %q\nlog_file: %q\n", name, client, filepath.Join(cfg.Dir, name+".log"))
@@ -85,8 +85,8 @@ func configuration(cfg Config, name, client, peer string, peers []string) string
 	return b.String()
 }
 
-// freePorts returns addresses on loopback that nobody uses. All are held until the
-// last is found, so that none comes twice.
+// freePorts returns n free loopback addresses. It keeps all of them open until the last is found,
+// so they are distinct.
 func freePorts(n int) ([]string, error) {
 	addresses := make([]string, n)
 	for i := range addresses {
@@ -100,11 +100,11 @@ func freePorts(n int) ([]string, error) {
 	return addresses, nil
 }
 
-// retryDelay is the pause between looks at what is not ready yet.
+// retryDelay is the pause between two attempts while the servers start.
 const retryDelay = 20 * time.Millisecond
 
-// Connect connects to a server, the first one's if name is empty, and waits for it
-// until ctx ends.
+// Connect connects to the named server, or to the first if name is empty. It retries until ctx
+// ends.
 func (c *Cluster) Connect(ctx context.Context, name string) (*nats.Conn, error) {
 	if name == "" {
 		name = "n1"
@@ -120,8 +120,8 @@ func (c *Cluster) Connect(ctx context.Context, name string) (*nats.Conn, error) 
 	}
 }
 
-// CreateStream creates a stream once the servers can, and returns the name of the
-// server that leads it.
+// CreateStream creates a stream, retrying until the servers are ready, and returns the name of its
+// leader.
 func (c *Cluster) CreateStream(ctx context.Context, js jetstream.JetStream, cfg jetstream.StreamConfig) (string, error) {
 	for {
 		leader, err := createStream(ctx, js, cfg)
@@ -135,7 +135,7 @@ func (c *Cluster) CreateStream(ctx context.Context, js jetstream.JetStream, cfg 
 }
 
 func createStream(ctx context.Context, js jetstream.JetStream, cfg jetstream.StreamConfig) (string, error) {
-	// Before the servers have found each other, a question gets no answer at all.
+	// Until the servers have found each other, a request gets no answer.
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	stream, err := js.CreateOrUpdateStream(ctx, cfg)
@@ -152,7 +152,7 @@ func createStream(ctx context.Context, js jetstream.JetStream, cfg jetstream.Str
 	return cluster.Leader, nil
 }
 
-// pause waits a moment; false: ctx has ended.
+// pause waits for retryDelay. It returns false if ctx ends first.
 func pause(ctx context.Context) bool {
 	t := time.NewTimer(retryDelay)
 	defer t.Stop()

@@ -1,5 +1,5 @@
-// Package broker runs NATS JetStream servers, each as a process of its own with a
-// configuration file as a user would write it.
+// Package broker runs NATS JetStream servers, each as a separate process with an ordinary
+// configuration file. Start with cluster.go.
 package broker
 
 import (
@@ -15,20 +15,20 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Argument is the first one of this program when it is to be a server; the second is
+// Argument is the first argument that makes this program run as a server. The second argument is
 // the configuration file.
 const Argument = "nats-server"
 
 // Version of the server.
 const Version = server.VERSION
 
-// Serve is a server, until alive ends: with the program that started it.
+// Serve runs a server until alive is closed, which happens when the parent process exits.
 func Serve(file string, alive io.Reader) error {
 	opts, err := server.ProcessConfigFile(file)
 	if err != nil {
 		return fmt.Errorf("read configuration: %w", err)
 	}
-	// An interrupt reaches this process, too, but is for the one that started it.
+	// Ctrl-C reaches this process too, but only the parent should act on it.
 	opts.NoSigs = true
 	signal.Ignore(os.Interrupt)
 	s, err := server.NewServer(opts)
@@ -42,7 +42,7 @@ func Serve(file string, alive io.Reader) error {
 	return nil
 }
 
-// process is a server as seen from outside.
+// process is a server's child process.
 type process struct {
 	cmd    *exec.Cmd
 	stdin  io.Closer
@@ -65,10 +65,10 @@ func start(file string) (*process, error) {
 	return p, nil
 }
 
-// stopTimeout is how long a server may take to end by itself.
+// stopTimeout is how long a server may take to exit before it is killed.
 const stopTimeout = 2 * time.Minute
 
-// stop ends the server, and says what went wrong with it.
+// stop stops the server and returns its exit error, if any.
 func (p *process) stop() error {
 	_ = p.stdin.Close()
 	late := time.AfterFunc(stopTimeout, func() { _ = p.cmd.Process.Kill() })

@@ -11,8 +11,8 @@ import (
 // userHertz is the unit of times in /proc, the same on every architecture that Go runs on.
 const userHertz = 100
 
-// CPU returns what all servers took until now, in user and system mode; false where
-// the system does not tell.
+// CPU returns the user plus system time of all servers so far. It returns false if the system does
+// not report it.
 func (c *Cluster) CPU() (sum time.Duration, ok bool) {
 	for _, p := range c.servers {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
@@ -28,8 +28,8 @@ func (c *Cluster) CPU() (sum time.Duration, ok bool) {
 	return sum, true
 }
 
-// parseCPU reads /proc/PID/stat. Its second field is the program's name in
-// parentheses, in which anything may stand.
+// parseCPU parses /proc/PID/stat. The second field is the program's name in parentheses, and may
+// contain any character.
 func parseCPU(stat string) (time.Duration, bool) {
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
 	const user, system = 11, 12 // after the name

@@ -1,6 +1,5 @@
-// Package load puts on NATS JetStream the work that Waystation's load test puts on
-// Waystation with --workload synthetic: incompressible packets for a number of
-// repositories, a subject each, in a closed loop.
+// Package load runs the equivalent of the load test's --workload synthetic against NATS JetStream:
+// incompressible packets in a closed loop, with one subject per repository. Start with load.go.
 package load
 
 import (
@@ -20,31 +19,31 @@ type Method string
 
 // The methods, all with a message id for each packet.
 const (
-	// Async publishes each message by itself, with its own receipt.
+	// Async publishes each message separately, with its own receipt.
 	Async Method = "async"
-	// Atomic publishes batches that are taken whole or not at all, with a receipt each.
+	// Atomic publishes all-or-nothing batches, with one receipt per batch.
 	Atomic Method = "atomic batches"
-	// Fast streams messages, with a receipt for many.
+	// Fast streams messages, with one receipt for many.
 	Fast Method = "fast ingest"
 )
 
-// Work is what is to be done.
+// Work describes the load.
 type Work struct {
 	Method Method
-	// Workers says whether packets are worked off meanwhile.
+	// Workers is set if workers consume the packets during the load.
 	Workers bool
 	Repos   int
 	Size    int
-	// Window is how many packets may be without a receipt, over all connections.
+	// Window limits the packets that wait for a receipt, over all connections.
 	Window      int
 	Connections int
-	// Streams that the repositories are spread over; a divisor of Connections, so that each
-	// connection speaks to one stream alone, and to the server that leads it.
+	// Streams is the number of streams that share the repositories. It must divide Connections, so
+	// that each connection uses one stream and connects to its leader.
 	Streams          int
 	Warmup, Duration time.Duration
 }
 
-// Validate says what is wrong with the work.
+// Validate returns all errors in w, joined.
 func (w *Work) Validate() error {
 	var errs []error
 	need := func(ok bool, format string, args ...any) {
@@ -61,22 +60,22 @@ func (w *Work) Validate() error {
 
 // Result is what was measured.
 type Result struct {
-	// Acked is how many packets were acknowledged in all, the warm-up's too.
+	// Acked counts all acknowledged packets, including the warm-up.
 	Acked                  int64
 	AckedPerS, SettledPerS float64
 	// Ack is from sending to the receipt, Delivery from sending to the worker.
 	Ack, Delivery Quantiles
-	// CPUMicros are the servers' µs of CPU for each acknowledged packet; 0: not known.
+	// CPUMicros is the servers' CPU time per acknowledged packet, in µs; 0 if unknown.
 	CPUMicros float64
 }
 
-// testRun is one course of some work.
+// testRun is the state of one measurement.
 type testRun struct {
 	Work
 	cluster *broker.Cluster
 	clock   clock
-	// conns are those that publish, each to the leader of its stream, and one for each of
-	// the streams' workers after them.
+	// conns holds the publishers' connections, then one per stream for its worker. Each connects to
+	// its stream's leader.
 	conns   []*nats.Conn
 	streams []jetstream.Stream
 	workers []*worker
@@ -84,10 +83,10 @@ type testRun struct {
 	acked   paddedCounter
 }
 
-// waitTimeout is how long servers may take to be ready, and workers for the rest.
+// waitTimeout limits the waits for the servers to be ready and for the workers to finish.
 const waitTimeout = 3 * time.Minute
 
-// Run does the work on running servers, and checks that all of it was done.
+// Run applies the load to running servers, and checks that no packet is missing.
 func Run(ctx context.Context, cluster *broker.Cluster, nodes int, w Work) (Result, error) {
 	if err := w.Validate(); err != nil {
 		return Result{}, err
@@ -176,7 +175,7 @@ func (r *testRun) close() {
 	}
 }
 
-// measureCPU returns what the servers took in the measured time, or 0.
+// measureCPU returns the servers' CPU time in the measured period, or 0 if unknown.
 func (r *testRun) measureCPU(ctx context.Context) time.Duration {
 	r.clock.wait(ctx, r.clock.begin)
 	before, ok1 := r.cluster.CPU()
@@ -188,8 +187,8 @@ func (r *testRun) measureCPU(ctx context.Context) time.Duration {
 	return after - before
 }
 
-// finish waits until what was published is worked off, and asks the servers whether
-// they have what they acknowledged.
+// finish waits until the workers have consumed all packets, and checks that the servers store every
+// acknowledged packet.
 func (r *testRun) finish(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()

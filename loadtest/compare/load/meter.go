@@ -8,13 +8,13 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// paddedCounter is a count that several goroutines add to, on a cache line of its own.
+// paddedCounter is an atomic counter that fills a cache line.
 type paddedCounter struct {
 	atomic.Int64
 	_ [56]byte
 }
 
-// clock counts from the start of the load; figures are taken from begin to end.
+// clock measures from the start of the load. begin and end delimit the measured period.
 type clock struct {
 	start      time.Time
 	begin, end time.Duration
@@ -26,7 +26,7 @@ func newClock(warmup, duration time.Duration) clock {
 
 func (c *clock) now() time.Duration { return time.Since(c.start) }
 
-// wait returns at a moment, or when ctx ends.
+// wait blocks until the given time or until ctx ends.
 func (c *clock) wait(ctx context.Context, at time.Duration) {
 	t := time.NewTimer(at - c.now())
 	defer t.Stop()
@@ -39,8 +39,8 @@ func (c *clock) wait(ctx context.Context, at time.Duration) {
 // Quantiles of a latency, in milliseconds.
 type Quantiles struct{ P50, P99 float64 }
 
-// meter counts what happens in the measured time, and how long it took. It is for one
-// goroutine at a time.
+// meter counts the operations in the measured period and records their latency. It is not safe for
+// concurrent use.
 type meter struct {
 	clock *clock
 	count int64
@@ -51,14 +51,14 @@ func newMeter(c *clock) *meter {
 	return &meter{clock: c, hist: hdrhistogram.New(1, time.Minute.Microseconds(), 3)}
 }
 
-// record is told that what began at since is done.
+// record records an operation that began at since and has just completed.
 func (m *meter) record(since time.Duration) {
 	now := m.clock.now()
 	if now >= m.clock.begin && now < m.clock.end {
 		m.count++
 	}
 	if since >= m.clock.begin && since < m.clock.end {
-		// In range, so it cannot err.
+		// The value is in range, so this cannot fail.
 		_ = m.hist.RecordValue(min(max((now-since).Microseconds(), 1), time.Minute.Microseconds()))
 	}
 }

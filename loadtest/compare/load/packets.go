@@ -12,11 +12,11 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// markSize is what stands in front of a packet's random bytes: when it was sent, its
-// repository, and its number in that.
+// markSize is the size of a packet's header: its send time, its repository, and its number in that
+// repository.
 const markSize = 8 + 4 + 4
 
-// mark is what a packet says of itself.
+// mark is a packet's decoded header.
 type mark struct {
 	sent   time.Duration
 	repo   int
@@ -33,10 +33,10 @@ func readMark(data []byte) (mark, error) {
 	}, nil
 }
 
-// packetSource makes the packetSource of some repositories. It is for one goroutine.
+// packetSource generates the packets of some repositories. It is not safe for concurrent use.
 type packetSource struct {
 	clock *clock
-	// repos are the repositories' numbers, subjects and how many packets they had.
+	// repos, subjects and numbers hold each repository's index, subject and packet count.
 	repos    []int
 	subjects []string
 	numbers  []uint32
@@ -45,8 +45,8 @@ type packetSource struct {
 	id       uint64
 }
 
-// newPacketSource makes those of a connection's repositories: a repository has one, so that its
-// newPacketSource stay in order.
+// newPacketSource returns the source for one connection. Each repository uses one connection, so
+// its packets stay in order.
 func (r *testRun) newPacketSource(conn int) *packetSource {
 	p := &packetSource{
 		clock: &r.clock, random: mathrand.New(mathrand.NewPCG(uint64(conn), 0)), idPrefix: fmt.Sprintf("%d-", conn),
@@ -59,20 +59,20 @@ func (r *testRun) newPacketSource(conn int) *packetSource {
 	return p
 }
 
-// newMessages returns n with random content. They are filled again and again: with
-// thousands in turn nothing repeats within a compressor's reach, and new bytes for
-// each packet would cost more than all the rest.
+// newMessages returns n reusable messages with random content. With thousands in rotation nothing
+// repeats within a compressor's window, and generating new bytes for each packet would cost more
+// than everything else.
 func (r *testRun) newMessages(n int) []*nats.Msg {
 	all := make([]*nats.Msg, n)
 	for i := range all {
 		data := make([]byte, r.Size)
-		_, _ = rand.Read(data) // never errs
+		_, _ = rand.Read(data) // never fails
 		all[i] = &nats.Msg{Data: data, Header: nats.Header{nats.MsgIdHdr: {""}}}
 	}
 	return all
 }
 
-// fill makes m the next packet.
+// fill turns m into the next packet.
 func (p *packetSource) fill(m *nats.Msg) {
 	i := p.random.IntN(len(p.repos))
 	p.numbers[i]++

@@ -36,10 +36,11 @@ func (r *testRun) publish(ctx context.Context) (*meter, error) {
 	return meters[0], err
 }
 
-// maxUnsettledWindows is how many windows of packets may wait for workers: else their number would only grow.
+// maxUnsettledWindows limits the packets that wait for workers. Without it their number would keep
+// growing.
 const maxUnsettledWindows = 4
 
-// waitForRoom says whether the load lasts, once there is room for more of it.
+// waitForRoom waits while the workers are too far behind, and reports whether the load continues.
 func (r *testRun) waitForRoom(ctx context.Context) bool {
 	for r.Workers && r.acked.Load()-r.settled.Load() >= int64(maxUnsettledWindows*r.Window) && r.clock.now() < r.clock.end {
 		r.clock.wait(ctx, r.clock.now()+time.Millisecond)
@@ -47,7 +48,7 @@ func (r *testRun) waitForRoom(ctx context.Context) bool {
 	return r.clock.now() < r.clock.end && ctx.Err() == nil
 }
 
-// publishAsync publishes each message by itself; the library passes the receipts on.
+// publishAsync publishes each message separately. The library's callbacks deliver the receipts.
 func (r *testRun) publishAsync(ctx context.Context, js jetstream.JetStream, p *packetSource, m *meter) error {
 	window := r.Window / r.Connections
 	free := make(chan *nats.Msg, window)
@@ -100,15 +101,16 @@ func (r *testRun) publishAsync(ctx context.Context, js jetstream.JetStream, p *p
 	return nil
 }
 
-// publishAtomic publishes one batch after the other. Several smaller ones of a connection at a
-// time were slower: a batch has its price.
+// publishAtomic publishes one batch at a time. Several smaller concurrent batches per connection
+// are slower, because each batch has a fixed cost.
 func (r *testRun) publishAtomic(ctx context.Context, js jetstream.JetStream, p *packetSource, m *meter) error {
 	batch := r.newMessages(r.Window / r.Connections)
 	for more := true; more; more = r.waitForRoom(ctx) {
 		for _, msg := range batch {
 			p.fill(msg)
 		}
-		// No receipt for the first message: the server takes as many batches as there are.
+		// Ask for no receipt for the first message: the server accepts this many concurrent
+		// batches.
 		if _, err := jetstreamext.PublishMsgBatch(ctx, js, batch, jetstreamext.BatchFlowControl{}); err != nil {
 			return fmt.Errorf("publish batch: %w", err)
 		}
@@ -127,7 +129,7 @@ func (r *testRun) publishAtomic(ctx context.Context, js jetstream.JetStream, p *
 // fastAcks is how many receipts of a connection may be outstanding.
 const fastAcks = 4
 
-// publishFast streams messages; each receipt is for all until then.
+// publishFast streams messages. Each receipt covers all earlier messages.
 func (r *testRun) publishFast(ctx context.Context, js jetstream.JetStream, p *packetSource, m *meter) error {
 	window := r.Window / r.Connections
 	failed := make(chan error, 1)
@@ -172,7 +174,7 @@ func (r *testRun) publishFast(ctx context.Context, js jetstream.JetStream, p *pa
 	return pollError(failed)
 }
 
-// pollError returns what a channel has, if anything.
+// pollError returns an error from c without blocking, or nil.
 func pollError(c <-chan error) error {
 	select {
 	case err := <-c:

@@ -10,25 +10,24 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// credit is how many messages a worker may have that are not acknowledged: with it
-// the pipe stays full. (The default is 1,000.)
+// credit limits a worker's unacknowledged messages. It is above the default of 1,000 to keep the
+// worker busy.
 const credit = 4096
 
-// worker takes the messages of one stream, one after the other. More than one for a
-// stream would break the order within a repository: JetStream has no lease for it.
+// worker consumes one stream sequentially. A second worker would break the order within a
+// repository, because JetStream has no lease per subject.
 type worker struct {
 	run      *testRun
 	consumer jetstream.Consumer
 	consume  jetstream.ConsumeContext
 	meter    *meter
-	// lastNumber is the newest number of each repository.
+	// lastNumber is the latest number seen in each repository.
 	lastNumber []uint32
-	// firstErr is the first thing that was wrong.
-	firstErr atomic.Pointer[error]
+	firstErr   atomic.Pointer[error]
 }
 
-// startWorkers starts one for each stream. The function that it returns ends them, and
-// says what they found wrong.
+// startWorkers starts one worker per stream. The returned function stops them and returns their
+// errors.
 func (r *testRun) startWorkers(ctx context.Context) (stop func() error, err error) {
 	stop = func() error {
 		var errs []error
@@ -66,7 +65,7 @@ func (w *worker) start(ctx context.Context, stream int) (err error) {
 	return nil
 }
 
-// handle looks, and is done.
+// handle checks a message's order and acknowledges it.
 func (w *worker) handle(msg jetstream.Msg) {
 	m, err := readMark(msg.Data())
 	if err == nil && (m.repo >= len(w.lastNumber) || m.number != w.lastNumber[m.repo]+1) {
@@ -96,7 +95,7 @@ func (w *worker) finish(ctx context.Context) error {
 		}
 		w.run.clock.wait(ctx, w.run.clock.now()+20*time.Millisecond)
 	}
-	return nil // stop tells
+	return nil // stop returns the error
 }
 
 // stop ends the worker, and waits for it.
