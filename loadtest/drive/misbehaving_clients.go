@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/loadtest/report"
 	"github.com/waystation/waystation/loadtest/rude"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -186,4 +187,17 @@ func (n *misbehavingClients) publishInEpoch(ctx context.Context, producer string
 		}
 	}
 	return "", false
+}
+
+// addResults reports what the misbehaving clients did, and the first wrong answer.
+func (n *misbehavingClients) addResults(s *report.Scenario) {
+	s.Set("cut_calls", float64(n.truncatedCalls.Load()))
+	s.Set("copies", float64(n.resends.Load()))
+	s.Set("copies_refused", float64(n.refused.Load()))
+	s.Set("producer_lives", float64(n.producerRestarts.Load()))
+	s.Lines = append(s.Lines, fmt.Sprintf("beside the load %d calls were cut at any byte, %d packets were sent %d times more (%d refused for load), and a producer died and came back %d times",
+		n.truncatedCalls.Load(), floodFramePackets, n.resends.Load(), n.refused.Load(), n.producerRestarts.Load()))
+	if wrong := n.firstViolation.Load(); wrong != nil {
+		s.Missed = append(s.Missed, "wrong answer to a client that does not behave: "+*wrong)
+	}
 }

@@ -254,3 +254,32 @@ const maxDeferredResends = 16
 // resender sends a slot's packet again with the same id or position, reports the result to the
 // verifier, and releases the slot. enqueue never blocks.
 type resender interface{ enqueue(s *sendSlot) }
+
+// recordResults records a batch of results. Their slots and verifier records were last used about
+// 20 ms ago and have left the cache, so the loop prefetches them in three steps.
+func (p *publisher) recordResults(results []publishResult) {
+	for i := range results {
+		if next := i + 12; next < len(results) {
+			prefetch.Object(results[next].slot)
+		}
+		if next := i + 8; next < len(results) {
+			p.verifier.Prefetch(results[next].slot.repo)
+		}
+		if next := i + 4; next < len(results) {
+			p.verifier.PrefetchAck(results[next].slot.repo, results[next].slot.index)
+		}
+		results[i].slot.recordResult(&results[i], 0)
+	}
+}
+
+// recordFailure counts a packet as rejected only after an explicit refusal. After other errors it
+// may be stored.
+func (p *publisher) recordFailure(s *sendSlot, err error) {
+	p.lastErr.Store(&err)
+	switch client.ErrorCode(err) {
+	case client.CodeUnknown, "":
+		p.verifier.Unknown(s.repo, s.index)
+	default:
+		p.verifier.Reject(s.repo, s.index)
+	}
+}

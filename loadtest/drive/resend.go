@@ -10,14 +10,6 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// recordResendResult reports a resend's receipt to the verifier and releases the slot.
-func (s *sendSlot) recordResendResult(r client.Receipt, err error) {
-	if err == nil {
-		s.p.verifier.Ack(s.repo, s.index, r.Sequence, r.Duplicate)
-	}
-	s.release()
-}
-
 // resendQueue holds the packets that wait to be resent, and counts the unanswered resends. It has
 // room for every slot. Both resenders embed it.
 type resendQueue struct {

@@ -1,8 +1,6 @@
 package drive
 
 import (
-	"cmp"
-	"slices"
 	"sync"
 	"time"
 
@@ -111,13 +109,4 @@ func (s *openSample) finish(now time.Duration, live verify.Live, early time.Dura
 	}
 	s.from, s.before = now, live
 	return m, true
-}
-
-// timeline returns the test's samples and all its events.
-func (r *testRun) timeline() report.Timeline {
-	c := r.sampler.snapshot()
-	c.Began, c.Begin, c.End = r.clock.begin, r.measured[0], r.measured[1]
-	c.Events = append(c.Events, r.outages.events()...)
-	slices.SortStableFunc(c.Events, func(a, b report.Event) int { return cmp.Compare(a.At, b.At) })
-	return c
 }

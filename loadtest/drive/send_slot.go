@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
-	"github.com/waystation/waystation/internal/prefetch"
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
@@ -55,23 +54,6 @@ type publishResult struct {
 	duplicate bool
 }
 
-// recordResults records a batch of results. Their slots and verifier records were last used about
-// 20 ms ago and have left the cache, so the loop prefetches them in three steps.
-func (p *publisher) recordResults(results []publishResult) {
-	for i := range results {
-		if next := i + 12; next < len(results) {
-			prefetch.Object(results[next].slot)
-		}
-		if next := i + 8; next < len(results) {
-			p.verifier.Prefetch(results[next].slot.repo)
-		}
-		if next := i + 4; next < len(results) {
-			p.verifier.PrefetchAck(results[next].slot.repo, results[next].slot.index)
-		}
-		results[i].slot.recordResult(&results[i], 0)
-	}
-}
-
 // recordResult records one result. Concurrent callers pass different keys to avoid lock contention
 // in the histograms.
 func (s *sendSlot) recordResult(a *publishResult, key int) {
@@ -95,16 +77,12 @@ func (s *sendSlot) recordResult(a *publishResult, key int) {
 	s.release()
 }
 
-// recordFailure counts a packet as rejected only after an explicit refusal. After other errors it
-// may be stored.
-func (p *publisher) recordFailure(s *sendSlot, err error) {
-	p.lastErr.Store(&err)
-	switch client.ErrorCode(err) {
-	case client.CodeUnknown, "":
-		p.verifier.Unknown(s.repo, s.index)
-	default:
-		p.verifier.Reject(s.repo, s.index)
+// recordResendResult reports a resend's receipt to the verifier and releases the slot.
+func (s *sendSlot) recordResendResult(r client.Receipt, err error) {
+	if err == nil {
+		s.p.verifier.Ack(s.repo, s.index, r.Sequence, r.Duplicate)
 	}
+	s.release()
 }
 
 // slotPool holds the free slots and the results that are not recorded yet. The publisher takes all

@@ -1,0 +1,145 @@
+package drive
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/waystation/waystation/loadtest/report"
+)
+
+// execute runs the phases of a test: load, flush, then drain or read-back.
+func (r *testRun) execute(ctx context.Context) error {
+	r.spawn(&r.background, func() error { return r.showProgress(ctx) })
+	if r.cfg.Fleet != nil {
+		r.spawn(&r.background, func() error {
+			select {
+			case err := <-r.cfg.Fleet.Died():
+				return err
+			case <-ctx.Done():
+				return nil
+			}
+		})
+	}
+	if b, ok := r.scenario.(*backlogScenario); ok {
+		return b.run(ctx)
+	}
+	stopWorkers := r.startWorkers(ctx)
+	r.applyLoad(ctx)
+	r.flush(ctx)
+	var err error
+	if r.o.Work {
+		err = r.drain(ctx)
+		stopWorkers()
+	} else {
+		r.setPhase("reading back")
+		err = r.readBack.run(ctx)
+	}
+	if err == nil {
+		r.explainLost(ctx)
+	}
+	return err
+}
+
+// applyLoad publishes and injects faults through the warm-up and the measured period.
+func (r *testRun) applyLoad(ctx context.Context) {
+	loading, stop := context.WithCancel(ctx)
+	defer stop()
+	var load sync.WaitGroup
+	r.spawn(&r.background, func() error { return r.runResender(ctx) })
+	r.spawn(&load, func() error { return r.publisher.run(loading) })
+	for i := range headReaders {
+		r.spawn(&load, func() error { return r.headReader.run(loading, r.o.Seed+uint64(i)) })
+	}
+	if r.scenario != nil {
+		r.spawn(&load, func() error { return r.scenario.runDuringLoad(loading) })
+	}
+	if r.o.Profile != "" {
+		r.spawn(&load, func() error { return r.profile(ctx) })
+	}
+	var stages sync.WaitGroup
+	r.startFaults(loading, ctx, &load)
+	r.startNodeChanges(ctx, &stages)
+	r.setPhase("warming up")
+	sleep(ctx, r.o.Warmup-r.clock.now())
+	r.setPhase("load")
+	r.gap.Begin(r.clock.now())
+	before := r.usage()
+	begin, from := r.verifier.Live(), r.clock.now()
+	sleep(ctx, r.o.Warmup+r.o.Duration-r.clock.now())
+	r.awaitNodeChanges(&stages)
+	end, to := r.verifier.Live(), r.clock.now()
+	r.recordUsage(before)
+	r.gap.End(to)
+	r.figures.Measured = to - from
+	r.measured = [2]time.Duration{from, to}
+	r.figures.Acked, r.figures.Settled = end.Acked-begin.Acked, end.Settled-begin.Settled
+	stop()
+	load.Wait()
+}
+
+// startFaults injects the --fault faults while the load lasts.
+func (r *testRun) startFaults(loading, life context.Context, load *sync.WaitGroup) {
+	if r.faults == nil {
+		return
+	}
+	for _, fault := range r.o.Faults {
+		r.spawn(load, func() error { return r.faults.repeat(loading, life, fault) })
+	}
+}
+
+// startNodeChanges starts --rolling-restart or --grow. Either runs once, under load, and to
+// completion, however long that takes.
+func (r *testRun) startNodeChanges(ctx context.Context, stages *sync.WaitGroup) {
+	if r.faults == nil {
+		return
+	}
+	if r.o.RollingRestart {
+		r.spawn(stages, func() error { return r.faults.rollingRestart(ctx) })
+	}
+	if len(r.o.Grow) > 0 {
+		r.spawn(stages, func() error { return r.faults.resize(ctx, r.o.Grow) })
+	}
+}
+
+// awaitNodeChanges waits for the node changes. Ending earlier would silently test less than the
+// user asked for.
+func (r *testRun) awaitNodeChanges(stages *sync.WaitGroup) {
+	if !r.o.ChangesNodes() {
+		return
+	}
+	r.setPhase("load, until the nodes are as asked")
+	begin := r.clock.now()
+	stages.Wait()
+	r.overtime = r.clock.now() - begin
+}
+
+// flush waits for the packets in flight. Packets that still have no receipt afterwards count as
+// unknown.
+func (r *testRun) flush(ctx context.Context) {
+	r.setPhase("flushing")
+	ctx, cancel := context.WithTimeout(ctx, max(r.o.Drain, time.Second))
+	defer cancel()
+	// The last receipts trigger resends, and with --ids id those use the client again.
+	if err := r.publishClient.Flush(ctx); err == nil {
+		r.resends.waitIdle(ctx)
+	}
+}
+
+// usage returns the resources that the nodes have used so far, or nil with --target.
+func (r *testRun) usage() *report.Usage {
+	if r.cfg.Fleet == nil {
+		return nil
+	}
+	u := r.cfg.Fleet.Usage()
+	return &u
+}
+
+// recordUsage records the nodes' resource use since before. That covers the measured period, and
+// excludes startup, warm-up and read-back.
+func (r *testRun) recordUsage(before *report.Usage) {
+	if now := r.usage(); now != nil && before != nil {
+		spent := now.Since(*before)
+		r.figures.Usage = &spent
+	}
+}

@@ -1,0 +1,84 @@
+package drive
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/waystation/waystation/loadtest/history"
+	"github.com/waystation/waystation/loadtest/report"
+)
+
+// errNoReceipts means that the test has nothing to verify.
+var errNoReceipts = errors.New("no packet was acknowledged")
+
+func (r *testRun) result() (Result, error) {
+	t := r.verifier.Totals(r.o.Work)
+	if t.Acked == 0 {
+		if err := r.publisher.lastErr.Load(); err != nil {
+			return Result{}, fmt.Errorf("%w: %w", errNoReceipts, *err)
+		}
+		return Result{}, errNoReceipts
+	}
+	histories := r.history.Check(historyCheckTimeout, func(repo int, index uint32) uint64 { return r.verifier.Number(repo, index) })
+	t.NotLinear = int64(len(histories.NotLinearizable))
+	f := r.figures
+	f.Ack, f.Delivery, f.Gap = r.publisher.ackLatency.latency.Quantiles(), r.handler.deliveryLatency.latency.Quantiles(), r.gap.Longest()
+	res := Result{Totals: t, Figures: f, Course: r.timeline(), Notes: slices.Concat(r.notes(), r.historyNotes(histories), r.lostNotes)}
+	if r.scenario != nil {
+		res.Scenario = r.scenario.evaluate(&res.Totals)
+	}
+	return res, nil
+}
+
+func (r *testRun) historyNotes(h history.Result) []string {
+	notes := []string{h.String()}
+	for _, repo := range h.NotLinearizable {
+		notes = append(notes, "no order of its calls explains what was seen of "+r.names.repos[repo])
+	}
+	return notes
+}
+
+func (r *testRun) notes() (notes []string) {
+	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
+	notes = append(notes, r.outages.summary()...)
+	if longer := r.overtime.Round(100 * time.Millisecond); longer > 0 {
+		note("the load went on for %v after --duration, until the nodes had gone through all that was asked for", longer)
+	}
+	if r.o.Work {
+		note("old lease tokens tried: %d", r.handler.probe.attempts.Load())
+		if n := r.handler.refused.Load(); n > 0 {
+			note("settlements that were refused: %d (%s)", n, *r.handler.lastRefusal.Load())
+		}
+		if r.confirmed > 0 {
+			note("settlements whose answer was lost, and that the relay confirms: %d", r.confirmed)
+		}
+		if n := r.handler.foreign.Load(); n > 0 {
+			note("packets of others that the new group was handed too: %d", n)
+		}
+	}
+	if r.cfg.Fleet == nil {
+		note("left on the target until their retention: packets under %s", r.names.prefix)
+	}
+	if r.refusals.any() {
+		note("packets refused for now, and sent again: %s", r.refusals)
+	}
+	if n := r.resends.refused.Load(); n > 0 {
+		note("resends that were refused or given up: %d (%s)", n, *r.resends.lastRefusal.Load())
+	}
+	if err := r.publisher.lastErr.Load(); err != nil {
+		note("last failed packet: %v", *err)
+	}
+	return notes
+}
+
+// timeline returns the test's samples and all its events.
+func (r *testRun) timeline() report.Timeline {
+	c := r.sampler.snapshot()
+	c.Began, c.Begin, c.End = r.clock.begin, r.measured[0], r.measured[1]
+	c.Events = append(c.Events, r.outages.events()...)
+	slices.SortStableFunc(c.Events, func(a, b report.Event) int { return cmp.Compare(a.At, b.At) })
+	return c
+}
