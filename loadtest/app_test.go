@@ -167,7 +167,7 @@ func TestKillsUnderLoad(t *testing.T) {
 		t.Errorf("nothing was killed:\n%s", stderr)
 	}
 	html, err := os.ReadFile(page)
-	if err != nil || !strings.Contains(string(html), "<em> kill node-1</em>") || !strings.Contains(string(html), "--fault kill:every=700ms --source") {
+	if err != nil || !strings.Contains(string(html), "<tspan> kill node-1</tspan>") || !strings.Contains(string(html), "--fault kill:every=700ms --source") {
 		t.Errorf("%v: the page does not tell of the kills:\n%s", err, html)
 	}
 	if r.RSSMb == nil && fleet.CanPause && exists("/proc/self/io") {

@@ -25,7 +25,7 @@ var pageText string
 // pageTemplate parses the template on each call; a test writes only one page.
 func pageTemplate() (*template.Template, error) {
 	return template.New("page").Funcs(template.FuncMap{
-		"percent": percent, "count": func(n int64) string { return Count(float64(n)) }, "seconds": seconds, "millis": Millis,
+		"count": func(n int64) string { return Count(float64(n)) }, "seconds": seconds, "millis": Millis,
 		"rate": Count, "inc": func(i int) int { return i + 1 },
 	}).Parse(pageText)
 }
@@ -74,20 +74,21 @@ func (p *Page) Figures() []Figure {
 }
 
 // Charts returns the charts of the timeline.
-func (p *Page) Charts() []*Chart {
-	if len(p.Timeline.Samples) == 0 {
+func (p *Page) Charts() []TimelineChart {
+	t := &p.Timeline
+	if len(t.Samples) == 0 {
 		return nil
 	}
-	speeds := []quantity{{"acknowledged", "acked", func(m *Sample) (float64, bool) { return m.Acked, true }}}
+	rates := []quantity{{"acknowledged", "acked", func(s *Sample) float64 { return s.Acked }}}
 	if p.Worked {
-		speeds = append(speeds, quantity{"settled", "settled", func(m *Sample) (float64, bool) { return m.Settled, true }})
+		rates = append(rates, quantity{"settled", "settled", func(s *Sample) float64 { return s.Settled }})
 	}
-	charts := []*Chart{
-		p.Timeline.draw("Time from sending to receipt", true, latencies(func(m *Sample) *Quantiles { return &m.Ack })),
-		p.Timeline.draw("Packets a second", false, speeds),
+	charts := []TimelineChart{
+		t.chart("Time from sending to receipt", true, latencyQuantities(func(s *Sample) *Quantiles { return &s.Ack })),
+		t.chart("Packets per second", false, rates),
 	}
 	if p.Worked {
-		charts = append(charts, p.Timeline.draw("Time from sending to delivery", true, latencies(func(m *Sample) *Quantiles { return &m.Delivery })))
+		charts = append(charts, t.chart("Time from sending to delivery", true, latencyQuantities(func(s *Sample) *Quantiles { return &s.Delivery })))
 	}
 	return charts
 }
@@ -105,13 +106,13 @@ func (p *Page) Rows() (rows [][2]string) {
 	return rows
 }
 
-// Pictures are those of the scenario.
-func (p *Page) Pictures() (all []template.HTML) {
+// ScenarioCharts returns the scenario's plots as images.
+func (p *Page) ScenarioCharts() (all []template.HTML) {
 	if p.Scenario == nil {
 		return nil
 	}
 	for i := range p.Scenario.Plots {
-		all = append(all, template.HTML(p.Scenario.Plots[i].SVG())) // it escapes its words itself
+		all = append(all, template.HTML(p.Scenario.Plots[i].SVG())) // SVG escapes all text
 	}
 	return all
 }

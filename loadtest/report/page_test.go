@@ -48,9 +48,9 @@ func TestPage(t *testing.T) {
 	for _, want := range []string{
 		"Every promise held", "go run ./loadtest --source &#39;&lt;a b&gt;&#39;", "2026-12-19 18:00 UTC", "3 &amp; more",
 		"warm-up", "kill node-2", "receipts from everywhere again after 900 ms", "pause node-3 for 500ms",
-		`<span>2<em> pause node-3</em></span>`,
+		`>2<tspan> pause node-3</tspan></text>`,
 		"10.0 s\nmax 29 ms\np99 5.0 ms\np90 2.0 ms\np50 1.0 ms", "acknowledged 1,000/s\nsettled 909/s",
-		"Time from sending to receipt over 10.0 seconds: max 25 ms in the median, 29 ms at most",
+		"Time from sending to receipt over 10.0 seconds: max: median 25 ms, peak 29 ms",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("%q is not in the page", want)
@@ -61,10 +61,13 @@ func TestPage(t *testing.T) {
 		t.Error("the parts are not in their order")
 	}
 	// The latency lines have a gap where there were no receipts, so each has two pieces.
-	for _, path := range regexp.MustCompile(`class="line (?:p50|p99|max)" d="(M[^"]*L[^"]*)"`).FindAllStringSubmatch(page, -1) {
-		if n := strings.Count(path[1], "M"); n != 2 {
-			t.Errorf("%d pieces in %s", n, path[1])
+	for _, class := range []string{"p50", "p99", "max"} {
+		if n := strings.Count(page, `<polyline class="line `+class+`"`); n != 4 {
+			t.Errorf("%s has %d pieces in the two latency charts, want 2 in each", class, n)
 		}
+	}
+	if strings.Contains(page, "NaN") || strings.Contains(page, "%!") {
+		t.Error("a chart has an invalid coordinate")
 	}
 	if strings.Contains(page, "ZgotmplZ") {
 		t.Error("the template refused a value")

@@ -7,125 +7,225 @@ import (
 	"strings"
 )
 
-// The picture's size and its margins, in pixels.
+// The size of a standalone chart and the margins of its plot area, in pixels.
 const (
-	plotWidth, plotHeight                  = 760, 360
-	plotLeft, plotRight, plotTop, plotFoot = 70, 20, 44, 64
-	plotTicks                              = 6
+	imageWidth, imageHeight                          = 760, 360
+	marginLeft, marginRight, marginTop, marginBottom = 70, 20, 44, 64
+
+	areaWidth  = imageWidth - marginLeft - marginRight
+	areaHeight = imageHeight - marginTop - marginBottom
 )
 
-// plotColours tell series apart, for those too who see few colours.
-var plotColours = []string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#555555"}
+const (
+	maxTicks = 6
+	// maxMarkers is the most points of a series that are drawn as dots.
+	maxMarkers = 60
+	// Event labels rotate through eventRows rows, so that neighbours do not overlap.
+	eventRows, eventRowHeight = 3, 19
+	// maxLabelledEvents is the most events that are shown with a label beside their number.
+	maxLabelledEvents = 15
+)
 
-// SVG draws the plot as a picture that needs nothing else.
+// seriesColours are distinguishable with colour blindness.
+var seriesColours = []string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#555555"}
+
+// chart draws the plot area of every chart as SVG. Positions are percentages and only the lines are
+// stretched, so the area can have any size and its text stays legible on a narrow screen.
+type chart struct {
+	x, y    axis
+	lines   []chartLine
+	markers bool
+	// phases are shaded, events are numbered, and tooltips appear under the pointer.
+	phases, events, tooltips []band
+}
+
+// chartLine is one series. A point whose y is NaN interrupts the line. Class is its CSS class.
+type chartLine struct {
+	Series
+	Class string
+}
+
+// band is a labelled range of the x axis.
+type band struct {
+	from, to float64
+	text     string
+}
+
+// SVG returns the plot as a self-contained image.
 func (p *Plot) SVG() string {
-	x, y := p.axes()
-	var b strings.Builder
-	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" font-family="system-ui,sans-serif" font-size="12" fill="#222">`+"\n",
-		plotWidth, plotHeight, plotWidth, plotHeight)
-	b.WriteString(`<rect width="100%" height="100%" fill="#fff"/>` + "\n")
-	fmt.Fprintf(&b, `<text x="%d" y="18" font-size="14" font-weight="600">%s</text>`+"\n", plotLeft, html.EscapeString(p.Title))
-	p.grid(&b, x, y)
-	for i, s := range p.Series {
-		colour := plotColours[i%len(plotColours)]
-		var line strings.Builder
-		for _, at := range s.Points {
-			fmt.Fprintf(&line, "%.1f,%.1f ", x.place(at[0]), y.place(at[1]))
-		}
-		fmt.Fprintf(&b, `<polyline points="%s" fill="none" stroke="%s" stroke-width="2"/>`+"\n", strings.TrimSpace(line.String()), colour)
-		if len(s.Points) <= 60 {
-			for _, at := range s.Points {
-				fmt.Fprintf(&b, `<circle cx="%.1f" cy="%.1f" r="3" fill="%s"/>`+"\n", x.place(at[0]), y.place(at[1]), colour)
-			}
-		}
-		left := plotLeft + i*(plotWidth-plotLeft-plotRight)/len(p.Series)
-		fmt.Fprintf(&b, `<rect x="%d" y="27" width="12" height="4" fill="%s"/><text x="%d" y="34">%s</text>`+"\n", left, colour, left+17, html.EscapeString(s.Name))
+	c := chart{markers: true}
+	for _, s := range p.Series {
+		c.lines = append(c.lines, chartLine{Series: s})
 	}
+	c.x, c.y = fitAxis(c.lines, 0, p.LogX, formatTick), fitAxis(c.lines, 1, p.LogY, formatTick)
+
+	var b strings.Builder
+	writeLine(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %[1]d %[2]d" width="%[1]d" height="%[2]d" font-family="system-ui,sans-serif" font-size="12" fill="#222">`,
+		imageWidth, imageHeight)
+	b.WriteString(`<rect width="100%" height="100%" fill="#fff"/>` + "\n")
+	writeLine(&b, `<text x="%d" y="18" font-size="14" font-weight="600">%s</text>`, marginLeft, html.EscapeString(p.Title))
+	for i, s := range p.Series {
+		left := marginLeft + i*areaWidth/len(p.Series)
+		writeLine(&b, `<rect x="%d" y="27" width="12" height="4" fill="%s"/><text x="%d" y="34">%s</text>`, left, colourOf(i), left+17, html.EscapeString(s.Name))
+	}
+	writeLine(&b, `<svg x="%d" y="%d" width="%d" height="%d" overflow="visible">%s</svg>`, marginLeft, marginTop, areaWidth, areaHeight, c.draw())
+	writeLine(&b, `<text x="%d" y="%d" text-anchor="middle">%s</text>`, marginLeft+areaWidth/2, marginTop+areaHeight+38, html.EscapeString(p.X))
+	writeLine(&b, `<text x="14" y="%[1]d" text-anchor="middle" transform="rotate(-90 14 %[1]d)">%[2]s</text>`, marginTop+areaHeight/2, html.EscapeString(p.Y))
 	b.WriteString("</svg>\n")
 	return b.String()
 }
 
-// grid draws the axes' lines and words.
-func (p *Plot) grid(b *strings.Builder, x, y axis) {
-	for _, v := range y.ticks() {
-		at := y.place(v)
-		fmt.Fprintf(b, `<line x1="%d" y1="%.1f" x2="%d" y2="%.1f" stroke="#ddd"/><text x="%d" y="%.1f" text-anchor="end">%s</text>`+"\n",
-			plotLeft, at, plotWidth-plotRight, at, plotLeft-6, at+4, tickText(v))
+// draw returns the content of an svg element that covers the plot area. Labels lie outside that
+// element, so its overflow must be visible. All text is escaped.
+func (c *chart) draw() string {
+	var b strings.Builder
+	for _, p := range c.phases {
+		writeLine(&b, `<svg class="phase" %s><rect width="100%%" height="100%%"/><text x="5" y="100%%" dy="-7">%s</text></svg>`, c.bounds(p), html.EscapeString(p.text))
 	}
-	for _, v := range x.ticks() {
-		at := x.place(v)
-		fmt.Fprintf(b, `<line x1="%.1f" y1="%d" x2="%.1f" y2="%d" stroke="#eee"/><text x="%.1f" y="%d" text-anchor="middle">%s</text>`+"\n",
-			at, plotTop, at, plotHeight-plotFoot, at, plotHeight-plotFoot+16, tickText(v))
+	c.drawGrid(&b)
+	c.drawEvents(&b)
+	for i, l := range c.lines {
+		c.drawLine(&b, l, colourOf(i))
 	}
-	fmt.Fprintf(b, `<text x="%d" y="%d" text-anchor="middle">%s</text>`+"\n", (plotLeft+plotWidth-plotRight)/2, plotHeight-plotFoot+38, html.EscapeString(p.X))
-	middle := (plotTop + plotHeight - plotFoot) / 2
-	fmt.Fprintf(b, `<text x="14" y="%d" text-anchor="middle" transform="rotate(-90 14 %d)">%s</text>`+"\n", middle, middle, html.EscapeString(p.Y))
+	for _, t := range c.tooltips {
+		writeLine(&b, `<rect class="sample" %s><title>%s</title></rect>`, c.bounds(t), html.EscapeString(t.text))
+	}
+	return b.String()
 }
 
-// axis maps values to pixels.
+func (c *chart) drawGrid(b *strings.Builder) {
+	for _, v := range c.y.ticks() {
+		writeLine(b, `<line class="grid" x2="100%%" y1="%.2[1]f%%" y2="%.2[1]f%%" stroke="#ddd"/><text x="-6" y="%.2[1]f%%" dy="4" text-anchor="end">%[2]s</text>`,
+			100-c.y.percent(v), c.y.format(v))
+	}
+	for _, v := range c.x.ticks() {
+		writeLine(b, `<line class="grid" x1="%.2[1]f%%" x2="%.2[1]f%%" y2="100%%" stroke="#eee"/><text x="%.2[1]f%%" y="100%%" dy="16" text-anchor="middle">%[2]s</text>`,
+			c.x.percent(v), c.x.format(v))
+	}
+}
+
+func (c *chart) drawEvents(b *strings.Builder) {
+	for i, e := range c.events {
+		x, top := c.x.percent(e.from), -(i%eventRows+1)*eventRowHeight
+		anchor, dx, label := "start", 4, ""
+		if x > 85 { // no room to the right
+			anchor, dx = "end", -4
+		}
+		if len(c.events) <= maxLabelledEvents {
+			label = "<tspan> " + html.EscapeString(e.text) + "</tspan>"
+		}
+		writeLine(b, `<g class="event"><rect %s/><line x1="%.2f%%" x2="%.2f%%" y1="%d" y2="100%%"/><text x="%.2f%%" dx="%d" y="%d" text-anchor="%s">%d%s</text></g>`,
+			c.bounds(e), x, x, top, x, dx, top+11, anchor, i+1, label)
+	}
+}
+
+func (c *chart) drawLine(b *strings.Builder, l chartLine, colour string) {
+	// A polyline cannot use percentages, so it gets a coordinate system that stretches.
+	writeLine(b, `<svg viewBox="0 0 %d %d" preserveAspectRatio="none" overflow="visible">`, areaWidth, areaHeight)
+	for _, piece := range splitAtGaps(l.Points) {
+		points := make([]string, len(piece))
+		for i, p := range piece {
+			points[i] = fmt.Sprintf("%.1f,%.1f", c.x.percent(p[0])*areaWidth/100, (100-c.y.percent(p[1]))*areaHeight/100)
+		}
+		if len(points) == 1 { // with round caps, a line of length zero is a dot
+			points = append(points, points[0])
+		}
+		writeLine(b, `<polyline class="line %s" points="%s" fill="none" stroke="%s" stroke-width="2"/>`, l.Class, strings.Join(points, " "), colour)
+	}
+	b.WriteString("</svg>\n")
+	if c.markers && len(l.Points) <= maxMarkers {
+		for _, p := range l.Points {
+			writeLine(b, `<circle cx="%.2f%%" cy="%.2f%%" r="3" fill="%s"/>`, c.x.percent(p[0]), 100-c.y.percent(p[1]), colour)
+		}
+	}
+}
+
+// bounds returns the SVG attributes of a band's rectangle.
+func (c *chart) bounds(r band) string {
+	from := c.x.percent(r.from)
+	return fmt.Sprintf(`x="%.2f%%" width="%.2f%%" height="100%%"`, from, c.x.percent(r.to)-from)
+}
+
+// splitAtGaps returns the non-empty stretches of points between those whose y is NaN.
+func splitAtGaps(points [][2]float64) (pieces [][][2]float64) {
+	start := 0
+	for i := range len(points) + 1 {
+		if i < len(points) && !math.IsNaN(points[i][1]) {
+			continue
+		}
+		if i > start {
+			pieces = append(pieces, points[start:i])
+		}
+		start = i + 1
+	}
+	return pieces
+}
+
+func colourOf(series int) string { return seriesColours[series%len(seriesColours)] }
+
+func writeLine(b *strings.Builder, format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
+
+// axis maps values to positions and labels.
 type axis struct {
-	least, most float64
-	log         bool
-	from, to    float64
+	low, high float64
+	log       bool
+	format    func(float64) string
 }
 
-// axes hold all points. Those that are not logarithmic begin at 0.
-func (p *Plot) axes() (x, y axis) {
-	x = axis{log: p.LogX, from: plotLeft, to: plotWidth - plotRight}
-	y = axis{log: p.LogY, from: plotHeight - plotFoot, to: plotTop}
-	for k, a := range []*axis{&x, &y} {
-		a.least, a.most = math.Inf(1), 0
-		for _, s := range p.Series {
-			for _, at := range s.Points {
-				if v := at[k]; v > 0 || !a.log {
-					a.least, a.most = min(a.least, v), max(a.most, v)
-				}
+// fitAxis returns an axis that holds coordinate k (0 for x, 1 for y) of all points. A linear axis
+// starts at 0, and a logarithmic one spans whole powers of ten.
+func fitAxis(lines []chartLine, k int, log bool, format func(float64) string) axis {
+	a := axis{low: math.Inf(1), log: log, format: format}
+	for _, l := range lines {
+		for _, p := range l.Points {
+			if v := p[k]; v > 0 {
+				a.low, a.high = min(a.low, v), max(a.high, v)
 			}
 		}
-		switch {
-		case a.most <= 0:
-			a.least, a.most, a.log = 0, 1, false
-		case a.log:
-			a.least, a.most = math.Pow(10, math.Floor(math.Log10(a.least))), math.Pow(10, math.Ceil(math.Log10(a.most)))
-			a.most = max(a.most, a.least*10)
-		default:
-			a.least = 0
-		}
 	}
-	return x, y
+	switch {
+	case a.high == 0:
+		a.low, a.high, a.log = 0, 1, false
+	case log:
+		a.low = math.Pow(10, math.Floor(math.Log10(a.low)))
+		a.high = max(math.Pow(10, math.Ceil(math.Log10(a.high))), a.low*10)
+	default:
+		a.low, a.high = 0, a.high*1.05
+	}
+	return a
 }
 
-// place is a value's pixel.
-func (a axis) place(v float64) float64 {
-	share := (v - a.least) / (a.most - a.least)
+// percent returns a value's position along the axis, from 0 to 100.
+func (a axis) percent(v float64) float64 {
+	v = min(max(v, a.low), a.high)
 	if a.log {
-		share = math.Log(max(v, a.least)/a.least) / math.Log(a.most/a.least)
+		return 100 * math.Log(v/a.low) / math.Log(a.high/a.low)
 	}
-	return a.from + share*(a.to-a.from)
+	return 100 * v / a.high
 }
 
-// ticks are round values along the axis.
+// ticks returns round values along the axis.
 func (a axis) ticks() (values []float64) {
 	if a.log {
-		for v := a.least; v <= a.most*1.001; v *= 10 {
+		for v := a.low; v <= a.high*1.001; v *= 10 {
 			values = append(values, v)
 		}
 		return values
 	}
-	step := math.Pow(10, math.Floor(math.Log10(a.most/plotTicks)))
+	step := math.Pow(10, math.Floor(math.Log10(a.high/maxTicks)))
 	for _, k := range []float64{1, 2, 5, 10} {
-		if a.most/(step*k) <= plotTicks {
+		if a.high/(step*k) <= maxTicks {
 			step *= k
 			break
 		}
 	}
-	for v := 0.0; v <= a.most*1.001; v += step {
+	for v := 0.0; v <= a.high*1.001; v += step {
 		values = append(values, v)
 	}
 	return values
 }
 
-func tickText(v float64) string {
+func formatTick(v float64) string {
 	switch {
 	case v >= 1e6:
 		return fmt.Sprintf("%.3g M", v/1e6)
