@@ -38,10 +38,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return printError(stderr, err, "see --help", exitUsage)
 	}
 	if err := errors.Join(checkFile("--json", o.JSON), checkFile("--html", o.HTML)); err != nil {
-		return printError(stderr, err, "name a file in a folder that exists and can be written to", exitUsage)
+		return printError(stderr, err, "choose a file in an existing, writable folder", exitUsage)
 	}
 	if !fleet.CanPause && o.Has(options.Pause) {
-		return printError(stderr, errors.New("--fault pause: this system cannot pause a process"), "leave it out", exitUsage)
+		return printError(stderr, errors.New("--fault pause: this system cannot pause a process"), "remove pause from --fault", exitUsage)
 	}
 	between := fleet.NetworkKind(o.Between)
 	if o.Has(options.Partition) && between != fleet.Proxies && !fleet.InNamespace() {
@@ -54,7 +54,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		case between == fleet.Namespaces:
 			return printError(stderr, err, "run it on Linux with the ip command, as root or with user namespaces, or with --between proxies", exitFailed)
 		}
-		fmt.Fprintf(stderr, "loadtest: %v: proxies stand between the nodes\n", err)
+		fmt.Fprintf(stderr, "loadtest: %v; using proxies between the nodes instead\n", err)
 	}
 	if !o.SeedGiven {
 		// 32 bits: easy to type, and exact in any JSON reader.
@@ -102,7 +102,7 @@ func openStream(ctx context.Context, o *options.Options) (workload.Stream, strin
 			host.LargePages(largePageHeap)
 		}
 		return workload.Together(workload.NewSynthetic(repos, o.Size, o.Skew, o.Seed), o.Together),
-			fmt.Sprintf("synthetic: %d repositories, %d bytes a packet", repos, o.Size), nil
+			fmt.Sprintf("synthetic: %d repositories, %d bytes per packet", repos, o.Size), nil
 	}
 	dir := o.SourceDir
 	if dir == "" {
@@ -114,7 +114,7 @@ func openStream(ctx context.Context, o *options.Options) (workload.Stream, strin
 	}
 	about := fmt.Sprintf("source %s: %d files in %d repositories, %d MB", dir, s.Files, len(s.Repos()), s.Bytes>>20)
 	if s.Skipped > 0 {
-		about += fmt.Sprintf(" (%d passed over: unreadable, no regular files, or larger than a packet may be)", s.Skipped)
+		about += fmt.Sprintf(" (%d skipped: unreadable, not a regular file, or too large for a packet)", s.Skipped)
 	}
 	return s, about, nil
 }
@@ -150,7 +150,7 @@ func runTest(ctx context.Context, o options.Options, stream workload.Stream, std
 	nodes.Stop()
 	if err == nil && !r.OK() {
 		// The nodes' data and logs are needed to investigate the failure.
-		fmt.Fprintf(stderr, "kept for a look: %s\n", dir)
+		fmt.Fprintf(stderr, "the nodes' data and logs are kept in %s\n", dir)
 	} else {
 		removeUnless(o.Data != "", dir, stderr)
 	}
@@ -182,7 +182,7 @@ func startFleet(ctx context.Context, o *options.Options, dir string, stderr io.W
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(stderr, "own nodes at %s%s, data in %s\n", nodes.Targets(), about, dir)
+	fmt.Fprintf(stderr, "started local nodes at %s%s, data in %s\n", nodes.Targets(), about, dir)
 	if o.PrefillIDs > 0 {
 		if err := prefill(ctx, nodes, o, stderr); err != nil {
 			nodes.Stop()

@@ -64,7 +64,7 @@ func prefill(ctx context.Context, nodes *fleet.Fleet, o *options.Options, stderr
 		return err
 	})
 	if err == nil {
-		fmt.Fprintf(stderr, "the node serves again %v after its start\n", start.Round(time.Millisecond))
+		fmt.Fprintf(stderr, "the node restarted in %v\n", start.Round(time.Millisecond))
 	}
 	return err
 }

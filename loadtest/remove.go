@@ -58,7 +58,7 @@ func waitDrained(ctx context.Context, c *client.Client, going []*fleet.Node) err
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("wait until they hold nothing: %w", errors.Join(context.Cause(ctx), err))
+			return fmt.Errorf("wait for their replicas to move: %w", errors.Join(context.Cause(ctx), err))
 		}
 	}
 }

@@ -18,7 +18,7 @@ func Until(t testing.TB, limit, every time.Duration, what string, ok func() bool
 		select {
 		case <-tick.C:
 		case <-deadline.C:
-			t.Fatalf("waited %v in vain for: %s", limit, what)
+			t.Fatalf("timed out after %v waiting for: %s", limit, what)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func Parse(text string) (time.Duration, error) {
 		return sum, nil
 	}
 	if strings.ContainsAny(rest[:1], "+-") {
-		return 0, errors.New("invalid duration: one sign, at the beginning")
+		return 0, errors.New("invalid duration: a sign is allowed only at the start")
 	}
 	more, err := time.ParseDuration(rest)
 	if err != nil {

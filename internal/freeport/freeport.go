@@ -20,7 +20,7 @@ const (
 	portsPerProcess = 100 // the distance between the first ports of consecutive process ids
 )
 
-var errNoFreePort = errors.New("no port of loopback is free")
+var errNoFreePort = errors.New("no free loopback port")
 
 var (
 	// tried counts the ports tried, so that each is returned only once.

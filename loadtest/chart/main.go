@@ -1,8 +1,9 @@
-// Chart draws what lanes of different depths make of several batch sizes, from reports
-// that are kept as B-D.json in one folder: how many packets are settled a second, from
-// those of --scenario backlog:depth=D --batch B, or the median time from a packet's
-// publication to its delivery, from those of --together D --batch B. The picture goes to
-// standard output.
+// Chart plots the load test's JSON reports of several batch sizes and lane depths, and writes the SVG
+// image to standard output. `make batches` runs it.
+//
+// The reports are named BATCH-DEPTH.json and lie in one folder. Reports of
+// --scenario backlog:depth=DEPTH --batch BATCH give a chart of throughput. Reports of
+// --together DEPTH --batch BATCH give a chart of the median delivery latency.
 package main
 
 import (
@@ -25,16 +26,16 @@ func main() {
 	}
 }
 
-// run draws what is in the folder that args name.
+// run plots the reports in the folder args[0].
 func run(args []string, out io.Writer) error {
 	if len(args) != 1 {
 		return errors.New("usage: go run ./loadtest/chart FOLDER")
 	}
 	files, err := filepath.Glob(filepath.Join(args[0], "*-*.json"))
 	if err != nil || len(files) == 0 {
-		return fmt.Errorf("read %s: no B-D.json there", args[0])
+		return fmt.Errorf("read %s: the folder has no report named BATCH-DEPTH.json", args[0])
 	}
-	plot := report.Plot{Title: "Settled/s over lane depth, by batch", X: "packets waiting in each lane", Y: "settled/s", LogX: true}
+	plot := report.Plot{Title: "Throughput by lane depth and batch size", X: "packets waiting in each lane", Y: "settled/s", LogX: true}
 	lines := map[int][][2]float64{}
 	for _, file := range files {
 		var batch, depth int
@@ -49,7 +50,7 @@ func run(args []string, out io.Writer) error {
 		if r.Scenario != nil {
 			value = r.Scenario.Figures["large_settled_per_s"]
 		} else {
-			plot.Title, plot.X, plot.Y, plot.LogY = "Published to delivered over lane depth, median, by batch", "packets sent at once to a lane", "ms", true
+			plot.Title, plot.X, plot.Y, plot.LogY = "Median delivery latency by lane depth and batch size", "packets sent at once to a lane", "ms", true
 		}
 		lines[batch] = append(lines[batch], [2]float64{float64(depth), value})
 	}
@@ -57,7 +58,7 @@ func run(args []string, out io.Writer) error {
 		slices.SortFunc(points, func(a, b [2]float64) int { return cmp.Compare(a[0], b[0]) })
 		name := fmt.Sprintf("fixed, %3d at most", batch)
 		if batch == 0 {
-			name = "adaptive" // before all others, by name too
+			name = "adaptive" // sorts first
 		}
 		plot.Series = append(plot.Series, report.Series{Name: name, Points: points})
 	}

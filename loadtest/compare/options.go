@@ -36,13 +36,13 @@ func parse(args []string, out io.Writer) (options, error) {
 	o := options{rounds: 3, warmup: time.Second, duration: 4 * time.Second}
 	fs := flag.NewFlagSet("compare", flag.ContinueOnError)
 	fs.SetOutput(out)
-	fs.StringVar(&o.loadtest, "loadtest", "", "Waystation's load test, as a built `program`")
-	fs.StringVar(&o.build, "build", "", "what to call its `version`")
-	fs.IntVar(&o.rounds, "rounds", o.rounds, "times that each is measured, in turn; medians are shown")
-	fs.DurationVar(&o.warmup, "warmup", o.warmup, "load before figures are taken")
-	fs.DurationVar(&o.duration, "duration", o.duration, "load while figures are taken")
-	fs.IntVar(&o.streams, "streams", o.streams, "JetStream's streams that the repositories are spread over: 1, 2, 4 or 8 (default: what was the fastest on two cores)")
-	fs.Func("only", "measure only what matches this `expression`, such as 'publish/3' or 'work/1/NATS'", func(s string) (err error) {
+	fs.StringVar(&o.loadtest, "loadtest", "", "`PATH` of Waystation's load test binary")
+	fs.StringVar(&o.build, "build", "", "`VERSION` of Waystation to show in the report")
+	fs.IntVar(&o.rounds, "rounds", o.rounds, "measure each row `N` times; the tables show medians")
+	fs.DurationVar(&o.warmup, "warmup", o.warmup, "`DURATION` of the load before measuring starts")
+	fs.DurationVar(&o.duration, "duration", o.duration, "`DURATION` of the measured load")
+	fs.IntVar(&o.streams, "streams", o.streams, "spread the repositories over `N` JetStream streams: 1, 2, 4 or 8 (default: the fastest choice on two cores)")
+	fs.Func("only", "measure only the rows that match `REGEXP`, such as 'publish/3' or 'work/1/NATS'", func(s string) (err error) {
 		o.only, err = regexp.Compile(s)
 		return err
 	})
@@ -59,8 +59,8 @@ func (o *options) validate(rest int) error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	need(rest == 0, "everything is a flag")
-	need(o.loadtest != "", "--loadtest: give the built load test, or use make compare")
+	need(rest == 0, "unexpected argument: compare takes only flags")
+	need(o.loadtest != "", "--loadtest is missing: pass the load test's binary, or use make compare")
 	need(o.rounds > 0, "--rounds %d: must be 1 or more", o.rounds)
 	need(o.duration > 0 && o.warmup >= 0, "--duration %v, --warmup %v: must not be negative", o.duration, o.warmup)
 	need(o.streams >= 0 && o.streams <= connections && (o.streams == 0 || connections%o.streams == 0), "--streams %d: must be 1, 2, 4 or 8", o.streams)

@@ -22,7 +22,7 @@ func writeReport(w io.Writer, o *options, all []*row, sync time.Duration) error 
 	fmt.Fprintf(&b, "Waystation %s and NATS JetStream (nats-server %s, nats.go %s) on %s: %d cores, %s/%s, %s; a synced write of 4 KiB takes %.2f ms.\n",
 		cmp.Or(o.build, "(unnamed build)"), broker.Version, moduleVersion("github.com/nats-io/nats.go"), time.Now().UTC().Format(time.DateOnly),
 		runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version(), float64(sync.Microseconds())/1000)
-	fmt.Fprintf(&b, "%d incompressible bytes a packet, %d repositories, %d connections, %d packets without a receipt at most; load and nodes share the machine.\n",
+	fmt.Fprintf(&b, "%d incompressible bytes per packet, %d repositories, %d connections, at most %d packets in flight; load and nodes share the machine.\n",
 		size, repos, connections, window)
 	fmt.Fprintf(&b, "Medians of %s of %v, in turn, each after %v of warm-up. JetStream with file storage and a replica on each node.\n",
 		plural(o.rounds, "round"), o.duration, o.warmup)
@@ -41,20 +41,20 @@ func writeReport(w io.Writer, o *options, all []*row, sync time.Duration) error 
 
 // notes lists the differences that the figures do not show.
 const notes = `
-Not the same on both sides:
-- JetStream has no lease for a subject: a stream's packets keep their order only with one worker a stream, as here, and a packet
-  that fails comes again after later ones of its repository. Waystation's workers share all repositories.
+Differences between the systems:
+- JetStream has no lease for a subject: a stream's packets keep their order only with one worker per stream, as here, and a packet
+  that fails is redelivered after later packets of its repository. Waystation's workers share all repositories.
 - A JetStream worker is not told whether its acknowledgement arrived; Waystation's settlements are replicated and answered.
-- JetStream keeps what is worked off, and remembers message ids for 2 minutes; Waystation deletes it, and remembers for an hour.
-- An atomic batch is refused whole if one of its messages was sent before.
-- Waystation's load test also checks each packet's way, on the same cores.
+- JetStream keeps consumed messages and remembers their ids for 2 minutes; Waystation deletes them and remembers ids for an hour.
+- An atomic batch is refused entirely if one of its messages was sent before.
+- Waystation's load test also verifies each packet, on the same cores.
 `
 
 func writeTable(b *strings.Builder, rows []*row, workers bool) {
 	if workers {
-		b.WriteString("\nPublish and work:\n\n| system | published | nodes | fsync | acked/s | settled/s | published to delivered p50, ms | p99, ms | node CPU, µs a packet |\n|---|---|---|---|---|---|---|---|---|\n")
+		b.WriteString("\nPublish and work:\n\n| system | published | nodes | fsync | acked/s | settled/s | published to delivered p50, ms | p99, ms | node CPU, µs per packet |\n|---|---|---|---|---|---|---|---|---|\n")
 	} else {
-		b.WriteString("\nPublish:\n\n| system | published | nodes | fsync | acked/s | ack p50, ms | p99, ms | node CPU, µs a packet |\n|---|---|---|---|---|---|---|---|\n")
+		b.WriteString("\nPublish:\n\n| system | published | nodes | fsync | acked/s | ack p50, ms | p99, ms | node CPU, µs per packet |\n|---|---|---|---|---|---|---|---|\n")
 	}
 	for _, r := range rows {
 		of := func(figure func(load.Result) float64) float64 { return median(r.results, figure) }
@@ -109,7 +109,7 @@ func moduleVersion(path string) string {
 func syncTime() (time.Duration, error) {
 	f, err := os.CreateTemp("", "waystation-compare-")
 	if err != nil {
-		return 0, fmt.Errorf("try the disk: %w", err)
+		return 0, fmt.Errorf("measure fsync time: %w", err)
 	}
 	defer func() { _ = errors.Join(f.Close(), os.Remove(f.Name())) }()
 	block := make([]byte, 4096)
@@ -118,7 +118,7 @@ func syncTime() (time.Duration, error) {
 		begin := time.Now()
 		_, err1 := f.Write(block)
 		if err := errors.Join(err1, f.Sync()); err != nil {
-			return 0, fmt.Errorf("try the disk: %w", err)
+			return 0, fmt.Errorf("measure fsync time: %w", err)
 		}
 		times[i] = time.Since(begin)
 	}

@@ -23,6 +23,6 @@ func (r *testRun) deleteGroup(ctx context.Context) []string {
 	if err == nil {
 		return nil
 	}
-	return []string{fmt.Sprintf("left on the target: the group %s, for which packets are kept (%v); delete it: waystation group delete %s --yes --addr %s",
+	return []string{fmt.Sprintf("could not delete the consumer group %s (%v); the target keeps packets for it until you run: waystation group delete %s --yes --addr %s",
 		r.names.group, err, r.names.group, strings.ReplaceAll(r.cfg.Targets, " ", ""))}
 }

@@ -26,20 +26,20 @@ func (r *testRun) explainLost(ctx context.Context) {
 
 func (r *testRun) describeLost(ctx context.Context, m verify.Missing) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "lost: %s number %d", r.names.repos[m.Repo], m.Number)
+	fmt.Fprintf(&b, "lost: %s sequence %d", r.names.repos[m.Repo], m.Number)
 	if m.Delivered {
 		b.WriteString(" (delivered, no settlement accepted)")
 	}
 	info, err := r.publishClient.Lookup(ctx, r.names.repos[m.Repo], m.Number)
 	if err != nil {
-		fmt.Fprintf(&b, "; the relay says: %v", err)
+		fmt.Fprintf(&b, "; lookup failed: %v", err)
 		return b.String()
 	}
 	for _, g := range info.Groups {
-		fmt.Fprintf(&b, "; the relay says: %s in %s, %d attempts", g.State, g.Group, g.Attempts)
+		fmt.Fprintf(&b, "; the relay reports %s in group %s after %d attempts", g.State, g.Group, g.Attempts)
 	}
 	if info.Packet == nil {
-		b.WriteString("; its content is not kept")
+		b.WriteString("; its content is no longer stored")
 	}
 	return b.String()
 }

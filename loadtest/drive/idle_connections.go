@@ -27,10 +27,10 @@ const memorySettleTime = 2 * time.Second
 // memory.
 func openIdleConnections(ctx context.Context, r *testRun) (*idleConnections, error) {
 	s := r.o.Scenario
-	r.display.printAbove(fmt.Sprintf("weighing %d connections that say nothing", s.Connections))
+	r.display.printAbove(fmt.Sprintf("measuring the memory of %d idle connections", s.Connections))
 	info, err := r.publishClient.Cluster(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("silence: %w", err)
+		return nil, fmt.Errorf("open idle connections: %w", err)
 	}
 	w := &idleConnections{nodes: info.Nodes}
 	sleep(ctx, memorySettleTime)

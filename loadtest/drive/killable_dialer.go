@@ -17,7 +17,7 @@ type killableDialer struct {
 }
 
 // errWorkerKilled is returned to the client of a killed worker.
-var errWorkerKilled = errors.New("this worker is dead")
+var errWorkerKilled = errors.New("this worker was killed")
 
 func newKillableDialer() *killableDialer { return &killableDialer{conns: make(map[net.Conn]struct{})} }
 

@@ -130,7 +130,7 @@ func (n *misbehavingClients) checkResend(result *waystationv1.PublishResult, num
 	case *number == 0:
 		*number = got.GetSequence()
 	case got.GetSequence() != *number || !got.GetDuplicate():
-		n.reportViolation("a copy of number %d got number %d", *number, got.GetSequence())
+		n.reportViolation("a resend of sequence %d got sequence %d or was not marked as a duplicate", *number, got.GetSequence())
 	default:
 		n.resends.Add(1)
 	}
@@ -149,10 +149,10 @@ func (n *misbehavingClients) restartProducer(ctx context.Context) {
 		}
 		epoch := opened.GetEpoch()
 		if epoch <= before {
-			n.reportViolation("a producer that came back got epoch %d after %d", epoch, before)
+			n.reportViolation("a restarted producer got epoch %d after %d", epoch, before)
 		}
 		if code, answered := n.publishInEpoch(ctx, name, epoch); answered && !isRetriable(code) && code != "" {
-			n.reportViolation("a producer that came back with epoch %d is refused: %s", epoch, code)
+			n.reportViolation("a restarted producer with epoch %d was refused: %s", epoch, code)
 		}
 		if before > 0 {
 			if code, answered := n.publishInEpoch(ctx, name, before); answered && !isRetriable(code) && code != client.CodeFenced {
@@ -195,9 +195,9 @@ func (n *misbehavingClients) addResults(s *report.Scenario) {
 	s.Set("copies", float64(n.resends.Load()))
 	s.Set("copies_refused", float64(n.refused.Load()))
 	s.Set("producer_lives", float64(n.producerRestarts.Load()))
-	s.Lines = append(s.Lines, fmt.Sprintf("beside the load %d calls were cut at any byte, %d packets were sent %d times more (%d refused for load), and a producer died and came back %d times",
+	s.Lines = append(s.Lines, fmt.Sprintf("misbehaving clients: %d calls truncated at a random byte; %d packets resent %d times in total (%d refused for overload); %d producer restarts",
 		n.truncatedCalls.Load(), floodFramePackets, n.resends.Load(), n.refused.Load(), n.producerRestarts.Load()))
 	if wrong := n.firstViolation.Load(); wrong != nil {
-		s.Missed = append(s.Missed, "wrong answer to a client that does not behave: "+*wrong)
+		s.Missed = append(s.Missed, "wrong answer to a misbehaving client: "+*wrong)
 	}
 }

@@ -72,7 +72,7 @@ func (v *nodeResources) addNode(ctx context.Context, addr string) error {
 		found++
 	}
 	if found == 0 {
-		return errors.Join(errors.New("nothing about the process"), lines.Err())
+		return errors.Join(errors.New("no process metrics found"), lines.Err())
 	}
 	return lines.Err()
 }

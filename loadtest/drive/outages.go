@@ -106,16 +106,16 @@ func (o *outageTracker) recordReceipt(repo int, sent, now time.Duration) {
 		}
 		x.recovery, x.recovered = now-x.at, true
 		o.openCount.Add(-1)
-		o.announce(now, fmt.Sprintf("%s receipts again %v after: %s", o.recoveredSubject(), x.recovery.Round(time.Millisecond), x.description))
+		o.announce(now, fmt.Sprintf("%s recovered %v after: %s", o.recoveredSubject(), x.recovery.Round(time.Millisecond), x.description))
 		return true
 	})
 }
 
 func (o *outageTracker) recoveredSubject() string {
 	if o.partitions == 1 {
-		return "there are"
+		return "publishing"
 	}
-	return fmt.Sprintf("all %d partitions have", o.partitions)
+	return fmt.Sprintf("all %d partitions", o.partitions)
 }
 
 // countsByKind lists the number of faults of each kind, in order of first occurrence.
@@ -179,14 +179,14 @@ func summarize(kind string, all []*outage) string {
 	}
 	line := fmt.Sprintf("%d × %s", len(all), kind)
 	if len(every) == 0 {
-		return line + ": the load ended before every partition had a receipt again"
+		return line + ": the load ended before all partitions recovered"
 	}
-	line += fmt.Sprintf(": every partition has receipts again after %s", medianAndMax(every))
+	line += fmt.Sprintf(": time until all partitions acknowledged packets again: %s", medianAndMax(every))
 	if len(alone) > 0 && len(alone) < len(every) {
-		line += fmt.Sprintf("; %d of them with no other fault at the time: %s", len(alone), medianAndMax(alone))
+		line += fmt.Sprintf("; for the %d that overlapped no other fault: %s", len(alone), medianAndMax(alone))
 	}
 	if open := len(all) - len(every); open > 0 {
-		line += fmt.Sprintf("; the load ended before that after %d", open)
+		line += fmt.Sprintf("; %d had not recovered when the load ended", open)
 	}
 	return line
 }
@@ -195,5 +195,5 @@ func summarize(kind string, all []*outage) string {
 func medianAndMax(d []time.Duration) string {
 	slices.Sort(d)
 	ms := func(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
-	return fmt.Sprintf("%v in the median, %v at most", ms(d[(len(d)-1)/2]), ms(d[len(d)-1]))
+	return fmt.Sprintf("median %v, max %v", ms(d[(len(d)-1)/2]), ms(d[len(d)-1]))
 }

@@ -35,7 +35,7 @@ func TestOutageEndsWithTheLastPartition(t *testing.T) {
 	over()
 	o.recordReceipt(3, 500*ms, 850*ms)
 	o.recordReceipt(1, 900*ms, 901*ms)
-	if want := []string{"kill node-2", "all 2 partitions have receipts again 750ms after: kill node-2"}; !slices.Equal(*said, want) {
+	if want := []string{"kill node-2", "all 2 partitions recovered 750ms after: kill node-2"}; !slices.Equal(*said, want) {
 		t.Errorf("said %q", *said)
 	}
 	if got := o.countsByKind(); got != "kill 1" {
@@ -63,9 +63,9 @@ func TestOutagesSummary(t *testing.T) {
 	over()
 	_ = o.begin("powerloss", "powerloss", 600*ms)
 	want := []string{
-		"4 × kill: every partition has receipts again after 20ms in the median, 90ms at most; 3 of them with no other fault at the time: 20ms in the median, 30ms at most",
-		"1 × pause: every partition has receipts again after 100ms in the median, 100ms at most",
-		"1 × powerloss: the load ended before every partition had a receipt again",
+		"4 × kill: time until all partitions acknowledged packets again: median 20ms, max 90ms; for the 3 that overlapped no other fault: median 20ms, max 30ms",
+		"1 × pause: time until all partitions acknowledged packets again: median 100ms, max 100ms",
+		"1 × powerloss: the load ended before all partitions recovered",
 	}
 	if got := o.summary(); !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
@@ -77,7 +77,7 @@ func TestOutagesWithoutPartitions(t *testing.T) {
 	o := newOutageTracker(2, nil, func(_ time.Duration, what string) { said = append(said, what) })
 	o.begin("kill", "kill it", 0)()
 	o.recordReceipt(1, ms, 2*ms)
-	if want := []string{"kill it", "there are receipts again 2ms after: kill it"}; !slices.Equal(said, want) {
+	if want := []string{"kill it", "publishing recovered 2ms after: kill it"}; !slices.Equal(said, want) {
 		t.Errorf("said %q", said)
 	}
 	var none *outageTracker

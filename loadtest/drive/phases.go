@@ -108,7 +108,7 @@ func (r *testRun) awaitNodeChanges(stages *sync.WaitGroup) {
 	if !r.o.ChangesNodes() {
 		return
 	}
-	r.setPhase("load, until the nodes are as asked")
+	r.setPhase("load, waiting for the node changes")
 	begin := r.clock.now()
 	stages.Wait()
 	r.overtime = r.clock.now() - begin

@@ -110,7 +110,7 @@ func (r *testRun) progressLine(m report.Sample, speeds string) string {
 		add("ack p50 %s p99 %s ms", report.Millis(m.Ack.P50), report.Millis(m.Ack.P99))
 	}
 	if r.o.Work {
-		add("%s open", report.Count(float64(m.Open)))
+		add("%s unsettled", report.Count(float64(m.Open)))
 	}
 	if done := r.outages.countsByKind(); done != "" {
 		add("faults: %s", done)

@@ -77,7 +77,7 @@ func (b *readBack) readRepo(ctx context.Context, r int) error {
 		if last := packets[len(packets)-1].Sequence; last >= from {
 			from = last + 1
 		} else {
-			return fmt.Errorf("asked from number %d, got up to %d", from, last)
+			return fmt.Errorf("requested packets from sequence %d, but the last one returned is %d", from, last)
 		}
 	}
 }

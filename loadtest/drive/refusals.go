@@ -50,16 +50,16 @@ func (f *refusalStats) any() bool { return f.overloaded.Load()+f.noLeader.Load()
 
 // String summarizes the refusals and their delays.
 func (f *refusalStats) String() string {
-	text := fmt.Sprintf("%d times for load", f.overloaded.Load())
+	text := fmt.Sprintf("%d for overload", f.overloaded.Load())
 	if n := f.noLeader.Load(); n > 0 {
-		text += fmt.Sprintf(", %d for want of a leader", n)
+		text += fmt.Sprintf(", %d without a leader", n)
 	}
 	if q := f.delays.Quantiles(); q.Max > 0 {
-		text += fmt.Sprintf(", to come again after %v at least, %.0f ms in the median, %.0f ms at most",
+		text += fmt.Sprintf("; retry delay: min %v, median %.0f ms, max %.0f ms",
 			time.Duration(f.minDelay.Load()), q.P50, q.Max)
 	}
 	if n := f.withoutDelay.Load(); n > 0 {
-		text += fmt.Sprintf("; %d did not say when", n)
+		text += fmt.Sprintf("; %d without a retry delay", n)
 	}
 	if why := f.lastMessage.Load(); why != nil {
 		text += " (" + *why + ")"

@@ -36,7 +36,7 @@ func (r *testRun) result() (Result, error) {
 func (r *testRun) historyNotes(h history.Result) []string {
 	notes := []string{h.String()}
 	for _, repo := range h.NotLinearizable {
-		notes = append(notes, "no order of its calls explains what was seen of "+r.names.repos[repo])
+		notes = append(notes, "history is not linearizable: "+r.names.repos[repo])
 	}
 	return notes
 }
@@ -45,28 +45,28 @@ func (r *testRun) notes() (notes []string) {
 	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 	notes = append(notes, r.outages.summary()...)
 	if longer := r.overtime.Round(100 * time.Millisecond); longer > 0 {
-		note("the load went on for %v after --duration, until the nodes had gone through all that was asked for", longer)
+		note("the load continued for %v after --duration, until the node changes were complete", longer)
 	}
 	if r.o.Work {
-		note("old lease tokens tried: %d", r.handler.probe.attempts.Load())
+		note("deliberate settlements with an old lease token: %d", r.handler.probe.attempts.Load())
 		if n := r.handler.refused.Load(); n > 0 {
-			note("settlements that were refused: %d (%s)", n, *r.handler.lastRefusal.Load())
+			note("refused settlements: %d (%s)", n, *r.handler.lastRefusal.Load())
 		}
 		if r.confirmed > 0 {
-			note("settlements whose answer was lost, and that the relay confirms: %d", r.confirmed)
+			note("settlements whose answer was lost, confirmed by a lookup: %d", r.confirmed)
 		}
 		if n := r.handler.foreign.Load(); n > 0 {
-			note("packets of others that the new group was handed too: %d", n)
+			note("packets of other senders delivered to the test's consumer group: %d", n)
 		}
 	}
 	if r.cfg.Fleet == nil {
-		note("left on the target until their retention: packets under %s", r.names.prefix)
+		note("the test's repositories on the target start with %s; their remaining packets stay until retention drops them", r.names.prefix)
 	}
 	if r.refusals.any() {
-		note("packets refused for now, and sent again: %s", r.refusals)
+		note("temporary refusals, all retried: %s", r.refusals)
 	}
 	if n := r.resends.refused.Load(); n > 0 {
-		note("resends that were refused or given up: %d (%s)", n, *r.resends.lastRefusal.Load())
+		note("failed resends: %d (%s)", n, *r.resends.lastRefusal.Load())
 	}
 	if err := r.publisher.lastErr.Load(); err != nil {
 		note("last failed packet: %v", *err)

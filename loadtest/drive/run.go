@@ -199,7 +199,7 @@ func (r *testRun) dial(ctx context.Context) (err error) {
 	r.publishClient, err = r.dialSender(ctx)
 	switch {
 	case speaksHTTP(err):
-		return fmt.Errorf("--target %s: HTTP is spoken there; want the node's gRPC address, at port 7400 by default", r.cfg.Targets)
+		return fmt.Errorf("--target %s: this is an HTTP port; use the node's gRPC address (port 7400 by default)", r.cfg.Targets)
 	case err != nil:
 		return fmt.Errorf("connect: %w", err)
 	}

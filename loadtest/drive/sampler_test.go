@@ -78,7 +78,7 @@ func TestLine(t *testing.T) {
 	r.phase = atomic.Pointer[string]{}
 	r.setPhase("load")
 	m := report.Sample{To: 12 * time.Second, Acked: 98_412, Settled: 97_000, Open: 3210, Ack: report.Quantiles{P50: 4.12, P99: 18, Max: 20}}
-	want := "  12s load  ▅█  98,412 acked/s  97,000 settled/s  ack p50 4.1 p99 18 ms  3,210 open  0 failed"
+	want := "  12s load  ▅█  98,412 acked/s  97,000 settled/s  ack p50 4.1 p99 18 ms  3,210 unsettled  0 failed"
 	if got := r.progressLine(m, "▅█"); got != want {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}

@@ -162,7 +162,7 @@ const backlogPollInterval = 20 * time.Millisecond
 // drain starts the workers and measures until all packets are settled or --drain has passed.
 func (b *backlogScenario) drain(ctx context.Context, s *backlogStage) error {
 	r := b.r
-	r.setPhase(fmt.Sprintf("working off %d lanes", s.lanes))
+	r.setPhase(fmt.Sprintf("draining %d lanes", s.lanes))
 	b.firstDeliveryAt.Store(0)
 	before := r.usage()
 	from, begin := r.verifier.Live().Settled, r.clock.now()
@@ -222,7 +222,7 @@ func (b *backlogScenario) checkLeftover(ctx context.Context) error {
 	if b.leftover = r.verifier.Live().Open; b.leftover == 0 {
 		return nil
 	}
-	r.setPhase("looking at what is left")
+	r.setPhase("checking unsettled packets")
 	random := rand.New(rand.NewPCG(r.o.Seed, 7))
 	for range leftoverSampleSize {
 		repo := random.IntN(len(r.names.repos))
@@ -266,24 +266,24 @@ func (b *backlogScenario) evaluate(t *verify.Totals) *report.Scenario {
 		result.Set(s.name+"_first_ms", inMs(s.firstDelivery))
 		result.Set(s.name+"_settled_per_s", s.rate())
 		result.Set(s.name+"_early_settled_per_s", s.earlyRate)
-		result.Lines = append(result.Lines, fmt.Sprintf("%d packets in %d lanes (published in %.1f s): first delivery %.0f ms after the workers came; %.0f settled/s over %.1f s%s",
+		result.Lines = append(result.Lines, fmt.Sprintf("%d packets in %d lanes (published in %.1f s): first delivery %.0f ms after the workers started; %.0f settled/s over %.1f s%s",
 			s.packets, s.lanes, s.fillTime.Seconds(), inMs(s.firstDelivery), s.rate(), s.measured.Seconds(), s.reportCost(result)))
 		plot.Series = append(plot.Series, report.Series{Name: fmt.Sprintf("%d packets in %d lanes", s.packets, s.lanes), Points: downsample(s.points)})
 		if s.firstDelivery > firstDeliveryGoal || s.firstDelivery == 0 {
-			result.Missed = append(result.Missed, fmt.Sprintf("first delivery of %d packets after %v", s.packets, s.firstDelivery.Round(time.Millisecond)))
+			result.Missed = append(result.Missed, fmt.Sprintf("first delivery from a backlog of %d packets took %v", s.packets, s.firstDelivery.Round(time.Millisecond)))
 		}
 	}
 	small, large := b.stages[0], b.stages[1]
 	share := large.rate() / max(small.rate(), 1e-9)
 	result.Set("large_of_small", share)
-	result.Lines = append(result.Lines, fmt.Sprintf("speed of the large backlog: %.2f of the small one's; over its first %d packets %.2f",
+	result.Lines = append(result.Lines, fmt.Sprintf("throughput with the large backlog: %.2f times that with the small one; over the first %d packets: %.2f times",
 		share, small.packets*9/10, large.earlyRate/max(small.earlyRate, 1e-9)))
 	if share < throughputRatioGoal {
-		result.Missed = append(result.Missed, fmt.Sprintf("%.2f of the speed with the larger backlog", share))
+		result.Missed = append(result.Missed, fmt.Sprintf("the large backlog reached only %.2f of the small one's throughput", share))
 	}
 	if b.leftover > 0 {
 		result.Set("left", float64(b.leftover))
-		result.Lines = append(result.Lines, fmt.Sprintf("%d packets were left waiting; the relay has all of those of %d lanes that were looked at, but %d", b.leftover, b.lanesChecked, b.lost))
+		result.Lines = append(result.Lines, fmt.Sprintf("%d packets were still unsettled; in a sample of %d lanes, %d were missing from the relay", b.leftover, b.lanesChecked, b.lost))
 	}
 	result.Plots = append(result.Plots, plot)
 	return result
@@ -295,10 +295,10 @@ func (s *backlogStage) reportCost(result *report.Scenario) (text string) {
 	if s.cpu >= 0 && s.handled > 0 {
 		each := float64(s.cpu.Microseconds()) / float64(s.handled)
 		result.Set(s.name+"_cpu_us", each)
-		text = fmt.Sprintf(", %.1f µs of node CPU each", each)
+		text = fmt.Sprintf(", %.1f µs of node CPU per packet", each)
 	}
 	if s.rounds > 1 {
-		text += fmt.Sprintf("; %d times", s.rounds)
+		text += fmt.Sprintf("; %d rounds", s.rounds)
 	}
 	return text
 }

@@ -138,15 +138,15 @@ func (s *burstScenario) evaluate(*verify.Totals) *report.Scenario {
 	if s.hotRepos > 0 {
 		s.reportHot(result)
 	} else {
-		result.Lines = append(result.Lines, "refused for now: "+s.r.refusals.String())
+		result.Lines = append(result.Lines, "temporary refusals: "+s.r.refusals.String())
 	}
 	s.reportMemory(result)
 	end := s.r.o.Warmup + s.r.o.Duration
-	plot := report.Plot{Title: "p99 of what was due in each quarter of a second", X: "seconds", Y: "ms", LogY: true}
+	plot := report.Plot{Title: "p99 latency by send time, in steps of 250 ms", X: "seconds", Y: "ms", LogY: true}
 	for _, c := range []struct {
 		name, words string
 		*latencyHistory
-	}{{"ack", "to the receipt", s.receipts}, {"delivery", "to the delivery", s.deliveries}} {
+	}{{"ack", "receipt latency", s.receipts}, {"delivery", "delivery latency", s.deliveries}} {
 		before, during := c.quantile(0.99, s.r.o.Warmup, s.from), c.quantile(0.99, s.from, s.until)
 		longest := c.quantile(1, s.from, end)
 		recovery, ok := s.recoveryTime(c.latencyHistory)
@@ -154,12 +154,12 @@ func (s *burstScenario) evaluate(*verify.Totals) *report.Scenario {
 		result.Set(c.name+"_burst_p99_ms", inMs(during))
 		result.Set(c.name+"_longest_ms", inMs(longest))
 		result.Set(c.name+"_back_ms", inMs(recovery))
-		line := fmt.Sprintf("%s: p99 %.1f ms before, %.1f ms in the burst, %.0f ms at most; as before ", c.words, inMs(before), inMs(during), inMs(longest))
+		line := fmt.Sprintf("%s: p99 %.1f ms before the burst, %.1f ms during it; max %.0f ms; ", c.words, inMs(before), inMs(during), inMs(longest))
 		if ok {
-			line += fmt.Sprintf("%v after the burst", recovery)
+			line += fmt.Sprintf("recovered %v after the burst", recovery)
 		} else {
-			line += "not until the end"
-			result.Missed = append(result.Missed, fmt.Sprintf("latency %s not back %v after the burst", c.words, recovery))
+			line += "did not recover before the load ended"
+			result.Missed = append(result.Missed, fmt.Sprintf("%s had not recovered %v after the burst", c.words, recovery))
 		}
 		result.Lines = append(result.Lines, line)
 		plot.Series = append(plot.Series, report.Series{Name: c.words, Points: c.points(0.99, end)})
@@ -179,7 +179,7 @@ func (s *burstScenario) reportRefusals(result *report.Scenario, prefix string, f
 	result.Set(prefix+"delay_p50_ms", q.P50)
 	result.Set(prefix+"delay_max_ms", q.Max)
 	if n := f.withoutDelay.Load(); n > 0 {
-		result.Missed = append(result.Missed, fmt.Sprintf("%d refusals without a delay", n))
+		result.Missed = append(result.Missed, fmt.Sprintf("%d refusals without a retry delay", n))
 	}
 }
 
@@ -187,8 +187,8 @@ func (s *burstScenario) reportRefusals(result *report.Scenario, prefix string, f
 func (s *burstScenario) reportHot(result *report.Scenario) {
 	s.reportRefusals(result, "hot_", s.hotRefusals)
 	refused := s.r.refusals.overloaded.Load()
-	result.Lines = append(result.Lines, fmt.Sprintf("%d hot repositories were refused for now: %s", s.hotRepos, s.hotRefusals),
-		fmt.Sprintf("the %d others were refused %d times", len(s.r.names.repos)-s.hotRepos, refused))
+	result.Lines = append(result.Lines, fmt.Sprintf("temporary refusals of the %d hot repositories: %s", s.hotRepos, s.hotRefusals),
+		fmt.Sprintf("the %d other repositories were refused %d times", len(s.r.names.repos)-s.hotRepos, refused))
 	if refused > 0 {
 		result.Missed = append(result.Missed, fmt.Sprintf("%d packets of quiet repositories refused", refused))
 	}
@@ -204,9 +204,9 @@ func (s *burstScenario) reportMemory(result *report.Scenario) {
 		rss, limit := u.RSSBytes>>20, int64(s.r.o.Scenario.Memory*s.r.figures.Nodes)
 		result.Set("rss_mb", float64(rss))
 		result.Set("memory_limit_mb", float64(limit))
-		result.Lines = append(result.Lines, fmt.Sprintf("memory: %d MiB at most, of %d", rss, limit))
+		result.Lines = append(result.Lines, fmt.Sprintf("peak memory: %d MiB, limit %d MiB", rss, limit))
 		if float64(rss) > float64(limit)*(1+memorySlack) {
-			result.Missed = append(result.Missed, fmt.Sprintf("%d MiB of memory, of %d", rss, limit))
+			result.Missed = append(result.Missed, fmt.Sprintf("peak memory of %d MiB exceeds the limit of %d MiB", rss, limit))
 		}
 	}
 }

@@ -49,12 +49,12 @@ func (c *crowdScenario) evaluate(*verify.Totals) *report.Scenario {
 	s.Set("end_rss_mb", c.atEnd.memory/1e6)
 	s.Set("deaf_streams", float64(c.unread.opened.Load()))
 	s.Lines = append(s.Lines,
-		fmt.Sprintf("%d connections (%s) that say nothing: %.1f KiB of the node's memory each; %d of them were ended", o.Connections, o.Kind, idle.kibPerConn, c.closedByNode),
-		fmt.Sprintf("memory of the nodes: %.0f MB before they came, %.0f with them, %.0f at the end of the load", idle.before.memory/1e6, idle.after.memory/1e6, c.atEnd.memory/1e6),
-		fmt.Sprintf("streams that publish and are never read: %d", c.unread.opened.Load()))
+		fmt.Sprintf("%d idle connections (%s): %.1f KiB of node memory each; the node closed %d of them", o.Connections, o.Kind, idle.kibPerConn, c.closedByNode),
+		fmt.Sprintf("node memory: %.0f MB without the connections, %.0f MB with them, %.0f MB at the end of the load", idle.before.memory/1e6, idle.after.memory/1e6, c.atEnd.memory/1e6),
+		fmt.Sprintf("publish streams whose answers are never read: %d", c.unread.opened.Load()))
 	c.misbehaving.addResults(s)
 	if idle.kibPerConn > idleConnGoalKiB {
-		s.Missed = append(s.Missed, fmt.Sprintf("a connection that says nothing takes %.0f KiB", idle.kibPerConn))
+		s.Missed = append(s.Missed, fmt.Sprintf("an idle connection uses %.0f KiB", idle.kibPerConn))
 	}
 	return s
 }

@@ -172,7 +172,7 @@ func (s *isolationScenario) runDuringLoad(ctx context.Context) error {
 	for next := s.r.o.Warmup; sleep(ctx, next-s.r.clock.now()); next += s.phaseLength {
 		if now := s.disturbedAt(next); now != disturbed {
 			disturbed = now
-			s.r.setPhase(map[bool]string{false: "load without the three", true: "load with the three"}[now])
+			s.r.setPhase(map[bool]string{false: "load without faulty repositories", true: "load with faulty repositories"}[now])
 		}
 	}
 	return nil
@@ -182,7 +182,7 @@ func (s *isolationScenario) runDuringLoad(ctx context.Context) error {
 func (s *isolationScenario) evaluate(*verify.Totals) *report.Scenario {
 	result := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
 	var p50, p99, worst [2][]float64
-	lines := [2]report.Series{{Name: "without the three"}, {Name: "with the three"}}
+	lines := [2]report.Series{{Name: "without faulty repositories"}, {Name: "with faulty repositories"}}
 	for i, phase := range s.phaseLatencies {
 		q := phase.Quantiles()
 		if q.Max == 0 {
@@ -194,7 +194,7 @@ func (s *isolationScenario) evaluate(*verify.Totals) *report.Scenario {
 		lines[k].Points = append(lines[k].Points, [2]float64{at, q.P99})
 	}
 	if len(p99[0]) == 0 || len(p99[1]) == 0 {
-		result.Missed = append(result.Missed, "nothing to compare")
+		result.Missed = append(result.Missed, "too few deliveries to compare the phases")
 		return result
 	}
 	for k, kind := range []string{"without", "with"} {
@@ -205,15 +205,15 @@ func (s *isolationScenario) evaluate(*verify.Totals) *report.Scenario {
 	}
 	change := median(p99[1])/median(p99[0]) - 1
 	result.Set("p99_change", change)
-	result.Lines = append(result.Lines, fmt.Sprintf("p99 of all others: %.2f ms without the three, %.2f ms with them (%+.1f%%); medians of %d and %d phases of %v in turn",
+	result.Lines = append(result.Lines, fmt.Sprintf("p99 of the healthy repositories: %.2f ms without the 3 faulty ones, %.2f ms with them (%+.1f%%); medians of %d and %d alternating phases of %v",
 		median(p99[0]), median(p99[1]), change*100, len(p99[0]), len(p99[1]), s.phaseLength))
-	result.Lines = append(result.Lines, fmt.Sprintf("p50 %.2f and %.2f ms; of %.0f packets/s the hot one gets %.0f, the stuck and the failing one %d each",
+	result.Lines = append(result.Lines, fmt.Sprintf("p50: %.2f ms without, %.2f ms with; of %.0f packets/s, the hot repository gets %.0f, and the stuck and the failing one %d each",
 		median(p50[0]), median(p50[1]), s.r.o.Rate, s.r.o.Rate*s.hotShare(), faultyRepoRate))
 	result.Plots = append(result.Plots, report.Plot{
-		Title: "Published to delivered, p99 of all other repositories, phases in turn", X: "seconds", Y: "ms", Series: lines[:],
+		Title: "Delivery latency of the healthy repositories, p99 by phase", X: "seconds", Y: "ms", Series: lines[:],
 	})
 	if change > isolationGoal {
-		result.Missed = append(result.Missed, fmt.Sprintf("p99 of all others %.0f%% higher beside the three", change*100))
+		result.Missed = append(result.Missed, fmt.Sprintf("the faulty repositories raised the others' p99 by %.0f%%", change*100))
 	}
 	return result
 }

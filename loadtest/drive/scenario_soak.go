@@ -73,7 +73,7 @@ type soakMetric struct {
 
 var soakMetrics = []soakMetric{
 	{"memory", "memory (RSS)", "MB", func(v *nodeResources) float64 { return v.memory }, 1e6, 0.1, 16e6},
-	{"heap", "Go's heap", "MB", func(v *nodeResources) float64 { return v.heap }, 1e6, 0.1, 16e6},
+	{"heap", "Go heap", "MB", func(v *nodeResources) float64 { return v.heap }, 1e6, 0.1, 16e6},
 	{"files", "open files", "", func(v *nodeResources) float64 { return v.files }, 1, 0.05, 4},
 	{"goroutines", "goroutines", "", func(v *nodeResources) float64 { return v.goroutines }, 1, 0.05, 10},
 	{"disk", "data folder", "MB", func(v *nodeResources) float64 { return v.disk }, 1e6, 0.1, 64e6},
@@ -108,11 +108,11 @@ func (m *soakMetric) isFlat(q [4]float64) bool {
 func (s *soakScenario) evaluate(*verify.Totals) *report.Scenario {
 	result := &report.Scenario{Name: string(s.r.o.Scenario.Name)}
 	if len(s.samples) < 8 || s.failedSamples > len(s.samples)/4 {
-		result.Missed = append(result.Missed, fmt.Sprintf("%d looks at the nodes, and %d that were not answered: nothing to compare", len(s.samples), s.failedSamples))
+		result.Missed = append(result.Missed, fmt.Sprintf("too few samples to compare: %d taken, %d failed", len(s.samples), s.failedSamples))
 		return result
 	}
-	plot := report.Plot{Title: "What the nodes take, as a share of the most", X: "seconds", Y: "%"}
-	result.Lines = append(result.Lines, fmt.Sprintf("%-14s %12s %12s %12s %12s   medians of %d looks over %v", "", "1st quarter", "2nd", "3rd", "4th",
+	plot := report.Plot{Title: "Resource use of the nodes, as a share of the peak", X: "seconds", Y: "%"}
+	result.Lines = append(result.Lines, fmt.Sprintf("%-14s %12s %12s %12s %12s   medians of %d samples over %v", "", "1st quarter", "2nd", "3rd", "4th",
 		len(s.samples), (s.samples[len(s.samples)-1].at-s.samples[0].at).Round(time.Second)))
 	for i := range soakMetrics {
 		m := &soakMetrics[i]

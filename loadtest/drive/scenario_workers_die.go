@@ -178,7 +178,7 @@ func (m *workersDieScenario) killHalf() {
 		w.cancel()
 	}
 	m.kills = append(m.kills, killEvent{at, half, held})
-	what := fmt.Sprintf("%d of %d workers die over %d repositories", half, half+len(m.alive), held)
+	what := fmt.Sprintf("kill %d of %d workers, holding %d repositories", half, half+len(m.alive), held)
 	m.r.announce(at, what)
 	m.r.sampler.addEvent(at, what)
 	for range half {
@@ -219,22 +219,22 @@ func (m *workersDieScenario) evaluate(t *verify.Totals) *report.Scenario {
 	s.Set("takeover_max_ms", q.Max)
 	s.Set("lease_ms", float64(m.r.o.Lease.Milliseconds()))
 	if len(recoveries) == 0 {
-		s.Missed = append(s.Missed, "nobody died")
+		s.Missed = append(s.Missed, "no worker was killed")
 		return s
 	}
 	s.Set("back_max_ms", inMs(slices.Max(recoveries)))
 	s.Set("late", float64(late))
 	s.Set("after_a_lease_least", lowestShare)
 	s.Lines = append(s.Lines,
-		fmt.Sprintf("half of the workers died %d times, over %d repositories; two valid leases at a time: %d", len(m.kills), held, t.TwoHolders),
-		fmt.Sprintf("%.0f%% of the speed is back after %s; from a lease (%v) after each death to the next %.0f%% of it in the mean, at least",
+		fmt.Sprintf("half of the workers were killed %d times, holding %d repositories in total; overlapping leases: %d", len(m.kills), held, t.TwoHolders),
+		fmt.Sprintf("time to recover %.0f%% of the rate: %s; from one lease (%v) after a kill until the next kill, mean throughput was at least %.0f%% of the rate",
 			recoveredShare*100, medianAndMax(recoveries), m.r.o.Lease, lowestShare*100),
-		fmt.Sprintf("what they held was another's after %.0f ms in the median, %.0f ms at most", q.P50, q.Max))
+		fmt.Sprintf("time until another worker took over a repository: median %.0f ms, max %.0f ms", q.P50, q.Max))
 	if late > 0 {
-		s.Missed = append(s.Missed, fmt.Sprintf("speed not back within a lease after %d of %d deaths", late, len(m.kills)))
+		s.Missed = append(s.Missed, fmt.Sprintf("throughput did not recover within one lease after %d of %d kills", late, len(m.kills)))
 	}
 	s.Plots = append(s.Plots, report.Plot{
-		Title: "Settled, half of the workers killed again and again", X: "seconds", Y: "settled/s",
+		Title: "Throughput while half of the workers are killed repeatedly", X: "seconds", Y: "settled/s",
 		Series: []report.Series{{Name: "settled/s", Points: m.settled.points(m.r.o.Warmup + m.r.o.Duration)}},
 	})
 	return s

@@ -67,7 +67,7 @@ func (w *workerHandler) handle(ctx context.Context, d *client.Delivery) error {
 func (w *workerHandler) onSettled(repoID string, number, token uint64, err error, at time.Time) {
 	if err != nil {
 		w.refused.Add(1)
-		text := fmt.Sprintf("%s number %d: %v", repoID, number, err)
+		text := fmt.Sprintf("%s sequence %d: %v", repoID, number, err)
 		w.lastRefusal.Store(&text)
 		return
 	}

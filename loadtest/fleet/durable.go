@@ -96,7 +96,7 @@ func (f *Fleet) waitDurable(ctx context.Context) error {
 		case err := <-f.died:
 			return err
 		case <-ctx.Done():
-			return fmt.Errorf("wait for %d durable copies of everything: %w: %w\n%s", copies, err, context.Cause(ctx), f.LogTails())
+			return fmt.Errorf("wait for %d durable copies of each partition: %w: %w\n%s", copies, err, context.Cause(ctx), f.LogTails())
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (f *Fleet) Do(ctx context.Context, fault options.Fault, began func(what str
 		began(fmt.Sprintf("pause %s for %v", n.Name(), fault.For))
 		return n.Pause(ctx, fault.For)
 	case options.SlowDisk:
-		began(fmt.Sprintf("slow disk of %s, %v a sync for %v", n.Name(), fault.Delay, fault.For))
+		began(fmt.Sprintf("slow disk on %s: %v added to each fsync for %v", n.Name(), fault.Delay, fault.For))
 		return n.SlowDisk(ctx, fault.For, fault.Delay)
 	case options.Partition:
 		return f.partition(ctx, n, others, fault.For, began)

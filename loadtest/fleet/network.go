@@ -16,7 +16,7 @@ const (
 
 // String describes the direction for the user.
 func (w CutDirection) String() string {
-	return [...]string{"both ways", "it hears nothing", "nobody hears it"}[w]
+	return [...]string{"both directions", "inbound only", "outbound only"}[w]
 }
 
 // Network connects the nodes, which are numbered from 0.

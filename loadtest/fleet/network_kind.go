@@ -23,5 +23,5 @@ func NewNetwork(dir string, kind NetworkKind) (Network, string, error) {
 	if err != nil {
 		return nil, "", fmt.Errorf("make network namespaces: %w", err)
 	}
-	return n, "in network namespaces of their own", nil
+	return n, "in separate network namespaces", nil
 }

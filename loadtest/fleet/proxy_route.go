@@ -28,7 +28,7 @@ func (d *ProxyRoute) Dial(ctx context.Context, network, address string) (net.Con
 		return nil, err
 	}
 	if _, err := c.Write(append([]byte(proxyPreamble), byte(d.Node))); err != nil {
-		return nil, errors.Join(fmt.Errorf("greet proxy: %w", err), c.Close())
+		return nil, errors.Join(fmt.Errorf("send proxy preamble: %w", err), c.Close())
 	}
 	return c, nil
 }
@@ -40,7 +40,7 @@ func readPreamble(r io.Reader) (node int, err error) {
 		return 0, err
 	}
 	if string(b[:len(proxyPreamble)]) != proxyPreamble {
-		return 0, fmt.Errorf("%q is no greeting", b)
+		return 0, fmt.Errorf("invalid proxy preamble %q", b)
 	}
 	return int(b[len(proxyPreamble)]), nil
 }

@@ -18,7 +18,7 @@ const namespaceVariable = "WAYSTATION_LOADTEST_INSIDE"
 func InNamespace() bool { return os.Getenv(namespaceVariable) != "" }
 
 // ErrNoNamespace means that this user cannot create a network namespace.
-var ErrNoNamespace = errors.New("no rights to make a network namespace")
+var ErrNoNamespace = errors.New("no permission to create a network namespace")
 
 // RunInNamespace runs this program again with args in a new network namespace, and returns its exit
 // code. The test's network changes then cannot affect the machine. It returns ErrNoNamespace if the
@@ -40,10 +40,10 @@ func RunInNamespace(ctx context.Context, args []string, stdout, stderr io.Writer
 	// The child stops when its standard input is closed, which also happens if this process dies.
 	hold, err := cmd.StdinPipe()
 	if err != nil {
-		return 0, fmt.Errorf("start inside: %w", err)
+		return 0, fmt.Errorf("start in network namespace: %w", err)
 	}
 	if err := cmd.Start(); err != nil {
-		return 0, fmt.Errorf("start inside: %w", err)
+		return 0, fmt.Errorf("start in network namespace: %w", err)
 	}
 	ended := make(chan struct{})
 	defer close(ended)
@@ -57,7 +57,7 @@ func RunInNamespace(ctx context.Context, args []string, stdout, stderr io.Writer
 	err = cmd.Wait()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
-		return 0, fmt.Errorf("run inside: %w", err)
+		return 0, fmt.Errorf("run in network namespace: %w", err)
 	}
 	return cmd.ProcessState.ExitCode(), nil
 }

@@ -142,7 +142,7 @@ type Result struct {
 func (r Result) String() string {
 	s := fmt.Sprintf("histories: %d calls on %d repositories are linearizable", r.Operations, r.Repositories-len(r.NotLinearizable)-r.Unknown)
 	if r.Unknown > 0 {
-		s += fmt.Sprintf("; undecided: %d repositories", r.Unknown)
+		s += fmt.Sprintf("; the check timed out for %d repositories", r.Unknown)
 	}
 	return s
 }

@@ -19,7 +19,7 @@ func ParseBurst(s string) (b Burst, err error) {
 	times, params, _ := strings.Cut(s, ":")
 	factor, is := strings.CutSuffix(times, "x")
 	if b.Times, err = strconv.ParseFloat(factor, 64); err != nil || !is {
-		return b, fmt.Errorf("%q: want how many times the rate, such as 10x:at=5s,for=5s", s)
+		return b, fmt.Errorf("%q: must start with a factor for the rate, such as 10x:at=5s,for=5s", s)
 	}
 	b.At, b.For = 5*time.Second, 5*time.Second
 	for param := range strings.SplitSeq(params, ",") {
@@ -28,7 +28,7 @@ func ParseBurst(s string) (b Burst, err error) {
 		switch {
 		case param == "":
 		case key != "at" && key != "for":
-			return b, fmt.Errorf("unknown parameter %q: there are at= and for=", key)
+			return b, fmt.Errorf("unknown parameter %q: use at= or for=", key)
 		case err != nil:
 			return b, fmt.Errorf("%s=%q is not a duration such as 5s", key, value)
 		case key == "at":
@@ -50,8 +50,8 @@ func (o *Options) validateBurst() (errs []error) {
 			errs = append(errs, fmt.Errorf("--burst: "+format, args...))
 		}
 	}
-	need(b.Times > 0 && b.Times <= 1000, "%vx must be more than 0, and 1000 at most", b.Times)
-	need(o.Rate > 0, "--rate 0 has no multiple; use --rate")
+	need(b.Times > 0 && b.Times <= 1000, "%vx must be more than 0 and at most 1000", b.Times)
+	need(o.Rate > 0, "needs a fixed rate to multiply; use --rate")
 	need(b.At >= 0 && b.For > 0 && b.At+b.For <= o.Duration, "at=%v and for=%v must lie within --duration %v", b.At, b.For, o.Duration)
 	return errs
 }

@@ -27,12 +27,12 @@ func (o *Options) validateNodes() (errs []error) {
 		for target := range strings.SplitSeq(o.Targets, ",") {
 			_, port, err := net.SplitHostPort(strings.TrimSpace(target))
 			need(err == nil && port != "" && !strings.Contains(target, "/"),
-				"--target %q: want a node's gRPC address as host:port, such as 127.0.0.1:7400", target)
+				"--target %q: must be a node's gRPC address as host:port, such as 127.0.0.1:7400", target)
 		}
-		need(!o.NodesGiven, "--nodes with --target: leave one of them out; nodes are started, targets run already")
-		need(len(o.Faults) == 0, "--fault with --target: faults are for the run's own nodes only; use --nodes")
-		need(!o.RollingRestart, "--rolling-restart with --target: only the run's own nodes are restarted; use --nodes")
-		need(len(o.Grow) == 0, "--grow with --target: only the run's own nodes grow; leave --target out")
+		need(!o.NodesGiven, "--nodes with --target: --nodes starts local nodes and --target uses running ones; leave one of them out")
+		need(len(o.Faults) == 0, "--fault with --target: faults can be injected only into local nodes; use --nodes")
+		need(!o.RollingRestart, "--rolling-restart with --target: only local nodes can be restarted; use --nodes")
+		need(len(o.Grow) == 0, "--grow with --target: only a local cluster can be resized; leave --target out")
 	}
 	for _, f := range o.Faults {
 		need(f.Every <= o.Warmup+o.Duration, "--fault %s:every=%v: would never happen in %v; make --duration longer or every= shorter",
@@ -40,9 +40,9 @@ func (o *Options) validateNodes() (errs []error) {
 	}
 	most := max(o.Nodes, slices.Max(append(o.Grow, 0)))
 	need(!o.Has(Partition) || most >= quorumNodes || o.Targets != "",
-		"--fault partition: with %d nodes there is nothing to cut a node off; use --nodes %d", most, quorumNodes)
+		"--fault partition: %d nodes are too few to cut one off; use --nodes %d", most, quorumNodes)
 	need(!o.Has(Partition) || o.Replication >= quorumNodes,
-		"--fault partition with --replication %d: who is cut off takes partitions along; use --replication 3", o.Replication)
+		"--fault partition with --replication %d: the partitions of a node that is cut off would be unavailable; use --replication 3", o.Replication)
 	need(slices.Contains([]string{"auto", "namespaces", "proxies"}, o.Between), "--between %q: must be auto, namespaces or proxies", o.Between)
 	need(!o.RollingRestart || len(o.Grow) == 0, "--rolling-restart with --grow: choose one of them")
 	errs = append(errs, o.validateGrow()...)
@@ -54,7 +54,7 @@ func (o *Options) validateGrow() (errs []error) {
 		return nil
 	}
 	if len(o.Grow) < 2 {
-		errs = append(errs, fmt.Errorf("--grow %d: one number changes nothing; want several, such as 1,3,1", o.Grow[0]))
+		errs = append(errs, fmt.Errorf("--grow %d: needs at least two cluster sizes, such as 1,3,1", o.Grow[0]))
 	}
 	for _, n := range o.Grow {
 		if n < 1 || n > MaxNodes {
@@ -62,7 +62,7 @@ func (o *Options) validateGrow() (errs []error) {
 		}
 	}
 	if o.Nodes != o.Grow[0] {
-		errs = append(errs, fmt.Errorf("--grow begins with %d nodes, --nodes says %d: leave --nodes out", o.Grow[0], o.Nodes))
+		errs = append(errs, fmt.Errorf("--grow starts with %d nodes, but --nodes is %d; leave --nodes out", o.Grow[0], o.Nodes))
 	}
 	return errs
 }
@@ -76,10 +76,10 @@ func (o *Options) validateData() (errs []error) {
 		errs = append(errs, fmt.Errorf("--prefill-ids %d: must be 0 to %d", o.PrefillIDs, maxPrefill))
 	}
 	if o.PrefillIDs > 0 && (o.Targets != "" || o.Nodes != 1 || len(o.Grow) > 0) {
-		errs = append(errs, errors.New("--prefill-ids: only with one node of the run's own; leave --target, --nodes and --grow out"))
+		errs = append(errs, errors.New("--prefill-ids: works only with one local node; leave --target, --nodes and --grow out"))
 	}
 	if o.Data != "" && (o.Targets != "" || o.Nodes != 1 || len(o.Grow) > 0) {
-		errs = append(errs, errors.New("--data: only with one node of the run's own; leave --target, --nodes and --grow out"))
+		errs = append(errs, errors.New("--data: works only with one local node; leave --target, --nodes and --grow out"))
 	}
 	return errs
 }

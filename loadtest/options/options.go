@@ -1,5 +1,5 @@
 // Package options defines the load test's flags, their defaults, and their valid combinations.
-// Start with options.go; parse.go has the flags and the help text.
+// Start with options.go; parse.go has the flags.
 package options
 
 import (
@@ -149,12 +149,12 @@ func (o *Options) Validate() error {
 	need(o.Repos >= 1 && o.Repos <= 10_000_000, "--repos %d: must be 1 to 10000000", o.Repos)
 	need(o.Size >= 0 && o.Size <= maxContent, "--size %d: must be 0 to %d bytes", o.Size, maxContent)
 	need(o.Skew >= 0 && o.Skew <= 10, "--skew %v: must be 0 to 10", o.Skew)
-	need(o.Skew == 0 || o.Workload == Synthetic, "--skew %v: real code is sent as it is; only with --workload synthetic", o.Skew)
+	need(o.Skew == 0 || o.Workload == Synthetic, "--skew %v: applies only to --workload synthetic", o.Skew)
 	need(o.Together >= 1 && o.Together <= o.Window, "--together %d: must be 1 to --window packets, %d", o.Together, o.Window)
-	need(o.Together <= 1 || o.Workload == Synthetic && o.Scenario.Name == "", "--together: only with --workload synthetic, and without a scenario")
+	need(o.Together <= 1 || o.Workload == Synthetic && o.Scenario.Name == "", "--together: works only with --workload synthetic and without a scenario")
 	need(o.Profile == "" || len(o.Faults) == 0 && !o.ChangesNodes() && o.Scenario.Name != Backlog,
-		"--profile: only of nodes that stay; leave --fault, --rolling-restart, --grow and --scenario backlog out")
-	need(o.Rate >= 0 && o.Rate <= 1e8, "--rate %v: must be 0 (closed loop) to 100000000 packets a second", o.Rate)
+		"--profile: needs a steady load on nodes that keep running; leave --fault, --rolling-restart, --grow and --scenario backlog out")
+	need(o.Rate >= 0 && o.Rate <= 1e8, "--rate %v: must be 0 (closed loop) to 100000000 packets per second", o.Rate)
 	need(o.Window >= 1 && o.Window <= 1<<20, "--window %d: must be 1 to %d packets", o.Window, 1<<20)
 	need(o.Connections >= 1 && o.Connections <= 1024, "--connections %d: must be 1 to 1024", o.Connections)
 	need(o.Workers >= 1 && o.Workers <= 1024, "--workers %d: must be 1 to 1024", o.Workers)

@@ -22,12 +22,12 @@ func Parse(args []string, out io.Writer) (Options, error) {
 	fs := newFlagSet(&o, &phases)
 	switch err := fs.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
-		usage(fs, out)
+		printHelp(fs, out)
 		return o, ErrHelp
 	case err != nil:
 		return o, err
 	case fs.NArg() > 0:
-		return o, fmt.Errorf("unexpected argument %q: everything is a flag", fs.Arg(0))
+		return o, fmt.Errorf("unexpected argument %q: the load test takes only flags", fs.Arg(0))
 	}
 	given := map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
@@ -53,54 +53,55 @@ func hasSyntheticFlag(given map[string]bool) bool {
 	return slices.ContainsFunc([]string{"repos", "size", "skew", "together"}, func(name string) bool { return given[name] })
 }
 
+// newFlagSet defines the flags. A usage text starts with the placeholder in back quotes: see printHelp.
 func newFlagSet(o *Options, phases *string) *flag.FlagSet {
 	fs := flag.NewFlagSet("loadtest", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
-	fs.IntVar(&o.Nodes, "nodes", o.Nodes, "own nodes, as processes in a temporary folder, 1 to 9")
-	fs.IntVar(&o.Replication, "replication", o.Replication, "nodes that hold each partition: 1, 3 or 5")
-	fs.Func("grow", "`1,3,1`: so many nodes, each for an equal part of the run; the load lasts until there are as many as the last", func(s string) (err error) {
+	fs.IntVar(&o.Nodes, "nodes", o.Nodes, "`N` Number of local nodes to start, as processes in a temporary folder: 1 to 9.")
+	fs.IntVar(&o.Replication, "replication", o.Replication, "`N` Replicas per partition: 1, 3 or 5.")
+	fs.Func("grow", "`N,N,...` Resize the cluster to each size in turn, such as 1,3,1. Each size gets an equal share of the test, and the load lasts until the last size is reached.", func(s string) (err error) {
 		o.Grow, err = parseGrow(s)
 		return err
 	})
-	fs.BoolVar(&o.RollingRestart, "rolling-restart", o.RollingRestart, "drain and start each node again, in turn, spread over --duration; the load lasts until all are back")
-	fs.StringVar(&o.Targets, "target", o.Targets, "running nodes instead of own ones, by their gRPC addresses (port 7400 by default): `host:port,…`")
-	fs.Func("workload", "`source` or synthetic (default source; synthetic with --repos, --size, --skew or --together)", func(s string) error { o.Workload = Workload(s); return nil })
-	fs.StringVar(&o.SourceDir, "source", o.SourceDir, "`folder` to replay (default: src of the Go tree, else the current folder)")
-	fs.IntVar(&o.Repos, "repos", o.Repos, "repositories of the synthetic workload")
-	fs.IntVar(&o.Size, "size", o.Size, "`bytes` of content of the synthetic workload")
-	fs.Float64Var(&o.Skew, "skew", o.Skew, "Zipf `exponent` over the synthetic repositories: the n-th gets 1/n^exponent as much as the first; 0 is uniform")
-	fs.IntVar(&o.Together, "together", o.Together, "`packets` of a repository that the synthetic workload sends at once")
-	fs.Float64Var(&o.Rate, "rate", o.Rate, "packets a `second`; 0 is a closed loop")
-	fs.Func("burst", "`10x:at=5s,for=5s`: so many times --rate, from a time after the warm-up on, for a while", func(s string) (err error) {
+	fs.BoolVar(&o.RollingRestart, "rolling-restart", o.RollingRestart, "Drain and restart each node in turn, spread over --duration. The load lasts until all nodes are back.")
+	fs.StringVar(&o.Targets, "target", o.Targets, "`HOST:PORT,...` Test running nodes instead of starting local ones. Give their gRPC addresses (port 7400 by default).")
+	fs.Func("workload", "`NAME` source replays the files of a folder; synthetic sends random bytes. Default: source, or synthetic with --repos, --size, --skew, --together or --scenario.", func(s string) error { o.Workload = Workload(s); return nil })
+	fs.StringVar(&o.SourceDir, "source", o.SourceDir, "`FOLDER` Folder to replay. Default: Go's source tree, or else the current folder.")
+	fs.IntVar(&o.Repos, "repos", o.Repos, "`N` Number of repositories in the synthetic workload.")
+	fs.IntVar(&o.Size, "size", o.Size, "`BYTES` Content size of a synthetic packet.")
+	fs.Float64Var(&o.Skew, "skew", o.Skew, "`EXPONENT` Zipf exponent of the synthetic workload: repository n gets 1/n^EXPONENT as many packets as the first. Default: 0, which is uniform.")
+	fs.IntVar(&o.Together, "together", o.Together, "`N` Number of synthetic packets sent to one repository at once.")
+	fs.Float64Var(&o.Rate, "rate", o.Rate, "`N` Packets per second. Default: 0, a closed loop that sends as fast as the nodes and workers allow.")
+	fs.Func("burst", "`SPEC` Multiply --rate for a while. 10x:at=5s,for=5s sends ten times the rate for 5s, starting 5s after the warm-up.", func(s string) (err error) {
 		o.Burst, err = ParseBurst(s)
 		return err
 	})
-	fs.IntVar(&o.Window, "window", o.Window, "packets without a receipt at most")
-	fs.IntVar(&o.Connections, "connections", o.Connections, "connections that publish at most: no more do than half as many as this machine has cores")
-	fs.IntVar(&o.Workers, "workers", o.Workers, "worker sessions")
-	fs.DurationVar(&o.Warmup, "warmup", o.Warmup, "load before figures are taken")
-	fs.DurationVar(&o.Duration, "duration", o.Duration, "load while figures are taken")
-	fs.DurationVar(&o.Drain, "drain", o.Drain, "longest wait for the rest after the load")
-	fs.DurationVar(&o.Lease, "lease", o.Lease, "lease of the workers")
-	fs.IntVar(&o.Batch, "batch", o.Batch, "`packets` of one repository under one lease at most; 0: adaptive, up to 32")
-	fs.Func("scenario", "`workers-die`, isolation, backlog, burst, crowd or soak, with a question of its own: see above", func(s string) (err error) {
+	fs.IntVar(&o.Window, "window", o.Window, "`N` Maximum number of packets that wait for a receipt.")
+	fs.IntVar(&o.Connections, "connections", o.Connections, "`N` Maximum number of publishing connections. The client uses at most one per two cores.")
+	fs.IntVar(&o.Workers, "workers", o.Workers, "`N` Number of workers.")
+	fs.DurationVar(&o.Warmup, "warmup", o.Warmup, "`DURATION` Length of the load before measuring starts.")
+	fs.DurationVar(&o.Duration, "duration", o.Duration, "`DURATION` Length of the measured load.")
+	fs.DurationVar(&o.Drain, "drain", o.Drain, "`DURATION` Maximum wait, after the load, for the remaining packets to be settled.")
+	fs.DurationVar(&o.Lease, "lease", o.Lease, "`DURATION` Length of the workers' leases.")
+	fs.IntVar(&o.Batch, "batch", o.Batch, "`N` Maximum number of packets delivered under one lease. Default: 0, which adapts up to 32.")
+	fs.Func("scenario", "`SPEC` Run a scenario: workers-die, isolation, backlog, burst, crowd or soak. See above.", func(s string) (err error) {
 		o.Scenario, err = ParseScenario(s)
 		return err
 	})
-	fs.Float64Var(&o.Resend, "resend", o.Resend, "`share` of packets that are sent twice")
-	fs.Func("ids", "which dedup resends rely on: `position` or id (default position)", func(s string) error { o.IDs = IDs(s); return nil })
-	fs.IntVar(&o.PrefillIDs, "prefill-ids", o.PrefillIDs, "packet `ids` that the node knows before the load, as if they had come within the last 50 minutes")
-	fs.StringVar(&o.Data, "data", o.Data, "`folder` for the run's own node, kept for the next run (default: a temporary one)")
-	fs.StringVar(phases, "phases", *phases, "`publish,work`, or publish: then every repository is read back")
-	fs.Func("fault", "`kill:every=5s[,pause:every=7s,for=1s]`, under load: kill, pause, partition, powerloss, slowdisk", func(s string) (err error) {
+	fs.Float64Var(&o.Resend, "resend", o.Resend, "`FRACTION` Share of packets that are sent twice, from 0 to 1.")
+	fs.Func("ids", "`KIND` How resends are deduplicated: position or id. Default: position.", func(s string) error { o.IDs = IDs(s); return nil })
+	fs.IntVar(&o.PrefillIDs, "prefill-ids", o.PrefillIDs, "`N` Store N packet ids in the node before the load, as if they had arrived in the last 50 minutes.")
+	fs.StringVar(&o.Data, "data", o.Data, "`FOLDER` Keep the local node's data in FOLDER for the next test. Default: a temporary folder.")
+	fs.StringVar(phases, "phases", *phases, "`LIST` publish,work runs workers. publish runs none, and reads every repository back at the end.")
+	fs.Func("fault", "`SPEC,...` Inject faults during the load, such as kill:every=5s,pause:every=7s,for=1s. The faults are kill, pause, partition, powerloss and slowdisk. Each needs every=DURATION. All but powerloss take for=DURATION, and slowdisk takes delay=DURATION.", func(s string) (err error) {
 		o.Faults, err = ParseFaults(s)
 		return err
 	})
-	fs.StringVar(&o.Between, "between", o.Between, "what a partition cuts: network `namespaces`, proxies, or auto: namespaces where there are rights")
-	fs.Uint64Var(&o.Seed, "seed", o.Seed, "seed of the workload (default: drawn, and shown)")
-	fs.StringVar(&o.JSON, "json", o.JSON, "`file` for the result as JSON; - is standard output; null is what is not known, as what the nodes of --target take (rss_mb, cpu_s_per_million, disk_bytes_per_packet)")
-	fs.StringVar(&o.HTML, "html", o.HTML, "`file` for the result as a page, with pictures of a scenario")
-	fs.StringVar(&o.Profile, "profile", o.Profile, "`folder` for CPU profiles of the load test and its nodes, of the time while figures are taken: go tool pprof -http :0 folder/node-1.pprof")
+	fs.StringVar(&o.Between, "between", o.Between, "`KIND` How --fault partition cuts nodes off: namespaces, proxies or auto. auto uses network namespaces if permitted.")
+	fs.Uint64Var(&o.Seed, "seed", o.Seed, "`N` Seed of the workload. Default: a random seed, which is printed.")
+	fs.StringVar(&o.JSON, "json", o.JSON, "`FILE` Write the result as JSON to FILE, or to standard output with -. Unknown figures are null, such as rss_mb, cpu_s_per_million and disk_bytes_per_packet with --target.")
+	fs.StringVar(&o.HTML, "html", o.HTML, "`FILE` Write the result to FILE as an HTML page with charts.")
+	fs.StringVar(&o.Profile, "profile", o.Profile, "`FOLDER` Write CPU profiles of the load test and its nodes, taken during the measured load. View one with: go tool pprof -http :0 FOLDER/node-1.pprof")
 	return fs
 }
 
@@ -109,7 +110,7 @@ func parseGrow(s string) (stages []int, err error) {
 	for part := range strings.SplitSeq(s, ",") {
 		n, err := strconv.Atoi(part)
 		if err != nil {
-			return nil, fmt.Errorf("%q: want numbers of nodes with commas, such as 1,3,1", s)
+			return nil, fmt.Errorf("%q: must be node counts separated by commas, such as 1,3,1", s)
 		}
 		stages = append(stages, n)
 	}
@@ -129,42 +130,7 @@ func parsePhases(s string) (work bool, err error) {
 		}
 	}
 	if !publish {
-		return false, fmt.Errorf("--phases %q: without publish there is nothing to work off", s)
+		return false, fmt.Errorf("--phases %q: the workers would get no packets; use publish,work", s)
 	}
 	return work, nil
-}
-
-func usage(fs *flag.FlagSet, out io.Writer) {
-	fmt.Fprint(out, `Usage: go run ./loadtest [flags]
-
-Puts load on Waystation nodes and checks that nothing was lost, duplicated,
-reordered, or accepted under a stale lease. Without flags it starts a node of
-its own and replays real code for about 30 seconds.
-
-Three nodes, killed, paused and cut off each other in turn, with a page that shows
-latency and throughput over time and what was done when:
-  go run ./loadtest --nodes 3 --duration 60s --fault kill:every=10s,pause:every=7s,partition:every=13s --html page.html
-
-Scenarios:
-  --scenario workers-die[:every=3s]        half of the workers die at once: never two valid leases
-                                           on a repository; the speed is back within a lease
-  --scenario isolation[:every=1s,hot=0.5]  a stuck, a failing and a hot repository come and go, each
-                                           second: what the p99 of all others makes of it
-  --scenario backlog[:depth=10,small=0.1]  so many packets wait in each of --repos lanes, before that
-                                           in a tenth of them; then workers come
-  --scenario burst[:hot=0,memory=512]      ten times the rate for 10 s, on a node with so many MiB: who is
-                                           refused and for how long, and how soon all is as before;
-                                           with hot=8 so many repositories get all that they can instead,
-                                           and it is told what the others make of it
-  --scenario crowd[:connections=10000,kind=grpc] so many connections that say nothing, streams that are
-                                           never read, calls cut anywhere, floods of resends, a producer
-                                           that dies and comes back: what they cost, and get
-  --scenario soak                          an hour, or --duration: memory, files, goroutines and the data
-                                           folder must not grow any more
-
-Exit codes: 0 good, 1 a promise was violated or a scenario's goal missed, 2 usage, 3 could not run.
-
-`)
-	fs.SetOutput(out)
-	fs.PrintDefaults()
 }

@@ -84,7 +84,7 @@ func TestParseRefuses(t *testing.T) {
 		{"--nodes 0", "1 to 9"},
 		{"--nodes 3 --replication 2", "1, 3 or 5"},
 		{"--nodes 3 --target a:1", "leave one of them out"},
-		{"--target http://127.0.0.1:7401", `--target "http://127.0.0.1:7401": want a node's gRPC address`},
+		{"--target http://127.0.0.1:7401", `--target "http://127.0.0.1:7401": must be a node's gRPC address`},
 		{"--target http://localhost", "such as 127.0.0.1:7400"},
 		{"--target a:1,b", `--target "b"`},
 		{"--rolling-restart --target a:1", "use --nodes"},
@@ -101,7 +101,7 @@ func TestParseRefuses(t *testing.T) {
 		{"--burst 10x:at=5s,for=5s", "use --rate"},
 		{"--burst 10 --rate 10", "such as 10x"},
 		{"--burst 0x --rate 10", "more than 0"},
-		{"--burst 10x:every=5s --rate 10", "there are at= and for="},
+		{"--burst 10x:every=5s --rate 10", "use at= or for="},
 		{"--burst 10x:at=soon --rate 10", "not a duration"},
 		{"--burst 10x:at=11s --rate 10", "within --duration"},
 		{"--scenario burst --rate 0", "use --rate"},
@@ -110,11 +110,11 @@ func TestParseRefuses(t *testing.T) {
 		{"--scenario burst:hot=0.5", "number of repositories"},
 		{"--scenario rollout", "must be workers-die"},
 		{"--scenario workers-die:hot=1", "unknown parameter"},
-		{"--scenario workers-die:every=soon", "cannot be read"},
+		{"--scenario workers-die:every=soon", "not a valid value"},
 		{"--scenario workers-die --workers 1", "half of 1"},
 		{"--scenario workers-die --rate 0", "use --rate"},
 		{"--scenario workers-die --phases publish", "without workers"},
-		{"--scenario workers-die --grow 1,3", "not with"},
+		{"--scenario workers-die --grow 1,3", "cannot be combined with"},
 		{"--scenario isolation:every=30s", "twice within"},
 		{"--scenario isolation --repos 3", "4 or more"},
 		{"--scenario isolation --workload source", "synthetic"},
@@ -128,13 +128,13 @@ func TestParseRefuses(t *testing.T) {
 		{"--workload source --skew 1", "--workload synthetic"},
 		{"--scenario backlog --together 10", "without a scenario"},
 		{"--prefill-ids -1", "--prefill-ids"},
-		{"--prefill-ids 10 --nodes 3", "only with one node"},
-		{"--data x --target a:1", "only with one node"},
+		{"--prefill-ids 10 --nodes 3", "only with one local node"},
+		{"--data x --target a:1", "only with one local node"},
 		{"--no-such-flag", "no-such-flag"},
 		{"stray", "stray"},
 		{"--workload tar", "source or synthetic"},
 		{"--ids both", "position or id"},
-		{"--phases work", "nothing to work off"},
+		{"--phases work", "would get no packets"},
 		{"--phases publish,read", "publish,work"},
 		{"--phases=", "publish,work"},
 		{"--resend 2", "share"},
@@ -148,7 +148,7 @@ func TestParseRefuses(t *testing.T) {
 		{"--duration 0s", "--duration"},
 		{"--duration 11h", "together"},
 		{"--drain -1s", "--drain"},
-		{"--target a:1 --fault kill:every=5s", "own nodes"},
+		{"--target a:1 --fault kill:every=5s", "only into local nodes"},
 		{"--fault net:every=5s", "must be kill, pause"},
 		{"--fault powerloss:every=5s,for=1s", "unknown parameter"},
 		{"--fault kill:every=5s,delay=1s", "unknown parameter"},
@@ -192,7 +192,7 @@ func TestParseHelp(t *testing.T) {
 	if _, err := Parse([]string{"--help"}, &out); !errors.Is(err, ErrHelp) {
 		t.Fatalf("got %v", err)
 	}
-	for _, name := range []string{"-fault", "-resend", "Exit codes"} {
+	for _, name := range []string{"--fault SPEC", "--resend FRACTION", "--nodes N\n", "--rolling-restart\n", "Default: 15s.", "Exit codes"} {
 		if !strings.Contains(out.String(), name) {
 			t.Errorf("help does not mention %s", name)
 		}

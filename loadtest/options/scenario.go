@@ -99,7 +99,7 @@ func (s *Scenario) set(param string) (err error) {
 		return fmt.Errorf("scenario %s: unknown parameter %q", s.Name, key)
 	}
 	if err != nil {
-		return fmt.Errorf("scenario %s: %s=%q cannot be read", s.Name, key, value)
+		return fmt.Errorf("scenario %s: %s=%q is not a valid value", s.Name, key, value)
 	}
 	return nil
 }
@@ -160,40 +160,40 @@ func (o *Options) validateScenario() (errs []error) {
 	if s.Name == "" {
 		return nil
 	}
-	need(o.Work, "nothing to see without workers; leave --phases out")
-	need(!o.ChangesNodes(), "not with --rolling-restart or --grow")
+	need(o.Work, "cannot run without workers; leave --phases out")
+	need(!o.ChangesNodes(), "cannot be combined with --rolling-restart or --grow")
 	switch s.Name {
 	case WorkersDie:
-		need(o.Workers >= 2, "half of %d workers is none; use --workers 2 or more", o.Workers)
+		need(o.Workers >= 2, "cannot kill half of %d workers; use --workers 2 or more", o.Workers)
 		need(s.Every > 0 && s.Every <= o.Warmup+o.Duration, "every=%v must be more than 0, and within --warmup and --duration", s.Every)
-		need(o.Rate > 0, "--rate 0: a speed that is to come back must be one that was asked for; use --rate")
+		need(o.Rate > 0, "needs a fixed rate to measure recovery against; use --rate")
 	case Isolation:
-		need(o.Workload == Synthetic, "only with --workload synthetic")
-		need(o.Rate > 0, "--rate 0: latencies are compared at one rate; use --rate")
+		need(o.Workload == Synthetic, "works only with --workload synthetic")
+		need(o.Rate > 0, "needs a fixed rate to compare latencies; use --rate")
 		need(o.Repos >= minIsolationRepos, "--repos %d: must be %d or more", o.Repos, minIsolationRepos)
-		need(s.Every > 0 && 2*s.Every <= o.Duration, "every=%v must be more than 0, and twice within --duration", s.Every)
+		need(s.Every > 0 && 2*s.Every <= o.Duration, "every=%v must be more than 0 and fit twice within --duration", s.Every)
 		need(s.Hot >= 0 && s.Hot <= 10, "hot=%v must be 0 to 10", s.Hot)
 	case Backlog:
-		need(o.Workload == Synthetic, "only with --workload synthetic")
-		need(o.Rate == 0, "the backlog is published as fast as it can be; leave --rate out")
-		need(len(o.Faults) == 0, "not with --fault")
+		need(o.Workload == Synthetic, "works only with --workload synthetic")
+		need(o.Rate == 0, "the backlog is published at full speed; leave --rate out")
+		need(len(o.Faults) == 0, "cannot be combined with --fault")
 		need(o.Targets == "", "needs an empty relay; leave --target out")
-		need(s.Depth >= 1 && float64(s.Depth)*float64(o.Repos) <= 1e8, "depth=%d must be 1 or more, and 100000000 packets at most in all", s.Depth)
-		need(s.Small > 0 && s.Small <= 1, "small=%v must be a share of the lanes", s.Small)
+		need(s.Depth >= 1 && float64(s.Depth)*float64(o.Repos) <= 1e8, "depth=%d must be 1 or more, and depth times --repos at most 100000000", s.Depth)
+		need(s.Small > 0 && s.Small <= 1, "small=%v must be a share above 0 and at most 1", s.Small)
 	case BurstScenario:
-		need(o.Workload == Synthetic, "only with --workload synthetic")
-		need(o.Rate > 0, "--rate 0: what is ten times of it? use --rate")
-		need(o.Targets == "", "needs a node with little memory of its own; leave --target out")
+		need(o.Workload == Synthetic, "works only with --workload synthetic")
+		need(o.Rate > 0, "needs a fixed rate to multiply; use --rate")
+		need(o.Targets == "", "needs a local node with a memory limit; leave --target out")
 		need(s.Memory >= 256 && s.Memory <= 1<<20, "memory=%d must be 256 MiB or more", s.Memory)
 		need(s.Hot >= 0 && s.Hot <= 1000 && s.Hot == math.Trunc(s.Hot), "hot=%v must be a number of repositories, 1000 at most", s.Hot)
 	case Crowd:
 		need(s.Connections >= 1 && s.Connections <= 25_000, "connections=%d must be 1 to 25000", s.Connections)
 		need(s.Kind == "grpc" || s.Kind == "http" || s.Kind == "mute", "kind=%q must be grpc, http or mute", s.Kind)
-		need(len(o.Faults) == 0, "not with --fault: what is weighed must stay")
+		need(len(o.Faults) == 0, "cannot be combined with --fault, which would disturb the memory measurement")
 	case Soak:
-		need(o.Rate > 0, "--rate 0: a load that changes says nothing about what grows; use --rate")
+		need(o.Rate > 0, "needs a fixed rate to detect growth; use --rate")
 		need(o.Duration >= minSoakDuration, "--duration %v: must be %v or more", o.Duration, minSoakDuration)
-		need(!o.Has(Kill) && !o.Has(PowerLoss), "not with faults that start a node again: it would begin anew")
+		need(!o.Has(Kill) && !o.Has(PowerLoss), "a restart resets a node's resource use; remove kill and powerloss from --fault")
 	}
 	return errs
 }

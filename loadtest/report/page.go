@@ -50,7 +50,7 @@ type Promise struct {
 
 // Promises returns the promises for the top of the page.
 func (p *Page) Promises() []Promise {
-	return []Promise{{"lost", p.Lost}, {"duplicated", p.Duplicated}, {"reordered", p.Reordered}, {"stale accepted", p.StaleAccepted}}
+	return []Promise{{"lost", p.Lost}, {"duplicated", p.Duplicated}, {"reordered", p.Reordered}, {"stale tokens accepted", p.StaleAccepted}}
 }
 
 // Figure is a headline figure.

@@ -47,7 +47,7 @@ func TestPage(t *testing.T) {
 	page := render(t, aPage(verify.Totals{Sent: 9000, Acked: 9000}))
 	for _, want := range []string{
 		"Every promise held", "go run ./loadtest --source &#39;&lt;a b&gt;&#39;", "2026-12-19 18:00 UTC", "3 &amp; more",
-		"warm-up", "kill node-2", "receipts from everywhere again after 900 ms", "pause node-3 for 500ms",
+		"warm-up", "kill node-2", "all partitions recovered after 900 ms", "pause node-3 for 500ms",
 		`>2<tspan> pause node-3</tspan></text>`,
 		"10.0 s\nmax 29 ms\np99 5.0 ms\np90 2.0 ms\np50 1.0 ms", "acknowledged 1,000/s\nsettled 909/s",
 		"Time from sending to receipt over 10.0 seconds: max: median 25 ms, peak 29 ms",

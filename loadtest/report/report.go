@@ -138,11 +138,11 @@ func Verdict(t verify.Totals) string {
 		{t.Duplicated, "duplicated"},
 		{t.Reordered, "reordered"},
 		{t.StaleAccepted, "stale_accepted"},
-		{t.Corrupt, "with content that nobody sent"},
+		{t.Corrupt, "with corrupt content"},
 		{t.Unmarked, "resent and not marked duplicate"},
-		{t.Unnumbered, "without a number"},
+		{t.Unnumbered, "without a valid sequence"},
 		{t.NotLinear, "with a history that is not linearizable"},
-		{t.TwoHolders, "held by two workers at a time"},
+		{t.TwoHolders, "leased to two workers at once"},
 	} {
 		if v.count > 0 {
 			violated = append(violated, fmt.Sprintf("%d %s", v.count, v.what))
@@ -175,7 +175,7 @@ func (r *Report) WriteText(w io.Writer, worked bool) error {
 	}
 	line("sent", "%d: %d acknowledged, %d rejected, %d unknown; %d receipts marked duplicate",
 		r.Sent, r.Acked, r.Rejected, r.Unknown, r.Deduplicated)
-	line("speed", "%.0f acknowledged/s, %.0f settled/s; longest time without a receipt %.0f ms", r.AckedPerS, r.SettledPerS, r.MaxGapMs)
+	line("speed", "%.0f acknowledged/s, %.0f settled/s; longest gap between receipts %.0f ms", r.AckedPerS, r.SettledPerS, r.MaxGapMs)
 	line("ack", "%v", r.AckMs)
 	if worked {
 		line("worked", "%d delivered, %d settled, %d dead, %d redelivered", r.Delivered, r.Settled, r.Dead, r.Redelivered)
@@ -191,7 +191,7 @@ func (r *Report) WriteText(w io.Writer, worked bool) error {
 			line(r.Scenario.Name, "%s", text)
 		}
 	}
-	line("promises", "%d lost, %d duplicated, %d reordered, %d stale accepted", r.Lost, r.Duplicated, r.Reordered, r.StaleAccepted)
+	line("promises", "%d lost, %d duplicated, %d reordered, %d stale lease tokens accepted", r.Lost, r.Duplicated, r.Reordered, r.StaleAccepted)
 	line("verdict", "%s (seed %d)", r.Verdict, r.Seed)
 	if _, err := io.WriteString(w, b.String()); err != nil {
 		return fmt.Errorf("write report: %w", err)
@@ -205,7 +205,7 @@ func (r *Report) usage() string {
 		value  *float64
 		format string
 	}{
-		{r.RSSMb, "%.0f MB at most"},
+		{r.RSSMb, "%.0f MB peak memory"},
 		{r.CPUSPerMillion, "%.2f CPU s per million packets"},
 		{r.DiskBytesPerPacket, "%.0f bytes written per packet"},
 	} {

@@ -28,11 +28,11 @@ func TestVerdict(t *testing.T) {
 		{func(t *verify.Totals) { t.Duplicated = 2 }, "2 duplicated"},
 		{func(t *verify.Totals) { t.Reordered = 3 }, "3 reordered"},
 		{func(t *verify.Totals) { t.StaleAccepted = 4 }, "4 stale_accepted"},
-		{func(t *verify.Totals) { t.Corrupt = 5 }, "5 with content that nobody sent"},
+		{func(t *verify.Totals) { t.Corrupt = 5 }, "5 with corrupt content"},
 		{func(t *verify.Totals) { t.Unmarked = 6 }, "6 resent and not marked duplicate"},
-		{func(t *verify.Totals) { t.Unnumbered = 7 }, "7 without a number"},
+		{func(t *verify.Totals) { t.Unnumbered = 7 }, "7 without a valid sequence"},
 		{func(t *verify.Totals) { t.NotLinear = 8 }, "8 with a history that is not linearizable"},
-		{func(t *verify.Totals) { t.TwoHolders = 9 }, "9 held by two workers at a time"},
+		{func(t *verify.Totals) { t.TwoHolders = 9 }, "9 leased to two workers at once"},
 		{func(t *verify.Totals) { t.Lost, t.Reordered = 1, 2 }, "1 lost, 2 reordered"},
 	} {
 		totals := good

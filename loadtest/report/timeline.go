@@ -38,7 +38,7 @@ type Event struct {
 // label returns the action and its target without details, such as "pause node-1".
 func (e *Event) label() string {
 	what := e.What
-	for _, end := range []string{" for ", " over ", ", ", ": "} {
+	for _, end := range []string{" for ", ", ", ": "} {
 		what, _, _ = strings.Cut(what, end)
 	}
 	return what

@@ -56,7 +56,7 @@ func OpenIdle(ctx context.Context, kind Kind, addr string, n int) (*IdleConns, e
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
 		s.Close()
-		return nil, fmt.Errorf("open %d silent connections to %s: %w", n, addr, err)
+		return nil, fmt.Errorf("open %d idle connections to %s: %w", n, addr, err)
 	}
 	return s, nil
 }

@@ -40,7 +40,7 @@ func SendTruncated(ctx context.Context, addr string, part []byte) error {
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "tcp", addr)
 	if err != nil {
-		return fmt.Errorf("cut a call: %w", err)
+		return fmt.Errorf("send truncated call: %w", err)
 	}
 	_, _ = conn.Write(part) // the node may have hung up first
 	_ = conn.Close()

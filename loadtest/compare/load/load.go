@@ -51,7 +51,7 @@ func (w *Work) Validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	need(w.Size >= markSize, "%d bytes a packet: must be %d or more", w.Size, markSize)
+	need(w.Size >= markSize, "%d bytes per packet: must be %d or more", w.Size, markSize)
 	need(w.Connections > 0 && w.Streams > 0 && w.Connections%w.Streams == 0, "%d streams: must divide the %d connections", w.Streams, w.Connections)
 	need(w.Connections > 0 && w.Window/w.Connections >= fastAcks, "a window of %d: must be %d or more for each of %d connections", w.Window, fastAcks, w.Connections)
 	need(w.Repos >= w.Connections, "%d repositories: must be %d or more", w.Repos, w.Connections)
@@ -206,7 +206,7 @@ func (r *testRun) finish(ctx context.Context) error {
 		stored += info.State.Msgs
 	}
 	if acked := uint64(r.acked.Load()); stored != acked {
-		return fmt.Errorf("%d messages were acknowledged, and %d are there", acked, stored)
+		return fmt.Errorf("%d messages were acknowledged, but %d are stored", acked, stored)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ type mark struct {
 
 func readMark(data []byte) (mark, error) {
 	if len(data) < markSize {
-		return mark{}, errors.New("a packet that nobody sent")
+		return mark{}, errors.New("packet is too short for its header")
 	}
 	return mark{
 		sent: time.Duration(binary.BigEndian.Uint64(data)), repo: int(binary.BigEndian.Uint32(data[8:])),

@@ -1,0 +1,78 @@
+package options
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"strings"
+)
+
+const helpIntro = `Usage: go run ./loadtest [flags]
+
+Puts load on Waystation nodes and checks that no packet is lost, duplicated,
+reordered, or settled under a stale lease. Without flags it starts one local
+node and replays real code for about 30 seconds.
+
+Example: kill, pause and cut off three nodes in turn, and chart latency,
+throughput and the faults in an HTML page:
+  go run ./loadtest --nodes 3 --duration 60s --fault kill:every=10s,pause:every=7s,partition:every=13s --html page.html
+
+Scenarios, with the defaults of their parameters:
+  --scenario workers-die[:every=3s]
+      Kills half of the workers at once, repeatedly. Leases must never overlap,
+      and throughput must recover within one lease.
+  --scenario isolation[:every=1s,hot=0.5]
+      Turns a stuck, a failing and a hot repository on and off. The p99 latency
+      of the other repositories may rise by at most 10%.
+  --scenario backlog[:depth=10,small=0.1]
+      Queues depth packets in each of --repos lanes, then starts the workers.
+      Compares the throughput with that of a backlog in a small share of lanes.
+  --scenario burst[:hot=0,memory=512]
+      Sends ten times the rate for 10s to a node limited to memory MiB. Reports
+      refusals, retry delays and recovery time. With hot=N, N repositories send
+      at full speed instead, and the others must not be refused.
+  --scenario crowd[:connections=10000,kind=grpc]
+      Adds idle connections (grpc, http or mute), unread streams, truncated
+      calls, floods of resends and a restarting producer. Reports their cost
+      and checks the answers.
+  --scenario soak
+      Runs for an hour, or --duration. Memory, open files, goroutines and the
+      data folder must stop growing.
+
+Exit codes:
+  0  all checks passed
+  1  a promise was violated, or a scenario missed its goal
+  2  invalid flags
+  3  the test could not run
+
+Flags:
+`
+
+// helpWidth is the width at which the flags' descriptions wrap.
+const helpWidth = 80
+
+// printHelp writes the help text. Unlike flag.PrintDefaults, it shows flags with two dashes, does
+// not repeat the placeholder in the description, and wraps lines.
+func printHelp(fs *flag.FlagSet, out io.Writer) {
+	var b strings.Builder
+	b.WriteString(helpIntro)
+	fs.VisitAll(func(f *flag.Flag) {
+		placeholder, text := flag.UnquoteUsage(f)
+		text = strings.TrimPrefix(text, placeholder)
+		if f.DefValue != "" && f.DefValue != "0" && f.DefValue != "false" {
+			text += " Default: " + f.DefValue + "."
+		}
+		fmt.Fprintf(&b, "  --%s\n", strings.TrimSpace(f.Name+" "+placeholder))
+		const indent = "     "
+		line := indent
+		for word := range strings.FieldsSeq(text) {
+			if len(line)+1+len(word) > helpWidth {
+				b.WriteString(line + "\n")
+				line = indent
+			}
+			line += " " + word
+		}
+		b.WriteString(line + "\n")
+	})
+	fmt.Fprint(out, b.String())
+}
