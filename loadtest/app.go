@@ -212,7 +212,7 @@ func driveLoad(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.
 	}
 	r := report.New(result.Totals, result.Figures)
 	r.Add(result.Scenario)
-	r.Timeline, r.Notes = result.Course, result.Notes
+	r.Timeline, r.Notes = result.Timeline, result.Notes
 	return r, err
 }
 

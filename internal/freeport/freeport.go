@@ -35,7 +35,7 @@ var (
 // the address again. On Linux, no other process gets it either while this process runs.
 func Addr() (string, error) {
 	for range portCount {
-		n := uint32(os.Getpid())*portsPerProcess + tried.Add(1) //nolint:gosec // it may begin anew
+		n := uint32(os.Getpid())*portsPerProcess + tried.Add(1) //nolint:gosec // overflow is harmless
 		port := firstPort + n%portCount
 		if at := fmt.Sprintf("127.0.0.1:%d", port); claim(port) && isFree(at) {
 			return at, nil

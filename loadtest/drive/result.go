@@ -26,7 +26,7 @@ func (r *testRun) result() (Result, error) {
 	t.NotLinear = int64(len(histories.NotLinearizable))
 	f := r.figures
 	f.Ack, f.Delivery, f.Gap = r.publisher.ackLatency.latency.Quantiles(), r.handler.deliveryLatency.latency.Quantiles(), r.gap.Longest()
-	res := Result{Totals: t, Figures: f, Course: r.timeline(), Notes: slices.Concat(r.notes(), r.historyNotes(histories), r.lostNotes)}
+	res := Result{Totals: t, Figures: f, Timeline: r.timeline(), Notes: slices.Concat(r.notes(), r.historyNotes(histories), r.lostNotes)}
 	if r.scenario != nil {
 		res.Scenario = r.scenario.evaluate(&res.Totals)
 	}

@@ -38,9 +38,9 @@ type Config struct {
 
 // Result holds what a test observed.
 type Result struct {
-	Totals  verify.Totals
-	Figures report.Figures
-	Course  report.Timeline
+	Totals   verify.Totals
+	Figures  report.Figures
+	Timeline report.Timeline
 	// Scenario is the scenario's result, or nil without a scenario.
 	Scenario *report.Scenario
 	// Notes are remarks for the user, such as injected faults and refused resends.

@@ -63,7 +63,7 @@ func TestFaultsKeepAddresses(t *testing.T) {
 	}{
 		{options.Fault{Kind: options.Kill}, 1, "kill node-"},
 		{options.Fault{Kind: options.PowerLoss}, 3, "power loss of node-1, node-2, node-3"},
-		{options.Fault{Kind: options.SlowDisk, For: time.Millisecond, Delay: time.Millisecond}, 0, "slow disk of node-"},
+		{options.Fault{Kind: options.SlowDisk, For: time.Millisecond, Delay: time.Millisecond}, 0, "slow disk on node-"},
 	} {
 		var said string
 		if err := f.Do(t.Context(), tc.fault, func(what string) { said = what }); err != nil {
