@@ -1,4 +1,4 @@
-# Everything here runs with Go alone; the tools are pinned in internal/tools and
+# The targets need only Go. The tools are pinned in internal/tools and
 # built on first use. `make` lists the targets.
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
@@ -7,19 +7,18 @@ include messages.mk
 
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 FUZZTIME ?= 30s
-# Packages with goroutines of their own: the race detector looks at these.
+# Packages that start goroutines. `make race` tests these.
 CONCURRENT := ./actors/... ./cluster/... ./storage/... ./client/... ./node/... ./messages/codec/... ./loadtest/...
 
-# Packages whose tests run in bubbles of testing/synctest: these get one thread for Go code under the race
-# detector. With Go 1.26 a bubble's timers share one context of the detector, and two of them that fire on two
-# threads at once end the process in its midst (runtime.(*timer).unlockAndRun). It goes by what happened before
-# what, and finds as much on one.
+# Packages whose tests use testing/synctest. Under the race detector they run with -cpu 1: in Go 1.26 a
+# bubble's timers share one detector context, and two timers that fire on two threads at once crash the
+# process (runtime.(*timer).unlockAndRun). The detector uses happens-before order, so it finds the same
+# races on one thread.
 BUBBLES := ./actors ./actors/delivery ./client ./loadtest/drive
 
-# Whole clusters that live through something, and a store's conformance over a disk
-# that crashes: in the plain form they take their time, under the race detector
-# minutes each. TestThreeNodesBecomeACluster, a rolling restart, calls on three nodes,
-# the refusals and node/route's clusters are raced.
+# Tests that `make race` skips, because each takes minutes under the race detector: whole clusters with
+# faults, and the store's conformance suite on a crashing disk. It still runs TestThreeNodesBecomeACluster,
+# a rolling restart, calls on three nodes, the refusals and node/route's clusters.
 WHOLE := ^(TestThreeToOneAndBack|TestLostNodeIsReplaced|TestBackFromALongAbsence|TestNodesOfOneMachine|TestAllStopped|TestRemovedNodeComesBack|TestVerifyAgrees|TestFlippedBitIsRebuilt|TestRestoreHasEverything|TestFullDiskIsWorkedFree|TestMutualTLSBetweenNodes|TestFlippedStateBitIsRebuilt|TestRecoverAfterTheMajority|TestRecoverTakesTheNewestCopies|TestCallWhileLeadersCrash|TestDamagedMetaIsReplaced|TestUnreadablePartitionIsRebuilt|TestNeededNodeIsNotRemoved|TestFlippedBitAnywhere|TestFailingDisk|TestDiskOfAnyVoter|TestBootstrapExpect|TestLossyConformance)$$
 
 .PHONY: help
@@ -33,109 +32,109 @@ build: ## Build bin/waystation
 run: ## Start a node in ./waystation-data
 	go run ./node
 
-test: ## The README's test command
+test: ## Run all tests, as the README does
 	go test ./...
 
-race: ## The packages with goroutines, under the race detector
+race: ## Test the concurrent packages with the race detector
 	go test -race -short -timeout 15m -cpu 1 $(BUBBLES)
 	go test -race -short -timeout 15m -skip '$(WHOLE)' $$(go list $(CONCURRENT) | grep -vxF "$$(go list $(BUBBLES))")
 
-model: ## The replicated core against its model: SEEDS seeds from FIRST on
+model: ## Check the replicated core against its model; SEEDS=200, FIRST=0 is the first seed
 	go test ./actors/repository -count=1 -run '^TestMachineAgainstModel$$' -timeout 6h -model.seeds $(or $(SEEDS),200) -model.first $(or $(FIRST),0)
 
-user: ## Random users of whole clusters, with network and disks in memory: SEEDS of them from FIRST on
+user: ## Test in-memory clusters with random users; SEEDS=100, FIRST=1 is the first seed
 	go test ./internal/whole -count=1 -run '^TestRandomUser$$' -timeout 24h -heavy -seeds $(or $(SEEDS),100) -first $(or $(FIRST),1) $(if $(V),-v)
 
-vet: ## go vet
+vet: ## Run go vet
 	go vet ./...
 
-lint: ## golangci-lint as .golangci.yml says, and the .proto files
+lint: ## Run golangci-lint and lint the .proto files
 	$(LINT) run ./...
 	$(MAKE) lint-proto
 
-fuzz: ## Every fuzz target for FUZZTIME each
+fuzz: ## Run each fuzz target for FUZZTIME=30s
 	@go list ./... | while read -r p; do \
 		for f in $$(go test -list '^Fuzz' "$$p" | grep '^Fuzz'); do \
 			echo "== $$p $$f" && go test -run '^$$' -fuzz "^$$f$$" -fuzzminimizetime 200x -fuzztime $(FUZZTIME) "$$p" || exit 1; \
 		done; \
 	done
 
-bench: ## Every benchmark, once
+bench: ## Run each benchmark once
 	go test -run '^$$' -bench . -benchmem ./...
 
 .PHONY: sim sim-time sim-planted
 MINUTES ?= 5
 EVENTS  ?= 8000
 
-sim: ## Whole clusters from SEEDS seeds on all cores: new ones, or those from FIRST on; FLIPS=1 flips bits, too; POLICIES=1 has groups block and park, redrives and discards
+sim: ## Simulate clusters on all cores; SEEDS=1000, random unless FIRST=N; FLIPS=1 adds bit flips; POLICIES=1 adds block, park, redrive and discard
 	go test ./internal/sim -run '^TestSeeds$$' -v -timeout 0 -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),0) -events $(EVENTS) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies)
 
-sim-time: ## The same with new seeds for MINUTES
+sim-time: ## Simulate clusters with random seeds for MINUTES=5
 	go test ./internal/sim -run '^TestSeeds$$' -v -timeout 0 -for $(MINUTES)m -events $(EVENTS) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies)
 
-sim-planted: ## Rules of PROTOCOL.md broken on purpose: how the simulator finds each; KEEP=300 writes the scripts anew
+sim-planted: ## Break the rules of docs/replication.md on purpose and show how the simulator finds each; KEEP=300 rewrites the scripts
 	go test -tags planted ./internal/sim -run '^TestPlanted$$' -v -timeout 0 -keep $(or $(KEEP),0)
 
-planted: ## Break each promise on purpose, in a copy, and see that a test notices
+planted: ## Break each promise in a copy of the tree and check that a test fails
 	go run ./internal/planted
 
-loadtest: ## The load test's default: real code through one node of its own; HTML=page.html draws the run, here and below
+loadtest: ## Replay real code through one local node; HTML=page.html writes a report with charts
 	go run ./loadtest $(if $(HTML),--html $(HTML))
 
-chaos: ## Kill, pause and cut off one of three nodes after the other, under load, and verify every packet
+chaos: ## Kill, pause and cut off three nodes in turn under load, and verify every packet; HTML=FILE writes a report
 	go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault kill:every=10s,pause:every=7s,partition:every=13s $(if $(HTML),--html $(HTML))
 
-powerloss: ## Cut three nodes' power under load, and verify every packet
+powerloss: ## Cut the power of three nodes under load, and verify every packet
 	go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault powerloss:every=15s
 
 .PHONY: workers-die isolation backlog batches burst
-workers-die: ## Half of the workers killed every 3 s: never two valid leases, the speed back within one
+workers-die: ## Kill half of the workers every 3 s; leases must not overlap, and throughput must recover within one lease
 	go run ./loadtest --scenario workers-die
 
-isolation: ## A stuck, a failing and a hot repository among 1,000,000: what the others make of it; HTML=isolation.html draws it
+isolation: ## Measure how a stuck, a failing and a hot repository affect 1,000,000 others; HTML=FILE writes a report
 	go run ./loadtest --scenario isolation $(if $(HTML),--html $(HTML))
 
-backlog: ## 10,000,000 packets in 1,000,000 lanes, then workers come; takes minutes and about 3 GB of disk
+backlog: ## Queue 10,000,000 packets in 1,000,000 lanes, then start workers; takes minutes and about 3 GB of disk
 	go run ./loadtest --scenario backlog
 
-burst: ## Ten times the rate for 10 s on a node with 512 MiB, then eight hot repositories beside a thousand quiet ones
+burst: ## Send ten times the rate for 10 s to a node with 512 MiB, then run 8 hot repositories beside 1,000 quiet ones; HTML=FILE writes a report
 	go run ./loadtest --scenario burst $(if $(HTML),--html $(HTML))
 	go run ./loadtest --scenario burst:hot=8
 
-batches: ## docs/batches.svg and batches-latency.svg anew: settled/s and latency over lane depth, adaptive and fixed batches
+batches: ## Redraw docs/batches.svg and batches-latency.svg: throughput and latency by lane depth and batch size
 	bash internal/docs/batches.sh
 
 .PHONY: compare versus engine compare-test
-compare: ## Waystation and NATS JetStream at the same work, side by side, as tables; ARGS="--rounds 1 --duration 1s" is a short form
+compare: ## Compare Waystation with NATS JetStream under the same load; ARGS="--rounds 1 --duration 1s" is a short form
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	go build -o "$$dir/loadtest" ./loadtest && (cd loadtest/compare && go build -o "$$dir/compare" .) && \
 	"$$dir/compare" --loadtest "$$dir/loadtest" --build "$(VERSION)" $(ARGS)
 
-versus: ## This tree's load test and that of BASE=<commit or tag>, in turn, as a table; ROUNDS=5, ARGS="--phases publish,work"
+versus: ## Compare this tree's load test results with those of BASE=<commit or tag>; ROUNDS=5, ARGS="--phases publish,work"
 	@bash internal/docs/measure.sh versus "$(BASE)" $(or $(ROUNDS),5) $(or $(ARGS),--phases publish --warmup 2s --duration 8s)
 
-engine: ## How much of the speed of raft and Pebble alone the whole way has, in turn; NODES=3, ROUNDS=3
+engine: ## Compare end-to-end throughput with that of raft and Pebble alone; NODES=1, ROUNDS=3
 	@bash internal/docs/measure.sh engine $(or $(NODES),1) $(or $(ROUNDS),3)
 
-# A module of its own: neither `go vet ./...` nor `go test ./...` here looks into it.
-compare-test: ## Vet and test what compare runs
+# loadtest/compare is a separate module, so `go vet ./...` and `go test ./...` skip it.
+compare-test: ## Vet and test loadtest/compare
 	cd loadtest/compare && go vet ./... && go test ./...
 
-# What nodes log is left out; COUNT=1 FIRST=n and the command without grep show it for one.
+# These targets hide the nodes' logs. To see them for case N, run the command without grep, with COUNT=1 FIRST=N.
 .PHONY: flips eio
-flips: ## Flip COUNT bits (400) of any files, each in a copy of a data folder, start a node and read everything; from FIRST on
+flips: ## Flip COUNT=400 bits, each in a copy of a data folder, then start a node and read everything; FIRST=0 is the first case
 	@set -o pipefail; go test ./node/server -run '^TestFlippedBitAnywhere$$' -v -count=1 -timeout 0 \
 		-flips $(or $(COUNT),400) -flips.first $(or $(FIRST),0) | grep -v 'level='
 
-eio: ## COUNT nodes (200) whose disk answers EIO somewhere, under load: all that they acknowledged is there on a good one; from FIRST on
+eio: ## Inject EIO into COUNT=200 nodes under load, and check that no acknowledged packet is lost; FIRST=0 is the first case
 	@set -o pipefail; go test ./node/server -run '^TestFailingDisk$$' -v -count=1 -timeout 0 \
 		-faults $(or $(COUNT),200) -faults.first $(or $(FIRST),0) | grep -v 'level='
 
 .PHONY: pgo
-# The loads that the compiler is to know: one node and three, with and without workers, with ids, at a given rate, and
+# The loads to profile: one node and three, with and without workers, with packet ids, at a fixed rate, and
 # with more repositories than actors.
 PGO_LOADS := "" "--phases publish,work" "--nodes 3" "--nodes 3 --phases publish,work" "--ids id" "--nodes 3 --rate 8000" "--repos 200000"
-pgo: ## Measures again what the compiler optimizes node and load test for: default.pgo of both; after changes of the hot path
+pgo: ## Regenerate default.pgo of the node and the load test; run it after changing the hot path
 	go build -o bin/ ./loadtest
 	rm -rf bin/pgo
 	n=0; for load in $(PGO_LOADS); do n=$$((n+1)); \
@@ -144,23 +143,23 @@ pgo: ## Measures again what the compiler optimizes node and load test for: defau
 	cp bin/pgo/all node/default.pgo && cp bin/pgo/all loadtest/default.pgo
 
 .PHONY: crowd soak
-crowd: ## 10,000 connections that say nothing, weighed, and clients that do not behave beside a load
+crowd: ## Measure the memory of 10,000 idle connections, and run misbehaving clients beside a load
 	go run ./loadtest --scenario crowd
 
-soak: ## A load for an hour, or DURATION=10m: memory, files, goroutines and disk must not grow; HTML=soak.html is the plot
+soak: ## Check that memory, files, goroutines and disk stop growing under load; DURATION=1h, HTML=soak.html is the report
 	go run ./loadtest --scenario soak --duration $(or $(DURATION),1h) --html $(or $(HTML),soak.html)
 
 .PHONY: operations
-operations: ## docs/operations.md's commands on four machines: network namespaces, where there are rights
+operations: ## Run the commands of docs/operations.md on four network namespaces, if permitted
 	bash internal/docs/operations.sh
 
 .PHONY: update
-update: ## Three nodes of the released build are replaced by this one under load, and its backup is restored; RELEASED=<commit>
+update: ## Upgrade three nodes from the released build to this one under load, and restore the old backup; RELEASED=<commit>
 	bash internal/docs/update.sh
 
-chaos-short: ## All of it at once, for half a minute
+chaos-short: ## Combine kills, pauses, cuts and power losses for half a minute
 	go run ./loadtest --nodes 3 --warmup 1s --duration 14s --rate 2000 --resend 0.05 \
 		--fault kill:every=4s,pause:every=5s,partition:every=6s,for=2s,powerloss:every=8s
 
-ci: ## What .ci/run runs
+ci: ## Run .ci/run
 	bash .ci/run
