@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html"
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -105,7 +106,8 @@ func (c *chart) drawGrid(b *strings.Builder) {
 }
 
 func (c *chart) drawEvents(b *strings.Builder) {
-	for i, e := range c.events {
+	// Last event first, so that a label covers the lines of later events.
+	for i, e := range slices.Backward(c.events) {
 		x, top := c.x.percent(e.from), -(i%eventRows+1)*eventRowHeight
 		anchor, dx, label := "start", 4, ""
 		if x > 85 { // no room to the right
