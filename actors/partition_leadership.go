@@ -126,11 +126,11 @@ func (p *Partition) endTerm(refusal *refuse.Refusal) {
 func (p *Partition) refuseQueued(e *entry, refusal *refuse.Refusal) {
 	for i := range e.queued {
 		q := &e.queued[i]
-		*p.loop.results.next(q.in.sink) = q.in.refusedResult(q.at, refusal)
+		*p.loop.results.Next(q.in.sink) = q.in.refusedResult(q.at, refusal)
 		p.relay.intake.release(q.repo, chargedBytes(q.in.packet(q.at)))
 	}
 	p.relay.metrics.countRefusals(refusal, len(e.queued))
-	p.loop.results.flush()
+	p.loop.results.Flush()
 	e.releaseFrames()
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/inflight"
 )
 
 // partitionLoop is the state that only the partition's goroutine uses.
@@ -16,7 +17,7 @@ type partitionLoop struct {
 	finished        *entry // finished, but its packets are not answered yet
 	ledTerm         uint64 // the term that was reported to the listener, or 0
 	builder         repository.EntryBuilder
-	results         resultGatherer
+	results         inflight.Gatherer[Sink, PublishResult]
 	arrivals        []Arrival
 	lingerUntil     time.Duration // the beat that a small entry waits for, or 0
 	lastBeat        int64         // the beat of the last proposal

@@ -58,7 +58,7 @@ func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []re
 			if failure == intake.Decided {
 				o.Result = decided[at]
 			}
-			res := out.next(s.sink)
+			res := out.Next(s.sink)
 			fillResult(res, g.repo.name, e.ids[s.idStart:s.idEnd:s.idEnd], s.index, &o)
 			if res.Duplicate {
 				p.addDeadLetter(res)
@@ -100,7 +100,7 @@ func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []re
 			g.repo.mailbox.PostLazy(first, &g.repo.waitingResends)
 		}
 	}
-	out.flush()
+	out.Flush()
 	refused.flush()
 	p.relay.metrics.publishDuration.Add(&t)
 }

@@ -19,7 +19,7 @@ const module = "github.com/waystation/waystation"
 var table = map[string][]string{
 	"messages":           {"messages"},
 	"storage":            {"storage", "messages", "internal/invariant", "internal/prefetch"},
-	"actors":             {"actors", "storage", "messages", "internal/alarm", "internal/cadence", "internal/event", "internal/hashtable", "internal/invariant", "internal/prefetch"},
+	"actors":             {"actors", "storage", "messages", "internal/alarm", "internal/cadence", "internal/event", "internal/hashtable", "internal/inflight", "internal/invariant", "internal/prefetch"},
 	"cluster":            {"cluster", "storage", "messages", "internal/cadence", "internal/event", "internal/invariant"},
 	"client":             {"client", "messages", "internal/hashtable", "internal/inflight", "internal/prefetch"},
 	"client/clienttest":  {"client", "node/config", "node/embedded"},
