@@ -54,9 +54,9 @@ func backlogMessage(repo []byte, group string, c repository.Config) string {
 		"Send again when the group's workers have caught up; if the group has no workers, delete it", full, group)
 }
 
-// Behind returns the group with the most unsettled packets in the partition, or "" if there are
+// MostBackloggedGroup returns the group with the most unsettled packets in the partition, or "" if there are
 // none.
-func (p *Partition) Behind() (group string) {
+func (p *Partition) MostBackloggedGroup() (group string) {
 	_ = p.View(func(m *repository.Machine) error { group = m.Busiest(); return nil })
 	return group
 }

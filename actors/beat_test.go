@@ -51,8 +51,8 @@ func TestBeatGathers(t *testing.T) {
 
 func testBeatGathers(t *testing.T, alone, sole bool) {
 	h := newHarness(t, func(c *Config) {
-		c.Partitions, c.Beat, c.SoleBeat, c.OwnBeat = 1, time.Millisecond, time.Millisecond, time.Millisecond
-		c.Alone = func(storage.GroupID) bool { return alone }
+		c.Partitions, c.Beat, c.SoleLeaderBeat, c.NoFollowerBeat = 1, time.Millisecond, time.Millisecond, time.Millisecond
+		c.HasNoFollowers = func(storage.GroupID) bool { return alone }
 	})
 	if !sole {
 		h.relay.ledPartitions.Add(-1) // as if another node led a partition
@@ -113,8 +113,8 @@ func testBeatGathers(t *testing.T, alone, sole bool) {
 // A node that leads all partitions uses SoleBeat.
 func TestBeatOfWhoLeadsAll(t *testing.T) {
 	h := newHarness(t, func(c *Config) {
-		c.Partitions, c.Beat, c.SoleBeat = 3, 5*time.Millisecond, 3*time.Millisecond
-		c.Alone = func(storage.GroupID) bool { return false }
+		c.Partitions, c.Beat, c.SoleLeaderBeat = 3, 5*time.Millisecond, 3*time.Millisecond
+		c.HasNoFollowers = func(storage.GroupID) bool { return false }
 	})
 	p := h.relay.Partitions()
 	keeps := func(want *beatClock, when string) {

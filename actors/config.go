@@ -36,11 +36,11 @@ type Config struct {
 	// Beat is the interval at which partitions with followers propose together while packets flow
 	// steadily; see beatClock. 0 means that each proposes as soon as it can.
 	Beat time.Duration
-	// SoleBeat replaces Beat while this node leads all partitions, and so need not align with other
+	// SoleLeaderBeat replaces Beat while this node leads all partitions, and so need not align with other
 	// leaders.
-	SoleBeat time.Duration
-	// OwnBeat replaces Beat for partitions without followers.
-	OwnBeat time.Duration
+	SoleLeaderBeat time.Duration
+	// NoFollowerBeat replaces Beat for partitions without followers.
+	NoFollowerBeat time.Duration
 
 	// MaxActors bounds the active repositories. Above it, the least recently used actors are
 	// passivated. Above three quarters of it, an actor that got only one batch is recycled at once.
@@ -58,9 +58,9 @@ type Config struct {
 	// NowMs returns the log time in Unix milliseconds. It ends the dedup window of an id while the
 	// partition has no entries. If nil, the window ends with the next entry.
 	NowMs func() int64
-	// Alone reports whether a raft group has no other replica, which makes its entries cheap. It
+	// HasNoFollowers reports whether a raft group has no other replica, which makes its entries cheap. It
 	// must not block. Nil means always.
-	Alone func(g storage.GroupID) bool
+	HasNoFollowers func(g storage.GroupID) bool
 	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
 	Groups func() []string
 	// StandsIn reports whether this node reports the queue depth of a leaderless partition from its
@@ -129,7 +129,7 @@ func (c *Config) Validate() error {
 	for _, b := range []struct {
 		name  string
 		every time.Duration
-	}{{"beat", c.Beat}, {"sole beat", c.SoleBeat}, {"own beat", c.OwnBeat}} {
+	}{{"beat", c.Beat}, {"sole beat", c.SoleLeaderBeat}, {"own beat", c.NoFollowerBeat}} {
 		if b.every < 0 || b.every > 100*time.Millisecond {
 			errs = append(errs, fmt.Errorf("%s: %v, must be between 0 and 100ms", b.name, b.every))
 		}

@@ -19,12 +19,12 @@ type PartitionListener interface {
 	LeaderStarted(p *Partition, term uint64)
 	// LeaderStopped follows every LeaderStarted. Each unanswered command gets its own refusal.
 	LeaderStopped(p *Partition, term uint64)
-	// Expect announces the packets of an entry before it is proposed. Grants that are passed to
+	// OfferEarlyGrants announces the packets of an entry before it is proposed. Grants that are passed to
 	// grant during the call go into the same entry, after the packets. arrivals is reused.
-	Expect(p *Partition, term uint64, arrivals []Arrival, grant GrantFunc)
-	// Lanes reports the lanes that an entry of this leader made ready. It is called after the
+	OfferEarlyGrants(p *Partition, term uint64, arrivals []Arrival, grant GrantFunc)
+	// LanesReady reports the lanes that an entry of this leader made ready. It is called after the
 	// entry's settlements and grants were answered. events is reused.
-	Lanes(p *Partition, events []repository.LaneEvent)
+	LanesReady(p *Partition, events []repository.LaneEvent)
 }
 
 // Arrival is the number of packets for one repository in an entry that is about to be proposed.
@@ -164,10 +164,10 @@ func enqueue[T any](p *Partition, q *queue[T], v T, urgent bool) *refuse.Refusal
 	return nil
 }
 
-// Hold makes the partition refuse new packets whenever why returns a refusal, until Hold is called
+// RefusePacketsWhile makes the partition refuse new packets whenever why returns a refusal, until RefusePacketsWhile is called
 // again. Commands continue, and resends of accepted packets still get their receipts. why must be
-// fast and safe for concurrent use. Hold(nil) removes it.
-func (p *Partition) Hold(why func() *refuse.Refusal) {
+// fast and safe for concurrent use. RefusePacketsWhile(nil) removes it.
+func (p *Partition) RefusePacketsWhile(why func() *refuse.Refusal) {
 	if why == nil {
 		p.holdFunc.Store(nil)
 		return

@@ -222,7 +222,7 @@ func (p *Partition) offerEarlyGrants(e *entry) {
 		g := &e.repos[i]
 		arrivals = append(arrivals, Arrival{g.repo.name, g.to - g.from})
 	}
-	l.Expect(p, e.term, arrivals, func(g *repository.Grant, done func(*repository.GrantResult, error)) {
+	l.OfferEarlyGrants(p, e.term, arrivals, func(g *repository.Grant, done func(*repository.GrantResult, error)) {
 		e.grants = append(e.grants, pendingGrant{g, done})
 	})
 	clear(arrivals)
@@ -258,7 +258,7 @@ func (p *Partition) finishEntry(e *entry) {
 	p.loop.awakeGroups = res.Awake
 	if len(res.Lanes) > 0 && p.loop.ledTerm == e.term {
 		if l := p.relay.listener(); l != nil {
-			l.Lanes(p, res.Lanes)
+			l.LanesReady(p, res.Lanes)
 		}
 	}
 }

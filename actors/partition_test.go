@@ -220,9 +220,9 @@ func (l *recordingListener) note(p *Partition, term uint64, what string) {
 	}
 }
 
-func (l *recordingListener) Expect(*Partition, uint64, []Arrival, GrantFunc) {}
+func (l *recordingListener) OfferEarlyGrants(*Partition, uint64, []Arrival, GrantFunc) {}
 
-func (l *recordingListener) Lanes(_ *Partition, events []repository.LaneEvent) {
+func (l *recordingListener) LanesReady(_ *Partition, events []repository.LaneEvent) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lanes = append(l.lanes, events...)

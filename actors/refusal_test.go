@@ -35,9 +35,9 @@ func TestHoldRefusesOnlyNewPackets(t *testing.T) {
 	withRelay(t, func(s *Config) { s.MaxActors = 1 }, func(t *testing.T, h *relayHarness) {
 		p, first, second := h.partition("r"), actorstest.PositionedPacket("r", "p", 1, 1, "x"), actorstest.PositionedPacket("r", "p", 1, 2, "x")
 		h.publish(first)
-		for reason, why := range map[string]*refuse.Refusal{"disk": refuse.DiskFull(7, p.Behind()), "snapshot": refuse.SnapshotThrottle(7)} {
+		for reason, why := range map[string]*refuse.Refusal{"disk": refuse.DiskFull(7, p.MostBackloggedGroup()), "snapshot": refuse.SnapshotThrottle(7)} {
 			actorstest.Pass(0)
-			p.Hold(func() *refuse.Refusal { return why })
+			p.RefusePacketsWhile(func() *refuse.Refusal { return why })
 			actorstest.Equal(t, "resend", h.publish(first)[0], publishAnswer{repo: "r", seq: 1, duplicate: true})
 			for _, a := range h.publish(second, second) {
 				actorstest.Equal(t, "refused", a.refusal != nil && a.refusal.Retriable(), true)
@@ -47,7 +47,7 @@ func TestHoldRefusesOnlyNewPackets(t *testing.T) {
 			actorstest.Equal(t, "names the group", strings.Contains(why.Message, `"g"`), reason == "disk")
 			actorstest.Equal(t, "counted", actorstest.Gather(t, h.registry)["waystation_refusals_total reason="+reason], 2)
 		}
-		p.Hold(nil)
+		p.RefusePacketsWhile(nil)
 		actorstest.Equal(t, "afterwards", h.publish(second)[0], publishAnswer{repo: "r", seq: 2})
 	})
 }

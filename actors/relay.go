@@ -96,8 +96,8 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 	}
 	r.intake.init(cfg.IntakeBytes)
 	r.sharedBeat.period, r.sharedBeat.wallOffset = cfg.Beat, time.Duration(r.started.UnixNano())
-	r.soleLeaderBeat.period, r.soleLeaderBeat.wallOffset = cfg.SoleBeat, r.sharedBeat.wallOffset
-	r.noFollowerBeat.period, r.noFollowerBeat.wallOffset = cfg.OwnBeat, r.sharedBeat.wallOffset
+	r.soleLeaderBeat.period, r.soleLeaderBeat.wallOffset = cfg.SoleLeaderBeat, r.sharedBeat.wallOffset
+	r.noFollowerBeat.period, r.noFollowerBeat.wallOffset = cfg.NoFollowerBeat, r.sharedBeat.wallOffset
 	for id := range cfg.Partitions {
 		p, err := newPartition(r, repository.PartitionID(id), state)
 		if err != nil {
@@ -108,7 +108,7 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 	if err := r.registerMetrics(reg); err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
 	}
-	if max(cfg.Beat, cfg.SoleBeat, cfg.OwnBeat) > 0 {
+	if max(cfg.Beat, cfg.SoleLeaderBeat, cfg.NoFollowerBeat) > 0 {
 		m, err := newBeatTimer(r)
 		if err != nil {
 			return nil, fmt.Errorf("open relay: %w", err)
@@ -180,7 +180,9 @@ func hashRepo(seed uint64, repo []byte) uint64 { return partition.Hash(seed, rep
 // now is the relay's monotonic clock.
 func (r *Relay) now() time.Duration { return time.Since(r.started) }
 
-func (r *Relay) hasNoFollowers(g storage.GroupID) bool { return r.cfg.Alone == nil || r.cfg.Alone(g) }
+func (r *Relay) hasNoFollowers(g storage.GroupID) bool {
+	return r.cfg.HasNoFollowers == nil || r.cfg.HasNoFollowers(g)
+}
 
 // Depths returns the waiting packets by group name and priority. It sums over the partitions that
 // this node leads or stands in for; see Config.StandsIn.

@@ -179,7 +179,7 @@ func TestKeeperIgnoresThePast(t *testing.T) {
 		before := f
 		actorstest.Equal(t, "rate", d.service.DescribeLease(&f), 0)
 		actorstest.Equal(t, "description", f, before)
-		d.service.Expect(d.partition("r"), term-1, []actors.Arrival{{Repo: []byte("x"), Packets: 1}}, nil)
+		d.service.OfferEarlyGrants(d.partition("r"), term-1, []actors.Arrival{{Repo: []byte("x"), Packets: 1}}, nil)
 		actorstest.Pass(0)
 
 		present, _ := k.findLease(1, "r")

@@ -10,14 +10,14 @@ func (d *Service) LeaderStarted(p *actors.Partition, term uint64) {
 	d.leaders[p.ID()].beginTerm(term)
 }
 
-// Lanes implements actors.PartitionListener. It keeps only the repository names of events.
-func (d *Service) Lanes(p *actors.Partition, events []repository.LaneEvent) {
+// LanesReady implements actors.PartitionListener. It keeps only the repository names of events.
+func (d *Service) LanesReady(p *actors.Partition, events []repository.LaneEvent) {
 	d.leaders[p.ID()].addLanes(events)
 }
 
-// Expect implements actors.PartitionListener. If workers are waiting, it grants the packets of idle
+// OfferEarlyGrants implements actors.PartitionListener. If workers are waiting, it grants the packets of idle
 // lanes in the entry that publishes them, which saves one round trip.
-func (d *Service) Expect(p *actors.Partition, term uint64, arrivals []actors.Arrival, grant actors.GrantFunc) {
+func (d *Service) OfferEarlyGrants(p *actors.Partition, term uint64, arrivals []actors.Arrival, grant actors.GrantFunc) {
 	pl := d.leaders[p.ID()]
 	pl.earlyBuf = pl.earlyBuf[:0]
 	pl.mu.Lock()

@@ -57,7 +57,7 @@ func (a *admissionControl) watch(ctx context.Context) {
 
 func (a *admissionControl) update() {
 	for _, p := range a.partitions {
-		p.Hold(a.refusalFor(p.Group()))
+		p.RefusePacketsWhile(a.refusalFor(p.Group()))
 	}
 }
 
@@ -94,7 +94,7 @@ func (a *admissionControl) votersLowOnDisk(g storage.GroupID) (names []string) {
 func (a *admissionControl) slowestGroup(g storage.GroupID) string {
 	for _, p := range a.partitions {
 		if p.Group() == g {
-			return p.Behind()
+			return p.MostBackloggedGroup()
 		}
 	}
 	return ""

@@ -30,12 +30,12 @@ func (l *partitionListener) LeaderStopped(p *actors.Partition, term uint64) {
 	l.delivery.LeaderStopped(p, term)
 }
 
-// Expect implements actors.PartitionListener.
-func (l *partitionListener) Expect(p *actors.Partition, term uint64, arrivals []actors.Arrival, grant actors.GrantFunc) {
+// OfferEarlyGrants implements actors.PartitionListener.
+func (l *partitionListener) OfferEarlyGrants(p *actors.Partition, term uint64, arrivals []actors.Arrival, grant actors.GrantFunc) {
 	l.delivery.Expect(p, term, arrivals, grant)
 }
 
-// Lanes implements actors.PartitionListener.
-func (l *partitionListener) Lanes(p *actors.Partition, events []repository.LaneEvent) {
-	l.delivery.Lanes(p, events)
+// LanesReady implements actors.PartitionListener.
+func (l *partitionListener) LanesReady(p *actors.Partition, events []repository.LaneEvent) {
+	l.delivery.LanesReady(p, events)
 }

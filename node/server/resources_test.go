@@ -30,7 +30,7 @@ func TestFlagsReachPartitionsGroupsAndRelay(t *testing.T) {
 	})
 	w := c.Limits
 	equal(t, "wire", fmt.Sprint(w.Content, w.RepoID, w.PacketID, w.MetadataPairs, w.MetadataBytes, w.FrameBytes, w.FramePackets), "1 2 3 4 5 6 7")
-	equal(t, "relay", fmt.Sprint(c.MailboxPackets, c.MailboxBytes, c.IntakeBytes, c.MaxActors, c.Beat, c.SoleBeat, c.OwnBeat), "8 9 10 11 20ms 12ms 4ms")
+	equal(t, "relay", fmt.Sprint(c.MailboxPackets, c.MailboxBytes, c.IntakeBytes, c.MaxActors, c.Beat, c.SoleLeaderBeat, c.NoFollowerBeat), "8 9 10 11 20ms 12ms 4ms")
 }
 
 // The budgets of a small, a medium and a large node with 32 groups.

@@ -49,7 +49,7 @@ func (d *directProposer) Propose(_ storage.GroupID, term uint64, data []byte, do
 // directPartition returns a partition that has neither a leader nor settings.
 func directPartition(t *testing.T) (*actors.Partition, *directProposer) {
 	c, d := actors.DefaultConfig(), &directProposer{}
-	c.Partitions, c.NotProposed, c.Beat, c.SoleBeat, c.OwnBeat = 1, notProposed, 0, 0, 0
+	c.Partitions, c.NotProposed, c.Beat, c.SoleLeaderBeat, c.NoFollowerBeat = 1, notProposed, 0, 0, 0
 	relay, err := actors.NewRelay(c, d, storage.NewState(memstore.New(), noLog()), noLog(), prometheus.NewRegistry())
 	must(t, err)
 	t.Cleanup(func() { must(t, relay.Stop(context.Background())) })
