@@ -58,14 +58,14 @@ func TestValidFieldsHideNoInvalidOne(t *testing.T) {
 			}
 		}
 		refusesEach(t, SessionConfig{Group: "g"},
-			SessionConfig{Worker: "w", Name: "n", LeaseMs: 1000, Credit: 1, Weight: 1, Ask: true, Existing: true, Anonymous: true, Self: &WorkerDescription{}, Variant: "v"},
+			SessionConfig{Worker: "w", Name: "n", LeaseMs: 1000, Credit: 1, Weight: 1, OnDemand: true, KnownGroup: true, Anonymous: true, Description: &WorkerDescription{}, Variant: "v"},
 			map[string]SessionConfig{
-				"worker": {Worker: bad}, "name": {Name: bad}, "lease_ms": {LeaseMs: 1}, "variant": {Variant: bad}, "version": {Self: &WorkerDescription{Version: bad}},
+				"worker": {Worker: bad}, "name": {Name: bad}, "lease_ms": {LeaseMs: 1}, "variant": {Variant: bad}, "version": {Description: &WorkerDescription{Version: bad}},
 			}, func(c SessionConfig) error { return actorstest.ErrOf(s.Open(ctx, c)) })
 		refusesEach(t, WorkerDescription{}, WorkerDescription{Name: "n", Version: "v", HeartbeatMs: 1000, Pulls: true, Metadata: map[string]string{"k": "v"}},
 			map[string]WorkerDescription{"version": {Version: bad}, "heartbeat_ms": {HeartbeatMs: 1}, "metadata": {Metadata: map[string]string{"k": bad}}},
 			func(w WorkerDescription) error {
-				return actorstest.ErrOf(s.Open(ctx, SessionConfig{Group: "g", Self: &w}))
+				return actorstest.ErrOf(s.Open(ctx, SessionConfig{Group: "g", Description: &w}))
 			})
 		refusesEach(t, PullConfig{Group: "g"}, PullConfig{Max: 1, WaitMs: 1, LeaseMs: 1000, Worker: "w", Variant: "v"},
 			map[string]PullConfig{

@@ -92,7 +92,7 @@ func TestRateLimitEnds(t *testing.T) {
 				}
 				d.group("g", func(c *repository.GroupConfig) { c.RateLimit = limit })
 				cfg, _ := d.groups.Group("g")
-				d.service.Update(cfg)
+				d.service.UpdateGroup(cfg)
 				actorstest.Pass(minRateWait)
 				if n := len(w.Take(100, nil)); n != 27 {
 					t.Fatalf("got %d packets without the limit, want all of the other 9 repositories", n)
@@ -107,7 +107,7 @@ func TestRateLimitEnds(t *testing.T) {
 func TestRateLimitReturnsAsks(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := limited(t, 2, 10, 1)
-		w := d.open(SessionConfig{Worker: "w", Ask: true})
+		w := d.open(SessionConfig{Worker: "w", OnDemand: true})
 		actorstest.Pass(0)
 		w.Notes()
 		w.Ask(5)

@@ -330,7 +330,7 @@ func (d *deliveryHarness) update(change func(*repository.GroupConfig)) {
 	d.t.Helper()
 	c, _ := d.groups.Group("g")
 	change(&c)
-	d.service.Update(d.groups.set(c))
+	d.service.UpdateGroup(d.groups.set(c))
 	actorstest.Pass(0)
 }
 

@@ -135,7 +135,7 @@ func TestSignsOfLife(t *testing.T) {
 func TestReplacedHandleChangesNothing(t *testing.T) {
 	for _, asks := range []bool{false, true} {
 		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
-			cfg := SessionConfig{Worker: "w", Credit: 1, Ask: asks}
+			cfg := SessionConfig{Worker: "w", Credit: 1, OnDemand: asks}
 			old, w := d.open(cfg), d.open(cfg)
 			d.spread(2)
 			w.Ask(1)

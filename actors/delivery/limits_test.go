@@ -17,7 +17,7 @@ func TestRequestLimits(t *testing.T) {
 		ctx, s := t.Context(), d.service
 		text := func(n int) string { return strings.Repeat("x", n) }
 		open := func(c SessionConfig) error { c.Group = "g"; return actorstest.ErrOf(s.Open(ctx, c)) }
-		self := func(w WorkerDescription) error { return open(SessionConfig{Self: &w}) }
+		self := func(w WorkerDescription) error { return open(SessionConfig{Description: &w}) }
 		settle := func(change func(*Settlement)) error {
 			x := Settlement{Repo: "r", Seq: 1, Token: 1, Outcome: OutcomeDone}
 			change(&x)

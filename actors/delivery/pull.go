@@ -30,9 +30,9 @@ type PullConfig struct {
 	Variant string
 }
 
-// Self describes the pull's worker. It is nil for a worker without a name, whose pulls cannot be
+// Description describes the pull's worker. It is nil for a worker without a name, whose pulls cannot be
 // told from those of others.
-func (c *PullConfig) Self() *WorkerDescription {
+func (c *PullConfig) Description() *WorkerDescription {
 	if c.Worker == "" {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 	wait := time.Duration(cfg.WaitMs) * time.Millisecond
 	opening, cancel := context.WithTimeout(ctx, wait+groupCreationWait)
 	defer cancel()
-	h, redelivered, err := d.connect(opening, SessionConfig{Group: cfg.Group, Worker: cfg.Worker, LeaseMs: cfg.LeaseMs, Self: cfg.Self(), Variant: cfg.Variant}, true)
+	h, redelivered, err := d.connect(opening, SessionConfig{Group: cfg.Group, Worker: cfg.Worker, LeaseMs: cfg.LeaseMs, Description: cfg.Description(), Variant: cfg.Variant}, true)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		return nil, refusedGroupTimeout
 	}

@@ -116,8 +116,8 @@ func (d *Service) allGroupsLocked() []*consumerGroup {
 	return out
 }
 
-// Update applies a group's new settings at once, if the group has state on this node.
-func (d *Service) Update(cfg repository.GroupConfig) {
+// UpdateGroup applies a group's new settings at once, if the group has state on this node.
+func (d *Service) UpdateGroup(cfg repository.GroupConfig) {
 	d.mu.Lock()
 	g := d.groupsByID[cfg.ID]
 	if g != nil && g.cfg.Load().Version < cfg.Version {
@@ -154,9 +154,9 @@ func (d *Service) refreshVariants() {
 	}
 }
 
-// Unused returns how long the group has had no session on this node. ok is false if it has had none
+// UnusedFor returns how long the group has had no session on this node. ok is false if it has had none
 // since the start.
-func (d *Service) Unused(id repository.GroupID) (idle time.Duration, ok bool) {
+func (d *Service) UnusedFor(id repository.GroupID) (idle time.Duration, ok bool) {
 	d.mu.Lock()
 	g := d.groupsByID[id]
 	d.mu.Unlock()
@@ -173,8 +173,8 @@ func (d *Service) Unused(id repository.GroupID) (idle time.Duration, ok bool) {
 	return d.mono() - time.Duration(at)*time.Millisecond, at > 0
 }
 
-// Forget ends the sessions of a deleted group. Settlements of their leases are refused as stale.
-func (d *Service) Forget(id repository.GroupID) {
+// ForgetGroup ends the sessions of a deleted group. Settlements of their leases are refused as stale.
+func (d *Service) ForgetGroup(id repository.GroupID) {
 	d.mu.Lock()
 	g := d.groupsByID[id]
 	delete(d.groupsByID, id)

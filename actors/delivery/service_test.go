@@ -19,8 +19,8 @@ func TestDeletedGroupIsForgotten(t *testing.T) {
 		w, other := d.open(SessionConfig{Worker: "w", Credit: 1}), d.open(SessionConfig{Group: "h", Worker: "o"})
 		d.spread(2)
 		held, g := w.take(1), w.s.g
-		d.service.Forget(g.id)
-		d.service.Forget(g.id)
+		d.service.ForgetGroup(g.id)
+		d.service.ForgetGroup(g.id)
 		g.ensureWindows()
 		actorstest.Equal(t, "session", actorstest.CodeOf(w.Err()), "NOT_FOUND group")
 		actorstest.Equal(t, "session of another group", other.Err(), nil)
@@ -34,7 +34,7 @@ func TestDeletedGroupIsForgotten(t *testing.T) {
 		w.settle(done(&held[0])).want(refuse.CodeStaleLease)
 		actorstest.Pass(3 * time.Second)
 		d.nothingDue()
-		actorstest.Equal(t, "not made again", actorstest.CodeOf(actorstest.ErrOf(d.service.Open(t.Context(), SessionConfig{Group: "x", Existing: true}))), "NOT_FOUND group")
+		actorstest.Equal(t, "not made again", actorstest.CodeOf(actorstest.ErrOf(d.service.Open(t.Context(), SessionConfig{Group: "x", KnownGroup: true}))), "NOT_FOUND group")
 	})
 }
 
@@ -74,7 +74,7 @@ func TestOnlyNewerSettingsAreFollowed(t *testing.T) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		g := d.open(SessionConfig{}).s.g
 		for name, tell := range map[string]func(repository.GroupConfig){
-			"update":      d.service.Update,
+			"update":      d.service.UpdateGroup,
 			"maintenance": func(c repository.GroupConfig) { d.service.updateSettings([]repository.GroupConfig{c}) },
 			"request":     func(c repository.GroupConfig) { d.service.groupFor(c) },
 		} {
@@ -92,7 +92,7 @@ func TestUnusedCountsFromTheLastWorker(t *testing.T) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		unused := func(want string) {
 			t.Helper()
-			idle, ok := d.service.Unused(1)
+			idle, ok := d.service.UnusedFor(1)
 			actorstest.Equal(t, "unused", fmt.Sprint(idle.Round(time.Second), ok), want)
 		}
 		unused("0s false")
@@ -127,7 +127,7 @@ func TestInactiveGroupIsNotMissing(t *testing.T) {
 		actorstest.Equal(t, "result", actorstest.CodeOf(actorstest.ErrOf(d.queries.Result(t.Context(), query.ResultQuery{Group: "g", Repo: "r", Seq: 1, WaitMs: 9000}))), "UNAVAILABLE group")
 		actorstest.Equal(t, "waited", time.Since(began), 5*time.Second)
 		d.service.groupSource = inactiveGroups{why: refuse.Loading}
-		actorstest.Equal(t, "open", actorstest.RefusalIn(actorstest.ErrOf(d.service.Open(t.Context(), SessionConfig{Group: "g", Existing: true}))), refuse.Loading)
+		actorstest.Equal(t, "open", actorstest.RefusalIn(actorstest.ErrOf(d.service.Open(t.Context(), SessionConfig{Group: "g", KnownGroup: true}))), refuse.Loading)
 	})
 }
 

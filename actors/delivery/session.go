@@ -86,7 +86,7 @@ type appliedOp interface{ finish(cb *commandBatch) }
 // once a majority has confirmed this leader. attach does not wait for that.
 func (s *session) attach(h *Connection, cfg *SessionConfig) (redelivered int) {
 	if h.direct {
-		s.g.service.workers.connect(s.worker, cfg.Self, cfg.Variant)
+		s.g.service.workers.connect(s.worker, cfg.Description, cfg.Variant)
 	}
 	s.setVariant(h, cfg.Variant)
 	if cfg.Name != "" || cfg.Version != "" {
@@ -98,12 +98,12 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) (redelivered int) {
 	if old != nil && s.onDemand.enabled {
 		s.g.onDemandSessions.Add(-1)
 	}
-	if cfg.Ask {
+	if cfg.OnDemand {
 		s.g.onDemandSessions.Add(1)
 	}
 	s.conn, s.draining = h, false
 	s.leaseMs, s.maxBatch, s.weight = cfg.LeaseMs, cfg.MaxBatch, cfg.Weight
-	s.credit, s.onDemand = lease.Credit{}, onDemandCredit{enabled: cfg.Ask}
+	s.credit, s.onDemand = lease.Credit{}, onDemandCredit{enabled: cfg.OnDemand}
 	s.credit.SetLimit(min(int(cfg.Credit), s.g.service.cfg.MaxCredit))
 	s.queue = s.queue[:0]
 	var holds leaseHolds // usually stays nil

@@ -19,7 +19,7 @@ type onDemandWorker struct {
 
 func (d *deliveryHarness) asker(name string) *onDemandWorker {
 	d.t.Helper()
-	return &onDemandWorker{testWorker: d.open(SessionConfig{Worker: name, Ask: true})}
+	return &onDemandWorker{testWorker: d.open(SessionConfig{Worker: name, OnDemand: true})}
 }
 
 func (a *onDemandWorker) ask(n int) {
@@ -176,7 +176,7 @@ func TestAnonymousAskedSessionComesBackToNothing(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
 		d.send("one", 3)
-		a := &onDemandWorker{testWorker: d.open(SessionConfig{Worker: "x", Ask: true, Anonymous: true})}
+		a := &onDemandWorker{testWorker: d.open(SessionConfig{Worker: "x", OnDemand: true, Anonymous: true})}
 		a.ask(3)
 		actorstest.Pass(time.Second)
 		a.Close() // nothing was handed out: it goes back

@@ -25,20 +25,20 @@ type SessionConfig struct {
 	Credit uint32
 	// Weight is the worker's share under the weighted strategy. 0 means 1.
 	Weight uint32
-	// Ask opens an on-demand session, which has no credit except through Connection.Ask. It is for
+	// OnDemand opens an on-demand session, which has no credit except through Connection.OnDemand. It is for
 	// a worker that is connected to another node or is served by several leaders.
-	Ask bool
-	// Existing means that the caller has seen the group. A missing group is then reported as
+	OnDemand bool
+	// KnownGroup means that the caller has seen the group. A missing group is then reported as
 	// deleted, and is not created.
-	Existing bool
+	KnownGroup bool
 	// MustExist means that the worker does not want a missing group created, since it may have
 	// mistyped the name.
 	MustExist bool
 	// Anonymous means that no worker will reconnect as Worker.
 	Anonymous bool
-	// Self is the worker's description, or nil if the worker is connected to another node. It must
+	// Description is the worker's description, or nil if the worker is connected to another node. It must
 	// not be modified.
-	Self *WorkerDescription
+	Description *WorkerDescription
 	// Variant is the variant that the worker belongs to. Empty means a stable worker.
 	Variant string
 	// Notify, if set, is called whenever Connection.Ready is signalled and when the connection
@@ -66,7 +66,7 @@ func (c *SessionConfig) check() error {
 	if err := checkVariant(c.Variant); err != nil {
 		return err
 	}
-	return c.Self.check()
+	return c.Description.check()
 }
 
 func checkVariant(name string) error {
@@ -93,8 +93,8 @@ func (d *Service) connect(ctx context.Context, cfg SessionConfig, pull bool) (h 
 	if err := cfg.check(); err != nil {
 		return nil, 0, err
 	}
-	if cfg.Existing || cfg.MustExist {
-		if why := d.groupSource.Missing(cfg.Group); why != nil && why.Code == refuse.CodeNotFound && cfg.Existing {
+	if cfg.KnownGroup || cfg.MustExist {
+		if why := d.groupSource.Missing(cfg.Group); why != nil && why.Code == refuse.CodeNotFound && cfg.KnownGroup {
 			return nil, 0, refusedDeleted
 		} else if why != nil {
 			return nil, 0, why
@@ -114,10 +114,10 @@ func (d *Service) connect(ctx context.Context, cfg SessionConfig, pull bool) (h 
 	if cfg.Credit == 0 && !pull {
 		cfg.Credit = cfg.MaxBatch
 	}
-	if cfg.Ask {
+	if cfg.OnDemand {
 		cfg.Credit = 0
 	}
-	h = &Connection{notify: cfg.Notify, ready: make(chan struct{}, 1), done: make(chan struct{}), pull: pull, direct: cfg.Self != nil}
+	h = &Connection{notify: cfg.Notify, ready: make(chan struct{}, 1), done: make(chan struct{}), pull: pull, direct: cfg.Description != nil}
 	s := g.acquireSession(cfg.Worker, !cfg.Anonymous)
 	if s == nil {
 		return nil, 0, refuse.Stopping

@@ -15,7 +15,7 @@ func TestGrantOfABrokenStreamReachesTheNext(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
 		d.send("r", 1)
 		open := func() *Connection {
-			h, err := d.service.Open(t.Context(), SessionConfig{Group: "g", Worker: "w", Ask: true})
+			h, err := d.service.Open(t.Context(), SessionConfig{Group: "g", Worker: "w", OnDemand: true})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -136,7 +136,7 @@ func TestMatchedLaneLeavesStableWorkers(t *testing.T) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.vary(repository.Variant{Name: "canary", MatchName: "tag", MatchValue: "x", Epoch: 1, Run: 1})
 		d.send("r", 2)
-		stable, canary := d.open(SessionConfig{Credit: 1}), d.open(SessionConfig{Variant: "canary", Ask: true})
+		stable, canary := d.open(SessionConfig{Credit: 1}), d.open(SessionConfig{Variant: "canary", OnDemand: true})
 		held := stable.take(1)
 		d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", Content: []byte("x"), Metadata: map[string]string{"tag": "x"}}))
 		stable.allDone(held)

@@ -19,7 +19,7 @@ func (d *deliveryHarness) vary(v repository.Variant) {
 	d.t.Helper()
 	c := repository.DefaultGroupConfig("g")
 	c.Variant = v
-	d.service.Update(d.groups.set(c))
+	d.service.UpdateGroup(d.groups.set(c))
 }
 
 // reposOf lists the repositories of deliveries, in order.

@@ -96,7 +96,7 @@ func (x *randomWalk) run(steps int) {
 
 func (x *randomWalk) connect(i int) {
 	w := &walkWorker{asks: x.rng.IntN(3) == 0 && x.askers}
-	cfg := SessionConfig{Ask: w.asks, Credit: 1 + x.rng.Uint32N(8), Self: &WorkerDescription{}, Notify: func() { w.notified.Store(true) }}
+	cfg := SessionConfig{OnDemand: w.asks, Credit: 1 + x.rng.Uint32N(8), Description: &WorkerDescription{}, Notify: func() { w.notified.Store(true) }}
 	if i > 0 {
 		cfg.Worker = fmt.Sprint("w", i)
 	} else if old := x.walkers[i]; old != nil {

@@ -109,7 +109,7 @@ func TestWorkerRateCedes(t *testing.T) {
 						c.WorkerRate = 1
 					}
 				})
-				first := d.open(SessionConfig{Worker: "a", Ask: ask, Credit: 10, MaxBatch: 1})
+				first := d.open(SessionConfig{Worker: "a", OnDemand: ask, Credit: 10, MaxBatch: 1})
 				actorstest.Pass(0)
 				d.send("r0", 3)
 				first.Ask(2)
@@ -164,7 +164,7 @@ func TestWorkerRateEnds(t *testing.T) {
 		}
 		cfg, _ := d.groups.Group("g")
 		cfg.WorkerRateMin, cfg.WorkerRate, cfg.Version = 0, 0, cfg.Version+1
-		d.service.Update(cfg)
+		d.service.UpdateGroup(cfg)
 		actorstest.Pass(maxWorkerRateWait)
 		if n := len(w.Take(100, nil)); n < 60 {
 			t.Fatalf("got %d packets without the limit, want all of one partition", n)
@@ -176,7 +176,7 @@ func TestWorkerRateEnds(t *testing.T) {
 func TestWorkerRateReturnsAsks(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := slowed(t, 2, 2, 10, 1)
-		w := d.open(SessionConfig{Worker: "w", Ask: true})
+		w := d.open(SessionConfig{Worker: "w", OnDemand: true})
 		actorstest.Pass(0)
 		w.Notes()
 		w.Ask(5)

@@ -67,10 +67,10 @@ type WorkerQuery struct {
 // WorkerInfo is a worker as this node knows it.
 type WorkerInfo struct {
 	Group, Name string
-	// Self is the worker's description, or nil if it is connected to another node.
-	Self      *WorkerDescription
-	Variant   string
-	Connected bool
+	// Description is the worker's description, or nil if it is connected to another node.
+	Description *WorkerDescription
+	Variant     string
+	Connected   bool
 	// Since is the time since the worker connected, and Heard the time since its last message.
 	Since, Heard time.Duration
 	// Held is the number of its leased packets. Held, Done and Failed cover the partitions that
@@ -94,7 +94,7 @@ func (d *Service) Workers(q WorkerQuery) (out []WorkerInfo, more bool) {
 		x := &out[i]
 		x.Group, x.Name = m.groupName, m.name
 		d.workers.mu.Lock()
-		x.Self, x.Variant, x.Connected, x.Since = m.description, m.variant, m.connected > 0, now-m.connectedAt
+		x.Description, x.Variant, x.Connected, x.Since = m.description, m.variant, m.connected > 0, now-m.connectedAt
 		d.workers.mu.Unlock()
 		x.Heard = max(now-time.Duration(m.heardAt.Load()), 0)
 		x.Done, x.Failed = m.done.Load(), m.failed.Load()

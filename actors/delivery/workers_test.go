@@ -27,10 +27,10 @@ func TestWorkersAreKnown(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
 		d.send("r", 5)
-		w := d.open(SessionConfig{Worker: "w", Credit: 5, Self: &WorkerDescription{Version: "1.4", HeartbeatMs: 10_000}})
+		w := d.open(SessionConfig{Worker: "w", Credit: 5, Description: &WorkerDescription{Version: "1.4", HeartbeatMs: 10_000}})
 		b := w.take(5)
 		x := d.known("w")
-		if x == nil || x.Self == nil || x.Self.Version != "1.4" || !x.Connected || x.Held != 5 || x.Done+x.Failed != 0 {
+		if x == nil || x.Description == nil || x.Description.Version != "1.4" || !x.Connected || x.Held != 5 || x.Done+x.Failed != 0 {
 			t.Fatalf("known as %+v", x)
 		}
 		actorstest.Pass(7 * time.Second)
@@ -46,7 +46,7 @@ func TestWorkersAreKnown(t *testing.T) {
 			t.Errorf("done %d, failed %d, held %d: want 2, 1, 0", x.Done, x.Failed, x.Held)
 		}
 		w.Close()
-		if x = d.known("w"); x == nil || x.Connected || x.Self == nil {
+		if x = d.known("w"); x == nil || x.Connected || x.Description == nil {
 			t.Errorf("after its stream broke: %+v", x)
 		}
 		actorstest.Pass(workerRetention + time.Second)
@@ -62,10 +62,10 @@ func TestWorkerIsReplaced(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
 		self := &WorkerDescription{Name: "indexer"}
 		for i := range 3 {
-			d.open(SessionConfig{Worker: fmt.Sprint("indexer-", i), Name: "indexer", Self: self}).Close()
+			d.open(SessionConfig{Worker: fmt.Sprint("indexer-", i), Name: "indexer", Description: self}).Close()
 		}
-		d.open(SessionConfig{Worker: "indexer-3", Name: "indexer", Self: self})
-		d.open(SessionConfig{Worker: "indexer-4", Name: "indexer", Self: self})
+		d.open(SessionConfig{Worker: "indexer-3", Name: "indexer", Description: self})
+		d.open(SessionConfig{Worker: "indexer-4", Name: "indexer", Description: self})
 		actorstest.Pass(time.Millisecond)
 		list, _ := d.service.Workers(WorkerQuery{Limit: 100})
 		if len(list) != 2 || list[0].Name != "indexer-3" || list[1].Name != "indexer-4" {
@@ -77,15 +77,15 @@ func TestWorkerIsReplaced(t *testing.T) {
 func TestWorkerThatSaysGoodbye(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		w := d.open(SessionConfig{Worker: "w", Self: &WorkerDescription{}})
+		w := d.open(SessionConfig{Worker: "w", Description: &WorkerDescription{}})
 		w.Drain()
 		w.Release()
 		w.Close()
-		if x := d.known("w"); x != nil && x.Self != nil {
+		if x := d.known("w"); x != nil && x.Description != nil {
 			t.Errorf("said good-bye, and is missed: %+v", x)
 		}
-		w = d.open(SessionConfig{Worker: "w", Self: &WorkerDescription{Version: "2"}})
-		if x := d.known("w"); x == nil || x.Self == nil || x.Self.Version != "2" || !x.Connected {
+		w = d.open(SessionConfig{Worker: "w", Description: &WorkerDescription{Version: "2"}})
+		if x := d.known("w"); x == nil || x.Description == nil || x.Description.Version != "2" || !x.Connected {
 			t.Errorf("came back: %+v", x)
 		}
 		w.Close()
@@ -97,7 +97,7 @@ func TestExpiredLeaseCountsAsFailed(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
 		d.send("r", 3)
-		w := d.open(SessionConfig{Worker: "w", LeaseMs: 5000, Credit: 3, Self: &WorkerDescription{}})
+		w := d.open(SessionConfig{Worker: "w", LeaseMs: 5000, Credit: 3, Description: &WorkerDescription{}})
 		w.take(3)
 		actorstest.Pass(7 * time.Second)
 		if x := d.known("w"); x.Failed != 1 || x.Done != 0 || x.Held != 0 {
@@ -118,11 +118,11 @@ func TestPullersAreKnownByName(t *testing.T) {
 		list, more := d.service.Workers(WorkerQuery{Limit: 10})
 		named := 0
 		for i := range list {
-			if list[i].Self != nil {
+			if list[i].Description != nil {
 				named++
 			}
 		}
-		if x := d.known("ci-7"); x == nil || x.Self == nil || x.Connected || named != 1 || more {
+		if x := d.known("ci-7"); x == nil || x.Description == nil || x.Connected || named != 1 || more {
 			t.Errorf("known: %+v, more %v", list, more)
 		}
 	})
@@ -160,7 +160,7 @@ func TestWorkersInPages(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
 		for _, at := range []string{"b/2", "a/2", "a/1", "b/1"} {
-			d.open(SessionConfig{Group: at[:1], Worker: at[2:], Self: &WorkerDescription{}})
+			d.open(SessionConfig{Group: at[:1], Worker: at[2:], Description: &WorkerDescription{}})
 		}
 		got, q := "", WorkerQuery{Limit: 3}
 		for {
@@ -186,7 +186,7 @@ func TestWorkerSelfIsChecked(t *testing.T) {
 		"heartbeat_ms": {HeartbeatMs: 999},
 	} {
 		var r *refuse.Refusal
-		if err := (&SessionConfig{Self: self}).check(); !errors.As(err, &r) || r.Field != field {
+		if err := (&SessionConfig{Description: self}).check(); !errors.As(err, &r) || r.Field != field {
 			t.Errorf("%s: %v", field, err)
 		}
 	}

@@ -69,5 +69,5 @@ func (c *workerConflicts) makeUnique(cfg *delivery.SessionConfig, now time.Time)
 	}
 	x.until = now.Add(conflictDuration)
 	cfg.Name, cfg.Worker, cfg.Anonymous = cfg.Worker, rand.Text(), true
-	cfg.Self.Name = cfg.Name
+	cfg.Description.Name = cfg.Name
 }

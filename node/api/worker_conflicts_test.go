@@ -39,10 +39,10 @@ func TestContestedWorkers(t *testing.T) {
 			c.noteStreamEnd(workerKey{"g", x.worker}, x.why, begin.Add(at))
 		}
 		for _, at := range x.opened {
-			cfg = delivery.SessionConfig{Group: x.group, Worker: x.worker, Name: x.name, Self: &delivery.WorkerDescription{}}
+			cfg = delivery.SessionConfig{Group: x.group, Worker: x.worker, Name: x.name, Description: &delivery.WorkerDescription{}}
 			c.makeUnique(&cfg, begin.Add(at))
 		}
-		if cfg.Anonymous != x.own || (cfg.Worker != x.worker) != x.own || (cfg.Name == "w") != x.own || (cfg.Self.Name == "w") != x.own {
+		if cfg.Anonymous != x.own || (cfg.Worker != x.worker) != x.own || (cfg.Name == "w") != x.own || (cfg.Description.Name == "w") != x.own {
 			t.Errorf("%s: %+v", what, cfg)
 		}
 	}

@@ -60,8 +60,8 @@ func (v *Service) deliver(_ any, stream grpc.ServerStream) error {
 		return err
 	}
 	session, err := v.r.openLocal(stream.Context(), delivery.SessionConfig{
-		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Anonymous: o.GetAnonymous(), Ask: true,
-		Existing: true, Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(),
+		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Anonymous: o.GetAnonymous(), OnDemand: true,
+		KnownGroup: true, Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(),
 	})
 	if err != nil {
 		return statusOf(err)

@@ -68,7 +68,7 @@ func (r *Router) openRoutedWithCredit(ctx context.Context, cfg delivery.SessionC
 		remotes: map[string]*subSession{}, settlements: map[uint64]*pendingSettlement{},
 	}
 	s.ledger.init()
-	cfg.Ask, cfg.Credit = true, 0
+	cfg.OnDemand, cfg.Credit = true, 0
 	s.cfg = cfg
 	localCfg := cfg
 	localCfg.Notify = s.onLocalNotify

@@ -94,13 +94,13 @@ func (h *heldLease) settle(outcome delivery.Outcome) delivery.Settlement {
 func TestSessionConfigReachesEveryNode(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
 		cfg := filled[delivery.SessionConfig]()
-		cfg.Ask, cfg.Existing = false, false
+		cfg.OnDemand, cfg.KnownGroup = false, false
 		s, subs := c.session(cfg)
 		s.Close()
 		own := subs[0].cfg
-		own.Notify, cfg.Ask, cfg.Credit = nil, true, 0
+		own.Notify, cfg.OnDemand, cfg.Credit = nil, true, 0
 		equal(t, "here", own, cfg)
-		cfg.Existing, cfg.MustExist, cfg.Self = true, false, nil
+		cfg.KnownGroup, cfg.MustExist, cfg.Description = true, false, nil
 		equal(t, "at another node", subs[1].cfg, cfg)
 		for batch, credit := range map[uint32]uint32{0: 32, 5: 5} {
 			s, subs = c.session(delivery.SessionConfig{MaxBatch: batch})

@@ -116,7 +116,7 @@ func TestClusterListsItsMembersAndWorkers(t *testing.T) {
 
 	self := delivery.WorkerDescription{Name: "shown", Version: "v1", Weight: 3, Metadata: map[string]string{"a": "b"}, HeartbeatMs: 600_000}
 	for _, name := range []string{"a1", "b1", "b2"} {
-		s, err := f.delivery.Open(f.ctx, delivery.SessionConfig{Group: name[:1], Worker: name, Variant: "canary", Self: &self})
+		s, err := f.delivery.Open(f.ctx, delivery.SessionConfig{Group: name[:1], Worker: name, Variant: "canary", Description: &self})
 		must(t, err)
 		defer s.Close()
 	}

@@ -21,7 +21,7 @@ const unusedChecksPerLimit = 10
 func (n *node) idleGroups() (list []*peerv1.IdleGroup) {
 	for id, since := range n.groups.activeSinceByID() {
 		idle := time.Since(since)
-		if used, ok := n.delivery.Unused(repository.GroupID(id)); ok {
+		if used, ok := n.delivery.UnusedFor(repository.GroupID(id)); ok {
 			idle = min(idle, used)
 		}
 		list = append(list, &peerv1.IdleGroup{Id: id, IdleMs: idle.Milliseconds()})

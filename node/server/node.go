@@ -280,7 +280,7 @@ func (n *node) startActors(b *member.Belonging, x *nodeDeps) (err error) {
 	if n.queries, err = query.New(q, n.relay.Partitions(), n.relay.PartitionOf, n.delivery, n.logger, x.reg); err != nil {
 		return err
 	}
-	n.groups.onDelete, n.groups.onUpdate = n.delivery.Forget, n.delivery.Update
+	n.groups.onDelete, n.groups.onUpdate = n.delivery.ForgetGroup, n.delivery.UpdateGroup
 	n.relay.Listen(&partitionListener{delivery: n.delivery, raiseClock: n.clock.Raise, changed: n.changed})
 	return nil
 }

@@ -30,7 +30,7 @@ func (n *node) knownWorkers(q *peerv1.WorkersRequest) *peerv1.WorkersResponse {
 			Group: x.Group, Name: x.Name, Connected: x.Connected, SinceMs: x.Since.Milliseconds(), HeardMs: x.Heard.Milliseconds(),
 			Held: uint32(x.Held), Done: x.Done, Failed: x.Failed, Rate: x.Rate,
 		}
-		if s := x.Self; s != nil {
+		if s := x.Description; s != nil {
 			k.Self = &peerv1.WorkerSelf{
 				Name: s.Name, Version: s.Version, Weight: s.Weight, Variant: x.Variant, Metadata: s.Metadata, HeartbeatMs: s.HeartbeatMs,
 			}

@@ -15,10 +15,10 @@ func TestCensusListsEveryWorkerOnce(t *testing.T) {
 	f := newFixture(t, Hooks{})
 	want := map[string]diagnosis.Worker{}
 	for i := range 1002 { // more than a page
-		cfg := delivery.SessionConfig{Group: "g", Worker: fmt.Sprint("w", i), Ask: true}
+		cfg := delivery.SessionConfig{Group: "g", Worker: fmt.Sprint("w", i), OnDemand: true}
 		w := diagnosis.Worker{ID: cfg.Worker}
 		if i > 0 { // the first is connected to another node
-			cfg.Self = &delivery.WorkerDescription{HeartbeatMs: 600_000}
+			cfg.Description = &delivery.WorkerDescription{HeartbeatMs: 600_000}
 			w.Known, w.Connected, w.HeartbeatMs = true, true, 600_000
 		}
 		if i == 1 {
