@@ -71,7 +71,7 @@ func TestValidFieldsHideNoInvalidOne(t *testing.T) {
 			map[string]PullConfig{
 				"group": {Group: bad}, "max": {Max: 1025}, "wait_ms": {WaitMs: 60_001}, "lease_ms": {LeaseMs: 1}, "worker": {Worker: bad}, "variant": {Variant: bad},
 			}, func(c PullConfig) error { return actorstest.ErrOf(s.Pull(ctx, c)) })
-		refusesEach(t, query.ResultQuery{Group: "g", Repo: "r", ID: "1"}, query.ResultQuery{Seq: 1, OrNumber: true, WaitMs: 1, Empty: true},
+		refusesEach(t, query.ResultQuery{Group: "g", Repo: "r", ID: "1"}, query.ResultQuery{Seq: 1, OrSequence: true, WaitMs: 1, AllowEmpty: true},
 			map[string]query.ResultQuery{"group": {Group: bad}, "repo_id": {Repo: bad}, "wait_ms": {WaitMs: 60_001}},
 			func(q query.ResultQuery) error { return actorstest.ErrOf(d.queries.Result(ctx, q)) })
 		refusesEach(t, Settlement{Repo: "r", Seq: 1, Token: 1, Outcome: OutcomeRetry}, Settlement{Error: "e", RetryAfterMs: 1, Uncharged: true},

@@ -57,7 +57,7 @@ func TestRequestLimits(t *testing.T) {
 		name("repo_id", 512, func(v string) error { return actorstest.ErrOf(d.relay.Unpark(ctx, v)) })
 		name("repo_id", 512, func(v string) error { return letters(query.DeadLetterQuery{Repo: v}) })
 		name("repo_id", 512, func(v string) error {
-			return actorstest.ErrOf(d.queries.Lookup(ctx, v, query.PacketName{ID: "a", OrNumber: true}))
+			return actorstest.ErrOf(d.queries.Lookup(ctx, v, query.PacketName{ID: "a", OrSequence: true}))
 		})
 		name("repo_id", 512, func(v string) error {
 			return actorstest.ErrOf(d.queries.Result(ctx, query.ResultQuery{Group: "g", Repo: v, Seq: 1}))

@@ -19,8 +19,8 @@ func (d *deliveryHarness) end(o query.DeadLetterCommand) (count int) {
 		if err != nil {
 			d.t.Fatalf("end dead letters %+v: %v", o, err)
 		}
-		if o.Limit > 0 && done.Looked > int(o.Limit) {
-			d.t.Fatalf("looked at %d, want %d at most", done.Looked, o.Limit)
+		if o.Limit > 0 && done.Examined > int(o.Limit) {
+			d.t.Fatalf("looked at %d, want %d at most", done.Examined, o.Limit)
 		}
 		count += done.Count
 		if o.Cursor = done.Next; o.Cursor == "" {

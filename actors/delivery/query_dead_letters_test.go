@@ -72,7 +72,7 @@ func TestDeadPagesAreBounded(t *testing.T) {
 		actorstest.Pass(0)
 		actorstest.Equal(t, "up to a partition that is led elsewhere", d.deadPages(query.DeadLetterQuery{}), "012 UNAVAILABLE")
 		o := query.DeadLetterCommand{Action: repository.DeadDiscard, DeadLetterQuery: query.DeadLetterQuery{Group: "g", SinceMs: began + 1500}}
-		actorstest.Equal(t, "discarded", actorstest.Must(d.queries.EndDead(t.Context(), o)), query.DeadLetterProgress{Looked: 3, Count: 2, Next: "1."})
+		actorstest.Equal(t, "discarded", actorstest.Must(d.queries.EndDead(t.Context(), o)), query.DeadLetterProgress{Examined: 3, Count: 2, Next: "1."})
 		o.Cursor = "1."
 		actorstest.Equal(t, "there", actorstest.CodeOf(actorstest.ErrOf(d.queries.EndDead(t.Context(), o))), refuse.CodeUnavailable)
 	})
@@ -105,7 +105,7 @@ func TestReadsReportFaults(t *testing.T) {
 		for i, read := range []func() error{
 			func() error { return actorstest.ErrOf(d.queries.Lookup(ctx, repo, query.PacketName{Seq: 1})) },
 			func() error {
-				return actorstest.ErrOf(d.queries.Result(ctx, query.ResultQuery{Group: "g", Repo: repo, ID: "4", OrNumber: true}))
+				return actorstest.ErrOf(d.queries.Result(ctx, query.ResultQuery{Group: "g", Repo: repo, ID: "4", OrSequence: true}))
 			},
 			func() error { _, _, err := d.queries.ReadPackets(ctx, repo, 0, 0); return err },
 			func() error { return actorstest.ErrOf(d.queries.Repository(ctx, repo)) }, // from here on no payload is needed

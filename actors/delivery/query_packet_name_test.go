@@ -38,14 +38,14 @@ func TestNumbersAsIDs(t *testing.T) {
 		} {
 			for how, ask := range map[string]func() (repository.Seq, error){
 				"lookup": func() (repository.Seq, error) {
-					info, err := d.queries.Lookup(context.Background(), x.repo, query.PacketName{ID: x.name, OrNumber: true})
+					info, err := d.queries.Lookup(context.Background(), x.repo, query.PacketName{ID: x.name, OrSequence: true})
 					if err != nil {
 						return 0, err
 					}
 					return info.Seq, nil
 				},
 				"result": func() (repository.Seq, error) {
-					r, err := d.queries.Result(context.Background(), query.ResultQuery{Repo: x.repo, Group: "g", ID: x.name, OrNumber: true})
+					r, err := d.queries.Result(context.Background(), query.ResultQuery{Repo: x.repo, Group: "g", ID: x.name, OrSequence: true})
 					if err != nil {
 						return 0, err
 					}
@@ -73,9 +73,9 @@ func TestNumbersOfPacketsThatAreDone(t *testing.T) {
 			x.Result = []byte("result")
 			w.settle(x).want("OK")
 		}
-		want(t, "the id 3", d.ask(query.ResultQuery{ID: "3", OrNumber: true}), "done 1 result")
-		want(t, "the number 1", d.ask(query.ResultQuery{ID: "1", OrNumber: true}), "INVALID_ARGUMENT packet_id")
+		want(t, "the id 3", d.ask(query.ResultQuery{ID: "3", OrSequence: true}), "done 1 result")
+		want(t, "the number 1", d.ask(query.ResultQuery{ID: "1", OrSequence: true}), "INVALID_ARGUMENT packet_id")
 		want(t, "the number 1, as a number", d.ask(query.ResultQuery{Seq: 1}), "done 1 result")
-		want(t, "the number 2", d.ask(query.ResultQuery{ID: "2", OrNumber: true}), "done 2 result")
+		want(t, "the number 2", d.ask(query.ResultQuery{ID: "2", OrSequence: true}), "done 2 result")
 	})
 }

@@ -20,8 +20,8 @@ type DeadLetterCommand struct {
 
 // DeadLetterProgress is the result of a DeadLetterCommand.
 type DeadLetterProgress struct {
-	Looked int // dead letters examined
-	Count  int // dead letters redriven or discarded
+	Examined int // dead letters examined
+	Count    int // dead letters redriven or discarded
 	// Next is the cursor to continue at. It is empty at the end.
 	Next string
 }
@@ -48,19 +48,19 @@ func (h *Handler) EndDead(ctx context.Context, o DeadLetterCommand) (done DeadLe
 		return done, err
 	}
 	for at := from; at <= last; {
-		if done.Looked >= int(o.Limit) {
+		if done.Examined >= int(o.Limit) {
 			done.Next = formatCursor(at, after)
 			return done, nil
 		}
-		page, err := h.runDeadLetterCommand(ctx, h.partitions[at], g, &o, after, min(int(o.Limit)-done.Looked, lettersPerCommand))
+		page, err := h.runDeadLetterCommand(ctx, h.partitions[at], g, &o, after, min(int(o.Limit)-done.Examined, lettersPerCommand))
 		switch {
-		case err != nil && (at > from || done.Looked > 0):
+		case err != nil && (at > from || done.Examined > 0):
 			done.Next = formatCursor(at, after) // the call that continues there meets the error
 			return done, nil
 		case err != nil:
 			return done, err
 		}
-		done.Looked += page.Looked
+		done.Examined += page.Looked
 		done.Count += page.Count
 		if after = page.Next; after == nil {
 			at++

@@ -16,9 +16,9 @@ import (
 type PacketName struct {
 	Seq repository.Seq
 	ID  string
-	// OrNumber means that a user typed ID and may have meant a sequence. It is tried as an id
+	// OrSequence means that a user typed ID and may have meant a sequence. It is tried as an id
 	// first.
-	OrNumber bool
+	OrSequence bool
 }
 
 func (n *PacketName) check() error {

@@ -97,7 +97,7 @@ func (h *Handler) Lookup(ctx context.Context, repo string, name PacketName) (*Pa
 	if err := refuse.CheckRepository(repo); err != nil {
 		return nil, err
 	}
-	if name.Seq == 0 && name.OrNumber {
+	if name.Seq == 0 && name.OrSequence {
 		var err error
 		if name.Seq, err = h.resolveName(ctx, h.partitionOf(repo), repo, name.ID); err != nil {
 			return nil, err

@@ -25,11 +25,11 @@ type ResultQuery struct {
 	Repo, Group string
 	Seq         repository.Seq
 	ID          string
-	OrNumber    bool
+	OrSequence  bool
 	WaitMs      uint32 // how long to wait for the result; 0: do not wait
-	// Empty makes Result answer "done" instead of NOT_FOUND for a packet that is done and has no
+	// AllowEmpty makes Result answer "done" instead of NOT_FOUND for a packet that is done and has no
 	// stored result.
-	Empty bool
+	AllowEmpty bool
 }
 
 // PacketResult is a packet's state and result in one group.
@@ -73,7 +73,7 @@ func (h *Handler) Result(ctx context.Context, q ResultQuery) (*PacketResult, err
 		return nil, err
 	}
 	p := h.partitionOf(q.Repo)
-	if q.Seq == 0 && q.OrNumber {
+	if q.Seq == 0 && q.OrSequence {
 		if q.Seq, err = h.resolveName(ctx, p, q.Repo, q.ID); err != nil {
 			return nil, err
 		}
@@ -149,7 +149,7 @@ func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*PacketRes
 // settledResult returns the answer for a settled packet. It is NOT_FOUND if the packet was done
 // before the call and has no stored result.
 func (a *resultCall) settledResult(x *PacketResult, first bool) (*PacketResult, error) {
-	if x.State == ResultDone && !x.Kept && first && !a.q.Empty {
+	if x.State == ResultDone && !x.Kept && first && !a.q.AllowEmpty {
 		return nil, &refuse.Refusal{
 			Code: refuse.CodeNotFound, Field: "sequence",
 			Message: "the packet is done, and no result of it is kept: the worker left none, or its time to live has passed",

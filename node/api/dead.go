@@ -57,7 +57,7 @@ func (c *Calls) redriveDead(ctx context.Context, q *waystationv1.RedriveDeadLett
 	if err != nil {
 		return nil, err
 	}
-	return &waystationv1.RedriveDeadLettersResponse{Redriven: uint64(done.Count), Looked: uint64(done.Looked), Cursor: cursorWithEndTime(done.Next, q.GetUntil(), o.UntilMs)}, nil
+	return &waystationv1.RedriveDeadLettersResponse{Redriven: uint64(done.Count), Looked: uint64(done.Examined), Cursor: cursorWithEndTime(done.Next, q.GetUntil(), o.UntilMs)}, nil
 }
 
 func (c *Calls) discardDead(ctx context.Context, q *waystationv1.DiscardDeadLettersRequest, rate uint32) (*waystationv1.DiscardDeadLettersResponse, error) {
@@ -66,7 +66,7 @@ func (c *Calls) discardDead(ctx context.Context, q *waystationv1.DiscardDeadLett
 	if err != nil {
 		return nil, err
 	}
-	return &waystationv1.DiscardDeadLettersResponse{Discarded: uint64(done.Count), Looked: uint64(done.Looked), Cursor: cursorWithEndTime(done.Next, q.GetUntil(), o.UntilMs)}, nil
+	return &waystationv1.DiscardDeadLettersResponse{Discarded: uint64(done.Count), Looked: uint64(done.Examined), Cursor: cursorWithEndTime(done.Next, q.GetUntil(), o.UntilMs)}, nil
 }
 
 // cursorWithEndTime appends the operation's end time to a cursor, unless the request has its own.
@@ -130,10 +130,10 @@ func (c *Calls) endDead(ctx context.Context, o query.DeadLetterCommand, limit, r
 			o.Limit = min(o.Limit, max(rate/deadPagesPerSecond, 1))
 		}
 		if limit > 0 {
-			o.Limit = min(o.Limit, limit-uint32(done.Looked))
+			o.Limit = min(o.Limit, limit-uint32(done.Examined))
 		}
 		page, err := c.delivery.EndDead(ctx, o)
-		done.Looked += page.Looked
+		done.Examined += page.Examined
 		done.Count += page.Count
 		if err != nil && done.Next != "" && ctx.Err() == nil {
 			return done, nil
@@ -145,7 +145,7 @@ func (c *Calls) endDead(ctx context.Context, o query.DeadLetterCommand, limit, r
 			return done, nil // a single letter has no next page, even if an older leader returns a cursor
 		}
 		done.Next, o.Cursor = page.Next, page.Next
-		if page.Next == "" || limit > 0 && uint32(done.Looked) >= limit {
+		if page.Next == "" || limit > 0 && uint32(done.Examined) >= limit {
 			return done, nil
 		}
 		if rate > 0 {

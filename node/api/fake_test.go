@@ -288,9 +288,9 @@ func (d *fakeDelivery) EndDead(_ context.Context, o query.DeadLetterCommand) (do
 		return done, d.err
 	}
 	at, _ := strconv.Atoi(o.Cursor)
-	done.Looked = min(5-at, int(o.Limit), 2)
-	done.Count = done.Looked
-	if at += done.Looked; at < 5 {
+	done.Examined = min(5-at, int(o.Limit), 2)
+	done.Count = done.Examined
+	if at += done.Examined; at < 5 {
 		done.Next = strconv.Itoa(at)
 	}
 	return done, nil

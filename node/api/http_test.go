@@ -193,7 +193,7 @@ func TestPaths(t *testing.T) {
 func TestPacketsByIDOrNumber(t *testing.T) {
 	f := newFixture(t)
 	for path, want := range map[string]query.PacketName{
-		"packets/7":             {ID: "7", OrNumber: true},
+		"packets/7":             {ID: "7", OrSequence: true},
 		"packets/7?by=sequence": {Seq: 7},
 		"packets/7?by=id":       {ID: "7"},
 		"packets/push%2F7":      {ID: "push/7"},

@@ -17,7 +17,7 @@ import (
 // lookup returns an encoded LookupPacketResponse, with the packet's bytes as they were sent.
 func (c *Calls) lookup(ctx context.Context, q *waystationv1.LookupPacketRequest) (*codec.Raw, error) {
 	info, err := c.delivery.Lookup(ctx, q.GetRepoId(),
-		query.PacketName{Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrNumber: q.GetOrSequence()})
+		query.PacketName{Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrSequence: q.GetOrSequence()})
 	if err != nil {
 		return nil, err
 	}

@@ -32,8 +32,8 @@ const (
 func (c *Calls) result(ctx context.Context, q *waystationv1.GetResultRequest) (*waystationv1.GetResultResponse, error) {
 	x, err := c.awaitResult(ctx, query.ResultQuery{
 		Repo: q.GetRepoId(), Group: q.GetGroup(),
-		Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrNumber: q.GetOrSequence(),
-		WaitMs: q.GetWaitMs(), Empty: q.GetEmpty(),
+		Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrSequence: q.GetOrSequence(),
+		WaitMs: q.GetWaitMs(), AllowEmpty: q.GetEmpty(),
 	})
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (c *Calls) callFrame(ctx context.Context, frame []byte, group string, waitM
 	}
 	left := max(wait-time.Since(start), time.Millisecond)
 	x, err := c.awaitResult(ctx, query.ResultQuery{
-		Repo: receipt.GetRepoId(), Group: group, Seq: repository.Seq(receipt.GetSequence()), WaitMs: uint32(max(left.Milliseconds(), 1)), Empty: true,
+		Repo: receipt.GetRepoId(), Group: group, Seq: repository.Seq(receipt.GetSequence()), WaitMs: uint32(max(left.Milliseconds(), 1)), AllowEmpty: true,
 	})
 	if err != nil {
 		return nil, err

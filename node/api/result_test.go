@@ -55,7 +55,7 @@ func TestCallOverHTTP(t *testing.T) {
 			}
 			status, _, body := f.do(t, "POST", "/v1/repos/acme/api/call?group=ci&wait_ms=700", "content", "Waystation-Packet-Id", "p1", "Waystation-Kind", "review")
 			check(status, body, map[string]any{"repo_id": "acme/api", "sequence": "1", "packet_id": "p1", "duplicate": false, "content_differs": false, "group": "ci"})
-			if q := f.delivery.lastResult; q.Repo != "acme/api" || q.Group != "ci" || q.Seq != 1 || !q.Empty || q.WaitMs == 0 || q.WaitMs > 700 {
+			if q := f.delivery.lastResult; q.Repo != "acme/api" || q.Group != "ci" || q.Seq != 1 || !q.AllowEmpty || q.WaitMs == 0 || q.WaitMs > 700 {
 				t.Errorf("asked for %+v", q)
 			}
 			if p := f.relay.taken[0]; p.PacketID != "p1" || p.Kind != "review" || string(p.Content) != "content" {
@@ -63,7 +63,7 @@ func TestCallOverHTTP(t *testing.T) {
 			}
 			status, _, body = f.do(t, "GET", "/v1/repos/acme/api/results/1?group=ci&by=sequence", "")
 			check(status, body, map[string]any{"sequence": "1", "group": "ci"})
-			if q := f.delivery.lastResult; q.Seq != 1 || q.ID != "" || q.Empty || q.WaitMs != 0 {
+			if q := f.delivery.lastResult; q.Seq != 1 || q.ID != "" || q.AllowEmpty || q.WaitMs != 0 {
 				t.Errorf("asked for %+v", q)
 			}
 		})
@@ -85,7 +85,7 @@ func TestCallNamesItsPacket(t *testing.T) {
 	for path, want := range map[string]query.ResultQuery{
 		"/v1/repos/acme/api/results/push-1?group=ci":          {Repo: "acme/api", Group: "ci", ID: "push-1"},
 		"/v1/repos/acme/api/results/a%2Fb?group=ci&wait_ms=5": {Repo: "acme/api", Group: "ci", ID: "a/b", WaitMs: 5},
-		"/v1/repos/acme/results/results/77?group=ci":          {Repo: "acme/results", Group: "ci", ID: "77", OrNumber: true},
+		"/v1/repos/acme/results/results/77?group=ci":          {Repo: "acme/results", Group: "ci", ID: "77", OrSequence: true},
 		"/v1/repos/acme/api/results/77?group=ci&by=id":        {Repo: "acme/api", Group: "ci", ID: "77"},
 		"/v1/repos/acme/api/results/77?group=ci&by=sequence":  {Repo: "acme/api", Group: "ci", Seq: 77},
 	} {

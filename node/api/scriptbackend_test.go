@@ -145,12 +145,12 @@ func (b *scriptBackend) DeadLetters(ctx context.Context, q query.DeadLetterQuery
 // EndDead has 2,500 dead letters, of which every other one matches. A call that fails has ended one.
 func (b *scriptBackend) EndDead(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	if err := b.called(ctx, "EndDead", o); err != nil {
-		return query.DeadLetterProgress{Looked: 1, Count: 1}, err
+		return query.DeadLetterProgress{Examined: 1, Count: 1}, err
 	}
 	at, _ := strconv.Atoi(o.Cursor)
-	done.Looked = min(2500-at, int(o.Limit))
-	done.Count = (done.Looked + 1) / 2
-	if at += done.Looked; at < 2500 && len(b.log) < 10 {
+	done.Examined = min(2500-at, int(o.Limit))
+	done.Count = (done.Examined + 1) / 2
+	if at += done.Examined; at < 2500 && len(b.log) < 10 {
 		done.Next = strconv.Itoa(at)
 	}
 	return done, nil

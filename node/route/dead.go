@@ -56,9 +56,9 @@ func (x routedDelivery) EndDead(ctx context.Context, o query.DeadLetterCommand) 
 	}
 	done.Next, err = r.forEachDeadPage(&o.DeadLetterQuery, func(p repository.PartitionID) (int, string, error) {
 		page, err := r.endDeadAt(ctx, p, o)
-		done.Looked += page.Looked
+		done.Examined += page.Examined
 		done.Count += page.Count
-		return page.Looked, page.Next, err
+		return page.Examined, page.Next, err
 	})
 	return done, err
 }
@@ -162,11 +162,11 @@ func (r *Router) endDeadAt(ctx context.Context, p repository.PartitionID, o quer
 		err = r.invoke(ctx, to, p, waystationv1.Waystation_DiscardDeadLetters_FullMethodName, &waystationv1.DiscardDeadLettersRequest{
 			Group: o.Group, RepoId: o.Repo, Sequence: uint64(o.Seq), Reason: o.Reason, Limit: o.Limit, Cursor: o.Cursor, Since: since, Until: until,
 		}, &resp)
-		return query.DeadLetterProgress{Looked: int(resp.GetLooked()), Count: int(resp.GetDiscarded()), Next: resp.GetCursor()}, err
+		return query.DeadLetterProgress{Examined: int(resp.GetLooked()), Count: int(resp.GetDiscarded()), Next: resp.GetCursor()}, err
 	}
 	var resp waystationv1.RedriveDeadLettersResponse
 	err = r.invoke(ctx, to, p, waystationv1.Waystation_RedriveDeadLetters_FullMethodName, &waystationv1.RedriveDeadLettersRequest{
 		Group: o.Group, RepoId: o.Repo, Sequence: uint64(o.Seq), Reason: o.Reason, Limit: o.Limit, Cursor: o.Cursor, Since: since, Until: until,
 	}, &resp)
-	return query.DeadLetterProgress{Looked: int(resp.GetLooked()), Count: int(resp.GetRedriven()), Next: resp.GetCursor()}, err
+	return query.DeadLetterProgress{Examined: int(resp.GetLooked()), Count: int(resp.GetRedriven()), Next: resp.GetCursor()}, err
 }

@@ -243,7 +243,7 @@ func (c *threeNodes) endDead(t *testing.T, n *testNode, action repository.DeadAc
 	for count < most {
 		o.Limit = uint32(min(7, most-count))
 		done, err := n.router.Delivery().EndDead(t.Context(), o)
-		if err != nil || done.Looked > int(o.Limit) || done.Looked == 0 {
+		if err != nil || done.Examined > int(o.Limit) || done.Examined == 0 {
 			t.Fatalf("%+v: %+v, %v", o, done, err)
 		}
 		count, o.Cursor = count+done.Count, done.Next

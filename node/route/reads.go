@@ -27,7 +27,7 @@ func (x routedDelivery) Lookup(ctx context.Context, repo string, name query.Pack
 		return r.delivery.Lookup(ctx, repo, name)
 	}
 	b, err := r.invokeRaw(ctx, leader, p, waystationv1.Waystation_LookupPacket_FullMethodName,
-		&waystationv1.LookupPacketRequest{RepoId: repo, Sequence: uint64(name.Seq), PacketId: name.ID, OrSequence: name.OrNumber})
+		&waystationv1.LookupPacketRequest{RepoId: repo, Sequence: uint64(name.Seq), PacketId: name.ID, OrSequence: name.OrSequence})
 	if err != nil {
 		return nil, err
 	}

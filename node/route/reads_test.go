@@ -47,10 +47,10 @@ func TestReadsKeepEveryField(t *testing.T) {
 		d, ctx := c.r.Delivery(), t.Context()
 		info := filled[*query.PacketInfo]()
 		info.Stored.Packet = packetOf(repo)
-		for _, name := range []query.PacketName{{Seq: 3}, {ID: "4", OrNumber: true}} {
+		for _, name := range []query.PacketName{{Seq: 3}, {ID: "4", OrSequence: true}} {
 			forwards(c, n, info, func() (*query.PacketInfo, error) { return d.Lookup(ctx, repo, name) }, repo, name)
 			result := filled[*query.PacketResult]()
-			q := query.ResultQuery{Repo: repo, Group: "g", Seq: name.Seq, ID: name.ID, OrNumber: name.OrNumber, WaitMs: 30, Empty: true}
+			q := query.ResultQuery{Repo: repo, Group: "g", Seq: name.Seq, ID: name.ID, OrSequence: name.OrSequence, WaitMs: 30, AllowEmpty: true}
 			for _, r := range []*query.PacketResult{result, {Seq: 1, State: "done"}, {Seq: 1, State: "done", Kept: true, Result: []byte{}}} {
 				forwards(c, n, r, func() (*query.PacketResult, error) { return d.Result(ctx, q) }, q)
 			}
@@ -84,7 +84,7 @@ func TestDeadLetterCallsKeepEveryField(t *testing.T) {
 		for _, action := range []repository.DeadAction{repository.DeadDiscard, repository.DeadRedrive} {
 			for seq, next := range map[repository.Seq]string{0: "2.y", 9: ""} {
 				o := query.DeadLetterCommand{Action: action, DeadLetterQuery: q, Seq: seq}
-				forwards(c, n, query.DeadLetterProgress{Looked: 7, Count: 5, Next: next}, func() (query.DeadLetterProgress, error) {
+				forwards(c, n, query.DeadLetterProgress{Examined: 7, Count: 5, Next: next}, func() (query.DeadLetterProgress, error) {
 					return c.r.Delivery().EndDead(t.Context(), o)
 				}, o)
 			}
@@ -119,9 +119,9 @@ func TestDeadLetterPagesSpanPartitions(t *testing.T) {
 			}
 		}
 		for since, until := range map[int64]int64{0: 5000, 6000: 6000} {
-			c.a.replies.add(query.DeadLetterProgress{Looked: 4, Count: 1, Next: "1."}, query.DeadLetterProgress{Looked: 996, Count: 2, Next: "1.x"})
+			c.a.replies.add(query.DeadLetterProgress{Examined: 4, Count: 1, Next: "1."}, query.DeadLetterProgress{Examined: 996, Count: 2, Next: "1.x"})
 			done, _ := d.EndDead(t.Context(), query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 1000, SinceMs: since}})
-			equal(t, "sums", done, query.DeadLetterProgress{Looked: 1000, Count: 3, Next: "1.x"})
+			equal(t, "sums", done, query.DeadLetterProgress{Examined: 1000, Count: 3, Next: "1.x"})
 			c.a.calls.expect(t, "orders",
 				query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 1000, Cursor: "0.", SinceMs: since, UntilMs: until}},
 				query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 996, Cursor: "1.", SinceMs: since, UntilMs: until}})
@@ -133,7 +133,7 @@ func TestResultIsAwaitedInParts(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
 		pending := &query.PacketResult{State: query.ResultPending}
 		query := func(ms uint32, empty bool) query.ResultQuery {
-			return query.ResultQuery{Repo: c.repos[1], Group: "g", Seq: 1, WaitMs: ms, Empty: empty}
+			return query.ResultQuery{Repo: c.repos[1], Group: "g", Seq: 1, WaitMs: ms, AllowEmpty: empty}
 		}
 		c.b.replies.add(pending, refusalWith(refuse.CodeUnavailable), &refuse.Refusal{Code: refuse.CodeUnknown}, pending)
 		got, err := c.r.Delivery().Result(t.Context(), query(7000, false))

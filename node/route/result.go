@@ -32,7 +32,7 @@ func (x routedDelivery) Result(ctx context.Context, q query.ResultQuery) (*query
 		case err == nil && (got.State != query.ResultPending || left <= 0):
 			return got, nil
 		case err == nil:
-			q.Empty = true // it was pending, so "done" without a stored result is not NOT_FOUND
+			q.AllowEmpty = true // it was pending, so "done" without a stored result is not NOT_FOUND
 			continue
 		case !isLeaderLoss(err) || left <= 0:
 			return nil, err
@@ -72,7 +72,7 @@ func (r *Router) resultAt(ctx context.Context, q query.ResultQuery) (*query.Pack
 	}
 	var resp waystationv1.GetResultResponse
 	err = r.invoke(ctx, leader, p, waystationv1.Waystation_GetResult_FullMethodName, &waystationv1.GetResultRequest{
-		RepoId: q.Repo, Group: q.Group, Sequence: uint64(q.Seq), PacketId: q.ID, WaitMs: q.WaitMs, Empty: q.Empty, OrSequence: q.OrNumber,
+		RepoId: q.Repo, Group: q.Group, Sequence: uint64(q.Seq), PacketId: q.ID, WaitMs: q.WaitMs, Empty: q.AllowEmpty, OrSequence: q.OrSequence,
 	}, &resp)
 	if err != nil {
 		return nil, err
