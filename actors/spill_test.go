@@ -68,7 +68,7 @@ func TestDamagedPayloadIsReported(t *testing.T) {
 		for _, others = range []bool{false, true} {
 			got, err := p.Payload(ref, []byte("ab"))
 			actorstest.Equal(t, "buffer", string(got), "ab")
-			actorstest.Equal(t, "damaged, given up", []bool{errors.Is(err, applied.ErrDamaged), errors.Is(err, applied.ErrGivenUp)}, []bool{!others, others})
+			actorstest.Equal(t, "damaged, given up", []bool{errors.Is(err, applied.ErrDamaged), errors.Is(err, applied.ErrReplicaDamaged)}, []bool{!others, others})
 		}
 		actorstest.Equal(t, "reports", reports, []storage.GroupID{p.group, p.group})
 	})

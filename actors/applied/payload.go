@@ -15,9 +15,9 @@ var (
 	ErrGone = errors.New("payload is gone")
 	// ErrDamaged means that a payload fails its checksum. Such a payload is never served.
 	ErrDamaged = errors.New("payload is damaged")
-	// ErrGivenUp means that a payload is damaged on this replica only. The replica will be
+	// ErrReplicaDamaged means that a payload is damaged on this replica only. The replica will be
 	// replaced.
-	ErrGivenUp = errors.New("replica is given up")
+	ErrReplicaDamaged = errors.New("replica is given up")
 )
 
 // Payload appends the packet that ref refers to, in the sender's protobuf encoding, to dst. It
@@ -27,7 +27,7 @@ func (s *State) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
 	dst, err := s.readPayload(ref, dst)
 	damaged := errors.Is(err, ErrDamaged) || errors.Is(err, storage.ErrCorrupt)
 	if report := s.cfg.Damaged; damaged && report != nil && report(s.Group(), err) {
-		err = fmt.Errorf("%w: %s", ErrGivenUp, err.Error()) // does not wrap the damage, so that no dead letter follows
+		err = fmt.Errorf("%w: %s", ErrReplicaDamaged, err.Error()) // does not wrap the damage, so that no dead letter follows
 	}
 	return dst, err
 }

@@ -232,7 +232,7 @@ func TestDeliverySurvivesFailedReads(t *testing.T) {
 }
 
 func TestUnreadablePayloadIsDeadOnlyIfLost(t *testing.T) {
-	for err, dead := range map[error]int{applied.ErrGone: 1, applied.ErrDamaged: 1, storage.ErrCorrupt: 1, applied.ErrGivenUp: 0} {
+	for err, dead := range map[error]int{applied.ErrGone: 1, applied.ErrDamaged: 1, storage.ErrCorrupt: 1, applied.ErrReplicaDamaged: 0} {
 		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			d.send("r", 3)
 			a := d.asker("w")

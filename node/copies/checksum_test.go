@@ -132,7 +132,7 @@ func TestReplicasStopWaitingWhenTheLeaderFails(t *testing.T) {
 
 func TestOnlyDamageGivesAReplicaUp(t *testing.T) {
 	for err, want := range map[error]bool{
-		storage.ErrCorrupt: true, cluster.ErrQuarantined: true, applied.ErrDamaged: true, applied.ErrGivenUp: true, &repository.CorruptError{}: true,
+		storage.ErrCorrupt: true, cluster.ErrQuarantined: true, applied.ErrDamaged: true, applied.ErrReplicaDamaged: true, &repository.CorruptError{}: true,
 		context.Canceled: false, cluster.ErrNoGroup: false,
 	} {
 		told := false

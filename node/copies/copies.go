@@ -81,7 +81,7 @@ func (c *Copies) partition(g storage.GroupID) *actors.Partition {
 func isDamage(err error) bool {
 	var record *repository.CorruptError
 	return errors.Is(err, storage.ErrCorrupt) || errors.Is(err, cluster.ErrQuarantined) ||
-		errors.Is(err, applied.ErrDamaged) || errors.Is(err, applied.ErrGivenUp) || errors.As(err, &record)
+		errors.Is(err, applied.ErrDamaged) || errors.Is(err, applied.ErrReplicaDamaged) || errors.As(err, &record)
 }
 
 var errNoGroup = errors.New("there is no such group")
