@@ -46,7 +46,7 @@ func sameAmount(t *testing.T, what, documented, actual string) {
 // defaults returns the defaults of the node's flags whose heading in --help begins with title.
 func defaults(title string) map[string]string {
 	values, c := make(map[string]string), config.Default()
-	for _, g := range c.Groups() {
+	for _, g := range c.FlagGroups() {
 		if strings.HasPrefix(g.Title, title) {
 			g.Flags.VisitAll(func(f *pflag.Flag) { values["--"+f.Name] = f.DefValue })
 		}

@@ -19,7 +19,7 @@ func flagSets(t *testing.T) map[string]*pflag.FlagSet {
 	t.Helper()
 	sets := map[string]*pflag.FlagSet{"node": pflag.NewFlagSet("node", pflag.ContinueOnError)}
 	defaults := config.Default()
-	for _, g := range defaults.Groups() {
+	for _, g := range defaults.FlagGroups() {
 		sets["node"].AddFlagSet(g.Flags)
 	}
 	add := func(args ...string) {

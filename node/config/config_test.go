@@ -83,7 +83,7 @@ func TestDefaultsAreTheContract(t *testing.T) {
 func TestEverySettingHasAFlag(t *testing.T) {
 	c := Default()
 	flags := newFlagSet()
-	for _, g := range c.Groups() {
+	for _, g := range c.FlagGroups() {
 		flags.AddFlagSet(g.Flags)
 	}
 	fields := 0

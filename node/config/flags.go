@@ -12,8 +12,8 @@ type FlagGroup struct {
 	Flags *pflag.FlagSet
 }
 
-// Groups binds c's fields to flags, in the order of the usage text.
-func (c *Config) Groups() []FlagGroup {
+// FlagGroups binds c's fields to flags, in the order of the usage text.
+func (c *Config) FlagGroups() []FlagGroup {
 	return []FlagGroup{
 		{"Node", c.nodeFlags()},
 		{"Cluster", c.clusterFlags()},

@@ -17,7 +17,7 @@ func Load(args []string, getenv func(string) (string, bool)) (Config, error) {
 	c := Default()
 	flags := newFlagSet()
 	flags.Usage = func() {}
-	for _, g := range c.Groups() {
+	for _, g := range c.FlagGroups() {
 		flags.AddFlagSet(g.Flags)
 	}
 	l := loader{flags: flags, sources: make(map[string]string)}
@@ -130,7 +130,7 @@ func HostName() string {
 func Usage() string {
 	c := Default()
 	var b strings.Builder
-	for _, g := range c.Groups() {
+	for _, g := range c.FlagGroups() {
 		fmt.Fprintf(&b, "%s:\n%s\n", g.Title, g.Flags.FlagUsagesWrapped(110))
 	}
 	return b.String()

@@ -34,9 +34,9 @@ func (e *SettingError) Error() string {
 // Unwrap returns Err.
 func (e *SettingError) Unwrap() error { return e.Err }
 
-// Wrong returns a SettingError for a problem that shows only at the start, such as a port that is
+// SettingError returns a SettingError for a problem that shows only at the start, such as a port that is
 // in use.
-func (c *Config) Wrong(flag, value string, err error) error {
+func (c *Config) SettingError(flag, value string, err error) error {
 	return &SettingError{Flag: flag, Source: c.sources[flag], Value: value, Err: err}
 }
 

@@ -160,7 +160,7 @@ func Misspelt(environ, variables []string) (typos []Typo) {
 // Variables returns the names of all variables that a node reads.
 func Variables() (names []string) {
 	c := Default()
-	for _, g := range c.Groups() {
+	for _, g := range c.FlagGroups() {
 		g.Flags.VisitAll(func(f *pflag.Flag) { names = append(names, variableName(f.Name)) })
 	}
 	return names

@@ -29,7 +29,7 @@ type validator struct {
 }
 
 func (v *validator) fail(flag, format string, args ...any) {
-	v.errs = append(v.errs, v.c.Wrong(flag, "", fmt.Errorf(format, args...)))
+	v.errs = append(v.errs, v.c.SettingError(flag, "", fmt.Errorf(format, args...)))
 }
 
 func (v *validator) addresses(c *Config) {

@@ -18,7 +18,7 @@ func (m *Member) startGossip() error {
 	}
 	bind, err := resolveAddrPort(s.Gossip)
 	if err != nil {
-		return s.Wrong("gossip", s.Gossip, err)
+		return s.SettingError("gossip", s.Gossip, err)
 	}
 	c.Bind = bind
 	if !bind.Addr().IsLoopback() {
@@ -28,7 +28,7 @@ func (m *Member) startGossip() error {
 		a := advertiser{s.Advertise, c.Resolver, m.log}
 		at, known, err := a.initialAddress(m.ctx, bind.Addr())
 		if err != nil {
-			return s.Wrong("advertise", s.Advertise, err)
+			return s.SettingError("advertise", s.Advertise, err)
 		}
 		if !known {
 			m.tasks.Go(func() { a.retryLookup(m.ctx, at) })
@@ -68,7 +68,7 @@ func checkKeyFile(s *config.Config) error {
 		}
 	}
 	if err != nil {
-		return s.Wrong("gossip-key-file", s.GossipKeyFile, err)
+		return s.SettingError("gossip-key-file", s.GossipKeyFile, err)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func advertisedAddresses(cfg *config.Config, open *ports) (at meta.Addresses, er
 	if peer, _, _ := net.SplitHostPort(cfg.Peer); cfg.Advertise == "" && !config.LoopbackHost(peer) {
 		ip, err := gossip.PrivateAddr()
 		if err != nil && isWildcardHost(peer) {
-			return at, cfg.Wrong("peer", cfg.Peer, err)
+			return at, cfg.SettingError("peer", cfg.Peer, err)
 		}
 		if err == nil {
 			wildcardHost = ip.String()

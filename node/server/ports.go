@@ -108,7 +108,7 @@ func portError(cfg *config.Config, flag, addr string, err error) error {
 	default:
 		err = fmt.Errorf("%w: name an address of this machine, such as 127.0.0.1, or 0.0.0.0 for all", err)
 	}
-	return cfg.Wrong(flag, addr, err)
+	return cfg.SettingError(flag, addr, err)
 }
 
 // portOwner names the node that listens on addr, if its data folder is the current folder or

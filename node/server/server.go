@@ -52,7 +52,7 @@ func RunWithHooks(ctx context.Context, cfg config.Config, stdout io.Writer, logg
 	}
 	dir, lock, err := r.bootstrap.lockDataDir(h.Disk, dir)
 	if err != nil {
-		return cfg.Wrong("data-dir", "", dataDirError(err))
+		return cfg.SettingError("data-dir", "", dataDirError(err))
 	}
 	r.cfg.DataDir = dir
 	if err := backup.Interrupted(dir); err != nil {

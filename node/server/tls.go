@@ -41,11 +41,11 @@ func newPeerTLS(cfg *config.Config, at string, wall func() time.Time, logger *sl
 	}
 	pem, err := config.ReadFile(cfg.PeerCA)
 	if err != nil {
-		return nil, cfg.Wrong("peer-ca", cfg.PeerCA, err)
+		return nil, cfg.SettingError("peer-ca", cfg.PeerCA, err)
 	}
 	p := &peerTLS{cfg: cfg, address: at, wall: wall, logger: logger, roots: x509.NewCertPool()}
 	if !p.roots.AppendCertsFromPEM(pem) {
-		return nil, cfg.Wrong("peer-ca", cfg.PeerCA, errors.New("no certificate in it: want PEM, with BEGIN CERTIFICATE"))
+		return nil, cfg.SettingError("peer-ca", cfg.PeerCA, errors.New("no certificate in it: want PEM, with BEGIN CERTIFICATE"))
 	}
 	cert, err := p.loadCertificate()
 	if err != nil {
@@ -59,18 +59,18 @@ func newPeerTLS(cfg *config.Config, at string, wall func() time.Time, logger *sl
 func (p *peerTLS) loadCertificate() (*tls.Certificate, error) {
 	certPEM, err := config.ReadFile(p.cfg.PeerCert)
 	if err != nil {
-		return nil, p.cfg.Wrong("peer-cert", p.cfg.PeerCert, err)
+		return nil, p.cfg.SettingError("peer-cert", p.cfg.PeerCert, err)
 	}
 	keyPEM, err := config.ReadFile(p.cfg.PeerKey)
 	if err != nil {
-		return nil, p.cfg.Wrong("peer-key", p.cfg.PeerKey, err)
+		return nil, p.cfg.SettingError("peer-key", p.cfg.PeerKey, err)
 	}
 	cert, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
-		return nil, p.cfg.Wrong("peer-cert", p.cfg.PeerCert, fmt.Errorf("with --peer-key %s: %w: want a certificate and its key, both as PEM", p.cfg.PeerKey, err))
+		return nil, p.cfg.SettingError("peer-cert", p.cfg.PeerCert, fmt.Errorf("with --peer-key %s: %w: want a certificate and its key, both as PEM", p.cfg.PeerKey, err))
 	}
 	if err := verifyCertificate(&cert, p.roots, p.address, p.wall()); err != nil {
-		return nil, p.cfg.Wrong("peer-cert", p.cfg.PeerCert, err)
+		return nil, p.cfg.SettingError("peer-cert", p.cfg.PeerCert, err)
 	}
 	return &cert, nil
 }
