@@ -268,7 +268,7 @@ func TestRenamedKeepsTheRest(t *testing.T) {
 				t.Fatal(err)
 			}
 			want.RepoId, want.SentAs = "a", sentAs
-			if err := proto.Unmarshal(wire.Renamed(b, "a", sentAs), got); err != nil || !proto.Equal(got, want) {
+			if err := proto.Unmarshal(wire.WithRepoName(b, "a", sentAs), got); err != nil || !proto.Equal(got, want) {
 				t.Fatalf("got %v, %v, want %v", got, err, want)
 			}
 		}

@@ -34,7 +34,7 @@ func TestReusedDeliveryViewHasEveryField(t *testing.T) {
 		{Packet: packet, Sequence: 1, Attempt: 2, LeaseToken: 3, LeaseMs: 4, LeaseExpiresMs: 5005, AcceptedMs: 6006, RedriveOf: 7, Suspect: true},
 		{Packet: packet, Redelivered: true},
 	} {
-		if err := WalkFirst(AppendDelivery([]byte(unknownField), &want), got.Parse); err != nil || !reflect.DeepEqual(got, want) {
+		if err := WalkElements(AppendDelivery([]byte(unknownField), &want), got.Parse); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v, %v; want %+v", got, err, want)
 		}
 	}
@@ -50,7 +50,7 @@ func TestSingleFieldReaders(t *testing.T) {
 		}
 	}
 	calls, stop := 0, errors.New("stop")
-	if err := WalkFirst([]byte(message), func([]byte) error { calls++; return stop }); !errors.Is(err, stop) || calls != 1 {
+	if err := WalkElements([]byte(message), func([]byte) error { calls++; return stop }); !errors.Is(err, stop) || calls != 1 {
 		t.Errorf("%d visits, %v", calls, err)
 	}
 }

@@ -116,10 +116,10 @@ func FuzzViews(f *testing.F) {
 	f.Add(wire.AppendDelivery(nil, &wire.DeliveryView{Packet: fullPacket(), Sequence: 7, LeaseToken: 9, Attempt: 2, LeaseMs: 3, LeaseExpiresMs: 4, AcceptedMs: 5, RedriveOf: 6}))
 	f.Add(wire.AppendStoredPacket(nil, &wire.StoredView{Packet: fullPacket(), Sequence: 7, AcceptedMs: 5}))
 	f.Fuzz(func(t *testing.T, response []byte) {
-		_ = wire.WalkFirst(response, func(element []byte) error {
+		_ = wire.WalkElements(response, func(element []byte) error {
 			var d, again wire.DeliveryView
 			if err := d.Parse(element); err == nil {
-				err = wire.WalkFirst(wire.AppendDelivery(nil, &d), again.Parse)
+				err = wire.WalkElements(wire.AppendDelivery(nil, &d), again.Parse)
 				if err != nil || !bytes.Equal(again.Packet, d.Packet) || again.Sequence != d.Sequence || again.LeaseToken != d.LeaseToken {
 					t.Fatalf("%+v came back as %+v: %v", d, again, err)
 				}

@@ -2,9 +2,9 @@ package wire
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// Renamed returns a copy of packet, an encoded CodePacket, with repo_id and sent_as replaced. An
+// WithRepoName returns a copy of packet, an encoded CodePacket, with repo_id and sent_as replaced. An
 // empty sentAs omits that field. packet must be valid protobuf.
-func Renamed(packet []byte, repo, sentAs string) []byte {
+func WithRepoName(packet []byte, repo, sentAs string) []byte {
 	out := make([]byte, 0, len(packet)+sizeBytes(len(repo))+sizeBytes(len(sentAs)))
 	out = appendBytes(out, 1<<3|byte(bytes), repo)
 	for rest := packet; len(rest) > 0; {

@@ -77,10 +77,10 @@ func (v *StoredView) Parse(message []byte) error {
 	return nil
 }
 
-// WalkFirst calls visit with each element of field 1 of message, which holds a response's
+// WalkElements calls visit with each element of field 1 of message, which holds a response's
 // deliveries or stored packets. It returns visit's first error, or a *FieldError if message is not
 // protobuf.
-func WalkFirst(message []byte, visit func(element []byte) error) error {
+func WalkElements(message []byte, visit func(element []byte) error) error {
 	s := scan(message)
 	for s.next() {
 		if s.key != 1<<3|bytes {

@@ -11,7 +11,7 @@ func TestViewsParseWhatWasAppended(t *testing.T) {
 		{Packet: packet, Sequence: 7, LeaseToken: 9, Attempt: 2, LeaseMs: 30_000, LeaseExpiresMs: 1_700_000_000_123, AcceptedMs: 1_600_000_000_001, Redelivered: true},
 	} {
 		n := 0
-		err := WalkFirst(AppendDelivery(AppendDelivery(nil, &want), &want), func(b []byte) error {
+		err := WalkElements(AppendDelivery(AppendDelivery(nil, &want), &want), func(b []byte) error {
 			var got DeliveryView
 			if err := got.Parse(b); err != nil {
 				return err
@@ -33,7 +33,7 @@ func TestViewsParseWhatWasAppended(t *testing.T) {
 		}
 	}
 	stored := StoredView{Packet: packet, Sequence: 3, AcceptedMs: 1_600_000_000_001}
-	err := WalkFirst(AppendStoredPacket(nil, &stored), func(b []byte) error {
+	err := WalkElements(AppendStoredPacket(nil, &stored), func(b []byte) error {
 		var got StoredView
 		if err := got.Parse(b); err != nil {
 			return err
@@ -52,7 +52,7 @@ func TestViewsRefuseWhatIsBroken(t *testing.T) {
 	var d DeliveryView
 	var v StoredView
 	broken := []byte{1<<3 | 2, 200, 1}
-	if d.Parse(broken) == nil || v.Parse(broken) == nil || WalkFirst(broken, func([]byte) error { return nil }) == nil {
+	if d.Parse(broken) == nil || v.Parse(broken) == nil || WalkElements(broken, func([]byte) error { return nil }) == nil {
 		t.Error("a broken message was parsed")
 	}
 }

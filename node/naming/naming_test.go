@@ -148,7 +148,7 @@ func TestPacketsAreRenamed(t *testing.T) {
 func TestSentAsIsTheRelays(t *testing.T) {
 	inner := &acceptingRelay{}
 	f := frame(t, "acme/api")
-	if err := f.Packets[0].Parse(wire.Renamed(f.Packets[0].Raw, "acme/api", "other")); err != nil {
+	if err := f.Packets[0].Parse(wire.WithRepoName(f.Packets[0].Raw, "acme/api", "other")); err != nil {
 		t.Fatal(err)
 	}
 	New((&fakePartitions{}).lookup, 512).Relay(inner).Offer(f, nil)

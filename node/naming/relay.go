@@ -103,7 +103,7 @@ func renamePacket(p *wire.Packet, name string) int {
 	} else if len(p.SentAs) == 0 {
 		return 0
 	}
-	raw := wire.Renamed(p.Raw, name, sentAs)
+	raw := wire.WithRepoName(p.Raw, name, sentAs)
 	_ = p.Parse(raw) // an error is also stored in p.Bad, and the relay refuses the packet
 	return len(raw)
 }

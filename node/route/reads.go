@@ -54,7 +54,7 @@ func (x routedDelivery) Lookup(ctx context.Context, repo string, name query.Pack
 // parseStoredPackets returns the stored packets in an encoded response. The packets keep the bytes
 // that their sender sent, and alias response.
 func parseStoredPackets(response []byte) (list []query.StoredPacket, err error) {
-	err = wire.WalkFirst(response, func(b []byte) error {
+	err = wire.WalkElements(response, func(b []byte) error {
 		var v wire.StoredView
 		if err := v.Parse(b); err != nil {
 			return err
