@@ -21,7 +21,7 @@ func (r *Relay) Spelling(repo string) (spelling repository.Spelling, err error) 
 // No entry is in flight while one is built, so the settings that it reads are those under which the
 // entry is applied.
 func (p *Partition) mustExist(repo []byte) (must bool) {
-	if reponame.Ordinary(repo) {
+	if reponame.IsCanonical(repo) {
 		return false
 	}
 	_ = p.View(func(m *repository.Machine) error { // the callback cannot fail

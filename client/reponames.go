@@ -25,7 +25,7 @@ const maxCachedNames = 1 << 16
 // caller's spelling in the receipt. The first use of an unusual name blocks for a call to the
 // relay.
 func (c *Client) resolveName(ctx context.Context, p *Packet, done func(Receipt, error)) (*Packet, func(Receipt, error), error) {
-	if reponame.Ordinary(p.RepoID) {
+	if reponame.IsCanonical(p.RepoID) {
 		return p, done, nil
 	}
 	name, err := c.ResolveRepository(ctx, p.RepoID)
@@ -52,7 +52,7 @@ func (c *Client) resolveName(ctx context.Context, p *Packet, done func(Receipt, 
 // Most names resolve without a call. For the others, the first use blocks until the relay answers
 // or ctx ends.
 func (c *Client) ResolveRepository(ctx context.Context, repo string) (string, error) {
-	if reponame.Ordinary(repo) {
+	if reponame.IsCanonical(repo) {
 		return repo, nil
 	}
 	c.repoNames.mu.Lock()

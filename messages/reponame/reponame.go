@@ -18,10 +18,10 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Ordinary reports whether a new repository may have the name unchanged. It is fast for ASCII. It
+// IsCanonical reports whether a new repository may have the name unchanged. It is fast for ASCII. It
 // does not check length or encoding, which packet validation does: it returns true for names that
 // are invalid only in these ways.
-func Ordinary[T string | []byte](name T) bool {
+func IsCanonical[T string | []byte](name T) bool {
 	n := len(name)
 	if n == 0 {
 		return true

@@ -51,7 +51,7 @@ func TestCanonical(t *testing.T) {
 		case x.fault != "" && (err == nil || !strings.Contains(err.Error(), x.fault) || !strings.Contains(err.Error(), x.remedy)):
 			t.Errorf("%q: got %q, %v, want an error with %q and %q", x.name, got, err, x.fault, x.remedy)
 		}
-		if ordinary := Ordinary(x.name); ordinary != (x.fault == "" && x.name == x.want) || ordinary != Ordinary([]byte(x.name)) {
+		if ordinary := IsCanonical(x.name); ordinary != (x.fault == "" && x.name == x.want) || ordinary != IsCanonical([]byte(x.name)) {
 			t.Errorf("%q: ordinary is %v", x.name, ordinary)
 		}
 	}
@@ -64,7 +64,7 @@ func TestEachByte(t *testing.T) {
 			for c := range 0x80 {
 				name := []byte(strings.Repeat("~", length))
 				name[at] = byte(c)
-				if want := describeFault(string(name)) == ""; Ordinary(name) != want {
+				if want := describeFault(string(name)) == ""; IsCanonical(name) != want {
 					t.Fatalf("%q: ordinary is %v", name, !want)
 				}
 			}
@@ -78,7 +78,7 @@ func BenchmarkOrdinary(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			repo := []byte(name)
 			for b.Loop() {
-				Ordinary(repo)
+				IsCanonical(repo)
 			}
 		})
 	}
@@ -88,7 +88,7 @@ func BenchmarkOrdinary(b *testing.B) {
 func TestOrdinaryIsCheap(t *testing.T) {
 	name := []byte("acme/web-frontend")
 	if n := testing.AllocsPerRun(100, func() {
-		if !Ordinary(name) {
+		if !IsCanonical(name) {
 			t.Fatal("not ordinary")
 		}
 	}); n != 0 {
@@ -103,7 +103,7 @@ func FuzzCanonical(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		name, err := Canonical(s)
 		if err != nil {
-			if Ordinary(s) {
+			if IsCanonical(s) {
 				t.Fatalf("%q is ordinary, and refused: %v", s, err)
 			}
 			if better := Nearest(s); better != "" {
@@ -116,11 +116,11 @@ func FuzzCanonical(f *testing.F) {
 		if again, err := Canonical(name); err != nil || again != name {
 			t.Fatalf("%q is %q, which is %q, %v", s, name, again, err)
 		}
-		if !Ordinary(name) {
+		if !IsCanonical(name) {
 			t.Fatalf("%q is %q, which is not ordinary", s, name)
 		}
-		if Ordinary(s) != (name == s) {
-			t.Fatalf("%q: ordinary is %v, and the name %q", s, Ordinary(s), name)
+		if IsCanonical(s) != (name == s) {
+			t.Fatalf("%q: ordinary is %v, and the name %q", s, IsCanonical(s), name)
 		}
 		if utf8.ValidString(s) != utf8.ValidString(name) {
 			t.Fatalf("%q is %q", s, name)

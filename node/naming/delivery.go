@@ -147,7 +147,7 @@ func resolveNames[T any](ctx context.Context, names *Names, list []T, repo func(
 	resolved = list
 	for i := range list {
 		sent := *repo(&list[i])
-		if reponame.Ordinary(sent) {
+		if reponame.IsCanonical(sent) {
 			continue
 		}
 		name, err := names.Resolve(ctx, sent)

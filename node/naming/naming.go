@@ -57,7 +57,7 @@ func New(lookup LookupFunc, maxNameBytes int) *Names {
 // Resolve returns the name of the repository that a sender calls repo. The error is a
 // *refuse.Refusal: the name is not allowed, or cannot be looked up right now.
 func (n *Names) Resolve(ctx context.Context, repo string) (string, error) {
-	if reponame.Ordinary(repo) || len(repo) > n.maxNameBytes { // a name that is too long is refused later
+	if reponame.IsCanonical(repo) || len(repo) > n.maxNameBytes { // a name that is too long is refused later
 		return repo, nil
 	}
 	x, ok := n.cached(repo)

@@ -58,7 +58,7 @@ func (x *resolvingRelay) Offer(f *actors.Frame, sink actors.Sink) {
 // mayNeedRenaming reports whether a packet's bytes may have to change. Malformed packets are left
 // to the relay's validation.
 func mayNeedRenaming(p *wire.Packet) bool {
-	return p.Bad == nil && (!reponame.Ordinary(p.Repo) || len(p.SentAs) > 0)
+	return p.Bad == nil && (!reponame.IsCanonical(p.Repo) || len(p.SentAs) > 0)
 }
 
 // resolveAndOffer resolves the repository names in a frame, refuses the packets whose name does not
