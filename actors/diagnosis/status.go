@@ -119,7 +119,7 @@ func (f *Facts) emptyStatus() Status {
 	case f.Full && f.Slowest == "":
 		return Status{Reason: BacklogFull, Text: f.fullBacklogText()}
 	case f.Full:
-		return Status{Reason: BacklogFull, Text: f.fullBacklogText(), Remedy: "workers --group " + shell.Word(f.Slowest)}
+		return Status{Reason: BacklogFull, Text: f.fullBacklogText(), Remedy: "workers --group " + shell.Quote(f.Slowest)}
 	case first.Seq == 0:
 		return Status{Reason: Idle, Text: "nothing waits" + skippedText(f.Group.Start)}
 	case count.Parked > 0:

@@ -71,20 +71,20 @@ func oneLine(s string) string {
 // formatCommand formats a command with one argument, which may start with a dash.
 func formatCommand(name, arg, flags string) string {
 	if strings.HasPrefix(arg, "-") {
-		return name + " " + flags + " -- " + shell.Word(arg)
+		return name + " " + flags + " -- " + shell.Quote(arg)
 	}
-	return name + " " + shell.Word(arg) + " " + flags
+	return name + " " + shell.Quote(arg) + " " + flags
 }
 
 func (f *Facts) deadCommand(verb string) string {
-	return "dead " + verb + " --group " + shell.Word(f.Group.Name) + " --repo " + shell.Word(f.Repo)
+	return "dead " + verb + " --group " + shell.Quote(f.Group.Name) + " --repo " + shell.Quote(f.Repo)
 }
 
-func (f *Facts) workersCommand() string { return "workers --group " + shell.Word(f.Group.Name) }
+func (f *Facts) workersCommand() string { return "workers --group " + shell.Quote(f.Group.Name) }
 
 func (f *Facts) workCommand(variant string) string {
 	if variant != "" {
-		variant = " --variant " + shell.Word(variant)
+		variant = " --variant " + shell.Quote(variant)
 	}
-	return "work --group " + shell.Word(f.Group.Name) + variant + " -- CMD"
+	return "work --group " + shell.Quote(f.Group.Name) + variant + " -- CMD"
 }

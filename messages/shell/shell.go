@@ -9,9 +9,9 @@ import (
 
 const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_./:@%+=,-"
 
-// Word quotes s as one word for a POSIX shell. Control characters are escaped with $'…', so the
+// Quote quotes s as one word for a POSIX shell. Control characters are escaped with $'…', so the
 // result contains none.
-func Word(s string) string {
+func Quote(s string) string {
 	if s != "" && strings.Trim(s, safe) == "" {
 		return s
 	}

@@ -75,7 +75,7 @@ func preview(content []byte, most int) string {
 }
 
 // shellWord quotes s for a command that the user can copy into a shell.
-func shellWord(s string) string { return shell.Word(s) }
+func shellWord(s string) string { return shell.Quote(s) }
 
 // perSecond formats a rate, or a dash for 0.
 func perSecond(rate float64) string {
