@@ -172,7 +172,7 @@ func PartitionOf(seed uint64, n int, repo []byte) repository.PartitionID {
 }
 
 func partitionOfHash(hash uint64, n int) repository.PartitionID {
-	return repository.PartitionID(partition.At(hash, n))
+	return repository.PartitionID(partition.ForHash(hash, n))
 }
 
 func hashRepo(seed uint64, repo []byte) uint64 { return partition.Hash(seed, repo) }

@@ -70,7 +70,7 @@ func (m *leaderMap) partitionOf(l *publishLane) int {
 	if !l.hashed || l.hashSeed != m.seed {
 		l.partitionHash, l.hashSeed, l.hashed = partition.HashString(m.seed, l.repo), m.seed, true
 	}
-	return partition.At(l.partitionHash, len(m.leaders))
+	return partition.ForHash(l.partitionHash, len(m.leaders))
 }
 
 // mergeRoutes merges a node's routes into the client's leader map, and reports whether the node

@@ -50,6 +50,6 @@ func TestLaneIsHashedAgainUnderAnotherSeed(t *testing.T) {
 	l := &publishLane{repo: "r"}
 	for seed := range uint64(3) {
 		a := &leaderMap{seed: seed, leaders: make([]partitionLeader, 1000)}
-		equal(t, "partition", a.partitionOf(l), partition.At(partition.HashString(seed, "r"), 1000))
+		equal(t, "partition", a.partitionOf(l), partition.ForHash(partition.HashString(seed, "r"), 1000))
 	}
 }

@@ -24,9 +24,9 @@ func HashString(seed uint64, repo string) uint64 {
 	return d.Sum64()
 }
 
-// At divides the hash space into n equal ranges, and returns the index of the range that contains
+// ForHash divides the hash space into n equal ranges, and returns the index of the range that contains
 // hash. n must be positive.
-func At(hash uint64, n int) int {
+func ForHash(hash uint64, n int) int {
 	high, _ := bits.Mul64(hash, uint64(n))
 	return int(high)
 }

@@ -97,7 +97,9 @@ func (c *Cluster) Stop() {
 }
 
 // PartitionOf returns a repository's partition.
-func PartitionOf(repo string) int { return partition.At(partition.HashString(Seed, repo), Partitions) }
+func PartitionOf(repo string) int {
+	return partition.ForHash(partition.HashString(Seed, repo), Partitions)
+}
 
 // Lead makes node the leader of partition p in the next term; -1 means no leader. Only the nodes in
 // tell learn of it.
