@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// Header is the prefix of the metadata names for a webhook's headers. The header's name follows
+	// HeaderPrefix is the prefix of the metadata names for a webhook's headers. The header's name follows
 	// in lower case: "header:x-github-event".
-	Header = "header:"
-	// Query is the metadata name for a webhook's unparsed URL query.
-	Query = "url:query"
+	HeaderPrefix = "header:"
+	// QueryKey is the metadata name for a webhook's unparsed URL query.
+	QueryKey = "url:query"
 )
 
 // Encode converts a metadata name to the suffix of a header name. It percent-encodes the percent

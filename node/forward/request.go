@@ -91,7 +91,7 @@ func (c *Config) addMetadataHeaders(r *http.Request, metadata map[string]string)
 	type line struct{ name, value string }
 	var lines []line
 	for name, value := range metadata {
-		if name != "" && name != httpmeta.Query && !strings.HasPrefix(name, httpmeta.Header) {
+		if name != "" && name != httpmeta.QueryKey && !strings.HasPrefix(name, httpmeta.HeaderPrefix) {
 			lines = append(lines, line{"Waystation-Meta-" + httpmeta.Encode(name), escapeHeaderValue(value)})
 		}
 	}

@@ -32,10 +32,10 @@ func (s *Secrets) Keep(metadata map[string]string, header http.Header, query str
 			slices.ContainsFunc(named, func(n string) bool { return strings.EqualFold(strings.TrimSpace(n), name) }) {
 			continue
 		}
-		metadata[httpmeta.Header+strings.ToLower(name)] = toUTF8(strings.Join(values, ", "))
+		metadata[httpmeta.HeaderPrefix+strings.ToLower(name)] = toUTF8(strings.Join(values, ", "))
 	}
 	if query = s.withoutSecrets(query); query != "" {
-		metadata[httpmeta.Query] = toUTF8(query)
+		metadata[httpmeta.QueryKey] = toUTF8(query)
 	}
 }
 
@@ -76,7 +76,7 @@ func toUTF8(value string) string {
 // also omits invalid header names and values.
 func Restore(header http.Header, metadata map[string]string) {
 	for key, value := range metadata {
-		name, ok := strings.CutPrefix(key, httpmeta.Header)
+		name, ok := strings.CutPrefix(key, httpmeta.HeaderPrefix)
 		name = http.CanonicalHeaderKey(name)
 		if ok && httpguts.ValidHeaderFieldName(name) && httpguts.ValidHeaderFieldValue(value) &&
 			!OfConnection(name) && !strings.HasPrefix(name, "Waystation-") {
@@ -90,7 +90,7 @@ func Restore(header http.Header, metadata map[string]string) {
 func AddQuery(to *url.URL, metadata map[string]string) *url.URL {
 	own := to.Query()
 	parts := []string{to.RawQuery}
-	for part := range strings.SplitSeq(metadata[httpmeta.Query], "&") {
+	for part := range strings.SplitSeq(metadata[httpmeta.QueryKey], "&") {
 		if part != "" && !own.Has(parameterName(part)) {
 			parts = append(parts, part)
 		}
