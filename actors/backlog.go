@@ -29,7 +29,7 @@ func (p *Partition) backlogRefusal(repo []byte, now, wait time.Duration) *refuse
 	if !ok || now >= known.until {
 		known = cachedMessage{message: r.Message, until: now + backlogMessageTTL}
 		err := p.View(func(m *repository.Machine) error {
-			group, err := m.Behind(repo)
+			group, err := m.SlowestGroup(repo)
 			known.message = backlogMessage(repo, group, m.Config())
 			return err
 		})
@@ -57,7 +57,7 @@ func backlogMessage(repo []byte, group string, c repository.Config) string {
 // MostBackloggedGroup returns the group with the most unsettled packets in the partition, or "" if there are
 // none.
 func (p *Partition) MostBackloggedGroup() (group string) {
-	_ = p.View(func(m *repository.Machine) error { group = m.Busiest(); return nil })
+	_ = p.View(func(m *repository.Machine) error { group = m.MostBackloggedGroup(); return nil })
 	return group
 }
 

@@ -134,10 +134,10 @@ const crcField = 13<<3 | 5
 // addPacket copies a packet into the entry unchanged. If the sender gave no checksum of the
 // content, it appends one, so that workers can verify the content.
 func addPacket(b *repository.EntryBuilder, p *wire.Packet, existing bool) {
-	item := repository.PublishItem{
+	item := repository.PublishPacket{
 		Raw: p.Raw, ContentCRC: p.CRC, Rank: repository.RankOf(p.Priority), ID: p.ID,
 		TTLMs: uint64(p.TTLMs), DeliverAfterMs: uint64(p.DeliverAfterMs),
-		Existing: existing,
+		RequireRepo: existing,
 	}
 	if p.HasPosition {
 		item.Producer, item.Epoch, item.Sequence = producerOf(p), p.Epoch, p.Sequence

@@ -240,6 +240,6 @@ func (h *relayHarness) leaseAndSettle(s repository.Settle) {
 	h.t.Helper()
 	p := h.partition("r")
 	s.Group, s.Repo = 1, []byte("r")
-	s.Token = actorstest.Must(h.grant(p, &repository.Grant{Group: 1, Repo: s.Repo, Session: []byte("w"), MaxItems: 10, MaxBytes: 1 << 20})).Token
+	s.Token = actorstest.Must(h.grant(p, &repository.Grant{Group: 1, Repo: s.Repo, Session: []byte("w"), MaxPackets: 10, MaxBytes: 1 << 20})).Token
 	actorstest.Equal(h.t, "settlement", actorstest.Must(h.settle(p, &s)).Code, repository.OK)
 }

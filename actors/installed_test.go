@@ -64,11 +64,11 @@ func TestInstalledStateIsWhole(t *testing.T) {
 			t.Errorf("packet %d: %+v, was %+v", i+1, a, first[i])
 		}
 	}
-	res, err := f.grant(q, &repository.Grant{Group: 1, Repo: []byte("r"), Session: []byte("w"), MaxItems: 50, MaxBytes: 1 << 20})
-	if err != nil || len(res.Items) != len(sent) {
+	res, err := f.grant(q, &repository.Grant{Group: 1, Repo: []byte("r"), Session: []byte("w"), MaxPackets: 50, MaxBytes: 1 << 20})
+	if err != nil || len(res.Packets) != len(sent) {
 		t.Fatalf("grant: %+v %v", res, err)
 	}
-	for i, it := range res.Items {
+	for i, it := range res.Packets {
 		got, err := q.Payload(it.Ref, nil)
 		var back wire.Packet
 		if err == nil {

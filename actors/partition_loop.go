@@ -255,7 +255,7 @@ func (p *Partition) finishEntry(e *entry) {
 	}
 	res := &e.applied.Effects.Results
 	p.countResults(res)
-	p.loop.awakeGroups = res.Awake
+	p.loop.awakeGroups = res.ActiveGroups
 	if len(res.Lanes) > 0 && p.loop.ledTerm == e.term {
 		if l := p.relay.listener(); l != nil {
 			l.LanesReady(p, res.Lanes)
@@ -267,7 +267,7 @@ func (p *Partition) finishEntry(e *entry) {
 func (p *Partition) countResults(res *repository.Results) {
 	m := p.relay.metrics
 	m.deduplicated.Add(float64(res.Deduped))
-	for _, x := range res.Ended {
+	for _, x := range res.NewDeadLetters {
 		m.deadLetters.WithLabelValues(p.groupName(x.Group), x.Reason.String()).Add(float64(x.Count))
 	}
 }

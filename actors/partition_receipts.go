@@ -119,7 +119,7 @@ func (p *Partition) addDeadLetter(res *PublishResult) {
 		return // without an id, a duplicate is the client's automatic resend
 	}
 	err := p.View(func(m *repository.Machine) (err error) {
-		res.DeadGroup, res.DeadSeq, err = m.Buried(res.Repo, res.Seq)
+		res.DeadGroup, res.DeadSeq, err = m.FindDeadLetter(res.Repo, res.Seq)
 		return err
 	})
 	if err != nil {

@@ -47,7 +47,7 @@ func (h *relayHarness) grant(p *Partition, g *repository.Grant) (repository.Gran
 		var o outcome
 		if o.err = err; r != nil {
 			o.res = *r
-			o.res.Items = slices.Clone(r.Items)
+			o.res.Packets = slices.Clone(r.Packets)
 		}
 		done <- o
 	})
@@ -76,14 +76,14 @@ func TestPayloadIsWhatWasSent(t *testing.T) {
 	})
 	without := actorstest.Packet(wire.PacketFields{RepoID: "r", Content: []byte("without"), PacketID: "id"})
 	h.publish(with, without)
-	res, err := h.grant(p, &repository.Grant{Group: 1, Repo: []byte("r"), Session: []byte("w"), MaxItems: 10, MaxBytes: 1 << 20})
-	if err != nil || res.Code != repository.OK || len(res.Items) != 2 {
+	res, err := h.grant(p, &repository.Grant{Group: 1, Repo: []byte("r"), Session: []byte("w"), MaxPackets: 10, MaxBytes: 1 << 20})
+	if err != nil || res.Code != repository.OK || len(res.Packets) != 2 {
 		t.Fatalf("grant: %+v %v", res, err)
 	}
 	for i, sent := range [][]byte{with, without} {
 		check := func(when string) {
 			t.Helper()
-			got, err := p.Payload(res.Items[i].Ref, []byte("before"))
+			got, err := p.Payload(res.Packets[i].Ref, []byte("before"))
 			if err != nil || !bytes.HasPrefix(got, append([]byte("before"), sent...)) {
 				t.Fatalf("%s, packet %d: %q %v", when, i, got, err)
 			}
@@ -96,7 +96,7 @@ func TestPayloadIsWhatWasSent(t *testing.T) {
 		h.proposer.Truncate(t, p.Group(), h.proposer.LastIndex(p.Group()))
 		check("from the spill")
 	}
-	ref := res.Items[0].Ref
+	ref := res.Packets[0].Ref
 	ref.CRC++
 	if _, err := p.Payload(ref, nil); !errors.Is(err, applied.ErrDamaged) {
 		t.Errorf("another checksum: %v", err)
@@ -115,9 +115,9 @@ func TestCommandsShareAnEntry(t *testing.T) {
 	p := h.partition("r")
 	g := p.Group()
 	h.publish(actorstest.PlainPacket("r", "1"), actorstest.PlainPacket("r", "2"))
-	ask := &repository.Grant{Group: 1, Repo: []byte("r"), Session: []byte("w"), MaxItems: 1, MaxBytes: 1 << 20}
+	ask := &repository.Grant{Group: 1, Repo: []byte("r"), Session: []byte("w"), MaxPackets: 1, MaxBytes: 1 << 20}
 	first, err := h.grant(p, ask)
-	if err != nil || len(first.Items) != 1 {
+	if err != nil || len(first.Packets) != 1 {
 		t.Fatalf("grant: %+v %v", first, err)
 	}
 	before := h.proposer.LastIndex(g)
@@ -132,7 +132,7 @@ func TestCommandsShareAnEntry(t *testing.T) {
 		}
 		granted <- r.Token
 	})
-	p.Settle(&repository.Settle{Group: 1, Repo: []byte("r"), Token: first.Token, Through: first.Items[0].Seq},
+	p.Settle(&repository.Settle{Group: 1, Repo: []byte("r"), Token: first.Token, Through: first.Packets[0].Seq},
 		func(o repository.SettleOutcome, err error) {
 			if err != nil {
 				t.Errorf("settle: %v", err)

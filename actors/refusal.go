@@ -102,7 +102,7 @@ func codeRefusal(code repository.Code, expected uint64) *refuse.Refusal {
 		return refusedTooOld
 	case repository.Void:
 		return refuse.NotLeader
-	case repository.NoSpelling:
+	case repository.NameNotAllowed:
 		return refusedSpelling
 	}
 	return refuse.StateUnreadable

@@ -20,7 +20,7 @@ func TestOutcomesAsRefusals(t *testing.T) {
 		repository.BacklogFull:     "RESOURCE_EXHAUSTED true backlog",
 		repository.TooOld:          "INVALID_ARGUMENT position.sequence false too_old",
 		repository.Void:            "UNAVAILABLE true not_leader",
-		repository.NoSpelling:      "UNAVAILABLE repo_id true invalid",
+		repository.NameNotAllowed:  "UNAVAILABLE repo_id true invalid",
 		repository.Stale:           "INTERNAL false internal",
 	} {
 		r := outcomeRefusal(&intake.Outcome{Failure: intake.Decided, Result: repository.PublishResult{Code: code, Expected: 7}})

@@ -25,7 +25,7 @@ func (p *Partition) mustExist(repo []byte) (must bool) {
 		return false
 	}
 	_ = p.View(func(m *repository.Machine) error { // the callback cannot fail
-		must = m.JudgesNames()
+		must = m.RestrictsNames()
 		return nil
 	})
 	return must
@@ -37,5 +37,5 @@ func producerOf(p *wire.Packet) []byte {
 	if len(p.SentAs) == 0 {
 		return p.Producer
 	}
-	return repository.ProducerAs(p.Producer, p.SentAs)
+	return repository.ProducerForSpelling(p.Producer, p.SentAs)
 }

@@ -11,13 +11,13 @@ import (
 // IndexIn returns the applied index and the raft configuration of partition id in r, without
 // opening a State.
 func IndexIn(r storage.Reader, id repository.PartitionID) (index uint64, conf []byte, err error) {
-	appliedKey, confKey := repository.PositionKeys(id)
+	appliedKey, confKey := repository.RaftStateKeys(id)
 	v, err := r.Get(appliedKey)
 	switch {
 	case errors.Is(err, storage.ErrNotFound):
 		return 0, nil, nil
 	case err == nil:
-		index, err = repository.DecodeUint(v)
+		index, err = repository.DecodeIndex(v)
 	}
 	if err != nil {
 		return 0, nil, fmt.Errorf("partition %d: read applied index: %w", id, err)
@@ -103,7 +103,7 @@ func (emptyReader) Scan(_, _ []byte, _ func(key, value []byte) bool) error { ret
 type standaloneReader struct {
 	storage.Reader
 	state   *State // only for WrapError
-	records repository.Standalone
+	records repository.SpilledView
 }
 
 // Scan implements storage.Reader.

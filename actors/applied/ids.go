@@ -15,18 +15,18 @@ const idsPerRead = 1 << 14
 // It pauses for a third of the time, and returns early when stop is closed.
 func (s *State) LoadIDs(stop <-chan struct{}, logger *slog.Logger) (ids int) {
 	for {
-		var load *repository.Lesson
-		_ = s.View(func(m *repository.Machine) error { load = m.Lesson(); return nil }) // the callback cannot fail
+		var load *repository.FilterLoader
+		_ = s.View(func(m *repository.Machine) error { load = m.NextFilterLoader(); return nil }) // the callback cannot fail
 		if load == nil || !s.readIDs(load, stop, logger) {
 			return ids
 		}
-		_ = s.View(func(m *repository.Machine) error { m.Learn(load); return nil })
-		ids += load.IDs()
+		_ = s.View(func(m *repository.Machine) error { m.InstallFilter(load); return nil })
+		ids += load.LoadedIDs()
 	}
 }
 
 // readIDs reports whether it has read all ids of load.
-func (s *State) readIDs(load *repository.Lesson, stop <-chan struct{}, logger *slog.Logger) bool {
+func (s *State) readIDs(load *repository.FilterLoader, stop <-chan struct{}, logger *slog.Logger) bool {
 	for more := true; more; {
 		begin := time.Now()
 		var err error

@@ -21,7 +21,7 @@ func TestCheckWantsSpilledPayloads(t *testing.T) {
 func TestDamagedPartitionRecovers(t *testing.T) {
 	for _, installed := range []bool{false, true} {
 		state, reloads := actorstest.NewState(), 0
-		key, _ := repository.PositionKeys(0)
+		key, _ := repository.RaftStateKeys(0)
 		b := state.NewBatchSize(64)
 		b.Set(key, []byte{0xff})
 		actorstest.Equal(t, "damage", b.Commit(), nil)

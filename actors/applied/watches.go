@@ -107,7 +107,7 @@ func (x *watchTable) notify(eff *repository.Effects) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	eff.Watched(func(key []byte, cursors [repository.Ranks]repository.Seq, dead bool) {
+	eff.EachLaneChange(func(key []byte, cursors [repository.Ranks]repository.Seq, dead bool) {
 		list := x.byKey[string(key)]
 		for i := len(list) - 1; i >= 0; i-- { // backwards, because endLocked moves the last watch to i
 			if w := list[i]; dead || w.seq <= cursors[w.rank] {

@@ -16,7 +16,7 @@ import (
 // awake counts the groups that are not dormant, over all partitions.
 func (d *deliveryHarness) awake() (n int) {
 	for _, p := range d.relay.Partitions() {
-		_ = p.View(func(m *repository.Machine) error { n += m.Awake(); return nil })
+		_ = p.View(func(m *repository.Machine) error { n += m.ActiveGroups(); return nil })
 	}
 	return n
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestFullPageGoesOnWithTheNextPriority(t *testing.T) {
-	for rank, want := range [][]byte{repository.RunnableAt(1), repository.RunnableAt(2), nil} {
+	for rank, want := range [][]byte{repository.ReadyCursorAt(1), repository.ReadyCursorAt(2), nil} {
 		r, w := repository.Rank(rank), &readyWindow{Window: lease.NewWindow(1), g: &consumerGroup{variants: &variantRouter{}}}
 		w.BeginPage()
 		next, full := w.addPage([]repository.LaneEvent{{Repo: "r", Rank: r}}, []byte("more"))

@@ -73,7 +73,7 @@ func (pl *partitionLeader) readPages(w *readyWindow) {
 		var backfilling bool
 		now := pl.service.cfg.NowMs()
 		err := pl.partition.View(func(m *repository.Machine) (err error) {
-			pl.pageBuf, next, nextMs, err = m.Runnable(w.g.id, after, now, 512, pl.pageBuf[:0])
+			pl.pageBuf, next, nextMs, err = m.ReadyLanes(w.g.id, after, now, 512, pl.pageBuf[:0])
 			backfilling = m.Backfilling(w.g.id)
 			w.g.variants.loadMatches(m, pl.pageBuf)
 			return err
@@ -143,7 +143,7 @@ func (pl *partitionLeader) backfill(w *readyWindow, steadily bool) {
 	pl.mu.Unlock()
 	limit := pl.itemLimit.Current(pl.service.cfg.MaintainItems)
 	pl.partition.Command(func(e *repository.EntryBuilder) { e.AddBackfill(w.g.id, limit) }, func(res *repository.Results, err error) {
-		if err == nil && res.Worked >= int(limit) {
+		if err == nil && res.WorkDone >= int(limit) {
 			pl.itemLimit.Observe(limit, res.TookNs, pl.service.cfg.MaintainItems)
 		}
 		again := pl.service.cfg.NowMs() // read another page, which also marks the window as loaded

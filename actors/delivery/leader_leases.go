@@ -97,7 +97,7 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 	case err != nil:
 		pl.service.log.Error("load lease", "partition", pl.partition.ID(), "repository", x.Repo, "group", x.Group, "error", err)
 		return nil
-	case !ok || res.Code != repository.OK || res.Token != x.Token || len(res.Items) == 0:
+	case !ok || res.Code != repository.OK || res.Token != x.Token || len(res.Packets) == 0:
 		return nil
 	}
 	g := pl.service.groupFor(cfg)
@@ -106,7 +106,7 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 	}
 	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token {
 		l.restart(pl.service.mono())
-		l.resume(res.Items[0].Seq, holds)
+		l.resume(res.Packets[0].Seq, holds)
 		return l
 	}
 	s := g.acquireSession(x.Session, true)
@@ -121,7 +121,7 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 	l.promisedMs = time.Now().UnixMilli() + int64(x.LeaseMs)
 	s.mu.Lock()
 	s.linkLease(l)
-	s.credit.Hold(len(res.Items))
+	s.credit.Hold(len(res.Packets))
 	holds.add(l, nil)
 	s.mu.Unlock()
 	return l

@@ -42,10 +42,10 @@ type openLease struct {
 
 func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res *repository.GrantResult) *openLease {
 	l := &openLease{
-		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherRanks: res.Others, suspect: res.Suspect,
+		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherRanks: res.OtherPriorities, suspect: res.Suspect,
 	}
 	l.deadline.Value = l
-	l.batch.Reset(res.Items)
+	l.batch.Reset(res.Packets)
 	return l
 }
 

@@ -115,7 +115,7 @@ func (d *Service) countDemand() (sum, later map[string]int, earliest map[string]
 			var failed error
 			retained, _ := m.Retained()
 			m.Depths(func(g *repository.GroupConfig, waiting [repository.Ranks]uint64, _ uint64) {
-				lanes, _, next, err := m.Runnable(g.ID, nil, d.cfg.NowMs(), maxDemand, nil)
+				lanes, _, next, err := m.ReadyLanes(g.ID, nil, d.cfg.NowMs(), maxDemand, nil)
 				if err != nil {
 					failed = err
 				}

@@ -96,7 +96,7 @@ func TestStatusOfWaitingPackets(t *testing.T) {
 			d.statusReason("r", "parked", "2 packets are parked")
 		},
 		"variant": func(d *deliveryHarness) {
-			d.vary(repository.Variant{Name: "canary", Share: repository.Whole, Stopped: "it fails"})
+			d.vary(repository.Variant{Name: "canary", Share: repository.HundredPercent, Stopped: "it fails"})
 			d.open(SessionConfig{Variant: "canary"})
 			d.statusReason("r", "variant_stopped", "it fails")
 		},

@@ -230,8 +230,8 @@ func TestLongResults(t *testing.T) {
 				kept, _, err = m.ResultOf(1, []byte("r"), x.Seq, 0)
 				return err
 			})
-			if packed := i == 0; kept.Packed != packed || packed && len(kept.Data) > len(data)/10 || len(kept.Data) > len(data) {
-				t.Errorf("result %d of %d bytes: packed %v, %d bytes", i, len(data), kept.Packed, len(kept.Data))
+			if packed := i == 0; kept.Compressed != packed || packed && len(kept.Data) > len(data)/10 || len(kept.Data) > len(data) {
+				t.Errorf("result %d of %d bytes: packed %v, %d bytes", i, len(data), kept.Compressed, len(kept.Data))
 			}
 		}
 	})

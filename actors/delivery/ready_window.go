@@ -41,7 +41,7 @@ func (w *readyWindow) addPage(lanes []repository.LaneEvent, next []byte) (_ []by
 	if rank++; rank == repository.Ranks {
 		return nil, true
 	}
-	return repository.RunnableAt(rank), true
+	return repository.ReadyCursorAt(rank), true
 }
 
 // markLoaded is called once the window has read the whole index, or the first lanes of a long or

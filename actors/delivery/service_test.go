@@ -42,7 +42,7 @@ func (d *deliveryHarness) nothingDue() {
 	d.t.Helper()
 	for _, p := range d.relay.Partitions() {
 		_ = p.View(func(m *repository.Machine) error {
-			actorstest.Equal(d.t, "maintenance", actorstest.Must(m.Due(time.Now().UnixMilli())), repository.Due{})
+			actorstest.Equal(d.t, "maintenance", actorstest.Must(m.MaintenanceDue(time.Now().UnixMilli())), repository.MaintenanceDue{})
 			return nil
 		})
 	}

@@ -152,7 +152,7 @@ func previewLane(m *repository.Machine, g repository.GroupID, l *lease.Lane, now
 	for r, n := range repo.Counts { // these counts include packets that only other groups still need
 		most = max(most, min(n, uint64(repo.Head-min(repo.Head, info.Cursors[r]))))
 	}
-	return lanePreview{waiting: int(min(most, 1<<20)), readyMs: info.ReadyMs, mixedRanks: info.Mixed, matched: info.Matched}
+	return lanePreview{waiting: int(min(most, 1<<20)), readyMs: info.ReadyMs, mixedRanks: info.MixedPriorities, matched: info.Matched}
 }
 
 // continueLane requests the next grant of a lane whose lease ends with a settlement in cb, so that
@@ -215,7 +215,7 @@ func (s *session) addCountedGrant(cb *commandBatch, p *pickedLane, requester *Co
 	op.atMs = time.Now().UnixMilli()
 	op.cmd = repository.Grant{
 		Group: s.g.id, Repo: nocopy.Bytes(p.lane.Repo), Session: nocopy.Bytes(s.name), Worker: s.label.Load(),
-		MaxItems: uint32(n), MaxBytes: s.g.service.cfg.GrantBytes, LeaseMs: leaseMs, InTurn: inTurn,
+		MaxPackets: uint32(n), MaxBytes: s.g.service.cfg.GrantBytes, LeaseMs: leaseMs, InTurn: inTurn,
 	}
 	cb.grants = append(cb.grants, op)
 }
@@ -240,14 +240,14 @@ type grantOp struct {
 // entry's event must find the lane removed, and leaves the rest to the pump.
 func (op *grantOp) done(res *repository.GrantResult, err error) {
 	op.err = err
-	items := op.res.Items[:0]
-	op.res = repository.GrantResult{Items: items}
+	items := op.res.Packets[:0]
+	op.res = repository.GrantResult{Packets: items}
 	// Delay the lane if the grant was not applied. Otherwise it would be requested in a tight loop
 	// while there is no leader or the partition is overloaded.
 	action, readyMs := delayLane, op.leader.service.cfg.NowMs()+refusedGrantDelayMs
 	if err == nil {
 		op.res = *res
-		op.res.Items = append(items, res.Items...)
+		op.res.Packets = append(items, res.Packets...)
 		switch res.Code {
 		case repository.Void:
 		case repository.NotReady:
@@ -285,8 +285,8 @@ func (op *grantOp) finish(cb *commandBatch) {
 		s.refundTokens(op.reserved)
 		return
 	}
-	s.credit.Release(op.reserved - len(op.res.Items))
-	s.refundAsk(op.requester, op.reserved-len(op.res.Items))
+	s.credit.Release(op.reserved - len(op.res.Packets))
+	s.refundAsk(op.requester, op.reserved-len(op.res.Packets))
 	s.linkLease(l)
 	l.requester = op.requester
 	h := s.conn
@@ -305,7 +305,7 @@ func (op *grantOp) finish(cb *commandBatch) {
 		s.queue = append(s.queue, l)
 	}
 	s.mu.Unlock()
-	s.refundTokens(op.reserved - len(op.res.Items))
+	s.refundTokens(op.reserved - len(op.res.Packets))
 	holds.confirm()
 	if h != nil && !h.pull && holds == nil { // a pull waits for all its grants, and the pump signals it
 		h.signal()
@@ -313,7 +313,7 @@ func (op *grantOp) finish(cb *commandBatch) {
 }
 
 func (op *grantOp) recycle() {
-	d, items := op.leader.service, op.res.Items[:0]
-	*op = grantOp{onDone: op.onDone, res: repository.GrantResult{Items: items}}
+	d, items := op.leader.service, op.res.Packets[:0]
+	*op = grantOp{onDone: op.onDone, res: repository.GrantResult{Packets: items}}
 	d.grantPool.Put(op)
 }

@@ -191,7 +191,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 // Apply needs and cannot read, so it may read the packet from the disk. If that fails, the result
 // is stored without them, because a refusal would make the packet run again.
 func (pl *partitionLeader) encodeResult(ref repository.Ref, result []byte) []byte {
-	var x repository.Left
+	var x repository.WorkerResult
 	var packet wire.Packet
 	raw, err := pl.partition.Payload(ref, nil)
 	if err == nil {
@@ -202,14 +202,14 @@ func (pl *partitionLeader) encodeResult(ref repository.Ref, result []byte) []byt
 	} else if !errors.Is(err, applied.ErrGone) {
 		pl.service.log.Error("read settled packet", "partition", pl.partition.ID(), "error", err)
 	}
-	x.Data, x.Packed = pl.service.compressor.Compress(result)
+	x.Data, x.Compressed = pl.service.compressor.Compress(result)
 	return x.Append(make([]byte, 0, len(x.Data)+len(x.Kind)+len(x.ID)+16))
 }
 
 // supportsUncharged reports whether the partition's feature level allows uncharged retries.
 func (pl *partitionLeader) supportsUncharged() (yes bool) {
 	err := pl.partition.View(func(m *repository.Machine) error {
-		yes = m.KnowsUncharged()
+		yes = m.AllowsUncharged()
 		return nil
 	})
 	return err == nil && yes
@@ -223,7 +223,7 @@ func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLe
 		info, err := m.Lane(g.id, nocopy.Bytes(x.Repo))
 		live = info.Token == x.Token
 		if err == nil && (x.Outcome == OutcomeRetry || x.Outcome == OutcomeDead) {
-			_, buried, err = m.Dead(g.id, nocopy.Bytes(x.Repo), x.Seq)
+			_, buried, err = m.DeadLetter(g.id, nocopy.Bytes(x.Repo), x.Seq)
 		}
 		return err
 	})

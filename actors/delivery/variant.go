@@ -70,7 +70,7 @@ func (r *variantRoute) inShare(repo string) bool {
 	var d xxhash.Digest
 	d.ResetWithSeed(r.seed)
 	_, _ = d.WriteString(repo) // documented never to fail
-	return d.Sum64()%repository.Whole < r.Share
+	return d.Sum64()%repository.HundredPercent < r.Share
 }
 
 // routes reports whether a repository belongs to the variant, by its name or the cache. It does not
@@ -114,7 +114,7 @@ func (v *variantRouter) loadMatches(m *repository.Machine, lanes []repository.La
 		return
 	}
 	for i := range lanes {
-		matched, err := m.Matched(v.g.id, nocopy.Bytes(lanes[i].Repo))
+		matched, err := m.MatchesVariant(v.g.id, nocopy.Bytes(lanes[i].Repo))
 		if err == nil && matched { // after an error, the lane's preview finds the match
 			v.addMatched(lanes[i].Repo)
 		}

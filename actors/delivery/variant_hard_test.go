@@ -11,7 +11,7 @@ import (
 )
 
 // all is a variant that gets every repository.
-var all = repository.Variant{Name: "canary", Share: repository.Whole, Epoch: 1, Run: 1}
+var all = repository.Variant{Name: "canary", Share: repository.HundredPercent, Epoch: 1, Run: 1}
 
 // The variant has the only workers, and more waiting repositories than a window holds.
 func TestVariantGetsWhatWaitsBeyondTheWindow(t *testing.T) {

@@ -157,7 +157,7 @@ func (s *session) laneChangedVariant(l *openLease) bool {
 	if r.MatchName != "" && !v.isMatched(l.repo) {
 		matched := false
 		err := l.leader.partition.View(func(m *repository.Machine) (err error) {
-			matched, err = m.Matched(s.g.id, nocopy.Bytes(l.repo))
+			matched, err = m.MatchesVariant(s.g.id, nocopy.Bytes(l.repo))
 			return err
 		})
 		if err != nil {

@@ -47,7 +47,7 @@ func (w *testWorker) drainAll() (all []Delivery) {
 }
 
 func half(v *repository.Variant) {
-	v.Name, v.Share, v.Epoch, v.Run = "canary", repository.Whole/2, 1, 1
+	v.Name, v.Share, v.Epoch, v.Run = "canary", repository.HundredPercent/2, 1, 1
 }
 
 // Each repository always goes to the same kind of worker, and one worker of each kind processes all
@@ -82,7 +82,7 @@ func TestVariantGetsItsShare(t *testing.T) {
 func TestVariantWithoutWorkers(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.vary(repository.Variant{Name: "canary", Share: repository.Whole, Epoch: 1, Run: 1})
+		d.vary(repository.Variant{Name: "canary", Share: repository.HundredPercent, Epoch: 1, Run: 1})
 		stable := d.open(SessionConfig{Worker: "s", Credit: 100})
 		d.send("a", 1)
 		stable.allDone(stable.want(1, "[1]"))
@@ -184,7 +184,7 @@ func TestComingAndGoing(t *testing.T) {
 		stable := d.open(SessionConfig{Worker: "s", Credit: 7})
 		var canary *testWorker
 		for round := range rounds {
-			v.Share, v.Run = uint64(round*1237%repository.Whole), v.Run+1
+			v.Share, v.Run = uint64(round*1237%repository.HundredPercent), v.Run+1
 			if round%3 == 0 {
 				d.vary(v)
 			}
@@ -237,7 +237,7 @@ func TestFailingVariantIsStopped(t *testing.T) {
 				return nil
 			}
 		})
-		d.vary(repository.Variant{Name: "canary", Share: repository.Whole, MaxFailures: 2000, Epoch: 1, Run: 7})
+		d.vary(repository.Variant{Name: "canary", Share: repository.HundredPercent, MaxFailures: 2000, Epoch: 1, Run: 7})
 		stable, canary := d.open(SessionConfig{Worker: "s", Credit: 1000}), d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 1000})
 		for i := range trialSettlements {
 			d.send(fmt.Sprintf("r%d", i), 1)
@@ -261,7 +261,7 @@ func TestFailingVariantIsStopped(t *testing.T) {
 		d.send("again", 1)
 		stable.allDone(stable.want(1, "[1]"))
 		canary.nothing()
-		d.vary(repository.Variant{Name: "canary", Share: repository.Whole, MaxFailures: 2000, Epoch: 1, Run: 8})
+		d.vary(repository.Variant{Name: "canary", Share: repository.HundredPercent, MaxFailures: 2000, Epoch: 1, Run: 8})
 		actorstest.Pass(time.Second)
 		d.send("again", 1)
 		canary.want(1, "[2]")
@@ -273,7 +273,7 @@ func TestFailingVariantIsStopped(t *testing.T) {
 func TestFailingVariantCostsNoPackets(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.vary(repository.Variant{Name: "canary", Share: repository.Whole, MaxFailures: 2000, Epoch: 1, Run: 7})
+		d.vary(repository.Variant{Name: "canary", Share: repository.HundredPercent, MaxFailures: 2000, Epoch: 1, Run: 7})
 		stable, canary := d.open(SessionConfig{Worker: "s", Credit: 1000}), d.open(SessionConfig{Worker: "c", Variant: "canary", Credit: 1000})
 		const repos, each = 3, 8
 		for i := range repos {
@@ -316,7 +316,7 @@ func TestTrialCountsTheLastSettlements(t *testing.T) {
 	if !x.record(2, 1, settledFailed, 2000) {
 		t.Error("after 21 failures 20 % of 100 can't be kept any more")
 	}
-	if x.record(3, 99, settledDead, 0) || x.record(4, 99, settledLastAttempt, repository.Whole) {
+	if x.record(3, 99, settledDead, 0) || x.record(4, 99, settledLastAttempt, repository.HundredPercent) {
 		t.Error("stopped without a limit")
 	}
 }

@@ -59,10 +59,10 @@ func (t *variantTrial) record(run uint64, n int, o trialOutcome, maxFailures uin
 		}
 		t.seen++
 	}
-	if t.ended || n == 0 || maxFailures == 0 || maxFailures >= repository.Whole {
+	if t.ended || n == 0 || maxFailures == 0 || maxFailures >= repository.HundredPercent {
 		return false
 	}
-	t.ended = uint64(t.failures)*repository.Whole > maxFailures*trialSettlements || t.losesPackets(o, maxFailures)
+	t.ended = uint64(t.failures)*repository.HundredPercent > maxFailures*trialSettlements || t.losesPackets(o, maxFailures)
 	return t.ended
 }
 
@@ -72,7 +72,7 @@ func (t *variantTrial) losesPackets(o trialOutcome, maxFailures uint64) bool {
 	if o != settledLastAttempt && (o != settledDead || t.seen < minSettlementsForDead) {
 		return false
 	}
-	return uint64(t.failures)*repository.Whole > max(maxFailures, repository.Whole/2)*uint64(t.sampleSize())
+	return uint64(t.failures)*repository.HundredPercent > max(maxFailures, repository.HundredPercent/2)*uint64(t.sampleSize())
 }
 
 // sampleSize is the number of settlements that failures refers to.

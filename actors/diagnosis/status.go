@@ -29,7 +29,7 @@ func (f *Facts) primaryStatus() Status {
 	switch {
 	case l.Blocked != 0:
 		return Status{
-			Reason: Blocked, Text: "held by " + formatDeadLetter(&l.Letter) + " until it is redriven or discarded", SinceMs: l.Letter.AtMs,
+			Reason: Blocked, Text: "held by " + formatDeadLetter(&l.DeadLetter) + " until it is redriven or discarded", SinceMs: l.DeadLetter.AtMs,
 			Remedy: fmt.Sprintf("%s --sequence %d", f.deadCommand("redrive"), l.Blocked),
 		}
 	case l.Parking:
@@ -50,7 +50,7 @@ func (f *Facts) primaryStatus() Status {
 		}
 	}
 	s := f.readyStatus()
-	s.SinceMs = max(next.AcceptedMs, next.DeliverMs, next.RetryMs, next.RunnableMs)
+	s.SinceMs = max(next.AcceptedMs, next.DeliverMs, next.RetryMs, next.ReadyIndexMs)
 	if next.RetryMs != 0 {
 		s.Text += "; " + f.failureText(next.Attempts)
 	}
@@ -112,7 +112,7 @@ func (f *Facts) fullBacklogText() string {
 
 // emptyStatus returns the status of a lane without waiting packets.
 func (f *Facts) emptyStatus() Status {
-	count, first := &f.Lane.Count, &f.Lane.Letter
+	count, first := &f.Lane.Count, &f.Lane.DeadLetter
 	switch {
 	case f.Stopped:
 		return Status{Reason: Stopped, Text: stoppedActorText, Remedy: formatCommand("repo", f.Repo, "--unpark")}
@@ -150,7 +150,7 @@ func skippedText(start repository.Start) string {
 // expiryText says where a time to live is set, if the first dead letter expired. The group's
 // setting may have changed since.
 func (f *Facts) expiryText() string {
-	if f.Lane.Letter.Reason != repository.ReasonExpired {
+	if f.Lane.DeadLetter.Reason != repository.ReasonExpired {
 		return ""
 	}
 	group := "none"

@@ -22,12 +22,12 @@ func TestStatus(t *testing.T) {
 		empty = func(f *Facts) { f.Lane.Next.Seq = 0 }
 		dead  = func(f *Facts) {
 			f.Lane.Count.Dead = 3
-			f.Lane.Letter = repository.DeadLetter{Seq: 1, AtMs: 20, Reason: repository.ReasonAttempts, Failures: []repository.Failure{{}, bad}}
+			f.Lane.DeadLetter = repository.DeadLetter{Seq: 1, AtMs: 20, Reason: repository.ReasonAttempts, Failures: []repository.Failure{{}, bad}}
 		}
 		leased  = func(f *Facts) { f.Lane.Token, f.Lane.Holder, f.Lane.LeasedMs, f.LeasedUntilMs = 1, ci, 30, 900 }
 		canary  = func(f *Facts) { f.Group.Variant.Name, f.InVariant, f.VariantServes = "canary", true, true }
 		halted  = func(f *Facts) { f.Group.Variant.Stopped, f.VariantServes = "it\x1bfails", false }
-		expired = func(f *Facts) { f.Lane.Letter.Reason = repository.ReasonExpired }
+		expired = func(f *Facts) { f.Lane.DeadLetter.Reason = repository.ReasonExpired }
 		stopped = func(f *Facts) { f.Stopped = true }
 		limited = func(f *Facts) { f.GroupLimited, f.Group.RateLimit = true, 5 }
 		free    = Worker{Connected: true, HeartbeatMs: 1000, SilentMs: 2999}

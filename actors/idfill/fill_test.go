@@ -31,7 +31,7 @@ func TestFillIDs(t *testing.T) {
 	defer func() { actorstest.Equal(t, "stop", relay.Stop(t.Context()), nil) }()
 	for _, p := range relay.Partitions() {
 		actorstest.Await(t, "loading of the ids", func() (done bool) {
-			_ = p.View(func(m *repository.Machine) error { done = m.Lesson() == nil; return nil })
+			_ = p.View(func(m *repository.Machine) error { done = m.NextFilterLoader() == nil; return nil })
 			return done
 		})
 		f := partitionFiller{id: p.ID(), repos: 10/partitions + 1}

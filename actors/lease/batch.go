@@ -10,7 +10,7 @@ import (
 
 // Item is one packet under a lease.
 type Item struct {
-	repository.GrantedItem
+	repository.GrantedPacket
 	// HandedAt is when the packet was delivered, on the caller's clock.
 	HandedAt time.Duration
 
@@ -47,10 +47,10 @@ type Batch[T any] struct {
 }
 
 // Reset initialises b for a new lease. It copies items.
-func (b *Batch[T]) Reset(items []repository.GrantedItem) {
+func (b *Batch[T]) Reset(items []repository.GrantedPacket) {
 	*b = Batch[T]{items: make([]Item, len(items)), stopIndex: len(items), failIndex: -1}
 	for i := range items {
-		b.items[i].GrantedItem = items[i]
+		b.items[i].GrantedPacket = items[i]
 	}
 }
 

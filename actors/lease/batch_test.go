@@ -22,8 +22,8 @@ func batchOf(n int) *Batch[int] {
 	}
 }
 
-func granted(n int) []repository.GrantedItem {
-	items := make([]repository.GrantedItem, n)
+func granted(n int) []repository.GrantedPacket {
+	items := make([]repository.GrantedPacket, n)
 	for i := range items {
 		items[i].Seq = repository.Seq(10 * (i + 1))
 	}

@@ -99,7 +99,7 @@ func (s *Scheduler) Run(now, next time.Duration) (time.Duration, error) {
 
 // dueWork is the content of one maintenance entry.
 type dueWork struct {
-	due       repository.Due
+	due       repository.MaintenanceDue
 	idle      []repository.GroupID // to be put to rest
 	unindexed []repository.GroupID // their lanes must be added to the ready index
 }
@@ -109,11 +109,11 @@ func (s *Scheduler) findWork(now time.Duration) (work dueWork, err error) {
 	var groups []repository.GroupConfig
 	err = s.partition.View(func(m *repository.Machine) (err error) {
 		groups = m.Groups()
-		if m.Awake() > MaxIdleGroups && now-s.startedAt > s.cfg.RestAfter {
-			work.idle = m.MayRest()
+		if m.ActiveGroups() > MaxIdleGroups && now-s.startedAt > s.cfg.RestAfter {
+			work.idle = m.DormancyCandidates()
 		}
-		work.unindexed = m.Unindexed()
-		work.due, err = m.Due(s.cfg.NowMs())
+		work.unindexed = m.PendingBackfills()
+		work.due, err = m.MaintenanceDue(s.cfg.NowMs())
 		return err
 	})
 	s.groups.UpdateSettings(groups)
@@ -128,7 +128,7 @@ func (s *Scheduler) propose(work dueWork) {
 	s.inFlight = true
 	limit := s.cfg.Limit.Current(s.cfg.MaxItems)
 	s.partition.Command(func(e *repository.EntryBuilder) { work.addTo(e, limit) }, func(res *repository.Results, err error) {
-		more := err == nil && res.Worked >= int(limit)
+		more := err == nil && res.WorkDone >= int(limit)
 		if more {
 			s.cfg.Limit.Observe(limit, res.TookNs, s.cfg.MaxItems)
 		}
@@ -139,7 +139,7 @@ func (s *Scheduler) propose(work dueWork) {
 
 func (w dueWork) addTo(e *repository.EntryBuilder, limit uint32) {
 	for _, id := range w.idle {
-		e.AddRest(id)
+		e.AddDormant(id)
 	}
 	if len(w.unindexed) > 0 {
 		e.AddBackfill(w.unindexed[0], limit) // one group at a time

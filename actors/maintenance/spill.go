@@ -48,7 +48,7 @@ func NewSpiller(state State) *Spiller {
 // to that index copies very little.
 func (s *Spiller) Settled(upTo uint64, patient bool) (index uint64, err error) {
 	err = s.state.View(func(m *repository.Machine) (err error) {
-		index, err = m.Settled(upTo, patient)
+		index, err = m.SpillableIndex(upTo, patient)
 		return err
 	})
 	if err != nil {
@@ -106,7 +106,7 @@ func (s *Spiller) Durable(r storage.Reader, upTo uint64) (bool, error) {
 		if err != nil {
 			return false, fmt.Errorf("partition %d: read durable index: %w", s.state.ID(), err)
 		}
-		index, err := repository.DecodeUint(v)
+		index, err := repository.DecodeIndex(v)
 		if err != nil {
 			return false, fmt.Errorf("partition %d: read durable index: %w", s.state.ID(), err)
 		}

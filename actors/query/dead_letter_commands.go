@@ -60,7 +60,7 @@ func (h *Handler) EndDead(ctx context.Context, o DeadLetterCommand) (done DeadLe
 		case err != nil:
 			return done, err
 		}
-		done.Examined += page.Looked
+		done.Examined += page.Examined
 		done.Count += page.Count
 		if after = page.Next; after == nil {
 			at++
@@ -86,7 +86,7 @@ func (h *Handler) runDeadLetterCommand(ctx context.Context, p Partition, g repos
 		err error
 	}
 	done := make(chan answer, 1)
-	p.Command(func(e *repository.EntryBuilder) { e.AddDead(o.Action, &f, uint32(limit)) }, func(res *repository.Results, err error) {
+	p.Command(func(e *repository.EntryBuilder) { e.AddDeadLetters(o.Action, &f, uint32(limit)) }, func(res *repository.Results, err error) {
 		a := answer{err: err}
 		if err == nil {
 			a.out, a.err = findCommandOutcome(res, f.Tag)

@@ -169,7 +169,7 @@ func (h *Handler) readDeadLetters(ctx context.Context, p Partition, g repository
 			return nil, nil, refuse.OrInternal(err)
 		}
 		for i := range list {
-			if !filter.Names(&list[i]) {
+			if !filter.Matches(&list[i]) {
 				continue
 			}
 			x := DeadLetter{DeadLetter: list[i]}

@@ -36,7 +36,7 @@ func TestSettingsRefuseZero(t *testing.T) {
 
 func TestDamagedResultIsRefused(t *testing.T) {
 	h := actorstest.Must(newHandler(DefaultConfig(), prometheus.NewRegistry()))
-	actorstest.Equal(t, "a damaged result", actorstest.CodeOf(actorstest.ErrOf(h.decodeResult(&repository.Result{Packed: true, Data: []byte("result")}))), refuse.CodeInternal)
+	actorstest.Equal(t, "a damaged result", actorstest.CodeOf(actorstest.ErrOf(h.decodeResult(&repository.Result{Compressed: true, Data: []byte("result")}))), refuse.CodeInternal)
 }
 
 func TestUndecidedDeadLetterCommandsAreRefused(t *testing.T) {

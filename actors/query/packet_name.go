@@ -81,7 +81,7 @@ func payloadRef(m *repository.Machine, repo string, seq repository.Seq) (ref rep
 		return ref, err
 	}
 	for _, g := range m.Groups() {
-		if letter, ok, err := m.Dead(g.ID, nocopy.Bytes(repo), seq); err != nil || ok {
+		if letter, ok, err := m.DeadLetter(g.ID, nocopy.Bytes(repo), seq); err != nil || ok {
 			return letter.Ref, err
 		}
 	}

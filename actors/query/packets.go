@@ -153,7 +153,7 @@ func (h *Handler) groupStates(m *repository.Machine, repo string, seq repository
 	var out []PacketState
 	for _, g := range m.Groups() {
 		x := PacketState{Group: g.Name, State: "done"}
-		at, err := m.Standing(g.ID, nocopy.Bytes(repo), seq)
+		at, err := m.PacketStatus(g.ID, nocopy.Bytes(repo), seq)
 		if err != nil {
 			return nil, err
 		}
@@ -200,7 +200,7 @@ func (h *Handler) ReadPackets(ctx context.Context, repo string, from repository.
 	if limit == 0 {
 		limit = defaultPageSize
 	}
-	var items []repository.StoredItem
+	var items []repository.RetainedPacket
 	p, err := h.viewAfterBarrier(ctx, repo, func(m *repository.Machine) error {
 		info, _, err := m.Repo(nocopy.Bytes(repo))
 		if err != nil {

@@ -177,7 +177,7 @@ func (a *resultCall) wait(ctx context.Context, w *applied.Watch, over <-chan tim
 }
 
 // check returns the packet's state. For a pending packet, at says what to watch.
-func (a *resultCall) check() (x *PacketResult, at repository.Standing, err error) {
+func (a *resultCall) check() (x *PacketResult, at repository.PacketStatus, err error) {
 	var kept repository.Result
 	found, seq, now := false, a.q.Seq, a.h.cfg.NowMs()
 	err = a.p.View(func(m *repository.Machine) error {
@@ -192,7 +192,7 @@ func (a *resultCall) check() (x *PacketResult, at repository.Standing, err error
 		if kept, found, err = m.ResultOf(a.group, nocopy.Bytes(a.q.Repo), seq, now); err != nil || found {
 			return err
 		}
-		at, err = m.Standing(a.group, nocopy.Bytes(a.q.Repo), seq)
+		at, err = m.PacketStatus(a.group, nocopy.Bytes(a.q.Repo), seq)
 		return err
 	})
 	switch {
@@ -221,7 +221,7 @@ func (h *Handler) decodeResult(kept *repository.Result) (*PacketResult, error) {
 }
 
 // resultWithoutData returns the answer for a packet that has no stored result.
-func resultWithoutData(at *repository.Standing) (*PacketResult, error) {
+func resultWithoutData(at *repository.PacketStatus) (*PacketResult, error) {
 	switch at.State {
 	case repository.StateWaiting:
 		return &PacketResult{Seq: at.Seq, State: ResultPending}, nil

@@ -35,7 +35,7 @@ func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 	}
 	m.flushAgeIndex()
 	m.storeGroupsAndStats()
-	eff.Results.Awake = m.Awake()
+	eff.Results.ActiveGroups = m.ActiveGroups()
 	m.applied = index
 	eff.set(m.keyMeta(metaApplied), binary.BigEndian.AppendUint64(m.vbuf[:0], index))
 	m.repos.trim()

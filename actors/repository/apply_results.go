@@ -16,11 +16,11 @@ const (
 	Leased               // the lane is already leased
 	NotReady             // the lane backs off, or its head is delayed
 	Empty                // nothing waits in the lane
-	Held                 // the lane is blocked by a dead letter, or is being parked
+	Halted               // the lane is blocked by a dead letter, or is being parked
 	UnknownGroup         // this partition does not know the group
 	BadSettlement        // not a prefix of the lease's packets
 	Void                 // proposed in another term: nothing happened
-	NoSpelling           // the repository does not exist, and its name is not allowed for a new one
+	NameNotAllowed       // the repository does not exist, and its name is not allowed for a new one
 )
 
 // PublishResult is Apply's decision on one packet.
@@ -31,8 +31,8 @@ type PublishResult struct {
 	ContentDiffers bool
 }
 
-// GrantedItem is one packet under a lease.
-type GrantedItem struct {
+// GrantedPacket is one packet under a lease.
+type GrantedPacket struct {
 	Seq        Seq
 	Ref        Ref
 	AcceptedMs int64 // log time
@@ -42,15 +42,15 @@ type GrantedItem struct {
 
 // GrantResult is the outcome of one grant.
 type GrantResult struct {
-	Code    Code
-	Token   Token
-	Rank    Rank
-	Attempt uint32 // of the first packet; the others are at attempt 1
-	Items   []GrantedItem
-	ReadyMs int64 // with NotReady: the log time at which the lane is ready
-	More    bool  // the granted priority may have more packets
-	Others  bool  // the lane has packets of other priorities
-	Suspect bool  // all earlier attempts at the first packet ended by lease expiry
+	Code            Code
+	Token           Token
+	Rank            Rank
+	Attempt         uint32 // of the first packet; the others are at attempt 1
+	Packets         []GrantedPacket
+	ReadyMs         int64 // with NotReady: the log time at which the lane is ready
+	More            bool  // the granted priority may have more packets
+	OtherPriorities bool  // the lane has packets of other priorities
+	Suspect         bool  // all earlier attempts at the first packet ended by lease expiry
 }
 
 // SettleOutcome is the outcome of one settlement.
@@ -69,8 +69,8 @@ type LaneEvent struct {
 	Matched bool  // one of its packets matched the group's variant; Runnable does not set this
 }
 
-// Ended counts an entry's new dead letters of one group and reason, for metrics.
-type Ended struct {
+// DeadLetterCount counts an entry's new dead letters of one group and reason, for metrics.
+type DeadLetterCount struct {
 	Group  GroupID
 	Reason Reason
 	Count  int
@@ -78,47 +78,47 @@ type Ended struct {
 
 // DeadOutcome is the outcome of one command about dead letters.
 type DeadOutcome struct {
-	Code   Code   // OK or UnknownGroup
-	Tag    uint64 // DeadFilter.Tag of the command
-	Looked int    // dead letters examined
-	Count  int    // dead letters redriven or discarded
-	Next   []byte // the cursor for DeadFilter.After; nil: no more dead letters
+	Code     Code   // OK or UnknownGroup
+	Tag      uint64 // DeadFilter.Tag of the command
+	Examined int    // dead letters examined
+	Count    int    // dead letters redriven or discarded
+	Next     []byte // the cursor for DeadFilter.After; nil: no more dead letters
 }
 
 // Results holds the results of an entry's commands. Each list is in command order. Reset reuses the
 // memory, so copy what must last longer.
 type Results struct {
-	Void    bool // the entry was proposed in another term
-	Publish []PublishResult
-	Grants  []GrantResult
-	Settles []SettleOutcome
-	Dead    []DeadOutcome
-	Lanes   []LaneEvent
-	Ended   []Ended
-	Deduped int
-	Dropped int // packets that ended while no group had them waiting, and dead letters past their retention
-	Awake   int // see Machine.Awake
-	Worked  int // work done by maintenance commands; reaching the limit means that more remains
+	Void           bool // the entry was proposed in another term
+	Publish        []PublishResult
+	Grants         []GrantResult
+	Settles        []SettleOutcome
+	Dead           []DeadOutcome
+	Lanes          []LaneEvent
+	NewDeadLetters []DeadLetterCount
+	Deduped        int
+	Dropped        int // packets that ended while no group had them waiting, and dead letters past their retention
+	ActiveGroups   int // see Machine.Awake
+	WorkDone       int // work done by maintenance commands; reaching the limit means that more remains
 	// TookNs is how long this node took to apply the entry, in nanoseconds. The caller of Apply
 	// sets it. It never affects the state.
 	TookNs int64
-	items  []GrantedItem
+	items  []GrantedPacket
 }
 
 // Reset empties r and keeps its memory.
 func (r *Results) Reset() {
 	*r = Results{
 		Publish: r.Publish[:0], Grants: r.Grants[:0], Settles: r.Settles[:0], Dead: r.Dead[:0],
-		Lanes: r.Lanes[:0], Ended: r.Ended[:0], items: r.items[:0],
+		Lanes: r.Lanes[:0], NewDeadLetters: r.NewDeadLetters[:0], items: r.items[:0],
 	}
 }
 
 func (r *Results) countEnded(g GroupID, reason Reason, n int) {
-	for i := range r.Ended {
-		if r.Ended[i].Group == g && r.Ended[i].Reason == reason {
-			r.Ended[i].Count += n
+	for i := range r.NewDeadLetters {
+		if r.NewDeadLetters[i].Group == g && r.NewDeadLetters[i].Reason == reason {
+			r.NewDeadLetters[i].Count += n
 			return
 		}
 	}
-	r.Ended = append(r.Ended, Ended{Group: g, Reason: reason, Count: n})
+	r.NewDeadLetters = append(r.NewDeadLetters, DeadLetterCount{Group: g, Reason: reason, Count: n})
 }

@@ -12,9 +12,9 @@ func (g *group) isIndexed(repo string) bool {
 	return g.backfill == nil || bytes.Compare(appendRepo(nil, repo), g.backfill) <= 0
 }
 
-// Unindexed lists the groups whose backfill must continue even without workers: it has already
+// PendingBackfills lists the groups whose backfill must continue even without workers: it has already
 // started, or the group has a time to live, which is enforced through the ready index.
-func (m *Machine) Unindexed() (list []GroupID) {
+func (m *Machine) PendingBackfills() (list []GroupID) {
 	for _, g := range m.groups {
 		if g.backfill != nil && (len(g.backfill) > 0 || g.cfg.TimeToLiveMs != 0) {
 			list = append(list, g.cfg.ID)
@@ -55,7 +55,7 @@ func (m *Machine) applyBackfill(body []byte) error {
 		}
 		n += max(k, 1)
 	}
-	m.eff.Results.Worked += n
+	m.eff.Results.WorkDone += n
 	if len(names) < room && n < limit {
 		g.backfill = nil
 	}

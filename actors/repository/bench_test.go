@@ -37,7 +37,7 @@ func benchmarkPublish(b *testing.B, repos, each int, kind string) {
 				e.BeginRepo(g.name(r))
 				for i := range each {
 					at := pos + uint64(i)
-					it := PublishItem{Raw: g.body, Rank: RankNormal, Producer: producers[0], Epoch: 1, Sequence: at + 1}
+					it := PublishPacket{Raw: g.body, Rank: RankNormal, Producer: producers[0], Epoch: 1, Sequence: at + 1}
 					switch kind {
 					case "ids":
 						it.Producer, it.ID = nil, fmt.Appendf(nil, "id-%d", at)
@@ -124,7 +124,7 @@ func (g *coreBench) publish(e *EntryBuilder, r, n int) {
 	e.BeginRepo(g.name(r))
 	for range n {
 		g.pos[r]++
-		e.AddPacket(&PublishItem{Raw: g.body, Rank: RankNormal, Producer: []byte("producer-0123456789"), Epoch: 1, Sequence: g.pos[r]})
+		e.AddPacket(&PublishPacket{Raw: g.body, Rank: RankNormal, Producer: []byte("producer-0123456789"), Epoch: 1, Sequence: g.pos[r]})
 	}
 	e.EndRepo()
 }
@@ -163,7 +163,7 @@ func benchmarkGrantSettle(b *testing.B, batch int, behind bool) {
 				}
 			}
 			for i := range lanes {
-				e.AddGrant(&Grant{Group: 1, Repo: g.name((from + i) % repos), Session: []byte("worker-1"), MaxItems: uint32(batch), MaxBytes: 1 << 20, LeaseMs: 30000})
+				e.AddGrant(&Grant{Group: 1, Repo: g.name((from + i) % repos), Session: []byte("worker-1"), MaxPackets: uint32(batch), MaxBytes: 1 << 20, LeaseMs: 30000})
 			}
 		})
 		ops += g.eff.Len()
@@ -175,8 +175,8 @@ func benchmarkGrantSettle(b *testing.B, batch int, behind bool) {
 				}
 				continue
 			}
-			g.tokens[r], g.last[r] = x.Token, x.Items[len(x.Items)-1].Seq
-			settled += len(x.Items)
+			g.tokens[r], g.last[r] = x.Token, x.Packets[len(x.Packets)-1].Seq
+			settled += len(x.Packets)
 		}
 		from = (from + lanes) % repos
 	}
@@ -193,7 +193,7 @@ func BenchmarkManyRepositories(b *testing.B) {
 	g := &coreBench{b: b, state: newMemState(), body: make([]byte, 64)}
 	g.state.noPoison = true
 	var err error
-	if g.m, err = New(1, g.state, Options{CachedRepositories: 1 << 16, ShelfBytes: 256 << 20, FilterBytes: 256 << 20}); err != nil {
+	if g.m, err = New(1, g.state, Options{CachedRepositories: 1 << 16, RecordCacheBytes: 256 << 20, FilterBytes: 256 << 20}); err != nil {
 		b.Fatal(err)
 	}
 	g.apply(false, settings(func(c *Config) { c.BacklogPackets = 1 << 40; c.BacklogBytes = 1 << 50 }))
@@ -209,7 +209,7 @@ func BenchmarkManyRepositories(b *testing.B) {
 		for _, r := range batch {
 			last[r]++
 			g.e.BeginRepo(names[r])
-			g.e.AddPacket(&PublishItem{Raw: g.body, Rank: RankNormal, Producer: producer, Epoch: 1, Sequence: last[r]})
+			g.e.AddPacket(&PublishPacket{Raw: g.body, Rank: RankNormal, Producer: producer, Epoch: 1, Sequence: last[r]})
 			g.e.EndRepo()
 		}
 		g.e.EndPublish()

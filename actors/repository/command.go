@@ -41,8 +41,8 @@ const (
 	packetNeedsRepo    = 1 << 7 // only in entries: see PublishItem.Existing
 )
 
-// PublishItem is one packet of a publish command. AddPacket copies its slices.
-type PublishItem struct {
+// PublishPacket is one packet of a publish command. AddPacket copies its slices.
+type PublishPacket struct {
 	Raw            []byte // the packet's protobuf bytes, as sent
 	Tail           []byte // appended to Raw, so that adding a missing checksum needs no copy
 	RawCRC         uint32 // CRC-32C of Raw and Tail
@@ -54,19 +54,19 @@ type PublishItem struct {
 	Sequence       uint64
 	TTLMs          uint64 // 0: none
 	DeliverAfterMs uint64
-	// Existing makes Apply refuse the packet if its repository does not exist yet. Set it only if
+	// RequireRepo makes Apply refuse the packet if its repository does not exist yet. Set it only if
 	// [Machine.JudgesNames] returns true.
-	Existing bool
+	RequireRepo bool
 }
 
 // Grant requests a lease on one lane.
 type Grant struct {
-	Group    GroupID
-	Repo     []byte
-	Session  []byte // the worker's session name
-	MaxItems uint32
-	MaxBytes uint32
-	LeaseMs  uint32
+	Group      GroupID
+	Repo       []byte
+	Session    []byte // the worker's session name
+	MaxPackets uint32
+	MaxBytes   uint32
+	LeaseMs    uint32
 	// InTurn occasionally serves the repository's lower priorities first, so that they do not
 	// starve. It has no effect if only one priority has packets.
 	InTurn bool
@@ -113,7 +113,7 @@ type Settle struct {
 	Uncharged bool
 }
 
-// SettleResult is a worker's result for one packet. Result is an encoded [Left].
+// SettleResult is a worker's result for one packet. Result is an encoded [WorkerResult].
 type SettleResult struct {
 	Seq    Seq
 	Result []byte

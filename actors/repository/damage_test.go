@@ -99,7 +99,7 @@ func TestDamagedDeadLettersAndResultsAreReported(t *testing.T) {
 		damageEachRecord(t, name, c.replicas[0], nil, func(m *Machine, _ *Effects) error { return everyQuery([]byte("a"), 1, seq)[name](m) })
 	}
 	for _, table := range []byte{tableMeta, tableRepo, tableRun} {
-		_, err := new(Overdue).Record([]byte{0, 3, table, metaConfig}, []byte{0xff})
+		_, err := new(RetentionPreview).CountRecord([]byte{0, 3, table, metaConfig}, []byte{0xff})
 		equal(t, fmt.Sprint("a copy with damage in table ", table, " is refused"), err != nil, true)
 	}
 }
@@ -129,10 +129,10 @@ func TestTruncatedCommandsStopTheReplica(t *testing.T) {
 		dropOf(300),
 		sweepOf(300),
 		settleOf(Settle{Group: 1, Repo: []byte("a"), Results: []SettleResult{leftWith(1, "x")}}),
-		func(e *EntryBuilder) { e.AddRest(300) },
+		func(e *EntryBuilder) { e.AddDormant(300) },
 		func(e *EntryBuilder) { e.AddBackfill(1, 9) },
 		func(e *EntryBuilder) { e.AddFence([]byte("p"), 2) },
-		func(e *EntryBuilder) { e.AddDead(DeadDiscard, &DeadFilter{Group: 1}, 9) },
+		func(e *EntryBuilder) { e.AddDeadLetters(DeadDiscard, &DeadFilter{Group: 1}, 9) },
 	} {
 		whole := entry(1, add)
 		equal(t, "whole", refused(whole), false)
@@ -145,7 +145,7 @@ func TestTruncatedCommandsStopTheReplica(t *testing.T) {
 			}
 		}
 	}
-	equal(t, "unknown action", refused(entry(1, func(e *EntryBuilder) { e.AddDead(3, &DeadFilter{}, 9) })), true)
+	equal(t, "unknown action", refused(entry(1, func(e *EntryBuilder) { e.AddDeadLetters(3, &DeadFilter{}, 9) })), true)
 	equal(t, "unknown priority", refused(entry(1, publishOf("a", prioritized(Ranks)))), true)
 }
 

@@ -26,8 +26,8 @@ type DeadFilter struct {
 	Tag     uint64 // identifies this command's outcome among those of the entry
 }
 
-// Names reports whether a dead letter matches the filter's reason and time range.
-func (f *DeadFilter) Names(x *DeadLetter) bool {
+// Matches reports whether a dead letter matches the filter's reason and time range.
+func (f *DeadFilter) Matches(x *DeadLetter) bool {
 	return (f.Reason == 0 || x.Reason == f.Reason) && x.AtMs >= f.SinceMs && (f.UntilMs == 0 || x.AtMs <= f.UntilMs)
 }
 
@@ -59,7 +59,7 @@ func (m *Machine) applyDeadLetters(body []byte) error {
 
 func (m *Machine) redriveOrDiscard(g *group, action DeadAction, f *DeadFilter, limit int) (out DeadOutcome, err error) {
 	var list []DeadLetter
-	if list, out.Looked, out.Next, err = m.selectDeadLetters(f, limit); err != nil {
+	if list, out.Examined, out.Next, err = m.selectDeadLetters(f, limit); err != nil {
 		return out, err
 	}
 	do := m.discardDeadLetter
@@ -98,7 +98,7 @@ func (m *Machine) selectDeadLetters(f *DeadFilter, limit int) (list []DeadLetter
 		}
 		seen++
 		next = append(next[:0], k[len(prefix):]...)
-		if f.Names(&x) {
+		if f.Matches(&x) {
 			list = append(list, x)
 		}
 		return true

@@ -107,7 +107,7 @@ func (m *Machine) sweepDead(limit int) error {
 			return &CorruptError{list[i].key, "dead letter age index"}
 		}
 		m.eff.delete(list[i].key)
-		m.eff.Results.Worked++
+		m.eff.Results.WorkDone++
 		m.eff.Results.Dropped++
 		gid := GroupID(binary.BigEndian.Uint32(id))
 		g := m.group(gid)

@@ -7,19 +7,19 @@ import (
 	"testing"
 )
 
-func withID(id string) *PublishItem {
+func withID(id string) *PublishPacket {
 	it := packet("content")
 	it.ID = []byte(id)
 	return it
 }
 
-func positioned(producer string, epoch, position uint64) *PublishItem {
+func positioned(producer string, epoch, position uint64) *PublishPacket {
 	it := packet("content")
 	it.Producer, it.Epoch, it.Sequence = []byte(producer), epoch, position
 	return it
 }
 
-func (c *testCluster) publishOne(repo string, it *PublishItem) PublishResult {
+func (c *testCluster) publishOne(repo string, it *PublishPacket) PublishResult {
 	c.t.Helper()
 	return c.do(publishOf(repo, it)).Publish[0]
 }
@@ -137,7 +137,7 @@ func TestDuplicatesWithinAnEntry(t *testing.T) {
 func TestProducersTakeTurns(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
-	var items []*PublishItem
+	var items []*PublishPacket
 	for i := range uint64(20) {
 		items = append(items, positioned(fmt.Sprint("p", i%2), 1, i/2+1))
 	}
@@ -165,7 +165,7 @@ func TestProducersTakeTurns(t *testing.T) {
 func TestProducersMoveOut(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
-	var items []*PublishItem
+	var items []*PublishPacket
 	for i := range uint64(maxInlineRanges + 1) {
 		items = append(items, positioned("first", 1, i+1), packet("between"))
 	}
@@ -229,17 +229,17 @@ func TestFencesEnd(t *testing.T) {
 	c.now += 4 * day
 	c.do(func(e *EntryBuilder) { e.AddFence([]byte("p0"), 4) })
 	c.now += 4 * day
-	if due, err := c.first().Due(c.now); err != nil || !due.Housekeep {
+	if due, err := c.first().MaintenanceDue(c.now); err != nil || !due.Housekeep {
 		t.Fatalf("housekeeping due: %v, %v", due, err)
 	}
-	if res := c.do(func(e *EntryBuilder) { e.AddHousekeep(3) }); res.Worked != 3 {
-		t.Fatalf("worked %d, want the limit's 3", res.Worked)
+	if res := c.do(func(e *EntryBuilder) { e.AddHousekeep(3) }); res.WorkDone != 3 {
+		t.Fatalf("worked %d, want the limit's 3", res.WorkDone)
 	}
 	c.replicas[0].restart()
-	if res := c.do(func(e *EntryBuilder) { e.AddHousekeep(3) }); res.Worked != 1 {
-		t.Fatalf("worked %d, want 1: p0 was fenced again since", res.Worked)
+	if res := c.do(func(e *EntryBuilder) { e.AddHousekeep(3) }); res.WorkDone != 1 {
+		t.Fatalf("worked %d, want 1: p0 was fenced again since", res.WorkDone)
 	}
-	if due, err := c.first().Due(c.now); err != nil || due.Housekeep {
+	if due, err := c.first().MaintenanceDue(c.now); err != nil || due.Housekeep {
 		t.Fatalf("housekeeping due: %v, %v", due, err)
 	}
 	if res := c.publishOne("a", positioned("p0", 3, 1)); res.Code != Fenced {

@@ -16,14 +16,14 @@ type Dispatch struct {
 	WorkerRate, WorkerRateMin uint64
 }
 
-// LeastWorkerRate is the default minimum rate of a rate-limited worker, in packets per second.
-const LeastWorkerRate = 30
+// DefaultMinWorkerRate is the default minimum rate of a rate-limited worker, in packets per second.
+const DefaultMinWorkerRate = 30
 
 // WorkerRates returns the minimum and maximum packets per second for each worker, or zeros if there
 // is no limit.
 func (x *Dispatch) WorkerRates() (least, most uint64) {
 	if x.WorkerRateMin == 0 {
-		return min(LeastWorkerRate, x.WorkerRate), x.WorkerRate
+		return min(DefaultMinWorkerRate, x.WorkerRate), x.WorkerRate
 	}
 	return min(x.WorkerRateMin, x.WorkerRate), x.WorkerRate
 }

@@ -30,9 +30,9 @@ func (m *Machine) applyDormant(body []byte) error {
 	return nil
 }
 
-// Awake counts the groups that are not dormant. A packet for an idle repository changes one lane in
+// ActiveGroups counts the groups that are not dormant. A packet for an idle repository changes one lane in
 // each of them, so this is a measure of its cost in Apply.
-func (m *Machine) Awake() (n int) {
+func (m *Machine) ActiveGroups() (n int) {
 	for _, g := range m.groups {
 		if !g.isDormant() {
 			n++
@@ -41,10 +41,10 @@ func (m *Machine) Awake() (n int) {
 	return n
 }
 
-// MayRest lists the groups that AddRest would make dormant. It omits groups with a backfill in
+// DormancyCandidates lists the groups that AddRest would make dormant. It omits groups with a backfill in
 // progress: that backfill would restart whenever a worker returns, and might never reach the last
 // repositories.
-func (m *Machine) MayRest() (list []GroupID) {
+func (m *Machine) DormancyCandidates() (list []GroupID) {
 	for _, g := range m.groups {
 		if g.backfill == nil && g.canBeDormant() {
 			list = append(list, g.cfg.ID)

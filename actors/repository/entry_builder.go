@@ -60,7 +60,7 @@ func (e *EntryBuilder) BeginRepo(repo []byte) {
 
 // AddPacket adds a packet to the open repository. Its slices are copied, but
 // the producer must stay valid until EndRepo.
-func (e *EntryBuilder) AddPacket(p *PublishItem) {
+func (e *EntryBuilder) AddPacket(p *PublishPacket) {
 	flags := byte(p.Rank) & packetRankMask
 	same := false
 	if len(p.Producer) > 0 {
@@ -79,7 +79,7 @@ func (e *EntryBuilder) AddPacket(p *PublishItem) {
 	if p.DeliverAfterMs > 0 {
 		flags |= packetHasDelay
 	}
-	if p.Existing {
+	if p.RequireRepo {
 		flags |= packetNeedsRepo
 	}
 	b := append(e.b, flags)
@@ -126,7 +126,7 @@ func (e *EntryBuilder) AddGrant(g *Grant) {
 	b := binary.AppendUvarint(e.b, uint64(g.Group))
 	b = appendBytes(b, g.Repo)
 	b = appendBytes(b, g.Session)
-	b = binary.AppendUvarint(b, uint64(g.MaxItems))
+	b = binary.AppendUvarint(b, uint64(g.MaxPackets))
 	b = binary.AppendUvarint(b, uint64(g.MaxBytes))
 	e.b = binary.AppendUvarint(b, uint64(g.LeaseMs))
 	if g.Worker != nil {
@@ -161,9 +161,9 @@ func (e *EntryBuilder) AddSettle(s *Settle) {
 	e.endCommand()
 }
 
-// AddDead adds a command that examines at most limit dead letters and applies action to those that
+// AddDeadLetters adds a command that examines at most limit dead letters and applies action to those that
 // match f.
-func (e *EntryBuilder) AddDead(action DeadAction, f *DeadFilter, limit uint32) {
+func (e *EntryBuilder) AddDeadLetters(action DeadAction, f *DeadFilter, limit uint32) {
 	e.beginCommand(cmdDeadLetters)
 	b := binary.AppendUvarint(append(e.b, byte(action)), uint64(f.Group))
 	b = appendBytes(b, f.Repo)
@@ -225,8 +225,8 @@ func (e *EntryBuilder) AddBackfill(group GroupID, limit uint32) {
 	e.endCommand()
 }
 
-// AddRest adds a command that makes a group without workers dormant: see Machine.applyDormant.
-func (e *EntryBuilder) AddRest(group GroupID) {
+// AddDormant adds a command that makes a group without workers dormant: see Machine.applyDormant.
+func (e *EntryBuilder) AddDormant(group GroupID) {
 	e.beginCommand(cmdDormant)
 	e.b = binary.AppendUvarint(e.b, uint64(group))
 	e.endCommand()

@@ -74,7 +74,7 @@ func (m *Machine) applyExpire(limit int) error {
 		}
 		m.eff.delete(list[i].key)
 		if keepMs == 0 {
-			m.eff.Results.Worked += weight
+			m.eff.Results.WorkDone += weight
 		} else { // exempt: check again later
 			m.eff.set(m.keyDeadline(m.logTimeMs+keepMs, r.id, rank, seq), nil)
 		}

@@ -95,7 +95,7 @@ func (m *Machine) dropFences(limit int) {
 		}
 		m.eff.delete(m.keyFence(mark.name))
 		delete(m.fences, mark.name)
-		m.eff.Results.Worked++
+		m.eff.Results.WorkDone++
 		limit--
 	}
 	m.fencesByAge = slices.Delete(m.fencesByAge, 0, n)

@@ -2,13 +2,13 @@ package repository
 
 import "bytes"
 
-// Lesson rebuilds one Bloom filter after a restart: that of the repositories, or that of a bucket's
+// FilterLoader rebuilds one Bloom filter after a restart: that of the repositories, or that of a bucket's
 // ids. Filters are not stored, and without one each new id or repository costs a read.
 //
-// Get a Lesson from [Machine.Lesson], call Read until it is done, and pass it to [Machine.Learn].
+// Get a FilterLoader from [Machine.FilterLoader], call Read until it is done, and pass it to [Machine.InstallFilter].
 // Read needs no lock on the Machine: keys that are written meanwhile go directly into the Machine's
 // filter.
-type Lesson struct {
+type FilterLoader struct {
 	machine     *Machine
 	bucket      uint32
 	forRepos    bool // false: for the ids of bucket
@@ -24,10 +24,10 @@ type Lesson struct {
 // until the segment is built.
 const loaderSegmentKeys = 1 << 20
 
-// Lesson returns a loader for the next incomplete filter: first that of the repositories, which is
+// NextFilterLoader returns a loader for the next incomplete filter: first that of the repositories, which is
 // quick to load, then those of the buckets, newest first. It returns nil if every filter is
 // complete or was dropped.
-func (m *Machine) Lesson() *Lesson {
+func (m *Machine) NextFilterLoader() *FilterLoader {
 	if l := m.repoFilterLoader(); l != nil {
 		return l
 	}
@@ -39,7 +39,7 @@ func (m *Machine) Lesson() *Lesson {
 		}
 		left -= b.bytes()
 		if !b.complete {
-			return &Lesson{
+			return &FilterLoader{
 				machine: m, bucket: b.id, hashOffset: idHashOffset, filter: newBloom(0), maxKeys: max(left, 0) * 8 / bloomBitsPerKey,
 				next: cloneKey(m.keyIDBucket(b.id)), upper: cloneKey(m.keyIDBucket(b.id + 1)),
 			}
@@ -50,7 +50,7 @@ func (m *Machine) Lesson() *Lesson {
 
 // Read loads at most limit more keys and reports whether any remain. r is the Machine's state at
 // any time since l was created.
-func (l *Lesson) Read(r Reader, limit int) (more bool, err error) {
+func (l *FilterLoader) Read(r Reader, limit int) (more bool, err error) {
 	n := 0
 	err = r.Scan(l.next, l.upper, func(k, _ []byte) bool {
 		if l.filter.keys+len(l.hashes) == l.maxKeys {
@@ -80,16 +80,16 @@ func (l *Lesson) Read(r Reader, limit int) (more bool, err error) {
 	return more, err
 }
 
-// IDs returns the number of loaded packet ids once Read is done. It is 0 for the repository filter.
-func (l *Lesson) IDs() int {
+// LoadedIDs returns the number of loaded packet ids once Read is done. It is 0 for the repository filter.
+func (l *FilterLoader) LoadedIDs() int {
 	if l.forRepos {
 		return 0
 	}
 	return l.filter.keys
 }
 
-// Learn installs the filter that l has loaded completely. It ignores a loader of another Machine.
-func (m *Machine) Learn(l *Lesson) {
+// InstallFilter installs the filter that l has loaded completely. It ignores a loader of another Machine.
+func (m *Machine) InstallFilter(l *FilterLoader) {
 	if l.machine != m {
 		return
 	}
@@ -106,7 +106,7 @@ func (m *Machine) Learn(l *Lesson) {
 }
 
 // filterFor returns the filter that l loads, or nil if its bucket was dropped.
-func (m *Machine) filterFor(l *Lesson) *keyFilter {
+func (m *Machine) filterFor(l *FilterLoader) *keyFilter {
 	if l.forRepos {
 		return &m.repoFilter
 	}
@@ -119,12 +119,12 @@ func (m *Machine) filterFor(l *Lesson) *keyFilter {
 }
 
 // repoFilterLoader returns nil if the repository filter is complete or was dropped.
-func (m *Machine) repoFilterLoader() *Lesson {
+func (m *Machine) repoFilterLoader() *FilterLoader {
 	if m.repoFilter.complete || m.repoFilter.bloom == nil {
 		return nil
 	}
 	prefix := cloneKey(m.key(tableRepo))
-	return &Lesson{
+	return &FilterLoader{
 		machine: m, forRepos: true, hashOffset: repoHashOffset, filter: newBloom(0), next: prefix, upper: prefixEnd(prefix),
 		maxKeys: max(m.maxFilterBytes/2-m.repoFilter.bytes(), 0) * 8 / bloomBitsPerKey,
 	}

@@ -7,18 +7,18 @@ import (
 
 // loadFilters loads all filters at once.
 func (r *testReplica) loadFilters() {
-	r.lesson = r.m.Lesson()
+	r.lesson = r.m.NextFilterLoader()
 	for r.lesson != nil {
 		r.loadFilterStep()
 		if r.lesson == nil {
-			r.lesson = r.m.Lesson()
+			r.lesson = r.m.NextFilterLoader()
 		}
 	}
 }
 
 // loadRepoFilter loads the first filter, which is that of the repositories.
 func (r *testReplica) loadRepoFilter() {
-	for r.lesson = r.m.Lesson(); r.lesson != nil; {
+	for r.lesson = r.m.NextFilterLoader(); r.lesson != nil; {
 		r.loadFilterStep()
 	}
 }
@@ -106,10 +106,10 @@ func TestLessonOfAnother(t *testing.T) {
 	c.publishOne("a", withID("x"))
 	r := c.replicas[0]
 	r.restart()
-	lesson := r.m.Lesson()
+	lesson := r.m.NextFilterLoader()
 	r.restart()
-	r.m.Learn(lesson)
-	if r.m.Lesson() == nil {
+	r.m.InstallFilter(lesson)
+	if r.m.NextFilterLoader() == nil {
 		t.Fatal("the next machine took it")
 	}
 	if res := c.publishOne("a", withID("x")); res.Code != Duplicate {
@@ -130,7 +130,7 @@ func TestLessonBounds(t *testing.T) {
 		r.opt.FilterBytes = x.filterBytes
 		r.restart()
 		r.loadRepoFilter()
-		lesson := r.m.Lesson()
+		lesson := r.m.NextFilterLoader()
 		for more := true; more; {
 			var err error
 			if more, err = lesson.Read(r.state, 50); err != nil {
@@ -140,11 +140,11 @@ func TestLessonBounds(t *testing.T) {
 				t.Errorf("%d ids in memory, for filters of %d bytes", n, x.filterBytes)
 			}
 		}
-		if n := lesson.IDs(); n != x.want {
+		if n := lesson.LoadedIDs(); n != x.want {
 			t.Errorf("filters of %d bytes: %d ids are ready to be learned, want %d", x.filterBytes, n, x.want)
 		}
-		r.m.Learn(lesson)
-		if r.m.Lesson() != nil {
+		r.m.InstallFilter(lesson)
+		if r.m.NextFilterLoader() != nil {
 			t.Error("it is to be read again")
 		}
 		for i := range 300 {

@@ -13,9 +13,9 @@ func FuzzApply(f *testing.F) {
 	seedGroup.ID = 1
 	cfg := DefaultConfig()
 	seeds := []func(*EntryBuilder){
-		publishOf("a/b", packet("x"), &PublishItem{Raw: []byte("y"), Rank: RankHigh, Producer: []byte("p"), Epoch: 1, Sequence: 1, ID: []byte("i"), TTLMs: 5, DeliverAfterMs: 2}),
+		publishOf("a/b", packet("x"), &PublishPacket{Raw: []byte("y"), Rank: RankHigh, Producer: []byte("p"), Epoch: 1, Sequence: 1, ID: []byte("i"), TTLMs: 5, DeliverAfterMs: 2}),
 		func(e *EntryBuilder) {
-			e.AddGrant(&Grant{Group: 1, Repo: []byte("a/b"), Session: []byte("s"), MaxItems: 4, MaxBytes: 9})
+			e.AddGrant(&Grant{Group: 1, Repo: []byte("a/b"), Session: []byte("s"), MaxPackets: 4, MaxBytes: 9})
 		},
 		func(e *EntryBuilder) {
 			e.AddSettle(&Settle{Group: 1, Repo: []byte("a/b"), Token: 3, Kind: SettleRetry, Failed: 1, RetryAfterMs: 300})
@@ -23,7 +23,7 @@ func FuzzApply(f *testing.F) {
 		},
 		func(e *EntryBuilder) { e.AddExpire(3); e.AddSweep(3); e.AddHousekeep(3); e.AddBackfill(1, 2) },
 		func(e *EntryBuilder) {
-			e.AddDead(DeadRedrive, &DeadFilter{Group: 1, Repo: []byte("a/b"), Reason: ReasonPoison, After: []byte("a/b\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01")}, 5)
+			e.AddDeadLetters(DeadRedrive, &DeadFilter{Group: 1, Repo: []byte("a/b"), Reason: ReasonPoison, After: []byte("a/b\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01")}, 5)
 		},
 		func(e *EntryBuilder) { e.AddConfigure(&cfg); e.AddSetGroup(&seedGroup); e.AddFence([]byte("p"), 3) },
 	}
@@ -61,7 +61,7 @@ func FuzzRecords(f *testing.F) {
 		_ = (&group{}).decode(b)
 		_ = (&deadRecord{}).decode(b)
 		_ = (&redrivenPacket{}).decode(b)
-		_ = (&Left{}).Decode(b)
+		_ = (&WorkerResult{}).Decode(b)
 		_ = (&Config{}).Decode(b)
 		_ = (&GroupConfig{}).Decode(b)
 		_ = (&Machine{}).decodeStats(b)
@@ -78,7 +78,7 @@ func FuzzDeadCursor(f *testing.F) {
 		c.publish(repo, 3)
 		for range 3 {
 			g := c.mustGrant(1, repo, 1)
-			c.settle(Settle{Group: 1, Repo: []byte(repo), Token: g.Token, Kind: SettleDead, Failed: g.Items[0].Seq})
+			c.settle(Settle{Group: 1, Repo: []byte(repo), Token: g.Token, Kind: SettleDead, Failed: g.Packets[0].Seq})
 		}
 	}
 	all, _, err := c.first().DeadLetters(1, nil, nil, 100)

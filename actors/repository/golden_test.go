@@ -50,7 +50,7 @@ func goldenRecords() []goldenRecord {
 	varied := gc
 	varied.Variant = Variant{Name: "canary", Share: 500, MatchName: "x-debug-tag", MatchValue: "canary", MaxFailures: 2000, Epoch: 2, Run: 3}
 	matched := lane{cursors: [Ranks]Seq{4, 5, 6}, matchedEpoch: 2}
-	left := Left{Packed: true, Kind: []byte("review"), ID: []byte("id-1"), ContentCRC: 9, Data: []byte("zstd")}
+	left := WorkerResult{Compressed: true, Kind: []byte("review"), ID: []byte("id-1"), ContentCRC: 9, Data: []byte("zstd")}
 	g := group{cfg: gc, startIndex: 12, backfill: []byte("acme/api\x00\x01"), notWaiting: [Ranks]uint64{7, 893, 299}, dead: 2}
 	paced := g
 	paced.cfg.Dispatch = Dispatch{TimeToLiveMs: 5 * minute, Strategy: Sticky}
@@ -116,10 +116,10 @@ func goldenRecords() []goldenRecord {
 		{"key/parking", clone(m.keyParking(3, "acme/api"))},
 		{"key/fence", clone(m.keyFence("p"))},
 		{"entry/publish", entry(1_700_000_000_123, publishOf("acme/api", packet("x"),
-			&PublishItem{Raw: []byte("y"), Tail: []byte("t"), RawCRC: 7, ContentCRC: 8, Rank: RankHigh, Producer: []byte("p"), Epoch: 1, Sequence: 300, ID: []byte("i"), TTLMs: 5000, DeliverAfterMs: 200},
-			&PublishItem{Raw: []byte("z"), Producer: []byte("p"), Epoch: 1, Sequence: 301}))},
+			&PublishPacket{Raw: []byte("y"), Tail: []byte("t"), RawCRC: 7, ContentCRC: 8, Rank: RankHigh, Producer: []byte("p"), Epoch: 1, Sequence: 300, ID: []byte("i"), TTLMs: 5000, DeliverAfterMs: 200},
+			&PublishPacket{Raw: []byte("z"), Producer: []byte("p"), Epoch: 1, Sequence: 301}))},
 		{"entry/grant", entry(1, func(e *EntryBuilder) {
-			e.AddGrant(&Grant{Group: 3, Repo: []byte("acme/api"), Session: []byte("ci-7"), MaxItems: 32, MaxBytes: 1 << 20, LeaseMs: 30000})
+			e.AddGrant(&Grant{Group: 3, Repo: []byte("acme/api"), Session: []byte("ci-7"), MaxPackets: 32, MaxBytes: 1 << 20, LeaseMs: 30000})
 		})},
 		{"entry/settle", entry(1, func(e *EntryBuilder) {
 			e.AddSettle(&Settle{Group: 3, Repo: []byte("acme/api"), Token: 500, Through: 5, Kind: SettleRetry, Failed: 7, Error: []byte("exit 1"), Results: []SettleResult{{5, left.Append(nil)}}})
@@ -132,10 +132,10 @@ func goldenRecords() []goldenRecord {
 			e.AddSweep(100)
 			e.AddHousekeep(100)
 			e.AddBackfill(3, 100)
-			e.AddRest(3)
+			e.AddDormant(3)
 		})},
 		{"entry/dead-letters", entry(1, func(e *EntryBuilder) {
-			e.AddDead(DeadRedrive, &DeadFilter{Group: 3, Repo: []byte("acme/api"), Seq: 7, Reason: ReasonPoison, SinceMs: 1_600_000_000_000, UntilMs: 1_700_000_000_000, After: []byte("acme/api\x00\x01\x00\x00\x00\x00\x00\x00\x00\x05")}, 100)
+			e.AddDeadLetters(DeadRedrive, &DeadFilter{Group: 3, Repo: []byte("acme/api"), Seq: 7, Reason: ReasonPoison, SinceMs: 1_600_000_000_000, UntilMs: 1_700_000_000_000, After: []byte("acme/api\x00\x01\x00\x00\x00\x00\x00\x00\x00\x05")}, 100)
 			e.AddPark(100)
 		})},
 		{"entry/settle-later", entry(1, func(e *EntryBuilder) {
@@ -149,7 +149,7 @@ func goldenRecords() []goldenRecord {
 		{"value/group-worker-rate", slowed.append(nil)},
 		{"value/lane-turn", inTurn.append(nil)},
 		{"entry/grant-turn", entry(1, func(e *EntryBuilder) {
-			e.AddGrant(&Grant{Group: 3, Repo: []byte("acme/api"), Session: []byte("ci-7"), MaxItems: 32, MaxBytes: 1 << 20, LeaseMs: 30000, InTurn: true})
+			e.AddGrant(&Grant{Group: 3, Repo: []byte("acme/api"), Session: []byte("ci-7"), MaxPackets: 32, MaxBytes: 1 << 20, LeaseMs: 30000, InTurn: true})
 		})},
 		{"entry/drop-group", entry(1, func(e *EntryBuilder) {
 			e.AddDropGroup(3)

@@ -49,7 +49,7 @@ func (m *Machine) grantLane(g *group, name, session []byte, worker *Worker, leas
 	case l.token != 0:
 		return GrantResult{Code: Leased}, nil
 	case l.isHalted():
-		return GrantResult{Code: Held}, nil
+		return GrantResult{Code: Halted}, nil
 	case l.ended[0].token == Token(m.index): // one grant per lane and entry, or two leases would share a token
 		return GrantResult{Code: NotReady, ReadyMs: m.logTimeMs}, nil
 	case backoffEnd > m.logTimeMs:
@@ -140,7 +140,7 @@ func (m *Machine) pickPackets(g *group, r *repo, l *lane, rank Rank, maxItems in
 				return 0, 0, nil
 			}
 			size += uint64(it.length)
-			m.picked = append(m.picked, GrantedItem{Seq: it.seq, Ref: x.ref(i), AcceptedMs: x.acceptedMs})
+			m.picked = append(m.picked, GrantedPacket{Seq: it.seq, Ref: x.ref(i), AcceptedMs: x.acceptedMs})
 			if len(m.picked) == maxItems {
 				return 0, 0, nil
 			}
@@ -191,11 +191,11 @@ func (m *Machine) startLease(g *group, r *repo, l *lane, rank Rank, session []by
 	items = m.eff.Results.items[len(items):]
 	*res = GrantResult{
 		Code: OK, Token: l.token, Rank: rank, Attempt: h.attempts,
-		Items: items[:len(items):len(items)], More: r.ranks[rank].last > l.leaseLast || l.redriven[rank] > 0,
+		Packets: items[:len(items):len(items)], More: r.ranks[rank].last > l.leaseLast || l.redriven[rank] > 0,
 		Suspect: h.failures.allSilent(),
 	}
 	for other := range Rank(Ranks) {
-		res.Others = res.Others || other != rank && hasWaiting(r, l, other)
+		res.OtherPriorities = res.OtherPriorities || other != rank && hasWaiting(r, l, other)
 	}
 	m.touchLane(g, r, l)
 }

@@ -60,7 +60,7 @@ func (m *Machine) expireByGroupTTL(limit int) error {
 				return err
 			}
 			limit -= max(n, 1)
-			m.eff.Results.Worked += max(n, 1)
+			m.eff.Results.WorkDone += max(n, 1)
 		}
 	}
 	return nil

@@ -23,7 +23,7 @@ func TestGroupTimeToLive(t *testing.T) {
 	upkeep := func(limit uint32) (entries int) {
 		t.Helper()
 		for {
-			due, err := c.first().Due(c.now)
+			due, err := c.first().MaintenanceDue(c.now)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -41,7 +41,7 @@ func TestGroupTimeToLive(t *testing.T) {
 	c.now += minute / 2
 	c.publish("a", 5)
 	c.publish("c", 1)
-	own := prioritized(RankNormal, func(it *PublishItem) { it.TTLMs = hour })
+	own := prioritized(RankNormal, func(it *PublishPacket) { it.TTLMs = hour })
 	c.do(publishOf("d", own))
 	if c.now += minute/2 - 1; upkeep(10) != 0 {
 		t.Error("something is due too early")
@@ -59,10 +59,10 @@ func TestGroupTimeToLive(t *testing.T) {
 	if w, n := c.depth(2); w[RankNormal] != 30 || n != 0 {
 		t.Errorf("the other group: %v waiting, %d dead", w, n)
 	}
-	c.do(func(e *EntryBuilder) { e.AddDead(DeadRedrive, &DeadFilter{Group: 1, Repo: []byte("c")}, 10) })
+	c.do(func(e *EntryBuilder) { e.AddDeadLetters(DeadRedrive, &DeadFilter{Group: 1, Repo: []byte("c")}, 10) })
 	c.now += 10 * minute
 	upkeep(10)
-	if g := c.mustGrant(1, "c", 1); g.Items[0].RedriveOf == 0 {
+	if g := c.mustGrant(1, "c", 1); g.Packets[0].RedriveOf == 0 {
 		t.Errorf("granted %+v", g)
 	}
 	c.compare()
@@ -80,7 +80,7 @@ func TestGroupTimeToLiveAtGrant(t *testing.T) {
 			t.Fatalf("granted %+v", g)
 		}
 	}
-	if g := c.mustGrant(1, "a", 10); len(g.Items) != 2 || g.Items[0].Seq != 2*maxExpiredPerGrant+2 {
+	if g := c.mustGrant(1, "a", 10); len(g.Packets) != 2 || g.Packets[0].Seq != 2*maxExpiredPerGrant+2 {
 		t.Errorf("granted %+v", g)
 	}
 	if _, n := c.depth(1); n != 2*maxExpiredPerGrant+1 {
@@ -119,7 +119,7 @@ func TestDispatchSettingsRoundTrip(t *testing.T) {
 func TestGroupTimeToLiveOfDelayed(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.TimeToLiveMs = minute }))
-	c.publishOne("a", prioritized(RankNormal, func(it *PublishItem) { it.DeliverAfterMs = hour }))
+	c.publishOne("a", prioritized(RankNormal, func(it *PublishPacket) { it.DeliverAfterMs = hour }))
 	c.now += hour + minute - 1
 	c.runMaintenance()
 	x := c.mustGrant(1, "a", 1)

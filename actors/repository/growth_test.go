@@ -59,10 +59,10 @@ func (m *costMeter) do(build func(*EntryBuilder)) *Results {
 func (m *costMeter) reset() { m.total, m.most = applyCost{}, applyCost{} }
 
 // publish sends n packets to a repository, m.each per entry.
-func (m *costMeter) publish(repo string, n int, it *PublishItem) {
+func (m *costMeter) publish(repo string, n int, it *PublishPacket) {
 	m.t.Helper()
 	for ; n > 0; n -= m.each {
-		items := make([]*PublishItem, min(n, m.each))
+		items := make([]*PublishPacket, min(n, m.each))
 		for i := range items {
 			items[i] = it
 		}
@@ -83,14 +83,14 @@ func (m *costMeter) take(g GroupID, repo string, kind SettleKind) (n int) {
 	}
 	s := Settle{Group: g, Repo: []byte(repo), Token: x.Token, Kind: kind}
 	if kind == SettleDead {
-		s.Failed = x.Items[0].Seq
+		s.Failed = x.Packets[0].Seq
 	} else {
-		s.Through = x.Items[len(x.Items)-1].Seq
+		s.Through = x.Packets[len(x.Packets)-1].Seq
 	}
 	if out := m.do(settleOf(s)).Settles[0]; out.Code != OK {
 		m.t.Fatalf("settle: %+v", out)
 	}
-	return len(x.Items)
+	return len(x.Packets)
 }
 
 func (m *costMeter) takeAll(g GroupID, repo string, n int) {
@@ -108,7 +108,7 @@ func (m *costMeter) takeAll(g GroupID, repo string, n int) {
 func (m *costMeter) until(add func(e *EntryBuilder, limit uint32)) {
 	m.t.Helper()
 	for i := 0; ; i++ {
-		if m.do(func(e *EntryBuilder) { add(e, uint32(m.limit)) }).Worked < m.limit {
+		if m.do(func(e *EntryBuilder) { add(e, uint32(m.limit)) }).WorkDone < m.limit {
 			return
 		}
 		if i > 10_000 {
@@ -122,7 +122,7 @@ func (m *costMeter) dead(g GroupID, action DeadAction) (n int) {
 	m.t.Helper()
 	f := DeadFilter{Group: g}
 	for {
-		out := m.do(func(e *EntryBuilder) { e.AddDead(action, &f, uint32(m.limit)) }).Dead[0]
+		out := m.do(func(e *EntryBuilder) { e.AddDeadLetters(action, &f, uint32(m.limit)) }).Dead[0]
 		if n += out.Count; out.Next == nil {
 			return n
 		}
@@ -158,7 +158,7 @@ func (m *costMeter) spill() {
 }
 
 // expiringPacket returns a packet with a time to live of one second.
-func expiringPacket() *PublishItem {
+func expiringPacket() *PublishPacket {
 	it := packet("x")
 	it.TTLMs = second
 	return it
@@ -385,7 +385,7 @@ func TestGrowthOfGroups(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			perGroup := func(groups int) int {
 				m := newMeter(t, entryShape{each: 50}, settings(nil, make([]func(*GroupConfig), groups)...))
-				m.opt = Options{CachedRepositories: 4, ShelfBytes: shardBytes}
+				m.opt = Options{CachedRepositories: 4, RecordCacheBytes: shardBytes}
 				m.restart()
 				for i := range repos {
 					m.publish(fmt.Sprint(i), 5, packet("x"))

@@ -23,7 +23,7 @@ func must[T any](v T, err error) T {
 
 // publishRun publishes n packets of one byte in one entry.
 func (c *testCluster) publishRun(repo string, n int) {
-	c.do(publishOf(repo, slices.Repeat([]*PublishItem{packet("x")}, n)...))
+	c.do(publishOf(repo, slices.Repeat([]*PublishPacket{packet("x")}, n)...))
 }
 
 // records counts the keys of each given table.

@@ -21,7 +21,7 @@ func (m *Machine) applyHousekeep(limit int) error {
 		if err != nil {
 			return err
 		}
-		m.eff.Results.Worked++
+		m.eff.Results.WorkDone++
 		m.eff.delete(list[i].key)
 		if m.idleExpired(p.seenMs, m.logTimeMs) {
 			m.dropProducer(r, producer, p)

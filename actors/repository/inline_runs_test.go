@@ -23,7 +23,7 @@ func TestLonePacketsLieInline(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
 	publish := func(n int) {
-		items := make([]*PublishItem, n)
+		items := make([]*PublishPacket, n)
 		for i := range items {
 			items[i] = packet("x")
 		}
@@ -39,8 +39,8 @@ func TestLonePacketsLieInline(t *testing.T) {
 		t.Helper()
 		g := c.do(grantOf(1, "a", 100)).Grants[0]
 		var got []Seq
-		for i := range g.Items {
-			got = append(got, g.Items[i].Seq)
+		for i := range g.Packets {
+			got = append(got, g.Packets[i].Seq)
 		}
 		if !slices.Equal(got, want) {
 			t.Fatalf("granted %v, want %v", got, want)

@@ -6,7 +6,7 @@ import (
 )
 
 // prioritized is a packet of a rank.
-func prioritized(rank Rank, change ...func(*PublishItem)) *PublishItem {
+func prioritized(rank Rank, change ...func(*PublishPacket)) *PublishPacket {
 	it := packet("content")
 	it.Rank = rank
 	for _, f := range change {
@@ -45,7 +45,7 @@ func (c *testCluster) depth(g GroupID) (waiting [Ranks]uint64, dead uint64) {
 
 func (c *testCluster) runnable(g GroupID) []LaneEvent {
 	c.t.Helper()
-	lanes, _, _, err := c.first().Runnable(g, nil, c.now, 1000, nil)
+	lanes, _, _, err := c.first().ReadyLanes(g, nil, c.now, 1000, nil)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -64,8 +64,8 @@ func TestAttemptsSurviveOvertaking(t *testing.T) {
 		if g.Rank != RankNormal || g.Attempt != attempt {
 			t.Fatalf("attempt %d: %+v", attempt, g)
 		}
-		if attempt > 1 && len(g.Items) != 1 {
-			t.Fatalf("attempt %d of a packet that failed comes with %d others", attempt, len(g.Items)-1)
+		if attempt > 1 && len(g.Packets) != 1 {
+			t.Fatalf("attempt %d of a packet that failed comes with %d others", attempt, len(g.Packets)-1)
 		}
 		out := c.settle(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Kind: SettleRetry, Failed: 1})
 		if out.Code != OK || out.Dead != (attempt == 3) {
@@ -80,7 +80,7 @@ func TestAttemptsSurviveOvertaking(t *testing.T) {
 		if high.Rank != RankHigh || high.Attempt != 1 {
 			t.Fatalf("the urgent one: %+v", high)
 		}
-		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: high.Token, Through: high.Items[0].Seq})
+		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: high.Token, Through: high.Packets[0].Seq})
 	}
 	c.compare()
 }
@@ -93,7 +93,7 @@ func TestBackoffSurvivesExpiry(t *testing.T) {
 	c.do(publishOf("a", prioritized(RankNormal)))
 	g := c.mustGrant(1, "a", 1)
 	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Kind: SettleRetry, Failed: 1})
-	c.do(publishOf("a", prioritized(RankHigh, func(p *PublishItem) { p.TTLMs = 1000 })))
+	c.do(publishOf("a", prioritized(RankHigh, func(p *PublishPacket) { p.TTLMs = 1000 })))
 	c.now += 2 * second
 	c.do(func(e *EntryBuilder) { e.AddExpire(10) })
 	if res := c.grant(1, "a", 1); res.Code != NotReady {
@@ -171,7 +171,7 @@ func TestUnchargedWantsLevel6(t *testing.T) {
 		e.AddSettle(&Settle{Group: 1, Repo: []byte("a"), Token: 1, Kind: SettleRetry, Failed: 1, Uncharged: true})
 	})
 	r.m.cfg.FeatureLevel = LevelCorrected
-	if err := r.m.Apply(1, 1, data, &r.eff); err == nil || r.m.KnowsUncharged() {
+	if err := r.m.Apply(1, 1, data, &r.eff); err == nil || r.m.AllowsUncharged() {
 		t.Errorf("applied at level %d: %v", LevelCorrected, err)
 	}
 }
@@ -184,7 +184,7 @@ func TestDelayedPriority(t *testing.T) {
 	c.do(func(e *EntryBuilder) { e.AddBackfill(1, 1) })
 	c.do(publishOf("first", prioritized(RankNormal)))
 	c.now += 10
-	c.do(publishOf("a", prioritized(RankHigh, func(p *PublishItem) { p.DeliverAfterMs = 5000 }), prioritized(RankNormal)))
+	c.do(publishOf("a", prioritized(RankHigh, func(p *PublishPacket) { p.DeliverAfterMs = 5000 }), prioritized(RankNormal)))
 	list := func() string {
 		s := ""
 		for _, l := range c.runnable(1) {
@@ -195,7 +195,7 @@ func TestDelayedPriority(t *testing.T) {
 	if got, want := list(), "first:normal a:normal "; got != want {
 		t.Fatalf("before its time: %q, want %q", got, want)
 	}
-	if _, _, next, _ := c.first().Runnable(1, nil, c.now, 100, nil); next != c.now+5000 {
+	if _, _, next, _ := c.first().ReadyLanes(1, nil, c.now, 100, nil); next != c.now+5000 {
 		t.Fatalf("next ready at %d, want %d", next, c.now+5000)
 	}
 	c.now += 5000
@@ -220,10 +220,10 @@ func TestSettleAndGrantInOneEntry(t *testing.T) {
 	g := c.mustGrant(1, "a", 2)
 	res := c.do(func(e *EntryBuilder) {
 		e.AddSettle(&Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Through: 2})
-		e.AddGrant(&Grant{Group: 1, Repo: []byte("a"), Session: []byte("w"), MaxItems: 2, MaxBytes: 1 << 20})
-		e.AddGrant(&Grant{Group: 1, Repo: []byte("a"), Session: []byte("v"), MaxItems: 2, MaxBytes: 1 << 20})
+		e.AddGrant(&Grant{Group: 1, Repo: []byte("a"), Session: []byte("w"), MaxPackets: 2, MaxBytes: 1 << 20})
+		e.AddGrant(&Grant{Group: 1, Repo: []byte("a"), Session: []byte("v"), MaxPackets: 2, MaxBytes: 1 << 20})
 	})
-	if res.Settles[0].Code != OK || res.Grants[0].Code != OK || res.Grants[0].Items[0].Seq != 3 || res.Grants[1].Code != Leased {
+	if res.Settles[0].Code != OK || res.Grants[0].Code != OK || res.Grants[0].Packets[0].Seq != 3 || res.Grants[1].Code != Leased {
 		t.Fatalf("settled %+v, granted %+v", res.Settles, res.Grants)
 	}
 	if len(res.Lanes) != 0 {
@@ -240,7 +240,7 @@ func TestLaneEmptiedByExpiry(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil, nil))
 	c.do(func(e *EntryBuilder) { e.AddBackfill(1, 1); e.AddBackfill(2, 1) })
-	c.do(publishOf("a", packet("x"), prioritized(RankNormal, func(p *PublishItem) { p.TTLMs = 1000 })))
+	c.do(publishOf("a", packet("x"), prioritized(RankNormal, func(p *PublishPacket) { p.TTLMs = 1000 })))
 	g := c.mustGrant(1, "a", 1)
 	c.now += 2000
 	c.do(func(e *EntryBuilder) { e.AddExpire(10) }) // sequence 2 expires in the middle of both lanes
@@ -269,7 +269,7 @@ func TestLatestCostsNothing(t *testing.T) {
 	if state.visits > 10 {
 		t.Errorf("the first packet after the group's start visits %d records", state.visits)
 	}
-	if g := c.mustGrant(2, "a", 10); len(g.Items) != 1 || g.Items[0].Seq != 301 {
+	if g := c.mustGrant(2, "a", 10); len(g.Packets) != 1 || g.Packets[0].Seq != 301 {
 		t.Fatalf("latest got %+v", g)
 	}
 	c.compare()
@@ -278,7 +278,7 @@ func TestLatestCostsNothing(t *testing.T) {
 // A new repository's first packets are published, granted and settled without a state read. So are
 // those of a repository that is loaded from the record cache.
 func TestNewLaneReadsNothing(t *testing.T) {
-	r := newReplica(t, Options{CachedRepositories: 2, ShelfBytes: shardBytes})
+	r := newReplica(t, Options{CachedRepositories: 2, RecordCacheBytes: shardBytes})
 	r.apply(1, entry(5, settings(nil, nil)))
 	r.apply(2, entry(5, func(e *EntryBuilder) { e.AddBackfill(1, 1) }))
 	index := uint64(2)
@@ -289,7 +289,7 @@ func TestNewLaneReadsNothing(t *testing.T) {
 	r.state.gets, r.state.scans = 0, 0
 	for _, repo := range []string{"a", "b", "c", "d"} {
 		do(publishOf(repo, packet("x"), packet("y")))
-		if g := do(grantOf(1, repo, 2)); len(g.Grants) != 1 || len(g.Grants[0].Items) != 2 {
+		if g := do(grantOf(1, repo, 2)); len(g.Grants) != 1 || len(g.Grants[0].Packets) != 2 {
 			t.Fatalf("%s: %+v", repo, g.Grants)
 		}
 	}
@@ -319,7 +319,7 @@ func TestLastFailuresAreKept(t *testing.T) {
 			r.restart()
 		}
 	}
-	d, ok, err := c.first().Dead(1, []byte("a"), 1)
+	d, ok, err := c.first().DeadLetter(1, []byte("a"), 1)
 	if err != nil || !ok || d.Attempts != attempts || len(d.Failures) != 10 || d.Failures[0].Error != "3" || d.Error() != "12" {
 		t.Errorf("dead letter: %+v, %v, %v", d, ok, err)
 	}

@@ -15,9 +15,9 @@ type Options struct {
 	// CachedBytes limits their approximate size, including their producers, lanes and cached runs.
 	// The default is 512 × CachedRepositories.
 	CachedBytes int
-	// ShelfBytes limits the record cache, which holds evicted repositories in encoded form. The
+	// RecordCacheBytes limits the record cache, which holds evicted repositories in encoded form. The
 	// default is 256 × CachedRepositories.
-	ShelfBytes int
+	RecordCacheBytes int
 	// FilterBytes limits the Bloom filters that save reads for new ids and repositories. A key
 	// takes two bytes. The default is 64 MiB.
 	FilterBytes int
@@ -82,7 +82,7 @@ type Machine struct {
 	// Reused buffers:
 	newRuns        [Ranks]run
 	advanced       []advancedProducer
-	picked         []GrantedItem
+	picked         []GrantedPacket
 	scratchRuns    runCache // for an iteration that cannot use a lane's run cache
 	scratchOwner   runOwner
 	readAheadNames []string
@@ -102,15 +102,15 @@ func New(p PartitionID, r Reader, opt Options) (*Machine, error) {
 	if opt.CachedBytes <= 0 {
 		opt.CachedBytes = 512 * opt.CachedRepositories
 	}
-	if opt.ShelfBytes <= 0 {
-		opt.ShelfBytes = 256 * opt.CachedRepositories
+	if opt.RecordCacheBytes <= 0 {
+		opt.RecordCacheBytes = 256 * opt.CachedRepositories
 	}
 	if opt.FilterBytes <= 0 {
 		opt.FilterBytes = 64 << 20
 	}
 	m := &Machine{
 		partition: p, state: r, cfg: DefaultConfig(), fences: map[string]fence{}, maxFilterBytes: opt.FilterBytes,
-		repos: newRepoCache(opt.CachedRepositories, opt.CachedBytes, opt.ShelfBytes),
+		repos: newRepoCache(opt.CachedRepositories, opt.CachedBytes, opt.RecordCacheBytes),
 	}
 	m.cfg.Version = 0      // so that any configure command is newer
 	m.cfg.FeatureLevel = 1 // until that command, a node of an older build may apply the same entries
@@ -126,14 +126,14 @@ func (m *Machine) loadMeta() error {
 	if v, ok, err := m.state.Get(m.keyMeta(metaApplied)); err != nil {
 		return err
 	} else if ok {
-		if m.applied, err = DecodeUint(v); err != nil {
+		if m.applied, err = DecodeIndex(v); err != nil {
 			return &CorruptError{cloneKey(m.kbuf), err.Error()}
 		}
 	}
 	if v, ok, err := m.state.Get(m.keyMeta(metaSpilled)); err != nil {
 		return err
 	} else if ok {
-		if m.spilled, err = DecodeUint(v); err != nil {
+		if m.spilled, err = DecodeIndex(v); err != nil {
 			return &CorruptError{cloneKey(m.kbuf), err.Error()}
 		}
 	}
@@ -222,8 +222,8 @@ func (m *Machine) loadGroups() error {
 	return err
 }
 
-// DecodeUint decodes the stored applied index or spilled index.
-func DecodeUint(v []byte) (uint64, error) {
+// DecodeIndex decodes the stored applied index or spilled index.
+func DecodeIndex(v []byte) (uint64, error) {
 	if len(v) != 8 {
 		return 0, fmt.Errorf("index has %d bytes, expected 8", len(v))
 	}

@@ -31,13 +31,13 @@ func settings(cfg func(*Config), groups ...func(*GroupConfig)) func(*EntryBuilde
 
 func grantOf(g GroupID, repo string, n uint32) func(*EntryBuilder) {
 	return func(e *EntryBuilder) {
-		e.AddGrant(&Grant{Group: g, Repo: []byte(repo), Session: []byte("w"), MaxItems: n, MaxBytes: 1 << 20, LeaseMs: 1000})
+		e.AddGrant(&Grant{Group: g, Repo: []byte(repo), Session: []byte("w"), MaxPackets: n, MaxBytes: 1 << 20, LeaseMs: 1000})
 	}
 }
 
 // leftWith returns a settlement's result for a packet without a kind or an id.
 func leftWith(seq Seq, data string) SettleResult {
-	return SettleResult{seq, (&Left{Data: []byte(data)}).Append(nil)}
+	return SettleResult{seq, (&WorkerResult{Data: []byte(data)}).Append(nil)}
 }
 
 func settleOf(s Settle) func(*EntryBuilder) { return func(e *EntryBuilder) { e.AddSettle(&s) } }
@@ -60,7 +60,7 @@ func TestRetention(t *testing.T) {
 	c.publish("a", 3)
 	c.do(grantOf(1, "a", 1))
 	c.now += 3 * hour
-	if due, err := c.first().Due(c.now); err != nil || due.Expire || !due.Sweep {
+	if due, err := c.first().MaintenanceDue(c.now); err != nil || due.Expire || !due.Sweep {
 		t.Fatalf("due: %+v, %v", due, err)
 	}
 	c.do(func(e *EntryBuilder) { e.AddSweep(100) })
@@ -71,8 +71,8 @@ func TestRetention(t *testing.T) {
 	c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: token, Kind: SettleRelease}))
 	c.now += 2 * second
 	res := c.do(func(e *EntryBuilder) { e.AddSweep(100) })
-	if len(res.Ended) != 1 || res.Ended[0] != (Ended{1, ReasonRetention, 3}) {
-		t.Fatalf("ended: %+v", res.Ended)
+	if len(res.NewDeadLetters) != 1 || res.NewDeadLetters[0] != (DeadLetterCount{1, ReasonRetention, 3}) {
+		t.Fatalf("ended: %+v", res.NewDeadLetters)
 	}
 	dead, _, err := c.first().DeadLetters(1, nil, nil, 10)
 	if err != nil || len(dead) != 3 || dead[0].Reason != ReasonRetention {
@@ -150,7 +150,7 @@ func TestGroupStart(t *testing.T) {
 		t.Errorf("%d rounds of two for five repositories", rounds)
 	}
 	lanes := func(g GroupID) int {
-		got, next, _, err := c.first().Runnable(g, nil, c.now, 100, nil)
+		got, next, _, err := c.first().ReadyLanes(g, nil, c.now, 100, nil)
 		if err != nil || next != nil {
 			t.Fatalf("runnable: %v, next %x", err, next)
 		}
@@ -160,10 +160,10 @@ func TestGroupStart(t *testing.T) {
 		t.Fatalf("earliest has %d lanes, latest %d", a, b)
 	}
 	c.publish("r0", 1)
-	if res := c.do(grantOf(2, "r0", 10)).Grants[0]; res.Code != OK || len(res.Items) != 1 || res.Items[0].Seq != 3 {
+	if res := c.do(grantOf(2, "r0", 10)).Grants[0]; res.Code != OK || len(res.Packets) != 1 || res.Packets[0].Seq != 3 {
 		t.Fatalf("latest got %+v", res)
 	}
-	if res := c.do(grantOf(1, "r0", 10)).Grants[0]; res.Code != OK || len(res.Items) != 3 {
+	if res := c.do(grantOf(1, "r0", 10)).Grants[0]; res.Code != OK || len(res.Packets) != 3 {
 		t.Fatalf("earliest got %+v", res)
 	}
 	c.compare()
@@ -188,7 +188,7 @@ func TestRunnablePages(t *testing.T) {
 	var got []string
 	var after []byte
 	for {
-		page, next, ready, err := c.first().Runnable(1, after, c.now, 2, nil)
+		page, next, ready, err := c.first().ReadyLanes(1, after, c.now, 2, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -211,7 +211,7 @@ func TestRunnablePages(t *testing.T) {
 func TestProducerRecordsExpire(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
-	at := func(seq uint64) *PublishItem {
+	at := func(seq uint64) *PublishPacket {
 		it := packet("x")
 		it.Producer, it.Epoch, it.Sequence = []byte("p"), 1, seq
 		return it
@@ -236,7 +236,7 @@ func TestProducerRecordsExpire(t *testing.T) {
 func TestFence(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
-	at := func(epoch, seq uint64) *PublishItem {
+	at := func(epoch, seq uint64) *PublishPacket {
 		it := packet("x")
 		it.Producer, it.Epoch, it.Sequence = []byte("p"), epoch, seq
 		return it
@@ -266,7 +266,7 @@ func TestPositionWindow(t *testing.T) {
 			c.do(settings(nil))
 			want := map[uint64]Seq{}
 			for pos := uint64(1); pos <= 3000; {
-				var items []*PublishItem
+				var items []*PublishPacket
 				for range 8 {
 					items = append(items, positioned("p", 1, pos+uint64(len(items))))
 				}
@@ -327,7 +327,7 @@ func TestAttempts(t *testing.T) {
 	c.do(func(e *EntryBuilder) { e.AddBackfill(1, 1) })
 	c.publish("a", 4)
 	g := c.do(grantOf(1, "a", 4)).Grants[0]
-	if len(g.Items) != 4 || g.Attempt != 1 {
+	if len(g.Packets) != 4 || g.Attempt != 1 {
 		t.Fatalf("first grant: %+v", g)
 	}
 	c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Through: 1, Kind: SettleRetry, Failed: 2, Error: []byte("boom")}))
@@ -337,16 +337,16 @@ func TestAttempts(t *testing.T) {
 	for attempt := uint32(2); attempt <= 3; attempt++ {
 		c.now += 10 * minute
 		g = c.do(grantOf(1, "a", 4)).Grants[0]
-		if len(g.Items) != 1 || g.Items[0].Seq != 2 || g.Attempt != attempt {
+		if len(g.Packets) != 1 || g.Packets[0].Seq != 2 || g.Attempt != attempt {
 			t.Fatalf("attempt %d: %+v", attempt, g)
 		}
 		c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Kind: SettleExpire}))
 	}
-	d, ok, err := c.first().Dead(1, []byte("a"), 2)
+	d, ok, err := c.first().DeadLetter(1, []byte("a"), 2)
 	if err != nil || !ok || d.Reason != ReasonAttempts || d.Attempts != 3 || d.Error() != "lease expired" {
 		t.Fatalf("dead letter: %+v, %v, %v", d, ok, err)
 	}
-	if g = c.do(grantOf(1, "a", 4)).Grants[0]; len(g.Items) != 2 || g.Attempt != 1 {
+	if g = c.do(grantOf(1, "a", 4)).Grants[0]; len(g.Packets) != 2 || g.Attempt != 1 {
 		t.Fatalf("after the dead letter: %+v", g)
 	}
 	c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Kind: SettleRelease}))

@@ -72,27 +72,27 @@ func (m *referenceModel) adoptSwept() {
 func (m *referenceModel) checkGrant(r *modelRepo, g GroupID, n, size int, inTurn bool, got *GrantResult) {
 	want, items := m.expectGrant(r, g, n, size, inTurn)
 	if got.Code != want.Code || got.Token != want.Token || got.Rank != want.Rank || got.Attempt != want.Attempt ||
-		got.ReadyMs != want.ReadyMs || len(got.Items) != len(items) {
+		got.ReadyMs != want.ReadyMs || len(got.Packets) != len(items) {
 		m.t.Fatalf("entry %d grants %q to %d: got %+v, want %+v with %d items", m.index(), r.name, g, got, want, len(items))
 	}
 	for i, p := range items {
-		if got.Items[i].Seq != p.seq || got.Items[i].RedriveOf != p.of || got.Items[i].FirstSeq != p.first || got.Items[i].AcceptedMs != p.acceptAt {
-			m.t.Fatalf("entry %d grants %q to %d: item %d is %+v, want %+v", m.index(), r.name, g, i, got.Items[i], p)
+		if got.Packets[i].Seq != p.seq || got.Packets[i].RedriveOf != p.of || got.Packets[i].FirstSeq != p.first || got.Packets[i].AcceptedMs != p.acceptAt {
+			m.t.Fatalf("entry %d grants %q to %d: item %d is %+v, want %+v", m.index(), r.name, g, i, got.Packets[i], p)
 		}
 		for _, rep := range m.replicas {
-			if c := m.payload(rep, got.Items[i].Ref); c != p.content {
+			if c := m.payload(rep, got.Packets[i].Ref); c != p.content {
 				m.t.Fatalf("payload of %d is %q, want %q", p.seq, c, p.content)
 			}
 		}
 	}
 }
 
-func (m *referenceModel) retained(r *modelRepo) map[Seq]*StoredItem {
+func (m *referenceModel) retained(r *modelRepo) map[Seq]*RetainedPacket {
 	list, err := m.first().Packets([]byte(r.name), 0, 1<<20, nil)
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	out := map[Seq]*StoredItem{}
+	out := map[Seq]*RetainedPacket{}
 	for i := range list {
 		out[list[i].Seq] = &list[i]
 	}
@@ -164,7 +164,7 @@ func (m *referenceModel) checkRunnable(g GroupID) {
 	var after []byte
 	soonest := int64(math.MaxInt64)
 	for {
-		page, cursor, ready, err := m.first().Runnable(g, after, m.now, 1+m.rng.IntN(4), nil)
+		page, cursor, ready, err := m.first().ReadyLanes(g, after, m.now, 1+m.rng.IntN(4), nil)
 		if err != nil {
 			m.t.Fatal(err)
 		}
@@ -266,9 +266,9 @@ func (m *referenceModel) query(x *Machine) {
 	case 6:
 		m.checkOpenGrant(x, r, g)
 	case 7:
-		_, err = x.Due(m.now)
+		_, err = x.MaintenanceDue(m.now)
 	case 8:
-		_, err = x.Settled(m.index(), m.index()%2 == 0)
+		_, err = x.SpillableIndex(m.index(), m.index()%2 == 0)
 	case 9:
 		err = m.checkLeases(x)
 	case 10:
@@ -304,12 +304,12 @@ func (m *referenceModel) checkOpenGrant(x *Machine, r *modelRepo, g GroupID) {
 	if h := l.heads[l.rank]; h.seq == l.held[0].seq {
 		attempt = h.attempts
 	}
-	if res.Code != OK || res.Token != l.lease || res.Rank != l.rank || res.Attempt != attempt || len(res.Items) != len(l.held) || session != fmt.Sprintf("w%d", g) {
+	if res.Code != OK || res.Token != l.lease || res.Rank != l.rank || res.Attempt != attempt || len(res.Packets) != len(l.held) || session != fmt.Sprintf("w%d", g) {
 		m.t.Fatalf("open grant of %q for %q: %+v, want token %d attempt %d of %d packets", r.name, session, res, l.lease, attempt, len(l.held))
 	}
 	for i, p := range l.held {
-		if res.Items[i].Seq != p.seq {
-			m.t.Fatalf("open grant of %q: item %d is %d, want %d", r.name, i, res.Items[i].Seq, p.seq)
+		if res.Packets[i].Seq != p.seq {
+			m.t.Fatalf("open grant of %q: item %d is %d, want %d", r.name, i, res.Packets[i].Seq, p.seq)
 		}
 	}
 }
@@ -369,13 +369,13 @@ func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *m
 			last = next
 		}
 	}
-	want := Standing{State: StateDone, Seq: p.seq}
+	want := PacketStatus{State: StateDone, Seq: p.seq}
 	if _, dead := l.dead[last.seq]; dead {
-		want = Standing{State: StateDead, Seq: last.seq}
+		want = PacketStatus{State: StateDead, Seq: last.seq}
 	} else if !last.gone && l.settled[last.seq] == "" {
-		want = Standing{State: StateWaiting, Seq: last.seq}
+		want = PacketStatus{State: StateWaiting, Seq: last.seq}
 	}
-	got, err := x.Standing(g, []byte(r.name), p.seq)
+	got, err := x.PacketStatus(g, []byte(r.name), p.seq)
 	if err == nil && (got.State != want.State || got.Seq != want.Seq) {
 		m.t.Fatalf("%q/%d in group %d stands at %+v, want %+v", r.name, p.seq, g, got, want)
 	}

@@ -95,7 +95,7 @@ func (m *referenceModel) anyTime() int64 {
 
 func (m *referenceModel) publish() modelCommand {
 	r := m.anyRepo()
-	var items []*PublishItem
+	var items []*PublishPacket
 	for range 1 + m.rng.IntN(5) {
 		items = append(items, m.packet(r))
 	}
@@ -111,7 +111,7 @@ func (m *referenceModel) publish() modelCommand {
 }
 
 // packet returns a random packet, sometimes with a wrong position.
-func (m *referenceModel) packet(r *modelRepo) *PublishItem {
+func (m *referenceModel) packet(r *modelRepo) *PublishPacket {
 	m.n++
 	it := prioritized(Rank(m.rng.IntN(Ranks)))
 	content := packet(fmt.Sprintf("content-%d", m.n))
@@ -161,7 +161,7 @@ func (m *referenceModel) grant(r *modelRepo, g GroupID, n int) modelCommand {
 		worker = Worker{cmp.Or(said.Name, worker.Name), said.Version}
 	}
 	build := func(e *EntryBuilder) {
-		e.AddGrant(&Grant{Group: g, Repo: []byte(r.name), Session: fmt.Appendf(nil, "w%d", g), MaxItems: uint32(n), MaxBytes: uint32(size), InTurn: inTurn, Worker: said})
+		e.AddGrant(&Grant{Group: g, Repo: []byte(r.name), Session: fmt.Appendf(nil, "w%d", g), MaxPackets: uint32(n), MaxBytes: uint32(size), InTurn: inTurn, Worker: said})
 	}
 	return modelCommand{build, func(res *Results) {
 		m.checkGrant(r, g, n, size, inTurn, &res.Grants[0])
@@ -219,7 +219,7 @@ func (m *referenceModel) fill(s *Settle, held []*modelPacket) {
 	}
 	for _, p := range held {
 		if m.rng.IntN(3) == 0 {
-			left := Left{Kind: []byte(m.kindOf(p.seq)), ID: []byte(p.id), ContentCRC: p.crc, Data: fmt.Appendf(nil, "result of %d", p.seq)}
+			left := WorkerResult{Kind: []byte(m.kindOf(p.seq)), ID: []byte(p.id), ContentCRC: p.crc, Data: fmt.Appendf(nil, "result of %d", p.seq)}
 			s.Results = append(s.Results, SettleResult{p.seq, left.Append(nil)})
 		}
 	}
@@ -256,7 +256,7 @@ func (m *referenceModel) maintenance() modelCommand {
 	}
 	g := m.anyGroup()
 	if m.rng.IntN(8) == 0 {
-		return modelCommand{func(e *EntryBuilder) { e.AddRest(g) }, func(*Results) {}}
+		return modelCommand{func(e *EntryBuilder) { e.AddDormant(g) }, func(*Results) {}}
 	}
 	return modelCommand{func(e *EntryBuilder) { e.AddBackfill(g, limit) }, func(*Results) {}}
 }

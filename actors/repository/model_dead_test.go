@@ -136,9 +136,9 @@ func (m *referenceModel) endDead() modelCommand {
 }
 
 func (m *referenceModel) endDeadOf(action DeadAction, f DeadFilter, limit int) modelCommand {
-	return modelCommand{func(e *EntryBuilder) { e.AddDead(action, &f, uint32(limit)) }, func(res *Results) {
+	return modelCommand{func(e *EntryBuilder) { e.AddDeadLetters(action, &f, uint32(limit)) }, func(res *Results) {
 		want, got := m.expectDead(action, &f, limit), res.Dead[0]
-		if got.Code != want.Code || got.Count != want.Count || got.Looked != want.Looked || got.Tag != f.Tag || (got.Next == nil) != (want.Next == nil) {
+		if got.Code != want.Code || got.Count != want.Count || got.Examined != want.Examined || got.Tag != f.Tag || (got.Next == nil) != (want.Next == nil) {
 			m.t.Fatalf("entry %d ends dead letters %+v: got %+v, want %+v", m.index(), f, got, want)
 		}
 		res.Dead = res.Dead[1:]
@@ -167,7 +167,7 @@ func (m *referenceModel) expectDead(action DeadAction, f *DeadFilter, limit int)
 	if len(all) >= limit && f.Seq == 0 {
 		all, out.Next = all[:limit], []byte{}
 	}
-	out.Looked = len(all)
+	out.Examined = len(all)
 	for _, x := range all {
 		d := x.r.lanes[f.Group].dead[x.seq]
 		if f.Reason != 0 && d.reason != f.Reason || f.UntilMs != 0 && d.at > f.UntilMs || d.at < f.SinceMs {

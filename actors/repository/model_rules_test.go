@@ -41,7 +41,7 @@ func (m *referenceModel) setGroup(cfg GroupConfig) {
 	}
 }
 
-func (m *referenceModel) expectPublish(r *modelRepo, it *PublishItem) PublishResult {
+func (m *referenceModel) expectPublish(r *modelRepo, it *PublishPacket) PublishResult {
 	var p *modelProducer
 	if len(it.Producer) > 0 {
 		if p = r.producers[string(it.Producer)]; p != nil && p.seen+modelIdle <= m.now {
@@ -90,7 +90,7 @@ func (m *referenceModel) expectPublish(r *modelRepo, it *PublishItem) PublishRes
 	return PublishResult{Code: OK, Seq: x.seq}
 }
 
-func (m *referenceModel) newPacket(r *modelRepo, it *PublishItem) *modelPacket {
+func (m *referenceModel) newPacket(r *modelRepo, it *PublishPacket) *modelPacket {
 	x := &modelPacket{
 		repo: r.name, seq: Seq(len(r.packets) + 1), rank: it.Rank, content: string(it.Raw), index: m.index(),
 		acceptAt: m.now, readyAt: m.now + int64(it.DeliverAfterMs), id: string(it.ID), crc: it.ContentCRC,
@@ -268,7 +268,7 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 	case l.lease != 0:
 		return GrantResult{Code: Leased}, nil
 	case l.blocked != 0 || l.parkTo != 0:
-		return GrantResult{Code: Held}, nil
+		return GrantResult{Code: Halted}, nil
 	case len(l.over) > 0 && l.over[0].token == Token(m.index()):
 		return GrantResult{Code: NotReady, ReadyMs: m.now}, nil
 	case l.hold() > m.now:

@@ -59,7 +59,7 @@ func (m *Machine) applyPark(limit int) error {
 		if g == nil { // the group was deleted; its removal deletes the packets
 			m.eff.delete(k)
 			left--
-			m.eff.Results.Worked++
+			m.eff.Results.WorkDone++
 			continue
 		}
 		if len(name) == 0 {
@@ -68,7 +68,7 @@ func (m *Machine) applyPark(limit int) error {
 				return err
 			}
 			left -= n
-			m.eff.Results.Worked += n
+			m.eff.Results.WorkDone += n
 			continue
 		}
 		r, err := m.loadRepo(name)
@@ -84,7 +84,7 @@ func (m *Machine) applyPark(limit int) error {
 			return err
 		}
 		left -= max(n, 1)
-		m.eff.Results.Worked += max(n, 1)
+		m.eff.Results.WorkDone += max(n, 1)
 	}
 	return nil
 }

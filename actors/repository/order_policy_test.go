@@ -26,15 +26,15 @@ func TestExpiryNeitherHoldsNorParks(t *testing.T) {
 			t.Run(fmt.Sprint(p, granted), func(t *testing.T) {
 				c := newCluster(t)
 				c.do(settings(nil, ordered(p)))
-				c.do(publishOf("a", prioritized(RankNormal, func(it *PublishItem) { it.TTLMs = minute }), packet("next")))
+				c.do(publishOf("a", prioritized(RankNormal, func(it *PublishPacket) { it.TTLMs = minute }), packet("next")))
 				c.now += minute
 				if !granted { // otherwise the grant expires it
 					c.runMaintenance()
 				}
-				if x := c.mustGrant(1, "a", 10); len(x.Items) != 1 || x.Items[0].Seq != 2 {
+				if x := c.mustGrant(1, "a", 10); len(x.Packets) != 1 || x.Packets[0].Seq != 2 {
 					t.Errorf("granted %+v", x)
 				}
-				if d, ok, err := c.first().Dead(1, []byte("a"), 1); err != nil || !ok || d.Reason != ReasonExpired {
+				if d, ok, err := c.first().DeadLetter(1, []byte("a"), 1); err != nil || !ok || d.Reason != ReasonExpired {
 					t.Errorf("dead letter: %+v, %v, %v", d, ok, err)
 				}
 				c.compare()
@@ -47,10 +47,10 @@ func TestExpiryNeitherHoldsNorParks(t *testing.T) {
 func TestDelayHoldsWhatIsBehind(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
-	delayed := prioritized(RankNormal, func(it *PublishItem) { it.DeliverAfterMs = minute })
+	delayed := prioritized(RankNormal, func(it *PublishPacket) { it.DeliverAfterMs = minute })
 	c.do(publishOf("a", delayed, packet("behind"), prioritized(RankLow)))
 	c.do(publishOf("b", packet("another repository")))
-	if x := c.mustGrant(1, "a", 10); len(x.Items) != 1 || x.Items[0].Seq != 3 {
+	if x := c.mustGrant(1, "a", 10); len(x.Packets) != 1 || x.Packets[0].Seq != 3 {
 		t.Errorf("granted %+v, want the low one", x)
 	}
 	c.mustGrant(1, "b", 10)
@@ -59,7 +59,7 @@ func TestDelayHoldsWhatIsBehind(t *testing.T) {
 		t.Errorf("granted %+v", x)
 	}
 	c.now += minute
-	if x := c.mustGrant(1, "a", 10); len(x.Items) != 2 {
+	if x := c.mustGrant(1, "a", 10); len(x.Packets) != 2 {
 		t.Errorf("granted %+v", x)
 	}
 }
@@ -137,7 +137,7 @@ func TestCorrectedRulesFreeHeldLanes(t *testing.T) {
 	if one, two := len(c.runnable(1)), len(c.runnable(2)); one != 2 || two != 0 {
 		t.Errorf("%d lanes can run, and %d of the group that blocks", one, two)
 	}
-	if x := c.mustGrant(1, "a", 10); len(x.Items) != 1 {
+	if x := c.mustGrant(1, "a", 10); len(x.Packets) != 1 {
 		t.Errorf("granted %+v", x)
 	}
 	c.compare()

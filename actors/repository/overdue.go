@@ -2,10 +2,10 @@ package repository
 
 import "encoding/binary"
 
-// Overdue counts the packets and dead letters that a copy of a partition, such as a backup, will
+// RetentionPreview counts the packets and dead letters that a copy of a partition, such as a backup, will
 // lose to retention as soon as a node runs on it. Retention counts from a packet's acceptance, even
 // while no node runs.
-type Overdue struct {
+type RetentionPreview struct {
 	NowMs int64 // when the copy is used
 	// KeepMs, if not 0, replaces the partition's retention. The dead letter retention is raised to
 	// at least this value.
@@ -22,9 +22,9 @@ type Overdue struct {
 	deadRetentionMs uint64
 }
 
-// Record counts one record of the copy, and returns the value to store for it. Call it in key
+// CountRecord counts one record of the copy, and returns the value to store for it. Call it in key
 // order.
-func (o *Overdue) Record(key, value []byte) ([]byte, error) {
+func (o *RetentionPreview) CountRecord(key, value []byte) ([]byte, error) {
 	if len(key) < 3 {
 		return value, nil
 	}
@@ -56,13 +56,13 @@ func (o *Overdue) Record(key, value []byte) ([]byte, error) {
 	return value, nil
 }
 
-func (o *Overdue) countPackets(acceptedMs int64, n int) {
+func (o *RetentionPreview) countPackets(acceptedMs int64, n int) {
 	if acceptedMs < o.NowMs-int64(o.RetentionMs) {
 		o.Packets += n
 	}
 }
 
-func (o *Overdue) readConfig(key, value []byte) ([]byte, error) {
+func (o *RetentionPreview) readConfig(key, value []byte) ([]byte, error) {
 	var c Config
 	if err := c.Decode(value); err != nil {
 		return nil, &CorruptError{key, err.Error()}

@@ -19,11 +19,11 @@ func TestOverdue(t *testing.T) {
 	apply(begin+hour, publishOf("many", packet("new")))
 	apply(begin+hour, publishOf("young", packet("new")))
 
-	overdue := func(now int64, keep uint64) (*Overdue, *testReplica) {
+	overdue := func(now int64, keep uint64) (*RetentionPreview, *testReplica) {
 		t.Helper()
-		o, next := &Overdue{NowMs: now, KeepMs: keep}, newReplica(t, r.opt)
+		o, next := &RetentionPreview{NowMs: now, KeepMs: keep}, newReplica(t, r.opt)
 		for k, v := range r.state.all() {
-			v, err := o.Record([]byte(k), v)
+			v, err := o.CountRecord([]byte(k), v)
 			if err != nil {
 				t.Fatal(err)
 			}

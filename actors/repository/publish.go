@@ -139,7 +139,7 @@ func (b *repoPublish) applyPackets(d *decoder, n int) error {
 func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	m, r := b.m, b.r
 	if p.flags&packetNeedsRepo != 0 && r.lastSeq == 0 && m.levelCorrected() {
-		return PublishResult{Code: NoSpelling}, nil
+		return PublishResult{Code: NameNotAllowed}, nil
 	}
 	positioned := p.flags&packetHasPosition != 0
 	if positioned {

@@ -14,8 +14,8 @@ type RepoInfo struct {
 	Counts       [Ranks]uint64
 }
 
-// StoredItem is one retained packet.
-type StoredItem struct {
+// RetainedPacket is one retained packet.
+type RetainedPacket struct {
 	Seq        Seq
 	Rank       Rank
 	Ref        Ref
@@ -133,7 +133,7 @@ func (m *Machine) Repo(repo []byte) (info RepoInfo, ok bool, err error) {
 
 // Packets appends at most limit retained packets, from the sequence from on, to dst. It merges all
 // priorities in sequence order.
-func (m *Machine) Packets(repo []byte, from Seq, limit int, dst []StoredItem) ([]StoredItem, error) {
+func (m *Machine) Packets(repo []byte, from Seq, limit int, dst []RetainedPacket) ([]RetainedPacket, error) {
 	r, err := m.loadRepo(repo)
 	if err != nil {
 		return dst, err
@@ -155,23 +155,23 @@ func (m *Machine) Packets(repo []byte, from Seq, limit int, dst []StoredItem) ([
 				break
 			}
 			for i := x.indexAbove(low - 1); i < len(x.packets) && len(dst) < n; i++ {
-				dst = append(dst, StoredItem{x.packets[i].seq, rank, x.ref(i), x.acceptedMs})
+				dst = append(dst, RetainedPacket{x.packets[i].seq, rank, x.ref(i), x.acceptedMs})
 			}
 		}
 	}
 	found := dst[start:]
-	slices.SortFunc(found, func(a, b StoredItem) int { return cmp.Compare(a.Seq, b.Seq) })
+	slices.SortFunc(found, func(a, b RetainedPacket) int { return cmp.Compare(a.Seq, b.Seq) })
 	return dst[:start+min(len(found), limit)], nil
 }
 
-// Due says which maintenance commands have work to do.
-type Due struct{ Expire, Sweep, Housekeep, Park, Remove bool }
+// MaintenanceDue says which maintenance commands have work to do.
+type MaintenanceDue struct{ Expire, Sweep, Housekeep, Park, Remove bool }
 
 // Any reports whether any maintenance is due.
-func (d Due) Any() bool { return d.Expire || d.Sweep || d.Housekeep || d.Park || d.Remove }
+func (d MaintenanceDue) Any() bool { return d.Expire || d.Sweep || d.Housekeep || d.Park || d.Remove }
 
-// Due returns the maintenance that is due at the log time now.
-func (m *Machine) Due(now int64) (due Due, err error) {
+// MaintenanceDue returns the maintenance that is due at the log time now.
+func (m *Machine) MaintenanceDue(now int64) (due MaintenanceDue, err error) {
 	first := func(table byte, until int64) (found bool) {
 		if e := m.scanDue(m.state.Scan, table, until, func(_, _ []byte) bool { found = true; return false }); e != nil {
 			err = e

@@ -8,10 +8,10 @@ import (
 // maxGroupsCompared limits how many groups Behind compares.
 const maxGroupsCompared = 8
 
-// Behind returns the group that a repository's backlog waits for: the one that has settled the
+// SlowestGroup returns the group that a repository's backlog waits for: the one that has settled the
 // least of it, among the groups with the most waiting packets in the partition. The name is empty
 // if no group has waiting packets.
-func (m *Machine) Behind(repo []byte) (name string, err error) {
+func (m *Machine) SlowestGroup(repo []byte) (name string, err error) {
 	r, err := m.loadRepo(repo)
 	if err != nil {
 		return "", err
@@ -34,9 +34,9 @@ func (m *Machine) Behind(repo []byte) (name string, err error) {
 	return name, nil
 }
 
-// Busiest returns the group with the most waiting packets in the partition. The name is empty if no
+// MostBackloggedGroup returns the group with the most waiting packets in the partition. The name is empty if no
 // group has any.
-func (m *Machine) Busiest() (name string) {
+func (m *Machine) MostBackloggedGroup() (name string) {
 	for _, g := range m.groupsByBacklog(1) {
 		name = g.cfg.Name
 	}

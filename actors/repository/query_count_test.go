@@ -19,7 +19,7 @@ func TestCountTakesBoundedSteps(t *testing.T) {
 		c.do(publishOf("a", prioritized(RankNormal), prioritized(RankLow)))
 	}
 	g := c.mustGrant(1, "a", 30)
-	c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Through: g.Items[29].Seq}))
+	c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Through: g.Packets[29].Seq}))
 	x, err := c.first().LaneDetail(1, []byte("a"), c.now)
 	steps := 0
 	for ; err == nil && !x.Count.Done(); steps++ {

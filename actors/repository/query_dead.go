@@ -100,8 +100,8 @@ func decodeDead(id, v []byte) (DeadLetter, bool) {
 	}, true
 }
 
-// Dead looks up one dead letter.
-func (m *Machine) Dead(id GroupID, repo []byte, seq Seq) (DeadLetter, bool, error) {
+// DeadLetter looks up one dead letter.
+func (m *Machine) DeadLetter(id GroupID, repo []byte, seq Seq) (DeadLetter, bool, error) {
 	key := cloneKey(m.keyDead(id, string(repo), seq))
 	v, ok, err := m.state.Get(key)
 	if err != nil || !ok {
@@ -117,10 +117,10 @@ func (m *Machine) Dead(id GroupID, repo []byte, seq Seq) (DeadLetter, bool, erro
 // maxDeadSearched limits how many dead letters findDeadInGroup examines.
 const maxDeadSearched = 100
 
-// Buried returns the first group in which a packet is a dead letter, and its sequence there. That
-// differs from seq if the packet was redriven and failed again. Buried reads nothing if no group
+// FindDeadLetter returns the first group in which a packet is a dead letter, and its sequence there. That
+// differs from seq if the packet was redriven and failed again. FindDeadLetter reads nothing if no group
 // has dead letters.
-func (m *Machine) Buried(repo []byte, seq Seq) (group string, at Seq, err error) {
+func (m *Machine) FindDeadLetter(repo []byte, seq Seq) (group string, at Seq, err error) {
 	for _, g := range m.groups {
 		if g.dead == 0 {
 			continue

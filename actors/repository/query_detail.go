@@ -11,22 +11,22 @@ type LaneDetail struct {
 	LeasedMs int64
 	// Progress is true if part of the lease is settled.
 	Progress bool
-	// Letter is the dead letter that blocks the lane, or else the lane's first one. Its Seq is 0 if
+	// DeadLetter is the dead letter that blocks the lane, or else the lane's first one. Its Seq is 0 if
 	// there is none.
-	Letter DeadLetter
+	DeadLetter DeadLetter
 	// Count may be incomplete: continue it with [Machine.Count].
 	Count LaneCount
 }
 
 // NextPacket is the first unsettled packet of a priority.
 type NextPacket struct {
-	Seq        Seq
-	AcceptedMs int64
-	DeliverMs  int64 // its delivery time; 0: it has no delay
-	RetryMs    int64 // the end of its back-off; 0: it has not failed
-	RunnableMs int64 // its time in the ready index; 0: not in the index
-	Attempts   uint32
-	Failure    Failure // the last one, if RetryMs is set
+	Seq          Seq
+	AcceptedMs   int64
+	DeliverMs    int64 // its delivery time; 0: it has no delay
+	RetryMs      int64 // the end of its back-off; 0: it has not failed
+	ReadyIndexMs int64 // its time in the ready index; 0: not in the index
+	Attempts     uint32
+	Failure      Failure // the last one, if RetryMs is set
 }
 
 // LaneDetail describes a group's lane at a log time. It reads a few records more than [Machine.Lane].
@@ -52,11 +52,11 @@ func (m *Machine) LaneDetail(id GroupID, repo []byte, now int64) (x LaneDetail, 
 	}
 	x.Count = m.beginCount(g, r, l)
 	if l.blockedSeq != 0 {
-		x.Letter, _, err = m.Dead(id, repo, l.blockedSeq)
+		x.DeadLetter, _, err = m.DeadLetter(id, repo, l.blockedSeq)
 	} else if g.dead > 0 {
 		var first []DeadLetter
 		if first, _, err = m.DeadLetters(id, repo, nil, 1); len(first) > 0 {
-			x.Letter = first[0]
+			x.DeadLetter = first[0]
 		}
 	}
 	return x, err
@@ -90,7 +90,7 @@ func (m *Machine) describeHead(g *group, r *repo, l *lane, rank Rank) (NextPacke
 	x, err := m.nextWaiting(g, r, l, rank, l.cursors[rank])
 	h := l.heads[rank].forPacket(x.info.seq)
 	return NextPacket{
-		Seq: x.info.seq, AcceptedMs: x.acceptedMs, DeliverMs: x.info.readyMs, RetryMs: h.notBeforeMs, RunnableMs: l.readyIndexMs[rank],
+		Seq: x.info.seq, AcceptedMs: x.acceptedMs, DeliverMs: x.info.readyMs, RetryMs: h.notBeforeMs, ReadyIndexMs: l.readyIndexMs[rank],
 		Attempts: h.attempts, Failure: h.failures.newest(),
 	}, err
 }

@@ -19,13 +19,13 @@ type LaneInfo struct {
 	Parking bool // the lane's packets are being turned into dead letters
 	// HeadSeq, Attempts and LastError repeat the element of Heads for the packet that is leased,
 	// backs off, or will be delivered next.
-	HeadSeq   Seq
-	Attempts  uint32
-	LastError string
-	ReadyMs   int64 // log time; 0: now, or nothing waits
-	Waiting   bool
-	Matched   bool // one of its packets matched the group's variant
-	Mixed     bool // packets of several priorities wait
+	HeadSeq         Seq
+	Attempts        uint32
+	LastError       string
+	ReadyMs         int64 // log time; 0: now, or nothing waits
+	Waiting         bool
+	Matched         bool // one of its packets matched the group's variant
+	MixedPriorities bool // packets of several priorities wait
 }
 
 // HeadInfo describes the attempts at the first unsettled packet of a priority. Seq is 0 if that
@@ -62,7 +62,7 @@ func (m *Machine) Lane(id GroupID, repo []byte) (info LaneInfo, err error) {
 	}
 	info = LaneInfo{Cursors: l.cursors, Blocked: l.blockedSeq, Parking: l.parkThrough != 0}
 	info.Matched = l.matchesVariant(g)
-	_, info.Mixed = l.rankOrder(r, false)
+	_, info.MixedPriorities = l.rankOrder(r, false)
 	at, err := m.readyTimes(g, r, l)
 	next := l.leaseRank
 	for k := Rank(Ranks); k > 0; {
@@ -93,10 +93,10 @@ func (m *Machine) Lane(id GroupID, repo []byte) (info LaneInfo, err error) {
 	return info, err
 }
 
-// Runnable appends one page of a group's ready lanes to dst, ordered by priority and then by ready
+// ReadyLanes appends one page of a group's ready lanes to dst, ordered by priority and then by ready
 // time. after is the cursor from the previous page, or nil; next is nil after the last page. Lanes
 // that become ready after now are omitted, and nextReady is the earliest such log time.
-func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst []LaneEvent) (lanes []LaneEvent, next []byte, nextReady int64, err error) {
+func (m *Machine) ReadyLanes(gid GroupID, after []byte, now int64, limit int, dst []LaneEvent) (lanes []LaneEvent, next []byte, nextReady int64, err error) {
 	prefix := bytes.Clone(appendU32(m.key(tableReady), uint32(gid)))
 	g := m.group(gid)
 	if g == nil {
@@ -154,8 +154,8 @@ func (m *Machine) Runnable(gid GroupID, after []byte, now int64, limit int, dst 
 	return lanes, nil, nextReady, nil
 }
 
-// RunnableAt returns the cursor for Runnable at which a priority's lanes start.
-func RunnableAt(rank Rank) []byte { return []byte{byte(rank)} }
+// ReadyCursorAt returns the cursor for Runnable at which a priority's lanes start.
+func ReadyCursorAt(rank Rank) []byte { return []byte{byte(rank)} }
 
 // readyKeyRepo extracts the repository from the part of a ready index key after the group.
 func readyKeyRepo(id []byte) ([]byte, bool) {
@@ -223,10 +223,10 @@ func (m *Machine) OpenGrant(id GroupID, repo []byte, res *GrantResult) (session 
 	}
 	for i := range list {
 		if list[i].info.seq <= l.leaseLast {
-			res.Items = append(res.Items, list[i].granted())
+			res.Packets = append(res.Packets, list[i].granted())
 		}
 	}
-	if h := &l.heads[l.leaseRank]; len(res.Items) > 0 && res.Items[0].Seq == h.seq {
+	if h := &l.heads[l.leaseRank]; len(res.Packets) > 0 && res.Packets[0].Seq == h.seq {
 		res.Attempt, res.Suspect = h.attempts, h.failures.allSilent()
 	}
 	return l.session, nil

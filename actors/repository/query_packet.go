@@ -5,20 +5,20 @@ import (
 	"slices"
 )
 
-// State is a packet's delivery state in a group.
-type State uint8
+// PacketState is a packet's delivery state in a group.
+type PacketState uint8
 
 // The states.
 const (
-	StateUnknown State = iota // the repository never assigned this sequence
-	StateWaiting              // or leased
+	StateUnknown PacketState = iota // the repository never assigned this sequence
+	StateWaiting                    // or leased
 	StateDone
 	StateDead
 )
 
-// Standing describes a packet's state in a group.
-type Standing struct {
-	State State
+// PacketStatus describes a packet's state in a group.
+type PacketStatus struct {
+	State PacketState
 	Rank  Rank // set if the packet waits
 	Seq   Seq  // the packet's current sequence, which differs from the requested one after a redrive
 	Dead  DeadLetter
@@ -31,8 +31,8 @@ type Standing struct {
 // packet by an earlier sequence.
 const maxRedrivenSearched = 1024
 
-// Standing returns a packet's state in a group. For an unknown group that is StateUnknown.
-func (m *Machine) Standing(id GroupID, repo []byte, seq Seq) (x Standing, err error) {
+// PacketStatus returns a packet's state in a group. For an unknown group that is StateUnknown.
+func (m *Machine) PacketStatus(id GroupID, repo []byte, seq Seq) (x PacketStatus, err error) {
 	g := m.group(id)
 	if g == nil || seq == 0 {
 		return x, nil
@@ -44,13 +44,13 @@ func (m *Machine) Standing(id GroupID, repo []byte, seq Seq) (x Standing, err er
 	defer m.repos.trim()
 	dead, ok, err := m.findDeadByAnySeq(g, repo, seq)
 	if err != nil || ok {
-		return Standing{State: StateDead, Seq: dead.Seq, Dead: dead}, err
+		return PacketStatus{State: StateDead, Seq: dead.Seq, Dead: dead}, err
 	}
 	l, err := m.loadLane(g, r)
 	if err != nil {
 		return x, err
 	}
-	x = Standing{State: StateDone, Seq: seq}
+	x = PacketStatus{State: StateDone, Seq: seq}
 	for rank := range Rank(Ranks) {
 		if l.redriven[rank] > 0 {
 			if found, err := m.findRedrivenByAnySeq(g, r, l, rank, &x); err != nil || found {
@@ -75,7 +75,7 @@ func (m *Machine) Standing(id GroupID, repo []byte, seq Seq) (x Standing, err er
 // findDeadByAnySeq finds a packet's dead letter under seq, or under a higher sequence if the packet
 // was redriven and failed again.
 func (m *Machine) findDeadByAnySeq(g *group, repo []byte, seq Seq) (x DeadLetter, ok bool, err error) {
-	if x, ok, err = m.Dead(g.cfg.ID, repo, seq); err != nil || ok || g.dead == 0 {
+	if x, ok, err = m.DeadLetter(g.cfg.ID, repo, seq); err != nil || ok || g.dead == 0 {
 		return x, ok, err
 	}
 	prefix := bytes.Clone(appendU32(m.key(tableDead), uint32(g.cfg.ID)))
@@ -102,14 +102,14 @@ func (m *Machine) findDeadByAnySeq(g *group, repo []byte, seq Seq) (x DeadLetter
 
 // findRedrivenByAnySeq looks for a waiting redriven packet of one priority whose current or earlier
 // sequence is x.Seq. If it finds one, it updates x.
-func (m *Machine) findRedrivenByAnySeq(g *group, r *repo, l *lane, rank Rank, x *Standing) (found bool, err error) {
+func (m *Machine) findRedrivenByAnySeq(g *group, r *repo, l *lane, rank Rank, x *PacketStatus) (found bool, err error) {
 	list, err := m.listRedriven(g, r, rank, max(l.cursors[rank], x.Seq-1), maxRedrivenSearched) // a redrive never lowers a sequence
 	if err != nil {
 		return false, err
 	}
 	for i := range list {
 		if y := &list[i]; y.seq == x.Seq || y.redriveOf == x.Seq || slices.Contains(y.earlierSeqs, x.Seq) {
-			*x = Standing{State: StateWaiting, Rank: rank, Seq: y.seq, Ref: y.ref, AcceptedMs: y.acceptedMs}
+			*x = PacketStatus{State: StateWaiting, Rank: rank, Seq: y.seq, Ref: y.ref, AcceptedMs: y.acceptedMs}
 			return true, nil
 		}
 	}

@@ -9,7 +9,7 @@ import (
 func TestBehindComparesTheEightBusiestGroups(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, make([]func(*GroupConfig), 9)...))
-	equal(t, "without packets", c.first().Busiest()+must(c.first().Behind([]byte("a"))), "")
+	equal(t, "without packets", c.first().MostBackloggedGroup()+must(c.first().SlowestGroup([]byte("a"))), "")
 	c.publishRun("a", 9)
 	c.publishRun("b", 9)
 	for i, settled := range [][2]int{{0, 9}, {3, 0}, {3, 0}, {2, 0}, {3, 0}, {1, 4}, {3, 0}, {3, 0}, {3, 0}} {
@@ -19,8 +19,8 @@ func TestBehindComparesTheEightBusiestGroups(t *testing.T) {
 			}
 		}
 	}
-	equal(t, "busiest", c.first().Busiest(), "g4")
-	equal(t, "behind", must(c.first().Behind([]byte("a"))), "g6")
+	equal(t, "busiest", c.first().MostBackloggedGroup(), "g4")
+	equal(t, "behind", must(c.first().SlowestGroup([]byte("a"))), "g6")
 }
 
 func TestNumericID(t *testing.T) {
@@ -30,7 +30,7 @@ func TestNumericID(t *testing.T) {
 	for i, want := range []string{"0", "", "99", ""} {
 		equal(t, "id", must(c.first().NumericID([]byte("a"), Seq(i+1))), want)
 	}
-	var items []*PublishItem
+	var items []*PublishPacket
 	for i := range 1021 {
 		items = append(items, withID(fmt.Sprint(1000+i)))
 	}

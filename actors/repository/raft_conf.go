@@ -29,9 +29,9 @@ func SpillRange(p PartitionID) (lower, upper []byte) {
 	return lower, prefixEnd(lower)
 }
 
-// PositionKeys returns the keys of partition p's applied index and raft configuration, for callers
+// RaftStateKeys returns the keys of partition p's applied index and raft configuration, for callers
 // that have no Machine.
-func PositionKeys(p PartitionID) (applied, conf []byte) {
+func RaftStateKeys(p PartitionID) (applied, conf []byte) {
 	lower, _ := KeyRange(p)
 	return append(append([]byte{}, lower...), tableMeta, metaApplied), append(append([]byte{}, lower...), tableMeta, metaRaftConf)
 }

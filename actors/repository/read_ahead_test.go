@@ -28,7 +28,7 @@ func TestReadAhead(t *testing.T) {
 		if info := c.lane(1, l.Repo); !info.Waiting {
 			t.Fatalf("lane %q: %+v", l.Repo, info)
 		}
-		if res := c.mustGrant(1, l.Repo, 10); len(res.Items) != 3 {
+		if res := c.mustGrant(1, l.Repo, 10); len(res.Packets) != 3 {
 			t.Fatalf("grant of %q: %+v", l.Repo, res)
 		}
 	}

@@ -7,14 +7,14 @@ import (
 
 func (c *testCluster) endDead(action DeadAction, f DeadFilter, limit uint32) DeadOutcome {
 	c.t.Helper()
-	return c.do(func(e *EntryBuilder) { e.AddDead(action, &f, limit) }).Dead[0]
+	return c.do(func(e *EntryBuilder) { e.AddDeadLetters(action, &f, limit) }).Dead[0]
 }
 
 // fail makes a group's worker reject the first packet of a repository.
 func (c *testCluster) fail(g GroupID, repo string) Seq {
 	c.t.Helper()
 	x := c.mustGrant(g, repo, 1)
-	seq := x.Items[0].Seq
+	seq := x.Packets[0].Seq
 	if out := c.settle(Settle{Group: g, Repo: []byte(repo), Token: x.Token, Kind: SettleDead, Failed: seq}); !out.Dead {
 		c.t.Fatalf("reject %d: %+v", seq, out)
 	}
@@ -25,7 +25,7 @@ func (c *testCluster) fail(g GroupID, repo string) Seq {
 func (c *testCluster) runMaintenance() {
 	c.t.Helper()
 	for range 100 {
-		due, err := c.first().Due(c.now)
+		due, err := c.first().MaintenanceDue(c.now)
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -46,8 +46,8 @@ func (c *testCluster) runMaintenance() {
 func (c *testCluster) finish(g GroupID, id, result string) Seq {
 	c.t.Helper()
 	x := c.mustGrant(g, "a", 1)
-	seq := x.Items[0].Seq
-	left := Left{ID: []byte(id), ContentCRC: withID(id).ContentCRC, Data: []byte(result)}
+	seq := x.Packets[0].Seq
+	left := WorkerResult{ID: []byte(id), ContentCRC: withID(id).ContentCRC, Data: []byte(result)}
 	c.settle(Settle{Group: g, Repo: []byte("a"), Token: x.Token, Through: seq, Results: []SettleResult{{seq, left.Append(nil)}}})
 	return seq
 }
@@ -59,7 +59,7 @@ func TestRedriveLeavesOtherGroupsAlone(t *testing.T) {
 	long := func(g *GroupConfig) { g.ResultTTLMs = 5 * hour }
 	c.do(settings(nil, long, nil, nil))
 	c.publishOne("a", withID("x"))
-	answers := func(g GroupID, want State, result string) {
+	answers := func(g GroupID, want PacketState, result string) {
 		t.Helper()
 		seq, _, found, err := c.first().FindID([]byte("a"), []byte("x"), c.now)
 		if err != nil || !found || seq != 1 {
@@ -69,7 +69,7 @@ func TestRedriveLeavesOtherGroupsAlone(t *testing.T) {
 		if err != nil || string(kept.Data) != result {
 			t.Errorf("result of group %d: %q, %v", g, kept.Data, err)
 		}
-		if at, err := c.first().Standing(g, []byte("a"), seq); err != nil || at.State != want {
+		if at, err := c.first().PacketStatus(g, []byte("a"), seq); err != nil || at.State != want {
 			t.Errorf("in group %d it stands at %+v, %v", g, at, err)
 		}
 	}
@@ -112,11 +112,11 @@ func TestLateResultLeavesTheIDAlone(t *testing.T) {
 func TestRedrivenInItsPlaceItLives(t *testing.T) {
 	for name, x := range map[string]struct {
 		group func(*GroupConfig)
-		item  func(*PublishItem)
+		item  func(*PublishPacket)
 		wait  int64
 		first bool // it was redriven to the end of the lane before
 	}{
-		"its time to live":                {item: func(it *PublishItem) { it.TTLMs = minute }, wait: 2 * minute},
+		"its time to live":                {item: func(it *PublishPacket) { it.TTLMs = minute }, wait: 2 * minute},
 		"its group's time to live":        {group: func(g *GroupConfig) { g.TimeToLiveMs = minute }, wait: 2 * minute},
 		"its retention":                   {wait: 8 * day},
 		"the retention of a redriven one": {first: true, wait: 8 * day},
@@ -166,7 +166,7 @@ func TestRedrivenInItsPlaceItLives(t *testing.T) {
 			c.endDead(DeadRedrive, DeadFilter{Group: 1, Repo: []byte("a"), Seq: seq}, 10)
 			c.now += 7*day + 2*minute
 			c.runMaintenance()
-			if d, ok, err := c.first().Dead(1, []byte("a"), seq); err != nil || !ok || d.Reason != ReasonRetention {
+			if d, ok, err := c.first().DeadLetter(1, []byte("a"), seq); err != nil || !ok || d.Reason != ReasonRetention {
 				t.Errorf("after another retention: %+v, %v, %v", d, ok, err)
 			}
 			c.compare()
@@ -180,7 +180,7 @@ func TestRedriveKeepsTheDeliveryTime(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.OrderPolicy = OrderPark }))
 	due := c.now + hour
-	later := prioritized(RankNormal, func(it *PublishItem) { it.DeliverAfterMs = hour })
+	later := prioritized(RankNormal, func(it *PublishPacket) { it.DeliverAfterMs = hour })
 	c.do(publishOf("a", packet("first"), later, packet("last")))
 	c.fail(1, "a")
 	for round := range 2 { // parked, redriven, and parked once more
@@ -203,7 +203,7 @@ func TestRedriveKeepsTheDeliveryTime(t *testing.T) {
 	if c.now = due; len(c.runnable(1)) != 1 {
 		t.Error("it cannot run when it is due")
 	}
-	if x := c.mustGrant(1, "a", 10); len(x.Items) != 2 {
+	if x := c.mustGrant(1, "a", 10); len(x.Packets) != 2 {
 		t.Errorf("granted %+v", x)
 	}
 	c.compare()
@@ -219,11 +219,11 @@ func TestOneDeadLetterIsOnePage(t *testing.T) {
 			c.publish("a", 2)
 			c.fail(1, "a")
 			f := DeadFilter{Group: 1, Repo: []byte("a"), Seq: 1, Reason: ReasonAttempts}
-			if out := c.endDead(DeadRedrive, f, limit); out.Next != nil || out.Looked != 1 || out.Count != 0 {
+			if out := c.endDead(DeadRedrive, f, limit); out.Next != nil || out.Examined != 1 || out.Count != 0 {
 				t.Errorf("of another reason: %+v", out)
 			}
 			f.Reason = ReasonRejected
-			if out := c.endDead(DeadDiscard, f, limit); out.Next != nil || out.Looked != 1 || out.Count != 1 {
+			if out := c.endDead(DeadDiscard, f, limit); out.Next != nil || out.Examined != 1 || out.Count != 1 {
 				t.Errorf("of this reason: %+v", out)
 			}
 		})
@@ -252,12 +252,12 @@ func TestFirstNumberOutlivesRedrives(t *testing.T) {
 	c.publish("a", 1)
 	for round := range Seq(40) {
 		g := c.mustGrant(1, "a", 1)
-		item := g.Items[0]
+		item := g.Packets[0]
 		c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Kind: SettleDead, Failed: item.Seq}))
-		x, _, err := c.first().Dead(1, []byte("a"), round+1)
+		x, _, err := c.first().DeadLetter(1, []byte("a"), round+1)
 		if want := min(round, 1); err != nil || item.FirstSeq != want || x.FirstSeq != want {
 			t.Fatalf("after %d redrives: delivery %+v, dead letter %+v, %v", round, item, x, err)
 		}
-		c.do(func(e *EntryBuilder) { e.AddDead(DeadRedrive, &DeadFilter{Group: 1}, 1) })
+		c.do(func(e *EntryBuilder) { e.AddDeadLetters(DeadRedrive, &DeadFilter{Group: 1}, 1) })
 	}
 }

@@ -2,9 +2,9 @@ package repository
 
 import "bytes"
 
-// Local reports whether a key is local to one replica: the spill, the manifests and the spilled
+// IsLocalKey reports whether a key is local to one replica: the spill, the manifests and the spilled
 // index. Replicas at the same applied index agree on all other keys.
-func Local(key []byte) bool {
+func IsLocalKey(key []byte) bool {
 	if len(key) < 3 {
 		return false
 	}

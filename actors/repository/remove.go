@@ -114,7 +114,7 @@ func (m *Machine) applyRemove(limit int) error {
 			return err
 		}
 		left -= max(n, 1)
-		m.eff.Results.Worked += max(n, 1)
+		m.eff.Results.WorkDone += max(n, 1)
 		g.dirty = true
 		if !done {
 			continue

@@ -14,7 +14,7 @@ func dropOf(g GroupID) func(*EntryBuilder) {
 func (c *testCluster) removeAll(limit uint32) (entries int) {
 	c.t.Helper()
 	for {
-		due, err := c.first().Due(c.now)
+		due, err := c.first().MaintenanceDue(c.now)
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -25,8 +25,8 @@ func (c *testCluster) removeAll(limit uint32) (entries int) {
 			c.t.Fatal("the removal does not end")
 		}
 		res := c.do(func(e *EntryBuilder) { e.AddRemove(limit) })
-		if res.Worked < 1 || res.Worked > 2*int(limit) {
-			c.t.Fatalf("a removal of %d worked on %d", limit, res.Worked)
+		if res.WorkDone < 1 || res.WorkDone > 2*int(limit) {
+			c.t.Fatalf("a removal of %d worked on %d", limit, res.WorkDone)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func TestDeletedGroupLeavesNothing(t *testing.T) {
 	c.settle(Settle{Group: 2, Repo: []byte("r1"), Token: g.Token, Through: 1, Kind: SettleDead, Failed: 2, Results: []SettleResult{leftWith(1, "left")}})
 	g = c.mustGrant(2, "r2", 1)
 	c.settle(Settle{Group: 2, Repo: []byte("r2"), Token: g.Token, Kind: SettleDead, Failed: 1})
-	c.do(func(e *EntryBuilder) { e.AddDead(DeadRedrive, &DeadFilter{Group: 2, Repo: []byte("r2")}, 10) })
+	c.do(func(e *EntryBuilder) { e.AddDeadLetters(DeadRedrive, &DeadFilter{Group: 2, Repo: []byte("r2")}, 10) })
 	open := c.mustGrant(2, "r3", 3)
 
 	c.do(dropOf(2))
@@ -123,7 +123,7 @@ func TestDeletedGroupIsBroughtAgain(t *testing.T) {
 		t.Errorf("a settlement under a lease that was removed: %+v", out)
 	}
 	c.do(func(e *EntryBuilder) { e.AddSetGroup(&again) })
-	if res := c.grant(1, "r", 5); res.Code != OK || res.Items[0].Seq < 4 {
+	if res := c.grant(1, "r", 5); res.Code != OK || res.Packets[0].Seq < 4 {
 		t.Errorf("the first grant of the group that was brought again: %+v", res)
 	}
 	c.compare()
@@ -178,12 +178,12 @@ func TestDeletedGroupsAmongOthers(t *testing.T) {
 					return
 				}
 				s := Settle{Group: g, Repo: []byte(repo), Token: res.Token, Kind: SettleRelease}
-				n := rng.IntN(len(res.Items) + 1)
+				n := rng.IntN(len(res.Packets) + 1)
 				if n > 0 {
-					s.Through = res.Items[n-1].Seq
+					s.Through = res.Packets[n-1].Seq
 				}
-				if n < len(res.Items) && rng.IntN(3) == 0 {
-					s.Kind, s.Failed = SettleDead, res.Items[n].Seq
+				if n < len(res.Packets) && rng.IntN(3) == 0 {
+					s.Kind, s.Failed = SettleDead, res.Packets[n].Seq
 				}
 				if rng.IntN(8) > 0 { // else it stays leased
 					c.settle(s)
@@ -194,9 +194,9 @@ func TestDeletedGroupsAmongOthers(t *testing.T) {
 				c.now += int64(rng.IntN(50))
 				switch k := rng.IntN(20); {
 				case k < 6:
-					var items []*PublishItem
+					var items []*PublishPacket
 					for range 1 + rng.IntN(6) {
-						items = append(items, prioritized(Rank(rng.IntN(int(Ranks))), func(p *PublishItem) {
+						items = append(items, prioritized(Rank(rng.IntN(int(Ranks))), func(p *PublishPacket) {
 							if rng.IntN(6) == 0 {
 								p.TTLMs = 300
 							}
@@ -215,7 +215,7 @@ func TestDeletedGroupsAmongOthers(t *testing.T) {
 					c.do(func(e *EntryBuilder) { e.AddRemove(uint32(1 + rng.IntN(4))) })
 				case k < 19 && len(live) > 0:
 					c.do(func(e *EntryBuilder) {
-						e.AddDead(DeadRedrive, &DeadFilter{Group: live[rng.IntN(len(live))]}, 3)
+						e.AddDeadLetters(DeadRedrive, &DeadFilter{Group: live[rng.IntN(len(live))]}, 3)
 						e.AddPark(2)
 					})
 				default:
@@ -248,7 +248,7 @@ func TestDeletedGroupsAmongOthers(t *testing.T) {
 					if res.Code != OK {
 						t.Fatalf("grant: %+v", res)
 					}
-					c.settle(Settle{Group: last, Repo: []byte(repo), Token: res.Token, Through: res.Items[len(res.Items)-1].Seq})
+					c.settle(Settle{Group: last, Repo: []byte(repo), Token: res.Token, Through: res.Packets[len(res.Packets)-1].Seq})
 				}
 			}
 			if packets, bytes := c.first().Retained(); packets != 0 || bytes != 0 {

@@ -5,25 +5,25 @@ import (
 	"encoding/binary"
 )
 
-// Jump is added to the last index of a recovered or restored partition. No partition uses that many
+// RecoveryIndexGap is added to the last index of a recovered or restored partition. No partition uses that many
 // indexes, so a lease token from before is never issued again.
-const Jump = 1 << 40
+const RecoveryIndexGap = 1 << 40
 
 // seqFloor returns the value above which the entry at index assigns sequences. It is 0 before the
 // first Jump and rises with each one. So no repository reuses a sequence that lost replicas
 // assigned, even a repository that only they knew. meta.FeatureNumbers keeps out builds without
 // this rule.
-func seqFloor(index uint64) Seq { return Seq(index &^ (Jump - 1)) }
+func seqFloor(index uint64) Seq { return Seq(index &^ (RecoveryIndexGap - 1)) }
 
-// Anew returns the only record of an empty partition p that starts at index.
-func Anew(p PartitionID, index uint64) (key, value []byte) {
-	key, _ = PositionKeys(p)
+// EmptyPartitionRecord returns the only record of an empty partition p that starts at index.
+func EmptyPartitionRecord(p PartitionID, index uint64) (key, value []byte) {
+	key, _ = RaftStateKeys(p)
 	return key, binary.BigEndian.AppendUint64(nil, index)
 }
 
-// Moved rewrites one record of a fully spilled partition that continues at another index. It sets
+// RebaseRecord rewrites one record of a fully spilled partition that continues at another index. It sets
 // the applied and spilled indexes to index, and returns keep false for the raft configuration.
-func Moved(key, value []byte, index uint64) (v []byte, keep bool) {
+func RebaseRecord(key, value []byte, index uint64) (v []byte, keep bool) {
 	if len(key) != 4 || key[2] != tableMeta {
 		return value, true
 	}

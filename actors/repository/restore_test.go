@@ -6,7 +6,7 @@ import "testing"
 func (r *testReplica) moved(index uint64) *testReplica {
 	next := newReplica(r.t, r.opt)
 	for k, v := range r.state.all() {
-		if v, keep := Moved([]byte(k), v, index); keep {
+		if v, keep := RebaseRecord([]byte(k), v, index); keep {
 			next.state.set([]byte(k), v)
 		}
 	}
@@ -20,7 +20,7 @@ func (r *testReplica) moved(index uint64) *testReplica {
 func TestNumbersAfterARecovery(t *testing.T) {
 	r := newReplica(t, Options{})
 	index := uint64(0)
-	publish := func(repo string, p *PublishItem) PublishResult {
+	publish := func(repo string, p *PublishPacket) PublishResult {
 		t.Helper()
 		index++
 		return r.apply(index, entry(1_700_000_000_000, publishOf(repo, p))).Publish[0]
@@ -35,9 +35,9 @@ func TestNumbersAfterARecovery(t *testing.T) {
 	for round := Seq(1); round <= 2; round++ {
 		// The lost replicas assigned more sequences, in this repository and in one that is now
 		// unknown.
-		index += Jump
+		index += RecoveryIndexGap
 		r = r.moved(index)
-		base := round * Jump
+		base := round * RecoveryIndexGap
 		if got := publish("known", positioned("p", 1, 3)); got.Code != Duplicate || got.Seq != 3 && got.Seq > base {
 			t.Errorf("round %d: a resend: %+v", round, got)
 		}
@@ -54,13 +54,13 @@ func TestNumbersAfterARecovery(t *testing.T) {
 		}
 	}
 	// All packets are delivered in sequence order.
-	want := []Seq{1, 2, 3, Jump + 1, Jump + 2, 2*Jump + 1, 2*Jump + 2}
+	want := []Seq{1, 2, 3, RecoveryIndexGap + 1, RecoveryIndexGap + 2, 2*RecoveryIndexGap + 1, 2*RecoveryIndexGap + 2}
 	index++
 	granted := r.apply(index, entry(1_700_000_000_000, grantOf(1, "known", 10))).Grants[0]
-	if len(granted.Items) != len(want) {
+	if len(granted.Packets) != len(want) {
 		t.Fatalf("granted: %+v", granted)
 	}
-	for i, it := range granted.Items {
+	for i, it := range granted.Packets {
 		if it.Seq != want[i] {
 			t.Errorf("item %d has number %d, want %d", i, it.Seq, want[i])
 		}

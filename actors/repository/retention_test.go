@@ -17,7 +17,7 @@ func TestRetentionBeforeBackfill(t *testing.T) {
 			c := newCluster(t)
 			c.do(settings(func(c *Config) { c.RetentionMs = 2 * hour }, nil))
 			c.do(func(e *EntryBuilder) { e.AddBackfill(1, 10) })
-			ttl := func(p *PublishItem) {
+			ttl := func(p *PublishPacket) {
 				if name != "sweep" {
 					p.TTLMs = hour
 				}
@@ -53,7 +53,7 @@ func TestRetentionOfUnasked(t *testing.T) {
 	c.do(settings(nil, func(g *GroupConfig) { g.Start = StartLatest }))
 	c.publish("a", 2)
 	g := c.mustGrant(1, "a", 10)
-	if len(g.Items) != 2 {
+	if len(g.Packets) != 2 {
 		t.Fatalf("latest got %+v", g)
 	}
 	res := c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Through: 5}))
@@ -62,7 +62,7 @@ func TestRetentionOfUnasked(t *testing.T) {
 	}
 	c.now += 8 * day
 	for round := 0; ; round++ {
-		due, err := c.first().Due(c.now)
+		due, err := c.first().MaintenanceDue(c.now)
 		if err != nil || round > 3 {
 			t.Fatalf("the sweep is due for ever: %v", err)
 		}
@@ -83,11 +83,11 @@ func TestRetentionOfUnasked(t *testing.T) {
 func TestExpiryOfUnasked(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
-	c.do(publishOf("a", prioritized(RankNormal, func(p *PublishItem) { p.TTLMs = 1000 })))
+	c.do(publishOf("a", prioritized(RankNormal, func(p *PublishPacket) { p.TTLMs = 1000 })))
 	c.do(settings(nil, func(g *GroupConfig) { g.Start = StartLatest }))
 	c.now += 2000
-	if res := c.do(func(e *EntryBuilder) { e.AddExpire(10) }); res.Dropped != 1 || len(res.Ended) != 0 {
-		t.Fatalf("dropped %d, ended %+v", res.Dropped, res.Ended)
+	if res := c.do(func(e *EntryBuilder) { e.AddExpire(10) }); res.Dropped != 1 || len(res.NewDeadLetters) != 0 {
+		t.Fatalf("dropped %d, ended %+v", res.Dropped, res.NewDeadLetters)
 	}
 	c.compare()
 }
@@ -115,8 +115,8 @@ func TestSweepOfOne(t *testing.T) {
 func TestNoRunIsLeft(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(func(c *Config) { c.RetentionMs = hour }))
-	c.do(publishOf("a", packet("x"), prioritized(RankNormal, func(p *PublishItem) { p.TTLMs = 1000 }),
-		prioritized(RankNormal, func(p *PublishItem) { p.TTLMs = hour })))
+	c.do(publishOf("a", packet("x"), prioritized(RankNormal, func(p *PublishPacket) { p.TTLMs = 1000 }),
+		prioritized(RankNormal, func(p *PublishPacket) { p.TTLMs = hour })))
 	c.do(func(e *EntryBuilder) {
 		e.AddConfigure(&Config{Version: 2, DedupWindowMs: hour, RetentionBytes: 8, RetentionMs: day, BacklogPackets: 9, BacklogBytes: 999})
 	})
@@ -208,8 +208,8 @@ func TestSweepByBytesPassesBlockedLanes(t *testing.T) {
 	}
 	c.replicas[0].restart()
 	for range 10 {
-		if res := c.do(func(e *EntryBuilder) { e.AddSweep(limit) }); res.Worked != 0 {
-			t.Fatalf("a sweep over blocked lanes alone has done %d", res.Worked)
+		if res := c.do(func(e *EntryBuilder) { e.AddSweep(limit) }); res.WorkDone != 0 {
+			t.Fatalf("a sweep over blocked lanes alone has done %d", res.WorkDone)
 		}
 	}
 	if n := backlog("blocked0"); n != 2 {

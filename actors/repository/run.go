@@ -130,6 +130,6 @@ type storedPacket struct {
 	earlierSeqs []Seq // its sequences before redriveOf, newest first
 }
 
-func (x *storedPacket) granted() GrantedItem {
-	return GrantedItem{Seq: x.info.seq, Ref: x.ref, AcceptedMs: x.acceptedMs, RedriveOf: x.redriveOf, FirstSeq: firstSeq(x.redriveOf, x.earlierSeqs)}
+func (x *storedPacket) granted() GrantedPacket {
+	return GrantedPacket{Seq: x.info.seq, Ref: x.ref, AcceptedMs: x.acceptedMs, RedriveOf: x.redriveOf, FirstSeq: firstSeq(x.redriveOf, x.earlierSeqs)}
 }

@@ -146,8 +146,8 @@ func errorText(b []byte) string {
 	return string(b[:n])
 }
 
-// KnowsUncharged reports whether the feature level allows uncharged settlements: see [Settle].
-func (m *Machine) KnowsUncharged() bool { return m.level6() }
+// AllowsUncharged reports whether the feature level allows uncharged settlements: see [Settle].
+func (m *Machine) AllowsUncharged() bool { return m.level6() }
 
 // failUncharged starts a back-off for a failure that is not the packet's fault, and takes back the
 // attempt that the grant counted. The attempts do not grow, so the back-off grows with the number

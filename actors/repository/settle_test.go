@@ -57,7 +57,7 @@ func TestErrorTextIsCut(t *testing.T) {
 	token := c.mustGrant(1, "a", 1).Token
 	text := "x" + strings.Repeat("é", 1000)
 	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: token, Kind: SettleDead, Failed: 1, Error: []byte(text)})
-	d, ok, err := c.first().Dead(1, []byte("a"), 1)
+	d, ok, err := c.first().DeadLetter(1, []byte("a"), 1)
 	if err != nil || !ok || !utf8.ValidString(d.Error()) || len(d.Error()) > maxErrorBytes || len(d.Error()) < maxErrorBytes-4 || !strings.HasPrefix(text, d.Error()) {
 		t.Fatalf("kept %d bytes, valid %v: %v, %v", len(d.Error()), utf8.ValidString(d.Error()), ok, err)
 	}
@@ -84,9 +84,9 @@ func TestSettlementTwiceAfterOtherLeases(t *testing.T) {
 		g := c.mustGrant(1, "a", 1)
 		s := Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Kind: kind}
 		if kind.isFailure() {
-			s.Failed = g.Items[0].Seq
+			s.Failed = g.Packets[0].Seq
 		} else {
-			s.Through = g.Items[0].Seq
+			s.Through = g.Packets[0].Seq
 		}
 		if out := c.settle(s); out.Code != OK || !out.Ended {
 			t.Fatalf("settle %+v: %+v", s, out)

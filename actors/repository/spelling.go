@@ -25,24 +25,24 @@ func (m *Machine) Spelling(repo []byte) (Spelling, error) {
 		return SpellingOpen, err
 	case r.lastSeq > 0:
 		return SpellingTaken, nil
-	case m.JudgesNames():
+	case m.RestrictsNames():
 		return SpellingClosed, nil
 	}
 	return SpellingOpen, nil
 }
 
-// JudgesNames reports whether the leader must set PublishItem.Existing for names that are not
+// RestrictsNames reports whether the leader must set PublishItem.Existing for names that are not
 // allowed for new repositories. It is false until the partition has settings, because the feature
 // level is unknown before that.
-func (m *Machine) JudgesNames() bool { return m.levelCorrected() && m.cfg.Version > 0 }
+func (m *Machine) RestrictsNames() bool { return m.levelCorrected() && m.cfg.Version > 0 }
 
 // spellingSeparator separates a producer's name from a spelling. The byte never occurs in UTF-8.
 const spellingSeparator = 0xff
 
-// ProducerAs returns the producer name under which a repository counts packets that were sent to
+// ProducerForSpelling returns the producer name under which a repository counts packets that were sent to
 // another spelling of its name. A producer numbers its packets from 1 for each spelling. With a
 // shared count, the packets of the second spelling would be mistaken for resends of the first.
-func ProducerAs(producer, spelling []byte) []byte {
+func ProducerForSpelling(producer, spelling []byte) []byte {
 	b := make([]byte, 0, len(producer)+1+len(spelling))
 	return append(append(append(b, producer...), spellingSeparator), spelling...)
 }

@@ -4,8 +4,8 @@ import "testing"
 
 const oddName = "acme/api\n"
 
-func existing(it *PublishItem) *PublishItem {
-	it.Existing = true
+func existing(it *PublishPacket) *PublishPacket {
+	it.RequireRepo = true
 	return it
 }
 
@@ -26,7 +26,7 @@ func TestSpellingsAreClosedWithTheLevel(t *testing.T) {
 		c.spelling(SpellingOpen) // there are no settings yet
 		c.do(settings(func(cfg *Config) { cfg.FeatureLevel = LevelCorrected - 1 }))
 		c.spelling(SpellingOpen)
-		want, code := SpellingClosed, NoSpelling
+		want, code := SpellingClosed, NameNotAllowed
 		if taken {
 			c.publish(oddName, 1)
 			c.spelling(SpellingTaken)
@@ -57,7 +57,7 @@ func TestMarkCountsFromTheLevelOn(t *testing.T) {
 func TestProducerCountsEachSpellingApart(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
-	again := string(ProducerAs([]byte("p"), []byte("other")))
+	again := string(ProducerForSpelling([]byte("p"), []byte("other")))
 	for i, x := range []struct {
 		producer string
 		position uint64

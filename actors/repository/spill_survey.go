@@ -39,7 +39,7 @@ func (s *spillSurvey) isSettled(index uint64) bool {
 	return len(s.settled) > 0 && s.settled[0] == index
 }
 
-// Settled returns the highest index, at most upTo, through which the log is cheap to spill: about
+// SpillableIndex returns the highest index, at most upTo, through which the log is cheap to spill: about
 // an eighth of its unspilled runs at most are still referenced. It examines a limited number of
 // entries per call. Spill those, then call it again with the same upTo. Call it from the apply
 // loop, between entries.
@@ -47,7 +47,7 @@ func (s *spillSurvey) isSettled(index uint64) bool {
 // If byPackets is set, it counts packets instead of runs. That leaves a busy repository's backlog
 // in the log: it is only one run per entry, but has many packets, which its workers will soon
 // settle.
-func (m *Machine) Settled(upTo uint64, byPackets bool) (uint64, error) {
+func (m *Machine) SpillableIndex(upTo uint64, byPackets bool) (uint64, error) {
 	defer m.useNearReader()()
 	s := &m.spillSurvey
 	if s.upTo != upTo || s.byPackets != byPackets {

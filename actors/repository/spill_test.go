@@ -20,7 +20,7 @@ func TestSettledEndsWherePacketsWait(t *testing.T) {
 	}
 	x := c.replicas[0]
 	for {
-		to, err := x.m.Settled(c.index(), true)
+		to, err := x.m.SpillableIndex(c.index(), true)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,7 +50,7 @@ func TestNothingSettled(t *testing.T) {
 		c.publish(fmt.Sprintf("acme/%d", i), 1)
 	}
 	x := c.replicas[0]
-	if to, err := x.m.Settled(c.index(), false); err != nil || to > first {
+	if to, err := x.m.SpillableIndex(c.index(), false); err != nil || to > first {
 		t.Errorf("entries up to %d are to be copied, %v; those behind %d wait", to, err, first)
 	}
 }
@@ -83,7 +83,7 @@ func TestSettledIsPatient(t *testing.T) {
 		published := c.index()
 		c.now += 2000
 		c.do(func(e *EntryBuilder) { e.AddExpire(40) })
-		to, err := c.replicas[0].m.Settled(c.index(), x.patient)
+		to, err := c.replicas[0].m.SpillableIndex(c.index(), x.patient)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -118,7 +118,7 @@ func TestSettledLooksAtFewRepositories(t *testing.T) {
 	x, calls := c.replicas[0], 0
 	for to := uint64(0); to < c.index(); calls++ {
 		x.state.gets = 0
-		next, err := x.m.Settled(c.index(), true)
+		next, err := x.m.SpillableIndex(c.index(), true)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -152,17 +152,17 @@ func (c *testCluster) spillAll(x *testReplica) {
 func TestSpilledRunIsReadOnce(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
-	var items []*PublishItem
+	var items []*PublishPacket
 	for i := range 10 {
 		items = append(items, packet(fmt.Sprint("content ", i)))
 	}
 	c.do(publishOf("acme/api", items...))
 	res := c.mustGrant(1, "acme/api", 10)
-	refs := make([]Ref, len(res.Items))
-	for i := range res.Items {
-		refs[i] = res.Items[i].Ref
+	refs := make([]Ref, len(res.Packets))
+	for i := range res.Packets {
+		refs[i] = res.Packets[i].Ref
 	}
-	c.settle(Settle{Group: 1, Repo: []byte("acme/api"), Token: res.Token, Failed: res.Items[0].Seq, Kind: SettleDead})
+	c.settle(Settle{Group: 1, Repo: []byte("acme/api"), Token: res.Token, Failed: res.Packets[0].Seq, Kind: SettleDead})
 	x := c.replicas[0]
 	c.spillAll(x)
 	x.state.gets = 0
@@ -178,7 +178,7 @@ func TestSpilledRunIsReadOnce(t *testing.T) {
 		t.Errorf("payload of the dead letter is %q", got)
 	}
 	res = c.mustGrant(1, "acme/api", 10)
-	c.settle(Settle{Group: 1, Repo: []byte("acme/api"), Token: res.Token, Through: res.Items[len(res.Items)-1].Seq, Kind: SettleDone})
+	c.settle(Settle{Group: 1, Repo: []byte("acme/api"), Token: res.Token, Through: res.Packets[len(res.Packets)-1].Seq, Kind: SettleDone})
 	if _, ok, err := x.m.ReadSpill(refs[9]); ok || err != nil {
 		t.Errorf("payload of a settled packet: found %v, %v", ok, err)
 	}
@@ -196,7 +196,7 @@ func TestSettledForgetsNobody(t *testing.T) {
 		c.publish(fmt.Sprintf("acme/%d", i), 1)
 	}
 	x := c.replicas[1] // it caches one repository
-	if _, err := x.m.Settled(c.index(), true); err != nil {
+	if _, err := x.m.SpillableIndex(c.index(), true); err != nil {
 		t.Fatal(err)
 	}
 	if x.m.cached("acme/39") == nil {

@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// Standalone presents a partition's records as if all applied entries were spilled. A replica
-// without any log needs them in this form. Standalone writes nothing: it reads the referenced
+// SpilledView presents a partition's records as if all applied entries were spilled. A replica
+// without any log needs them in this form. SpilledView writes nothing: it reads the referenced
 // payloads from the log during the scan. State must not change meanwhile.
-type Standalone struct {
+type SpilledView struct {
 	Partition PartitionID
 	State     Reader
 	// Read returns the bytes of an entry that is applied in State but not spilled.
@@ -18,7 +18,7 @@ type Standalone struct {
 
 // Scan visits the keys in [lower, upper) in order until visit returns false. Key and value are
 // valid during the visit only.
-func (w *Standalone) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
+func (w *SpilledView) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
 	m, err := New(w.Partition, w.State, Options{})
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (w *Standalone) Scan(lower, upper []byte, visit func(key, value []byte) boo
 }
 
 type standaloneScan struct {
-	w            *Standalone
+	w            *SpilledView
 	m            *Machine
 	lower, upper []byte
 	visit        func(key, value []byte) bool

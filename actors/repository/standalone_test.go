@@ -10,7 +10,7 @@ type keyValue struct{ key, value []byte }
 // standalone returns the records that a replica without any log receives.
 func (r *testReplica) standalone(log [][]byte) (list []keyValue) {
 	r.t.Helper()
-	x := Standalone{Partition: 3, State: r.state, Read: func(index uint64) ([]byte, error) { return log[index-1], nil }}
+	x := SpilledView{Partition: 3, State: r.state, Read: func(index uint64) ([]byte, error) { return log[index-1], nil }}
 	err := x.Scan(nil, []byte{0, 4}, func(key, value []byte) bool {
 		list = append(list, keyValue{bytes.Clone(key), bytes.Clone(value)})
 		return true
@@ -53,7 +53,7 @@ func TestStandaloneInParts(t *testing.T) {
 		}
 	}
 	all := c.replicas[0].standalone(c.log)
-	x := Standalone{Partition: 3, State: c.replicas[0].state, Read: func(index uint64) ([]byte, error) { return c.log[index-1], nil }}
+	x := SpilledView{Partition: 3, State: c.replicas[0].state, Read: func(index uint64) ([]byte, error) { return c.log[index-1], nil }}
 	for from := range all {
 		for to := from; to <= len(all); to++ {
 			upper := []byte{0, 4}

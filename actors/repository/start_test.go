@@ -23,7 +23,7 @@ func (c *testCluster) got(g GroupID, repo string) (seqs []Seq) {
 		if res.Code != OK {
 			return seqs
 		}
-		for _, it := range res.Items {
+		for _, it := range res.Packets {
 			seqs = append(seqs, it.Seq)
 		}
 		c.settle(Settle{Group: g, Repo: []byte(repo), Token: res.Token, Through: seqs[len(seqs)-1]})
@@ -175,8 +175,8 @@ func TestStartTimeCosts(t *testing.T) {
 		t.Errorf("to make the group visits %d records", state.visits)
 	}
 	res := c.mustGrant(g, "a", 1)
-	if res.Items[0].Seq != 501 {
-		t.Errorf("it begins with %d", res.Items[0].Seq)
+	if res.Packets[0].Seq != 501 {
+		t.Errorf("it begins with %d", res.Packets[0].Seq)
 	}
 	if most := 1 + 10 + packetsPerScan; state.visits > most { // the last packet, the binary search, one delivery
 		t.Errorf("its first delivery visits %d records, more than %d", state.visits, most)
@@ -184,13 +184,13 @@ func TestStartTimeCosts(t *testing.T) {
 	c.settle(Settle{Group: g, Repo: []byte("a"), Token: res.Token, Through: 501})
 	entries := 0
 	for ; c.first().Backfilling(g); entries++ {
-		if res := c.do(func(e *EntryBuilder) { e.AddBackfill(g, 100) }); res.Worked > 100 {
-			t.Fatalf("an entry of 100 works on %d", res.Worked)
+		if res := c.do(func(e *EntryBuilder) { e.AddBackfill(g, 100) }); res.WorkDone > 100 {
+			t.Fatalf("an entry of 100 works on %d", res.WorkDone)
 		}
 		if entries == 2 { // during the backfill
 			c.publish("a", 1)
 			res := c.mustGrant(g, "a", 10)
-			c.settle(Settle{Group: g, Repo: []byte("a"), Token: res.Token, Through: res.Items[9].Seq})
+			c.settle(Settle{Group: g, Repo: []byte("a"), Token: res.Token, Through: res.Packets[9].Seq})
 		}
 	}
 	if entries < 5 {
@@ -226,7 +226,7 @@ func TestStartTimeSurvivesARestore(t *testing.T) {
 	g := DefaultGroupConfig("timed")
 	g.ID, g.Start, g.StartMs = 1, StartTime, now-5 // the last three of each
 	do(func(e *EntryBuilder) { e.AddSetGroup(&g); e.AddBackfill(1, 2) })
-	index += Jump
+	index += RecoveryIndexGap
 	r = r.moved(index)
 	now -= minute // another cluster's clocks
 	do(publishOf("a", packet("x")))
@@ -241,9 +241,9 @@ func TestStartTimeSurvivesARestore(t *testing.T) {
 			t.Errorf("%v wait, want 7", waiting)
 		}
 	})
-	for repo, want := range map[string][]Seq{"a": {4, 5, 6, Jump + 1}, "b": {4, 5, 6}} {
+	for repo, want := range map[string][]Seq{"a": {4, 5, 6, RecoveryIndexGap + 1}, "b": {4, 5, 6}} {
 		var got []Seq
-		for _, it := range do(grantOf(1, repo, 10)).Grants[0].Items {
+		for _, it := range do(grantOf(1, repo, 10)).Grants[0].Packets {
 			got = append(got, it.Seq)
 		}
 		if !slices.Equal(got, want) {

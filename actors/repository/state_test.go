@@ -15,7 +15,7 @@ type testReplica struct {
 	eff   Effects
 	opt   Options
 
-	lesson *Lesson
+	lesson *FilterLoader
 }
 
 func newReplica(t testing.TB, opt Options) *testReplica {
@@ -46,7 +46,7 @@ func (r *testReplica) apply(index uint64, data []byte) *Results {
 // loadFilterStep loads a few of the ids from before a restart. It runs between any two entries.
 func (r *testReplica) loadFilterStep() {
 	if r.lesson == nil {
-		if r.lesson = r.m.Lesson(); r.lesson == nil {
+		if r.lesson = r.m.NextFilterLoader(); r.lesson == nil {
 			return
 		}
 	}
@@ -55,7 +55,7 @@ func (r *testReplica) loadFilterStep() {
 		r.t.Fatal(err)
 	}
 	if !more {
-		r.m.Learn(r.lesson)
+		r.m.InstallFilter(r.lesson)
 		r.lesson = nil
 	}
 }
@@ -72,12 +72,12 @@ func entry(timeMs int64, build func(e *EntryBuilder)) []byte {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func packet(content string) *PublishItem {
+func packet(content string) *PublishPacket {
 	c := crc32.Checksum([]byte(content), castagnoli)
-	return &PublishItem{Raw: []byte(content), RawCRC: c, ContentCRC: c, Rank: RankNormal}
+	return &PublishPacket{Raw: []byte(content), RawCRC: c, ContentCRC: c, Rank: RankNormal}
 }
 
-func publishOf(repo string, items ...*PublishItem) func(*EntryBuilder) {
+func publishOf(repo string, items ...*PublishPacket) func(*EntryBuilder) {
 	return func(e *EntryBuilder) {
 		e.BeginPublish()
 		e.BeginRepo([]byte(repo))
@@ -100,7 +100,7 @@ type testCluster struct {
 
 func newCluster(t testing.TB) *testCluster {
 	c := &testCluster{t: t, now: 1_700_000_000_000}
-	c.replicas = []*testReplica{newReplica(t, Options{}), newReplica(t, Options{CachedRepositories: 1, ShelfBytes: shardBytes})}
+	c.replicas = []*testReplica{newReplica(t, Options{}), newReplica(t, Options{CachedRepositories: 1, RecordCacheBytes: shardBytes})}
 	return c
 }
 

@@ -37,7 +37,7 @@ func (m *Machine) applySweep(limit int) error {
 	} else {
 		ended = limit - left
 	}
-	m.eff.Results.Worked += ended
+	m.eff.Results.WorkDone += ended
 	return m.sweepDead(limit)
 }
 

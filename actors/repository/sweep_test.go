@@ -36,7 +36,7 @@ func TestSweepLimits(t *testing.T) {
 		if x.bytes == 0 {
 			c.now += 7 * day
 		}
-		equal(t, fmt.Sprint(x, " worked"), c.do(sweepOf(x.limit)).Worked, x.worked)
+		equal(t, fmt.Sprint(x, " worked"), c.do(sweepOf(x.limit)).WorkDone, x.worked)
 		equal(t, fmt.Sprint(x, " left"), c.backlogs("a", "b"), x.left)
 	}
 }
@@ -65,10 +65,10 @@ func TestExpiryLimitCountsGroups(t *testing.T) {
 		c := newCluster(t)
 		c.do(settings(nil, make([]func(*GroupConfig), groups)...))
 		for range 9 {
-			c.do(publishOf("a", prioritized(RankNormal, func(p *PublishItem) { p.TTLMs = second })))
+			c.do(publishOf("a", prioritized(RankNormal, func(p *PublishPacket) { p.TTLMs = second })))
 		}
 		c.now += second
-		equal(t, "a full command", c.do(func(e *EntryBuilder) { e.AddExpire(5) }).Worked >= 5, true)
+		equal(t, "a full command", c.do(func(e *EntryBuilder) { e.AddExpire(5) }).WorkDone >= 5, true)
 		equal(t, "left", c.backlogs("a"), []uint64{left})
 	}
 }
@@ -81,7 +81,7 @@ func TestHousekeepingLimit(t *testing.T) {
 	}
 	c.now += 7*day - 1
 	for _, want := range []int{0, 2, 2, 1, 0} {
-		equal(t, "fences dropped", c.do(func(e *EntryBuilder) { e.AddHousekeep(2) }).Worked, want)
+		equal(t, "fences dropped", c.do(func(e *EntryBuilder) { e.AddHousekeep(2) }).WorkDone, want)
 		c.now++
 	}
 	equal(t, "fences in memory", len(c.first().fences)+len(c.first().fencesByAge), 0)
@@ -100,7 +100,7 @@ func TestMaintenanceOvertakesRemoval(t *testing.T) {
 	}
 	c.do(dropOf(1))
 	left("deleted", 1, 2, 15, 17)
-	equal(t, "worked", c.do(func(e *EntryBuilder) { e.AddPark(9) }).Worked, 1)
+	equal(t, "worked", c.do(func(e *EntryBuilder) { e.AddPark(9) }).WorkDone, 1)
 	left("parked", 0, 2, 15, 17)
 	c.now += 31 * day
 	c.do(func(e *EntryBuilder) { e.AddExpire(99) })

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Whole is 100 % in hundredths of a percent.
-const Whole = 10_000
+// HundredPercent is 100 % in hundredths of a percent.
+const HundredPercent = 10_000
 
 // Variant sends a share of a group's repositories to separate workers. The leader decides which
 // worker gets a lane, and no delivery guarantee depends on that. Only metadata matches are
@@ -107,8 +107,8 @@ func (b *repoPublish) markMatchedLanes() error {
 	return nil
 }
 
-// Matched reports whether a packet of the repository has matched the group's variant.
-func (m *Machine) Matched(id GroupID, repo []byte) (bool, error) {
+// MatchesVariant reports whether a packet of the repository has matched the group's variant.
+func (m *Machine) MatchesVariant(id GroupID, repo []byte) (bool, error) {
 	g := m.group(id)
 	if g == nil {
 		return false, nil

@@ -8,7 +8,7 @@ import (
 )
 
 // tagged is a packet with metadata.
-func tagged(pairs ...string) *PublishItem {
+func tagged(pairs ...string) *PublishPacket {
 	f := wire.PacketFields{RepoID: "a", Content: []byte("x"), Metadata: map[string]string{}}
 	for i := 0; i < len(pairs); i += 2 {
 		f.Metadata[pairs[i]] = pairs[i+1]
@@ -36,7 +36,7 @@ func TestPacketAsksForTheVariant(t *testing.T) {
 			t.Fatalf("matched in group 1: %v, in 2: %v", c.lane(1, "a").Matched, c.lane(2, "a").Matched)
 		}
 		g := c.mustGrant(1, "a", 1)
-		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Through: g.Items[0].Seq})
+		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Through: g.Packets[0].Seq})
 	}
 	if !c.lane(1, "a").Matched {
 		t.Error("forgotten once all was settled")
@@ -58,8 +58,8 @@ func TestFirstPacketAsksForTheVariant(t *testing.T) {
 		c.do(settings(nil, func(g *GroupConfig) { canary(g); g.Start = start }))
 		c.do(publishOf("a", tagged("tag", "canary"), tagged()))
 		g := c.mustGrant(1, "a", 10)
-		if len(g.Items) != 2 || !c.lane(1, "a").Matched {
-			t.Errorf("%s: granted %d of 2, matched %v", name, len(g.Items), c.lane(1, "a").Matched)
+		if len(g.Packets) != 2 || !c.lane(1, "a").Matched {
+			t.Errorf("%s: granted %d of 2, matched %v", name, len(g.Packets), c.lane(1, "a").Matched)
 		}
 	}
 }

@@ -1,7 +1,7 @@
 package repository
 
 // LaneKey returns the key of a lane, in new memory. Callers that wait for a packet's outcome
-// compare it with the keys from [Effects.Watched].
+// compare it with the keys from [Effects.EachLaneChange].
 func (m *Machine) LaneKey(g GroupID, repo []byte) []byte { return cloneKey(m.keyLane(g, string(repo))) }
 
 // DeadKey returns the key of a packet's dead letter, in new memory, for the same purpose.
@@ -9,9 +9,9 @@ func (m *Machine) DeadKey(g GroupID, repo []byte, seq Seq) []byte {
 	return cloneKey(m.keyDead(g, string(repo), seq))
 }
 
-// Watched visits the keys of the lanes and dead letters that e writes or deletes. For a lane it
+// EachLaneChange visits the keys of the lanes and dead letters that e writes or deletes. For a lane it
 // also passes the new cursors. visit must not keep its arguments.
-func (e *Effects) Watched(visit func(key []byte, cursors [Ranks]Seq, dead bool)) {
+func (e *Effects) EachLaneChange(visit func(key []byte, cursors [Ranks]Seq, dead bool)) {
 	for i := range e.ops {
 		x := &e.ops[i]
 		if len(x.key) < 3 || x.kind == OpDeleteRange {

@@ -6,12 +6,12 @@ import (
 	"errors"
 )
 
-// Left is a worker's result for a packet, as a settlement carries it. It includes the packet's
+// WorkerResult is a worker's result for a packet, as a settlement carries it. It includes the packet's
 // fields that Apply needs, because Apply never reads payloads from the log.
-type Left struct {
-	// Packed is true if Data is compressed with zstd. The proposer compresses, because two builds
+type WorkerResult struct {
+	// Compressed is true if Data is compressed with zstd. The proposer compresses, because two builds
 	// may compress the same bytes differently.
-	Packed bool
+	Compressed bool
 	// Kind is the packet's kind, which may have its own result time to live.
 	Kind []byte
 	// ID is the packet id, or empty, and ContentCRC is the checksum of the packet's content. A
@@ -29,7 +29,7 @@ const (
 )
 
 // Append encodes x for SettleResult.Result.
-func (x *Left) Append(b []byte) []byte {
+func (x *WorkerResult) Append(b []byte) []byte {
 	b = append(b, x.flags())
 	b = appendBytes(b, x.Kind)
 	if len(x.ID) > 0 {
@@ -39,8 +39,8 @@ func (x *Left) Append(b []byte) []byte {
 	return append(b, x.Data...)
 }
 
-func (x *Left) flags() (flags byte) {
-	if x.Packed {
+func (x *WorkerResult) flags() (flags byte) {
+	if x.Compressed {
 		flags |= resultCompressed
 	}
 	if len(x.ID) > 0 {
@@ -52,10 +52,10 @@ func (x *Left) flags() (flags byte) {
 var errResultFlags = errors.New("decode result: unknown flags")
 
 // Decode reads what Append wrote. x refers to b.
-func (x *Left) Decode(b []byte) error {
+func (x *WorkerResult) Decode(b []byte) error {
 	d := decoder{b: b}
 	flags := d.byte()
-	*x = Left{Packed: flags&resultCompressed != 0, Kind: d.bytes()}
+	*x = WorkerResult{Compressed: flags&resultCompressed != 0, Kind: d.bytes()}
 	if flags&resultHasID != 0 {
 		x.ID, x.ContentCRC = d.bytes(), d.uint32()
 	}
@@ -71,7 +71,7 @@ func (x *Left) Decode(b []byte) error {
 // storeResult stores a worker's result and extends the packet's id, so that a resend is a duplicate
 // for as long as the result exists.
 func (m *Machine) storeResult(g *group, r *repo, rank Rank, l *lane, q *SettleResult) error {
-	var x Left
+	var x WorkerResult
 	if err := x.Decode(q.Result); err != nil {
 		return err
 	}
@@ -148,10 +148,10 @@ func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, until in
 
 // Result is a worker's stored result for a packet.
 type Result struct {
-	Packed  bool  // Data is compressed with zstd
-	UntilMs int64 // log time at which it expires
-	Data    []byte
-	Seq     Seq // the packet's last sequence, which differs from the requested one after a redrive
+	Compressed bool  // Data is compressed with zstd
+	UntilMs    int64 // log time at which it expires
+	Data       []byte
+	Seq        Seq // the packet's last sequence, which differs from the requested one after a redrive
 }
 
 // maxResultRedirects limits how many redirects ResultOf follows.
@@ -193,7 +193,7 @@ func (m *Machine) readResult(id GroupID, repo []byte, seq Seq, x *Result) (moved
 			return 0, &CorruptError{cloneKey(key), "result"}
 		}
 		if moved == 0 {
-			*x = Result{Packed: flags&resultCompressed != 0, UntilMs: until, Data: bytes.Clone(v[d.off:]), Seq: seq}
+			*x = Result{Compressed: flags&resultCompressed != 0, UntilMs: until, Data: bytes.Clone(v[d.off:]), Seq: seq}
 		}
 		return moved, nil
 	}

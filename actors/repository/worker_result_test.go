@@ -14,10 +14,10 @@ func (c *testCluster) resultOf(seq Seq, want string) {
 	}
 }
 
-func (c *testCluster) settleWith(left *Left) Seq {
+func (c *testCluster) settleWith(left *WorkerResult) Seq {
 	c.t.Helper()
 	g := c.mustGrant(1, "a", 1)
-	seq := g.Items[0].Seq
+	seq := g.Packets[0].Seq
 	out := c.settle(Settle{
 		Group: 1, Repo: []byte("a"), Token: g.Token, Through: seq, Results: []SettleResult{{seq, left.Append(nil)}},
 	})
@@ -46,7 +46,7 @@ func TestResultTimeToLive(t *testing.T) {
 			c := newCluster(t)
 			c.do(settings(nil, x.change))
 			c.publish("a", 1)
-			seq := c.settleWith(&Left{Kind: []byte(x.kind), Packed: true, Data: []byte("ok")})
+			seq := c.settleWith(&WorkerResult{Kind: []byte(x.kind), Compressed: true, Data: []byte("ok")})
 			c.do(func(e *EntryBuilder) {
 				g := DefaultGroupConfig("g1")
 				g.ID, g.Version, g.ResultTTLMs = 1, 2, second
@@ -57,13 +57,13 @@ func TestResultTimeToLive(t *testing.T) {
 				c.do(func(e *EntryBuilder) { e.AddHousekeep(100) })
 				c.resultOf(seq, "ok")
 			}
-			if got, _, _ := c.first().ResultOf(1, []byte("a"), seq, c.now); !got.Packed || got.UntilMs != c.now+1 {
+			if got, _, _ := c.first().ResultOf(1, []byte("a"), seq, c.now); !got.Compressed || got.UntilMs != c.now+1 {
 				t.Fatalf("result: %+v, now %d", got, c.now)
 			}
 			c.now++ // without an entry, so the log time stands still
 			c.resultOf(seq, "")
 			c.now += 10 * hour
-			if due, err := c.first().Due(c.now); err != nil || !due.Housekeep {
+			if due, err := c.first().MaintenanceDue(c.now); err != nil || !due.Housekeep {
 				t.Fatalf("due: %+v, %v", due, err)
 			}
 			c.do(func(e *EntryBuilder) { e.AddHousekeep(100) })
@@ -92,8 +92,8 @@ func TestResultKeepsItsID(t *testing.T) {
 	resend("short", OK, 2)
 	c.now += 50 * minute
 	crc := withID("x").ContentCRC
-	c.settleWith(&Left{ID: []byte("long"), ContentCRC: crc, Data: []byte("1")})
-	c.settleWith(&Left{Kind: []byte("short"), ID: []byte("short"), ContentCRC: crc, Data: []byte("2")})
+	c.settleWith(&WorkerResult{ID: []byte("long"), ContentCRC: crc, Data: []byte("1")})
+	c.settleWith(&WorkerResult{Kind: []byte("short"), ID: []byte("short"), ContentCRC: crc, Data: []byte("2")})
 	c.now += 10*minute - 1
 	resend("short", Duplicate, 2) // its window is not cut short by its result's end
 	c.now++
@@ -119,9 +119,9 @@ func TestResultOfARedrivenPacket(t *testing.T) {
 	if res := c.publishOne("a", withID("x")); res.Code != OK {
 		t.Fatalf("publish: %+v", res)
 	}
-	stands := func(want State, at Seq) {
+	stands := func(want PacketState, at Seq) {
 		t.Helper()
-		x, err := c.first().Standing(1, []byte("a"), 1)
+		x, err := c.first().PacketStatus(1, []byte("a"), 1)
 		if err != nil || x.State != want || x.Seq != at {
 			t.Fatalf("stands at %+v, %v, want %d at %d", x, err, want, at)
 		}
@@ -130,29 +130,29 @@ func TestResultOfARedrivenPacket(t *testing.T) {
 	g := c.mustGrant(1, "a", 1)
 	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Kind: SettleDead, Failed: 1, Error: []byte("no")})
 	stands(StateDead, 1)
-	c.do(func(e *EntryBuilder) { e.AddDead(DeadRedrive, &DeadFilter{Group: 1}, 10) })
+	c.do(func(e *EntryBuilder) { e.AddDeadLetters(DeadRedrive, &DeadFilter{Group: 1}, 10) })
 	stands(StateWaiting, 2)
-	seq := c.settleWith(&Left{ID: []byte("x"), ContentCRC: withID("x").ContentCRC, Data: []byte("ok")})
+	seq := c.settleWith(&WorkerResult{ID: []byte("x"), ContentCRC: withID("x").ContentCRC, Data: []byte("ok")})
 	stands(StateDone, 1)
 	c.resultOf(1, "ok")
 	c.resultOf(seq, "ok")
 	if res := c.publishOne("a", withID("x")); res.Code != Duplicate || res.Seq != 1 {
 		t.Fatalf("resend: %+v", res)
 	}
-	if x, err := c.first().Standing(1, []byte("a"), 99); err != nil || x.State != StateUnknown {
+	if x, err := c.first().PacketStatus(1, []byte("a"), 99); err != nil || x.State != StateUnknown {
 		t.Fatalf("a number that was never given out: %+v, %v", x, err)
 	}
 	c.compare()
 }
 
 func TestLeftDecodesWhatItEncoded(t *testing.T) {
-	for i, x := range []Left{
+	for i, x := range []WorkerResult{
 		{},
 		{Data: []byte("plain")},
-		{Packed: true, Kind: []byte("review"), Data: []byte{0, 1}},
+		{Compressed: true, Kind: []byte("review"), Data: []byte{0, 1}},
 		{ID: []byte("id"), ContentCRC: 7, Kind: []byte("k"), Data: []byte("d")},
 	} {
-		var got Left
+		var got WorkerResult
 		b := x.Append(nil)
 		if err := got.Decode(b); err != nil || fmt.Sprint(got) != fmt.Sprint(x) {
 			t.Errorf("%d: %+v became %+v: %v", i, x, got, err)
@@ -161,7 +161,7 @@ func TestLeftDecodesWhatItEncoded(t *testing.T) {
 			t.Errorf("%d: unknown flags decode", i)
 		}
 	}
-	if err := (&Left{}).Decode(nil); err == nil {
+	if err := (&WorkerResult{}).Decode(nil); err == nil {
 		t.Error("nothing decodes")
 	}
 }
@@ -171,9 +171,9 @@ func TestResultOfAPacketRedrivenAgainAndAgain(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
 	c.publish("a", 1)
-	stands := func(seq Seq, want State, at Seq) {
+	stands := func(seq Seq, want PacketState, at Seq) {
 		t.Helper()
-		x, err := c.first().Standing(1, []byte("a"), seq)
+		x, err := c.first().PacketStatus(1, []byte("a"), seq)
 		if err != nil || x.State != want || want != StateDone && x.Seq != at {
 			t.Fatalf("%d stands at %+v, %v, want %d at %d", seq, x, err, want, at)
 		}
@@ -181,21 +181,21 @@ func TestResultOfAPacketRedrivenAgainAndAgain(t *testing.T) {
 	numbers := []Seq{1}
 	for range maxEarlierSeqs + 3 {
 		g := c.mustGrant(1, "a", 1)
-		last := g.Items[0].Seq
+		last := g.Packets[0].Seq
 		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Kind: SettleDead, Failed: last})
 		known := append(numbers[max(1, len(numbers)-maxEarlierSeqs+1):], numbers[0])
 		for _, seq := range known {
 			stands(seq, StateDead, last)
 		}
 		c.replicas[1].restart()
-		c.do(func(e *EntryBuilder) { e.AddDead(DeadRedrive, &DeadFilter{Group: 1}, 10) })
+		c.do(func(e *EntryBuilder) { e.AddDeadLetters(DeadRedrive, &DeadFilter{Group: 1}, 10) })
 		info, _, _ := c.first().Repo([]byte("a"))
 		for _, seq := range known {
 			stands(seq, StateWaiting, info.Head)
 		}
 		numbers = append(numbers, info.Head)
 	}
-	c.settleWith(&Left{Data: []byte("ok")})
+	c.settleWith(&WorkerResult{Data: []byte("ok")})
 	for i := len(numbers) - 1; i >= len(numbers)-1-maxEarlierSeqs; i-- {
 		c.resultOf(numbers[i], "ok")
 		stands(numbers[i], StateDone, 0)

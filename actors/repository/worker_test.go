@@ -14,7 +14,7 @@ func TestExpiredLeaseNamesItsWorker(t *testing.T) {
 		c.do(settings(func(c *Config) { c.Version, c.FeatureLevel = 2, levels[1] }))
 		c.replicas[0].restart()
 		c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: token, Kind: SettleExpire}))
-		if x, _, err := c.first().Dead(1, []byte("a"), 1); err != nil || x.Worker() != want || x.Reason != ReasonPoison || !x.Failures[0].Silent {
+		if x, _, err := c.first().DeadLetter(1, []byte("a"), 1); err != nil || x.Worker() != want || x.Reason != ReasonPoison || !x.Failures[0].Silent {
 			t.Errorf("levels %v: %+v, %v; want worker %v", levels, x, err, want)
 		}
 		c.compare()

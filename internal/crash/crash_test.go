@@ -197,11 +197,11 @@ func runWorker(s *nodeStack, l *ledger, repos []string, rng *rand.Rand, stop <-c
 			last  repository.Seq
 		}
 		granted := make(chan answer, 1)
-		p.Grant(&repository.Grant{Group: 1, Repo: []byte(repo), Session: []byte("w"), MaxItems: 8, MaxBytes: 1 << 20, LeaseMs: 1000},
+		p.Grant(&repository.Grant{Group: 1, Repo: []byte(repo), Session: []byte("w"), MaxPackets: 8, MaxBytes: 1 << 20, LeaseMs: 1000},
 			func(res *repository.GrantResult, err error) {
 				a := answer{}
 				if err == nil && res.Code == repository.OK {
-					a = answer{res.Token, res.Items[len(res.Items)-1].Seq}
+					a = answer{res.Token, res.Packets[len(res.Packets)-1].Seq}
 				}
 				granted <- a
 			})
@@ -311,7 +311,7 @@ func laneInfo(t *testing.T, s *nodeStack, repo string) (info repository.LaneInfo
 func checkReceipt(t *testing.T, s *nodeStack, known *ledger, r *receipt) {
 	t.Helper()
 	p := s.partition(r.repo)
-	var items []repository.StoredItem
+	var items []repository.RetainedPacket
 	cursor := laneInfo(t, s, r.repo).Cursors[repository.RankNormal]
 	err := p.View(func(m *repository.Machine) error {
 		seq, code, err := m.Receipt([]byte(r.repo), []byte("p-"+r.repo), 1, r.position)
@@ -360,7 +360,7 @@ func checkDedupRecords(t *testing.T, s *nodeStack, o outage) {
 	}
 	for repo := range seen {
 		p := s.partition(repo)
-		var items []repository.StoredItem
+		var items []repository.RetainedPacket
 		var last uint64
 		var head repository.Seq
 		if err := p.View(func(m *repository.Machine) (err error) {

@@ -47,7 +47,7 @@ func (d *partitionLeader) queueDeadLetterCommand(n uint64, held bool) bool {
 func (d *partitionLeader) wrapDeadLetterCommand(o *deadLetterCommand, limit int, done func(out *repository.DeadOutcome)) leaderCommand {
 	return leaderCommand{
 		dead: o,
-		add:  func(b *repository.EntryBuilder) { b.AddDead(o.action, &o.filter, uint32(limit)) },
+		add:  func(b *repository.EntryBuilder) { b.AddDeadLetters(o.action, &o.filter, uint32(limit)) },
 		done: func(res *repository.Results, _ bool) {
 			if res == nil {
 				return

@@ -202,7 +202,7 @@ func (d *partitionLeader) maintain(limit uint32) bool {
 	if d.maintaining {
 		return false
 	}
-	due, err := d.g.part.machine.Due(d.g.w.logNow(d.g))
+	due, err := d.g.part.machine.MaintenanceDue(d.g.w.logNow(d.g))
 	d.g.w.must(err)
 	if !due.Any() {
 		return false
@@ -228,7 +228,7 @@ func (d *partitionLeader) maintain(limit uint32) bool {
 		},
 		done: func(res *repository.Results, _ bool) {
 			d.maintaining = false
-			if res != nil && res.Worked > 0 {
+			if res != nil && res.WorkDone > 0 {
 				d.g.w.progress++
 			}
 		},
@@ -343,7 +343,7 @@ func (e *proposedEntry) resolve(q *queuedPacket, o intake.Outcome) {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func (p *sentPacket) add(b *repository.EntryBuilder) {
-	item := repository.PublishItem{
+	item := repository.PublishPacket{
 		Raw: p.content, RawCRC: p.crc, ContentCRC: p.crc, Rank: p.rank, ID: p.id, TTLMs: p.ttl, DeliverAfterMs: p.delay,
 	}
 	if p.position > 0 {

@@ -68,12 +68,12 @@ func (d *partitionLeader) loadLeases() {
 		_, err := d.g.part.machine.OpenGrant(x.Group, []byte(x.Repo), &res)
 		d.g.w.must(err)
 		if res.Code == repository.OK && res.Token == x.Token { // otherwise the group was deleted
-			d.trackLease(laneKey{x.Group, x.Repo}, x.Token, x.Session, res.Items).batch.Inherit()
+			d.trackLease(laneKey{x.Group, x.Repo}, x.Token, x.Session, res.Packets).batch.Inherit()
 		}
 	}
 }
 
-func (d *partitionLeader) trackLease(key laneKey, token repository.Token, session string, items []repository.GrantedItem) *openLease {
+func (d *partitionLeader) trackLease(key laneKey, token repository.Token, session string, items []repository.GrantedPacket) *openLease {
 	if old := d.leases[key]; old != nil {
 		d.deadlines.Remove(&old.deadline)
 	}
@@ -136,7 +136,7 @@ func (d *partitionLeader) pull(x *worker, as string, again bool, give func(h *he
 			done: func(*repository.Results, bool) { d.groupBusy[id] = false },
 		})
 	}
-	lanes, _, ready, err := m.Runnable(x.consumerGroup, nil, w.logNow(d.g), 5, nil)
+	lanes, _, ready, err := m.ReadyLanes(x.consumerGroup, nil, w.logNow(d.g), 5, nil)
 	w.trace("%s finds %d lanes at %d, next at %d, log time %d", x.name, len(lanes), w.logNow(d.g), ready, m.LogTime())
 	w.must(err)
 	for _, lane := range lanes {
@@ -168,7 +168,7 @@ func (d *partitionLeader) grant(x *worker, key laneKey, give func(h *heldLease))
 	d.grants = append(d.grants, grantCommand{
 		cmd: repository.Grant{
 			Group: key.group, Repo: []byte(key.repo), Session: []byte(name),
-			MaxItems: 4, MaxBytes: 200, LeaseMs: uint32(d.g.w.settings.LeaseMs),
+			MaxPackets: 4, MaxBytes: 200, LeaseMs: uint32(d.g.w.settings.LeaseMs),
 		},
 		done: func(res *repository.GrantResult) {
 			delete(d.granting, key)
@@ -176,7 +176,7 @@ func (d *partitionLeader) grant(x *worker, key laneKey, give func(h *heldLease))
 				return
 			}
 			if d.g.leader == d {
-				d.trackLease(key, res.Token, name, res.Items)
+				d.trackLease(key, res.Token, name, res.Packets)
 			}
 			h := d.readGrant(key, res)
 			h.validUntil = d.g.w.now + d.leaseDuration()
@@ -189,7 +189,7 @@ func (d *partitionLeader) grant(x *worker, key laneKey, give func(h *heldLease))
 func (d *partitionLeader) readGrant(key laneKey, res *repository.GrantResult) *heldLease {
 	o := d.g.w.oracle
 	h := &heldLease{group: key.group, repo: key.repo, lane: o.groups[d.g.id].lane(key.group, key.repo), token: res.Token}
-	for _, it := range res.Items {
+	for _, it := range res.Packets {
 		o.checkPayload(d.g, key.repo, it.Seq, it.Ref)
 		h.items = append(h.items, it.Seq)
 	}
@@ -206,12 +206,12 @@ func (d *partitionLeader) redeliver(l *openLease, give func(h *heldLease)) {
 	d.g.w.must(err)
 	if d.g.w.settings.Singly != 0 { // as a real session does
 		l.batch.Rewind()
-		res.Items = res.Items[:0]
+		res.Packets = res.Packets[:0]
 		for it, _, ok := l.batch.Hand(d.g.w.now); ok; it, _, ok = l.batch.Hand(d.g.w.now) {
-			res.Items = append(res.Items, it.GrantedItem)
+			res.Packets = append(res.Packets, it.GrantedPacket)
 		}
 	}
-	if res.Code == repository.OK && res.Token == l.token && len(res.Items) > 0 {
+	if res.Code == repository.OK && res.Token == l.token && len(res.Packets) > 0 {
 		give(d.readGrant(l.key, &res))
 	}
 }

@@ -134,7 +134,7 @@ func (t *groupModel) checkFilterCommand(w *world, x *deadLetterCommand, out *rep
 			t.removeDeadLetter(w, x.action, f.Group, a.repo, a.seq)
 		}
 	}
-	if out.Code != repository.OK || out.Looked != len(all) || out.Count != found || !bytes.Equal(out.Next, next) {
+	if out.Code != repository.OK || out.Examined != len(all) || out.Count != found || !bytes.Equal(out.Next, next) {
 		w.violate("order %+v: %+v, want %d of %d up to %q", *x, *out, found, len(all), next)
 	}
 }

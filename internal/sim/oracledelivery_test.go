@@ -171,9 +171,9 @@ func (t *groupModel) checkGrant(w *world, index uint64, c *repository.Grant, r *
 	}
 	repo := string(c.Repo)
 	l := t.lane(c.Group, repo)
-	seqs := make([]repository.Seq, len(r.Items))
-	for i := range r.Items {
-		seqs[i] = r.Items[i].Seq
+	seqs := make([]repository.Seq, len(r.Packets))
+	for i := range r.Packets {
+		seqs[i] = r.Packets[i].Seq
 	}
 	want := t.undelivered(repo, l, r.Rank)
 	t.checkPolicyAllowsGrant(w, c.Group, repo, l)

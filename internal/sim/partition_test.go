@@ -102,7 +102,7 @@ func (p *partitionMachine) durable(r storage.Reader, upTo uint64) bool {
 	for _, key := range [][]byte{p.machine.AppliedKey(), p.machine.SpilledKey()} {
 		v, err := r.Get(key)
 		p.w.must(err)
-		at, err := repository.DecodeUint(v)
+		at, err := repository.DecodeIndex(v)
 		p.w.must(err)
 		if at < upTo {
 			return false

@@ -19,12 +19,12 @@ type Overdue struct {
 
 // newOverdueCounter returns a counter for the records of one partition. keep is the new retention;
 // 0 keeps the old one.
-func newOverdueCounter(keep time.Duration) *repository.Overdue {
-	return &repository.Overdue{NowMs: time.Now().UnixMilli(), KeepMs: uint64(keep.Milliseconds())}
+func newOverdueCounter(keep time.Duration) *repository.RetentionPreview {
+	return &repository.RetentionPreview{NowMs: time.Now().UnixMilli(), KeepMs: uint64(keep.Milliseconds())}
 }
 
 // add adds the counts of one partition.
-func (o *Overdue) add(x *repository.Overdue) {
+func (o *Overdue) add(x *repository.RetentionPreview) {
 	o.Retention = time.Duration(x.RetentionMs) * time.Millisecond
 	o.Packets += x.Packets
 	o.Dead += x.Dead

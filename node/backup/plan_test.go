@@ -56,8 +56,8 @@ func TestPlanNamesMembersAndQuarantine(t *testing.T) {
 
 func TestOverdueAddsPartitions(t *testing.T) {
 	var o Overdue
-	o.add(&repository.Overdue{RetentionMs: 1000, Packets: 1, Dead: 10})
-	o.add(&repository.Overdue{RetentionMs: 1000, Packets: 2, Dead: 20})
+	o.add(&repository.RetentionPreview{RetentionMs: 1000, Packets: 1, Dead: 10})
+	o.add(&repository.RetentionPreview{RetentionMs: 1000, Packets: 2, Dead: 20})
 	if o != (Overdue{time.Second, 3, 30}) {
 		t.Errorf("%+v", o)
 	}

@@ -144,9 +144,9 @@ func (r *recovery) reposition(g storage.GroupID, id storage.ReplicaID) error {
 	old, failed := newOverdueCounter(r.retention), error(nil)
 	change := func(k, v []byte) ([]byte, bool) {
 		if failed == nil {
-			v, failed = old.Record(k, v)
+			v, failed = old.CountRecord(k, v)
 		}
-		return repository.Moved(k, v, at.Index)
+		return repository.RebaseRecord(k, v, at.Index)
 	}
 	return r.stageRecords(g, r.state, change, func(stage *storage.Stage, lower, upper []byte) error {
 		if failed != nil {
@@ -163,7 +163,7 @@ func (r *recovery) createEmpty(g storage.GroupID, id storage.ReplicaID, at stora
 	if err != nil {
 		return err
 	}
-	if err := stage.Add(repository.Anew(repository.PartitionID(g-1), at.Index)); err != nil {
+	if err := stage.Add(repository.EmptyPartitionRecord(repository.PartitionID(g-1), at.Index)); err != nil {
 		return errors.Join(err, stage.Discard())
 	}
 	lower, upper := keyRange(g)

@@ -29,7 +29,7 @@ import (
 
 // Jump is added to a group's last index by a restore or a recovery. No cluster uses that many
 // indexes, so no earlier lease token, sequence or index is used again.
-const Jump = repository.Jump
+const Jump = repository.RecoveryIndexGap
 
 // Restored is the result of Restore.
 type Restored struct {
@@ -214,7 +214,7 @@ func restoredPosition(head *waystationv1.GroupHead) storage.Position {
 	return storage.Position{Index: head.GetIndex() + Jump, Term: head.GetTerm() + 1}
 }
 
-func (t *restoreTarget) restorePartition(f File, replica storage.ReplicaID, old *repository.Overdue) error {
+func (t *restoreTarget) restorePartition(f File, replica storage.ReplicaID, old *repository.RetentionPreview) error {
 	g := storage.GroupID(f.Group)
 	lower, upper := repository.KeyRange(repository.PartitionID(g - 1))
 	stage, err := t.state.NewStage(g)
@@ -222,11 +222,11 @@ func (t *restoreTarget) restorePartition(f File, replica storage.ReplicaID, old 
 		return err
 	}
 	head, err := t.forEachRecord(f, func(head *waystationv1.GroupHead, k, v []byte) error {
-		v, keep := repository.Moved(k, v, head.GetIndex()+Jump)
+		v, keep := repository.RebaseRecord(k, v, head.GetIndex()+Jump)
 		if !keep {
 			return nil
 		}
-		if v, err = old.Record(k, v); err != nil {
+		if v, err = old.CountRecord(k, v); err != nil {
 			return err
 		}
 		return stage.Add(k, v)

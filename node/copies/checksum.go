@@ -60,7 +60,7 @@ func (c *Copies) checksumSnapshot(ctx context.Context, g storage.GroupID, snapsh
 	}
 	defer end()
 	limiter := newRateLimiter(ctx, c.cfg.BytesPerSecond)
-	local := repository.Local
+	local := repository.IsLocalKey
 	if g == meta.MetaGroup {
 		local = nil
 	}

@@ -275,8 +275,8 @@ func (u *settingsUpdate) variant(c *repository.GroupConfig) {
 func (u *settingsUpdate) percentage(field string, v *uint32, into *uint64) {
 	switch {
 	case v == nil:
-	case *v > repository.Whole:
-		u.refuse(field, "must be 0 to %d hundredths of a percent", repository.Whole)
+	case *v > repository.HundredPercent:
+		u.refuse(field, "must be 0 to %d hundredths of a percent", repository.HundredPercent)
 	default:
 		*into = uint64(*v)
 	}

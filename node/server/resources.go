@@ -127,7 +127,7 @@ func (p resourcePlan) configureRelay(c *actors.Config, l *config.Limits) {
 	c.Machine.FilterBytes = int(p.share(16, 8*mib, 1<<40)) / c.Partitions // two bytes an id
 	// A decoded repository takes about half a KiB.
 	c.Machine.CachedRepositories = max(int(min(p.memory/64/512, cachedRepositories))/c.Partitions, 512)
-	c.Machine.ShelfBytes = int(p.share(24, 0, recordCacheBytes)) / c.Partitions
+	c.Machine.RecordCacheBytes = int(p.share(24, 0, recordCacheBytes)) / c.Partitions
 }
 
 // idleConnectionBytes is the memory of an idle connection: goroutine stacks and HTTP/2 tables. It

@@ -73,7 +73,7 @@ func TestMemoryBudgets(t *testing.T) {
 		check("actors", "6k 48k 50000", relay.MaxActors)
 		check("filter", "384k 3m 24m", relay.Machine.FilterBytes)
 		check("repositories", "512 1536 2048", relay.Machine.CachedRepositories)
-		check("shelf", "256k 2m 8m", relay.Machine.ShelfBytes)
+		check("shelf", "256k 2m 8m", relay.Machine.RecordCacheBytes)
 		check("window", "192k 1536k 4m", s.streamWindowBytes())
 		check("requests", "4 24 192", s.concurrentReads())
 		check("large pages", "0 384m 1g", s.largePages())

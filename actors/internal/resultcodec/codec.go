@@ -58,7 +58,7 @@ func NewDecompressor() (*Decompressor, error) {
 
 // Decompress returns the bytes that the worker sent. They may alias x.Data.
 func (d *Decompressor) Decompress(x *repository.Result) ([]byte, error) {
-	if !x.Packed {
+	if !x.Compressed {
 		return x.Data, nil
 	}
 	data, err := d.dec.DecodeAll(x.Data, nil)
