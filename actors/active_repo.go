@@ -28,7 +28,7 @@ type activeRepo struct {
 
 	flow            intake.Flow[queuedPacket]   // guarded by the partition's lock
 	backlogDrain    backlogDrain                // owned by the partition loop
-	budgetShare     intake.Holding              // guarded by the intake budget's lock
+	budgetShare     intake.Reservation          // guarded by the intake budget's lock
 	waitingResends  atomic.Int32                // resends that wait in the actor's filter
 	packetsInFlight atomic.Int32                // queued or proposed, and not answered yet
 	usedAt          atomic.Int64                // arrival of the last batch, on the relay's clock
@@ -118,17 +118,17 @@ func (r *activeRepo) closeIdleMailbox(flights *packetFlight) bool {
 	if m.running || m.suspended || m.system.len() > 0 || m.finishedLookups != r.lookups || r.filterLost || !m.idleLocked() {
 		return false
 	}
-	m.closed = m.memory.filter.Land(flights)
+	m.closed = m.memory.filter.ResolveAll(flights)
 	return m.closed
 }
 
 // reassign gives a spare actor its next repository.
 func (r *activeRepo) reassign(p *Partition, repo string, hash uint64) {
 	r.partition, r.name, r.hash, r.lookups = p, nocopy.Bytes(repo), hash, 0
-	r.backlogDrain, r.budgetShare = backlogDrain{}, intake.Holding{}
+	r.backlogDrain, r.budgetShare = backlogDrain{}, intake.Reservation{}
 	r.usedAt.Store(int64(p.relay.now()))
-	r.flow.Renew()
-	r.mailbox.memory.filter.Renew()
+	r.flow.Reuse()
+	r.mailbox.memory.filter.Reuse()
 	r.mailbox.reopen()
 }
 

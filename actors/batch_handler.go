@@ -52,7 +52,7 @@ func (t *batchHandler) filterPacket() {
 	view := intake.Packet{ID: p.ID, ContentCRC: p.CRC}
 	if p.HasPosition {
 		view.Producer, view.Epoch, view.Sequence = producerOf(p), p.Epoch, p.Sequence
-		view.Likely = t.likelyNew
+		view.AssumeNext = t.likelyNew
 	}
 	v, err := a.filter.Offer(&view, a.r)
 	if err != nil {
@@ -70,7 +70,7 @@ func (t *batchHandler) filterPacket() {
 		t.skip(p)
 	case intake.Busy:
 		t.answer(in.refusedResult(i, refusedInFlight.ForRepository(a.r.name, a.r.partition.relay.drainRetryDelay(a.r))))
-	case intake.Answer:
+	case intake.Reply:
 		res := in.refusedResult(i, codeRefusal(v.Result.Code, v.Result.Expected))
 		if res.Refusal == nil {
 			res.Seq, res.Duplicate, res.ContentDiffers = v.Result.Seq, true, v.Result.ContentDiffers
@@ -152,7 +152,7 @@ func (t *batchHandler) finish() {
 	if !t.completed {
 		t.refuseRemaining()
 	}
-	a.r.waitingResends.Store(int32(a.filter.Waiting()))
+	a.r.waitingResends.Store(int32(a.filter.AttachedCount()))
 	relay.sendResults(in.sink, t.results)
 	t.sendAfterBarrier()
 	relay.intake.release(a.r, t.freedBytes)

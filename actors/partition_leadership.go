@@ -103,7 +103,7 @@ func (p *Partition) endTerm(refusal *refuse.Refusal) {
 	for p.commands.len() > 0 {
 		e.commands = append(e.commands, p.commands.pop())
 	}
-	p.batcher.DrainAll(func(items []intake.Item[queuedPacket]) {
+	p.batcher.DrainAll(func(items []intake.FlowItem[queuedPacket]) {
 		for i := range items {
 			e.queued = append(e.queued, items[i].Value)
 		}

@@ -130,7 +130,7 @@ func (p *Partition) fillEntry(e *entry) bool {
 	}
 	limit := p.maxEntryBytes()
 	room := max(limit-p.takeCommands(e, p.relay.cfg.EntryBytes/2), limit/2) // commands and packets cannot starve each other
-	e.bytes, _ = p.batcher.Fill(room, p.maxEntryPackets(), func(_ *intake.Flow[queuedPacket], items []intake.Item[queuedPacket]) {
+	e.bytes, _ = p.batcher.Fill(room, p.maxEntryPackets(), func(_ *intake.Flow[queuedPacket], items []intake.FlowItem[queuedPacket]) {
 		g := repoSpan{repo: items[0].Value.repo, from: len(e.queued)}
 		for i := range items {
 			e.queued = append(e.queued, items[i].Value)

@@ -40,7 +40,7 @@ func (r *Relay) runPassivation() {
 func (r *Relay) actorRetryDelay() time.Duration {
 	r.actorRetries.Lock()
 	defer r.actorRetries.Unlock()
-	return r.actorRetries.After(1, 1, r.now(), r.removedActors.Load())
+	return r.actorRetries.Schedule(1, 1, r.now(), r.removedActors.Load())
 }
 
 func (r *Relay) requestPassivation() {

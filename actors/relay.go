@@ -62,7 +62,7 @@ type Relay struct {
 	lru               actorLRU
 	actorRetries      struct { // spreads the retries of repositories that were refused for MaxActors
 		sync.Mutex
-		intake.Turns
+		intake.RetrySchedule
 	}
 	partitionListener atomic.Pointer[PartitionListener]
 

@@ -108,7 +108,7 @@ func (a *repositoryActor) resolveFlights(first *packetFlight) {
 		a.filter.Resolve(fl, a.answerResend)
 		fl = next
 	}
-	a.r.waitingResends.Store(int32(a.filter.Waiting()))
+	a.r.waitingResends.Store(int32(a.filter.AttachedCount()))
 }
 
 // answerResend answers a resend with the outcome of the original packet.

@@ -6,8 +6,8 @@ import (
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// Item is one queued element of a Flow.
-type Item[T any] struct {
+// FlowItem is one queued element of a Flow.
+type FlowItem[T any] struct {
 	Value T
 	Size  int // bytes
 }
@@ -15,7 +15,7 @@ type Item[T any] struct {
 // Flow is one repository's queue in a Batcher. The zero value is ready for use. A Flow belongs to
 // one Batcher as long as it holds items.
 type Flow[T any] struct {
-	items   []Item[T]
+	items   []FlowItem[T]
 	head    int // items before this index were handed out
 	picked  int // how many items from head on are picked for the current entry
 	deficit int // bytes that the flow may still take
@@ -26,9 +26,9 @@ type Flow[T any] struct {
 // Len returns the number of queued items.
 func (f *Flow[T]) Len() int { return len(f.items) - f.head }
 
-// Renew prepares an empty flow for another repository. It keeps little memory, because there may be
+// Reuse prepares an empty flow for another repository. It keeps little memory, because there may be
 // very many flows.
-func (f *Flow[T]) Renew() {
+func (f *Flow[T]) Reuse() {
 	if *f = (Flow[T]{items: f.items[:0]}); cap(f.items) > 2 {
 		f.items = nil
 	}
@@ -76,7 +76,7 @@ func (b *Batcher[T]) Push(f *Flow[T], v T, size int) {
 	if f.Len() == 0 {
 		b.queue = append(b.queue, f)
 	}
-	f.items = append(f.items, Item[T]{v, size})
+	f.items = append(f.items, FlowItem[T]{v, size})
 	b.packets++
 	b.bytes += size
 }
@@ -120,7 +120,7 @@ const minQuantum = 1 << 10
 // Fill hands out the next entry's items: at most count items and at most limit bytes, except that
 // the first item may be larger. It calls take once per flow, with the oldest item first. take must
 // not keep the slice or use the Batcher. Fill returns the totals that it handed out.
-func (b *Batcher[T]) Fill(limit, count int, take func(f *Flow[T], items []Item[T])) (bytes, items int) {
+func (b *Batcher[T]) Fill(limit, count int, take func(f *Flow[T], items []FlowItem[T])) (bytes, items int) {
 	bytes, items = b.pick(limit, count)
 	b.packets -= items
 	b.bytes -= bytes
@@ -176,7 +176,7 @@ func (b *Batcher[T]) pick(limit, count int) (bytes, items int) {
 }
 
 // Drain removes all items of f and passes them to take.
-func (b *Batcher[T]) Drain(f *Flow[T], take func(items []Item[T])) {
+func (b *Batcher[T]) Drain(f *Flow[T], take func(items []FlowItem[T])) {
 	if f.Len() == 0 {
 		return
 	}
@@ -186,13 +186,13 @@ func (b *Batcher[T]) Drain(f *Flow[T], take func(items []Item[T])) {
 }
 
 // DrainAll removes all items and passes them to take, flow by flow.
-func (b *Batcher[T]) DrainAll(take func(items []Item[T])) {
+func (b *Batcher[T]) DrainAll(take func(items []FlowItem[T])) {
 	for b.activeFlows() > 0 {
 		b.drainFlow(b.popFirst(), take)
 	}
 }
 
-func (b *Batcher[T]) drainFlow(f *Flow[T], take func(items []Item[T])) {
+func (b *Batcher[T]) drainFlow(f *Flow[T], take func(items []FlowItem[T])) {
 	rest := f.items[f.head:]
 	b.packets -= len(rest)
 	for i := range rest {

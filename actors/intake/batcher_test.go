@@ -15,12 +15,12 @@ type flowItem struct{ flow, n int }
 type batcherModel struct {
 	b     Batcher[flowItem]
 	flows []*Flow[flowItem]
-	want  [][]Item[flowItem]
+	want  [][]FlowItem[flowItem]
 	next  []int
 }
 
 func newPile(flows int) *batcherModel {
-	p := &batcherModel{want: make([][]Item[flowItem], flows), next: make([]int, flows)}
+	p := &batcherModel{want: make([][]FlowItem[flowItem], flows), next: make([]int, flows)}
 	for range flows {
 		p.flows = append(p.flows, &Flow[flowItem]{})
 	}
@@ -30,7 +30,7 @@ func newPile(flows int) *batcherModel {
 func (p *batcherModel) push(flow, size int) {
 	v := flowItem{flow, p.next[flow]}
 	p.next[flow]++
-	p.want[flow] = append(p.want[flow], Item[flowItem]{v, size})
+	p.want[flow] = append(p.want[flow], FlowItem[flowItem]{v, size})
 	p.b.Push(p.flows[flow], v, size)
 }
 
@@ -43,7 +43,7 @@ type failureReporter interface {
 func (p *batcherModel) fill(t failureReporter, limit, count int) (taken []int) {
 	t.Helper()
 	sum, items := 0, 0
-	bytes, n := p.b.Fill(limit, count, func(f *Flow[flowItem], got []Item[flowItem]) {
+	bytes, n := p.b.Fill(limit, count, func(f *Flow[flowItem], got []FlowItem[flowItem]) {
 		flow := slices.Index(p.flows, f)
 		if slices.Contains(taken, flow) {
 			t.Fatalf("flow %d is in the entry twice", flow)
@@ -107,7 +107,7 @@ func TestBatcherAgainstModel(t *testing.T) {
 			"fill": func(t *rapid.T) { p.fill(t, limit, rapid.IntRange(1, 100).Draw(t, "count")) },
 			"drain": func(t *rapid.T) {
 				f := flow.Draw(t, "flow")
-				p.b.Drain(p.flows[f], func(got []Item[flowItem]) {
+				p.b.Drain(p.flows[f], func(got []FlowItem[flowItem]) {
 					if !slices.Equal(got, p.want[f]) {
 						t.Fatalf("drained %v, had %v", got, p.want[f])
 					}
@@ -199,7 +199,7 @@ func TestDrainAll(t *testing.T) {
 		p.push(i%5, 10)
 	}
 	n := 0
-	p.b.DrainAll(func(items []Item[flowItem]) { n += len(items) })
+	p.b.DrainAll(func(items []FlowItem[flowItem]) { n += len(items) })
 	if n != 100 || p.b.Packets() != 0 || p.b.Bytes() != 0 {
 		t.Errorf("%d items drained, %d of %d bytes left", n, p.b.Packets(), p.b.Bytes())
 	}

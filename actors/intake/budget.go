@@ -2,14 +2,14 @@ package intake
 
 import "time"
 
-// Holding is one repository's reservation in a Budget. The zero value is ready for use.
-type Holding struct {
+// Reservation is one repository's reservation in a Budget. The zero value is ready for use.
+type Reservation struct {
 	bytes   int
 	retryAt time.Duration // the retry time given in its last refusal
 }
 
 // Bytes returns the reserved bytes.
-func (h *Holding) Bytes() int { return h.bytes }
+func (h *Reservation) Bytes() int { return h.bytes }
 
 // Budget limits the bytes of packets that are admitted but not yet proposed. For a refused packet
 // it computes a retry delay from the rate at which the node drains.
@@ -17,7 +17,7 @@ type Budget struct {
 	limit   int
 	used    int
 	holders int // holdings with reserved bytes
-	retries Turns
+	retries RetrySchedule
 }
 
 // NewBudget returns a budget of limit bytes.
@@ -28,7 +28,7 @@ func (b *Budget) Used() int { return b.used }
 
 // ReserveAll reserves n bytes of several packets for h, if that keeps h within a quarter of the
 // free bytes. If it returns false, single packets may still fit: see Reserve.
-func (b *Budget) ReserveAll(h *Holding, n int) bool {
+func (b *Budget) ReserveAll(h *Reservation, n int) bool {
 	if h.bytes+n > b.share(h) {
 		return false
 	}
@@ -40,7 +40,7 @@ func (b *Budget) ReserveAll(h *Holding, n int) bool {
 // a quarter of the free bytes, so that a busy one never starves the others. A repository that holds
 // nothing may exceed that with one packet. Such large packets must leave a reserve free, or a few
 // of them would fill the budget.
-func (b *Budget) Reserve(h *Holding, n int) bool {
+func (b *Budget) Reserve(h *Reservation, n int) bool {
 	if h.bytes+n > b.share(h) && (h.bytes > 0 || n > b.maxSinglePacket()) {
 		return false
 	}
@@ -50,7 +50,7 @@ func (b *Budget) Reserve(h *Holding, n int) bool {
 
 // share returns how many bytes h may hold. Its own bytes count as free, so that its share does not
 // shrink as it uses it.
-func (b *Budget) share(h *Holding) int { return (b.limit - b.used + h.bytes) / 4 }
+func (b *Budget) share(h *Reservation) int { return (b.limit - b.used + h.bytes) / 4 }
 
 // reserveDivisor keeps a sixteenth of the limit free of packets that exceed their repository's
 // share.
@@ -65,7 +65,7 @@ func (b *Budget) maxSinglePacket() int {
 	return b.limit - b.limit/reserveDivisor - b.used
 }
 
-func (b *Budget) adjust(h *Holding, n int) {
+func (b *Budget) adjust(h *Reservation, n int) {
 	before := h.bytes
 	h.bytes += n
 	b.used += n
@@ -78,17 +78,17 @@ func (b *Budget) adjust(h *Holding, n int) {
 }
 
 // Release frees n of h's bytes.
-func (b *Budget) Release(h *Holding, n int) { b.adjust(h, -n) }
+func (b *Budget) Release(h *Reservation, n int) { b.adjust(h, -n) }
 
 // Move transfers n bytes from one holding to another, without checking their shares.
-func (b *Budget) Move(from, to *Holding, n int) {
+func (b *Budget) Move(from, to *Reservation, n int) {
 	b.adjust(from, -n)
 	b.adjust(to, n)
 }
 
 // RetryAfter returns the delay after which n bytes for h, refused at now, will probably fit.
 // drained is the total of bytes that the node has drained so far.
-func (b *Budget) RetryAfter(h *Holding, n int, now time.Duration, drained int64) time.Duration {
+func (b *Budget) RetryAfter(h *Reservation, n int, now time.Duration, drained int64) time.Duration {
 	if h.retryAt-now >= minRetry {
 		// The frames that a producer sent after its first refused one are refused too. They share
 		// one retry time. With a separate time for each frame, the producer would queue behind
@@ -102,13 +102,13 @@ func (b *Budget) RetryAfter(h *Holding, n int, now time.Duration, drained int64)
 	if h.bytes == 0 {
 		missing = min(missing, max(n-b.maxSinglePacket(), 0))
 	}
-	delay := b.retries.After(missing, min(n, b.share(h)), now, drained)
+	delay := b.retries.Schedule(missing, min(n, b.share(h)), now, drained)
 	h.retryAt = now + delay
 	return delay
 }
 
 // RetryDrained returns the delay after which h will probably have drained half of its bytes. It is
 // for refusals because one repository's queue is full, not the budget.
-func (b *Budget) RetryDrained(h *Holding, now time.Duration, drained int64) time.Duration {
-	return b.retries.Until(min(h.bytes/2*b.holders, b.used), now, drained)
+func (b *Budget) RetryDrained(h *Reservation, now time.Duration, drained int64) time.Duration {
+	return b.retries.DrainDelay(min(h.bytes/2*b.holders, b.used), now, drained)
 }

@@ -14,7 +14,7 @@ func TestBudgetAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := rapid.IntRange(10, 1000).Draw(t, "limit")
 		b := NewBudget(limit)
-		holdings := make([]Holding, 5)
+		holdings := make([]Reservation, 5)
 		held := make([][]int, 5)
 		who := rapid.IntRange(0, 4)
 		t.Repeat(map[string]func(*rapid.T){
@@ -76,7 +76,7 @@ func TestHotOnesLeaveRoomForQuietOnes(t *testing.T) {
 	for _, limit := range []int{16 * mib, 32 * mib, 64 * mib} {
 		for _, size := range []int{kib, 16 * kib, mib, limit/8 - 8*kib, limit/5 + 9*kib, limit / 2} {
 			b := NewBudget(limit)
-			hot, quiet := make([]Holding, 8), make([]Holding, 1000)
+			hot, quiet := make([]Reservation, 8), make([]Reservation, 1000)
 			for taken := true; taken; {
 				taken = false
 				for i := range hot {
@@ -112,7 +112,7 @@ func TestRetryAfter(t *testing.T) {
 		{"slower than anybody waits", 25, 0, 90, 2500 * time.Millisecond}, // nothing is held by then
 	} {
 		b := NewBudget(100 * mib)
-		var hot, quiet Holding
+		var hot, quiet Reservation
 		b.adjust(&hot, c.hot*mib)
 		b.adjust(&quiet, c.quiet*mib)
 		if got := b.RetryAfter(&hot, mib, time.Second, 0); got != minBlindRetry {
@@ -123,7 +123,7 @@ func TestRetryAfter(t *testing.T) {
 		}
 	}
 	b := NewBudget(100 * mib)
-	var hot, quiet Holding
+	var hot, quiet Reservation
 	b.adjust(&hot, 25*mib)
 	b.RetryAfter(&hot, mib, time.Second, 0)
 	first := b.RetryAfter(&hot, 10*mib, 2*time.Second, 100*mib)
@@ -131,7 +131,7 @@ func TestRetryAfter(t *testing.T) {
 		t.Errorf("refused for %v, and for %v when half of that was over", first, again)
 	}
 	b = NewBudget(100 * mib)
-	hot = Holding{}
+	hot = Reservation{}
 	b.adjust(&hot, 20*mib)
 	b.adjust(&quiet, mib)
 	b.RetryDrained(&hot, time.Second, 0)
@@ -146,11 +146,11 @@ func TestDelaysForgetWhoLeft(t *testing.T) {
 	delays := func(before int) (list []time.Duration) {
 		b := NewBudget(1 << 20)
 		for range before {
-			var h Holding
+			var h Reservation
 			b.Reserve(&h, 100)
 			b.Release(&h, 100)
 		}
-		var hot, quiet Holding
+		var hot, quiet Reservation
 		b.Reserve(&quiet, 1000)
 		b.ReserveAll(&hot, 200_000)
 		for i := range 5 { // the node drains 100 kB a second

@@ -34,5 +34,5 @@
 // A [Budget] (budget.go) limits the memory of admitted packets. Each node has one. Its inputs are
 // reservations and releases of bytes. Its outputs are whether a packet fits and, if not, a retry
 // delay. The caller must reserve a packet's bytes before queueing it, and release them exactly
-// once. [Turns] (retry.go) computes the delays.
+// once. [RetrySchedule] (retry.go) computes the delays.
 package intake

@@ -25,10 +25,10 @@ type Packet struct {
 	Epoch      uint64
 	Sequence   uint64
 	ContentCRC uint32
-	// Likely lets the Filter assume that this is the producer's next position, if it knows nothing
+	// AssumeNext lets the Filter assume that this is the producer's next position, if it knows nothing
 	// of the producer. A state read for each packet costs more than an occasional useless proposal.
 	// Apply still decides.
-	Likely bool
+	AssumeNext bool
 }
 
 // Action is what the caller must do with a packet.
@@ -37,7 +37,7 @@ type Action uint8
 // The actions.
 const (
 	Propose Action = iota // queue the packet, and later pass Verdict.Flight to Resolve
-	Answer                // reply with Verdict.Result
+	Reply                 // reply with Verdict.Result
 	Attach                // the packet is already in flight: pass Verdict.Flight to Attach
 	Busy                  // too many packets are in flight: refuse with a retriable error
 )
@@ -86,9 +86,9 @@ func NewFilter[W any](limit int, blind bool) *Filter[W] {
 // Init initialises a zero Filter as NewFilter does.
 func (f *Filter[W]) Init(limit int, blind bool) { f.limit, f.blind = limit, blind }
 
-// Renew prepares an idle filter for another repository. It keeps the producer's name, which is
+// Reuse prepares an idle filter for another repository. It keeps the producer's name, which is
 // often the same there, but no more memory than a new filter has.
-func (f *Filter[W]) Renew() {
+func (f *Filter[W]) Reuse() {
 	x := &f.inline.producer
 	grown := cap(x.flights) > len(f.inline.chain) || len(f.free) > len(f.inline.free) || f.ids != nil || f.withAttached != nil
 	if len(f.producerList) != 1 || f.producerList[0] != x || grown {
@@ -103,8 +103,8 @@ func (f *Filter[W]) Renew() {
 // Idle reports whether nothing is in flight, so that discarding the filter costs nothing.
 func (f *Filter[W]) Idle() bool { return f.unresolved == 0 }
 
-// Waiting returns the number of attached resends.
-func (f *Filter[W]) Waiting() int { return f.attachedCount }
+// AttachedCount returns the number of attached resends.
+func (f *Filter[W]) AttachedCount() int { return f.attachedCount }
 
 // Offer decides what to do with a packet. An error comes from st, and the packet may then be
 // offered again.
@@ -141,7 +141,7 @@ func (f *Filter[W]) offerID(p *Packet, st State) (Verdict[W], error) {
 }
 
 func answerVerdict[W any](r repository.PublishResult) Verdict[W] {
-	return Verdict[W]{Action: Answer, Result: r}
+	return Verdict[W]{Action: Reply, Result: r}
 }
 
 func (f *Filter[W]) attachVerdict(first *Flight[W]) Verdict[W] {
@@ -178,9 +178,9 @@ func (f *Filter[W]) Resolve(fl *Flight[W], notify func(w W, o Outcome)) {
 	f.recycle(fl)
 }
 
-// Land resolves a list of flights linked by Next, if no other flight is unresolved and no resend is
+// ResolveAll resolves a list of flights linked by Next, if no other flight is unresolved and no resend is
 // attached. Otherwise it does nothing and returns false.
-func (f *Filter[W]) Land(first *Flight[W]) bool {
+func (f *Filter[W]) ResolveAll(first *Flight[W]) bool {
 	n := 0
 	for fl := first; fl != nil && fl.owner == f; fl = fl.Next {
 		n++

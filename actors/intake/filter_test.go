@@ -164,16 +164,16 @@ func TestAttachedAreBounded(t *testing.T) {
 		}
 		f.Attach(v.Flight, uint32(i), i)
 	}
-	if v, _ := f.Offer(&Packet{ID: []byte("a")}, st); v.Action != Busy || f.Waiting() != 3 {
-		t.Errorf("the fourth resend: %v, %d wait", v, f.Waiting())
+	if v, _ := f.Offer(&Packet{ID: []byte("a")}, st); v.Action != Busy || f.AttachedCount() != 3 {
+		t.Errorf("the fourth resend: %v, %d wait", v, f.AttachedCount())
 	}
 	first.Flight.Outcome.Result = repository.PublishResult{Code: repository.OK, Seq: 8}
 	got := ""
 	f.Resolve(first.Flight, func(w int, o Outcome) {
 		got += fmt.Sprint(w, ":", o.Result.Code == repository.Duplicate, o.Result.Seq, o.Result.ContentDiffers, " ")
 	})
-	if want := "0:true 8 true 1:true 8 false 2:true 8 true "; got != want || f.Waiting() != 0 || !f.Idle() {
-		t.Errorf("answered %q, want %q; %d wait", got, want, f.Waiting())
+	if want := "0:true 8 true 1:true 8 false 2:true 8 true "; got != want || f.AttachedCount() != 0 || !f.Idle() {
+		t.Errorf("answered %q, want %q; %d wait", got, want, f.AttachedCount())
 	}
 }
 
@@ -281,8 +281,8 @@ func TestRenewedFilterAsksAnew(t *testing.T) {
 		}
 		*st = stubState{}
 		f.blind = false
-		f.Renew()
-		if v := offer(uint64(5 + flights)); v.Action != Answer || v.Result.Code != repository.UnknownProducer {
+		f.Reuse()
+		if v := offer(uint64(5 + flights)); v.Action != Reply || v.Result.Code != repository.UnknownProducer {
 			t.Errorf("%d flights: the next number of the repository before: %v", flights, v)
 		}
 		if v := offer(1); v.Action != Propose || st.asked != 2 {
@@ -299,7 +299,7 @@ func TestRenewedFilterAsksAnew(t *testing.T) {
 func TestLikelyPositions(t *testing.T) {
 	likely := func(seq uint64) *Packet {
 		p := at(1, seq)
-		p.Likely = true
+		p.AssumeNext = true
 		return p
 	}
 	ok := repository.PublishResult{Code: repository.OK, Seq: 1}

@@ -126,7 +126,7 @@ func (w *filterModel) send(p Packet) {
 		w.filter.Attach(v.Flight, p.ContentCRC, waiter)
 	case Busy:
 		w.answered[waiter]++
-	case Answer:
+	case Reply:
 		w.mustNotFollow(&p, v.Result)
 		w.answer(waiter, Outcome{Result: v.Result})
 	}
@@ -244,7 +244,7 @@ func TestFilterAgainstModel(t *testing.T) {
 				epoch = max(1, epoch) + rapid.SampledFrom([]uint64{0, 0, 0, 0, 1}).Draw(t, "more epochs")
 				from := rapid.Uint64Range(1, last+3).Draw(t, "from")
 				for i := range rapid.Uint64Range(1, 6).Draw(t, "n") {
-					p := Packet{Producer: []byte(producer), Epoch: epoch, Sequence: from + i, Likely: rapid.Bool().Draw(t, "likely")}
+					p := Packet{Producer: []byte(producer), Epoch: epoch, Sequence: from + i, AssumeNext: rapid.Bool().Draw(t, "likely")}
 					if p.Sequence%3 == 0 { // a resend has the same id
 						p.ID = fmt.Append(nil, (p.Sequence+epoch)%5)
 					}
@@ -257,7 +257,7 @@ func TestFilterAgainstModel(t *testing.T) {
 				if ok && epoch > 1 {
 					w.send(Packet{
 						Producer: []byte(producer), Epoch: epoch - 1, Sequence: rapid.Uint64Range(1, last+1).Draw(t, "sequence"),
-						Likely: rapid.Bool().Draw(t, "likely"),
+						AssumeNext: rapid.Bool().Draw(t, "likely"),
 					})
 				}
 			},
@@ -302,12 +302,12 @@ func TestFilterAgainstModel(t *testing.T) {
 			},
 			"rest": func(*rapid.T) { // the actor serves another repository for a while
 				if len(w.log) == 0 {
-					w.filter.Renew()
+					w.filter.Reuse()
 				}
 			},
 			"": func(t *rapid.T) {
-				if w.filter.Waiting() > limit {
-					t.Fatalf("%d resends wait", w.filter.Waiting())
+				if w.filter.AttachedCount() > limit {
+					t.Fatalf("%d resends wait", w.filter.AttachedCount())
 				}
 				for _, x := range w.filter.producerList {
 					if x.unresolved > limit {
@@ -322,8 +322,8 @@ func TestFilterAgainstModel(t *testing.T) {
 				t.Fatalf("waiter %d (%s) was answered %d times", i, show(&w.sent[i]), n)
 			}
 		}
-		if !w.filter.Idle() || w.filter.Waiting() != 0 {
-			t.Fatalf("in flight at the end: %d, waiting %d", w.filter.unresolved, w.filter.Waiting())
+		if !w.filter.Idle() || w.filter.AttachedCount() != 0 {
+			t.Fatalf("in flight at the end: %d, waiting %d", w.filter.unresolved, w.filter.AttachedCount())
 		}
 		w.finish(t, name)
 	})
@@ -336,7 +336,7 @@ func (w *filterModel) finish(t *rapid.T, name *rapid.Generator[string]) {
 	epoch = max(epoch, 1)
 	for i := range uint64(3) {
 		before := w.head
-		w.send(Packet{Producer: []byte(producer), Epoch: epoch, Sequence: last + 1 + i, Likely: rapid.Bool().Draw(t, "likely")})
+		w.send(Packet{Producer: []byte(producer), Epoch: epoch, Sequence: last + 1 + i, AssumeNext: rapid.Bool().Draw(t, "likely")})
 		w.commit(len(w.log), func() bool { return false })
 		if w.head != before+1 {
 			t.Fatalf("position %d/%d was not accepted", epoch, last+1+i)

@@ -200,7 +200,7 @@ func (f *Filter[W]) producerOf(p *Packet, st State) (*producerState[W], error) {
 	}
 	switch {
 	case x.known && !x.guessed:
-	case p.Likely && !f.blind && !x.known && x.unresolved == 0:
+	case p.AssumeNext && !f.blind && !x.known && x.unresolved == 0:
 		x.startGuessedChain(p.Epoch, p.Sequence)
 	default:
 		epoch, last, known, err := st.Position(p.Producer)

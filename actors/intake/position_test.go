@@ -13,15 +13,15 @@ func TestLandTakesAllFlightsOrNone(t *testing.T) {
 	a, _ := f.Offer(at(1, 1), st)
 	b, _ := f.Offer(&Packet{ID: []byte("b")}, st)
 	foreign, _ := NewFilter[int](9, false).Offer(at(1, 1), st)
-	equal(t, "one of two", f.Land(a.Flight), false)
+	equal(t, "one of two", f.ResolveAll(a.Flight), false)
 	a.Flight.Next = foreign.Flight
-	equal(t, "with another filter's", f.Land(a.Flight), false)
+	equal(t, "with another filter's", f.ResolveAll(a.Flight), false)
 	a.Flight.Next = b.Flight
-	equal(t, "both", f.Land(a.Flight) && f.Idle() && len(f.ids) == 0, true)
+	equal(t, "both", f.ResolveAll(a.Flight) && f.Idle() && len(f.ids) == 0, true)
 	c, _ := f.Offer(&Packet{ID: []byte("c")}, st)
 	f.Attach(c.Flight, 0, 1)
 	f.Attach(c.Flight, 0, 2)
-	equal(t, "with resends", f.Land(c.Flight), false)
+	equal(t, "with resends", f.ResolveAll(c.Flight), false)
 	c.Flight.Outcome.Result = repository.PublishResult{Code: repository.Duplicate, ContentDiffers: true}
 	f.Resolve(c.Flight, func(_ int, o Outcome) { equal(t, "differs as the first does", o.Result.ContentDiffers, true) })
 	equal(t, "awaited", len(f.withAttached), 0)

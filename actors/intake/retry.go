@@ -2,12 +2,12 @@ package intake
 
 import "time"
 
-// Turns computes retry delays from the rate at which a full queue drains. The unit is the caller's,
+// RetrySchedule computes retry delays from the rate at which a full queue drains. The unit is the caller's,
 // such as bytes or packets. The zero value is ready for use.
 //
 // Refused senders get consecutive retry times. If all were given the time at which the next space
 // is free, they would retry together and be refused again.
-type Turns struct {
+type RetrySchedule struct {
 	nextFree time.Duration // when the space promised to earlier refusals will have drained
 
 	lastRefusal   time.Duration
@@ -29,11 +29,11 @@ const (
 	sampleResetPause = time.Second
 )
 
-// After returns the retry delay for a request of n units that was refused at now, and would have
+// Schedule returns the retry delay for a request of n units that was refused at now, and would have
 // fit after missing more units had drained. It reserves drain time for the request. drained is the
 // total that has left the queue so far.
-func (t *Turns) After(missing, n int, now time.Duration, drained int64) time.Duration {
-	own := t.Until(missing, now, drained)
+func (t *RetrySchedule) Schedule(missing, n int, now time.Duration, drained int64) time.Duration {
+	own := t.DrainDelay(missing, now, drained)
 	if t.rate < 1 {
 		return own
 	}
@@ -42,9 +42,9 @@ func (t *Turns) After(missing, n int, now time.Duration, drained int64) time.Dur
 	return at - now
 }
 
-// Until returns the delay until missing units will have drained. Unlike After, it ignores earlier
+// DrainDelay returns the delay until missing units will have drained. Unlike After, it ignores earlier
 // refusals and reserves nothing.
-func (t *Turns) Until(missing int, now time.Duration, drained int64) time.Duration {
+func (t *RetrySchedule) DrainDelay(missing int, now time.Duration, drained int64) time.Duration {
 	t.measure(now, drained)
 	if t.rate < 1 { // nothing has drained since the first refusal: expect the stall to last as long again
 		return min(max(now-t.sampleStart, minBlindRetry), maxRetry)
@@ -52,14 +52,14 @@ func (t *Turns) Until(missing int, now time.Duration, drained int64) time.Durati
 	return max(t.drainTime(missing), minRetry)
 }
 
-func (t *Turns) drainTime(n int) time.Duration {
+func (t *RetrySchedule) drainTime(n int) time.Duration {
 	return time.Duration(min(float64(n)/t.rate, maxRetry.Seconds()) * float64(time.Second))
 }
 
 // measure updates the drain rate. It samples only during refusals, because without overload it
 // would only measure the arrival rate. If the queue drains in bursts, a sample lasts from one burst
 // to the next. Once known, the rate stays at least 1.
-func (t *Turns) measure(now time.Duration, drained int64) {
+func (t *RetrySchedule) measure(now time.Duration, drained int64) {
 	passed := now - t.sampleStart
 	switch {
 	case t.lastRefusal == 0 || now-t.lastRefusal > sampleResetPause && drained > t.sampleDrained:

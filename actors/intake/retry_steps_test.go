@@ -7,7 +7,7 @@ import (
 )
 
 func TestDelaysStepByStep(t *testing.T) {
-	var x Turns
+	var x RetrySchedule
 	for i, c := range []struct{ nowMs, drained, missing, n, wantMs int }{
 		{500, 100, 9, 9, 50},          // the rate is unknown
 		{700, 100, 9, 9, 200},         // as long again as the stall has lasted
@@ -19,14 +19,14 @@ func TestDelaysStepByStep(t *testing.T) {
 		{20_000, 3800, 0, 99_000, 5},
 		{20_000, 3800, 0, 0, 5000},
 	} {
-		got := x.After(c.missing, c.n, time.Duration(c.nowMs)*time.Millisecond, int64(c.drained))
+		got := x.Schedule(c.missing, c.n, time.Duration(c.nowMs)*time.Millisecond, int64(c.drained))
 		equal(t, fmt.Sprint("delay ", i), got, time.Duration(c.wantMs)*time.Millisecond)
 	}
 }
 
 func TestMovedBytesDrainWithTheirNewHolder(t *testing.T) {
 	b := NewBudget(1 << 20)
-	var from, to, other Holding
+	var from, to, other Reservation
 	b.Reserve(&from, 500)
 	b.Reserve(&other, 2000)
 	b.Move(&from, &to, 500)

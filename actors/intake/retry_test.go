@@ -8,10 +8,10 @@ import (
 // Retries are spread over the time needed to admit the refused requests. The rate is the one
 // measured during the overload, not before it.
 func TestTurnsFollowTheDrain(t *testing.T) {
-	var x Turns
+	var x RetrySchedule
 	refused := func(now time.Duration, drained int64, missing, n int, want time.Duration) {
 		t.Helper()
-		if got := x.After(missing, n, now, drained).Round(time.Millisecond); got != want {
+		if got := x.Schedule(missing, n, now, drained).Round(time.Millisecond); got != want {
 			t.Errorf("%d refused at %v: come again after %v, want %v", n, now, got, want)
 		}
 	}
@@ -29,10 +29,10 @@ func TestTurnsFollowTheDrain(t *testing.T) {
 
 // A queue that drains in two bursts per second has the same rate as one that drains steadily.
 func TestTurnsWhereADrainComesInLumps(t *testing.T) {
-	var x Turns
+	var x RetrySchedule
 	const s, ms = time.Second, time.Millisecond
 	for now := 10 * s; now < 20*s; now += 10 * ms {
-		got := x.Until(100, now, int64(now/(500*ms))*500) // 1000 a second
+		got := x.DrainDelay(100, now, int64(now/(500*ms))*500) // 1000 a second
 		if now > 12*s && (got < 90*ms || got > 110*ms) {
 			t.Fatalf("at %v: come again after %v, want 100ms", now, got)
 		}
@@ -43,10 +43,10 @@ func TestTurnsWhereADrainComesInLumps(t *testing.T) {
 func TestTurnsWhileNothingDrains(t *testing.T) {
 	const s, ms = time.Second, time.Millisecond
 	for _, stalled := range []time.Duration{10 * s, 12 * s} { // from the first refusal on, or later
-		var x Turns
+		var x RetrySchedule
 		last := time.Duration(0)
 		for now := 10 * s; now < 60*s; now += 10 * ms {
-			got := x.Until(1000, now, int64(min(now, stalled)/ms)*10)
+			got := x.DrainDelay(1000, now, int64(min(now, stalled)/ms)*10)
 			if now > stalled && got < last {
 				t.Fatalf("at %v: come again after %v, after %v a moment before", now, got, last)
 			}

@@ -103,7 +103,7 @@ func (d *partitionLeader) offer(packets []*sentPacket, take func(publishReply)) 
 		view := intake.Packet{ID: p.id, ContentCRC: p.crc}
 		if p.position > 0 {
 			view.Producer, view.Epoch, view.Sequence = []byte(p.producer), p.epoch, p.position
-			view.Likely = len(packets) == 1 // as the hint is set with very many repositories
+			view.AssumeNext = len(packets) == 1 // as the hint is set with very many repositories
 		}
 		v, err := r.filter.Offer(&view, r)
 		d.g.w.must(err)
@@ -114,7 +114,7 @@ func (d *partitionLeader) offer(packets []*sentPacket, take func(publishReply)) 
 			d.batcher.Push(&r.flow, queuedPacket{w, r, v.Flight}, len(p.content))
 		case intake.Attach:
 			r.filter.Attach(v.Flight, p.crc, w)
-		case intake.Answer:
+		case intake.Reply:
 			take(publishReply{p: p, result: v.Result})
 		case intake.Busy:
 			take(publishReply{p: p, failure: leaderBusy})
@@ -160,7 +160,7 @@ func (d *partitionLeader) proposeNext() bool {
 		o.add(&b)
 	}
 	b.BeginPublish()
-	d.batcher.Fill(1<<16, d.g.w.settings.Entry, func(_ *intake.Flow[queuedPacket], items []intake.Item[queuedPacket]) {
+	d.batcher.Fill(1<<16, d.g.w.settings.Entry, func(_ *intake.Flow[queuedPacket], items []intake.FlowItem[queuedPacket]) {
 		b.BeginRepo([]byte(items[0].Value.actor.repo))
 		for _, it := range items {
 			it.Value.p.add(&b)
@@ -239,7 +239,7 @@ func (d *partitionLeader) maintain(limit uint32) bool {
 // stop ends the leadership and refuses all queued work. The entry in flight answers its own packets
 // and commands.
 func (d *partitionLeader) stop() {
-	d.batcher.DrainAll(func(items []intake.Item[queuedPacket]) {
+	d.batcher.DrainAll(func(items []intake.FlowItem[queuedPacket]) {
 		for _, it := range items {
 			it.Value.onReply(publishReply{p: it.Value.p, failure: notLeader})
 		}

@@ -16,7 +16,7 @@ type byteBudget struct {
 	created       time.Time
 
 	mu      sync.Mutex
-	retries intake.Turns // spreads the retries of refused requests
+	retries intake.RetrySchedule // spreads the retries of refused requests
 }
 
 func newByteBudget(limit int64) *byteBudget { return &byteBudget{limit: limit, created: time.Now()} }
@@ -39,5 +39,5 @@ func (b *byteBudget) release(n int64) {
 func (b *byteBudget) retryAfter(n int64) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.retries.After(int(max(b.used.Load()+n-b.limit, 0)), int(n), time.Since(b.created), b.totalReleased.Load())
+	return b.retries.Schedule(int(max(b.used.Load()+n-b.limit, 0)), int(n), time.Since(b.created), b.totalReleased.Load())
 }
