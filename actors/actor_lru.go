@@ -30,7 +30,7 @@ type lruItem struct {
 func (a *actorLRU) add(r *activeRepo) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if r.inFIFO || r.lruNode.Waits() {
+	if r.inFIFO || r.lruNode.IsQueued() {
 		return
 	}
 	at := time.Duration(r.usedAt.Load())

@@ -61,7 +61,7 @@ func (c *invariantCheck) checkActor(p *Partition, x *activeRepo, idle bool) {
 	}
 	r.lru.mu.Lock()
 	defer r.lru.mu.Unlock()
-	c.require(x.inFIFO != x.lruNode.Waits(), "the LRU list has each actor once")
+	c.require(x.inFIFO != x.lruNode.IsQueued(), "the LRU list has each actor once")
 }
 
 func (c *invariantCheck) require(ok bool, rule string) {

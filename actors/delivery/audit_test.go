@@ -54,8 +54,8 @@ func (d *deliveryHarness) auditLeader(k *partitionLeader, idle bool) {
 	for key, l := range k.leases {
 		d.require(!idle || stored[key] == l.token, "a known lease is in the state")
 		d.require(!idle || !l.expiring, "an expiry is decided")
-		d.require(l.deadline.Waits() != l.expiring, "a lease has a deadline until it expires")
-		if l.deadline.Waits() {
+		d.require(l.deadline.IsQueued() != l.expiring, "a lease has a deadline until it expires")
+		if l.deadline.IsQueued() {
 			timed++
 			d.require(l.deadline.At() > now, "no deadline is missed")
 			d.require(int64(l.deadline.At()) == l.expiresAt.Load() || l.isExpired(now) && l.deadline.At() <= now+refuse.RetrySoon, "a lease ends at its deadline")
@@ -164,16 +164,16 @@ func (d *deliveryHarness) auditLeases(s *session, idle bool) {
 		d.require(l.linked && l.prev == prev && l.s == s, "the list of leases is consistent")
 		l.mu.Lock()
 		held += l.batch.Held()
-		d.require(!l.batch.Over(), "a lease that ended is unlinked")
-		d.require(!idle || !l.batch.Flying(), "a settlement is decided")
+		d.require(!l.batch.Ended(), "a lease that ended is unlinked")
+		d.require(!idle || !l.batch.StepInFlight(), "a settlement is decided")
 		// A worker that came back may settle what it held before. If that fails, the packets are pending and not queued.
-		if l.batch.Pending() > 0 && !l.redelivered && s.conn != nil && !s.draining {
+		if l.batch.Undelivered() > 0 && !l.redelivered && s.conn != nil && !s.draining {
 			d.require(l.hold != nil || slices.Contains(s.queue, l), "packets to hand out are queued or recalled")
 		}
 		l.mu.Unlock()
 	}
 	credit := s.credit
-	credit.Alive() // without the packets of lost leases
+	credit.ReleaseExpired() // without the packets of lost leases
 	d.counts("credit in use", credit.Held(), held+s.reserved)
 	d.counts("withheld leases", s.heldBack, withheld)
 	d.require(!s.running && !s.wakeRequested && len(s.inbox) == 0, "the pump has done its work")

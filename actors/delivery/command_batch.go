@@ -15,12 +15,12 @@ type commandBatch struct {
 	grants         []*grantOp
 	prefers        func(repo string) bool // lanes to pick first; nil: no preference
 	picked         []pickedLane
-	portions       []lease.Portion
+	portions       []lease.PriorityShare
 	counts         []int
-	shares         []lease.Share
+	shares         []lease.PartitionShare
 	previews       []lanePreview
 	averagePackets int // moving average of packets per lane, times 16
-	finished       []lease.Answer[settleTicket]
+	finished       []lease.SettleReply[settleTicket]
 	replies        []queuedReply
 	touched        []*openLease
 	continued      []*openLease
@@ -35,11 +35,11 @@ func (cb *commandBatch) preferOwnRepos(s *session) {
 }
 
 // takeLane takes a lane of priority r from w. Among the next few lanes it takes a preferred one.
-func (cb *commandBatch) takeLane(w *readyWindow, r repository.Rank) (*lease.Lane, bool) {
+func (cb *commandBatch) takeLane(w *readyWindow, r repository.Rank) (*lease.ReadyLane, bool) {
 	if cb.prefers == nil {
 		return w.Take(r)
 	}
-	return w.TakeFor(r, cb.prefers)
+	return w.TakePreferred(r, cb.prefers)
 }
 
 // packetsPerLane is the recent average. It keeps a session from picking more lanes than its credit
@@ -72,7 +72,7 @@ func (cb *commandBatch) replyFinished(l *openLease, why *refuse.Refusal) {
 	}
 	for _, a := range cb.finished {
 		refusal := why
-		if !a.Over {
+		if !a.LeaseEnded {
 			refusal = nil
 		}
 		cb.addReply(a.Ticket, l.repo, a.Seq, refusal)

@@ -132,9 +132,9 @@ func (h *Connection) Return(list []LeaseRef) {
 			continue
 		}
 		l.mu.Lock()
-		unseen := l.batch.Pending()
-		freed := l.batch.GiveUp()
-		unseen -= l.batch.Pending()
+		unseen := l.batch.Undelivered()
+		freed := l.batch.ReleaseUnsettled()
+		unseen -= l.batch.Undelivered()
 		l.advance(cb)
 		l.mu.Unlock()
 		l.s.mu.Lock()
@@ -180,7 +180,7 @@ func (h *Connection) Release() {
 	for l := s.leases; l != nil; l = l.next {
 		l.clearHold()
 		l.mu.Lock()
-		s.credit.Release(l.batch.GiveUp())
+		s.credit.Release(l.batch.ReleaseUnsettled())
 		l.advance(cb)
 		l.mu.Unlock()
 	}

@@ -15,7 +15,7 @@ import (
 type handout struct {
 	l           *openLease
 	at          int
-	item        lease.Item
+	item        lease.LeasedPacket
 	attempt     uint32
 	expiresMs   int64
 	redelivered bool
@@ -98,7 +98,7 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) (_ []handout, 
 		}
 		l.mu.Lock()
 		for len(list) < limit && size < maxBytes {
-			it, at, ok := l.batch.Hand(now)
+			it, at, ok := l.batch.NextDelivery(now)
 			if !ok {
 				break
 			}
@@ -109,7 +109,7 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) (_ []handout, 
 			list = append(list, handout{l, at, *it, attempt, l.promisedMs, l.redelivered})
 			size += int(it.Ref.Length)
 		}
-		empty := l.batch.Pending() == 0
+		empty := l.batch.Undelivered() == 0
 		l.mu.Unlock()
 		if !empty {
 			break
@@ -132,7 +132,7 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) (_ []handout, 
 func (s *session) settleUnreadable(x *handout, err error) {
 	l, d := x.l, s.g.service
 	l.mu.Lock()
-	over := l.batch.Over()
+	over := l.batch.Ended()
 	l.mu.Unlock()
 	if over {
 		return // the lease has ended, so the packet may simply be settled
@@ -146,9 +146,9 @@ func (s *session) settleUnreadable(x *handout, err error) {
 		"group", s.g.cfg.Load().Name, "dead", outcome == lease.Dead, "error", err)
 	cb := s.g.service.newBatch()
 	l.mu.Lock()
-	unseen := l.batch.Pending()
-	freed := l.batch.Lose(x.at, outcome, []byte(err.Error()))
-	unseen -= l.batch.Pending()
+	unseen := l.batch.Undelivered()
+	freed := l.batch.FailUndeliverable(x.at, outcome, []byte(err.Error()))
+	unseen -= l.batch.Undelivered()
 	l.advance(cb)
 	l.mu.Unlock()
 	s.mu.Lock()

@@ -111,7 +111,7 @@ func (g *consumerGroup) chooseWaiting() int {
 	for _, s := range g.waiting[first:min(first+most, len(g.waiting))] {
 		list = append(list, s.candidate())
 	}
-	return first + lease.Choose(strategy, list, random&math.MaxUint32)
+	return first + lease.ChooseWorker(strategy, list, random&math.MaxUint32)
 }
 
 func (s *session) candidate() lease.Candidate {
@@ -134,7 +134,7 @@ func (g *consumerGroup) pickLanes(cb *commandBatch, turn, want int) {
 			}
 			cb.counts = append(cb.counts, n)
 		}
-		cb.shares = lease.Plan(cb.counts, x.Lanes, turn, cb.shares[:0])
+		cb.shares = lease.PlanShares(cb.counts, x.Lanes, turn, cb.shares[:0])
 		for _, sh := range cb.shares {
 			g.service.leaders[sh.Partition].takeLanes(g, x.Rank, sh.Lanes, cb)
 		}
@@ -145,11 +145,11 @@ func (g *consumerGroup) pickLanes(cb *commandBatch, turn, want int) {
 // taken only when several priorities have ready lanes, and for well under a microsecond.
 type priorityTurns struct {
 	mu    sync.Mutex
-	turns lease.Turns
+	turns lease.PriorityScheduler
 }
 
 // splitByPriority divides up to want lanes among the priorities.
-func (g *consumerGroup) splitByPriority(want int, dst []lease.Portion) []lease.Portion {
+func (g *consumerGroup) splitByPriority(want int, dst []lease.PriorityShare) []lease.PriorityShare {
 	var ready [repository.Ranks]int
 	some, only := 0, repository.Rank(0)
 	for r := range repository.Rank(repository.Ranks) {
@@ -161,7 +161,7 @@ func (g *consumerGroup) splitByPriority(want int, dst []lease.Portion) []lease.P
 	case 0:
 		return dst
 	case 1:
-		return append(dst, lease.Portion{Rank: only, Lanes: min(want, ready[only])})
+		return append(dst, lease.PriorityShare{Rank: only, Lanes: min(want, ready[only])})
 	}
 	g.turns.mu.Lock()
 	defer g.turns.mu.Unlock()
@@ -172,7 +172,7 @@ func (g *consumerGroup) splitByPriority(want int, dst []lease.Portion) []lease.P
 func (g *consumerGroup) returnTurn(r repository.Rank) {
 	g.turns.mu.Lock()
 	defer g.turns.mu.Unlock()
-	g.turns.turns.Return(r)
+	g.turns.turns.Refund(r)
 }
 
 // stickyWorkers is an immutable list of the connected stable sessions, for the sticky strategy.
@@ -183,7 +183,7 @@ type stickyWorkers struct {
 
 // owner returns the session that a repository is assigned to, or nil if there is no session.
 func (c *stickyWorkers) owner(repo string) *session {
-	if i := lease.Owner(c.nameHashes, xxhash.Sum64String(repo)); i >= 0 {
+	if i := lease.StickyOwner(c.nameHashes, xxhash.Sum64String(repo)); i >= 0 {
 		return c.sessions[i]
 	}
 	return nil

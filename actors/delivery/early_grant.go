@@ -59,7 +59,7 @@ func (pl *partitionLeader) grantEarly(cb *commandBatch, w *readyWindow, term uin
 	}
 }
 
-func (pl *partitionLeader) claimEarly(w *readyWindow, repo string) (*lease.Lane, bool) {
+func (pl *partitionLeader) claimEarly(w *readyWindow, repo string) (*lease.ReadyLane, bool) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	if w.closed {

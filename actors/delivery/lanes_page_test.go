@@ -11,7 +11,7 @@ import (
 
 func TestFullPageGoesOnWithTheNextPriority(t *testing.T) {
 	for rank, want := range [][]byte{repository.ReadyCursorAt(1), repository.ReadyCursorAt(2), nil} {
-		r, w := repository.Rank(rank), &readyWindow{Window: lease.NewWindow(1), g: &consumerGroup{variants: &variantRouter{}}}
+		r, w := repository.Rank(rank), &readyWindow{ReadyWindow: lease.NewReadyWindow(1), g: &consumerGroup{variants: &variantRouter{}}}
 		w.BeginPage()
 		next, full := w.addPage([]repository.LaneEvent{{Repo: "r", Rank: r}}, []byte("more"))
 		w.EndPage(false, 0)
@@ -21,7 +21,7 @@ func TestFullPageGoesOnWithTheNextPriority(t *testing.T) {
 }
 
 func TestGroupSentToRestIsPagedAgain(t *testing.T) {
-	w := &readyWindow{Window: lease.NewWindow(1)}
+	w := &readyWindow{ReadyWindow: lease.NewReadyWindow(1)}
 	k := newPartitionLeader(&Service{cfg: Config{NowMs: func() int64 { return 7 }}}, nil, 0)
 	k.windows[2] = w
 	actorstest.Equal(t, "unused", k.WithoutWorkers([]repository.GroupID{1, 2}), []repository.GroupID{1})

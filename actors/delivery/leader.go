@@ -245,7 +245,7 @@ func (pl *partitionLeader) MaintenanceDone(list []repository.GroupID) {
 	defer pl.mu.Unlock()
 	for _, id := range list {
 		if w := pl.windows[id]; w != nil {
-			w.Later(now)
+			w.WakeAt(now)
 		}
 	}
 }

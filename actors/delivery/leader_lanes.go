@@ -24,7 +24,7 @@ func (pl *partitionLeader) ensureWindow(g *consumerGroup) {
 
 // openWindowLocked creates the group's window. The caller holds pl.mu.
 func (pl *partitionLeader) openWindowLocked(g *consumerGroup) {
-	w := &readyWindow{Window: lease.NewWindow(pl.service.cfg.WindowLanes), g: g}
+	w := &readyWindow{ReadyWindow: lease.NewReadyWindow(pl.service.cfg.WindowLanes), g: g}
 	pl.windows[g.id] = w
 	g.windows[pl.index].Store(w)
 }
@@ -88,14 +88,14 @@ func (pl *partitionLeader) readPages(w *readyWindow) {
 		if next == nil {
 			w.EndPage(backfilling, nextMs)
 		} else if nextMs > 0 {
-			w.Later(nextMs)
+			w.WakeAt(nextMs)
 		}
 		grown := 0
 		if pl.windows[w.g.id] == w {
 			grown = w.updateCounts()
 		}
 		found = found || w.total > 0 // before sessions take the lanes
-		first := found && (!backfilling || w.backfilled || !w.Low())
+		first := found && (!backfilling || w.backfilled || !w.IsLow())
 		pl.mu.Unlock()
 		w.g.wake(grown)
 		pl.prefetchLanes(w.g.id, pl.pageBuf)
@@ -135,7 +135,7 @@ func (pl *partitionLeader) backfill(w *readyWindow, steadily bool) {
 		return
 	}
 	pl.mu.Lock()
-	if w.backfilling || !w.Low() && !steadily {
+	if w.backfilling || !w.IsLow() && !steadily {
 		pl.mu.Unlock()
 		return
 	}
@@ -198,7 +198,7 @@ func (pl *partitionLeader) addLanes(events []repository.LaneEvent) {
 type pickedLane struct {
 	leader *partitionLeader
 	w      *readyWindow
-	lane   *lease.Lane
+	lane   *lease.ReadyLane
 	term   uint64
 }
 
@@ -240,7 +240,7 @@ const (
 
 // finishLane ends the pick of a lane. For a grant, the partition loop calls it in log order, so
 // that a later entry's event finds the lane removed and can add it again.
-func (pl *partitionLeader) finishLane(w *readyWindow, l *lease.Lane, action laneAction, readyMs int64) {
+func (pl *partitionLeader) finishLane(w *readyWindow, l *lease.ReadyLane, action laneAction, readyMs int64) {
 	pl.mu.Lock()
 	switch action {
 	case dropLane:
@@ -248,7 +248,7 @@ func (pl *partitionLeader) finishLane(w *readyWindow, l *lease.Lane, action lane
 	case keepLane:
 		w.Put(l)
 	case delayLane:
-		w.Wait(l, readyMs)
+		w.DropUntil(l, readyMs)
 	}
 	grown := 0
 	if pl.windows[w.g.id] == w {

@@ -117,7 +117,7 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 	l := newLease(s, pl, x.Repo, x.LeaseMs, &res)
 	l.restart(pl.service.mono())
 	l.redelivered = true
-	l.batch.Inherit()
+	l.batch.MarkInherited()
 	l.promisedMs = time.Now().UnixMilli() + int64(x.LeaseMs)
 	s.mu.Lock()
 	s.linkLease(l)

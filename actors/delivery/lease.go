@@ -67,15 +67,15 @@ func (l *openLease) isExpired(now time.Duration) bool { return l.expiresAt.Load(
 func (l *openLease) pending() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.batch.Pending()
+	return l.batch.Undelivered()
 }
 
 // advance refuses the settlements that can no longer take effect, and adds the next settle command
 // to cb, if one is ready. The caller holds l.mu.
 func (l *openLease) advance(cb *commandBatch) {
-	cb.finished = l.batch.Stranded(cb.finished[:0])
+	cb.finished = l.batch.TakeStranded(cb.finished[:0])
 	cb.replyFinished(l, nil)
-	step, ok := l.batch.Next()
+	step, ok := l.batch.NextStep()
 	if !ok {
 		return
 	}
@@ -94,7 +94,7 @@ func (l *openLease) advance(cb *commandBatch) {
 func (l *openLease) releasePending(cb *commandBatch) (freed int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	freed = l.batch.Release()
+	freed = l.batch.ReleaseUndelivered()
 	l.advance(cb)
 	return freed
 }
@@ -113,7 +113,7 @@ func (l *openLease) proposeRelease(cb *commandBatch) {
 func (l *openLease) suspend(why *refuse.Refusal) {
 	cb := l.leader.service.newBatch()
 	l.mu.Lock()
-	if l.batch.Flying() {
+	if l.batch.StepInFlight() {
 		why = refusedSettleUnknown // its entry may still be committed
 	}
 	answers, held, unseen := l.batch.Suspend(cb.finished[:0])
@@ -123,7 +123,7 @@ func (l *openLease) suspend(why *refuse.Refusal) {
 	s := l.s
 	s.mu.Lock()
 	l.clearHold()
-	s.credit.Lose(held)
+	s.credit.MarkExpired(held)
 	s.releaseCredit(l, unseen, unseen)
 	s.mu.Unlock()
 	cb.submit()
@@ -137,7 +137,7 @@ func (l *openLease) resume(first repository.Seq, holds *leaseHolds) {
 	l.mu.Lock()
 	held := l.batch.Resume(first)
 	l.redelivered = l.redelivered || onDemand // suspend has refunded the Ask
-	pending := l.batch.Pending() > 0
+	pending := l.batch.Undelivered() > 0
 	l.mu.Unlock()
 	s := l.s
 	s.mu.Lock()
@@ -153,7 +153,7 @@ func (l *openLease) resume(first repository.Seq, holds *leaseHolds) {
 func (l *openLease) expiryKind() repository.SettleKind {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.redelivered && l.batch.Untouched() {
+	if !l.redelivered && l.batch.NoneDelivered() {
 		return repository.SettleRelease
 	}
 	return repository.SettleExpire
@@ -172,7 +172,7 @@ func (l *openLease) endExpired() {
 	s := l.s
 	s.mu.Lock()
 	linked := s.unlinkLease(l)
-	s.credit.Lose(held)
+	s.credit.MarkExpired(held)
 	s.releaseCredit(l, unseen, unseen)
 	s.mu.Unlock()
 	if held > 0 {

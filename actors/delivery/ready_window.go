@@ -10,7 +10,7 @@ import (
 // readyWindow is the part of a group's ready index that one partition holds in memory. The
 // partitionLeader's lock guards it, except for the atomic fields.
 type readyWindow struct {
-	*lease.Window
+	*lease.ReadyWindow
 	g            *consumerGroup
 	ready        [repository.Ranks]atomic.Int32
 	total        int
@@ -37,7 +37,7 @@ func (w *readyWindow) addPage(lanes []repository.LaneEvent, next []byte) (_ []by
 		return next, false
 	}
 	rank := lanes[len(lanes)-1].Rank
-	w.Beyond(rank)
+	w.MarkOverflow(rank)
 	if rank++; rank == repository.Ranks {
 		return nil, true
 	}
@@ -81,20 +81,20 @@ func (w *readyWindow) Add(repo string, rank repository.Rank, readyMs, nowMs int6
 	if readyMs <= nowMs && w.routeToVariant(repo, rank) {
 		return false
 	}
-	return w.Window.Add(repo, rank, readyMs, nowMs)
+	return w.ReadyWindow.Add(repo, rank, readyMs, nowMs)
 }
 
 // Fill is lease.Window.Fill, unless the lane is the variant's.
 func (w *readyWindow) Fill(repo string, rank repository.Rank) (room bool) {
-	return w.routeToVariant(repo, rank) || w.Window.Fill(repo, rank)
+	return w.routeToVariant(repo, rank) || w.ReadyWindow.Fill(repo, rank)
 }
 
 // Put is lease.Window.Put, unless the lane is the variant's.
-func (w *readyWindow) Put(l *lease.Lane) bool {
+func (w *readyWindow) Put(l *lease.ReadyLane) bool {
 	if w.routeToVariant(l.Repo, l.Rank) {
 		return w.Drop(l)
 	}
-	return w.Window.Put(l)
+	return w.ReadyWindow.Put(l)
 }
 
 // takeNewVariantLanes returns the number of lanes that were queued for the variant since the last
@@ -121,7 +121,7 @@ func (w *readyWindow) routeToVariant(repo string, rank repository.Rank) bool {
 
 // divertToVariant moves a lane that a stable worker has picked to the variant's queue, if it
 // belongs there.
-func (w *readyWindow) divertToVariant(l *lease.Lane) bool {
+func (w *readyWindow) divertToVariant(l *lease.ReadyLane) bool {
 	if !w.routeToVariant(l.Repo, l.Rank) {
 		return false
 	}

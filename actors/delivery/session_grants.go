@@ -139,7 +139,7 @@ type lanePreview struct {
 	err        error
 }
 
-func previewLane(m *repository.Machine, g repository.GroupID, l *lease.Lane, now int64) (x lanePreview) {
+func previewLane(m *repository.Machine, g repository.GroupID, l *lease.ReadyLane, now int64) (x lanePreview) {
 	info, err := m.Lane(g, nocopy.Bytes(l.Repo))
 	if err != nil || info.Token != 0 || !info.Waiting {
 		return lanePreview{err: err}
@@ -182,7 +182,7 @@ func (s *session) continueLane(cb *commandBatch, l *openLease) {
 	}
 	pl.mu.Lock()
 	w, term := pl.windows[s.g.id], pl.term
-	var lane *lease.Lane
+	var lane *lease.ReadyLane
 	ok := false
 	if w != nil && pl.serving {
 		if lane, ok = w.Claim(l.repo, repository.RankNormal); ok {
@@ -226,7 +226,7 @@ type grantOp struct {
 	requester *Connection // the connection whose credit it uses
 	leader    *partitionLeader
 	w         *readyWindow
-	lane      *lease.Lane
+	lane      *lease.ReadyLane
 	term      uint64
 	reserved  int
 	atMs      int64 // wall clock before the proposal; the promised time counts from here

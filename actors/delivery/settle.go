@@ -110,7 +110,7 @@ func (g *consumerGroup) settle(s *session, list []Settlement, done func([]Settle
 		}
 		l.mu.Lock()
 		l.advance(cb)
-		again := l.laneHasMore && l.batch.Ends()
+		again := l.laneHasMore && l.batch.StepCompletesLease()
 		l.mu.Unlock()
 		if again {
 			cb.continued = append(cb.continued, l)
@@ -152,15 +152,15 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 			result = pl.encodeResult(ref, result)
 		}
 	}
-	why := lease.Why{Text: []byte(x.Error), AfterMs: uint64(x.RetryAfterMs), Uncharged: x.Uncharged && pl.supportsUncharged()}
+	why := lease.FailureDetail{Text: []byte(x.Error), AfterMs: uint64(x.RetryAfterMs), Uncharged: x.Uncharged && pl.supportsUncharged()}
 	l.mu.Lock()
 	unseen := 0 // packets that this failure keeps from being handed out
 	if x.Outcome != OutcomeDone {
-		unseen = l.batch.Pending()
+		unseen = l.batch.Undelivered()
 	}
-	verdict, freed := l.batch.Settle(x.Seq, lease.Outcome(x.Outcome), why, result, t)
+	verdict, freed := l.batch.Settle(x.Seq, lease.SettleOutcome(x.Outcome), why, result, t)
 	if unseen > 0 {
-		unseen -= l.batch.Pending()
+		unseen -= l.batch.Undelivered()
 	}
 	l.mu.Unlock()
 	if freed > 0 {
@@ -168,21 +168,21 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 			l.s.markHeard()
 		}
 		l.s.mu.Lock()
-		l.s.credit.Alive()
+		l.s.credit.ReleaseExpired()
 		l.s.credit.Release(freed)
 		l.s.refundAsk(l.requester, unseen)
 		l.s.mu.Unlock()
 	}
 	switch verdict {
-	case lease.Taken:
+	case lease.Accepted:
 		cb.touched = append(cb.touched, l)
 	case lease.Repeated:
 		cb.addReply(t, x.Repo, x.Seq, nil)
 	case lease.Conflict:
 		cb.addReply(t, x.Repo, x.Seq, refusedConflict)
-	case lease.Foreign:
+	case lease.NotInLease:
 		cb.addReply(t, x.Repo, x.Seq, refusedNotInLease)
-	case lease.Over:
+	case lease.LeaseEnded:
 		cb.addReply(t, x.Repo, x.Seq, refusedAfterLeaseEnd)
 	}
 }

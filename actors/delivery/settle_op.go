@@ -107,7 +107,7 @@ func (op *settleOp) finishExpiry() {
 func (op *settleOp) finishStep(cb *commandBatch) {
 	l, refusal := op.l, op.refusal()
 	l.mu.Lock()
-	if !l.batch.Current(op.step) {
+	if !l.batch.IsCurrentStep(op.step) {
 		l.mu.Unlock()
 		return // the step was abandoned, and its settlements are answered
 	}
@@ -117,7 +117,7 @@ func (op *settleOp) finishStep(cb *commandBatch) {
 		return
 	}
 	if op.err != nil || op.out.Code == repository.Void {
-		cb.finished = l.batch.Failed(cb.finished[:0])
+		cb.finished = l.batch.StepFailed(cb.finished[:0])
 		cb.refuseFinished(l, refusal)
 		l.mu.Unlock()
 		return
@@ -135,7 +135,7 @@ func (op *settleOp) finishStep(cb *commandBatch) {
 // it. It returns the number of settled packets and their processing times.
 func (op *settleOp) finishApplied(cb *commandBatch) (n int, t metric.Tally) {
 	l := op.l
-	answers, settled := l.batch.Applied(op.out.Ended, cb.finished[:0])
+	answers, settled := l.batch.StepApplied(op.out.Ended, cb.finished[:0])
 	cb.finished = answers
 	from := len(cb.replies)
 	cb.replyFinished(l, refusedAfterLeaseEnd)
@@ -145,7 +145,7 @@ func (op *settleOp) finishApplied(cb *commandBatch) (n int, t metric.Tally) {
 	n = len(settled)
 	now := l.leader.service.mono()
 	for i := range settled {
-		if at := settled[i].HandedAt; at > 0 {
+		if at := settled[i].DeliveredAt; at > 0 {
 			t.Add(now - at)
 		}
 	}

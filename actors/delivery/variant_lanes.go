@@ -54,7 +54,7 @@ func (pl *partitionLeader) rerouteLanes(g *consumerGroup) {
 	pl.mu.Lock()
 	if w := pl.windows[g.id]; w != nil {
 		w.clearVariantLanes()
-		w.Later(pl.service.cfg.NowMs())
+		w.WakeAt(pl.service.cfg.NowMs())
 	}
 	pl.mu.Unlock()
 	pl.wake()
@@ -80,7 +80,7 @@ func (pl *partitionLeader) takeVariantLanes(g *consumerGroup, turn, n int, cb *c
 			cb.picked = append(cb.picked, pickedLane{pl, w, l, pl.term})
 			n--
 		} else {
-			w.Window.Add(repo, rank, 0, 0)
+			w.ReadyWindow.Add(repo, rank, 0, 0)
 		}
 	}
 	if w.variantLanes.overflowed && len(w.variantLanes.names)*4 < pl.service.cfg.WindowLanes {
@@ -89,7 +89,7 @@ func (pl *partitionLeader) takeVariantLanes(g *consumerGroup, turn, n int, cb *c
 		if n == wanted { // all lanes are being granted, and a page right now would find the same ones
 			atMs++
 		}
-		w.Later(atMs)
+		w.WakeAt(atMs)
 		pl.wake()
 	}
 	w.updateCounts()

@@ -35,7 +35,7 @@ func (s *session) markSilent() {
 // markResponsiveLocked undoes markSilent, and frees the credit of expired leases. The caller holds
 // s.mu.
 func (s *session) markResponsiveLocked() {
-	s.credit.Alive()
+	s.credit.ReleaseExpired()
 	if h := s.conn; h != nil && h.silent {
 		h.silent = false
 		s.g.variants.addSilent(h.variant, -1)

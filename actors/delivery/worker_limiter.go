@@ -14,7 +14,7 @@ const maxWorkerRateWait = time.Second
 // in groupLimiter. The rate adapts to the settlements of the worker that this node sees.
 type workerLimiter struct {
 	mu sync.Mutex // no session or group lock is taken under it
-	lease.Tempo
+	lease.AdaptiveRate
 	bucket    tokenBucket
 	throttled *session
 	timer     *time.Timer
@@ -53,7 +53,7 @@ func (t *workerLimiter) tokens(s *session, now time.Time) (n int, ok bool) {
 	if most == 0 {
 		return 0, false
 	}
-	t.Bound(float64(least), float64(most))
+	t.SetBounds(float64(least), float64(most))
 	return t.bucket.tokens(now, t.Rate()*s.g.service.ledFraction()), true
 }
 
@@ -73,7 +73,7 @@ func (t *workerLimiter) take(s *session, want int) int {
 		return n
 	}
 	if s.readyLanes() > 0 {
-		t.Held()
+		t.MarkThrottled()
 	}
 	t.throttle(s, now)
 	return 0
@@ -146,13 +146,13 @@ func (s *session) adaptRate(since, now time.Duration, n int, failed bool) {
 	}
 	t := &s.worker.limiter
 	t.mu.Lock()
-	change := t.Settled(since, now, n, failed)
+	change := t.AddSample(since, now, n, failed)
 	t.mu.Unlock()
 	cuts, group := s.g.service.metrics.rateCuts, s.g.cfg.Load().Name
 	switch change {
-	case lease.Slow:
+	case lease.RateCutSlow:
 		cuts.WithLabelValues(group, "slow").Inc()
-	case lease.Failing:
+	case lease.RateCutFailing:
 		cuts.WithLabelValues(group, "failures").Inc()
 	}
 }

@@ -17,7 +17,7 @@ const batchLeaseDivisor = 4
 // lock.
 type workerSpeed struct {
 	mu sync.Mutex
-	lease.Speed
+	lease.SpeedEstimator
 }
 
 // batchSize returns the packet limit of the worker's next grant. The caller holds s.mu.
@@ -25,16 +25,16 @@ func (s *session) batchSize() uint32 {
 	v := &s.worker.speed
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return uint32(v.Fit(time.Duration(s.leaseMs)*time.Millisecond/batchLeaseDivisor, int(s.maxBatch)))
+	return uint32(v.BatchSize(time.Duration(s.leaseMs)*time.Millisecond/batchLeaseDivisor, int(s.maxBatch)))
 }
 
 // recordSpeed records the processing time of packets that were just settled. A redelivered lease
 // counts only for the worker's rate, because its start time is unknown. The caller holds l.mu.
-func (l *openLease) recordSpeed(now time.Duration, settled []lease.Item, kind repository.SettleKind) {
+func (l *openLease) recordSpeed(now time.Duration, settled []lease.LeasedPacket, kind repository.SettleKind) {
 	if len(settled) == 0 {
 		return
 	}
-	began := max(settled[0].HandedAt, l.settledAt)
+	began := max(settled[0].DeliveredAt, l.settledAt)
 	l.settledAt = now
 	done, failed := len(settled), kind == repository.SettleRetry
 	if failed {

@@ -2,14 +2,14 @@ package lease
 
 import "time"
 
-// Tempo adapts one worker's rate limit by additive increase and multiplicative decrease. It starts
+// AdaptiveRate adapts one worker's rate limit by additive increase and multiplicative decrease. It starts
 // at the minimum rate and measures the base latency there. It raises the rate in steps while
 // packets wait for the limit and are settled quickly. It cuts the rate when the latency exceeds
 // twice the base, or when a fifth of the packets fail.
 //
 // Every five minutes it measures the base latency again. Otherwise a system that became slower for
 // other reasons would stay throttled for ever. Call Bound before use.
-type Tempo struct {
+type AdaptiveRate struct {
 	minRate, maxRate float64
 	rate             float64
 
@@ -24,15 +24,15 @@ type Tempo struct {
 	throttled    bool          // packets waited for the rate limit in this period
 }
 
-// Change is how a sample changed the rate.
-type Change uint8
+// RateChange is how a sample changed the rate.
+type RateChange uint8
 
 // The changes.
 const (
-	Same    Change = iota
-	Raised         // also after a new measurement of the base latency
-	Slow           // cut because the latency rose
-	Failing        // cut because packets fail
+	RateUnchanged  RateChange = iota
+	RateRaised                // also after a new measurement of the base latency
+	RateCutSlow               // cut because the latency rose
+	RateCutFailing            // cut because packets fail
 )
 
 const (
@@ -47,26 +47,26 @@ const (
 	baseLatencyLifetime = 5 * time.Minute
 )
 
-// Bound sets the minimum and maximum rate, in packets per second. If they change, the adaptation
+// SetBounds sets the minimum and maximum rate, in packets per second. If they change, the adaptation
 // restarts at the minimum.
-func (t *Tempo) Bound(least, most float64) {
+func (t *AdaptiveRate) SetBounds(least, most float64) {
 	if t.minRate == least && t.maxRate == most {
 		return
 	}
-	*t = Tempo{minRate: least, maxRate: most, rate: least, resumeRate: least, measuring: true, periodStart: t.periodStart}
+	*t = AdaptiveRate{minRate: least, maxRate: most, rate: least, resumeRate: least, measuring: true, periodStart: t.periodStart}
 }
 
 // Rate returns the current limit in packets per second.
-func (t *Tempo) Rate() float64 { return t.rate }
+func (t *AdaptiveRate) Rate() float64 { return t.rate }
 
-// Held records that packets waited for the rate limit. Without that, the rate is not raised.
-func (t *Tempo) Held() { t.throttled = true }
+// MarkThrottled records that packets waited for the rate limit. Without that, the rate is not raised.
+func (t *AdaptiveRate) MarkThrottled() { t.throttled = true }
 
-// Settled records one lease's sample: between since and now the worker settled n packets as done
+// AddSample records one lease's sample: between since and now the worker settled n packets as done
 // and, if failed is set, one more as failed.
-func (t *Tempo) Settled(since, now time.Duration, n int, failed bool) Change {
+func (t *AdaptiveRate) AddSample(since, now time.Duration, n int, failed bool) RateChange {
 	if since < t.periodStart {
-		return Same // the packets were delivered at the previous rate
+		return RateUnchanged // the packets were delivered at the previous rate
 	}
 	t.done += n
 	if n > 0 {
@@ -76,14 +76,14 @@ func (t *Tempo) Settled(since, now time.Duration, n int, failed bool) Change {
 		t.failed++
 	}
 	if t.done+t.failed < minDecisionSamples || now-t.periodStart < minDecisionPeriod {
-		return Same
+		return RateUnchanged
 	}
 	change := t.decide(now)
 	t.periodStart, t.done, t.failed, t.totalLatency, t.throttled = now, 0, 0, 0, false
 	return change
 }
 
-func (t *Tempo) decide(now time.Duration) (change Change) {
+func (t *AdaptiveRate) decide(now time.Duration) (change RateChange) {
 	before, mean := t.rate, t.totalLatency/time.Duration(max(t.done, 1))
 	failing := 5*t.failed >= t.done+t.failed
 	// Tolerate one packet interval at the maximum rate on top: a shorter delay is no sign of a
@@ -91,32 +91,32 @@ func (t *Tempo) decide(now time.Duration) (change Change) {
 	late := maxSlowdown*t.baseLatency + time.Duration(float64(time.Second)/t.maxRate)
 	switch {
 	case failing:
-		change, t.rate = Failing, t.rate*3/4
+		change, t.rate = RateCutFailing, t.rate*3/4
 	case t.measuring:
 		t.baseLatency, t.baseMeasuredAt, t.measuring, t.rate = max(mean, 1), now, false, t.resumeRate
 		if t.rate == t.minRate {
 			t.raise()
 		}
 	case mean > late:
-		change, t.rate = Slow, t.rate*max(float64(late)/float64(mean), 0.5)
+		change, t.rate = RateCutSlow, t.rate*max(float64(late)/float64(mean), 0.5)
 	default:
 		t.raise()
 	}
 	t.rate = max(t.rate, t.minRate)
 	if !t.measuring && now-t.baseMeasuredAt > baseLatencyLifetime {
 		t.measuring, t.resumeRate, t.rate = true, t.rate, t.minRate
-		return Same
+		return RateUnchanged
 	}
 	switch {
 	case t.rate > before:
-		return Raised
+		return RateRaised
 	case t.rate == before:
-		return Same
+		return RateUnchanged
 	}
 	return change
 }
 
-func (t *Tempo) raise() {
+func (t *AdaptiveRate) raise() {
 	if t.throttled {
 		t.rate = min(t.rate+(t.maxRate-t.minRate)/rateSteps, t.maxRate)
 	}

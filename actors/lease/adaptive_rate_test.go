@@ -18,7 +18,7 @@ type modelBackend struct {
 
 // drive feeds a worker for d at the Tempo's rate, but at most offered per second, and returns the
 // mean rate.
-func (b *modelBackend) drive(t *Tempo, offered float64, d time.Duration) (mean float64) {
+func (b *modelBackend) drive(t *AdaptiveRate, offered float64, d time.Duration) (mean float64) {
 	type packet struct{ begin, end time.Duration }
 	var held []packet // sorted by end time
 	free := b.now     // when the backend can start the next packet
@@ -28,7 +28,7 @@ func (b *modelBackend) drive(t *Tempo, offered float64, d time.Duration) (mean f
 		if len(held) == 50 {
 			next = max(next, held[0].end)
 		} else if t.Rate() < offered {
-			t.Held()
+			t.MarkThrottled()
 		}
 		for len(held) > 0 && held[0].end <= next {
 			b.n++
@@ -37,7 +37,7 @@ func (b *modelBackend) drive(t *Tempo, offered float64, d time.Duration) (mean f
 			if failed {
 				n = 0
 			}
-			t.Settled(held[0].begin, held[0].end, n, failed)
+			t.AddSample(held[0].begin, held[0].end, n, failed)
 			held = held[1:]
 		}
 		b.now = next
@@ -65,8 +65,8 @@ func TestTempoOfWorkers(t *testing.T) {
 		{"has nothing to do", modelBackend{bears: 1000, took: 20 * time.Millisecond}, 20, 19, 21},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			var tempo Tempo
-			tempo.Bound(30, 100)
+			var tempo AdaptiveRate
+			tempo.SetBounds(30, 100)
 			if tempo.Rate() != 30 {
 				t.Errorf("begins with %v/s", tempo.Rate())
 			}
@@ -83,8 +83,8 @@ func TestTempoOfWorkers(t *testing.T) {
 
 // The rate follows a changing backend, and is still stable hours later.
 func TestTempoFollows(t *testing.T) {
-	var tempo Tempo
-	tempo.Bound(10, 200)
+	var tempo AdaptiveRate
+	tempo.SetBounds(10, 200)
 	b := &modelBackend{bears: 1000, took: 50 * time.Millisecond}
 	for _, c := range []struct {
 		name     string

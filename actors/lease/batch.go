@@ -8,11 +8,11 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Item is one packet under a lease.
-type Item struct {
+// LeasedPacket is one packet under a lease.
+type LeasedPacket struct {
 	repository.GrantedPacket
-	// HandedAt is when the packet was delivered, on the caller's clock.
-	HandedAt time.Duration
+	// DeliveredAt is when the packet was delivered, on the caller's clock.
+	DeliveredAt time.Duration
 
 	done        bool // settled as done; Batch.durableEnd says whether that is durable
 	creditFreed bool
@@ -28,13 +28,13 @@ type Item struct {
 //
 // T is the caller's ticket for one settlement. Call Reset before use.
 type Batch[T any] struct {
-	items              []Item
+	items              []LeasedPacket
 	delivered          int // items before this index were delivered
 	durableEnd         int // items before this index are durably settled
 	stopIndex          int // items from this index on are not delivered any more, and return to the lane
 	failIndex          int // the failed item, which is also at stopIndex; -1: none
-	failOutcome        Outcome
-	failDetail         Why
+	failOutcome        SettleOutcome
+	failDetail         FailureDetail
 	stepID             uint32
 	stepInFlight       bool
 	stepEnd            int // items before this index are done once the step in flight is applied
@@ -48,30 +48,30 @@ type Batch[T any] struct {
 
 // Reset initialises b for a new lease. It copies items.
 func (b *Batch[T]) Reset(items []repository.GrantedPacket) {
-	*b = Batch[T]{items: make([]Item, len(items)), stopIndex: len(items), failIndex: -1}
+	*b = Batch[T]{items: make([]LeasedPacket, len(items)), stopIndex: len(items), failIndex: -1}
 	for i := range items {
 		b.items[i].GrantedPacket = items[i]
 	}
 }
 
-// Inherit marks the batch as the unsettled remainder of an existing lease. Packets below its first
+// MarkInherited marks the batch as the unsettled remainder of an existing lease. Packets below its first
 // one then count as done.
-func (b *Batch[T]) Inherit() { b.inherited = true }
+func (b *Batch[T]) MarkInherited() { b.inherited = true }
 
 // Len returns the number of packets in the lease.
 func (b *Batch[T]) Len() int { return len(b.items) }
 
-// Over reports whether the lease has ended.
-func (b *Batch[T]) Over() bool { return b.ended }
+// Ended reports whether the lease has ended.
+func (b *Batch[T]) Ended() bool { return b.ended }
 
-// Hand returns the next packet to deliver, with its index, and marks it as delivered at now. The
+// NextDelivery returns the next packet to deliver, with its index, and marks it as delivered at now. The
 // item is read-only and valid until Reset.
-func (b *Batch[T]) Hand(now time.Duration) (it *Item, at int, ok bool) {
+func (b *Batch[T]) NextDelivery(now time.Duration) (it *LeasedPacket, at int, ok bool) {
 	for b.delivered < b.stopIndex && b.canDeliver() {
 		at, it = b.delivered, &b.items[b.delivered]
 		b.delivered++
 		if !it.done {
-			it.HandedAt = now
+			it.DeliveredAt = now
 			return it, at, true
 		}
 	}
@@ -80,11 +80,11 @@ func (b *Batch[T]) Hand(now time.Duration) (it *Item, at int, ok bool) {
 
 func (b *Batch[T]) canDeliver() bool { return !b.ended && !b.suspended }
 
-// Untouched reports whether no packet was delivered yet.
-func (b *Batch[T]) Untouched() bool { return b.delivered == 0 }
+// NoneDelivered reports whether no packet was delivered yet.
+func (b *Batch[T]) NoneDelivered() bool { return b.delivered == 0 }
 
-// Pending returns the number of packets that Hand has still to return.
-func (b *Batch[T]) Pending() (n int) {
+// Undelivered returns the number of packets that Hand has still to return.
+func (b *Batch[T]) Undelivered() (n int) {
 	for i := b.delivered; i < b.stopIndex && b.canDeliver(); i++ {
 		if !b.items[i].done {
 			n++
@@ -99,7 +99,7 @@ func (b *Batch[T]) Done() (n int, since time.Duration) {
 	if b.durableEnd == 0 {
 		return 0, 0
 	}
-	return b.durableEnd, b.items[0].HandedAt
+	return b.durableEnd, b.items[0].DeliveredAt
 }
 
 // Held returns the number of packets that still use the worker's credit.
@@ -136,8 +136,8 @@ func (b *Batch[T]) Ref(seq repository.Seq) (ref repository.Ref, ok bool) {
 
 // Suspend is called when this node stops leading the partition. It fails the step in flight and
 // releases all credit; held and unseen are as for End. Nothing is delivered until Resume.
-func (b *Batch[T]) Suspend(dst []Answer[T]) (answers []Answer[T], held, unseen int) {
-	dst = b.Failed(dst)
+func (b *Batch[T]) Suspend(dst []SettleReply[T]) (answers []SettleReply[T], held, unseen int) {
+	dst = b.StepFailed(dst)
 	held, unseen = b.freeAllCredit()
 	b.suspended = true
 	return dst, held, unseen
@@ -160,7 +160,7 @@ func (b *Batch[T]) Resume(first repository.Seq) (held int) {
 // End is called when the lease has expired or the lane has another lease. It appends the answers to
 // all open tickets to dst. It returns how many packets still used credit: held counts the delivered
 // ones, unseen the undelivered ones.
-func (b *Batch[T]) End(dst []Answer[T]) (answers []Answer[T], held, unseen int) {
+func (b *Batch[T]) End(dst []SettleReply[T]) (answers []SettleReply[T], held, unseen int) {
 	b.ended, b.stepInFlight = true, false
 	held, unseen = b.freeAllCredit()
 	for _, w := range b.tickets {
@@ -192,7 +192,7 @@ func (b *Batch[T]) freeAllCredit() (held, unseen int) {
 }
 
 func (b *Batch[T]) find(seq repository.Seq) (at int, ok bool) {
-	return slices.BinarySearchFunc(b.items, seq, func(it Item, s repository.Seq) int {
+	return slices.BinarySearchFunc(b.items, seq, func(it LeasedPacket, s repository.Seq) int {
 		return cmp.Compare(it.Seq, s)
 	})
 }

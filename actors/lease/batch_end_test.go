@@ -21,7 +21,7 @@ func TestBatchGivesUpWhatIsNotSettled(t *testing.T) {
 	} {
 		b := batchOf(3)
 		script(b, before)
-		equal(t, before, fmt.Sprint(b.GiveUp(), " ", script(b, "next")), want+"\n")
+		equal(t, before, fmt.Sprint(b.ReleaseUnsettled(), " ", script(b, "next")), want+"\n")
 	}
 }
 
@@ -59,26 +59,26 @@ func TestBatchAfterInterruptions(t *testing.T) {
 func TestOnlyTheLastStepIsCurrent(t *testing.T) {
 	b := batchOf(2)
 	script(b, "done 10")
-	old, _ := b.Next()
-	equal(t, "a part ends the lease", b.Ends(), false)
+	old, _ := b.NextStep()
+	equal(t, "a part ends the lease", b.StepCompletesLease(), false)
 	script(b, "suspend\nresume 10\ndone 10\ndone 20")
-	last, _ := b.Next()
-	equal(t, "old, last, ends", fmt.Sprint(b.Current(old.ID), b.Current(last.ID), b.Ends()), "false true true")
+	last, _ := b.NextStep()
+	equal(t, "old, last, ends", fmt.Sprint(b.IsCurrentStep(old.ID), b.IsCurrentStep(last.ID), b.StepCompletesLease()), "false true true")
 	b.End(nil)
-	equal(t, "after the end", b.Current(last.ID) || b.Ends(), false)
+	equal(t, "after the end", b.IsCurrentStep(last.ID) || b.StepCompletesLease(), false)
 }
 
 func TestWhatAFailureCharges(t *testing.T) {
-	for o, settled := range map[Outcome]int{Retry: 2, Dead: 2, Release: 1} {
+	for o, settled := range map[SettleOutcome]int{Retry: 2, Dead: 2, Release: 1} {
 		b := batchOf(3)
-		b.Inherit()
+		b.MarkInherited()
 		equal(t, "between its packets", script(b, "done 15\ndone 10"), "done 15: foreign, 0 freed\ndone 10: taken, 1 freed\n")
-		b.Settle(20, o, Why{Uncharged: true}, nil, 2)
-		s, _ := b.Next()
+		b.Settle(20, o, FailureDetail{Uncharged: true}, nil, 2)
+		s, _ := b.NextStep()
 		equal(t, "uncharged", s.Uncharged, o == Retry)
 		equal(t, "released", s.Kind == repository.SettleRelease, o == Release)
-		answers, items := b.Applied(true, nil)
-		equal(t, "answer", answers[1], Answer[int]{Ticket: 2, Seq: 20})
+		answers, items := b.StepApplied(true, nil)
+		equal(t, "answer", answers[1], SettleReply[int]{Ticket: 2, Seq: 20})
 		equal(t, "settled", len(items), settled)
 	}
 }

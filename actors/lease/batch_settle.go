@@ -2,20 +2,20 @@ package lease
 
 import "github.com/waystation/waystation/actors/repository"
 
-// Outcome is a worker's settlement of one packet.
-type Outcome uint8
+// SettleOutcome is a worker's settlement of one packet.
+type SettleOutcome uint8
 
 // The outcomes, numbered as in the public API.
 const (
-	Done  Outcome = 1
-	Retry Outcome = 2
-	Dead  Outcome = 3
+	Done  SettleOutcome = 1
+	Retry SettleOutcome = 2
+	Dead  SettleOutcome = 3
 	// Release returns a packet that the worker will not run. No attempt is counted.
-	Release Outcome = 4
+	Release SettleOutcome = 4
 )
 
-// Why holds the details that a worker sends with a failure.
-type Why struct {
+// FailureDetail holds the details that a worker sends with a failure.
+type FailureDetail struct {
 	Text    []byte
 	AfterMs uint64 // with Retry: the minimum delay before the next attempt
 	// Uncharged makes a Retry not count as an attempt.
@@ -27,26 +27,26 @@ type Verdict uint8
 
 // The verdicts.
 const (
-	// Taken means that the settlement waits for its Step. Its ticket is answered later, usually by
+	// Accepted means that the settlement waits for its Step. Its ticket is answered later, usually by
 	// Applied or Failed.
-	Taken Verdict = iota
+	Accepted Verdict = iota
 	// Repeated means that the same settlement is already durable.
 	Repeated
 	// Conflict means that the packet was already settled with a different outcome.
 	Conflict
-	// Foreign means that the packet is not in the lease.
-	Foreign
-	// Over means that the lease ends before this packet, which returns to its lane.
-	Over
+	// NotInLease means that the packet is not in the lease.
+	NotInLease
+	// LeaseEnded means that the lease ends before this packet, which returns to its lane.
+	LeaseEnded
 )
 
-// Answer is the reply to one settlement's ticket.
-type Answer[T any] struct {
+// SettleReply is the reply to one settlement's ticket.
+type SettleReply[T any] struct {
 	Ticket T
 	Seq    repository.Seq
-	// Over is true if the settlement had no effect, because the lease ended before this packet. The
+	// LeaseEnded is true if the settlement had no effect, because the lease ended before this packet. The
 	// packet returns to its lane.
-	Over bool
+	LeaseEnded bool
 }
 
 type pendingTicket[T any] struct {
@@ -57,13 +57,13 @@ type pendingTicket[T any] struct {
 // Settle records a worker's outcome for one packet. It keeps why and result until the lease ends.
 // freed is the number of packets whose credit is released: this packet and, after a failure, the
 // later ones that return to the lane.
-func (b *Batch[T]) Settle(seq repository.Seq, o Outcome, why Why, result []byte, ticket T) (v Verdict, freed int) {
+func (b *Batch[T]) Settle(seq repository.Seq, o SettleOutcome, why FailureDetail, result []byte, ticket T) (v Verdict, freed int) {
 	at, ok := b.find(seq)
 	switch {
 	case !ok && b.inherited && at == 0 && o == Done:
 		return Repeated, 0
 	case !ok:
-		return Foreign, 0
+		return NotInLease, 0
 	}
 	if said := b.recordedOutcome(at); said != 0 {
 		switch {
@@ -75,7 +75,7 @@ func (b *Batch[T]) Settle(seq repository.Seq, o Outcome, why Why, result []byte,
 		return b.addTicket(at, ticket), 0
 	}
 	if b.ended || at >= b.stopIndex {
-		return Over, 0
+		return LeaseEnded, 0
 	}
 	freed = b.freeCredit(at)
 	if o == Done {
@@ -87,7 +87,7 @@ func (b *Batch[T]) Settle(seq repository.Seq, o Outcome, why Why, result []byte,
 }
 
 // recordedOutcome returns the item's earlier settlement, or 0 if there is none that is still valid.
-func (b *Batch[T]) recordedOutcome(at int) Outcome {
+func (b *Batch[T]) recordedOutcome(at int) SettleOutcome {
 	switch {
 	case at == b.failIndex:
 		return b.failOutcome
@@ -101,10 +101,10 @@ func (b *Batch[T]) isDurable(at int) bool { return at < b.durableEnd || b.ended 
 
 func (b *Batch[T]) addTicket(at int, ticket T) Verdict {
 	if b.ended {
-		return Over
+		return LeaseEnded
 	}
 	b.tickets = append(b.tickets, pendingTicket[T]{ticket, at})
-	return Taken
+	return Accepted
 }
 
 // UnsettledBefore returns the first packet before seq that the worker has not settled, or 0.
@@ -117,18 +117,18 @@ func (b *Batch[T]) UnsettledBefore(seq repository.Seq) repository.Seq {
 	return 0
 }
 
-// Lose fails a packet that cannot be delivered, as if the worker had settled it with o. It does
+// FailUndeliverable fails a packet that cannot be delivered, as if the worker had settled it with o. It does
 // nothing if the lease ends before that packet.
-func (b *Batch[T]) Lose(at int, o Outcome, text []byte) (freed int) {
+func (b *Batch[T]) FailUndeliverable(at int, o SettleOutcome, text []byte) (freed int) {
 	if b.ended || at >= b.stopIndex || b.items[at].done {
 		return 0
 	}
-	return b.failAt(at, o, Why{Text: text})
+	return b.failAt(at, o, FailureDetail{Text: text})
 }
 
-// Release returns the undelivered packets to the lane. The lease ends once the delivered ones are
+// ReleaseUndelivered returns the undelivered packets to the lane. The lease ends once the delivered ones are
 // settled.
-func (b *Batch[T]) Release() (freed int) {
+func (b *Batch[T]) ReleaseUndelivered() (freed int) {
 	if b.ended || b.delivered >= b.stopIndex {
 		return 0
 	}
@@ -138,9 +138,9 @@ func (b *Batch[T]) Release() (freed int) {
 	return b.stopAt(b.delivered)
 }
 
-// GiveUp returns all packets from the first unsettled one on to the lane, delivered or not. Call it
+// ReleaseUnsettled returns all packets from the first unsettled one on to the lane, delivered or not. Call it
 // when the worker says that it will not run them.
-func (b *Batch[T]) GiveUp() (freed int) {
+func (b *Batch[T]) ReleaseUnsettled() (freed int) {
 	if b.ended {
 		return 0
 	}
@@ -157,7 +157,7 @@ func (b *Batch[T]) GiveUp() (freed int) {
 	return b.stopAt(at)
 }
 
-func (b *Batch[T]) failAt(at int, o Outcome, why Why) (freed int) {
+func (b *Batch[T]) failAt(at int, o SettleOutcome, why FailureDetail) (freed int) {
 	b.failIndex, b.failOutcome, b.failDetail = at, o, why
 	return b.stopAt(at)
 }
@@ -170,9 +170,9 @@ func (b *Batch[T]) stopAt(at int) (freed int) {
 	return freed
 }
 
-// Stranded removes the settlements that can no longer take effect, because the lease ends before
+// TakeStranded removes the settlements that can no longer take effect, because the lease ends before
 // their packets. It appends their answers to dst.
-func (b *Batch[T]) Stranded(dst []Answer[T]) []Answer[T] {
+func (b *Batch[T]) TakeStranded(dst []SettleReply[T]) []SettleReply[T] {
 	kept := b.tickets[:0]
 	for _, w := range b.tickets {
 		if w.at < b.stopIndex || w.at == b.failIndex {
@@ -185,6 +185,6 @@ func (b *Batch[T]) Stranded(dst []Answer[T]) []Answer[T] {
 	return dst
 }
 
-func (b *Batch[T]) ticketAnswer(w pendingTicket[T], over bool) Answer[T] {
-	return Answer[T]{Ticket: w.ticket, Seq: b.items[w.at].Seq, Over: over}
+func (b *Batch[T]) ticketAnswer(w pendingTicket[T], over bool) SettleReply[T] {
+	return SettleReply[T]{Ticket: w.ticket, Seq: b.items[w.at].Seq, LeaseEnded: over}
 }

@@ -21,8 +21,8 @@ type Step struct {
 	Results   []repository.SettleResult
 }
 
-// Next returns the next step to propose. ok is false if there is none, or if a step is in flight.
-func (b *Batch[T]) Next() (s Step, ok bool) {
+// NextStep returns the next step to propose. ok is false if there is none, or if a step is in flight.
+func (b *Batch[T]) NextStep() (s Step, ok bool) {
 	if b.stepInFlight || b.ended {
 		return Step{}, false
 	}
@@ -71,20 +71,20 @@ func (b *Batch[T]) donePrefix() (to int) {
 	return to
 }
 
-// Flying reports whether a step is in flight.
-func (b *Batch[T]) Flying() bool { return b.stepInFlight }
+// StepInFlight reports whether a step is in flight.
+func (b *Batch[T]) StepInFlight() bool { return b.stepInFlight }
 
-// Current reports whether the step with this ID is still in flight. If End or Suspend has cancelled
+// IsCurrentStep reports whether the step with this ID is still in flight. If End or Suspend has cancelled
 // it, its tickets are already answered.
-func (b *Batch[T]) Current(id uint32) bool { return b.stepInFlight && b.stepID == id }
+func (b *Batch[T]) IsCurrentStep(id uint32) bool { return b.stepInFlight && b.stepID == id }
 
-// Ends reports whether the step in flight ends the lease with every packet done.
-func (b *Batch[T]) Ends() bool { return b.stepInFlight && b.stepEnd == len(b.items) }
+// StepCompletesLease reports whether the step in flight ends the lease with every packet done.
+func (b *Batch[T]) StepCompletesLease() bool { return b.stepInFlight && b.stepEnd == len(b.items) }
 
-// Applied records that the step in flight took effect; ended says whether it ended the lease. It
+// StepApplied records that the step in flight took effect; ended says whether it ended the lease. It
 // appends the answers that are now decided to dst, and returns the newly settled items, including a
 // failed one.
-func (b *Batch[T]) Applied(ended bool, dst []Answer[T]) (answers []Answer[T], settled []Item) {
+func (b *Batch[T]) StepApplied(ended bool, dst []SettleReply[T]) (answers []SettleReply[T], settled []LeasedPacket) {
 	from, last := b.durableEnd, b.stepEnd
 	settledTo := last
 	if b.stepReportsFailure {
@@ -109,17 +109,17 @@ func (b *Batch[T]) Applied(ended bool, dst []Answer[T]) (answers []Answer[T], se
 	return dst, b.items[from:settledTo]
 }
 
-// Failed records that the step in flight did not take effect, or that its outcome is unknown. It
+// StepFailed records that the step in flight did not take effect, or that its outcome is unknown. It
 // forgets all settlements that are not durable and appends their tickets to dst, so that the worker
 // can send them again.
-func (b *Batch[T]) Failed(dst []Answer[T]) []Answer[T] {
+func (b *Batch[T]) StepFailed(dst []SettleReply[T]) []SettleReply[T] {
 	b.stepInFlight, b.stepReportsFailure = false, false
 	for i := b.durableEnd; i < len(b.items); i++ {
 		b.items[i].done, b.items[i].result = false, nil
 	}
 	// Delivered packets may be settled again. Undelivered packets after stopIndex stay excluded,
 	// because their credit was released.
-	b.failIndex, b.failDetail, b.stopIndex = -1, Why{}, max(b.stopIndex, b.delivered)
+	b.failIndex, b.failDetail, b.stopIndex = -1, FailureDetail{}, max(b.stopIndex, b.delivered)
 	for _, w := range b.tickets {
 		dst = append(dst, b.ticketAnswer(w, false))
 	}

@@ -16,7 +16,7 @@ func batchOf(n int) *Batch[int] {
 	b := &Batch[int]{}
 	b.Reset(granted(n))
 	for {
-		if _, _, ok := b.Hand(1); !ok {
+		if _, _, ok := b.NextDelivery(1); !ok {
 			return b
 		}
 	}
@@ -46,34 +46,34 @@ func script(b *Batch[int], lines string) string {
 		switch word {
 		case "done", "retry", "dead":
 			ticket++
-			o := map[string]Outcome{"done": Done, "retry": Retry, "dead": Dead}[word]
-			v, freed := b.Settle(repository.Seq(arg), o, Why{Text: []byte("why")}, nil, ticket)
+			o := map[string]SettleOutcome{"done": Done, "retry": Retry, "dead": Dead}[word]
+			v, freed := b.Settle(repository.Seq(arg), o, FailureDetail{Text: []byte("why")}, nil, ticket)
 			fmt.Fprintf(&out, " %s, %d freed", [...]string{"taken", "repeated", "conflict", "foreign", "over"}[v], freed)
-			writeAnswers(&out, b.Stranded(nil))
+			writeAnswers(&out, b.TakeStranded(nil))
 		case "hand":
-			if it, _, ok := b.Hand(1); ok {
+			if it, _, ok := b.NextDelivery(1); ok {
 				fmt.Fprintf(&out, " %d", it.Seq)
 			}
 		case "release":
-			fmt.Fprintf(&out, " %d freed", b.Release())
-			writeAnswers(&out, b.Stranded(nil))
+			fmt.Fprintf(&out, " %d freed", b.ReleaseUndelivered())
+			writeAnswers(&out, b.TakeStranded(nil))
 		case "lose":
-			fmt.Fprintf(&out, " %d freed", b.Lose(arg, Dead, []byte("damaged")))
+			fmt.Fprintf(&out, " %d freed", b.FailUndeliverable(arg, Dead, []byte("damaged")))
 		case "next":
-			if s, ok := b.Next(); ok {
+			if s, ok := b.NextStep(); ok {
 				fmt.Fprintf(&out, " through %d, %s", s.Through, [...]string{"done", "retry", "dead", "release", "expire"}[s.Kind])
 				if s.Failed > 0 {
 					fmt.Fprintf(&out, " %d", s.Failed)
 				}
 			}
 		case "applied", "ended":
-			answers, settled := b.Applied(word == "ended", nil)
+			answers, settled := b.StepApplied(word == "ended", nil)
 			for _, it := range settled {
 				fmt.Fprintf(&out, " %d", it.Seq)
 			}
 			writeAnswers(&out, answers)
 		case "failed":
-			writeAnswers(&out, b.Failed(nil))
+			writeAnswers(&out, b.StepFailed(nil))
 		case "end":
 			answers, held, unseen := b.End(nil)
 			fmt.Fprintf(&out, " %d held, %d unseen", held, unseen)
@@ -94,10 +94,10 @@ func script(b *Batch[int], lines string) string {
 	return out.String()
 }
 
-func writeAnswers(out *strings.Builder, answers []Answer[int]) {
+func writeAnswers(out *strings.Builder, answers []SettleReply[int]) {
 	for _, a := range answers {
 		what := "ok"
-		if a.Over {
+		if a.LeaseEnded {
 			what = "over"
 		}
 		fmt.Fprintf(out, ", #%d (%d) %s", a.Ticket, a.Seq, what)
@@ -263,11 +263,11 @@ next:`},
 func TestBatchRestOfALease(t *testing.T) {
 	b := &Batch[int]{}
 	b.Reset(granted(2))
-	b.Inherit()
-	if v, _ := b.Settle(5, Done, Why{}, nil, 1); v != Repeated {
+	b.MarkInherited()
+	if v, _ := b.Settle(5, Done, FailureDetail{}, nil, 1); v != Repeated {
 		t.Errorf("a packet that was settled before: verdict %d", v)
 	}
-	if v, _ := b.Settle(5, Retry, Why{}, nil, 1); v != Foreign {
+	if v, _ := b.Settle(5, Retry, FailureDetail{}, nil, 1); v != NotInLease {
 		t.Errorf("a failure of a packet that was settled before: verdict %d", v)
 	}
 }
@@ -275,11 +275,11 @@ func TestBatchRestOfALease(t *testing.T) {
 func TestBatchStepIsBounded(t *testing.T) {
 	b := batchOf(3)
 	for i := range 3 {
-		b.Settle(repository.Seq(10*(i+1)), Done, Why{}, make([]byte, maxStepBytes*2/3), i)
+		b.Settle(repository.Seq(10*(i+1)), Done, FailureDetail{}, make([]byte, maxStepBytes*2/3), i)
 	}
 	var through []repository.Seq
 	for {
-		s, ok := b.Next()
+		s, ok := b.NextStep()
 		if !ok {
 			break
 		}
@@ -287,7 +287,7 @@ func TestBatchStepIsBounded(t *testing.T) {
 			t.Fatalf("a step of %d results", len(s.Results))
 		}
 		through = append(through, s.Through)
-		b.Applied(s.Through == 30, nil)
+		b.StepApplied(s.Through == 30, nil)
 	}
 	if !slices.Equal(through, []repository.Seq{10, 20, 30}) {
 		t.Errorf("steps through %v", through)
@@ -297,8 +297,8 @@ func TestBatchStepIsBounded(t *testing.T) {
 // A result above maxStepBytes gets its own step.
 func TestBatchSettlesALargeResult(t *testing.T) {
 	b := batchOf(1)
-	b.Settle(10, Done, Why{}, make([]byte, maxStepBytes+1), 0)
-	if s, ok := b.Next(); !ok || s.Through != 10 {
+	b.Settle(10, Done, FailureDetail{}, make([]byte, maxStepBytes+1), 0)
+	if s, ok := b.NextStep(); !ok || s.Through != 10 {
 		t.Errorf("the next step: through %d, %v", s.Through, ok)
 	}
 }
@@ -310,10 +310,10 @@ func TestBatchPromises(t *testing.T) {
 		n := rapid.IntRange(1, 8).Draw(t, "packets")
 		b := &Batch[int]{}
 		b.Reset(granted(n))
-		said := map[repository.Seq]Outcome{}
+		said := map[repository.Seq]SettleOutcome{}
 		answered := map[int]int{}
 		tickets, freed, cursor := 0, 0, repository.Seq(0)
-		note := func(answers []Answer[int]) {
+		note := func(answers []SettleReply[int]) {
 			for _, a := range answers {
 				answered[a.Ticket]++
 			}
@@ -326,13 +326,13 @@ func TestBatchPromises(t *testing.T) {
 			s := *flying
 			flying = nil
 			if kind == "failed" {
-				note(b.Failed(nil))
+				note(b.StepFailed(nil))
 				clear(said)
 				return
 			}
 			cursor = max(cursor, s.Through)
 			ended := s.Kind != repository.SettleDone || cursor == repository.Seq(10*n)
-			answers, _ := b.Applied(ended, nil)
+			answers, _ := b.StepApplied(ended, nil)
 			note(answers)
 			if ended {
 				rest, held, unseen := b.End(nil)
@@ -342,7 +342,7 @@ func TestBatchPromises(t *testing.T) {
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"hand": func(t *rapid.T) {
-				if it, _, ok := b.Hand(1); ok && it.creditFreed {
+				if it, _, ok := b.NextDelivery(1); ok && it.creditFreed {
 					t.Fatalf("%d is handed out, and its credit was given back", it.Seq)
 				}
 			},
@@ -351,23 +351,23 @@ func TestBatchPromises(t *testing.T) {
 					return
 				}
 				seq := repository.Seq(10 * rapid.IntRange(1, b.delivered).Draw(t, "seq"))
-				o := Outcome(rapid.IntRange(1, 3).Draw(t, "outcome"))
+				o := SettleOutcome(rapid.IntRange(1, 3).Draw(t, "outcome"))
 				tickets++
-				v, k := b.Settle(seq, o, Why{}, nil, tickets)
+				v, k := b.Settle(seq, o, FailureDetail{}, nil, tickets)
 				freed += k
-				if v != Taken {
+				if v != Accepted {
 					answered[tickets]++
 				} else if said[seq] == 0 {
 					said[seq] = o
 				}
-				note(b.Stranded(nil))
+				note(b.TakeStranded(nil))
 			},
 			"release": func(*rapid.T) {
-				freed += b.Release()
-				note(b.Stranded(nil))
+				freed += b.ReleaseUndelivered()
+				note(b.TakeStranded(nil))
 			},
 			"next": func(t *rapid.T) {
-				s, ok := b.Next()
+				s, ok := b.NextStep()
 				if !ok {
 					return
 				}

@@ -8,10 +8,10 @@ type Candidate struct {
 	Weight uint32 // as announced by the worker; 0 counts as 1
 }
 
-// Choose returns the index of the worker that gets the next ready lanes. list must be in order of
-// arrival and not empty. random is any random number. For the sticky strategy [Owner] decides
-// first, and Choose falls back to the least loaded worker.
-func Choose(s repository.Strategy, list []Candidate, random uint64) int {
+// ChooseWorker returns the index of the worker that gets the next ready lanes. list must be in order of
+// arrival and not empty. random is any random number. For the sticky strategy [StickyOwner] decides
+// first, and ChooseWorker falls back to the least loaded worker.
+func ChooseWorker(s repository.Strategy, list []Candidate, random uint64) int {
 	switch s {
 	case repository.RoundRobin:
 		return 0
@@ -45,10 +45,10 @@ func chooseWeighted(list []Candidate, random uint64) int {
 	return 0 // not reached: at is below the sum
 }
 
-// Owner returns the index of the worker that owns a repository under the sticky strategy, or -1 if
+// StickyOwner returns the index of the worker that owns a repository under the sticky strategy, or -1 if
 // there are no workers. The arguments are hashes of the names. It uses rendezvous hashing, so that
 // no repository moves between two other workers when a worker joins or leaves.
-func Owner(workers []uint64, repo uint64) int {
+func StickyOwner(workers []uint64, repo uint64) int {
 	best, score := -1, uint64(0)
 	for i, w := range workers {
 		x := w ^ repo

@@ -24,7 +24,7 @@ func TestChoose(t *testing.T) {
 		rng := rand.New(rand.NewPCG(1, 2))
 		var got [4]float64
 		for range rounds {
-			got[Choose(c.strategy, list, rng.Uint64())] += 1.0 / rounds
+			got[ChooseWorker(c.strategy, list, rng.Uint64())] += 1.0 / rounds
 		}
 		for i := range got {
 			if d := got[i] - c.want[i]; d < -.01 || d > .01 {
@@ -46,9 +46,9 @@ func TestOwner(t *testing.T) {
 	counts := make([]int, len(workers))
 	for range repos {
 		repo := rng.Uint64()
-		was := Owner(workers, repo)
+		was := StickyOwner(workers, repo)
 		counts[was]++
-		if is := Owner(workers[:9], repo); is != was && was != 9 {
+		if is := StickyOwner(workers[:9], repo); is != was && was != 9 {
 			t.Fatalf("a repository moved from worker %d to %d when another one went", was, is)
 		}
 	}
@@ -57,21 +57,21 @@ func TestOwner(t *testing.T) {
 			t.Errorf("worker %d has %d of %d repositories", i, n, repos)
 		}
 	}
-	if Owner(nil, 1) != -1 {
+	if StickyOwner(nil, 1) != -1 {
 		t.Error("a repository belongs to nobody's worker")
 	}
 }
 
 // TakeFor returns preferred lanes out of order, but skips no lane for ever.
 func TestWindowTakeFor(t *testing.T) {
-	w := NewWindow(100)
+	w := NewReadyWindow(100)
 	for i := range 40 {
 		w.Add(fmt.Sprint(i), repository.RankNormal, 0, 0)
 	}
 	odd := func(repo string) bool { return repo[len(repo)-1]%2 == 1 }
 	var got []string
 	for w.Ready(repository.RankNormal) > 0 {
-		l, ok := w.TakeFor(repository.RankNormal, odd)
+		l, ok := w.TakePreferred(repository.RankNormal, odd)
 		if !ok {
 			t.Fatalf("nothing to take, and %d ready", w.Ready(repository.RankNormal))
 		}
@@ -94,7 +94,7 @@ func TestWindowTakeFor(t *testing.T) {
 	if at["0"] > maxSkips {
 		t.Errorf("the first lane came after %d others", at["0"])
 	}
-	if l, ok := w.TakeFor(repository.RankNormal, odd); ok {
+	if l, ok := w.TakePreferred(repository.RankNormal, odd); ok {
 		t.Errorf("took %s of none", l.Repo)
 	}
 }

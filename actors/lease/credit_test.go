@@ -16,12 +16,12 @@ func TestCredit(t *testing.T) {
 	if c.Free() != 0 || c.Held() != 5 {
 		t.Errorf("with a lower limit: free %d, held %d", c.Free(), c.Held())
 	}
-	c.Lose(4)
+	c.MarkExpired(4)
 	if c.Free() != 0 {
 		t.Error("what was lost is free before the worker said something")
 	}
-	c.Alive()
-	c.Alive()
+	c.ReleaseExpired()
+	c.ReleaseExpired()
 	if c.Free() != 2 || c.Held() != 1 {
 		t.Errorf("after a sign of life: free %d, held %d", c.Free(), c.Held())
 	}

@@ -16,8 +16,8 @@ type Deadline[T any] struct {
 // At returns when d is due.
 func (d *Deadline[T]) At() time.Duration { return d.at }
 
-// Waits reports whether d is in a Deadlines queue.
-func (d *Deadline[T]) Waits() bool { return d.heapPos > 0 }
+// IsQueued reports whether d is in a Deadlines queue.
+func (d *Deadline[T]) IsQueued() bool { return d.heapPos > 0 }
 
 // Deadlines is a priority queue of leases by expiry time, on the caller's monotonic clock. A
 // renewal only stores the new time. The heap is corrected when the old time is reached, so it

@@ -7,16 +7,16 @@
 //
 // # Inputs and outputs
 //
-//   - [Window] (ready_window.go) takes lane events and pages of the replicated ready index, and
+//   - [ReadyWindow] (ready_window.go) takes lane events and pages of the replicated ready index, and
 //     returns the next lane to grant.
-//   - [Turns] (priority_turns.go) and [Plan] (plan.go) take counts of ready lanes, and return
+//   - [PriorityScheduler] (priority_turns.go) and [PlanShares] (plan.go) take counts of ready lanes, and return
 //     how many to take from each priority and each partition.
-//   - [Choose] and [Owner] (choose_worker.go) take the waiting workers, and return the one that
+//   - [ChooseWorker] and [StickyOwner] (choose_worker.go) take the waiting workers, and return the one that
 //     gets a repository.
 //   - [Credit] (credit.go) takes a worker's reservations and releases, and returns how many more
 //     packets it may get.
-//   - [Speed] (speed.go) takes settlement times, and returns a worker's batch size.
-//   - [Tempo] (adaptive_rate.go) takes settlement times and failures, and returns a worker's
+//   - [SpeedEstimator] (speed.go) takes settlement times, and returns a worker's batch size.
+//   - [AdaptiveRate] (adaptive_rate.go) takes settlement times and failures, and returns a worker's
 //     rate limit.
 //   - [Batch] (batch*.go) takes one lease's settlements in any order, and returns each [Step] to
 //     propose and the answers to the worker. A lease settles a prefix of its packets and at
@@ -26,9 +26,9 @@
 // # What the caller must do
 //
 //   - Guard each value with a lock: no type is safe for concurrent use.
-//   - Propose each Step from [Batch.Next]. Report its outcome with [Batch.Applied] or
-//     [Batch.Failed] before asking for the next one.
-//   - Return each lane taken from a Window with [Window.Put], [Window.Drop] or [Window.Wait].
-//   - Call [Window.BeginPage] before reading a page of the ready index, and [Window.EndPage]
+//   - Propose each Step from [Batch.NextStep]. Report its outcome with [Batch.StepApplied] or
+//     [Batch.StepFailed] before asking for the next one.
+//   - Return each lane taken from a Window with [ReadyWindow.Put], [ReadyWindow.Drop] or [ReadyWindow.DropUntil].
+//   - Call [ReadyWindow.BeginPage] before reading a page of the ready index, and [ReadyWindow.EndPage]
 //     after adding its lanes.
 package lease

@@ -1,12 +1,12 @@
 package lease
 
-// Share is how many lanes to take from one partition.
-type Share struct{ Partition, Lanes int }
+// PartitionShare is how many lanes to take from one partition.
+type PartitionShare struct{ Partition, Lanes int }
 
-// Plan divides want lanes among the partitions and appends the shares to dst. ready is the number
+// PlanShares divides want lanes among the partitions and appends the shares to dst. ready is the number
 // of ready lanes in each partition. Partitions with ready lanes get equal shares, starting at the
 // partition start. For fairness, the caller should advance start by one for each call.
-func Plan(ready []int, want, start int, dst []Share) []Share {
+func PlanShares(ready []int, want, start int, dst []PartitionShare) []PartitionShare {
 	n := len(ready)
 	if n == 0 || want <= 0 {
 		return dst
@@ -25,7 +25,7 @@ func Plan(ready []int, want, start int, dst []Share) []Share {
 	for i := 0; i < n && want > 0; i++ {
 		p := (start + i) % n
 		if k := min(ready[p], share, want); k > 0 {
-			dst = append(dst, Share{p, k})
+			dst = append(dst, PartitionShare{p, k})
 			want -= k
 		}
 	}

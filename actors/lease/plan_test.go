@@ -20,7 +20,7 @@ func TestPlan(t *testing.T) {
 		{"nothing wanted", []int{3}, 0, "[] []"},
 		{"no partitions", nil, 3, "[] []"},
 	} {
-		if got := fmt.Sprint(Plan(tc.ready, tc.want, 0, nil), " ", Plan(tc.ready, tc.want, 1, nil)); got != tc.plans {
+		if got := fmt.Sprint(PlanShares(tc.ready, tc.want, 0, nil), " ", PlanShares(tc.ready, tc.want, 1, nil)); got != tc.plans {
 			t.Errorf("%s: got %s, want %s", tc.name, got, tc.plans)
 		}
 	}

@@ -6,16 +6,16 @@ import "github.com/waystation/waystation/actors/repository"
 // 16 of 21 lanes are high, 4 normal and 1 low.
 var strides = [repository.Ranks]uint64{repository.RankHigh: 1, repository.RankNormal: 4, repository.RankLow: 16}
 
-// Portion is how many lanes of one priority to serve.
-type Portion struct {
+// PriorityShare is how many lanes of one priority to serve.
+type PriorityShare struct {
 	Rank  repository.Rank
 	Lanes int
 }
 
-// Turns shares lanes among the priorities by weighted fair queueing, so that higher priorities get
+// PriorityScheduler shares lanes among the priorities by weighted fair queueing, so that higher priorities get
 // most lanes and none starves. Each priority has a virtual time at which its next lane is due, and
 // the earliest is served. An idle priority accumulates no credit. The zero value is ready for use.
-type Turns struct {
+type PriorityScheduler struct {
 	virtualTime uint64
 	due         [repository.Ranks]uint64
 	backlogged  [repository.Ranks]bool // the priority had ready lanes at the last check
@@ -23,7 +23,7 @@ type Turns struct {
 
 // Split divides the next want lanes among the priorities, and appends the portions to dst in the
 // order of their first turns. ready is the number of ready lanes of each priority.
-func (t *Turns) Split(ready [repository.Ranks]int, want int, dst []Portion) []Portion {
+func (t *PriorityScheduler) Split(ready [repository.Ranks]int, want int, dst []PriorityShare) []PriorityShare {
 	first := len(dst)
 	for range want {
 		r, ok := t.next(&ready)
@@ -36,14 +36,14 @@ func (t *Turns) Split(ready [repository.Ranks]int, want int, dst []Portion) []Po
 			at++
 		}
 		if at == len(dst) {
-			dst = append(dst, Portion{Rank: r})
+			dst = append(dst, PriorityShare{Rank: r})
 		}
 		dst[at].Lanes++
 	}
 	return dst
 }
 
-func (t *Turns) next(ready *[repository.Ranks]int) (first repository.Rank, ok bool) {
+func (t *PriorityScheduler) next(ready *[repository.Ranks]int) (first repository.Rank, ok bool) {
 	for r := range repository.Rank(repository.Ranks) {
 		if ready[r] <= 0 {
 			t.backlogged[r] = false
@@ -63,9 +63,9 @@ func (t *Turns) next(ready *[repository.Ranks]int) (first repository.Rank, ok bo
 	return first, ok
 }
 
-// Return refunds a turn to a priority whose lane was taken but not served. The priority is then
+// Refund refunds a turn to a priority whose lane was taken but not served. The priority is then
 // next at best: refunds do not accumulate.
-func (t *Turns) Return(r repository.Rank) {
+func (t *PriorityScheduler) Refund(r repository.Rank) {
 	t.due[r] = max(t.due[r], t.virtualTime+strides[r]) - strides[r]
 	t.backlogged[r] = true
 }

@@ -20,7 +20,7 @@ func TestTurnsShares(t *testing.T) {
 		{[repository.Ranks]int{0, 0, many}, [repository.Ranks]int{0, 0, 2100}},
 	} {
 		for _, want := range []int{1, 3, 64} {
-			var turns Turns
+			var turns PriorityScheduler
 			var got [repository.Ranks]int
 			for left := 2100; left > 0; left -= min(want, left) {
 				for _, x := range turns.Split(c.ready, min(want, left), nil) {
@@ -42,7 +42,7 @@ func TestTurnsShares(t *testing.T) {
 // once.
 func TestTurnsAgainstRandomLoad(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var turns Turns
+		var turns PriorityScheduler
 		var waited [repository.Ranks]int
 		high := 0 // since the last low lane, while high always had ready lanes
 		for range rapid.IntRange(1, 400).Draw(t, "rounds") {
@@ -85,7 +85,7 @@ func TestTurnsAgainstRandomLoad(t *testing.T) {
 			}
 			if len(got) > 0 && rapid.IntRange(0, 5).Draw(t, "return") == 0 {
 				r := got[len(got)-1].Rank
-				turns.Return(r)
+				turns.Refund(r)
 				again := turns.Split([repository.Ranks]int{1, 1, 1}, 1, nil)
 				if r != again[0].Rank && again[0].Rank > r {
 					t.Fatalf("rank %v returned its turn, and rank %v had it", r, again[0].Rank)

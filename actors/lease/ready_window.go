@@ -2,8 +2,8 @@ package lease
 
 import "github.com/waystation/waystation/actors/repository"
 
-// Lane is a ready lane in a Window.
-type Lane struct {
+// ReadyLane is a ready lane in a Window.
+type ReadyLane struct {
 	Repo string
 	Rank repository.Rank
 
@@ -23,16 +23,16 @@ const (
 )
 
 type queuedLane struct {
-	lane       *Lane
+	lane       *ReadyLane
 	generation uint64
 }
 
-// Window is the ready window: a bounded in-memory part of one group's ready index in one partition.
+// ReadyWindow is the ready window: a bounded in-memory part of one group's ready index in one partition.
 // The replicated index is authoritative. A superfluous lane in the window costs a state read, while
 // a missing lane waits for the next page. So in doubt the window keeps a lane.
-type Window struct {
+type ReadyWindow struct {
 	limit        int
-	lanes        map[string]*Lane
+	lanes        map[string]*ReadyLane
 	queues       [repository.Ranks]fifo[queuedLane]
 	ready        [repository.Ranks]int
 	overflow     [repository.Ranks]bool // the index has ready lanes that the window lacks
@@ -43,21 +43,21 @@ type Window struct {
 	generation   uint64
 }
 
-// NewWindow returns a window for at most limit ready lanes per priority. It starts empty and wants
+// NewReadyWindow returns a window for at most limit ready lanes per priority. It starts empty and wants
 // a page.
-func NewWindow(limit int) *Window {
-	return &Window{limit: max(limit, 1), lanes: map[string]*Lane{}, unindexed: true}
+func NewReadyWindow(limit int) *ReadyWindow {
+	return &ReadyWindow{limit: max(limit, 1), lanes: map[string]*ReadyLane{}, unindexed: true}
 }
 
 // Ready returns how many lanes of a priority can be taken.
-func (w *Window) Ready(r repository.Rank) int { return w.ready[r] }
+func (w *ReadyWindow) Ready(r repository.Rank) int { return w.ready[r] }
 
 // Add records that a lane is ready now or at readyMs, and reports whether there is one more lane to
 // take. If the priority has overflowed, a new lane stays in the index behind the lanes that wait
 // there. Otherwise lanes that become ready again and again would starve them.
-func (w *Window) Add(repo string, rank repository.Rank, readyMs, nowMs int64) (grown bool) {
+func (w *ReadyWindow) Add(repo string, rank repository.Rank, readyMs, nowMs int64) (grown bool) {
 	if readyMs > nowMs {
-		w.Later(readyMs)
+		w.WakeAt(readyMs)
 		return false
 	}
 	l := w.lanes[repo]
@@ -70,18 +70,18 @@ func (w *Window) Add(repo string, rank repository.Rank, readyMs, nowMs int64) (g
 
 // Fill adds a lane from a page, between BeginPage and EndPage. It returns false once the priority
 // is full.
-func (w *Window) Fill(repo string, rank repository.Rank) (room bool) {
+func (w *ReadyWindow) Fill(repo string, rank repository.Rank) (room bool) {
 	w.insert(w.lanes[repo], repo, rank)
 	return w.ready[rank] < w.limit
 }
 
-func (w *Window) insert(l *Lane, repo string, rank repository.Rank) (grown bool) {
+func (w *ReadyWindow) insert(l *ReadyLane, repo string, rank repository.Rank) (grown bool) {
 	switch {
 	case l == nil && w.ready[rank] >= w.limit:
 		w.overflow[rank], w.nextOverflow[rank] = true, true
 		return false
 	case l == nil:
-		l = &Lane{Repo: repo}
+		l = &ReadyLane{Repo: repo}
 		w.lanes[repo] = l
 	case l.state == laneTaken:
 		l.readyAgain, l.nextRank = true, rank
@@ -97,14 +97,14 @@ func (w *Window) insert(l *Lane, repo string, rank repository.Rank) (grown bool)
 	return true
 }
 
-// Later records that some lane becomes ready at readyMs, so that a page is wanted then.
-func (w *Window) Later(readyMs int64) {
+// WakeAt records that some lane becomes ready at readyMs, so that a page is wanted then.
+func (w *ReadyWindow) WakeAt(readyMs int64) {
 	if w.nextReadyMs == 0 || readyMs < w.nextReadyMs {
 		w.nextReadyMs = readyMs
 	}
 }
 
-func (w *Window) push(l *Lane, rank repository.Rank) {
+func (w *ReadyWindow) push(l *ReadyLane, rank repository.Rank) {
 	w.generation++
 	l.Rank, l.state, l.generation, l.readyAgain, l.skipped = rank, laneReady, w.generation, false, 0
 	w.queues[rank].push(queuedLane{l, w.generation})
@@ -113,7 +113,7 @@ func (w *Window) push(l *Lane, rank repository.Rank) {
 
 // Take returns the lane of a priority that has been ready longest. The caller must return it with
 // Put, Drop or Wait.
-func (w *Window) Take(rank repository.Rank) (*Lane, bool) {
+func (w *ReadyWindow) Take(rank repository.Rank) (*ReadyLane, bool) {
 	for {
 		p, ok := w.queues[rank].pop()
 		if !ok {
@@ -130,11 +130,11 @@ func (w *Window) Take(rank repository.Rank) (*Lane, bool) {
 // maxSkips limits how often TakeFor skips one lane, and how many lanes it examines.
 const maxSkips = 16
 
-// TakeFor is like Take, but returns a preferred lane if there is one among the next few. It never
+// TakePreferred is like Take, but returns a preferred lane if there is one among the next few. It never
 // skips a lane more than maxSkips times.
-func (w *Window) TakeFor(rank repository.Rank, preferred func(repo string) bool) (*Lane, bool) {
+func (w *ReadyWindow) TakePreferred(rank repository.Rank, preferred func(repo string) bool) (*ReadyLane, bool) {
 	q := &w.queues[rank]
-	var before [maxSkips]*Lane
+	var before [maxSkips]*ReadyLane
 	n := 0
 	for i := q.head; i < len(q.items) && n < maxSkips; i++ {
 		l := q.items[i].lane
@@ -160,11 +160,11 @@ func (w *Window) TakeFor(rank repository.Rank, preferred func(repo string) bool)
 
 // Claim takes a lane even if it is not ready, unless it is already taken. It is for a worker that
 // is about to end its lease on the lane and wants the next one.
-func (w *Window) Claim(repo string, rank repository.Rank) (*Lane, bool) {
+func (w *ReadyWindow) Claim(repo string, rank repository.Rank) (*ReadyLane, bool) {
 	l := w.lanes[repo]
 	switch {
 	case l == nil:
-		l = &Lane{Repo: repo, Rank: rank}
+		l = &ReadyLane{Repo: repo, Rank: rank}
 		w.lanes[repo] = l
 	case l.state == laneTaken:
 		return nil, false
@@ -178,7 +178,7 @@ func (w *Window) Claim(repo string, rank repository.Rank) (*Lane, bool) {
 }
 
 // Idle reports whether no lane is ready, in the window or in the index.
-func (w *Window) Idle() bool {
+func (w *ReadyWindow) Idle() bool {
 	for r := range w.ready {
 		if w.ready[r] > 0 || w.overflow[r] {
 			return false
@@ -189,7 +189,7 @@ func (w *Window) Idle() bool {
 
 // ClaimAhead claims a lane that is about to become ready. It succeeds only if the window is idle,
 // because ready lanes have precedence.
-func (w *Window) ClaimAhead(repo string, rank repository.Rank) (*Lane, bool) {
+func (w *ReadyWindow) ClaimAhead(repo string, rank repository.Rank) (*ReadyLane, bool) {
 	if !w.Idle() || w.lanes[repo] != nil {
 		return nil, false
 	}
@@ -198,7 +198,7 @@ func (w *Window) ClaimAhead(repo string, rank repository.Rank) (*Lane, bool) {
 
 // Put returns a taken lane that is still ready to the front of its queue. It reports whether there
 // is one more lane to take.
-func (w *Window) Put(l *Lane) bool {
+func (w *ReadyWindow) Put(l *ReadyLane) bool {
 	if l.state != laneTaken {
 		return false
 	}
@@ -214,7 +214,7 @@ func (w *Window) Put(l *Lane) bool {
 
 // Drop removes a taken lane that is now leased or empty. If an event for the lane arrived
 // meanwhile, the lane is added again as by Add, and Drop reports whether it is back in the window.
-func (w *Window) Drop(l *Lane) (back bool) {
+func (w *ReadyWindow) Drop(l *ReadyLane) (back bool) {
 	if l.state != laneTaken {
 		return false
 	}
@@ -230,15 +230,15 @@ func (w *Window) Drop(l *Lane) (back bool) {
 	return false
 }
 
-// Wait is Drop for a lane that becomes ready at readyMs.
-func (w *Window) Wait(l *Lane, readyMs int64) (back bool) {
-	w.Later(readyMs)
+// DropUntil is Drop for a lane that becomes ready at readyMs.
+func (w *ReadyWindow) DropUntil(l *ReadyLane, readyMs int64) (back bool) {
+	w.WakeAt(readyMs)
 	return w.Drop(l)
 }
 
 // WantsPage reports whether a page of the index should be read now: a delayed lane has become
 // ready, or the window is low and more lanes may exist.
-func (w *Window) WantsPage(nowMs int64) bool {
+func (w *ReadyWindow) WantsPage(nowMs int64) bool {
 	if w.paging {
 		return false
 	}
@@ -247,18 +247,18 @@ func (w *Window) WantsPage(nowMs int64) bool {
 			return true
 		}
 	}
-	return w.nextReadyMs != 0 && w.nextReadyMs <= nowMs || w.unindexed && w.Low()
+	return w.nextReadyMs != 0 && w.nextReadyMs <= nowMs || w.unindexed && w.IsLow()
 }
 
 // Postpone requests a page at atMs. Until the next page, unindexed lanes do not trigger an earlier
 // one.
-func (w *Window) Postpone(atMs int64) {
+func (w *ReadyWindow) Postpone(atMs int64) {
 	w.unindexed = false
-	w.Later(atMs)
+	w.WakeAt(atMs)
 }
 
-// Low reports whether the window's ready lanes total less than a quarter of one priority's limit.
-func (w *Window) Low() bool {
+// IsLow reports whether the window's ready lanes total less than a quarter of one priority's limit.
+func (w *ReadyWindow) IsLow() bool {
 	n := 0
 	for _, c := range w.ready {
 		n += c
@@ -267,22 +267,22 @@ func (w *Window) Low() bool {
 }
 
 // NextMs returns when the passing of time alone makes WantsPage true, or 0 for never.
-func (w *Window) NextMs() int64 { return w.nextReadyMs }
+func (w *ReadyWindow) NextMs() int64 { return w.nextReadyMs }
 
 // BeginPage must be called before a page is read, so that events during the read are not lost. The
 // caller then passes each priority's lanes to Fill in index order, until Fill returns false.
-func (w *Window) BeginPage() {
+func (w *ReadyWindow) BeginPage() {
 	w.paging, w.nextOverflow, w.unindexed, w.nextReadyMs = true, [repository.Ranks]bool{}, false, 0
 }
 
-// Beyond records that the index has more ready lanes of a priority than the page includes.
-func (w *Window) Beyond(rank repository.Rank) { w.nextOverflow[rank] = true }
+// MarkOverflow records that the index has more ready lanes of a priority than the page includes.
+func (w *ReadyWindow) MarkOverflow(rank repository.Rank) { w.nextOverflow[rank] = true }
 
 // EndPage must be called after the page's lanes were added. unindexed is true if the index may
 // still lack lanes. nextMs is when the next delayed lane becomes ready, or 0.
-func (w *Window) EndPage(unindexed bool, nextMs int64) {
+func (w *ReadyWindow) EndPage(unindexed bool, nextMs int64) {
 	w.paging, w.overflow, w.unindexed = false, w.nextOverflow, unindexed
 	if nextMs > 0 {
-		w.Later(nextMs)
+		w.WakeAt(nextMs)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-func takeAll(w *Window, r repository.Rank) (repos string) {
+func takeAll(w *ReadyWindow, r repository.Rank) (repos string) {
 	for l, ok := w.Take(r); ok; l, ok = w.Take(r) {
 		repos += l.Repo
 		w.Drop(l)
@@ -16,7 +16,7 @@ func takeAll(w *Window, r repository.Rank) (repos string) {
 }
 
 func TestLanesThatArePutBackKeepTheirTurn(t *testing.T) {
-	w := NewWindow(9)
+	w := NewReadyWindow(9)
 	for _, repo := range []string{"a", "b", "c", "d"} {
 		w.Add(repo, 1, 5, 5)
 	}
@@ -28,7 +28,7 @@ func TestLanesThatArePutBackKeepTheirTurn(t *testing.T) {
 	equal(t, "order", takeAll(w, 0)+" "+takeAll(w, 1), "a cbd")
 	equal(t, "left", [3]int{len(w.lanes), w.Ready(0), w.Ready(1)}, [3]int{})
 	for _, at := range []int64{9, 7, 8} {
-		w.Later(at)
+		w.WakeAt(at)
 	}
 	equal(t, "next", w.NextMs(), 7)
 }
@@ -36,7 +36,7 @@ func TestLanesThatArePutBackKeepTheirTurn(t *testing.T) {
 // A lane that overflows while a page is being read causes another page to be read.
 func TestEventDuringAPageIsNotLost(t *testing.T) {
 	for _, repo := range []string{"taken", "new"} {
-		w := NewWindow(1)
+		w := NewReadyWindow(1)
 		w.Add("taken", 1, 0, 0)
 		w.Add("beyond", 1, 0, 0)
 		l, _ := w.Take(1)

@@ -11,7 +11,7 @@ import (
 )
 
 func TestWindowOrder(t *testing.T) {
-	w := NewWindow(10)
+	w := NewReadyWindow(10)
 	w.Add("n1", repository.RankNormal, 0, 100)
 	w.Add("l1", repository.RankLow, 0, 100)
 	w.Add("n2", repository.RankNormal, 0, 100)
@@ -37,7 +37,7 @@ func TestWindowOrder(t *testing.T) {
 }
 
 func TestWindowEventWhileTaken(t *testing.T) {
-	w := NewWindow(10)
+	w := NewReadyWindow(10)
 	w.Add("r", repository.RankNormal, 0, 1)
 	l, _ := w.Take(repository.RankNormal)
 	if w.Add("r", repository.RankHigh, 0, 1) {
@@ -61,7 +61,7 @@ func TestWindowEventWhileTaken(t *testing.T) {
 }
 
 func TestWindowPages(t *testing.T) {
-	w := NewWindow(4)
+	w := NewReadyWindow(4)
 	if !w.WantsPage(0) {
 		t.Fatal("a new window wants no page")
 	}
@@ -74,7 +74,7 @@ func TestWindowPages(t *testing.T) {
 			t.Errorf("after lane %d: room is wrong", i)
 		}
 	}
-	w.Beyond(repository.RankNormal)
+	w.MarkOverflow(repository.RankNormal)
 	w.EndPage(false, 50)
 	if w.WantsPage(0) {
 		t.Error("a full window wants a page")
@@ -105,7 +105,7 @@ func TestWindowPages(t *testing.T) {
 // taken.
 func TestWindowLosesNoLane(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := NewWindow(rapid.IntRange(1, 2).Draw(t, "limit"))
+		w := NewReadyWindow(rapid.IntRange(1, 2).Draw(t, "limit"))
 		index := map[string]indexedLane{} // the replicated truth
 		leased := map[string]bool{}
 		var taken []decidedLane
@@ -124,7 +124,7 @@ func TestWindowLosesNoLane(t *testing.T) {
 							next = at.readyMs
 						}
 					case !room:
-						w.Beyond(r)
+						w.MarkOverflow(r)
 					default:
 						room = w.Fill(name, r)
 					}
@@ -153,13 +153,13 @@ func TestWindowLosesNoLane(t *testing.T) {
 			taken = append(taken[:i], taken[i+1:]...)
 			switch {
 			case !x.done:
-				w.Put(x.Lane)
+				w.Put(x.ReadyLane)
 			case x.waitMs > now:
-				w.Wait(x.Lane, x.waitMs)
+				w.DropUntil(x.ReadyLane, x.waitMs)
 			case x.waitMs > 0:
-				w.Put(x.Lane)
+				w.Put(x.ReadyLane)
 			default:
-				w.Drop(x.Lane)
+				w.Drop(x.ReadyLane)
 			}
 		}
 		t.Repeat(map[string]func(*rapid.T){
@@ -178,7 +178,7 @@ func TestWindowLosesNoLane(t *testing.T) {
 			},
 			"take": func(t *rapid.T) {
 				if l, ok := w.Take(repository.Rank(rapid.IntRange(0, 2).Draw(t, "rank"))); ok {
-					taken = append(taken, decidedLane{Lane: l})
+					taken = append(taken, decidedLane{ReadyLane: l})
 				}
 			},
 			"decide": func(t *rapid.T) {
@@ -215,7 +215,7 @@ func TestWindowLosesNoLane(t *testing.T) {
 			}
 			for r := range repository.Rank(repository.Ranks) {
 				for l, ok := w.Take(r); ok; l, ok = w.Take(r) {
-					taken = append(taken, decidedLane{Lane: l})
+					taken = append(taken, decidedLane{ReadyLane: l})
 					decide(0)
 					finish(0)
 				}
@@ -230,7 +230,7 @@ func TestWindowLosesNoLane(t *testing.T) {
 var names = []string{"a", "b", "c"}
 
 type decidedLane struct {
-	*Lane
+	*ReadyLane
 	done   bool
 	waitMs int64
 }
@@ -244,14 +244,14 @@ type indexedLane struct {
 // overflowed.
 func TestWindowReadsOnForEachPriority(t *testing.T) {
 	for r := range repository.Rank(repository.Ranks) {
-		w := NewWindow(8)
+		w := NewReadyWindow(8)
 		w.BeginPage()
 		for i := range 8 {
 			for other := range repository.Rank(repository.Ranks) {
 				w.Fill(fmt.Sprint(other, i), other)
 			}
 		}
-		w.Beyond(r)
+		w.MarkOverflow(r)
 		w.EndPage(false, 0)
 		for n := 8; n > 0; n-- {
 			if wants := w.WantsPage(0); wants != (n < 2) {
@@ -267,7 +267,7 @@ func TestWindowReadsOnForEachPriority(t *testing.T) {
 // is served before any is served again.
 func TestWindowServesInTurn(t *testing.T) {
 	const limit, lanes = 8, 50
-	w := NewWindow(limit)
+	w := NewReadyWindow(limit)
 	var index []string // the replicated index, oldest first
 	for i := range lanes {
 		index = append(index, fmt.Sprint(i))
@@ -278,7 +278,7 @@ func TestWindowServesInTurn(t *testing.T) {
 			w.BeginPage()
 			for i, name := range index {
 				if !w.Fill(name, repository.RankNormal) && i < len(index)-1 {
-					w.Beyond(repository.RankNormal)
+					w.MarkOverflow(repository.RankNormal)
 					break
 				}
 			}
@@ -305,20 +305,20 @@ func TestWindowServesInTurn(t *testing.T) {
 
 // A lane that is about to become ready may be claimed only if no lane is ready.
 func TestWindowClaimsAheadOfNobody(t *testing.T) {
-	claim := func(w *Window) bool {
+	claim := func(w *ReadyWindow) bool {
 		l, ok := w.ClaimAhead("new", repository.RankNormal)
 		if ok {
 			w.Drop(l)
 		}
 		return ok
 	}
-	paged := func(limit int) *Window {
-		w := NewWindow(limit)
+	paged := func(limit int) *ReadyWindow {
+		w := NewReadyWindow(limit)
 		w.BeginPage()
 		w.EndPage(false, 0)
 		return w
 	}
-	w := NewWindow(1)
+	w := NewReadyWindow(1)
 	if claim(w) {
 		t.Error("claimed before the index was looked at")
 	}

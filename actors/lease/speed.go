@@ -2,16 +2,16 @@ package lease
 
 import "time"
 
-// Speed estimates how fast one worker settles packets, from its recent leases. The zero value has
+// SpeedEstimator estimates how fast one worker settles packets, from its recent leases. The zero value has
 // no samples.
 //
 // It estimates the time that one additional packet adds to a batch. A batch also has a fixed cost:
 // the wait for a free handler, the round trip, or a bulk request that takes as long for one packet
 // as for thirty. Smaller batches do not reduce that cost. A plain mean per packet would include it,
-// so each smaller batch would look slower, until all batches had one packet. Speed therefore fits a
+// so each smaller batch would look slower, until all batches had one packet. SpeedEstimator therefore fits a
 // line by least squares: the time per packet against 1 / batch size. While all samples have the
 // same size, it assumes no fixed cost and tries a larger batch.
-type Speed struct {
+type SpeedEstimator struct {
 	// Weighted sums over the samples, where x is 1 / batch size, y is the seconds per packet, and n
 	// is the sum of the weights.
 	n, x, y, xx, xy float64
@@ -30,7 +30,7 @@ const (
 
 // Add records that a worker settled the first packets of a lease, at least 1, within took after
 // their delivery.
-func (s *Speed) Add(packets int, took time.Duration) {
+func (s *SpeedEstimator) Add(packets int, took time.Duration) {
 	x, y := 1/float64(packets), took.Seconds()/float64(packets)
 	s.n = s.n*sampleDecay + 1
 	s.x = s.x*sampleDecay + x
@@ -41,7 +41,7 @@ func (s *Speed) Add(packets int, took time.Duration) {
 
 // fitLine returns the seconds that each additional packet adds to a batch, and the relative
 // variance of the sampled x.
-func (s *Speed) fitLine() (perPacket, variance float64) {
+func (s *SpeedEstimator) fitLine() (perPacket, variance float64) {
 	if s.n == 0 {
 		return 0, 0
 	}
@@ -51,9 +51,9 @@ func (s *Speed) fitLine() (perPacket, variance float64) {
 	return max(y-max(fixed, 0)*x, 0), variance
 }
 
-// Fit returns how many packets the worker can settle within a time, between 1 and most. If the
+// BatchSize returns how many packets the worker can settle within a time, between 1 and most. If the
 // sampled sizes vary too little, it doubles the number to get a different sample.
-func (s *Speed) Fit(within time.Duration, most int) int {
+func (s *SpeedEstimator) BatchSize(within time.Duration, most int) int {
 	perPacket, variance := s.fitLine()
 	if perPacket*float64(most) <= within.Seconds() {
 		return most

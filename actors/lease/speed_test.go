@@ -19,11 +19,11 @@ const share = 7500 * time.Millisecond
 
 // sizes returns statistics of the batch sizes in the last 100 of 400 leases.
 func (m *modelWorker) sizes() (least, most int, mean float64) {
-	var s Speed
+	var s SpeedEstimator
 	const leases, looked = 400, 100
 	least = 1 << 30
 	for i := range leases {
-		size := s.Fit(share, 32)
+		size := s.BatchSize(share, 32)
 		if i >= leases-looked {
 			least, most, mean = min(least, size), max(most, size), mean+float64(size)/looked
 		}
@@ -82,8 +82,8 @@ func TestSpeedOfWorkers(t *testing.T) {
 
 // When a worker's speed changes, its batch size follows within a few leases.
 func TestSpeedFollows(t *testing.T) {
-	var s Speed
-	if n := s.Fit(share, 32); n != 32 {
+	var s SpeedEstimator
+	if n := s.BatchSize(share, 32); n != 32 {
 		t.Errorf("%d packets at first, want all", n)
 	}
 	for _, c := range []struct {
@@ -97,12 +97,12 @@ func TestSpeedFollows(t *testing.T) {
 		{time.Second, 20, 7},
 	} {
 		for range c.leases {
-			n := s.Fit(share, 32)
+			n := s.BatchSize(share, 32)
 			for k := 1; k <= n; k++ {
 				s.Add(k, time.Duration(k)*c.packet)
 			}
 		}
-		if n := s.Fit(share, 32); n != c.want {
+		if n := s.BatchSize(share, 32); n != c.want {
 			t.Errorf("%d packets after %d leases with %v a packet, want %d", n, c.leases, c.packet, c.want)
 		}
 	}

@@ -68,7 +68,7 @@ func (d *partitionLeader) loadLeases() {
 		_, err := d.g.part.machine.OpenGrant(x.Group, []byte(x.Repo), &res)
 		d.g.w.must(err)
 		if res.Code == repository.OK && res.Token == x.Token { // otherwise the group was deleted
-			d.trackLease(laneKey{x.Group, x.Repo}, x.Token, x.Session, res.Packets).batch.Inherit()
+			d.trackLease(laneKey{x.Group, x.Repo}, x.Token, x.Session, res.Packets).batch.MarkInherited()
 		}
 	}
 }
@@ -207,7 +207,7 @@ func (d *partitionLeader) redeliver(l *openLease, give func(h *heldLease)) {
 	if d.g.w.settings.Singly != 0 { // as a real session does
 		l.batch.Rewind()
 		res.Packets = res.Packets[:0]
-		for it, _, ok := l.batch.Hand(d.g.w.now); ok; it, _, ok = l.batch.Hand(d.g.w.now) {
+		for it, _, ok := l.batch.NextDelivery(d.g.w.now); ok; it, _, ok = l.batch.NextDelivery(d.g.w.now) {
 			res.Packets = append(res.Packets, it.GrantedPacket)
 		}
 	}

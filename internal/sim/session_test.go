@@ -19,14 +19,14 @@ type settleCallback func(v settleVerdict)
 
 // settlePacket handles the settlement of one packet, as a session does. A settlement that arrives
 // out of order waits in the lease's batch. A settlement for an untracked lease goes to Apply.
-func (d *partitionLeader) settlePacket(key laneKey, token repository.Token, seq repository.Seq, o lease.Outcome, answer settleCallback) {
+func (d *partitionLeader) settlePacket(key laneKey, token repository.Token, seq repository.Seq, o lease.SettleOutcome, answer settleCallback) {
 	l := d.leases[key]
 	if l == nil || l.token != token {
 		d.settleUntracked(key, token, seq, o, answer)
 		return
 	}
-	switch v, _ := l.batch.Settle(seq, o, lease.Why{Text: []byte("no")}, nil, answer); v {
-	case lease.Taken:
+	switch v, _ := l.batch.Settle(seq, o, lease.FailureDetail{Text: []byte("no")}, nil, answer); v {
+	case lease.Accepted:
 		d.advance(l)
 	case lease.Repeated:
 		answer(settleAccepted)
@@ -36,7 +36,7 @@ func (d *partitionLeader) settlePacket(key laneKey, token repository.Token, seq 
 }
 
 // settleUntracked lets Apply judge a settlement whose token matches no tracked lease.
-func (d *partitionLeader) settleUntracked(key laneKey, token repository.Token, seq repository.Seq, o lease.Outcome, answer settleCallback) {
+func (d *partitionLeader) settleUntracked(key laneKey, token repository.Token, seq repository.Seq, o lease.SettleOutcome, answer settleCallback) {
 	info, err := d.g.part.machine.Lane(key.group, []byte(key.repo))
 	d.g.w.must(err)
 	if info.Token == token {
@@ -66,8 +66,8 @@ func (d *partitionLeader) settleUntracked(key laneKey, token repository.Token, s
 
 // advance queues the next settlement of a lease's batch, if there is one.
 func (d *partitionLeader) advance(l *openLease) {
-	answerAll(l.batch.Stranded(nil))
-	step, ok := l.batch.Next()
+	answerAll(l.batch.TakeStranded(nil))
+	step, ok := l.batch.NextStep()
 	if !ok {
 		return
 	}
@@ -82,11 +82,11 @@ func (d *partitionLeader) advance(l *openLease) {
 
 func (d *partitionLeader) onStepApplied(l *openLease, step uint32, out *repository.SettleOutcome) {
 	switch {
-	case !l.batch.Current(step): // the step was abandoned and already answered
+	case !l.batch.IsCurrentStep(step): // the step was abandoned and already answered
 	case out == nil:
-		failAll(l.batch.Failed(nil))
+		failAll(l.batch.StepFailed(nil))
 	case out.Code == repository.OK:
-		answers, _ := l.batch.Applied(out.Ended, nil)
+		answers, _ := l.batch.StepApplied(out.Ended, nil)
 		answerAll(answers)
 		if !out.Ended {
 			d.advance(l)
@@ -111,9 +111,9 @@ func (l *openLease) suspend() {
 }
 
 // answerAll answers settlements as accepted, or as refused if their lease ended first.
-func answerAll(list []lease.Answer[settleCallback]) {
+func answerAll(list []lease.SettleReply[settleCallback]) {
 	for _, a := range list {
-		if a.Over {
+		if a.LeaseEnded {
 			a.Ticket(settleRefused)
 		} else {
 			a.Ticket(settleAccepted)
@@ -122,7 +122,7 @@ func answerAll(list []lease.Answer[settleCallback]) {
 }
 
 // failAll answers settlements with an unknown outcome.
-func failAll(list []lease.Answer[settleCallback]) {
+func failAll(list []lease.SettleReply[settleCallback]) {
 	for _, a := range list {
 		a.Ticket(settleUnknown)
 	}

@@ -41,7 +41,7 @@ type heldLease struct {
 	validUntil time.Duration // the worker relies on the lease until then
 	sent       []repository.Settle
 	ended      bool // ended by a settlement or deletion; the worker may not know yet
-	outcomes   map[repository.Seq]lease.Outcome
+	outcomes   map[repository.Seq]lease.SettleOutcome
 }
 
 func newWorker(w *world, i int) *worker {

@@ -63,7 +63,7 @@ func (x *worker) useForeignLease(r *rand.Rand) bool {
 	}
 	seq := h.items[r.IntN(len(h.items))]
 	if x.w.settings.Singly != 0 {
-		x.sendPacketSettlement(&other, seq, lease.Outcome(1+r.IntN(3)))
+		x.sendPacketSettlement(&other, seq, lease.SettleOutcome(1+r.IntN(3)))
 		return true
 	}
 	s := repository.Settle{Group: other.group, Repo: []byte(other.repo), Token: other.token, Kind: repository.SettleDone, Through: seq}
@@ -88,7 +88,7 @@ func (x *worker) settleSingly(r *rand.Rand) bool {
 		return false
 	}
 	if h.outcomes == nil {
-		h.outcomes = map[repository.Seq]lease.Outcome{}
+		h.outcomes = map[repository.Seq]lease.SettleOutcome{}
 	}
 	failed := false
 	for _, i := range r.Perm(len(h.items))[:1+r.IntN(len(h.items))] {
@@ -113,7 +113,7 @@ func (x *worker) settleSingly(r *rand.Rand) bool {
 	return true
 }
 
-func (x *worker) sendPacketSettlement(h *heldLease, seq repository.Seq, o lease.Outcome) {
+func (x *worker) sendPacketSettlement(h *heldLease, seq repository.Seq, o lease.SettleOutcome) {
 	s := x.stream
 	x.queueRequest(clientRequest{
 		refuse: func() { x.drop(h) },
