@@ -236,7 +236,7 @@ func (m *Mailbox) UserMessageCount() int {
 }
 
 // prefetchInvoker prefetches protoactor's context, which is a separate allocation.
-func (m *Mailbox) prefetchInvoker() { prefetch.Held(&m.invoker) }
+func (m *Mailbox) prefetchInvoker() { prefetch.Interface(&m.invoker) }
 
 func (m *Mailbox) run() {
 	for m.runUntilPanic() { //nolint:revive // the turn is the body

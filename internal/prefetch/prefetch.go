@@ -44,9 +44,9 @@ func Func[F any](f *F) {
 	}
 }
 
-// Held reads the interface value *v and prefetches the first cache line of its dynamic value. V
+// Interface reads the interface value *v and prefetches the first cache line of its dynamic value. V
 // must be an interface type.
-func Held[V any](v *V) {
+func Interface[V any](v *V) {
 	if held := (*[2]unsafe.Pointer)(unsafe.Pointer(v))[1]; held != nil {
 		lines(held, 1)
 	}

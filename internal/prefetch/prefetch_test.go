@@ -31,9 +31,9 @@ func TestNothingHappens(t *testing.T) {
 	f = nil
 	Func(&f)
 	held := any(&v)
-	Held(&held)
+	Interface(&held)
 	held = nil
-	Held(&held)
+	Interface(&held)
 	if v != [100]int{1, 2, 3} {
 		t.Error("it was changed")
 	}
