@@ -18,7 +18,7 @@ import (
 )
 
 func main() {
-	host.Patient()
+	host.RaiseTimerSlack()
 	if len(os.Args) == 3 && os.Args[1] == fleet.NodeArgument {
 		os.Exit(runNode(os.Args[2], os.Stdin, os.Stdout, os.Stderr))
 	}

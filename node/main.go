@@ -11,7 +11,7 @@ import (
 
 func main() {
 	if cli.Serves(os.Args[1:]) {
-		host.Patient()
+		host.RaiseTimerSlack()
 	}
 	os.Exit(cli.Main(context.Background(), cli.OSStreams(), os.Args[1:]))
 }

@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// Again re-executes this program in the same process, with the same arguments and environment. Open
+// Reexec re-executes this program in the same process, with the same arguments and environment. Open
 // files are closed and their locks released. It returns only on failure.
-func Again() error {
+func Reexec() error {
 	program, err := os.Executable()
 	if err != nil {
 		return err

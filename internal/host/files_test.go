@@ -3,7 +3,7 @@ package host
 import "testing"
 
 func TestOpenFiles(t *testing.T) {
-	if n := OpenFiles(); n < 64 {
+	if n := OpenFileLimit(); n < 64 {
 		t.Errorf("%d files", n)
 	}
 }

@@ -20,7 +20,7 @@ const child = "WAYSTATION_TEST_PATIENT"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(child) != "" {
-		Patient()
+		RaiseTimerSlack()
 		printSlack()
 		os.Exit(0)
 	}

@@ -26,7 +26,7 @@ func LargePages(n int) *Pages {
 	}
 	// Allocating fresh memory does not touch it. Once freed, it is the first memory that the heap
 	// reuses, and it keeps its madvise setting.
-	taken := Untouched(n)
+	taken := AllocUntouched(n)
 	from, to := uintptr(0), uintptr(0)
 	for _, b := range taken {
 		at := uintptr(unsafe.Pointer(unsafe.SliceData(b)))

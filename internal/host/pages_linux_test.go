@@ -55,7 +55,7 @@ func TestUntouched(t *testing.T) {
 	}
 	runtime.GC()
 	before := faults()
-	parts := Untouched(512 << 20)
+	parts := AllocUntouched(512 << 20)
 	if n := faults() - before; n > 64<<20/4096 {
 		t.Errorf("%d pages were touched", n)
 	}

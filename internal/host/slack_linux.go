@@ -20,11 +20,11 @@ const (
 	reexecVariable = "WAYSTATION_BEGUN_AGAIN"
 )
 
-// Patient raises the timer slack of all threads of this process and its children to a millisecond,
+// RaiseTimerSlack raises the timer slack of all threads of this process and its children to a millisecond,
 // unless another value was configured (systemd's TimerSlackNSec=). A thread inherits the slack from
-// its creator, and Go starts threads before main runs, so Patient re-executes the program once in
+// its creator, and Go starts threads before main runs, so RaiseTimerSlack re-executes the program once in
 // the same process. Call it first, before any file is opened.
-func Patient() {
+func RaiseTimerSlack() {
 	if _, ok := os.LookupEnv(reexecVariable); ok {
 		_ = os.Unsetenv(reexecVariable)
 		return

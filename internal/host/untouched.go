@@ -4,9 +4,9 @@ package host
 // any part of it was used before.
 const untouchedStep = 1 << 20
 
-// Untouched allocates n bytes, rounded up to whole MiB. They take address space but almost no
+// AllocUntouched allocates n bytes, rounded up to whole MiB. They take address space but almost no
 // memory until they are used.
-func Untouched(n int) (parts [][]byte) {
+func AllocUntouched(n int) (parts [][]byte) {
 	for ; n > 0; n -= untouchedStep {
 		parts = append(parts, make([]byte, untouchedStep))
 	}

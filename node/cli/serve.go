@@ -48,7 +48,7 @@ func runServe(ctx context.Context, s Streams, args []string) error {
 	}
 	err = server.Run(ctx, cfg, s.Out, logger)
 	if server.AwaitDiskSpace(ctx, err, &cfg, logger) {
-		err = errors.Join(err, host.Again())
+		err = errors.Join(err, host.Reexec())
 	}
 	var wrong *config.SettingError
 	if errors.As(err, &wrong) {

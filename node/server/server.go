@@ -154,7 +154,7 @@ func (in *instance) run(ctx context.Context) error {
 // planMemory divides the memory and sets the garbage collector's limit.
 func (in *instance) planMemory() resourcePlan {
 	plan, bound := in.cfg.Memory(os.LookupEnv)
-	s := resourcePlan{memory: int64(plan), files: filesForConnections(host.OpenFiles())}
+	s := resourcePlan{memory: int64(plan), files: filesForConnections(host.OpenFileLimit())}
 	if in.hooks.Embedded != nil { // the heap belongs to the embedding program
 		in.hugePages = new(host.Pages)
 		return s
@@ -162,7 +162,7 @@ func (in *instance) planMemory() resourcePlan {
 	if bound {
 		debug.SetMemoryLimit(s.heap() + s.gcHeadroom())
 	}
-	in.gcBallast = host.Untouched(int(s.gcHeadroom())) // allocate it first, so that it gets no huge pages
+	in.gcBallast = host.AllocUntouched(int(s.gcHeadroom())) // allocate it first, so that it gets no huge pages
 	in.hugePages = host.LargePages(int(s.largePages()))
 	return s
 }
