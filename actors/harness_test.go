@@ -26,7 +26,7 @@ type relayHarness struct {
 	proposer *actorstest.Proposer
 	state    *storage.State
 	registry *prometheus.Registry
-	log      *written.Text
+	log      *written.Buffer
 }
 
 // testConfig has few partitions and fast failures.
@@ -56,7 +56,7 @@ func startHarness(t testing.TB, state *storage.State, change func(*Config), list
 	}
 	h := &relayHarness{
 		t: t, proposer: actorstest.NewProposer(), state: state,
-		registry: prometheus.NewRegistry(), log: &written.Text{},
+		registry: prometheus.NewRegistry(), log: &written.Buffer{},
 	}
 	relay, err := NewRelay(cfg, h.proposer, h.state, slog.New(slog.NewTextHandler(h.log, nil)), h.registry)
 	if err != nil {

@@ -39,7 +39,7 @@ func TestInstalledStateIsWhole(t *testing.T) {
 
 	// The other replica was there before, with an empty state.
 	other := storage.NewState(memstore.New(), slog.New(slog.DiscardHandler))
-	f := &relayHarness{t: t, proposer: actorstest.NewProposer(), state: other, registry: prometheus.NewRegistry(), log: &written.Text{}}
+	f := &relayHarness{t: t, proposer: actorstest.NewProposer(), state: other, registry: prometheus.NewRegistry(), log: &written.Buffer{}}
 	cfg := testConfig()
 	var err error
 	if f.relay, err = NewRelay(cfg, f.proposer, other, slog.New(slog.DiscardHandler), f.registry); err != nil {

@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 // loadtest runs the program in a temporary folder of its own.
 func loadtest(t *testing.T, args string) (code int, stdout, stderr string) {
 	t.Helper()
-	written.Races(t)
+	written.FailOnChildRaces(t)
 	t.Setenv("TMPDIR", t.TempDir())
 	var out, errs strings.Builder
 	code = run(t.Context(), strings.Fields(args), &out, &errs)

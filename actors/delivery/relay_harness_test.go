@@ -30,7 +30,7 @@ type relayHarness struct {
 	proposer *actorstest.Proposer
 	state    *storage.State
 	registry *prometheus.Registry
-	log      *written.Text
+	log      *written.Buffer
 }
 
 // testConfig has few partitions and fast failures.
@@ -53,7 +53,7 @@ func startRelayHarness(t testing.TB, state *storage.State, change func(*actors.C
 	}
 	h := &relayHarness{
 		t: t, proposer: actorstest.NewProposer(), state: state,
-		registry: prometheus.NewRegistry(), log: &written.Text{},
+		registry: prometheus.NewRegistry(), log: &written.Buffer{},
 	}
 	relay, err := actors.NewRelay(cfg, h.proposer, h.state, slog.New(slog.NewTextHandler(h.log, nil)), h.registry)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // A removed node is down while a group still has a replica on it. Each message to it causes a new
 // attempt to connect, which must not be logged as a warning.
 func TestFormerNodesAreNoNews(t *testing.T) {
-	var log written.Text // of warnings and above
+	var log written.Buffer // of warnings and above
 	w := newWorld(t)
 	n := w.start(1, func(c *Config) {
 		c.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))

@@ -25,7 +25,7 @@ func streams(out io.Writer) cli.Streams {
 // command runs a command line, and returns its exit code and both its outputs.
 func command(t *testing.T, args ...string) (code int, output string) {
 	t.Helper()
-	var out written.Text
+	var out written.Buffer
 	code = cli.Main(t.Context(), streams(&out), args)
 	return code, out.String()
 }
@@ -34,7 +34,7 @@ func command(t *testing.T, args ...string) (code int, output string) {
 type node struct {
 	t          *testing.T
 	grpc, http string
-	log        written.Text
+	log        written.Buffer
 	stop       func() (code int)
 }
 

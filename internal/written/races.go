@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// Races fails the test if the race detector reports a race in a child process started after this
+// FailOnChildRaces fails the test if the race detector reports a race in a child process started after this
 // call. The child may be killed or its output discarded, so neither its exit code nor its output
 // would show the race. The test must not be parallel.
-func Races(t testing.TB) {
+func FailOnChildRaces(t testing.TB) {
 	t.Helper()
 	at := filepath.Join(t.TempDir(), "race")
 	t.Setenv("GORACE", "log_path="+at) // each process appends its id

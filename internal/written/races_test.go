@@ -19,7 +19,7 @@ func (w *recordingTB) Cleanup(f func())      { w.cleanup = f }
 func TestRacesAreFound(t *testing.T) {
 	for _, found := range []int{0, 1} {
 		w := &recordingTB{TB: t}
-		Races(w)
+		FailOnChildRaces(w)
 		_, path, _ := strings.Cut(os.Getenv("GORACE"), "log_path=")
 		for range found {
 			if err := os.WriteFile(path+".4711", []byte("WARNING: DATA RACE"), 0o600); err != nil {

@@ -7,21 +7,21 @@ import (
 	"sync"
 )
 
-// Text is a string buffer that is safe for concurrent use. The zero value is ready to use.
-type Text struct {
+// Buffer is a string buffer that is safe for concurrent use. The zero value is ready to use.
+type Buffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
 // Write implements io.Writer.
-func (t *Text) Write(p []byte) (int, error) {
+func (t *Buffer) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.text.Write(p)
 }
 
 // String returns all text written so far.
-func (t *Text) String() string {
+func (t *Buffer) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.text.String()

@@ -156,7 +156,7 @@ func cli(t *testing.T, stdin string, args ...string) commandResult {
 
 func cliEnv(t *testing.T, stdin string, env map[string]string, args ...string) commandResult {
 	t.Helper()
-	var out, errs written.Text
+	var out, errs written.Buffer
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
 	code := Main(ctx, Streams{

@@ -18,7 +18,7 @@ import (
 
 // cliTo runs a command line with out as its standard output.
 func cliTo(ctx context.Context, out io.Writer, args ...string) commandResult {
-	var errs written.Text
+	var errs written.Buffer
 	code := Main(ctx, Streams{In: strings.NewReader("input"), Out: out, Err: &errs, Getenv: func(string) (string, bool) { return "", false }}, args)
 	return commandResult{code: code, err: errs.String()}
 }
@@ -26,7 +26,7 @@ func cliTo(ctx context.Context, out io.Writer, args ...string) commandResult {
 // failsWithItsOutput checks that a command fails if its output cannot be written.
 func failsWithItsOutput(t *testing.T, args ...string) {
 	t.Helper()
-	var lost written.Text
+	var lost written.Buffer
 	r := cliTo(t.Context(), writerFunc(func(p []byte) (int, error) {
 		_, _ = lost.Write(p)
 		return 0, errors.New("output is full")

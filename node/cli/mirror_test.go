@@ -168,7 +168,7 @@ func TestMirrorWaits(t *testing.T) {
 	target := e.Addresses.GRPC
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var out, errs written.Text
+	var out, errs written.Buffer
 	ended := make(chan int, 1)
 	go func() {
 		ended <- Main(ctx, Streams{In: strings.NewReader(""), Out: &out, Err: &errs, Getenv: os.LookupEnv},
@@ -222,7 +222,7 @@ func TestMirrorToNewTarget(t *testing.T) {
 	send("behind it")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var out, errs written.Text
+	var out, errs written.Buffer
 	ended := make(chan int, 1)
 	go func() {
 		ended <- Main(ctx, Streams{In: strings.NewReader(""), Out: &out, Err: &errs, Getenv: os.LookupEnv},

@@ -102,7 +102,7 @@ func TestTailFollowsOverRestart(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var out, errs written.Text
+	var out, errs written.Buffer
 	ended := make(chan int, 1)
 	go func() {
 		ended <- Main(ctx, Streams{In: strings.NewReader(""), Out: &out, Err: &errs, Getenv: os.LookupEnv}, []string{"tail", "-f", "acme/api", "--addr", addr})

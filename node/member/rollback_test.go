@@ -42,7 +42,7 @@ func TestHelloOfManyPartitions(t *testing.T) {
 	if err := batch.Commit(true); err != nil {
 		t.Fatal(err)
 	}
-	var said written.Text
+	var said written.Buffer
 	m := &Member{cfg: Config{Log: log, View: func() *meta.View { return view }}, log: slog.New(slog.NewTextHandler(&said, nil))}
 	m.membership.Store(&Belonging{Partitions: partitions})
 	for id, own := range want {

@@ -84,7 +84,7 @@ type node struct {
 	conn   *grpc.ClientConn
 	rpc    waystationv1.WaystationClient
 	banner bytes.Buffer
-	said   written.Text // warnings
+	said   written.Buffer // warnings
 	cancel context.CancelFunc
 	ended  chan error
 	once   sync.Once

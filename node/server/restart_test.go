@@ -22,7 +22,7 @@ type localMachine struct {
 }
 
 func newMachine(t *testing.T) *localMachine {
-	written.Races(t)
+	written.FailOnChildRaces(t)
 	root := t.TempDir()
 	m := &localMachine{t: t, home: filepath.Join(root, "home"), dir: filepath.Join(root, "waystation-data")}
 	m.ports = strings.Join([]string{freePort(t), freePort(t), freePort(t), freePort(t)}, ",")

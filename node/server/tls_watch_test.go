@@ -31,7 +31,7 @@ func TestBrokenCertificateIsKeptOutAndLoggedOnce(t *testing.T) {
 		good := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
 		file := filepath.Join(t.TempDir(), "all.pem")
 		must(t, os.WriteFile(file, good, 0o600))
-		var log written.Text
+		var log written.Buffer
 		p, err := newPeerTLS(&config.Config{PeerCert: file, PeerKey: file, PeerCA: file}, "node.test:1", time.Now, slog.New(slog.NewTextHandler(&log, nil)))
 		must(t, err)
 		c := p.config()
