@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// PerName is how many events of each kind are kept, so that a frequent kind cannot push out a rare one.
-	PerName = 8
+	// MaxPerName is how many events of each kind are kept, so that a frequent kind cannot push out a rare one.
+	MaxPerName = 8
 	// repeatWithin is the longest gap at which an event counts as a repetition of an earlier one.
 	repeatWithin = 10 * time.Minute
 	// maxCause bounds a kept cause, in bytes. The log has all of it.
@@ -51,7 +51,7 @@ func (j *Journal) add(at time.Time, m eventAttr) {
 	if i := slices.IndexFunc(list, repeated); i >= 0 {
 		e.Count += list[i].Count
 		list = slices.Delete(list, i, i+1)
-	} else if len(list) == PerName {
+	} else if len(list) == MaxPerName {
 		list = slices.Delete(list, 0, 1)
 	}
 	j.latest[e.Name] = append(list, e)

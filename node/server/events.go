@@ -72,7 +72,7 @@ func mergeEvents(reports map[identity.NodeID]*peerv1.ReportResponse) (merged []*
 		same := func(k reported) bool {
 			return k.by != e.by && k.GetNode() == e.GetNode() && k.at.Sub(e.at) <= sameIncidentWindow
 		}
-		if list := kept[e.GetName()]; len(list) < event.PerName && !slices.ContainsFunc(list, same) {
+		if list := kept[e.GetName()]; len(list) < event.MaxPerName && !slices.ContainsFunc(list, same) {
 			kept[e.GetName()], merged = append(list, e), append(merged, e.Event)
 		}
 	}
