@@ -17,19 +17,19 @@ type Result struct {
 	// created.
 	Replica storage.ReplicaID
 	// Group is set by EnsureGroup, SetGroup and DropGroup.
-	Group Group
+	Group ConsumerGroup
 }
 
-// Outcome is everything that Apply computes: the next view, the records to store and the command's
+// ApplyEffects is everything that Apply computes: the next view, the records to store and the command's
 // result.
-type Outcome struct {
+type ApplyEffects struct {
 	View    *View
 	Records []Record
 	Result  Result
 }
 
-// At is the context in which a command is applied.
-type At struct {
+// ApplyContext is the context in which a command is applied.
+type ApplyContext struct {
 	// TimeMs is log time, milliseconds since the Unix epoch.
 	TimeMs int64
 }
@@ -42,15 +42,15 @@ const unknownProducers = ""
 // Apply computes the effect of c on v. epoch returns the current epoch of a producer name, or 0 if
 // the name has none. Apply is deterministic and does not change v. It returns an error only if
 // epoch fails or the command's type is unknown.
-func Apply(v *View, c Command, at At, epoch func(name string) (uint64, error)) (Outcome, error) {
+func Apply(v *View, c Command, at ApplyContext, epoch func(name string) (uint64, error)) (ApplyEffects, error) {
 	if err := c.validate(); err != nil {
 		return refused(v, err), nil
 	}
 	if init, ok := c.(*Init); ok {
 		return applyInit(v, init, at), nil
 	}
-	if !v.Made() {
-		return refused(v, ErrNotMade), nil
+	if !v.Created() {
+		return refused(v, ErrNotCreated), nil
 	}
 	switch c := c.(type) {
 	case *JoinNode:
@@ -82,23 +82,23 @@ func Apply(v *View, c Command, at At, epoch func(name string) (uint64, error)) (
 			last, err = epoch(unknownProducers)
 		}
 		if err != nil {
-			return Outcome{}, err
+			return ApplyEffects{}, err
 		}
 		return applyOpenProducer(v, c.Name, last+1, known), nil
 	default:
-		return Outcome{}, fmt.Errorf("%w: %T", ErrCommand, c)
+		return ApplyEffects{}, fmt.Errorf("%w: %T", ErrCommand, c)
 	}
 }
 
-func refused(v *View, err error) Outcome { return Outcome{View: v, Result: Result{Err: err}} }
+func refused(v *View, err error) ApplyEffects { return ApplyEffects{View: v, Result: Result{Err: err}} }
 
 // unchanged is the outcome of a command that has already taken effect.
-func unchanged(v *View, r Result) Outcome { return Outcome{View: v, Result: r} }
+func unchanged(v *View, r Result) ApplyEffects { return ApplyEffects{View: v, Result: r} }
 
-func applyInit(v *View, c *Init, at At) Outcome {
-	if v.Made() {
+func applyInit(v *View, c *Init, at ApplyContext) ApplyEffects {
+	if v.Created() {
 		if v.Cluster.ID != c.Cluster {
-			return refused(v, fmt.Errorf("%w: as %s", ErrMade, v.Cluster.ID))
+			return refused(v, fmt.Errorf("%w: as %s", ErrAlreadyCreated, v.Cluster.ID))
 		}
 		return unchanged(v, Result{})
 	}
@@ -110,7 +110,7 @@ func applyInit(v *View, c *Init, at At) Outcome {
 	for g := MetaGroup; g <= PartitionGroup(c.Partitions-1); g++ {
 		id := ch.newReplica(Replica{Group: g, Node: c.Node.ID, Role: Voter, Leader: true})
 		ch.putPlacement(Placement{
-			Group: g, Version: 1, Reported: 1, Settled: true, Voters: []storage.ReplicaID{id},
+			Group: g, Version: 1, ReportedVersion: 1, MatchesMap: true, Voters: []storage.ReplicaID{id},
 		})
 	}
 	n := c.Node
@@ -121,8 +121,8 @@ func applyInit(v *View, c *Init, at At) Outcome {
 	return ch.finish(Result{})
 }
 
-func applyOpenProducer(v *View, name string, epoch uint64, known bool) Outcome {
-	out := Outcome{View: v, Records: []Record{producerRecord(name, epoch)}, Result: Result{Epoch: epoch}}
+func applyOpenProducer(v *View, name string, epoch uint64, known bool) ApplyEffects {
+	out := ApplyEffects{View: v, Records: []Record{producerRecord(name, epoch)}, Result: Result{Epoch: epoch}}
 	if known {
 		return out
 	}
@@ -135,20 +135,20 @@ func applyOpenProducer(v *View, name string, epoch uint64, known bool) Outcome {
 	return out
 }
 
-func applyEnsureGroup(v *View, c *EnsureGroup, at At) Outcome {
+func applyEnsureGroup(v *View, c *EnsureGroup, at ApplyContext) ApplyEffects {
 	if g, ok := v.Group(c.Name); ok {
 		return unchanged(v, Result{Group: g})
 	}
 	return createGroup(v, c.Name, c.Settings, at)
 }
 
-func applySetGroup(v *View, c *SetGroup, at At) Outcome {
+func applySetGroup(v *View, c *SetGroup, at ApplyContext) ApplyEffects {
 	g, ok := v.Group(c.Name)
 	switch {
 	case ok && g.Version == c.Version+1 && slices.Equal(g.Settings, c.Settings):
 		return unchanged(v, Result{Group: g}) // a retry of a command that was already applied
 	case ok && c.Version == 0:
-		return refused(v, fmt.Errorf("%w: %s", ErrGroupThere, c.Name))
+		return refused(v, fmt.Errorf("%w: %s", ErrGroupExists, c.Name))
 	case !ok && c.Version != 0:
 		return refused(v, fmt.Errorf("%w: %s", ErrNoGroup, c.Name))
 	case !ok:
@@ -170,8 +170,8 @@ func applySetGroup(v *View, c *SetGroup, at At) Outcome {
 	return ch.finish(Result{Group: g})
 }
 
-func applyDropGroup(v *View, c *DropGroup, at At) Outcome {
-	i := slices.IndexFunc(v.Groups, func(g Group) bool { return g.ID == c.ID })
+func applyDropGroup(v *View, c *DropGroup, at ApplyContext) ApplyEffects {
+	i := slices.IndexFunc(v.Groups, func(g ConsumerGroup) bool { return g.ID == c.ID })
 	switch {
 	case i < 0 && v.GroupDeleted(c.ID):
 		return unchanged(v, Result{}) // a retry of a command that was already applied
@@ -186,11 +186,11 @@ func applyDropGroup(v *View, c *DropGroup, at At) Outcome {
 	return ch.finish(Result{Group: g})
 }
 
-func createGroup(v *View, name string, settings []byte, at At) Outcome {
+func createGroup(v *View, name string, settings []byte, at ApplyContext) ApplyEffects {
 	if len(v.Groups) >= MaxGroups {
 		return refused(v, fmt.Errorf("%w groups: %d", ErrTooMany, MaxGroups))
 	}
-	g := Group{ID: v.Cluster.NextGroup, Name: name, Version: 1, Settings: slices.Clone(settings)}
+	g := ConsumerGroup{ID: v.Cluster.NextGroup, Name: name, Version: 1, Settings: slices.Clone(settings)}
 	ch := newStateChange(v, at)
 	ch.next.Cluster.NextGroup++
 	ch.next.Groups = append(slices.Clone(v.Groups), g)
@@ -200,7 +200,7 @@ func createGroup(v *View, name string, settings []byte, at At) Outcome {
 	return ch.finish(Result{Group: g})
 }
 
-func applyRaiseFeature(v *View, c *RaiseFeature, at At) Outcome {
+func applyRaiseFeature(v *View, c *RaiseFeature, at ApplyContext) ApplyEffects {
 	if c.Level <= v.Cluster.FeatureLevel {
 		return unchanged(v, Result{})
 	}

@@ -10,7 +10,7 @@ import (
 
 // applySetMap sets the desired replicas of the listed groups. A group whose desired replicas do not
 // change keeps its version.
-func applySetMap(v *View, c *SetMap, at At) Outcome {
+func applySetMap(v *View, c *SetMap, at ApplyContext) ApplyEffects {
 	if c.Generation != v.Cluster.Generation {
 		return refused(v, fmt.Errorf("%w: it is of generation %d, not %d", ErrStale, v.Cluster.Generation, c.Generation))
 	}
@@ -34,7 +34,7 @@ func applySetMap(v *View, c *SetMap, at At) Outcome {
 }
 
 // checkPlacement returns an error if the group cannot have the replicas in g.
-func checkPlacement(v *View, g *GroupWish) error {
+func checkPlacement(v *View, g *DesiredGroup) error {
 	if g.Group > PartitionGroup(v.Cluster.Partitions-1) {
 		return fmt.Errorf("%w: there is no such group", ErrMap)
 	}
@@ -63,10 +63,10 @@ func checkPlacement(v *View, g *GroupWish) error {
 
 // setDesiredReplicas updates one group's replica records to match g, and reports whether anything
 // changed.
-func (c *stateChange) setDesiredReplicas(v *View, g *GroupWish) bool {
+func (c *stateChange) setDesiredReplicas(v *View, g *DesiredGroup) bool {
 	changed := false
 	for _, r := range v.GroupReplicas(g.Group) {
-		i := slices.IndexFunc(g.Replicas, func(w ReplicaWish) bool { return w.Replica == r.ID })
+		i := slices.IndexFunc(g.Replicas, func(w DesiredReplica) bool { return w.Replica == r.ID })
 		next := r
 		switch {
 		case i >= 0:
@@ -92,7 +92,7 @@ func (c *stateChange) setDesiredReplicas(v *View, g *GroupWish) bool {
 	return changed
 }
 
-func applyReport(v *View, c *ReportGroup, at At) Outcome {
+func applyReport(v *View, c *ReportGroup, at ApplyContext) ApplyEffects {
 	p, ok := v.Placement(c.Group)
 	switch {
 	case !ok:
@@ -103,15 +103,15 @@ func applyReport(v *View, c *ReportGroup, at At) Outcome {
 		return refused(v, fmt.Errorf("%w: group %d was led in term %d, the report is of %d", ErrStale, c.Group, p.Term, c.Term))
 	}
 	next := p
-	next.Term, next.Reported, next.Voters = c.Term, c.Version, slices.Clone(c.Voters)
-	next.Settled = !c.Joint && matchesMap(v, c)
+	next.Term, next.ReportedVersion, next.Voters = c.Term, c.Version, slices.Clone(c.Voters)
+	next.MatchesMap = !c.Joint && matchesMap(v, c)
 	ch := newStateChange(v, at)
 	ch.retireReplicas(v, c)
-	if len(ch.records) == 0 && p.Term == next.Term && p.Reported == next.Reported && p.Settled == next.Settled && slices.Equal(p.Voters, next.Voters) {
+	if len(ch.records) == 0 && p.Term == next.Term && p.ReportedVersion == next.ReportedVersion && p.MatchesMap == next.MatchesMap && slices.Equal(p.Voters, next.Voters) {
 		return unchanged(v, Result{})
 	}
 	ch.putPlacement(next)
-	if next.Settled && p.Moving() {
+	if next.MatchesMap && p.Moving() {
 		ch.logOperation("group %d is as the map of generation %d wants it: voters %v, learners %v", c.Group, c.Version, c.Voters, c.Learners)
 	}
 	return ch.finish(Result{})
@@ -120,7 +120,7 @@ func applyReport(v *View, c *ReportGroup, at At) Outcome {
 // matchesMap reports whether the reported voters and learners are the desired ones.
 func matchesMap(v *View, c *ReportGroup) bool {
 	var voters, learners []storage.ReplicaID
-	for _, r := range v.Wish(c.Group) {
+	for _, r := range v.DesiredReplicas(c.Group) {
 		if r.Role == Voter {
 			voters = append(voters, r.ID)
 		} else {
@@ -148,7 +148,7 @@ func (c *stateChange) retireReplicas(v *View, report *ReportGroup) {
 	}
 }
 
-func applyReplicaGone(v *View, c *ReplicaGone, at At) Outcome {
+func applyReplicaGone(v *View, c *ReplicaGone, at ApplyContext) ApplyEffects {
 	r, ok := v.Replica(c.Group, c.Replica)
 	ch := newStateChange(v, at)
 	switch {
@@ -165,7 +165,7 @@ func applyReplicaGone(v *View, c *ReplicaGone, at At) Outcome {
 	return ch.finish(Result{})
 }
 
-func applyReplace(v *View, c *ReplaceReplica, at At) Outcome {
+func applyReplace(v *View, c *ReplaceReplica, at ApplyContext) ApplyEffects {
 	r, ok := v.Replica(c.Group, c.Replica)
 	switch {
 	case !ok:
@@ -223,7 +223,7 @@ func checkReplaceable(v *View, r Replica) error {
 		return fmt.Errorf("%w replicas of group %d to be deleted on node %s: %d", ErrTooMany, r.Group, r.Node, awaitingDeletion)
 	case r.Role == Voter && len(lostNodes) > (wanted-1)/2,
 		slices.Contains(p.Voters, r.ID) && lostReported > (len(p.Voters)-1)/2:
-		return fmt.Errorf("%w: replica %d of group %d is needed", ErrLastCopies, r.ID, r.Group)
+		return fmt.Errorf("%w: replica %d of group %d is needed", ErrNeededForMajority, r.ID, r.Group)
 	}
 	return nil
 }

@@ -21,23 +21,23 @@ func grown(t *testing.T) *commandRunner {
 		r.must(&JoinNode{node(n, 1, uint64(n))})
 		r.must(&SetNodeState{identity.NodeID{n}, NodeActive})
 	}
-	r.must(&SetMap{r.view.Cluster.Generation, []GroupWish{{1, []ReplicaWish{
+	r.must(&SetMap{r.view.Cluster.Generation, []DesiredGroup{{1, []DesiredReplica{
 		{2, identity.NodeID{1}, Voter, true}, {0, identity.NodeID{2}, Voter, false}, {0, identity.NodeID{3}, Voter, false},
 	}}}, "grow"})
 	return r
 }
 
 // wish returns the current desired replicas of group 1, for the test to change.
-func (r *commandRunner) wish() GroupWish {
-	g := GroupWish{Group: 1}
-	for _, w := range r.view.Wish(1) {
-		g.Replicas = append(g.Replicas, ReplicaWish{w.ID, w.Node, w.Role, w.Leader})
+func (r *commandRunner) wish() DesiredGroup {
+	g := DesiredGroup{Group: 1}
+	for _, w := range r.view.DesiredReplicas(1) {
+		g.Replicas = append(g.Replicas, DesiredReplica{w.ID, w.Node, w.Role, w.Leader})
 	}
 	return g
 }
 
-func (r *commandRunner) set(g GroupWish) error {
-	return r.apply(&SetMap{r.view.Cluster.Generation, []GroupWish{g}, "test"}).Err
+func (r *commandRunner) set(g DesiredGroup) error {
+	return r.apply(&SetMap{r.view.Cluster.Generation, []DesiredGroup{g}, "test"}).Err
 }
 
 func (r *commandRunner) report(term uint64, voters, learners []storage.ReplicaID) error {
@@ -69,25 +69,25 @@ func TestAReplicasWay(t *testing.T) {
 		{"none may be gone yet", func() error { return r.apply(&ReplicaGone{1, 8}).Err }, ErrState, "2@a voter wanted, 8@b voter leaving, 9@c voter leaving"},
 		{"a new one beside a leaving one", func() error {
 			g := r.wish()
-			g.Replicas = append(g.Replicas, ReplicaWish{Node: identity.NodeID{2}, Role: Learner})
+			g.Replicas = append(g.Replicas, DesiredReplica{Node: identity.NodeID{2}, Role: Learner})
 			return r.set(g)
 		}, ErrMap, "2@a voter wanted, 8@b voter leaving, 9@c voter leaving"},
 		{"one comes back", func() error {
 			g := r.wish()
-			g.Replicas = append(g.Replicas, ReplicaWish{8, identity.NodeID{2}, Learner, false})
+			g.Replicas = append(g.Replicas, DesiredReplica{8, identity.NodeID{2}, Learner, false})
 			return r.set(g)
 		}, nil, "2@a voter wanted, 8@b learner wanted, 9@c voter leaving"},
 		{"still a member", func() error { return r.report(7, ids(2, 8, 9), nil) }, nil, "2@a voter wanted, 8@b learner wanted, 9@c voter leaving"},
 		{"out", func() error { return r.report(8, ids(2), ids(8)) }, nil, "2@a voter wanted, 8@b learner wanted, 9@c voter retired"},
 		{"a retired one never comes back", func() error {
 			g := r.wish()
-			g.Replicas = append(g.Replicas, ReplicaWish{9, identity.NodeID{3}, Learner, false})
+			g.Replicas = append(g.Replicas, DesiredReplica{9, identity.NodeID{3}, Learner, false})
 			return r.set(g)
 		}, ErrNoReplica, "2@a voter wanted, 8@b learner wanted, 9@c voter retired"},
 		{"gone", func() error { return r.apply(&ReplicaGone{1, 9}).Err }, nil, "2@a voter wanted, 8@b learner wanted"},
 		{"doomed", func() error {
 			for id, want := range map[storage.ReplicaID]bool{2: false, 8: false, 9: true, 10: false, 99: false} {
-				if r.view.Doomed(1, id) != want {
+				if r.view.MustDelete(1, id) != want {
 					return fmt.Errorf("replica %d: %v", id, !want)
 				}
 			}
@@ -96,7 +96,7 @@ func TestAReplicasWay(t *testing.T) {
 		{"gone again", func() error { return r.apply(&ReplicaGone{1, 9}).Err }, nil, "2@a voter wanted, 8@b learner wanted"},
 		{"another one", func() error {
 			g := r.wish()
-			g.Replicas = append(g.Replicas, ReplicaWish{0, identity.NodeID{3}, Learner, false})
+			g.Replicas = append(g.Replicas, DesiredReplica{0, identity.NodeID{3}, Learner, false})
 			return r.set(g)
 		}, nil, "2@a voter wanted, 8@b learner wanted, 10@c learner wanted"},
 	}
@@ -115,7 +115,7 @@ func TestMapIsComparedAndSwapped(t *testing.T) {
 	before := r.view.Cluster.Generation
 	g := r.wish()
 	g.Replicas[2].Role, g.Replicas[1].Role = Learner, Learner
-	c := &SetMap{before, []GroupWish{g}, "x"}
+	c := &SetMap{before, []DesiredGroup{g}, "x"}
 	r.must(c)
 	if err := r.apply(c).Err; !errors.Is(err, ErrStale) {
 		t.Fatalf("the same map again: %v", err)
@@ -131,21 +131,21 @@ func TestMapIsComparedAndSwapped(t *testing.T) {
 	if err := r.set(g); err != nil || r.view != view {
 		t.Fatalf("a map that changes nothing: %v", err)
 	}
-	for name, bad := range map[string]GroupWish{
+	for name, bad := range map[string]DesiredGroup{
 		"no such group":   {9, g.Replicas},
-		"unknown node":    {1, []ReplicaWish{{0, identity.NodeID{9}, Voter, false}}},
-		"two voters":      {1, []ReplicaWish{{2, identity.NodeID{1}, Voter, false}, {8, identity.NodeID{2}, Voter, false}}},
+		"unknown node":    {1, []DesiredReplica{{0, identity.NodeID{9}, Voter, false}}},
+		"two voters":      {1, []DesiredReplica{{2, identity.NodeID{1}, Voter, false}, {8, identity.NodeID{2}, Voter, false}}},
 		"none":            {1, nil},
-		"leading learner": {1, []ReplicaWish{{2, identity.NodeID{1}, Voter, false}, {8, identity.NodeID{2}, Learner, true}}},
-		"twice on a node": {1, []ReplicaWish{{2, identity.NodeID{1}, Voter, false}, {0, identity.NodeID{1}, Learner, false}}},
-		"another's":       {1, []ReplicaWish{{3, identity.NodeID{1}, Voter, false}}},
-		"another node's":  {1, []ReplicaWish{{8, identity.NodeID{1}, Voter, false}}},
+		"leading learner": {1, []DesiredReplica{{2, identity.NodeID{1}, Voter, false}, {8, identity.NodeID{2}, Learner, true}}},
+		"twice on a node": {1, []DesiredReplica{{2, identity.NodeID{1}, Voter, false}, {0, identity.NodeID{1}, Learner, false}}},
+		"another's":       {1, []DesiredReplica{{3, identity.NodeID{1}, Voter, false}}},
+		"another node's":  {1, []DesiredReplica{{8, identity.NodeID{1}, Voter, false}}},
 	} {
 		if err := r.set(bad); !errors.Is(err, ErrMap) && !errors.Is(err, ErrNoReplica) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := r.apply(&SetMap{r.view.Cluster.Generation, []GroupWish{g, g}, ""}).Err; !errors.Is(err, ErrMap) {
+	if err := r.apply(&SetMap{r.view.Cluster.Generation, []DesiredGroup{g, g}, ""}).Err; !errors.Is(err, ErrMap) {
 		t.Errorf("a group twice: %v", err)
 	}
 }
@@ -176,7 +176,7 @@ func TestReportsOfAnotherVersionAreRefused(t *testing.T) {
 	if err := r.report(9, ids(2), nil); err != nil || r.view != view {
 		t.Fatalf("the same report again: %v", err)
 	}
-	if p, _ := r.view.Placement(1); !p.Settled || p.Moving() || !slices.Equal(p.Voters, ids(2)) || p.Term != 9 {
+	if p, _ := r.view.Placement(1); !p.MatchesMap || p.Moving() || !slices.Equal(p.Voters, ids(2)) || p.Term != 9 {
 		t.Fatalf("%+v", p)
 	}
 }
@@ -202,7 +202,7 @@ func TestQuarantineReplacement(t *testing.T) {
 	}
 	// Replacing a second one would leave no majority.
 	for _, id := range ids(2, 9) {
-		if err := r.apply(&ReplaceReplica{1, id, "too"}).Err; !errors.Is(err, ErrLastCopies) {
+		if err := r.apply(&ReplaceReplica{1, id, "too"}).Err; !errors.Is(err, ErrNeededForMajority) {
 			t.Fatalf("second quarantine: %v", err)
 		}
 	}
@@ -223,7 +223,7 @@ func TestQuarantineReplacement(t *testing.T) {
 	if err := r.apply(&ReplaceReplica{1, 99, ""}).Err; !errors.Is(err, ErrNoReplica) {
 		t.Fatalf("no such replica: %v", err)
 	}
-	if err := r.apply(&ReplaceReplica{2, 3, "sole voter"}).Err; !errors.Is(err, ErrLastCopies) {
+	if err := r.apply(&ReplaceReplica{2, 3, "sole voter"}).Err; !errors.Is(err, ErrNeededForMajority) {
 		t.Fatalf("sole voter: %v", err)
 	}
 }
@@ -236,7 +236,7 @@ func TestADamagedVoterToBe(t *testing.T) {
 		if err := r.report(7, ids(2), ids(8, 9)); err != nil {
 			t.Fatal(err)
 		}
-		if err := r.set(GroupWish{1, []ReplicaWish{{2, identity.NodeID{1}, Learner, false}, {8, identity.NodeID{2}, Voter, true}}}); err != nil {
+		if err := r.set(DesiredGroup{1, []DesiredReplica{{2, identity.NodeID{1}, Learner, false}, {8, identity.NodeID{2}, Voter, true}}}); err != nil {
 			t.Fatal(err)
 		}
 		if err := r.report(7, ids(2), ids(8, 9)); err != nil {
@@ -257,7 +257,7 @@ func TestADamagedVoterToBe(t *testing.T) {
 		}
 		voters, want := ids(2), error(nil)
 		if votes {
-			voters, want = ids(8), ErrLastCopies
+			voters, want = ids(8), ErrNeededForMajority
 		}
 		if err := r.report(8, voters, nil); err != nil {
 			t.Fatal(err)
@@ -275,7 +275,7 @@ func TestTheReportedVotersCount(t *testing.T) {
 	if err := r.report(7, ids(2), ids(8, 9)); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.apply(&ReplaceReplica{1, 2, "bad"}).Err; !errors.Is(err, ErrLastCopies) {
+	if err := r.apply(&ReplaceReplica{1, 2, "bad"}).Err; !errors.Is(err, ErrNeededForMajority) {
 		t.Fatalf("the only voter: %v", err)
 	}
 	r.must(&ReplaceReplica{1, 8, "bad"})
@@ -303,7 +303,7 @@ func TestARemovedNodeNeedNotConfirm(t *testing.T) {
 	if got := r.states(); got != "2@a voter wanted" {
 		t.Fatal(got)
 	}
-	g.Replicas = append(g.Replicas, ReplicaWish{Node: identity.NodeID{2}, Role: Learner})
+	g.Replicas = append(g.Replicas, DesiredReplica{Node: identity.NodeID{2}, Role: Learner})
 	if err := r.set(g); !errors.Is(err, ErrMap) {
 		t.Fatalf("a removed node: %v", err)
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-func applyJoin(v *View, c *JoinNode, at At) Outcome {
+func applyJoin(v *View, c *JoinNode, at ApplyContext) ApplyEffects {
 	old, known := v.Node(c.Node.ID)
 	if known {
 		out := applyStart(v, &StartNode{Node: c.Node}, at)
@@ -48,7 +48,7 @@ func checkAdmission(v *View, n Node) error {
 
 // applyStart records a node's start. The same start may be reported twice. A different start whose
 // boot counter is not higher comes from a copy of the data folder, and is refused.
-func applyStart(v *View, c *StartNode, at At) Outcome {
+func applyStart(v *View, c *StartNode, at ApplyContext) ApplyEffects {
 	old, known := v.Node(c.Node.ID)
 	if err := checkStart(old, known, c.Node); err != nil {
 		return refused(v, err)
@@ -86,7 +86,7 @@ func checkStart(old Node, known bool, n Node) error {
 	return nil
 }
 
-func applyNodeState(v *View, c *SetNodeState, at At) Outcome {
+func applyNodeState(v *View, c *SetNodeState, at ApplyContext) ApplyEffects {
 	n, known := v.Node(c.Node)
 	switch {
 	case !known:
@@ -121,7 +121,7 @@ func applyNodeState(v *View, c *SetNodeState, at At) Outcome {
 func checkRemovable(v *View, n Node) error {
 	for _, p := range v.Placements {
 		if !hasMajorityWithout(v, n, &p) {
-			return fmt.Errorf("%w: node %s has copies of group %d that are needed", ErrLastCopies, n.Name, p.Group)
+			return fmt.Errorf("%w: node %s has copies of group %d that are needed", ErrNeededForMajority, n.Name, p.Group)
 		}
 	}
 	return nil
@@ -144,7 +144,7 @@ func hasMajorityWithout(v *View, n Node, p *Placement) bool {
 		}
 		votes := slices.Contains(p.Voters, r.ID)
 		if p.Moving() {
-			votes = votes || inMap || p.Reported != p.Version && r.State.Runs()
+			votes = votes || inMap || p.ReportedVersion != p.Version && r.State.Runs()
 		}
 		if on, _ := v.Node(r.Node); votes && (r.Node == n.ID || on.State == NodeRemoved || !r.State.Runs()) {
 			votesOnNode = votesOnNode || r.Node == n.ID
@@ -154,7 +154,7 @@ func hasMajorityWithout(v *View, n Node, p *Placement) bool {
 	if p.Moving() {
 		minVoters = min(minVoters, wanted)
 	}
-	if p.Reported != p.Version && !p.Settled {
+	if p.ReportedVersion != p.Version && !p.MatchesMap {
 		minVoters = min(minVoters, 1)
 	}
 	return !votesOnNode || unavailable <= (minVoters-1)/2

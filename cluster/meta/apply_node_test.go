@@ -12,7 +12,7 @@ import (
 
 func TestJoin(t *testing.T) {
 	r := newRunner(t)
-	if err := r.apply(&JoinNode{node(2, 1, 2)}).Err; !errors.Is(err, ErrNotMade) {
+	if err := r.apply(&JoinNode{node(2, 1, 2)}).Err; !errors.Is(err, ErrNotCreated) {
 		t.Fatalf("before init: %v", err)
 	}
 	r.must(initCommand())
@@ -77,7 +77,7 @@ func TestNodeStates(t *testing.T) {
 	r.must(initCommand())
 	r.must(&JoinNode{node(2, 1, 2)})
 	b := identity.NodeID{2}
-	if err := r.apply(&SetNodeState{b, NodeRemoved}).Err; !errors.Is(err, ErrLastCopies) {
+	if err := r.apply(&SetNodeState{b, NodeRemoved}).Err; !errors.Is(err, ErrNeededForMajority) {
 		t.Fatalf("nobody knows who votes in meta: %v", err)
 	}
 	r.reportMeta()
@@ -119,7 +119,7 @@ func TestNodeStates(t *testing.T) {
 func (r *commandRunner) reportMeta() {
 	p, _ := r.view.Placement(MetaGroup)
 	report := &ReportGroup{Group: MetaGroup, Version: p.Version, Term: max(p.Term, 5)}
-	for _, w := range r.view.Wish(MetaGroup) {
+	for _, w := range r.view.DesiredReplicas(MetaGroup) {
 		if w.Role == Voter {
 			report.Voters = append(report.Voters, w.ID)
 		} else {
@@ -140,30 +140,30 @@ func TestANeededNodeIsNotRemoved(t *testing.T) {
 			t.Fatalf("%v: %v, want %v", n, err, want)
 		}
 	}
-	remove(a, ErrLastCopies) // the only voter of meta, and the only known voter of the partitions
-	g := func(id storage.GroupID, wish ...ReplicaWish) {
-		r.must(&SetMap{r.view.Cluster.Generation, []GroupWish{{id, wish}}, ""})
+	remove(a, ErrNeededForMajority) // the only voter of meta, and the only known voter of the partitions
+	g := func(id storage.GroupID, wish ...DesiredReplica) {
+		r.must(&SetMap{r.view.Cluster.Generation, []DesiredGroup{{id, wish}}, ""})
 		p, _ := r.view.Placement(id)
 		report := &ReportGroup{Group: id, Version: p.Version, Term: 7}
-		for _, w := range r.view.Wish(id) {
+		for _, w := range r.view.DesiredReplicas(id) {
 			report.Voters = append(report.Voters, w.ID)
 		}
 		r.must(report)
 	}
-	remove(b, ErrLastCopies) // a desired voter, which may already vote
+	remove(b, ErrNeededForMajority) // a desired voter, which may already vote
 	g(1, r.wish().Replicas...)
-	remove(a, ErrLastCopies) // a is still meta's only voter
+	remove(a, ErrNeededForMajority) // a is still meta's only voter
 	for id := MetaGroup; id <= PartitionGroup(r.view.Cluster.Partitions-1); id++ {
-		var wish []ReplicaWish
+		var wish []DesiredReplica
 		for _, n := range []identity.NodeID{a, b, c} {
 			has, _ := r.view.ReplicaOn(id, n)
-			wish = append(wish, ReplicaWish{has, n, Voter, n == b})
+			wish = append(wish, DesiredReplica{has, n, Voter, n == b})
 		}
 		g(id, wish...)
 	}
-	drawn := &SetMap{r.view.Cluster.Generation, []GroupWish{{1, r.wish().Replicas[:1]}}, ""}
-	remove(a, nil)           // b and c are a majority of three
-	remove(b, ErrLastCopies) // c alone is no majority
+	drawn := &SetMap{r.view.Cluster.Generation, []DesiredGroup{{1, r.wish().Replicas[:1]}}, ""}
+	remove(a, nil)                  // b and c are a majority of three
+	remove(b, ErrNeededForMajority) // c alone is no majority
 	if err := r.apply(drawn).Err; !errors.Is(err, ErrStale) {
 		t.Fatalf("a map from before, which makes a the only voter: %v", err)
 	}
@@ -186,9 +186,9 @@ func TestANodeThatAnOlderMapCountsOnIsNotRemoved(t *testing.T) {
 			continue
 		}
 		has, _ := r.view.ReplicaOn(id, identity.NodeID{2})
-		r.must(&SetMap{r.view.Cluster.Generation, []GroupWish{{id, []ReplicaWish{{has, identity.NodeID{2}, Voter, true}}}}, ""})
+		r.must(&SetMap{r.view.Cluster.Generation, []DesiredGroup{{id, []DesiredReplica{{has, identity.NodeID{2}, Voter, true}}}}, ""})
 		p, _ := r.view.Placement(id)
-		r.must(&ReportGroup{Group: id, Version: p.Version, Term: 5, Voters: ids(r.view.Wish(id)[0].ID)})
+		r.must(&ReportGroup{Group: id, Version: p.Version, Term: 5, Voters: ids(r.view.DesiredReplicas(id)[0].ID)})
 	}
 	three := r.wish()
 	one := r.wish()
@@ -200,8 +200,8 @@ func TestANodeThatAnOlderMapCountsOnIsNotRemoved(t *testing.T) {
 	if err := r.set(three); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.apply(&SetNodeState{a, NodeRemoved}).Err; !errors.Is(err, ErrLastCopies) {
-		t.Fatalf("%v, want %v", err, ErrLastCopies)
+	if err := r.apply(&SetNodeState{a, NodeRemoved}).Err; !errors.Is(err, ErrNeededForMajority) {
+		t.Fatalf("%v, want %v", err, ErrNeededForMajority)
 	}
 	report(5, ids(2, 8, 9), nil) // three, by the newest map
 	if err := r.apply(&SetNodeState{a, NodeRemoved}).Err; err != nil {
@@ -253,7 +253,7 @@ func TestNodesAreBounded(t *testing.T) {
 		}
 		r.reportMeta()
 		r.must(&SetNodeState{n.ID, NodeRemoved})
-		r.must(&SetMap{r.view.Cluster.Generation, []GroupWish{{MetaGroup, []ReplicaWish{{1, identity.NodeID{1}, Voter, true}}}}, ""})
+		r.must(&SetMap{r.view.Cluster.Generation, []DesiredGroup{{MetaGroup, []DesiredReplica{{1, identity.NodeID{1}, Voter, true}}}}, ""})
 		p, _ := r.view.Placement(MetaGroup)
 		r.must(&ReportGroup{Group: MetaGroup, Version: p.Version, Term: 5, Voters: ids(1)})
 	}

@@ -9,15 +9,15 @@ import "slices"
 // The map therefore returns to the reported voters, with r as a learner. The group's leader must
 // report its voters under the new version before it changes anything, and that report shows whether
 // r is needed. The result is false if this case does not apply.
-func revertPromotion(v *View, r Replica, at At) (Outcome, bool) {
+func revertPromotion(v *View, r Replica, at ApplyContext) (ApplyEffects, bool) {
 	p, _ := v.Placement(r.Group)
 	voters := p.Voters[:max(0, len(p.Voters)-1+len(p.Voters)%2)]
 	if r.State != ReplicaWanted || r.Role != Voter || len(voters) == 0 || slices.Contains(p.Voters, r.ID) {
-		return Outcome{}, false
+		return ApplyEffects{}, false
 	}
 	for _, id := range voters {
 		if x, ok := v.Replica(r.Group, id); !ok || !x.State.Runs() {
-			return Outcome{}, false
+			return ApplyEffects{}, false
 		}
 	}
 	ch := newStateChange(v, at)

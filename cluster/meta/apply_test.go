@@ -49,7 +49,7 @@ func (r *commandRunner) apply(c Command) Result {
 	if look {
 		before = clone(before)
 	}
-	out, err := Apply(r.view, c, At{TimeMs: r.nowMs}, func(name string) (uint64, error) { return r.epochs[name], nil })
+	out, err := Apply(r.view, c, ApplyContext{TimeMs: r.nowMs}, func(name string) (uint64, error) { return r.epochs[name], nil })
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func (r *commandRunner) must(c Command) Result {
 
 func TestInit(t *testing.T) {
 	r := newRunner(t)
-	if err := r.apply(&StartNode{node(1, 1, 1)}).Err; !errors.Is(err, ErrNotMade) {
+	if err := r.apply(&StartNode{node(1, 1, 1)}).Err; !errors.Is(err, ErrNotCreated) {
 		t.Fatalf("before init: %v", err)
 	}
 	r.must(initCommand())
@@ -165,7 +165,7 @@ func TestInit(t *testing.T) {
 	}
 	other := initCommand()
 	other.Cluster = ClusterID{8}
-	if err := r.apply(other).Err; !errors.Is(err, ErrMade) {
+	if err := r.apply(other).Err; !errors.Is(err, ErrAlreadyCreated) {
 		t.Fatalf("second cluster: %v", err)
 	}
 }
@@ -245,7 +245,7 @@ func TestGroupSettings(t *testing.T) {
 		want error
 	}{
 		{&SetGroup{"ci", 0, []byte("one")}, nil}, // proposed again
-		{&SetGroup{"ci", 0, []byte("two")}, ErrGroupThere},
+		{&SetGroup{"ci", 0, []byte("two")}, ErrGroupExists},
 		{&SetGroup{"cd", 1, []byte("two")}, ErrNoGroup},
 		{&SetGroup{"ci", 2, []byte("two")}, ErrGroupChanged},
 		{&SetGroup{"ci", 1, []byte("two")}, nil},
@@ -331,7 +331,7 @@ func TestGoldenBytes(t *testing.T) {
 		"join":       {hex.EncodeToString((&JoinNode{n}).append(nil)), "01" + nodeID + nodeBody},
 		"node state": {hex.EncodeToString((&SetNodeState{n.ID, NodeRemoved}).append(nil)), "01" + nodeID + "04"},
 		"map": {
-			hex.EncodeToString((&SetMap{7, []GroupWish{{3, []ReplicaWish{{9, n.ID, Voter, true}}}}, "w"}).append(nil)),
+			hex.EncodeToString((&SetMap{7, []DesiredGroup{{3, []DesiredReplica{{9, n.ID, Voter, true}}}}, "w"}).append(nil)),
 			"01" + "0000000000000007" + "0177" + "0001" + "00000003" + "0001" + "0000000000000009" + nodeID + "02" + "01",
 		},
 		"report": {
@@ -352,7 +352,7 @@ func TestGoldenBytes(t *testing.T) {
 		"node record":     {dump(nodeRecord(n)), "ffff03" + nodeID + "=01" + nodeBody + "03" + "0000000000000005" + "0000000000000006"},
 		"replica record":  {dump(replicaRecord(Replica{2, 1, n.ID, Voter, true, ReplicaLeaving})), "ffff040000000000000002=01" + "00000001" + nodeID + "020102"},
 		"producer record": {dump(producerRecord("ci", 9)), "ffff056369=010000000000000009"},
-		"group record":    {dump(groupRecord(Group{3, "ci", 1, []byte{7}})), "ffff0600000003=01" + "026369" + "00000001" + "0000000107"},
+		"group record":    {dump(groupRecord(ConsumerGroup{3, "ci", 1, []byte{7}})), "ffff0600000003=01" + "026369" + "00000001" + "0000000107"},
 		"placement record": {
 			dump(placementRecord(Placement{3, 7, 8, 6, true, []storage.ReplicaID{9}})),
 			"ffff0700000003=01" + "0000000000000007" + "0000000000000008" + "0000000000000006" + "01" + "0001" + "0000000000000009",
@@ -360,7 +360,7 @@ func TestGoldenBytes(t *testing.T) {
 		"operation record": {dump(operationRecord(Operation{4, 5, "hi"})), "ffff080000000000000004=01" + "0000000000000005" + "00000002" + "6869"},
 
 		"result": {
-			hex.EncodeToString((&Result{Epoch: 3, Replica: 4, Group: Group{5, "ci", 6, []byte{7}}}).append(nil)),
+			hex.EncodeToString((&Result{Epoch: 3, Replica: 4, Group: ConsumerGroup{5, "ci", 6, []byte{7}}}).append(nil)),
 			"01" + "00" + "00000000" + "0000000000000003" + "0000000000000004" + "00000005" + "026369" + "00000006" + "0000000107",
 		},
 		"refusal": {
@@ -380,7 +380,7 @@ func commands() []Command {
 	return []Command{
 		initCommand(), &StartNode{node(3, 4, 5)}, &OpenProducer{"p"}, &EnsureGroup{"g", []byte("settings")}, &SetGroup{"g", 1, []byte("others")}, &DropGroup{7},
 		&JoinNode{node(3, 4, 5)}, &SetNodeState{identity.NodeID{3}, NodeDraining},
-		&SetMap{3, []GroupWish{{1, []ReplicaWish{{2, identity.NodeID{3}, Voter, true}, {0, identity.NodeID{4}, Learner, false}}}, {Group: 2}}, "why"},
+		&SetMap{3, []DesiredGroup{{1, []DesiredReplica{{2, identity.NodeID{3}, Voter, true}, {0, identity.NodeID{4}, Learner, false}}}, {Group: 2}}, "why"},
 		&ReportGroup{1, 2, 3, false, []storage.ReplicaID{4, 5}, nil}, &ReplicaGone{1, 2}, &ReplaceReplica{1, 2, "why"}, &RaiseFeature{2},
 	}
 }
@@ -441,7 +441,7 @@ func FuzzCommand(f *testing.F) {
 			t.Fatalf("%x came back as %x", body, got)
 		}
 		for _, v := range []*View{{}, r.view} {
-			if _, err := Apply(v, c, At{}, func(string) (uint64, error) { return 0, nil }); err != nil {
+			if _, err := Apply(v, c, ApplyContext{}, func(string) (uint64, error) { return 0, nil }); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -455,7 +455,7 @@ func FuzzRecord(f *testing.F) {
 	add(tableReplica, replicaRecord(Replica{1, 2, identity.NodeID{3}, Voter, true, ReplicaWanted}))
 	add(tablePlacement, placementRecord(Placement{1, 2, 3, 4, true, []storage.ReplicaID{5}}))
 	add(tableOperation, operationRecord(Operation{1, 2, "text"}))
-	add(tableGroup, groupRecord(Group{1, "g", 2, []byte("s")}))
+	add(tableGroup, groupRecord(ConsumerGroup{1, "g", 2, []byte("s")}))
 	add(tableProducer, producerRecord("p", 3))
 	f.Fuzz(func(t *testing.T, table byte, k, v []byte) {
 		var again Record
@@ -482,7 +482,7 @@ func FuzzRecord(f *testing.F) {
 			o, err = parseOperation(k, v)
 			again = operationRecord(o)
 		case tableGroup:
-			var g Group
+			var g ConsumerGroup
 			g, err = parseGroup(k, v)
 			again = groupRecord(g)
 		case tableProducer:

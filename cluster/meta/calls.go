@@ -143,13 +143,13 @@ func (c *Calls) OpenProducer(ctx context.Context, name string) (epoch uint64, er
 
 // EnsureGroup returns the named consumer group. If the group does not exist, EnsureGroup creates it
 // with a copy of settings.
-func (c *Calls) EnsureGroup(ctx context.Context, name string, settings []byte) (Group, error) {
+func (c *Calls) EnsureGroup(ctx context.Context, name string, settings []byte) (ConsumerGroup, error) {
 	if g, ok := c.store.View().Group(name); ok {
 		return g, nil
 	}
 	r, err := c.execute(ctx, &EnsureGroup{Name: name, Settings: settings})
 	if err != nil {
-		return Group{}, fmt.Errorf("ensure group: %w", err)
+		return ConsumerGroup{}, fmt.Errorf("ensure group: %w", err)
 	}
 	return r.Group, nil
 }
@@ -157,10 +157,10 @@ func (c *Calls) EnsureGroup(ctx context.Context, name string, settings []byte) (
 // SetGroup creates a consumer group if version is 0. Otherwise it changes the settings of a group
 // that has this version. It returns ErrGroupThere, ErrNoGroup or ErrGroupChanged if the
 // precondition fails. It copies settings.
-func (c *Calls) SetGroup(ctx context.Context, name string, version uint32, settings []byte) (Group, error) {
+func (c *Calls) SetGroup(ctx context.Context, name string, version uint32, settings []byte) (ConsumerGroup, error) {
 	r, err := c.execute(ctx, &SetGroup{Name: name, Version: version, Settings: settings})
 	if err != nil {
-		return Group{}, fmt.Errorf("set group: %w", err)
+		return ConsumerGroup{}, fmt.Errorf("set group: %w", err)
 	}
 	c.awaitLocalView(ctx, func(v *View) bool {
 		have, _ := v.Group(name)
@@ -208,7 +208,7 @@ func (c *Calls) execute(ctx context.Context, cmd Command) (Result, error) {
 		}
 		r, err := c.propose(ctx, term, cmd)
 		switch {
-		case err == nil && !errors.Is(r.Err, ErrVoid):
+		case err == nil && !errors.Is(r.Err, ErrWrongTerm):
 			return r, r.Err
 		case err != nil && !errors.Is(err, cluster.ErrUnknown) && !errors.Is(err, cluster.ErrNotLeader):
 			return Result{}, err
@@ -232,7 +232,7 @@ func awaitLeaderChange(ctx context.Context, changed <-chan struct{}) error {
 }
 
 func (c *Calls) propose(ctx context.Context, term uint64, cmd Command) (Result, error) {
-	data := Entry(cmd)
+	data := EncodeEntry(cmd)
 	type proposalResult struct {
 		result any
 		err    error

@@ -31,7 +31,7 @@ func memoryStore(t *testing.T) *Store {
 
 // entryOf is a command that was proposed in term 6 at time 77.
 func entryOf(c Command, index, term uint64) storage.Entry {
-	data := Entry(c)
+	data := EncodeEntry(c)
 	envelope.Envelope{Version: envelope.Version1, Kind: c.kind(), Term: 6, TimeMs: 77}.Put(data)
 	return storage.Entry{Index: index, Term: term, Data: data}
 }
@@ -49,7 +49,7 @@ func TestCallsPassArgumentsAndRefusalsOn(t *testing.T) {
 	c := NewCalls(s, proposeFunc(func(_ uint64, data []byte) (Result, error) { proposed = data; return Result{Err: ErrStale}, nil }), nil)
 	check := func(err error, want Command) {
 		t.Helper()
-		if !errors.Is(err, ErrStale) || !bytes.Equal(proposed, Entry(want)) {
+		if !errors.Is(err, ErrStale) || !bytes.Equal(proposed, EncodeEntry(want)) {
 			t.Errorf("%T: %v, proposed %x", want, err, proposed)
 		}
 	}
@@ -78,7 +78,7 @@ func TestCallIsRepeatedInTheNextTerm(t *testing.T) {
 			var terms []uint64
 			c := NewCalls(s, proposeFunc(func(term uint64, _ []byte) (Result, error) {
 				if terms = append(terms, term); len(terms) == 1 {
-					return Result{Err: ErrVoid}, first
+					return Result{Err: ErrWrongTerm}, first
 				}
 				return Result{Epoch: 9}, nil
 			}), nil)
@@ -142,7 +142,7 @@ func TestStoreRecordsEveryEntry(t *testing.T) {
 		equal(t, "index, configuration, views, stored groups", want+" true false <nil>", index, conf, views, len(stored.Groups), at, beyond, err)
 	}
 	result, _ := s.Apply(entryOf(initCommand(), 6, 7))
-	equal(t, "a command of another term", "true", errors.Is(result.(Result).Err, ErrVoid))
+	equal(t, "a command of another term", "true", errors.Is(result.(Result).Err, ErrWrongTerm))
 	check("6 [] 1 0")
 	s.Apply(entryOf(initCommand(), 7, 6))
 	s.Apply(entryOf(&EnsureGroup{Name: "g"}, 8, 6))
@@ -151,7 +151,7 @@ func TestStoreRecordsEveryEntry(t *testing.T) {
 	s.Apply(entryOf(&DropGroup{ID: 1}, 10, 6))
 	s.Apply(storage.Entry{Index: 11})
 	check("11 [1] 4 0")
-	equal(t, "ahead", "<nil> <nil> true", s.Ahead(storage.Entry{}), s.Ahead(entryOf(&EnsureGroup{Name: "g"}, 12, 6)), s.Ahead(storage.Entry{Data: []byte{1}}) != nil)
+	equal(t, "ahead", "<nil> <nil> true", s.ApplyToView(storage.Entry{}), s.ApplyToView(entryOf(&EnsureGroup{Name: "g"}, 12, 6)), s.ApplyToView(storage.Entry{Data: []byte{1}}) != nil)
 	check("11 [1] 5 0")
 	s.Installed()
 	check("11 [1] 6 0")

@@ -127,9 +127,9 @@ func (c *RaiseFeature) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(append(b, version1), c.Level)
 }
 
-// Entry encodes a command as an entry of the meta group: an envelope followed by the body. It sets
+// EncodeEntry encodes a command as an entry of the meta group: an envelope followed by the body. It sets
 // only the envelope's kind; the proposer fills in the other fields.
-func Entry(c Command) []byte {
+func EncodeEntry(c Command) []byte {
 	data := make([]byte, envelope.Size, envelope.Size+256)
 	envelope.Envelope{Kind: c.kind()}.Put(data)
 	return c.append(data)

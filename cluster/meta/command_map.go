@@ -14,20 +14,20 @@ import (
 // with ErrStale. The proposer then reads the map and computes again, so no replica is placed twice.
 type SetMap struct {
 	Generation uint64
-	Groups     []GroupWish
+	Groups     []DesiredGroup
 	// Why is the reason that is written to the operations log.
 	Why string
 }
 
-// GroupWish lists all desired replicas of one raft group.
-type GroupWish struct {
+// DesiredGroup lists all desired replicas of one raft group.
+type DesiredGroup struct {
 	Group    storage.GroupID
-	Replicas []ReplicaWish
+	Replicas []DesiredReplica
 }
 
-// ReplicaWish is one desired replica. Replica is the id of an existing replica of the group, or 0
+// DesiredReplica is one desired replica. Replica is the id of an existing replica of the group, or 0
 // for a new replica, whose id Apply assigns.
-type ReplicaWish struct {
+type DesiredReplica struct {
 	Replica storage.ReplicaID
 	Node    identity.NodeID
 	Role    Role
@@ -102,12 +102,12 @@ func (c *SetMap) append(b []byte) []byte {
 func readSetMap(d *decoder) Command {
 	c := &SetMap{Generation: d.u64(), Why: d.name()}
 	for range d.u16() {
-		g := GroupWish{Group: storage.GroupID(d.u32())}
+		g := DesiredGroup{Group: storage.GroupID(d.u32())}
 		for range d.u16() {
 			if d.failed {
 				return c
 			}
-			r := ReplicaWish{Replica: storage.ReplicaID(d.u64()), Node: d.id(), Role: Role(d.u8()), Leader: d.bool()}
+			r := DesiredReplica{Replica: storage.ReplicaID(d.u64()), Node: d.id(), Role: Role(d.u8()), Leader: d.bool()}
 			g.Replicas = append(g.Replicas, r)
 		}
 		c.Groups = append(c.Groups, g)
@@ -153,7 +153,7 @@ func (c *SetMap) validate() error {
 	}
 	total := 0
 	for i, g := range c.Groups {
-		if slices.ContainsFunc(c.Groups[:i], func(o GroupWish) bool { return o.Group == g.Group }) {
+		if slices.ContainsFunc(c.Groups[:i], func(o DesiredGroup) bool { return o.Group == g.Group }) {
 			return fmt.Errorf("%w: group %d is named twice", ErrMap, g.Group)
 		}
 		if err := g.validate(); err != nil {
@@ -167,7 +167,7 @@ func (c *SetMap) validate() error {
 	return nil
 }
 
-func (g *GroupWish) validate() error {
+func (g *DesiredGroup) validate() error {
 	voters, leaders := 0, 0
 	for i, r := range g.Replicas {
 		switch {
@@ -175,7 +175,7 @@ func (g *GroupWish) validate() error {
 			return fmt.Errorf("%w: %s", ErrMap, r.Role)
 		case r.Leader && r.Role != Voter:
 			return fmt.Errorf("%w: a learner cannot lead", ErrMap)
-		case slices.ContainsFunc(g.Replicas[:i], func(o ReplicaWish) bool { return o.Node == r.Node }):
+		case slices.ContainsFunc(g.Replicas[:i], func(o DesiredReplica) bool { return o.Node == r.Node }):
 			return fmt.Errorf("%w: two replicas on node %s", ErrMap, r.Node)
 		}
 		if r.Role == Voter {

@@ -12,15 +12,15 @@ import (
 func TestSizeAndRolesOfAMapChange(t *testing.T) {
 	var c SetMap
 	for g := range storage.GroupID(1024) {
-		wish := GroupWish{Group: g}
+		wish := DesiredGroup{Group: g}
 		for n := range byte(4) {
-			wish.Replicas = append(wish.Replicas, ReplicaWish{Node: identity.NodeID{n + 1}, Role: Voter, Leader: n == 0})
+			wish.Replicas = append(wish.Replicas, DesiredReplica{Node: identity.NodeID{n + 1}, Role: Voter, Leader: n == 0})
 		}
 		wish.Replicas[1].Role = Learner
 		c.Groups = append(c.Groups, wish)
 	}
 	equal(t, "4096 replicas", "<nil>", c.validate())
-	c.Groups = append(c.Groups, GroupWish{Group: 1024, Replicas: c.Groups[0].Replicas[:1]})
+	c.Groups = append(c.Groups, DesiredGroup{Group: 1024, Replicas: c.Groups[0].Replicas[:1]})
 	equal(t, "4097 replicas", fmt.Sprint(ErrMap, ": 4097 replicas in one change, at most 4096"), c.validate())
 	c.Groups = c.Groups[:1]
 	c.Groups[0].Replicas[1].Role = 99

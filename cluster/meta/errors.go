@@ -3,10 +3,10 @@ package meta
 import "errors"
 
 var (
-	// ErrNotMade refuses any command but Init before the cluster is created.
-	ErrNotMade = errors.New("the cluster is not made yet")
-	// ErrMade refuses an Init for a different cluster than the existing one.
-	ErrMade = errors.New("the cluster is made already")
+	// ErrNotCreated refuses any command but Init before the cluster is created.
+	ErrNotCreated = errors.New("the cluster is not made yet")
+	// ErrAlreadyCreated refuses an Init for a different cluster than the existing one.
+	ErrAlreadyCreated = errors.New("the cluster is made already")
 	// ErrCopy refuses a node whose boot counter was used before. Its data folder is a copy, or was
 	// restored from an old backup.
 	ErrCopy = errors.New("data folder is a copy or was rolled back")
@@ -31,18 +31,18 @@ var (
 	ErrMap = errors.New("invalid map")
 	// ErrNoReplica refuses a command that names an unknown replica.
 	ErrNoReplica = errors.New("no such replica")
-	// ErrLastCopies refuses to replace a replica or to remove a node if the remaining voters would
+	// ErrNeededForMajority refuses to replace a replica or to remove a node if the remaining voters would
 	// not be a majority.
-	ErrLastCopies = errors.New("the other copies are no majority")
-	// ErrGroupThere refuses to create a consumer group whose name is taken.
-	ErrGroupThere = errors.New("there is a group of that name")
+	ErrNeededForMajority = errors.New("the other copies are no majority")
+	// ErrGroupExists refuses to create a consumer group whose name is taken.
+	ErrGroupExists = errors.New("there is a group of that name")
 	// ErrNoGroup refuses to change a consumer group that does not exist.
 	ErrNoGroup = errors.New("there is no such group")
 	// ErrGroupChanged refuses a change that is based on outdated settings.
 	ErrGroupChanged = errors.New("the group's settings have changed meanwhile")
-	// ErrVoid is the result of a command that was appended in a different term than it was proposed
+	// ErrWrongTerm is the result of a command that was appended in a different term than it was proposed
 	// in.
-	ErrVoid = errors.New("command of another term")
+	ErrWrongTerm = errors.New("command of another term")
 	// ErrInvalid refuses a command that is invalid regardless of the state.
 	ErrInvalid = errors.New("invalid command")
 )
@@ -51,9 +51,9 @@ var (
 // 1 and is sent between nodes: only append to this list.
 func codedErrors() []error {
 	return []error{
-		ErrNotMade, ErrMade, ErrCopy, ErrTooMany, ErrNameTaken, ErrRemoved, ErrNoNode, ErrFeature, ErrState,
-		ErrStale, ErrMap, ErrNoReplica, ErrLastCopies, ErrVoid, ErrInvalid, ErrCommand,
-		ErrGroupThere, ErrNoGroup, ErrGroupChanged,
+		ErrNotCreated, ErrAlreadyCreated, ErrCopy, ErrTooMany, ErrNameTaken, ErrRemoved, ErrNoNode, ErrFeature, ErrState,
+		ErrStale, ErrMap, ErrNoReplica, ErrNeededForMajority, ErrWrongTerm, ErrInvalid, ErrCommand,
+		ErrGroupExists, ErrNoGroup, ErrGroupChanged,
 	}
 }
 

@@ -65,7 +65,7 @@ func (c *Calls) HandleForwarded(ctx context.Context, kind uint8, body []byte, ve
 	if err != nil {
 		return nil, fmt.Errorf("forwarded command %d: %w", kind, err)
 	}
-	if errors.Is(r.Err, ErrVoid) {
+	if errors.Is(r.Err, ErrWrongTerm) {
 		return nil, fmt.Errorf("forwarded command %d: %w", kind, r.Err)
 	}
 	return r.append(nil), nil

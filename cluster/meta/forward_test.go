@@ -178,7 +178,7 @@ func TestHandleForwarded(t *testing.T) {
 }
 
 func FuzzResult(f *testing.F) {
-	f.Add((&Result{Err: ErrStale, Epoch: 1, Group: Group{Name: "g"}}).append(nil))
+	f.Add((&Result{Err: ErrStale, Epoch: 1, Group: ConsumerGroup{Name: "g"}}).append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := parseResult(b)
 		if err == nil && r.Err == nil {

@@ -74,17 +74,17 @@ func parseProducer(b []byte) (uint64, error) {
 	return epoch, d.finish()
 }
 
-func groupRecord(g Group) Record {
+func groupRecord(g ConsumerGroup) Record {
 	b := appendName([]byte{version1}, g.Name)
 	b = binary.BigEndian.AppendUint32(b, g.Version)
 	return Record{binary.BigEndian.AppendUint32(tablePrefix(tableGroup), g.ID), appendBytes(b, g.Settings)}
 }
 
-func parseGroup(k, b []byte) (Group, error) {
+func parseGroup(k, b []byte) (ConsumerGroup, error) {
 	if len(k) != len(tablePrefix(tableGroup))+4 {
-		return Group{}, errMalformed
+		return ConsumerGroup{}, errMalformed
 	}
 	d := newDecoder(b)
-	g := Group{ID: binary.BigEndian.Uint32(k[3:]), Name: d.name(), Version: d.u32(), Settings: d.bytes()}
+	g := ConsumerGroup{ID: binary.BigEndian.Uint32(k[3:]), Name: d.name(), Version: d.u32(), Settings: d.bytes()}
 	return g, d.finish()
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Refounding describes how to restart a cluster with a single node, from a copy of its meta records
+// RebootstrapOptions describes how to restart a cluster with a single node, from a copy of its meta records
 // that may be outdated.
-type Refounding struct {
+type RebootstrapOptions struct {
 	// Cluster is the id of the new cluster. If it is zero, the cluster keeps its id, and all nodes
 	// except Node are permanently removed.
 	Cluster ClusterID
@@ -22,7 +22,7 @@ type Refounding struct {
 	NowMs int64
 	// Groups are the consumer groups that the partitions know. Groups that are missing from the
 	// records are added.
-	Groups []Group
+	Groups []ConsumerGroup
 	// Why is written to the operations log, unless it is empty.
 	Why string
 }
@@ -35,8 +35,8 @@ const (
 	epochGap     = 1 << 32
 )
 
-// Refounded is the result of Refound.
-type Refounded struct {
+// RebootstrapResult is the result of Refound.
+type RebootstrapResult struct {
 	Cluster Cluster
 	Records []Record
 	// Replicas has the single replica of each raft group, indexed by group id.
@@ -45,18 +45,18 @@ type Refounded struct {
 	Removed []Node
 }
 
-// Refound computes the meta records of a cluster that continues from the records old, sorted by
+// Rebootstrap computes the meta records of a cluster that continues from the records old, sorted by
 // key. The consumer groups, producers, partition count and hash seed are kept.
-func Refound(old []Record, how Refounding) (Refounded, error) {
+func Rebootstrap(old []Record, how RebootstrapOptions) (RebootstrapResult, error) {
 	b := recordRewriter{options: how}
 	for _, r := range old {
 		if err := b.rewrite(r); err != nil {
-			return Refounded{}, err
+			return RebootstrapResult{}, err
 		}
 	}
 	c := &b.out.Cluster
 	if c.ID.IsZero() {
-		return Refounded{}, fmt.Errorf("%w: there is no cluster among the records", ErrInvalid)
+		return RebootstrapResult{}, fmt.Errorf("%w: there is no cluster among the records", ErrInvalid)
 	}
 	if !how.Cluster.IsZero() {
 		c.ID = how.Cluster
@@ -74,7 +74,7 @@ func Refound(old []Record, how Refounding) (Refounded, error) {
 		n.JoinedMs = how.NowMs
 	}
 	if err := n.validate(); err != nil {
-		return Refounded{}, err
+		return RebootstrapResult{}, err
 	}
 	if how.Why != "" {
 		b.put(operationRecord(Operation{Seq: b.lastOperation + 1, TimeMs: how.NowMs, Text: truncateUTF8(how.Why, maxOperationText)}))
@@ -87,9 +87,9 @@ func Refound(old []Record, how Refounding) (Refounded, error) {
 }
 
 type recordRewriter struct {
-	options              Refounding
-	out                  Refounded
-	groupsSeen           []Group
+	options              RebootstrapOptions
+	out                  RebootstrapResult
+	groupsSeen           []ConsumerGroup
 	unknownProducerEpoch uint64 // the old epoch stored under unknownProducers
 	lastOperation        uint64 // the highest Seq among the kept operations
 }
@@ -105,7 +105,7 @@ func (b *recordRewriter) rewrite(r Record) (err error) {
 	case tableCluster:
 		b.out.Cluster, err = parseCluster(r.Value)
 	case tableGroup:
-		var g Group
+		var g ConsumerGroup
 		g, err = parseGroup(r.Key, r.Value)
 		b.groupsSeen = append(b.groupsSeen, g)
 		b.put(r)
@@ -152,7 +152,7 @@ func (b *recordRewriter) rewriteNode(r Record) error {
 // addMissingGroups adds the consumer groups that only the partitions know.
 func (b *recordRewriter) addMissingGroups() {
 	for _, g := range b.options.Groups {
-		same := func(x Group) bool { return x.ID == g.ID || x.Name == g.Name }
+		same := func(x ConsumerGroup) bool { return x.ID == g.ID || x.Name == g.Name }
 		if !slices.ContainsFunc(b.groupsSeen, same) {
 			b.groupsSeen = append(b.groupsSeen, g)
 			b.put(groupRecord(g))
@@ -167,6 +167,6 @@ func (b *recordRewriter) addReplicas() {
 		c.NextReplica++
 		b.out.Replicas = append(b.out.Replicas, r)
 		b.put(replicaRecord(Replica{ID: r, Group: g, Node: b.options.Node.ID, Role: Voter, Leader: true, State: ReplicaWanted}))
-		b.put(placementRecord(Placement{Group: g, Version: c.Generation, Reported: c.Generation, Settled: true, Voters: []storage.ReplicaID{r}}))
+		b.put(placementRecord(Placement{Group: g, Version: c.Generation, ReportedVersion: c.Generation, MatchesMap: true, Voters: []storage.ReplicaID{r}}))
 	}
 }

@@ -15,9 +15,9 @@ func (r *commandRunner) records() (out []Record) {
 }
 
 // refounded returns a runner on the output of Refound.
-func refounded(t *testing.T, old *commandRunner, how Refounding) (*commandRunner, Refounded) {
+func refounded(t *testing.T, old *commandRunner, how RebootstrapOptions) (*commandRunner, RebootstrapResult) {
 	t.Helper()
-	made, err := Refound(old.records(), how)
+	made, err := Rebootstrap(old.records(), how)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func refounded(t *testing.T, old *commandRunner, how Refounding) (*commandRunner
 			n, err = parseNode(x.Key, x.Value)
 			v.Nodes = append(v.Nodes, n)
 		case tableGroup:
-			var g Group
+			var g ConsumerGroup
 			g, err = parseGroup(x.Key, x.Value)
 			v.Groups = append(v.Groups, g)
 		case tableOperation:
@@ -66,8 +66,8 @@ func TestRefoundNeverGivesOutAgain(t *testing.T) {
 	if self.ID == (identity.NodeID{2}) {
 		self = r.view.Nodes[1]
 	}
-	lost := Group{ID: r.view.Cluster.NextGroup, Name: "lost", Version: 1, Settings: []byte("s")}
-	same, made := refounded(t, r, Refounding{Node: self, Applied: 1 << 40, NowMs: 7, Groups: []Group{lost, r.view.Groups[0]}, Why: "recovered"})
+	lost := ConsumerGroup{ID: r.view.Cluster.NextGroup, Name: "lost", Version: 1, Settings: []byte("s")}
+	same, made := refounded(t, r, RebootstrapOptions{Node: self, Applied: 1 << 40, NowMs: 7, Groups: []ConsumerGroup{lost, r.view.Groups[0]}, Why: "recovered"})
 	if made.Cluster.ID != r.view.Cluster.ID || len(made.Removed) != 1 || len(made.Replicas) != int(made.Cluster.Partitions)+1 {
 		t.Errorf("made: %+v", made)
 	}
@@ -92,7 +92,7 @@ func TestRefoundNeverGivesOutAgain(t *testing.T) {
 	if err := same.apply(&StartNode{node(2, 2, 2)}).Err; err == nil {
 		t.Error("a node that was given up came back")
 	}
-	other, made := refounded(t, same, Refounding{Cluster: ClusterID{9}, Node: self, Applied: 1 << 41, NowMs: 8})
+	other, made := refounded(t, same, RebootstrapOptions{Cluster: ClusterID{9}, Node: self, Applied: 1 << 41, NowMs: 8})
 	if made.Cluster.ID != (ClusterID{9}) || len(other.view.Nodes) != 1 || len(other.view.Operations) != 0 {
 		t.Errorf("another cluster: %+v", other.view)
 	}

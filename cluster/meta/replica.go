@@ -87,17 +87,17 @@ type Placement struct {
 	Group storage.GroupID
 	// Version is the map generation that last changed the group's desired replicas.
 	Version uint64
-	// Term is the term of the leader that sent the last report. Reported is the Version that this
+	// Term is the term of the leader that sent the last report. ReportedVersion is the Version that this
 	// leader had seen.
-	Term, Reported uint64
-	// Settled is true if the reported configuration matched the map.
-	Settled bool
+	Term, ReportedVersion uint64
+	// MatchesMap is true if the reported configuration matched the map.
+	MatchesMap bool
 	// Voters are the voters in the last report, ascending.
 	Voters []storage.ReplicaID
 }
 
 // Moving reports whether meta still waits for a report that the group matches the map.
-func (p *Placement) Moving() bool { return !p.Settled || p.Reported != p.Version }
+func (p *Placement) Moving() bool { return !p.MatchesMap || p.ReportedVersion != p.Version }
 
 func replicaRecord(r Replica) Record {
 	b := binary.BigEndian.AppendUint32([]byte{version1}, uint32(r.Group))
@@ -123,8 +123,8 @@ func parseReplica(k, b []byte) (Replica, error) {
 func placementRecord(p Placement) Record {
 	b := binary.BigEndian.AppendUint64([]byte{version1}, p.Version)
 	b = binary.BigEndian.AppendUint64(b, p.Term)
-	b = binary.BigEndian.AppendUint64(b, p.Reported)
-	b = appendReplicas(append(b, boolByte(p.Settled)), p.Voters)
+	b = binary.BigEndian.AppendUint64(b, p.ReportedVersion)
+	b = appendReplicas(append(b, boolByte(p.MatchesMap)), p.Voters)
 	return Record{binary.BigEndian.AppendUint32(tablePrefix(tablePlacement), uint32(p.Group)), b}
 }
 
@@ -134,8 +134,8 @@ func parsePlacement(k, b []byte) (Placement, error) {
 	}
 	d := newDecoder(b)
 	p := Placement{
-		Group: storage.GroupID(binary.BigEndian.Uint32(k[3:])), Version: d.u64(), Term: d.u64(), Reported: d.u64(),
-		Settled: d.bool(), Voters: d.replicas(),
+		Group: storage.GroupID(binary.BigEndian.Uint32(k[3:])), Version: d.u64(), Term: d.u64(), ReportedVersion: d.u64(),
+		MatchesMap: d.bool(), Voters: d.replicas(),
 	}
 	return p, d.finish()
 }

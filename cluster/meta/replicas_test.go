@@ -16,7 +16,7 @@ import (
 func viewOf(replicas string, reported ...storage.ReplicaID) *View {
 	v := &View{
 		Cluster:    Cluster{ID: ClusterID{1}, Partitions: 1, Generation: 2, NextReplica: 20},
-		Placements: []Placement{{Version: 2, Reported: 2, Term: 5, Settled: true, Voters: reported}},
+		Placements: []Placement{{Version: 2, ReportedVersion: 2, Term: 5, MatchesMap: true, Voters: reported}},
 	}
 	for i := range byte(9) {
 		v.Nodes = append(v.Nodes, Node{ID: identity.NodeID{i + 1}, State: NodeActive})
@@ -44,7 +44,7 @@ func TestReplicaTransitions(t *testing.T) {
 	replace := func(id storage.ReplicaID) Command { return &ReplaceReplica{Replica: id} }
 	remove := &SetNodeState{Node: identity.NodeID{2}, State: NodeRemoved}
 	wish := func(id storage.ReplicaID, n byte) Command {
-		return &SetMap{Generation: 2, Groups: []GroupWish{{Replicas: []ReplicaWish{{id, identity.NodeID{n}, Voter, true}}}}}
+		return &SetMap{Generation: 2, Groups: []DesiredGroup{{Replicas: []DesiredReplica{{id, identity.NodeID{n}, Voter, true}}}}}
 	}
 	for _, c := range []struct {
 		view *View
@@ -54,24 +54,24 @@ func TestReplicaTransitions(t *testing.T) {
 		{viewOf("1Vw* 2Vw 3Vw", 1, 2, 3), replace(1), "1Vb 2Vw 3Vw 1Vw* 3 3"},
 		{viewOf("1Vw 2Lw", 1), replace(2), "1Vw 2Lb 2Lw 3 3"},
 		{viewOf("1Vw 2Ll", 1), replace(2), "1Vw 2Lb 3 3"},
-		{viewOf("1Vw 2Vw 3Ve 3Vw", 1, 2, 3), replace(1), ErrLastCopies},
+		{viewOf("1Vw 2Vw 3Ve 3Vw", 1, 2, 3), replace(1), ErrNeededForMajority},
 		{viewOf("1Vw 2Vw 3Vb 3Vw", 1, 2, 3), replace(4), "1Vw 2Vw 3Vb 3Vb 3Vw 3 3"},
 		{viewOf("1Vw 2Vw 3Vw 4Lb", 1, 2, 3), replace(1), "1Vb 2Vw 3Vw 4Lb 1Vw 3 3"},
-		{viewOf("1Vw 2Lw", 1, 2), replace(2), ErrLastCopies},
+		{viewOf("1Vw 2Lw", 1, 2), replace(2), ErrNeededForMajority},
 		{viewOf("1Vw 2Lw 2Lb 2Le 2Lr 3Lr", 1), replace(2), "1Vw 2Lb 2Lb 2Le 2Lr 3Lr 2Lw 3 3"},
 		{viewOf("1Vw 2Lw 2Lb 2Le 2Lr 2Lr", 1), replace(2), ErrTooMany},
 		{viewOf("1Ll 2Vl 3Vw*", 1, 2), replace(3), "1Vw* 2Vl 3Lw 3 3"},
-		{viewOf("1Vb 2Vw*", 1), replace(2), ErrLastCopies},
-		{viewOf("1Vw 2Vl", 1), replace(2), ErrLastCopies},
+		{viewOf("1Vb 2Vw*", 1), replace(2), ErrNeededForMajority},
+		{viewOf("1Vw 2Vl", 1), replace(2), ErrNeededForMajority},
 		{viewOf("1Vw 2Vl 3Vl 4Vb 5Ve 6Lw 9Vl 9Vb 9Lw", 1), &ReportGroup{Version: 2, Term: 5, Voters: ids(1), Learners: ids(2)}, "1Vw 2Vl 3Vr 4Vr 6Lw 9Lw 2 2"},
 		{viewOf("1Vw 2Vl", 1), &ReportGroup{Version: 2, Term: 5, Voters: ids(1)}, "1Vw 2Vr 2 2"},
 		{viewOf("1Vw", 1), &ReportGroup{Version: 3, Term: 5, Voters: ids(1)}, ErrStale},
 		{viewOf("1Ve"), &ReplicaGone{Replica: 1}, "1Ve 2 2"},
 		{viewOf("1Vl"), &ReplicaGone{Replica: 1}, ErrState},
 		{viewOf("1Vw 2Lr 2Lb 2Lw 3Lr", 1), remove, "1Vw 2Le 2Lw 3Lr 3 2"},
-		{viewOf("1Vw 2Vw", 1, 2), remove, ErrLastCopies},
-		{viewOf("1Vw 2Vw 9Vw", 1, 2, 3), remove, ErrLastCopies},
-		{viewOf("1Vw 2Vw 3Vb", 1, 2, 3), remove, ErrLastCopies},
+		{viewOf("1Vw 2Vw", 1, 2), remove, ErrNeededForMajority},
+		{viewOf("1Vw 2Vw 9Vw", 1, 2, 3), remove, ErrNeededForMajority},
+		{viewOf("1Vw 2Vw 3Vb", 1, 2, 3), remove, ErrNeededForMajority},
 		{viewOf("1Vb 2Lw", 1), remove, "1Vb 2Lw 3 2"},
 		{viewOf("1Vw* 2Ll 3Vb"), wish(2, 2), "1Vl 2Vw* 3Vb 3 3"},
 		{viewOf("1Vw*"), wish(0, 2), "1Vl 2Vw* 3 3"},
@@ -81,7 +81,7 @@ func TestReplicaTransitions(t *testing.T) {
 		{viewOf("1Vr"), wish(0, 1), ErrMap},
 		{viewOf("1Vw"), wish(0, 9), ErrMap},
 	} {
-		out, _ := Apply(c.view, c.cmd, At{}, nil)
+		out, _ := Apply(c.view, c.cmd, ApplyContext{}, nil)
 		what := fmt.Sprintf("%T%v on %s (%v)", c.cmd, c.cmd, wordsOf(c.view), out.Result.Err)
 		if want, ok := c.want.(error); ok {
 			equal(t, what, "true", errors.Is(out.Result.Err, want))
@@ -94,17 +94,17 @@ func TestReplicaTransitions(t *testing.T) {
 func TestReportOfOneDifferenceIsRecorded(t *testing.T) {
 	for _, change := range []func(*Placement){
 		func(p *Placement) { p.Term-- },
-		func(p *Placement) { p.Reported-- },
-		func(p *Placement) { p.Settled = false },
+		func(p *Placement) { p.ReportedVersion-- },
+		func(p *Placement) { p.MatchesMap = false },
 		func(p *Placement) { p.Voters = nil },
 	} {
 		v := viewOf("1Vw", 1)
 		change(&v.Placements[0])
-		equal(t, "placement", "[{0 2 5 2 true [1]}]", applyReport(v, &ReportGroup{Version: 2, Term: 5, Voters: ids(1)}, At{}).View.Placements)
+		equal(t, "placement", "[{0 2 5 2 true [1]}]", applyReport(v, &ReportGroup{Version: 2, Term: 5, Voters: ids(1)}, ApplyContext{}).View.Placements)
 	}
 	for _, c := range []ReportGroup{{Joint: true}, {Learners: ids(2)}} {
 		c.Version, c.Term, c.Voters = 2, 5, ids(1)
-		equal(t, "settled", "false", applyReport(viewOf("1Vw", 1), &c, At{}).View.Placements[0].Settled)
+		equal(t, "settled", "false", applyReport(viewOf("1Vw", 1), &c, ApplyContext{}).View.Placements[0].MatchesMap)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestRemovalDuringAMove(t *testing.T) {
 		var got []any
 		for i := range uint64(4) {
 			p := &c.view.Placements[0]
-			p.Settled, p.Version = i%2 == 0, 2+i/2
+			p.MatchesMap, p.Version = i%2 == 0, 2+i/2
 			got = append(got, checkRemovable(c.view, c.view.Nodes[1]) == nil)
 		}
 		equal(t, wordsOf(c.view), c.want, got...)
@@ -133,8 +133,8 @@ func TestViewLookups(t *testing.T) {
 	v := viewOf("1Vl 1Vw* 1Vb 2Vw")
 	id, _ := v.ReplicaOn(0, identity.NodeID{1})
 	equal(t, "the newest running replica", "2", id)
-	equal(t, "doomed", "false true true false", v.Doomed(0, 1), v.Doomed(0, 3), v.Doomed(0, 19), v.Doomed(0, 20))
-	equal(t, "led by one", "true true false", v.LedByOne(), viewOf("1Vw* 1Vw*").LedByOne(), viewOf("1Vw* 2Vw*").LedByOne())
+	equal(t, "doomed", "false true true false", v.MustDelete(0, 1), v.MustDelete(0, 3), v.MustDelete(0, 19), v.MustDelete(0, 20))
+	equal(t, "led by one", "true true false", v.HasSingleLeader(), viewOf("1Vw* 1Vw*").HasSingleLeader(), viewOf("1Vw* 2Vw*").HasSingleLeader())
 }
 
 func TestRefoundKeepsHistory(t *testing.T) {
@@ -143,11 +143,11 @@ func TestRefoundKeepsHistory(t *testing.T) {
 	old := []Record{
 		clusterRecord(Cluster{ID: ClusterID{1}, Partitions: 1, FeatureLevel: 5, Generation: 7}),
 		nodeRecord(earlier),
-		groupRecord(Group{ID: 1, Name: "a"}),
+		groupRecord(ConsumerGroup{ID: 1, Name: "a"}),
 		producerRecord(unknownProducers, 4),
 		operationRecord(Operation{Seq: 8, Text: "old"}),
 	}
-	out, err := Refound(old, Refounding{Node: self, Applied: 50, NowMs: 9, Why: "new", Groups: []Group{{ID: 1, Name: "x"}, {ID: 2, Name: "a"}, {ID: 3, Name: "b"}, {ID: 4, Name: "b"}}})
+	out, err := Rebootstrap(old, RebootstrapOptions{Node: self, Applied: 50, NowMs: 9, Why: "new", Groups: []ConsumerGroup{{ID: 1, Name: "x"}, {ID: 2, Name: "a"}, {ID: 3, Name: "b"}, {ID: 4, Name: "b"}}})
 	s := memoryStore(t)
 	b := s.state.NewBatch()
 	for _, r := range out.Records {
@@ -165,7 +165,7 @@ func TestRefoundKeepsHistory(t *testing.T) {
 	for i := range old {
 		damaged := slices.Clone(old)
 		damaged[i].Value = damaged[i].Value[:3]
-		_, err := Refound(damaged, Refounding{Node: self})
+		_, err := Rebootstrap(damaged, RebootstrapOptions{Node: self})
 		equal(t, fmt.Sprint("damage in record ", i), "true", errors.Is(err, storage.ErrCorrupt))
 	}
 }

@@ -28,6 +28,6 @@ func parseResult(b []byte) (Result, error) {
 	d := newDecoder(b)
 	code, text := d.u8(), string(d.bytes())
 	r := Result{Err: errorOf(code, text), Epoch: d.u64(), Replica: storage.ReplicaID(d.u64())}
-	r.Group = Group{ID: d.u32(), Name: d.name(), Version: d.u32(), Settings: d.bytes()}
+	r.Group = ConsumerGroup{ID: d.u32(), Name: d.name(), Version: d.u32(), Settings: d.bytes()}
 	return r, d.finish()
 }

@@ -18,13 +18,15 @@ type stateChange struct {
 	cloned  struct{ nodes, replicas, placements, operations bool }
 }
 
-func newStateChange(v *View, at At) *stateChange { return &stateChange{next: *v, atMs: at.TimeMs} }
+func newStateChange(v *View, at ApplyContext) *stateChange {
+	return &stateChange{next: *v, atMs: at.TimeMs}
+}
 
-func (c *stateChange) finish(r Result) Outcome {
+func (c *stateChange) finish(r Result) ApplyEffects {
 	if len(c.records) == 0 {
 		panic("meta: a change without a record")
 	}
-	return Outcome{View: &c.next, Records: c.records, Result: r}
+	return ApplyEffects{View: &c.next, Records: c.records, Result: r}
 }
 
 func (c *stateChange) addRecord(r Record) { c.records = append(c.records, r) }

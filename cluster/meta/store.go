@@ -100,7 +100,7 @@ func (s *Store) Installed() error {
 // Apply implements cluster.StateMachine. The result is a Result, or nil for
 // an entry that opens a term.
 func (s *Store) Apply(e storage.Entry) (any, error) {
-	out := Outcome{View: s.View()}
+	out := ApplyEffects{View: s.View()}
 	var result any
 	if len(e.Data) > 0 {
 		var err error
@@ -126,9 +126,9 @@ func (s *Store) Apply(e storage.Entry) (any, error) {
 	return result, nil
 }
 
-// Ahead applies an entry to the view only, and does not write the state. Apply must not be called
+// ApplyToView applies an entry to the view only, and does not write the state. Apply must not be called
 // on this Store afterwards.
-func (s *Store) Ahead(e storage.Entry) error {
+func (s *Store) ApplyToView(e storage.Entry) error {
 	if len(e.Data) == 0 {
 		return nil
 	}
@@ -139,21 +139,21 @@ func (s *Store) Ahead(e storage.Entry) error {
 	return err
 }
 
-func (s *Store) computeOutcome(e storage.Entry) (Outcome, error) {
+func (s *Store) computeOutcome(e storage.Entry) (ApplyEffects, error) {
 	env, body, err := envelope.Parse(e.Data)
 	if err != nil {
-		return Outcome{}, fmt.Errorf("apply meta entry %d: %w", e.Index, err)
+		return ApplyEffects{}, fmt.Errorf("apply meta entry %d: %w", e.Index, err)
 	}
 	if env.Term != e.Term {
 		// The entry was appended in a different term than it was proposed in. Its proposer was told
 		// that the outcome is unknown, and no longer waits for it.
-		return refused(s.View(), ErrVoid), nil
+		return refused(s.View(), ErrWrongTerm), nil
 	}
 	c, err := decodeCommand(env.Kind, body)
 	if err != nil {
-		return Outcome{}, fmt.Errorf("apply meta entry %d: %w", e.Index, err)
+		return ApplyEffects{}, fmt.Errorf("apply meta entry %d: %w", e.Index, err)
 	}
-	return Apply(s.View(), c, At{TimeMs: env.TimeMs}, s.producerEpoch)
+	return Apply(s.View(), c, ApplyContext{TimeMs: env.TimeMs}, s.producerEpoch)
 }
 
 func (s *Store) publish(v *View) {

@@ -47,7 +47,7 @@ func TestErrorsLeaveTheViewUnchanged(t *testing.T) {
 	before, short := s.View(), entryOf(initCommand(), 6, 6)
 	short.Data = short.Data[:len(short.Data)-9]
 	_, err = s.Apply(short)
-	equal(t, "a truncated command fails", "true true", err != nil, s.Ahead(short) != nil)
+	equal(t, "a truncated command fails", "true true", err != nil, s.ApplyToView(short) != nil)
 	kv.err = storage.ErrSync
 	_, _, read := s.Applied()
 	_, open := Open(state)

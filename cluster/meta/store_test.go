@@ -80,7 +80,7 @@ func (f *fixture) close() {
 func TestStoreSurvivesACrash(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	f := open(t, fs)
-	if _, err := f.calls.OpenProducer(f.ctx, "ci"); !errors.Is(err, ErrNotMade) {
+	if _, err := f.calls.OpenProducer(f.ctx, "ci"); !errors.Is(err, ErrNotCreated) {
 		t.Fatalf("before init: %v", err)
 	}
 	v, err := f.calls.Init(f.ctx, *initCommand())

@@ -38,8 +38,8 @@ type Cluster struct {
 	Generation uint64
 }
 
-// Group is a consumer group. Settings is its encoded configuration.
-type Group struct {
+// ConsumerGroup is a consumer group. Settings is its encoded configuration.
+type ConsumerGroup struct {
 	ID       uint32
 	Name     string
 	Version  uint32
@@ -54,12 +54,12 @@ type View struct {
 	Nodes      []Node
 	Replicas   []Replica
 	Placements []Placement
-	Groups     []Group
+	Groups     []ConsumerGroup
 	Operations []Operation
 }
 
-// Made reports whether the cluster has been created.
-func (v *View) Made() bool { return !v.Cluster.ID.IsZero() }
+// Created reports whether the cluster has been created.
+func (v *View) Created() bool { return !v.Cluster.ID.IsZero() }
 
 // Node returns a node's record.
 func (v *View) Node(id identity.NodeID) (Node, bool) {
@@ -98,8 +98,8 @@ func (v *View) GroupReplicas(g storage.GroupID) []Replica {
 	return v.Replicas[from:to:to]
 }
 
-// Wish returns the desired replicas of group g, according to the placement map.
-func (v *View) Wish(g storage.GroupID) []Replica {
+// DesiredReplicas returns the desired replicas of group g, according to the placement map.
+func (v *View) DesiredReplicas(g storage.GroupID) []Replica {
 	var out []Replica
 	for _, r := range v.GroupReplicas(g) {
 		if r.State == ReplicaWanted {
@@ -140,9 +140,9 @@ func (v *View) Replica(g storage.GroupID, id storage.ReplicaID) (Replica, bool) 
 	return Replica{}, false
 }
 
-// Doomed reports whether meta has permanently given up replica id of group g, so that its node must
+// MustDelete reports whether meta has permanently given up replica id of group g, so that its node must
 // delete it. It is false for a replica that is newer than this view.
-func (v *View) Doomed(g storage.GroupID, id storage.ReplicaID) bool {
+func (v *View) MustDelete(g storage.GroupID, id storage.ReplicaID) bool {
 	if r, ok := v.Replica(g, id); ok {
 		return !r.State.Runs()
 	}
@@ -155,8 +155,8 @@ func (v *View) NodeOf(g storage.GroupID, id storage.ReplicaID) (identity.NodeID,
 	return r.Node, ok
 }
 
-// LedByOne reports whether all preferred leaders are on the same node.
-func (v *View) LedByOne() bool {
+// HasSingleLeader reports whether all preferred leaders are on the same node.
+func (v *View) HasSingleLeader() bool {
 	var one identity.NodeID
 	for i := range v.Replicas {
 		r := &v.Replicas[i]
@@ -180,19 +180,19 @@ func (v *View) Placement(g storage.GroupID) (Placement, bool) {
 }
 
 // Group returns a consumer group by its name.
-func (v *View) Group(name string) (Group, bool) {
+func (v *View) Group(name string) (ConsumerGroup, bool) {
 	for _, g := range v.Groups {
 		if g.Name == name {
 			return g, true
 		}
 	}
-	return Group{}, false
+	return ConsumerGroup{}, false
 }
 
 // GroupDeleted reports whether the consumer group with this id was deleted. It is false for a group
 // that is newer than this view.
 func (v *View) GroupDeleted(id uint32) bool {
-	_, there := slices.BinarySearchFunc(v.Groups, id, func(g Group, id uint32) int { return cmp.Compare(g.ID, id) })
+	_, there := slices.BinarySearchFunc(v.Groups, id, func(g ConsumerGroup, id uint32) int { return cmp.Compare(g.ID, id) })
 	return !there && id < v.Cluster.NextGroup
 }
 

@@ -59,7 +59,7 @@ func member(name string) meta.Node {
 
 func (t *fakeRaftGroup) apply(c meta.Command) error {
 	t.wallMs++
-	out, err := meta.Apply(t.view, c, meta.At{TimeMs: t.wallMs}, nil)
+	out, err := meta.Apply(t.view, c, meta.ApplyContext{TimeMs: t.wallMs}, nil)
 	if err != nil {
 		t.fatalf("%T: %v", c, err)
 	}

@@ -58,7 +58,7 @@ func (g *groupPlanner) chooseSuccessor(able []storage.ReplicaID) storage.Replica
 	if i := slices.IndexFunc(able, g.shouldLead); i >= 0 {
 		return able[i]
 	}
-	if g.in.View.LedByOne() {
+	if g.in.View.HasSingleLeader() {
 		return slices.MinFunc(able, func(a, b storage.ReplicaID) int {
 			x, _ := g.in.View.NodeOf(g.in.Group, a)
 			y, _ := g.in.View.NodeOf(g.in.Group, b)

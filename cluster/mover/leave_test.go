@@ -28,7 +28,7 @@ func TestHeirs(t *testing.T) {
 		out := map[identity.NodeID]int{}
 		for id := storage.GroupID(1); id <= groups; id++ {
 			var able []storage.ReplicaID
-			for _, r := range v.Wish(id) {
+			for _, r := range v.DesiredReplicas(id) {
 				if r.Node[0] != 1 {
 					able = append(able, r.ID)
 				}

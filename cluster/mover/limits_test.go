@@ -14,7 +14,7 @@ import (
 // inputOf is a group that replica 1 leads in term 6. Replica i lies on node i; 2 to 5 are active and caught up.
 func inputOf(voters []storage.ReplicaID, wanted ...storage.ReplicaID) *Input {
 	in := &Input{Self: 1, Term: 6, Commit: 100, Conf: replica.Conf{Voters: voters}}
-	in.View = &meta.View{Placements: []meta.Placement{{Term: 6, Settled: slices.Equal(voters, wanted)}}}
+	in.View = &meta.View{Placements: []meta.Placement{{Term: 6, MatchesMap: slices.Equal(voters, wanted)}}}
 	for id := storage.ReplicaID(1); id <= 5; id++ {
 		r := meta.Replica{ID: id, Node: identity.NodeID{byte(id)}, Role: meta.Voter, State: meta.ReplicaRetired}
 		if slices.Contains(wanted, id) {
@@ -73,7 +73,7 @@ func TestStepsAreRepeatedInTime(t *testing.T) {
 	plan(1001, "wait", NotMade)
 	plan(1001, "wait", Made)
 	plan(1002, "report", Made)
-	in.View.Placements[0].Reported, in.View.Replicas[1].Leader = 1, true
+	in.View.Placements[0].ReportedVersion, in.View.Replicas[1].Leader = 1, true
 	plan(2000, "transfer", Made)
 	plan(6999, "wait", Made)
 	plan(7000, "transfer", Made)
@@ -90,7 +90,7 @@ func TestStepsAreRepeatedInTime(t *testing.T) {
 	plan(20000, "change", Made)
 	in.Conf.Outgoing, in.Conf.Learners = nil, replicas(4)
 	plan(21000, "report", Made)
-	in.View.Placements[0].Settled, in.View.Placements[0].Term = false, in.Term
+	in.View.Placements[0].MatchesMap, in.View.Placements[0].Term = false, in.Term
 	plan(22000, "change", Unknown)
 	m.Done(in.Term-1, NotMade)
 	in.Conf.Learners = nil

@@ -145,7 +145,7 @@ func New(c Config) *Mover { return &Mover{cfg: c} }
 // After it has returned a Report, Change or Transfer, it returns Wait until Done is called.
 func (m *Mover) Plan(in Input) Step {
 	m.observe(&in)
-	if len(in.View.Wish(in.Group)) == 0 {
+	if len(in.View.DesiredReplicas(in.Group)) == 0 {
 		return Step{Kind: None}
 	}
 	g := m.newPlanner(&in)

@@ -27,7 +27,7 @@ type groupPlanner struct {
 }
 
 func (m *Mover) newPlanner(in *Input) *groupPlanner {
-	g := &groupPlanner{m: m, in: in, desired: in.View.Wish(in.Group)}
+	g := &groupPlanner{m: m, in: in, desired: in.View.DesiredReplicas(in.Group)}
 	g.placement, _ = in.View.Placement(in.Group)
 	g.voters = slices.Concat(in.Conf.Voters, in.Conf.Outgoing)
 	slices.Sort(g.voters)
@@ -151,7 +151,7 @@ func (g *groupPlanner) hasUnretiredReplica() bool {
 // same report, sent recently, has not shown in the view.
 func (g *groupPlanner) planReport() (Step, bool) {
 	settled := g.matchesMap()
-	changed := g.placement.Reported != g.placement.Version || g.placement.Settled != settled || g.hasUnretiredReplica()
+	changed := g.placement.ReportedVersion != g.placement.Version || g.placement.MatchesMap != settled || g.hasUnretiredReplica()
 	if !changed && (settled || g.placement.Term == g.in.Term) {
 		return Step{}, false
 	}

@@ -102,13 +102,13 @@ func (c *chaosGroup) event() {
 }
 
 func (c *chaosGroup) setWish() {
-	g := meta.GroupWish{Group: partition}
+	g := meta.DesiredGroup{Group: partition}
 	order := slices.Clone(c.nodes)
 	c.rng.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 	voters := []int{1, 3, 3, 5}[c.rng.IntN(4)]
 	total := voters + c.rng.IntN(len(order)-voters+1)
 	for i, n := range order[:total] {
-		w := meta.ReplicaWish{Node: nodeID(n), Role: meta.Learner}
+		w := meta.DesiredReplica{Node: nodeID(n), Role: meta.Learner}
 		if i < voters {
 			w.Role, w.Leader = meta.Voter, i == 0
 		}
@@ -116,7 +116,7 @@ func (c *chaosGroup) setWish() {
 		g.Replicas = append(g.Replicas, w)
 	}
 	// It is refused where an older replica is not deleted yet.
-	_ = c.apply(&meta.SetMap{Generation: c.view.Cluster.Generation, Groups: []meta.GroupWish{g}})
+	_ = c.apply(&meta.SetMap{Generation: c.view.Cluster.Generation, Groups: []meta.DesiredGroup{g}})
 }
 
 func (c *chaosGroup) quarantine() {
@@ -374,7 +374,7 @@ func (c *chaosGroup) heal() {
 		}
 	}
 	if p.Moving() {
-		c.fatalf("never arrives: %s, %+v", c.members(), c.view.Wish(partition))
+		c.fatalf("never arrives: %s, %+v", c.members(), c.view.DesiredReplicas(partition))
 	}
 }
 

@@ -52,7 +52,7 @@ func (t *fakeRaftGroup) command(tt *testing.T, out *strings.Builder, f []string)
 		states := map[string]meta.NodeState{"active": meta.NodeActive, "draining": meta.NodeDraining, "removed": meta.NodeRemoved}
 		t.must(&meta.SetNodeState{Node: nodeID(f[1]), State: states[f[2]]})
 	case "map":
-		t.must(&meta.SetMap{Generation: t.view.Cluster.Generation, Groups: []meta.GroupWish{t.wish(f[1:])}, Why: "script"})
+		t.must(&meta.SetMap{Generation: t.view.Cluster.Generation, Groups: []meta.DesiredGroup{t.wish(f[1:])}, Why: "script"})
 	case "replace":
 		id, _ := t.view.ReplicaOn(partition, nodeID(f[1]))
 		if err := t.apply(&meta.ReplaceReplica{Group: partition, Replica: id, Why: "quarantined"}); err != nil {
@@ -99,11 +99,11 @@ func (t *fakeRaftGroup) command(tt *testing.T, out *strings.Builder, f []string)
 	}
 }
 
-func (t *fakeRaftGroup) wish(parts []string) meta.GroupWish {
-	g := meta.GroupWish{Group: partition}
+func (t *fakeRaftGroup) wish(parts []string) meta.DesiredGroup {
+	g := meta.DesiredGroup{Group: partition}
 	for _, p := range parts {
 		name, role, _ := strings.Cut(p, "=")
-		w := meta.ReplicaWish{Node: nodeID(name), Role: meta.Learner}
+		w := meta.DesiredReplica{Node: nodeID(name), Role: meta.Learner}
 		if strings.HasPrefix(role, "voter") {
 			w.Role, w.Leader = meta.Voter, strings.HasSuffix(role, "*")
 		}
@@ -122,7 +122,7 @@ func (t *fakeRaftGroup) look(out *strings.Builder) Kind {
 		err := t.apply(s.Report)
 		t.mover.Done(t.term, map[bool]Outcome{true: Made, false: NotMade}[err == nil])
 		fmt.Fprintf(out, "report: version %d, term %d, voters %v, learners %v", s.Report.Version, s.Report.Term, s.Report.Voters, s.Report.Learners)
-		if p, _ := t.view.Placement(partition); p.Settled {
+		if p, _ := t.view.Placement(partition); p.MatchesMap {
 			out.WriteString(": settled")
 		}
 		if err != nil {

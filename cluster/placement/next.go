@@ -37,7 +37,7 @@ const DefaultMaxMoves = 4
 type Result struct {
 	// Groups has the complete desired replicas of each group that changes. It is empty if there is
 	// nothing to do now.
-	Groups []meta.GroupWish
+	Groups []meta.DesiredGroup
 	// Why summarises the step for the operations log.
 	Why string
 	// Blocked lists the changes that are needed but impossible now.
@@ -59,7 +59,7 @@ const maxReplicas = 3000
 
 // Next returns the next change to the placement map. It neither modifies nor keeps the view.
 func Next(in Input) Result {
-	if !in.View.Made() {
+	if !in.View.Created() {
 		return Result{}
 	}
 	p := newPlanner(in)
@@ -73,7 +73,7 @@ func Next(in Input) Result {
 type groupTarget struct {
 	group   storage.GroupID
 	current []meta.Replica
-	desired []meta.ReplicaWish
+	desired []meta.DesiredReplica
 	urgency int
 	// moving is true if meta has the group as moving. change is true if this step changes its
 	// replicas.
@@ -92,7 +92,7 @@ const (
 func (p *planner) targets() []groupTarget {
 	out := make([]groupTarget, 0, int(p.view.Cluster.Partitions)+1)
 	for g := meta.MetaGroup; g <= meta.PartitionGroup(p.view.Cluster.Partitions-1); g++ {
-		t := groupTarget{group: g, current: p.view.Wish(g)}
+		t := groupTarget{group: g, current: p.view.DesiredReplicas(g)}
 		if place, ok := p.view.Placement(g); ok {
 			t.moving = place.Moving()
 		}
@@ -114,10 +114,10 @@ func (p *planner) targets() []groupTarget {
 
 // desiredReplicas maps node assignments to existing or new replicas. It returns false if one of the
 // nodes must first delete an older replica of the group.
-func (p *planner) desiredReplicas(g storage.GroupID, nodes []assignment) ([]meta.ReplicaWish, bool) {
-	out := make([]meta.ReplicaWish, 0, len(nodes))
+func (p *planner) desiredReplicas(g storage.GroupID, nodes []assignment) ([]meta.DesiredReplica, bool) {
+	out := make([]meta.DesiredReplica, 0, len(nodes))
 	for _, c := range nodes {
-		w := meta.ReplicaWish{Node: c.node.ID, Role: c.role}
+		w := meta.DesiredReplica{Node: c.node.ID, Role: c.role}
 		for _, r := range p.view.GroupReplicas(g) {
 			switch {
 			case r.Node != c.node.ID:
@@ -140,10 +140,10 @@ func (p *planner) desiredReplicas(g storage.GroupID, nodes []assignment) ([]meta
 // blockedReplica is a marker that no real replica has as its id.
 const blockedReplica = ^storage.ReplicaID(0)
 
-func unchangedReplicas(current []meta.Replica) []meta.ReplicaWish {
-	out := make([]meta.ReplicaWish, len(current))
+func unchangedReplicas(current []meta.Replica) []meta.DesiredReplica {
+	out := make([]meta.DesiredReplica, len(current))
 	for i, r := range current {
-		out[i] = meta.ReplicaWish{Replica: r.ID, Node: r.Node, Role: r.Role, Leader: r.Leader}
+		out[i] = meta.DesiredReplica{Replica: r.ID, Node: r.Node, Role: r.Role, Leader: r.Leader}
 	}
 	return out
 }
@@ -154,7 +154,7 @@ func (t *groupTarget) changesReplicas() bool {
 		return true
 	}
 	for _, r := range t.current {
-		if !slices.ContainsFunc(t.desired, func(w meta.ReplicaWish) bool { return w.Replica == r.ID && w.Role == r.Role }) {
+		if !slices.ContainsFunc(t.desired, func(w meta.DesiredReplica) bool { return w.Replica == r.ID && w.Role == r.Role }) {
 			return true
 		}
 	}
@@ -164,12 +164,12 @@ func (t *groupTarget) changesReplicas() bool {
 // needsNoNewReplica reports whether all desired replicas exist. For a moving group, such a target
 // reverts the move.
 func (t *groupTarget) needsNoNewReplica() bool {
-	return !slices.ContainsFunc(t.desired, func(w meta.ReplicaWish) bool { return w.Replica == 0 })
+	return !slices.ContainsFunc(t.desired, func(w meta.DesiredReplica) bool { return w.Replica == 0 })
 }
 
 func (p *planner) urgency(t *groupTarget) int {
 	stays := func(r meta.Replica) bool {
-		return slices.ContainsFunc(t.desired, func(w meta.ReplicaWish) bool { return w.Replica == r.ID && w.Role >= r.Role })
+		return slices.ContainsFunc(t.desired, func(w meta.DesiredReplica) bool { return w.Replica == r.ID && w.Role >= r.Role })
 	}
 	leaves := false
 	for _, r := range t.current {
@@ -230,7 +230,7 @@ func (p *planner) result(targets []groupTarget) Result {
 		if total += len(t.desired); total > maxReplicas && len(r.Groups) > 0 {
 			break
 		}
-		r.Groups = append(r.Groups, meta.GroupWish{Group: t.group, Replicas: t.desired})
+		r.Groups = append(r.Groups, meta.DesiredGroup{Group: t.group, Replicas: t.desired})
 		if t.change {
 			why = append(why, p.describe(t))
 		} else {

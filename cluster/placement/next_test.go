@@ -34,7 +34,7 @@ func TestUrgentMovesComeFirst(t *testing.T) {
 		} {
 			x := groupTarget{current: []meta.Replica{{ID: 1, Node: id(c.from), Role: meta.Learner}}, moving: c.moving}
 			for _, r := range c.to {
-				x.desired = append(x.desired, meta.ReplicaWish{Replica: r, Role: meta.Learner})
+				x.desired = append(x.desired, meta.DesiredReplica{Replica: r, Role: meta.Learner})
 			}
 			x.urgency = p.urgency(&x)
 			targets = append(targets, x)
@@ -54,7 +54,7 @@ func TestStepFitsIntoACommand(t *testing.T) {
 	groups := func(sizes ...int) int {
 		var targets []groupTarget
 		for _, n := range sizes {
-			targets = append(targets, groupTarget{desired: make([]meta.ReplicaWish, n)})
+			targets = append(targets, groupTarget{desired: make([]meta.DesiredReplica, n)})
 		}
 		return len(new(planner).result(targets).Groups)
 	}

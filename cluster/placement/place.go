@@ -26,7 +26,7 @@ func voterCount(n int) int {
 	return min(n-1+n%2, meta.MaxVoters)
 }
 
-func desiredVoters(wish []meta.ReplicaWish) (n int) {
+func desiredVoters(wish []meta.DesiredReplica) (n int) {
 	for _, w := range wish {
 		if w.Role == meta.Voter {
 			n++

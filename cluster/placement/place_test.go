@@ -44,7 +44,7 @@ func (w *testCluster) member(n int, zone string) meta.Node {
 func (w *testCluster) apply(c meta.Command) {
 	w.t.Helper()
 	w.nowMs++
-	out, err := meta.Apply(w.view, c, meta.At{TimeMs: w.nowMs}, nil)
+	out, err := meta.Apply(w.view, c, meta.ApplyContext{TimeMs: w.nowMs}, nil)
 	if err != nil || out.Result.Err != nil {
 		w.t.Fatalf("%T: %v %v", c, err, out.Result.Err)
 	}
@@ -83,7 +83,7 @@ func (w *testCluster) settle() {
 	w.term++
 	for _, p := range w.view.Placements {
 		report := &meta.ReportGroup{Group: p.Group, Version: p.Version, Term: w.term}
-		for _, r := range w.view.Wish(p.Group) {
+		for _, r := range w.view.DesiredReplicas(p.Group) {
 			if r.Role == meta.Voter {
 				report.Voters = append(report.Voters, r.ID)
 			} else {
@@ -116,7 +116,7 @@ func (w *testCluster) run() int {
 // with a star.
 func (w *testCluster) on(g storage.GroupID) string {
 	var vs, ls []string
-	for _, r := range w.view.Wish(g) {
+	for _, r := range w.view.DesiredReplicas(g) {
 		s := fmt.Sprint(r.Node[0])
 		if r.Leader {
 			s += "*"
@@ -313,11 +313,11 @@ func TestAnOlderReplicaMustGoFirst(t *testing.T) {
 	w.join(2, "")
 	w.run()
 	old, _ := w.view.ReplicaOn(1, id(2))
-	g := meta.GroupWish{Group: 1}
-	for _, r := range w.view.Wish(1)[:1] {
-		g.Replicas = append(g.Replicas, meta.ReplicaWish{Replica: r.ID, Node: r.Node, Role: r.Role})
+	g := meta.DesiredGroup{Group: 1}
+	for _, r := range w.view.DesiredReplicas(1)[:1] {
+		g.Replicas = append(g.Replicas, meta.DesiredReplica{Replica: r.ID, Node: r.Node, Role: r.Role})
 	}
-	w.apply(&meta.SetMap{Generation: w.view.Cluster.Generation, Groups: []meta.GroupWish{g}})
+	w.apply(&meta.SetMap{Generation: w.view.Cluster.Generation, Groups: []meta.DesiredGroup{g}})
 	p, _ := w.view.Placement(1)
 	w.apply(&meta.ReportGroup{Group: 1, Version: p.Version, Term: 9, Voters: []storage.ReplicaID{g.Replicas[0].Replica}})
 	r := w.next()

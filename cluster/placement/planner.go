@@ -104,7 +104,7 @@ func (p *planner) describe(t *groupTarget) string {
 		}
 	}
 	for _, r := range t.current {
-		if !slices.ContainsFunc(t.desired, func(w meta.ReplicaWish) bool { return w.Replica == r.ID }) {
+		if !slices.ContainsFunc(t.desired, func(w meta.DesiredReplica) bool { return w.Replica == r.ID }) {
 			fmt.Fprintf(&b, " -%s", p.node(r.Node).Name)
 		}
 	}

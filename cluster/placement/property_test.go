@@ -22,7 +22,7 @@ func (w *testCluster) groups() []storage.GroupID {
 }
 
 func votersOf(v *meta.View, g storage.GroupID) (out []meta.Replica) {
-	for _, r := range v.Wish(g) {
+	for _, r := range v.DesiredReplicas(g) {
 		if r.Role == meta.Voter {
 			out = append(out, r)
 		}
@@ -96,8 +96,8 @@ func (w *testCluster) change(n int, s meta.NodeState) {
 // needed says that meta refuses to remove a node.
 func (w *testCluster) needed(n int) bool {
 	c := &meta.SetNodeState{Node: id(n), State: meta.NodeRemoved}
-	out, _ := meta.Apply(w.view, c, meta.At{}, nil)
-	return errors.Is(out.Result.Err, meta.ErrLastCopies)
+	out, _ := meta.Apply(w.view, c, meta.ApplyContext{}, nil)
+	return errors.Is(out.Result.Err, meta.ErrNeededForMajority)
 }
 
 func toggle(s []identity.NodeID, n identity.NodeID) []identity.NodeID {
@@ -124,7 +124,7 @@ func (w *testCluster) checkedStep(rt *rapid.T) int {
 		if now < was && (asked >= was && most >= was) {
 			rt.Fatalf("group %d went from %d to %d voters with %d nodes that nobody asked to go", g, was, now, asked)
 		}
-		for _, x := range w.view.Wish(g) {
+		for _, x := range w.view.DesiredReplicas(g) {
 			n, _ := w.view.Node(x.Node)
 			_, old := before.Replica(g, x.ID)
 			if !old && g != meta.MetaGroup && (n.State != meta.NodeActive || slices.Contains(w.lost, x.Node)) {
@@ -144,7 +144,7 @@ func (w *testCluster) checkPlaces(rt *rapid.T) {
 		if slices.ContainsFunc(blocked, func(r Reason) bool { return r.Group == g }) {
 			continue
 		}
-		wish := w.view.Wish(g)
+		wish := w.view.DesiredReplicas(g)
 		for _, r := range wish {
 			n, _ := w.view.Node(r.Node)
 			if n.State == meta.NodeRemoved || g != meta.MetaGroup && (n.State != meta.NodeActive || slices.Contains(w.lost, r.Node)) {

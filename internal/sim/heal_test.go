@@ -96,7 +96,7 @@ func (w *world) boot() error {
 		return err
 	}
 	for round := 0; ; round++ {
-		for i := 2; i <= w.settings.Members && w.oracle.view.Made(); i++ {
+		for i := 2; i <= w.settings.Members && w.oracle.view.Created(); i++ {
 			if !w.nodes[i].member {
 				if err := do(op{kind: opJoin, a: i, b: 1, n: 1}); err != nil {
 					return err
@@ -317,7 +317,7 @@ func (w *world) laggingReplica(g int) string {
 	leads := false
 	t := w.oracle.groups[storage.GroupID(g)]
 	last := t.first + uint64(len(t.applied)) - 1
-	for _, r := range w.oracle.view.Wish(storage.GroupID(g)) {
+	for _, r := range w.oracle.view.DesiredReplicas(storage.GroupID(g)) {
 		i := w.machineOf(r.Node)
 		x := w.group(i, g)
 		if x == nil || x.replica != r.ID {

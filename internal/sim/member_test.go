@@ -174,7 +174,7 @@ func (n *node) knowsNewestConf(g storage.GroupID) bool {
 func (w *world) confMismatch(g storage.GroupID) string {
 	conf := w.oracle.groups[g].conf
 	var voters, learners []storage.ReplicaID
-	for _, r := range w.oracle.view.Wish(g) {
+	for _, r := range w.oracle.view.DesiredReplicas(g) {
 		if r.Role == meta.Voter {
 			voters = append(voters, r.ID)
 		} else {

@@ -84,7 +84,7 @@ func (l *process) tryCall(at int) bool {
 	answer := func(r meta.Result, err error) {
 		switch {
 		case l.w.nodes[l.id].proc != l || c.tries != try:
-		case err == nil && !errors.Is(r.Err, meta.ErrVoid):
+		case err == nil && !errors.Is(r.Err, meta.ErrWrongTerm):
 			l.finishCall(c, r, r.Err)
 		default:
 			c.busyUntil = l.w.now + retryDelay
@@ -132,7 +132,7 @@ func (g *raftGroup) proposeMeta(cmd meta.Command, answer func(meta.Result, error
 		g.w.oracle.checkDurable(g, index, term)
 		answer(res.(meta.Result), nil)
 	}
-	if err := g.propose(x, meta.Entry(cmd), nil); err != nil {
+	if err := g.propose(x, meta.EncodeEntry(cmd), nil); err != nil {
 		answer(meta.Result{}, err)
 	}
 	g.drain()

@@ -55,7 +55,7 @@ func (o *oracle) checkPlacement(v *meta.View) {
 	}
 	for _, p := range v.Placements {
 		voters := 0
-		for _, r := range v.Wish(p.Group) {
+		for _, r := range v.DesiredReplicas(p.Group) {
 			if r.Role == meta.Voter {
 				voters++
 			}

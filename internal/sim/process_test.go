@@ -49,7 +49,7 @@ func (l *process) observeClock(from int) {
 // clocks estimates the clocks of meta's voters. It ignores readings older than five seconds.
 func (l *process) clocks() logclock.Voters {
 	var v logclock.Voters
-	for _, r := range l.store.View().Wish(meta.MetaGroup) {
+	for _, r := range l.store.View().DesiredReplicas(meta.MetaGroup) {
 		if r.Role != meta.Voter {
 			continue
 		}

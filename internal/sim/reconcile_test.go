@@ -30,7 +30,7 @@ func (l *process) reconcile(seed uint64) bool {
 		l.leave()
 		return true
 	}
-	if !v.Made() {
+	if !v.Created() {
 		return l.founder && l.startCall("init", &meta.Init{
 			Cluster: meta.ClusterID{1}, Name: "sim", Partitions: uint16(l.w.settings.Groups), FeatureLevel: 1, Node: l.self(),
 		}, func(meta.Result, error) {})
@@ -73,7 +73,7 @@ func (l *process) announce(v *meta.View) bool {
 				l.announced = true
 			case errors.Is(err, meta.ErrRemoved):
 				l.toldRemoved = true
-			case errors.Is(err, errNoAnswer), errors.Is(err, meta.ErrNotMade):
+			case errors.Is(err, errNoAnswer), errors.Is(err, meta.ErrNotCreated):
 			default:
 				l.w.violate("node %d is refused: %v", l.id, err)
 			}

@@ -95,7 +95,7 @@ func (x groupSource) metaView() (*meta.View, error) {
 			if cluster.IsChange(e) {
 				return nil
 			}
-			return store.Ahead(e)
+			return store.ApplyToView(e)
 		})
 	}
 	if err != nil {

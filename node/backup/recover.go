@@ -80,7 +80,7 @@ type recovery struct {
 	first   *survivingFolder
 	sources []groupSource
 	logger  *slog.Logger
-	groups  []meta.Group
+	groups  []meta.ConsumerGroup
 	removed []Member
 
 	retention time.Duration
@@ -230,21 +230,21 @@ func (r *recovery) checkPartition(p *actors.Partition) error {
 	}
 	return p.View(func(m *repository.Machine) error {
 		m.Depths(func(g *repository.GroupConfig, _ [repository.Ranks]uint64, _ uint64) {
-			r.groups = append(r.groups, meta.Group{ID: uint32(g.ID), Name: g.Name, Version: uint32(g.Version), Settings: g.Append(nil)})
+			r.groups = append(r.groups, meta.ConsumerGroup{ID: uint32(g.ID), Name: g.Name, Version: uint32(g.Version), Settings: g.Append(nil)})
 		})
 		return nil
 	})
 }
 
 // rewriteMeta computes the meta records of the same cluster with a single node.
-func (r *recovery) rewriteMeta() (meta.Refounded, error) {
+func (r *recovery) rewriteMeta() (meta.RebootstrapResult, error) {
 	x := r.sources[meta.MetaGroup]
 	store, err := meta.Open(r.state)
 	if err == nil {
 		err = x.copy.Replay(x.from.log, store)
 	}
 	if err != nil {
-		return meta.Refounded{}, fmt.Errorf("%s: %w", x.from.dir, err)
+		return meta.RebootstrapResult{}, fmt.Errorf("%s: %w", x.from.dir, err)
 	}
 	var old []meta.Record
 	lower, upper := keyRange(meta.MetaGroup)
@@ -253,7 +253,7 @@ func (r *recovery) rewriteMeta() (meta.Refounded, error) {
 		return true
 	})
 	if err != nil {
-		return meta.Refounded{}, err
+		return meta.RebootstrapResult{}, err
 	}
 	node, known := store.View().Node(r.first.id.Node)
 	if !known {
@@ -266,7 +266,7 @@ func (r *recovery) rewriteMeta() (meta.Refounded, error) {
 	for _, n := range r.removed {
 		gone = append(gone, n.Name)
 	}
-	return meta.Refound(old, meta.Refounding{
+	return meta.Rebootstrap(old, meta.RebootstrapOptions{
 		Node: node, Applied: r.newPosition(meta.MetaGroup).Index, NowMs: time.Now().UnixMilli(), Groups: r.groups,
 		Why: fmt.Sprintf("recovered on node %s, loss accepted; given up: %s", node.Name, strings.Join(gone, ", ")),
 	})

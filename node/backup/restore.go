@@ -202,7 +202,7 @@ func (t *restoreTarget) restoreMeta(f File, n meta.Node) (c meta.Cluster, replic
 	}
 	var id meta.ClusterID
 	_, _ = rand.Read(id[:]) // documented never to fail
-	made, err := meta.Refound(old, meta.Refounding{Cluster: id, Node: n, Applied: head.GetIndex() + Jump, NowMs: time.Now().UnixMilli()})
+	made, err := meta.Rebootstrap(old, meta.RebootstrapOptions{Cluster: id, Node: n, Applied: head.GetIndex() + Jump, NowMs: time.Now().UnixMilli()})
 	if err != nil {
 		return c, nil, err
 	}

@@ -33,7 +33,7 @@ func openStores(dataDir string, logger *slog.Logger) (*dataStores, error) {
 func (s *dataStores) close() error { return errors.Join(s.state.Close(), s.log.Close()) }
 
 // putMeta installs the new meta records as a replica.
-func (s *dataStores) putMeta(made meta.Refounded, at storage.Position) error {
+func (s *dataStores) putMeta(made meta.RebootstrapResult, at storage.Position) error {
 	stage, err := s.state.NewStage(meta.MetaGroup)
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ func (m *Member) Clocks() logclock.Voters {
 // otherVoterClocks returns the clocks to compare node n's clock with: those of meta's other voters,
 // as far as wall knows them.
 func otherVoterClocks(n identity.NodeID, v *meta.View, wall func(identity.NodeID) (int64, bool)) (c logclock.Voters) {
-	for _, r := range v.Wish(meta.MetaGroup) {
+	for _, r := range v.DesiredReplicas(meta.MetaGroup) {
 		if r.Role != meta.Voter {
 			continue
 		}

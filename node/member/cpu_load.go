@@ -38,7 +38,7 @@ func (s *cpuLoad) wantsSingleLeader(v *meta.View, now time.Time, used time.Durat
 		return false
 	}
 	if s.sampledAt.IsZero() {
-		*s = cpuLoad{spread: !v.LedByOne(), sampledAt: now, cpuTime: used}
+		*s = cpuLoad{spread: !v.HasSingleLeader(), sampledAt: now, cpuTime: used}
 		return !s.spread
 	}
 	if now.Sub(s.sampledAt) < placementInterval/2 {

@@ -152,7 +152,7 @@ func (f *fixture) apply(commands ...meta.Command) {
 	f.t.Helper()
 	for _, c := range commands {
 		var failed error
-		f.Propose(0, 0, meta.Entry(c), func(result any, err error) {
+		f.Propose(0, 0, meta.EncodeEntry(c), func(result any, err error) {
 			r, _ := result.(meta.Result)
 			failed = errors.Join(err, r.Err)
 		})
@@ -188,13 +188,13 @@ func (f *fixture) among(count byte) *fixture {
 // wish maps a group to node 1 as its leader, and to other nodes in a role.
 func (f *fixture) wish(g storage.GroupID, role meta.Role, others ...byte) {
 	f.t.Helper()
-	w := meta.GroupWish{Group: g, Replicas: []meta.ReplicaWish{{Replica: storage.ReplicaID(g) + 1, Node: nodeID(1), Role: meta.Voter, Leader: true}}}
+	w := meta.DesiredGroup{Group: g, Replicas: []meta.DesiredReplica{{Replica: storage.ReplicaID(g) + 1, Node: nodeID(1), Role: meta.Voter, Leader: true}}}
 	for _, n := range others {
 		f.apply(&meta.SetNodeState{Node: nodeID(n), State: meta.NodeActive})
 		id, _ := f.current().ReplicaOn(g, nodeID(n))
-		w.Replicas = append(w.Replicas, meta.ReplicaWish{Replica: id, Node: nodeID(n), Role: role})
+		w.Replicas = append(w.Replicas, meta.DesiredReplica{Replica: id, Node: nodeID(n), Role: role})
 	}
-	f.apply(&meta.SetMap{Generation: f.current().Cluster.Generation, Groups: []meta.GroupWish{w}})
+	f.apply(&meta.SetMap{Generation: f.current().Cluster.Generation, Groups: []meta.DesiredGroup{w}})
 }
 
 // settle reports that a group is as the map wants it.
@@ -202,7 +202,7 @@ func (f *fixture) settle(g storage.GroupID) {
 	f.t.Helper()
 	at, _ := f.current().Placement(g)
 	report := &meta.ReportGroup{Group: g, Version: at.Version, Term: 9}
-	for _, r := range f.current().Wish(g) {
+	for _, r := range f.current().DesiredReplicas(g) {
 		if r.Role == meta.Voter {
 			report.Voters = append(report.Voters, r.ID)
 		} else {

@@ -52,7 +52,7 @@ func (m *Member) metaLeader(p *Parts) (n identity.NodeID, err error) {
 // stopped or has not seen a leader.
 func (m *Member) anyMetaVoter(p *Parts) (n identity.NodeID, err error) {
 	var voters []identity.NodeID
-	for _, r := range p.Meta.View().Wish(meta.MetaGroup) {
+	for _, r := range p.Meta.View().DesiredReplicas(meta.MetaGroup) {
 		if r.Role == meta.Voter && r.Node != m.cfg.Identity.Node {
 			voters = append(voters, r.Node)
 		}

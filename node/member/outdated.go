@@ -161,7 +161,7 @@ func (m *Member) deleteStaleReplicas(p *Parts, v *meta.View) *meta.View {
 			continue
 		}
 		tidy = false
-		if !v.Doomed(r.Group, r.Replica) {
+		if !v.MustDelete(r.Group, r.Replica) {
 			continue // the replica is newer than this view
 		}
 		if err := m.deleteStaleReplica(p, r); err != nil && m.ctx.Err() == nil {
@@ -187,7 +187,7 @@ func (m *Member) deleteStaleReplica(p *Parts, r storage.ReplicaMeta) error {
 		}
 		ctx, cancel := context.WithTimeout(m.ctx, peerQueryTimeout)
 		defer cancel()
-		p.Meta.Await(ctx, func(v *meta.View) bool { return v.Doomed(r.Group, copied) }) // otherwise reconcile would start the copy's replica
+		p.Meta.Await(ctx, func(v *meta.View) bool { return v.MustDelete(r.Group, copied) }) // otherwise reconcile would start the copy's replica
 	}
 	return m.removeFromEngine(p, r.Group)
 }

@@ -31,7 +31,7 @@ func TestNewLeadershipForgetsOldSilences(t *testing.T) {
 			time.Sleep(1200 * time.Millisecond)
 			p.Meta.LeaderStart(2)
 			time.Sleep(time.Second)
-			equal(t, "the silent nodes get replicas", len(f.current().Wish(1)) > 1, interrupted)
+			equal(t, "the silent nodes get replicas", len(f.current().DesiredReplicas(1)) > 1, interrupted)
 		})
 	}
 }

@@ -36,7 +36,7 @@ func (m *Member) reconcile() {
 	p := m.parts.Load()
 	m.replaceStaleMetaReplica(p)
 	v := p.Meta.View()
-	if !v.Made() {
+	if !v.Created() {
 		return
 	}
 	for _, n := range v.Nodes {
@@ -160,7 +160,7 @@ func (m *Member) replaceQuarantined(p *Parts, r meta.Replica, why error) {
 		return err
 	})
 	switch {
-	case errors.Is(err, meta.ErrLastCopies):
+	case errors.Is(err, meta.ErrNeededForMajority):
 		m.log.Error("replica is damaged and cannot be replaced: its group has no majority of copies without it. Bring the nodes back that have others; "+
 			"or stop this node and check what `recover --data-dir DIR` can save, or `restore` a backup",
 			"group", r.Group, "partition", int64(r.Group)-1, "replica", r.ID, "why", why)

@@ -45,7 +45,7 @@ func (m *Member) LacksCopy(g storage.GroupID) bool {
 	if !st.Leads {
 		return m.StandsIn(g)
 	}
-	return lacksCopy(&st, m.commits.expectedIndex(g, st.Term, st.Commit), p.Meta.View().Wish(g))
+	return lacksCopy(&st, m.commits.expectedIndex(g, st.Term, st.Commit), p.Meta.View().DesiredReplicas(g))
 }
 
 func lacksCopy(st *cluster.Status, acked uint64, wish []meta.Replica) bool {

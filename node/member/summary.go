@@ -71,7 +71,7 @@ func (m *Member) summarizePartitions(p *Parts, v *meta.View) (out partitionSumma
 // logSummary logs the summary if it has changed and the throttle allows it.
 func (m *Member) logSummary(n *summaryThrottle, p *Parts, v *meta.View) {
 	now := m.summarizePartitions(p, v)
-	if !v.Made() || !n.shouldLog(now, time.Now()) {
+	if !v.Created() || !n.shouldLog(now, time.Now()) {
 		return
 	}
 	level := slog.LevelInfo

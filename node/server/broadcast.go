@@ -164,7 +164,7 @@ func (b *partitionBroadcaster) commandFor(q *peerv1.SpreadRequest) (has func(*ac
 		never := func(*actors.Partition) bool { return false }
 		return never, func(b *repository.EntryBuilder) { b.AddFence(x.Fence.GetProducer(), x.Fence.GetEpoch()) }, nil
 	case *peerv1.SpreadRequest_Group:
-		c, err := decodeGroup(meta.Group{
+		c, err := decodeGroup(meta.ConsumerGroup{
 			ID: x.Group.GetId(), Name: x.Group.GetName(), Version: uint32(x.Group.GetVersion()), Settings: x.Group.GetSettings(),
 		})
 		if err != nil {
@@ -204,7 +204,7 @@ func partitionGroupIDs(p *actors.Partition) (ids []repository.GroupID) {
 	return ids
 }
 
-func groupRequest(g meta.Group) *peerv1.SpreadRequest {
+func groupRequest(g meta.ConsumerGroup) *peerv1.SpreadRequest {
 	return &peerv1.SpreadRequest{What: &peerv1.SpreadRequest_Group{
 		Group: &peerv1.Group{Id: g.ID, Name: g.Name, Version: uint64(g.Version), Settings: g.Settings},
 	}}

@@ -26,7 +26,7 @@ func TestStartingNodeKnowsNoAbsence(t *testing.T) {
 	apply := func(c meta.Command) {
 		t.Helper()
 		index++
-		data := meta.Entry(c)
+		data := meta.EncodeEntry(c)
 		data[0] = envelope.Version1
 		if r, err := store.Apply(storage.Entry{Index: index, Data: data}); err != nil || r.(meta.Result).Err != nil {
 			t.Fatalf("%T: %v, %v", c, r, err)

@@ -15,7 +15,7 @@ func TestDurableCopies(t *testing.T) {
 	var v meta.View
 	apply := func(c meta.Command) {
 		t.Helper()
-		out, err := meta.Apply(&v, c, meta.At{TimeMs: 1}, nil)
+		out, err := meta.Apply(&v, c, meta.ApplyContext{TimeMs: 1}, nil)
 		if err != nil || out.Result.Err != nil {
 			t.Fatalf("%T: %v %v", c, err, out.Result.Err)
 		}

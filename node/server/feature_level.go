@@ -15,7 +15,7 @@ import (
 // then on, and in a later call the level of each partition that this node leads.
 func (n *node) raiseFeatureLevel(ctx context.Context) error {
 	v := n.meta.View()
-	if !v.Made() {
+	if !v.Created() {
 		return nil
 	}
 	if v.Cluster.FeatureLevel < n.targetLevel && allNodesSupport(v, n.targetLevel) {

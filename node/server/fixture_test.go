@@ -125,7 +125,7 @@ func (f *fixture) join(name string, features meta.Features) identity.NodeID {
 }
 
 // record writes a group into meta alone, as a node does that fails before it reaches the partitions.
-func (f *fixture) record(name string, version uint32) meta.Group {
+func (f *fixture) record(name string, version uint32) meta.ConsumerGroup {
 	f.t.Helper()
 	c := repository.DefaultGroupConfig(name)
 	c.MaxAttempts = uint64(10 + version)

@@ -144,7 +144,7 @@ func (g *groupRegistry) logNewGroup(name string) {
 }
 
 // activate applies a group to every partition, and then makes it available on this node.
-func (g *groupRegistry) activate(ctx context.Context, record meta.Group) (repository.GroupConfig, error) {
+func (g *groupRegistry) activate(ctx context.Context, record meta.ConsumerGroup) (repository.GroupConfig, error) {
 	c, err := decodeGroup(record)
 	if err != nil {
 		return c, err
@@ -161,7 +161,7 @@ func (g *groupRegistry) activate(ctx context.Context, record meta.Group) (reposi
 
 // markActive makes a group that every partition has applied available on this node, and returns its
 // newest settings.
-func (g *groupRegistry) markActive(record meta.Group, c repository.GroupConfig) (repository.GroupConfig, error) {
+func (g *groupRegistry) markActive(record meta.ConsumerGroup, c repository.GroupConfig) (repository.GroupConfig, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.store.View().GroupDeleted(record.ID) {
@@ -183,7 +183,7 @@ func (g *groupRegistry) markActive(record meta.Group, c repository.GroupConfig) 
 
 // decodeGroup decodes meta's record of a group. The record's id, name and version override those in
 // the encoded settings.
-func decodeGroup(record meta.Group) (repository.GroupConfig, error) {
+func decodeGroup(record meta.ConsumerGroup) (repository.GroupConfig, error) {
 	var c repository.GroupConfig
 	if err := c.Decode(record.Settings); err != nil {
 		return c, fmt.Errorf("group %s: %w", record.Name, err)

@@ -16,6 +16,6 @@ func TestKnownGroupsAreACopy(t *testing.T) {
 	must(t, err)
 	g := newGroupRegistry(nil, store, nil, nil, noLog())
 	before := g.activeSinceByID()
-	must(t, errorOf(g.markActive(meta.Group{ID: 1}, repository.GroupConfig{ID: 1, Name: "a"})))
+	must(t, errorOf(g.markActive(meta.ConsumerGroup{ID: 1}, repository.GroupConfig{ID: 1, Name: "a"})))
 	equal(t, "groups before and after", []int{len(before), len(g.activeSinceByID())}, []int{0, 1})
 }

@@ -82,7 +82,7 @@ var refusalNoGroup = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", 
 func (g *groupRegistry) save(ctx context.Context, name string, version uint32, cfg *repository.GroupConfig) (*waystationv1.Group, error) {
 	record, err := g.calls.SetGroup(ctx, name, version, cfg.Append(nil))
 	switch {
-	case errors.Is(err, meta.ErrGroupThere):
+	case errors.Is(err, meta.ErrGroupExists):
 		return nil, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "group", Message: "there is one of this name: change it with `group set`"}
 	case errors.Is(err, meta.ErrNoGroup):
 		return nil, refusalNoGroup
@@ -118,7 +118,7 @@ func (g *groupRegistry) list() ([]*waystationv1.Group, error) {
 	return out, nil
 }
 
-func groupToProto(record meta.Group) (*waystationv1.Group, error) {
+func groupToProto(record meta.ConsumerGroup) (*waystationv1.Group, error) {
 	c, err := decodeGroup(record)
 	if err != nil {
 		return nil, err

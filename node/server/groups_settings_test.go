@@ -91,7 +91,7 @@ func TestEveryGroupSettingComesBack(t *testing.T) {
 	must(t, applyGroupSettings(&c, want, true))
 	c.Variant.Stopped = "why"
 	must(t, applyGroupSettings(&c, settingsOf(t, `"start":"2020-01-02T03:04:05.005000001Z"`), false)) // rounds up to the same start
-	got, err := groupToProto(meta.Group{ID: 3, Name: "g", Version: 4, Settings: c.Append(nil)})
+	got, err := groupToProto(meta.ConsumerGroup{ID: 3, Name: "g", Version: 4, Settings: c.Append(nil)})
 	must(t, err)
 	equal(t, "group", got, &waystationv1.Group{Name: "g", Version: 4, Settings: want})
 	equal(t, "another start", refusedField(applyGroupSettings(&c, settingsOf(t, `"start":"2021-01-01T00:00:00Z"`), false)), "start")

@@ -63,7 +63,7 @@ func (n *node) deleteUnusedGroups(ctx context.Context) {
 
 // unusedGroups returns the groups that every node reports as idle for at least limit. A node that
 // does not answer, or whose build does not report idle groups, may have workers for any group.
-func unusedGroups(v *meta.View, responses map[identity.NodeID]*peerv1.WorkersResponse, limit time.Duration) (list []meta.Group) {
+func unusedGroups(v *meta.View, responses map[identity.NodeID]*peerv1.WorkersResponse, limit time.Duration) (list []meta.ConsumerGroup) {
 	idle, nodes := map[uint32]int{}, 0
 	for _, n := range v.Nodes {
 		if n.State == meta.NodeRemoved {

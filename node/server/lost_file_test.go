@@ -47,7 +47,7 @@ func (l shortReads) Entries(_ storage.GroupID, lo, _, _ uint64) ([]storage.Entry
 func (shortReads) Salvage(storage.GroupID, uint64) ([]byte, error) { return nil, errInjected }
 
 func TestLostFileIsWholeOrAbsent(t *testing.T) {
-	change := meta.Entry(&meta.OpenProducer{Name: "p"})
+	change := meta.EncodeEntry(&meta.OpenProducer{Name: "p"})
 	change[0] = envelope.Version1
 	for name, x := range map[string]struct {
 		group storage.GroupID

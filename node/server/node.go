@@ -229,11 +229,11 @@ func (n *node) createCluster(ctx context.Context, b *member.Belonging) {
 	init := meta.Init{
 		Cluster: b.Cluster, Name: b.Name, Partitions: b.Partitions, HashSeed: b.HashSeed, FeatureLevel: n.targetLevel, Node: n.member.Self(),
 	}
-	for !n.meta.View().Made() {
+	for !n.meta.View().Created() {
 		limited, cancel := context.WithTimeout(ctx, initTimeout)
 		_, err := n.calls.Init(limited, init)
 		cancel()
-		if err == nil || errors.Is(err, meta.ErrMade) {
+		if err == nil || errors.Is(err, meta.ErrAlreadyCreated) {
 			break
 		}
 		n.logger.Debug("there is no cluster yet", slog.Any("error", err))

@@ -53,7 +53,7 @@ func (n *node) absentNodes() string {
 
 func (n *node) notReady() error {
 	v := n.meta.View()
-	if !v.Made() {
+	if !v.Created() {
 		return errors.New("the placement map has not arrived yet")
 	}
 	quarantined := false

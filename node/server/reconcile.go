@@ -24,7 +24,7 @@ func (n *node) reconcileLoop(ctx context.Context, founder bool) {
 		problem = n.logClockProblem(problem)
 		limited, cancel := context.WithTimeout(ctx, reconcileTimeout)
 		v := n.meta.View()
-		err := configurePartitions(limited, n.relay.Partitions(), founder && v.Made(), &n.cfg.Seed, v.Cluster.FeatureLevel)
+		err := configurePartitions(limited, n.relay.Partitions(), founder && v.Created(), &n.cfg.Seed, v.Cluster.FeatureLevel)
 		compared = compared || n.logIgnoredFlags()
 		if err == nil {
 			err = n.groups.reconcile(limited)

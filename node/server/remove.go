@@ -59,7 +59,7 @@ func (r *nodeRemoval) run(ctx context.Context) error {
 		why := r.blocker(ctx)
 		if why == "" {
 			err := r.commit(ctx)
-			if !errors.Is(err, meta.ErrLastCopies) {
+			if !errors.Is(err, meta.ErrNeededForMajority) {
 				return err
 			}
 			why = "has replicas that a majority depends on"

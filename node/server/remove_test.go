@@ -21,7 +21,7 @@ func TestWhoIsCountedOn(t *testing.T) {
 	var v meta.View
 	apply := func(c meta.Command) {
 		t.Helper()
-		out, err := meta.Apply(&v, c, meta.At{TimeMs: 1}, nil)
+		out, err := meta.Apply(&v, c, meta.ApplyContext{TimeMs: 1}, nil)
 		if err != nil || out.Result.Err != nil {
 			t.Fatalf("%T: %v %v", c, err, out.Result.Err)
 		}
@@ -68,12 +68,12 @@ func TestWhoIsCountedOn(t *testing.T) {
 	none[node(1)].Groups = none[node(1)].Groups[:1]
 	want(3, none, "partition 0 has no leader")
 	// Two removals in a row, before meta has dropped the first node.
-	wish := meta.GroupWish{Group: meta.MetaGroup}
+	wish := meta.DesiredGroup{Group: meta.MetaGroup}
 	for b := range byte(3) {
 		id, _ := v.ReplicaOn(meta.MetaGroup, node(b+1))
-		wish.Replicas = append(wish.Replicas, meta.ReplicaWish{Replica: id, Node: node(b + 1), Role: meta.Voter, Leader: b == 0})
+		wish.Replicas = append(wish.Replicas, meta.DesiredReplica{Replica: id, Node: node(b + 1), Role: meta.Voter, Leader: b == 0})
 	}
-	apply(&meta.SetMap{Generation: v.Cluster.Generation, Groups: []meta.GroupWish{wish}})
+	apply(&meta.SetMap{Generation: v.Cluster.Generation, Groups: []meta.DesiredGroup{wish}})
 	p, _ := v.Placement(meta.MetaGroup)
 	settled := &meta.ReportGroup{Group: meta.MetaGroup, Version: p.Version, Term: 5}
 	for _, w := range wish.Replicas {
@@ -92,7 +92,7 @@ func TestWhoIsCountedOn(t *testing.T) {
 // The leaders and meta must agree at the same time, because the leaders' answer may be stale after
 // a wait. The waits do not add up.
 func TestRemovalAsksBothEachTime(t *testing.T) {
-	refused := fmt.Errorf("node b: %w", meta.ErrLastCopies)
+	refused := fmt.Errorf("node b: %w", meta.ErrNeededForMajority)
 	for name, x := range map[string]struct {
 		counted []string // the leaders' answers; the last one repeats
 		take    []error  // what meta says
