@@ -7,10 +7,10 @@ var (
 	ErrNoKey = errors.New("gossip beyond loopback needs a key")
 	// ErrKey means that the two nodes' keys do not match.
 	ErrKey = errors.New("gossip keys differ")
-	// ErrLabel means that the other node has a different cluster name.
-	ErrLabel = errors.New("another cluster name")
-	// ErrForeign means that the address is not a Waystation gossip port.
-	ErrForeign = errors.New("not a gossip port of Waystation")
+	// ErrClusterName means that the other node has a different cluster name.
+	ErrClusterName = errors.New("another cluster name")
+	// ErrNotGossipPort means that the address is not a Waystation gossip port.
+	ErrNotGossipPort = errors.New("not a gossip port of Waystation")
 	// ErrSelf means that every address to join is this node itself.
 	ErrSelf = errors.New("the address is this node itself")
 	// ErrCopied means that another running process has this node's id: one of the two data folders

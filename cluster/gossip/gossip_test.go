@@ -193,7 +193,7 @@ func TestConfigRefusals(t *testing.T) {
 func TestMetaTooLargeIsRefusedLater(t *testing.T) {
 	g := start(t, 1)
 	big := g.Members()[0].Meta
-	big.Name = strings.Repeat("n", MetaBytes)
+	big.Name = strings.Repeat("n", MaxMetaBytes)
 	if err := g.UpdateMeta(big); !errors.Is(err, ErrMeta) {
 		t.Fatalf("too large: %v", err)
 	}

@@ -124,19 +124,19 @@ func (t *transport) requestHello(ctx context.Context, addr string, n nonce) (hel
 func readHello(r io.Reader) (helloResponse, error) {
 	var head [len(helloMagic) + 2]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return helloResponse{}, fmt.Errorf("%w: %w", ErrForeign, err)
+		return helloResponse{}, fmt.Errorf("%w: %w", ErrNotGossipPort, err)
 	}
 	size := int(binary.BigEndian.Uint16(head[len(helloMagic):]))
 	if !bytes.HasPrefix(head[:], []byte(helloMagic)) || size > maxHelloBytes {
-		return helloResponse{}, fmt.Errorf("%w: it answered %q", ErrForeign, head[:])
+		return helloResponse{}, fmt.Errorf("%w: it answered %q", ErrNotGossipPort, head[:])
 	}
 	body := make([]byte, size)
 	if _, err := io.ReadFull(r, body); err != nil {
-		return helloResponse{}, fmt.Errorf("%w: %w", ErrForeign, err)
+		return helloResponse{}, fmt.Errorf("%w: %w", ErrNotGossipPort, err)
 	}
 	h, ok := parseHello(body)
 	if !ok {
-		return helloResponse{}, fmt.Errorf("%w: its hello cannot be read", ErrForeign)
+		return helloResponse{}, fmt.Errorf("%w: its hello cannot be read", ErrNotGossipPort)
 	}
 	return h, nil
 }

@@ -162,7 +162,7 @@ func checkCompatible(here, there helloResponse) error {
 	case here.node == there.node && here.instance == there.instance:
 		return ErrSelf
 	case here.label != there.label:
-		return fmt.Errorf("%w: that node belongs to %q and this one to %q (--cluster-name)", ErrLabel, there.label, here.label)
+		return fmt.Errorf("%w: that node belongs to %q and this one to %q (--cluster-name)", ErrClusterName, there.label, here.label)
 	case here.node == there.node:
 		return fmt.Errorf("%w: both have the node id %s; give one of them an empty --data-dir", ErrCopied, here.node)
 	case len(here.keys) == 0 && len(there.keys) > 0:

@@ -40,7 +40,7 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 		want        error
 		text        string
 	}{
-		"other name":       {cluster("red"), cluster("blue"), ErrLabel, `"blue"`},
+		"other name":       {cluster("red"), cluster("blue"), ErrClusterName, `"blue"`},
 		"other key":        {keys(one), keys(two), ErrKey, "encryption key"},
 		"key only here":    {keys(one), cluster("test"), ErrKey, "this node encrypts"},
 		"key only there":   {cluster("test"), keys(one), ErrKey, "that node encrypts"},
@@ -66,7 +66,7 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 	}{
 		"itself":     {a.Address().String(), ErrSelf},
 		"a copy":     {copied.Address().String(), ErrCopied},
-		"a stranger": {stranger.Addr().String(), ErrForeign},
+		"a stranger": {stranger.Addr().String(), ErrNotGossipPort},
 		"nobody":     {gone.Address().String(), nil},
 		"no port":    {"127.0.0.1:", nil},
 		"bad port":   {"127.0.0.1:99999", nil},

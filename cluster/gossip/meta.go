@@ -53,8 +53,8 @@ type Meta struct {
 	GRPC, HTTP, Peer string
 }
 
-// MetaBytes is the maximum size of an encoded Meta.
-const MetaBytes = 512
+// MaxMetaBytes is the maximum size of an encoded Meta.
+const MaxMetaBytes = 512
 
 const metaVersion = 1
 
@@ -62,7 +62,7 @@ const metaVersion = 1
 // level and expect as uvarints, then each string with a length prefix. Decoding ignores bytes that
 // a later version appends. Encode returns ErrMeta if the result exceeds MetaBytes.
 func (m Meta) Encode() ([]byte, error) {
-	b := make([]byte, 0, MetaBytes)
+	b := make([]byte, 0, MaxMetaBytes)
 	b = append(b, metaVersion)
 	b = append(b, m.Node[:]...)
 	b = append(b, m.Cluster[:]...)
@@ -73,8 +73,8 @@ func (m Meta) Encode() ([]byte, error) {
 		b = binary.AppendUvarint(b, uint64(len(s)))
 		b = append(b, s...)
 	}
-	if len(b) > MetaBytes {
-		return nil, fmt.Errorf("%w: %d bytes, %d at most: shorten the name, the zone or the addresses", ErrMeta, len(b), MetaBytes)
+	if len(b) > MaxMetaBytes {
+		return nil, fmt.Errorf("%w: %d bytes, %d at most: shorten the name, the zone or the addresses", ErrMeta, len(b), MaxMetaBytes)
 	}
 	return b, nil
 }
@@ -82,7 +82,7 @@ func (m Meta) Encode() ([]byte, error) {
 // DecodeMeta decodes the output of Encode, or returns ErrMeta. It does not keep b.
 func DecodeMeta(b []byte) (Meta, error) {
 	var m Meta
-	if len(b) < 33 || len(b) > MetaBytes || b[0] < metaVersion {
+	if len(b) < 33 || len(b) > MaxMetaBytes || b[0] < metaVersion {
 		return Meta{}, fmt.Errorf("%w: %d bytes", ErrMeta, len(b))
 	}
 	copy(m.Node[:], b[1:17])
@@ -118,7 +118,7 @@ func (r *metaDecoder) uvarint(limit uint64) uint64 {
 }
 
 func (r *metaDecoder) text() string {
-	n := r.uvarint(MetaBytes)
+	n := r.uvarint(MaxMetaBytes)
 	if r.failed || n > uint64(len(r.rest)) {
 		r.failed = true
 		return ""

@@ -151,7 +151,7 @@ func isPermanent(err error) bool {
 		all := list.Unwrap()
 		return len(all) > 0 && !slices.ContainsFunc(all, func(err error) bool { return !isPermanent(err) })
 	}
-	for _, x := range []error{gossip.ErrSelf, gossip.ErrLabel, gossip.ErrKey, gossip.ErrCopied} {
+	for _, x := range []error{gossip.ErrSelf, gossip.ErrClusterName, gossip.ErrKey, gossip.ErrCopied} {
 		if errors.Is(err, x) {
 			return true
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestWhichGossipErrorsAreFinal(t *testing.T) {
-	for _, err := range []error{gossip.ErrSelf, gossip.ErrLabel, gossip.ErrKey, gossip.ErrCopied} {
+	for _, err := range []error{gossip.ErrSelf, gossip.ErrClusterName, gossip.ErrKey, gossip.ErrCopied} {
 		equal(t, err.Error(), []bool{isPermanent(fmt.Errorf("a: %w", err)), isPermanent(errors.Join(err, gossip.ErrKey)), isPermanent(errors.Join(err, io.EOF))}, []bool{true, true, false})
 	}
 	equal(t, "success", isPermanent(nil), false)
