@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// Party describes one side of a join: this node, or the node that answered at a --join address.
-type Party struct {
+// JoinSide describes one side of a join: this node, or the node that answered at a --join address.
+type JoinSide struct {
 	Node identity.NodeID
 	// Life distinguishes two processes with the same node id.
 	Life uint64
@@ -35,7 +35,7 @@ type Party struct {
 
 // CheckJoin returns an error if the node here cannot join the cluster of there. The error names the
 // flag to change. Only ErrNoCluster is temporary.
-func CheckJoin(here, there Party) error {
+func CheckJoin(here, there JoinSide) error {
 	if err := checkNode(here, there); err != nil {
 		return fmt.Errorf("join %s: %w", there.Address, err)
 	}
@@ -62,7 +62,7 @@ func CheckJoin(here, there Party) error {
 }
 
 // checkNode compares the node ids, cluster names and cluster ids of the two sides.
-func checkNode(here, there Party) error {
+func checkNode(here, there JoinSide) error {
 	switch {
 	case there.Node == here.Node && there.Life == here.Life:
 		return fmt.Errorf("%w; name another node, or --join none", ErrSelf)

@@ -12,16 +12,16 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// Claim publishes the ports of a starting node that does not know its identity yet, so that nodes
+// PortClaim publishes the ports of a starting node that does not know its identity yet, so that nodes
 // starting at the same time pick other ports.
-type Claim struct {
+type PortClaim struct {
 	path   string
 	closed atomic.Bool
 }
 
-// Claim records the addresses (host:port) that this process listens on. The claim lasts until Close
+// ClaimPorts records the addresses (host:port) that this process listens on. The claim lasts until Close
 // or until the process exits.
-func (h *Home) Claim(addrs []string) (*Claim, error) {
+func (h *Home) ClaimPorts(addrs []string) (*PortClaim, error) {
 	b, err := json.Marshal(claimRecord{PID: os.Getpid(), Host: h.host, Addrs: addrs})
 	if err != nil {
 		return nil, fmt.Errorf("claim ports: %w", err)
@@ -33,7 +33,7 @@ func (h *Home) Claim(addrs []string) (*Claim, error) {
 	if err != nil {
 		return nil, fmt.Errorf("claim ports: %w", err)
 	}
-	c := &Claim{path: f.Name() + entrySuffix}
+	c := &PortClaim{path: f.Name() + entrySuffix}
 	_, err = f.Write(b)
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(f.Name(), c.path)
@@ -45,7 +45,7 @@ func (h *Home) Claim(addrs []string) (*Claim, error) {
 }
 
 // Close withdraws the claim. It may be called twice.
-func (c *Claim) Close() error {
+func (c *PortClaim) Close() error {
 	if c.closed.Swap(true) {
 		return nil
 	}
@@ -55,10 +55,10 @@ func (c *Claim) Close() error {
 	return nil
 }
 
-// Introduce writes the entry of a starting node. It returns ErrCopied if another process runs with
+// RegisterStarting writes the entry of a starting node. It returns ErrCopied if another process runs with
 // the same node id.
-func (h *Home) Introduce(ctx context.Context, e Entry) error {
-	all, err := h.Entries(ctx, e.Cluster)
+func (h *Home) RegisterStarting(ctx context.Context, e NodeInfo) error {
+	all, err := h.ClusterNodes(ctx, e.Cluster)
 	if err != nil {
 		return fmt.Errorf("introduce node: %w", err)
 	}

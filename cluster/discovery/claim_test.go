@@ -12,14 +12,14 @@ func TestClaim(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h.Serves("127.0.0.1:7400") {
+	if h.AddressInUse("127.0.0.1:7400") {
 		t.Error("claimed by nobody")
 	}
-	c, err := h.Claim([]string{"127.0.0.1:7400", "127.0.0.1:7401"})
+	c, err := h.ClaimPorts([]string{"127.0.0.1:7400", "127.0.0.1:7401"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !h.Serves("127.0.0.1:7400") || !h.Serves("localhost:7401") || h.Serves("127.0.0.1:7402") {
+	if !h.AddressInUse("127.0.0.1:7400") || !h.AddressInUse("localhost:7401") || h.AddressInUse("127.0.0.1:7402") {
 		t.Error("what is claimed is not what is served")
 	}
 	for range 2 {
@@ -27,7 +27,7 @@ func TestClaim(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if h.Serves("127.0.0.1:7400") {
+	if h.AddressInUse("127.0.0.1:7400") {
 		t.Error("claimed after Close")
 	}
 }
@@ -38,7 +38,7 @@ func TestClaimOfTheDead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.Claim([]string{"127.0.0.1:7400"}); err != nil {
+	if _, err := h.ClaimPorts([]string{"127.0.0.1:7400"}); err != nil {
 		t.Fatal(err)
 	}
 	paths, err := filepath.Glob(filepath.Join(h.claimsDir(), "*"))
@@ -53,7 +53,7 @@ func TestClaimOfTheDead(t *testing.T) {
 	if err := os.WriteFile(paths[0], []byte(dead), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if h.Serves("127.0.0.1:7400") {
+	if h.AddressInUse("127.0.0.1:7400") {
 		t.Error("claimed by a process that is gone")
 	}
 	if _, err := os.Stat(paths[0]); !os.IsNotExist(err) {

@@ -45,7 +45,7 @@ func (c Choice) String() string {
 type Decision struct {
 	Choice Choice
 	// Nodes are the running nodes of the cluster on this machine.
-	Nodes []Entry
+	Nodes []NodeInfo
 
 	home *Home
 	lock *storage.DirLock
@@ -56,7 +56,7 @@ type Decision struct {
 // Done releases the bootstrap lock. After a successful bootstrap, pass the node's entry; its gossip
 // port must already accept connections. Done writes the entry before it releases the lock, so the
 // next node finds it. After a failure, pass nil. A second call does nothing.
-func (d *Decision) Done(e *Entry) error {
+func (d *Decision) Done(e *NodeInfo) error {
 	d.once.Do(func() {
 		if e != nil {
 			d.err = d.writeEntry(*e)
@@ -68,7 +68,7 @@ func (d *Decision) Done(e *Entry) error {
 	return d.err
 }
 
-func (d *Decision) writeEntry(e Entry) error {
+func (d *Decision) writeEntry(e NodeInfo) error {
 	if d.Choice == Bootstrap && e.parsedClusterID().IsZero() {
 		return fmt.Errorf("announce the cluster: the entry has the cluster id %q", e.ClusterID)
 	}
@@ -156,7 +156,7 @@ func (h *Home) findCluster(ctx context.Context, cluster string, self Self) (*Dec
 	if err := checkNoCopyRuns(all, self); err != nil {
 		return nil, err
 	}
-	clustered := slices.DeleteFunc(all, func(e Entry) bool { return e.parsedClusterID().IsZero() || e.NodeID == self.Node.String() })
+	clustered := slices.DeleteFunc(all, func(e NodeInfo) bool { return e.parsedClusterID().IsZero() || e.NodeID == self.Node.String() })
 	if !self.Cluster.IsZero() {
 		return h.decideResume(clustered, cluster, self)
 	}
@@ -176,7 +176,7 @@ func (h *Home) findCluster(ctx context.Context, cluster string, self Self) (*Dec
 // neither join it nor create a second cluster.
 var errUnresponsive = errors.New("a node of this cluster name does not answer")
 
-func checkUnresponsive(silent []Entry, self Self) error {
+func checkUnresponsive(silent []NodeInfo, self Self) error {
 	for _, e := range silent {
 		if e.NodeID != self.Node.String() && !e.parsedClusterID().IsZero() {
 			return fmt.Errorf("%w: process %d in %s, gossip at %s; end it, or choose a --cluster-name", errUnresponsive, e.PID, e.DataDir, e.Gossip)
@@ -185,8 +185,8 @@ func checkUnresponsive(silent []Entry, self Self) error {
 	return nil
 }
 
-func (h *Home) decideResume(clustered []Entry, cluster string, self Self) (*Decision, error) {
-	mine := slices.DeleteFunc(slices.Clone(clustered), func(e Entry) bool { return e.parsedClusterID() != self.Cluster })
+func (h *Home) decideResume(clustered []NodeInfo, cluster string, self Self) (*Decision, error) {
+	mine := slices.DeleteFunc(slices.Clone(clustered), func(e NodeInfo) bool { return e.parsedClusterID() != self.Cluster })
 	if len(mine) == 0 && len(clustered) > 0 {
 		e := clustered[0]
 		return nil, fmt.Errorf("%w: %s belongs to cluster %s, but a node of cluster %s runs under the name %q on this machine (%s, process %d); "+
@@ -198,7 +198,7 @@ func (h *Home) decideResume(clustered []Entry, cluster string, self Self) (*Deci
 
 // checkNoCopyRuns returns ErrCopied if another running process has this node's id. That process
 // must use a copy of the data folder, because the folder itself is locked.
-func checkNoCopyRuns(all []Entry, self Self) error {
+func checkNoCopyRuns(all []NodeInfo, self Self) error {
 	for _, e := range all {
 		if e.NodeID == self.Node.String() && e.DataDir != self.DataDir {
 			return fmt.Errorf("%w: %s and %s (process %d) both hold node %s; start this one with an empty --data-dir",

@@ -31,14 +31,14 @@ func newPlace(t *testing.T) testHome {
 }
 
 // runs writes the entry of a node in this process whose gossip port answers.
-func (p testHome) runs(n int, cluster meta.ClusterID) Entry {
+func (p testHome) runs(n int, cluster meta.ClusterID) NodeInfo {
 	p.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		p.Fatal(err)
 	}
 	p.Cleanup(func() { _ = l.Close() })
-	e := Entry{Cluster: "c", NodeID: nodeID(n).String(), DataDir: p.TempDir(), Gossip: l.Addr().String()}
+	e := NodeInfo{Cluster: "c", NodeID: nodeID(n).String(), DataDir: p.TempDir(), Gossip: l.Addr().String()}
 	if !cluster.IsZero() {
 		e.ClusterID = cluster.String()
 	}
@@ -46,7 +46,7 @@ func (p testHome) runs(n int, cluster meta.ClusterID) Entry {
 	return e
 }
 
-func (p testHome) write(e Entry) {
+func (p testHome) write(e NodeInfo) {
 	p.Helper()
 	if err := p.home.Write(e); err != nil {
 		p.Fatal(err)
@@ -125,7 +125,7 @@ func TestOneIsFirstAndGivesItBack(t *testing.T) {
 	if d, err := p.home.Decide(t.Context(), "another name", other); err != nil || d.Choice != Bootstrap || d.Done(nil) != nil {
 		t.Fatalf("another cluster name: %v %v", d, err)
 	}
-	if err := a.Done(&Entry{NodeID: nodeID(9).String(), Cluster: "c"}); err == nil {
+	if err := a.Done(&NodeInfo{NodeID: nodeID(9).String(), Cluster: "c"}); err == nil {
 		t.Fatal("a cluster without an id was announced")
 	}
 	b, err := p.decides(other)
@@ -164,7 +164,7 @@ func TestStaleEntries(t *testing.T) {
 		t.Fatal(err)
 	}
 	data := t.TempDir()
-	p.write(Entry{Cluster: "c", NodeID: nodeID(1).String(), ClusterID: meta.ClusterID{1}.String(), DataDir: data, Gossip: closed})
+	p.write(NodeInfo{Cluster: "c", NodeID: nodeID(1).String(), ClusterID: meta.ClusterID{1}.String(), DataDir: data, Gossip: closed})
 	path := filepath.Join(p.home.nodesDir("c"), nodeID(2).String()+entrySuffix)
 	gone := `{"pid": 2147483600, "host": "` + p.home.host + `", "cluster": "c", "cluster_id": "` + meta.ClusterID{1}.String() + `", "gossip": "127.0.0.1:1"}`
 	for name, text := range map[string]string{path: gone, filepath.Join(p.home.nodesDir("c"), "broken.json"): "{"} {
@@ -205,10 +205,10 @@ func TestSilentNode(t *testing.T) {
 func TestRemoveIsForOnesOwn(t *testing.T) {
 	p := newPlace(t)
 	e := p.runs(1, meta.ClusterID{1})
-	if all, err := p.home.Entries(t.Context(), "c"); err != nil || len(all) != 1 || all[0].PID != os.Getpid() {
+	if all, err := p.home.ClusterNodes(t.Context(), "c"); err != nil || len(all) != 1 || all[0].PID != os.Getpid() {
 		t.Fatal(all, err)
 	}
-	if !p.home.Serves(strings.Replace(e.Gossip, "127.0.0.1", "localhost", 1)) || p.home.Serves("127.0.0.1:1") {
+	if !p.home.AddressInUse(strings.Replace(e.Gossip, "127.0.0.1", "localhost", 1)) || p.home.AddressInUse("127.0.0.1:1") {
 		t.Error("Serves is wrong")
 	}
 	id, _ := identity.ParseNodeID(e.NodeID)

@@ -5,7 +5,7 @@
 // # One machine
 //
 // The nodes of one user on one machine share a well-known folder ([Home]). Each running node has a
-// file there with its addresses ([Entry]). The first node of a cluster name takes an exclusive
+// file there with its addresses ([NodeInfo]). The first node of a cluster name takes an exclusive
 // bootstrap lock in that folder, and holds it until it has written the entry of the new cluster. A
 // node that waited for the lock then finds the entry and joins. The operating system releases the
 // lock when its process exits for any reason. An entry is deleted if its process has exited, or if

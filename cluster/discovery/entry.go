@@ -20,9 +20,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Entry describes a running node to the other nodes on its machine. It is stored as a JSON file in
+// NodeInfo describes a running node to the other nodes on its machine. It is stored as a JSON file in
 // the Home.
-type Entry struct {
+type NodeInfo struct {
 	PID  int    `json:"pid"`
 	Host string `json:"host"`
 	// Cluster is the configured cluster name. ClusterID is empty until the node belongs to a
@@ -47,7 +47,7 @@ const (
 
 // Write creates or replaces a node's entry, and fills in PID and Host. The entry stays until
 // Remove, or until another node finds it stale.
-func (h *Home) Write(e Entry) error {
+func (h *Home) Write(e NodeInfo) error {
 	if _, err := identity.ParseNodeID(e.NodeID); err != nil {
 		return fmt.Errorf("write node entry: %w", err)
 	}
@@ -84,33 +84,33 @@ func (h *Home) Remove(cluster string, node identity.NodeID) error {
 	return nil
 }
 
-func readEntry(path string) (Entry, error) {
+func readEntry(path string) (NodeInfo, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return Entry{}, err
+		return NodeInfo{}, err
 	}
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, maxEntryBytes))
 	if err != nil {
-		return Entry{}, err
+		return NodeInfo{}, err
 	}
-	var e Entry
+	var e NodeInfo
 	if err := json.Unmarshal(b, &e); err != nil {
-		return Entry{}, fmt.Errorf("read %s: %w", path, err)
+		return NodeInfo{}, fmt.Errorf("read %s: %w", path, err)
 	}
 	return e, nil
 }
 
-// Entries returns the running nodes of a cluster name, sorted by node id. It deletes stale entries,
+// ClusterNodes returns the running nodes of a cluster name, sorted by node id. It deletes stale entries,
 // and skips unreadable entries and nodes that do not answer on their gossip port.
-func (h *Home) Entries(ctx context.Context, cluster string) ([]Entry, error) {
+func (h *Home) ClusterNodes(ctx context.Context, cluster string) ([]NodeInfo, error) {
 	all, _, err := h.scan(ctx, cluster)
 	return all, err
 }
 
 // scan returns the nodes that answer, and separately the nodes that hold their data folder but do
 // not answer. Those may be starting, stopping or stuck.
-func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []Entry, err error) {
+func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []NodeInfo, err error) {
 	paths, err := filepath.Glob(filepath.Join(h.nodesDir(cluster), "*"+entrySuffix))
 	if err != nil {
 		return nil, nil, fmt.Errorf("list nodes: %w", err)
@@ -134,7 +134,7 @@ func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []En
 			}
 		}
 	}
-	slices.SortFunc(answering, func(a, b Entry) int { return strings.Compare(a.NodeID, b.NodeID) })
+	slices.SortFunc(answering, func(a, b NodeInfo) int { return strings.Compare(a.NodeID, b.NodeID) })
 	return answering, silent, ctx.Err()
 }
 
@@ -152,9 +152,9 @@ func isDataDirLocked(dir string) bool {
 	return false
 }
 
-// Serves reports whether a running node of any cluster on this machine uses or has claimed addr.
+// AddressInUse reports whether a running node of any cluster on this machine uses or has claimed addr.
 // All spellings of the loopback address are equal.
-func (h *Home) Serves(addr string) bool {
+func (h *Home) AddressInUse(addr string) bool {
 	if h.isClaimed(addr) {
 		return true
 	}
@@ -216,7 +216,7 @@ func acceptsConnections(ctx context.Context, addr string) bool {
 }
 
 // parsedClusterID returns the entry's cluster id, or zero if it has none.
-func (e Entry) parsedClusterID() meta.ClusterID {
+func (e NodeInfo) parsedClusterID() meta.ClusterID {
 	id, err := ParseClusterID(e.ClusterID)
 	if err != nil {
 		return meta.ClusterID{}

@@ -29,30 +29,30 @@ func TestEndedProcessIsNoRunningNode(t *testing.T) {
 	defer l.Close()
 	for pid, runs := range map[int]bool{os.Getpid(): true, ended.Process.Pid: false, 0: false} {
 		h := &Home{dir: t.TempDir(), host: "here"}
-		e := Entry{PID: pid, Host: "here", Cluster: "c", NodeID: nodeID(1).String(), Gossip: l.Addr().String()}
+		e := NodeInfo{PID: pid, Host: "here", Cluster: "c", NodeID: nodeID(1).String(), Gossip: l.Addr().String()}
 		name := e.NodeID + ".json"
 		entry, listed, claim := filepath.Join(h.nodesDir("c"), name), filepath.Join(h.runningDir(), name), filepath.Join(h.claimsDir(), "ports-1.json")
 		putJSON(t, entry, e)
 		putJSON(t, listed, e)
 		putJSON(t, claim, claimRecord{PID: pid, Host: "here", Addrs: []string{"localhost:1"}})
 		want := fmt.Sprint(runs, runs, runs)
-		equal(t, "served, claimed, listed", want, h.Serves(e.Gossip), h.Serves("localhost:1"), len(h.Running()) == 1)
-		found, err := h.Entries(t.Context(), "c")
+		equal(t, "served, claimed, listed", want, h.AddressInUse(e.Gossip), h.AddressInUse("localhost:1"), len(h.Running()) == 1)
+		found, err := h.ClusterNodes(t.Context(), "c")
 		equal(t, "found", fmt.Sprint(runs, nil), len(found) == 1, err)
 		equal(t, "files kept", want, Exists(entry), Exists(listed), Exists(claim))
 	}
 }
 
 func TestEntryThatCannotBeChangedIsAnError(t *testing.T) {
-	h, e := &Home{dir: t.TempDir()}, Entry{Cluster: "c", NodeID: nodeID(1).String()}
+	h, e := &Home{dir: t.TempDir()}, NodeInfo{Cluster: "c", NodeID: nodeID(1).String()}
 	for _, dir := range []string{h.nodesDir("c"), h.runningDir()} {
 		putJSON(t, filepath.Join(dir, e.NodeID+".json", "file"), nil) // a folder has the entry's name
 	}
 	putJSON(t, h.claimsDir(), nil)
-	_, claim := h.Claim(nil)
+	_, claim := h.ClaimPorts(nil)
 	for name, err := range map[string]error{
-		"write": h.Write(e), "list": h.List(e), "remove": h.Remove("c", nodeID(1)), "unlist": h.Unlist(e.NodeID),
-		"claim": claim, "release": (&Claim{path: h.runningDir()}).Close(), "bad node id": h.Write(Entry{Cluster: "c", NodeID: "x"}),
+		"write": h.Write(e), "list": h.AddRunning(e), "remove": h.Remove("c", nodeID(1)), "unlist": h.RemoveRunning(e.NodeID),
+		"claim": claim, "release": (&PortClaim{path: h.runningDir()}).Close(), "bad node id": h.Write(NodeInfo{Cluster: "c", NodeID: "x"}),
 	} {
 		equal(t, name+" fails", "true", err != nil)
 	}

@@ -15,7 +15,7 @@ func FuzzEntry(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	own := Entry{Cluster: "a/b", NodeID: nodeID(0).String(), Name: "n", DataDir: "/data", GRPC: "127.0.0.1:1", HTTP: "[::1]:2", Gossip: "h:3", Peer: ":4"}
+	own := NodeInfo{Cluster: "a/b", NodeID: nodeID(0).String(), Name: "n", DataDir: "/data", GRPC: "127.0.0.1:1", HTTP: "[::1]:2", Gossip: "h:3", Peer: ":4"}
 	if err := h.Write(own); err != nil {
 		f.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func FuzzClaim(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	c, err := h.Claim([]string{"127.0.0.1:7400", "localhost:7401", ":7402", "[::1]:0"})
+	c, err := h.ClaimPorts([]string{"127.0.0.1:7400", "localhost:7401", ":7402", "[::1]:0"})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -68,17 +68,17 @@ func FuzzClaim(f *testing.F) {
 		if err := os.WriteFile(c.path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		h.Serves("127.0.0.1:7400")
+		h.AddressInUse("127.0.0.1:7400")
 		var r claimRecord
 		if json.Unmarshal(data, &r) != nil {
 			return
 		}
-		again, err := h.Claim(r.Addrs)
+		again, err := h.ClaimPorts(r.Addrs)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, a := range r.Addrs[:min(len(r.Addrs), 8)] {
-			if _, _, err := net.SplitHostPort(a); err == nil && !h.Serves(a) {
+			if _, _, err := net.SplitHostPort(a); err == nil && !h.AddressInUse(a) {
 				t.Errorf("%q of %q is not claimed", a, data)
 			}
 		}

@@ -22,16 +22,16 @@ func TestAnnouncedNodeIsFoundAndItsCopyRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := Entry{Cluster: "c", ClusterID: meta.ClusterID{1}.String(), NodeID: nodeID(1).String(), DataDir: "a", Gossip: l.Addr().String()}
+	e := NodeInfo{Cluster: "c", ClusterID: meta.ClusterID{1}.String(), NodeID: nodeID(1).String(), DataDir: "a", Gossip: l.Addr().String()}
 	equal(t, "first node", "bootstrap <nil>", d.Choice, d.Done(&e))
 	e.DataDir = "b"
-	equal(t, "a copy is refused", "true", errors.Is(h.Introduce(t.Context(), e), ErrCopied))
+	equal(t, "a copy is refused", "true", errors.Is(h.RegisterStarting(t.Context(), e), ErrCopied))
 	e.NodeID = nodeID(2).String()
-	equal(t, "another node, twice", "<nil> <nil>", h.Introduce(t.Context(), e), h.Introduce(t.Context(), e))
+	equal(t, "another node, twice", "<nil> <nil>", h.RegisterStarting(t.Context(), e), h.RegisterStarting(t.Context(), e))
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
-	equal(t, "cancelled", "true", errors.Is(h.Introduce(over, e), context.Canceled)) // no entry is taken for stale
-	found, err := h.Entries(t.Context(), "c")
+	equal(t, "cancelled", "true", errors.Is(h.RegisterStarting(over, e), context.Canceled)) // no entry is taken for stale
+	found, err := h.ClusterNodes(t.Context(), "c")
 	if err != nil || len(found) != 2 {
 		t.Fatal(found, err)
 	}

@@ -53,7 +53,7 @@ func childRun(dir, data string) error {
 	}
 	var node identity.NodeID
 	_, _ = rand.Read(node[:])
-	e := Entry{Cluster: "test", NodeID: node.String(), DataDir: data, Gossip: gossip.Addr().String()}
+	e := NodeInfo{Cluster: "test", NodeID: node.String(), DataDir: data, Gossip: gossip.Addr().String()}
 	fmt.Println("ready")
 	_, _ = input.ReadString('\n')
 	ctx, cancel := context.WithTimeout(context.Background(), patience)

@@ -13,9 +13,9 @@ import (
 // It includes nodes with --join none, which have no entry in their cluster's folder.
 func (h *Home) runningDir() string { return filepath.Join(h.dir, "running") }
 
-// List adds a serving node to the list of running nodes, or replaces its earlier entry. It fills in
+// AddRunning adds a serving node to the list of running nodes, or replaces its earlier entry. It fills in
 // PID and Host.
-func (h *Home) List(e Entry) error {
+func (h *Home) AddRunning(e NodeInfo) error {
 	e.PID, e.Host = os.Getpid(), h.host
 	b, err := json.MarshalIndent(e, "", "  ")
 	if err != nil {
@@ -32,8 +32,8 @@ func (h *Home) List(e Entry) error {
 	return nil
 }
 
-// Unlist removes a node from the list, if this process listed it.
-func (h *Home) Unlist(node string) error {
+// RemoveRunning removes a node from the list, if this process listed it.
+func (h *Home) RemoveRunning(node string) error {
 	path := filepath.Join(h.runningDir(), node+entrySuffix)
 	e, err := readEntry(path)
 	if errors.Is(err, os.ErrNotExist) || err == nil && (e.PID != os.Getpid() || e.Host != h.host) {
@@ -46,7 +46,7 @@ func (h *Home) Unlist(node string) error {
 }
 
 // Running returns the listed nodes whose process is running, and removes the others from the list.
-func (h *Home) Running() (list []Entry) {
+func (h *Home) Running() (list []NodeInfo) {
 	paths, _ := filepath.Glob(filepath.Join(h.runningDir(), "*"+entrySuffix)) // the pattern is valid
 	for _, path := range paths {
 		e, err := readEntry(path)

@@ -14,7 +14,7 @@ func TestListOfRunningNodes(t *testing.T) {
 	if list := h.Running(); len(list) != 0 {
 		t.Errorf("at first: %+v", list)
 	}
-	if err := h.List(Entry{NodeID: "a", GRPC: "127.0.0.1:1"}); err != nil {
+	if err := h.AddRunning(NodeInfo{NodeID: "a", GRPC: "127.0.0.1:1"}); err != nil {
 		t.Fatal(err)
 	}
 	gone := filepath.Join(h.runningDir(), "b.json")
@@ -24,10 +24,10 @@ func TestListOfRunningNodes(t *testing.T) {
 	if list := h.Running(); len(list) != 1 || list[0].GRPC != "127.0.0.1:1" || list[0].PID != os.Getpid() || Exists(gone) {
 		t.Errorf("one runs: %+v", list)
 	}
-	if err := h.Unlist("a"); err != nil || len(h.Running()) != 0 {
+	if err := h.RemoveRunning("a"); err != nil || len(h.Running()) != 0 {
 		t.Errorf("after its end: %v, %+v", err, h.Running())
 	}
-	if err := h.Unlist("a"); err != nil {
+	if err := h.RemoveRunning("a"); err != nil {
 		t.Errorf("twice: %v", err)
 	}
 }

@@ -41,7 +41,7 @@ func (m *Member) checkSeedClusters(ctx context.Context, seeds []string) error {
 		return nil
 	}
 	named, s := resolveAll(ctx, seeds), m.cfg.Settings
-	here := discovery.Party{
+	here := discovery.JoinSide{
 		Node: m.cfg.Identity.Node, Life: m.cfg.Identity.Life, Name: s.Name, Cluster: b.Cluster, ClusterName: s.ClusterName,
 		Level: featureLevel, DataDir: s.DataDir,
 	}
@@ -49,7 +49,7 @@ func (m *Member) checkSeedClusters(ctx context.Context, seeds []string) error {
 		if x.Self || x.Cluster.IsZero() || !named[x.Address] {
 			continue
 		}
-		there := discovery.Party{Node: x.Node, Name: x.Name, Cluster: x.Cluster, ClusterName: s.ClusterName, Level: featureLevel, Address: x.Address.String()}
+		there := discovery.JoinSide{Node: x.Node, Name: x.Name, Cluster: x.Cluster, ClusterName: s.ClusterName, Level: featureLevel, Address: x.Address.String()}
 		if err := discovery.CheckJoin(here, there); err != nil {
 			return fmt.Errorf("%w: --join: %w", ErrRefused, err)
 		}

@@ -19,7 +19,7 @@ type bootstrapper struct {
 	cfg      *config.Config
 	home     *discovery.Home // nil unless --join is auto
 	decision *discovery.Decision
-	claim    *discovery.Claim // nil until the ports are open
+	claim    *discovery.PortClaim // nil until the ports are open
 	// gossipPortFlexible lets gossip use another port if the chosen one is taken before gossip
 	// listens.
 	gossipPortFlexible bool
@@ -67,7 +67,7 @@ func (bs *bootstrapper) listen(ctx context.Context, addr, last string, given boo
 	if bs.home == nil {
 		return on(addr)
 	}
-	return discovery.PickPort(ctx, addr, last, given, bs.home.Serves, on)
+	return discovery.PickPort(ctx, addr, last, given, bs.home.AddressInUse, on)
 }
 
 // claimPorts records this node's ports for the nodes that start on this machine at the same time.
@@ -79,7 +79,7 @@ func (bs *bootstrapper) claimPorts(addrs ...net.Addr) (err error) {
 	for _, a := range addrs {
 		list = append(list, a.String())
 	}
-	bs.claim, err = bs.home.Claim(list)
+	bs.claim, err = bs.home.ClaimPorts(list)
 	return err
 }
 
@@ -91,7 +91,7 @@ func (bs *bootstrapper) localGossipAddresses(self identity.NodeID) func(context.
 		return nil
 	}
 	return func(ctx context.Context) (out []string) {
-		list, err := bs.home.Entries(ctx, bs.cfg.ClusterName)
+		list, err := bs.home.ClusterNodes(ctx, bs.cfg.ClusterName)
 		if err != nil {
 			return nil
 		}
@@ -112,7 +112,7 @@ func (bs *bootstrapper) joinOrCreateCluster(ctx context.Context, m *member.Membe
 	}
 	// Register before a cluster exists: a node that starts at the same time must find this one
 	// instead of creating its own cluster.
-	if err := bs.home.Introduce(ctx, bs.discoveryEntry(m)); err != nil {
+	if err := bs.home.RegisterStarting(ctx, bs.discoveryEntry(m)); err != nil {
 		return member.Belonging{}, err
 	}
 	self := discovery.Self{Node: m.Self().ID, DataDir: bs.cfg.DataDir}
@@ -138,9 +138,9 @@ func (bs *bootstrapper) announce(m *member.Member) error {
 }
 
 // discoveryEntry describes this node for the other nodes on this machine.
-func (bs *bootstrapper) discoveryEntry(m *member.Member) discovery.Entry {
+func (bs *bootstrapper) discoveryEntry(m *member.Member) discovery.NodeInfo {
 	at := m.Addresses()
-	e := discovery.Entry{
+	e := discovery.NodeInfo{
 		Cluster: bs.cfg.ClusterName, NodeID: m.Self().ID.String(), Name: m.Self().Name,
 		DataDir: bs.cfg.DataDir, GRPC: at.GRPC, HTTP: at.HTTP, Gossip: at.Gossip, Peer: at.Peer,
 	}

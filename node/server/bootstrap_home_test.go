@@ -18,11 +18,11 @@ func TestNodeIsListedOnItsMachineUntilItCloses(t *testing.T) {
 	home, err := discovery.OpenHome(filepath.Join(t.TempDir(), "home"))
 	must(t, err)
 	f, at, self := &bootstrapper{cfg: n.cfg, home: home}, n.member.Addresses(), n.stores.id.Node
-	equal(t, "entry", f.discoveryEntry(n.member), discovery.Entry{
+	equal(t, "entry", f.discoveryEntry(n.member), discovery.NodeInfo{
 		Cluster: "fixture", ClusterID: n.meta.View().Cluster.ID.String(), NodeID: self.String(), Name: "self", DataDir: n.cfg.DataDir,
 		GRPC: at.GRPC, HTTP: at.HTTP, Gossip: at.Gossip, Peer: at.Peer,
 	})
-	served := func() []bool { return []bool{home.Serves(at.GRPC), home.Serves(at.HTTP)} }
+	served := func() []bool { return []bool{home.AddressInUse(at.GRPC), home.AddressInUse(at.HTTP)} }
 	must(t, f.claimPorts(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(at.GRPC))))
 	equal(t, "ports after the claim", served(), []bool{true, false})
 	must(t, errorOf(f.joinOrCreateCluster(n.ctx, n.member)))

@@ -15,7 +15,7 @@ func (in *instance) publishEndpoints() error {
 	if in.hooks.Network == nil { // a replaced network has no real addresses
 		e := &in.endpoints
 		in.updateNodeList(func(h *discovery.Home) error {
-			return h.List(discovery.Entry{
+			return h.AddRunning(discovery.NodeInfo{
 				Cluster: e.Cluster, ClusterID: in.node.meta.View().Cluster.ID.String(), NodeID: e.NodeID, Name: e.Name, DataDir: e.DataDir,
 				GRPC: e.Addresses.GRPC, HTTP: e.Addresses.HTTP, Gossip: e.Addresses.Gossip, Peer: e.Addresses.Peer,
 			})
@@ -27,7 +27,7 @@ func (in *instance) publishEndpoints() error {
 // removeEndpoints undoes publishEndpoints.
 func (in *instance) removeEndpoints() error {
 	if in.hooks.Network == nil && in.endpoints.NodeID != "" {
-		in.updateNodeList(func(h *discovery.Home) error { return h.Unlist(in.endpoints.NodeID) })
+		in.updateNodeList(func(h *discovery.Home) error { return h.RemoveRunning(in.endpoints.NodeID) })
 	}
 	return config.RemoveEndpoints(in.cfg.DataDir, os.Getpid())
 }
