@@ -14,8 +14,8 @@ func ViewOf(members []gossip.Member, n int) expect.View {
 		switch {
 		case m.Cluster.IsZero() && int(m.Expect) == n && m.State != gossip.Leaving:
 			v.Candidates = append(v.Candidates, m.Node)
-		case !m.Cluster.IsZero() && !slices.Contains(v.Made, m.Cluster):
-			v.Made = append(v.Made, m.Cluster)
+		case !m.Cluster.IsZero() && !slices.Contains(v.Existing, m.Cluster):
+			v.Existing = append(v.Existing, m.Cluster)
 		}
 	}
 	return v

@@ -26,7 +26,7 @@ func TestViewOf(t *testing.T) {
 		m(0, meta.ClusterID{}, 3, gossip.Starting), m(1, meta.ClusterID{}, 5, gossip.Starting), m(2, meta.ClusterID{}, 3, gossip.Leaving),
 		m(3, meta.ClusterID{7}, 3, gossip.Serving), m(4, meta.ClusterID{7}, 0, gossip.Serving), m(5, meta.ClusterID{}, 0, gossip.Starting),
 	}, 3)
-	if !slices.Equal(v.Candidates, []identity.NodeID{nodeID(0)}) || !slices.Equal(v.Made, []meta.ClusterID{{7}}) {
+	if !slices.Equal(v.Candidates, []identity.NodeID{nodeID(0)}) || !slices.Equal(v.Existing, []meta.ClusterID{{7}}) {
 		t.Fatalf("%+v", v)
 	}
 }
@@ -55,8 +55,8 @@ func (e *bootstrappingNode) carryOut(out expect.Effects) []expect.Message {
 			return nil
 		}
 	}
-	if out.Make != nil {
-		e.made, e.own = out.Make.Cluster, true
+	if out.Create != nil {
+		e.made, e.own = out.Create.Cluster, true
 	} else if !out.Join.IsZero() {
 		e.made = out.Join
 	}
@@ -113,7 +113,7 @@ func TestExpectOverGossip(t *testing.T) {
 		for _, e := range list {
 			id, own := e.cluster()
 			if id.IsZero() {
-				e.do(func(m *expect.Machine) expect.Effects { return m.See(ViewOf(e.g.Members(), 3)) })
+				e.do(func(m *expect.Machine) expect.Effects { return m.Observe(ViewOf(e.g.Members(), 3)) })
 				e.do((*expect.Machine).Tick)
 				continue
 			}

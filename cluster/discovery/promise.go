@@ -38,7 +38,7 @@ func SavePromise(log *storage.Log, p expect.Proposal) error {
 		if had.Equal(p) {
 			return nil
 		}
-		return fmt.Errorf("%w: this data folder has promised to make cluster %s, not %s", expect.ErrApart, had.Cluster, p.Cluster)
+		return fmt.Errorf("%w: this data folder has promised to make cluster %s, not %s", expect.ErrConflictingPromises, had.Cluster, p.Cluster)
 	}
 	batch := log.NewBatch()
 	batch.PutNode(promiseKey(), p.Encode())

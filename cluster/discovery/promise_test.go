@@ -45,7 +45,7 @@ func TestPromiseIsDurableAndSingle(t *testing.T) {
 	if err := SavePromise(log, one); err != nil {
 		t.Fatal(err)
 	}
-	if err := SavePromise(log, two); !errors.Is(err, expect.ErrApart) {
+	if err := SavePromise(log, two); !errors.Is(err, expect.ErrConflictingPromises) {
 		t.Fatal("a second promise:", err)
 	}
 }

@@ -53,7 +53,7 @@ func (m *Member) bootstrapWithPeers(ctx context.Context) (b Belonging, made bool
 	defer tick.Stop()
 	lastStatus := ""
 	for {
-		m.sendBootstrapMessages(ctx, m.stepBootstrap(func(x *expect.Machine) expect.Effects { return x.See(discovery.ViewOf(m.gossip.Members(), n)) }))
+		m.sendBootstrapMessages(ctx, m.stepBootstrap(func(x *expect.Machine) expect.Effects { return x.Observe(discovery.ViewOf(m.gossip.Members(), n)) }))
 		if now := f.status(); now != lastStatus {
 			lastStatus = now
 			m.log.Info("founding a cluster with others", "nodes", n, "state", now)
@@ -95,8 +95,8 @@ func (m *Member) stepBootstrap(step func(*expect.Machine) expect.Effects) []expe
 			return nil
 		}
 	}
-	if e.Make != nil {
-		trySend(f.create, *e.Make)
+	if e.Create != nil {
+		trySend(f.create, *e.Create)
 	}
 	if !e.Join.IsZero() {
 		trySend(f.join, e.Join)

@@ -92,7 +92,7 @@ func TestPromiseIsDurableBeforeItsEffects(t *testing.T) {
 			f.disk.FailSync(errInjected)
 		}
 		sent := f.stepBootstrap(func(*expect.Machine) expect.Effects {
-			return expect.Effects{Record: &promise, Make: &promise, Join: promise.Cluster, Send: make([]expect.Message, 1)}
+			return expect.Effects{Record: &promise, Create: &promise, Join: promise.Cluster, Send: make([]expect.Message, 1)}
 		})
 		got := []int{len(sent), len(x.create), len(x.join), len(x.fail)}
 		if seed == 0 {
@@ -100,7 +100,9 @@ func TestPromiseIsDurableBeforeItsEffects(t *testing.T) {
 			continue
 		}
 		equal(t, "effects", got, []int{1, 1, 1, 0})
-		f.stepBootstrap(func(*expect.Machine) expect.Effects { return expect.Effects{Err: expect.ErrApart, Make: &promise} })
+		f.stepBootstrap(func(*expect.Machine) expect.Effects {
+			return expect.Effects{Err: expect.ErrConflictingPromises, Create: &promise}
+		})
 		equal(t, "failures", len(x.fail), 1)
 		kept, err := discovery.LoadPromise(f.crash(seed))
 		must(t, err)

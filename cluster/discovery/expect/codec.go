@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// Most is the maximum value of --bootstrap-expect.
-const Most = 255
+// MaxNodes is the maximum value of --bootstrap-expect.
+const MaxNodes = 255
 
 // ErrRecord means that a stored promise or a message is unreadable.
 var ErrRecord = errors.New("bootstrap record unreadable")

@@ -74,8 +74,8 @@ func (p Proposal) valid() bool {
 
 func compareNodes(a, b identity.NodeID) int { return bytes.Compare(a[:], b[:]) }
 
-// ErrApart means that nodes that should form one cluster have promised to different clusters.
-var ErrApart = errors.New("nodes bootstrapped apart")
+// ErrConflictingPromises means that nodes that should form one cluster have promised to different clusters.
+var ErrConflictingPromises = errors.New("nodes bootstrapped apart")
 
 // Kind is the type of a Message.
 type Kind uint8
@@ -104,8 +104,8 @@ type View struct {
 	// Candidates are the nodes, including this one, that have the same --bootstrap-expect and
 	// belong to no cluster.
 	Candidates []identity.NodeID
-	// Made lists the existing clusters that members belong to.
-	Made []meta.ClusterID
+	// Existing lists the existing clusters that members belong to.
+	Existing []meta.ClusterID
 }
 
 // Effects lists the caller's actions, in field order. Record must be durable before any later
@@ -115,9 +115,9 @@ type Effects struct {
 	Record *Proposal
 	// Send has the messages to send. Losing them is harmless.
 	Send []Message
-	// Make is the cluster to create on this node, or nil. After a crash it may be returned again,
+	// Create is the cluster to create on this node, or nil. After a crash it may be returned again,
 	// with the same id.
-	Make *Proposal
+	Create *Proposal
 	// Join is the cluster to join, or zero.
 	Join meta.ClusterID
 	// Err wraps ErrApart if the nodes cannot agree. The error is permanent.
@@ -162,14 +162,14 @@ func (e *Machine) propose(p Proposal) {
 	e.promisesFrom = map[identity.NodeID]bool{}
 }
 
-// See processes gossip's current view.
-func (e *Machine) See(v View) Effects {
+// Observe processes gossip's current view.
+func (e *Machine) Observe(v View) Effects {
 	e.view = v
 	if e.err != nil || e.decided {
 		return Effects{Err: e.err}
 	}
-	if len(v.Made) > 0 {
-		return e.joinExisting(v.Made)
+	if len(v.Existing) > 0 {
+		return e.joinExisting(v.Existing)
 	}
 	if e.promised != nil || e.proposed != nil || len(v.Candidates) != e.expected || !slices.Contains(v.Candidates, e.self) {
 		return Effects{}
@@ -207,7 +207,7 @@ func (e *Machine) join(c meta.ClusterID) Effects {
 
 func (e *Machine) fail(format string, args ...any) Effects {
 	e.err = fmt.Errorf("%w: %s; if none of these nodes has data yet, stop them all, clear their data folders and start %d of them; otherwise join the one cluster with --join",
-		ErrApart, fmt.Sprintf(format, args...), e.expected)
+		ErrConflictingPromises, fmt.Sprintf(format, args...), e.expected)
 	return Effects{Err: e.err}
 }
 
@@ -302,7 +302,7 @@ func (e *Machine) advance() Effects {
 		e.promised, out.Record = &p, &p
 	}
 	e.decided = true
-	out.Make = &p
+	out.Create = &p
 	return out
 }
 

@@ -23,8 +23,10 @@ func TestEffectsOfInputs(t *testing.T) {
 	from := func(i int, k Kind, p Proposal) input {
 		return func(m *Machine) Effects { return m.Step(Message{Kind: k, From: nodeID(i), To: nodeID(1), Proposal: p}) }
 	}
-	made := func(ids ...meta.ClusterID) input { return func(m *Machine) Effects { return m.See(View{Made: ids}) } }
-	see := func(m *Machine) Effects { return m.See(View{Candidates: own.Members}) }
+	made := func(ids ...meta.ClusterID) input {
+		return func(m *Machine) Effects { return m.Observe(View{Existing: ids}) }
+	}
+	see := func(m *Machine) Effects { return m.Observe(View{Candidates: own.Members}) }
 	tick, asked := (*Machine).Tick, from(0, Propose, other)
 	for name, c := range map[string]struct {
 		inputs []input
@@ -57,7 +59,7 @@ func TestEffectsOfInputs(t *testing.T) {
 			out = in(m)
 		}
 		var got []any
-		for i, is := range []bool{out.Record != nil, out.Make != nil, !out.Join.IsZero(), errors.Is(out.Err, ErrApart)} {
+		for i, is := range []bool{out.Record != nil, out.Create != nil, !out.Join.IsZero(), errors.Is(out.Err, ErrConflictingPromises)} {
 			if is {
 				got = append(got, []string{"record", "make", "join", "apart"}[i])
 			}

@@ -81,8 +81,8 @@ func (m *clusterModel) carryOut(i int, out Effects, f crashPoint) {
 	for _, msg := range out.Send {
 		m.net[string(msg.Encode())] = msg
 	}
-	if out.Make != nil {
-		n.pending = out.Make
+	if out.Create != nil {
+		n.pending = out.Create
 	}
 	if f == beforeMake {
 		m.crash(i)
@@ -156,7 +156,7 @@ func (m *clusterModel) views(i int) []View {
 		out = append(out, View{Candidates: slices.Delete(rest, skip, skip+1)})
 	}
 	if len(m.made) > 0 {
-		out = append(out, View{Candidates: all, Made: m.made})
+		out = append(out, View{Candidates: all, Existing: m.made})
 	}
 	return out
 }
@@ -169,7 +169,7 @@ func (m *clusterModel) next(visit func(*clusterModel, string)) {
 		}
 		var inputs []func(*Machine) Effects
 		for _, v := range m.views(i) {
-			inputs = append(inputs, func(e *Machine) Effects { return e.See(v) })
+			inputs = append(inputs, func(e *Machine) Effects { return e.Observe(v) })
 		}
 		inputs = append(inputs, (*Machine).Tick)
 		for _, msg := range m.net {
@@ -254,7 +254,7 @@ func (m *clusterModel) finish() error {
 				continue
 			}
 			views := c.views(i)
-			c.carryOut(i, c.nodes[i].e.See(views[len(views)-1]), whole)
+			c.carryOut(i, c.nodes[i].e.Observe(views[len(views)-1]), whole)
 			c.carryOut(i, c.nodes[i].e.Tick(), whole)
 			for _, k := range slices.Sorted(maps.Keys(c.net)) {
 				if msg := c.net[k]; msg.To == nodeID(i) && c.nodes[i].joined.IsZero() {
@@ -297,7 +297,7 @@ func TestFourNeverMakeTwo(t *testing.T) {
 		for _, n := range m.nodes {
 			if n.e.err != nil {
 				stuck++
-				if !errors.Is(n.e.err, ErrApart) || !strings.Contains(n.e.err.Error(), "--join") {
+				if !errors.Is(n.e.err, ErrConflictingPromises) || !strings.Contains(n.e.err.Error(), "--join") {
 					return n.e.err
 				}
 				break
@@ -337,8 +337,8 @@ func TestModelFindsASecondPromise(t *testing.T) {
 
 func TestExpectOneMakesAtOnce(t *testing.T) {
 	self := nodeID(0)
-	out := New(self, 1, nil).See(View{Candidates: []identity.NodeID{self}})
-	if out.Make == nil || out.Record == nil || !out.Make.Equal(ProposalOf([]identity.NodeID{self})) {
+	out := New(self, 1, nil).Observe(View{Candidates: []identity.NodeID{self}})
+	if out.Create == nil || out.Record == nil || !out.Create.Equal(ProposalOf([]identity.NodeID{self})) {
 		t.Fatalf("%+v", out)
 	}
 }
@@ -353,22 +353,22 @@ func TestExpectStatus(t *testing.T) {
 			t.Errorf("%q, want %q in it", e.Status(), text)
 		}
 	}
-	e.See(View{Candidates: three[:2]})
+	e.Observe(View{Candidates: three[:2]})
 	want("2 of 3")
-	e.See(View{Candidates: append(slices.Clone(three), nodeID(3))})
+	e.Observe(View{Candidates: append(slices.Clone(three), nodeID(3))})
 	want("stop the extra nodes")
-	e.See(View{Candidates: three})
+	e.Observe(View{Candidates: three})
 	want("waiting for the promise of [" + nodeID(1).String() + " " + nodeID(2).String() + "]")
 	e = New(nodeID(1), 3, &p)
 	want("waiting until node " + nodeID(0).String())
-	if out := e.See(View{Made: []meta.ClusterID{{9}}}); !errors.Is(out.Err, ErrApart) {
+	if out := e.Observe(View{Existing: []meta.ClusterID{{9}}}); !errors.Is(out.Err, ErrConflictingPromises) {
 		t.Errorf("another cluster than the promised one: %+v", out)
 	}
 	want("apart")
-	if out := New(nodeID(1), 3, nil).See(View{Made: []meta.ClusterID{{9}}}); out.Join != (meta.ClusterID{9}) {
+	if out := New(nodeID(1), 3, nil).Observe(View{Existing: []meta.ClusterID{{9}}}); out.Join != (meta.ClusterID{9}) {
 		t.Errorf("a late node does not join: %+v", out)
 	}
-	if out := New(nodeID(1), 3, nil).See(View{Made: []meta.ClusterID{{9}, {8}}}); !errors.Is(out.Err, ErrApart) {
+	if out := New(nodeID(1), 3, nil).Observe(View{Existing: []meta.ClusterID{{9}, {8}}}); !errors.Is(out.Err, ErrConflictingPromises) {
 		t.Errorf("two clusters: %+v", out)
 	}
 }
