@@ -24,7 +24,7 @@ func (m *Mover) Leave(in Input) Step {
 		return Step{Kind: None}
 	case len(able) == 0:
 		g.addWaitReason("nobody can take over the leadership")
-	case m.transferTried && in.Now-m.lastTransferAt < m.cfg.Steady:
+	case m.transferTried && in.Now-m.lastTransferAt < m.cfg.StableAfter:
 		g.addWaitReason("its leadership transfer has not finished")
 	default:
 		to := g.chooseSuccessor(able)

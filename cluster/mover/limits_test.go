@@ -59,8 +59,8 @@ func TestLivenessLimits(t *testing.T) {
 
 func TestStepsAreRepeatedInTime(t *testing.T) {
 	m, in := New(DefaultConfig()), inputOf(replicas(1, 2, 3), 1, 2, 3)
-	m.cfg.Window = time.Hour
-	plan := func(ms int, want string, o Outcome) {
+	m.cfg.AliveFor = time.Hour
+	plan := func(ms int, want string, o StepOutcome) {
 		t.Helper()
 		in.Now = time.Duration(ms) * time.Millisecond
 		equal(t, "step", want, m.Plan(*in).Kind)
@@ -68,31 +68,31 @@ func TestStepsAreRepeatedInTime(t *testing.T) {
 	}
 	in.View.Placements[0].Version = 1
 	plan(0, "report", Unknown)
-	plan(1, "report", NotMade)
-	plan(2, "report", Made)
-	plan(1001, "wait", NotMade)
-	plan(1001, "wait", Made)
-	plan(1002, "report", Made)
+	plan(1, "report", Failed)
+	plan(2, "report", Succeeded)
+	plan(1001, "wait", Failed)
+	plan(1001, "wait", Succeeded)
+	plan(1002, "report", Succeeded)
 	in.View.Placements[0].ReportedVersion, in.View.Replicas[1].Leader = 1, true
-	plan(2000, "transfer", Made)
-	plan(6999, "wait", Made)
-	plan(7000, "transfer", Made)
+	plan(2000, "transfer", Succeeded)
+	plan(6999, "wait", Succeeded)
+	plan(7000, "transfer", Succeeded)
 	in.Term++
-	plan(7000, "wait", Made)
-	plan(8000, "transfer", Made)
+	plan(7000, "wait", Succeeded)
+	plan(8000, "transfer", Succeeded)
 	in.Conf.Outgoing = replicas(1)
-	plan(9000, "wait", Made)
+	plan(9000, "wait", Succeeded)
 	in.Term++
-	plan(10000, "wait", Made)
-	plan(14999, "wait", Made)
-	plan(15000, "change", NotMade)
-	plan(19999, "wait", Made)
-	plan(20000, "change", Made)
+	plan(10000, "wait", Succeeded)
+	plan(14999, "wait", Succeeded)
+	plan(15000, "change", Failed)
+	plan(19999, "wait", Succeeded)
+	plan(20000, "change", Succeeded)
 	in.Conf.Outgoing, in.Conf.Learners = nil, replicas(4)
-	plan(21000, "report", Made)
+	plan(21000, "report", Succeeded)
 	in.View.Placements[0].MatchesMap, in.View.Placements[0].Term = false, in.Term
 	plan(22000, "change", Unknown)
-	m.Done(in.Term-1, NotMade)
+	m.Done(in.Term-1, Failed)
 	in.Conf.Learners = nil
 	plan(30000, "wait", Unknown)
 }

@@ -15,11 +15,11 @@ import (
 
 // Config holds the timings and the lag limit of a Mover.
 type Config struct {
-	// Window is how long a replica counts as alive after it was seen active. It must exceed the
+	// AliveFor is how long a replica counts as alive after it was seen active. It must exceed the
 	// election timeout.
-	Window time.Duration
-	// Steady is how long a replica must be alive before it becomes a voter or the leader.
-	Steady time.Duration
+	AliveFor time.Duration
+	// StableAfter is how long a replica must be alive before it becomes a voter or the leader.
+	StableAfter time.Duration
 	// Retry is the minimum time between two leadership transfers.
 	Retry time.Duration
 	// MaxLag is how many entries a replica may be behind the commit index and still count as caught
@@ -29,7 +29,7 @@ type Config struct {
 
 // DefaultConfig suits election timeouts of 0.5 to 1 s.
 func DefaultConfig() Config {
-	return Config{Window: 1500 * time.Millisecond, Steady: time.Second, Retry: 5 * time.Second, MaxLag: 32}
+	return Config{AliveFor: 1500 * time.Millisecond, StableAfter: time.Second, Retry: 5 * time.Second, MaxLag: 32}
 }
 
 // Input is a raft group as its leader sees it. The Mover does not modify it.
@@ -102,14 +102,14 @@ type Step struct {
 	Waits []string
 }
 
-// Outcome is the result of executing a step.
-type Outcome int
+// StepOutcome is the result of executing a step.
+type StepOutcome int
 
 const (
-	// Made means that the step succeeded. A change is applied, or about to be.
-	Made Outcome = iota
-	// NotMade means that the step had no effect and never will.
-	NotMade
+	// Succeeded means that the step succeeded. A change is applied, or about to be.
+	Succeeded StepOutcome = iota
+	// Failed means that the step had no effect and never will.
+	Failed
 	// Unknown means that the step may still take effect.
 	Unknown
 )
@@ -181,15 +181,15 @@ func (m *Mover) markPending(in *Input, s *Step) {
 // Done reports the outcome of the last step that Plan returned in term. Call it once for each step,
 // however long the step takes. After a change with an Unknown outcome, the Mover plans and reports
 // nothing more in this term, because the next leader may still commit the change.
-func (m *Mover) Done(term uint64, o Outcome) {
+func (m *Mover) Done(term uint64, o StepOutcome) {
 	switch {
 	case term != m.term || m.pending == None:
-	case m.pending == Change && o == Made:
+	case m.pending == Change && o == Succeeded:
 		m.changeApplied = true
 	case m.pending == Change && o == Unknown:
 		// The step stays pending until the next term.
 	default:
-		if m.pending == Report && o != Made {
+		if m.pending == Report && o != Succeeded {
 			m.reported = nil
 		}
 		m.pending = None
@@ -213,7 +213,7 @@ func (m *Mover) observe(in *Input) {
 	}
 	for _, p := range in.Progress {
 		last, known := m.lastActive[p.Replica]
-		if !known || in.Now-last > m.cfg.Window {
+		if !known || in.Now-last > m.cfg.AliveFor {
 			delete(m.aliveSince, p.Replica)
 		}
 		if !p.Active {
@@ -242,11 +242,11 @@ func (m *Mover) isAlive(in *Input, id storage.ReplicaID) bool {
 // latest observation alone may miss an active replica.
 func (m *Mover) recentlyActive(in *Input, id storage.ReplicaID) bool {
 	seen, ok := m.lastActive[id]
-	return id == in.Self || ok && in.Now-seen <= m.cfg.Window/3
+	return id == in.Self || ok && in.Now-seen <= m.cfg.AliveFor/3
 }
 
 // isStable reports whether a replica was recently active and has been alive for Config.Steady.
 func (m *Mover) isStable(in *Input, id storage.ReplicaID) bool {
 	since, ok := m.aliveSince[id]
-	return id == in.Self || ok && m.recentlyActive(in, id) && in.Now-since >= m.cfg.Steady
+	return id == in.Self || ok && m.recentlyActive(in, id) && in.Now-since >= m.cfg.StableAfter
 }

@@ -26,10 +26,10 @@ func TestALookMayMissWhoIsActive(t *testing.T) {
 		switch s := y.mover.Plan(in); s.Kind {
 		case Report:
 			y.must(s.Report)
-			y.mover.Done(y.term, Made)
+			y.mover.Done(y.term, Succeeded)
 		case Change:
 			y.propose(s.Change)
-			y.mover.Done(y.term, Made)
+			y.mover.Done(y.term, Succeeded)
 			y.leave()
 		case Transfer:
 			return
@@ -58,24 +58,24 @@ func TestOneStepAtATime(t *testing.T) {
 	plan(Wait)
 	y.mover.Done(y.term, Unknown)
 	r := plan(Report).Report // a report may be repeated
-	y.mover.Done(y.term, Made)
+	y.mover.Done(y.term, Succeeded)
 	plan(Wait) // meta accepted it, but this view does not show it yet
 	y.must(r)
 	plan(Change)
-	y.mover.Done(y.term-1, NotMade) // of an earlier term
+	y.mover.Done(y.term-1, Failed) // of an earlier term
 	plan(Wait)
-	y.mover.Done(y.term, NotMade)
+	y.mover.Done(y.term, Failed)
 	c := plan(Change).Change
-	y.mover.Done(y.term, Made)
+	y.mover.Done(y.term, Succeeded)
 	plan(Wait) // made, and not seen yet
 	y.propose(c)
 	y.must(plan(Report).Report)
-	y.mover.Done(y.term, Made)
+	y.mover.Done(y.term, Succeeded)
 	plan(None)
 
 	y.must(&meta.SetMap{Generation: y.view.Cluster.Generation, Groups: []meta.DesiredGroup{y.wish([]string{"a=voter"})}})
 	y.must(plan(Report).Report)
-	y.mover.Done(y.term, Made)
+	y.mover.Done(y.term, Succeeded)
 	plan(Change)
 	y.mover.Done(y.term, Unknown)
 	for range 50 {

@@ -158,7 +158,7 @@ func (g *groupPlanner) planReport() (Step, bool) {
 	r := &meta.ReportGroup{
 		Group: g.in.Group, Version: g.placement.Version, Term: g.in.Term, Voters: g.voters, Learners: g.learners,
 	}
-	if last := g.m.reported; last != nil && reflect.DeepEqual(last, r) && g.in.Now-g.m.reportedAt < g.m.cfg.Steady {
+	if last := g.m.reported; last != nil && reflect.DeepEqual(last, r) && g.in.Now-g.m.reportedAt < g.m.cfg.StableAfter {
 		g.addWaitReason("waiting for meta to confirm the report")
 		return Step{}, true
 	}

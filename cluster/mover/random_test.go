@@ -233,7 +233,7 @@ func (c *chaosGroup) settlePending(kept bool) {
 	}
 	if kept {
 		c.conf = *c.pending
-		c.mover.Done(c.term, Made)
+		c.mover.Done(c.term, Succeeded)
 	}
 	c.pending = nil
 }
@@ -247,7 +247,7 @@ func (c *chaosGroup) planLeader() {
 	switch s.Kind {
 	case Report:
 		c.reports = append(c.reports, s.Report)
-		c.mover.Done(c.term, []Outcome{Made, NotMade, Unknown}[c.rng.IntN(3)])
+		c.mover.Done(c.term, []StepOutcome{Succeeded, Failed, Unknown}[c.rng.IntN(3)])
 	case Change:
 		now := c.conf
 		c.did["change"]++
@@ -263,7 +263,7 @@ func (c *chaosGroup) planLeader() {
 	case Transfer:
 		if c.lives(s.To) {
 			c.did["transfer"]++
-			c.mover.Done(c.term, Made)
+			c.mover.Done(c.term, Succeeded)
 			c.depose()
 			c.elect(s.To)
 			c.notice()
@@ -297,7 +297,7 @@ func (c *chaosGroup) planZombie() {
 	z.mover.Done(z.term, Unknown) // for its last proposal
 	if s := z.mover.Plan(in); s.Kind == Report {
 		c.did["zombie"]++
-		z.mover.Done(z.term, Made)
+		z.mover.Done(z.term, Succeeded)
 		c.reports = append(c.reports, s.Report)
 	}
 }

@@ -120,7 +120,7 @@ func (t *fakeRaftGroup) look(out *strings.Builder) Kind {
 	switch s.Kind {
 	case Report:
 		err := t.apply(s.Report)
-		t.mover.Done(t.term, map[bool]Outcome{true: Made, false: NotMade}[err == nil])
+		t.mover.Done(t.term, map[bool]StepOutcome{true: Succeeded, false: Failed}[err == nil])
 		fmt.Fprintf(out, "report: version %d, term %d, voters %v, learners %v", s.Report.Version, s.Report.Term, s.Report.Voters, s.Report.Learners)
 		if p, _ := t.view.Placement(partition); p.MatchesMap {
 			out.WriteString(": settled")
@@ -131,12 +131,12 @@ func (t *fakeRaftGroup) look(out *strings.Builder) Kind {
 		out.WriteString("\n")
 	case Change:
 		t.propose(s.Change)
-		t.mover.Done(t.term, Made)
+		t.mover.Done(t.term, Succeeded)
 		fmt.Fprintf(out, "change: %s\n  %s\n", s.Text, t.members())
 		t.leave()
 	case Transfer:
 		fmt.Fprintf(out, "transfer: %s\n", s.Text)
-		t.mover.Done(t.term, Made)
+		t.mover.Done(t.term, Succeeded)
 		if t.lives(s.To) {
 			t.elect(s.To)
 		}

@@ -21,12 +21,12 @@ type groupMover struct {
 // moveResult is the outcome of a mover's step.
 type moveResult struct {
 	term    uint64
-	outcome mover.Outcome
+	outcome mover.StepOutcome
 }
 
 func (w *world) moverConfig() mover.Config {
 	c := mover.DefaultConfig()
-	c.Steady, c.Retry = 300*time.Millisecond, time.Second
+	c.StableAfter, c.Retry = 300*time.Millisecond, time.Second
 	return c
 }
 
@@ -62,34 +62,34 @@ func (g *raftGroup) move() bool {
 }
 
 func (g *raftGroup) executeMove(x *groupMover, term uint64, s mover.Step) {
-	end := func(o mover.Outcome) { x.results = append(x.results, moveResult{term, o}) }
+	end := func(o mover.StepOutcome) { x.results = append(x.results, moveResult{term, o}) }
 	switch s.Kind {
 	case mover.Report:
 		if !g.proc.startCall("report "+g.name(), s.Report, func(_ meta.Result, err error) {
 			if err != nil {
-				end(mover.NotMade)
+				end(mover.Failed)
 				return
 			}
-			end(mover.Made)
+			end(mover.Succeeded)
 		}) {
-			end(mover.NotMade)
+			end(mover.Failed)
 		}
 	case mover.Change:
 		w := &proposalWaiter{key: proposalKey{term: term}, unknown: func() { end(mover.Unknown) }}
 		w.decided = func(_, _ uint64, refused any) {
 			if err, _ := refused.(error); errors.Is(err, replica.ErrConf) {
-				end(mover.NotMade)
+				end(mover.Failed)
 				return
 			}
-			end(mover.Made)
+			end(mover.Succeeded)
 		}
 		if err := g.proposeConf(w, s.Change); err != nil {
-			end(mover.NotMade)
+			end(mover.Failed)
 		}
 	case mover.Transfer:
 		g.catchUpTicks()
 		_ = g.core.TransferLeader(s.To)
-		end(mover.Made)
+		end(mover.Succeeded)
 	}
 	g.drain()
 }

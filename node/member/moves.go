@@ -51,7 +51,7 @@ type groupMover struct {
 // finishedStep is the outcome of an executed step.
 type finishedStep struct {
 	term    uint64
-	outcome mover.Outcome
+	outcome mover.StepOutcome
 }
 
 func (x *moverTable) get(g storage.GroupID) *groupMover {
@@ -198,16 +198,16 @@ func (m *Member) stepMover(p *Parts, v *meta.View, st *cluster.Status, avoid []i
 
 // outcomeOf maps a step's error to an outcome. Only a configuration change needs the distinction
 // between NotMade and Unknown.
-func outcomeOf(k mover.Kind, err error) mover.Outcome {
+func outcomeOf(k mover.Kind, err error) mover.StepOutcome {
 	switch {
 	case err == nil:
-		return mover.Made
+		return mover.Succeeded
 	case k != mover.Change:
-		return mover.NotMade
+		return mover.Failed
 	}
 	for _, no := range []error{cluster.ErrNotLeader, cluster.ErrDropped, cluster.ErrConf, cluster.ErrNoGroup, cluster.ErrStopped} {
 		if errors.Is(err, no) {
-			return mover.NotMade
+			return mover.Failed
 		}
 	}
 	return mover.Unknown

@@ -19,15 +19,15 @@ import (
 )
 
 func TestOutcomeOfAStep(t *testing.T) {
-	for err, want := range map[error]mover.Outcome{
-		cluster.ErrNotLeader: mover.NotMade, cluster.ErrDropped: mover.NotMade, cluster.ErrConf: mover.NotMade, cluster.ErrNoGroup: mover.NotMade,
-		cluster.ErrStopped: mover.NotMade, cluster.ErrUnknown: mover.Unknown, context.DeadlineExceeded: mover.Unknown,
+	for err, want := range map[error]mover.StepOutcome{
+		cluster.ErrNotLeader: mover.Failed, cluster.ErrDropped: mover.Failed, cluster.ErrConf: mover.Failed, cluster.ErrNoGroup: mover.Failed,
+		cluster.ErrStopped: mover.Failed, cluster.ErrUnknown: mover.Unknown, context.DeadlineExceeded: mover.Unknown,
 	} {
 		equal(t, err.Error(), outcomeOf(mover.Change, fmt.Errorf("step: %w", err)), want)
-		equal(t, "transfer", outcomeOf(mover.Transfer, err), mover.NotMade)
-		equal(t, "report", outcomeOf(mover.Report, err), mover.NotMade)
+		equal(t, "transfer", outcomeOf(mover.Transfer, err), mover.Failed)
+		equal(t, "report", outcomeOf(mover.Report, err), mover.Failed)
 	}
-	equal(t, "success", outcomeOf(mover.Change, nil), mover.Made)
+	equal(t, "success", outcomeOf(mover.Change, nil), mover.Succeeded)
 }
 
 func TestMoverGetsTheWholeStatus(t *testing.T) {
