@@ -19,11 +19,11 @@ type Input struct {
 	// Unfit lists the nodes that should not lead because they are down, their clock is skewed or
 	// their disk is full. Lost and draining nodes need not be listed.
 	Unfit []identity.NodeID
-	// Gather requests that one node leads all groups, if there are no more nodes than replicas per
-	// partition. Self, the node that computes the map, is preferred. Without Gather the leaderships
+	// SingleLeader requests that one node leads all groups, if there are no more nodes than replicas per
+	// partition. Self, the node that computes the map, is preferred. Without SingleLeader the leaderships
 	// are spread.
-	Gather bool
-	Self   identity.NodeID
+	SingleLeader bool
+	Self         identity.NodeID
 	// Replication is the desired number of replicas per partition, at least 1.
 	Replication int
 	// MaxMoves is how many groups may move at a time, at least 1.

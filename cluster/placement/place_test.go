@@ -366,7 +366,7 @@ func (w *testCluster) led() map[byte]int {
 // One node leads all groups as long as it can, and does not hand them back to the previous leader.
 func TestLeadersAreGathered(t *testing.T) {
 	w := newWorld(t, 6, "")
-	w.in.Gather = true
+	w.in.SingleLeader = true
 	all := func(n byte, when string) {
 		t.Helper()
 		w.run()
@@ -383,12 +383,12 @@ func TestLeadersAreGathered(t *testing.T) {
 	all(2, "it is back")
 	w.in.Self = id(3)
 	all(3, "another one draws the map")
-	w.in.Gather = false
+	w.in.SingleLeader = false
 	w.run()
 	if m := w.led(); min(m[1], m[2], m[3]) != 2 {
 		t.Fatalf("to be spread: %v", m)
 	}
-	w.in.Gather = true
+	w.in.SingleLeader = true
 	w.run()
 	if m := w.led(); m[3] != 7 {
 		t.Fatalf("to be gathered again: %v", m)

@@ -42,7 +42,7 @@ type planner struct {
 }
 
 func newPlanner(in Input) *planner {
-	p := &planner{view: in.View, replication: max(1, in.Replication), maxMoves: max(1, in.MaxMoves), singleLeader: in.Gather, self: in.Self}
+	p := &planner{view: in.View, replication: max(1, in.Replication), maxMoves: max(1, in.MaxMoves), singleLeader: in.SingleLeader, self: in.Self}
 	for _, n := range in.View.Nodes {
 		p.nodes = append(p.nodes, &memberNode{
 			Node: n, lost: slices.Contains(in.Lost, n.ID), unfit: slices.Contains(in.Unfit, n.ID),

@@ -38,7 +38,7 @@ func TestRandomClusters(t *testing.T) {
 		w := newWorld(rt, uint16(rapid.IntRange(1, 24).Draw(rt, "partitions")), zones[0])
 		w.in.Replication = rapid.IntRange(1, 6).Draw(rt, "replication")
 		w.in.MaxMoves = rapid.IntRange(1, 20).Draw(rt, "moves")
-		w.in.Gather = rapid.Bool().Draw(rt, "gather")
+		w.in.SingleLeader = rapid.Bool().Draw(rt, "gather")
 		joined := 1
 		for range rapid.IntRange(1, 25).Draw(rt, "events") {
 			switch n := rapid.IntRange(1, joined).Draw(rt, "node"); rapid.IntRange(0, 8).Draw(rt, "event") {
@@ -62,7 +62,7 @@ func TestRandomClusters(t *testing.T) {
 			case 7:
 				w.settle()
 			case 8:
-				w.in.Gather = !w.in.Gather
+				w.in.SingleLeader = !w.in.SingleLeader
 			}
 			w.checkedStep(rt)
 		}
@@ -185,7 +185,7 @@ func (w *testCluster) checkLeaders(rt *rapid.T) {
 			}
 		}
 	}
-	gather := w.in.Gather && len(w.view.NodesIn(meta.NodeActive)) <= w.in.Replication
+	gather := w.in.SingleLeader && len(w.view.NodesIn(meta.NodeActive)) <= w.in.Replication
 	if gather && len(led) > 1 {
 		for _, n := range w.view.Nodes {
 			if !slices.ContainsFunc(w.groups(), func(g storage.GroupID) bool {

@@ -53,7 +53,7 @@ func (m *Member) updatePlacement(p *Parts, silent silenceTracker, load *cpuLoad)
 	if p.Resign() && m.Heirs() {
 		in.Unfit = append(in.Unfit, m.cfg.Identity.Node)
 	}
-	in.Self, in.Gather = m.cfg.Identity.Node, load.wantsSingleLeader(v, now, host.CPUTime(), runtime.GOMAXPROCS(0))
+	in.Self, in.SingleLeader = m.cfg.Identity.Node, load.wantsSingleLeader(v, now, host.CPUTime(), runtime.GOMAXPROCS(0))
 	r := placement.Next(in)
 	for _, b := range r.Blocked {
 		m.log.Debug("placement is blocked", "group", b.Group, "node", b.Node, "why", b.Text)
