@@ -58,7 +58,7 @@ func serve(t *testing.T, dir string) (c *client.Client, addr string, stop func()
 // folderContents is the content of a data folder.
 type folderContents struct {
 	id       identity.Identity
-	of       member.Belonging
+	of       member.Membership
 	view     *meta.View
 	replicas []storage.ReplicaMeta
 	hard     []storage.HardState
@@ -87,7 +87,7 @@ func inspect(t *testing.T, dir string) (f folderContents) {
 	withLog(t, dir, func(log *storage.Log) {
 		f.id, err = identity.Load(log)
 		noError(t, err)
-		f.of, _, err = member.Load(log)
+		f.of, _, err = member.LoadMembership(log)
 		noError(t, err)
 		f.replicas, err = log.Replicas()
 		noError(t, err)
@@ -115,7 +115,7 @@ func (f folderContents) continues(t *testing.T, old folderContents, name string,
 		equal(t, "hard state", f.hard[g], storage.HardState{Term: at.Term, Commit: at.Index})
 		equal(t, "applied", f.applied[g], at.Index)
 	}
-	equal(t, "membership", f.of, member.Belonging{
+	equal(t, "membership", f.of, member.Membership{
 		Cluster: f.view.Cluster.ID, Name: "backup-test", Partitions: 2, HashSeed: old.of.HashSeed, Replica: f.replicas[0].Replica, Node: name, Founder: true,
 	})
 	n, _ := f.view.Node(f.id.Node)

@@ -36,7 +36,7 @@ func testRecover(t *testing.T, old folderContents, dir string) {
 	old.id.Boot++
 	old.of.Founder = false
 	withLog(t, dir, func(log *storage.Log) {
-		noError(t, errors.Join(identity.Keep(log, old.id), member.Record(log, old.of)))
+		noError(t, errors.Join(identity.Keep(log, old.id), member.SaveMembership(log, old.of)))
 	})
 	commit(t, dir, func(b *storage.LogBatch) {
 		b.Append(1, []storage.Entry{{Index: from[1].Index, Term: 60}})
@@ -89,11 +89,11 @@ func testForeignFolder(t *testing.T, old folderContents, dir string) {
 		isError(t, "Survey", err, want)
 	}
 	survey(backup.ErrNoFolder, func(log *storage.Log) error { return identity.Keep(log, old.id) })
-	foreign := []member.Belonging{old.of, old.of, old.of}
+	foreign := []member.Membership{old.of, old.of, old.of}
 	foreign[0].Cluster[0]++
 	foreign[1].Partitions++
 	foreign[2].HashSeed++
 	for _, b := range foreign {
-		survey(backup.ErrOther, func(log *storage.Log) error { return member.Record(log, b) })
+		survey(backup.ErrOther, func(log *storage.Log) error { return member.SaveMembership(log, b) })
 	}
 }

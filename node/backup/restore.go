@@ -117,8 +117,8 @@ func restore(dir, dataDir, name string, m *Manifest, retention time.Duration, lo
 		}
 		c.add(old)
 	}
-	b := member.Belonging{Cluster: c.ID, Name: c.Name, Partitions: c.Partitions, HashSeed: c.HashSeed, Replica: replicas[0], Node: name, Founder: true}
-	return c, member.Record(log, b)
+	b := member.Membership{Cluster: c.ID, Name: c.Name, Partitions: c.Partitions, HashSeed: c.HashSeed, Replica: replicas[0], Node: name, Founder: true}
+	return c, member.SaveMembership(log, b)
 }
 
 // restoreTarget is the data folder being built from the backup in backupDir.

@@ -33,7 +33,7 @@ type survivingFolder struct {
 	dir        string
 	lock       *storage.DirLock
 	id         identity.Identity
-	membership member.Belonging
+	membership member.Membership
 }
 
 func openSurvivor(dir string, logger *slog.Logger) (_ *survivingFolder, err error) {
@@ -62,7 +62,7 @@ func (s *survivingFolder) open(logger *slog.Logger) (err error) {
 		return fmt.Errorf("%w: %w", ErrNoFolder, err)
 	}
 	var found bool
-	if s.membership, found, err = member.Load(s.log); err == nil && !found {
+	if s.membership, found, err = member.LoadMembership(s.log); err == nil && !found {
 		err = fmt.Errorf("%w: its node never was part of a cluster", ErrNoFolder)
 	}
 	return err

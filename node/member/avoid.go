@@ -15,9 +15,9 @@ const silentAfter = 400 * time.Millisecond
 
 // nodesToAvoid returns the nodes that should not receive a leadership now: unavailable and
 // unhealthy nodes, and this node if it is resigning.
-func (m *Member) nodesToAvoid(p *Parts) []identity.NodeID {
+func (m *Member) nodesToAvoid(p *Components) []identity.NodeID {
 	out := append(unavailableNodes(m.gossip.Members(), m.transport.Peers()), m.unhealthyNodes(p.Meta.View())...)
-	if p.Resign() {
+	if p.ShouldResign() {
 		out = append(out, m.cfg.Identity.Node)
 	}
 	return out

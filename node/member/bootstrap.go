@@ -36,7 +36,7 @@ type bootstrapState struct {
 
 // bootstrapWithPeers runs the --bootstrap-expect protocol. made is true if this node must create
 // the cluster, and false if it must join a cluster that another node created.
-func (m *Member) bootstrapWithPeers(ctx context.Context) (b Belonging, made bool, err error) {
+func (m *Member) bootstrapWithPeers(ctx context.Context) (b Membership, made bool, err error) {
 	record, err := discovery.LoadPromise(m.cfg.Log)
 	if err != nil {
 		return b, false, err

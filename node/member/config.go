@@ -39,16 +39,16 @@ type Config struct {
 	TLS *tls.Config
 	// ServerOptions configure the gRPC server on the peer port.
 	ServerOptions []grpc.ServerOption
-	// Near returns the gossip addresses of the other nodes on this machine; nil disables local
+	// LocalSeeds returns the gossip addresses of the other nodes on this machine; nil disables local
 	// discovery. FreeGossip lets gossip fall back to a free port if its configured port is taken.
-	Near       func(context.Context) []string
-	FreeGossip bool
+	LocalSeeds         func(context.Context) []string
+	GossipPortFallback bool
 	// Dial connects to other nodes, and Gossip overrides the advertised gossip address. The load
 	// test sets them for its simulated network; normally both are zero.
 	Dial   peers.Dial
 	Gossip netip.AddrPort
-	// Packets opens the gossip port. Nil means real sockets.
-	Packets gossip.Listen
+	// ListenGossip opens the gossip port. Nil means real sockets.
+	ListenGossip gossip.Listen
 	// Format is the storage format; zero means this build's. Wall returns the time in Unix
 	// nanoseconds; nil means the system clock.
 	Format uint32
@@ -65,16 +65,16 @@ type Config struct {
 	Registerer prometheus.Registerer
 }
 
-// Parts are the components that the Member receives through Attach and Run.
-type Parts struct {
+// Components are the components that the Member receives through Attach and Run.
+type Components struct {
 	Engine *cluster.Engine
 	Meta   *meta.Store
 	Calls  *meta.Calls
-	Work
+	Callbacks
 }
 
-// Work holds the callbacks into the rest of the node that Run needs.
-type Work struct {
+// Callbacks holds the callbacks into the rest of the node that Run needs.
+type Callbacks struct {
 	// Machine returns the state machine of a partition's group.
 	Machine func(storage.GroupID) cluster.StateMachine
 	// Spread applies a consumer group change or a producer fence to the partitions that this node
@@ -82,17 +82,17 @@ type Work struct {
 	Spread func(context.Context, *peerv1.SpreadRequest) ([]uint32, error)
 	// Workers lists the workers that this node knows.
 	Workers func(*peerv1.WorkersRequest) *peerv1.WorkersResponse
-	// Resign reports whether this node should give up all leaderships, for example because it is
+	// ShouldResign reports whether this node should give up all leaderships, for example because it is
 	// draining or its clock is skewed.
-	Resign func() bool
-	// Trouble describes a problem of this node while it is serving, or returns "".
-	Trouble func() string
+	ShouldResign func() bool
+	// Problem describes a problem of this node while it is serving, or returns "".
+	Problem func() string
 	// Events returns the latest events that this node has recorded. It may be nil.
 	Events func() []*waystationv1.Event
-	// SetAside saves the entries that a local replica has but its group has lost; see
+	// SaveForgotten saves the entries that a local replica has but its group has lost; see
 	// cluster.Engine.Missing. It is called before the replica is deleted, and retried until it
 	// succeeds.
-	SetAside func(storage.GroupID) error
+	SaveForgotten func(storage.GroupID) error
 	// DiskFree returns the free disk space in bytes.
 	DiskFree func() int64
 	// Services registers the other gRPC services of the peer port, besides Peer.

@@ -36,7 +36,7 @@ func (m *Member) probeSeeds(ctx context.Context, seeds []string) error {
 
 // checkSeedClusters returns ErrRefused if a member at a --join address belongs to another cluster.
 func (m *Member) checkSeedClusters(ctx context.Context, seeds []string) error {
-	b, all := m.Belonging(), m.gossip.Members()
+	b, all := m.Membership(), m.gossip.Members()
 	if b == nil || !slices.ContainsFunc(all, func(x gossip.Member) bool { return !x.Cluster.IsZero() && x.Cluster != b.Cluster }) {
 		return nil
 	}
@@ -75,9 +75,9 @@ func (m *Member) watchSeeds() {
 	}
 }
 
-// Alone returns ErrRefused if another process with this node's id runs at the gossip address that
+// CheckNoCopyRuns returns ErrRefused if another process with this node's id runs at the gossip address that
 // meta recorded for the last start. One of the two data folders is then a copy.
-func (m *Member) Alone(ctx context.Context, v *meta.View) error {
+func (m *Member) CheckNoCopyRuns(ctx context.Context, v *meta.View) error {
 	n, known := v.Node(m.cfg.Identity.Node)
 	at := n.Addresses.Gossip
 	if !known || at == "" || at == m.cfg.Addresses.Gossip {

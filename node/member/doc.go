@@ -7,7 +7,7 @@
 //
 //  1. [Open] starts gossip and opens the peer port, which carries raft streams and gRPC calls.
 //     Nothing is replicated yet.
-//  2. [Member.Belong] determines the cluster: the one recorded in the data folder, a new one, or
+//  2. [Member.JoinOrCreate] determines the cluster: the one recorded in the data folder, a new one, or
 //     one that accepts this node. It syncs the result to the data folder before it returns.
 //  3. The caller opens the engine on [Member.Transport], adds the replica of meta, and calls
 //     [Member.Attach].

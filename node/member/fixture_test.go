@@ -85,7 +85,7 @@ func loopbackListener(t *testing.T) net.Listener {
 type fixture struct {
 	*Member
 	t     *testing.T
-	p     *Parts
+	p     *Components
 	disk  *memstore.Store
 	fatal chan error
 
@@ -109,11 +109,11 @@ func newFixture(t *testing.T, n byte) *fixture {
 	f.ctx, f.cancel = context.WithCancel(t.Context())
 	store := f.newStore()
 	store.LeaderStart(1)
-	f.p = &Parts{Meta: store, Calls: meta.NewCalls(store, f, nil), Work: Work{
-		Machine:  func(g storage.GroupID) cluster.StateMachine { return testMachine{f.newStore(), g} },
-		Resign:   func() bool { return false },
-		SetAside: func(storage.GroupID) error { return f.asideErr },
-		Services: func(*grpc.Server) {},
+	f.p = &Components{Meta: store, Calls: meta.NewCalls(store, f, nil), Callbacks: Callbacks{
+		Machine:       func(g storage.GroupID) cluster.StateMachine { return testMachine{f.newStore(), g} },
+		ShouldResign:  func() bool { return false },
+		SaveForgotten: func(storage.GroupID) error { return f.asideErr },
+		Services:      func(*grpc.Server) {},
 	}}
 	f.parts.Store(f.p)
 	return f
@@ -165,7 +165,7 @@ func (f *fixture) current() *meta.View { return f.p.Meta.View() }
 // in records a cluster of two partitions. Its first node has replicas 1 to 3; the others have meta replicas from 4 on.
 func (f *fixture) in(nodes ...meta.Node) *fixture {
 	f.t.Helper()
-	b := Belonging{Cluster: meta.ClusterID{9}, Name: "member-test", Partitions: 2, HashSeed: 42, Node: f.self().Name, Founder: nodes[0].ID == f.self().ID}
+	b := Membership{Cluster: meta.ClusterID{9}, Name: "member-test", Partitions: 2, HashSeed: 42, Node: f.self().Name, Founder: nodes[0].ID == f.self().ID}
 	f.apply(&meta.Init{Cluster: b.Cluster, Name: b.Name, Partitions: 2, FeatureLevel: meta.FeatureFirst, Node: nodes[0]})
 	for _, n := range nodes[1:] {
 		f.apply(&meta.JoinNode{Node: n})

@@ -33,7 +33,7 @@ func (m *Member) Forward(ctx context.Context, kind uint8, body []byte) ([]byte, 
 	return response.GetResult(), nil
 }
 
-func (m *Member) metaLeader(p *Parts) (n identity.NodeID, err error) {
+func (m *Member) metaLeader(p *Components) (n identity.NodeID, err error) {
 	st := p.Engine.Status(meta.MetaGroup)
 	if st.Err != nil || st.Leader == 0 && !m.metaLeaderSeen.Load() {
 		return m.anyMetaVoter(p) // the local replica may never see a leader: see replaceStaleMetaReplica
@@ -50,7 +50,7 @@ func (m *Member) metaLeader(p *Parts) (n identity.NodeID, err error) {
 
 // anyMetaVoter returns the other voters of meta in turn. It is used when the local meta replica has
 // stopped or has not seen a leader.
-func (m *Member) anyMetaVoter(p *Parts) (n identity.NodeID, err error) {
+func (m *Member) anyMetaVoter(p *Components) (n identity.NodeID, err error) {
 	var voters []identity.NodeID
 	for _, r := range p.Meta.View().DesiredReplicas(meta.MetaGroup) {
 		if r.Role == meta.Voter && r.Node != m.cfg.Identity.Node {

@@ -8,7 +8,7 @@ import (
 
 // FuzzBelonging checks that a parsed record survives a round trip.
 func FuzzBelonging(f *testing.F) {
-	some := Belonging{Name: "waystation", Node: "vm", Partitions: 16, HashSeed: 7, Replica: 1, Founder: true}
+	some := Membership{Name: "waystation", Node: "vm", Partitions: 16, HashSeed: 7, Replica: 1, Founder: true}
 	some.Cluster[0] = 1
 	f.Add(some.append(nil))
 	some.Name = strings.Repeat("n", 255)

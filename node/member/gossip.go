@@ -35,7 +35,7 @@ func (m *Member) startGossip() error {
 		}
 		c.Advertise = netip.AddrPortFrom(at, 0)
 	}
-	c.Dial, c.Listen = m.cfg.Dial, m.cfg.Packets
+	c.Dial, c.Listen = m.cfg.Dial, m.cfg.ListenGossip
 	if m.cfg.Gossip.IsValid() {
 		c.Advertise = m.cfg.Gossip
 	}
@@ -43,7 +43,7 @@ func (m *Member) startGossip() error {
 	c.OnConflict = m.onGossipConflict
 	c.Logger, c.Registerer = m.log, m.cfg.Registerer
 	m.gossip, err = gossip.Start(c)
-	if err != nil && m.cfg.FreeGossip && bind.Port() != 0 {
+	if err != nil && m.cfg.GossipPortFallback && bind.Port() != 0 {
 		// A node that started at the same time may have taken the port since it was checked.
 		c.Bind = netip.AddrPortFrom(bind.Addr(), 0)
 		m.gossip, err = gossip.Start(c)

@@ -31,10 +31,10 @@ const (
 	joinLogInterval = 10 * time.Second
 )
 
-// Belong returns this node's cluster membership. For a new data folder it creates a cluster if
+// JoinOrCreate returns this node's cluster membership. For a new data folder it creates a cluster if
 // found is true, and otherwise tries to join one through seeds until it succeeds or ctx ends. With
 // --bootstrap-expect, the nodes decide together and found is ignored. ErrRefused is permanent.
-func (m *Member) Belong(ctx context.Context, seeds []string, found bool) (Belonging, error) {
+func (m *Member) JoinOrCreate(ctx context.Context, seeds []string, found bool) (Membership, error) {
 	if b := m.membership.Load(); b != nil {
 		if err := m.probeSeeds(ctx, seeds); err != nil {
 			return *b, err
@@ -42,7 +42,7 @@ func (m *Member) Belong(ctx context.Context, seeds []string, found bool) (Belong
 		m.keepJoining(seeds)
 		return *b, nil
 	}
-	b := Belonging{}
+	b := Membership{}
 	var err error
 	m.keepJoining(seeds)
 	if m.cfg.Settings.BootstrapExpect > 1 {
@@ -71,10 +71,10 @@ func (m *Member) Belong(ctx context.Context, seeds []string, found bool) (Belong
 
 // newClusterMembership returns the founder's membership in a new cluster with a random id and hash
 // seed.
-func (m *Member) newClusterMembership() Belonging {
+func (m *Member) newClusterMembership() Membership {
 	var random [24]byte
 	_, _ = rand.Read(random[:]) // documented never to fail
-	b := Belonging{
+	b := Membership{
 		Name: m.cfg.Settings.ClusterName, Partitions: uint16(m.cfg.Settings.Partitions),
 		HashSeed: binary.BigEndian.Uint64(random[16:]), Replica: meta.FirstReplica, Founder: true,
 	}
@@ -83,7 +83,7 @@ func (m *Member) newClusterMembership() Belonging {
 }
 
 // joinCluster sends join requests to the members that gossip shows, in turn, until one accepts.
-func (m *Member) joinCluster(ctx context.Context, seeds []string) (Belonging, error) {
+func (m *Member) joinCluster(ctx context.Context, seeds []string) (Membership, error) {
 	tick := time.NewTicker(joinRetryInterval)
 	defer tick.Stop()
 	loggedAt, last := time.Time{}, error(nil)
@@ -91,7 +91,7 @@ func (m *Member) joinCluster(ctx context.Context, seeds []string) (Belonging, er
 	tlsFailures := seedFailures
 	for {
 		if err := m.checkSeedsRefuse(ctx, &seedFailures, seeds); err != nil {
-			return Belonging{}, err
+			return Membership{}, err
 		}
 		all := m.joinCandidates(ctx, seeds)
 		for _, member := range all {
@@ -108,7 +108,7 @@ func (m *Member) joinCluster(ctx context.Context, seeds []string) (Belonging, er
 			last = fmt.Errorf("%s at %s: %w", member.Name, member.Peer, err)
 		}
 		if err := m.checkTLSFailures(ctx, &tlsFailures, all, last); err != nil {
-			return Belonging{}, err
+			return Membership{}, err
 		}
 		if time.Since(loggedAt) > joinLogInterval {
 			loggedAt = time.Now()
@@ -120,15 +120,15 @@ func (m *Member) joinCluster(ctx context.Context, seeds []string) (Belonging, er
 			if last == nil {
 				last = errors.Join(errors.New("no node that is part of a cluster was seen"), seedFailures.lastErr)
 			}
-			return Belonging{}, fmt.Errorf("join %v: %w (%w)", seeds, ctx.Err(), errors.Join(last, tlsFailures.lastErr))
+			return Membership{}, fmt.Errorf("join %v: %w (%w)", seeds, ctx.Err(), errors.Join(last, tlsFailures.lastErr))
 		}
 	}
 }
 
-func (m *Member) requestJoin(ctx context.Context, member gossip.Member) (Belonging, error) {
+func (m *Member) requestJoin(ctx context.Context, member gossip.Member) (Membership, error) {
 	peer, err := m.pool.Peer(member.Node.String(), member.Peer)
 	if err != nil {
-		return Belonging{}, err
+		return Membership{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -136,18 +136,18 @@ func (m *Member) requestJoin(ctx context.Context, member gossip.Member) (Belongi
 	if err != nil {
 		switch status.Code(err) {
 		case codes.AlreadyExists:
-			return Belonging{}, fmt.Errorf("%w: %w: %s", ErrRefused, errNameTaken, status.Convert(err).Message())
+			return Membership{}, fmt.Errorf("%w: %w: %s", ErrRefused, errNameTaken, status.Convert(err).Message())
 		case codes.FailedPrecondition, codes.PermissionDenied, codes.InvalidArgument, codes.ResourceExhausted:
-			return Belonging{}, fmt.Errorf("%w: %s", ErrRefused, status.Convert(err).Message())
+			return Membership{}, fmt.Errorf("%w: %s", ErrRefused, status.Convert(err).Message())
 		}
-		return Belonging{}, err
+		return Membership{}, err
 	}
-	b := Belonging{
+	b := Membership{
 		Name: response.GetClusterName(), Partitions: uint16(response.GetPartitions()), HashSeed: response.GetHashSeed(),
 		Replica: storage.ReplicaID(response.GetMetaReplica()),
 	}
 	if copy(b.Cluster[:], response.GetClusterId()) != len(b.Cluster) || b.Cluster.IsZero() || b.Replica == 0 || b.Partitions == 0 {
-		return Belonging{}, fmt.Errorf("%s answered without a cluster", member.Name)
+		return Membership{}, fmt.Errorf("%s answered without a cluster", member.Name)
 	}
 	m.log.Info("joined the cluster", "cluster", b.Cluster, "name", b.Name, "by", member.Name)
 	return b, nil

@@ -29,14 +29,14 @@ func TestJoiningTakesTheNextFreeName(t *testing.T) {
 	f := newFixture(t, 2)
 	f.cfg.Settings.Name = "n1"
 	f.open().meet(first)
-	got, err := f.Belong(t.Context(), first.seed(), false)
+	got, err := f.JoinOrCreate(t.Context(), first.seed(), false)
 	must(t, err)
-	want := Belonging{Cluster: meta.ClusterID{9}, Name: "member-test", Partitions: 2, HashSeed: 42, Replica: 5, Node: "n1-3"}
+	want := Membership{Cluster: meta.ClusterID{9}, Name: "member-test", Partitions: 2, HashSeed: 42, Replica: 5, Node: "n1-3"}
 	equal(t, "cluster", got, want)
 	eventually(t, "cluster in gossip", func() bool { return len(first.joinCandidates(t.Context(), nil)) == 1 })
 	again := newFixture(t, 2)
 	again.cfg.Log = f.cfg.Log
-	got, err = again.open().Belong(t.Context(), nil, true)
+	got, err = again.open().JoinOrCreate(t.Context(), nil, true)
 	equal(t, "after a restart", []any{got, again.Self().Name, err}, []any{want, "n1-3", nil})
 }
 
@@ -52,9 +52,9 @@ func TestGivenNameIsKept(t *testing.T) {
 func TestNoClusterWithoutARecord(t *testing.T) {
 	f := newFixture(t, 1).open()
 	f.disk.FailSync(errInjected)
-	_, err := f.Belong(t.Context(), nil, true)
+	_, err := f.JoinOrCreate(t.Context(), nil, true)
 	wantError(t, "found", err, errInjected)
-	equal(t, "cluster", f.Belonging(), nil)
+	equal(t, "cluster", f.Membership(), nil)
 	if a, b := f.newClusterMembership(), f.newClusterMembership(); a.Cluster == b.Cluster || a.HashSeed == b.HashSeed {
 		t.Errorf("two clusters are alike: %+v, %+v", a, b)
 	}

@@ -138,9 +138,9 @@ func (m *Member) appendNodeAddresses(v *meta.View, to []nodeAddresses) []nodeAdd
 	return to
 }
 
-// Changed signals that a group has a new leader, and triggers a refresh of the leader table. It
+// NotifyLeaderChanged signals that a group has a new leader, and triggers a refresh of the leader table. It
 // does not block.
-func (m *Member) Changed(storage.GroupID) {
+func (m *Member) NotifyLeaderChanged(storage.GroupID) {
 	select {
 	case m.leaderChanged <- struct{}{}:
 	default:
@@ -149,7 +149,7 @@ func (m *Member) Changed(storage.GroupID) {
 
 // leaderOf returns a group's leader according to the local replica. here is false if there is no
 // working local replica.
-func (m *Member) leaderOf(p *Parts, v *meta.View, g storage.GroupID) (l leadership, here bool) {
+func (m *Member) leaderOf(p *Components, v *meta.View, g storage.GroupID) (l leadership, here bool) {
 	st := p.Engine.Status(g)
 	if st.Err != nil || st.Conf.Empty() {
 		return l, false

@@ -35,12 +35,12 @@ type Member struct {
 
 	bootstrap atomic.Pointer[bootstrapState]
 
-	membership     atomic.Pointer[Belonging]
+	membership     atomic.Pointer[Membership]
 	seeds          atomic.Pointer[[]string] // the --join addresses
 	startRecorded  atomic.Bool              // meta has recorded this start
 	admitted       atomic.Bool              // admitReplicas has finished
 	metaLeaderSeen atomic.Bool              // the local meta replica has seen a leader since this start
-	parts          atomic.Pointer[Parts]
+	parts          atomic.Pointer[Components]
 	state          atomic.Uint32 // gossip.State
 	leaders        leaderTable
 	movers         moverTable
@@ -127,7 +127,7 @@ func (m *Member) serveBootstrap() {
 }
 
 // serve starts the full gRPC server on the peer port. Earlier connections wait until then.
-func (m *Member) serve(p *Parts) {
+func (m *Member) serve(p *Components) {
 	if m.bootstrapServer != nil {
 		m.bootstrapServer.Stop()
 	}
@@ -163,8 +163,8 @@ func (m *Member) NameOf(id identity.NodeID) string {
 // Pool returns the connections to the other nodes' peer ports.
 func (m *Member) Pool() *peers.Pool { return m.pool }
 
-// Belonging returns this node's cluster membership, or nil if it has none yet.
-func (m *Member) Belonging() *Belonging { return m.membership.Load() }
+// Membership returns this node's cluster membership, or nil if it has none yet.
+func (m *Member) Membership() *Membership { return m.membership.Load() }
 
 // Addresses returns the addresses that this node advertises.
 func (m *Member) Addresses() meta.Addresses { return m.cfg.Addresses }

@@ -20,7 +20,7 @@ func TestTakenGossipPort(t *testing.T) {
 	defer taken.Close()
 	for _, free := range []bool{false, true} {
 		cfg := newFixture(t, 1).cfg
-		cfg.Listener, cfg.FreeGossip, cfg.Settings.Gossip = loopbackListener(t), free, taken.Addr().String()
+		cfg.Listener, cfg.GossipPortFallback, cfg.Settings.Gossip = loopbackListener(t), free, taken.Addr().String()
 		m, err := Open(cfg)
 		equal(t, fmt.Sprint("opened: ", err), err == nil, free)
 		if err == nil {
@@ -80,15 +80,15 @@ func TestCanceledJoinRecordsNoCluster(t *testing.T) {
 		f.cfg.Settings.BootstrapExpect = nodes
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		_, err := f.open().Belong(ctx, nil, false)
+		_, err := f.open().JoinOrCreate(ctx, nil, false)
 		wantError(t, "Belong", err, context.Canceled)
-		equal(t, "cluster", f.Belonging(), nil)
+		equal(t, "cluster", f.Membership(), nil)
 	}
 }
 
 func TestNodesOfTheSameMachineAreSeeds(t *testing.T) {
 	f, other := newFixture(t, 2).among(2), newFixture(t, 1).among(2).open()
-	f.cfg.Near = func(context.Context) []string { return other.seed() }
+	f.cfg.LocalSeeds = func(context.Context) []string { return other.seed() }
 	f.open().keepJoining(nil)
 	eventually(t, "gossip", func() bool { _, ok := f.transportAddress(nodeID(1)); return ok })
 }

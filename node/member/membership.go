@@ -9,9 +9,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Belonging is the membership record of a data folder. It is synced to disk before the node has any
+// Membership is the membership record of a data folder. It is synced to disk before the node has any
 // replica. Afterwards only Replica changes.
-type Belonging struct {
+type Membership struct {
 	Cluster meta.ClusterID
 	Name    string
 	// Partitions and HashSeed are fixed for the lifetime of the cluster.
@@ -34,7 +34,7 @@ const recordVersion = 1
 
 // append encodes the record: version u8, cluster id (16 bytes), partitions u16, hash seed u64,
 // replica u64, founder u8, and two names, each with a length prefix u8.
-func (b Belonging) append(out []byte) []byte {
+func (b Membership) append(out []byte) []byte {
 	out = append(append(out, recordVersion), b.Cluster[:]...)
 	out = binary.BigEndian.AppendUint16(out, b.Partitions)
 	out = binary.BigEndian.AppendUint64(out, b.HashSeed)
@@ -52,34 +52,34 @@ func (b Belonging) append(out []byte) []byte {
 
 const recordHeaderBytes = 1 + 16 + 2 + 8 + 8 + 1
 
-func parseBelonging(data []byte) (Belonging, error) {
+func parseBelonging(data []byte) (Membership, error) {
 	if len(data) < recordHeaderBytes || data[0] != recordVersion {
-		return Belonging{}, fmt.Errorf("%w: %d bytes", errMembershipRecord, len(data))
+		return Membership{}, fmt.Errorf("%w: %d bytes", errMembershipRecord, len(data))
 	}
-	b := Belonging{
+	b := Membership{
 		Partitions: binary.BigEndian.Uint16(data[17:]), HashSeed: binary.BigEndian.Uint64(data[19:]),
 		Replica: storage.ReplicaID(binary.BigEndian.Uint64(data[27:])), Founder: data[35] == 1,
 	}
 	rest := data[recordHeaderBytes:]
 	for _, name := range []*string{&b.Name, &b.Node} {
 		if len(rest) == 0 || len(rest) < 1+int(rest[0]) {
-			return Belonging{}, fmt.Errorf("%w: cut short", errMembershipRecord)
+			return Membership{}, fmt.Errorf("%w: cut short", errMembershipRecord)
 		}
 		end := 1 + int(rest[0]) // as an int: in a byte, 255 + 1 would overflow
 		*name, rest = string(rest[1:end]), rest[end:]
 	}
 	copy(b.Cluster[:], data[1:17])
 	if b.Cluster.IsZero() || b.Partitions == 0 || b.Replica == 0 {
-		return Belonging{}, fmt.Errorf("%w: a required field is zero", errMembershipRecord)
+		return Membership{}, fmt.Errorf("%w: a required field is zero", errMembershipRecord)
 	}
 	return b, nil
 }
 
 // loadMembership reads the membership record. found is false for a new data folder.
-func loadMembership(log *storage.Log) (b Belonging, found bool, err error) {
+func loadMembership(log *storage.Log) (b Membership, found bool, err error) {
 	data, err := log.Node(membershipKey())
 	if errors.Is(err, storage.ErrNotFound) {
-		return Belonging{}, false, nil
+		return Membership{}, false, nil
 	}
 	if err == nil {
 		b, err = parseBelonging(data)
@@ -90,7 +90,7 @@ func loadMembership(log *storage.Log) (b Belonging, found bool, err error) {
 	return b, true, nil
 }
 
-func saveMembership(log *storage.Log, b Belonging) error {
+func saveMembership(log *storage.Log, b Membership) error {
 	batch := log.NewBatch()
 	batch.PutNode(membershipKey(), b.append(nil))
 	if err := batch.Commit(true); err != nil {
@@ -99,17 +99,19 @@ func saveMembership(log *storage.Log, b Belonging) error {
 	return nil
 }
 
-// Record writes and syncs the membership record of a data folder whose node is not running.
-func Record(log *storage.Log, b Belonging) error { return saveMembership(log, b) }
+// SaveMembership writes and syncs the membership record of a data folder whose node is not running.
+func SaveMembership(log *storage.Log, b Membership) error { return saveMembership(log, b) }
 
-// Load reads the membership record of a data folder whose node is not running. found is false if
+// LoadMembership reads the membership record of a data folder whose node is not running. found is false if
 // the folder belongs to no cluster yet.
-func Load(log *storage.Log) (b Belonging, found bool, err error) { return loadMembership(log) }
+func LoadMembership(log *storage.Log) (b Membership, found bool, err error) {
+	return loadMembership(log)
+}
 
-// BuryMeta writes a synced tombstone for an old meta replica that is still live although b names
+// TombstoneOldMeta writes a synced tombstone for an old meta replica that is still live although b names
 // its successor. This happens if the node stopped in the middle of the replacement. The successor
 // starts empty, and the old replica's data is deleted then.
-func BuryMeta(log *storage.Log, b *Belonging) error {
+func TombstoneOldMeta(log *storage.Log, b *Membership) error {
 	list, err := log.Replicas()
 	if err != nil {
 		return fmt.Errorf("read replica records: %w", err)

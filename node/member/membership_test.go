@@ -12,7 +12,7 @@ import (
 )
 
 func TestRecordLayout(t *testing.T) {
-	b := Belonging{Cluster: meta.ClusterID{1, 15: 2}, Name: "ab", Node: "c", Partitions: 0x304, HashSeed: 5, Replica: 6, Founder: true}
+	b := Membership{Cluster: meta.ClusterID{1, 15: 2}, Name: "ab", Node: "c", Partitions: 0x304, HashSeed: 5, Replica: 6, Founder: true}
 	data := b.append(nil)
 	equal(t, "bytes", hex.EncodeToString(data), "01"+"01000000000000000000000000000002"+"0304"+"0000000000000005"+"0000000000000006"+"01"+"026162"+"0163")
 	for n := range data {
@@ -30,9 +30,9 @@ func TestRecordLayout(t *testing.T) {
 func TestRecordSurvivesACrash(t *testing.T) {
 	for seed := range uint64(16) {
 		f := newFixture(t, 1)
-		want := Belonging{Cluster: meta.ClusterID{1}, Name: "ab", Node: "c", Partitions: 3, HashSeed: 5, Replica: 6, Founder: seed%2 == 0}
-		must(t, Record(f.cfg.Log, want))
-		got, found, err := Load(f.crash(seed))
+		want := Membership{Cluster: meta.ClusterID{1}, Name: "ab", Node: "c", Partitions: 3, HashSeed: 5, Replica: 6, Founder: seed%2 == 0}
+		must(t, SaveMembership(f.cfg.Log, want))
+		got, found, err := LoadMembership(f.crash(seed))
 		equal(t, "record", []any{got, found, err}, []any{want, true, nil})
 	}
 }
@@ -40,7 +40,7 @@ func TestRecordSurvivesACrash(t *testing.T) {
 // An unreadable record must not look like a new data folder, which would found another cluster.
 func TestUnreadableRecordStopsTheStart(t *testing.T) {
 	f := newFixture(t, 1)
-	must(t, Record(f.cfg.Log, Belonging{}))
+	must(t, SaveMembership(f.cfg.Log, Membership{}))
 	f.cfg.Listener = loopbackListener(t)
 	_, err := Open(f.cfg)
 	wantError(t, "open", err, errMembershipRecord)
@@ -54,7 +54,7 @@ func TestOnlyAnOlderMetaReplicaIsBuried(t *testing.T) {
 		batch.PutReplica(storage.ReplicaMeta{Group: 0, Replica: 5, State: storage.ReplicaLive})
 		batch.PutReplica(storage.ReplicaMeta{Group: 1, Replica: 2, State: storage.ReplicaLive})
 		must(t, batch.Commit(true))
-		must(t, BuryMeta(f.cfg.Log, &Belonging{Replica: successor}))
+		must(t, TombstoneOldMeta(f.cfg.Log, &Membership{Replica: successor}))
 		f.cfg.Log = f.crash(seed)
 		for r, want := range map[meta.Replica]bool{{ID: 5}: successor <= 5, {Group: 1, ID: 2}: true, {Group: 1, ID: 5}: false} {
 			live, err := f.isLiveInLog(r)

@@ -74,7 +74,7 @@ func (m *Member) moverLoop() {
 	timer := time.NewTimer(moveInterval)
 	defer timer.Stop()
 	for {
-		v, avoid, resigns := p.Meta.View(), m.nodesToAvoid(p), p.Resign()
+		v, avoid, resigns := p.Meta.View(), m.nodesToAvoid(p), p.ShouldResign()
 		handingOver := resigns // use the short interval, unless some group has no successor
 		for _, g := range p.Engine.Groups() {
 			st := p.Engine.Status(g)
@@ -103,17 +103,17 @@ func (m *Member) moverLoop() {
 	}
 }
 
-// Resigned signals that Work.Resign now returns true, so that the handover of leaderships starts at
+// NotifyResigned signals that Work.Resign now returns true, so that the handover of leaderships starts at
 // once. It does not block.
-func (m *Member) Resigned() {
+func (m *Member) NotifyResigned() {
 	select {
 	case m.resigning <- struct{}{}:
 	default:
 	}
 }
 
-// Heirs reports whether this node leads a group that another node could lead.
-func (m *Member) Heirs() bool {
+// HasSuccessor reports whether this node leads a group that another node could lead.
+func (m *Member) HasSuccessor() bool {
 	p := m.parts.Load()
 	v, avoid := p.Meta.View(), m.nodesToAvoid(p)
 	for _, g := range p.Engine.Groups() {
@@ -132,7 +132,7 @@ func (m *Member) Heirs() bool {
 
 // handOver transfers a group's leadership, or waits for a successor to be ready. It returns false
 // if there is no possible successor.
-func (m *Member) handOver(p *Parts, v *meta.View, st *cluster.Status, avoid []identity.NodeID) bool {
+func (m *Member) handOver(p *Components, v *meta.View, st *cluster.Status, avoid []identity.NodeID) bool {
 	x := m.movers.get(st.Group)
 	s := x.mover.Leave(m.moverInput(v, st, avoid))
 	if s.Kind == mover.None {
@@ -159,7 +159,7 @@ func (m *Member) moverInput(v *meta.View, st *cluster.Status, avoid []identity.N
 	}
 }
 
-func (m *Member) stepMover(p *Parts, v *meta.View, st *cluster.Status, avoid []identity.NodeID) {
+func (m *Member) stepMover(p *Components, v *meta.View, st *cluster.Status, avoid []identity.NodeID) {
 	x := m.movers.get(st.Group)
 	now := time.Since(m.startedAt)
 	if x.idle && x.view == v && x.term == st.Term && slices.Equal(x.avoid, avoid) && now-x.plannedAt < idleMoveInterval {
@@ -213,7 +213,7 @@ func outcomeOf(k mover.Kind, err error) mover.StepOutcome {
 	return mover.Unknown
 }
 
-func (m *Member) executeStep(p *Parts, g storage.GroupID, term uint64, s mover.Step, done func(error)) {
+func (m *Member) executeStep(p *Components, g storage.GroupID, term uint64, s mover.Step, done func(error)) {
 	switch s.Kind {
 	case mover.Report:
 		done(m.callMeta(func(ctx context.Context) error { return p.Calls.ReportGroup(ctx, *s.Report) }))

@@ -76,15 +76,15 @@ func TestSettledGroupIsPlannedAgainAfterAnyChange(t *testing.T) {
 func TestResignedLeaderGoesOnMoving(t *testing.T) {
 	f := newFixture(t, 1).among(2).open().lead()
 	equal(t, "avoided", f.nodesToAvoid(f.p), nil)
-	f.p.Resign = func() bool { return true }
+	f.p.ShouldResign = func() bool { return true }
 	equal(t, "avoided after resigning", f.nodesToAvoid(f.p), []identity.NodeID{{1}})
 	f.tasks.Go(f.moverLoop)
 	eventually(t, "a learner", func() bool {
-		f.Resigned()
+		f.NotifyResigned()
 		g := f.localReport().Groups[0]
 		return slices.Equal(g.Learners, []uint64{4}) && slices.ContainsFunc(g.Progress, func(p *peerv1.ReplicaProgress) bool { return p.Replica == 4 && p.Learner })
 	})
-	equal(t, "heirs", f.Heirs(), false)
+	equal(t, "heirs", f.HasSuccessor(), false)
 	equal(t, "the commit index is noted", f.commits.expectedIndex(0, f.p.Engine.Status(0).Term, 1000) < 1000, true)
 }
 

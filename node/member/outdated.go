@@ -35,7 +35,7 @@ const (
 
 // replaceStaleMetaReplica replaces the local meta replica if the other nodes list a newer one for
 // this node.
-func (m *Member) replaceStaleMetaReplica(p *Parts) {
+func (m *Member) replaceStaleMetaReplica(p *Components) {
 	st := p.Engine.Status(meta.MetaGroup)
 	if st.Leader != 0 {
 		m.metaLeaderSeen.Store(true)
@@ -48,7 +48,7 @@ func (m *Member) replaceStaleMetaReplica(p *Parts) {
 	}
 	theirs, err := m.queryMetaReplica()
 	m.metaQueriedAt = time.Now()
-	own := m.Belonging().Replica
+	own := m.Membership().Replica
 	switch {
 	case errors.Is(err, ErrRefused):
 		m.failRefused(err)
@@ -70,7 +70,7 @@ func (m *Member) replaceStaleMetaReplica(p *Parts) {
 // replaceCopiedReplica asks meta for a successor of the replica copied, which ran in a copy of the
 // data folder. That replica has acknowledged entries that this folder lacks, so its id must never
 // vote again. Entries that only the local replica has are saved first.
-func (m *Member) replaceCopiedReplica(p *Parts, g storage.GroupID, copied storage.ReplicaID) (next storage.ReplicaID, err error) {
+func (m *Member) replaceCopiedReplica(p *Components, g storage.GroupID, copied storage.ReplicaID) (next storage.ReplicaID, err error) {
 	if err := m.saveForgottenEntries(p, g); err != nil {
 		return 0, err
 	}
@@ -91,7 +91,7 @@ var errRetryReplace = errors.New("meta must change the group's voters first")
 func (m *Member) queryMetaReplica() (id storage.ReplicaID, err error) {
 	ctx, cancel := context.WithTimeout(m.ctx, peerQueryTimeout)
 	defer cancel()
-	b := m.Belonging()
+	b := m.Membership()
 	q := &peerv1.JoinRequest{Node: m.nodeProto(), ClusterName: b.Name, ClusterId: b.Cluster[:]}
 	for _, x := range m.joinCandidates(ctx, nil) {
 		if x.Cluster != b.Cluster {
@@ -144,7 +144,7 @@ func (m *Member) failRefused(why error) {
 // folder was running, and that are no longer in the map. It starts once meta has recorded this
 // start, and is finished once the local view includes that start and no such replica is left. It
 // returns the view to continue with.
-func (m *Member) deleteStaleReplicas(p *Parts, v *meta.View) *meta.View {
+func (m *Member) deleteStaleReplicas(p *Components, v *meta.View) *meta.View {
 	if m.staleReplicasDeleted || !m.startRecorded.Load() {
 		return v
 	}
@@ -174,7 +174,7 @@ func (m *Member) deleteStaleReplicas(p *Parts, v *meta.View) *meta.View {
 	return p.Meta.View()
 }
 
-func (m *Member) deleteStaleReplica(p *Parts, r storage.ReplicaMeta) error {
+func (m *Member) deleteStaleReplica(p *Components, r storage.ReplicaMeta) error {
 	if errors.Is(p.Engine.Status(r.Group).Err, cluster.ErrNoGroup) {
 		// The replica must be running to be compared and deleted.
 		if err := p.Engine.JoinGroup(r.Group, r.Replica, p.Machine(r.Group)); err != nil && !errors.Is(err, cluster.ErrQuarantined) {
@@ -197,7 +197,7 @@ var errNotCompared = errors.New("no other node can say yet whether the cluster h
 // compareWithGroup checks whether a replica that is about to be deleted has committed entries that
 // its group has lost. A group member learns this from its leader's messages, but this replica may
 // have been replaced while the node was down.
-func (m *Member) compareWithGroup(p *Parts, g storage.GroupID) error {
+func (m *Member) compareWithGroup(p *Components, g storage.GroupID) error {
 	own := p.Engine.Status(g)
 	if own.Err != nil {
 		return nil // it is damaged, or was already compared
@@ -231,7 +231,7 @@ func (m *Member) compareWithGroup(p *Parts, g storage.GroupID) error {
 
 // retryComparison returns the error that makes the caller compare again later. It returns nil if
 // this node was removed, because the other nodes may no longer answer it.
-func (m *Member) retryComparison(p *Parts) error {
+func (m *Member) retryComparison(p *Components) error {
 	if self, _ := p.Meta.View().Node(m.cfg.Identity.Node); self.State == meta.NodeRemoved {
 		return nil
 	}

@@ -44,13 +44,13 @@ func (m *Member) placementLoop() {
 	}
 }
 
-func (m *Member) updatePlacement(p *Parts, silent silenceTracker, load *cpuLoad) {
+func (m *Member) updatePlacement(p *Components, silent silenceTracker, load *cpuLoad) {
 	v := p.Meta.View()
 	in := placement.Input{View: v, Replication: m.cfg.Settings.Replication, MaxMoves: placement.DefaultMaxMoves}
 	now := m.startedAt.Add(p.Engine.Awake()) // excludes pauses of this process, which must not count as silence or idleness
 	in.Lost, in.Unfit = m.lostAndUnfitNodes(v, silent, now)
 	in.Unfit = append(in.Unfit, m.unhealthyNodes(v)...)
-	if p.Resign() && m.Heirs() {
+	if p.ShouldResign() && m.HasSuccessor() {
 		in.Unfit = append(in.Unfit, m.cfg.Identity.Node)
 	}
 	in.Self, in.SingleLeader = m.cfg.Identity.Node, load.wantsSingleLeader(v, now, host.CPUTime(), runtime.GOMAXPROCS(0))

@@ -20,7 +20,7 @@ func TestNewLeadershipForgetsOldSilences(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := &Member{cfg: f.cfg, log: f.log, gossip: f.gossip, transport: f.transport, ctx: t.Context(), startedAt: time.Now()}
 			p := *f.p
-			p.Resign = sync.OnceValue(func() bool { m.startedAt = m.startedAt.Add(time.Hour); return false }) // ends the first round
+			p.ShouldResign = sync.OnceValue(func() bool { m.startedAt = m.startedAt.Add(time.Hour); return false }) // ends the first round
 			m.parts.Store(&p)
 			go m.placementLoop()
 			synctest.Wait()

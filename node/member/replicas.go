@@ -66,7 +66,7 @@ func (m *Member) reconcile() {
 
 // failIfRemoved stops a removed node once its partition replicas are deleted. It also stops a node
 // that its peers refuse as removed or as a copy.
-func (m *Member) failIfRemoved(p *Parts, v *meta.View) {
+func (m *Member) failIfRemoved(p *Components, v *meta.View) {
 	self, _ := v.Node(m.cfg.Identity.Node)
 	m.failIfSuperseded(self)
 	if self.State == meta.NodeRemoved && len(p.Engine.Groups()) <= 1 {
@@ -120,7 +120,7 @@ var errRemoved = errors.New("this node was removed from its cluster; to join aga
 // ensureReplica starts a desired replica that is not running, or asks meta to replace a quarantined
 // one. It asks only after meta has recorded this start, because this folder may be a copy whose
 // original has healthy replicas.
-func (m *Member) ensureReplica(p *Parts, r meta.Replica) {
+func (m *Member) ensureReplica(p *Components, r meta.Replica) {
 	st := p.Engine.Status(r.Group)
 	switch {
 	case errors.Is(st.Err, cluster.ErrNoGroup):
@@ -131,7 +131,7 @@ func (m *Member) ensureReplica(p *Parts, r meta.Replica) {
 			m.log.Error("replica does not start", slog.Any("group", r.Group), slog.Any("replica", r.ID), slog.Any("err", err), cluster.StopEvent(r.Group, err))
 		}
 	case st.Replica == r.ID && errors.Is(st.Err, cluster.ErrQuarantined) && m.startRecorded.Load():
-		if err := p.SetAside(r.Group); err != nil {
+		if err := p.SaveForgotten(r.Group); err != nil {
 			m.log.Error("replica is not replaced yet", "group", r.Group, "replica", r.ID, "err", err)
 			return
 		}
@@ -141,8 +141,8 @@ func (m *Member) ensureReplica(p *Parts, r meta.Replica) {
 
 // startReplica starts a replica. The founder's first replicas create their groups. All other
 // replicas join, and catch up from their leaders.
-func (m *Member) startReplica(p *Parts, g storage.GroupID, id storage.ReplicaID) error {
-	b := m.Belonging()
+func (m *Member) startReplica(p *Components, g storage.GroupID, id storage.ReplicaID) error {
+	b := m.Membership()
 	if b.Founder && id <= meta.FirstReplica+storage.ReplicaID(b.Partitions) {
 		return p.Engine.AddGroup(g, id, p.Machine(g))
 	}
@@ -151,7 +151,7 @@ func (m *Member) startReplica(p *Parts, g storage.GroupID, id storage.ReplicaID)
 
 // replaceQuarantined asks meta for a successor of a damaged replica. A successor of the meta
 // replica starts at once, because this node receives no map updates without it.
-func (m *Member) replaceQuarantined(p *Parts, r meta.Replica, why error) {
+func (m *Member) replaceQuarantined(p *Components, r meta.Replica, why error) {
 	err := m.callMeta(func(ctx context.Context) error {
 		next, err := p.Calls.ReplaceReplica(ctx, r.Group, r.ID, why.Error())
 		if err == nil && r.Group == meta.MetaGroup && next > r.ID {
@@ -170,7 +170,7 @@ func (m *Member) replaceQuarantined(p *Parts, r meta.Replica, why error) {
 }
 
 // deleteAndReport deletes a replica and reports the deletion to meta.
-func (m *Member) deleteAndReport(p *Parts, v *meta.View, r meta.Replica) {
+func (m *Member) deleteAndReport(p *Components, v *meta.View, r meta.Replica) {
 	if err := m.deleteReplica(p, v, r); err != nil {
 		if m.ctx.Err() == nil {
 			m.log.Error("replica is not deleted", "group", r.Group, "replica", r.ID, "err", err)
@@ -186,7 +186,7 @@ func (m *Member) deleteAndReport(p *Parts, v *meta.View, r meta.Replica) {
 	}
 }
 
-func (m *Member) deleteReplica(p *Parts, v *meta.View, r meta.Replica) error {
+func (m *Member) deleteReplica(p *Components, v *meta.View, r meta.Replica) error {
 	if p.Engine.Status(r.Group).Replica != r.ID {
 		live, err := m.isLiveInLog(r)
 		if err != nil || !live {
@@ -205,7 +205,7 @@ func (m *Member) deleteReplica(p *Parts, v *meta.View, r meta.Replica) error {
 }
 
 // removeFromEngine deletes a replica after saving the entries that only it has.
-func (m *Member) removeFromEngine(p *Parts, g storage.GroupID) error {
+func (m *Member) removeFromEngine(p *Components, g storage.GroupID) error {
 	if err := m.saveForgottenEntries(p, g); err != nil {
 		return err
 	}
@@ -213,16 +213,16 @@ func (m *Member) removeFromEngine(p *Parts, g storage.GroupID) error {
 }
 
 // saveForgottenEntries saves the entries that the local replica of g has but its group has lost.
-func (m *Member) saveForgottenEntries(p *Parts, g storage.GroupID) error {
+func (m *Member) saveForgottenEntries(p *Components, g storage.GroupID) error {
 	if err := m.compareWithGroup(p, g); err != nil {
 		return err
 	}
-	return p.SetAside(g)
+	return p.SaveForgotten(g)
 }
 
 // deleteMetaReplica deletes the local meta replica and starts its successor in one step, because
 // the deletion also discards this node's copy of the map.
-func (m *Member) deleteMetaReplica(p *Parts, v *meta.View) error {
+func (m *Member) deleteMetaReplica(p *Components, v *meta.View) error {
 	next, ok := v.ReplicaOn(meta.MetaGroup, m.cfg.Identity.Node)
 	if !ok {
 		return nil // the node was removed: it stops and keeps its data
@@ -231,11 +231,11 @@ func (m *Member) deleteMetaReplica(p *Parts, v *meta.View) error {
 }
 
 // switchMetaReplica replaces the local meta replica with the replica next.
-func (m *Member) switchMetaReplica(p *Parts, next storage.ReplicaID) error {
+func (m *Member) switchMetaReplica(p *Components, next storage.ReplicaID) error {
 	if err := m.saveForgottenEntries(p, meta.MetaGroup); err != nil {
 		return err // do not save the record yet: with it, a restart would delete the old replica
 	}
-	b := *m.Belonging()
+	b := *m.Membership()
 	b.Replica = next
 	if err := saveMembership(m.cfg.Log, b); err != nil {
 		return err

@@ -90,7 +90,7 @@ func TestQuarantinedReplicaIsReplaced(t *testing.T) {
 		b, _, err := loadMembership(f.cfg.Log)
 		must(t, err)
 		equal(t, "recorded meta replica", b.Replica, f.running(0))
-		equal(t, "record in memory", *f.Belonging(), b)
+		equal(t, "record in memory", *f.Membership(), b)
 		f.reconcile()
 		equal(t, "old replica", f.stateOf(g, old), meta.ReplicaErased)
 		equal(t, "successor afterwards", f.running(g), 6)
@@ -108,7 +108,7 @@ func TestMetaReplicaStaysUntilItsSuccessorIsRecorded(t *testing.T) {
 	f.asideErr = nil
 	f.cfg.Log = failingLog(t) // the engine keeps its own
 	wantError(t, "without a record", f.switchMetaReplica(f.p, 9), errInjected)
-	equal(t, "in memory", f.Belonging().Replica, 4)
+	equal(t, "in memory", f.Membership().Replica, 4)
 	equal(t, "running", f.running(0), 4)
 }
 
@@ -122,7 +122,7 @@ func TestMetaReplicaThatTheMapReplaced(t *testing.T) {
 	f, _ := learner(t)
 	f.apply(&meta.ReplaceReplica{Group: 0, Replica: 4, Why: "test"})
 	f.compareUntil(0, 6)
-	equal(t, "recorded", f.Belonging().Replica, 6)
+	equal(t, "recorded", f.Membership().Replica, 6)
 }
 
 func TestFounderMakesOnlyItsFirstReplicasVoters(t *testing.T) {

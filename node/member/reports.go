@@ -34,7 +34,7 @@ func (m *Member) ReportsWithEvents(ctx context.Context) map[identity.NodeID]*pee
 	})
 }
 
-func (w *Work) events() []*waystationv1.Event {
+func (w *Callbacks) events() []*waystationv1.Event {
 	if w.Events == nil {
 		return nil
 	}
@@ -88,8 +88,8 @@ func (m *Member) peerClient(n identity.NodeID) (peerv1.PeerClient, error) {
 func (m *Member) localReport() *peerv1.ReportResponse {
 	p := m.parts.Load()
 	out := &peerv1.ReportResponse{State: gossip.State(m.state.Load()).String()}
-	if p.Trouble != nil && out.State == gossip.Serving.String() {
-		if t := p.Trouble(); t != "" {
+	if p.Problem != nil && out.State == gossip.Serving.String() {
+		if t := p.Problem(); t != "" {
 			out.State = t
 		}
 	}

@@ -44,7 +44,7 @@ func TestHelloOfManyPartitions(t *testing.T) {
 	}
 	var said written.Buffer
 	m := &Member{cfg: Config{Log: log, View: func() *meta.View { return view }}, log: slog.New(slog.NewTextHandler(&said, nil))}
-	m.membership.Store(&Belonging{Partitions: partitions})
+	m.membership.Store(&Membership{Partitions: partitions})
 	for id, own := range want {
 		text := m.ackedForHello(id)
 		got, err := cluster.ParseAcked([]byte(text))

@@ -21,7 +21,7 @@ const (
 // Run because a restarted node may need the other nodes to recover its state. The engine must
 // already have the meta replica, but need not be running.
 func (m *Member) Attach(e *cluster.Engine, store *meta.Store, calls *meta.Calls) {
-	m.parts.Store(&Parts{Engine: e, Meta: store, Calls: calls})
+	m.parts.Store(&Components{Engine: e, Meta: store, Calls: calls})
 	m.forwardPendingAcks(e)
 	m.gate.Open(e)
 	m.tasks.Go(func() { m.admitReplicas(e, store) })
@@ -29,15 +29,15 @@ func (m *Member) Attach(e *cluster.Engine, store *meta.Store, calls *meta.Calls)
 
 // Run starts the peer server and the background loops, which run until Stop. It does not block. The
 // engine must be running.
-func (m *Member) Run(w Work) {
+func (m *Member) Run(w Callbacks) {
 	p := *m.parts.Load()
-	p.Work = w
+	p.Callbacks = w
 	m.parts.Store(&p)
 	m.serve(&p)
 	m.keepJoining(*m.seeds.Load()) // from now on this includes the addresses in meta
 	p.Meta.Watch(func(*meta.View) {
 		m.notifyMapChanged()
-		m.Changed(meta.MetaGroup)
+		m.NotifyLeaderChanged(meta.MetaGroup)
 	})
 	for _, loop := range []func(){m.recordStart, m.watchSeeds, m.reconcileLoop, m.leaderTableLoop, m.moverLoop, m.placementLoop, m.watchOutages} {
 		m.tasks.Go(loop)

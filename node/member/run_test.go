@@ -90,13 +90,13 @@ func TestSignalsWakeTheirLoops(t *testing.T) {
 	f := newFixture(t, 1).open()
 	for range 2 { // a second signal does not block
 		f.notifyMapChanged()
-		f.Changed(1)
-		f.Resigned()
+		f.NotifyLeaderChanged(1)
+		f.NotifyResigned()
 	}
 	equal(t, "signals", []bool{rung(f.mapChanged), rung(f.leaderChanged), rung(f.resigning)}, []bool{true, true, true})
 	f.keepJoining(nil)
 	f.cancel()
-	f.Run(f.p.Work)
+	f.Run(f.p.Callbacks)
 	f.Stop(t.Context()) // no loop takes the signals any more
 	rung(f.mapChanged)
 	f.among(1)

@@ -19,8 +19,8 @@ func (m *Member) keepJoining(seeds []string) {
 	m.seeds.Store(&seeds)
 	m.gossip.KeepJoiningFrom(func(ctx context.Context) []string {
 		out := slices.Clone(*m.seeds.Load())
-		if m.cfg.Near != nil {
-			out = append(out, m.cfg.Near(ctx)...)
+		if m.cfg.LocalSeeds != nil {
+			out = append(out, m.cfg.LocalSeeds(ctx)...)
 		}
 		out = append(out, m.knownGossipAddresses()...)
 		slices.Sort(out)

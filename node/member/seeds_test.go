@@ -46,7 +46,7 @@ func TestOnlyLastingRefusalsEndAJoin(t *testing.T) {
 func TestOnlyNamedNodesDecideBetweenClusters(t *testing.T) {
 	f, a, b := newFixture(t, 3).open(), newFixture(t, 1).among(1).open(), newFixture(t, 2).open()
 	ctx := t.Context()
-	_, err := b.Belong(ctx, nil, true)
+	_, err := b.JoinOrCreate(ctx, nil, true)
 	must(t, err)
 	f.meet(a)
 	equal(t, "candidates of one cluster", len(f.joinCandidates(ctx, b.seed())), 1)

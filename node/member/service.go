@@ -24,7 +24,7 @@ type peerService struct {
 func versionText() string { return config.Version() }
 
 // attachedParts returns the Parts, or UNAVAILABLE before Attach.
-func (s *peerService) attachedParts() (*Parts, error) {
+func (s *peerService) attachedParts() (*Components, error) {
 	if p := s.m.parts.Load(); p != nil {
 		return p, nil
 	}
@@ -38,7 +38,7 @@ func (s *peerService) Info(context.Context, *peerv1.InfoRequest) (*peerv1.InfoRe
 		NodeId: id[:], NodeName: s.m.cfg.Settings.Name, Version: config.Version(), Format: s.m.cfg.Format,
 		ClusterName: s.m.cfg.Settings.ClusterName,
 	}
-	if b := s.m.Belonging(); b != nil {
+	if b := s.m.Membership(); b != nil {
 		out.ClusterId, out.ClusterName, out.Partitions = b.Cluster[:], b.Name, uint32(b.Partitions)
 	}
 	return out, nil
@@ -50,7 +50,7 @@ func (s *peerService) Join(ctx context.Context, q *peerv1.JoinRequest) (*peerv1.
 	if err != nil {
 		return nil, err
 	}
-	b := s.m.Belonging()
+	b := s.m.Membership()
 	n, err := nodeFromProto(q.GetNode())
 	switch {
 	case err != nil:

@@ -79,7 +79,7 @@ func TestStartingNodeIsUnavailable(t *testing.T) {
 
 func TestReportHasTheEnginesStatus(t *testing.T) {
 	f := newFixture(t, 1).among(1).open().lead()
-	f.p.Trouble, f.p.DiskFree = func() string { return "disk full" }, func() int64 { return 123 }
+	f.p.Problem, f.p.DiskFree = func() string { return "disk full" }, func() int64 { return 123 }
 	for state, want := range map[gossip.State]string{gossip.Starting: "starting", gossip.Serving: "disk full", gossip.Draining: "draining"} {
 		f.SetState(state)
 		equal(t, "state", f.localReport().GetState(), want)

@@ -9,10 +9,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// StandsIn reports whether this node exports the metrics of a group that has no leader. Among the
+// ReportsForLeaderless reports whether this node exports the metrics of a group that has no leader. Among the
 // voters that can reach each other, the one with the lowest replica id does, so that a sum over all
 // nodes counts the group once.
-func (m *Member) StandsIn(g storage.GroupID) bool {
+func (m *Member) ReportsForLeaderless(g storage.GroupID) bool {
 	st := m.parts.Load().Engine.Status(g)
 	return standsIn(&st, func(r storage.ReplicaID) bool {
 		n, ok := m.nodeOfReplica(g, r)
@@ -43,7 +43,7 @@ func (m *Member) LacksCopy(g storage.GroupID) bool {
 	p := m.parts.Load()
 	st := p.Engine.Status(g)
 	if !st.Leads {
-		return m.StandsIn(g)
+		return m.ReportsForLeaderless(g)
 	}
 	return lacksCopy(&st, m.commits.expectedIndex(g, st.Term, st.Commit), p.Meta.View().DesiredReplicas(g))
 }

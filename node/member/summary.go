@@ -49,7 +49,7 @@ func (n *summaryThrottle) shouldLog(p partitionSummary, now time.Time) bool {
 }
 
 // summarizePartitions returns the current summary.
-func (m *Member) summarizePartitions(p *Parts, v *meta.View) (out partitionSummary) {
+func (m *Member) summarizePartitions(p *Components, v *meta.View) (out partitionSummary) {
 	for i := range v.Cluster.Partitions {
 		switch n, ok := m.Leader(i); {
 		case !ok:
@@ -69,7 +69,7 @@ func (m *Member) summarizePartitions(p *Parts, v *meta.View) (out partitionSumma
 }
 
 // logSummary logs the summary if it has changed and the throttle allows it.
-func (m *Member) logSummary(n *summaryThrottle, p *Parts, v *meta.View) {
+func (m *Member) logSummary(n *summaryThrottle, p *Components, v *meta.View) {
 	now := m.summarizePartitions(p, v)
 	if !v.Created() || !n.shouldLog(now, time.Now()) {
 		return

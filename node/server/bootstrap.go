@@ -105,26 +105,26 @@ func (bs *bootstrapper) localGossipAddresses(self identity.NodeID) func(context.
 }
 
 // joinOrCreateCluster blocks until this node belongs to a cluster, and returns that membership.
-func (bs *bootstrapper) joinOrCreateCluster(ctx context.Context, m *member.Member) (member.Belonging, error) {
+func (bs *bootstrapper) joinOrCreateCluster(ctx context.Context, m *member.Member) (member.Membership, error) {
 	if bs.home == nil {
 		seeds := bs.cfg.JoinAddresses()
-		return m.Belong(ctx, seeds, len(seeds) == 0)
+		return m.JoinOrCreate(ctx, seeds, len(seeds) == 0)
 	}
 	// Register before a cluster exists: a node that starts at the same time must find this one
 	// instead of creating its own cluster.
 	if err := bs.home.RegisterStarting(ctx, bs.discoveryEntry(m)); err != nil {
-		return member.Belonging{}, err
+		return member.Membership{}, err
 	}
 	self := discovery.Self{Node: m.Self().ID, DataDir: bs.cfg.DataDir}
-	if b := m.Belonging(); b != nil {
+	if b := m.Membership(); b != nil {
 		self.Cluster = b.Cluster
 	}
 	d, err := bs.home.Decide(ctx, bs.cfg.ClusterName, self)
 	if err != nil {
-		return member.Belonging{}, err
+		return member.Membership{}, err
 	}
 	bs.decision = d
-	return m.Belong(ctx, d.Gossip(), d.Choice == discovery.Bootstrap)
+	return m.JoinOrCreate(ctx, d.Gossip(), d.Choice == discovery.Bootstrap)
 }
 
 // announce makes this node visible to the other nodes on this machine, and releases the lock on
@@ -144,7 +144,7 @@ func (bs *bootstrapper) discoveryEntry(m *member.Member) discovery.NodeInfo {
 		Cluster: bs.cfg.ClusterName, NodeID: m.Self().ID.String(), Name: m.Self().Name,
 		DataDir: bs.cfg.DataDir, GRPC: at.GRPC, HTTP: at.HTTP, Gossip: at.Gossip, Peer: at.Peer,
 	}
-	if b := m.Belonging(); b != nil {
+	if b := m.Membership(); b != nil {
 		e.ClusterID = b.Cluster.String()
 	}
 	return e

@@ -100,7 +100,7 @@ func TestClusterListsItsMembersAndWorkers(t *testing.T) {
 	f.join("absent", meta.Supported())
 	equal(t, "missing", f.absentNodes(), "absent, zed")
 	d, v, at := f.view.Describe(f.ctx), f.meta.View(), f.member.Addresses()
-	equal(t, "cluster", []any{d.ClusterId, d.Name, d.HashSeed, len(d.Nodes), len(d.Operations) > 0}, []any{v.Cluster.ID.String(), "fixture", f.member.Belonging().HashSeed, 3, true})
+	equal(t, "cluster", []any{d.ClusterId, d.Name, d.HashSeed, len(d.Nodes), len(d.Operations) > 0}, []any{v.Cluster.ID.String(), "fixture", f.member.Membership().HashSeed, 3, true})
 	equal(t, "node", d.Nodes[1], &waystationv1.Node{
 		Id: f.stores.id.Node.String(), Name: "self", Zone: "rack", State: "up", Version: config.Version(), Replicas: 2, Leaders: 2,
 		Addresses: &waystationv1.Addresses{Grpc: at.GRPC, Http: at.HTTP, Gossip: at.Gossip, Peer: at.Peer},

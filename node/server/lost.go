@@ -35,7 +35,7 @@ func (n *node) saveLostPackets(g storage.GroupID) error {
 	if err != nil || missing == nil {
 		return err
 	}
-	x := &lostPacketWriter{log: n.stores.log, group: g, missing: missing, cluster: n.member.Belonging().Cluster.String()}
+	x := &lostPacketWriter{log: n.stores.log, group: g, missing: missing, cluster: n.member.Membership().Cluster.String()}
 	dir := filepath.Join(n.cfg.DataDir, lostDir)
 	before, err := filepath.Glob(filepath.Join(escapeGlob(dir), x.filePrefix()+".*"))
 	if _, done := n.savedLostFiles.Load(x.filePrefix()); err != nil || done {

@@ -122,7 +122,7 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 	n.clock = logclock.New(0, x.hooks.wallClock()) // raised below, once the partitions are read
 	x.member.Headroom = n.disk.reportedHeadroom
 	x.member.Identity, x.member.Log = n.stores.id, n.stores.log
-	x.member.Near, x.member.FreeGossip = x.bootstrap.localGossipAddresses(n.stores.id.Node), x.bootstrap.gossipPortFlexible
+	x.member.LocalSeeds, x.member.GossipPortFallback = x.bootstrap.localGossipAddresses(n.stores.id.Node), x.bootstrap.gossipPortFlexible
 	if n.meta, err = meta.Open(n.stores.state); err != nil {
 		return nil, errors.Join(err, x.member.Listener.Close())
 	}
@@ -133,7 +133,7 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 	}
 	n.events.setNames(n.member.NameOf)
 	n.clock.Follow(n.member.Clocks)
-	if err = n.member.Alone(ctx, n.meta.View()); err != nil {
+	if err = n.member.CheckNoCopyRuns(ctx, n.meta.View()); err != nil {
 		return nil, err
 	}
 	b, err := x.bootstrap.joinOrCreateCluster(ctx, n.member)
@@ -156,13 +156,13 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 		Self: n.stores.id.Node, Nodes: n.member, Engine: n.engine, Meta: n.meta, Calls: n.calls, Partitions: n.relay.Partitions(),
 		Damaged: n.stores.quarantineIfReplaceable, BytesPerSecond: copies.DefaultBytesPerSecond, Logger: n.logger,
 	})
-	n.member.Run(member.Work{
+	n.member.Run(member.Callbacks{
 		Services: func(s *grpc.Server) {
 			n.peers = n.router.Register(s, x.view(n), x.peerHealth)
 			n.copies.Register(s)
 		},
 		Machine: n.stateMachine, Spread: n.broadcaster.applyLocal, Workers: n.knownWorkers, DiskFree: n.disk.free.Load, Events: n.latestEvents,
-		Resign: func() bool { return n.resigned.Load() || n.clock.Off() || n.disk.full() }, Trouble: n.problem, SetAside: n.saveLostPackets,
+		ShouldResign: func() bool { return n.resigned.Load() || n.clock.Off() || n.disk.full() }, Problem: n.problem, SaveForgotten: n.saveLostPackets,
 	})
 	n.meta.Watch(func(*meta.View) { n.notifyChanged() })
 	background, stop := context.WithCancel(context.Background())
@@ -187,10 +187,10 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 
 // startEngine starts the raft engine with the meta group, from which the node learns its other
 // replicas.
-func (n *node) startEngine(b *member.Belonging, x *nodeDeps) (err error) {
+func (n *node) startEngine(b *member.Membership, x *nodeDeps) (err error) {
 	c := cluster.DefaultConfig()
 	c.Log, c.State, c.Clock, c.Fatal = n.stores.log, n.stores.state, n.clock.NowMs, x.fatal
-	c.Changed, c.Held = n.member.Changed, true
+	c.Changed, c.Held = n.member.NotifyLeaderChanged, true
 	c.Watched = func(g storage.GroupID) bool { return g == meta.MetaGroup }
 	c.Room, c.Full, c.Free = n.disk.checkSnapshotSpace, n.disk.full, n.disk.knownHeadroom
 	c.Spare = n.disk.spillAllowance
@@ -208,7 +208,7 @@ func (n *node) startEngine(b *member.Belonging, x *nodeDeps) (err error) {
 	if b.Founder && b.Replica == meta.FirstReplica {
 		add = n.engine.AddGroup
 	}
-	if err := member.BuryMeta(n.stores.log, b); err != nil {
+	if err := member.TombstoneOldMeta(n.stores.log, b); err != nil {
 		return err
 	}
 	// A quarantined replica is replaced once the node runs.
@@ -225,7 +225,7 @@ func (n *node) startEngine(b *member.Belonging, x *nodeDeps) (err error) {
 }
 
 // createCluster initializes meta unless the cluster already exists. It retries until ctx ends.
-func (n *node) createCluster(ctx context.Context, b *member.Belonging) {
+func (n *node) createCluster(ctx context.Context, b *member.Membership) {
 	init := meta.Init{
 		Cluster: b.Cluster, Name: b.Name, Partitions: b.Partitions, HashSeed: b.HashSeed, FeatureLevel: n.targetLevel, Node: n.member.Self(),
 	}
@@ -248,11 +248,11 @@ func (n *node) createCluster(ctx context.Context, b *member.Belonging) {
 	}
 }
 
-func (n *node) startActors(b *member.Belonging, x *nodeDeps) (err error) {
+func (n *node) startActors(b *member.Membership, x *nodeDeps) (err error) {
 	c := actors.DefaultConfig()
 	c.Partitions, c.HashSeed = int(b.Partitions), b.HashSeed
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.Alone, n.clock.NowMs
-	c.Groups, c.StandsIn = n.groupNames, n.member.StandsIn
+	c.Groups, c.StandsIn = n.groupNames, n.member.ReportsForLeaderless
 	x.sizes.configureRelay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, x.reg); err != nil {
 		return err
@@ -286,7 +286,7 @@ func (n *node) startActors(b *member.Belonging, x *nodeDeps) (err error) {
 }
 
 // startRouter creates the router, which forwards API requests to the partitions' leaders.
-func (n *node) startRouter(b *member.Belonging, x *nodeDeps) (err error) {
+func (n *node) startRouter(b *member.Membership, x *nodeDeps) (err error) {
 	c := route.DefaultConfig()
 	c.Partitions, c.HashSeed, c.Limits = int(b.Partitions), b.HashSeed, wireLimits(&n.cfg.Limits)
 	c.ClusterID, c.CountOverload = b.Cluster.String(), n.relay.CountOverload
@@ -341,10 +341,10 @@ func (n *node) stateMachine(g storage.GroupID) cluster.StateMachine { return n.r
 // are handed over too.
 func (n *node) transferLeaderships(ctx context.Context) {
 	n.resigned.Store(true)
-	n.member.Resigned()
+	n.member.NotifyResigned()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
-	for n.member.Heirs() {
+	for n.member.HasSuccessor() {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -172,7 +172,7 @@ func TestFoundingIsRepeated(t *testing.T) {
 	store.LeaderStart(1)
 	d := &directProposer{machine: store, before: func(*storage.Entry) error { return errInjected }}
 	n := &node{cfg: f.cfg, logger: noLog(), member: f.member, meta: store, calls: meta.NewCalls(store, d, nil), targetLevel: 3}
-	n.createCluster(f.ctx, &member.Belonging{Cluster: meta.ClusterID{7}, Name: "c", Partitions: 5, HashSeed: 42})
+	n.createCluster(f.ctx, &member.Membership{Cluster: meta.ClusterID{7}, Name: "c", Partitions: 5, HashSeed: 42})
 	c := store.View().Cluster
 	equal(t, "cluster", fmt.Sprintln(c.ID[0], c.Name, c.Partitions, c.HashSeed, c.FeatureLevel), "7 c 5 42 3\n")
 }

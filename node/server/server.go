@@ -215,7 +215,7 @@ func (in *instance) nodeDeps(open *ports, s resourcePlan) (nodeDeps, error) {
 		view: func(n *node) api.Cluster { return in.viewOf(n) }, peerHealth: in.peerHealth(),
 	}
 	if n := in.hooks.Network; n != nil {
-		p.member.Addresses.Peer, p.member.Gossip, p.member.Dial, p.member.Packets = n.Peer, n.Gossip, n.Dial, n.Packets
+		p.member.Addresses.Peer, p.member.Gossip, p.member.Dial, p.member.ListenGossip = n.Peer, n.Gossip, n.Dial, n.Packets
 	}
 	return p, err
 }
