@@ -87,7 +87,7 @@ func TestDiagnoseNamesTheSetting(t *testing.T) {
 			{expired, expired, peer, "is not valid"},
 			{good, strict, peer, "refuses this node's --peer-cert"},
 		} {
-			err := NewPoolOver(x.here, fakePort(t, x.there, x.greeting)).Diagnose(t.Context(), "node:1")
+			err := NewPoolWithDialer(x.here, fakePort(t, x.there, x.greeting)).Diagnose(t.Context(), "node:1")
 			if (err == nil) != (x.want == "") || err != nil && (!errors.Is(err, ErrTLS) || !strings.Contains(err.Error(), x.want)) {
 				t.Errorf("row %d: %v, want %q", i, err, x.want)
 			}

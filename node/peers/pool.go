@@ -48,10 +48,10 @@ type connKey struct{ node, addr string }
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 // NewPool returns an empty pool. config is nil for connections without TLS.
-func NewPool(config *tls.Config) *Pool { return NewPoolOver(config, nil) }
+func NewPool(config *tls.Config) *Pool { return NewPoolWithDialer(config, nil) }
 
-// NewPoolOver is like NewPool, but opens connections with dial. A nil dial means net.Dialer.
-func NewPoolOver(config *tls.Config, dial Dial) *Pool {
+// NewPoolWithDialer is like NewPool, but opens connections with dial. A nil dial means net.Dialer.
+func NewPoolWithDialer(config *tls.Config, dial Dial) *Pool {
 	creds := insecure.NewCredentials()
 	if config != nil {
 		creds = credentials.NewTLS(config)
