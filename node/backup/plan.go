@@ -21,8 +21,8 @@ type Plan struct {
 	Node   string `json:"node"`
 	Folder string `json:"folder"`
 	// GivenUp lists the members that are permanently removed.
-	GivenUp []Member       `json:"given_up"`
-	Groups  []GroupOutcome `json:"groups"`
+	GivenUp []Member    `json:"given_up"`
+	Groups  []GroupPlan `json:"groups"`
 	// Done is true if the recovery was executed. Before is then the folder that holds the old
 	// databases.
 	Done   bool   `json:"done"`
@@ -37,8 +37,8 @@ type Member struct {
 	ID   string `json:"id"`
 }
 
-// GroupOutcome describes the recovery of one partition, or of meta.
-type GroupOutcome struct {
+// GroupPlan describes the recovery of one partition, or of meta.
+type GroupPlan struct {
 	Meta      bool   `json:"meta,omitempty"`
 	Partition uint32 `json:"partition"`
 	// From is the folder whose copy is used, or empty if there is none. Applied, Committed and Last
@@ -170,8 +170,8 @@ func otherMembers(v *meta.View, self identity.NodeID) []Member {
 }
 
 // groupOutcome describes the recovery of one group.
-func (all survivingFolders) groupOutcome(g storage.GroupID, x groupSource, view *meta.View) GroupOutcome {
-	o := GroupOutcome{
+func (all survivingFolders) groupOutcome(g storage.GroupID, x groupSource, view *meta.View) GroupPlan {
+	o := GroupPlan{
 		Meta: g == meta.MetaGroup, From: x.from.dir, Applied: x.copy.Applied, Committed: x.copy.Commit, Last: x.copy.Last.Index, Term: x.copy.Last.Term,
 		Voters: []string{}, Absent: []string{},
 	}

@@ -48,7 +48,7 @@ func testRecover(t *testing.T, old folderContents, dir string) {
 		ClusterID: old.of.Cluster.String(), Cluster: "backup-test", Node: "one", Folder: dir, GivenUp: []backup.Member{},
 		Groups: p.Groups, Done: true, Before: p.Before, Overdue: backup.Overdue{Retention: time.Hour},
 	})
-	equal(t, "partition 0", p.Groups[1], backup.GroupOutcome{
+	equal(t, "partition 0", p.Groups[1], backup.GroupPlan{
 		From: dir, Applied: old.applied[1], Committed: old.last[1], Last: from[1].Index, Term: 60, LastHeard: p.Groups[1].LastHeard,
 		Voters: []string{"one"}, Absent: []string{}, Lost: "nothing: a majority of its voters is here",
 	})
@@ -76,7 +76,7 @@ func testEmptyPartition(t *testing.T, old folderContents, whole string) {
 	isError(t, "a partition too many", err, backup.ErrNoPartition)
 	p, err = backup.Recover([]string{dir}, []uint{1}, 0, quiet)
 	noError(t, err)
-	equal(t, "outcome", p.Groups[2], backup.GroupOutcome{Partition: 1, Voters: []string{}, Absent: []string{}, Lost: "everything: it begins anew, empty"})
+	equal(t, "outcome", p.Groups[2], backup.GroupPlan{Partition: 1, Voters: []string{}, Absent: []string{}, Lost: "everything: it begins anew, empty"})
 	inspect(t, dir).continues(t, old, "one", append(old.ends()[:2], storage.Position{Index: 5000, Term: 50}))
 }
 
@@ -94,6 +94,6 @@ func testForeignFolder(t *testing.T, old folderContents, dir string) {
 	foreign[1].Partitions++
 	foreign[2].HashSeed++
 	for _, b := range foreign {
-		survey(backup.ErrOther, func(log *storage.Log) error { return member.SaveMembership(log, b) })
+		survey(backup.ErrDifferentClusters, func(log *storage.Log) error { return member.SaveMembership(log, b) })
 	}
 }

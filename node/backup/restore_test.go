@@ -101,8 +101,8 @@ func TestWriteRetriesUntilCancelled(t *testing.T) {
 		if tries++; tries == 3 {
 			defer cancel()
 		}
-		return cmp.Or(ctx.Err(), backup.ErrAgain)
+		return cmp.Or(ctx.Err(), backup.ErrRetry)
 	}, nil)
-	isError(t, "Write", err, backup.ErrAgain)
+	isError(t, "Write", err, backup.ErrRetry)
 	equal(t, "tries", tries, 3)
 }

@@ -19,8 +19,8 @@ import (
 var (
 	// ErrNoFolder means that a folder is not a node's data folder.
 	ErrNoFolder = errors.New("not a data folder")
-	// ErrOther means that the data folders belong to different clusters.
-	ErrOther = errors.New("data folders belong to different clusters")
+	// ErrDifferentClusters means that the data folders belong to different clusters.
+	ErrDifferentClusters = errors.New("data folders belong to different clusters")
 	// ErrNoPartition means that the cluster has no such partition.
 	ErrNoPartition = errors.New("no such partition")
 	// ErrNoCopy means that none of the folders has a readable copy of a group.
@@ -117,7 +117,7 @@ func openSurvivors(dirs []string, logger *slog.Logger) (all survivingFolders, er
 		all = append(all, s)
 		first := all[0]
 		if s.membership.Cluster != first.membership.Cluster || s.membership.Partitions != first.membership.Partitions || s.membership.HashSeed != first.membership.HashSeed {
-			return all, fmt.Errorf("%w: %s is of %s, %s of %s", ErrOther, first.dir, first.membership.Cluster, s.dir, s.membership.Cluster)
+			return all, fmt.Errorf("%w: %s is of %s, %s of %s", ErrDifferentClusters, first.dir, first.membership.Cluster, s.dir, s.membership.Cluster)
 		}
 	}
 	return all, nil

@@ -24,8 +24,8 @@ import (
 // Source streams one raft group of a cluster: the head first, then the range stream.
 type Source func(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error
 
-// ErrAgain is returned by a Source to make Write request the group again from the start.
-var ErrAgain = errors.New("ask again")
+// ErrRetry is returned by a Source to make Write request the group again from the start.
+var ErrRetry = errors.New("ask again")
 
 // headMagic starts each file. It is followed by the head's length u32, its CRC32C u32, and the
 // head.
@@ -42,7 +42,7 @@ func Write(ctx context.Context, dir string, partitions int, from Source, onFile 
 	for i := range m.Files {
 		group := uint32((i + 1) % len(m.Files))
 		f, head, err := writeGroup(ctx, dir, group, from)
-		for errors.Is(err, ErrAgain) && ctx.Err() == nil {
+		for errors.Is(err, ErrRetry) && ctx.Err() == nil {
 			if err = os.Remove(filepath.Join(dir, fileName(group))); err == nil {
 				f, head, err = writeGroup(ctx, dir, group, from)
 			}

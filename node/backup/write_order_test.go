@@ -18,7 +18,7 @@ func TestManifestIsWrittenLast(t *testing.T) {
 		_, err := Write(ctx, dir, 2, func(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
 			if calls++; calls == failing {
 				cancel()
-				return ErrAgain
+				return ErrRetry
 			}
 			return each(&waystationv1.ExportGroupResponse{Head: &waystationv1.GroupHead{Group: g, Partitions: 2}})
 		}, func(f File) {

@@ -19,7 +19,7 @@ func TestWriteAgain(t *testing.T) {
 		head := &waystationv1.GroupHead{Group: group, Partitions: 1, Index: 7, ClusterId: []byte{1}, ClusterName: "c"}
 		err := each(&waystationv1.ExportGroupResponse{Head: head})
 		if tries++; tries == 1 {
-			return errors.Join(err, each(&waystationv1.ExportGroupResponse{Data: []byte("half")}), ErrAgain)
+			return errors.Join(err, each(&waystationv1.ExportGroupResponse{Data: []byte("half")}), ErrRetry)
 		}
 		return errors.Join(err, each(&waystationv1.ExportGroupResponse{Data: []byte("whole")}))
 	}

@@ -56,7 +56,7 @@ func (f *failoverConn) export(ctx context.Context, group uint32, each func(*ways
 		return err
 	}
 	f.reconnect(ctx, err)
-	return backup.ErrAgain
+	return backup.ErrRetry
 }
 
 // export streams a raft group's records.

@@ -89,11 +89,11 @@ func TestPersistentGivesUp(t *testing.T) {
 func TestExportErrors(t *testing.T) {
 	n := startScripted(t)
 	p := persistAt(t, n, io.Discard)
-	for answer, want := range map[string]string{"": "disk full", "!INTERNAL broken": "broken", "!UNAVAILABLE away": backup.ErrAgain.Error()} {
+	for answer, want := range map[string]string{"": "disk full", "!INTERNAL broken": "broken", "!UNAVAILABLE away": backup.ErrRetry.Error()} {
 		n.script(0, "ExportGroup "+answer)
 		before := p.node
 		err := p.export(t.Context(), 3, func(*waystationv1.ExportGroupResponse) error { return errors.New("disk full") })
-		if fmt.Sprint(err) != want || n.requests()[0] != `ExportGroup {"group":3}` || (p.node != before) != errors.Is(err, backup.ErrAgain) {
+		if fmt.Sprint(err) != want || n.requests()[0] != `ExportGroup {"group":3}` || (p.node != before) != errors.Is(err, backup.ErrRetry) {
 			t.Errorf("%q: %v after %q", answer, err, n.requests())
 		}
 	}

@@ -46,7 +46,7 @@ func TestWorkersTableHasEveryField(t *testing.T) {
 
 func TestPlanTableHasEveryField(t *testing.T) {
 	var out strings.Builder
-	if err := printPlan(&out, &backup.Plan{GivenUp: []backup.Member{{Name: "b"}, {Name: "c"}}, Groups: []backup.GroupOutcome{
+	if err := printPlan(&out, &backup.Plan{GivenUp: []backup.Member{{Name: "b"}, {Name: "c"}}, Groups: []backup.GroupPlan{
 		{Partition: 1, From: "f", Applied: 2, Committed: 3, Last: 4, LastHeard: new(time.Unix(5, 0)), Voters: []string{"a"}, Lost: "l", Quarantined: "q"},
 		{Meta: true},
 	}}); err != nil || strings.Contains(out.String(), "only node") {

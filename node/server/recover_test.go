@@ -150,7 +150,7 @@ func TestRecoverTakesTheNewestCopies(t *testing.T) {
 	other := dataDir(t)
 	alone := start(t, other, func(c *config.Config) { c.Name = "other" })
 	alone.stop()
-	if _, err := backup.Recover([]string{dirs[2], other}, nil, 0, logger); !errors.Is(err, backup.ErrOther) {
+	if _, err := backup.Recover([]string{dirs[2], other}, nil, 0, logger); !errors.Is(err, backup.ErrDifferentClusters) {
 		t.Errorf("folders of two clusters: %v", err)
 	}
 	plan, err := backup.Recover([]string{dirs[2], dirs[1]}, nil, 0, logger)
