@@ -82,9 +82,9 @@ func (e *Engine) Acked() (all []replica.Acked) {
 	return all
 }
 
-// Remind passes on another node's record of the indexes that this node's replicas acknowledged. A
+// CheckAcked passes on another node's record of the indexes that this node's replicas acknowledged. A
 // replica that is still held (Config.Held) and has less on disk is quarantined. It does not block.
-func (e *Engine) Remind(known []replica.Acked) {
+func (e *Engine) CheckAcked(known []replica.Acked) {
 	e.mu.Lock()
 	for _, a := range known {
 		e.ownAcked, _ = replica.MergeAcked(e.ownAcked, a)
@@ -98,7 +98,7 @@ func (e *Engine) Remind(known []replica.Acked) {
 // checkFreshReplica returns ErrRolledBack if g would start empty although another node has recorded
 // an acknowledgement from it. The data folder is then older than the replica, which would vote
 // without the entries that it acknowledged.
-func (e *Engine) checkFreshReplica(g *group, fresh bool) error {
+func (e *Engine) checkFreshReplica(g *raftGroup, fresh bool) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	i := slices.IndexFunc(e.ownAcked, func(a replica.Acked) bool { return a.Replica == g.replica && a.Index > 0 })
@@ -109,9 +109,9 @@ func (e *Engine) checkFreshReplica(g *group, fresh bool) error {
 	return fmt.Errorf("%w: it had entries up to %d in term %d on disk, but the data folder has no record of the replica", ErrRolledBack, a.Index, a.Term)
 }
 
-// Admit ends the hold of Config.Held. Call it when every reachable node has reported its record. It
+// EndStartupHold ends the hold of Config.Held. Call it when every reachable node has reported its record. It
 // does not block.
-func (e *Engine) Admit() {
+func (e *Engine) EndStartupHold() {
 	e.admitted.Store(true)
 	for _, g := range e.allGroups() {
 		g.post(func(in *groupInput) { in.admit = true })
@@ -120,7 +120,7 @@ func (e *Engine) Admit() {
 
 // sendStartupChecks gives a newly added group the records and the end of the hold that the engine
 // received earlier.
-func (e *Engine) sendStartupChecks(g *group) {
+func (e *Engine) sendStartupChecks(g *raftGroup) {
 	e.mu.Lock()
 	known := slices.Clone(e.ownAcked)
 	e.mu.Unlock()
@@ -151,7 +151,7 @@ func (e *Engine) persistAcked() {
 
 // persistAckedAtStop writes the acknowledged indexes that changed since persistAcked last ran. The
 // loops must have ended.
-func (e *Engine) persistAckedAtStop(groups []*group) error {
+func (e *Engine) persistAckedAtStop(groups []*raftGroup) error {
 	batch, changed := e.cfg.Log.NewBatch(), false
 	for _, g := range groups {
 		if g.core == nil || g.failure.Load() != nil || g.core.Alone() {

@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-func held(c *cluster.Config) { c.Held = true }
+func held(c *cluster.Config) { c.HoldAtStart = true }
 
 // A node's record of what the others acknowledged survives its restart. A replica that returns with
 // less is quarantined, and stays so after a restart at which no node reports the record.
@@ -45,8 +45,8 @@ func TestRolledBackDisk(t *testing.T) {
 	if s := n.engine.Status(0); s.Err != nil || s.Leader != 0 {
 		t.Errorf("before anybody is asked: %+v", s)
 	}
-	n.engine.Remind(known)
-	n.engine.Admit()
+	n.engine.CheckAcked(known)
+	n.engine.EndStartupHold()
 	eventually(t, "the quarantine", func() bool { return errors.Is(n.engine.Status(0).Err, cluster.ErrRolledBack) })
 	eventually(t, "its record", func() bool {
 		_, err := n.log.Node([]byte("quarantine/\x00\x00\x00\x00"))
@@ -70,13 +70,13 @@ func TestHeldReplica(t *testing.T) {
 	c.propose(1)
 	fs := c.close(3)
 	n := c.open(3, fs, 33, true)
-	n.engine.Remind(c.nodes[1].engine.Acked())
-	n.engine.Remind(c.nodes[2].engine.Acked())
+	n.engine.CheckAcked(c.nodes[1].engine.Acked())
+	n.engine.CheckAcked(c.nodes[2].engine.Acked())
 	last := c.propose(1)
 	if s := n.engine.Status(0); s.Applied >= last || s.Err != nil {
 		t.Errorf("held, it has applied %d of %d: %v", s.Applied, last, s.Err)
 	}
-	n.engine.Admit()
+	n.engine.EndStartupHold()
 	c.agree()
 }
 
@@ -92,7 +92,7 @@ func TestCopiedReplicaBeginsWithNothing(t *testing.T) {
 	n := openStores(t, newDisk(), func(cfg *cluster.Config) { cfg.Transport = memTransport{c.mesh, 3} })
 	defer n.close()
 	n.engine.Start()
-	n.engine.Remind(known)
+	n.engine.CheckAcked(known)
 	n.toys[0] = newToy(0, n.state)
 	if err := n.engine.JoinGroup(0, 33, n.toys[0]); !errors.Is(err, cluster.ErrRolledBack) {
 		t.Errorf("replica 33 begins with nothing: %v", err)
@@ -132,7 +132,7 @@ func TestOnlyVoterIsRolledBack(t *testing.T) {
 	copied := func() vfs.FS { return c.nodes[1].fs.(*crashableFS).CrashClone(vfs.CrashCloneCfg{}) }
 	old, crashed := copied(), copied()
 	c.close(1)
-	c.open(1, crashed, 11, false).engine.Admit()
+	c.open(1, crashed, 11, false).engine.EndStartupHold()
 	first := c.propose(1)
 	last := c.propose(1)
 	c.agree()
@@ -140,10 +140,10 @@ func TestOnlyVoterIsRolledBack(t *testing.T) {
 	later := func(cfg *cluster.Config) {
 		cfg.Clock = func() int64 { return time.Now().Add(time.Minute).UnixMilli() }
 	}
-	c.open(1, old, 11, false, later).engine.Admit()
+	c.open(1, old, 11, false, later).engine.EndStartupHold()
 	eventually(t, "the alarm", func() bool {
 		c.propose(1)
-		m, err := c.nodes[2].engine.Missing(0)
+		m, err := c.nodes[2].engine.LostEntries(0)
 		return err == nil && m != nil && m.From <= first && m.Last >= last
 	})
 }
@@ -163,7 +163,7 @@ func TestForgottenBehindASnapshot(t *testing.T) {
 	c.close(2)
 	disk := c.close(1)
 	for k, fs := range map[int]vfs.FS{2: old, 3: third} {
-		c.open(k, fs, storage.ReplicaID(11*k), true, held).engine.Admit()
+		c.open(k, fs, storage.ReplicaID(11*k), true, held).engine.EndStartupHold()
 	}
 	c.truncatePast(1)
 	// The terms of truncated entries survive a restart.
@@ -172,9 +172,9 @@ func TestForgottenBehindASnapshot(t *testing.T) {
 		c.open(k, fs, storage.ReplicaID(11*k), true)
 	}
 	n := c.open(1, disk, 11, false, held)
-	n.engine.Admit()
-	missing := func(n *testNode) *cluster.Contradicted {
-		m, err := n.engine.Missing(0)
+	n.engine.EndStartupHold()
+	missing := func(n *testNode) *cluster.DivergenceError {
+		m, err := n.engine.LostEntries(0)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -52,11 +52,11 @@ func (e *Engine) addGroup(g storage.GroupID, id storage.ReplicaID, sm StateMachi
 
 // prepare builds a group that is not running yet. With ErrQuarantined it returns the group too, so
 // that the caller can register it as stopped.
-func (e *Engine) prepare(g storage.GroupID, id storage.ReplicaID, sm StateMachine, join bool) (*group, error) {
+func (e *Engine) prepare(g storage.GroupID, id storage.ReplicaID, sm StateMachine, join bool) (*raftGroup, error) {
 	if e.group(g) != nil {
 		return nil, errAlreadyRunning
 	}
-	gr := &group{engine: e, id: g, replica: id, sm: sm, cache: entrycache.New(e.cfg.FollowerCacheBytes), applyTimer: applyTimer{origin: time.Now()}}
+	gr := &raftGroup{engine: e, id: g, replica: id, sm: sm, cache: entrycache.New(e.cfg.FollowerCacheBytes), applyTimer: applyTimer{origin: time.Now()}}
 	gr.status.Store(&publishedStatus{})
 	start, err := e.reconcile(gr, join)
 	if err != nil {
@@ -85,7 +85,7 @@ func (e *Engine) prepare(g storage.GroupID, id storage.ReplicaID, sm StateMachin
 
 // reconcile determines the point from which a replica can start, and brings log and state to that
 // point.
-func (e *Engine) reconcile(gr *group, join bool) (replica.Start, error) {
+func (e *Engine) reconcile(gr *raftGroup, join bool) (replica.Start, error) {
 	found, err := readStored(e.cfg.Log, gr.id, gr.sm.Applied)
 	if found.Recorded && gr.replica < found.Replica { // the stored data, damaged or not, belongs to a newer replica
 		return replica.Reconcile(gr.replica, found)
@@ -122,13 +122,13 @@ func (e *Engine) appliedPosition(g storage.GroupID, s replica.Start) (storage.Po
 	return storage.Position{Index: s.Applied, Term: term}, err
 }
 
-func (e *Engine) coreConfig(g *group, start replica.Start) replica.Config {
+func (e *Engine) coreConfig(g *raftGroup, start replica.Start) replica.Config {
 	c := replica.DefaultConfig()
 	c.Group, c.ID = g.id, g.replica
 	c.Start, c.Log, c.Cache = start, e.cfg.Log, g.cache
 	c.ElectionTicks, c.HeartbeatTicks = e.cfg.ElectionTicks, e.cfg.HeartbeatTicks
-	c.Held, c.StartedAt = e.cfg.Held, uint64(max(0, e.cfg.Clock()/1000))
-	c.LateCommits = e.cfg.Watched == nil || !e.cfg.Watched(g.id)
+	c.Held, c.StartedAt = e.cfg.HoldAtStart, uint64(max(0, e.cfg.Clock()/1000))
+	c.LateCommits = e.cfg.ReadOnFollowers == nil || !e.cfg.ReadOnFollowers(g.id)
 	c.Logger = raftLogger{log: e.cfg.Logger.With("group", g.id)}
 	return c
 }
@@ -198,7 +198,7 @@ func installMarker(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (s
 
 // persistStart syncs the records that must be on disk before a replica runs: the creation record of
 // a new replica, which may vote from then on, or the end of an interrupted snapshot install.
-func (e *Engine) persistStart(gr *group, s replica.Start) error {
+func (e *Engine) persistStart(gr *raftGroup, s replica.Start) error {
 	if err := e.dropStaged(gr); err != nil {
 		return err
 	}

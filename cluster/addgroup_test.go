@@ -13,8 +13,8 @@ import (
 
 func TestAddGroupPassesSettingsOn(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		r.cfg.ElectionTicks, r.cfg.HeartbeatTicks, r.cfg.Held = 17, 4, true
-		r.cfg.Watched = func(g storage.GroupID) bool { return g == 3 }
+		r.cfg.ElectionTicks, r.cfg.HeartbeatTicks, r.cfg.HoldAtStart = 17, 4, true
+		r.cfg.ReadOnFollowers = func(g storage.GroupID) bool { return g == 3 }
 		r.writeLog(func(b *storage.LogBatch) { b.PutNode(ackedKey(3), []byte{1, 2, 5, 4}) })
 		a, b := r.add(3), r.add(2)
 		c := r.coreConfig(a, replica.Start{})
@@ -22,9 +22,9 @@ func TestAddGroupPassesSettingsOn(t *testing.T) {
 		r.equal("late commits if not watched", r.coreConfig(b, replica.Start{}).LateCommits, true)
 		r.equal("groups", all(r.Groups(), r.Ranges(), r.Acked(), a.driver != b.driver), "[[2 3] [{2 [0 2] [0 3]} {3 [0 3] [0 4]}] [{2 5 4}] true]")
 		r.is(r.AddGroup(3, 1, a.sm), errAlreadyRunning)
-		r.Remind([]replica.Acked{{Replica: 1, Term: 5, Index: 5}, {Replica: 9, Term: 5, Index: 1}})
-		r.Admit()
-		for _, g := range []*group{a, r.add(4)} {
+		r.CheckAcked([]replica.Acked{{Replica: 1, Term: 5, Index: 5}, {Replica: 9, Term: 5, Index: 1}})
+		r.EndStartupHold()
+		for _, g := range []*raftGroup{a, r.add(4)} {
 			r.equal("reminders, admitted", all(g.inbox.in.ownAcked, g.inbox.in.admit), "[[{1 5 5}] true]")
 		}
 		r.is(r.JoinGroup(5, 9, &tracedMachine{r: r, id: 5}), ErrRolledBack)
@@ -78,7 +78,7 @@ func TestRemovalWaitsAndSuccessorClears(t *testing.T) {
 func TestMissingEntriesBelongToOneReplica(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		g := r.follower()
-		want := &Contradicted{From: 6, Before: true, Commit: 7, Last: 8, Leader: 2, Term: 9}
+		want := &DivergenceError{From: 6, Before: true, Commit: 7, Last: 8, Leader: 2, Term: 9}
 		g.fail(fmt.Errorf("%600s: %w", "long", want))
 		r.expect("sync")
 		why, _ := storedQuarantine(r.cfg.Log, 0, 1)
@@ -86,12 +86,12 @@ func TestMissingEntriesBelongToOneReplica(t *testing.T) {
 		r.unregister(g)
 		r.is(r.AddGroup(0, 1, g.sm), ErrQuarantined)
 		r.expect()
-		if got, err := r.Missing(0); got == nil || *got != *want {
+		if got, err := r.LostEntries(0); got == nil || *got != *want {
 			r.t.Errorf("after a restart: %v, %v", got, err)
 		}
 		r.must(r.RemoveGroup(0))
 		r.must(r.JoinGroup(0, 7, g.sm))
-		r.equal("of the successor", all(r.Missing(0)), all(nil, nil))
+		r.equal("of the successor", all(r.LostEntries(0)), all(nil, nil))
 	})
 }
 

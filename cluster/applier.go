@@ -28,12 +28,12 @@ type applier struct {
 
 // applyRequest is one apply job for the apply loop.
 type applyRequest struct {
-	group *group
+	group *raftGroup
 	job   *replica.ApplyJob
 }
 
 type lostLeadership struct {
-	group *group
+	group *raftGroup
 	term  uint64
 }
 
@@ -45,7 +45,7 @@ func newApplier(e *Engine) *applier {
 }
 
 // notifyLeadershipLost schedules LeaderStop, ahead of the queued entries.
-func (a *applier) notifyLeadershipLost(g *group, term uint64) {
+func (a *applier) notifyLeadershipLost(g *raftGroup, term uint64) {
 	a.lostLeaderships.push(lostLeadership{g, term})
 	a.jobs.wake()
 }
@@ -84,7 +84,7 @@ func (a *applier) stopLeaders() {
 	a.lostLeaderships.recycle(losses)
 }
 
-func (a *applier) stopLeader(g *group) {
+func (a *applier) stopLeader(g *raftGroup) {
 	term := g.startedTerm
 	g.startedTerm = 0
 	if err := catchPanic(func() error { g.sm.LeaderStop(term); return nil }); err != nil {
@@ -110,7 +110,7 @@ func (a *applier) apply(req *applyRequest) {
 	g.post(func(in *groupInput) { in.applied = append(in.applied, job) })
 }
 
-func (a *applier) applyOne(g *group, e storage.Entry) error {
+func (a *applier) applyOne(g *raftGroup, e storage.Entry) error {
 	var result any
 	change := replica.IsConfChange(&e)
 	began := g.applyTimer.begin()
@@ -145,7 +145,7 @@ func (a *applier) applyOne(g *group, e storage.Entry) error {
 }
 
 // applyConf applies a configuration change.
-func (a *applier) applyConf(g *group, e storage.Entry) error {
+func (a *applier) applyConf(g *raftGroup, e storage.Entry) error {
 	change, err := replica.ConfChange(&e)
 	if err != nil {
 		return err
@@ -168,7 +168,7 @@ func (a *applier) applyConf(g *group, e storage.Entry) error {
 
 // startLeader is called after the empty entry that begins a term. It calls LeaderStart if this
 // replica still leads in that term.
-func (a *applier) startLeader(g *group, term uint64) error {
+func (a *applier) startLeader(g *raftGroup, term uint64) error {
 	if g.leaderTerm.Load() != term || g.startedTerm == term {
 		return nil
 	}
@@ -181,7 +181,7 @@ func (a *applier) startLeader(g *group, term uint64) error {
 
 // completeProposal passes an entry's result to its proposer. An entry that was appended in a
 // different term than it was proposed in has no waiter: its proposer received ErrUnknown.
-func (a *applier) completeProposal(g *group, e storage.Entry, result any) {
+func (a *applier) completeProposal(g *raftGroup, e storage.Entry, result any) {
 	env, _, err := envelope.Parse(e.Data)
 	if err == nil && env.Term == e.Term { // the state machine decides what any other entry means
 		if done := g.waiters.take(env.Term, env.Proposal); done != nil {
@@ -189,7 +189,7 @@ func (a *applier) completeProposal(g *group, e storage.Entry, result any) {
 			return
 		}
 	}
-	if r, ok := result.(Unwanted); ok {
+	if r, ok := result.(Droppable); ok {
 		r.Drop()
 	}
 }
@@ -201,7 +201,7 @@ func (a *applier) addPendingView(s *PendingView) error {
 	case g.failure.Load() != nil:
 		return g.stoppedErr()
 	case g.appliedPos.Index > s.index:
-		return fmt.Errorf("%w: it is at %d", ErrPassed, g.appliedPos.Index)
+		return fmt.Errorf("%w: it is at %d", ErrIndexPassed, g.appliedPos.Index)
 	}
 	kept := g.pendingViews[:0]
 	for _, x := range g.pendingViews {
@@ -221,14 +221,14 @@ func (a *applier) addPendingView(s *PendingView) error {
 }
 
 // completeViews completes the pending views whose index is reached or passed.
-func (a *applier) completeViews(g *group) {
+func (a *applier) completeViews(g *raftGroup) {
 	kept := g.pendingViews[:0]
 	for _, s := range g.pendingViews {
 		switch {
 		case g.appliedPos.Index == s.index:
 			s.complete(a.openView(g), nil)
 		case g.appliedPos.Index > s.index:
-			s.complete(nil, fmt.Errorf("view state of group %d: %w: it is at %d", g.id, ErrPassed, g.appliedPos.Index))
+			s.complete(nil, fmt.Errorf("view state of group %d: %w: it is at %d", g.id, ErrIndexPassed, g.appliedPos.Index))
 		default:
 			kept = append(kept, s)
 		}
@@ -238,9 +238,9 @@ func (a *applier) completeViews(g *group) {
 }
 
 // openView runs in the apply loop, between entries.
-func (a *applier) openView(g *group) *Photo {
+func (a *applier) openView(g *raftGroup) *StateView {
 	lower, upper := g.sm.KeyRange()
-	return &Photo{State: a.engine.cfg.State.SnapshotRange(lower, upper), Lower: lower, Upper: upper, At: g.appliedPos, Conf: g.conf}
+	return &StateView{State: a.engine.cfg.State.SnapshotRange(lower, upper), Lower: lower, Upper: upper, At: g.appliedPos, Conf: g.conf}
 }
 
 // completeSpilledView answers a spill request that asked for a view. It runs directly after the
@@ -255,7 +255,7 @@ func (a *applier) completeSpilledView(s *spillRequest, err error) {
 
 // openSnapshotView opens a view of the current state and pins the log. It runs in the apply loop,
 // between entries.
-func (a *applier) openSnapshotView(g *group) viewResult {
+func (a *applier) openSnapshotView(g *raftGroup) viewResult {
 	if err := g.checkStateUsable(); err != nil {
 		return viewResult{err: err}
 	}
@@ -265,7 +265,7 @@ func (a *applier) openSnapshotView(g *group) viewResult {
 }
 
 // shutdown calls LeaderStop on all state machines that still lead. The loop must have ended.
-func (a *applier) shutdown(groups []*group) {
+func (a *applier) shutdown(groups []*raftGroup) {
 	for _, g := range groups {
 		if g.startedTerm != 0 {
 			a.stopLeader(g)

@@ -43,6 +43,6 @@ func (a *awakeClock) advance() (paused time.Duration) {
 	return gap - counted
 }
 
-// Awake returns the time since the engine was opened, minus the time during which this process was
+// UnpausedTime returns the time since the engine was opened, minus the time during which this process was
 // paused. It never decreases.
-func (e *Engine) Awake() time.Duration { return e.awake.now() }
+func (e *Engine) UnpausedTime() time.Duration { return e.awake.now() }

@@ -19,9 +19,9 @@ func TestPauseIsNoDiskTime(t *testing.T) {
 	e.awake = newAwakeClock(func() time.Duration { return real }, every)
 	pass := func(d time.Duration) (paused time.Duration) {
 		real += d
-		before := e.Awake()
+		before := e.UnpausedTime()
 		paused = e.awake.advance()
-		if now := e.Awake(); now != before {
+		if now := e.UnpausedTime(); now != before {
 			t.Errorf("a beat changes the clock from %v to %v", before, now)
 		}
 		e.ticker.checkLogWriter()

@@ -44,19 +44,19 @@ type Config struct {
 	// not wait for Stop.
 	Fatal func(error)
 
-	// Changed, if set, is called when a group's term or leader, or the role of this node's replica,
+	// OnLeaderChange, if set, is called when a group's term or leader, or the role of this node's replica,
 	// has changed. It must not block.
-	Changed func(g storage.GroupID)
+	OnLeaderChange func(g storage.GroupID)
 
-	// Watched reports whether a group's state is also read on followers. Such followers are sent
+	// ReadOnFollowers reports whether a group's state is also read on followers. Such followers are sent
 	// each new commit index at once; others receive it with the next entries or the next tick. nil
 	// means no group.
-	Watched func(g storage.GroupID) bool
+	ReadOnFollowers func(g storage.GroupID) bool
 
-	// Held keeps restarted replicas out of their groups until Engine.Admit, so that other nodes can
+	// HoldAtStart keeps restarted replicas out of their groups until Engine.Admit, so that other nodes can
 	// first report whether the data folder was rolled back (Engine.Remind). The only replica of a
 	// group is never held.
-	Held bool
+	HoldAtStart bool
 
 	// Transport connects to other nodes. It may be nil if there are none.
 	Transport  Transport
@@ -84,12 +84,12 @@ type Config struct {
 	// of that. An unsettled payload takes the same space in the log as in the spill, and leaving it
 	// in the log saves a write.
 	MaxLogBytes int64
-	// Free returns the bytes that may still be written, and whether that is known. One round of
+	// FreeBytes returns the bytes that may still be written, and whether that is known. One round of
 	// truncation spills at most half of them. It must be fast. nil means unknown.
-	Free func() (bytes int64, known bool)
-	// Spare returns the bytes that a spill may write so that logs can be truncated, even when the
+	FreeBytes func() (bytes int64, known bool)
+	// SpareBytes returns the bytes that a spill may write so that logs can be truncated, even when the
 	// disk is too full for other writes. It must be fast. nil means no limit.
-	Spare func() int64
+	SpareBytes func() int64
 	// LogEntries is the number of entries in all logs together at which they are truncated
 	// regardless of size. Each entry costs memory, and time at startup.
 	LogEntries uint64
@@ -111,12 +111,12 @@ type Config struct {
 	QueuedProposals, QueuedBytes int
 	// SnapshotWait is how long an incoming snapshot waits while another is being received.
 	SnapshotWait time.Duration
-	// Room returns an error if the disk has no space for that many more bytes. It is called before
+	// CheckSpace returns an error if the disk has no space for that many more bytes. It is called before
 	// and while a snapshot is received. nil means no limit.
-	Room func(bytes int64) error
-	// Full reports that the disk has reached its reserve. Followers on this node then drop appends,
+	CheckSpace func(bytes int64) error
+	// DiskFull reports that the disk has reached its reserve. Followers on this node then drop appends,
 	// and so stop acknowledging entries. It must be fast. nil means never.
-	Full func() bool
+	DiskFull func() bool
 	// HandoverAfter is how long one write to the log may take before this node transfers its
 	// leaderships to other nodes.
 	HandoverAfter time.Duration

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Copy describes a replica as it is stored in a data folder on which no engine runs.
-type Copy struct {
+// StoredReplica describes a replica as it is stored in a data folder on which no engine runs.
+type StoredReplica struct {
 	Group   storage.GroupID
 	Replica storage.ReplicaID
 	// Applied is the last entry applied to the state. Commit is the last entry that this replica
@@ -29,29 +29,29 @@ type Copy struct {
 	Quarantined string
 }
 
-// FindCopy describes the stored replica of group g. applied reads the state's applied index and
-// configuration. FindCopy writes nothing. It returns ErrNoGroup if there is no replica or the
+// FindStoredReplica describes the stored replica of group g. applied reads the state's applied index and
+// configuration. FindStoredReplica writes nothing. It returns ErrNoGroup if there is no replica or the
 // replica is still empty, and ErrQuarantined if its data cannot be trusted.
-func FindCopy(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, error)) (Copy, error) {
+func FindStoredReplica(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, error)) (StoredReplica, error) {
 	f, err := readStored(log, g, applied)
 	if err != nil {
-		return Copy{}, fmt.Errorf("copy of group %d: %w", g, quarantineIfCorrupt(err))
+		return StoredReplica{}, fmt.Errorf("copy of group %d: %w", g, quarantineIfCorrupt(err))
 	}
 	if !f.Recorded || f.Tombstone {
-		return Copy{}, fmt.Errorf("copy of group %d: %w", g, ErrNoGroup)
+		return StoredReplica{}, fmt.Errorf("copy of group %d: %w", g, ErrNoGroup)
 	}
 	s, err := replica.Reconcile(f.Replica, f)
 	if err != nil {
-		return Copy{}, fmt.Errorf("copy of group %d: %w", g, err)
+		return StoredReplica{}, fmt.Errorf("copy of group %d: %w", g, err)
 	}
 	if s.Conf.Empty() {
-		return Copy{}, fmt.Errorf("copy of group %d: the replica is still empty: %w", g, ErrNoGroup)
+		return StoredReplica{}, fmt.Errorf("copy of group %d: the replica is still empty: %w", g, ErrNoGroup)
 	}
 	why, err := storedQuarantine(log, g, f.Replica)
 	if err != nil {
-		return Copy{}, fmt.Errorf("copy of group %d: %w", g, quarantineIfCorrupt(err))
+		return StoredReplica{}, fmt.Errorf("copy of group %d: %w", g, quarantineIfCorrupt(err))
 	}
-	c := Copy{
+	c := StoredReplica{
 		Quarantined: why, Group: g, Replica: f.Replica, Applied: s.Applied, Commit: s.HardState.Commit, Truncated: s.Truncated, Last: s.Last,
 		Term: max(s.HardState.Term, s.Last.Term), Conf: s.Conf,
 	}
@@ -59,14 +59,14 @@ func FindCopy(log *storage.Log, g storage.GroupID, applied func() (uint64, []byt
 		c.Last = c.Truncated
 	}
 	if c.TimeMs, err = c.lastTime(log); err != nil {
-		return Copy{}, err
+		return StoredReplica{}, err
 	}
-	err = c.Each(log, c.applyConfChange)
+	err = c.EachUnapplied(log, c.applyConfChange)
 	return c, err
 }
 
-// Each visits the entries that are not applied yet, committed or not.
-func (c Copy) Each(log *storage.Log, visit func(storage.Entry) error) error {
+// EachUnapplied visits the entries that are not applied yet, committed or not.
+func (c StoredReplica) EachUnapplied(log *storage.Log, visit func(storage.Entry) error) error {
 	for next := c.Applied + 1; next <= c.Last.Index; {
 		ents, err := log.Entries(c.Group, next, c.Last.Index+1, replayBytes)
 		if err != nil {
@@ -83,7 +83,7 @@ func (c Copy) Each(log *storage.Log, visit func(storage.Entry) error) error {
 }
 
 // applyConfChange updates c.Conf if e is a committed configuration change.
-func (c *Copy) applyConfChange(e storage.Entry) error {
+func (c *StoredReplica) applyConfChange(e storage.Entry) error {
 	if e.Index > c.Commit || !replica.IsConfChange(&e) {
 		return nil
 	}
@@ -95,9 +95,9 @@ func (c *Copy) applyConfChange(e storage.Entry) error {
 	return nil
 }
 
-// Better reports whether c is a better source for a recovery than o. A replica that is not
+// BetterThan reports whether c is a better source for a recovery than o. A replica that is not
 // quarantined wins; otherwise the more up-to-date log wins.
-func (c Copy) Better(o Copy) bool {
+func (c StoredReplica) BetterThan(o StoredReplica) bool {
 	if whole := c.Quarantined == ""; whole != (o.Quarantined == "") {
 		return whole
 	}
@@ -110,7 +110,7 @@ func (c Copy) Better(o Copy) bool {
 // maxUntimedEntries limits how far lastTime searches backwards.
 const maxUntimedEntries = 256
 
-func (c Copy) lastTime(log *storage.Log) (int64, error) {
+func (c StoredReplica) lastTime(log *storage.Log) (int64, error) {
 	for i, n := c.Last.Index, 0; i > c.Truncated.Index && n < maxUntimedEntries; i, n = i-1, n+1 {
 		ents, err := log.Entries(c.Group, i, i+1, 0)
 		if err != nil {
@@ -135,8 +135,8 @@ const (
 // Replay applies all unapplied entries of c's log, committed or not, to sm, whose state must be a
 // copy of c's. It then spills all payloads that the state refers to, so that the state no longer
 // needs the log. Configuration changes only advance the applied index. Replay blocks on the disk.
-func (c Copy) Replay(log *storage.Log, sm StateMachine) error {
-	err := c.Each(log, func(e storage.Entry) error {
+func (c StoredReplica) Replay(log *storage.Log, sm StateMachine) error {
+	err := c.EachUnapplied(log, func(e storage.Entry) error {
 		if err := catchPanic(func() error { return c.replayOne(e, sm) }); err != nil {
 			return fmt.Errorf("replay group %d: apply entry %d: %w", c.Group, e.Index, err)
 		}
@@ -163,7 +163,7 @@ func (c Copy) Replay(log *storage.Log, sm StateMachine) error {
 	}
 }
 
-func (c Copy) replayOne(e storage.Entry, sm StateMachine) error {
+func (c StoredReplica) replayOne(e storage.Entry, sm StateMachine) error {
 	if replica.IsConfChange(&e) {
 		return sm.ApplyConf(e, c.Conf.Marshal())
 	}
@@ -171,6 +171,6 @@ func (c Copy) replayOne(e storage.Entry, sm StateMachine) error {
 	return err
 }
 
-// IsChange reports whether e is a configuration change, which holds no commands for the state
+// IsConfChange reports whether e is a configuration change, which holds no commands for the state
 // machine.
-func IsChange(e storage.Entry) bool { return replica.IsConfChange(&e) }
+func IsConfChange(e storage.Entry) bool { return replica.IsConfChange(&e) }

@@ -17,14 +17,14 @@ func TestCopyIsFoundAndReplayed(t *testing.T) {
 			b.PutReplica(storage.ReplicaMeta{Group: 4, Replica: 1, State: storage.ReplicaTombstone})
 		})
 		for _, g := range []storage.GroupID{3, 4, 5} {
-			_, err := FindCopy(log, g, (&tracedMachine{r: r}).Applied)
+			_, err := FindStoredReplica(log, g, (&tracedMachine{r: r}).Applied)
 			r.is(err, ErrNoGroup)
 		}
-		_, err := FindCopy(log, 2, func() (uint64, []byte, error) { return 0, nil, storage.ErrCorrupt })
+		_, err := FindStoredReplica(log, 2, func() (uint64, []byte, error) { return 0, nil, storage.ErrCorrupt })
 		r.is(err, ErrQuarantined)
-		c, err := FindCopy(log, 2, sm.Applied)
+		c, err := FindStoredReplica(log, 2, sm.Applied)
 		r.must(err)
-		r.equal("copy", c, Copy{
+		r.equal("copy", c, StoredReplica{
 			Group: 2, Replica: 1, Applied: 5, Commit: 7, Truncated: storage.Position{Index: 5, Term: 5}, Last: storage.Position{Index: 10, Term: 7},
 			Term: 8, Conf: withLearner(), TimeMs: 800, Quarantined: "why",
 		})
@@ -43,7 +43,7 @@ func TestCopyIsFoundAndReplayed(t *testing.T) {
 }
 
 func TestBetterCopy(t *testing.T) {
-	worstFirst := []Copy{
+	worstFirst := []StoredReplica{
 		{Quarantined: "a", Last: storage.Position{Term: 9, Index: 8}},
 		{Quarantined: "b", Last: storage.Position{Term: 9, Index: 9}},
 		{Last: storage.Position{Term: 1, Index: 7}},
@@ -52,8 +52,8 @@ func TestBetterCopy(t *testing.T) {
 	}
 	for i, a := range worstFirst {
 		for j, b := range worstFirst {
-			if a.Better(b) != (i > j) {
-				t.Errorf("copy %d is better than copy %d: %v", i, j, a.Better(b))
+			if a.BetterThan(b) != (i > j) {
+				t.Errorf("copy %d is better than copy %d: %v", i, j, a.BetterThan(b))
 			}
 		}
 	}

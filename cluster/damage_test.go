@@ -96,7 +96,7 @@ func TestOnlyCopyIsCutPastDamage(t *testing.T) {
 	toy.settled = func(uint64) uint64 { return hurt + 2 }
 	toy.mu.Unlock()
 	eventually(t, "truncation", func() bool {
-		n.engine.MakeRoom()
+		n.engine.ReclaimSpace()
 		return n.log.Truncated(0).Index >= hurt+2 || n.engine.Status(0).Err != nil
 	})
 	if err := n.engine.Status(0).Err; err != nil {
@@ -121,9 +121,9 @@ func TestDamageFoundByTheStoreQuarantines(t *testing.T) {
 	if r := n.engine.Ranges(); len(r) != 1 || r[0].Group != 0 || string(r[0].Lower) >= string(r[0].Upper) {
 		t.Fatalf("%+v", r)
 	}
-	n.engine.Damaged(storage.Damage{Group: 7, Err: storage.ErrCorrupt}) // an unknown group
+	n.engine.ReportDamage(storage.Damage{Group: 7, Err: storage.ErrCorrupt}) // an unknown group
 	n.mustPropose(0, term, packet(1, 1))
-	n.engine.Damaged(storage.Damage{Group: 0, Err: storage.ErrCorrupt})
+	n.engine.ReportDamage(storage.Damage{Group: 0, Err: storage.ErrCorrupt})
 	if s := n.engine.Status(0); !errors.Is(s.Err, cluster.ErrQuarantined) || s.Leads {
 		t.Fatalf("%+v", s)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Contradicted describes committed entries that a replica has and the rest of its group has lost.
-type Contradicted = replica.Contradicted
+// DivergenceError describes committed entries that a replica has and the rest of its group has lost.
+type DivergenceError = replica.Contradicted
 
 // divergenceKey is the log key of the record that describes those entries until they are exported.
 func divergenceKey(g storage.GroupID) []byte {
@@ -21,7 +21,7 @@ const divergenceVersion = 1
 
 // appendDivergence encodes the record: version u8, then as uvarints the replica id, From, Before (1
 // or 0), Commit, Last, Leader and Term.
-func appendDivergence(b []byte, id storage.ReplicaID, c *Contradicted) []byte {
+func appendDivergence(b []byte, id storage.ReplicaID, c *DivergenceError) []byte {
 	before := uint64(0)
 	if c.Before {
 		before = 1
@@ -33,7 +33,7 @@ func appendDivergence(b []byte, id storage.ReplicaID, c *Contradicted) []byte {
 	return b
 }
 
-func parseDivergence(b []byte) (id storage.ReplicaID, c *Contradicted, err error) {
+func parseDivergence(b []byte) (id storage.ReplicaID, c *DivergenceError, err error) {
 	if len(b) == 0 || b[0] != divergenceVersion {
 		return 0, nil, fmt.Errorf("decode record of lost entries: %d bytes: %w", len(b), storage.ErrCorrupt)
 	}
@@ -45,16 +45,16 @@ func parseDivergence(b []byte) (id storage.ReplicaID, c *Contradicted, err error
 		}
 		v[i], b = field, b[n:]
 	}
-	return storage.ReplicaID(v[0]), &Contradicted{
+	return storage.ReplicaID(v[0]), &DivergenceError{
 		From: v[1], Before: v[2] == 1, Commit: v[3], Last: v[4], Leader: storage.ReplicaID(v[5]), Term: v[6],
 	}, nil
 }
 
-// Compare compares the committed entries of this node's replica of group g with those that another
+// CompareCommitted compares the committed entries of this node's replica of group g with those that another
 // node reports. A replica that is no longer a member receives no messages from a leader, so it has
-// no other way to find that the group has lost entries. Call Missing for the result. Compare blocks
+// no other way to find that the group has lost entries. Call Missing for the result. CompareCommitted blocks
 // until the comparison is done; the engine must be running.
-func (e *Engine) Compare(g storage.GroupID, a replica.Agreed) error {
+func (e *Engine) CompareCommitted(g storage.GroupID, a replica.Agreed) error {
 	gr := e.group(g)
 	if gr == nil {
 		return fmt.Errorf("compare group %d: %w", g, ErrNoGroup)
@@ -68,15 +68,15 @@ func (e *Engine) Compare(g storage.GroupID, a replica.Agreed) error {
 	return nil
 }
 
-// Missing returns the committed entries that this node's replica of group g has and the group has
+// LostEntries returns the committed entries that this node's replica of group g has and the group has
 // lost, or nil. The caller must export them before RemoveGroup deletes them.
-func (e *Engine) Missing(g storage.GroupID) (*Contradicted, error) {
+func (e *Engine) LostEntries(g storage.GroupID) (*DivergenceError, error) {
 	gr := e.group(g)
 	if gr == nil {
 		return nil, nil
 	}
 	if f := gr.failure.Load(); f != nil {
-		if c, ok := errors.AsType[*Contradicted](f.err); ok {
+		if c, ok := errors.AsType[*DivergenceError](f.err); ok {
 			return c, nil
 		}
 	}

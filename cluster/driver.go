@@ -16,7 +16,7 @@ import (
 // whole loop.
 type raftDriver struct {
 	engine *Engine
-	groups workQueue[*group]
+	groups workQueue[*raftGroup]
 	calls  workQueue[func()]
 
 	// in is the input of the current group. Requests are zeroed as they are handled.
@@ -27,16 +27,16 @@ type raftDriver struct {
 }
 
 func newRaftDriver(e *Engine) *raftDriver {
-	return &raftDriver{engine: e, groups: newWorkQueue[*group](), calls: newWorkQueue[func()]()}
+	return &raftDriver{engine: e, groups: newWorkQueue[*raftGroup](), calls: newWorkQueue[func()]()}
 }
 
-func (d *raftDriver) schedule(g *group) {
+func (d *raftDriver) schedule(g *raftGroup) {
 	d.scheduleQuietly(g)
 	d.groups.wake()
 }
 
 // scheduleQuietly queues g without waking the driver.
-func (d *raftDriver) scheduleQuietly(g *group) {
+func (d *raftDriver) scheduleQuietly(g *raftGroup) {
 	if d.groups.pushQuietly(g) {
 		d.engine.holdFlush()
 	}
@@ -85,7 +85,7 @@ func (d *raftDriver) endPass(ranGroups bool) {
 
 // runGuarded runs a group's pass. Raft panics when one of its invariants is violated; such a panic
 // stops only this replica.
-func (d *raftDriver) runGuarded(g *group) {
+func (d *raftDriver) runGuarded(g *raftGroup) {
 	d.in = g.inbox.take()
 	defer func() {
 		if v := recover(); v != nil {
@@ -104,7 +104,7 @@ func (d *raftDriver) runGuarded(g *group) {
 	}
 }
 
-func (d *raftDriver) runGroup(g *group) {
+func (d *raftDriver) runGroup(g *raftGroup) {
 	if err := d.runStartupChecks(g, &d.in); err != nil {
 		g.fail(err)
 		return
@@ -149,7 +149,7 @@ func (d *raftDriver) runGroup(g *group) {
 
 // runStartupChecks compares the replica's log with the records of other nodes, and then ends the
 // replica's hold if that was requested.
-func (d *raftDriver) runStartupChecks(g *group, in *groupInput) error {
+func (d *raftDriver) runStartupChecks(g *raftGroup, in *groupInput) error {
 	for _, a := range in.ownAcked {
 		if err := g.core.Reminded(a); err != nil {
 			return err
@@ -169,7 +169,7 @@ func (d *raftDriver) runStartupChecks(g *group, in *groupInput) error {
 // feedCore passes the input to the core. Completed jobs go first, so that the next Ready includes
 // their consequences. It returns an error if a message shows that this replica, or the rest of its
 // group, has lost entries.
-func (d *raftDriver) feedCore(g *group, in *groupInput) error {
+func (d *raftDriver) feedCore(g *raftGroup, in *groupInput) error {
 	for _, job := range in.appended {
 		g.core.Appended(job)
 	}
@@ -202,7 +202,7 @@ func (d *raftDriver) feedCore(g *group, in *groupInput) error {
 
 // stepSnapshot passes a snapshot's message to raft. If raft accepts the snapshot, the next append
 // job has an Install.
-func (d *raftDriver) stepSnapshot(g *group, in *stagedSnapshot) error {
+func (d *raftDriver) stepSnapshot(g *raftGroup, in *stagedSnapshot) error {
 	g.stagedSnapshot = in
 	err := g.core.StepSnapshot(in.m)
 	if errors.Is(err, ErrQuarantined) {
@@ -214,13 +214,13 @@ func (d *raftDriver) stepSnapshot(g *group, in *stagedSnapshot) error {
 	return nil
 }
 
-func (d *raftDriver) campaign(g *group) {
+func (d *raftDriver) campaign(g *raftGroup) {
 	if err := g.core.Campaign(); err != nil {
 		d.engine.cfg.Logger.Debug("cannot campaign", "group", g.id, "err", err)
 	}
 }
 
-func (d *raftDriver) propose(g *group, in *groupInput) {
+func (d *raftDriver) propose(g *raftGroup, in *groupInput) {
 	for i, p := range in.proposals {
 		in.proposals[i] = proposal{}
 		d.proposeOne(g, p)
@@ -229,7 +229,7 @@ func (d *raftDriver) propose(g *group, in *groupInput) {
 
 // proposeOne registers the waiter before it passes the entry to raft, and removes the waiter if
 // raft rejects the entry.
-func (d *raftDriver) proposeOne(g *group, p proposal) {
+func (d *raftDriver) proposeOne(g *raftGroup, p proposal) {
 	if len(p.data) < envelope.Size {
 		p.done(nil, fmt.Errorf("propose %d bytes: %w", len(p.data), envelope.ErrShort))
 		return
@@ -254,7 +254,7 @@ func (d *raftDriver) proposeOne(g *group, p proposal) {
 }
 
 // proposeConfChanges passes the queued configuration changes and leadership transfer to raft.
-func (d *raftDriver) proposeConfChanges(g *group, in *groupInput) {
+func (d *raftDriver) proposeConfChanges(g *raftGroup, in *groupInput) {
 	for i, p := range in.confChanges {
 		in.confChanges[i] = confProposal{}
 		d.proposeConfChange(g, p)
@@ -266,7 +266,7 @@ func (d *raftDriver) proposeConfChanges(g *group, in *groupInput) {
 	}
 }
 
-func (d *raftDriver) proposeConfChange(g *group, p confProposal) {
+func (d *raftDriver) proposeConfChange(g *raftGroup, p confProposal) {
 	g.lastProposal++
 	id := waiterID{term: p.term, proposal: g.lastProposal}
 	p.change.Context = id.context()
@@ -282,7 +282,7 @@ func (d *raftDriver) proposeConfChange(g *group, p confProposal) {
 	}
 }
 
-func (d *raftDriver) startReadRound(g *group, in *groupInput) {
+func (d *raftDriver) startReadRound(g *raftGroup, in *groupInput) {
 	if len(in.reads) == 0 {
 		return
 	}
@@ -295,7 +295,7 @@ func (d *raftDriver) startReadRound(g *group, in *groupInput) {
 	}
 }
 
-func (d *raftDriver) truncate(g *group, upTo, floor uint64) {
+func (d *raftDriver) truncate(g *raftGroup, upTo, floor uint64) {
 	job, ok, err := g.core.Truncate(upTo, floor)
 	switch {
 	case err != nil:
@@ -309,7 +309,7 @@ func (d *raftDriver) truncate(g *group, upTo, floor uint64) {
 
 // dispatchJobs takes all jobs from the core and routes them. If withProgress is set, it also
 // publishes the progress of the other replicas.
-func (d *raftDriver) dispatchJobs(g *group, withProgress bool) {
+func (d *raftDriver) dispatchJobs(g *raftGroup, withProgress bool) {
 	worked, leaderChanged := withProgress, false
 	for {
 		jobs, ok := g.core.Ready()
@@ -344,12 +344,12 @@ func (d *raftDriver) dispatchJobs(g *group, withProgress bool) {
 	if worked {
 		g.publishStatus(withProgress)
 	}
-	if leaderChanged && d.engine.cfg.Changed != nil {
-		d.engine.cfg.Changed(g.id)
+	if leaderChanged && d.engine.cfg.OnLeaderChange != nil {
+		d.engine.cfg.OnLeaderChange(g.id)
 	}
 }
 
-func (d *raftDriver) queueAppend(g *group, job *replica.AppendJob) {
+func (d *raftDriver) queueAppend(g *raftGroup, job *replica.AppendJob) {
 	req := logRequest{group: g, job: job}
 	if job.Install != nil {
 		if g.stagedSnapshot == nil || replica.InstallOf(g.stagedSnapshot.m.GetSnapshot()).To != job.Install.To {
@@ -362,7 +362,7 @@ func (d *raftDriver) queueAppend(g *group, job *replica.AppendJob) {
 
 // onLeaderChange handles a new term, leader or role, and fails the requests of a leadership that
 // has ended. It sets leaderTerm before the new term's first entry can be applied.
-func (d *raftDriver) onLeaderChange(g *group, c replica.Change) {
+func (d *raftDriver) onLeaderChange(g *raftGroup, c replica.Change) {
 	leads, cache := uint64(0), d.engine.cfg.FollowerCacheBytes
 	if c.Leads {
 		leads, cache = c.Term, d.engine.cfg.CacheBytes
@@ -382,7 +382,7 @@ func (d *raftDriver) onLeaderChange(g *group, c replica.Change) {
 
 // raftPanicError converts a panic of raft into an error. Raft panics with only the text of a disk
 // error, so the original error is wrapped too: it shows whether the data is damaged.
-func raftPanicError(g *group, v any) error {
+func raftPanicError(g *raftGroup, v any) error {
 	err := fmt.Errorf("raft panicked: %v\n%s", v, debug.Stack())
 	if fault := g.core.Fault(); fault != nil {
 		err = fmt.Errorf("%w: %w", fault, err)

@@ -25,7 +25,7 @@ func TestOpenRequestsAreAnswered(t *testing.T) {
 	}{
 		"deposed":     {func(r *engineRig) { r.deliver(pb.MsgHeartbeat, 2, 7, 0) }, []string{"read not leader"}},
 		"quorum lost": {func(*engineRig) { time.Sleep(3 * time.Second) }, []string{"read not leader"}},
-		"damaged":     {func(r *engineRig) { r.Damaged(storage.Damage{Err: errInjected}) }, []string{"read stopped"}},
+		"damaged":     {func(r *engineRig) { r.ReportDamage(storage.Damage{Err: errInjected}) }, []string{"read stopped"}},
 		"fatal":       {func(r *engineRig) { r.fatal(errInjected); r.fatal(errInjected) }, []string{"fatal", "read stopped"}},
 		"stopped":     {func(r *engineRig) { r.Stop(context.Background()) }, []string{"flush", "read stopped"}},
 	} {
@@ -39,7 +39,7 @@ func TestOpenRequestsAreAnswered(t *testing.T) {
 				c.end(r)
 				r.expectAnyOrder(append(c.want, "proposal unknown", "change unknown", "resign 6")...)
 				r.equal("waiters, rounds, holds", all(g.waiters.count.Load(), len(g.readRounds.rounds), r.flushHolds.Load()), all(0, 0, 0))
-				if s := r.Status(0); name != "stopped" && (s.Leads || s.Opened || s.Leader == 1 || s.Progress != nil) {
+				if s := r.Status(0); name != "stopped" && (s.Leads || s.Established || s.Leader == 1 || s.Progress != nil) {
 					r.t.Errorf("still leads: %+v", s)
 				}
 			})
@@ -99,7 +99,7 @@ func TestRefusedRequestsLeaveNothing(t *testing.T) {
 func TestLeaderStatusAndMetrics(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		var changes atomic.Int32
-		r.cfg.Changed = func(storage.GroupID) { changes.Add(1) }
+		r.cfg.OnLeaderChange = func(storage.GroupID) { changes.Add(1) }
 		r.cfg.FollowerCacheBytes = 1
 		g := r.leader()
 		r.propose(5, 100)
@@ -119,7 +119,7 @@ func TestLeaderStatusAndMetrics(t *testing.T) {
 		r.propose(6, 100)
 		r.take()
 		s := r.Status(0)
-		r.equal("status", all(s.Replica, s.Leader, s.Leads, s.Opened, s.Term, s.Commit, s.Applied, s.First, s.Last, s.Conf, s.Terms),
+		r.equal("status", all(s.Replica, s.Leader, s.Leads, s.Established, s.Term, s.Commit, s.Applied, s.First, s.Last, s.Conf, s.Terms),
 			"[1 1 true true 6 7 7 6 8 voters [1 2 3] [{5 5} {6 6}]]")
 		r.equal("progress", s.Progress, "[{2 7 false true false} {3 0 false false true}]")
 		r.equal("sizes", all(s.LogBytes > 100, s.CacheBytes > 100, g.sizes.retained()), all(true, true, envelope.Size))
@@ -179,7 +179,7 @@ func TestInboxLimits(t *testing.T) {
 func TestReplicaStopsDuringAPass(t *testing.T) {
 	for _, early := range []bool{true, false} {
 		withRig(t, func(r *engineRig) {
-			r.cfg.Changed = func(storage.GroupID) { panic("on purpose") }
+			r.cfg.OnLeaderChange = func(storage.GroupID) { panic("on purpose") }
 			r.add(0)
 			r.propose(6, 100)
 			r.read()
@@ -201,14 +201,14 @@ func TestGateAndFlushes(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		var gate Gate
 		lived := func(_ storage.GroupID, id storage.ReplicaID) bool { return id == 2 }
-		gate.Together()()
+		gate.BeginBatch()()
 		gate.Receive(0, nil)
 		gate.Unreachable(0, 2)
-		gate.Gone(lived)
+		gate.ReportExit(lived)
 		r.is(gate.ReceiveSnapshot(identity.NodeID{}, 0, nil, nil), errNoEngine)
 		gate.Open(r.Engine)
 		r.follower()
-		before, end := r.flushes, gate.Together()
+		before, end := r.flushes, gate.BeginBatch()
 		for _, want := range []int{0, 1, 1, 2} {
 			gate.Receive(0, []*pb.Message{raftMessage(pb.MsgHeartbeat, 2, 6, 0)})
 			synctest.Wait()
@@ -216,10 +216,10 @@ func TestGateAndFlushes(t *testing.T) {
 		}
 		end()
 		r.equal("flushes, holds", all(r.flushes-before, r.flushHolds.Load()), all(3, 0))
-		gate.Gone(func(storage.GroupID, storage.ReplicaID) bool { return false })
+		gate.ReportExit(func(storage.GroupID, storage.ReplicaID) bool { return false })
 		synctest.Wait()
 		r.equal("leader after another process ended", r.Status(0).Leader, 2)
-		gate.Gone(lived)
+		gate.ReportExit(lived)
 		synctest.Wait()
 		r.equal("leader after its process ended", r.Status(0).Leader, 0)
 	})

@@ -55,8 +55,8 @@ type Engine struct {
 
 // groupSet is immutable.
 type groupSet struct {
-	byID map[storage.GroupID]*group
-	list []*group
+	byID map[storage.GroupID]*raftGroup
+	list []*raftGroup
 }
 
 // Open creates an engine, which runs after Start. Groups may be added before or after Start.
@@ -225,7 +225,7 @@ func (e *Engine) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte)
 // do not fit in the group's inbox are dropped; raft resends them.
 func (e *Engine) Receive(g storage.GroupID, messages []*pb.Message) {
 	if gr := e.group(g); gr != nil {
-		if e.cfg.Full != nil && e.cfg.Full() {
+		if e.cfg.DiskFull != nil && e.cfg.DiskFull() {
 			messages = withoutAppends(messages)
 		}
 		gr.post(func(in *groupInput) {
@@ -254,10 +254,10 @@ func (e *Engine) Unreachable(g storage.GroupID, to storage.ReplicaID) {
 	})
 }
 
-// Gone reports that another node's process has certainly ended; it is not merely unreachable. lived
+// ReportExit reports that another node's process has certainly ended; it is not merely unreachable. lived
 // reports whether a replica ran in that process. The groups that it led elect a new leader without
 // waiting for the election timeout, once their other voters were notified too. It does not block.
-func (e *Engine) Gone(lived func(g storage.GroupID, r storage.ReplicaID) bool) {
+func (e *Engine) ReportExit(lived func(g storage.GroupID, r storage.ReplicaID) bool) {
 	for _, g := range e.allGroups() {
 		leader := g.status.Load().Leader
 		if leader != 0 && leader != g.replica && lived(g.id, leader) {
@@ -269,12 +269,12 @@ func (e *Engine) Gone(lived func(g storage.GroupID, r storage.ReplicaID) bool) {
 // maxUnreachable limits the queued reports of unreachable replicas. A group has few replicas.
 const maxUnreachable = 64
 
-func (e *Engine) group(id storage.GroupID) *group { return e.groups.Load().byID[id] }
+func (e *Engine) group(id storage.GroupID) *raftGroup { return e.groups.Load().byID[id] }
 
-func (e *Engine) allGroups() []*group { return e.groups.Load().list }
+func (e *Engine) allGroups() []*raftGroup { return e.groups.Load().list }
 
 // register adds a prepared group to the running groups and assigns it a driver.
-func (e *Engine) register(gr *group) error {
+func (e *Engine) register(gr *raftGroup) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
@@ -291,25 +291,25 @@ func (e *Engine) register(gr *group) error {
 var errAlreadyRunning = errors.New("the group is already running")
 
 // insertLocked adds g to the group set. The caller holds e.mu.
-func (e *Engine) insertLocked(g *group) {
+func (e *Engine) insertLocked(g *raftGroup) {
 	old := e.groups.Load()
 	set := &groupSet{byID: maps.Clone(old.byID), list: append(slices.Clone(old.list), g)}
 	if set.byID == nil {
-		set.byID = map[storage.GroupID]*group{}
+		set.byID = map[storage.GroupID]*raftGroup{}
 	}
 	set.byID[g.id] = g
-	slices.SortFunc(set.list, func(a, b *group) int { return int(a.id) - int(b.id) })
+	slices.SortFunc(set.list, func(a, b *raftGroup) int { return int(a.id) - int(b.id) })
 	e.groups.Store(set)
 }
 
 // unregister removes a group from the running groups.
-func (e *Engine) unregister(gr *group) {
+func (e *Engine) unregister(gr *raftGroup) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	old := e.groups.Load()
 	set := &groupSet{byID: maps.Clone(old.byID), list: slices.Clone(old.list)}
 	delete(set.byID, gr.id)
-	set.list = slices.DeleteFunc(set.list, func(g *group) bool { return g == gr })
+	set.list = slices.DeleteFunc(set.list, func(g *raftGroup) bool { return g == gr })
 	e.groups.Store(set)
 }
 

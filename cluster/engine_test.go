@@ -365,6 +365,6 @@ func TestIdleGroupOpens(t *testing.T) {
 	}
 	n.engine.Start()
 	for g := range storage.GroupID(4) {
-		eventually(t, "an open group", func() bool { return n.engine.Status(g).Opened })
+		eventually(t, "an open group", func() bool { return n.engine.Status(g).Established })
 	}
 }

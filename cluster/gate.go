@@ -27,9 +27,9 @@ func (g *Gate) Receive(id storage.GroupID, messages []*pb.Message) {
 	}
 }
 
-// Together starts a batch of Receive calls, so that the responses can share one network frame. The
+// BeginBatch starts a batch of Receive calls, so that the responses can share one network frame. The
 // returned function ends the batch.
-func (g *Gate) Together() (end func()) {
+func (g *Gate) BeginBatch() (end func()) {
 	e := g.engine.Load()
 	if e == nil {
 		return func() {}
@@ -45,10 +45,10 @@ func (g *Gate) Unreachable(id storage.GroupID, to storage.ReplicaID) {
 	}
 }
 
-// Gone forwards to Engine.Gone.
-func (g *Gate) Gone(lived func(storage.GroupID, storage.ReplicaID) bool) {
+// ReportExit forwards to Engine.ReportExit.
+func (g *Gate) ReportExit(lived func(storage.GroupID, storage.ReplicaID) bool) {
 	if e := g.engine.Load(); e != nil {
-		e.Gone(lived)
+		e.ReportExit(lived)
 	}
 }
 

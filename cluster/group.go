@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// group is this node's replica of one raft group, with its queues. The fields of the first block
-// never change once the group is registered.
-type group struct {
+// raftGroup is this node's replica of one raft raftGroup, with its queues. The fields of the first block
+// never change once the raftGroup is registered.
+type raftGroup struct {
 	engine  *Engine
 	id      storage.GroupID
 	replica storage.ReplicaID
@@ -74,7 +74,7 @@ type replicaFailure struct{ err error }
 
 // post calls add on the group's queued input, under the inbox's lock, and schedules the group. If
 // the inbox is closed, post returns false without calling add.
-func (g *group) post(add func(*groupInput)) bool {
+func (g *raftGroup) post(add func(*groupInput)) bool {
 	b := &g.inbox
 	b.mu.Lock()
 	if b.closed {
@@ -92,7 +92,7 @@ func (g *group) post(add func(*groupInput)) bool {
 }
 
 // propose queues p, or fails it at once.
-func (g *group) propose(p proposal) {
+func (g *raftGroup) propose(p proposal) {
 	cfg := &g.engine.cfg
 	full := false
 	ok := g.post(func(in *groupInput) {
@@ -111,7 +111,7 @@ func (g *group) propose(p proposal) {
 	}
 }
 
-func (g *group) readIndex(done func(uint64, error)) {
+func (g *raftGroup) readIndex(done func(uint64, error)) {
 	full := false
 	ok := g.post(func(in *groupInput) {
 		if full = len(in.reads) >= maxReads; !full {
@@ -126,7 +126,7 @@ func (g *group) readIndex(done func(uint64, error)) {
 	}
 }
 
-func (g *group) postOwnAcked(known []replica.Acked) {
+func (g *raftGroup) postOwnAcked(known []replica.Acked) {
 	for _, a := range known {
 		if a.Replica == g.replica {
 			g.post(func(in *groupInput) { in.ownAcked = append(in.ownAcked, a) })
@@ -138,7 +138,7 @@ func (g *group) postOwnAcked(known []replica.Acked) {
 // needs no ticks, because it sends no heartbeats and cannot be deposed. A group with deferTicks is
 // scheduled only when its heartbeats are due, or when it is a follower that should have received
 // one.
-func (g *group) tick(heartbeatDue bool) {
+func (g *raftGroup) tick(heartbeatDue bool) {
 	leads := g.leaderTerm.Load() != 0
 	if leads && g.status.Load().Alone {
 		return
@@ -158,7 +158,7 @@ func (g *group) tick(heartbeatDue bool) {
 }
 
 // updateDeferTicks records, after a driver's pass, whether the group's next ticks may be deferred.
-func (g *group) updateDeferTicks() {
+func (g *raftGroup) updateDeferTicks() {
 	leads := g.leaderTerm.Load()
 	deferred := g.core.Calm() && (leads == 0 || leads == g.alignedTerm)
 	g.deferTicks.Store(deferred)
@@ -169,7 +169,7 @@ func (g *group) updateDeferTicks() {
 
 // publishStatus makes the core's status visible to other goroutines. The other replicas' progress
 // is refreshed only if withProgress is set.
-func (g *group) publishStatus(withProgress bool) {
+func (g *raftGroup) publishStatus(withProgress bool) {
 	p := &publishedStatus{Status: g.core.Status()}
 	switch {
 	case !p.Leads || p.Alone:
@@ -183,7 +183,7 @@ func (g *group) publishStatus(withProgress bool) {
 
 // appliedEntries returns the number of applied entries in the log, excluding those about to be
 // truncated.
-func (g *group) appliedEntries() uint64 {
+func (g *raftGroup) appliedEntries() uint64 {
 	first, applied := max(g.status.Load().First, g.truncateTo.Load()+1), g.applied.Load()
 	return max(applied+1, first) - first
 }
@@ -191,7 +191,7 @@ func (g *group) appliedEntries() uint64 {
 // readEntry returns the data of an applied entry, from the cache or the log. If the entry is
 // damaged and no other voter has a copy, it returns the readable parts. That is safe because each
 // payload's checksum is verified when the payload is read.
-func (g *group) readEntry(index uint64) ([]byte, error) {
+func (g *raftGroup) readEntry(index uint64) ([]byte, error) {
 	if data, ok := g.cache.Data(index); ok {
 		return data, nil
 	}
@@ -211,7 +211,7 @@ var errInstalling = errors.New("a snapshot is being installed")
 
 // checkStateUsable returns an error if the group's state cannot be spilled into or viewed now. It
 // runs in the apply loop.
-func (g *group) checkStateUsable() error {
+func (g *raftGroup) checkStateUsable() error {
 	switch {
 	case g.failure.Load() != nil:
 		return g.stoppedErr()
@@ -222,7 +222,7 @@ func (g *group) checkStateUsable() error {
 }
 
 // acquireStores adds the caller to storeUsers. It returns false if the replica has stopped.
-func (g *group) acquireStores() bool {
+func (g *raftGroup) acquireStores() bool {
 	g.storeUsersMu.Lock()
 	defer g.storeUsersMu.Unlock()
 	if g.storesClosed || g.failure.Load() != nil {
@@ -233,7 +233,7 @@ func (g *group) acquireStores() bool {
 }
 
 // closeStores rejects new users of the group's stores and waits for the current ones.
-func (g *group) closeStores() {
+func (g *raftGroup) closeStores() {
 	g.storeUsersMu.Lock()
 	g.storesClosed = true
 	g.storeUsersMu.Unlock()
@@ -241,7 +241,7 @@ func (g *group) closeStores() {
 }
 
 // declineSnapshot fails the staged snapshot, if raft has not accepted it.
-func (g *group) declineSnapshot() {
+func (g *raftGroup) declineSnapshot() {
 	if in := g.stagedSnapshot; in != nil {
 		g.stagedSnapshot = nil
 		in.done <- ErrSnapshot
@@ -250,7 +250,7 @@ func (g *group) declineSnapshot() {
 
 // fail stops this replica permanently. A replica never skips an entry that it cannot process. fail
 // may be called from any goroutine, and more than once.
-func (g *group) fail(err error) {
+func (g *raftGroup) fail(err error) {
 	if !g.failure.CompareAndSwap(nil, &replicaFailure{quarantineIfCorrupt(err)}) {
 		return
 	}
@@ -275,7 +275,7 @@ func (g *group) fail(err error) {
 
 // refuse fails the requests in an input that the driver will not process. Requests that were
 // already handled are zero values.
-func (g *group) refuse(in groupInput) {
+func (g *raftGroup) refuse(in groupInput) {
 	for _, p := range in.proposals {
 		if p.done != nil {
 			p.done(nil, g.stoppedErr())
@@ -297,7 +297,7 @@ func (g *group) refuse(in groupInput) {
 }
 
 // stoppedErr returns the error for requests to a stopped group.
-func (g *group) stoppedErr() error {
+func (g *raftGroup) stoppedErr() error {
 	if f := g.failure.Load(); f != nil {
 		return fmt.Errorf("replica of group %d: %w: %w", g.id, ErrStopped, f.err)
 	}

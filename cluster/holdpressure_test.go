@@ -19,7 +19,7 @@ func TestStrainOfASnapshot(t *testing.T) {
 	disk := c.close(3).(*crashableFS)
 	c.truncatePast(3)
 	k, _ := c.leader()
-	if s := c.nodes[k].engine.Strain(0); s != 0 {
+	if s := c.nodes[k].engine.LogHoldPressure(0); s != 0 {
 		t.Errorf("strain %v without a snapshot", s)
 	}
 	going, stalled := make(chan struct{}), make(chan struct{})
@@ -44,7 +44,7 @@ func TestStrainOfASnapshot(t *testing.T) {
 	<-stalled
 	strain := func() (most float64) {
 		for _, n := range c.nodes {
-			most = max(most, n.engine.Strain(0))
+			most = max(most, n.engine.LogHoldPressure(0))
 		}
 		return most
 	}
@@ -69,7 +69,7 @@ func TestStrainOfASnapshot(t *testing.T) {
 func TestFullFollower(t *testing.T) {
 	var full sync.Map // node → true
 	c := newTestCluster(t, func(cfg *cluster.Config) {
-		cfg.Full = func() bool { _, ok := full.Load(cfg.Log); return ok }
+		cfg.DiskFull = func() bool { _, ok := full.Load(cfg.Log); return ok }
 	}).growToThree()
 	c.propose(1)
 	k, _ := c.leader()

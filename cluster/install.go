@@ -14,7 +14,7 @@ import (
 // being deleted during the install.
 type snapshotInstall struct {
 	engine   *Engine
-	group    *group
+	group    *raftGroup
 	job      *replica.AppendJob
 	snapshot *stagedSnapshot
 }

@@ -192,7 +192,7 @@ func TestSnapshotWaitsForRoom(t *testing.T) {
 	var mu sync.Mutex
 	asked, full := 0, true
 	n := c.open(2, newDisk(), 22, true, func(cfg *cluster.Config) {
-		cfg.Room = func(bytes int64) error {
+		cfg.CheckSpace = func(bytes int64) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if asked++; full && bytes > 0 {

@@ -76,11 +76,11 @@ func TestEveryLogReadErrorIsReturned(t *testing.T) {
 				r.equal("an intact replica is quarantined", errors.Is(err, ErrQuarantined), false)
 				return err
 			}
-			_, err := r.Missing(0)
+			_, err := r.LostEntries(0)
 			return err
 		},
 		"replay": func(r *engineRig, _ *flakyStore, sm *tracedMachine) error {
-			c, err := FindCopy(r.cfg.Log, 0, sm.Applied)
+			c, err := FindStoredReplica(r.cfg.Log, 0, sm.Applied)
 			if err != nil {
 				return err
 			}

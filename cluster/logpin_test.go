@@ -32,7 +32,7 @@ func TestLogIsHeldForASnapshot(t *testing.T) {
 		toy.mu.Unlock()
 		for range 200 {
 			n.wait(n.propose(0, toy.leading(), packet(1000, 1)))
-			n.engine.MakeRoom()
+			n.engine.ReclaimSpace()
 		}
 		if err := send(); errors.Is(err, storage.ErrCompacted) {
 			t.Errorf("the log was cut under a snapshot: %v", err)

@@ -19,13 +19,13 @@ type logWriter struct {
 	// It is 0 between writes.
 	writeStart atomic.Int64
 	// heldForInstall holds back the requests of groups that are installing a snapshot.
-	heldForInstall map[*group][]logRequest
+	heldForInstall map[*raftGroup][]logRequest
 }
 
 // logRequest is one request to the log writer: an append job, a truncation, or a stage function
 // that adds to a synced batch.
 type logRequest struct {
-	group       *group
+	group       *raftGroup
 	job         *replica.AppendJob
 	truncate    storage.Position
 	stage       func(*storage.LogBatch)
@@ -35,7 +35,7 @@ type logRequest struct {
 }
 
 func newLogWriter(e *Engine) *logWriter {
-	return &logWriter{engine: e, requests: newWorkQueue[logRequest](), heldForInstall: map[*group][]logRequest{}}
+	return &logWriter{engine: e, requests: newWorkQueue[logRequest](), heldForInstall: map[*raftGroup][]logRequest{}}
 }
 
 // enqueueSynced queues a write: stage adds it to a batch, and done, if not nil, is called after

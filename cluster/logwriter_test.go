@@ -29,7 +29,7 @@ func TestLogWriterOverwritesInOnePass(t *testing.T) {
 	e := &Engine{cfg: cfg, metrics: m}
 	e.awake = newAwakeClock(e.now, time.Second)
 	w := newLogWriter(e)
-	g := &group{id: 3}
+	g := &raftGroup{id: 3}
 	batch := log.NewBatch()
 	batch.PutReplica(storage.ReplicaMeta{Group: 3, Replica: 1, State: storage.ReplicaLive, Truncated: replica.InitialPosition()})
 	if err := batch.Commit(true); err != nil {

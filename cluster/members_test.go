@@ -284,12 +284,12 @@ func TestQuarantineOutlivesRestart(t *testing.T) {
 		c.mesh.attach(k, n.engine)
 		return n.engine.JoinGroup(0, id, n.toys[0])
 	}
-	c.nodes[1].engine.Damaged(storage.Damage{Group: 0, Err: storage.ErrCorrupt})
+	c.nodes[1].engine.ReportDamage(storage.Damage{Group: 0, Err: storage.ErrCorrupt})
 	if err := restart(1, 11); err != nil {
 		t.Fatalf("the only voter: %v", err)
 	}
 	c.growToThree()
-	c.nodes[3].engine.Damaged(storage.Damage{Group: 0, Err: fmt.Errorf("table 7: %w", storage.ErrCorrupt)})
+	c.nodes[3].engine.ReportDamage(storage.Damage{Group: 0, Err: fmt.Errorf("table 7: %w", storage.ErrCorrupt)})
 	eventually(t, "the record", func() bool {
 		_, err := c.nodes[3].log.Node([]byte("quarantine/\x00\x00\x00\x00"))
 		return err == nil

@@ -103,7 +103,7 @@ func (e *Engine) RemoveGroup(g storage.GroupID) error {
 
 // writeTombstone waits until the driver and incoming snapshots have finished with the group, syncs
 // its tombstone, and waits for the apply loop to finish with it too.
-func (e *Engine) writeTombstone(gr *group) error {
+func (e *Engine) writeTombstone(gr *raftGroup) error {
 	if err := e.await(gr.driver.call); err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (e *Engine) writeTombstone(gr *group) error {
 
 // deleteReplicaData deletes everything of a removed replica except its tombstone. It deletes the
 // state by installing an empty snapshot, which also removes damaged blocks.
-func (e *Engine) deleteReplicaData(gr *group) error {
+func (e *Engine) deleteReplicaData(gr *raftGroup) error {
 	lower, upper := gr.sm.KeyRange()
 	stage, err := e.cfg.State.NewStage(gr.id)
 	if err == nil {

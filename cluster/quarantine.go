@@ -10,11 +10,11 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Damaged quarantines the replica whose records a store found damaged, in the log or in the state.
+// ReportDamage quarantines the replica whose records a store found damaged, in the log or in the state.
 // The quarantine lasts across restarts, until RemoveGroup deletes the replica. All damage found
 // outside the engine is reported here; the method fits storage.StateConfig. It may be called from
 // any goroutine, at any time and more than once, and does not block. Unknown groups are ignored.
-func (e *Engine) Damaged(d storage.Damage) {
+func (e *Engine) ReportDamage(d storage.Damage) {
 	if gr := e.group(d.Group); gr != nil {
 		gr.fail(fmt.Errorf("%w: %w", ErrQuarantined, d.Err))
 	}
@@ -63,14 +63,14 @@ func quarantineKey(g storage.GroupID) []byte {
 // persistQuarantine queues a synced record of a quarantine. Without the record the replica would
 // vote again after a restart, until the damage is next read. A group's only voter cannot be
 // replaced, so it gets no record and may try again. persistQuarantine does not block.
-func (g *group) persistQuarantine(err error) {
+func (g *raftGroup) persistQuarantine(err error) {
 	s := g.status.Load()
 	if !errors.Is(err, ErrQuarantined) || s.Conf == nil || s.SoleVoter {
 		return
 	}
 	text := err.Error()
 	value := append(binary.BigEndian.AppendUint64([]byte{1}, uint64(g.replica)), text[:min(len(text), maxQuarantineReason)]...)
-	diverged, _ := errors.AsType[*Contradicted](err)
+	diverged, _ := errors.AsType[*DivergenceError](err)
 	g.engine.writer.enqueueSynced(func(b *storage.LogBatch) {
 		b.PutNode(quarantineKey(g.id), value)
 		if diverged != nil {

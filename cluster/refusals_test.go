@@ -18,10 +18,10 @@ func TestCallsNeedAGroupAndARunningEngine(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		g := r.add(0)
 		for id, want := range map[storage.GroupID]error{0: ErrStopped, 1: ErrNoGroup} {
-			r.is(errorOf(r.ArmPhoto(id, 9)), want)
-			r.is(errorOf(r.WholePhoto(context.Background(), id)), want)
-			r.is(r.Compare(id, replica.Agreed{}), want)
-			r.equal("missing", all(r.Missing(id)), all(nil, nil))
+			r.is(errorOf(r.ViewAt(id, 9)), want)
+			r.is(errorOf(r.SpilledView(context.Background(), id)), want)
+			r.is(r.CompareCommitted(id, replica.Agreed{}), want)
+			r.equal("missing", all(r.LostEntries(id)), all(nil, nil))
 		}
 		r.is(errorOf(r.ReadAt(1, 6, 0, 0, nil)), ErrNoGroup)
 		r.is(r.TransferLeader(1, 2), ErrNoGroup)
@@ -29,7 +29,7 @@ func TestCallsNeedAGroupAndARunningEngine(t *testing.T) {
 		r.is(r.register(g), errAlreadyRunning)
 		r.equal("an empty configuration is refused", errorOf(Open(Config{})) != nil, true)
 		r.must(r.Stop(context.Background()))
-		r.is(r.Compare(0, replica.Agreed{}), nil)
+		r.is(r.CompareCommitted(0, replica.Agreed{}), nil)
 	})
 }
 
@@ -84,7 +84,7 @@ func TestOnlyDamageInASnapshotQuarantinesItsSender(t *testing.T) {
 
 func TestUnknownFreeSpaceRefusesNothing(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		r.cfg.Free = func() (int64, bool) { return 0, false }
+		r.cfg.FreeBytes = func() (int64, bool) { return 0, false }
 		g := r.leader()
 		r.equal("limits", all(r.truncator.limits(0)), all(r.cfg.GroupLogBytes, r.cfg.TotalLogBytes, int64(math.MaxInt64)))
 		r.must(r.snapshotSender.checkStillNeeded(snapshotRequest{group: g, term: 6}))
@@ -92,7 +92,7 @@ func TestUnknownFreeSpaceRefusesNothing(t *testing.T) {
 			r.equal("there is a budget", budget > 1000, true)
 			return upTo, 1000, nil
 		}
-		p, err := r.WholePhoto(context.Background(), 0)
+		p, err := r.SpilledView(context.Background(), 0)
 		r.must(err)
 		p.Close()
 	})

@@ -45,7 +45,7 @@ func TestTombstoneComesFirst(t *testing.T) {
 func TestRefusedSnapshotsGiveTheirPlaceBack(t *testing.T) {
 	n := openNode(t, vfs.NewMem(), 2, func(cfg *cluster.Config) { cfg.SnapshotWait = 10 * time.Millisecond })
 	term := n.leader(0)
-	n.engine.Damaged(storage.Damage{Group: 1, Err: storage.ErrCorrupt})
+	n.engine.ReportDamage(storage.Damage{Group: 1, Err: storage.ErrCorrupt})
 	newer := replica.SnapshotOf(storage.Position{Index: 1000, Term: term}, n.engine.Status(0).Conf, nil)
 	for _, c := range []struct {
 		what string
@@ -84,10 +84,10 @@ func TestComparedBeforeItIsDeleted(t *testing.T) {
 		{append(slices.Clone(s.Terms), replica.TermStart{Term: s.Term + 1, First: s.Commit - 1}), s.Commit - 1},
 	} {
 		agreed.Terms = x.terms
-		if err := n.engine.Compare(0, agreed); err != nil {
+		if err := n.engine.CompareCommitted(0, agreed); err != nil {
 			t.Fatal(err)
 		}
-		missing, err := n.engine.Missing(0)
+		missing, err := n.engine.LostEntries(0)
 		if err != nil || (missing == nil) != (x.from == 0) || missing != nil && (missing.From != x.from || missing.Last != s.Last || missing.Leader != 99) {
 			t.Errorf("the group has terms %v: %+v is missing, %v", x.terms, missing, err)
 		}
@@ -101,7 +101,7 @@ func TestSuccessorIsNotTakenForTheQuarantined(t *testing.T) {
 	c.propose(1)
 	c.agree()
 	n := c.nodes[3]
-	n.engine.Damaged(storage.Damage{Group: 0, Err: storage.ErrCorrupt})
+	n.engine.ReportDamage(storage.Damage{Group: 0, Err: storage.ErrCorrupt})
 	eventually(t, "the record of the quarantine", func() bool {
 		_, err := n.log.Node([]byte("quarantine/\x00\x00\x00\x00"))
 		return err == nil

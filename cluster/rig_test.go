@@ -186,7 +186,7 @@ func (r *engineRig) seed(id storage.GroupID) *tracedMachine {
 	return sm
 }
 
-func (r *engineRig) add(id storage.GroupID) *group {
+func (r *engineRig) add(id storage.GroupID) *raftGroup {
 	r.must(r.AddGroup(id, 1, r.seed(id)))
 	r.take()
 	return r.group(id)
@@ -203,7 +203,7 @@ func (r *engineRig) deliver(typ pb.MessageType, from, term, index uint64) {
 }
 
 // follower starts the engine with group 0, which replica 2 leads in term 6.
-func (r *engineRig) follower() *group {
+func (r *engineRig) follower() *raftGroup {
 	g := r.add(0)
 	r.Start()
 	r.deliver(pb.MsgHeartbeat, 2, 6, 0)
@@ -212,13 +212,13 @@ func (r *engineRig) follower() *group {
 }
 
 // leader starts the engine with group 0, which it leads in term 6. Replica 2 has entry 6; replica 3 is silent.
-func (r *engineRig) leader() *group {
+func (r *engineRig) leader() *raftGroup {
 	g := r.add(0)
 	g.post(func(in *groupInput) { in.campaign = true })
 	r.Start()
 	r.deliver(pb.MsgPreVoteResp, 2, 6, 0)
 	r.deliver(pb.MsgVoteResp, 2, 6, 0)
-	r.equal("opened before the first entry is applied", r.Status(0).Opened, false)
+	r.equal("opened before the first entry is applied", r.Status(0).Established, false)
 	r.deliver(pb.MsgAppResp, 2, 6, 6)
 	r.expect("sync", "sync", "apply 6", "lead 6")
 	return g

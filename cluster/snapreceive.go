@@ -43,7 +43,7 @@ func (e *Engine) ReceiveSnapshot(g storage.GroupID, m *pb.Message, body io.Reade
 	return nil
 }
 
-func (e *Engine) receiveSnapshot(gr *group, m *pb.Message, body io.Reader) error {
+func (e *Engine) receiveSnapshot(gr *raftGroup, m *pb.Message, body io.Reader) error {
 	if err := e.acquireReceive(); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (e *Engine) acquireReceive() error {
 const spaceCheckBytes = 32 << 20
 
 // stageSnapshot writes a snapshot's data to staging files, apart from the state.
-func (e *Engine) stageSnapshot(gr *group, body io.Reader) error {
+func (e *Engine) stageSnapshot(gr *raftGroup, body io.Reader) error {
 	lower, upper := gr.sm.KeyRange()
 	if err := e.checkSpace(); err != nil {
 		return err
@@ -150,10 +150,10 @@ func (e *Engine) checkSpace() error {
 		return ErrStopped
 	default:
 	}
-	if e.cfg.Room == nil {
+	if e.cfg.CheckSpace == nil {
 		return nil
 	}
-	return e.cfg.Room(spaceCheckBytes)
+	return e.cfg.CheckSpace(spaceCheckBytes)
 }
 
-func (e *Engine) dropStaged(gr *group) error { return e.cfg.State.DropStage(gr.id) }
+func (e *Engine) dropStaged(gr *raftGroup) error { return e.cfg.State.DropStage(gr.id) }

@@ -48,7 +48,7 @@ func TestFreeSpaceIsCheckedWhileASnapshotArrives(t *testing.T) {
 		}()
 		body := &countingReader{Reader: in}
 		var checks []int
-		r.cfg.Room = func(need int64) error {
+		r.cfg.CheckSpace = func(need int64) error {
 			r.equal("bytes asked for", need, 32<<20)
 			if checks = append(checks, body.n>>20); len(checks) >= 3 {
 				return storage.ErrNoRoom
@@ -91,10 +91,10 @@ func TestGatePassesNothingUntilOpened(t *testing.T) {
 		for opened, want := range []error{errNoEngine, ErrSnapshot} {
 			m := raftMessage(pb.MsgHeartbeat, 2, 6, 0)
 			g.leaderTerm.Store(6)
-			end := gate.Together()
+			end := gate.BeginBatch()
 			gate.Receive(0, []*pb.Message{m})
 			gate.Unreachable(0, 3)
-			gate.Gone(func(storage.GroupID, storage.ReplicaID) bool { return true })
+			gate.ReportExit(func(storage.GroupID, storage.ReplicaID) bool { return true })
 			r.equal("holds, messages, losses", all(r.flushHolds.Load()-held, len(g.inbox.in.messages), len(g.inbox.in.unreachable)), all(opened, opened, opened))
 			r.is(gate.ReceiveSnapshot(identity.NodeID{}, 0, m, nil), want)
 			gate.Open(r.Engine)

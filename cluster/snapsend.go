@@ -23,7 +23,7 @@ type snapshotSender struct {
 
 // snapshotRequest is raft's request for a snapshot. m is addressed to the receiver.
 type snapshotRequest struct {
-	group *group
+	group *raftGroup
 	term  uint64
 	m     *pb.Message
 }
@@ -91,7 +91,7 @@ func (s *snapshotSender) checkStillNeeded(req snapshotRequest) error {
 	if req.group.leaderTerm.Load() != req.term {
 		return ErrNotLeader
 	}
-	if free := s.engine.cfg.Free; free != nil {
+	if free := s.engine.cfg.FreeBytes; free != nil {
 		if left, known := free(); known && left <= 0 {
 			return errNoSpaceToPinLog
 		}
@@ -101,7 +101,7 @@ func (s *snapshotSender) checkStillNeeded(req snapshotRequest) error {
 
 // verifyView checks that the view has the applied index and the configuration that the apply loop
 // recorded. A mismatch stops the replica.
-func (s *snapshotSender) verifyView(g *group, p *viewResult) error {
+func (s *snapshotSender) verifyView(g *raftGroup, p *viewResult) error {
 	index, bytes, err := g.sm.AppliedIn(p.state)
 	if err != nil {
 		return err

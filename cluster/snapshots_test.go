@@ -45,14 +45,14 @@ func TestInstallOrderAndEffects(t *testing.T) {
 		g := r.follower()
 		g.sizes.add(5, 100)
 		g.confirmedReads.add(9, []func(uint64, error){func(i uint64, err error) { r.answered("read", i, err) }}, g.applied.Load)
-		passed, err := r.ArmPhoto(0, 8)
+		passed, err := r.ViewAt(0, 8)
 		r.must(err)
 		resume := r.blockAt("install")
 		go func() { r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), nil) }()
 		r.expect("sync", "install")
 		r.equal("marker", all(installMarker(r.cfg.Log, 0, 1)), all(storage.Position{Index: 9, Term: 6}, nil))
 		r.equal("marker of another replica", all(installMarker(r.cfg.Log, 0, 2)), all(storage.Position{}, nil))
-		_, err = r.WholePhoto(context.Background(), 0)
+		_, err = r.SpilledView(context.Background(), 0)
 		r.is(err, errInstalling)
 		for _, index := range []uint64{10, 11} {
 			m := raftMessage(pb.MsgApp, 2, 6, index-1)
@@ -68,7 +68,7 @@ func TestInstallOrderAndEffects(t *testing.T) {
 		r.equal("log", all(r.cfg.Log.Bounds(0)), all(10, 11))
 		r.equal("terms", all(storedTerms(r.cfg.Log, 0)), "[[{5 5} {6 6}] <nil>]")
 		r.equal("installed, waiting", all(r.metric("snapshots_installed_total"), len(r.writer.heldForInstall)), all(1, 0))
-		r.is(passed.err, ErrPassed)
+		r.is(passed.err, ErrIndexPassed)
 	})
 }
 
@@ -131,7 +131,7 @@ func TestSnapshotSender(t *testing.T) {
 			withRig(t, func(r *engineRig) {
 				var free atomic.Int64
 				free.Store(1)
-				r.cfg.Free = func() (int64, bool) { return free.Load(), true }
+				r.cfg.FreeBytes = func() (int64, bool) { return free.Load(), true }
 				g := r.leader()
 				g.sizes.add(6, 100)
 				if outcome == "state differs" {
@@ -172,10 +172,10 @@ func TestSnapshotSender(t *testing.T) {
 // The rig checks at the end that every snapshot of the state was closed.
 func TestPhotosAreBoundedAndReleased(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		r.cfg.Free = func() (int64, bool) { return 300_000, true }
+		r.cfg.FreeBytes = func() (int64, bool) { return 300_000, true }
 		g := r.leader()
 		arm := func(index uint64) *PendingView {
-			s, err := r.ArmPhoto(0, index)
+			s, err := r.ViewAt(0, index)
 			r.must(err)
 			return s
 		}
@@ -183,7 +183,7 @@ func TestPhotosAreBoundedAndReleased(t *testing.T) {
 		for range maxPendingViews {
 			shots = append(shots, arm(7))
 		}
-		_, err := r.ArmPhoto(0, 7)
+		_, err := r.ViewAt(0, 7)
 		r.is(err, ErrDropped)
 		shots[0].Close()
 		never := arm(99)
@@ -202,24 +202,24 @@ func TestPhotosAreBoundedAndReleased(t *testing.T) {
 			r.equal("budget", budget, 150_000)
 			return upTo, 0, nil
 		}
-		whole, err := r.WholePhoto(ctx, 0)
+		whole, err := r.SpilledView(ctx, 0)
 		r.must(err)
-		for _, p := range []*Photo{p, whole} {
+		for _, p := range []*StateView{p, whole} {
 			r.equal("view", all(p.At.Index, p.At.Term, p.Conf, p.Lower, p.Upper), "[7 6 voters [1 2 3] [0 0] [0 1]]")
 			p.Close()
 		}
 		over, end := context.WithCancel(ctx)
 		end()
-		_, err = r.WholePhoto(over, 0)
+		_, err = r.SpilledView(over, 0)
 		r.is(err, context.Canceled)
 		r.failAt("spill 7", storage.ErrNoRoom)
-		_, err = r.WholePhoto(ctx, 0)
+		_, err = r.SpilledView(ctx, 0)
 		r.is(err, storage.ErrNoRoom)
 		r.is(r.Status(0).Err, nil)
 		g.fail(errInjected)
 		_, err = never.Wait(ctx)
 		r.is(err, errInjected)
-		_, err = r.ArmPhoto(0, 7)
+		_, err = r.ViewAt(0, 7)
 		r.is(err, errInjected)
 	})
 }

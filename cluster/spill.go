@@ -13,7 +13,7 @@ import (
 // entries up to upTo into the state. The result is sent to done, which must have buffer space for
 // it.
 type spillRequest struct {
-	group *group
+	group *raftGroup
 	upTo  uint64
 	// cheapUpTo, if not 0, makes this a cheap spill. It covers only entries that are almost
 	// entirely settled, and at most up to cheapUpTo; upTo tracks how far that is. A cheap spill has

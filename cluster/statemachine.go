@@ -96,8 +96,8 @@ func (noTransport) SendSnapshot(_ storage.GroupID, _ *pb.Message, _ func(io.Writ
 
 var errNoTransport = errors.New("no transport to other nodes is configured")
 
-// Unwanted is optionally implemented by a result of Apply that holds resources.
-type Unwanted interface {
+// Droppable is optionally implemented by a result of Apply that holds resources.
+type Droppable interface {
 	// Drop is called once, from the apply loop, if no proposer waits for the result.
 	Drop()
 }

@@ -16,10 +16,10 @@ type Status struct {
 	Leader storage.ReplicaID
 	Leads  bool
 	Term   uint64
-	// Opened is set if this replica leads and has applied the first entry of Term, so that Conf
+	// Established is set if this replica leads and has applied the first entry of Term, so that Conf
 	// includes all changes by earlier leaders. If the last change removed a voter, enough voters
 	// have also stored that change for the removed replica to be deleted safely.
-	Opened bool
+	Established bool
 	// Commit is the last index known to be committed. Applied is the last index applied by this
 	// replica.
 	Commit, Applied uint64
@@ -32,9 +32,9 @@ type Status struct {
 	CacheBytes int64
 	// Conf is the configuration after the last applied change.
 	Conf replica.Conf
-	// Busy is the longest time that applying one entry took within the last minute, including the
+	// SlowestApply is the longest time that applying one entry took within the last minute, including the
 	// current entry. Later entries waited that long.
-	Busy time.Duration
+	SlowestApply time.Duration
 	// Terms holds the terms of the entries up to Commit. It is shared and must not be modified.
 	Terms replica.Terms
 	// Progress is the leader's view of the other replicas at its last tick, sorted by id. It is nil
@@ -56,15 +56,15 @@ func (e *Engine) Status(id storage.GroupID) Status {
 		Group: id, Replica: g.replica, Leader: s.Leader, Term: s.Term,
 		Commit: s.Commit, Applied: g.applied.Load(), First: s.First, Last: s.Last,
 		LogBytes: e.cfg.Log.Bytes(id), CacheBytes: g.cache.Bytes(),
-		Progress: s.progress, Busy: g.applyTimer.recentMax(), Terms: s.CommittedTerms(),
+		Progress: s.progress, SlowestApply: g.applyTimer.recentMax(), Terms: s.CommittedTerms(),
 	}
 	if s.Conf != nil {
 		out.Conf = *s.Conf
 	}
 	out.Leads = g.leaderTerm.Load() == s.Term && s.Leads
-	out.Opened = out.Leads && s.Opened
+	out.Established = out.Leads && s.Opened
 	if f := g.failure.Load(); f != nil {
-		out.Err, out.Leads, out.Opened, out.Leader, out.Progress = f.err, false, false, 0, nil
+		out.Err, out.Leads, out.Established, out.Leader, out.Progress = f.err, false, false, 0, nil
 	}
 	return out
 }

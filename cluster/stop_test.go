@@ -12,11 +12,11 @@ import (
 func TestStopDuringAPhoto(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		g := r.leader()
-		shot, err := r.ArmPhoto(0, 9)
+		shot, err := r.ViewAt(0, 9)
 		r.must(err)
 		resume := r.blockAt("spill 6")
 		go func() {
-			_, err := r.WholePhoto(context.Background(), 0)
+			_, err := r.SpilledView(context.Background(), 0)
 			r.answered("view", nil, err)
 		}()
 		r.expect("spill 6")
@@ -38,7 +38,7 @@ func TestStopDuringAPhoto(t *testing.T) {
 func TestReplicaStopsWhileASnapshotArrives(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		g := r.follower()
-		r.cfg.Room = func(int64) error { g.fail(errInjected); return nil }
+		r.cfg.CheckSpace = func(int64) error { g.fail(errInjected); return nil }
 		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrStopped)
 		g.confirmedReads.add(9, []func(uint64, error){func(i uint64, err error) { r.answered("read", i, err) }}, g.applied.Load)
 		r.expect("read stopped")

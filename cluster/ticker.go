@@ -174,7 +174,7 @@ func (e *Engine) maxDeferredTicks() int { return max(1, e.cfg.ElectionTicks/2) }
 // alignTicks returns how many of n ticks a group should count. Raft times heartbeats from the
 // moment of the election. A new leader skips a tick or two, so that all groups of this node send
 // heartbeats on the same tick, in one network frame per peer.
-func (t *ticker) alignTicks(g *group, n int) int {
+func (t *ticker) alignTicks(g *raftGroup, n int) int {
 	leads := g.leaderTerm.Load()
 	switch {
 	case n == 0 || leads == g.alignedTerm:

@@ -11,8 +11,8 @@ import (
 func TestHeartbeatsComeTogether(t *testing.T) {
 	const apart = 3
 	tk := &ticker{engine: &Engine{cfg: Config{HeartbeatTicks: apart}}}
-	var early, late, follower group
-	counted := map[*group]int{}
+	var early, late, follower raftGroup
+	counted := map[*raftGroup]int{}
 	for n := 1; n <= 4*apart; n++ {
 		tk.count.Add(1)
 		switch n {
@@ -21,7 +21,7 @@ func TestHeartbeatsComeTogether(t *testing.T) {
 		case apart + 2:
 			late.leaderTerm.Store(9)
 		}
-		for _, g := range []*group{&early, &late, &follower} {
+		for _, g := range []*raftGroup{&early, &late, &follower} {
 			counted[g] += tk.alignTicks(g, 1)
 		}
 		if n <= apart && counted[&early] != n || n > 2*apart && counted[&early] != counted[&late]-1 {
@@ -41,14 +41,14 @@ type silentTransport struct{ Transport }
 func (silentTransport) Flush() {}
 
 // idleEngine returns an engine with only a ticker and one follower that defers its ticks.
-func idleEngine() (*Engine, *group) {
+func idleEngine() (*Engine, *raftGroup) {
 	e := &Engine{cfg: Config{Tick: 50 * time.Millisecond, HeartbeatTicks: 3, ElectionTicks: 100}, openedAt: time.Now()}
 	e.quit, e.transport = make(chan struct{}), silentTransport{}
 	e.ticker, e.writer, e.awake = newTicker(e), newLogWriter(e), newAwakeClock(e.now, time.Second)
-	g := &group{engine: e, driver: newRaftDriver(e)}
+	g := &raftGroup{engine: e, driver: newRaftDriver(e)}
 	g.deferTicks.Store(true)
 	g.status.Store(&publishedStatus{})
-	e.groups.Store(&groupSet{list: []*group{g}})
+	e.groups.Store(&groupSet{list: []*raftGroup{g}})
 	return e, g
 }
 

@@ -80,7 +80,7 @@ func TestSettledLogIsCutSoon(t *testing.T) {
 // is truncated up to that point.
 func TestNoMoreIsCopiedThanIsSpare(t *testing.T) {
 	const size, spare = 40_000, 200_000
-	n := openStores(t, vfs.NewMem(), func(c *cluster.Config) { c.Spare = func() int64 { return spare } })
+	n := openStores(t, vfs.NewMem(), func(c *cluster.Config) { c.SpareBytes = func() int64 { return spare } })
 	if err := n.add(0); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func TestNoMoreIsCopiedThanIsSpare(t *testing.T) {
 	last, copied := n.engine.Status(0).Applied, uint64(0)
 	for turns := 0; n.log.Truncated(0).Index < last; turns++ {
 		before := n.log.Truncated(0).Index
-		n.engine.MakeRoom()
+		n.engine.ReclaimSpace()
 		eventually(t, "truncation", func() bool { return n.log.Truncated(0).Index > before })
 		if now := n.log.Truncated(0).Index; turns == 0 && (now-before)/2*size > spare+2*(64<<10) {
 			t.Fatalf("%d entries are cut at once, which had twice as much as %d bytes", now-before, spare)
@@ -144,7 +144,7 @@ func TestMakeRoomAfterAFollowerWasAway(t *testing.T) {
 	leader := c.nodes[k]
 	last := leader.engine.Status(0).Applied
 	eventually(t, "all to be found settled", func() bool {
-		leader.engine.MakeRoom()
+		leader.engine.ReclaimSpace()
 		return leader.toys[0].spilledTo() == last
 	})
 	if got := leader.log.Truncated(0).Index; got >= last {
@@ -153,7 +153,7 @@ func TestMakeRoomAfterAFollowerWasAway(t *testing.T) {
 	c.mesh.isolate(away, false)
 	eventually(t, "truncation on all nodes", func() bool {
 		for _, n := range c.nodes {
-			n.engine.MakeRoom()
+			n.engine.ReclaimSpace()
 			if n.log.Truncated(0).Index < last {
 				return false
 			}
@@ -187,7 +187,7 @@ func TestLogRoom(t *testing.T) {
 	var free atomic.Int64
 	free.Store(4 << 20)
 	n := openNode(t, vfs.NewMem(), 1, smallLogs, func(c *cluster.Config) {
-		c.Free = func() (int64, bool) { return free.Load(), true }
+		c.FreeBytes = func() (int64, bool) { return free.Load(), true }
 	})
 	term := n.leader(0)
 	for i := range 200 {

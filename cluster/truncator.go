@@ -38,10 +38,10 @@ func (t *truncator) wake() {
 	}
 }
 
-// MakeRoom truncates the settled entries now and makes the log release the disk space that it keeps
+// ReclaimSpace truncates the settled entries now and makes the log release the disk space that it keeps
 // for speed. Call it repeatedly while the disk is full: truncation is normally triggered by log
 // growth, and the logs hardly grow while publishing is refused. It does not block.
-func (e *Engine) MakeRoom() {
+func (e *Engine) ReclaimSpace() {
 	e.truncator.diskFull.Store(true)
 	e.truncator.wake()
 }
@@ -75,7 +75,7 @@ func (t *truncator) retryTruncations() {
 
 // truncate asks the driver to truncate g's log up to upTo. The state must be durable up to that
 // index.
-func (t *truncator) truncate(g *group, upTo uint64) {
+func (t *truncator) truncate(g *raftGroup, upTo uint64) {
 	if g.logPinned.Load() {
 		return // unpinLog retries
 	}
@@ -90,7 +90,7 @@ func (t *truncator) truncate(g *group, upTo uint64) {
 
 // unpinLog is called after a snapshot was sent. It retries the truncation that group.logPinned
 // prevented.
-func (t *truncator) unpinLog(g *group) {
+func (t *truncator) unpinLog(g *raftGroup) {
 	g.logPinned.Store(false)
 	if upTo, s := g.truncateTo.Load(), g.status.Load(); upTo >= s.First && g.failure.Load() == nil {
 		t.truncate(g, upTo)
@@ -99,7 +99,7 @@ func (t *truncator) unpinLog(g *group) {
 
 // truncation is a planned truncation of one group's log.
 type truncation struct {
-	group *group
+	group *raftGroup
 	upTo  uint64
 	cheap bool // only as far as the entries are almost entirely settled
 	// canWait means that the log has space for entries that may be settled soon.
@@ -199,7 +199,7 @@ func (t *truncator) runRound() bool {
 // holdLimit returns how many bytes of g's log may be kept for lagging replicas. The limit is higher
 // while a snapshot is being sent, because the snapshot is useless if the entries after it are
 // truncated.
-func (t *truncator) holdLimit(g *group) int64 {
+func (t *truncator) holdLimit(g *raftGroup) int64 {
 	cfg, groups := &t.engine.cfg, t.engine.allGroups()
 	groupCount := int64(max(1, len(groups)))
 	if g.snapshotSends.Load() == 0 {
@@ -215,7 +215,7 @@ func (t *truncator) holdLimit(g *group) int64 {
 
 // heldBytes returns the most that a lagging replica can need of g's log: the entries after the
 // snapshot that is being sent, or else the whole log.
-func (t *truncator) heldBytes(g *group) int64 {
+func (t *truncator) heldBytes(g *raftGroup) int64 {
 	if g.snapshotSends.Load() == 0 {
 		return g.sizes.retained()
 	}
@@ -227,7 +227,7 @@ func (t *truncator) heldBytes(g *group) int64 {
 // receiver will need another snapshot. It is 0 if no snapshot is being sent.
 //
 // Only snapshots hold the log. Backups and other long reads that need payloads spill them first.
-func (t *truncator) holdPressure(g *group) float64 {
+func (t *truncator) holdPressure(g *raftGroup) float64 {
 	if g.snapshotSends.Load() == 0 || g.leaderTerm.Load() == 0 {
 		return 0
 	}
@@ -238,10 +238,10 @@ func (t *truncator) holdPressure(g *group) float64 {
 // holdPressureFrom is the fraction of holdLimit at which the pressure starts to rise.
 const holdPressureFrom = 0.5
 
-// Strain returns how close group g's log is to the limit of what is kept for replicas that are
+// LogHoldPressure returns how close group g's log is to the limit of what is kept for replicas that are
 // receiving a snapshot: from 0 (far from it, or no snapshot) to 1 (at the limit). Proposers should
 // slow down in proportion, or those replicas never catch up.
-func (e *Engine) Strain(g storage.GroupID) float64 {
+func (e *Engine) LogHoldPressure(g storage.GroupID) float64 {
 	if gr := e.group(g); gr != nil {
 		return e.truncator.holdPressure(gr)
 	}
@@ -260,10 +260,10 @@ func (e *Engine) maxHoldPressure() (most float64) {
 func (t *truncator) limits(retained int64) (group, total, maxSpill int64) {
 	cfg := &t.engine.cfg
 	group, total, maxSpill = cfg.GroupLogBytes, cfg.TotalLogBytes, math.MaxInt64
-	if cfg.Free == nil {
+	if cfg.FreeBytes == nil {
 		return group, total, maxSpill
 	}
-	free, known := cfg.Free()
+	free, known := cfg.FreeBytes()
 	if !known {
 		return group, total, maxSpill
 	}
@@ -324,7 +324,7 @@ func (t *truncator) oversizeTruncations() []truncation {
 // it is also kept small compared with the bytes that are truncated.
 func (t *truncator) cheapSpillBudget(diskFull bool) *int64 {
 	limit := int64(math.MaxInt64)
-	if spare := t.engine.cfg.Spare; spare != nil {
+	if spare := t.engine.cfg.SpareBytes; spare != nil {
 		limit = spare()
 	}
 	if !diskFull {

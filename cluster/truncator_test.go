@@ -7,14 +7,14 @@ import (
 )
 
 // sized adds a group that counts n applied entries of 100 bytes, from index 6 on. The log does not hold them.
-func (r *engineRig) sized(id storage.GroupID, n int) *group {
+func (r *engineRig) sized(id storage.GroupID, n int) *raftGroup {
 	g := r.add(id)
 	g.sizes = logSizes{markSpacing: 100}
 	grow(g, n)
 	return g
 }
 
-func grow(g *group, n int) {
+func grow(g *raftGroup, n int) {
 	for range n {
 		g.sizes.add(g.applied.Add(1), 100)
 	}
@@ -22,7 +22,7 @@ func grow(g *group, n int) {
 
 func TestDueCuts(t *testing.T) {
 	free := func(n int64) func(*engineRig) {
-		return func(r *engineRig) { r.cfg.Free = func() (int64, bool) { return n, true } }
+		return func(r *engineRig) { r.cfg.FreeBytes = func() (int64, bool) { return n, true } }
 	}
 	for name, c := range map[string]struct {
 		a, b   int // entries of two groups
@@ -94,7 +94,7 @@ func TestSettledRounds(t *testing.T) {
 		round(9)
 		round(1, "settled 10 true", "spill 10", "flush", "durable 10")
 		round(7)
-		r.MakeRoom()
+		r.ReclaimSpace()
 		round(0, "settled 22 false", "spill 22", "flush", "durable 22")
 		round(1)
 		// If nothing is settled, only every second round flushes.
@@ -103,7 +103,7 @@ func TestSettledRounds(t *testing.T) {
 		round(10, "settled 37 true", "spill 0", "flush")
 		r.equal("truncations", r.metric("log_truncations_total"), 2)
 		for spare, want := range map[int64]string{100: "[100 100]", 900: "[250 900]"} {
-			r.cfg.Spare = func() int64 { return spare }
+			r.cfg.SpareBytes = func() int64 { return spare }
 			r.equal("room for copies", all(*r.truncator.cheapSpillBudget(false), *r.truncator.cheapSpillBudget(true)), want)
 		}
 	})
@@ -137,15 +137,15 @@ func TestLogKeptForOtherReplicas(t *testing.T) {
 		g.bytesAtSnapshot.Store(1100)
 		for _, want := range []float64{0, 0, 0.5, 1} {
 			grow(g, 5)
-			r.equal("strain", all(r.Strain(0), r.metric("log_hold_strain_ratio")), all(want, want))
+			r.equal("strain", all(r.LogHoldPressure(0), r.metric("log_hold_strain_ratio")), all(want, want))
 			r.truncator.retryTruncations()
 			asked(6, 0)
 		}
 		grow(g, 1)
 		r.truncator.retryTruncations()
 		asked(6, 27)
-		r.equal("strain beyond the limit", r.Strain(0), 1)
+		r.equal("strain beyond the limit", r.LogHoldPressure(0), 1)
 		g.leaderTerm.Store(0)
-		r.equal("strain of a follower", r.Strain(0), 0)
+		r.equal("strain of a follower", r.LogHoldPressure(0), 0)
 	})
 }

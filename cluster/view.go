@@ -11,9 +11,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Photo is a read-only view of a replica's state at one applied index, for long reads. The caller
+// StateView is a read-only view of a replica's state at one applied index, for long reads. The caller
 // must close it.
-type Photo struct {
+type StateView struct {
 	// State holds only the group's keys, which are those in [Lower, Upper).
 	State        *storage.StateSnapshot
 	Lower, Upper []byte
@@ -22,15 +22,15 @@ type Photo struct {
 }
 
 // Close releases the view.
-func (p *Photo) Close() {
+func (p *StateView) Close() {
 	if p.State != nil {
 		_ = p.State.Close() // read-only, so an error loses no data
 	}
 }
 
-// ErrPassed means that the replica has already applied entries after the index for which a view was
+// ErrIndexPassed means that the replica has already applied entries after the index for which a view was
 // requested.
-var ErrPassed = errors.New("the replica is past that index")
+var ErrIndexPassed = errors.New("the replica is past that index")
 
 // maxPendingViews limits the pending views of one replica.
 const maxPendingViews = 8
@@ -38,21 +38,21 @@ const maxPendingViews = 8
 // PendingView is a request for a view at an index that may not be applied yet. The caller must
 // close it. A view that Wait has returned must be closed separately.
 type PendingView struct {
-	group *group
+	group *raftGroup
 	index uint64
 	ready chan struct{} // closed once view or err is set
 
 	mu     sync.Mutex
-	view   *Photo
+	view   *StateView
 	err    error
 	closed bool
 }
 
-// ArmPhoto requests a view of this node's replica of group g right after entry index is applied. If
+// ViewAt requests a view of this node's replica of group g right after entry index is applied. If
 // index is the last applied entry, the view is opened at once, or after the current snapshot
 // install. It returns ErrPassed if a later entry is already applied. It blocks until the apply loop
 // has taken the request.
-func (e *Engine) ArmPhoto(g storage.GroupID, index uint64) (*PendingView, error) {
+func (e *Engine) ViewAt(g storage.GroupID, index uint64) (*PendingView, error) {
 	gr := e.group(g)
 	if gr == nil {
 		return nil, fmt.Errorf("view state of group %d: %w", g, ErrNoGroup)
@@ -74,7 +74,7 @@ func (e *Engine) ArmPhoto(g storage.GroupID, index uint64) (*PendingView, error)
 
 // Wait blocks until the view is open and returns it. It fails if ctx is done, the replica skips the
 // index, or the replica or the engine stops.
-func (s *PendingView) Wait(ctx context.Context) (*Photo, error) {
+func (s *PendingView) Wait(ctx context.Context) (*StateView, error) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -115,7 +115,7 @@ func (s *PendingView) isClosed() bool {
 }
 
 // complete sets the result. It must be called at most once.
-func (s *PendingView) complete(p *Photo, err error) {
+func (s *PendingView) complete(p *StateView, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed && p != nil {
@@ -126,11 +126,11 @@ func (s *PendingView) complete(p *Photo, err error) {
 	close(s.ready)
 }
 
-// WholePhoto spills all payloads of group g that are still needed and returns a view of the current
+// SpilledView spills all payloads of group g that are still needed and returns a view of the current
 // state, which therefore does not depend on the log. It blocks until the spill has ended, even if
 // ctx is done earlier. It returns storage.ErrNoRoom if the spill needs more than half of the free
 // disk space.
-func (e *Engine) WholePhoto(ctx context.Context, g storage.GroupID) (*Photo, error) {
+func (e *Engine) SpilledView(ctx context.Context, g storage.GroupID) (*StateView, error) {
 	gr := e.group(g)
 	if gr == nil {
 		return nil, fmt.Errorf("view state of group %d: %w", g, ErrNoGroup)
@@ -140,7 +140,7 @@ func (e *Engine) WholePhoto(ctx context.Context, g storage.GroupID) (*Photo, err
 	}
 	got := make(chan viewResult, 1)
 	req := &spillRequest{group: gr, view: got}
-	if free := e.cfg.Free; free != nil {
+	if free := e.cfg.FreeBytes; free != nil {
 		if left, known := free(); known {
 			req.bytesLeft = new(max(left, 0) / 2)
 		}
@@ -168,7 +168,7 @@ func (e *Engine) WholePhoto(ctx context.Context, g storage.GroupID) (*Photo, err
 		return nil, fmt.Errorf("view state of group %d: %w", g, p.err)
 	}
 	lower, upper := gr.sm.KeyRange()
-	return &Photo{State: p.state, Lower: lower, Upper: upper, At: p.at, Conf: p.conf}, nil
+	return &StateView{State: p.state, Lower: lower, Upper: upper, At: p.at, Conf: p.conf}, nil
 }
 
 // viewResult is the apply loop's answer to a request for a view of a group's state. Either the

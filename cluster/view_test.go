@@ -23,12 +23,12 @@ func TestPhotosOfOneIndex(t *testing.T) {
 		index := c.nodes[k].engine.Status(0).Applied + 200<<try
 		shots := map[int]*cluster.PendingView{}
 		for k, n := range c.nodes {
-			s, err := n.engine.ArmPhoto(0, index)
+			s, err := n.engine.ViewAt(0, index)
 			switch {
 			case err == nil:
 				shots[k] = s
 				defer s.Close()
-			case !errors.Is(err, cluster.ErrPassed) || try > 6:
+			case !errors.Is(err, cluster.ErrIndexPassed) || try > 6:
 				t.Fatal(err)
 			}
 		}
@@ -78,7 +78,7 @@ func TestPhotoDuringAnInstall(t *testing.T) {
 	}
 	k, _ := c.leader()
 	index := c.nodes[k].engine.Status(0).Applied + 20 // the snapshot is of an earlier one
-	s, err := n.engine.ArmPhoto(0, index)
+	s, err := n.engine.ViewAt(0, index)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,13 +115,13 @@ func TestPhotoThatCannotBe(t *testing.T) {
 	c := newTestCluster(t)
 	at := c.propose(8)
 	e := c.nodes[1].engine
-	if _, err := e.ArmPhoto(7, at); !errors.Is(err, cluster.ErrNoGroup) {
+	if _, err := e.ViewAt(7, at); !errors.Is(err, cluster.ErrNoGroup) {
 		t.Errorf("without the group: %v", err)
 	}
-	if _, err := e.ArmPhoto(0, at-1); !errors.Is(err, cluster.ErrPassed) {
+	if _, err := e.ViewAt(0, at-1); !errors.Is(err, cluster.ErrIndexPassed) {
 		t.Errorf("of an earlier state: %v", err)
 	}
-	s, err := e.ArmPhoto(0, at+1000)
+	s, err := e.ViewAt(0, at+1000)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,18 +132,18 @@ func TestPhotoThatCannotBe(t *testing.T) {
 	}
 	s.Close()
 	for range 100 { // closed requests do not count towards the limit
-		s, err := e.ArmPhoto(0, at+1000)
+		s, err := e.ViewAt(0, at+1000)
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.Close()
 	}
-	s, err = e.ArmPhoto(0, e.Status(0).Applied)
+	s, err = e.ViewAt(0, e.Status(0).Applied)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.Close() // opened but never collected: the store would report a leak on close
-	whole, err := e.WholePhoto(t.Context(), 0)
+	whole, err := e.SpilledView(t.Context(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -81,7 +81,7 @@ func Survey(dirs []string, empty []uint, logger *slog.Logger) (*Plan, error) {
 // groupSource is the copy from which a raft group is recovered.
 type groupSource struct {
 	from *survivingFolder
-	copy cluster.Copy
+	copy cluster.StoredReplica
 	// empty is true if the partition restarts without data. copy then has only the highest index
 	// and term found in any group.
 	empty bool
@@ -91,8 +91,8 @@ type groupSource struct {
 func (x groupSource) metaView() (*meta.View, error) {
 	store, err := meta.Open(x.from.state)
 	if err == nil {
-		err = x.copy.Each(x.from.log, func(e storage.Entry) error {
-			if cluster.IsChange(e) {
+		err = x.copy.EachUnapplied(x.from.log, func(e storage.Entry) error {
+			if cluster.IsConfChange(e) {
 				return nil
 			}
 			return store.ApplyToView(e)
@@ -153,7 +153,7 @@ func (all survivingFolders) positionEmptyPartitions(sources []groupSource) {
 	}
 	for g := range sources {
 		if sources[g].empty {
-			sources[g].copy = cluster.Copy{Group: storage.GroupID(g), Last: last, Term: last.Term}
+			sources[g].copy = cluster.StoredReplica{Group: storage.GroupID(g), Last: last, Term: last.Term}
 		}
 	}
 }
@@ -209,7 +209,7 @@ func (all survivingFolders) groupOutcome(g storage.GroupID, x groupSource, view 
 	return o
 }
 
-func voters(c cluster.Copy) []storage.ReplicaID {
+func voters(c cluster.StoredReplica) []storage.ReplicaID {
 	out := append(slices.Clone(c.Conf.Voters), c.Conf.Outgoing...)
 	slices.Sort(out)
 	return slices.Compact(out)
@@ -217,7 +217,7 @@ func voters(c cluster.Copy) []storage.ReplicaID {
 
 // describeLoss describes the acknowledged data that the copy may lack: everything after its last
 // entry, unless the folders hold a majority of the voters.
-func describeLoss(c cluster.Copy, here map[storage.ReplicaID]bool, absent []string) string {
+func describeLoss(c cluster.StoredReplica, here map[storage.ReplicaID]bool, absent []string) string {
 	majority := func(list []storage.ReplicaID) bool {
 		n := 0
 		for _, r := range list {

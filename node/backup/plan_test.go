@@ -27,7 +27,7 @@ func TestNothingIsLostOnlyWithBothMajorities(t *testing.T) {
 		{ids{1, 2, 3}, ids{1, 3, 4}, ids{1, 2, 3, 4}, false},
 		{ids{1, 3, 4}, ids{1, 2, 3}, ids{1, 2, 3, 4}, false},
 	} {
-		x := cluster.Copy{Conf: replica.Conf{Voters: c.voters, Outgoing: c.outgoing}, Last: storage.Position{Index: 9}}
+		x := cluster.StoredReplica{Conf: replica.Conf{Voters: c.voters, Outgoing: c.outgoing}, Last: storage.Position{Index: 9}}
 		want := "what was acknowledged after entry 9, by c, d"
 		if c.safe {
 			want = "nothing: a majority of its voters is here"
@@ -47,7 +47,7 @@ func TestPlanNamesMembersAndQuarantine(t *testing.T) {
 	if got := otherMembers(v, v.Nodes[0].ID); !slices.Equal(got, want) {
 		t.Errorf("given up: %v", got)
 	}
-	x := cluster.Copy{Quarantined: "why", Applied: 3, Commit: 4, Conf: replica.Conf{Voters: []storage.ReplicaID{7}}}
+	x := cluster.StoredReplica{Quarantined: "why", Applied: 3, Commit: 4, Conf: replica.Conf{Voters: []storage.ReplicaID{7}}}
 	o := survivingFolders{}.groupOutcome(0, groupSource{from: &survivingFolder{}, copy: x}, v)
 	if !o.Meta || o.Partition != 0 || o.Quarantined != "why" || o.Applied != 3 || o.Committed != 4 || !slices.Equal(o.Absent, []string{"replica 7"}) {
 		t.Errorf("outcome: %+v", o)

@@ -80,12 +80,12 @@ func (s *survivingFolder) closeStores() error {
 func (s *survivingFolder) close() error { return errors.Join(s.closeStores(), s.lock.Close()) }
 
 // copyOf returns this folder's copy of a group.
-func (s *survivingFolder) copyOf(g storage.GroupID) (cluster.Copy, error) {
+func (s *survivingFolder) copyOf(g storage.GroupID) (cluster.StoredReplica, error) {
 	if g == meta.MetaGroup {
-		return cluster.FindCopy(s.log, g, func() (uint64, []byte, error) { return (*meta.Store)(nil).AppliedIn(s.state) })
+		return cluster.FindStoredReplica(s.log, g, func() (uint64, []byte, error) { return (*meta.Store)(nil).AppliedIn(s.state) })
 	}
 	part := repository.PartitionID(g - 1)
-	c, err := cluster.FindCopy(s.log, g, func() (uint64, []byte, error) { return applied.IndexIn(s.state, part) })
+	c, err := cluster.FindStoredReplica(s.log, g, func() (uint64, []byte, error) { return applied.IndexIn(s.state, part) })
 	if err == nil && c.TimeMs == 0 { // the log has only configuration and leader changes
 		c.TimeMs, err = applied.LogTimeIn(s.state, part)
 	}
@@ -132,14 +132,14 @@ func (all survivingFolders) close() error {
 }
 
 // bestCopy returns the most complete copy of a group.
-func (all survivingFolders) bestCopy(g storage.GroupID) (from *survivingFolder, best cluster.Copy, err error) {
+func (all survivingFolders) bestCopy(g storage.GroupID) (from *survivingFolder, best cluster.StoredReplica, err error) {
 	var errs []error
 	for _, s := range all {
 		c, err := s.copyOf(g)
 		switch {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("%s: %w", s.dir, err))
-		case from == nil || c.Better(best):
+		case from == nil || c.BetterThan(best):
 			from, best = s, c
 		}
 	}

@@ -16,8 +16,8 @@ import (
 // calls armed once the replica is waiting for that entry. Failures are reported in the response;
 // the only error returned is that of armed.
 func (c *Copies) checksumAt(ctx context.Context, g storage.GroupID, index uint64, armed func() error) (*peerv1.VerifyResponse, error) {
-	armedSnapshot, err := c.cfg.Engine.ArmPhoto(g, index)
-	if errors.Is(err, cluster.ErrPassed) {
+	armedSnapshot, err := c.cfg.Engine.ViewAt(g, index)
+	if errors.Is(err, cluster.ErrIndexPassed) {
 		return &peerv1.VerifyResponse{Passed: true, Index: c.cfg.Engine.Status(g).Applied}, nil
 	}
 	if err != nil {
@@ -28,7 +28,7 @@ func (c *Copies) checksumAt(ctx context.Context, g storage.GroupID, index uint64
 		return nil, err
 	}
 	snapshot, err := armedSnapshot.Wait(ctx)
-	if errors.Is(err, cluster.ErrPassed) { // a raft snapshot skipped the index
+	if errors.Is(err, cluster.ErrIndexPassed) { // a raft snapshot skipped the index
 		return &peerv1.VerifyResponse{Passed: true, Index: c.cfg.Engine.Status(g).Applied}, nil
 	}
 	if err != nil {
@@ -53,7 +53,7 @@ func (c *Copies) failureResponse(g storage.GroupID, err error) *peerv1.VerifyRes
 	return out
 }
 
-func (c *Copies) checksumSnapshot(ctx context.Context, g storage.GroupID, snapshot *cluster.Photo) (*peerv1.VerifyResponse, error) {
+func (c *Copies) checksumSnapshot(ctx context.Context, g storage.GroupID, snapshot *cluster.StateView) (*peerv1.VerifyResponse, error) {
 	end, err := c.acquireRead(ctx)
 	if err != nil {
 		return nil, err

@@ -70,7 +70,7 @@ func TestSumOfALocalReplica(t *testing.T) {
 		equal(t, "armed", armed, 11)
 		_, err := c.checksumAt(t.Context(), 0, at, func() error { return io.ErrClosedPipe })
 		isError(t, "the caller is gone", err, io.ErrClosedPipe)
-		photo, err := c.cfg.Engine.WholePhoto(t.Context(), 0)
+		photo, err := c.cfg.Engine.SpilledView(t.Context(), 0)
 		noError(t, err)
 		defer photo.Close()
 		want, err := storage.Checksum(t.Context(), photo.State, nil, nil, nil)

@@ -95,7 +95,7 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.GroupID, send func(*
 	if err := c.awaitReadIndex(ctx, g); err != nil {
 		return fmt.Errorf("export group %d: %w", g, err)
 	}
-	snapshot, err := c.cfg.Engine.WholePhoto(ctx, g)
+	snapshot, err := c.cfg.Engine.SpilledView(ctx, g)
 	if err != nil {
 		return err
 	}

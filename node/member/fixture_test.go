@@ -249,7 +249,7 @@ func (f *fixture) lead() *fixture {
 		must(f.t, f.startReplica(f.p, g, storage.ReplicaID(g)+1))
 		eventually(f.t, "leading", func() bool {
 			st := f.p.Engine.Status(g)
-			return st.Opened && st.Applied == st.Last && st.Commit == st.Last
+			return st.Established && st.Applied == st.Last && st.Commit == st.Last
 		})
 	}
 	return f
@@ -270,7 +270,7 @@ func (f *fixture) seed() []string { return []string{f.Addresses().Gossip} }
 
 func (f *fixture) quarantine(g storage.GroupID) {
 	f.t.Helper()
-	f.p.Engine.Damaged(storage.Damage{Group: g, Err: storage.ErrCorrupt})
+	f.p.Engine.ReportDamage(storage.Damage{Group: g, Err: storage.ErrCorrupt})
 	eventually(f.t, "quarantine", func() bool { return errors.Is(f.p.Engine.Status(g).Err, cluster.ErrQuarantined) })
 }
 

@@ -78,11 +78,11 @@ func (m *Member) moverLoop() {
 		handingOver := resigns // use the short interval, unless some group has no successor
 		for _, g := range p.Engine.Groups() {
 			st := p.Engine.Status(g)
-			if st.Opened {
+			if st.Established {
 				m.commits.observe(g, st.Term, st.Commit, time.Since(m.startedAt))
 			}
 			switch {
-			case !st.Opened:
+			case !st.Established:
 			case resigns && m.handOver(p, v, &st, avoid):
 			default:
 				handingOver = false

@@ -48,7 +48,7 @@ func (m *Member) watchOutages() {
 	p := m.parts.Load()
 	o := outageMonitor{log: m.log, self: m.cfg.Settings.Name}
 	for m.sleep(cadence.Until(time.Now(), reconcileInterval)) {
-		v, now := p.Meta.View(), p.Engine.Awake()
+		v, now := p.Meta.View(), p.Engine.UnpausedTime()
 		unreachable := o.checkNodes(v, m.transport.Peers(), now)
 		o.checkLeaders(m.summarizePartitions(p, v).leaderless, int(v.Cluster.Partitions), unreachable, now)
 	}

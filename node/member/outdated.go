@@ -220,7 +220,7 @@ func (m *Member) compareWithGroup(p *Components, g storage.GroupID) error {
 		return fmt.Errorf("compare group %d with replica %d: %w", g, best.GetReplica(), err)
 	}
 	agreed := replica.Agreed{To: best.GetTermsTo(), Terms: terms, By: storage.ReplicaID(best.GetReplica()), Term: best.GetTerm()}
-	if err := p.Engine.Compare(g, agreed); err != nil {
+	if err := p.Engine.CompareCommitted(g, agreed); err != nil {
 		return err
 	}
 	if p.Engine.Status(g).Err == nil && agreed.To < own.Commit {

@@ -47,7 +47,7 @@ func (m *Member) placementLoop() {
 func (m *Member) updatePlacement(p *Components, silent silenceTracker, load *cpuLoad) {
 	v := p.Meta.View()
 	in := placement.Input{View: v, Replication: m.cfg.Settings.Replication, MaxMoves: placement.DefaultMaxMoves}
-	now := m.startedAt.Add(p.Engine.Awake()) // excludes pauses of this process, which must not count as silence or idleness
+	now := m.startedAt.Add(p.Engine.UnpausedTime()) // excludes pauses of this process, which must not count as silence or idleness
 	in.Lost, in.Unfit = m.lostAndUnfitNodes(v, silent, now)
 	in.Unfit = append(in.Unfit, m.unhealthyNodes(v)...)
 	if p.ShouldResign() && m.HasSuccessor() {

@@ -102,9 +102,9 @@ func (m *Member) localReport() *peerv1.ReportResponse {
 			Group: uint32(g), Replica: uint64(st.Replica), Leader: uint64(st.Leader), Term: st.Term,
 			Commit: m.commits.expectedIndex(g, st.Term, st.Commit), Applied: st.Applied,
 			Voters: replicaIDsToProto(allVoters(&st.Conf)), Learners: replicaIDsToProto(st.Conf.Learners), Moves: m.moveStatus(g),
-			BusyMs: uint32(min(st.Busy.Milliseconds(), math.MaxUint32)),
+			BusyMs: uint32(min(st.SlowestApply.Milliseconds(), math.MaxUint32)),
 		}
-		if st.Leads && !st.Opened {
+		if st.Leads && !st.Established {
 			r.Commit = max(r.Commit, st.Last) // a new leader does not know its predecessor's commit index yet
 		}
 		if st.Err != nil {

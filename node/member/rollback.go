@@ -57,7 +57,7 @@ func (m *Member) onHello(h transport.Hello) {
 	}
 	r.mu.Unlock()
 	if e != nil {
-		e.Remind(known)
+		e.CheckAcked(known)
 	}
 }
 
@@ -66,7 +66,7 @@ func (m *Member) forwardPendingAcks(e *cluster.Engine) {
 	r := &m.peerAcks
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e.Remind(r.pending)
+	e.CheckAcked(r.pending)
 	r.engine, r.pending = e, nil
 }
 
@@ -142,7 +142,7 @@ func (m *Member) admitReplicas(e *cluster.Engine, store *meta.Store) {
 			return
 		}
 	}
-	e.Admit()
+	e.EndStartupHold()
 	m.admitted.Store(true)
 	m.notifyMapChanged()
 }

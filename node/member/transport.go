@@ -22,7 +22,7 @@ func (m *Member) createTransport(id meta.ClusterID) (err error) {
 	c.Receive, c.ReceiveSnapshot, c.Unreachable = m.gate.Receive, m.gate.ReceiveSnapshot, m.gate.Unreachable
 	c.Gone = m.onPeerExit
 	c.Acked, c.Met = m.ackedForHello, m.onHello
-	c.Together, c.Headroom = m.gate.Together, m.cfg.Headroom
+	c.Together, c.Headroom = m.gate.BeginBatch, m.cfg.Headroom
 	c.Logger, c.Registerer = m.log, m.cfg.Registerer
 	if m.transport, err = transport.New(c); err != nil {
 		return err
@@ -64,7 +64,7 @@ func (m *Member) nodeOfReplica(g storage.GroupID, r storage.ReplicaID) (identity
 // onPeerExit is called when the process of node n has exited. It triggers elections in the groups
 // that n led.
 func (m *Member) onPeerExit(n identity.NodeID) {
-	m.gate.Gone(func(g storage.GroupID, r storage.ReplicaID) bool {
+	m.gate.ReportExit(func(g storage.GroupID, r storage.ReplicaID) bool {
 		at, ok := m.nodeOfReplica(g, r)
 		return ok && at == n
 	})

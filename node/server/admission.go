@@ -126,13 +126,13 @@ func throttleDelay(pressure float64, now time.Time) time.Duration {
 
 // startDiskTasks starts the disk monitor, the spill reclaimer and admission control.
 func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
-	pressure := n.engine.Strain
+	pressure := n.engine.LogHoldPressure
 	if h.LogPressure != nil {
 		pressure = func(storage.GroupID) float64 { return h.LogPressure() }
 	}
 	n.admission = &admissionControl{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, logPressure: pressure, nodeName: n.member.NameOf}
 	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions(), n.disk.free.Load, n.logger)
-	n.disk.makeRoom = func() { n.engine.MakeRoom(); spill.trigger() }
+	n.disk.makeRoom = func() { n.engine.ReclaimSpace(); spill.trigger() }
 	n.tasks.Go(func() { spill.watch(ctx) })
 	n.tasks.Go(func() { n.disk.watch(ctx) })
 	n.tasks.Go(func() { n.admission.watch(ctx) })

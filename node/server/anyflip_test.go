@@ -84,7 +84,7 @@ func stock(t *testing.T, dir string) *packetLedger {
 		}
 	}
 	await(t, "the log to be truncated", func() bool {
-		engine.MakeRoom()
+		engine.ReclaimSpace()
 		return engine.Status(1).First > 2
 	})
 	n.stop()

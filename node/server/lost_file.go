@@ -44,7 +44,7 @@ type lostPacketLine struct {
 type lostPacketWriter struct {
 	log     entryReader
 	group   storage.GroupID
-	missing *cluster.Contradicted
+	missing *cluster.DivergenceError
 	cluster string
 
 	unconfirmedFromMs int64 // see unconfirmedFrom

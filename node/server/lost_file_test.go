@@ -63,7 +63,7 @@ func TestLostFileIsWholeOrAbsent(t *testing.T) {
 		"empty meta": {0, shortReads{{}, {}}, "", 0},
 	} {
 		dir, reg := filepath.Join(t.TempDir(), "data[1]"), prometheus.NewRegistry()
-		a := &lostPacketWriter{log: x.log, group: x.group, missing: &cluster.Contradicted{From: 1, Commit: 2, Last: 2}}
+		a := &lostPacketWriter{log: x.log, group: x.group, missing: &cluster.DivergenceError{From: 1, Commit: 2, Last: 2}}
 		equal(t, name+": fails", a.save(filepath.Join(dir, lostDir)) != nil, len(x.log) < 2)
 		files, err := filepath.Glob(filepath.Join(escapeGlob(dir), lostDir, "*"))
 		must(t, err)

@@ -77,7 +77,7 @@ func TestDamagedEntriesAreNamed(t *testing.T) {
 	}
 	dir := t.TempDir()
 	// The last entry was never synced.
-	x := &lostPacketWriter{log: log, group: 1, missing: &cluster.Contradicted{From: 7, Commit: 10, Last: 11}, cluster: "c"}
+	x := &lostPacketWriter{log: log, group: 1, missing: &cluster.DivergenceError{From: 7, Commit: 10, Last: 11}, cluster: "c"}
 	if err := x.save(filepath.Join(dir, lostDir)); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestUnconfirmedPacketsAreMarked(t *testing.T) {
 		t.Fatal(err)
 	}
 	for commit, want := range map[uint64]string{10: "[lost unconfirmed lost unconfirmed unconfirmed]", 5: "[unconfirmed unconfirmed lost unconfirmed unconfirmed]"} {
-		x := &lostPacketWriter{log: log, group: 1, missing: &cluster.Contradicted{From: 6, Commit: commit, Last: 10}, cluster: "c"}
+		x := &lostPacketWriter{log: log, group: 1, missing: &cluster.DivergenceError{From: 6, Commit: commit, Last: 10}, cluster: "c"}
 		if err := x.save(t.TempDir()); err != nil {
 			t.Fatal(err)
 		}

@@ -32,7 +32,7 @@ func TestDamagedMetaIsReplaced(t *testing.T) {
 	}
 	awaitLong(t, "three voters of meta", func() bool { return voter() != 0 })
 	old := voter()
-	third.Damaged(storage.Damage{Group: meta.MetaGroup, Err: errors.New("a flipped bit")})
+	third.ReportDamage(storage.Damage{Group: meta.MetaGroup, Err: errors.New("a flipped bit")})
 	awaitLong(t, "a new replica of meta", func() bool { return voter() > old })
 }
 

@@ -190,10 +190,10 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 func (n *node) startEngine(b *member.Membership, x *nodeDeps) (err error) {
 	c := cluster.DefaultConfig()
 	c.Log, c.State, c.Clock, c.Fatal = n.stores.log, n.stores.state, n.clock.NowMs, x.fatal
-	c.Changed, c.Held = n.member.NotifyLeaderChanged, true
-	c.Watched = func(g storage.GroupID) bool { return g == meta.MetaGroup }
-	c.Room, c.Full, c.Free = n.disk.checkSnapshotSpace, n.disk.full, n.disk.knownHeadroom
-	c.Spare = n.disk.spillAllowance
+	c.OnLeaderChange, c.HoldAtStart = n.member.NotifyLeaderChanged, true
+	c.ReadOnFollowers = func(g storage.GroupID) bool { return g == meta.MetaGroup }
+	c.CheckSpace, c.DiskFull, c.FreeBytes = n.disk.checkSnapshotSpace, n.disk.full, n.disk.knownHeadroom
+	c.SpareBytes = n.disk.spillAllowance
 	c.Transport, c.Logger, c.Registerer = n.member.Transport(), n.logger, x.reg
 	x.sizes.configureEngine(&c, int(b.Partitions)+1)
 	if x.hooks.HoldBytes > 0 {
@@ -267,7 +267,7 @@ func (n *node) startActors(b *member.Membership, x *nodeDeps) (err error) {
 	n.groups = newGroupRegistry(n.calls, n.meta, n.broadcaster, &n.cfg.Seed, n.logger)
 	n.groups.caughtUp = n.caughtUp
 	d := delivery.DefaultConfig()
-	d.NowMs, d.Mono = n.clock.NowMs, n.engine.Awake
+	d.NowMs, d.Mono = n.clock.NowMs, n.engine.UnpausedTime
 	d.StopVariant, d.Groups = n.groups.stopVariant, n.groupNames
 	d.Workers = (&workerPoller{node: n}).workers
 	x.sizes.configureDelivery(&d)
@@ -329,7 +329,7 @@ func (n *node) keyRanges() []storage.GroupRange {
 // reportDamage stops the replica that owns damaged data.
 func (n *node) reportDamage(d storage.Damage) {
 	if e := n.startedEngine.Load(); e != nil {
-		e.Damaged(d)
+		e.ReportDamage(d)
 	}
 }
 

@@ -82,7 +82,7 @@ func (s *stores) quarantineIfReplaceable(g storage.GroupID, err error) bool {
 	if len(st.Conf.Voters) < 3 && !slices.Contains(st.Conf.Learners, st.Replica) {
 		return false
 	}
-	e.Damaged(storage.Damage{Group: g, Err: err})
+	e.ReportDamage(storage.Damage{Group: g, Err: err})
 	return true
 }
 
