@@ -127,15 +127,15 @@ func (e *Engine) coreConfig(g *raftGroup, start replica.Start) replica.Config {
 	c.Group, c.ID = g.id, g.replica
 	c.Start, c.Log, c.Cache = start, e.cfg.Log, g.cache
 	c.ElectionTicks, c.HeartbeatTicks = e.cfg.ElectionTicks, e.cfg.HeartbeatTicks
-	c.Held, c.StartedAt = e.cfg.HoldAtStart, uint64(max(0, e.cfg.Clock()/1000))
-	c.LateCommits = e.cfg.ReadOnFollowers == nil || !e.cfg.ReadOnFollowers(g.id)
+	c.HoldAtStart, c.StartedAt = e.cfg.HoldAtStart, uint64(max(0, e.cfg.Clock()/1000))
+	c.DelayCommits = e.cfg.ReadOnFollowers == nil || !e.cfg.ReadOnFollowers(g.id)
 	c.Logger = raftLogger{log: e.cfg.Logger.With("group", g.id)}
 	return c
 }
 
 // readStored reads the metadata that log and state hold about a group.
-func readStored(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, error)) (replica.Found, error) {
-	var f replica.Found
+func readStored(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, error)) (replica.StoredState, error) {
+	var f replica.StoredState
 	records, err := log.Replicas()
 	if err != nil {
 		return f, fmt.Errorf("read replica records: %w", err)

@@ -10,7 +10,7 @@ import (
 )
 
 // DivergenceError describes committed entries that a replica has and the rest of its group has lost.
-type DivergenceError = replica.Contradicted
+type DivergenceError = replica.DivergenceError
 
 // divergenceKey is the log key of the record that describes those entries until they are exported.
 func divergenceKey(g storage.GroupID) []byte {
@@ -54,7 +54,7 @@ func parseDivergence(b []byte) (id storage.ReplicaID, c *DivergenceError, err er
 // node reports. A replica that is no longer a member receives no messages from a leader, so it has
 // no other way to find that the group has lost entries. Call Missing for the result. CompareCommitted blocks
 // until the comparison is done; the engine must be running.
-func (e *Engine) CompareCommitted(g storage.GroupID, a replica.Agreed) error {
+func (e *Engine) CompareCommitted(g storage.GroupID, a replica.CommittedLog) error {
 	gr := e.group(g)
 	if gr == nil {
 		return fmt.Errorf("compare group %d: %w", g, ErrNoGroup)

@@ -111,7 +111,7 @@ func (d *raftDriver) runGroup(g *raftGroup) {
 	}
 	deferred := g.deferTicks.Load()
 	if deferred {
-		g.core.Late(d.engine.ticker.alignTicks(g, d.in.ticks))
+		g.core.TickDeferred(d.engine.ticker.alignTicks(g, d.in.ticks))
 	}
 	if err := d.feedCore(g, &d.in); err != nil {
 		g.fail(err)
@@ -140,7 +140,7 @@ func (d *raftDriver) runGroup(g *raftGroup) {
 			d.queueAppend(g, job)
 		}
 	}
-	if len(d.in.applied) > 0 && g.leaderTerm.Load() != 0 && !g.status.Load().Opened {
+	if len(d.in.applied) > 0 && g.leaderTerm.Load() != 0 && !g.status.Load().Established {
 		g.publishStatus(false) // the term's first entry may now be applied, and an idle group has no later Ready
 	}
 	g.updateDeferTicks()
@@ -151,17 +151,17 @@ func (d *raftDriver) runGroup(g *raftGroup) {
 // replica's hold if that was requested.
 func (d *raftDriver) runStartupChecks(g *raftGroup, in *groupInput) error {
 	for _, a := range in.ownAcked {
-		if err := g.core.Reminded(a); err != nil {
+		if err := g.core.CheckAcked(a); err != nil {
 			return err
 		}
 	}
 	for _, a := range in.committedTerms {
-		if err := g.core.Compare(a); err != nil {
+		if err := g.core.CompareCommitted(a); err != nil {
 			return err
 		}
 	}
 	if in.admit {
-		g.core.Admit()
+		g.core.EndStartupHold()
 	}
 	return nil
 }
@@ -187,7 +187,7 @@ func (d *raftDriver) feedCore(g *raftGroup, in *groupInput) error {
 		g.core.ReportSnapshot(r.to, r.ok)
 	}
 	if in.exitedLeader != 0 {
-		g.core.Gone(in.exitedLeader)
+		g.core.ReportExit(in.exitedLeader)
 	}
 	for _, to := range in.unreachable {
 		g.core.ReportUnreachable(to)
@@ -362,7 +362,7 @@ func (d *raftDriver) queueAppend(g *raftGroup, job *replica.AppendJob) {
 
 // onLeaderChange handles a new term, leader or role, and fails the requests of a leadership that
 // has ended. It sets leaderTerm before the new term's first entry can be applied.
-func (d *raftDriver) onLeaderChange(g *raftGroup, c replica.Change) {
+func (d *raftDriver) onLeaderChange(g *raftGroup, c replica.Leadership) {
 	leads, cache := uint64(0), d.engine.cfg.FollowerCacheBytes
 	if c.Leads {
 		leads, cache = c.Term, d.engine.cfg.CacheBytes

@@ -160,7 +160,7 @@ func (g *raftGroup) tick(heartbeatDue bool) {
 // updateDeferTicks records, after a driver's pass, whether the group's next ticks may be deferred.
 func (g *raftGroup) updateDeferTicks() {
 	leads := g.leaderTerm.Load()
-	deferred := g.core.Calm() && (leads == 0 || leads == g.alignedTerm)
+	deferred := g.core.CanDeferTicks() && (leads == 0 || leads == g.alignedTerm)
 	g.deferTicks.Store(deferred)
 	if !deferred {
 		g.engine.ticker.leaveIdle()

@@ -28,9 +28,9 @@ type groupInput struct {
 	unreachable     []storage.ReplicaID // replicas to which messages were dropped
 	exitedLeader    storage.ReplicaID   // a leader whose process has ended
 	snapshot        *stagedSnapshot
-	ownAcked        []replica.Acked  // what this replica acknowledged, according to other nodes
-	admit           bool             // end the hold of Config.Held
-	committedTerms  []replica.Agreed // the group's committed terms, for a replica without a leader
+	ownAcked        []replica.Acked        // what this replica acknowledged, according to other nodes
+	admit           bool                   // end the hold of Config.Held
+	committedTerms  []replica.CommittedLog // the group's committed terms, for a replica without a leader
 	// persistCommit requests a write of the commit index.
 	persistCommit bool
 }

@@ -20,7 +20,7 @@ func TestCallsNeedAGroupAndARunningEngine(t *testing.T) {
 		for id, want := range map[storage.GroupID]error{0: ErrStopped, 1: ErrNoGroup} {
 			r.is(errorOf(r.ViewAt(id, 9)), want)
 			r.is(errorOf(r.SpilledView(context.Background(), id)), want)
-			r.is(r.CompareCommitted(id, replica.Agreed{}), want)
+			r.is(r.CompareCommitted(id, replica.CommittedLog{}), want)
 			r.equal("missing", all(r.LostEntries(id)), all(nil, nil))
 		}
 		r.is(errorOf(r.ReadAt(1, 6, 0, 0, nil)), ErrNoGroup)
@@ -29,7 +29,7 @@ func TestCallsNeedAGroupAndARunningEngine(t *testing.T) {
 		r.is(r.register(g), errAlreadyRunning)
 		r.equal("an empty configuration is refused", errorOf(Open(Config{})) != nil, true)
 		r.must(r.Stop(context.Background()))
-		r.is(r.CompareCommitted(0, replica.Agreed{}), nil)
+		r.is(r.CompareCommitted(0, replica.CommittedLog{}), nil)
 	})
 }
 

@@ -62,7 +62,7 @@ func (e *Engine) Status(id storage.GroupID) Status {
 		out.Conf = *s.Conf
 	}
 	out.Leads = g.leaderTerm.Load() == s.Term && s.Leads
-	out.Established = out.Leads && s.Opened
+	out.Established = out.Leads && s.Established
 	if f := g.failure.Load(); f != nil {
 		out.Err, out.Leads, out.Established, out.Leader, out.Progress = f.err, false, false, 0, nil
 	}

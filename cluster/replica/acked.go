@@ -72,9 +72,9 @@ func (r *Replica) ackedSnapshot() []Acked {
 	return r.ackedShared
 }
 
-// Reminded checks a held replica against another node's record of what it acknowledged. If the
+// CheckAcked checks a held replica against another node's record of what it acknowledged. If the
 // replica started with less on disk, it must not run, and the error is ErrRolledBack.
-func (r *Replica) Reminded(a Acked) error {
+func (r *Replica) CheckAcked(a Acked) error {
 	has := Acked{Replica: r.cfg.ID, Term: r.cfg.Start.HardState.Term, Index: r.cfg.Start.Last.Index}
 	if !r.heldAtStart || a.Replica != has.Replica || a.Compare(has) <= 0 {
 		return nil
@@ -82,8 +82,8 @@ func (r *Replica) Reminded(a Acked) error {
 	return fmt.Errorf("%w: it had entries up to %d in term %d on disk, and now ends at %d in term %d", ErrRolledBack, a.Index, a.Term, has.Index, has.Term)
 }
 
-// Admit ends the hold of Config.Held. It does nothing if the replica is not held.
-func (r *Replica) Admit() {
+// EndStartupHold ends the hold of Config.Held. It does nothing if the replica is not held.
+func (r *Replica) EndStartupHold() {
 	if !r.heldAtStart {
 		return
 	}

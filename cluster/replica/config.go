@@ -47,10 +47,10 @@ type Config struct {
 	Cache Cache
 	// Acked is the Status.Acked that was stored before the restart.
 	Acked []Acked
-	// Held keeps the replica out of its group until Admit, so that it can first be checked against
+	// HoldAtStart keeps the replica out of its group until Admit, so that it can first be checked against
 	// other nodes' records of what it acknowledged. A new replica, or the only one of its group, is
 	// never held.
-	Held bool
+	HoldAtStart bool
 	// StartedAt is the process's start time in Unix seconds, or 0 if unknown. See termJump.
 	StartedAt uint64
 
@@ -66,10 +66,10 @@ type Config struct {
 	MaxApplyingBytes uint64
 	// MaxInflightMessages limits the unacknowledged append messages to one peer.
 	MaxInflightMessages int
-	// LateCommits delays an append that carries only a new commit index until the next tick, and
+	// DelayCommits delays an append that carries only a new commit index until the next tick, and
 	// drops it if entries are sent to the same peer first. Use it if nothing waits for followers to
 	// apply.
-	LateCommits bool
+	DelayCommits bool
 
 	// Logger receives raft's log lines. nil discards them; raft's assertions still panic.
 	Logger raft.Logger

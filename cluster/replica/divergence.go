@@ -9,11 +9,11 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Contradicted is the error of a replica whose committed entries differ from its leader's. A
+// DivergenceError is the error of a replica whose committed entries differ from its leader's. A
 // majority has lost those entries, and the group has continued without them. The entries From to
 // Last exist only in this replica's log, unless another replica that is down has them too. It wraps
 // ErrQuarantined.
-type Contradicted struct {
+type DivergenceError struct {
 	// From is the first entry that differs. If Before is set, From is the first entry of the log,
 	// and truncated entries may differ too.
 	From   uint64
@@ -27,13 +27,13 @@ type Contradicted struct {
 }
 
 // Error names the entries.
-func (c *Contradicted) Error() string {
+func (c *DivergenceError) Error() string {
 	return fmt.Sprintf("committed entries %d to %d are missing in the log of replica %d, which leads in term %d: the other nodes have forgotten them",
 		c.From, c.Commit, c.Leader, c.Term)
 }
 
 // Unwrap returns ErrQuarantined.
-func (*Contradicted) Unwrap() error { return ErrQuarantined }
+func (*DivergenceError) Unwrap() error { return ErrQuarantined }
 
 // maxRejections limits the appends that are rejected in search of the index where two logs diverge.
 const maxRejections = 32
@@ -102,7 +102,7 @@ func (r *Replica) termAt(index uint64) (uint64, bool) {
 // divergenceError reports that replica by, in term, has different entries starting at index from.
 func (r *Replica) divergenceError(by storage.ReplicaID, term, from uint64) error {
 	first := r.log.truncated.Index + 1
-	return &Contradicted{
+	return &DivergenceError{
 		From: max(from, first), Before: from < first, Commit: r.hardState.Commit, Last: r.log.written,
 		Leader: by, Term: term,
 	}
@@ -138,11 +138,11 @@ func (r *Replica) rejectAppend(m *pb.Message) error {
 // entries without having them.
 func (r *Replica) compareSnapshot(m *pb.Message) error {
 	in := InstallOf(m.GetSnapshot())
-	return r.Compare(Agreed{To: in.To.Index, Terms: in.Terms, By: storage.ReplicaID(m.GetFrom()), Term: m.GetTerm()})
+	return r.CompareCommitted(CommittedLog{To: in.To.Index, Terms: in.Terms, By: storage.ReplicaID(m.GetFrom()), Term: m.GetTerm()})
 }
 
-// Agreed holds the terms of a group's committed entries, as reported by one of its replicas.
-type Agreed struct {
+// CommittedLog holds the terms of a group's committed entries, as reported by one of its replicas.
+type CommittedLog struct {
 	// To is the index of the last of these entries.
 	To    uint64
 	Terms Terms
@@ -151,9 +151,9 @@ type Agreed struct {
 	Term uint64
 }
 
-// Compare returns a *Contradicted if this replica has committed entries that differ from those in
+// CompareCommitted returns a *Contradicted if this replica has committed entries that differ from those in
 // a. Entries after a.To are not compared.
-func (r *Replica) Compare(a Agreed) error {
+func (r *Replica) CompareCommitted(a CommittedLog) error {
 	if len(a.Terms) == 0 {
 		return nil
 	}

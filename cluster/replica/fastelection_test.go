@@ -51,8 +51,8 @@ func pass(s *scriptRunner, most int) (ticks int) {
 func TestGoneLeaderIsSucceededAtOnce(t *testing.T) {
 	s := three(t)
 	for _, id := range []storage.ReplicaID{2, 3} {
-		s.nodes[id].core.Gone(9) // an unknown replica
-		s.nodes[id].core.Gone(1)
+		s.nodes[id].core.ReportExit(9) // an unknown replica
+		s.nodes[id].core.ReportExit(1)
 	}
 	s.stabilize([]storage.ReplicaID{2, 3}, false)
 	if n := pass(s, 3); n > 3 {
@@ -68,7 +68,7 @@ func TestGoneLeaderIsNotBelieved(t *testing.T) {
 		s.ready(s.nodes[1], new(strings.Builder))
 	}
 	for _, id := range []storage.ReplicaID{2, 3} {
-		s.nodes[id].core.Gone(1)
+		s.nodes[id].core.ReportExit(1)
 	}
 	s.stabilize([]storage.ReplicaID{2, 3}, false)
 	if lead := s.nodes[2].core.Status().Leader; lead != 1 {
@@ -82,11 +82,11 @@ func TestGoneLeaderIsNotBelieved(t *testing.T) {
 // A voter that is notified later grants its vote when the candidate asks again.
 func TestGoneLeaderIsSucceededOnceBothKnow(t *testing.T) {
 	s := three(t)
-	s.nodes[2].core.Gone(1)
+	s.nodes[2].core.ReportExit(1)
 	if n := pass(s, 4); n <= 4 {
 		t.Fatal("a voter that hears its leader gave its vote away")
 	}
-	s.nodes[3].core.Gone(1)
+	s.nodes[3].core.ReportExit(1)
 	if n := pass(s, 4); n > 4 {
 		t.Fatalf("no leader after %d ticks more", n-1)
 	}
@@ -97,7 +97,7 @@ func TestGoneLeaderIsSucceededAfterASplitVote(t *testing.T) {
 	s := three(t)
 	left := []storage.ReplicaID{2, 3}
 	for _, id := range left {
-		s.nodes[id].core.Gone(1)
+		s.nodes[id].core.ReportExit(1)
 	}
 	for _, id := range left {
 		if err := s.nodes[id].core.Campaign(); err != nil {
@@ -118,7 +118,7 @@ func TestGoneLeaderIsSucceededAfterASplitVote(t *testing.T) {
 // After a false report, a replica keeps following its leader.
 func TestGoneByMistake(t *testing.T) {
 	s := three(t)
-	s.nodes[2].core.Gone(1)
+	s.nodes[2].core.ReportExit(1)
 	s.stabilize([]storage.ReplicaID{2}, false)
 	if lead := s.nodes[2].core.Status().Leader; lead != 0 {
 		t.Fatalf("replica 2 still follows %d", lead)

@@ -16,7 +16,7 @@ type Jobs struct {
 	// Reads holds confirmed reads. Each may be answered once its index is applied.
 	Reads []Read
 	// Change is set if the term, the leader or this replica's role has changed.
-	Change *Change
+	Change *Leadership
 	// Snapshots holds messages for replicas that need truncated entries. The caller replaces each
 	// message's snapshot metadata with that of the state it sends. It reports success or failure
 	// with ReportSnapshot, unless the leadership has ended.
@@ -67,8 +67,8 @@ type TruncateJob struct{ To storage.Position }
 // at least up to Index.
 type Read struct{ ID, Index uint64 }
 
-// Change is a new term, leader or role.
-type Change struct {
+// Leadership is a new term, leader or role.
+type Leadership struct {
 	Term uint64
 	// Leader is 0 if unknown.
 	Leader storage.ReplicaID

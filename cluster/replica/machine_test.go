@@ -52,7 +52,7 @@ func newMachine(id storage.ReplicaID) *testReplica {
 
 func (m *testReplica) start(cacheBytes int64, join, held bool) error {
 	m.appends, m.applies, m.snaps = nil, nil, nil
-	found := Found{
+	found := StoredState{
 		Recorded: m.disk.recorded, Replica: m.id, Truncated: m.disk.truncated,
 		HardState: m.disk.hard, Last: m.disk.last(), Applied: m.state.applied.Index, Conf: m.state.conf,
 		Install: m.disk.marker, Join: join,
@@ -79,8 +79,8 @@ func (m *testReplica) start(cacheBytes int64, join, held bool) error {
 		return err
 	}
 	c := DefaultConfig()
-	c.ID, c.Start, c.Log, c.Cache, c.LateCommits = m.id, start, m.disk, entrycache.New(cacheBytes), m.late
-	c.Held, c.Acked, c.StartedAt = held, m.acked, m.begun
+	c.ID, c.Start, c.Log, c.Cache, c.DelayCommits = m.id, start, m.disk, entrycache.New(cacheBytes), m.late
+	c.HoldAtStart, c.Acked, c.StartedAt = held, m.acked, m.begun
 	m.core, err = New(c)
 	return err
 }

@@ -62,7 +62,7 @@ func (r *Replica) takeHardState(hs *pb.HardState) bool {
 	return mustSync
 }
 
-func (r *Replica) takeChange(rd raft.Ready) *Change {
+func (r *Replica) takeChange(rd raft.Ready) *Leadership {
 	next := r.leadership
 	next.Term = r.hardState.Term
 	if rd.SoftState != nil {
@@ -132,7 +132,7 @@ func (r *Replica) routeMessage(m *pb.Message, jobs *Jobs) {
 		// the end of the leader's synced log.
 		m.Index, m.LogTerm = new(r.truncateBound()), new(r.ownDurableIndex())
 	case pb.MsgApp:
-		if r.cfg.LateCommits && !r.sendNowOrDelay(m) {
+		if r.cfg.DelayCommits && !r.sendNowOrDelay(m) {
 			return
 		}
 	}

@@ -21,7 +21,7 @@ type Replica struct {
 	// hardState is the newest hard state. hardStateDirty is set until an append job includes it.
 	hardState      storage.HardState
 	hardStateDirty bool
-	leadership     Change
+	leadership     Leadership
 	// termStart is the index of the first entry of this replica's term, while it leads.
 	termStart uint64
 	// pendingReads wait until termStart is committed.
@@ -107,9 +107,9 @@ func New(cfg Config) (*Replica, error) {
 	r.leadership.Term = r.hardState.Term
 	r.acked = slices.Clone(cfg.Acked)
 	r.terms = cfg.Start.Terms
-	r.heldAtStart = cfg.Held && !cfg.Start.Fresh && !r.Alone()
+	r.heldAtStart = cfg.HoldAtStart && !cfg.Start.Fresh && !r.Alone()
 	// Unapplied entries may have added other replicas.
-	r.termUntrusted = r.heldAtStart || cfg.Held && !cfg.Start.Fresh && cfg.Start.Applied < cfg.Start.Last.Index
+	r.termUntrusted = r.heldAtStart || cfg.HoldAtStart && !cfg.Start.Fresh && cfg.Start.Applied < cfg.Start.Last.Index
 	r.termJumpTick = uint64(cfg.ElectionTicks) - 2
 	return r, nil
 }
@@ -190,9 +190,9 @@ func (r *Replica) markHeard(from uint64) { r.lastHeard[from] = r.ticks }
 // not receive heartbeats during the stall.
 func (r *Replica) Tick(n int) { r.tick(min(n, r.cfg.maxTicks())) }
 
-// Calm reports whether the next ticks may be deferred and counted later. That holds for a follower
+// CanDeferTicks reports whether the next ticks may be deferred and counted later. That holds for a follower
 // that has just heard from its leader, and for a leader without delayed appends.
-func (r *Replica) Calm() bool {
+func (r *Replica) CanDeferTicks() bool {
 	switch {
 	case r.leadership.Leads:
 		return len(r.delayedAppends) == 0
@@ -203,9 +203,9 @@ func (r *Replica) Calm() bool {
 	return heard && at == r.ticks
 }
 
-// Late counts n deferred ticks. Call it before stepping the input that arrived meanwhile. It never
+// TickDeferred counts n deferred ticks. Call it before stepping the input that arrived meanwhile. It never
 // counts enough ticks to start an election, because that input may include a heartbeat.
-func (r *Replica) Late(n int) { r.tick(min(n, max(0, r.cfg.ElectionTicks-2))) }
+func (r *Replica) TickDeferred(n int) { r.tick(min(n, max(0, r.cfg.ElectionTicks-2))) }
 
 func (r *Replica) tick(n int) {
 	if r.heldAtStart {

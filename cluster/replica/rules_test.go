@@ -60,21 +60,21 @@ func TestOnlyPromisesAreRemembered(t *testing.T) {
 }
 
 func TestHeldReplicaWaitsAndLeaps(t *testing.T) {
-	r := restarted(t, func(c *Config) { c.Held, c.StartedAt = true, 3 })
+	r := restarted(t, func(c *Config) { c.HoldAtStart, c.StartedAt = true, 3 })
 	for a, want := range map[Acked]string{{1, 9, 10}: "false", {1, 9, 11}: "true", {1, 8, 99}: "false", {1, 10, 1}: "true", {2, 10, 99}: "false"} {
-		equal(t, fmt.Sprint("rolled back behind ", a), want, errors.Is(r.Reminded(a), ErrRolledBack))
+		equal(t, fmt.Sprint("rolled back behind ", a), want, errors.Is(r.CheckAcked(a), ErrRolledBack))
 	}
 	r.Tick(1)
 	equal(t, "held", "0 true true", r.ticks, errors.Is(r.Campaign(), errHeld), errors.Is(r.Step(messageTo(r, pb.MsgHeartbeat, 2, 9, 0, 0)), errHeld))
-	r.Admit()
-	r.Late(7)
-	r.Admit()
-	equal(t, "admitted", "<nil> 9", r.Reminded(Acked{1, 10, 1}), r.rn.BasicStatus().GetTerm())
+	r.EndStartupHold()
+	r.TickDeferred(7)
+	r.EndStartupHold()
+	equal(t, "admitted", "<nil> 9", r.CheckAcked(Acked{1, 10, 1}), r.rn.BasicStatus().GetTerm())
 	r.Tick(1)
 	equal(t, "term before its election", "3145728", r.rn.BasicStatus().GetTerm())
 	for typ, want := range map[pb.MessageType]string{pb.MsgHeartbeat: "9", pb.MsgPreVote: "1048576", pb.MsgVote: "1048576", pb.MsgHup: "1048576"} {
-		r := restarted(t, func(c *Config) { c.Held = true })
-		r.Admit()
+		r := restarted(t, func(c *Config) { c.HoldAtStart = true })
+		r.EndStartupHold()
 		if typ == pb.MsgHup {
 			r.Campaign()
 		} else {
@@ -83,21 +83,21 @@ func TestHeldReplicaWaitsAndLeaps(t *testing.T) {
 		r.Tick(1)
 		equal(t, "term after "+typ.String(), want+" false", r.rn.BasicStatus().GetTerm(), r.termUntrusted)
 	}
-	r = restarted(t, func(c *Config) { c.Held, c.Start.Conf = true, SoleVoter(1) })
-	r.Late(8)
+	r = restarted(t, func(c *Config) { c.HoldAtStart, c.Start.Conf = true, SoleVoter(1) })
+	r.TickDeferred(8)
 	equal(t, "alone, with entries that may add others", "false true", r.Held(), r.termUntrusted)
-	r = restarted(t, func(c *Config) { c.Held, c.Start.Fresh = true, true })
+	r = restarted(t, func(c *Config) { c.HoldAtStart, c.Start.Fresh = true, true })
 	equal(t, "new", "false false", r.Held(), r.termUntrusted)
 	r = restarted(t, func(c *Config) {
-		c.Held, c.Start.Conf = true, Conf{Voters: []storage.ReplicaID{1}, Learners: []storage.ReplicaID{2}}
+		c.HoldAtStart, c.Start.Conf = true, Conf{Voters: []storage.ReplicaID{1}, Learners: []storage.ReplicaID{2}}
 	})
-	r.Admit()
+	r.EndStartupHold()
 	equal(t, "an admitted sole voter", "StatePreCandidate", r.rn.BasicStatus().RaftState)
 }
 
 func TestFollowerTrustsOnlyItsLeader(t *testing.T) {
 	r := restarted(t, nil)
-	equal(t, "calm without a leader", "false", r.Calm())
+	equal(t, "calm without a leader", "false", r.CanDeferTicks())
 	beat := func(from, term, bound, commit uint64) error {
 		m := messageTo(r, pb.MsgHeartbeat, from, term, bound, 0)
 		m.Commit = &commit
@@ -114,16 +114,16 @@ func TestFollowerTrustsOnlyItsLeader(t *testing.T) {
 		job, ok, _ := r.Truncate(c.upTo, c.floor)
 		equal(t, "truncation", c.want, job.To.Index, job.To.Term, ok)
 	}
-	r.Gone(3)
-	equal(t, "calm, leader", "true 2", r.Calm(), r.rn.BasicStatus().Lead)
-	r.Late(99)
-	equal(t, "late ticks", "8 false", r.ticks, r.Calm())
+	r.ReportExit(3)
+	equal(t, "calm, leader", "true 2", r.CanDeferTicks(), r.rn.BasicStatus().Lead)
+	r.TickDeferred(99)
+	equal(t, "late ticks", "8 false", r.ticks, r.CanDeferTicks())
 	equal(t, "snapshot without data", "true", errors.Is(r.Step(messageTo(r, pb.MsgSnap, 2, 9, 0, 0)), ErrSnapshot))
 	equal(t, "for another replica", "true", errors.Is(r.Step(&pb.Message{To: new(uint64(4))}), ErrMisdirected))
 }
 
 func contradiction(err error) string {
-	if c, ok := errors.AsType[*Contradicted](err); ok {
+	if c, ok := errors.AsType[*DivergenceError](err); ok {
 		return fmt.Sprint(*c)
 	}
 	return "none"
@@ -169,7 +169,7 @@ func TestCompareWithAgreedTerms(t *testing.T) {
 			{20, Terms{{6, 15}}, "{6 true 9 10 2 11}"},
 			{5, Terms{{4, 2}}, "{6 true 9 10 2 11}"},
 		} {
-			equal(t, fmt.Sprint(own, c), c.want, contradiction(r.Compare(Agreed{To: c.to, Terms: c.terms, By: 2, Term: 11})))
+			equal(t, fmt.Sprint(own, c), c.want, contradiction(r.CompareCommitted(CommittedLog{To: c.to, Terms: c.terms, By: 2, Term: 11})))
 		}
 	}
 	s := restarted(t, nil).Status()
@@ -238,7 +238,7 @@ func TestHeirsTakeTurns(t *testing.T) {
 	for group, want := range []string{"[1 5 13]", "[3 9 21]"} {
 		r := restarted(t, func(c *Config) { c.Group = storage.GroupID(group) })
 		r.leadership.Leader, r.ticks = 2, 100
-		r.Gone(2)
+		r.ReportExit(2)
 		var turns []uint64
 		for waited := range uint64(25) {
 			if r.fastElection.isTurn(waited) {
@@ -272,7 +272,7 @@ func TestSuccessorAndEndOfLeadership(t *testing.T) {
 	r.sendNowOrDelay(messageTo(r, pb.MsgApp, 1, term, 6, 0))
 	r.sendNowOrDelay(messageTo(r, pb.MsgApp, 1, term, 7, 0))
 	r.Tick(0)
-	equal(t, "only the newest empty append waits", "1 7 false", len(r.delayedAppends), r.delayedAppends[0].GetIndex(), r.Calm())
+	equal(t, "only the newest empty append waits", "1 7 false", len(r.delayedAppends), r.delayedAppends[0].GetIndex(), r.CanDeferTicks())
 	r.removalIndex, r.pendingReads = 7, []uint64{1}
 	r.Step(messageTo(r, pb.MsgHeartbeat, 2, term+1, 0, 0))
 	r.Ready()
@@ -294,12 +294,12 @@ func TestVoteAndCommittedChangeAreSynced(t *testing.T) {
 
 func TestRedoneInstallKeepsOnlyACurrentVote(t *testing.T) {
 	for term, want := range map[uint64]string{6: "7 0 20", 7: "7 2 20", 8: "8 2 20"} {
-		s, err := Reconcile(1, Found{
+		s, err := Reconcile(1, StoredState{
 			Recorded: true, Replica: 1, Applied: 20, Install: storage.Position{Index: 20, Term: 7}, HardState: storage.HardState{Term: term, Vote: 2},
 		})
 		equal(t, "hard state", want+" true false <nil>", s.HardState.Term, s.HardState.Vote, s.HardState.Commit, s.Redo, s.Drop, err)
 	}
-	for _, f := range []Found{{Applied: 1}, {HardState: storage.HardState{Vote: 1}}, {Last: storage.Position{Index: 1}}, {Recorded: true, Replica: 1}, {Recorded: true, Replica: 2, Conf: []byte{0xff}}} {
+	for _, f := range []StoredState{{Applied: 1}, {HardState: storage.HardState{Vote: 1}}, {Last: storage.Position{Index: 1}}, {Recorded: true, Replica: 1}, {Recorded: true, Replica: 2, Conf: []byte{0xff}}} {
 		_, err := Reconcile(2, f)
 		equal(t, fmt.Sprintf("%+v is quarantined", f), "true", errors.Is(err, ErrQuarantined))
 	}

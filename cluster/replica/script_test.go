@@ -150,11 +150,11 @@ func (s *scriptRunner) run(d *datadriven.TestData, out *strings.Builder) error {
 		for _, a := range s.nodes[storage.ReplicaID(from)].core.Status().Acked {
 			if a.Replica == m.id {
 				fmt.Fprintf(out, "it acknowledged %d in term %d\n", a.Index, a.Term)
-				return m.core.Reminded(a)
+				return m.core.CheckAcked(a)
 			}
 		}
 	case "admit":
-		m.core.Admit()
+		m.core.EndStartupHold()
 	case "keep":
 		if j := m.core.CommitJob(); j != nil {
 			m.write(j)
@@ -165,7 +165,7 @@ func (s *scriptRunner) run(d *datadriven.TestData, out *strings.Builder) error {
 	case "status":
 		st := m.core.Status()
 		opening := ""
-		if st.Leads && !st.Opened {
+		if st.Leads && !st.Established {
 			opening = " opening"
 		}
 		fmt.Fprintf(out, "term=%d leader=%d leads=%t%s commit=%d applied=%d log=[%d,%d] disk reads=%d\n",

@@ -12,8 +12,8 @@ import (
 // to date and always gets a snapshot.
 func InitialPosition() storage.Position { return storage.Position{Index: 5, Term: 5} }
 
-// Found is the metadata of one replica that is read from disk at startup.
-type Found struct {
+// StoredState is the metadata of one replica that is read from disk at startup.
+type StoredState struct {
 	// Recorded is set if a creation record exists. Replica, Tombstone and Truncated come from that
 	// record.
 	Recorded  bool
@@ -59,13 +59,13 @@ type Start struct {
 // Reconcile decides whether replica id can start from f, and from which point. It returns
 // ErrQuarantined if log and state are inconsistent: the replica may have lost votes or acknowledged
 // entries.
-func Reconcile(id storage.ReplicaID, f Found) (Start, error) {
+func Reconcile(id storage.ReplicaID, f StoredState) (Start, error) {
 	if f.Recorded && f.Tombstone {
 		if !f.Join || id <= f.Replica {
 			return Start{}, fmt.Errorf("start replica %d: %w", id, ErrTombstone)
 		}
 		// A removed replica was here. The caller deletes its data before it records the new one.
-		f = Found{Join: true}
+		f = StoredState{Join: true}
 	}
 	if !f.Recorded {
 		return startFresh(id, f)
@@ -115,7 +115,7 @@ func Reconcile(id storage.ReplicaID, f Found) (Start, error) {
 // afterInstall returns f as it will be once the log is reset to the snapshot. Raising the term and
 // clearing the vote is safe: if the hard state of the snapshot's term was not written, the replica
 // has neither voted nor acknowledged in that term.
-func afterInstall(f Found) Found {
+func afterInstall(f StoredState) StoredState {
 	f.Truncated, f.Last = f.Install, f.Install
 	f.HardState.Commit = f.Install.Index
 	if f.HardState.Term < f.Install.Term {
@@ -124,7 +124,7 @@ func afterInstall(f Found) Found {
 	return f
 }
 
-func startFresh(id storage.ReplicaID, f Found) (Start, error) {
+func startFresh(id storage.ReplicaID, f StoredState) (Start, error) {
 	if f.Applied != 0 || f.HardState != (storage.HardState{}) || f.Last.Index != 0 {
 		return Start{}, fmt.Errorf("start replica: state applied to %d, last entry %d, but no creation record: %w",
 			f.Applied, f.Last.Index, ErrQuarantined)
@@ -140,7 +140,7 @@ func startFresh(id storage.ReplicaID, f Found) (Start, error) {
 }
 
 // describeGap describes an inconsistency between log and state, or returns "".
-func describeGap(f Found, applied uint64) string {
+func describeGap(f StoredState, applied uint64) string {
 	switch {
 	case f.Last.Index < f.Truncated.Index:
 		return fmt.Sprintf("the log ends at %d, before it begins at %d", f.Last.Index, f.Truncated.Index+1)

@@ -12,7 +12,7 @@ import (
 // must be left alone.
 func TestAReplicaThatWasFollowed(t *testing.T) {
 	at := storage.Position{Index: 9, Term: 6}
-	f := Found{
+	f := StoredState{
 		Recorded: true, Replica: 12, Truncated: at, Last: at, Applied: at.Index, Join: true,
 		HardState: storage.HardState{Term: 6, Commit: at.Index}, Conf: SoleVoter(12).Marshal(),
 	}

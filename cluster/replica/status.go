@@ -12,7 +12,7 @@ import (
 
 // Status describes a replica.
 type Status struct {
-	Change
+	Leadership
 	Commit, Applied uint64
 	// First and Last are the indexes of the log's first and last entries. The log is empty if First
 	// is Last+1.
@@ -21,10 +21,10 @@ type Status struct {
 	// SoleVoter are derived from it.
 	Conf             *Conf
 	Alone, SoleVoter bool
-	// Opened is set if this replica leads and has applied the first entry of its term, so that Conf
+	// Established is set if this replica leads and has applied the first entry of its term, so that Conf
 	// includes all changes by earlier leaders. If the last change removed a voter, enough voters
 	// have also stored that change for the removed replica to be deleted safely.
-	Opened bool
+	Established bool
 	// Acked records how far each other replica has its log on disk. It is shared and must not be
 	// modified. The caller stores it periodically, for Config.Acked.
 	Acked []Acked
@@ -52,12 +52,12 @@ type Progress struct {
 func (r *Replica) Status() Status {
 	applied := r.rn.BasicStatus().Applied
 	return Status{
-		Change: r.leadership, Commit: r.hardState.Commit, Applied: applied,
+		Leadership: r.leadership, Commit: r.hardState.Commit, Applied: applied,
 		First: r.log.truncated.Index + 1, Last: r.log.written,
 		Conf: r.conf, Alone: r.Alone(), SoleVoter: r.SoleVoter(),
-		Opened: r.leadership.Leads && r.termStart != 0 && applied >= r.termStart && r.removalConfirmed(),
-		Acked:  r.ackedSnapshot(),
-		Terms:  r.terms,
+		Established: r.leadership.Leads && r.termStart != 0 && applied >= r.termStart && r.removalConfirmed(),
+		Acked:       r.ackedSnapshot(),
+		Terms:       r.terms,
 	}
 }
 

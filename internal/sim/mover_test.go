@@ -34,7 +34,7 @@ func (w *world) moverConfig() mover.Config {
 // replica leads.
 func (g *raftGroup) move() bool {
 	st, l := g.core.Status(), g.proc
-	if !st.Opened {
+	if !st.Established {
 		return false
 	}
 	x := l.movers[g.id]

@@ -187,9 +187,9 @@ func (l *process) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*
 	c := replica.DefaultConfig()
 	c.Group, c.ID, c.Start, c.Log, c.Cache = id, r, start, l.logs, g.cache
 	c.MaxMessageBytes, c.MaxInflightMessages, c.MaxApplyingBytes = 1000, 8, 2000
-	c.LateCommits = true
+	c.DelayCommits = true
 	if w.settings.Restores > 0 {
-		c.Held, c.Acked = true, l.acked[id]
+		c.HoldAtStart, c.Acked = true, l.acked[id]
 	}
 	c.ElectionTicks, c.HeartbeatTicks = engineConfig.ElectionTicks, engineConfig.HeartbeatTicks
 	g.core, err = replica.New(c)
@@ -197,7 +197,7 @@ func (l *process) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*
 }
 
 // readReplica reads what the log and the state record about a replica.
-func (l *process) readReplica(logs *storage.Log, g *raftGroup, join bool) (f replica.Found, err error) {
+func (l *process) readReplica(logs *storage.Log, g *raftGroup, join bool) (f replica.StoredState, err error) {
 	if err := logs.Damaged(g.id); err != nil {
 		return f, err
 	}
@@ -209,7 +209,7 @@ func (l *process) readReplica(logs *storage.Log, g *raftGroup, join bool) (f rep
 	return f, err
 }
 
-func readReplicaLog(logs *storage.Log, g storage.GroupID) (f replica.Found, err error) {
+func readReplicaLog(logs *storage.Log, g storage.GroupID) (f replica.StoredState, err error) {
 	records, err := logs.Replicas()
 	if err != nil {
 		return f, err

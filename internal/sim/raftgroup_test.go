@@ -101,7 +101,7 @@ func (g *raftGroup) drain() {
 }
 
 // onLeaderChange stops the work of an ended leadership and fails its open proposals.
-func (g *raftGroup) onLeaderChange(c replica.Change) {
+func (g *raftGroup) onLeaderChange(c replica.Leadership) {
 	leads := uint64(0)
 	if c.Leads {
 		leads = c.Term

@@ -90,7 +90,7 @@ func (l *process) checkAcknowledged(g *raftGroup) bool {
 		}
 		for _, other := range x.proc.groups {
 			for _, a := range other.core.Status().Acked {
-				err := g.core.Reminded(a)
+				err := g.core.CheckAcked(a)
 				if err != nil && !l.restored {
 					w.violate("node %d, group %d: %v, and its disk is as it was", l.id, g.id, err)
 				}
@@ -100,7 +100,7 @@ func (l *process) checkAcknowledged(g *raftGroup) bool {
 			}
 		}
 	}
-	g.core.Admit()
+	g.core.EndStartupHold()
 	return true
 }
 

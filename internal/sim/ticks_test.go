@@ -63,13 +63,13 @@ func (g *raftGroup) catchUpTicks() {
 	if n := g.ticks; n > 0 && g.calm {
 		g.ticks = 0
 		g.w.trace("%d.%d counts %d ticks late", g.proc.id, g.id, n)
-		g.core.Late(g.alignTicks(n))
+		g.core.TickDeferred(g.alignTicks(n))
 	}
 }
 
 // updateCalm decides, after the core's jobs are drained, whether the next ticks may be deferred.
 func (g *raftGroup) updateCalm() {
-	g.calm = g.w.settings.Late != 0 && g.core.Calm() && (g.leaderTerm == 0 || g.leaderTerm == g.alignedTerm)
+	g.calm = g.w.settings.Late != 0 && g.core.CanDeferTicks() && (g.leaderTerm == 0 || g.leaderTerm == g.alignedTerm)
 }
 
 // alignTicks returns how many of n ticks to count. A new leader skips ticks until its heartbeats
@@ -92,7 +92,7 @@ func (l *process) peerExited(machine int) bool {
 	for _, g := range l.groups {
 		if id := g.leaderOn(machine); id != 0 {
 			g.catchUpTicks()
-			g.core.Gone(id)
+			g.core.ReportExit(id)
 			g.drain()
 			some = true
 		}
