@@ -91,7 +91,7 @@ func openBenchTransport(b *testing.B, k int, ports []net.Listener, gate *cluster
 	c.Resolve = func(_ storage.GroupID, r storage.ReplicaID) (identity.NodeID, bool) { return benchID(nodeOf(r)), true }
 	c.Address = func(n identity.NodeID) (string, bool) { return ports[n[1]].Addr().String(), true }
 	c.Receive, c.ReceiveSnapshot = gate.Receive, gate.ReceiveSnapshot
-	c.Unreachable, c.Together = gate.Unreachable, gate.BeginBatch
+	c.Unreachable, c.BeginBatch = gate.Unreachable, gate.BeginBatch
 	way, err := transport.New(c)
 	if err != nil {
 		b.Fatal(err)

@@ -19,7 +19,7 @@ func TestAckedComesFirst(t *testing.T) {
 	known := func(says string) func(*Config) {
 		return func(c *Config) {
 			c.Acked = func(identity.NodeID) string { return says }
-			c.Met = func(h Hello) {
+			c.OnHello = func(h Hello) {
 				mu.Lock()
 				defer mu.Unlock()
 				told[h.Node] = h.Acked

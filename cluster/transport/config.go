@@ -53,9 +53,9 @@ type Config struct {
 	Admit func(Hello) error
 	// Receive takes ownership of received messages of one group. It must not block.
 	Receive func(storage.GroupID, []*pb.Message)
-	// Together, if set, is called before a network frame's messages are passed to Receive. The
+	// BeginBatch, if set, is called before a network frame's messages are passed to Receive. The
 	// function that it returns is called afterwards.
-	Together func() (end func())
+	BeginBatch func() (end func())
 	// ReceiveSnapshot receives a snapshot. m is the MsgSnap as it was sent. body returns io.EOF
 	// only if all data arrived intact. The result is sent to the sender; nil counts as success only
 	// if body was read to its end.
@@ -63,14 +63,14 @@ type Config struct {
 	// Unreachable, if set, is called for each dropped append message, for raft's ReportUnreachable.
 	// It must not block. Send may call it too.
 	Unreachable func(storage.GroupID, storage.ReplicaID)
-	// Gone, if set, is called when the port of a previously connected node refuses connections,
+	// OnExit, if set, is called when the port of a previously connected node refuses connections,
 	// which means that its process has ended. It must not block.
-	Gone func(identity.NodeID)
+	OnExit func(identity.NodeID)
 	// Acked, if set, returns this node's record of what a peer's replicas have acknowledged, in at
 	// most MaxAcked bytes. It is sent in the hello. Met, if set, is called with the hello of each
 	// accepted peer, before the first message of that connection. Both must be fast.
-	Acked func(peer identity.NodeID) string
-	Met   func(Hello)
+	Acked   func(peer identity.NodeID) string
+	OnHello func(Hello)
 	// Headroom returns how many bytes this node may write before it reaches its disk reserve,
 	// negative if it is below the reserve. The value is sent to peers. It must be fast. nil means
 	// no limit.

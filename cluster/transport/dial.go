@@ -66,7 +66,7 @@ func (t *Transport) handshake(ctx context.Context, raw net.Conn, address string,
 		return nil, err
 	}
 	if r != nil {
-		r.Theirs = true
+		r.ByPeer = true
 		t.metrics.refused.Inc()
 		return nil, r
 	}
@@ -88,8 +88,8 @@ func (t *Transport) acceptHelloReply(h Hello, n identity.NodeID) error {
 }
 
 func (t *Transport) notifyHello(h Hello) {
-	if t.cfg.Met != nil {
-		t.cfg.Met(h)
+	if t.cfg.OnHello != nil {
+		t.cfg.OnHello(h)
 	}
 }
 

@@ -242,7 +242,7 @@ func TestDiallerLearnsWhy(t *testing.T) {
 			until(t, "a reason", func() bool { return a.status(2).Err != nil })
 			s := a.status(2)
 			var r *Refusal
-			if errors.As(s.Err, &r) && r.Theirs != x.theirs || x.want != nil && !errors.Is(s.Err, x.want) || s.Connected {
+			if errors.As(s.Err, &r) && r.ByPeer != x.theirs || x.want != nil && !errors.Is(s.Err, x.want) || s.Connected {
 				t.Fatalf("%+v", s)
 			}
 		})

@@ -155,8 +155,8 @@ func (p *peer) markFailed(err error) {
 	gone := p.connBroke && errors.Is(err, syscall.ECONNREFUSED)
 	p.connBroke = (p.connBroke || was.up) && !gone
 	p.mu.Unlock()
-	if gone && p.t.cfg.Gone != nil {
-		p.t.cfg.Gone(p.node)
+	if gone && p.t.cfg.OnExit != nil {
+		p.t.cfg.OnExit(p.node)
 	}
 	if was.up || before == nil || before.Error() != err.Error() {
 		level := slog.LevelWarn

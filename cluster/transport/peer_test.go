@@ -59,28 +59,28 @@ func (n *testNode) send(messages ...*pb.Message) {
 func TestPeerFromConnectToGone(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *testNetwork) {
 		var gone, open, frames atomic.Int32
-		a := w.piped(1, func(c *Config) { c.Gone = func(identity.NodeID) { gone.Add(1) } })
+		a := w.piped(1, func(c *Config) { c.OnExit = func(identity.NodeID) { gone.Add(1) } })
 		b := w.piped(2, func(c *Config) {
 			c.Headroom = func() int64 { return -5 }
 			c.Wall = func() int64 { return time.Now().Add(time.Hour).UnixNano() }
-			c.Together = func() func() { open.Add(1); frames.Add(1); return func() { open.Add(-1) } }
+			c.BeginBatch = func() func() { open.Add(1); frames.Add(1); return func() { open.Add(-1) } }
 		})
 		a.Connect(nodeID(2))
 		elapse(10100 * time.Millisecond) // pings alone keep the connection
 		s := a.status(2)
-		equal(t, "idle", "pipe2 true 10.1s <nil> true 1h0m0s -5 100ms", s.Address, s.Connected, time.Since(s.Since), s.Err, s.Measured, s.Offset, s.Headroom, s.Heard)
+		equal(t, "idle", "pipe2 true 10.1s <nil> true 1h0m0s -5 100ms", s.Address, s.Connected, time.Since(s.Since), s.Err, s.Measured, s.Offset, s.Headroom, s.SinceHeard)
 		a.send(heartbeat(1, 2), heartbeat(3, 2))
 		equal(t, "before a flush", "2 20 20", a.status(2).Waiting, a.status(2).WaitingBytes, a.metric("queued_bytes"))
 		a.Flush()
 		synctest.Wait()
 		equal(t, "sent", "1 2 52", a.metric("frames_sent_total"), a.metric("messages_sent_total"), a.metric("sent_bytes_total"))
 		equal(t, "received", "1 1 52 1", b.metric("frames_received_total"), b.metric("messages_received_total"), b.metric("received_bytes_total"), b.metric("messages_dropped_total"))
-		equal(t, "brackets, open ones, heard", "1 0 0s", frames.Load(), open.Load(), b.status(1).Heard)
+		equal(t, "brackets, open ones, heard", "1 0 0s", frames.Load(), open.Load(), b.status(1).SinceHeard)
 		equal(t, "connections", "1 1 1", a.metric("connects_total"), a.metric("connected_peers"), b.metric("connected_peers"))
 
 		elapse(350 * time.Millisecond)
 		a.send(appendMessage(1, 2, 1, 10))
-		equal(t, "a due ping goes with a frame", "0s", a.status(2).Heard)
+		equal(t, "a due ping goes with a frame", "0s", a.status(2).SinceHeard)
 		b.stop()
 		for _, c := range []struct {
 			wait time.Duration
@@ -101,7 +101,7 @@ func TestPeerFromConnectToGone(t *testing.T) {
 func TestGoneNeedsARefusalAfterAConnection(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *testNetwork) {
 		gone := 0
-		a := w.piped(1, func(c *Config) { c.Gone = func(identity.NodeID) { gone++ } })
+		a := w.piped(1, func(c *Config) { c.OnExit = func(identity.NodeID) { gone++ } })
 		p := newPeer(a.Transport, nodeID(2))
 		p.out.push(itemOf(appendMessage(1, 2, 1, 1), 1))
 		var got []int
@@ -113,7 +113,7 @@ func TestGoneNeedsARefusalAfterAConnection(t *testing.T) {
 			}
 			got = append(got, gone)
 		}
-		equal(t, "gone, unreachable, status", "[0 0 0 0 0 1 1 1] 1 <nil> -1ns", got, a.told(), p.status().Err, p.status().Heard)
+		equal(t, "gone, unreachable, status", "[0 0 0 0 0 1 1 1] 1 <nil> -1ns", got, a.told(), p.status().Err, p.status().SinceHeard)
 	})
 }
 

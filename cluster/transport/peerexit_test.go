@@ -11,7 +11,7 @@ import (
 func TestGone(t *testing.T) {
 	w := newWorld(t)
 	gone := make(chan identity.NodeID, 16)
-	a := w.start(1, func(c *Config) { c.Gone = func(n identity.NodeID) { gone <- n } })
+	a := w.start(1, func(c *Config) { c.OnExit = func(n identity.NodeID) { gone <- n } })
 	a.Connect(nodeID(3)) // never connected
 	for range 2 {
 		b := w.start(2, nil)

@@ -47,9 +47,9 @@ func TestWhichFailuresAreNoNews(t *testing.T) {
 		{io.EOF, true, false},
 		{io.EOF, false, true}, // the node is down, which was already logged
 		{fmt.Errorf("dial: %w", errUnknownAddress), true, true},
-		{&Refusal{Code: refusedNotMember, Theirs: true}, true, true},
-		{&Refusal{Code: refusedCluster, Theirs: true}, true, false},
-		{fmt.Errorf("connect: %w", &Refusal{Code: refusedRemoved, Theirs: true}), false, false},
+		{&Refusal{Code: refusedNotMember, ByPeer: true}, true, true},
+		{&Refusal{Code: refusedCluster, ByPeer: true}, true, false},
+		{fmt.Errorf("connect: %w", &Refusal{Code: refusedRemoved, ByPeer: true}), false, false},
 		{errors.New("reset"), true, false},
 	} {
 		if got := isExpectedFailure(c.err, c.first); got != c.want {

@@ -117,8 +117,8 @@ func (t *Transport) answerPing(conn net.Conn, from identity.NodeID, fr *frameRea
 // deliver passes messages to Config.Receive. It drops those whose sending replica is on a different
 // node.
 func (t *Transport) deliver(from identity.NodeID, batches []groupMessages) {
-	if t.cfg.Together != nil {
-		defer t.cfg.Together()()
+	if t.cfg.BeginBatch != nil {
+		defer t.cfg.BeginBatch()()
 	}
 	for _, b := range batches {
 		kept := b.messages[:0]

@@ -58,14 +58,14 @@ func refusalErrors() [refusedOther + 1]error {
 type Refusal struct {
 	Code RefusalCode
 	Text string
-	// Theirs is set if the peer refused.
-	Theirs bool
+	// ByPeer is set if the peer refused.
+	ByPeer bool
 }
 
 // Error names the side that refused and the reason.
 func (r *Refusal) Error() string {
 	who := "refused"
-	if r.Theirs {
+	if r.ByPeer {
 		who = "refused by peer"
 	}
 	return fmt.Sprintf("%s: %s", who, r.Text)

@@ -29,9 +29,9 @@ type PeerStatus struct {
 	Offset   time.Duration
 	// Headroom is the peer's last reported Config.Headroom. It is valid only if Measured is set.
 	Headroom int64
-	// Heard is the time since the last frame from the peer, on either raft connection. It is
+	// SinceHeard is the time since the last frame from the peer, on either raft connection. It is
 	// negative if there was none.
-	Heard time.Duration
+	SinceHeard time.Duration
 	// Waiting and WaitingBytes measure the queued messages. Dropped counts all dropped messages.
 	Waiting, WaitingBytes int
 	Dropped               uint64
@@ -76,13 +76,13 @@ func (p *peer) status() PeerStatus {
 	p.mu.Lock()
 	s := PeerStatus{
 		Node: p.node, Address: p.conn.address, Connected: p.conn.up, Since: p.conn.since, Err: p.err,
-		Dropped: p.drops.Load(), Heard: -1, Headroom: p.headroom.Load(),
+		Dropped: p.drops.Load(), SinceHeard: -1, Headroom: p.headroom.Load(),
 	}
 	p.mu.Unlock()
 	s.Waiting, s.WaitingBytes = p.out.waiting()
 	now := p.t.now()
 	if at := p.lastHeard.Load(); at != 0 {
-		s.Heard = max(0, now-time.Duration(at))
+		s.SinceHeard = max(0, now-time.Duration(at))
 	}
 	var wall int64
 	if wall, s.RTT, s.Measured = p.clock.read(now, staleAfterTimeouts*p.t.cfg.Timeout, p.t.wallOffset(now)); s.Measured {

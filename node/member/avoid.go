@@ -52,7 +52,7 @@ func unavailableNodes(members []gossip.Member, peers []transport.PeerStatus) (ou
 	for i := range peers {
 		p := &peers[i]
 		state, known := states[p.Node]
-		there := p.Connected && p.Heard >= 0 && p.Heard <= silentAfter
+		there := p.Connected && p.SinceHeard >= 0 && p.SinceHeard <= silentAfter
 		if !there || known && state != gossip.Serving {
 			out = append(out, p.Node)
 		}

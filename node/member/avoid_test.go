@@ -23,10 +23,10 @@ func TestWhoCannotLeadNow(t *testing.T) {
 	}
 	var peers []transport.PeerStatus
 	for b := range byte(7) {
-		peers = append(peers, transport.PeerStatus{Node: node(b + 1), Connected: b+1 != 4, Heard: 50 * time.Millisecond})
+		peers = append(peers, transport.PeerStatus{Node: node(b + 1), Connected: b+1 != 4, SinceHeard: 50 * time.Millisecond})
 	}
-	peers[4].Heard = 2 * time.Second
-	peers[5].Heard = -1
+	peers[4].SinceHeard = 2 * time.Second
+	peers[5].SinceHeard = -1
 	// 7 serves, as far as is known: gossip has lost it, raft has not.
 	want := []identity.NodeID{node(2), node(3), node(4), node(5), node(6)}
 	if got := unavailableNodes(members, peers); !slices.Equal(got, want) {

@@ -64,7 +64,7 @@ func (o *outageMonitor) checkNodes(v *meta.View, peers []transport.PeerStatus, n
 			continue
 		}
 		x, before := o.nodes[n.ID], downAfter // a silence is first detected after downAfter
-		if p.Heard < 0 {
+		if p.SinceHeard < 0 {
 			before = 0
 		}
 		began, ended := x.update(!heardRecently(p), now, outageAfter-before)
@@ -103,4 +103,6 @@ func (o *outageMonitor) checkLeaders(leaderless, partitions int, unreachable []s
 	}
 }
 
-func heardRecently(p *transport.PeerStatus) bool { return p.Heard >= 0 && p.Heard < downAfter }
+func heardRecently(p *transport.PeerStatus) bool {
+	return p.SinceHeard >= 0 && p.SinceHeard < downAfter
+}

@@ -22,7 +22,7 @@ func TestOutagesAreEvents(t *testing.T) {
 	var now time.Duration
 	second := func(heard time.Duration, leaderless int) {
 		now += time.Second
-		o.checkLeaders(leaderless, 6, o.checkNodes(v, []transport.PeerStatus{{Node: b, Heard: heard, Err: io.EOF}, {Node: c, Heard: -1}}, now), now)
+		o.checkLeaders(leaderless, 6, o.checkNodes(v, []transport.PeerStatus{{Node: b, SinceHeard: heard, Err: io.EOF}, {Node: c, SinceHeard: -1}}, now), now)
 	}
 	second(time.Hour, 6)
 	second(0, 0)

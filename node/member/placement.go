@@ -81,8 +81,8 @@ func (m *Member) lostAndUnfitNodes(v *meta.View, silent silenceTracker, now time
 	}
 	heard := map[identity.NodeID]time.Duration{}
 	for _, s := range m.transport.Peers() {
-		if s.Heard >= 0 {
-			heard[s.Node] = s.Heard
+		if s.SinceHeard >= 0 {
+			heard[s.Node] = s.SinceHeard
 		}
 	}
 	for _, n := range v.NodesIn(meta.NodeJoining, meta.NodeActive, meta.NodeDraining) {

@@ -81,7 +81,7 @@ func (m *Member) failIfRemoved(p *Components, v *meta.View) {
 		// The peers have seen a copy with the same boot counter. failRefused raises the counter for
 		// the next start.
 		r, refused := errors.AsType[*transport.Refusal](s.Err)
-		if refused && r.Theirs && errors.Is(r, transport.ErrCopied) && !m.startRecorded.Load() {
+		if refused && r.ByPeer && errors.Is(r, transport.ErrCopied) && !m.startRecorded.Load() {
 			m.failRefused(permanentRefusal(fmt.Errorf("%w: %w", meta.ErrCopy, r)))
 			return
 		}

@@ -20,9 +20,9 @@ func (m *Member) createTransport(id meta.ClusterID) (err error) {
 	c.Listener, c.TLS, c.Dial = m.cfg.Listener, m.cfg.TLS, m.cfg.Dial
 	c.Resolve, c.Address, c.Admit = m.nodeOfReplica, m.transportAddress, m.admitPeer
 	c.Receive, c.ReceiveSnapshot, c.Unreachable = m.gate.Receive, m.gate.ReceiveSnapshot, m.gate.Unreachable
-	c.Gone = m.onPeerExit
-	c.Acked, c.Met = m.ackedForHello, m.onHello
-	c.Together, c.Headroom = m.gate.BeginBatch, m.cfg.Headroom
+	c.OnExit = m.onPeerExit
+	c.Acked, c.OnHello = m.ackedForHello, m.onHello
+	c.BeginBatch, c.Headroom = m.gate.BeginBatch, m.cfg.Headroom
 	c.Logger, c.Registerer = m.log, m.cfg.Registerer
 	if m.transport, err = transport.New(c); err != nil {
 		return err
