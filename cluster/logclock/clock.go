@@ -25,10 +25,10 @@ func New(last int64, now func() time.Time) *Clock {
 	}
 }
 
-// Follow sets the source of the other voters' clocks. voters is called on every reading, by one
+// SetVoters sets the source of the other voters' clocks. voters is called on every reading, by one
 // goroutine at a time. It must be fast and must not call the clock. In a cluster with several
-// voters, call Follow before the first NowMs; otherwise log time starts from this node's own clock.
-func (c *Clock) Follow(voters func() Voters) {
+// voters, call SetVoters before the first NowMs; otherwise log time starts from this node's own clock.
+func (c *Clock) SetVoters(voters func() Voters) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.voters = voters
@@ -66,6 +66,6 @@ func (c *Clock) Skew() time.Duration {
 	return c.voters().Skew(c.wall().UnixNano())
 }
 
-// Off reports whether Skew exceeds Limit in either direction. The node should then transfer its
+// Skewed reports whether Skew exceeds Limit in either direction. The node should then transfer its
 // leaderships and report the problem.
-func (c *Clock) Off() bool { return c.Skew().Abs() > Limit }
+func (c *Clock) Skewed() bool { return c.Skew().Abs() > MaxSkew }

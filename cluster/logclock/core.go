@@ -17,8 +17,8 @@ package logclock
 
 import "time"
 
-// Jump is the largest forward jump of the wall clock that a single voter follows at once.
-const Jump = time.Minute
+// MaxJump is the largest forward jump of the wall clock that a single voter follows at once.
+const MaxJump = time.Minute
 
 // After a larger jump, log time runs faster by 1/slewDivisor, so it catches up with a jump of one
 // hour in ten hours.
@@ -66,7 +66,7 @@ func (c *Core) advanceAlone(wall int64, passed time.Duration, fresh bool) {
 	switch {
 	case ahead <= 0:
 		// The clock was set back. Log time stands still until the clock catches up.
-	case fresh, ahead <= passed+Jump:
+	case fresh, ahead <= passed+MaxJump:
 		c.now = wall
 	default:
 		c.now = min(wall, c.now+int64(passed+passed/slewDivisor))

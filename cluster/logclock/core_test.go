@@ -97,7 +97,7 @@ func TestProperties(t *testing.T) {
 			if now < last {
 				t.Fatalf("fell by %d", last-now)
 			}
-			if now-last > int64(passed+passed/slewDivisor+Jump) {
+			if now-last > int64(passed+passed/slewDivisor+MaxJump) {
 				t.Fatalf("advanced %s in %s", time.Duration(now-last), passed)
 			}
 			last = now

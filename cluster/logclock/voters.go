@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Limit is how far a node's clock may differ from the median before the node should stop leading.
-const Limit = time.Second
+// MaxSkew is how far a node's clock may differ from the median before the node should stop leading.
+const MaxSkew = time.Second
 
 // Voters holds the known clocks of the voters at one moment. The zero value means that this node is
 // the only voter.

@@ -144,26 +144,26 @@ func TestMinorityOfWrongClocks(t *testing.T) {
 func TestOff(t *testing.T) {
 	ahead := time.Duration(0)
 	c := New(0, func() time.Time { return time.Now().Add(ahead) })
-	if c.Skew() != 0 || c.Off() {
+	if c.Skew() != 0 || c.Skewed() {
 		t.Fatal("a single voter is off")
 	}
-	c.Follow(func() Voters {
+	c.SetVoters(func() Voters {
 		now := time.Now().UnixNano()
 		return Voters{3, []int64{now, now}}
 	})
-	if c.Off() {
+	if c.Skewed() {
 		t.Fatalf("off by %s", c.Skew())
 	}
 	before := c.NowMs()
 	ahead = 2 * time.Hour
-	if s := c.Skew(); !c.Off() || s < time.Hour {
+	if s := c.Skew(); !c.Skewed() || s < time.Hour {
 		t.Fatalf("off by %s only", s)
 	}
 	if d := time.Duration(c.NowMs()-before) * time.Millisecond; d > time.Hour {
 		t.Fatalf("log time advanced by %s", d)
 	}
 	ahead = -2 * time.Hour
-	if s := c.Skew(); !c.Off() || s > -time.Hour {
+	if s := c.Skew(); !c.Skewed() || s > -time.Hour {
 		t.Fatalf("off by %s only", s)
 	}
 }

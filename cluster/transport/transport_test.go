@@ -117,14 +117,14 @@ func TestClockTwoHoursOff(t *testing.T) {
 		}
 		n := w.start(i, func(c *Config) { c.Wall = func() int64 { return now().UnixNano() } })
 		clocks[i] = logclock.New(0, now)
-		clocks[i].Follow(func() logclock.Voters { return n.votersOf(voters) })
+		clocks[i].SetVoters(func() logclock.Voters { return n.votersOf(voters) })
 	}
 	for i, n := range w.nodes {
 		for to := 1; to <= 3; to++ {
 			n.Connect(nodeID(to))
 		}
 		until(t, "all clocks", func() bool { return len(n.votersOf(voters).Others) == 2 })
-		until(t, "who is off", func() bool { return clocks[i].Off() == (i == 3) })
+		until(t, "who is off", func() bool { return clocks[i].Skewed() == (i == 3) })
 		if d := time.Until(time.UnixMilli(clocks[i].NowMs())).Abs(); d > time.Minute {
 			t.Fatalf("log time of node %d is off by %s", i, d)
 		}

@@ -37,5 +37,5 @@ func otherVoterClocks(n identity.NodeID, v *meta.View, wall func(identity.NodeID
 // allowed for a leader.
 func isClockSkewed(n identity.NodeID, v *meta.View, wall func(identity.NodeID) (int64, bool)) bool {
 	own, ok := wall(n)
-	return ok && otherVoterClocks(n, v, wall).Skew(own).Abs() > logclock.Limit
+	return ok && otherVoterClocks(n, v, wall).Skew(own).Abs() > logclock.MaxSkew
 }

@@ -132,7 +132,7 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 		return nil, err
 	}
 	n.events.setNames(n.member.NameOf)
-	n.clock.Follow(n.member.Clocks)
+	n.clock.SetVoters(n.member.Clocks)
 	if err = n.member.CheckNoCopyRuns(ctx, n.meta.View()); err != nil {
 		return nil, err
 	}
@@ -162,7 +162,7 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 			n.copies.Register(s)
 		},
 		Machine: n.stateMachine, Spread: n.broadcaster.applyLocal, Workers: n.knownWorkers, DiskFree: n.disk.free.Load, Events: n.latestEvents,
-		ShouldResign: func() bool { return n.resigned.Load() || n.clock.Off() || n.disk.full() }, Problem: n.problem, SaveForgotten: n.saveLostPackets,
+		ShouldResign: func() bool { return n.resigned.Load() || n.clock.Skewed() || n.disk.full() }, Problem: n.problem, SaveForgotten: n.saveLostPackets,
 	})
 	n.meta.Watch(func(*meta.View) { n.notifyChanged() })
 	background, stop := context.WithCancel(context.Background())

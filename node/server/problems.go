@@ -32,7 +32,7 @@ func (n *node) problem() string {
 }
 
 func (n *node) clockProblem() string {
-	if !n.clock.Off() {
+	if !n.clock.Skewed() {
 		return ""
 	}
 	return fmt.Sprintf("clock off by %v", n.clock.Skew().Round(time.Second))
