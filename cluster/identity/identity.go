@@ -88,8 +88,8 @@ func Start(log *storage.Log, random io.Reader) (Identity, error) {
 	return id, nil
 }
 
-// Keep writes and syncs id to a log that replaces the log that id was loaded from.
-func Keep(log *storage.Log, id Identity) error {
+// Save writes and syncs id to a log that replaces the log that id was loaded from.
+func Save(log *storage.Log, id Identity) error {
 	batch := log.NewBatch()
 	batch.PutNode(key(), id.append(nil))
 	if err := batch.Commit(true); err != nil {

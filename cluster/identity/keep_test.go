@@ -22,7 +22,7 @@ func TestKeptIdentityIsDurableAndNeverReplaced(t *testing.T) {
 	want, random := Identity{Node: NodeID{1}, Boot: 2, Life: 3}, rand.NewChaCha8([32]byte{})
 	for seed := range uint64(8) {
 		kv := memstore.New()
-		if err := Keep(logOf(kv), want); err != nil {
+		if err := Save(logOf(kv), want); err != nil {
 			t.Fatal(err)
 		}
 		kv = kv.Crash(seed)
@@ -36,7 +36,7 @@ func TestKeptIdentityIsDurableAndNeverReplaced(t *testing.T) {
 		}
 	}
 	log := logOf(memstore.New())
-	Keep(log, Identity{Boot: 1})
+	Save(log, Identity{Boot: 1})
 	if _, err := Start(log, random); !errors.Is(err, ErrRecord) {
 		t.Errorf("start with an unreadable record: %v", err)
 	}

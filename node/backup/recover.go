@@ -115,7 +115,7 @@ func (r *recovery) build() error {
 	}
 	b := r.first.membership
 	b.Replica, b.Founder = made.Replicas[0], true
-	return errors.Join(identity.Keep(r.log, r.first.id), member.SaveMembership(r.log, b), r.state.Flush())
+	return errors.Join(identity.Save(r.log, r.first.id), member.SaveMembership(r.log, b), r.state.Flush())
 }
 
 // newPosition returns the index and term at which a group continues.

@@ -36,7 +36,7 @@ func testRecover(t *testing.T, old folderContents, dir string) {
 	old.id.Boot++
 	old.of.Founder = false
 	withLog(t, dir, func(log *storage.Log) {
-		noError(t, errors.Join(identity.Keep(log, old.id), member.SaveMembership(log, old.of)))
+		noError(t, errors.Join(identity.Save(log, old.id), member.SaveMembership(log, old.of)))
 	})
 	commit(t, dir, func(b *storage.LogBatch) {
 		b.Append(1, []storage.Entry{{Index: from[1].Index, Term: 60}})
@@ -88,7 +88,7 @@ func testForeignFolder(t *testing.T, old folderContents, dir string) {
 		_, err := backup.Survey([]string{dir, other}, nil, quiet)
 		isError(t, "Survey", err, want)
 	}
-	survey(backup.ErrNoFolder, func(log *storage.Log) error { return identity.Keep(log, old.id) })
+	survey(backup.ErrNoFolder, func(log *storage.Log) error { return identity.Save(log, old.id) })
 	foreign := []member.Membership{old.of, old.of, old.of}
 	foreign[0].Cluster[0]++
 	foreign[1].Partitions++

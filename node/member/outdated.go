@@ -133,7 +133,7 @@ func (m *Member) failRefused(why error) {
 	if errors.Is(why, meta.ErrCopy) {
 		id := m.cfg.Identity
 		id.Boot += skippedStarts
-		if err := identity.Keep(m.cfg.Log, id); err != nil {
+		if err := identity.Save(m.cfg.Log, id); err != nil {
 			m.log.Error("the next start may be refused, too", "err", err)
 		}
 	}

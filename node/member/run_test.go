@@ -43,7 +43,7 @@ func TestStartIsRecordedDespiteFailures(t *testing.T) {
 func TestRefusedStart(t *testing.T) {
 	for cause, boot := range map[error]uint64{meta.ErrCopy: 1005, meta.ErrRemoved: 5} {
 		f := newFixture(t, 2).among(2)
-		must(t, identity.Keep(f.cfg.Log, f.cfg.Identity))
+		must(t, identity.Save(f.cfg.Log, f.cfg.Identity))
 		f.cfg.Identity.Life++
 		if errors.Is(cause, meta.ErrRemoved) {
 			f.removeNode(2)
