@@ -17,7 +17,7 @@ import (
 )
 
 // createGroups creates one group for each order policy.
-func (u *user) createGroups() {
+func (u *randomUser) createGroups() {
 	w := u.newJSONClient(u.random)
 	for _, policy := range []string{"skip", "block", "park"} {
 		g := newGroupLedger(u.ledger, "g-"+policy)
@@ -29,7 +29,7 @@ func (u *user) createGroups() {
 }
 
 // adminLoop reads status routes, changes group settings, and redrives or discards dead letters.
-func (u *user) adminLoop(rng *rand.Rand) {
+func (u *randomUser) adminLoop(rng *rand.Rand) {
 	w := u.newJSONClient(rng)
 	c, _, err := u.dial()
 	if err != nil {
@@ -53,7 +53,7 @@ func (u *user) adminLoop(rng *rand.Rand) {
 }
 
 // temporaryGroupLoop repeatedly creates a group under the same name, works for it, and deletes it.
-func (u *user) temporaryGroupLoop(rng *rand.Rand) {
+func (u *randomUser) temporaryGroupLoop(rng *rand.Rand) {
 	w := u.newJSONClient(rng)
 	for u.pause(rng, 30*time.Second) {
 		g := newGroupLedger(u.ledger, "g-visit")
@@ -76,7 +76,7 @@ func (u *user) temporaryGroupLoop(rng *rand.Rand) {
 }
 
 // randomSettings returns a random change to a group's settings.
-func (u *user) randomSettings(rng *rand.Rand, g *groupLedger) map[string]any {
+func (u *randomUser) randomSettings(rng *rand.Rand, g *groupLedger) map[string]any {
 	u.ledger.mu.Lock()
 	defer u.ledger.mu.Unlock()
 	switch rng.IntN(8) {
@@ -101,7 +101,7 @@ func (u *user) randomSettings(rng *rand.Rand, g *groupLedger) map[string]any {
 }
 
 // randomQuery returns a random filter for dead letters.
-func (u *user) randomQuery(rng *rand.Rand, g *groupLedger) client.DeadLetterQuery {
+func (u *randomUser) randomQuery(rng *rand.Rand, g *groupLedger) client.DeadLetterQuery {
 	q := client.DeadLetterQuery{Group: g.name}
 	if chance(rng, 2) {
 		q.RepoID = pick(rng, u.repos...)
@@ -127,7 +127,7 @@ func (u *user) randomQuery(rng *rand.Rand, g *groupLedger) client.DeadLetterQuer
 	return q
 }
 
-func (u *user) redrive(rng *rand.Rand, c *client.Client, q client.DeadLetterQuery, g *groupLedger) {
+func (u *randomUser) redrive(rng *rand.Rand, c *client.Client, q client.DeadLetterQuery, g *groupLedger) {
 	g.mu.Lock()
 	g.redriven = true
 	g.mu.Unlock()
@@ -139,7 +139,7 @@ func (u *user) redrive(rng *rand.Rand, c *client.Client, q client.DeadLetterQuer
 	})
 }
 
-func (u *user) discard(c *client.Client, q client.DeadLetterQuery, g *groupLedger) {
+func (u *randomUser) discard(c *client.Client, q client.DeadLetterQuery, g *groupLedger) {
 	g.mu.Lock()
 	g.discards = append(g.discards, q)
 	g.mu.Unlock()
@@ -151,7 +151,7 @@ func (u *user) discard(c *client.Client, q client.DeadLetterQuery, g *groupLedge
 }
 
 // readEverything requests the status routes. It checks only that they answer.
-func (u *user) readEverything(w *jsonClient, g *groupLedger) {
+func (u *randomUser) readEverything(w *jsonClient, g *groupLedger) {
 	repo := pick(w.rng, u.repos...)
 	for _, path := range []string{
 		"/v1/cluster", "/v1/groups", "/v1/groups/" + g.name, "/v1/workers", "/v1/groups/" + g.name + "/workers",
@@ -162,17 +162,17 @@ func (u *user) readEverything(w *jsonClient, g *groupLedger) {
 }
 
 // moveLeaders drains a node so that it gives up its leaderships, and then cancels the drain.
-func (u *user) moveLeaders(rng *rand.Rand, m *machine) {
+func (u *randomUser) moveLeaders(rng *rand.Rand, m *machine) {
 	if len(u.cluster.machines) == 1 {
 		return
 	}
 	u.drain(m, false)
-	pass(time.Duration(rng.Int64N(int64(20 * time.Second))))
+	sleep(time.Duration(rng.Int64N(int64(20 * time.Second))))
 	u.drain(m, true)
 }
 
 // drain drains a node or, with undo, cancels the drain.
-func (u *user) drain(m *machine, undo bool) {
+func (u *randomUser) drain(m *machine, undo bool) {
 	dial := u.cluster.net.card(clientHost).dial
 	err := u.withTimeout(fmt.Sprintf("drain %s, undo: %v", m.name, undo), func(ctx context.Context) (err error) {
 		for try := 0; ; try++ {
@@ -187,10 +187,10 @@ func (u *user) drain(m *machine, undo bool) {
 			if err == nil || ctx.Err() != nil {
 				return err
 			}
-			pass(time.Second)
+			sleep(time.Second)
 		}
 	})
 	if err != nil {
-		u.broken("drain %s: %v", m.name, err)
+		u.violate("drain %s: %v", m.name, err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // faultLoop injects one fault at a time, and repairs it before the next.
-func (u *user) faultLoop(rng *rand.Rand) {
+func (u *randomUser) faultLoop(rng *rand.Rand) {
 	for u.pause(rng, 90*time.Second) {
 		m := pick(rng, u.cluster.machines...)
 		fault := rng.IntN(8)
@@ -18,7 +18,7 @@ func (u *user) faultLoop(rng *rand.Rand) {
 		switch fault {
 		case 0, 1:
 			m.kill()
-			pass(time.Duration(rng.Int64N(int64(30 * time.Second))))
+			sleep(time.Duration(rng.Int64N(int64(30 * time.Second))))
 			m.start()
 			m.awaitReady()
 		case 2:
@@ -27,7 +27,7 @@ func (u *user) faultLoop(rng *rand.Rand) {
 			m.running.card.eachConn((*conn).reset)
 		case 4:
 			m.running.card.freeze(true)
-			pass(time.Duration(rng.Int64N(int64(15 * time.Second))))
+			sleep(time.Duration(rng.Int64N(int64(15 * time.Second))))
 			m.running.card.freeze(false)
 		case 5:
 			u.moveLeaders(rng, m)
@@ -40,7 +40,7 @@ func (u *user) faultLoop(rng *rand.Rand) {
 // isolate suspends all nodes except one leader, long enough for it to lose its leadership.
 // Meanwhile it sends redrives and discards to that leader. When the leadership ends, one command of
 // a partition is in flight and the others are queued behind it.
-func (u *user) isolate(rng *rand.Rand) {
+func (u *randomUser) isolate(rng *rand.Rand) {
 	if len(u.cluster.machines) == 1 {
 		return
 	}
@@ -71,14 +71,14 @@ func (u *user) isolate(rng *rand.Rand) {
 			}
 		})
 	}
-	pass(5*time.Second + time.Duration(rng.Int64N(int64(10*time.Second))))
+	sleep(5*time.Second + time.Duration(rng.Int64N(int64(10*time.Second))))
 	suspend(false)
 	calls.Wait()
 }
 
 // leader returns the machine that leads the first partition, or the first machine if that is
 // unknown.
-func (u *user) leader() *machine {
+func (u *randomUser) leader() *machine {
 	var info *client.ClusterInfo
 	c, _, err := u.dial()
 	if err == nil {

@@ -13,7 +13,7 @@ const finishLimit = 30 * time.Minute
 
 // finish processes all remaining packets and dead letters with workers that never fail, and checks
 // that no packet is missing.
-func (u *user) finish() {
+func (u *randomUser) finish() {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, len(u.groups))
 	var clients []*client.Client
@@ -21,14 +21,14 @@ func (u *user) finish() {
 		w := &worker{u: u, g: g, name: "last-" + g.name, rng: rand.New(rand.NewPCG(0, 0)), neverFails: true}
 		c, _, err := u.dial(client.WithObserver(w.observer()))
 		if err != nil {
-			u.broken("dial: %v", err)
+			u.violate("dial: %v", err)
 			stop()
 			return
 		}
 		clients = append(clients, c)
 		go func() { ended <- c.Work(ctx, g.name, w.handle, client.WithWorkerName(w.name)) }()
 	}
-	for end := time.Now().Add(finishLimit); u.whole() && !u.finished(clients[0]); pass(10 * time.Second) {
+	for end := time.Now().Add(finishLimit); u.noViolations() && !u.finished(clients[0]); sleep(10 * time.Second) {
 		if !time.Now().Before(end) {
 			u.reportUnfinished()
 			break
@@ -38,7 +38,7 @@ func (u *user) finish() {
 	stop()
 	for range u.groups {
 		if err := <-ended; err != nil {
-			u.broken("the last work: %v", err)
+			u.violate("the last work: %v", err)
 		}
 	}
 	for _, c := range clients {
@@ -52,12 +52,12 @@ func (u *user) finish() {
 
 // finished redrives all dead letters. It reports whether there were none and every durable packet
 // is done or discarded.
-func (u *user) finished(c *client.Client) bool {
+func (u *randomUser) finished(c *client.Client) bool {
 	all := true
 	for _, g := range u.groups {
 		letters, _, err := c.DeadLetters(context.Background(), client.DeadLetterQuery{Group: g.name, Limit: 1000})
 		if err != nil {
-			u.broken("list dead letters: %v", err)
+			u.violate("list dead letters: %v", err)
 			return false
 		}
 		for _, l := range letters {
@@ -72,14 +72,14 @@ func (u *user) finished(c *client.Client) bool {
 }
 
 // idle reports whether the relay shows no waiting packet for any group.
-func (u *user) idle(c *client.Client) bool {
+func (u *randomUser) idle(c *client.Client) bool {
 	for _, repo := range u.repos {
 		info, err := c.Repository(context.Background(), repo)
 		if client.ErrorCode(err) == client.CodeNotFound {
 			continue
 		}
 		if err != nil {
-			u.broken("ask for %s: %v", repo, err)
+			u.violate("ask for %s: %v", repo, err)
 			return false
 		}
 		for _, g := range info.Groups {
@@ -92,7 +92,7 @@ func (u *user) idle(c *client.Client) bool {
 }
 
 // checkDeadLetter checks the reason of a dead letter whose packet has a receipt (P7).
-func (u *user) checkDeadLetter(g *groupLedger, l *client.DeadLetter) {
+func (u *randomUser) checkDeadLetter(g *groupLedger, l *client.DeadLetter) {
 	u.ledger.mu.Lock()
 	p := u.ledger.bySequence[packetKey{l.RepoID, l.Sequence}]
 	u.ledger.mu.Unlock()
@@ -129,14 +129,14 @@ func (g *groupLedger) maybeDiscarded(p *sentPacket) bool {
 }
 
 // reportUnfinished reports the packets that were never processed.
-func (u *user) reportUnfinished() {
+func (u *randomUser) reportUnfinished() {
 	for _, g := range u.groups {
 		for _, p := range g.unfinished() {
 			g.mu.Lock()
 			w := *g.stateOf(p)
 			g.mu.Unlock()
-			u.broken("%s: %s is durable, and neither done nor dead: %+v", g.name, p, w)
+			u.violate("%s: %s is durable, and neither done nor dead: %+v", g.name, p, w)
 		}
 	}
-	u.broken("not everything was worked off in %v", finishLimit)
+	u.violate("not everything was worked off in %v", finishLimit)
 }

@@ -15,12 +15,12 @@ import (
 
 // jsonClient sends HTTP requests with JSON to random nodes, as a user of curl would.
 type jsonClient struct {
-	u    *user
+	u    *randomUser
 	rng  *rand.Rand
 	http *http.Client
 }
 
-func (u *user) newJSONClient(rng *rand.Rand) *jsonClient {
+func (u *randomUser) newJSONClient(rng *rand.Rand) *jsonClient {
 	dial := u.cluster.net.card(clientHost).dial
 	return &jsonClient{u, rng, &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
 }
@@ -56,12 +56,12 @@ func (w *jsonClient) try(ctx context.Context, method, path string, body []byte, 
 	if resp.StatusCode >= 300 {
 		var f struct{ Error jsonError }
 		if json.Unmarshal(text, &f) != nil || f.Error.Code == "" || f.Error.Message == "" {
-			w.u.broken("%s %s: %s without an error: %.300s", method, path, resp.Status, text)
+			w.u.violate("%s %s: %s without an error: %.300s", method, path, resp.Status, text)
 		}
 		return resp.StatusCode, nil
 	}
 	if err := json.Unmarshal(text, out); err != nil {
-		w.u.broken("%s %s: %v: %.300s", method, path, err, text)
+		w.u.violate("%s %s: %v: %.300s", method, path, err, text)
 	}
 	return resp.StatusCode, nil
 }
@@ -85,7 +85,7 @@ func (w *jsonClient) request(method, path string, body any, out any, statuses ..
 			if err == nil || ctx.Err() != nil {
 				return err
 			}
-			pass(time.Duration(w.rng.IntN(1000)+1) * time.Millisecond)
+			sleep(time.Duration(w.rng.IntN(1000)+1) * time.Millisecond)
 		}
 	})
 	for _, s := range append(statuses, 0, http.StatusOK) {
@@ -93,7 +93,7 @@ func (w *jsonClient) request(method, path string, body any, out any, statuses ..
 			return status
 		}
 	}
-	w.u.broken("%s: status %d", what, status)
+	w.u.violate("%s: status %d", what, status)
 	return status
 }
 
@@ -105,7 +105,7 @@ type jsonReceipt struct {
 
 // httpPublishLoop publishes packets with ids over HTTP. It resends all unanswered packets, and some
 // answered ones.
-func (u *user) httpPublishLoop(rng *rand.Rand) {
+func (u *randomUser) httpPublishLoop(rng *rand.Rand) {
 	w := u.newJSONClient(rng)
 	for u.pause(rng, 5*time.Second) {
 		p := u.randomPacket(rng, pick(rng, u.repos...))
@@ -144,18 +144,18 @@ func (w *jsonClient) post(p *sentPacket, content []byte, differs bool) {
 			status, err := w.try(limited, "POST", "/v1/repos/"+s.RepoID+"/packets", content, h, &r)
 			cancel()
 			if err == nil && status != http.StatusOK {
-				w.u.broken("%s: status %d", p, status)
+				w.u.violate("%s: status %d", p, status)
 			}
 			if err == nil || ctx.Err() != nil {
 				return err
 			}
-			pass(time.Duration(w.rng.IntN(1000)+1) * time.Millisecond)
+			sleep(time.Duration(w.rng.IntN(1000)+1) * time.Millisecond)
 		}
 	})
 	if r.Sequence > 0 {
 		w.u.ledger.recordReceipt(p, client.Receipt{Sequence: r.Sequence})
 		if r.Differs != differs {
-			w.u.broken("%s: content_differs is %v", p, r.Differs)
+			w.u.violate("%s: content_differs is %v", p, r.Differs)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 // ledger records the packets that were sent and their receipts. The promises are checked against
 // it.
 type ledger struct {
-	broken func(format string, args ...any) // reports a broken promise
+	violate func(format string, args ...any) // reports a broken promise
 
 	mu         sync.Mutex
 	packets    map[string]*sentPacket     // by key
@@ -48,7 +48,7 @@ type queueKey struct {
 
 func newLedger(broken func(format string, args ...any)) *ledger {
 	return &ledger{
-		broken: broken, packets: map[string]*sentPacket{}, bySequence: map[packetKey]*sentPacket{}, byQueue: map[queueKey][]*sentPacket{}, bySender: map[string][]*sentPacket{},
+		violate: broken, packets: map[string]*sentPacket{}, bySequence: map[packetKey]*sentPacket{}, byQueue: map[queueKey][]*sentPacket{}, bySender: map[string][]*sentPacket{},
 	}
 }
 
@@ -72,11 +72,11 @@ func (a *ledger) recordReceipt(p *sentPacket, r client.Receipt) {
 	at := packetKey{p.send.RepoID, r.Sequence}
 	switch other := a.bySequence[at]; {
 	case r.Sequence == 0:
-		a.broken("%s: a receipt without a number", p)
+		a.violate("%s: a receipt without a number", p)
 	case p.sequence != 0 && p.sequence != r.Sequence:
-		a.broken("%s: its first number was %d, another receipt says %d", p, p.sequence, r.Sequence)
+		a.violate("%s: its first number was %d, another receipt says %d", p, p.sequence, r.Sequence)
 	case other != nil && other != p:
-		a.broken("%s: its number %d is that of %s", p, r.Sequence, other)
+		a.violate("%s: its number %d is that of %s", p, r.Sequence, other)
 	}
 	if p.sequence != 0 {
 		return
@@ -109,7 +109,7 @@ func (a *ledger) checkOrders() {
 				continue
 			}
 			if last != nil && p.sequence < last.sequence {
-				a.broken("%s was sent after %s", p, last)
+				a.violate("%s was sent after %s", p, last)
 			}
 			last = p
 		}
@@ -197,7 +197,7 @@ func (g *groupLedger) begin(ctx context.Context, worker string, d *client.Delive
 	r = &handlerCall{ctx: ctx, packet: p, worker: worker, d: *d, begun: time.Now()}
 	r.d.Content = nil
 	if p == nil || err != nil || !p.matches(d, content) {
-		g.broken("%s: %s got %s #%d, which is not what was sent (%v): %.80q", g.name, worker, d.RepoID, d.Sequence, err, content)
+		g.violate("%s: %s got %s #%d, which is not what was sent (%v): %.80q", g.name, worker, d.RepoID, d.Sequence, err, content)
 		return r
 	}
 	w := g.stateOf(p)
@@ -205,16 +205,16 @@ func (g *groupLedger) begin(ctx context.Context, worker string, d *client.Delive
 	again := d.RedriveOf != 0 || g.redriven
 	switch {
 	case p.sequence != 0 && d.RedriveOf == 0 && d.Sequence != p.sequence:
-		g.broken("%s: %s was delivered as #%d", g.name, p, d.Sequence)
+		g.violate("%s: %s was delivered as #%d", g.name, p, d.Sequence)
 	case w.settled != nil:
-		g.broken("%s: %s came to %s again (#%d, attempt %d, token %d, redelivered %v, of %d), after its settlement by %s was answered (token %d, begun %v ago)",
+		g.violate("%s: %s came to %s again (#%d, attempt %d, token %d, redelivered %v, of %d), after its settlement by %s was answered (token %d, begun %v ago)",
 			g.name, p, worker, d.Sequence, d.Attempt, d.LeaseToken, d.Redelivered, d.RedriveOf, w.settled.worker, w.settled.d.LeaseToken, time.Since(w.settled.begun))
 	case w.rejected && !again:
-		g.broken("%s: %s came to %s again, though it was given up", g.name, p, worker)
+		g.violate("%s: %s came to %s again, though it was given up", g.name, p, worker)
 	case w.overtakenBy != nil && d.RedriveOf == 0:
-		g.broken("%s: %s comes to %s only now: %s began %v ago", g.name, p, worker, w.overtakenBy.packet, time.Since(w.overtakenBy.begun))
+		g.violate("%s: %s comes to %s only now: %s began %v ago", g.name, p, worker, w.overtakenBy.packet, time.Since(w.overtakenBy.begun))
 	case d.RedriveOf == 0 && time.Now().Before(p.firstSentAt.Add(p.send.DeliverAfter-logTimeUnit)):
-		g.broken("%s: %s came after %v, it was to wait for %v", g.name, p, time.Since(p.firstSentAt), p.send.DeliverAfter)
+		g.violate("%s: %s came after %v, it was to wait for %v", g.name, p, time.Since(p.firstSentAt), p.send.DeliverAfter)
 	}
 	other = g.recordHolder(r)
 	if d.RedriveOf == 0 {
@@ -244,7 +244,7 @@ func (g *groupLedger) checkExclusive(r, other *handlerCall) {
 	if other == nil || r.ctx.Err() != nil || other.ctx.Err() != nil {
 		return
 	}
-	pass(logTimeUnit)
+	sleep(logTimeUnit)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	former := other
@@ -252,7 +252,7 @@ func (g *groupLedger) checkExclusive(r, other *handlerCall) {
 		former = r
 	}
 	if former.outcome == "" && former.ctx.Err() == nil {
-		g.broken("%s: %s has %s under token %d since %v, and %s has %s under token %d since %v", g.name,
+		g.violate("%s: %s has %s under token %d since %v, and %s has %s under token %d since %v", g.name,
 			r.worker, r.packet, r.d.LeaseToken, time.Since(r.begun), other.worker, other.packet, other.d.LeaseToken, time.Since(other.begun))
 	}
 }

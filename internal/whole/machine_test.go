@@ -95,7 +95,7 @@ func (c *cluster) stop() {
 			c.t.Errorf("%s ended: %v", m.name, err)
 		}
 	}
-	pass(time.Minute) // memberlist's last probes must end before the bubble does
+	sleep(time.Minute) // memberlist's last probes must end before the bubble does
 }
 
 const grpcPort, httpPort, gossipPort, peerPort = 7400, 7401, 7402, 7403
@@ -169,7 +169,7 @@ func (m *machine) restart() {
 func (m *machine) awaitReady() {
 	m.t.Helper()
 	h := http.Client{Transport: &http.Transport{DialContext: m.net.card(clientHost).dial, DisableKeepAlives: true}}
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); pass(100 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); sleep(100 * time.Millisecond) {
 		select {
 		case err := <-m.running.ended:
 			m.t.Fatalf("%s ended: %v", m.name, err)
@@ -188,8 +188,8 @@ func (m *machine) awaitReady() {
 // clientHost is the address of all clients.
 const clientHost = "127.0.2.1"
 
-// pass sleeps for d, in the bubble's time.
-func pass(d time.Duration) { <-time.After(d) }
+// sleep sleeps for d, in the bubble's time.
+func sleep(d time.Duration) { <-time.After(d) }
 
 // startUntilAccepted restarts the node until it is no longer refused for its old disk.
 func (m *machine) startUntilAccepted() {

@@ -145,7 +145,7 @@ func (r *handlerLog) total() (n int) {
 // await waits until ready returns true, for at most ten minutes of the bubble's time.
 func await(t *testing.T, what string, ready func() bool) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Minute); !ready(); pass(100 * time.Millisecond) {
+	for end := time.Now().Add(10 * time.Minute); !ready(); sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%s: not after ten minutes", what)
 		}

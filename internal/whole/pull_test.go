@@ -47,7 +47,7 @@ type jsonSettlement struct {
 }
 
 // httpWorkerLoop pulls, handles and settles packets over HTTP, like a short script.
-func (u *user) httpWorkerLoop(rng *rand.Rand, g *groupLedger) {
+func (u *randomUser) httpWorkerLoop(rng *rand.Rand, g *groupLedger) {
 	w := u.newJSONClient(rng)
 	name := "curl-" + g.name
 	for u.pause(rng, 30*time.Second) {

@@ -66,31 +66,31 @@ var emptyOnOneNode = map[string]string{
 }
 
 // checkEmpty wants each of the fields to be zero at some moment within five minutes: periodic work uses some of them.
-func (u *user) checkEmpty(when string, fields map[string]string) {
+func (u *randomUser) checkEmpty(when string, fields map[string]string) {
 	left := map[string]int64{}
 	for kind, names := range fields {
 		for name := range strings.FieldsSeq(names) {
 			left[kind+"."+name] = 0
 		}
 	}
-	for end := time.Now().Add(5 * time.Minute); len(left) > 0 && u.whole() && time.Now().Before(end); {
-		pass(7*time.Second + 377*time.Microsecond)
+	for end := time.Now().Add(5 * time.Minute); len(left) > 0 && u.noViolations() && time.Now().Before(end); {
+		sleep(7*time.Second + 377*time.Microsecond)
 		c := u.cluster.census()
 		for field := range left {
 			value, known := c.values[field]
 			if !known && c.types[field[:strings.LastIndex(field, ".")]] {
-				u.broken("there is no field %s: bring rest_test.go up to date", field)
+				u.violate("there is no field %s: bring rest_test.go up to date", field)
 			}
 			if left[field] = value; value == 0 {
 				delete(left, field)
 			}
 		}
 	}
-	if !u.whole() {
+	if !u.noViolations() {
 		return
 	}
 	for _, field := range slices.Sorted(maps.Keys(left)) {
-		u.broken("%s, %s stays at %d", when, field, left[field])
+		u.violate("%s, %s stays at %d", when, field, left[field])
 	}
 }
 

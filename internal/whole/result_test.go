@@ -10,21 +10,21 @@ import (
 
 // checkResult checks that a call's result is the one that a worker of the group returned for the
 // packet.
-func (u *user) checkResult(g *groupLedger, p *sentPacket, r *client.PacketResult) {
+func (u *randomUser) checkResult(g *groupLedger, p *sentPacket, r *client.PacketResult) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	w, want := g.stateOf(p), resultFor(g.name, p.key)
 	switch {
 	case r.State != client.ResultDone:
 	case !w.done:
-		u.broken("%s: %s is answered as done, and no worker said so", g.name, p)
+		u.violate("%s: %s is answered as done, and no worker said so", g.name, p)
 	case r.Kept != (want != nil) || !bytes.Equal(r.Value, want):
-		u.broken("%s: %s has the result %.60q (%d bytes, kept: %v), a worker left %.60q (%d bytes)", g.name, p, r.Value, len(r.Value), r.Kept, want, len(want))
+		u.violate("%s: %s has the result %.60q (%d bytes, kept: %v), a worker left %.60q (%d bytes)", g.name, p, r.Value, len(r.Value), r.Kept, want, len(want))
 	}
 }
 
 // checkCallError checks that a call's error is a justified dead letter, or is explained by a fault.
-func (u *user) checkCallError(g *groupLedger, p *sentPacket, err error) {
+func (u *randomUser) checkCallError(g *groupLedger, p *sentPacket, err error) {
 	var dead *client.DeadError
 	if !errors.As(err, &dead) {
 		u.checkError("call "+p.key, err)
@@ -35,7 +35,7 @@ func (u *user) checkCallError(g *groupLedger, p *sentPacket, err error) {
 
 // checkReason checks that a dead letter's reason matches what happened to the packet (P7). at is
 // the time of its death, or zero if unknown.
-func (u *user) checkReason(g *groupLedger, p *sentPacket, reason string, at time.Time) {
+func (u *randomUser) checkReason(g *groupLedger, p *sentPacket, reason string, at time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	w, own := g.stateOf(p), p.send.TimeToLive
@@ -54,6 +54,6 @@ func (u *user) checkReason(g *groupLedger, p *sentPacket, reason string, at time
 		bad = true
 	}
 	if bad {
-		u.broken("%s: %s is a dead letter (%s, at %v): %+v", g.name, p, reason, at, *w)
+		u.violate("%s: %s is a dead letter (%s, at %v): %+v", g.name, p, reason, at, *w)
 	}
 }

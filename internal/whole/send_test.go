@@ -15,7 +15,7 @@ import (
 var largeSizes = []int{8 << 10, 8<<10 + 1, 33 << 10, 200 << 10, 512 << 10, 512<<10 + 1, 1 << 20}
 
 // randomPacket returns a random packet with a unique key.
-func (u *user) randomPacket(rng *rand.Rand, repo string) *sentPacket {
+func (u *randomUser) randomPacket(rng *rand.Rand, repo string) *sentPacket {
 	p := &sentPacket{key: fmt.Sprintf("%012x", rng.Uint64()>>16)}
 	s := &p.send
 	s.RepoID, s.Priority = repo, pick(rng, client.PriorityNormal, client.PriorityNormal, client.PriorityHigh, client.PriorityLow)
@@ -40,7 +40,7 @@ func (u *user) randomPacket(rng *rand.Rand, repo string) *sentPacket {
 }
 
 // publishLoop publishes in order through a series of Go clients with random options.
-func (u *user) publishLoop(rng *rand.Rand) {
+func (u *randomUser) publishLoop(rng *rand.Rand) {
 	for sender := 0; u.ctx.Err() == nil; sender++ {
 		opts := []client.Option{client.WithWindow(pick(rng, 1, 2, 5, 4096)), client.WithMaxFrame(pick(rng, 1, 2, 256), 512<<10)}
 		if chance(rng, 3) {
@@ -76,7 +76,7 @@ func (u *user) publishLoop(rng *rand.Rand) {
 	}
 }
 
-func (u *user) publish(c *client.Client, p *sentPacket, sender string) {
+func (u *randomUser) publish(c *client.Client, p *sentPacket, sender string) {
 	u.ledger.recordSend(p, sender)
 	_ = u.withTimeout("publish", func(ctx context.Context) error {
 		r, err := c.Publish(ctx, &p.send)
@@ -85,14 +85,14 @@ func (u *user) publish(c *client.Client, p *sentPacket, sender string) {
 	})
 }
 
-func (u *user) onPublished(p *sentPacket, r client.Receipt, err error) {
+func (u *randomUser) onPublished(p *sentPacket, r client.Receipt, err error) {
 	if err == nil {
 		u.ledger.recordReceipt(p, r)
 	}
 	u.checkError("publish "+p.key, err)
 }
 
-func (u *user) publishBatch(rng *rand.Rand, c *client.Client, sender string) {
+func (u *randomUser) publishBatch(rng *rand.Rand, c *client.Client, sender string) {
 	repo := pick(rng, u.repos...)
 	var packets []*sentPacket
 	var list []*client.Packet
@@ -112,7 +112,7 @@ func (u *user) publishBatch(rng *rand.Rand, c *client.Client, sender string) {
 }
 
 // publishAsync publishes several packets without waiting for their receipts.
-func (u *user) publishAsync(rng *rand.Rand, c *client.Client, sender string) {
+func (u *randomUser) publishAsync(rng *rand.Rand, c *client.Client, sender string) {
 	for range 1 + rng.IntN(10) {
 		p := u.randomPacket(rng, pick(rng, u.repos...))
 		u.ledger.recordSend(p, sender)
@@ -130,7 +130,7 @@ func (u *user) publishAsync(rng *rand.Rand, c *client.Client, sender string) {
 const bulkSize = 200 << 10
 
 // bulkPublishLoop publishes more to one repository than fits into one message to a worker.
-func (u *user) bulkPublishLoop(rng *rand.Rand) {
+func (u *randomUser) bulkPublishLoop(rng *rand.Rand) {
 	c, _, err := u.dial()
 	if err != nil {
 		u.checkError("dial", err)
@@ -153,7 +153,7 @@ func (u *user) bulkPublishLoop(rng *rand.Rand) {
 }
 
 // callLoop publishes packets and waits for their results.
-func (u *user) callLoop(rng *rand.Rand) {
+func (u *randomUser) callLoop(rng *rand.Rand) {
 	c, _, err := u.dial()
 	if err != nil {
 		u.checkError("dial", err)
@@ -170,7 +170,7 @@ func (u *user) callLoop(rng *rand.Rand) {
 	}
 }
 
-func (u *user) call(rng *rand.Rand, c *client.Client, p *sentPacket, g *groupLedger) {
+func (u *randomUser) call(rng *rand.Rand, c *client.Client, p *sentPacket, g *groupLedger) {
 	ctx, cancel := context.WithTimeout(u.ctx, time.Duration(rng.Int64N(int64(time.Minute))))
 	defer cancel()
 	r, err := c.Call(ctx, &p.send, g.name)

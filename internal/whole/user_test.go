@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// user uses all features at random from many goroutines, and checks the promises.
-type user struct {
+// randomUser uses all features at random from many goroutines, and checks the promises.
+type randomUser struct {
 	t       *testing.T
 	cluster *cluster
 	ledger  *ledger
@@ -44,8 +44,8 @@ const (
 // requires all work to finish.
 func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog.Logger) {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	u := &user{t: t, logger: logger, random: rng}
-	u.ledger = newLedger(u.broken)
+	u := &randomUser{t: t, logger: logger, random: rng}
+	u.ledger = newLedger(u.violate)
 	nodes := pick(rng, 1, 3, 3)
 	u.cluster = newCluster(t, nodes, rng, logger, randomClusterSettings(rng))
 	for i := range 2 + rng.IntN(6) {
@@ -68,12 +68,12 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 		u.startTask(func(rng *rand.Rand) { u.workerLoop(rng, g) })
 		u.startTask(func(rng *rand.Rand) { u.httpWorkerLoop(rng, g) })
 	}
-	for end := time.Now().Add(unrest); time.Now().Before(end) && u.whole(); {
-		pass(time.Second)
+	for end := time.Now().Add(unrest); time.Now().Before(end) && u.noViolations(); {
+		sleep(time.Second)
 	}
 	u.stop()
 	u.tasks.Wait()
-	if u.whole() {
+	if u.noViolations() {
 		u.finish()
 	}
 	u.ledger.checkOrders()
@@ -81,15 +81,15 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 }
 
 // startTask runs f in a goroutine, with its own random generator.
-func (u *user) startTask(f func(*rand.Rand)) {
+func (u *randomUser) startTask(f func(*rand.Rand)) {
 	u.mu.Lock()
 	rng := rand.New(rand.NewPCG(u.random.Uint64(), u.random.Uint64()))
 	u.mu.Unlock()
 	u.tasks.Go(func() { f(rng) })
 }
 
-// broken reports a broken promise.
-func (u *user) broken(format string, args ...any) {
+// violate reports a violate promise.
+func (u *randomUser) violate(format string, args ...any) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.violations++; u.violations <= maxViolations {
@@ -97,15 +97,15 @@ func (u *user) broken(format string, args ...any) {
 	}
 }
 
-// whole reports whether all promises have held so far.
-func (u *user) whole() bool {
+// noViolations reports whether all promises have held so far.
+func (u *randomUser) noViolations() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.violations == 0
 }
 
 // pause sleeps for a random time up to most. It returns false once the faults have ended.
-func (u *user) pause(rng *rand.Rand, most time.Duration) bool {
+func (u *randomUser) pause(rng *rand.Rand, most time.Duration) bool {
 	select {
 	case <-time.After(time.Duration(rng.Int64N(int64(most)) + 1)):
 		return u.ctx.Err() == nil
@@ -115,23 +115,23 @@ func (u *user) pause(rng *rand.Rand, most time.Duration) bool {
 }
 
 // withTimeout runs call, and reports a violation if it takes longer than callTimeout (P6).
-func (u *user) withTimeout(what string, call func(ctx context.Context) error) error {
+func (u *randomUser) withTimeout(what string, call func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	err := call(ctx)
 	if ctx.Err() != nil {
-		u.broken("%s: no answer within %v: %v", what, callTimeout, err)
+		u.violate("%s: no answer within %v: %v", what, callTimeout, err)
 	}
 	return err
 }
 
 // dial returns a client with its own network card.
-func (u *user) dial(opts ...client.Option) (*client.Client, *networkCard, error) {
+func (u *randomUser) dial(opts ...client.Option) (*client.Client, *networkCard, error) {
 	return u.dialTo(u.cluster.addresses(), opts...)
 }
 
 // dialTo is dial with given targets.
-func (u *user) dialTo(targets string, opts ...client.Option) (*client.Client, *networkCard, error) {
+func (u *randomUser) dialTo(targets string, opts ...client.Option) (*client.Client, *networkCard, error) {
 	at := u.cluster.net.card(clientHost)
 	opts = append(opts, client.WithDialer(func(ctx context.Context, addr string) (net.Conn, error) { return at.dial(ctx, "tcp", addr) }))
 	var c *client.Client
@@ -144,7 +144,7 @@ func (u *user) dialTo(targets string, opts ...client.Option) (*client.Client, *n
 
 // checkError reports a violation unless err is nil, can be explained by a fault, or has one of the
 // given codes.
-func (u *user) checkError(what string, err error, codes ...string) {
+func (u *randomUser) checkError(what string, err error, codes ...string) {
 	var e *client.Error
 	if err == nil || errors.Is(err, client.ErrClosed) || errors.As(err, &e) && e.Retriable() {
 		return
@@ -154,7 +154,7 @@ func (u *user) checkError(what string, err error, codes ...string) {
 			return
 		}
 	}
-	u.broken("%s: %v", what, err)
+	u.violate("%s: %v", what, err)
 }
 
 // randomClusterSettings returns random initial settings for the cluster.

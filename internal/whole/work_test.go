@@ -16,7 +16,7 @@ var errWork = errors.New("it did not work")
 
 // worker is the state of one Work call. Later workers may reuse its name.
 type worker struct {
-	u          *user
+	u          *randomUser
 	g          *groupLedger
 	name       string
 	card       *networkCard // of its client; nil if the worker is never suspended
@@ -33,7 +33,7 @@ func (w *worker) intN(n int) int {
 }
 
 // workerLoop starts and ends workers of the Go client. Some stop cleanly, and others are unplugged.
-func (u *user) workerLoop(rng *rand.Rand, g *groupLedger) {
+func (u *randomUser) workerLoop(rng *rand.Rand, g *groupLedger) {
 	name := fmt.Sprintf("%s-%04x", g.name, rng.Uint32N(1<<16))
 	for u.ctx.Err() == nil {
 		if chance(rng, 3) {
@@ -68,14 +68,14 @@ func (u *user) workerLoop(rng *rand.Rand, g *groupLedger) {
 	}
 }
 
-func (u *user) awaitWorker(w *worker, ended chan error) {
+func (u *randomUser) awaitWorker(w *worker, ended chan error) {
 	select {
 	case err := <-ended:
 		if err == nil || !strings.HasSuffix(err.Error(), "without an answer") { // expected while its node is down
 			u.checkError("work of "+w.name, err)
 		}
 	case <-time.After(callTimeout):
-		u.broken("%s: %s was told to end %v ago", w.g.name, w.name, callTimeout)
+		u.violate("%s: %s was told to end %v ago", w.g.name, w.name, callTimeout)
 		<-ended
 	}
 }
@@ -175,7 +175,7 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 		case <-time.After(time.Minute):
 		}
 		if w.intN(2) == 0 {
-			pass(10 * time.Second)
+			sleep(10 * time.Second)
 		}
 		w.g.end(r, "retry", nil)
 		return errWork

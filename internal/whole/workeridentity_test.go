@@ -106,7 +106,7 @@ func TestPacketThatKillsItsWorkerAmongOthers(t *testing.T) {
 			select {
 			case <-killer:
 				w.kill()
-				pass(2 * time.Minute) // a supervisor's restart delay
+				sleep(2 * time.Minute) // a supervisor's restart delay
 				continue
 			case <-time.After(5 * time.Minute):
 			}
@@ -129,7 +129,7 @@ func TestLostConnection(t *testing.T) {
 		w := c.startWorker(0, "ci", r.handler("w", 90*time.Second), client.WithWorkerName("indexer"), client.WithConcurrency(2))
 		other := c.startWorker(1, "ci", r.handler("other", time.Second), client.WithWorkerName("indexer"))
 		for range 50 { // the packets take a minute and a half each
-			pass(10 * time.Second)
+			sleep(10 * time.Second)
 			w.card.eachConn((*conn).reset) // like a proxy that closes idle connections
 		}
 		if len(r.started) != 8 {
@@ -198,10 +198,10 @@ func TestWorkerIsStopped(t *testing.T) {
 		await(t, "the worker is quick", func() bool { return r.total() == 4 })
 		slow.Store(true)
 		c.publish(2, repos...)
-		pass(10 * time.Millisecond) // the first packet is running, and the others wait
+		sleep(10 * time.Millisecond) // the first packet is running, and the others wait
 		w.stop()
 		other := c.startWorker(0, "ci", r.handler("other", time.Millisecond))
-		pass(time.Second)
+		sleep(time.Second)
 		if n := r.total(); n != 10 { // all except the running packet and the next of its repository
 			t.Errorf("%d are done, want 10: %v", n, r.started)
 		}
@@ -219,10 +219,10 @@ func TestWorkerSleeps(t *testing.T) {
 		r := newHandlerLog(t)
 		w := c.startWorker(0, "ci", r.handler("laptop", 20*time.Second), client.WithWorkerName("indexer"))
 		c.publish(1, "acme/a")
-		pass(time.Second)
+		sleep(time.Second)
 		w.card.freeze(true)
 		other := c.startWorker(0, "ci", r.handler("other", time.Second), client.WithWorkerName("indexer"))
-		pass(2 * time.Minute)
+		sleep(2 * time.Minute)
 		w.card.freeze(false)
 		if got := fmt.Sprint(r.started); got != "[acme/a 1.1 acme/a 1.2]" {
 			t.Errorf("begun: %s", got)
@@ -253,15 +253,15 @@ func TestWorkersWithoutIdentity(t *testing.T) {
 				for ctx.Err() == nil {
 					opened[i].Add(1)
 					done[i].Add(workOverRawStream(ctx, conn))
-					pass(100 * time.Millisecond)
+					sleep(100 * time.Millisecond)
 				}
 			})
 		}
-		pass(5 * time.Second)
+		sleep(5 * time.Second)
 		before := opened[0].Load() + opened[1].Load()
 		for range 100 {
 			c.publish(1, "acme/a", "acme/b", "acme/c", "acme/d")
-			pass(time.Second)
+			sleep(time.Second)
 		}
 		if after := opened[0].Load() + opened[1].Load(); before > 10 || after != before {
 			t.Errorf("%d streams were opened at first, then %d", before, after-before)
@@ -288,7 +288,7 @@ func workOverRawStream(ctx context.Context, conn *grpc.ClientConn) (done int32) 
 			return done
 		}
 		for _, d := range resp.GetDeliveries() {
-			pass(time.Millisecond)
+			sleep(time.Millisecond)
 			done++
 			_ = s.Send(&waystationv1.WorkRequest{Settlements: []*waystationv1.Settlement{{
 				RepoId: d.GetPacket().GetRepoId(), Sequence: d.GetSequence(), LeaseToken: d.GetLeaseToken(), Outcome: waystationv1.Outcome_DONE,
