@@ -52,7 +52,7 @@ func TestBeatGathers(t *testing.T) {
 func testBeatGathers(t *testing.T, alone, sole bool) {
 	h := newHarness(t, func(c *Config) {
 		c.Partitions, c.Beat, c.SoleLeaderBeat, c.NoFollowerBeat = 1, time.Millisecond, time.Millisecond, time.Millisecond
-		c.HasNoFollowers = func(storage.GroupID) bool { return alone }
+		c.HasNoFollowers = func(storage.RaftGroupID) bool { return alone }
 	})
 	if !sole {
 		h.relay.ledPartitions.Add(-1) // as if another node led a partition
@@ -114,7 +114,7 @@ func testBeatGathers(t *testing.T, alone, sole bool) {
 func TestBeatOfWhoLeadsAll(t *testing.T) {
 	h := newHarness(t, func(c *Config) {
 		c.Partitions, c.Beat, c.SoleLeaderBeat = 3, 5*time.Millisecond, 3*time.Millisecond
-		c.HasNoFollowers = func(storage.GroupID) bool { return false }
+		c.HasNoFollowers = func(storage.RaftGroupID) bool { return false }
 	})
 	p := h.relay.Partitions()
 	keeps := func(want *beatClock, when string) {

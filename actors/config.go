@@ -60,12 +60,12 @@ type Config struct {
 	NowMs func() int64
 	// HasNoFollowers reports whether a raft group has no other replica, which makes its entries cheap. It
 	// must not block. Nil means always.
-	HasNoFollowers func(g storage.GroupID) bool
+	HasNoFollowers func(g storage.RaftGroupID) bool
 	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
 	Groups func() []string
 	// StandsIn reports whether this node reports the queue depth of a leaderless partition from its
 	// own replica. Nil means never.
-	StandsIn func(g storage.GroupID) bool
+	StandsIn func(g storage.RaftGroupID) bool
 	// NotProposed reports whether an error of the Proposer means that the entry was certainly not
 	// proposed. After any other error the outcome is unknown. Nil means never.
 	NotProposed func(error) bool
@@ -73,7 +73,7 @@ type Config struct {
 	// have the payload; this replica is then replaced, and the packet does not become a dead
 	// letter. It may be called at any time and must not block. Nil means that there are no other
 	// replicas.
-	Damaged func(g storage.GroupID, err error) bool
+	Damaged func(g storage.RaftGroupID, err error) bool
 }
 
 // DefaultConfig returns the documented defaults.

@@ -46,7 +46,7 @@ type Partition struct {
 	*maintenance.Spiller
 
 	id       repository.PartitionID
-	group    storage.GroupID
+	group    storage.RaftGroupID
 	relay    *Relay
 	registry actorRegistry
 

@@ -51,7 +51,7 @@ func TestRestingPartitionWakesForWhatIsUrgent(t *testing.T) {
 		wakes bool
 	}{{false, settle, 1, true}, {false, grant, 1, true}, {true, order, 1, true}, {true, settle, 63, false}, {true, grant, 63, false}, {true, grant, 64, true}} {
 		p := &Partition{lingering: true, commandsLinger: c.alone, wake: make(chan struct{}, 1)}
-		p.relay = &Relay{started: time.Now(), cfg: Config{HasNoFollowers: func(storage.GroupID) bool { return c.alone }}, beatTimer: &beatTimer{ringsAt: 1}}
+		p.relay = &Relay{started: time.Now(), cfg: Config{HasNoFollowers: func(storage.RaftGroupID) bool { return c.alone }}, beatTimer: &beatTimer{ringsAt: 1}}
 		p.term.Store(1)
 		p.loop.lingerUntil = math.MaxInt64
 		for range c.n {

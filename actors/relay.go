@@ -23,13 +23,13 @@ type Proposer interface {
 	// Propose appends one entry to a raft group's log, and fills in its envelope. done is called
 	// once, with the result of Apply or an error. The Proposer owns data until then, and forever
 	// after an error.
-	Propose(g storage.GroupID, term uint64, data []byte, done func(result any, err error))
+	Propose(g storage.RaftGroupID, term uint64, data []byte, done func(result any, err error))
 	// ReadIndex calls done once a majority has confirmed this leader, and all entries that were
 	// committed before the call are applied here.
-	ReadIndex(g storage.GroupID, done func(index uint64, err error))
+	ReadIndex(g storage.RaftGroupID, done func(index uint64, err error))
 	// ReadAt appends n bytes of an entry, from offset off, to dst. It returns storage.ErrCompacted
 	// for a truncated entry.
-	ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte) ([]byte, error)
+	ReadAt(g storage.RaftGroupID, index uint64, off, n int, dst []byte) ([]byte, error)
 }
 
 // Relay is the way into one node. It admits packets from streams, and sends their receipts once
@@ -180,7 +180,7 @@ func hashRepo(seed uint64, repo []byte) uint64 { return partition.Hash(seed, rep
 // now is the relay's monotonic clock.
 func (r *Relay) now() time.Duration { return time.Since(r.started) }
 
-func (r *Relay) hasNoFollowers(g storage.GroupID) bool {
+func (r *Relay) hasNoFollowers(g storage.RaftGroupID) bool {
 	return r.cfg.HasNoFollowers == nil || r.cfg.HasNoFollowers(g)
 }
 

@@ -56,10 +56,10 @@ func TestSpillStopsAtBudgetAndErrors(t *testing.T) {
 }
 
 func TestDamagedPayloadIsReported(t *testing.T) {
-	var reports []storage.GroupID
+	var reports []storage.RaftGroupID
 	others := false
 	withRelay(t, func(s *Config) {
-		s.Damaged = func(g storage.GroupID, _ error) bool { reports = append(reports, g); return others }
+		s.Damaged = func(g storage.RaftGroupID, _ error) bool { reports = append(reports, g); return others }
 	}, func(t *testing.T, h *relayHarness) {
 		p, ref := h.partition("r"), h.stored()
 		actorstest.Equal(t, "bytes", len(actorstest.Must(p.Payload(ref, []byte("ab")))), 2+int(ref.Length))
@@ -70,7 +70,7 @@ func TestDamagedPayloadIsReported(t *testing.T) {
 			actorstest.Equal(t, "buffer", string(got), "ab")
 			actorstest.Equal(t, "damaged, given up", []bool{errors.Is(err, applied.ErrDamaged), errors.Is(err, applied.ErrReplicaDamaged)}, []bool{!others, others})
 		}
-		actorstest.Equal(t, "reports", reports, []storage.GroupID{p.group, p.group})
+		actorstest.Equal(t, "reports", reports, []storage.RaftGroupID{p.group, p.group})
 	})
 }
 

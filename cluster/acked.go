@@ -20,7 +20,7 @@ import (
 const persistAckedEveryTicks = 20
 
 // ackedKey is the log key of a group's list of acknowledged indexes.
-func ackedKey(g storage.GroupID) []byte {
+func ackedKey(g storage.RaftGroupID) []byte {
 	return binary.BigEndian.AppendUint32([]byte("acked/"), uint32(g))
 }
 
@@ -62,8 +62,8 @@ func ParseAcked(b []byte) ([]replica.Acked, error) {
 }
 
 // StoredAcked reads from log how far the other replicas of group g have acknowledged their logs.
-func StoredAcked(log *storage.Log, g storage.GroupID) ([]replica.Acked, error) {
-	b, err := log.Node(ackedKey(g))
+func StoredAcked(log *storage.Log, g storage.RaftGroupID) ([]replica.Acked, error) {
+	b, err := log.NodeRecord(ackedKey(g))
 	if errors.Is(err, storage.ErrNotFound) {
 		return nil, nil
 	}
@@ -144,7 +144,7 @@ func (e *Engine) persistAcked() {
 		}
 		if !slices.Equal(s.Acked, g.persistedAcked) {
 			g.persistedAcked = s.Acked
-			e.writer.enqueueSynced(func(b *storage.LogBatch) { b.PutNode(ackedKey(g.id), AppendAcked(nil, s.Acked)) }, nil)
+			e.writer.enqueueSynced(func(b *storage.LogBatch) { b.PutNodeRecord(ackedKey(g.id), AppendAcked(nil, s.Acked)) }, nil)
 		}
 	}
 }
@@ -158,7 +158,7 @@ func (e *Engine) persistAckedAtStop(groups []*raftGroup) error {
 			continue
 		}
 		if list := g.core.Status().Acked; !slices.Equal(list, g.persistedAcked) {
-			batch.PutNode(ackedKey(g.id), AppendAcked(nil, list))
+			batch.PutNodeRecord(ackedKey(g.id), AppendAcked(nil, list))
 			changed = true
 		}
 	}

@@ -49,7 +49,7 @@ func TestRolledBackDisk(t *testing.T) {
 	n.engine.EndStartupHold()
 	eventually(t, "the quarantine", func() bool { return errors.Is(n.engine.Status(0).Err, cluster.ErrRolledBack) })
 	eventually(t, "its record", func() bool {
-		_, err := n.log.Node([]byte("quarantine/\x00\x00\x00\x00"))
+		_, err := n.log.NodeRecord([]byte("quarantine/\x00\x00\x00\x00"))
 		return err == nil
 	})
 	fs := c.close(2)
@@ -189,7 +189,7 @@ func TestForgottenBehindASnapshot(t *testing.T) {
 		t.Errorf("they are not there any more: %v", err)
 	}
 	eventually(t, "its record", func() bool {
-		_, err := n.log.Node([]byte("missing/\x00\x00\x00\x00"))
+		_, err := n.log.NodeRecord([]byte("missing/\x00\x00\x00\x00"))
 		return err == nil
 	})
 	n = openStores(t, c.close(1), c.changes...)

@@ -18,7 +18,7 @@ import (
 // If log and state are inconsistent or damaged, the error is ErrQuarantined. The group is then
 // registered but stopped: its Status has the reason, and RemoveGroup deletes it so that a new
 // replica can replace it.
-func (e *Engine) AddGroup(g storage.GroupID, id storage.ReplicaID, sm StateMachine) error {
+func (e *Engine) AddGroup(g storage.RaftGroupID, id storage.ReplicaID, sm StateMachine) error {
 	return e.addGroup(g, id, sm, false)
 }
 
@@ -26,11 +26,11 @@ func (e *Engine) AddGroup(g storage.GroupID, id storage.ReplicaID, sm StateMachi
 // not vote until its leader has sent it a snapshot. The leader does so after a configuration change
 // has added the replica as a learner. The data of a removed replica of the group is deleted first;
 // sm must be unused. Like AddGroup, JoinGroup may be called again after a restart.
-func (e *Engine) JoinGroup(g storage.GroupID, id storage.ReplicaID, sm StateMachine) error {
+func (e *Engine) JoinGroup(g storage.RaftGroupID, id storage.ReplicaID, sm StateMachine) error {
 	return e.addGroup(g, id, sm, true)
 }
 
-func (e *Engine) addGroup(g storage.GroupID, id storage.ReplicaID, sm StateMachine, join bool) error {
+func (e *Engine) addGroup(g storage.RaftGroupID, id storage.ReplicaID, sm StateMachine, join bool) error {
 	gr, err := e.prepare(g, id, sm, join)
 	if err != nil && !errors.Is(err, ErrQuarantined) {
 		return fmt.Errorf("add group %d: %w", g, err)
@@ -52,7 +52,7 @@ func (e *Engine) addGroup(g storage.GroupID, id storage.ReplicaID, sm StateMachi
 
 // prepare builds a group that is not running yet. With ErrQuarantined it returns the group too, so
 // that the caller can register it as stopped.
-func (e *Engine) prepare(g storage.GroupID, id storage.ReplicaID, sm StateMachine, join bool) (*raftGroup, error) {
+func (e *Engine) prepare(g storage.RaftGroupID, id storage.ReplicaID, sm StateMachine, join bool) (*raftGroup, error) {
 	if e.group(g) != nil {
 		return nil, errAlreadyRunning
 	}
@@ -114,12 +114,12 @@ func (e *Engine) reconcile(gr *raftGroup, join bool) (replica.Start, error) {
 }
 
 // appliedPosition returns the index and term of the last applied entry.
-func (e *Engine) appliedPosition(g storage.GroupID, s replica.Start) (storage.Position, error) {
+func (e *Engine) appliedPosition(g storage.RaftGroupID, s replica.Start) (storage.LogPosition, error) {
 	if s.Applied == s.Truncated.Index {
 		return s.Truncated, nil
 	}
 	term, err := e.cfg.Log.Term(g, s.Applied)
-	return storage.Position{Index: s.Applied, Term: term}, err
+	return storage.LogPosition{Index: s.Applied, Term: term}, err
 }
 
 func (e *Engine) coreConfig(g *raftGroup, start replica.Start) replica.Config {
@@ -134,7 +134,7 @@ func (e *Engine) coreConfig(g *raftGroup, start replica.Start) replica.Config {
 }
 
 // readStored reads the metadata that log and state hold about a group.
-func readStored(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, error)) (replica.StoredState, error) {
+func readStored(log *storage.Log, g storage.RaftGroupID, applied func() (uint64, []byte, error)) (replica.StoredState, error) {
 	var f replica.StoredState
 	records, err := log.Replicas()
 	if err != nil {
@@ -170,12 +170,12 @@ func readStored(log *storage.Log, g storage.GroupID, applied func() (uint64, []b
 }
 
 // termsKey is the log key of a group's replica.Terms.
-func termsKey(g storage.GroupID) []byte {
+func termsKey(g storage.RaftGroupID) []byte {
 	return binary.BigEndian.AppendUint32([]byte("terms/"), uint32(g))
 }
 
-func storedTerms(log *storage.Log, g storage.GroupID) (replica.Terms, error) {
-	b, err := log.Node(termsKey(g))
+func storedTerms(log *storage.Log, g storage.RaftGroupID) (replica.Terms, error) {
+	b, err := log.NodeRecord(termsKey(g))
 	if errors.Is(err, storage.ErrNotFound) {
 		return nil, nil
 	}
@@ -186,14 +186,14 @@ func storedTerms(log *storage.Log, g storage.GroupID) (replica.Terms, error) {
 }
 
 // installMarker returns the position of a snapshot whose install was interrupted, or zero.
-func installMarker(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (storage.Position, error) {
-	all, err := log.Installs()
+func installMarker(log *storage.Log, g storage.RaftGroupID, id storage.ReplicaID) (storage.LogPosition, error) {
+	all, err := log.InstallMarkers()
 	for _, i := range all {
 		if i.Group == g && i.Replica == id {
 			return i.To, err
 		}
 	}
-	return storage.Position{}, err
+	return storage.LogPosition{}, err
 }
 
 // persistStart syncs the records that must be on disk before a replica runs: the creation record of
@@ -205,12 +205,12 @@ func (e *Engine) persistStart(gr *raftGroup, s replica.Start) error {
 	batch := e.cfg.Log.NewBatch()
 	switch {
 	case s.Fresh:
-		batch.PutReplica(storage.ReplicaMeta{Group: gr.id, Replica: gr.replica, State: storage.ReplicaLive, Truncated: s.Truncated})
+		batch.PutReplica(storage.ReplicaRecord{Group: gr.id, Replica: gr.replica, State: storage.ReplicaLive, Truncated: s.Truncated})
 		batch.SetHardState(gr.id, s.HardState)
 	case s.Redo:
 		batch.Reset(gr.id, s.Truncated, s.HardState)
 	case s.Drop:
-		batch.DropInstall(gr.id)
+		batch.DropInstallMarker(gr.id)
 	default:
 		batch.Discard()
 		return nil

@@ -14,8 +14,8 @@ import (
 func TestAddGroupPassesSettingsOn(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		r.cfg.ElectionTicks, r.cfg.HeartbeatTicks, r.cfg.HoldAtStart = 17, 4, true
-		r.cfg.ReadOnFollowers = func(g storage.GroupID) bool { return g == 3 }
-		r.writeLog(func(b *storage.LogBatch) { b.PutNode(ackedKey(3), []byte{1, 2, 5, 4}) })
+		r.cfg.ReadOnFollowers = func(g storage.RaftGroupID) bool { return g == 3 }
+		r.writeLog(func(b *storage.LogBatch) { b.PutNodeRecord(ackedKey(3), []byte{1, 2, 5, 4}) })
 		a, b := r.add(3), r.add(2)
 		c := r.coreConfig(a, replica.Start{})
 		r.equal("core", all(c.Group, c.ID, c.ElectionTicks, c.HeartbeatTicks, c.HoldAtStart, c.StartedAt, c.DelayCommits), all(3, 1, 17, 4, true, 77, false))
@@ -41,14 +41,14 @@ func TestStartAfterAnInterruptedInstall(t *testing.T) {
 			sm := r.seed(0)
 			r.must(sm.store(r.state, applied, nil))
 			r.writeLog(func(b *storage.LogBatch) {
-				b.PutInstall(storage.Install{Replica: 1, To: storage.Position{Index: 9, Term: 6}})
+				b.PutInstallMarker(storage.InstallMarker{Replica: 1, To: storage.LogPosition{Index: 9, Term: 6}})
 			})
 			stage, err := r.state.NewStage(0)
 			r.must(err)
 			r.must(stage.Seal())
 			r.must(r.AddGroup(0, 1, sm))
 			r.expect("sync")
-			r.equal("markers", all(r.cfg.Log.Installs()), "[[] <nil>]")
+			r.equal("markers", all(r.cfg.Log.InstallMarkers()), "[[] <nil>]")
 			r.equal("log", all(r.cfg.Log.Bounds(0)), all(applied+1, applied))
 			r.equal("staged, position", all(r.state.Staged(0), r.group(0).appliedPos.Index, r.group(0).appliedPos.Term), all(false, applied, term))
 		})

@@ -125,7 +125,7 @@ func (a *applier) applyOne(g *raftGroup, e storage.Entry) error {
 		return err
 	}
 	a.engine.metrics.applySeconds.Observe(g.applyTimer.end(began).Seconds())
-	g.appliedPos = storage.Position{Index: e.Index, Term: e.Term}
+	g.appliedPos = storage.LogPosition{Index: e.Index, Term: e.Term}
 	g.applied.Store(e.Index)
 	a.engine.metrics.applied.Inc()
 	if len(g.pendingViews) > 0 {

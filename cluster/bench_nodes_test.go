@@ -44,10 +44,10 @@ func openBench(b *testing.B, nodes, groups int, log func(*testing.B) *storage.Lo
 	for k := range all {
 		all[k] = openBenchNode(b, k, ports, log(b))
 	}
-	for g := range storage.GroupID(groups) {
+	for g := range storage.RaftGroupID(groups) {
 		all.add(b, g)
 	}
-	for g := range storage.GroupID(groups) {
+	for g := range storage.RaftGroupID(groups) {
 		eventually(b, "replicas that have everything", func() bool { return all.agree(g) })
 	}
 	return all
@@ -88,7 +88,9 @@ func openBenchTransport(b *testing.B, k int, ports []net.Listener, gate *cluster
 	c := transport.DefaultConfig()
 	c.Self, c.Cluster, c.Boot, c.Life = benchID(k), meta.ClusterID{1}, 1, 1
 	c.Listener, c.Logger, c.Registerer = ports[k], quiet(), prometheus.NewRegistry()
-	c.Resolve = func(_ storage.GroupID, r storage.ReplicaID) (identity.NodeID, bool) { return benchID(nodeOf(r)), true }
+	c.Resolve = func(_ storage.RaftGroupID, r storage.ReplicaID) (identity.NodeID, bool) {
+		return benchID(nodeOf(r)), true
+	}
 	c.Address = func(n identity.NodeID) (string, bool) { return ports[n[1]].Addr().String(), true }
 	c.Receive, c.ReceiveSnapshot = gate.Receive, gate.ReceiveSnapshot
 	c.Unreachable, c.BeginBatch = gate.Unreachable, gate.BeginBatch
@@ -102,7 +104,7 @@ func openBenchTransport(b *testing.B, k int, ports []net.Listener, gate *cluster
 func benchID(k int) identity.NodeID { return identity.NodeID{1, byte(k)} }
 
 // add gives each node a replica of g. The nodes take turns creating, and so leading, the groups.
-func (all benchNodes) add(b *testing.B, g storage.GroupID) {
+func (all benchNodes) add(b *testing.B, g storage.RaftGroupID) {
 	var others []string
 	for i := range all {
 		k := (int(g) + i) % len(all)
@@ -126,7 +128,7 @@ func (all benchNodes) add(b *testing.B, g storage.GroupID) {
 }
 
 // leader waits until a node leads g.
-func (all benchNodes) leader(b *testing.B, g storage.GroupID) (e *cluster.Engine, term uint64) {
+func (all benchNodes) leader(b *testing.B, g storage.RaftGroupID) (e *cluster.Engine, term uint64) {
 	eventually(b, "a leader", func() bool {
 		for _, n := range all {
 			if t := n.groups[g].leads.Load(); t > term {
@@ -139,7 +141,7 @@ func (all benchNodes) leader(b *testing.B, g storage.GroupID) (e *cluster.Engine
 }
 
 // agree reports whether all replicas of g are voters and have the same applied index.
-func (all benchNodes) agree(g storage.GroupID) bool {
+func (all benchNodes) agree(g storage.RaftGroupID) bool {
 	first := all[0].engine.Status(g)
 	for _, n := range all {
 		s := n.engine.Status(g)

@@ -23,7 +23,7 @@ import (
 // referenceMachine writes the minimum that a partition's state machine must write: one reference
 // per repository and entry.
 type referenceMachine struct {
-	group storage.GroupID
+	group storage.RaftGroupID
 	state *storage.State
 	repos int
 	leads atomic.Uint64 // the term in which it leads, or 0
@@ -170,7 +170,7 @@ func (all benchNodes) propose(b *testing.B, groups int, payload []byte, entries 
 	var left atomic.Int64
 	left.Store(int64(entries))
 	var wg sync.WaitGroup
-	for g := range storage.GroupID(groups) {
+	for g := range storage.RaftGroupID(groups) {
 		wg.Go(func() { all.keepOneInFlight(b, g, payload, &left) })
 	}
 	wg.Wait()
@@ -179,7 +179,7 @@ func (all benchNodes) propose(b *testing.B, groups int, payload []byte, entries 
 // keepOneInFlight acts like a batcher: it builds the next entry while the last one is in flight,
 // alternating between two buffers. On a busy machine the leader may change; the entry in flight is
 // then proposed again.
-func (all benchNodes) keepOneInFlight(b *testing.B, g storage.GroupID, payload []byte, left *atomic.Int64) {
+func (all benchNodes) keepOneInFlight(b *testing.B, g storage.RaftGroupID, payload []byte, left *atomic.Int64) {
 	done := make(chan error, 1)
 	build := func(buf []byte) []byte {
 		return append(append(buf[:0], make([]byte, envelope.Size)...), payload...)
@@ -207,7 +207,7 @@ func BenchmarkEngineLatency(b *testing.B) {
 	took := make([]time.Duration, 0, b.N)
 	done := make(chan error, 1)
 	for i := range b.N {
-		g := storage.GroupID(i % groups)
+		g := storage.RaftGroupID(i % groups)
 		e, term := all.leader(b, g)
 		data := append(make([]byte, envelope.Size), payload...)
 		begin := time.Now()

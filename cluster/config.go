@@ -25,9 +25,9 @@ type StateStore interface {
 	// SnapshotRange is Snapshot limited to the keys in [lower, upper), for long reads.
 	SnapshotRange(lower, upper []byte) *storage.StateSnapshot
 	// NewStage, Install and DropStage replace a group's keys with staged data. See storage.Stage.
-	NewStage(g storage.GroupID) (*storage.Stage, error)
-	Install(g storage.GroupID, lower, upper []byte) error
-	DropStage(g storage.GroupID) error
+	NewStage(g storage.RaftGroupID) (*storage.Stage, error)
+	Install(g storage.RaftGroupID, lower, upper []byte) error
+	DropStage(g storage.RaftGroupID) error
 }
 
 // Config configures an Engine. Zero sizes and durations are not defaults: start from DefaultConfig.
@@ -46,12 +46,12 @@ type Config struct {
 
 	// OnLeaderChange, if set, is called when a group's term or leader, or the role of this node's replica,
 	// has changed. It must not block.
-	OnLeaderChange func(g storage.GroupID)
+	OnLeaderChange func(g storage.RaftGroupID)
 
 	// ReadOnFollowers reports whether a group's state is also read on followers. Such followers are sent
 	// each new commit index at once; others receive it with the next entries or the next tick. nil
 	// means no group.
-	ReadOnFollowers func(g storage.GroupID) bool
+	ReadOnFollowers func(g storage.RaftGroupID) bool
 
 	// HoldAtStart keeps restarted replicas out of their groups until Engine.Admit, so that other nodes can
 	// first report whether the data folder was rolled back (Engine.Remind). The only replica of a

@@ -10,14 +10,14 @@ import (
 
 // StoredReplica describes a replica as it is stored in a data folder on which no engine runs.
 type StoredReplica struct {
-	Group   storage.GroupID
+	Group   storage.RaftGroupID
 	Replica storage.ReplicaID
 	// Applied is the last entry applied to the state. Commit is the last entry that this replica
 	// knows to be committed.
 	Applied, Commit uint64
 	// The log holds the entries in (Truncated, Last]. Those after Commit may have been committed
 	// without this replica's knowledge.
-	Truncated, Last storage.Position
+	Truncated, Last storage.LogPosition
 	Term            uint64
 	// Conf is the configuration as of Commit.
 	Conf replica.Conf
@@ -32,7 +32,7 @@ type StoredReplica struct {
 // FindStoredReplica describes the stored replica of group g. applied reads the state's applied index and
 // configuration. FindStoredReplica writes nothing. It returns ErrNoGroup if there is no replica or the
 // replica is still empty, and ErrQuarantined if its data cannot be trusted.
-func FindStoredReplica(log *storage.Log, g storage.GroupID, applied func() (uint64, []byte, error)) (StoredReplica, error) {
+func FindStoredReplica(log *storage.Log, g storage.RaftGroupID, applied func() (uint64, []byte, error)) (StoredReplica, error) {
 	f, err := readStored(log, g, applied)
 	if err != nil {
 		return StoredReplica{}, fmt.Errorf("copy of group %d: %w", g, quarantineIfCorrupt(err))

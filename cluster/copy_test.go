@@ -12,11 +12,11 @@ func TestCopyIsFoundAndReplayed(t *testing.T) {
 		r.writeLog(func(b *storage.LogBatch) {
 			b.Append(2, []storage.Entry{proposedEntry(6, 6, 6), changeEntry(7, 6, learnerChange(4)), proposedEntry(8, 6, 6), changeEntry(9, 6, learnerChange(5)), {Index: 10, Term: 7}})
 			b.SetHardState(2, storage.HardState{Term: 8, Commit: 7})
-			b.PutNode(quarantineKey(2), []byte("\x01\x00\x00\x00\x00\x00\x00\x00\x01why"))
-			b.PutReplica(storage.ReplicaMeta{Group: 3, Replica: 1, State: storage.ReplicaLive})
-			b.PutReplica(storage.ReplicaMeta{Group: 4, Replica: 1, State: storage.ReplicaTombstone})
+			b.PutNodeRecord(quarantineKey(2), []byte("\x01\x00\x00\x00\x00\x00\x00\x00\x01why"))
+			b.PutReplica(storage.ReplicaRecord{Group: 3, Replica: 1, State: storage.ReplicaLive})
+			b.PutReplica(storage.ReplicaRecord{Group: 4, Replica: 1, State: storage.ReplicaTombstone})
 		})
-		for _, g := range []storage.GroupID{3, 4, 5} {
+		for _, g := range []storage.RaftGroupID{3, 4, 5} {
 			_, err := FindStoredReplica(log, g, (&tracedMachine{r: r}).Applied)
 			r.is(err, ErrNoGroup)
 		}
@@ -25,7 +25,7 @@ func TestCopyIsFoundAndReplayed(t *testing.T) {
 		c, err := FindStoredReplica(log, 2, sm.Applied)
 		r.must(err)
 		r.equal("copy", c, StoredReplica{
-			Group: 2, Replica: 1, Applied: 5, Commit: 7, Truncated: storage.Position{Index: 5, Term: 5}, Last: storage.Position{Index: 10, Term: 7},
+			Group: 2, Replica: 1, Applied: 5, Commit: 7, Truncated: storage.LogPosition{Index: 5, Term: 5}, Last: storage.LogPosition{Index: 10, Term: 7},
 			Term: 8, Conf: withLearner(), TimeMs: 800, Quarantined: "why",
 		})
 		steps := []string{"apply 6", "conf 7", "apply 8", "conf 9", "apply 10", "spill 10"}
@@ -44,11 +44,11 @@ func TestCopyIsFoundAndReplayed(t *testing.T) {
 
 func TestBetterCopy(t *testing.T) {
 	worstFirst := []StoredReplica{
-		{Quarantined: "a", Last: storage.Position{Term: 9, Index: 8}},
-		{Quarantined: "b", Last: storage.Position{Term: 9, Index: 9}},
-		{Last: storage.Position{Term: 1, Index: 7}},
-		{Last: storage.Position{Term: 2, Index: 3}},
-		{Last: storage.Position{Term: 2, Index: 4}},
+		{Quarantined: "a", Last: storage.LogPosition{Term: 9, Index: 8}},
+		{Quarantined: "b", Last: storage.LogPosition{Term: 9, Index: 9}},
+		{Last: storage.LogPosition{Term: 1, Index: 7}},
+		{Last: storage.LogPosition{Term: 2, Index: 3}},
+		{Last: storage.LogPosition{Term: 2, Index: 4}},
 	}
 	for i, a := range worstFirst {
 		for j, b := range worstFirst {

@@ -24,7 +24,7 @@ type ackLedger struct {
 }
 
 type entryID struct {
-	group storage.GroupID
+	group storage.RaftGroupID
 	index uint64
 }
 
@@ -41,7 +41,7 @@ func (l *ackLedger) copy() map[entryID]uint64 {
 
 // produce keeps proposals of up to size bytes going, a few in flight, until
 // stop is closed.
-func (l *ackLedger) produce(n *testNode, g storage.GroupID, term uint64, size int, seed uint64, stop <-chan struct{}) {
+func (l *ackLedger) produce(n *testNode, g storage.RaftGroupID, term uint64, size int, seed uint64, stop <-chan struct{}) {
 	r := rand.New(rand.NewPCG(seed, uint64(g)))
 	slots := make(chan struct{}, 4)
 	for {
@@ -114,7 +114,7 @@ func TestCrashLosesNothingAcknowledged(t *testing.T) {
 				n := openNode(t, fs, groups, smallLogs)
 				terms := make([]uint64, groups)
 				for g := range terms {
-					terms[g] = n.leader(storage.GroupID(g))
+					terms[g] = n.leader(storage.RaftGroupID(g))
 				}
 				if err := verify(n, book.copy()); err != nil {
 					t.Fatalf("round %d: %v", round, err)
@@ -122,7 +122,7 @@ func TestCrashLosesNothingAcknowledged(t *testing.T) {
 				stop := make(chan struct{})
 				var wg sync.WaitGroup
 				for g := range terms {
-					wg.Go(func() { book.produce(n, storage.GroupID(g), terms[g], 2000, seed, stop) })
+					wg.Go(func() { book.produce(n, storage.RaftGroupID(g), terms[g], 2000, seed, stop) })
 				}
 				for range 100 + r.IntN(300) {
 					<-book.count

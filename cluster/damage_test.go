@@ -19,7 +19,7 @@ import (
 // openMemory opens a node with one group, 0, over stores in memory.
 func openMemory(t *testing.T, log, state *memstore.Store) *testNode {
 	t.Helper()
-	n := &testNode{t: t, toys: map[storage.GroupID]*toyMachine{}, fatal: make(chan error, 8)}
+	n := &testNode{t: t, toys: map[storage.RaftGroupID]*toyMachine{}, fatal: make(chan error, 8)}
 	var err error
 	if n.log, err = storage.NewLog(log, quiet()); err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 type DivergenceError = replica.DivergenceError
 
 // divergenceKey is the log key of the record that describes those entries until they are exported.
-func divergenceKey(g storage.GroupID) []byte {
+func divergenceKey(g storage.RaftGroupID) []byte {
 	return binary.BigEndian.AppendUint32([]byte("missing/"), uint32(g))
 }
 
@@ -54,7 +54,7 @@ func parseDivergence(b []byte) (id storage.ReplicaID, c *DivergenceError, err er
 // node reports. A replica that is no longer a member receives no messages from a leader, so it has
 // no other way to find that the group has lost entries. Call Missing for the result. CompareCommitted blocks
 // until the comparison is done; the engine must be running.
-func (e *Engine) CompareCommitted(g storage.GroupID, a replica.CommittedLog) error {
+func (e *Engine) CompareCommitted(g storage.RaftGroupID, a replica.CommittedLog) error {
 	gr := e.group(g)
 	if gr == nil {
 		return fmt.Errorf("compare group %d: %w", g, ErrNoGroup)
@@ -70,7 +70,7 @@ func (e *Engine) CompareCommitted(g storage.GroupID, a replica.CommittedLog) err
 
 // LostEntries returns the committed entries that this node's replica of group g has and the group has
 // lost, or nil. The caller must export them before RemoveGroup deletes them.
-func (e *Engine) LostEntries(g storage.GroupID) (*DivergenceError, error) {
+func (e *Engine) LostEntries(g storage.RaftGroupID) (*DivergenceError, error) {
 	gr := e.group(g)
 	if gr == nil {
 		return nil, nil
@@ -80,7 +80,7 @@ func (e *Engine) LostEntries(g storage.GroupID) (*DivergenceError, error) {
 			return c, nil
 		}
 	}
-	b, err := e.cfg.Log.Node(divergenceKey(g))
+	b, err := e.cfg.Log.NodeRecord(divergenceKey(g))
 	if errors.Is(err, storage.ErrNotFound) {
 		return nil, nil
 	}

@@ -99,7 +99,7 @@ func TestRefusedRequestsLeaveNothing(t *testing.T) {
 func TestLeaderStatusAndMetrics(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		var changes atomic.Int32
-		r.cfg.OnLeaderChange = func(storage.GroupID) { changes.Add(1) }
+		r.cfg.OnLeaderChange = func(storage.RaftGroupID) { changes.Add(1) }
 		r.cfg.FollowerCacheBytes = 1
 		g := r.leader()
 		r.propose(5, 100)
@@ -179,7 +179,7 @@ func TestInboxLimits(t *testing.T) {
 func TestReplicaStopsDuringAPass(t *testing.T) {
 	for _, early := range []bool{true, false} {
 		withRig(t, func(r *engineRig) {
-			r.cfg.OnLeaderChange = func(storage.GroupID) { panic("on purpose") }
+			r.cfg.OnLeaderChange = func(storage.RaftGroupID) { panic("on purpose") }
 			r.add(0)
 			r.propose(6, 100)
 			r.read()
@@ -200,7 +200,7 @@ func TestReplicaStopsDuringAPass(t *testing.T) {
 func TestGateAndFlushes(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		var gate Gate
-		lived := func(_ storage.GroupID, id storage.ReplicaID) bool { return id == 2 }
+		lived := func(_ storage.RaftGroupID, id storage.ReplicaID) bool { return id == 2 }
 		gate.BeginBatch()()
 		gate.Receive(0, nil)
 		gate.Unreachable(0, 2)
@@ -216,7 +216,7 @@ func TestGateAndFlushes(t *testing.T) {
 		}
 		end()
 		r.equal("flushes, holds", all(r.flushes-before, r.flushHolds.Load()), all(3, 0))
-		gate.ReportExit(func(storage.GroupID, storage.ReplicaID) bool { return false })
+		gate.ReportExit(func(storage.RaftGroupID, storage.ReplicaID) bool { return false })
 		synctest.Wait()
 		r.equal("leader after another process ended", r.Status(0).Leader, 2)
 		gate.ReportExit(lived)
@@ -306,14 +306,14 @@ func TestLogWriterBatches(t *testing.T) {
 			{[]logRequest{empty, empty}, "[2 []]"},
 			{[]logRequest{entry(7, 600), entry(8, 600), entry(9, 1)}, "[2 [sync]]"},
 			{[]logRequest{entry(9, 1), {group: g, installDone: true}}, "[1 [sync]]"},
-			{[]logRequest{{group: g, truncate: storage.Position{Index: 6, Term: 5}}, empty}, "[2 [write]]"},
+			{[]logRequest{{group: g, truncate: storage.LogPosition{Index: 6, Term: 5}}, empty}, "[2 [write]]"},
 		} {
 			n, err := r.writer.writeBatch(c.items)
 			r.must(err)
 			r.equal("items written, commits", all(n, r.take()), c.want)
 		}
 		r.failAt("sync", errInjected)
-		r.writer.enqueueSynced(func(b *storage.LogBatch) { b.PutNode([]byte("k"), []byte("v")) }, func() { r.note("done") })
+		r.writer.enqueueSynced(func(b *storage.LogBatch) { b.PutNodeRecord([]byte("k"), []byte("v")) }, func() { r.note("done") })
 		r.Start()
 		r.expect("sync", "fatal")
 	})

@@ -55,7 +55,7 @@ type Engine struct {
 
 // groupSet is immutable.
 type groupSet struct {
-	byID map[storage.GroupID]*raftGroup
+	byID map[storage.RaftGroupID]*raftGroup
 	list []*raftGroup
 }
 
@@ -177,7 +177,7 @@ func (e *Engine) fatalIfSyncFailed(err error) error {
 // done is called exactly once and must be fast. It receives either the result of Apply, in the
 // apply loop, or an error (see the package documentation). It may be called before Propose returns,
 // so the caller must not hold a lock that done takes.
-func (e *Engine) Propose(g storage.GroupID, term uint64, data []byte, done func(result any, err error)) {
+func (e *Engine) Propose(g storage.RaftGroupID, term uint64, data []byte, done func(result any, err error)) {
 	gr := e.group(g)
 	if gr == nil {
 		done(nil, fmt.Errorf("propose to group %d: %w", g, ErrNoGroup))
@@ -190,7 +190,7 @@ func (e *Engine) Propose(g storage.GroupID, term uint64, data []byte, done func(
 // had committed at the time of the call. The error is ErrNotLeader if another replica must be
 // asked. The quorum round that confirms the leadership starts after the call; all queued calls
 // share one round. The rules for done are those of Propose.
-func (e *Engine) ReadIndex(g storage.GroupID, done func(index uint64, err error)) {
+func (e *Engine) ReadIndex(g storage.RaftGroupID, done func(index uint64, err error)) {
 	gr := e.group(g)
 	if gr == nil {
 		done(0, fmt.Errorf("read index of group %d: %w", g, ErrNoGroup))
@@ -203,7 +203,7 @@ func (e *Engine) ReadIndex(g storage.GroupID, done func(index uint64, err error)
 // It returns storage.ErrCompacted if the entry was truncated; payloads that are still needed are
 // then in the spill. It returns storage.ErrUnavailable if the entry is not applied, and
 // storage.ErrRange if the range is outside the entry.
-func (e *Engine) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
+func (e *Engine) ReadAt(g storage.RaftGroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
 	gr := e.group(g)
 	if gr == nil {
 		return dst, fmt.Errorf("read entry of group %d: %w", g, ErrNoGroup)
@@ -223,7 +223,7 @@ func (e *Engine) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte)
 
 // Receive queues messages from other replicas of group g and takes ownership of them. Messages that
 // do not fit in the group's inbox are dropped; raft resends them.
-func (e *Engine) Receive(g storage.GroupID, messages []*pb.Message) {
+func (e *Engine) Receive(g storage.RaftGroupID, messages []*pb.Message) {
 	if gr := e.group(g); gr != nil {
 		if e.cfg.DiskFull != nil && e.cfg.DiskFull() {
 			messages = withoutAppends(messages)
@@ -242,7 +242,7 @@ func withoutAppends(messages []*pb.Message) []*pb.Message {
 }
 
 // Unreachable reports that a message of group g to replica to was dropped. It does not block.
-func (e *Engine) Unreachable(g storage.GroupID, to storage.ReplicaID) {
+func (e *Engine) Unreachable(g storage.RaftGroupID, to storage.ReplicaID) {
 	gr := e.group(g)
 	if gr == nil || gr.leaderTerm.Load() == 0 {
 		return // only a leader tracks the other replicas
@@ -257,7 +257,7 @@ func (e *Engine) Unreachable(g storage.GroupID, to storage.ReplicaID) {
 // ReportExit reports that another node's process has certainly ended; it is not merely unreachable. lived
 // reports whether a replica ran in that process. The groups that it led elect a new leader without
 // waiting for the election timeout, once their other voters were notified too. It does not block.
-func (e *Engine) ReportExit(lived func(g storage.GroupID, r storage.ReplicaID) bool) {
+func (e *Engine) ReportExit(lived func(g storage.RaftGroupID, r storage.ReplicaID) bool) {
 	for _, g := range e.allGroups() {
 		leader := g.status.Load().Leader
 		if leader != 0 && leader != g.replica && lived(g.id, leader) {
@@ -269,7 +269,7 @@ func (e *Engine) ReportExit(lived func(g storage.GroupID, r storage.ReplicaID) b
 // maxUnreachable limits the queued reports of unreachable replicas. A group has few replicas.
 const maxUnreachable = 64
 
-func (e *Engine) group(id storage.GroupID) *raftGroup { return e.groups.Load().byID[id] }
+func (e *Engine) group(id storage.RaftGroupID) *raftGroup { return e.groups.Load().byID[id] }
 
 func (e *Engine) allGroups() []*raftGroup { return e.groups.Load().list }
 
@@ -295,7 +295,7 @@ func (e *Engine) insertLocked(g *raftGroup) {
 	old := e.groups.Load()
 	set := &groupSet{byID: maps.Clone(old.byID), list: append(slices.Clone(old.list), g)}
 	if set.byID == nil {
-		set.byID = map[storage.GroupID]*raftGroup{}
+		set.byID = map[storage.RaftGroupID]*raftGroup{}
 	}
 	set.byID[g.id] = g
 	slices.SortFunc(set.list, func(a, b *raftGroup) int { return int(a.id) - int(b.id) })

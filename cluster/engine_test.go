@@ -33,7 +33,7 @@ type testNode struct {
 	state  *storage.State
 	store  cluster.StateStore // the engine's Config.State
 	engine *cluster.Engine
-	toys   map[storage.GroupID]*toyMachine
+	toys   map[storage.RaftGroupID]*toyMachine
 	fatal  chan error
 	shut   bool
 }
@@ -43,7 +43,7 @@ type configOption func(*cluster.Config)
 func openNode(t testing.TB, fs vfs.FS, groups int, changes ...configOption) *testNode {
 	t.Helper()
 	n := openStores(t, fs, changes...)
-	for g := range storage.GroupID(groups) {
+	for g := range storage.RaftGroupID(groups) {
 		if err := n.add(g); err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func openNode(t testing.TB, fs vfs.FS, groups int, changes ...configOption) *tes
 // openStores opens a node without groups, not started.
 func openStores(t testing.TB, fs vfs.FS, changes ...configOption) *testNode {
 	t.Helper()
-	n := &testNode{t: t, fs: fs, toys: map[storage.GroupID]*toyMachine{}, fatal: make(chan error, 8)}
+	n := &testNode{t: t, fs: fs, toys: map[storage.RaftGroupID]*toyMachine{}, fatal: make(chan error, 8)}
 	lc := storage.DefaultLogConfig("log")
 	lc.FS, lc.Logger, lc.SegmentBytes = fs, quiet(), 1<<20
 	sc := storage.DefaultStateConfig("state")
@@ -83,7 +83,7 @@ func openStores(t testing.TB, fs vfs.FS, changes ...configOption) *testNode {
 	return n
 }
 
-func (n *testNode) add(g storage.GroupID) error {
+func (n *testNode) add(g storage.RaftGroupID) error {
 	n.toys[g] = newToy(g, n.state)
 	return n.engine.AddGroup(g, storage.ReplicaID(100+g), n.toys[g])
 }
@@ -103,7 +103,7 @@ func (n *testNode) close() {
 }
 
 // leader waits until group g leads and returns the term.
-func (n *testNode) leader(g storage.GroupID) uint64 {
+func (n *testNode) leader(g storage.RaftGroupID) uint64 {
 	n.t.Helper()
 	select {
 	case term := <-n.toys[g].lead:
@@ -128,7 +128,7 @@ func packet(size int, fill byte) []byte {
 }
 
 // propose proposes data and returns a channel for the result.
-func (n *testNode) propose(g storage.GroupID, term uint64, data []byte) <-chan proposalResult {
+func (n *testNode) propose(g storage.RaftGroupID, term uint64, data []byte) <-chan proposalResult {
 	out := make(chan proposalResult, 2) // space for a wrong second result
 	n.engine.Propose(g, term, data, func(result any, err error) {
 		a := proposalResult{err: err}
@@ -140,7 +140,7 @@ func (n *testNode) propose(g storage.GroupID, term uint64, data []byte) <-chan p
 	return out
 }
 
-func (n *testNode) mustPropose(g storage.GroupID, term uint64, data []byte) uint64 {
+func (n *testNode) mustPropose(g storage.RaftGroupID, term uint64, data []byte) uint64 {
 	n.t.Helper()
 	a := n.wait(n.propose(g, term, data))
 	if a.err != nil {
@@ -160,7 +160,7 @@ func (n *testNode) wait(c <-chan proposalResult) proposalResult {
 	}
 }
 
-func (n *testNode) readIndex(g storage.GroupID) proposalResult {
+func (n *testNode) readIndex(g storage.RaftGroupID) proposalResult {
 	n.t.Helper()
 	out := make(chan proposalResult, 2)
 	n.engine.ReadIndex(g, func(index uint64, err error) { out <- proposalResult{index, err} })
@@ -175,7 +175,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 
 func TestProposeApplyRead(t *testing.T) {
 	n := openNode(t, vfs.NewMem(), 3)
-	for g := range storage.GroupID(3) {
+	for g := range storage.RaftGroupID(3) {
 		term := n.leader(g)
 		for i := range 10 {
 			if want, got := uint64(cluster.FirstIndex+1+i), n.mustPropose(g, term, packet(100, byte(i))); got != want {
@@ -303,7 +303,7 @@ func TestStopAnswersEverything(t *testing.T) {
 		n := openNode(t, vfs.NewMem(), 4)
 		terms := make([]uint64, 4)
 		for g := range terms {
-			terms[g] = n.leader(storage.GroupID(g))
+			terms[g] = n.leader(storage.RaftGroupID(g))
 		}
 		var mu sync.Mutex
 		answers, proposed := map[int]int{}, 0
@@ -315,7 +315,7 @@ func TestStopAnswersEverything(t *testing.T) {
 					mu.Lock()
 					proposed++
 					mu.Unlock()
-					n.engine.Propose(storage.GroupID(g), terms[g], packet(50, 1), func(_ any, err error) {
+					n.engine.Propose(storage.RaftGroupID(g), terms[g], packet(50, 1), func(_ any, err error) {
 						mu.Lock()
 						defer mu.Unlock()
 						answers[id]++
@@ -346,7 +346,7 @@ func TestStopAnswersEverything(t *testing.T) {
 
 func TestServesQuicklyAfterStart(t *testing.T) {
 	n := openNode(t, vfs.NewMem(), 17)
-	for g := range storage.GroupID(17) {
+	for g := range storage.RaftGroupID(17) {
 		term := n.leader(g)
 		n.mustPropose(g, term, packet(1, 0))
 	}
@@ -358,13 +358,13 @@ func TestServesQuicklyAfterStart(t *testing.T) {
 // An idle group accepts configuration changes once its leader has applied its log.
 func TestIdleGroupOpens(t *testing.T) {
 	n := openStores(t, newDisk())
-	for g := range storage.GroupID(4) {
+	for g := range storage.RaftGroupID(4) {
 		if err := n.add(g); err != nil {
 			t.Fatal(err)
 		}
 	}
 	n.engine.Start()
-	for g := range storage.GroupID(4) {
+	for g := range storage.RaftGroupID(4) {
 		eventually(t, "an open group", func() bool { return n.engine.Status(g).Established })
 	}
 }

@@ -68,7 +68,7 @@ func TestFailedSyncIsFatal(t *testing.T) {
 		t.Fatalf("in flight: %+v", a)
 	}
 	s.fail.Store(false) // a sync that works again proves nothing
-	for g := range storage.GroupID(2) {
+	for g := range storage.RaftGroupID(2) {
 		if a := n.wait(n.propose(g, term, packet(10, 3))); !errors.Is(a.err, cluster.ErrStopped) {
 			t.Fatalf("afterwards: %+v", a)
 		}
@@ -105,7 +105,7 @@ func TestHungSyncIsFatal(t *testing.T) {
 }
 
 // depose makes a replica believe that another one leads in a later term.
-func (n *testNode) depose(g storage.GroupID, term uint64) {
+func (n *testNode) depose(g storage.RaftGroupID, term uint64) {
 	id := uint64(100 + g)
 	n.engine.Receive(g, []*pb.Message{{
 		Type: pb.MsgHeartbeat.Enum(), From: new(uint64(999)), To: &id, Term: &term,
@@ -172,7 +172,7 @@ func TestApplyErrorStopsOneReplica(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := openStores(t, vfs.NewMem())
-			for g := range storage.GroupID(2) {
+			for g := range storage.RaftGroupID(2) {
 				if err := n.add(g); err != nil {
 					t.Fatal(err)
 				}
@@ -252,7 +252,7 @@ func TestQuarantine(t *testing.T) {
 
 func TestFullQueueRefusesAtOnce(t *testing.T) {
 	n := openStores(t, vfs.NewMem(), func(c *cluster.Config) { c.QueuedProposals, c.QueuedBytes = 3, 1000 })
-	for g := range storage.GroupID(2) {
+	for g := range storage.RaftGroupID(2) {
 		if err := n.add(g); err != nil {
 			t.Fatal(err)
 		}

@@ -21,7 +21,7 @@ type Gate struct {
 func (g *Gate) Open(e *Engine) { g.engine.Store(e) }
 
 // Receive forwards to Engine.Receive.
-func (g *Gate) Receive(id storage.GroupID, messages []*pb.Message) {
+func (g *Gate) Receive(id storage.RaftGroupID, messages []*pb.Message) {
 	if e := g.engine.Load(); e != nil {
 		e.Receive(id, messages)
 	}
@@ -39,21 +39,21 @@ func (g *Gate) BeginBatch() (end func()) {
 }
 
 // Unreachable forwards to Engine.Unreachable.
-func (g *Gate) Unreachable(id storage.GroupID, to storage.ReplicaID) {
+func (g *Gate) Unreachable(id storage.RaftGroupID, to storage.ReplicaID) {
 	if e := g.engine.Load(); e != nil {
 		e.Unreachable(id, to)
 	}
 }
 
 // ReportExit forwards to Engine.ReportExit.
-func (g *Gate) ReportExit(lived func(storage.GroupID, storage.ReplicaID) bool) {
+func (g *Gate) ReportExit(lived func(storage.RaftGroupID, storage.ReplicaID) bool) {
 	if e := g.engine.Load(); e != nil {
 		e.ReportExit(lived)
 	}
 }
 
 // ReceiveSnapshot forwards to Engine.ReceiveSnapshot. It ignores the sender's node id.
-func (g *Gate) ReceiveSnapshot(_ identity.NodeID, id storage.GroupID, m *pb.Message, body io.Reader) error {
+func (g *Gate) ReceiveSnapshot(_ identity.NodeID, id storage.RaftGroupID, m *pb.Message, body io.Reader) error {
 	e := g.engine.Load()
 	if e == nil {
 		return errNoEngine

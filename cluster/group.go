@@ -16,7 +16,7 @@ import (
 // never change once the raftGroup is registered.
 type raftGroup struct {
 	engine  *Engine
-	id      storage.GroupID
+	id      storage.RaftGroupID
 	replica storage.ReplicaID
 	sm      StateMachine
 	cache   *entrycache.Cache
@@ -36,7 +36,7 @@ type raftGroup struct {
 	// Owned by the apply loop: the term passed to LeaderStart (0 after LeaderStop), the last
 	// applied entry, and the configuration stored with that entry.
 	startedTerm uint64
-	appliedPos  storage.Position
+	appliedPos  storage.LogPosition
 	conf        replica.Conf
 	// installing is set while a snapshot replaces the state.
 	installing   bool

@@ -47,8 +47,8 @@ func (i *snapshotInstall) step(step replica.InstallStep) error {
 	switch step {
 	case replica.InstallMark:
 		return i.write(func(b *storage.LogBatch) {
-			b.PutInstall(storage.Install{Group: i.group.id, Replica: i.group.replica, To: i.job.Install.To})
-			b.PutNode(termsKey(i.group.id), i.job.Terms.Marshal())
+			b.PutInstallMarker(storage.InstallMarker{Group: i.group.id, Replica: i.group.replica, To: i.job.Install.To})
+			b.PutNodeRecord(termsKey(i.group.id), i.job.Terms.Marshal())
 		})
 	case replica.InstallState:
 		return i.replaceState()

@@ -18,12 +18,12 @@ type hookedStateStore struct {
 	at func(moment string)
 }
 
-func (m *hookedStateStore) NewStage(g storage.GroupID) (*storage.Stage, error) {
+func (m *hookedStateStore) NewStage(g storage.RaftGroupID) (*storage.Stage, error) {
 	m.at("before the staging")
 	return m.State.NewStage(g)
 }
 
-func (m *hookedStateStore) Install(g storage.GroupID, lower, upper []byte) error {
+func (m *hookedStateStore) Install(g storage.RaftGroupID, lower, upper []byte) error {
 	m.at("behind the marker")
 	err := m.State.Install(g, lower, upper)
 	m.at("behind the state")

@@ -92,7 +92,7 @@ func TestEveryLogReadErrorIsReturned(t *testing.T) {
 		},
 		"truncate and overwrite": func(r *engineRig, _ *flakyStore, _ *tracedMachine) error {
 			b := r.cfg.Log.NewBatch()
-			b.Truncate(0, storage.Position{Index: 6, Term: 6})
+			b.Truncate(0, storage.LogPosition{Index: 6, Term: 6})
 			b.Append(0, []storage.Entry{{Index: 8, Term: 7}})
 			return b.Commit(true)
 		},

@@ -27,7 +27,7 @@ type logWriter struct {
 type logRequest struct {
 	group       *raftGroup
 	job         *replica.AppendJob
-	truncate    storage.Position
+	truncate    storage.LogPosition
 	stage       func(*storage.LogBatch)
 	done        func()
 	snapshot    *stagedSnapshot // set if job installs a snapshot
@@ -139,7 +139,7 @@ func (w *logWriter) addJob(batch *storage.LogBatch, req *logRequest) {
 	}
 	batch.Append(req.group.id, req.job.Entries)
 	if req.job.Terms != nil {
-		batch.PutNode(termsKey(req.group.id), req.job.Terms.Marshal())
+		batch.PutNodeRecord(termsKey(req.group.id), req.job.Terms.Marshal())
 	}
 	if req.job.HardState != nil {
 		batch.SetHardState(req.group.id, *req.job.HardState)

@@ -31,7 +31,7 @@ func TestLogWriterOverwritesInOnePass(t *testing.T) {
 	w := newLogWriter(e)
 	g := &raftGroup{id: 3}
 	batch := log.NewBatch()
-	batch.PutReplica(storage.ReplicaMeta{Group: 3, Replica: 1, State: storage.ReplicaLive, Truncated: replica.InitialPosition()})
+	batch.PutReplica(storage.ReplicaRecord{Group: 3, Replica: 1, State: storage.ReplicaLive, Truncated: replica.InitialPosition()})
 	if err := batch.Commit(true); err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestLogWriterOverwritesInOnePass(t *testing.T) {
 		{group: g, job: &replica.AppendJob{Entries: entries(6, 6, 7, 8, 9, 10), Sync: true}},
 		{group: g, job: &replica.AppendJob{Entries: entries(7, 8), StaleFrom: 8, StaleTo: 10, Sync: true}},
 		{group: g, job: &replica.AppendJob{Entries: entries(8, 8), StaleFrom: 8, StaleTo: 8, Sync: true}},
-		{group: g, truncate: storage.Position{Index: 6, Term: 6}},
+		{group: g, truncate: storage.LogPosition{Index: 6, Term: 6}},
 		{group: g, job: &replica.AppendJob{}},
 	}
 	for rest := items; len(rest) > 0; {

@@ -291,7 +291,7 @@ func TestQuarantineOutlivesRestart(t *testing.T) {
 	c.growToThree()
 	c.nodes[3].engine.ReportDamage(storage.Damage{Group: 0, Err: fmt.Errorf("table 7: %w", storage.ErrCorrupt)})
 	eventually(t, "the record", func() bool {
-		_, err := c.nodes[3].log.Node([]byte("quarantine/\x00\x00\x00\x00"))
+		_, err := c.nodes[3].log.NodeRecord([]byte("quarantine/\x00\x00\x00\x00"))
 		return err == nil
 	})
 	c.propose(1)

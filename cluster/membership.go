@@ -25,7 +25,7 @@ type confProposal struct {
 // done is called exactly once, under the rules of Propose. A nil error means that the change is
 // applied on this replica; the configuration may still be joint. ErrConf means that the change is
 // invalid or that another one is in progress.
-func (e *Engine) ProposeConf(g storage.GroupID, term uint64, change *pb.ConfChangeV2, done func(error)) {
+func (e *Engine) ProposeConf(g storage.RaftGroupID, term uint64, change *pb.ConfChangeV2, done func(error)) {
 	gr := e.group(g)
 	if gr == nil {
 		done(fmt.Errorf("change replicas of group %d: %w", g, ErrNoGroup))
@@ -50,7 +50,7 @@ const maxConfChanges = 16
 
 // TransferLeader asks replica to to take over this node's leadership of group g. It does not block.
 // Proposals fail with ErrDropped until the transfer is complete or an election timeout has passed.
-func (e *Engine) TransferLeader(g storage.GroupID, to storage.ReplicaID) error {
+func (e *Engine) TransferLeader(g storage.RaftGroupID, to storage.ReplicaID) error {
 	gr := e.group(g)
 	switch {
 	case gr == nil:
@@ -84,7 +84,7 @@ func parseWaiterID(context []byte) (id waiterID, ok bool) {
 // another replica of the group joins on this node.
 //
 // Call it only when the meta group has ordered the removal. The engine must be running.
-func (e *Engine) RemoveGroup(g storage.GroupID) error {
+func (e *Engine) RemoveGroup(g storage.RaftGroupID) error {
 	gr := e.group(g)
 	if gr == nil {
 		return fmt.Errorf("remove group %d: %w", g, ErrNoGroup)
@@ -109,7 +109,7 @@ func (e *Engine) writeTombstone(gr *raftGroup) error {
 	}
 	gr.closeStores()
 	tombstone := func(b *storage.LogBatch) {
-		b.PutReplica(storage.ReplicaMeta{Group: gr.id, Replica: gr.replica, State: storage.ReplicaTombstone})
+		b.PutReplica(storage.ReplicaRecord{Group: gr.id, Replica: gr.replica, State: storage.ReplicaTombstone})
 	}
 	if err := e.await(func(done func()) { e.writer.enqueueSynced(tombstone, done) }); err != nil {
 		return err

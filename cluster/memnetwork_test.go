@@ -29,7 +29,7 @@ type memNetwork struct {
 }
 
 type messageBatch struct {
-	g  storage.GroupID
+	g  storage.RaftGroupID
 	ms []*pb.Message
 }
 
@@ -54,7 +54,7 @@ type memTransport struct {
 	node int
 }
 
-func (p memTransport) Send(g storage.GroupID, ms []*pb.Message) {
+func (p memTransport) Send(g storage.RaftGroupID, ms []*pb.Message) {
 	for _, m := range ms {
 		p.mesh.send(p.node, nodeOf(storage.ReplicaID(m.GetTo())), g, m)
 	}
@@ -62,7 +62,7 @@ func (p memTransport) Send(g storage.GroupID, ms []*pb.Message) {
 
 func (p memTransport) Flush() {}
 
-func (m *memNetwork) send(from, to int, g storage.GroupID, x *pb.Message) {
+func (m *memNetwork) send(from, to int, g storage.RaftGroupID, x *pb.Message) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	copies := 1
@@ -134,7 +134,7 @@ func (m *memNetwork) blocked(from, to int) bool {
 
 var errCut = errors.New("the line is cut")
 
-func (p memTransport) SendSnapshot(g storage.GroupID, x *pb.Message, body func(io.Writer) error, done func(error)) {
+func (p memTransport) SendSnapshot(g storage.RaftGroupID, x *pb.Message, body func(io.Writer) error, done func(error)) {
 	m, to := p.mesh, nodeOf(storage.ReplicaID(x.GetTo()))
 	e := m.engine(to)
 	if e == nil || m.blocked(p.node, to) {

@@ -19,7 +19,7 @@ func TestGone(t *testing.T) {
 	eventually(t, "another leader", func() bool {
 		// Repeat: on a busy machine the old leader's last messages arrive late.
 		for _, n := range c.nodes {
-			n.engine.ReportExit(func(g storage.GroupID, r storage.ReplicaID) bool { return g == 0 && nodeOf(r) == old })
+			n.engine.ReportExit(func(g storage.RaftGroupID, r storage.ReplicaID) bool { return g == 0 && nodeOf(r) == old })
 		}
 		now, _ := c.leading()
 		return now != 0

@@ -22,11 +22,11 @@ func (e *Engine) ReportDamage(d storage.Damage) {
 
 // Ranges returns the key ranges of all groups on this node. Like Damaged, it fits
 // storage.StateConfig and may be called at any time.
-func (e *Engine) Ranges() []storage.GroupRange {
-	var out []storage.GroupRange
+func (e *Engine) Ranges() []storage.RaftGroupRange {
+	var out []storage.RaftGroupRange
 	for _, g := range e.allGroups() {
 		lower, upper := g.sm.KeyRange()
-		out = append(out, storage.GroupRange{Group: g.id, Lower: lower, Upper: upper})
+		out = append(out, storage.RaftGroupRange{Group: g.id, Lower: lower, Upper: upper})
 	}
 	return out
 }
@@ -42,7 +42,7 @@ func quarantineIfCorrupt(err error) error {
 }
 
 // StopEvent returns the log attribute for the event that err has stopped group g's replica.
-func StopEvent(g storage.GroupID, err error) slog.Attr {
+func StopEvent(g storage.RaftGroupID, err error) slog.Attr {
 	name, subject := event.ReplicaStopped, "cluster state"
 	if errors.Is(quarantineIfCorrupt(err), ErrQuarantined) {
 		name = event.ReplicaQuarantined
@@ -56,7 +56,7 @@ func StopEvent(g storage.GroupID, err error) slog.Attr {
 // maxQuarantineReason limits the stored reason of a quarantine, in bytes.
 const maxQuarantineReason = 500
 
-func quarantineKey(g storage.GroupID) []byte {
+func quarantineKey(g storage.RaftGroupID) []byte {
 	return binary.BigEndian.AppendUint32([]byte("quarantine/"), uint32(g))
 }
 
@@ -72,16 +72,16 @@ func (g *raftGroup) persistQuarantine(err error) {
 	value := append(binary.BigEndian.AppendUint64([]byte{1}, uint64(g.replica)), text[:min(len(text), maxQuarantineReason)]...)
 	diverged, _ := errors.AsType[*DivergenceError](err)
 	g.engine.writer.enqueueSynced(func(b *storage.LogBatch) {
-		b.PutNode(quarantineKey(g.id), value)
+		b.PutNodeRecord(quarantineKey(g.id), value)
 		if diverged != nil {
-			b.PutNode(divergenceKey(g.id), appendDivergence(nil, g.replica, diverged))
+			b.PutNodeRecord(divergenceKey(g.id), appendDivergence(nil, g.replica, diverged))
 		}
 	}, nil)
 }
 
 // storedQuarantine returns the recorded reason why replica id of group g was quarantined, or "".
-func storedQuarantine(log *storage.Log, g storage.GroupID, id storage.ReplicaID) (why string, err error) {
-	v, err := log.Node(quarantineKey(g))
+func storedQuarantine(log *storage.Log, g storage.RaftGroupID, id storage.ReplicaID) (why string, err error) {
+	v, err := log.NodeRecord(quarantineKey(g))
 	switch {
 	case errors.Is(err, storage.ErrNotFound):
 		return "", nil

@@ -17,7 +17,7 @@ func errorOf[T any](_ T, err error) error { return err }
 func TestCallsNeedAGroupAndARunningEngine(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		g := r.add(0)
-		for id, want := range map[storage.GroupID]error{0: ErrStopped, 1: ErrNoGroup} {
+		for id, want := range map[storage.RaftGroupID]error{0: ErrStopped, 1: ErrNoGroup} {
 			r.is(errorOf(r.ViewAt(id, 9)), want)
 			r.is(errorOf(r.SpilledView(context.Background(), id)), want)
 			r.is(r.CompareCommitted(id, replica.CommittedLog{}), want)

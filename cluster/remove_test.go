@@ -46,10 +46,10 @@ func TestRefusedSnapshotsGiveTheirPlaceBack(t *testing.T) {
 	n := openNode(t, vfs.NewMem(), 2, func(cfg *cluster.Config) { cfg.SnapshotWait = 10 * time.Millisecond })
 	term := n.leader(0)
 	n.engine.ReportDamage(storage.Damage{Group: 1, Err: storage.ErrCorrupt})
-	newer := replica.SnapshotOf(storage.Position{Index: 1000, Term: term}, n.engine.Status(0).Conf, nil)
+	newer := replica.SnapshotOf(storage.LogPosition{Index: 1000, Term: term}, n.engine.Status(0).Conf, nil)
 	for _, c := range []struct {
 		what string
-		g    storage.GroupID
+		g    storage.RaftGroupID
 		m    *pb.Message
 		want error // nil: any
 	}{
@@ -103,7 +103,7 @@ func TestSuccessorIsNotTakenForTheQuarantined(t *testing.T) {
 	n := c.nodes[3]
 	n.engine.ReportDamage(storage.Damage{Group: 0, Err: storage.ErrCorrupt})
 	eventually(t, "the record of the quarantine", func() bool {
-		_, err := n.log.Node([]byte("quarantine/\x00\x00\x00\x00"))
+		_, err := n.log.NodeRecord([]byte("quarantine/\x00\x00\x00\x00"))
 		return err == nil
 	})
 	if err := n.engine.RemoveGroup(0); err != nil {

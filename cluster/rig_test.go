@@ -176,17 +176,17 @@ func (r *engineRig) writeLog(stage func(b *storage.LogBatch)) {
 }
 
 // seed stores replica 1 of a group of three voters, at index 5 and term 5.
-func (r *engineRig) seed(id storage.GroupID) *tracedMachine {
+func (r *engineRig) seed(id storage.RaftGroupID) *tracedMachine {
 	sm := &tracedMachine{r: r, id: byte(id)}
 	r.must(sm.store(r.state, 5, threeVoters().Marshal()))
 	r.writeLog(func(b *storage.LogBatch) {
-		b.PutReplica(storage.ReplicaMeta{Group: id, Replica: 1, State: storage.ReplicaLive, Truncated: replica.InitialPosition()})
+		b.PutReplica(storage.ReplicaRecord{Group: id, Replica: 1, State: storage.ReplicaLive, Truncated: replica.InitialPosition()})
 		b.SetHardState(id, storage.HardState{Term: 5, Commit: 5})
 	})
 	return sm
 }
 
-func (r *engineRig) add(id storage.GroupID) *raftGroup {
+func (r *engineRig) add(id storage.RaftGroupID) *raftGroup {
 	r.must(r.AddGroup(id, 1, r.seed(id)))
 	r.take()
 	return r.group(id)

@@ -85,7 +85,7 @@ func (s tracedState) Flush() error {
 	return s.State.Flush()
 }
 
-func (s tracedState) Install(g storage.GroupID, lower, upper []byte) error {
+func (s tracedState) Install(g storage.RaftGroupID, lower, upper []byte) error {
 	if err := s.r.note("install"); err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (s tracedState) Install(g storage.GroupID, lower, upper []byte) error {
 
 type tracedTransport struct{ r *engineRig }
 
-func (t tracedTransport) Send(_ storage.GroupID, ms []*pb.Message) {
+func (t tracedTransport) Send(_ storage.RaftGroupID, ms []*pb.Message) {
 	t.r.guard.Lock()
 	defer t.r.guard.Unlock()
 	t.r.sent = append(t.r.sent, ms...)
@@ -106,7 +106,7 @@ func (t tracedTransport) Flush() {
 	t.r.flushes++
 }
 
-func (t tracedTransport) SendSnapshot(g storage.GroupID, m *pb.Message, body func(io.Writer) error, done func(error)) {
+func (t tracedTransport) SendSnapshot(g storage.RaftGroupID, m *pb.Message, body func(io.Writer) error, done func(error)) {
 	t.Send(g, []*pb.Message{m})
 	err := t.r.note("send snapshot")
 	if err == nil {

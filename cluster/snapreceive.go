@@ -31,7 +31,7 @@ type stagedSnapshot struct {
 // returns nil, or until the snapshot has failed. The replica keeps applying entries while the data
 // arrives. One snapshot is received at a time; another waits for Config.SnapshotWait and then fails
 // with ErrBusy.
-func (e *Engine) ReceiveSnapshot(g storage.GroupID, m *pb.Message, body io.Reader) error {
+func (e *Engine) ReceiveSnapshot(g storage.RaftGroupID, m *pb.Message, body io.Reader) error {
 	gr := e.group(g)
 	if gr == nil || gr.replica != storage.ReplicaID(m.GetTo()) {
 		return fmt.Errorf("receive snapshot of group %d: %w", g, ErrNoGroup)

@@ -56,7 +56,7 @@ func TestFreeSpaceIsCheckedWhileASnapshotArrives(t *testing.T) {
 			return nil
 		}
 		m := raftMessage(pb.MsgSnap, 2, 6, 0)
-		m.Snapshot = replica.SnapshotOf(storage.Position{Index: 9, Term: 6}, threeVoters(), nil)
+		m.Snapshot = replica.SnapshotOf(storage.LogPosition{Index: 9, Term: 6}, threeVoters(), nil)
 		r.is(r.ReceiveSnapshot(0, m, body), storage.ErrNoRoom)
 		r.equal("MiB read at each check", checks, "[0 32 64]")
 		r.equal("staged, failure", all(r.state.Staged(0), r.Status(0).Err), all(false, nil))
@@ -94,7 +94,7 @@ func TestGatePassesNothingUntilOpened(t *testing.T) {
 			end := gate.BeginBatch()
 			gate.Receive(0, []*pb.Message{m})
 			gate.Unreachable(0, 3)
-			gate.ReportExit(func(storage.GroupID, storage.ReplicaID) bool { return true })
+			gate.ReportExit(func(storage.RaftGroupID, storage.ReplicaID) bool { return true })
 			r.equal("holds, messages, losses", all(r.flushHolds.Load()-held, len(g.inbox.in.messages), len(g.inbox.in.unreachable)), all(opened, opened, opened))
 			r.is(gate.ReceiveSnapshot(identity.NodeID{}, 0, m, nil), want)
 			gate.Open(r.Engine)

@@ -30,7 +30,7 @@ func (r *engineRig) snapshotAt9(term uint64, owner byte, index uint64, conf repl
 	r.must(err)
 	body.WriteString(tail)
 	m := raftMessage(pb.MsgSnap, 2, term, 0)
-	m.Snapshot = replica.SnapshotOf(storage.Position{Index: 9, Term: 6}, withLearner(), replica.Terms{{Term: 5, First: 5}, {Term: 6, First: 6}})
+	m.Snapshot = replica.SnapshotOf(storage.LogPosition{Index: 9, Term: 6}, withLearner(), replica.Terms{{Term: 5, First: 5}, {Term: 6, First: 6}})
 	return r.ReceiveSnapshot(0, m, &body)
 }
 
@@ -50,8 +50,8 @@ func TestInstallOrderAndEffects(t *testing.T) {
 		resume := r.blockAt("install")
 		go func() { r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), nil) }()
 		r.expect("sync", "install")
-		r.equal("marker", all(installMarker(r.cfg.Log, 0, 1)), all(storage.Position{Index: 9, Term: 6}, nil))
-		r.equal("marker of another replica", all(installMarker(r.cfg.Log, 0, 2)), all(storage.Position{}, nil))
+		r.equal("marker", all(installMarker(r.cfg.Log, 0, 1)), all(storage.LogPosition{Index: 9, Term: 6}, nil))
+		r.equal("marker of another replica", all(installMarker(r.cfg.Log, 0, 2)), all(storage.LogPosition{}, nil))
 		_, err = r.SpilledView(context.Background(), 0)
 		r.is(err, errInstalling)
 		for _, index := range []uint64{10, 11} {

@@ -19,7 +19,7 @@ type ackRecorder struct {
 	said *atomic.Uint64
 }
 
-func (l ackRecorder) Send(g storage.GroupID, ms []*pb.Message) {
+func (l ackRecorder) Send(g storage.RaftGroupID, ms []*pb.Message) {
 	for _, m := range ms {
 		if m.GetType() == pb.MsgAppResp && !m.GetReject() {
 			l.said.Store(m.GetIndex())
@@ -46,7 +46,7 @@ func TestASnapshotThatIsNotNewerIsAnswered(t *testing.T) {
 		said.Store(0)
 		m := &pb.Message{
 			Type: pb.MsgSnap.Enum(), From: new(uint64(c.ids[l])), To: new(uint64(22)), Term: &term,
-			Snapshot: replica.SnapshotOf(storage.Position{Index: at.Applied, Term: term}, at.Conf, nil),
+			Snapshot: replica.SnapshotOf(storage.LogPosition{Index: at.Applied, Term: term}, at.Conf, nil),
 		}
 		if err := c.nodes[2].engine.ReceiveSnapshot(0, m, strings.NewReader("")); !errors.Is(err, cluster.ErrSnapshot) {
 			t.Fatalf("it was taken: %v", err)

@@ -73,24 +73,24 @@ type StateMachine interface {
 type Transport interface {
 	// Send takes ownership of messages of one group. It must not block. It may drop messages; raft
 	// resends them.
-	Send(g storage.GroupID, messages []*pb.Message)
+	Send(g storage.RaftGroupID, messages []*pb.Message)
 	// Flush sends the routine heartbeats and heartbeat responses that Send has held back, so that
 	// those of many groups share a network frame. It must not block.
 	Flush()
 	// SendSnapshot sends m, followed by the bytes that body writes, to the replica that m is
 	// addressed to. It calls done exactly once, with nil if the receiver's ReceiveSnapshot returned
 	// nil. SendSnapshot must not block. body blocks, and fails if its writer fails.
-	SendSnapshot(g storage.GroupID, m *pb.Message, body func(io.Writer) error, done func(error))
+	SendSnapshot(g storage.RaftGroupID, m *pb.Message, body func(io.Writer) error, done func(error))
 }
 
 // noTransport drops everything.
 type noTransport struct{}
 
-func (noTransport) Send(storage.GroupID, []*pb.Message) {}
+func (noTransport) Send(storage.RaftGroupID, []*pb.Message) {}
 
 func (noTransport) Flush() {}
 
-func (noTransport) SendSnapshot(_ storage.GroupID, _ *pb.Message, _ func(io.Writer) error, done func(error)) {
+func (noTransport) SendSnapshot(_ storage.RaftGroupID, _ *pb.Message, _ func(io.Writer) error, done func(error)) {
 	done(errNoTransport)
 }
 

@@ -10,7 +10,7 @@ import (
 // Status describes this node's replica of one group. The fields are read one after another while
 // the group runs, so they are not an atomic snapshot.
 type Status struct {
-	Group   storage.GroupID
+	Group   storage.RaftGroupID
 	Replica storage.ReplicaID
 	// Leader is the leading replica, or 0 if unknown. Leads is set if this replica leads in Term.
 	Leader storage.ReplicaID
@@ -46,7 +46,7 @@ type Status struct {
 }
 
 // Status returns the status of a group. Err is ErrNoGroup if this node has no replica of it.
-func (e *Engine) Status(id storage.GroupID) Status {
+func (e *Engine) Status(id storage.RaftGroupID) Status {
 	g := e.group(id)
 	if g == nil {
 		return Status{Group: id, Err: ErrNoGroup}
@@ -71,15 +71,15 @@ func (e *Engine) Status(id storage.GroupID) Status {
 
 // Alone reports whether entries proposed to group g here have no other replica to go to: the group
 // has only this one, or this node has none.
-func (e *Engine) Alone(g storage.GroupID) bool {
+func (e *Engine) Alone(g storage.RaftGroupID) bool {
 	gr := e.group(g)
 	return gr == nil || gr.status.Load().Alone
 }
 
 // Groups returns the groups of which this node has a replica, sorted by id.
-func (e *Engine) Groups() []storage.GroupID {
+func (e *Engine) Groups() []storage.RaftGroupID {
 	groups := e.allGroups()
-	ids := make([]storage.GroupID, len(groups))
+	ids := make([]storage.RaftGroupID, len(groups))
 	for i, g := range groups {
 		ids[i] = g.id
 	}

@@ -142,7 +142,7 @@ func (c *testCluster) change(what string) {
 }
 
 // changeConf retries a configuration change on the group's current leader until it succeeds.
-func changeConf(t testing.TB, g storage.GroupID, what string, leader func() (*cluster.Engine, uint64)) {
+func changeConf(t testing.TB, g storage.RaftGroupID, what string, leader func() (*cluster.Engine, uint64)) {
 	t.Helper()
 	changes, err := pb.ConfChangesFromString(what)
 	if err != nil {

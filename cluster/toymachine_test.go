@@ -24,7 +24,7 @@ import (
 //	group 'e' index      what an entry was: term, proposal, checksum
 //	group 'p' index      the spilled payload
 type toyMachine struct {
-	group  storage.GroupID
+	group  storage.RaftGroupID
 	state  *storage.State
 	keep   func(index uint64) bool // what must be spilled
 	before func(e storage.Entry) error
@@ -62,7 +62,7 @@ func (t *toyMachine) spilledTo() uint64 {
 	return t.spilled
 }
 
-func newToy(g storage.GroupID, s *storage.State) *toyMachine {
+func newToy(g storage.RaftGroupID, s *storage.State) *toyMachine {
 	return &toyMachine{group: g, state: s, keep: func(i uint64) bool { return i%3 == 0 }, lead: make(chan uint64, 16)}
 }
 

@@ -23,7 +23,7 @@ func TestTruncationUnderLoad(t *testing.T) {
 	book := newAckLedger()
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
-	for g := range storage.GroupID(groups) {
+	for g := range storage.RaftGroupID(groups) {
 		term := n.leader(g)
 		wg.Go(func() { book.produce(n, g, term, 2000, 5, stop) })
 	}
@@ -43,7 +43,7 @@ func TestTruncationUnderLoad(t *testing.T) {
 			}
 		}
 	})
-	for g := range storage.GroupID(groups) {
+	for g := range storage.RaftGroupID(groups) {
 		eventually(t, "truncation", func() bool { return n.log.Truncated(g).Index > cluster.FirstIndex+150 || t.Failed() })
 	}
 	close(stop)
@@ -51,7 +51,7 @@ func TestTruncationUnderLoad(t *testing.T) {
 	if err := verify(n, book.copy()); err != nil {
 		t.Fatal(err)
 	}
-	for g := range storage.GroupID(groups) {
+	for g := range storage.RaftGroupID(groups) {
 		eventually(t, "a short log", func() bool { // truncation may lag behind the proposers
 			s := n.engine.Status(g)
 			return s.First > cluster.FirstIndex+150 && s.LogBytes <= 256<<10 && s.CacheBytes <= 16<<10

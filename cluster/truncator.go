@@ -55,7 +55,7 @@ func (t *truncator) loop() {
 		}
 		if t.diskFull.Load() { // also frees the space that the previous round truncated
 			t.retryTruncations()
-			_ = t.engine.cfg.Log.MakeRoom() // the log reports its own failures as fatal
+			_ = t.engine.cfg.Log.ReclaimSpace() // the log reports its own failures as fatal
 		}
 		for t.runRound() {
 			// The logs may have grown enough for another round.
@@ -241,7 +241,7 @@ const holdPressureFrom = 0.5
 // LogHoldPressure returns how close group g's log is to the limit of what is kept for replicas that are
 // receiving a snapshot: from 0 (far from it, or no snapshot) to 1 (at the limit). Proposers should
 // slow down in proportion, or those replicas never catch up.
-func (e *Engine) LogHoldPressure(g storage.GroupID) float64 {
+func (e *Engine) LogHoldPressure(g storage.RaftGroupID) float64 {
 	if gr := e.group(g); gr != nil {
 		return e.truncator.holdPressure(gr)
 	}

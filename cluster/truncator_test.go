@@ -7,7 +7,7 @@ import (
 )
 
 // sized adds a group that counts n applied entries of 100 bytes, from index 6 on. The log does not hold them.
-func (r *engineRig) sized(id storage.GroupID, n int) *raftGroup {
+func (r *engineRig) sized(id storage.RaftGroupID, n int) *raftGroup {
 	g := r.add(id)
 	g.sizes = logSizes{markSpacing: 100}
 	grow(g, n)
@@ -49,7 +49,7 @@ func TestDueCuts(t *testing.T) {
 			if c.change != nil {
 				c.change(r)
 			}
-			got := map[storage.GroupID]uint64{}
+			got := map[storage.RaftGroupID]uint64{}
 			for _, x := range r.truncator.oversizeTruncations() {
 				got[x.group.id] = x.upTo
 			}

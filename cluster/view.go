@@ -17,7 +17,7 @@ type StateView struct {
 	// State holds only the group's keys, which are those in [Lower, Upper).
 	State        *storage.StateSnapshot
 	Lower, Upper []byte
-	At           storage.Position
+	At           storage.LogPosition
 	Conf         replica.Conf
 }
 
@@ -52,7 +52,7 @@ type PendingView struct {
 // index is the last applied entry, the view is opened at once, or after the current snapshot
 // install. It returns ErrPassed if a later entry is already applied. It blocks until the apply loop
 // has taken the request.
-func (e *Engine) ViewAt(g storage.GroupID, index uint64) (*PendingView, error) {
+func (e *Engine) ViewAt(g storage.RaftGroupID, index uint64) (*PendingView, error) {
 	gr := e.group(g)
 	if gr == nil {
 		return nil, fmt.Errorf("view state of group %d: %w", g, ErrNoGroup)
@@ -130,7 +130,7 @@ func (s *PendingView) complete(p *StateView, err error) {
 // state, which therefore does not depend on the log. It blocks until the spill has ended, even if
 // ctx is done earlier. It returns storage.ErrNoRoom if the spill needs more than half of the free
 // disk space.
-func (e *Engine) SpilledView(ctx context.Context, g storage.GroupID) (*StateView, error) {
+func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*StateView, error) {
 	gr := e.group(g)
 	if gr == nil {
 		return nil, fmt.Errorf("view state of group %d: %w", g, ErrNoGroup)
@@ -176,7 +176,7 @@ func (e *Engine) SpilledView(ctx context.Context, g storage.GroupID) (*StateView
 // there.
 type viewResult struct {
 	state *storage.StateSnapshot
-	at    storage.Position
+	at    storage.LogPosition
 	conf  replica.Conf
 	err   error
 }

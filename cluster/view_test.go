@@ -17,7 +17,7 @@ func TestPhotosOfOneIndex(t *testing.T) {
 	c.growToThree()
 	stop := c.load(64)
 	defer stop()
-	sums := map[storage.Sum]int{}
+	sums := map[storage.RangeChecksum]int{}
 	for try := 0; len(sums) == 0; try++ {
 		k, _ := c.leader()
 		index := c.nodes[k].engine.Status(0).Applied + 200<<try
@@ -90,7 +90,7 @@ func TestPhotoDuringAnInstall(t *testing.T) {
 	sumOf(t, n, s, index)
 }
 
-func sumOf(t *testing.T, n *testNode, s *cluster.PendingView, index uint64) storage.Sum {
+func sumOf(t *testing.T, n *testNode, s *cluster.PendingView, index uint64) storage.RangeChecksum {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -55,13 +55,13 @@ func BenchmarkLogAppend(b *testing.B) {
 			for b.Loop() {
 				batch := l.NewBatch()
 				for left := 256 * packetSize; left > 0; left -= entrySize {
-					g := storage.GroupID(next % 16)
+					g := storage.RaftGroupID(next % 16)
 					next++
 					last[g]++
 					batch.Append(g, []storage.Entry{{Index: last[g], Term: 1, Data: data}})
 					batch.SetHardState(g, storage.HardState{Term: 1, Vote: 1, Commit: last[g] - 1})
 					if last[g]%keep == 0 && last[g] > keep {
-						batch.Truncate(g, storage.Position{Index: last[g] - keep, Term: 1})
+						batch.Truncate(g, storage.LogPosition{Index: last[g] - keep, Term: 1})
 					}
 				}
 				if err := batch.Commit(true); err != nil {
@@ -83,12 +83,12 @@ func BenchmarkLogReadAt(b *testing.B) {
 	data := noise(256 << 10)
 	for index := uint64(1); index <= entries; index++ {
 		batch := l.NewBatch()
-		batch.Append(storage.GroupID(index%16), []storage.Entry{{Index: (index-1)/16 + 1, Term: 1, Data: data}})
+		batch.Append(storage.RaftGroupID(index%16), []storage.Entry{{Index: (index-1)/16 + 1, Term: 1, Data: data}})
 		if err := batch.Commit(false); err != nil {
 			b.Fatal(err)
 		}
 	}
-	read := func(b *testing.B, size int, next func(i int) (g storage.GroupID, index uint64, off int)) {
+	read := func(b *testing.B, size int, next func(i int) (g storage.RaftGroupID, index uint64, off int)) {
 		dst := make([]byte, 0, size)
 		b.SetBytes(int64(size))
 		b.ReportAllocs()
@@ -101,16 +101,16 @@ func BenchmarkLogReadAt(b *testing.B) {
 	}
 	b.Run("random", func(b *testing.B) {
 		r := rand.New(rand.NewPCG(3, 4))
-		read(b, packetSize, func(int) (storage.GroupID, uint64, int) {
-			return storage.GroupID(r.IntN(16)), 1 + r.Uint64N(entries/16), r.IntN(len(data) - packetSize)
+		read(b, packetSize, func(int) (storage.RaftGroupID, uint64, int) {
+			return storage.RaftGroupID(r.IntN(16)), 1 + r.Uint64N(entries/16), r.IntN(len(data) - packetSize)
 		})
 	})
 	for _, size := range []int{128, packetSize} {
 		b.Run(fmt.Sprintf("next/%d", size), func(b *testing.B) {
 			each := len(data) / size
-			read(b, size, func(i int) (storage.GroupID, uint64, int) {
+			read(b, size, func(i int) (storage.RaftGroupID, uint64, int) {
 				n := i / 16 % (each * entries / 16)
-				return storage.GroupID(i % 16), 1 + uint64(n/each), n % each * size
+				return storage.RaftGroupID(i % 16), 1 + uint64(n/each), n % each * size
 			})
 		})
 	}

@@ -7,11 +7,11 @@ import (
 	"hash/crc64"
 )
 
-// Sum is the checksum of a key range. Replicas at the same applied index compare their sums: equal
+// RangeChecksum is the checksum of a key range. Replicas at the same applied index compare their sums: equal
 // sums mean equal records.
-type Sum struct {
-	CRC64  uint64 // ECMA, over each record's lengths, key and value, in order
-	Amount        // the records that were summed
+type RangeChecksum struct {
+	CRC64     uint64 // ECMA, over each record's lengths, key and value, in order
+	RangeSize        // the records that were summed
 }
 
 const (
@@ -23,7 +23,7 @@ const (
 // skip returns true, such as records that are local to a replica; skip may be nil. r must not
 // change during the call, so pass a snapshot, and read the applied index from the same snapshot.
 // Checksum uses little memory, and returns ctx's error soon after ctx ends.
-func Checksum(ctx context.Context, r Reader, lower, upper []byte, skip func(key []byte) bool) (Sum, error) {
+func Checksum(ctx context.Context, r Reader, lower, upper []byte, skip func(key []byte) bool) (RangeChecksum, error) {
 	s := checksummer{ctx: ctx, skip: skip, table: crc64.MakeTable(crc64.ECMA)}
 	err := r.Scan(lower, upper, s.visit)
 	s.flush()
@@ -31,7 +31,7 @@ func Checksum(ctx context.Context, r Reader, lower, upper []byte, skip func(key 
 		err = s.err
 	}
 	if err != nil {
-		return Sum{}, fmt.Errorf("checksum: %w", err)
+		return RangeChecksum{}, fmt.Errorf("checksum: %w", err)
 	}
 	return s.sum, nil
 }
@@ -40,7 +40,7 @@ type checksummer struct {
 	ctx           context.Context //nolint:containedctx // it lives as long as one call
 	skip          func(key []byte) bool
 	table         *crc64.Table
-	sum           Sum
+	sum           RangeChecksum
 	buf           []byte // bytes not yet summed: the CRC is fast only on long inputs
 	untilCtxCheck int    // bytes to read before ctx is checked again
 	err           error

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-func sumOf(t *testing.T, r storage.Reader, skip func([]byte) bool) storage.Sum {
+func sumOf(t *testing.T, r storage.Reader, skip func([]byte) bool) storage.RangeChecksum {
 	t.Helper()
 	sum, err := storage.Checksum(t.Context(), r, []byte("b"), []byte("c"), skip)
 	if err != nil {

@@ -47,7 +47,7 @@ type StateConfig struct {
 	//
 	// Set both or neither. Without them, any damage that a compaction finds is fatal. With them,
 	// only damage that cannot be attributed to groups is fatal.
-	Groups  func() []GroupRange
+	Groups  func() []RaftGroupRange
 	Damaged func(Damage)
 
 	CacheBytes    int64  // block cache; memory that the memtables do not use adds to it

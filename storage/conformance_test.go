@@ -84,7 +84,7 @@ func smallState(fs storage.FS) storage.StateConfig {
 	c := storage.DefaultStateConfig("data/state")
 	c.FS, c.Logger = fs, slog.New(slog.DiscardHandler)
 	c.CacheBytes, c.MemTableBytes = 4<<20, 256<<10
-	c.Groups = func() []storage.GroupRange { return nil }
+	c.Groups = func() []storage.RaftGroupRange { return nil }
 	c.Damaged = func(d storage.Damage) { panic(d.Err) } // these tests cause no damage
 	return c
 }

@@ -19,13 +19,13 @@ import (
 // because its answers may be incomplete. State.Install removes the damage: install a fresh
 // snapshot, or an empty stage if the replica is given up.
 type Damage struct {
-	Group GroupID
+	Group RaftGroupID
 	Err   error // an ErrCorrupt that names the table or entry
 }
 
-// GroupRange is the key range [Lower, Upper) of a raft group.
-type GroupRange struct {
-	Group        GroupID
+// RaftGroupRange is the key range [Lower, Upper) of a raft group.
+type RaftGroupRange struct {
+	Group        RaftGroupID
 	Lower, Upper []byte
 }
 
@@ -37,7 +37,7 @@ type damageWatcher struct {
 	fs          FS
 	dir         string
 	faults      *faultLatch
-	groupRanges func() []GroupRange
+	groupRanges func() []RaftGroupRange
 	onDamage    func(Damage)
 
 	compactions   *compactionScheduler
@@ -49,7 +49,7 @@ type damageWatcher struct {
 
 	mu               sync.Mutex
 	attributedTables map[string]bool // paths of the tables whose damage was attributed to groups
-	reportedGroups   map[GroupID]bool
+	reportedGroups   map[RaftGroupID]bool
 }
 
 // suspectTable is a table that may be damaged. An empty path means that Pebble did not name the
@@ -71,7 +71,7 @@ func newDamageWatcher(cfg *StateConfig, dir string, f *faultLatch) *damageWatche
 		store: f.store, dir: dir, faults: f, groupRanges: cfg.Groups, onDamage: cfg.Damaged,
 		compactions: newCompactionScheduler(),
 		events:      make(chan suspectTable, maxDamageEvents), loopDone: make(chan struct{}),
-		attributedTables: map[string]bool{}, reportedGroups: map[GroupID]bool{},
+		attributedTables: map[string]bool{}, reportedGroups: map[RaftGroupID]bool{},
 	}
 }
 
@@ -123,7 +123,7 @@ func (w *damageWatcher) enqueue(info *pebble.DataCorruptionInfo, background bool
 }
 
 // forgetGroup clears the known damage of a group after its range was replaced.
-func (w *damageWatcher) forgetGroup(g GroupID) {
+func (w *damageWatcher) forgetGroup(g RaftGroupID) {
 	if w == nil {
 		return
 	}
@@ -209,7 +209,7 @@ func openTable(fs FS, path string) (objstorage.Readable, error) {
 	return readable, nil
 }
 
-func (w *damageWatcher) report(g GroupID, t suspectTable) {
+func (w *damageWatcher) report(g RaftGroupID, t suspectTable) {
 	w.mu.Lock()
 	again := w.reportedGroups[g]
 	w.reportedGroups[g], w.attributedTables[t.path] = true, true
@@ -224,7 +224,7 @@ func (w *damageWatcher) report(g GroupID, t suspectTable) {
 
 // findDamagedGroups reads a table and returns the groups whose records are damaged. It returns none
 // if the table is intact, or if the damage cannot be confined to particular groups.
-func (w *damageWatcher) findDamagedGroups(ctx context.Context, o sstable.ReaderOptions, t suspectTable) ([]GroupID, error) {
+func (w *damageWatcher) findDamagedGroups(ctx context.Context, o sstable.ReaderOptions, t suspectTable) ([]RaftGroupID, error) {
 	within := w.overlappingGroups(t)
 	readable, err := openTable(w.fs, t.path)
 	if err != nil {
@@ -235,7 +235,7 @@ func (w *damageWatcher) findDamagedGroups(ctx context.Context, o sstable.ReaderO
 		return soleOwner(within, t), errors.Join(err, readable.Close())
 	}
 	defer func() { _ = r.Close() }()
-	var damaged []GroupID
+	var damaged []RaftGroupID
 	for _, g := range within {
 		unreadable, err := readTable(ctx, r, g.Lower, g.Upper)
 		if ctx.Err() != nil {
@@ -256,8 +256,8 @@ func (w *damageWatcher) findDamagedGroups(ctx context.Context, o sstable.ReaderO
 	return damaged, nil
 }
 
-func (w *damageWatcher) overlappingGroups(t suspectTable) []GroupRange {
-	var within []GroupRange
+func (w *damageWatcher) overlappingGroups(t suspectTable) []RaftGroupRange {
+	var within []RaftGroupRange
 	for _, g := range w.groupRanges() {
 		if bytes.Compare(g.Lower, t.upper) <= 0 && bytes.Compare(t.lower, g.Upper) < 0 {
 			within = append(within, g)
@@ -268,9 +268,9 @@ func (w *damageWatcher) overlappingGroups(t suspectTable) []GroupRange {
 
 // soleOwner returns the group whose range contains the whole table, if there is one. An unreadable
 // table that several groups share cannot be excised: all of them would lose records.
-func soleOwner(within []GroupRange, t suspectTable) []GroupID {
+func soleOwner(within []RaftGroupRange, t suspectTable) []RaftGroupID {
 	if len(within) == 1 && bytes.Compare(within[0].Lower, t.lower) <= 0 && bytes.Compare(t.upper, within[0].Upper) < 0 {
-		return []GroupID{within[0].Group}
+		return []RaftGroupID{within[0].Group}
 	}
 	return nil
 }
@@ -297,12 +297,12 @@ func readTable(ctx context.Context, r *sstable.Reader, lower, upper []byte) (unr
 
 // damagedNeighbour returns the group adjacent to [lower, upper) on the given side, if that group is
 // known to be damaged or has damaged records in t.
-func (w *damageWatcher) damagedNeighbour(ctx context.Context, t suspectTable, lower, upper []byte, left bool) (g GroupRange, ok bool) {
+func (w *damageWatcher) damagedNeighbour(ctx context.Context, t suspectTable, lower, upper []byte, left bool) (g RaftGroupRange, ok bool) {
 	if w == nil {
 		return g, false
 	}
 	all := w.groupRanges()
-	i := slices.IndexFunc(all, func(g GroupRange) bool {
+	i := slices.IndexFunc(all, func(g RaftGroupRange) bool {
 		return left && bytes.Equal(g.Upper, lower) || !left && bytes.Equal(g.Lower, upper)
 	})
 	if i < 0 {

@@ -15,13 +15,13 @@ import (
 
 const hurtGroups = 4
 
-func groupKeyRange(g GroupID) GroupRange {
-	return GroupRange{Group: g, Lower: []byte{'g', byte(g)}, Upper: []byte{'g', byte(g) + 1}}
+func groupKeyRange(g RaftGroupID) RaftGroupRange {
+	return RaftGroupRange{Group: g, Lower: []byte{'g', byte(g)}, Upper: []byte{'g', byte(g) + 1}}
 }
 
-func groupRecordKey(g GroupID, i int) []byte { return fmt.Appendf([]byte{'g', byte(g)}, "%06d", i) }
+func groupRecordKey(g RaftGroupID, i int) []byte { return fmt.Appendf([]byte{'g', byte(g)}, "%06d", i) }
 
-func groupRecordValue(g GroupID, i int) []byte {
+func groupRecordValue(g RaftGroupID, i int) []byte {
 	return noiseOf(uint64(g)<<32|uint64(i), 100)
 }
 
@@ -37,7 +37,7 @@ func noiseOf(seed uint64, size int) []byte {
 // damageCollector collects the groups that a state reports as damaged.
 type damageCollector struct {
 	mu     sync.Mutex
-	groups []GroupID
+	groups []RaftGroupID
 	fatal  error
 	told   chan struct{}
 }
@@ -47,9 +47,9 @@ func (p *damageCollector) config(fs FS) StateConfig {
 	c := DefaultStateConfig("log") // where the helpers look
 	c.FS, c.Logger = fs, slog.New(slog.DiscardHandler)
 	c.CacheBytes, c.MemTableBytes = 1<<20, 4<<20
-	c.Groups = func() []GroupRange {
-		var all []GroupRange
-		for g := range GroupID(hurtGroups) {
+	c.Groups = func() []RaftGroupRange {
+		var all []RaftGroupRange
+		for g := range RaftGroupID(hurtGroups) {
 			all = append(all, groupKeyRange(g))
 		}
 		return all
@@ -90,7 +90,7 @@ func writtenState(t *testing.T, records int) *vfs.MemFS {
 		t.Fatal(err)
 	}
 	b := s.NewBatch()
-	for g := range GroupID(hurtGroups) {
+	for g := range RaftGroupID(hurtGroups) {
 		for i := range records {
 			b.Set(groupRecordKey(g, i), groupRecordValue(g, i))
 		}
@@ -112,7 +112,7 @@ func openHurt(t *testing.T, p *damageCollector, fs FS) *State {
 }
 
 // readGroup returns how many records of a group can be read, and fails if one is wrong.
-func readGroup(t *testing.T, s *State, g GroupID) (int, error) {
+func readGroup(t *testing.T, s *State, g RaftGroupID) (int, error) {
 	t.Helper()
 	n := 0
 	r := groupKeyRange(g)
@@ -152,7 +152,7 @@ func TestDamageFoundByCompaction(t *testing.T) {
 		t.Fatal("a compaction of a damaged table succeeds")
 	}
 	p.await(t, "the damage")
-	for g := range GroupID(hurtGroups) {
+	for g := range RaftGroupID(hurtGroups) {
 		n, err := readGroup(t, s, g)
 		if g == 2 {
 			wantCorruptError(t, err, "state")
@@ -161,7 +161,7 @@ func TestDamageFoundByCompaction(t *testing.T) {
 		}
 	}
 	p.mu.Lock()
-	if !slices.Equal(p.groups, []GroupID{2}) || p.fatal != nil || s.Fault() != nil {
+	if !slices.Equal(p.groups, []RaftGroupID{2}) || p.fatal != nil || s.Fault() != nil {
 		t.Errorf("reported: groups %v, fatal %v, fault %v; want group 2 alone", p.groups, p.fatal, s.Fault())
 	}
 	p.mu.Unlock()
@@ -169,7 +169,7 @@ func TestDamageFoundByCompaction(t *testing.T) {
 	if err := compact(t, s); err != nil {
 		t.Errorf("compaction after the damaged group's range was replaced: %v", err)
 	}
-	for g := range GroupID(hurtGroups) {
+	for g := range RaftGroupID(hurtGroups) {
 		if n, err := readGroup(t, s, g); err != nil || n != records && g != 2 || g == 2 && n != 7 {
 			t.Errorf("group %d at the end: %d records, %v", g, n, err)
 		}
@@ -180,7 +180,7 @@ func TestDamageFoundByCompaction(t *testing.T) {
 }
 
 // installFreshSnapshot installs a snapshot of seven records.
-func installFreshSnapshot(t *testing.T, s *State, g GroupID) {
+func installFreshSnapshot(t *testing.T, s *State, g RaftGroupID) {
 	t.Helper()
 	st, err := s.NewStage(g)
 	if err != nil {
@@ -207,7 +207,7 @@ func TestDamageFoundByRead(t *testing.T) {
 	p.await(t, "the damage")
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !slices.Equal(p.groups, []GroupID{1}) || p.fatal != nil || s.Fault() != nil {
+	if !slices.Equal(p.groups, []RaftGroupID{1}) || p.fatal != nil || s.Fault() != nil {
 		t.Errorf("reported: groups %v, fatal %v, fault %v; want group 1 alone", p.groups, p.fatal, s.Fault())
 	}
 }
@@ -258,7 +258,7 @@ func TestFlippedBitsEverywhere(t *testing.T) {
 				continue
 			}
 			complete := true
-			for g := range GroupID(hurtGroups) {
+			for g := range RaftGroupID(hurtGroups) {
 				n, err := readGroup(t, s, g)
 				if err != nil {
 					wantCorruptError(t, err, "state")

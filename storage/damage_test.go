@@ -97,9 +97,9 @@ func writtenLog(t *testing.T, sealed bool, end vfs.CrashCloneCfg) *vfs.MemFS {
 	for index := uint64(1); index <= damageEntries; index++ {
 		b := l.NewBatch()
 		if index == 1 {
-			b.PutNode([]byte("id"), []byte("who"))
-			b.PutReplica(ReplicaMeta{Group: 3, Replica: 7, State: ReplicaLive})
-			b.PutReplica(ReplicaMeta{Group: 4, Replica: 8, State: ReplicaLive})
+			b.PutNodeRecord([]byte("id"), []byte("who"))
+			b.PutReplica(ReplicaRecord{Group: 3, Replica: 7, State: ReplicaLive})
+			b.PutReplica(ReplicaRecord{Group: 4, Replica: 8, State: ReplicaLive})
 		}
 		b.Append(3, []Entry{{Index: index, Term: 2, Data: damageData(index)}})
 		b.Append(4, []Entry{{Index: index, Term: 2, Data: damageData(index)}})
@@ -125,9 +125,9 @@ func writtenLog(t *testing.T, sealed bool, end vfs.CrashCloneCfg) *vfs.MemFS {
 
 // damageReport is the result of readAll.
 type damageReport struct {
-	refused  bool             // the log does not open
-	groups   map[GroupID]bool // groups reported as damaged at startup
-	unread   map[GroupID]int  // number of damaged entries
+	refused  bool                 // the log does not open
+	groups   map[RaftGroupID]bool // groups reported as damaged at startup
+	unread   map[RaftGroupID]int  // number of damaged entries
 	last     [5]uint64
 	hard     HardState
 	replicas int
@@ -145,7 +145,7 @@ func (h *damageReport) said() bool { return h.refused || len(h.groups) > 0 || le
 // or an error that does not report damage.
 func readAll(t *testing.T, fs FS) *damageReport {
 	t.Helper()
-	h := &damageReport{groups: map[GroupID]bool{}, unread: map[GroupID]int{}}
+	h := &damageReport{groups: map[RaftGroupID]bool{}, unread: map[RaftGroupID]int{}}
 	l, err := OpenLog(damageConfig(fs))
 	if err != nil {
 		if !errors.Is(err, ErrFormat) {
@@ -155,7 +155,7 @@ func readAll(t *testing.T, fs FS) *damageReport {
 		return h
 	}
 	defer func() { _ = l.Close() }()
-	for g := GroupID(3); g <= 4; g++ {
+	for g := RaftGroupID(3); g <= 4; g++ {
 		if err := l.Damaged(g); err != nil {
 			wantCorruptError(t, err, fmt.Sprintf("group %d", g))
 			h.groups[g] = true
@@ -173,13 +173,13 @@ func readAll(t *testing.T, fs FS) *damageReport {
 		t.Fatal(err)
 	}
 	h.replicas = len(all)
-	if id, err := l.Node([]byte("id")); err == nil && string(id) != "who" {
+	if id, err := l.NodeRecord([]byte("id")); err == nil && string(id) != "who" {
 		t.Fatalf("node record served: %q", id)
 	}
 	return h
 }
 
-func (h *damageReport) readEntry(t *testing.T, l *Log, g GroupID, index uint64) {
+func (h *damageReport) readEntry(t *testing.T, l *Log, g RaftGroupID, index uint64) {
 	t.Helper()
 	want := damageData(index)
 	es, err := l.Entries(g, index, index+1, 0)

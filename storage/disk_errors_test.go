@@ -27,12 +27,12 @@ func TestSpareThatCannotBeRemovedOrRenamed(t *testing.T) {
 		l := openSpiedLog(t, fs)
 		appendSized(t, l, 1, 6, 40_000)
 		fs.fail(op, syscall.EACCES)
-		commitLog(t, l, func(b *LogBatch) { b.Truncate(1, Position{5, 1}) })
+		commitLog(t, l, func(b *LogBatch) { b.Truncate(1, LogPosition{5, 1}) })
 		appendSized(t, l, 1, 2, 10)
 		b := l.NewBatch()
 		b.Append(1, []Entry{{Index: 9, Term: 1, Data: make([]byte, 40_000)}})
 		isError(t, op+": commit", b.Commit(true), want)
-		isError(t, op+": MakeRoom", l.MakeRoom(), want)
+		isError(t, op+": MakeRoom", l.ReclaimSpace(), want)
 	}
 }
 

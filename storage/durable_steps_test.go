@@ -83,7 +83,7 @@ func TestStagesLeaveNothingBehind(t *testing.T) {
 	fs := newSpyFS(t)
 	s, kv := openSpiedState(t, fs)
 	old, st := fill(t, s, 1, 1), fill(t, s, 1, 2)
-	equal(t, "amount", Amount{st.keys, st.Bytes()}, Amount{2, 20_014})
+	equal(t, "amount", RangeSize{st.keys, st.Bytes()}, RangeSize{2, 20_014})
 	isError(t, "the same key again", st.Add([]byte("g000001"), nil), ErrOrder)
 	noError(t, st.Seal())
 	equal(t, "open stages", len(kv.stages.open), 0)

@@ -8,9 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// NoSpace reports whether err means that the disk is full: no free blocks, no free inodes, or the
+// IsNoSpace reports whether err means that the disk is full: no free blocks, no free inodes, or the
 // user's quota is used up.
-func NoSpace(err error) bool {
+func IsNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || err != nil && vfs.IsNoSpaceError(err)
 }
 

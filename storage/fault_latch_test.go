@@ -57,7 +57,7 @@ func TestDiskIsDeadAfterAFailure(t *testing.T) {
 func TestStateRefusesCallsAfterAFault(t *testing.T) {
 	s, kv := openSpiedState(t, newSpyFS(t))
 	noError(t, errors.Join(setKey(s, "aaa", 1), s.Flush(), fill(t, s, 1, 1).Seal()))
-	st, near, snap, part := fill(t, s, 2, 1), s.Near(), s.Snapshot(), s.SnapshotRange([]byte("a"), []byte("b"))
+	st, near, snap, part := fill(t, s, 2, 1), s.NewSeekReader(), s.Snapshot(), s.SnapshotRange([]byte("a"), []byte("b"))
 	durable, done := s.Durable()
 	_ = kv.faults.set(syscall.EIO)
 	for _, r := range []Reader{s, near, snap, part, durable} {
@@ -77,14 +77,14 @@ func TestStateRefusesCallsAfterAFault(t *testing.T) {
 
 func TestWatcherReportsAGroupOnceUntilItIsHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told []GroupID
+		var told []RaftGroupID
 		f := &faultLatch{log: quiet}
-		w := newDamageWatcher(&StateConfig{Damaged: func(d Damage) { told = append(told, d.Group) }, Groups: func() []GroupRange { return nil }}, "", f)
+		w := newDamageWatcher(&StateConfig{Damaged: func(d Damage) { told = append(told, d.Group) }, Groups: func() []RaftGroupRange { return nil }}, "", f)
 		f.watcher, w.fs = w, vfs.NewMem()
 		write(t, w.fs, "a", nil)
 		table := suspectTable{path: "a", background: true}
 		for range 2 {
-			for _, g := range []GroupID{1, 2, 1} {
+			for _, g := range []RaftGroupID{1, 2, 1} {
 				w.report(g, table)
 			}
 			begin := time.Now()
@@ -95,7 +95,7 @@ func TestWatcherReportsAGroupOnceUntilItIsHealed(t *testing.T) {
 			w.forgetGroup(1)
 			equal(t, "failures after healing", w.compactions.failures, 0)
 		}
-		equal(t, "reports", told, []GroupID{1, 2, 1})
+		equal(t, "reports", told, []RaftGroupID{1, 2, 1})
 		equal(t, "events", len(w.events), 0)
 		for range 100 {
 			f.onBackgroundError(pebble.ErrCorruption) // must not block
@@ -110,7 +110,9 @@ func TestWatcherReportsAGroupOnceUntilItIsHealed(t *testing.T) {
 }
 
 func TestGroupsOfADamagedTable(t *testing.T) {
-	w := &damageWatcher{groupRanges: func() []GroupRange { return []GroupRange{{1, []byte("b"), []byte("d")}, {2, []byte("d"), []byte("f")}} }}
+	w := &damageWatcher{groupRanges: func() []RaftGroupRange {
+		return []RaftGroupRange{{1, []byte("b"), []byte("d")}, {2, []byte("d"), []byte("f")}}
+	}}
 	for keys, want := range map[string]string{"aa": "0 []", "ab": "1 []", "bc": "1 [1]", "bd": "2 []", "de": "1 [2]", "df": "1 []", "fg": "0 []"} {
 		table := suspectTable{lower: []byte(keys[:1]), upper: []byte(keys[1:])}
 		groups := w.overlappingGroups(table)

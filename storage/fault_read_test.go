@@ -107,7 +107,7 @@ func TestStateEveryReadFails(t *testing.T) {
 	config := func(fs storage.FS) storage.StateConfig {
 		c := smallState(fs)
 		// Configured as in a node: the damage watcher must stop when the open fails.
-		c.Groups, c.Damaged = func() []storage.GroupRange { return nil }, func(d storage.Damage) { t.Errorf("damage: %v", d) }
+		c.Groups, c.Damaged = func() []storage.RaftGroupRange { return nil }, func(d storage.Damage) { t.Errorf("damage: %v", d) }
 		return c
 	}
 	s, err := storage.OpenState(config(disk))

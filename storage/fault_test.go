@@ -122,7 +122,7 @@ func appendUntilFault(r *faultRun, l *storage.Log) (acked uint64) {
 			return acked
 		case err != nil:
 			b = l.NewBatch()
-			b.PutNode([]byte("again"), nil)
+			b.PutNodeRecord([]byte("again"), nil)
 			if err := b.Commit(true); !errors.Is(err, storage.ErrSync) {
 				r.t.Errorf("a second commit after a failed one: %v, want ErrSync", err)
 			}

@@ -44,10 +44,10 @@ func checkFormat(fs FS, dir, name string, oldest, newest int) error {
 	return nil
 }
 
-// RaiseState records in the FORMAT file that the state follows the newest rules of Apply. An older
+// RaiseStateFormat records in the FORMAT file that the state follows the newest rules of Apply. An older
 // program then refuses the folder, instead of applying further entries by its older rules. A nil fs
 // means the real disk.
-func RaiseState(fs FS, dir string) error {
+func RaiseStateFormat(fs FS, dir string) error {
 	if fs == nil {
 		fs = vfs.Default
 	}

@@ -85,7 +85,7 @@ func TestStateRaised(t *testing.T) {
 		if got := readFile(t, fs, cfg.Dir+"/FORMAT"); got != want {
 			t.Errorf("the folder is marked %q, want %q", got, want)
 		}
-		if err := storage.RaiseState(fs, cfg.Dir); err != nil {
+		if err := storage.RaiseStateFormat(fs, cfg.Dir); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -111,11 +111,11 @@ func TestStateRaisedThoughASyncFailed(t *testing.T) {
 		return nil
 	}))
 	for range 2 {
-		if err := storage.RaiseState(failing, cfg.Dir); !errors.Is(err, broken) {
+		if err := storage.RaiseStateFormat(failing, cfg.Dir); !errors.Is(err, broken) {
 			t.Errorf("the folder is not synced, and the call says %v", err)
 		}
 	}
-	if err := storage.RaiseState(disk, cfg.Dir); err != nil {
+	if err := storage.RaiseStateFormat(disk, cfg.Dir); err != nil {
 		t.Fatal(err)
 	}
 	if got := readFile(t, disk.CrashClone(vfs.CrashCloneCfg{}), cfg.Dir+"/FORMAT"); got != "waystation state 9\n" {

@@ -43,17 +43,17 @@ type LogKV interface {
 // be.
 type KVStager interface {
 	// NewStage drops the group's current stage and returns an empty one.
-	NewStage(g GroupID) (KVStage, error)
+	NewStage(g RaftGroupID) (KVStage, error)
 	// Staged reports whether the group has a sealed stage.
-	Staged(g GroupID) bool
+	Staged(g RaftGroupID) bool
 	// DropStage durably deletes the group's stage, sealed or not.
-	DropStage(g GroupID) error
+	DropStage(g RaftGroupID) error
 	// Install atomically replaces the keys in [lower, upper) with the group's sealed stage, and
 	// drops the stage. All staged keys must be in the range, and the range must not be written
 	// during the call. Install returns when the change is durable. An earlier crash leaves the old
 	// or the new content, and the stage may be gone. Without a sealed stage, Install returns
 	// ErrNotFound.
-	Install(g GroupID, lower, upper []byte) error
+	Install(g RaftGroupID, lower, upper []byte) error
 }
 
 // KVStage collects records, which the caller must add in ascending order. They are not visible in

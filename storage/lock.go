@@ -43,7 +43,7 @@ func LockDir(fs FS, dir string) (*DirLock, error) {
 	// The PID has its own file, because the lock file must not be opened again: on Unix, closing
 	// any descriptor of it drops the lock, and on Windows it cannot be read. A full disk is not an
 	// error here, because the lock's holder can free space.
-	if err := writeAtomic(fs, dir, ownerFile, strconv.Itoa(os.Getpid())+"\n"); err != nil && !NoSpace(err) {
+	if err := writeAtomic(fs, dir, ownerFile, strconv.Itoa(os.Getpid())+"\n"); err != nil && !IsNoSpace(err) {
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), lock.Close())
 	}
 	return l, nil
@@ -74,7 +74,7 @@ func addLockRemedy(cause error) error {
 		return fmt.Errorf("the file system has no file locks (on NFS, lockd must run); choose a local disk: %w", cause)
 	case errors.Is(cause, syscall.EROFS):
 		return fmt.Errorf("the file system is read-only, possibly after disk errors; check the kernel's log, and mount it writable: %w", cause)
-	case NoSpace(cause):
+	case IsNoSpace(cause):
 		return fmt.Errorf("there is no room for the lock file; make room, or raise the quota: %w", cause)
 	}
 	return cause

@@ -16,9 +16,9 @@ type Log struct {
 	log *slog.Logger
 
 	mu         sync.RWMutex
-	groups     map[GroupID]*groupLog
-	damage     map[GroupID]error // the first known damage of each group
-	lostFrames error             // set if frames were lost that may have created unknown groups
+	groups     map[RaftGroupID]*groupLog
+	damage     map[RaftGroupID]error // the first known damage of each group
+	lostFrames error                 // set if frames were lost that may have created unknown groups
 
 	metrics *logMetrics
 	batches sync.Pool
@@ -31,9 +31,9 @@ type groupLog struct {
 
 // logBounds describes the first and last entry of a group. It is immutable once published.
 type logBounds struct {
-	truncated  Position
+	truncated  LogPosition
 	startBytes uint64 // stored bytes before the first entry
-	last       Position
+	last       LogPosition
 	endBytes   uint64 // stored bytes up to and including the last entry
 }
 
@@ -41,8 +41,8 @@ var noBounds = &logBounds{}
 
 // NewLog opens the log stored in kv. The Log takes ownership of kv.
 func NewLog(kv LogKV, logger *slog.Logger) (*Log, error) {
-	l := &Log{kv: kv, log: logger, groups: map[GroupID]*groupLog{}, damage: map[GroupID]error{}}
-	l.batches.New = func() any { return &LogBatch{log: l, drafts: map[GroupID]*groupDraft{}} }
+	l := &Log{kv: kv, log: logger, groups: map[RaftGroupID]*groupLog{}, damage: map[RaftGroupID]error{}}
+	l.batches.New = func() any { return &LogBatch{log: l, drafts: map[RaftGroupID]*groupDraft{}} }
 	if err := l.load(); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
@@ -50,20 +50,20 @@ func NewLog(kv LogKV, logger *slog.Logger) (*Log, error) {
 }
 
 // group returns the group's state, or nil if nothing was ever written for it.
-func (l *Log) group(g GroupID) *groupLog {
+func (l *Log) group(g RaftGroupID) *groupLog {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.groups[g]
 }
 
-func (l *Log) bounds(g GroupID) *logBounds {
+func (l *Log) bounds(g RaftGroupID) *logBounds {
 	if gl := l.group(g); gl != nil {
 		return gl.bounds.Load()
 	}
 	return noBounds
 }
 
-func (l *Log) publishBounds(g GroupID, b *logBounds) {
+func (l *Log) publishBounds(g RaftGroupID, b *logBounds) {
 	gl := l.group(g)
 	if gl == nil {
 		l.mu.Lock()
@@ -79,18 +79,18 @@ func (l *Log) publishBounds(g GroupID, b *logBounds) {
 
 // Bounds returns the indexes of the group's first and last entry. For an empty log, last is
 // first-1. It does no IO.
-func (l *Log) Bounds(g GroupID) (first, last uint64) {
+func (l *Log) Bounds(g RaftGroupID) (first, last uint64) {
 	b := l.bounds(g)
 	return b.truncated.Index + 1, b.last.Index
 }
 
 // Truncated returns the last truncated entry, or zero if there is none. It does no IO.
-func (l *Log) Truncated(g GroupID) Position { return l.bounds(g).truncated }
+func (l *Log) Truncated(g RaftGroupID) LogPosition { return l.bounds(g).truncated }
 
 // Damaged returns an ErrCorrupt if any record of the group was found damaged, at startup or later,
 // and nil otherwise. The replica must then be quarantined. DropGroup clears the damage. Damaged
 // does no IO.
-func (l *Log) Damaged(g GroupID) error {
+func (l *Log) Damaged(g RaftGroupID) error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if err := l.damage[g]; err != nil || l.lostFrames == nil {
@@ -103,7 +103,7 @@ func (l *Log) Damaged(g GroupID) error {
 	return l.lostFrames
 }
 
-func (l *Log) markDamaged(g GroupID, err error) {
+func (l *Log) markDamaged(g RaftGroupID, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.damage[g] == nil {
@@ -111,14 +111,14 @@ func (l *Log) markDamaged(g GroupID, err error) {
 	}
 }
 
-func (l *Log) clearDamage(g GroupID) {
+func (l *Log) clearDamage(g RaftGroupID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.damage, g)
 }
 
 // Bytes returns the stored size of the group's entries, including keys and headers. It does no IO.
-func (l *Log) Bytes(g GroupID) int64 {
+func (l *Log) Bytes(g RaftGroupID) int64 {
 	b := l.bounds(g)
 	return int64(b.endBytes - b.startBytes)
 }

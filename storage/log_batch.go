@@ -12,7 +12,7 @@ import (
 type LogBatch struct {
 	log    *Log
 	kv     KVBatch
-	drafts map[GroupID]*groupDraft
+	drafts map[RaftGroupID]*groupDraft
 	err    error
 }
 
@@ -41,7 +41,7 @@ func (l *Log) NewBatch() *LogBatch {
 
 // Append adds consecutive entries, and copies their data. If the first index already exists, that
 // entry and all later ones are replaced, as raft requires.
-func (b *LogBatch) Append(g GroupID, entries []Entry) {
+func (b *LogBatch) Append(g RaftGroupID, entries []Entry) {
 	if len(entries) == 0 || b.err != nil {
 		return
 	}
@@ -62,7 +62,7 @@ func (b *LogBatch) Append(g GroupID, entries []Entry) {
 	}
 }
 
-func (b *LogBatch) putEntry(g GroupID, d *groupDraft, e *Entry) {
+func (b *LogBatch) putEntry(g RaftGroupID, d *groupDraft, e *Entry) {
 	c := entryChunk{kind: e.Type, size: uint32(len(e.Data)), term: e.Term, start: d.endBytes}
 	rest := e.Data
 	for n := range chunkCount(len(e.Data)) {
@@ -77,12 +77,12 @@ func (b *LogBatch) putEntry(g GroupID, d *groupDraft, e *Entry) {
 		d.firstAppended = e.Index
 	}
 	d.appended = append(d.appended, appendedEntry{start: d.endBytes, term: e.Term})
-	d.last = Position{Index: e.Index, Term: e.Term}
+	d.last = LogPosition{Index: e.Index, Term: e.Term}
 	d.endBytes += storedBytes(len(e.Data))
 }
 
 // SetHardState replaces the group's hard state.
-func (b *LogBatch) SetHardState(g GroupID, h HardState) {
+func (b *LogBatch) SetHardState(g RaftGroupID, h HardState) {
 	key, value := b.kv.Set(groupKeySize, hardStateSize)
 	putGroupKey(key, g, fieldHardState)
 	putHardState(value, h)
@@ -91,7 +91,7 @@ func (b *LogBatch) SetHardState(g GroupID, h HardState) {
 
 // DeleteFrom deletes the stale tail [index, last], for a tail that no new entries replace: Append
 // deletes what it overlaps. If the group's log extends beyond last, those entries are deleted too.
-func (b *LogBatch) DeleteFrom(g GroupID, index, last uint64) {
+func (b *LogBatch) DeleteFrom(g RaftGroupID, index, last uint64) {
 	if b.err != nil {
 		return
 	}
@@ -104,7 +104,7 @@ func (b *LogBatch) DeleteFrom(g GroupID, index, last uint64) {
 	}
 }
 
-func (b *LogBatch) deleteTail(g GroupID, d *groupDraft, index, last uint64) {
+func (b *LogBatch) deleteTail(g RaftGroupID, d *groupDraft, index, last uint64) {
 	if index <= d.truncated.Index {
 		b.fail(fmt.Errorf("delete group %d from %d: %w", g, index, ErrCompacted))
 		return
@@ -132,7 +132,7 @@ func (b *LogBatch) deleteTail(g GroupID, d *groupDraft, index, last uint64) {
 // Truncate deletes all entries up to and including upTo. If upTo is beyond the last entry, as after
 // a snapshot, the log is emptied and continues after upTo. If upTo is already truncated, Truncate
 // does nothing.
-func (b *LogBatch) Truncate(g GroupID, upTo Position) {
+func (b *LogBatch) Truncate(g RaftGroupID, upTo LogPosition) {
 	if b.err != nil {
 		return
 	}
@@ -149,13 +149,13 @@ func (b *LogBatch) Truncate(g GroupID, upTo Position) {
 	d.truncates = true
 }
 
-func (b *LogBatch) putTruncated(g GroupID, upTo Position) {
+func (b *LogBatch) putTruncated(g RaftGroupID, upTo LogPosition) {
 	key, value := b.kv.Set(groupKeySize, positionSize)
 	putGroupKey(key, g, fieldTruncated)
 	putPosition(value, upTo)
 }
 
-func (b *LogBatch) advanceTruncation(g GroupID, d *groupDraft, upTo Position) error {
+func (b *LogBatch) advanceTruncation(g RaftGroupID, d *groupDraft, upTo LogPosition) error {
 	if upTo.Index >= d.last.Index {
 		d.truncated, d.last, d.startBytes = upTo, upTo, d.endBytes
 		d.firstAppended, d.appended = 0, d.appended[:0]
@@ -170,7 +170,7 @@ func (b *LogBatch) advanceTruncation(g GroupID, d *groupDraft, upTo Position) er
 
 // PutReplica writes a replica record, and truncates the log to m.Truncated if that is ahead of the
 // current truncation, as it is for a new replica.
-func (b *LogBatch) PutReplica(m ReplicaMeta) {
+func (b *LogBatch) PutReplica(m ReplicaRecord) {
 	key, value := b.kv.Set(groupKeySize, replicaSize)
 	putGroupKey(key, m.Group, fieldReplica)
 	binary.BigEndian.PutUint64(value, uint64(m.Replica))
@@ -178,8 +178,8 @@ func (b *LogBatch) PutReplica(m ReplicaMeta) {
 	b.Truncate(m.Group, m.Truncated)
 }
 
-// PutNode stores a record of the node itself, such as its identity or its boot counter.
-func (b *LogBatch) PutNode(key, value []byte) {
+// PutNodeRecord stores a record of the node itself, such as its identity or its boot counter.
+func (b *LogBatch) PutNodeRecord(key, value []byte) {
 	k, v := b.kv.Set(1+len(key), len(value))
 	k[0] = prefixNode
 	copy(k[1:], key)

@@ -56,7 +56,7 @@ func (b *LogBatch) release() {
 }
 
 // draftOf returns the group's draft, and creates it if necessary.
-func (b *LogBatch) draftOf(g GroupID) *groupDraft {
+func (b *LogBatch) draftOf(g RaftGroupID) *groupDraft {
 	d := b.drafts[g]
 	if d == nil {
 		d = &groupDraft{logBounds: *b.log.bounds(g)}
@@ -67,19 +67,19 @@ func (b *LogBatch) draftOf(g GroupID) *groupDraft {
 
 // positionOf returns the index and term of an entry, which may be in this batch or be the last
 // truncated one.
-func (b *LogBatch) positionOf(g GroupID, d *groupDraft, index uint64) (Position, error) {
+func (b *LogBatch) positionOf(g RaftGroupID, d *groupDraft, index uint64) (LogPosition, error) {
 	switch {
 	case index == d.truncated.Index:
 		return d.truncated, nil
 	case d.firstAppended != 0 && index >= d.firstAppended:
-		return Position{Index: index, Term: d.appended[index-d.firstAppended].term}, nil
+		return LogPosition{Index: index, Term: d.appended[index-d.firstAppended].term}, nil
 	}
 	h, err := b.log.entryHeader(g, index)
-	return Position{Index: index, Term: h.term}, err
+	return LogPosition{Index: index, Term: h.term}, err
 }
 
 // startOf returns the stored bytes before an entry, which may be in this batch.
-func (b *LogBatch) startOf(g GroupID, d *groupDraft, index uint64) (uint64, error) {
+func (b *LogBatch) startOf(g RaftGroupID, d *groupDraft, index uint64) (uint64, error) {
 	if d.firstAppended != 0 && index >= d.firstAppended {
 		return d.appended[index-d.firstAppended].start, nil
 	}

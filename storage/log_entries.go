@@ -9,7 +9,7 @@ import (
 // Entries returns the entries in [lo, hi), limited to maxBytes of data, but at least one. The
 // caller owns their data. The error is ErrCompacted if an entry was truncated before or during the
 // call, and ErrUnavailable if the range extends beyond the last entry.
-func (l *Log) Entries(g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
+func (l *Log) Entries(g RaftGroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 	entries, err := l.entries(g, lo, hi, maxBytes)
 	if err != nil {
 		return nil, fmt.Errorf("read group %d entries %d to %d: %w", g, lo, hi, err)
@@ -17,7 +17,7 @@ func (l *Log) Entries(g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 	return entries, nil
 }
 
-func (l *Log) entries(g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
+func (l *Log) entries(g RaftGroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 	b := l.bounds(g)
 	if lo >= hi {
 		return nil, b.checkIndex(lo)
@@ -36,7 +36,7 @@ func (l *Log) entries(g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 // Salvage returns the data of a damaged entry, with zeros in place of each unreadable chunk. It is
 // for callers that have no other copy, and that verify the data themselves. If no chunk is
 // readable, the size is unknown, and the result may be longer than the entry was.
-func (l *Log) Salvage(g GroupID, index uint64) ([]byte, error) {
+func (l *Log) Salvage(g RaftGroupID, index uint64) ([]byte, error) {
 	var data []byte
 	size := -1
 	for n := 0; size < 0 || n < chunkCount(size); n++ {
@@ -68,7 +68,7 @@ func rangeError(err error) error {
 
 // collectEntries never moves the iterator past hi-1: the data there is not needed, and may be
 // damaged.
-func (l *Log) collectEntries(it KVIter, g GroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
+func (l *Log) collectEntries(it KVIter, g RaftGroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 	entries := make([]Entry, 0, min(hi-lo, 64))
 	var total uint64
 	for index := lo; index < hi; index++ {
@@ -96,7 +96,7 @@ func (l *Log) collectEntries(it KVIter, g GroupID, lo, hi, maxBytes uint64) ([]E
 
 // explainIterEnd returns the error for an iterator that is not at key: either the iterator failed,
 // or the key is missing.
-func (l *Log) explainIterEnd(it KVIter, g GroupID, index uint64, key []byte) error {
+func (l *Log) explainIterEnd(it KVIter, g RaftGroupID, index uint64, key []byte) error {
 	if err := it.Error(); err != nil {
 		return wrapCorrupt(key, err)
 	}
@@ -104,7 +104,7 @@ func (l *Log) explainIterEnd(it KVIter, g GroupID, index uint64, key []byte) err
 }
 
 // peekEntrySize returns an entry's size. The iterator must be at the entry's first chunk.
-func (l *Log) peekEntrySize(it KVIter, ok bool, g GroupID, index uint64) (uint32, error) {
+func (l *Log) peekEntrySize(it KVIter, ok bool, g RaftGroupID, index uint64) (uint32, error) {
 	var key [entryKeySize]byte
 	putEntryKey(key[:], g, index, 0)
 	if !ok || string(it.Key()) != string(key[:]) {
@@ -122,7 +122,7 @@ func (l *Log) peekEntrySize(it KVIter, ok bool, g GroupID, index uint64) (uint32
 
 // assembleEntry reads all chunks of an entry, and leaves the iterator at the last one. It allocates
 // the entry's data only after the first chunk's checksum has confirmed the size.
-func (l *Log) assembleEntry(it KVIter, g GroupID, index uint64, size int) (Entry, error) {
+func (l *Log) assembleEntry(it KVIter, g RaftGroupID, index uint64, size int) (Entry, error) {
 	e := Entry{Index: index}
 	var key [entryKeySize]byte
 	for n := range chunkCount(size) {

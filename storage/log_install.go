@@ -6,18 +6,18 @@ import (
 	"sort"
 )
 
-// Install is the marker of a snapshot that is replacing a group's state. It exists from before
-// State.Install until the log is reset to the snapshot's position.
-type Install struct {
-	Group   GroupID
+// InstallMarker is the marker of a snapshot that is replacing a group's state. It exists from before
+// State.InstallMarker until the log is reset to the snapshot's position.
+type InstallMarker struct {
+	Group   RaftGroupID
 	Replica ReplicaID
-	To      Position // the snapshot's last entry
+	To      LogPosition // the snapshot's last entry
 }
 
 const installSize = 8 + positionSize
 
-// PutInstall writes a group's install marker, replacing any earlier one.
-func (b *LogBatch) PutInstall(i Install) {
+// PutInstallMarker writes a group's install marker, replacing any earlier one.
+func (b *LogBatch) PutInstallMarker(i InstallMarker) {
 	key, value := b.kv.Set(groupKeySize, installSize)
 	putGroupKey(key, i.Group, fieldInstall)
 	binary.BigEndian.PutUint64(value, uint64(i.Replica))
@@ -25,17 +25,17 @@ func (b *LogBatch) PutInstall(i Install) {
 	b.draftOf(i.Group)
 }
 
-// DropInstall removes the marker of an install that did not happen.
-func (b *LogBatch) DropInstall(g GroupID) { b.kv.Delete(groupKey(g, fieldInstall)) }
+// DropInstallMarker removes the marker of an install that did not happen.
+func (b *LogBatch) DropInstallMarker(g RaftGroupID) { b.kv.Delete(groupKey(g, fieldInstall)) }
 
 // Reset restarts a group's log after a snapshot. It deletes all entries, including those after the
 // snapshot, sets the truncation point and the hard state, and removes the install marker.
-func (b *LogBatch) Reset(g GroupID, to Position, hs HardState) {
+func (b *LogBatch) Reset(g RaftGroupID, to LogPosition, hs HardState) {
 	d := b.draftOf(g)
 	b.kv.DeleteRange(entryKey(g, 0, 0), entryGroupEnd(g))
 	b.putTruncated(g, to)
 	b.SetHardState(g, hs)
-	b.DropInstall(g)
+	b.DropInstallMarker(g)
 	d.logBounds = logBounds{truncated: to, last: to, startBytes: d.endBytes, endBytes: d.endBytes}
 	d.firstAppended, d.appended, d.reset = 0, d.appended[:0], true
 }
@@ -43,18 +43,18 @@ func (b *LogBatch) Reset(g GroupID, to Position, hs HardState) {
 // DropGroup deletes a group's entries, hard state, truncation point, install marker and damage
 // record. The replica record stays: the caller should make it a tombstone, in this batch or
 // earlier.
-func (b *LogBatch) DropGroup(g GroupID) {
+func (b *LogBatch) DropGroup(g RaftGroupID) {
 	b.kv.DeleteRange(entryKey(g, 0, 0), entryGroupEnd(g))
 	b.kv.Delete(groupKey(g, fieldHardState))
 	b.kv.Delete(groupKey(g, fieldTruncated))
-	b.DropInstall(g)
+	b.DropInstallMarker(g)
 	b.kv.Delete(groupKey(g, fieldDamage))
 	*b.draftOf(g) = groupDraft{reset: true, dropped: true}
 }
 
-// Installs returns the markers of unfinished installs, sorted by group.
-func (l *Log) Installs() ([]Install, error) {
-	var all []Install
+// InstallMarkers returns the markers of unfinished installs, sorted by group.
+func (l *Log) InstallMarkers() ([]InstallMarker, error) {
+	var all []InstallMarker
 	err := scan(l.kv, []byte{prefixGroup}, []byte{prefixGroup + 1}, func(k, v []byte) error {
 		if k[5] != fieldInstall {
 			return nil
@@ -63,8 +63,8 @@ func (l *Log) Installs() ([]Install, error) {
 		if err != nil {
 			return err
 		}
-		all = append(all, Install{
-			Group:   GroupID(binary.BigEndian.Uint32(k[1:])),
+		all = append(all, InstallMarker{
+			Group:   RaftGroupID(binary.BigEndian.Uint32(k[1:])),
 			Replica: ReplicaID(binary.BigEndian.Uint64(b)), To: parsePosition(b[8:]),
 		})
 		return nil

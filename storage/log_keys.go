@@ -44,36 +44,36 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func putGroupKey(dst []byte, g GroupID, field byte) {
+func putGroupKey(dst []byte, g RaftGroupID, field byte) {
 	dst[0] = prefixGroup
 	binary.BigEndian.PutUint32(dst[1:], uint32(g))
 	dst[5] = field
 }
 
-func putEntryKey(dst []byte, g GroupID, index uint64, chunk uint32) {
+func putEntryKey(dst []byte, g RaftGroupID, index uint64, chunk uint32) {
 	dst[0] = prefixEntry
 	binary.BigEndian.PutUint32(dst[1:], uint32(g))
 	binary.BigEndian.PutUint64(dst[5:], index)
 	binary.BigEndian.PutUint32(dst[13:], chunk)
 }
 
-func entryKey(g GroupID, index uint64, chunk uint32) []byte {
+func entryKey(g RaftGroupID, index uint64, chunk uint32) []byte {
 	k := make([]byte, entryKeySize)
 	putEntryKey(k, g, index, chunk)
 	return k
 }
 
-func groupKey(g GroupID, field byte) []byte {
+func groupKey(g RaftGroupID, field byte) []byte {
 	k := make([]byte, groupKeySize)
 	putGroupKey(k, g, field)
 	return k
 }
 
-func parseGroupKey(k []byte) (g GroupID, field byte, ok bool) {
+func parseGroupKey(k []byte) (g RaftGroupID, field byte, ok bool) {
 	if len(k) != groupKeySize || k[0] != prefixGroup {
 		return 0, 0, false
 	}
-	return GroupID(binary.BigEndian.Uint32(k[1:])), k[5], true
+	return RaftGroupID(binary.BigEndian.Uint32(k[1:])), k[5], true
 }
 
 func nodeKey(name []byte) []byte {
@@ -111,18 +111,18 @@ func storedBytes(size int) uint64 {
 	return uint64(size) + uint64(chunkCount(size))*chunkOverhead
 }
 
-func parseEntryKey(k []byte) (g GroupID, index uint64, ok bool) {
+func parseEntryKey(k []byte) (g RaftGroupID, index uint64, ok bool) {
 	if len(k) != entryKeySize || k[0] != prefixEntry {
 		return 0, 0, false
 	}
-	return GroupID(binary.BigEndian.Uint32(k[1:])), binary.BigEndian.Uint64(k[5:]), true
+	return RaftGroupID(binary.BigEndian.Uint32(k[1:])), binary.BigEndian.Uint64(k[5:]), true
 }
 
 func chunkOf(key []byte) int { return int(binary.BigEndian.Uint32(key[entryKeySize-4:])) }
 
 // entryGroupEnd returns the first key after all entries of a group.
-func entryGroupEnd(g GroupID) []byte {
-	if g == ^GroupID(0) {
+func entryGroupEnd(g RaftGroupID) []byte {
+	if g == ^RaftGroupID(0) {
 		return []byte{prefixEntry + 1}
 	}
 	return entryKey(g+1, 0, 0)

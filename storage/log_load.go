@@ -27,13 +27,13 @@ func (l *Log) load() error {
 }
 
 // scanGroups returns every group that has any record, with its truncation.
-func (l *Log) scanGroups() (map[GroupID]Position, error) {
-	groups := map[GroupID]Position{}
+func (l *Log) scanGroups() (map[RaftGroupID]LogPosition, error) {
+	groups := map[RaftGroupID]LogPosition{}
 	err := scan(l.kv, []byte{prefixGroup}, []byte{prefixGroup + 1}, func(k, v []byte) error {
 		if len(k) != groupKeySize {
 			return corruptLog(k, errLength)
 		}
-		g := GroupID(binary.BigEndian.Uint32(k[1:]))
+		g := RaftGroupID(binary.BigEndian.Uint32(k[1:]))
 		if k[5] == fieldDamage {
 			l.markDamaged(g, parseDamageRecord(k, v))
 		}
@@ -54,14 +54,14 @@ func (l *Log) scanGroups() (map[GroupID]Position, error) {
 }
 
 // addGroup adds a group to the map, and keeps its truncation point if it is there already.
-func addGroup(groups map[GroupID]Position, g GroupID) {
+func addGroup(groups map[RaftGroupID]LogPosition, g RaftGroupID) {
 	if _, ok := groups[g]; !ok {
-		groups[g] = Position{}
+		groups[g] = LogPosition{}
 	}
 }
 
 // scanEntryGroups adds the groups that have only entries. It seeks from one group to the next.
-func (l *Log) scanEntryGroups(groups map[GroupID]Position) error {
+func (l *Log) scanEntryGroups(groups map[RaftGroupID]LogPosition) error {
 	it, err := l.kv.Iter([]byte{prefixEntry}, []byte{prefixEntry + 1})
 	if err != nil {
 		return err
@@ -70,9 +70,9 @@ func (l *Log) scanEntryGroups(groups map[GroupID]Position) error {
 		if len(it.Key()) != entryKeySize {
 			return errors.Join(corruptLog(it.Key(), errLength), it.Close())
 		}
-		g := GroupID(binary.BigEndian.Uint32(it.Key()[1:]))
+		g := RaftGroupID(binary.BigEndian.Uint32(it.Key()[1:]))
 		addGroup(groups, g)
-		if g == ^GroupID(0) {
+		if g == ^RaftGroupID(0) {
 			break
 		}
 		ok = it.SeekGE(entryKey(g+1, 0, 0))
@@ -102,7 +102,7 @@ func parseDamageRecord(k, v []byte) error {
 
 // loadBounds reads a group's bounds. With ErrCorrupt it also returns the bounds as far as they are
 // known, because the damage affects this group only.
-func (l *Log) loadBounds(g GroupID, truncated Position) (*logBounds, error) {
+func (l *Log) loadBounds(g RaftGroupID, truncated LogPosition) (*logBounds, error) {
 	b := &logBounds{truncated: truncated, last: truncated}
 	it, err := l.kv.Iter(entryKey(g, truncated.Index+1, 0), entryGroupEnd(g))
 	if err != nil {
@@ -126,7 +126,7 @@ func (l *Log) loadBounds(g GroupID, truncated Position) (*logBounds, error) {
 	if index, c, err = iterChunk(it); err != nil {
 		return b, err
 	}
-	b.last = Position{Index: index, Term: c.term}
+	b.last = LogPosition{Index: index, Term: c.term}
 	b.endBytes = c.start + storedBytes(int(c.size))
 	return b, nil
 }
@@ -144,8 +144,8 @@ func iterChunk(it KVIter) (uint64, entryChunk, error) {
 }
 
 // Replicas returns this node's replica records, including tombstones, sorted by group.
-func (l *Log) Replicas() ([]ReplicaMeta, error) {
-	var all []ReplicaMeta
+func (l *Log) Replicas() ([]ReplicaRecord, error) {
+	var all []ReplicaRecord
 	err := scan(l.kv, []byte{prefixGroup}, []byte{prefixGroup + 1}, func(k, v []byte) error {
 		if k[5] != fieldReplica {
 			return nil
@@ -154,8 +154,8 @@ func (l *Log) Replicas() ([]ReplicaMeta, error) {
 		if err != nil {
 			return err
 		}
-		g := GroupID(binary.BigEndian.Uint32(k[1:]))
-		all = append(all, ReplicaMeta{
+		g := RaftGroupID(binary.BigEndian.Uint32(k[1:]))
+		all = append(all, ReplicaRecord{
 			Group: g, Replica: ReplicaID(binary.BigEndian.Uint64(b)), State: b[8], Truncated: l.Truncated(g),
 		})
 		return nil

@@ -12,12 +12,12 @@ import (
 
 // modelGroup is a naive model of one group's log.
 type modelGroup struct {
-	id        GroupID
-	truncated Position
+	id        RaftGroupID
+	truncated LogPosition
 	entries   []Entry
 	hard      HardState
 	replica   ReplicaID
-	install   *Install
+	install   *InstallMarker
 }
 
 func (m *modelGroup) last() uint64 { return m.truncated.Index + uint64(len(m.entries)) }
@@ -31,14 +31,14 @@ func (m *modelGroup) change(r *rand.Rand, b *LogBatch, noise []byte) {
 		b.DeleteFrom(m.id, m.last()+1, m.last()+r.Uint64N(9))
 	case 1, 2, 3:
 		if at > 0 {
-			m.truncated, m.entries = Position{m.entries[at-1].Index, m.entries[at-1].Term}, m.entries[at:]
+			m.truncated, m.entries = LogPosition{m.entries[at-1].Index, m.entries[at-1].Term}, m.entries[at:]
 		}
 		b.Truncate(m.id, m.truncated)
 	case 4:
-		m.truncated, m.entries, m.replica = Position{m.last() + 2, term}, nil, m.replica+1
-		b.PutReplica(ReplicaMeta{m.id, m.replica, ReplicaLive, m.truncated})
+		m.truncated, m.entries, m.replica = LogPosition{m.last() + 2, term}, nil, m.replica+1
+		b.PutReplica(ReplicaRecord{m.id, m.replica, ReplicaLive, m.truncated})
 	case 5:
-		m.truncated, m.entries = Position{m.truncated.Index + uint64(at) + 1, term}, nil
+		m.truncated, m.entries = LogPosition{m.truncated.Index + uint64(at) + 1, term}, nil
 		m.hard, m.install = HardState{term, 1, 2}, nil
 		b.Reset(m.id, m.truncated, m.hard)
 	case 6:
@@ -48,11 +48,11 @@ func (m *modelGroup) change(r *rand.Rand, b *LogBatch, noise []byte) {
 		m.hard = HardState{term, term + 1, term + 2}
 		b.SetHardState(m.id, m.hard)
 	case 8:
-		m.install = &Install{m.id, 9, Position{term + 5, term}}
-		b.PutInstall(*m.install)
+		m.install = &InstallMarker{m.id, 9, LogPosition{term + 5, term}}
+		b.PutInstallMarker(*m.install)
 	case 9:
 		m.install = nil
-		b.DropInstall(m.id)
+		b.DropInstallMarker(m.id)
 	case 10, 11:
 		m.entries = m.entries[:at]
 		fallthrough
@@ -111,12 +111,12 @@ func (m *modelGroup) compare(t *testing.T, r *rand.Rand, l *Log) {
 
 func compareLog(t *testing.T, r *rand.Rand, l *Log, groups []*modelGroup) {
 	t.Helper()
-	var replicas []ReplicaMeta
-	var installs []Install
+	var replicas []ReplicaRecord
+	var installs []InstallMarker
 	for _, m := range groups {
 		m.compare(t, r, l)
 		if m.replica != 0 {
-			replicas = append(replicas, ReplicaMeta{m.id, m.replica, ReplicaLive, m.truncated})
+			replicas = append(replicas, ReplicaRecord{m.id, m.replica, ReplicaLive, m.truncated})
 		}
 		if m.install != nil {
 			installs = append(installs, *m.install)
@@ -125,7 +125,7 @@ func compareLog(t *testing.T, r *rand.Rand, l *Log, groups []*modelGroup) {
 	gotReplicas, err := l.Replicas()
 	noError(t, err)
 	equal(t, "replicas", gotReplicas, replicas)
-	gotInstalls, err := l.Installs()
+	gotInstalls, err := l.InstallMarkers()
 	noError(t, err)
 	equal(t, "installs", gotInstalls, installs)
 }
@@ -209,7 +209,7 @@ func TestLogAgainstModel(t *testing.T) {
 	noise := noiseOf(1, 20_000)
 	for seed := range uint64(3) {
 		r, fs := rand.New(rand.NewPCG(seed, 1)), newSpyFS(t)
-		groups := []*modelGroup{{id: 0}, {id: 1}, {id: 2}, {id: ^GroupID(0)}}
+		groups := []*modelGroup{{id: 0}, {id: 1}, {id: 2}, {id: ^RaftGroupID(0)}}
 		l := openSpiedLog(t, fs)
 		for step := range 250 {
 			b, m := l.NewBatch(), groups[r.IntN(2+step/50%3)] // the entries of idle groups get relocated
@@ -226,7 +226,7 @@ func TestLogAgainstModel(t *testing.T) {
 				noError(t, l.Close())
 				l, durable = openSpiedLog(t, fs), true
 			case 1:
-				noError(t, l.MakeRoom())
+				noError(t, l.ReclaimSpace())
 				equal(t, "bytes kept after MakeRoom", l.kv.(*segmentLog).retiredBytes, 0)
 			}
 			compareLog(t, r, l, groups)

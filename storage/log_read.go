@@ -8,7 +8,7 @@ import (
 )
 
 // HardState returns the group's hard state, zero if none was ever written.
-func (l *Log) HardState(g GroupID) (HardState, error) {
+func (l *Log) HardState(g RaftGroupID) (HardState, error) {
 	b, err := l.readRecord(groupKey(g, fieldHardState), hardStateSize)
 	if errors.Is(err, ErrNotFound) {
 		return HardState{}, nil
@@ -19,8 +19,8 @@ func (l *Log) HardState(g GroupID) (HardState, error) {
 	return parseHardState(b), nil
 }
 
-// Node returns a copy of the value that PutNode stored, or ErrNotFound.
-func (l *Log) Node(key []byte) ([]byte, error) {
+// NodeRecord returns a copy of the value that PutNode stored, or ErrNotFound.
+func (l *Log) NodeRecord(key []byte) ([]byte, error) {
 	b, err := l.readRecord(nodeKey(key), -1)
 	if err != nil {
 		return nil, fmt.Errorf("read node record %q: %w", key, err)
@@ -43,7 +43,7 @@ func (l *Log) readRecord(key []byte, want int) ([]byte, error) {
 
 // Term returns the term of an entry, or of the last truncated entry. It returns ErrCompacted for
 // earlier indexes, and ErrUnavailable for indexes after the last entry.
-func (l *Log) Term(g GroupID, index uint64) (uint64, error) {
+func (l *Log) Term(g RaftGroupID, index uint64) (uint64, error) {
 	b := l.bounds(g)
 	switch index {
 	case b.last.Index:
@@ -72,7 +72,7 @@ func (b *logBounds) checkIndex(index uint64) error {
 }
 
 // entryHeader returns the first chunk of an entry without its data.
-func (l *Log) entryHeader(g GroupID, index uint64) (entryChunk, error) {
+func (l *Log) entryHeader(g RaftGroupID, index uint64) (entryChunk, error) {
 	var h entryChunk
 	err := l.withChunk(g, index, 0, func(c entryChunk) error {
 		h = c
@@ -83,7 +83,7 @@ func (l *Log) entryHeader(g GroupID, index uint64) (entryChunk, error) {
 }
 
 // withChunk calls use with a verified chunk. The data is valid only during the call.
-func (l *Log) withChunk(g GroupID, index uint64, n uint32, use func(entryChunk) error) error {
+func (l *Log) withChunk(g RaftGroupID, index uint64, n uint32, use func(entryChunk) error) error {
 	var key [entryKeySize]byte
 	putEntryKey(key[:], g, index, n)
 	v, closer, err := l.kv.Get(key[:])
@@ -101,7 +101,7 @@ func (l *Log) withChunk(g GroupID, index uint64, n uint32, use func(entryChunk) 
 // explainChunkError returns the error for a failed read of a chunk. If the chunk was not found, it
 // checks the bounds again: a concurrent truncation must give ErrCompacted, because raft panics on
 // any other error. Only a chunk missing within the bounds is damage.
-func (l *Log) explainChunkError(g GroupID, index uint64, key []byte, err error) error {
+func (l *Log) explainChunkError(g RaftGroupID, index uint64, key []byte, err error) error {
 	if !errors.Is(err, ErrNotFound) {
 		return wrapCorrupt(key, err)
 	}
@@ -123,7 +123,7 @@ func wrapCorrupt(key []byte, err error) error {
 // ReadAt appends n bytes of an entry's data, starting at off, to dst. It reads only the chunks that
 // contain them. It returns ErrCompacted for a truncated entry, ErrUnavailable for a future entry,
 // and ErrRange for bytes outside the entry.
-func (l *Log) ReadAt(g GroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
+func (l *Log) ReadAt(g RaftGroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
 	if err := l.bounds(g).checkIndex(index); err != nil {
 		return dst, fmt.Errorf("read group %d index %d: %w", g, index, err)
 	}
@@ -145,7 +145,7 @@ func (l *Log) ReadAt(g GroupID, index uint64, off, n int, dst []byte) ([]byte, e
 
 // appendChunkRange appends the part of [off, end) that is in the chunk containing off. An empty
 // read at a chunk boundary uses the preceding chunk, because the entry may end there.
-func (l *Log) appendChunkRange(g GroupID, index uint64, off, end int, dst []byte) ([]byte, error) {
+func (l *Log) appendChunkRange(g RaftGroupID, index uint64, off, end int, dst []byte) ([]byte, error) {
 	n := off / chunkDataSize
 	if off == end && n > 0 && off%chunkDataSize == 0 {
 		n--
@@ -168,7 +168,7 @@ func (l *Log) appendChunkRange(g GroupID, index uint64, off, end int, dst []byte
 }
 
 // explainRangeError distinguishes a chunk beyond the entry's end (ErrRange) from a lost chunk.
-func (l *Log) explainRangeError(g GroupID, index uint64, key []byte, end int, err error) error {
+func (l *Log) explainRangeError(g RaftGroupID, index uint64, key []byte, end int, err error) error {
 	if errors.Is(err, ErrNotFound) && binary.BigEndian.Uint32(key[13:]) > 0 {
 		h, herr := l.entryHeader(g, index)
 		if herr != nil {

@@ -16,9 +16,9 @@ func TestBoundsDuringACommit(t *testing.T) {
 		first, last uint64
 	}{
 		"append":          {func(b *LogBatch) { b.Append(1, []Entry{{Index: 6}}) }, 1, 5},
-		"truncate":        {func(b *LogBatch) { b.Truncate(1, Position{2, 1}) }, 3, 5},
-		"truncate beyond": {func(b *LogBatch) { b.Truncate(1, Position{9, 1}) }, 10, 9},
-		"reset":           {func(b *LogBatch) { b.Reset(1, Position{2, 1}, HardState{}) }, 6, 5},
+		"truncate":        {func(b *LogBatch) { b.Truncate(1, LogPosition{2, 1}) }, 3, 5},
+		"truncate beyond": {func(b *LogBatch) { b.Truncate(1, LogPosition{9, 1}) }, 10, 9},
+		"reset":           {func(b *LogBatch) { b.Reset(1, LogPosition{2, 1}, HardState{}) }, 6, 5},
 		"drop":            {func(b *LogBatch) { b.DropGroup(1) }, 6, 5},
 	} {
 		fs := newSpyFS(t)
@@ -43,7 +43,7 @@ func TestTruncationDuringAReadIsNoDamage(t *testing.T) {
 	appendSized(t, l, 1, 5, 10)
 	fs.on(func(string, string) error {
 		fs.hook.Store(nil)
-		commitLog(t, l, func(b *LogBatch) { b.Truncate(1, Position{3, 1}) })
+		commitLog(t, l, func(b *LogBatch) { b.Truncate(1, LogPosition{3, 1}) })
 		return nil
 	})
 	_, err := l.Entries(1, 1, 6, 1<<20)
@@ -79,18 +79,18 @@ func TestDamageLastsUntilTheGroupIsDropped(t *testing.T) {
 	fs := newSpyFS(t)
 	l := openSpiedLog(t, fs)
 	appendSized(t, l, 1, 1, 10)
-	commitLog(t, l, func(b *LogBatch) { b.PutReplica(ReplicaMeta{Group: 2, Replica: 1, State: ReplicaLive}) })
+	commitLog(t, l, func(b *LogBatch) { b.PutReplica(ReplicaRecord{Group: 2, Replica: 1, State: ReplicaLive}) })
 	l.kv.(*segmentLog).markAllDamaged(1, 2, "lost")
 	appendSized(t, l, 1, 3, 40_000)
-	commitLog(t, l, func(b *LogBatch) { b.Truncate(1, Position{4, 1}) })
-	noError(t, errors.Join(l.MakeRoom(), l.Close()))
+	commitLog(t, l, func(b *LogBatch) { b.Truncate(1, LogPosition{4, 1}) })
+	noError(t, errors.Join(l.ReclaimSpace(), l.Close()))
 	l = openSpiedLog(t, fs)
-	for g := GroupID(1); g <= 3; g++ { // group 3 may have been created by the lost frames
+	for g := RaftGroupID(1); g <= 3; g++ { // group 3 may have been created by the lost frames
 		isError(t, "after the loss", l.Damaged(g), ErrCorrupt)
-		commitLog(t, l, func(b *LogBatch) { b.Reset(g, Position{9, 1}, HardState{}) })
+		commitLog(t, l, func(b *LogBatch) { b.Reset(g, LogPosition{9, 1}, HardState{}) })
 		isError(t, "after a reset", l.Damaged(g), ErrCorrupt)
 		commitLog(t, l, func(b *LogBatch) {
-			b.PutReplica(ReplicaMeta{Group: g, Replica: 2, State: ReplicaTombstone})
+			b.PutReplica(ReplicaRecord{Group: g, Replica: 2, State: ReplicaTombstone})
 			b.DropGroup(g)
 		})
 		noError(t, errors.Join(l.Damaged(g), l.Close()))
@@ -103,9 +103,9 @@ func TestLogReadsReturnCopiesAndUseTheCache(t *testing.T) {
 	fs := newSpyFS(t)
 	l := openSpiedLog(t, fs)
 	appendSized(t, l, 1, 1, 10)
-	commitLog(t, l, func(b *LogBatch) { b.PutNode([]byte("id"), []byte("value")) })
+	commitLog(t, l, func(b *LogBatch) { b.PutNodeRecord([]byte("id"), []byte("value")) })
 	for range 2 {
-		v, err := l.Node([]byte("id"))
+		v, err := l.NodeRecord([]byte("id"))
 		noError(t, err)
 		equal(t, "record", string(v), "value")
 		clear(v)
@@ -132,10 +132,10 @@ func TestChunkBufferOutlivesItsSlot(t *testing.T) {
 // TestSegmentCursor compares the cursor with a sorted list of keys, for all pairs of bounds.
 func TestSegmentCursor(t *testing.T) {
 	l := openSpiedLog(t, newSpyFS(t))
-	commitLog(t, l, func(b *LogBatch) { b.PutNode([]byte("n"), nil); b.SetHardState(1, HardState{}) })
+	commitLog(t, l, func(b *LogBatch) { b.PutNodeRecord([]byte("n"), nil); b.SetHardState(1, HardState{}) })
 	keys := [][]byte{nodeKey([]byte("n")), groupKey(1, fieldHardState)}
 	edges := [][]byte{{1}, {2}, keys[1], {3}}
-	for _, g := range []GroupID{1, 3, 5} {
+	for _, g := range []RaftGroupID{1, 3, 5} {
 		appendSized(t, l, g, 2, 9000)
 		keys = append(keys, entryKey(g, 1, 0), entryKey(g, 1, 1), entryKey(g, 2, 0), entryKey(g, 2, 1))
 		edges = append(edges, entryKey(g, 1, 0), entryKey(g, 2, 0), entryKey(g, 3, 0), entryKey(g+1, 0, 0))

@@ -47,13 +47,13 @@ func parseHardState(b []byte) HardState {
 	}
 }
 
-func putPosition(dst []byte, p Position) {
+func putPosition(dst []byte, p LogPosition) {
 	binary.BigEndian.PutUint64(dst, p.Index)
 	binary.BigEndian.PutUint64(dst[8:], p.Term)
 }
 
-func parsePosition(b []byte) Position {
-	return Position{Index: binary.BigEndian.Uint64(b), Term: binary.BigEndian.Uint64(b[8:])}
+func parsePosition(b []byte) LogPosition {
+	return LogPosition{Index: binary.BigEndian.Uint64(b), Term: binary.BigEndian.Uint64(b[8:])}
 }
 
 // entryChunk is the decoded value of one chunk. Every chunk repeats the entry's header: that costs

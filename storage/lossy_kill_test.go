@@ -102,7 +102,7 @@ func lossyWorker(t *testing.T, seed uint64) {
 		if index%4 == 0 {
 			view, done := s.Durable()
 			b := l.NewBatch()
-			b.Truncate(1, storage.Position{Index: appliedOf(t, view), Term: 1})
+			b.Truncate(1, storage.LogPosition{Index: appliedOf(t, view), Term: 1})
 			if err := b.Commit(false); err != nil {
 				t.Fatal(err)
 			}

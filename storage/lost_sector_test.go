@@ -19,7 +19,7 @@ const (
 	lateGroup     = 2 // has entries in the second half of a segment only
 )
 
-func sectorData(g storage.GroupID, i uint64) []byte {
+func sectorData(g storage.RaftGroupID, i uint64) []byte {
 	return bytes.Repeat([]byte{byte(g), byte(i)}, 3000)
 }
 
@@ -30,13 +30,13 @@ func sectorLog(t *testing.T, sealed bool) *vfs.MemFS {
 	fs := vfs.NewCrashableMem()
 	l := openLogOn(t, fs)
 	for i := range uint64(sectorEntries) {
-		g, index := storage.GroupID(1), i+1
+		g, index := storage.RaftGroupID(1), i+1
 		if i >= sectorEntries/2 {
 			g, index = lateGroup, i+1-sectorEntries/2
 		}
 		b := l.NewBatch()
 		if index == 1 {
-			b.PutReplica(storage.ReplicaMeta{Group: g, Replica: 7, State: storage.ReplicaLive})
+			b.PutReplica(storage.ReplicaRecord{Group: g, Replica: 7, State: storage.ReplicaLive})
 		}
 		b.Append(g, []storage.Entry{{Index: index, Term: 1, Data: sectorData(g, index)}})
 		if err := b.Commit(true); err != nil {
@@ -68,7 +68,7 @@ func openLogOn(t *testing.T, fs storage.FS) *storage.Log {
 }
 
 // wantLog reads a group's entries, and returns how many are damaged.
-func wantLog(t *testing.T, l *storage.Log, g storage.GroupID) (damaged int) {
+func wantLog(t *testing.T, l *storage.Log, g storage.RaftGroupID) (damaged int) {
 	t.Helper()
 	if _, last := l.Bounds(g); last != sectorEntries/2 && l.Damaged(g) == nil {
 		t.Errorf("group %d ends at %d, and nobody says why", g, last)
@@ -120,14 +120,14 @@ func TestLostSectorOfSmallFrames(t *testing.T) {
 	const groups, each = 8, 12
 	fs := vfs.NewCrashableMem()
 	l := openLogOn(t, fs)
-	for g := range storage.GroupID(groups) {
+	for g := range storage.RaftGroupID(groups) {
 		b := l.NewBatch()
-		b.PutReplica(storage.ReplicaMeta{Group: g, Replica: 7, State: storage.ReplicaLive})
+		b.PutReplica(storage.ReplicaRecord{Group: g, Replica: 7, State: storage.ReplicaLive})
 		if err := b.Commit(true); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for g := range storage.GroupID(groups) {
+	for g := range storage.RaftGroupID(groups) {
 		for i := range uint64(each) {
 			b := l.NewBatch()
 			b.Append(g, []storage.Entry{{Index: i + 1, Term: 1, Data: bytes.Repeat([]byte{byte(g)}, 200)}})
@@ -154,7 +154,7 @@ func TestLostSectorOfSmallFrames(t *testing.T) {
 		for life := range 2 {
 			l := openLogOn(t, disk)
 			damaged := 0
-			for g := range storage.GroupID(groups) {
+			for g := range storage.RaftGroupID(groups) {
 				_, last := l.Bounds(g)
 				hard, err := l.HardState(g)
 				if errors.Is(l.Damaged(g), storage.ErrCorrupt) {
@@ -215,7 +215,7 @@ func TestLostHeader(t *testing.T) {
 					loseStart(t, disk, segment, 4096, unreadable)
 					for range 2 {
 						l := openLogOn(t, disk)
-						for _, g := range []storage.GroupID{1, lateGroup} {
+						for _, g := range []storage.RaftGroupID{1, lateGroup} {
 							if n, err := wantLog(t, l, g), l.Damaged(g); n > 0 || err != nil {
 								t.Errorf("group %d: %d damaged entries, %v", g, n, err)
 							}
@@ -270,9 +270,9 @@ func TestLostStartOfSegment(t *testing.T) {
 // TestLostSectorOfState loses a sector of a state table. The table's checksums identify the group.
 func TestLostSectorOfState(t *testing.T) {
 	mem := vfs.NewMem()
-	ranges := func() (all []storage.GroupRange) {
-		for g := range storage.GroupID(2) {
-			all = append(all, storage.GroupRange{Group: g, Lower: []byte{0, byte(g)}, Upper: []byte{0, byte(g) + 1}})
+	ranges := func() (all []storage.RaftGroupRange) {
+		for g := range storage.RaftGroupID(2) {
+			all = append(all, storage.RaftGroupRange{Group: g, Lower: []byte{0, byte(g)}, Upper: []byte{0, byte(g) + 1}})
 		}
 		return all
 	}

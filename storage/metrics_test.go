@@ -21,7 +21,7 @@ func TestLogMetrics(t *testing.T) {
 		before := syncs(t, registry)
 		for i := range 3 {
 			b := l.NewBatch()
-			b.PutNode([]byte("key"), []byte{byte(i)})
+			b.PutNodeRecord([]byte("key"), []byte{byte(i)})
 			if err := b.Commit(i != 1); err != nil {
 				t.Fatal(err)
 			}

@@ -21,7 +21,7 @@ func BenchmarkLogOpen(b *testing.B) {
 			data := noise(size)
 			for index := uint64(1); index <= uint64(256<<20/size); index++ {
 				batch := l.NewBatch()
-				batch.Append(storage.GroupID(index%16), []storage.Entry{{Index: (index-1)/16 + 1, Term: 1, Data: data}})
+				batch.Append(storage.RaftGroupID(index%16), []storage.Entry{{Index: (index-1)/16 + 1, Term: 1, Data: data}})
 				if err := batch.Commit(false); err != nil {
 					b.Fatal(err)
 				}

@@ -13,11 +13,11 @@ import (
 
 // groupBoundaryOffsets returns the offsets in a table at which a flipped bit damages both the end
 // of one group and the start of the next.
-func groupBoundaryOffsets(t *testing.T, base *vfs.MemFS, table string, records int) map[GroupID]int {
+func groupBoundaryOffsets(t *testing.T, base *vfs.MemFS, table string, records int) map[RaftGroupID]int {
 	t.Helper()
-	found := map[GroupID]int{}
+	found := map[RaftGroupID]int{}
 	size := fileSize(t, base, table)
-	for g := range GroupID(hurtGroups - 1) {
+	for g := range RaftGroupID(hurtGroups - 1) {
 		middle := size * int(g+1) / hurtGroups
 		for at := middle - 16<<10; at < middle+16<<10 && found[g] == 0; at += 512 {
 			fs := base.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: killed().RNG})
@@ -49,7 +49,7 @@ func TestCutBesideDamage(t *testing.T) {
 	base := writtenState(t, records)
 	table := findFile(t, base, ".sst")
 	for g, at := range groupBoundaryOffsets(t, base, table, records) {
-		for _, order := range [][]GroupID{{g, g + 1}, {g + 1, g}} {
+		for _, order := range [][]RaftGroupID{{g, g + 1}, {g + 1, g}} {
 			t.Run(fmt.Sprint(order), func(t *testing.T) {
 				fs := base.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: killed().RNG})
 				flip(t, fs, table, 8*at)
@@ -62,7 +62,7 @@ func TestCutBesideDamage(t *testing.T) {
 				p.await(t, "the damage of the other")
 				for i, cured := range order {
 					installFreshSnapshot(t, s, cured)
-					for other := range GroupID(hurtGroups) {
+					for other := range RaftGroupID(hurtGroups) {
 						n, err := readGroup(t, s, other)
 						switch {
 						case slices.Contains(order[:i+1], other):
@@ -114,7 +114,7 @@ func TestCutWhileTablesGo(t *testing.T) {
 	if fs.gone.Load() {
 		t.Error("the table next to the cut was not read")
 	}
-	for g, want := range map[GroupID]int{0: records, 1: 7, 2: records, 3: records} {
+	for g, want := range map[RaftGroupID]int{0: records, 1: 7, 2: records, 3: records} {
 		if n, err := readGroup(t, s, g); err != nil || n != want {
 			t.Errorf("group %d: %d records, %v", g, n, err)
 		}
@@ -131,7 +131,7 @@ func TestNoCutBesideUnknownDamage(t *testing.T) {
 	flip(t, base, table, 8*at)
 	p := &damageCollector{}
 	cfg := p.config(base)
-	cfg.Groups = func() []GroupRange { return []GroupRange{groupKeyRange(0), groupKeyRange(1), groupKeyRange(3)} }
+	cfg.Groups = func() []RaftGroupRange { return []RaftGroupRange{groupKeyRange(0), groupKeyRange(1), groupKeyRange(3)} }
 	s, err := OpenState(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -146,7 +146,7 @@ func TestNoCutBesideUnknownDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantCorruptError(t, s.Install(1, r.Lower, r.Upper), "state")
-	for _, g := range []GroupID{0, 3} {
+	for _, g := range []RaftGroupID{0, 3} {
 		if n, err := readGroup(t, s, g); err != nil || n != records {
 			t.Errorf("group %d: %d records, %v", g, n, err)
 		}

@@ -12,7 +12,7 @@ import (
 // Install implements KVStager. It flushes the memtables first. Otherwise Pebble would queue the
 // ingest above the memtables, where it is not durable without a write-ahead log, or it would block
 // all commits while it waits for its own flush.
-func (p *pebbleKV) Install(g GroupID, lower, upper []byte) error {
+func (p *pebbleKV) Install(g RaftGroupID, lower, upper []byte) error {
 	p.stages.mu.Lock()
 	stage := p.stages.sealed[g]
 	p.stages.mu.Unlock()

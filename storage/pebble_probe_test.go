@@ -21,7 +21,7 @@ type tableCopyFixture struct {
 	w     *damageWatcher
 	disk  *spyFS
 	table suspectTable
-	told  []GroupID
+	told  []RaftGroupID
 }
 
 func newProbed(t *testing.T, base *vfs.MemFS) *tableCopyFixture {
@@ -42,7 +42,7 @@ func newProbed(t *testing.T, base *vfs.MemFS) *tableCopyFixture {
 }
 
 // cutGroup returns the range of groups that excising g would cover.
-func (p *tableCopyFixture) cutGroup(g GroupID) (string, error) {
+func (p *tableCopyFixture) cutGroup(g RaftGroupID) (string, error) {
 	l, u, err := p.safeExciseRange(context.Background(), groupKeyRange(g).Lower, groupKeyRange(g).Upper)
 	if err != nil {
 		return "", err
@@ -55,7 +55,7 @@ func TestCutProbesAndReportsItsNeighbour(t *testing.T) {
 	data, err := base.UnsafeGetFileDataBuffer(findFile(t, base, ".sst"))
 	noError(t, err)
 	at := bytes.Index(data, groupRecordValue(2, 0)[40:60]) // in the block that also has the end of group 1
-	for g, other := range map[GroupID]GroupID{1: 2, 2: 1} {
+	for g, other := range map[RaftGroupID]RaftGroupID{1: 2, 2: 1} {
 		p := newProbed(t, base)
 		flip(t, p.disk.MemFS, p.table.path, 8*at)
 		_, ok := p.w.damagedNeighbour(t.Context(), p.table, groupKeyRange(g).Lower, groupKeyRange(g).Upper, g == 1)
@@ -63,7 +63,7 @@ func TestCutProbesAndReportsItsNeighbour(t *testing.T) {
 		groups, err := p.cutGroup(g)
 		noError(t, err)
 		equal(t, "cut", groups, "1-2")
-		equal(t, "reported", p.told, []GroupID{other})
+		equal(t, "reported", p.told, []RaftGroupID{other})
 		p.faults.watcher = nil
 		_, err = p.cutGroup(g)
 		isError(t, "without a watcher", err, ErrCorrupt)
@@ -116,11 +116,11 @@ func TestWatcherSearchesAllTablesForUnnamedDamage(t *testing.T) {
 		for _, state := range []string{"damaged", "healthy", "gone", "closing"} {
 			p := newProbed(t, base)
 			ctx, cancel := context.WithCancel(t.Context())
-			var want []GroupID
+			var want []RaftGroupID
 			switch state {
 			case "damaged":
 				flip(t, p.disk.MemFS, p.table.path, 8*(fileSize(t, base, p.table.path)*5/8))
-				want = []GroupID{2}
+				want = []RaftGroupID{2}
 			case "gone":
 				p.disk.fail("open", os.ErrNotExist)
 			case "closing":
@@ -137,7 +137,7 @@ func TestWatcherSearchesAllTablesForUnnamedDamage(t *testing.T) {
 func TestWatcherNeverBlocksReadersAndCloseWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume, closed := make(chan struct{}), make(chan struct{}, 1)
-		w := newDamageWatcher(&StateConfig{Groups: func() []GroupRange { <-resume; return nil }}, "", &faultLatch{log: quiet})
+		w := newDamageWatcher(&StateConfig{Groups: func() []RaftGroupRange { <-resume; return nil }}, "", &faultLatch{log: quiet})
 		w.close() // before start
 		for range 100 {
 			w.enqueue(&pebble.DataCorruptionInfo{Path: "a"}, true, nil)

@@ -27,14 +27,14 @@ type pebbleStages struct {
 	mu     sync.Mutex
 	fs     FS
 	dir    string
-	sealed map[GroupID]*stageSummary
-	open   map[GroupID]*pebbleStage
+	sealed map[RaftGroupID]*stageSummary
+	open   map[RaftGroupID]*pebbleStage
 }
 
 // pebbleStage writes tables in Pebble's format, so that Pebble can ingest them unchanged.
 type pebbleStage struct {
 	kv    *pebbleKV
-	group GroupID
+	group RaftGroupID
 	dir   string
 
 	mu      sync.Mutex // a later stage of the group may stop this one concurrently
@@ -43,7 +43,7 @@ type pebbleStage struct {
 	summary stageSummary
 }
 
-func (p *pebbleKV) NewStage(g GroupID) (KVStage, error) {
+func (p *pebbleKV) NewStage(g RaftGroupID) (KVStage, error) {
 	if err := p.DropStage(g); err != nil {
 		return nil, err
 	}
@@ -177,13 +177,13 @@ func (s *pebbleStages) stop() {
 	}
 }
 
-func (p *pebbleKV) Staged(g GroupID) bool {
+func (p *pebbleKV) Staged(g RaftGroupID) bool {
 	p.stages.mu.Lock()
 	defer p.stages.mu.Unlock()
 	return p.stages.sealed[g] != nil
 }
 
-func (p *pebbleKV) DropStage(g GroupID) error {
+func (p *pebbleKV) DropStage(g RaftGroupID) error {
 	if err := p.faults.get(); err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ func stateOn(t *testing.T, fs FS) (*State, *pebbleKV) {
 	return s, kv
 }
 
-func fill(t *testing.T, s *State, g GroupID, records int) *Stage {
+func fill(t *testing.T, s *State, g RaftGroupID, records int) *Stage {
 	t.Helper()
 	st, err := s.NewStage(g)
 	if err != nil {

@@ -102,7 +102,7 @@ func (s *stageSummary) tablePaths(fs FS, dir string) []string {
 	return paths
 }
 
-func (s *pebbleStages) groupDir(g GroupID) string {
+func (s *pebbleStages) groupDir(g RaftGroupID) string {
 	return s.fs.PathJoin(s.dir, strconv.FormatUint(uint64(g), 10))
 }
 
@@ -110,7 +110,7 @@ func (s *pebbleStages) groupDir(g GroupID) string {
 // lost tables to an interrupted install or removal.
 func (s *pebbleStages) load(fs FS, dir string) error {
 	s.fs, s.dir = fs, fs.PathJoin(dir, stageDir)
-	s.sealed, s.open = map[GroupID]*stageSummary{}, map[GroupID]*pebbleStage{}
+	s.sealed, s.open = map[RaftGroupID]*stageSummary{}, map[RaftGroupID]*pebbleStage{}
 	names, err := fs.List(s.dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -123,7 +123,7 @@ func (s *pebbleStages) load(fs FS, dir string) error {
 		if err != nil {
 			return fmt.Errorf("%w: %s is not the folder of a staged snapshot; remove it", ErrFormat, fs.PathJoin(s.dir, name))
 		}
-		g := GroupID(group)
+		g := RaftGroupID(group)
 		if stage, err := readStage(fs, s.groupDir(g)); err == nil {
 			s.sealed[g] = stage
 		} else if err := removeStage(fs, s.groupDir(g)); err != nil {

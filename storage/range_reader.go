@@ -19,7 +19,7 @@ type RangeReader struct {
 	payload     []byte // of the current chunk
 	rest        []byte // the unread part of payload
 	lastKey     []byte
-	amount      Amount
+	amount      RangeSize
 	err         error
 }
 
@@ -116,7 +116,7 @@ func (d *RangeReader) checkTotals() error {
 	if len(d.payload) != rangeTotalsSize {
 		return d.corrupt(errLength)
 	}
-	total := Amount{Keys: binary.BigEndian.Uint64(d.payload), Bytes: binary.BigEndian.Uint64(d.payload[8:])}
+	total := RangeSize{Keys: binary.BigEndian.Uint64(d.payload), Bytes: binary.BigEndian.Uint64(d.payload[8:])}
 	if total != d.amount {
 		return d.corrupt(fmt.Errorf("%w: %+v were written, %+v read", errTotals, total, d.amount))
 	}
@@ -156,7 +156,7 @@ func (d *RangeReader) corrupt(err error) error {
 // ImportRange adds the records of a range stream to a stage, which the caller then seals or
 // discards. It returns the errors of RangeReader.Next and Stage.Add, and never reads past the
 // stream's end.
-func ImportRange(r io.Reader, to *Stage) (Amount, error) {
+func ImportRange(r io.Reader, to *Stage) (RangeSize, error) {
 	d := NewRangeReader(r)
 	for {
 		key, value, err := d.Next()

@@ -32,7 +32,7 @@ func rangeStream(t testing.TB, records int) []byte {
 	return b.Bytes()
 }
 
-func readStream(r io.Reader) (Amount, error) {
+func readStream(r io.Reader) (RangeSize, error) {
 	d := NewRangeReader(r)
 	for {
 		if _, _, err := d.Next(); err == io.EOF { //nolint:errorlint // bare

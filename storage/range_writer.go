@@ -26,8 +26,8 @@ const (
 	rangeTotalsSize      = 8 + 8
 )
 
-// Amount is the size of a key range.
-type Amount struct {
+// RangeSize is the size of a key range.
+type RangeSize struct {
 	Keys  uint64
 	Bytes uint64 // keys and values only, without encoding overhead
 }
@@ -37,7 +37,7 @@ type rangeWriter struct {
 	w           io.Writer
 	buf         []byte // header and payload of the current chunk
 	chunkNumber uint64
-	amount      Amount
+	amount      RangeSize
 	lastKey     []byte
 	err         error
 }
@@ -118,7 +118,7 @@ func rangeCRC(number uint64, kind byte, payload []byte) uint32 {
 
 // ExportRange writes the records of r in [lower, upper) to w as a range stream. r must not change
 // during the call, so pass a snapshot. ExportRange blocks on w; to abort it, make w fail.
-func ExportRange(w io.Writer, r Reader, lower, upper []byte) (Amount, error) {
+func ExportRange(w io.Writer, r Reader, lower, upper []byte) (RangeSize, error) {
 	e := newRangeWriter(w)
 	err := r.Scan(lower, upper, func(key, value []byte) bool { return e.Add(key, value) == nil })
 	if e.err != nil {

@@ -102,7 +102,7 @@ func (p *retryFS) diskWorks() bool {
 	path := p.PathJoin(p.dir, diskProbeFile)
 	f, err := p.FS.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
-		return NoSpace(err)
+		return IsNoSpace(err)
 	}
 	_, err = f.Write([]byte(diskProbeFile))
 	if err == nil {
@@ -116,7 +116,7 @@ func (p *retryFS) diskWorks() bool {
 		}
 	}
 	_ = p.Remove(path) // if this fails, the next probe overwrites the file
-	return err == nil || NoSpace(err)
+	return err == nil || IsNoSpace(err)
 }
 
 // retryFile is a file opened by a retryFS.

@@ -54,7 +54,7 @@ func BenchmarkStateLanes(b *testing.B) {
 	}
 	for name, reader := range map[string]func() (storage.Reader, func() error){
 		"single": func() (storage.Reader, func() error) { return s, func() error { return nil } },
-		"near":   func() (storage.Reader, func() error) { n := s.Near(); return n, n.Close },
+		"near":   func() (storage.Reader, func() error) { n := s.NewSeekReader(); return n, n.Close },
 	} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()

@@ -11,7 +11,7 @@ func TestCloseReleasesRetiringSegments(t *testing.T) {
 	for i := range uint64(3) {
 		commitLog(t, l, func(b *LogBatch) { b.Append(1, []Entry{{Index: i + 1, Term: 1, Data: make([]byte, 40_000)}}) })
 	}
-	commitLog(t, l, func(b *LogBatch) { b.Truncate(1, Position{2, 1}) })
+	commitLog(t, l, func(b *LogBatch) { b.Truncate(1, LogPosition{2, 1}) })
 	noError(t, l.Close())
 	equal(t, "open files", fs.open.Load(), 0)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // appendSized commits n entries of a size, each in a batch of its own.
-func appendSized(t *testing.T, l *Log, g GroupID, n, size int) {
+func appendSized(t *testing.T, l *Log, g RaftGroupID, n, size int) {
 	t.Helper()
 	for range n {
 		_, last := l.Bounds(g)
@@ -25,7 +25,7 @@ func TestSparesAreKeptAndReused(t *testing.T) {
 	appendSized(t, l, 1, 6, 40_000)
 	_, read, err := kv.locate(1, 1)
 	noError(t, err)
-	commitLog(t, l, func(b *LogBatch) { b.Truncate(1, Position{5, 1}) })
+	commitLog(t, l, func(b *LogBatch) { b.Truncate(1, LogPosition{5, 1}) })
 	equal(t, "spares before a later frame is synced", len(kv.recycled), 0)
 	equal(t, "segment 1 is being read, and 5 is one spare too many", fs.changes(func() { appendSized(t, l, 1, 1, 1) }),
 		"write log/0000000006.seg, sync log/0000000006.seg, write log/SYNCED, remove log/0000000001.seg, remove log/0000000005.seg")
@@ -54,7 +54,7 @@ func TestSegmentStaysUntilItsDeletionIsDurable(t *testing.T) {
 		b.DropGroup(1)
 		noError(t, b.Commit(false))
 		equal(t, name+": obsolete before the sync", kv.isObsolete(kv.active()), false)
-		noError(t, l.MakeRoom())
+		noError(t, l.ReclaimSpace())
 		equal(t, name+": obsolete after the sync", kv.isObsolete(kv.active()), true)
 	}
 }
@@ -147,13 +147,13 @@ func TestFailedMakeRoomIsFinal(t *testing.T) {
 		fs := newSpyFS(t)
 		l := openSpiedLog(t, fs)
 		appendSized(t, l, 1, 3, 40_000)
-		commitLog(t, l, func(b *LogBatch) { b.Truncate(1, Position{2, 1}) })
+		commitLog(t, l, func(b *LogBatch) { b.Truncate(1, LogPosition{2, 1}) })
 		fs.fail(op, syscall.EIO)
-		isError(t, op, l.MakeRoom(), ErrSync)
+		isError(t, op, l.ReclaimSpace(), ErrSync)
 		equal(t, "changes after the fault", fs.changes(func() {
 			_, entries := l.Entries(1, 3, 4, 1)
 			_, hard := l.HardState(1)
-			for i, err := range []error{entries, hard, l.Fault(), l.MakeRoom(), l.NewBatch().Commit(true), l.Close()} {
+			for i, err := range []error{entries, hard, l.Fault(), l.ReclaimSpace(), l.NewBatch().Commit(true), l.Close()} {
 				isError(t, fmt.Sprint(op, ", call ", i), err, ErrSync)
 			}
 		}), "")
@@ -167,7 +167,7 @@ func TestClosedLogRefusesCalls(t *testing.T) {
 	_, err := l.ReadAt(1, 1, 0, 1, nil)
 	isError(t, "read", err, ErrClosed)
 	isError(t, "commit", l.NewBatch().Commit(true), ErrClosed)
-	isError(t, "MakeRoom", l.MakeRoom(), ErrClosed)
+	isError(t, "MakeRoom", l.ReclaimSpace(), ErrClosed)
 }
 
 func TestSegmentNames(t *testing.T) {

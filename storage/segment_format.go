@@ -83,7 +83,7 @@ const entryOpSize = 1 + 4 + 8 + 4
 // frameOp is one operation of a frame.
 type frameOp struct {
 	kind       byte
-	group      GroupID
+	group      RaftGroupID
 	index      uint64
 	size       uint32 // size of an entry's data
 	off        uint32 // offset of an entry's first chunk in the frame's body
@@ -129,7 +129,7 @@ func parseOp(b []byte) (o frameOp, rest []byte, err error) {
 		if len(b) < entryOpSize {
 			return o, nil, fmt.Errorf("%w: %w", errFrame, errLength)
 		}
-		o.group = GroupID(binary.BigEndian.Uint32(b[1:]))
+		o.group = RaftGroupID(binary.BigEndian.Uint32(b[1:]))
 		o.index = binary.BigEndian.Uint64(b[5:])
 		o.size = binary.BigEndian.Uint32(b[13:])
 		return o, b[entryOpSize:], nil

@@ -16,7 +16,7 @@ type sectorFrames struct {
 	sector        int64
 	firstSeq      uint64 // the first of the frames; 0 if there are none
 	nextSeq       uint64 // one after the last of the frames
-	groups        []GroupID
+	groups        []RaftGroupID
 	hasNodeRecord bool // a frame changed a record that belongs to no group
 }
 
@@ -51,7 +51,7 @@ func (o *frameOp) isSectorGroups() bool {
 }
 
 // owner returns the group whose records the op changes, if there is one.
-func (o *frameOp) owner() (GroupID, bool) {
+func (o *frameOp) owner() (RaftGroupID, bool) {
 	if o.isEntry() {
 		return o.group, true
 	}
@@ -76,7 +76,7 @@ func (n *sectorFrames) groupsOp(seq uint64) (frameOp, bool) {
 }
 
 // sectorGroups returns the groups changed by the frames between from and f, if f lists them.
-func (f *segmentFrame) sectorGroups(from uint64) (groups []GroupID, ok bool) {
+func (f *segmentFrame) sectorGroups(from uint64) (groups []RaftGroupID, ok bool) {
 	for i := range f.ops {
 		o := &f.ops[i]
 		if !o.isSectorGroups() || len(o.value) < 16 || binary.BigEndian.Uint64(o.value) != f.seq ||
@@ -84,7 +84,7 @@ func (f *segmentFrame) sectorGroups(from uint64) (groups []GroupID, ok bool) {
 			continue
 		}
 		for b := o.value[16:]; len(b) >= 4; b = b[4:] {
-			groups = append(groups, GroupID(binary.BigEndian.Uint32(b)))
+			groups = append(groups, RaftGroupID(binary.BigEndian.Uint32(b)))
 		}
 		return groups, true
 	}

@@ -103,7 +103,7 @@ type frameDefect struct {
 
 // damagedEntry is an entry with a defective chunk.
 type damagedEntry struct {
-	group GroupID
+	group RaftGroupID
 	err   error
 }
 

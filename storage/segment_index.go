@@ -31,27 +31,27 @@ type smallRecord struct {
 // segmentUsage counts the live records of a segment.
 type segmentUsage struct {
 	bytes           uint64 // stored bytes of live entries
-	entriesByGroup  map[GroupID]int
+	entriesByGroup  map[RaftGroupID]int
 	smallRecords    int
 	lastObsoletedBy uint64 // the last frame that made one of its records obsolete
 }
 
 // segmentIndex is the in-memory index of the log: the result of applying all frames.
 type segmentIndex struct {
-	entries      map[GroupID]*groupEntries
+	entries      map[RaftGroupID]*groupEntries
 	smallRecords map[string]smallRecord
 	segments     map[uint32]*segmentUsage
 	liveBytes    uint64 // stored bytes of all live entries
 }
 
 func newSegmentIndex() *segmentIndex {
-	return &segmentIndex{entries: map[GroupID]*groupEntries{}, smallRecords: map[string]smallRecord{}, segments: map[uint32]*segmentUsage{}}
+	return &segmentIndex{entries: map[RaftGroupID]*groupEntries{}, smallRecords: map[string]smallRecord{}, segments: map[uint32]*segmentUsage{}}
 }
 
 func (x *segmentIndex) usageOf(segment uint32) *segmentUsage {
 	u := x.segments[segment]
 	if u == nil {
-		u = &segmentUsage{entriesByGroup: map[GroupID]int{}}
+		u = &segmentUsage{entriesByGroup: map[RaftGroupID]int{}}
 		x.segments[segment] = u
 	}
 	return u
@@ -89,7 +89,7 @@ func (x *segmentIndex) applyOp(segment uint32, body int64, seq uint64, o *frameO
 	return nil
 }
 
-func (x *segmentIndex) addLive(g GroupID, p entryLocation) {
+func (x *segmentIndex) addLive(g RaftGroupID, p entryLocation) {
 	if p.segment != 0 {
 		u := x.usageOf(p.segment)
 		u.bytes += storedBytes(int(p.size))
@@ -98,7 +98,7 @@ func (x *segmentIndex) addLive(g GroupID, p entryLocation) {
 	}
 }
 
-func (x *segmentIndex) removeLive(g GroupID, p entryLocation, seq uint64) {
+func (x *segmentIndex) removeLive(g RaftGroupID, p entryLocation, seq uint64) {
 	if p.segment == 0 {
 		return
 	}
@@ -117,7 +117,7 @@ const maxAbsentEntries = 1 << 22
 // putEntry records an entry's location. During replay, a relocated entry appears after entries with
 // higher indexes, and its original segment may be gone. So entries in between may be absent until
 // the replay ends.
-func (x *segmentIndex) putEntry(g GroupID, index uint64, p entryLocation, seq uint64, relocated bool) (err error) {
+func (x *segmentIndex) putEntry(g RaftGroupID, index uint64, p entryLocation, seq uint64, relocated bool) (err error) {
 	e := x.entries[g]
 	if e == nil {
 		e = &groupEntries{}
@@ -170,7 +170,7 @@ func (p *groupEntries) firstAbsent() (index uint64, ok bool) {
 }
 
 // removeEntries removes e.locations[from:to], which must be a prefix or a suffix.
-func (x *segmentIndex) removeEntries(g GroupID, e *groupEntries, from, to int, seq uint64) {
+func (x *segmentIndex) removeEntries(g RaftGroupID, e *groupEntries, from, to int, seq uint64) {
 	for _, p := range e.locations[from:to] {
 		x.removeLive(g, p, seq)
 	}
@@ -226,7 +226,7 @@ func (x *segmentIndex) deleteRange(lower, upper []byte, seq uint64) error {
 }
 
 // find returns an entry's location.
-func (x *segmentIndex) find(g GroupID, index uint64) (entryLocation, bool) {
+func (x *segmentIndex) find(g RaftGroupID, index uint64) (entryLocation, bool) {
 	e := x.entries[g]
 	if e == nil || index < e.first || index >= e.end() {
 		return entryLocation{}, false
@@ -236,8 +236,8 @@ func (x *segmentIndex) find(g GroupID, index uint64) (entryLocation, bool) {
 }
 
 // groups returns all groups with entries, in order.
-func (x *segmentIndex) groups() []GroupID {
-	all := make([]GroupID, 0, len(x.entries))
+func (x *segmentIndex) groups() []RaftGroupID {
+	all := make([]RaftGroupID, 0, len(x.entries))
 	for g := range x.entries {
 		all = append(all, g)
 	}
@@ -247,7 +247,7 @@ func (x *segmentIndex) groups() []GroupID {
 
 // opOrderError reports an op that is inconsistent with the earlier ops.
 type opOrderError struct {
-	group GroupID
+	group RaftGroupID
 	index uint64
 }
 
@@ -256,11 +256,11 @@ func (e *opOrderError) Error() string {
 }
 
 // entryAtOrAfter returns the first entry at or after index, in group g or a later group.
-func (x *segmentIndex) entryAtOrAfter(g GroupID, index uint64) (GroupID, uint64, bool) {
+func (x *segmentIndex) entryAtOrAfter(g RaftGroupID, index uint64) (RaftGroupID, uint64, bool) {
 	if e := x.entries[g]; e != nil && index < e.end() {
 		return g, max(index, e.first), true
 	}
-	best, found := GroupID(0), false
+	best, found := RaftGroupID(0), false
 	for other := range x.entries {
 		if other > g && (!found || other < best) {
 			best, found = other, true
@@ -273,10 +273,10 @@ func (x *segmentIndex) entryAtOrAfter(g GroupID, index uint64) (GroupID, uint64,
 }
 
 // lastChunkBefore returns the last chunk below the key upper; nil is unbounded.
-func (x *segmentIndex) lastChunkBefore(upper []byte) (g GroupID, index uint64, chunk int, ok bool) {
+func (x *segmentIndex) lastChunkBefore(upper []byte) (g RaftGroupID, index uint64, chunk int, ok bool) {
 	limit, to, exact := parseEntryKey(upper)
 	if !exact {
-		limit, to = ^GroupID(0), ^uint64(0)
+		limit, to = ^RaftGroupID(0), ^uint64(0)
 		if len(upper) > 0 && upper[0] <= prefixEntry {
 			return 0, 0, 0, false
 		}

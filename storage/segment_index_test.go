@@ -37,7 +37,7 @@ func TestIndexReplaysIrregularOperations(t *testing.T) {
 		equal(t, name, [3]uint64{e.first, e.end(), absent}, [3]uint64{c.first, c.end, c.absent})
 		_, found := x.find(1, absent)
 		equal(t, name+": an absent entry is found", found, false)
-		equal(t, name+": groups", x.groups(), []GroupID{1, 2})
+		equal(t, name+": groups", x.groups(), []RaftGroupID{1, 2})
 		l.markAbsentEntries(2, 2)
 		_, marked := x.smallRecords[string(groupKey(1, fieldDamage))]
 		equal(t, name+": marked at the end", marked, c.refused || c.absent != 0)
@@ -47,23 +47,23 @@ func TestIndexReplaysIrregularOperations(t *testing.T) {
 
 func TestFramesNameTheGroupsOfTheirSector(t *testing.T) {
 	var n sectorFrames
-	entry := func(g GroupID) frameOp { return frameOp{kind: opEntry, group: g} }
+	entry := func(g RaftGroupID) frameOp { return frameOp{kind: opEntry, group: g} }
 	for _, c := range []struct {
 		seq       uint64
 		off, body uint32
 		op        frameOp
 		from      uint64
-		want      []GroupID
+		want      []RaftGroupID
 	}{
-		{1, 4096, 0, entry(1), 1, []GroupID{1}},
-		{2, 4200, 0, frameOp{kind: opSet, key: groupKey(2, fieldHardState)}, 1, []GroupID{1, 2}},
-		{3, 4400, 0, frameOp{kind: opDeleteRange, key: entryKey(3, 0, 0)}, 1, []GroupID{1, 2, 3}},
-		{4, 4600, 0, entry(1), 1, []GroupID{1, 2, 3}},
+		{1, 4096, 0, entry(1), 1, []RaftGroupID{1}},
+		{2, 4200, 0, frameOp{kind: opSet, key: groupKey(2, fieldHardState)}, 1, []RaftGroupID{1, 2}},
+		{3, 4400, 0, frameOp{kind: opDeleteRange, key: entryKey(3, 0, 0)}, 1, []RaftGroupID{1, 2, 3}},
+		{4, 4600, 0, entry(1), 1, []RaftGroupID{1, 2, 3}},
 		{5, 4800, 0, frameOp{kind: opSet, key: nodeKey([]byte("id"))}, 5, nil}, // of no group
 		{6, 5000, 0, entry(1), 6, nil},
-		{7, 8192, 0, entry(4), 7, []GroupID{4}}, // the next sector
-		{9, 8400, 0, entry(5), 9, []GroupID{5}}, // frame 8 is lost
-		{10, 8600, 5000, entry(6), 10, nil},     // its descriptors are in two sectors
+		{7, 8192, 0, entry(4), 7, []RaftGroupID{4}}, // the next sector
+		{9, 8400, 0, entry(5), 9, []RaftGroupID{5}}, // frame 8 is lost
+		{10, 8600, 5000, entry(6), 10, nil},         // its descriptors are in two sectors
 	} {
 		n.add(&segmentFrame{seq: c.seq, off: c.off, descriptorLen: 50, bodyLen: c.body, ops: []frameOp{c.op, {kind: opSet, key: []byte{prefixSectorGroups}}}})
 		op, ok := n.groupsOp(c.seq + 1)

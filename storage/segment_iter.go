@@ -80,7 +80,7 @@ func (i *segmentIter) seek(key []byte) bool {
 }
 
 // seekEntry moves to the first entry at or after index, in group g or a later group.
-func (i *segmentIter) seekEntry(g GroupID, index uint64) bool {
+func (i *segmentIter) seekEntry(g RaftGroupID, index uint64) bool {
 	i.log.mu.RLock()
 	g, index, ok := i.log.index.entryAtOrAfter(g, index)
 	i.log.mu.RUnlock()
@@ -91,7 +91,7 @@ func (i *segmentIter) seekEntry(g GroupID, index uint64) bool {
 }
 
 // moveToChunk moves to a chunk, and reports whether it exists.
-func (i *segmentIter) moveToChunk(g GroupID, index uint64, chunk int) bool {
+func (i *segmentIter) moveToChunk(g RaftGroupID, index uint64, chunk int) bool {
 	i.log.mu.RLock()
 	p, ok := i.log.index.find(g, index)
 	i.log.mu.RUnlock()
@@ -175,7 +175,7 @@ func (i *segmentIter) ValueAndErr() ([]byte, error) {
 
 // readEntry reads all chunks of an entry. If the entry was deleted meanwhile it returns
 // ErrNotFound, which the Log interprets.
-func (i *segmentIter) readEntry(g GroupID, index uint64, n int) error {
+func (i *segmentIter) readEntry(g RaftGroupID, index uint64, n int) error {
 	p, s, err := i.log.locate(g, index)
 	if err != nil {
 		return err

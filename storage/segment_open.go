@@ -214,7 +214,7 @@ func (l *segmentLog) replayFrame(s *segment, f *segmentFrame) {
 }
 
 // markDamaged stores a damage record for a group. The record stays until the group is dropped.
-func (l *segmentLog) markDamaged(segment uint32, seq uint64, g GroupID, err error) {
+func (l *segmentLog) markDamaged(segment uint32, seq uint64, g RaftGroupID, err error) {
 	l.log.Error("log damaged", "group", g, "error", err)
 	l.index.setRecord(string(groupKey(g, fieldDamage)), smallRecord{damageText(err), segment}, seq)
 }
@@ -233,7 +233,7 @@ func (l *segmentLog) markAbsentEntries(segment uint32, seq uint64) {
 func (l *segmentLog) markAllDamaged(segment uint32, seq uint64, what string) {
 	err := errors.New(what)
 	l.log.Error("log frames are lost; all raft groups count as damaged", "error", err)
-	groups := map[GroupID]bool{}
+	groups := map[RaftGroupID]bool{}
 	for g := range l.index.entries {
 		groups[g] = true
 	}

@@ -26,7 +26,7 @@ func (l *segmentLog) unpin(s *segment) {
 
 // locate returns an entry's location and its pinned segment. The segment is nil for an entry that
 // is known to be damaged. For a missing entry the error is ErrNotFound.
-func (l *segmentLog) locate(g GroupID, index uint64) (entryLocation, *segment, error) {
+func (l *segmentLog) locate(g RaftGroupID, index uint64) (entryLocation, *segment, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	p, ok := l.index.find(g, index)

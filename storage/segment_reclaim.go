@@ -1,9 +1,9 @@
 package storage
 
-// MakeRoom frees the disk space that the log keeps only for speed: recycled files, and obsolete
-// segments that later commits would retire. On a full disk those commits may never happen. MakeRoom
+// ReclaimSpace frees the disk space that the log keeps only for speed: recycled files, and obsolete
+// segments that later commits would retire. On a full disk those commits may never happen. ReclaimSpace
 // syncs, and fails like a commit.
-func (l *Log) MakeRoom() error {
+func (l *Log) ReclaimSpace() error {
 	if kv, ok := l.kv.(interface{ makeRoom() error }); ok {
 		return kv.makeRoom()
 	}

@@ -28,17 +28,17 @@ func TestMakeRoom(t *testing.T) {
 		}
 		return n
 	}
-	commitLog(t, l, func(b *LogBatch) { b.PutReplica(ReplicaMeta{Group: 3, Replica: 7, State: ReplicaLive}) })
+	commitLog(t, l, func(b *LogBatch) { b.PutReplica(ReplicaRecord{Group: 3, Replica: 7, State: ReplicaLive}) })
 	const last = 60
 	for index := uint64(1); index <= last; index++ {
 		commitLog(t, l, func(b *LogBatch) { b.Append(3, []Entry{{Index: index, Term: 2, Data: make([]byte, 8<<10)}}) })
 	}
-	commitLog(t, l, func(b *LogBatch) { b.Truncate(3, Position{Index: last - 1, Term: 2}) })
+	commitLog(t, l, func(b *LogBatch) { b.Truncate(3, LogPosition{Index: last - 1, Term: 2}) })
 	if n := segments(); n < 5 {
 		t.Fatalf("%d segments are left by themselves: nothing is tested", n)
 	}
 	for range 2 { // the second time there is nothing to do
-		if err := l.MakeRoom(); err != nil {
+		if err := l.ReclaimSpace(); err != nil {
 			t.Fatal(err)
 		}
 		if n := segments(); n > 2 {

@@ -50,7 +50,7 @@ func (l *segmentLog) relocate(written int64) error {
 // relocationCandidates returns the records to relocate now: the small records of the leading
 // segments without live entries and, if the log is too sparse, the first segment with live entries,
 // its groups and its small records.
-func (l *segmentLog) relocationCandidates() (s *segment, groups []GroupID, records []frameOp) {
+func (l *segmentLog) relocationCandidates() (s *segment, groups []RaftGroupID, records []frameOp) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	for _, s := range l.segments[:len(l.segments)-1] {
@@ -95,7 +95,7 @@ func (l *segmentLog) tooSparseLocked() bool {
 }
 
 // relocateGroup copies a group's live entries from s into b, until b exceeds limit bytes.
-func (l *segmentLog) relocateGroup(b *segmentBatch, s *segment, g GroupID, limit int64) error {
+func (l *segmentLog) relocateGroup(b *segmentBatch, s *segment, g RaftGroupID, limit int64) error {
 	for _, c := range l.liveEntries(s.header.number, g) {
 		if int64(b.Len()) > limit {
 			return nil
@@ -140,7 +140,7 @@ type liveEntry struct {
 
 // liveEntries lists a group's entries in a segment. They are usually the group's first entries, so
 // the loop ends early.
-func (l *segmentLog) liveEntries(number uint32, g GroupID) []liveEntry {
+func (l *segmentLog) liveEntries(number uint32, g RaftGroupID) []liveEntry {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	e, left := l.index.entries[g], l.index.segments[number].entriesByGroup[g]
@@ -158,7 +158,7 @@ func (l *segmentLog) liveEntries(number uint32, g GroupID) []liveEntry {
 
 // readForRelocation reads an entry's chunks into buf and verifies them. Sealing the new frame
 // recomputes their checksums.
-func readForRelocation(s *segment, c liveEntry, buf []byte, g GroupID) error {
+func readForRelocation(s *segment, c liveEntry, buf []byte, g RaftGroupID) error {
 	if err := readFull(s, int64(c.location.off), buf, entryKey(g, c.index, 0)); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 // TestDamageIsCarriedAlone: one of the live entries that are relocated is damaged. Only that entry
 // is lost. The others in the same frame, of any group, stay intact.
 func TestDamageIsCarriedAlone(t *testing.T) {
-	const groups, each, damaged, busy = 3, 5, 3, GroupID(9)
+	const groups, each, damaged, busy = 3, 5, 3, RaftGroupID(9)
 	fs := vfs.NewCrashableMem()
 	cfg := damageConfig(fs)
 	told := make(chan Damage, 10)
@@ -20,12 +20,12 @@ func TestDamageIsCarriedAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	content := func(g GroupID, index uint64) []byte { return bytes.Repeat([]byte{byte(g), byte(index)}, 500) }
+	content := func(g RaftGroupID, index uint64) []byte { return bytes.Repeat([]byte{byte(g), byte(index)}, 500) }
 	for index := uint64(1); index <= each; index++ {
 		b := l.NewBatch()
-		for g := range GroupID(groups) {
+		for g := range RaftGroupID(groups) {
 			if index == 1 {
-				b.PutReplica(ReplicaMeta{Group: g, Replica: 7, State: ReplicaLive})
+				b.PutReplica(ReplicaRecord{Group: g, Replica: 7, State: ReplicaLive})
 			}
 			b.Append(g, []Entry{{Index: index, Term: 1, Data: content(g, index)}})
 		}
@@ -49,11 +49,11 @@ func TestDamageIsCarriedAlone(t *testing.T) {
 		}
 		b := l.NewBatch()
 		if index == 1 {
-			b.PutReplica(ReplicaMeta{Group: busy, Replica: 7, State: ReplicaLive})
+			b.PutReplica(ReplicaRecord{Group: busy, Replica: 7, State: ReplicaLive})
 		}
 		b.Append(busy, []Entry{{Index: index, Term: 1, Data: make([]byte, 30_000)}})
 		if index > 1 {
-			b.Truncate(busy, Position{Index: index - 1, Term: 1})
+			b.Truncate(busy, LogPosition{Index: index - 1, Term: 1})
 		}
 		if err := b.Commit(true); err != nil {
 			t.Fatal(err)
@@ -63,7 +63,7 @@ func TestDamageIsCarriedAlone(t *testing.T) {
 		t.Errorf("damage of group %d is reported, and %d more", d.Group, len(told))
 	}
 	for range 2 { // then again after a restart
-		for g := range GroupID(groups) {
+		for g := range RaftGroupID(groups) {
 			for index := uint64(1); index <= each; index++ {
 				es, err := l.Entries(g, index, index+1, 0)
 				switch {

@@ -37,8 +37,8 @@ func TestGolden(t *testing.T) {
 	}
 	defer func() { _ = l.Close() }()
 	commitLog(t, l, func(b *LogBatch) {
-		b.PutNode([]byte("id"), []byte{0xde, 0xad, 0xbe, 0xef})
-		b.PutReplica(ReplicaMeta{Group: 0x01020304, Replica: 0x1112131415161718, State: ReplicaLive, Truncated: Position{5, 4}})
+		b.PutNodeRecord([]byte("id"), []byte{0xde, 0xad, 0xbe, 0xef})
+		b.PutReplica(ReplicaRecord{Group: 0x01020304, Replica: 0x1112131415161718, State: ReplicaLive, Truncated: LogPosition{5, 4}})
 		b.SetHardState(0x01020304, HardState{Term: 0x21, Vote: 0x22, Commit: 0x23})
 		b.Append(0x01020304, []Entry{
 			{Index: 6, Term: 7, Type: 1},
@@ -47,9 +47,9 @@ func TestGolden(t *testing.T) {
 		})
 	})
 	commitLog(t, l, func(b *LogBatch) {
-		b.PutInstall(Install{Group: 0x01020304, Replica: 0x1112131415161718, To: Position{0x31, 0x32}})
+		b.PutInstallMarker(InstallMarker{Group: 0x01020304, Replica: 0x1112131415161718, To: LogPosition{0x31, 0x32}})
 		b.DeleteFrom(0x01020304, 8, 8)
-		b.DropInstall(0x01020304)
+		b.DropInstallMarker(0x01020304)
 	})
 	data, err := fs.UnsafeGetFileDataBuffer("log/0000000001.seg")
 	if err != nil {
@@ -214,7 +214,7 @@ func (p *slowGroupFixture) round(slow bool) {
 			b.Append(1, []Entry{{Index: p.slow, Term: 3, Data: pinned(p.slow)}})
 		}
 		if p.fast > 4 {
-			b.Truncate(2, Position{Index: p.fast - 3, Term: 1})
+			b.Truncate(2, LogPosition{Index: p.fast - 3, Term: 1})
 		}
 	})
 }
@@ -233,7 +233,7 @@ func (p *slowGroupFixture) check() {
 	if first, last := p.log.Bounds(2); first != p.fast-2 || last != p.fast {
 		p.t.Fatalf("the fast group has %d to %d, want %d to %d", first, last, p.fast-2, p.fast)
 	}
-	if v, err := p.log.Node([]byte("id")); err != nil || string(v) != "who" {
+	if v, err := p.log.NodeRecord([]byte("id")); err != nil || string(v) != "who" {
 		p.t.Fatalf("node record: %q, %v", v, err)
 	}
 	live := p.log.Bytes(1) + p.log.Bytes(2)
@@ -248,7 +248,7 @@ func TestSlowGroupHoldsNothingBack(t *testing.T) {
 	p := &slowGroupFixture{t: t, fs: vfs.NewCrashableMem()}
 	r := rand.New(rand.NewPCG(3, 12))
 	p.open()
-	commitLog(t, p.log, func(b *LogBatch) { b.PutNode([]byte("id"), []byte("who")) })
+	commitLog(t, p.log, func(b *LogBatch) { b.PutNodeRecord([]byte("id"), []byte("who")) })
 	for range 8 {
 		for i := range 50 {
 			p.round(i%6 == 0)
@@ -271,7 +271,7 @@ func TestSlowGroupHoldsNothingBack(t *testing.T) {
 func TestDamageIsCarried(t *testing.T) {
 	p := &slowGroupFixture{t: t, fs: vfs.NewMem()}
 	p.open()
-	commitLog(t, p.log, func(b *LogBatch) { b.PutNode([]byte("id"), []byte("who")) })
+	commitLog(t, p.log, func(b *LogBatch) { b.PutNodeRecord([]byte("id"), []byte("who")) })
 	for range 9 {
 		p.round(true)
 	}
@@ -383,9 +383,9 @@ func TestLostFrame(t *testing.T) {
 			}
 			wantCorruptError(t, l.Damaged(99), "lost")
 			commitLog(t, l, func(b *LogBatch) {
-				b.PutReplica(ReplicaMeta{Group: 3, Replica: 7, State: ReplicaTombstone})
+				b.PutReplica(ReplicaRecord{Group: 3, Replica: 7, State: ReplicaTombstone})
 				b.DropGroup(3)
-				b.PutReplica(ReplicaMeta{Group: 99, Replica: 9, State: ReplicaLive})
+				b.PutReplica(ReplicaRecord{Group: 99, Replica: 9, State: ReplicaLive})
 			})
 			for range 2 {
 				if err := l.Damaged(3); err != nil {

@@ -103,7 +103,7 @@ func TestWrittenPastTheCacheIsRead(t *testing.T) {
 		b := l.NewBatch()
 		b.Append(1, []Entry{{Index: i, Term: 1, Data: data(i)}})
 		if i%50 == 0 {
-			b.Truncate(1, Position{Index: i - 40, Term: 1})
+			b.Truncate(1, LogPosition{Index: i - 40, Term: 1})
 		}
 		if err := b.Commit(i%10 == 0); err != nil {
 			t.Fatal(err)

@@ -28,7 +28,7 @@ func (s *segment) zeroFill(off, end int64) error {
 	if n <= 0 {
 		return nil
 	}
-	if _, err := s.WriteAt(zeros[:n], from); err != nil && !NoSpace(err) { // the frame itself may still fit
+	if _, err := s.WriteAt(zeros[:n], from); err != nil && !IsNoSpace(err) { // the frame itself may still fit
 		return err
 	}
 	s.zeroFilled = from + n

@@ -28,7 +28,7 @@ type Stage struct {
 
 // NewStage drops the group's current stage and returns an empty one. The caller must call either
 // Discard, or Seal and then Install or DropStage. Only a sealed stage survives a restart.
-func (s *State) NewStage(g GroupID) (*Stage, error) {
+func (s *State) NewStage(g RaftGroupID) (*Stage, error) {
 	kv, err := s.kv.NewStage(g)
 	if err != nil {
 		return nil, fmt.Errorf("stage group %d: %w", g, err)
@@ -78,7 +78,7 @@ func (t *Stage) Discard() error {
 // It returns ErrNotFound without a sealed stage, and ErrRange if the stage has keys outside the
 // range. ErrCorrupt means that the state is damaged at a boundary of the range; the state is then
 // unchanged.
-func (s *State) Install(g GroupID, lower, upper []byte) error {
+func (s *State) Install(g RaftGroupID, lower, upper []byte) error {
 	err := s.drain(lower, upper)
 	if err == nil {
 		err = s.kv.Install(g, lower, upper)
@@ -91,10 +91,10 @@ func (s *State) Install(g GroupID, lower, upper []byte) error {
 }
 
 // Staged reports whether the group has a sealed stage, possibly from before a restart.
-func (s *State) Staged(g GroupID) bool { return s.kv.Staged(g) }
+func (s *State) Staged(g RaftGroupID) bool { return s.kv.Staged(g) }
 
 // DropStage drops the group's stage, sealed or not, if there is one.
-func (s *State) DropStage(g GroupID) error {
+func (s *State) DropStage(g RaftGroupID) error {
 	if err := s.kv.DropStage(g); err != nil {
 		return fmt.Errorf("drop stage of group %d: %w", g, err)
 	}

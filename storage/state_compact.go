@@ -11,9 +11,9 @@ type compactableKV interface {
 	compact(ctx context.Context, lower, upper []byte) error
 }
 
-// Usage estimates the disk space of the keys in [lower, upper). It includes deleted keys that are
+// EstimateDiskUsage estimates the disk space of the keys in [lower, upper). It includes deleted keys that are
 // not compacted yet, and excludes unflushed data.
-func (s *State) Usage(lower, upper []byte) (int64, error) {
+func (s *State) EstimateDiskUsage(lower, upper []byte) (int64, error) {
 	kv, ok := s.kv.(compactableKV)
 	if !ok {
 		return 0, nil

@@ -34,7 +34,7 @@ func TestCompact(t *testing.T) {
 	}
 	usage := func() int64 {
 		t.Helper()
-		n, err := s.Usage([]byte("gone"), []byte("gonf"))
+		n, err := s.EstimateDiskUsage([]byte("gone"), []byte("gonf"))
 		if err != nil {
 			t.Fatal(err)
 		}

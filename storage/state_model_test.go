@@ -123,7 +123,7 @@ func TestStateAgainstModel(t *testing.T) {
 		s, _ := openSpiedState(t, newSpyFS(t))
 		s.maxLiveRecords = live
 		m := &stateModel{r: rand.New(rand.NewPCG(uint64(live), 2)), records: map[string]string{}}
-		near, family := s.Near(), m.family()
+		near, family := s.NewSeekReader(), m.family()
 		for step := range 750 {
 			if step%7 == 0 {
 				family = m.family()

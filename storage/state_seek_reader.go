@@ -6,22 +6,22 @@ import (
 	"fmt"
 )
 
-// Near is a Reader for many reads in one key family, ideally in ascending order. It reuses one
+// SeekReader is a Reader for many reads in one key family, ideally in ascending order. It reuses one
 // iterator, and seeking to a nearby key is much cheaper than State.Get or State.Scan. Each read
-// sees all earlier commits. A Near is not safe for concurrent use, and must be closed.
-type Near struct {
+// sees all earlier commits. A SeekReader is not safe for concurrent use, and must be closed.
+type SeekReader struct {
 	state     *State
 	buf       *writeBuffer
 	it        KVIter
 	kvVersion uint64 // buf.kvVersion when the iterator was opened
 }
 
-// Near returns a reader for many reads of nearby keys.
-func (s *State) Near() *Near { return &Near{state: s} }
+// NewSeekReader returns a reader for many reads of nearby keys.
+func (s *State) NewSeekReader() *SeekReader { return &SeekReader{state: s} }
 
 // refreshIter reopens the iterator if the family is another one, or has changed in the KV. The
 // caller holds b.mu.
-func (n *Near) refreshIter(b *writeBuffer) error {
+func (n *SeekReader) refreshIter(b *writeBuffer) error {
 	if n.it != nil && n.buf == b && n.kvVersion == b.kvVersion {
 		return nil
 	}
@@ -49,7 +49,7 @@ func prefixEnd(prefix []byte) []byte {
 }
 
 // Get returns a copy of the value, which belongs to the caller, or ErrNotFound.
-func (n *Near) Get(key []byte) ([]byte, error) {
+func (n *SeekReader) Get(key []byte) ([]byte, error) {
 	if len(key) < minBufferedKeyLen {
 		return n.state.Get(key)
 	}
@@ -69,7 +69,7 @@ func (n *Near) Get(key []byte) ([]byte, error) {
 
 // getBuffered looks a key up in the buffer. If it is not there, getBuffered refreshes the iterator
 // under the same lock.
-func (n *Near) getBuffered(b *writeBuffer, key []byte) (value []byte, known bool, err error) {
+func (n *SeekReader) getBuffered(b *writeBuffer, key []byte) (value []byte, known bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	v, deleted, known := b.get(key)
@@ -84,7 +84,7 @@ func (n *Near) getBuffered(b *writeBuffer, key []byte) (value []byte, known bool
 
 // Scan visits the keys in [lower, upper) in order until visit returns false. It reuses the iterator
 // only if both bounds are in one family.
-func (n *Near) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
+func (n *SeekReader) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
 	if len(lower) < minBufferedKeyLen || len(upper) < minBufferedKeyLen || familyOf(lower) != familyOf(upper) {
 		return n.state.Scan(lower, upper, visit)
 	}
@@ -101,14 +101,14 @@ func (n *Near) Scan(lower, upper []byte, visit func(key, value []byte) bool) err
 
 // prepareScan copies the buffered records of a range and refreshes the iterator, as one consistent
 // view.
-func (n *Near) prepareScan(b *writeBuffer, lower, upper []byte) ([]overlayRecord, error) {
+func (n *SeekReader) prepareScan(b *writeBuffer, lower, upper []byte) ([]overlayRecord, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.copyRange(lower, upper), n.refreshIter(b)
 }
 
 // Close closes the iterator. A later read opens a new one.
-func (n *Near) Close() error {
+func (n *SeekReader) Close() error {
 	if n.it == nil {
 		return nil
 	}

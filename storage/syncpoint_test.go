@@ -107,7 +107,7 @@ func runDisciplined(t *testing.T, p *powerCuts, fs storage.FS) {
 		if index%4 == 0 {
 			view, done := s.Durable()
 			b := l.NewBatch()
-			b.Truncate(1, storage.Position{Index: appliedOf(t, view), Term: 1})
+			b.Truncate(1, storage.LogPosition{Index: appliedOf(t, view), Term: 1})
 			check(b.Commit(false))
 			done()
 		}
@@ -187,7 +187,7 @@ func TestCarryCrashAtEverySync(t *testing.T) {
 		}
 		b.Append(2, []storage.Entry{{Index: index, Term: 1, Data: make([]byte, 30_000)}})
 		if index > 3 {
-			b.Truncate(2, storage.Position{Index: index - 2, Term: 1})
+			b.Truncate(2, storage.LogPosition{Index: index - 2, Term: 1})
 		}
 		if err := b.Commit(true); err != nil {
 			t.Fatal(err)
@@ -256,7 +256,7 @@ func TestTruncationRace(t *testing.T) {
 		b := l.NewBatch()
 		b.Append(1, []storage.Entry{{Index: index, Term: 1, Data: entryOf(index)}})
 		if index > 2 {
-			b.Truncate(1, storage.Position{Index: index - 2, Term: 1})
+			b.Truncate(1, storage.LogPosition{Index: index - 2, Term: 1})
 		}
 		if err := b.Commit(index%8 == 0); err != nil {
 			t.Error(err)

@@ -1,7 +1,7 @@
 package storage
 
-// GroupID identifies a raft group: 0 is meta, and p+1 is partition p.
-type GroupID uint32
+// RaftGroupID identifies a raft group: 0 is meta, and p+1 is partition p.
+type RaftGroupID uint32
 
 // ReplicaID identifies a replica in the cluster. meta assigns it, and never reuses one.
 type ReplicaID uint64
@@ -31,16 +31,16 @@ const (
 	ReplicaTombstone ReplicaState = 2
 )
 
-// Position is the index and term of one entry.
-type Position struct {
+// LogPosition is the index and term of one entry.
+type LogPosition struct {
 	Index uint64
 	Term  uint64
 }
 
-// ReplicaMeta describes this node's replica of a group. Truncated is the last truncated entry.
-type ReplicaMeta struct {
-	Group     GroupID
+// ReplicaRecord describes this node's replica of a group. Truncated is the last truncated entry.
+type ReplicaRecord struct {
+	Group     RaftGroupID
 	Replica   ReplicaID
 	State     ReplicaState
-	Truncated Position
+	Truncated LogPosition
 }

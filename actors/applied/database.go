@@ -87,7 +87,7 @@ func (r stateReader) Near() (near repository.Reader, done func()) {
 	if !ok {
 		return r, func() {}
 	}
-	n := s.Near()
+	n := s.NewSeekReader()
 	return stateReader{n}, func() { _ = n.Close() } // the reads have already returned any error
 }
 

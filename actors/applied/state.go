@@ -16,7 +16,7 @@ import (
 type Log interface {
 	// ReadAt appends n bytes of an entry, from offset off, to dst. It returns storage.ErrCompacted
 	// for a truncated entry.
-	ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte) ([]byte, error)
+	ReadAt(g storage.RaftGroupID, index uint64, off, n int, dst []byte) ([]byte, error)
 }
 
 // Config connects a State to its partition. The callbacks must not block.
@@ -27,7 +27,7 @@ type Config struct {
 	Log Log
 	// Damaged reports a payload that fails its checksum. It returns true if other replicas have the
 	// payload and this replica will be replaced. Nil means that there are no other replicas.
-	Damaged func(g storage.GroupID, err error) bool
+	Damaged func(g storage.RaftGroupID, err error) bool
 	// Reloaded is called when the core was rebuilt from the database. LoadIDs has work to do then.
 	Reloaded func()
 	// Leading reports whether this node leads the partition. It must return false before EndWatches
@@ -78,7 +78,7 @@ func isDamage(err error) bool {
 func (s *State) ID() repository.PartitionID { return s.id }
 
 // Group is the partition's raft group: its number + 1, because raft group 0 is meta.
-func (s *State) Group() storage.GroupID { return storage.GroupID(s.id) + 1 }
+func (s *State) Group() storage.RaftGroupID { return storage.RaftGroupID(s.id) + 1 }
 
 // KeyRange bounds the partition's keys in the state database.
 func (s *State) KeyRange() (lower, upper []byte) { return s.lower, s.upper }

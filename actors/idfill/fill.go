@@ -61,7 +61,7 @@ func (f *partitionFiller) run(ids int, nowMs int64) (filled bool, err error) {
 	if err != nil || ids == 0 {
 		return false, err
 	}
-	group := storage.GroupID(f.id) + 1
+	group := storage.RaftGroupID(f.id) + 1
 	stage, err := f.state.NewStage(group)
 	if err != nil {
 		return false, err

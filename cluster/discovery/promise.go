@@ -13,7 +13,7 @@ func promiseKey() []byte { return []byte("bootstrap promise") }
 
 // LoadPromise returns the proposal that this data folder has promised to, or nil.
 func LoadPromise(log *storage.Log) (*expect.Proposal, error) {
-	b, err := log.Node(promiseKey())
+	b, err := log.NodeRecord(promiseKey())
 	if errors.Is(err, storage.ErrNotFound) {
 		return nil, nil
 	}
@@ -41,7 +41,7 @@ func SavePromise(log *storage.Log, p expect.Proposal) error {
 		return fmt.Errorf("%w: this data folder has promised to make cluster %s, not %s", expect.ErrConflictingPromises, had.Cluster, p.Cluster)
 	}
 	batch := log.NewBatch()
-	batch.PutNode(promiseKey(), p.Encode())
+	batch.PutNodeRecord(promiseKey(), p.Encode())
 	if err := batch.Commit(true); err != nil {
 		return fmt.Errorf("write bootstrap promise: %w", err)
 	}

@@ -81,7 +81,7 @@ func Start(log *storage.Log, random io.Reader) (Identity, error) {
 	}
 	id.Life = binary.BigEndian.Uint64(life[:])
 	batch := log.NewBatch()
-	batch.PutNode(key(), id.append(nil))
+	batch.PutNodeRecord(key(), id.append(nil))
 	if err := batch.Commit(true); err != nil {
 		return Identity{}, fmt.Errorf("raise boot counter to %d: %w", id.Boot, err)
 	}
@@ -91,7 +91,7 @@ func Start(log *storage.Log, random io.Reader) (Identity, error) {
 // Save writes and syncs id to a log that replaces the log that id was loaded from.
 func Save(log *storage.Log, id Identity) error {
 	batch := log.NewBatch()
-	batch.PutNode(key(), id.append(nil))
+	batch.PutNodeRecord(key(), id.append(nil))
 	if err := batch.Commit(true); err != nil {
 		return fmt.Errorf("keep identity: %w", err)
 	}
@@ -100,7 +100,7 @@ func Save(log *storage.Log, id Identity) error {
 
 // Load returns the identity of the last start, or storage.ErrNotFound if the folder was never used.
 func Load(log *storage.Log) (Identity, error) {
-	b, err := log.Node(key())
+	b, err := log.NodeRecord(key())
 	if err != nil {
 		return Identity{}, fmt.Errorf("read identity: %w", err)
 	}

@@ -141,7 +141,7 @@ func TestANeededNodeIsNotRemoved(t *testing.T) {
 		}
 	}
 	remove(a, ErrNeededForMajority) // the only voter of meta, and the only known voter of the partitions
-	g := func(id storage.GroupID, wish ...DesiredReplica) {
+	g := func(id storage.RaftGroupID, wish ...DesiredReplica) {
 		r.must(&SetMap{r.view.Cluster.Generation, []DesiredGroup{{id, wish}}, ""})
 		p, _ := r.view.Placement(id)
 		report := &ReportGroup{Group: id, Version: p.Version, Term: 7}

@@ -14,7 +14,7 @@ import (
 
 // Proposer proposes raft entries. *cluster.Engine implements it.
 type Proposer interface {
-	Propose(g storage.GroupID, term uint64, data []byte, done func(result any, err error))
+	Propose(g storage.RaftGroupID, term uint64, data []byte, done func(result any, err error))
 }
 
 // Forwarder sends a command to the node that leads meta, where Calls.HandleForwarded executes it.
@@ -96,7 +96,7 @@ func (c *Calls) ReportGroup(ctx context.Context, r ReportGroup) error {
 }
 
 // ReplicaGone reports that this node has deleted a replica.
-func (c *Calls) ReplicaGone(ctx context.Context, g storage.GroupID, r storage.ReplicaID) error {
+func (c *Calls) ReplicaGone(ctx context.Context, g storage.RaftGroupID, r storage.ReplicaID) error {
 	if _, err := c.execute(ctx, &ReplicaGone{Group: g, Replica: r}); err != nil {
 		return fmt.Errorf("report replica %d of group %d gone: %w", r, g, err)
 	}
@@ -106,7 +106,7 @@ func (c *Calls) ReplicaGone(ctx context.Context, g storage.GroupID, r storage.Re
 // ReplaceReplica reports a quarantined replica and returns its successor. It returns 0 if no
 // successor is needed. It also returns 0 if the replica first had to be taken out of the map's
 // voters; the caller must then report it again. ErrLastCopies means that the replica must be kept.
-func (c *Calls) ReplaceReplica(ctx context.Context, g storage.GroupID, r storage.ReplicaID, why string) (storage.ReplicaID, error) {
+func (c *Calls) ReplaceReplica(ctx context.Context, g storage.RaftGroupID, r storage.ReplicaID, why string) (storage.ReplicaID, error) {
 	res, err := c.execute(ctx, &ReplaceReplica{Group: g, Replica: r, Why: truncateUTF8(why, maxReasonBytes)})
 	if err != nil {
 		return 0, fmt.Errorf("replace replica %d of group %d: %w", r, g, err)

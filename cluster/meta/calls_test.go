@@ -38,7 +38,7 @@ func entryOf(c Command, index, term uint64) storage.Entry {
 
 type proposeFunc func(term uint64, data []byte) (Result, error)
 
-func (f proposeFunc) Propose(_ storage.GroupID, term uint64, data []byte, done func(any, error)) {
+func (f proposeFunc) Propose(_ storage.RaftGroupID, term uint64, data []byte, done func(any, error)) {
 	done(f(term, data))
 }
 

@@ -21,7 +21,7 @@ type SetMap struct {
 
 // DesiredGroup lists all desired replicas of one raft group.
 type DesiredGroup struct {
-	Group    storage.GroupID
+	Group    storage.RaftGroupID
 	Replicas []DesiredReplica
 }
 
@@ -48,7 +48,7 @@ type DesiredReplica struct {
 //
 // A retry changes nothing.
 type ReportGroup struct {
-	Group         storage.GroupID
+	Group         storage.RaftGroupID
 	Version, Term uint64
 	Joint         bool
 	Voters        []storage.ReplicaID
@@ -57,7 +57,7 @@ type ReportGroup struct {
 
 // ReplicaGone is a node's confirmation that it has deleted a replica. A retry changes nothing.
 type ReplicaGone struct {
-	Group   storage.GroupID
+	Group   storage.RaftGroupID
 	Replica storage.ReplicaID
 }
 
@@ -65,7 +65,7 @@ type ReplicaGone struct {
 // node. If the replica was already replaced, the result names the existing successor. A desired
 // voter that may not be a voter yet is not replaced at once: see revertPromotion.
 type ReplaceReplica struct {
-	Group   storage.GroupID
+	Group   storage.RaftGroupID
 	Replica storage.ReplicaID
 	Why     string
 }
@@ -102,7 +102,7 @@ func (c *SetMap) append(b []byte) []byte {
 func readSetMap(d *decoder) Command {
 	c := &SetMap{Generation: d.u64(), Why: d.name()}
 	for range d.u16() {
-		g := DesiredGroup{Group: storage.GroupID(d.u32())}
+		g := DesiredGroup{Group: storage.RaftGroupID(d.u32())}
 		for range d.u16() {
 			if d.failed {
 				return c
@@ -124,7 +124,7 @@ func (c *ReportGroup) append(b []byte) []byte {
 
 func readReportGroup(d *decoder) Command {
 	return &ReportGroup{
-		Group: storage.GroupID(d.u32()), Version: d.u64(), Term: d.u64(), Joint: d.bool(),
+		Group: storage.RaftGroupID(d.u32()), Version: d.u64(), Term: d.u64(), Joint: d.bool(),
 		Voters: d.replicas(), Learners: d.replicas(),
 	}
 }
@@ -135,7 +135,7 @@ func (c *ReplicaGone) append(b []byte) []byte {
 }
 
 func readReplicaGone(d *decoder) Command {
-	return &ReplicaGone{Group: storage.GroupID(d.u32()), Replica: storage.ReplicaID(d.u64())}
+	return &ReplicaGone{Group: storage.RaftGroupID(d.u32()), Replica: storage.ReplicaID(d.u64())}
 }
 
 func (c *ReplaceReplica) append(b []byte) []byte {
@@ -144,7 +144,7 @@ func (c *ReplaceReplica) append(b []byte) []byte {
 }
 
 func readReplaceReplica(d *decoder) Command {
-	return &ReplaceReplica{Group: storage.GroupID(d.u32()), Replica: storage.ReplicaID(d.u64()), Why: d.name()}
+	return &ReplaceReplica{Group: storage.RaftGroupID(d.u32()), Replica: storage.ReplicaID(d.u64()), Why: d.name()}
 }
 
 func (c *SetMap) validate() error {

@@ -11,7 +11,7 @@ import (
 
 func TestSizeAndRolesOfAMapChange(t *testing.T) {
 	var c SetMap
-	for g := range storage.GroupID(1024) {
+	for g := range storage.RaftGroupID(1024) {
 		wish := DesiredGroup{Group: g}
 		for n := range byte(4) {
 			wish.Replicas = append(wish.Replicas, DesiredReplica{Node: identity.NodeID{n + 1}, Role: Voter, Leader: n == 0})

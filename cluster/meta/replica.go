@@ -74,7 +74,7 @@ func (s ReplicaState) Runs() bool { return s == ReplicaWanted || s == ReplicaLea
 // Replica is the record of one replica: its node, its desired role and its state.
 type Replica struct {
 	ID    storage.ReplicaID
-	Group storage.GroupID
+	Group storage.RaftGroupID
 	Node  identity.NodeID
 	Role  Role
 	// Leader marks the group's preferred leader.
@@ -84,7 +84,7 @@ type Replica struct {
 
 // Placement is the map version and the last report of one raft group.
 type Placement struct {
-	Group storage.GroupID
+	Group storage.RaftGroupID
 	// Version is the map generation that last changed the group's desired replicas.
 	Version uint64
 	// Term is the term of the leader that sent the last report. ReportedVersion is the Version that this
@@ -114,7 +114,7 @@ func parseReplica(k, b []byte) (Replica, error) {
 		return Replica{}, errMalformed
 	}
 	d := newDecoder(b)
-	r := Replica{ID: storage.ReplicaID(binary.BigEndian.Uint64(k[3:])), Group: storage.GroupID(d.u32()), Node: d.id()}
+	r := Replica{ID: storage.ReplicaID(binary.BigEndian.Uint64(k[3:])), Group: storage.RaftGroupID(d.u32()), Node: d.id()}
 	r.Role, r.Leader = Role(d.u8InRange(byte(Learner), byte(Voter))), d.bool()
 	r.State = ReplicaState(d.u8InRange(byte(ReplicaWanted), byte(ReplicaRetired)))
 	return r, d.finish()
@@ -134,7 +134,7 @@ func parsePlacement(k, b []byte) (Placement, error) {
 	}
 	d := newDecoder(b)
 	p := Placement{
-		Group: storage.GroupID(binary.BigEndian.Uint32(k[3:])), Version: d.u64(), Term: d.u64(), ReportedVersion: d.u64(),
+		Group: storage.RaftGroupID(binary.BigEndian.Uint32(k[3:])), Version: d.u64(), Term: d.u64(), ReportedVersion: d.u64(),
 		MatchesMap: d.bool(), Voters: d.replicas(),
 	}
 	return p, d.finish()

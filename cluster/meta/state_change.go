@@ -74,7 +74,7 @@ func (c *stateChange) putPlacement(p Placement) {
 }
 
 // bumpPlacementVersion records that the desired replicas of group g changed in this generation.
-func (c *stateChange) bumpPlacementVersion(g storage.GroupID) {
+func (c *stateChange) bumpPlacementVersion(g storage.RaftGroupID) {
 	p, _ := c.next.Placement(g)
 	p.Group, p.Version = g, c.next.Cluster.Generation
 	c.putPlacement(p)

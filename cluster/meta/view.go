@@ -92,14 +92,14 @@ func (v *View) NodesIn(states ...NodeState) []Node {
 
 // GroupReplicas returns all replicas of group g that meta still knows, in the
 // order of their ids, whatever their state. The slice is shared.
-func (v *View) GroupReplicas(g storage.GroupID) []Replica {
+func (v *View) GroupReplicas(g storage.RaftGroupID) []Replica {
 	from, _ := v.findReplica(g, 0)
 	to, _ := v.findReplica(g+1, 0)
 	return v.Replicas[from:to:to]
 }
 
 // DesiredReplicas returns the desired replicas of group g, according to the placement map.
-func (v *View) DesiredReplicas(g storage.GroupID) []Replica {
+func (v *View) DesiredReplicas(g storage.RaftGroupID) []Replica {
 	var out []Replica
 	for _, r := range v.GroupReplicas(g) {
 		if r.State == ReplicaWanted {
@@ -122,7 +122,7 @@ func (v *View) ReplicasOn(n identity.NodeID) []Replica {
 }
 
 // ReplicaOn returns the replica of group g that node n should run.
-func (v *View) ReplicaOn(g storage.GroupID, n identity.NodeID) (storage.ReplicaID, bool) {
+func (v *View) ReplicaOn(g storage.RaftGroupID, n identity.NodeID) (storage.ReplicaID, bool) {
 	id, ok := storage.ReplicaID(0), false
 	for _, r := range v.GroupReplicas(g) {
 		if r.Node == n && r.State.Runs() {
@@ -133,7 +133,7 @@ func (v *View) ReplicaOn(g storage.GroupID, n identity.NodeID) (storage.ReplicaI
 }
 
 // Replica returns a replica of group g that meta still knows.
-func (v *View) Replica(g storage.GroupID, id storage.ReplicaID) (Replica, bool) {
+func (v *View) Replica(g storage.RaftGroupID, id storage.ReplicaID) (Replica, bool) {
 	if i, ok := v.findReplica(g, id); ok {
 		return v.Replicas[i], true
 	}
@@ -142,7 +142,7 @@ func (v *View) Replica(g storage.GroupID, id storage.ReplicaID) (Replica, bool) 
 
 // MustDelete reports whether meta has permanently given up replica id of group g, so that its node must
 // delete it. It is false for a replica that is newer than this view.
-func (v *View) MustDelete(g storage.GroupID, id storage.ReplicaID) bool {
+func (v *View) MustDelete(g storage.RaftGroupID, id storage.ReplicaID) bool {
 	if r, ok := v.Replica(g, id); ok {
 		return !r.State.Runs()
 	}
@@ -150,7 +150,7 @@ func (v *View) MustDelete(g storage.GroupID, id storage.ReplicaID) bool {
 }
 
 // NodeOf returns the node that hosts a replica of group g.
-func (v *View) NodeOf(g storage.GroupID, id storage.ReplicaID) (identity.NodeID, bool) {
+func (v *View) NodeOf(g storage.RaftGroupID, id storage.ReplicaID) (identity.NodeID, bool) {
 	r, ok := v.Replica(g, id)
 	return r.Node, ok
 }
@@ -172,7 +172,7 @@ func (v *View) HasSingleLeader() bool {
 }
 
 // Placement returns the map version and last report of group g.
-func (v *View) Placement(g storage.GroupID) (Placement, bool) {
+func (v *View) Placement(g storage.RaftGroupID) (Placement, bool) {
 	if i, ok := v.findPlacement(g); ok {
 		return v.Placements[i], true
 	}
@@ -202,7 +202,7 @@ func (v *View) findNode(id identity.NodeID) (int, bool) {
 	})
 }
 
-func (v *View) findReplica(g storage.GroupID, id storage.ReplicaID) (int, bool) {
+func (v *View) findReplica(g storage.RaftGroupID, id storage.ReplicaID) (int, bool) {
 	return slices.BinarySearchFunc(v.Replicas, Replica{Group: g, ID: id}, compareReplicas)
 }
 
@@ -210,17 +210,17 @@ func compareReplicas(a, b Replica) int {
 	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.ID, b.ID))
 }
 
-func (v *View) findPlacement(g storage.GroupID) (int, bool) {
-	return slices.BinarySearchFunc(v.Placements, g, func(p Placement, g storage.GroupID) int {
+func (v *View) findPlacement(g storage.RaftGroupID) (int, bool) {
+	return slices.BinarySearchFunc(v.Placements, g, func(p Placement, g storage.RaftGroupID) int {
 		return cmp.Compare(p.Group, g)
 	})
 }
 
 // PartitionGroup returns the raft group of partition p.
-func PartitionGroup(p uint16) storage.GroupID { return storage.GroupID(p) + 1 }
+func PartitionGroup(p uint16) storage.RaftGroupID { return storage.RaftGroupID(p) + 1 }
 
 // MetaGroup is the raft group of meta itself.
-const MetaGroup storage.GroupID = 0
+const MetaGroup storage.RaftGroupID = 0
 
 // FirstReplica is the meta replica of the node that creates the cluster. Its id is fixed because
 // meta cannot assign ids before it exists.

@@ -36,7 +36,7 @@ type fakeRaftGroup struct {
 	logBytes bool // the size of the log is known: 1 MiB an entry
 }
 
-const partition = storage.GroupID(1)
+const partition = storage.RaftGroupID(1)
 
 func nodeID(name string) identity.NodeID { return identity.NodeID{name[0]} }
 

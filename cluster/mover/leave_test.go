@@ -21,12 +21,12 @@ func TestHeirs(t *testing.T) {
 			for i := range byte(3) {
 				n := (i+byte(g))%3 + 1 // replicas are numbered as they come
 				v.Replicas = append(v.Replicas, meta.Replica{
-					Group: storage.GroupID(g + 1), ID: storage.ReplicaID(i + 1), Node: identity.NodeID{n}, State: meta.ReplicaWanted, Leader: n == leader,
+					Group: storage.RaftGroupID(g + 1), ID: storage.ReplicaID(i + 1), Node: identity.NodeID{n}, State: meta.ReplicaWanted, Leader: n == leader,
 				})
 			}
 		}
 		out := map[identity.NodeID]int{}
-		for id := storage.GroupID(1); id <= groups; id++ {
+		for id := storage.RaftGroupID(1); id <= groups; id++ {
 			var able []storage.ReplicaID
 			for _, r := range v.DesiredReplicas(id) {
 				if r.Node[0] != 1 {

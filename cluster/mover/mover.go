@@ -34,7 +34,7 @@ func DefaultConfig() Config {
 
 // Input is a raft group as its leader sees it. The Mover does not modify it.
 type Input struct {
-	Group storage.GroupID
+	Group storage.RaftGroupID
 	// View is this node's view of meta.
 	View *meta.View
 	// Self is the leader's replica and Term is its term. The first entry of Term must be applied,

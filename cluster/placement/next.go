@@ -49,7 +49,7 @@ type Result struct {
 // Reason explains why a replica cannot leave Node or, if Node is zero, why a replica cannot be
 // placed.
 type Reason struct {
-	Group storage.GroupID
+	Group storage.RaftGroupID
 	Node  identity.NodeID
 	Text  string
 }
@@ -71,7 +71,7 @@ func Next(in Input) Result {
 
 // groupTarget is the current and the desired replicas of one group.
 type groupTarget struct {
-	group   storage.GroupID
+	group   storage.RaftGroupID
 	current []meta.Replica
 	desired []meta.DesiredReplica
 	urgency int
@@ -114,7 +114,7 @@ func (p *planner) targets() []groupTarget {
 
 // desiredReplicas maps node assignments to existing or new replicas. It returns false if one of the
 // nodes must first delete an older replica of the group.
-func (p *planner) desiredReplicas(g storage.GroupID, nodes []assignment) ([]meta.DesiredReplica, bool) {
+func (p *planner) desiredReplicas(g storage.RaftGroupID, nodes []assignment) ([]meta.DesiredReplica, bool) {
 	out := make([]meta.DesiredReplica, 0, len(nodes))
 	for _, c := range nodes {
 		w := meta.DesiredReplica{Node: c.node.ID, Role: c.role}

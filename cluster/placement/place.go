@@ -45,7 +45,7 @@ func currentVoters(current []meta.Replica) (n int) {
 }
 
 // placePartition returns the nodes that should host a partition.
-func (p *planner) placePartition(g storage.GroupID, current []meta.Replica) []assignment {
+func (p *planner) placePartition(g storage.RaftGroupID, current []meta.Replica) []assignment {
 	if len(p.eligibleNodes) == 0 {
 		return p.keepInPlace(g, current)
 	}
@@ -79,7 +79,7 @@ func (p *planner) placeMeta(current []meta.Replica) []assignment {
 }
 
 // keepInPlace leaves a group on its current nodes, because no node is eligible.
-func (p *planner) keepInPlace(g storage.GroupID, current []meta.Replica) []assignment {
+func (p *planner) keepInPlace(g storage.RaftGroupID, current []meta.Replica) []assignment {
 	out := make([]assignment, len(current))
 	for i, r := range current {
 		out[i] = assignment{p.node(r.Node), r.Role}
@@ -90,7 +90,7 @@ func (p *planner) keepInPlace(g storage.GroupID, current []meta.Replica) []assig
 
 // pickNodes returns the best n eligible nodes for a group. It prefers zones with fewer picks, then
 // nodes within their capacity, then the highest rendezvous score.
-func (p *planner) pickNodes(g storage.GroupID, n int) []*memberNode {
+func (p *planner) pickNodes(g storage.RaftGroupID, n int) []*memberNode {
 	rank := make(map[*memberNode]uint64, len(p.eligibleNodes))
 	for _, x := range p.eligibleNodes {
 		rank[x] = rendezvousScore(x, g)
@@ -116,7 +116,7 @@ func (p *planner) pickNodes(g storage.GroupID, n int) []*memberNode {
 func (p *planner) overload(n *memberNode) int { return max(0, n.load+1-p.capacity) }
 
 // rendezvousScore ranks a node for a group. The highest score wins.
-func rendezvousScore(n *memberNode, g storage.GroupID) uint64 {
+func rendezvousScore(n *memberNode, g storage.RaftGroupID) uint64 {
 	var b [20]byte
 	copy(b[:], n.ID[:])
 	binary.BigEndian.PutUint32(b[16:], uint32(g))
@@ -125,7 +125,7 @@ func rendezvousScore(n *memberNode, g storage.GroupID) uint64 {
 
 // fillWithCurrentNodes adds the group's current nodes to picks if there are too few eligible nodes:
 // lost nodes up to copies, then draining and removed nodes up to the number of voters.
-func (p *planner) fillWithCurrentNodes(g storage.GroupID, current []meta.Replica, picks []*memberNode, copies, want int) []*memberNode {
+func (p *planner) fillWithCurrentNodes(g storage.RaftGroupID, current []meta.Replica, picks []*memberNode, copies, want int) []*memberNode {
 	add := func(limit int, why string, is func(n *memberNode, r meta.Replica) bool) {
 		for _, voter := range []bool{true, false} {
 			for _, r := range current {

@@ -114,7 +114,7 @@ func (w *testCluster) run() int {
 
 // on says where a group lies: voters, then learners in brackets, the leader
 // with a star.
-func (w *testCluster) on(g storage.GroupID) string {
+func (w *testCluster) on(g storage.RaftGroupID) string {
 	var vs, ls []string
 	for _, r := range w.view.DesiredReplicas(g) {
 		s := fmt.Sprint(r.Node[0])
@@ -135,7 +135,7 @@ func (w *testCluster) on(g storage.GroupID) string {
 	return strings.Join(vs, " ")
 }
 
-func (w *testCluster) expect(what string, groups map[storage.GroupID]string) {
+func (w *testCluster) expect(what string, groups map[storage.RaftGroupID]string) {
 	w.t.Helper()
 	for g, want := range groups {
 		got := strings.ReplaceAll(w.on(g), "*", "")
@@ -145,15 +145,15 @@ func (w *testCluster) expect(what string, groups map[storage.GroupID]string) {
 	}
 }
 
-func all(partitions int, s string) map[storage.GroupID]string {
-	m := map[storage.GroupID]string{}
+func all(partitions int, s string) map[storage.RaftGroupID]string {
+	m := map[storage.RaftGroupID]string{}
 	for p := range partitions {
 		m[meta.PartitionGroup(uint16(p))] = s
 	}
 	return m
 }
 
-func with(m map[storage.GroupID]string, s string) map[storage.GroupID]string {
+func with(m map[storage.RaftGroupID]string, s string) map[storage.RaftGroupID]string {
 	m[meta.MetaGroup] = s
 	return m
 }
@@ -274,7 +274,7 @@ func TestFailuresNeverTakeVotersAway(t *testing.T) {
 	before := strings.ReplaceAll(w.on(1), "*", "")
 	w.set(holders[0], meta.NodeRemoved)
 	w.run()
-	w.expect("removed", map[storage.GroupID]string{1: before})
+	w.expect("removed", map[storage.RaftGroupID]string{1: before})
 	w.lost = w.lost[1:]
 	w.run()
 	if got := w.on(1); strings.Contains(got, fmt.Sprint(holders[0])) || !strings.Contains(got, fmt.Sprint(others[0])) {
@@ -327,7 +327,7 @@ func TestAnOlderReplicaMustGoFirst(t *testing.T) {
 	w.apply(&meta.ReplicaGone{Group: 1, Replica: old})
 	w.term = 9
 	w.run()
-	w.expect("placed", map[storage.GroupID]string{1: "1 (2)"})
+	w.expect("placed", map[storage.RaftGroupID]string{1: "1 (2)"})
 }
 
 // A replica that leaves and is wanted again before it is out keeps its id.

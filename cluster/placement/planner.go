@@ -79,11 +79,11 @@ func (p *planner) node(id identity.NodeID) *memberNode {
 	return p.nodes[i]
 }
 
-func (p *planner) addBlocked(g storage.GroupID, n *memberNode, why string) {
+func (p *planner) addBlocked(g storage.RaftGroupID, n *memberNode, why string) {
 	p.blocked = append(p.blocked, Reason{Group: g, Node: n.ID, Text: fmt.Sprintf("%s: node %s %s", groupName(g), n.Name, why)})
 }
 
-func groupName(g storage.GroupID) string {
+func groupName(g storage.RaftGroupID) string {
 	if g == meta.MetaGroup {
 		return "meta"
 	}

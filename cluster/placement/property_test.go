@@ -13,15 +13,15 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-func (w *testCluster) groups() []storage.GroupID {
-	out := make([]storage.GroupID, len(w.view.Placements))
+func (w *testCluster) groups() []storage.RaftGroupID {
+	out := make([]storage.RaftGroupID, len(w.view.Placements))
 	for i, p := range w.view.Placements {
 		out[i] = p.Group
 	}
 	return out
 }
 
-func votersOf(v *meta.View, g storage.GroupID) (out []meta.Replica) {
+func votersOf(v *meta.View, g storage.RaftGroupID) (out []meta.Replica) {
 	for _, r := range v.DesiredReplicas(g) {
 		if r.Role == meta.Voter {
 			out = append(out, r)
@@ -188,7 +188,7 @@ func (w *testCluster) checkLeaders(rt *rapid.T) {
 	gather := w.in.SingleLeader && len(w.view.NodesIn(meta.NodeActive)) <= w.in.Replication
 	if gather && len(led) > 1 {
 		for _, n := range w.view.Nodes {
-			if !slices.ContainsFunc(w.groups(), func(g storage.GroupID) bool {
+			if !slices.ContainsFunc(w.groups(), func(g storage.RaftGroupID) bool {
 				vs := slices.DeleteFunc(votersOf(w.view, g), func(r meta.Replica) bool { return !able(r) })
 				return len(vs) > 0 && !slices.ContainsFunc(vs, func(r meta.Replica) bool { return r.Node == n.ID })
 			}) {
@@ -244,7 +244,7 @@ func TestANodeMovesItsShare(t *testing.T) {
 }
 
 type replicaLocation struct {
-	group storage.GroupID
+	group storage.RaftGroupID
 	node  identity.NodeID
 }
 

@@ -15,8 +15,8 @@ import (
 // Entries returns entries in [lo, hi): at least one, and more only within maxBytes. It returns
 // storage.ErrCompacted if lo was truncated. The caller owns the result and its data.
 type LogReader interface {
-	Entries(g storage.GroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error)
-	Term(g storage.GroupID, index uint64) (uint64, error)
+	Entries(g storage.RaftGroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error)
+	Term(g storage.RaftGroupID, index uint64) (uint64, error)
 }
 
 // Cache keeps the newest entries of append jobs in memory. *entrycache.Cache implements it. The
@@ -37,7 +37,7 @@ type Cache interface {
 // Config configures a Replica.
 type Config struct {
 	// Group is the raft group, ID this replica's id in it.
-	Group storage.GroupID
+	Group storage.RaftGroupID
 	ID    storage.ReplicaID
 	// Start is the result of Reconcile.
 	Start Start

@@ -10,14 +10,14 @@ type fakeLog struct {
 	entries   map[uint64]storage.Entry
 	hard      storage.HardState
 	recorded  bool
-	truncated storage.Position
-	marker    storage.Position
+	truncated storage.LogPosition
+	marker    storage.LogPosition
 	terms     []byte
 	reads     int
 	fail      error
 }
 
-func (d *fakeLog) Entries(_ storage.GroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error) {
+func (d *fakeLog) Entries(_ storage.RaftGroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error) {
 	if d.fail != nil {
 		return nil, d.fail
 	}
@@ -37,7 +37,7 @@ func (d *fakeLog) Entries(_ storage.GroupID, lo, hi, maxBytes uint64) ([]storage
 	return out, nil
 }
 
-func (d *fakeLog) Term(_ storage.GroupID, index uint64) (uint64, error) {
+func (d *fakeLog) Term(_ storage.RaftGroupID, index uint64) (uint64, error) {
 	if e, ok := d.entries[index]; ok {
 		return e.Term, nil
 	}
@@ -68,16 +68,16 @@ func (d *fakeLog) truncate(j TruncateJob) {
 	d.truncated = j.To
 }
 
-func (d *fakeLog) reset(to storage.Position, hard storage.HardState) {
+func (d *fakeLog) reset(to storage.LogPosition, hard storage.HardState) {
 	clear(d.entries)
-	d.truncated, d.hard, d.marker = to, hard, storage.Position{}
+	d.truncated, d.hard, d.marker = to, hard, storage.LogPosition{}
 }
 
-func (d *fakeLog) last() storage.Position {
+func (d *fakeLog) last() storage.LogPosition {
 	last := d.truncated
 	for i, e := range d.entries {
 		if i > last.Index {
-			last = storage.Position{Index: i, Term: e.Term}
+			last = storage.LogPosition{Index: i, Term: e.Term}
 		}
 	}
 	return last

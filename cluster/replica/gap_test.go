@@ -12,7 +12,7 @@ import (
 // lose acknowledged entries.
 func TestLogAndStateThatDoNotFit(t *testing.T) {
 	sound := StoredState{
-		Recorded: true, Replica: 7, Truncated: storage.Position{Index: 10, Term: 2}, Last: storage.Position{Index: 20, Term: 3},
+		Recorded: true, Replica: 7, Truncated: storage.LogPosition{Index: 10, Term: 2}, Last: storage.LogPosition{Index: 20, Term: 3},
 		Applied: 15, HardState: storage.HardState{Term: 3, Commit: 18}, Conf: SoleVoter(7).Marshal(),
 	}
 	if s, err := Reconcile(7, sound); err != nil || s.Applied != 15 || s.HardState.Commit != 18 {

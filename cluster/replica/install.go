@@ -12,7 +12,7 @@ import (
 // log restarts after To. During the install, none of the group's entries is applied and none of its
 // later append jobs is written.
 type Install struct {
-	To   storage.Position
+	To   storage.LogPosition
 	Conf Conf
 	// Terms holds the terms of the entries that the snapshot covers.
 	Terms Terms
@@ -85,12 +85,12 @@ func (r *Replica) snapshot() *pb.Snapshot {
 	if err != nil || r.conf.Empty() {
 		return nil
 	}
-	return SnapshotOf(storage.Position{Index: index, Term: term}, *r.conf, r.terms)
+	return SnapshotOf(storage.LogPosition{Index: index, Term: term}, *r.conf, r.terms)
 }
 
 // SnapshotOf returns raft's description of a state that is applied up to p with configuration c. t
 // is the sender's Status.Terms. It is stored in the snapshot's Data, which raft does not use.
-func SnapshotOf(p storage.Position, c Conf, t Terms) *pb.Snapshot {
+func SnapshotOf(p storage.LogPosition, c Conf, t Terms) *pb.Snapshot {
 	return &pb.Snapshot{
 		Data:     t.upTo(p.Index).Marshal(),
 		Metadata: &pb.SnapshotMetadata{Index: &p.Index, Term: &p.Term, ConfState: c.State()},
@@ -100,7 +100,7 @@ func SnapshotOf(p storage.Position, c Conf, t Terms) *pb.Snapshot {
 // InstallOf returns the Install that a snapshot describes.
 func InstallOf(s *pb.Snapshot) Install {
 	m := s.GetMetadata()
-	to := storage.Position{Index: m.GetIndex(), Term: m.GetTerm()}
+	to := storage.LogPosition{Index: m.GetIndex(), Term: m.GetTerm()}
 	terms, _ := ParseTerms(s.GetData()) // older builds send no terms; then only the last one is known
 	return Install{To: to, Conf: fromConfState(m.GetConfState()), Terms: terms.forLogEnding(to)}
 }

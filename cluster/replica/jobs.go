@@ -61,7 +61,7 @@ type ApplyJob struct {
 }
 
 // TruncateJob truncates the log up to and including To.
-type TruncateJob struct{ To storage.Position }
+type TruncateJob struct{ To storage.LogPosition }
 
 // Read is a confirmed read. The request with this ID may be answered from a state that is applied
 // at least up to Index.

@@ -15,10 +15,10 @@ import (
 // the cache or else from the disk. Raft keeps entries in its own memory until they are written, so
 // it never asks here for an entry whose write is in progress.
 type logView struct {
-	group     storage.GroupID
+	group     storage.RaftGroupID
 	reader    LogReader
 	cache     Cache
-	truncated storage.Position
+	truncated storage.LogPosition
 	// written is the last index returned in an append job, whether or not the job is complete. The
 	// stale tail is measured from it; see the package documentation.
 	written uint64
@@ -88,10 +88,10 @@ func (l *logView) Snapshot() (*pb.Snapshot, error) {
 }
 
 // install replaces the whole log with a snapshot at position to.
-func (l *logView) install(to storage.Position) {
+func (l *logView) install(to storage.LogPosition) {
 	l.cache.Clear()
 	l.truncated, l.written = to, to.Index
-	l.start.Last = storage.Position{}
+	l.start.Last = storage.LogPosition{}
 }
 
 // readErr maps storage errors to raft's, which raft compares with ==. An entry that was truncated
@@ -123,7 +123,7 @@ func (l *logView) append(ents []*pb.Entry) (from, to uint64) {
 	l.cache.Put(ents)
 	l.written = ents[len(ents)-1].GetIndex()
 	// The term that was read at startup for the last entry may no longer be valid.
-	l.start.Last = storage.Position{}
+	l.start.Last = storage.LogPosition{}
 	return from, to
 }
 

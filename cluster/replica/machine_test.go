@@ -42,7 +42,7 @@ func (m *testReplica) rollBack() {
 // appliedState is what was applied.
 type appliedState struct {
 	words   []string
-	applied storage.Position
+	applied storage.LogPosition
 	conf    []byte
 }
 
@@ -72,7 +72,7 @@ func (m *testReplica) start(cacheBytes int64, join, held bool) error {
 		m.disk.reset(start.Truncated, start.HardState)
 	}
 	if start.Drop {
-		m.disk.marker = storage.Position{}
+		m.disk.marker = storage.LogPosition{}
 	}
 	m.staged = nil
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 // plantedReset implements the planted bug invariant.Reset: the replica continues from its state
 // with an empty log, and forgets its vote.
 func plantedReset(f StoredState, applied uint64) Start {
-	p := storage.Position{Index: applied, Term: f.HardState.Term}
+	p := storage.LogPosition{Index: applied, Term: f.HardState.Term}
 	return Start{
 		Fresh: true, Truncated: p, Last: p, Applied: applied,
 		HardState: storage.HardState{Term: p.Term, Commit: applied},

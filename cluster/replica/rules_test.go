@@ -230,13 +230,13 @@ func TestLogViewForgetsWhatIsReplaced(t *testing.T) {
 	equal(t, "truncated meanwhile", "true <nil>", errors.Is(l.readErr("read", 5, io.EOF), raft.ErrCompacted), r.Fault())
 	l.readErr("read", 6, storage.ErrCorrupt)
 	equal(t, "fault", "true", errors.Is(r.Fault(), storage.ErrCorrupt))
-	l.install(storage.Position{Index: 8, Term: 9})
+	l.install(storage.LogPosition{Index: 8, Term: 9})
 	equal(t, "installed", "0 9 8", l.cache.First(), r.Status().First, r.Status().Last)
 }
 
 func TestHeirsTakeTurns(t *testing.T) {
 	for group, want := range []string{"[1 5 13]", "[3 9 21]"} {
-		r := restarted(t, func(c *Config) { c.Group = storage.GroupID(group) })
+		r := restarted(t, func(c *Config) { c.Group = storage.RaftGroupID(group) })
 		r.leadership.Leader, r.ticks = 2, 100
 		r.ReportExit(2)
 		var turns []uint64
@@ -295,11 +295,11 @@ func TestVoteAndCommittedChangeAreSynced(t *testing.T) {
 func TestRedoneInstallKeepsOnlyACurrentVote(t *testing.T) {
 	for term, want := range map[uint64]string{6: "7 0 20", 7: "7 2 20", 8: "8 2 20"} {
 		s, err := Reconcile(1, StoredState{
-			Recorded: true, Replica: 1, Applied: 20, Install: storage.Position{Index: 20, Term: 7}, HardState: storage.HardState{Term: term, Vote: 2},
+			Recorded: true, Replica: 1, Applied: 20, Install: storage.LogPosition{Index: 20, Term: 7}, HardState: storage.HardState{Term: term, Vote: 2},
 		})
 		equal(t, "hard state", want+" true false <nil>", s.HardState.Term, s.HardState.Vote, s.HardState.Commit, s.Redo, s.Drop, err)
 	}
-	for _, f := range []StoredState{{Applied: 1}, {HardState: storage.HardState{Vote: 1}}, {Last: storage.Position{Index: 1}}, {Recorded: true, Replica: 1}, {Recorded: true, Replica: 2, Conf: []byte{0xff}}} {
+	for _, f := range []StoredState{{Applied: 1}, {HardState: storage.HardState{Vote: 1}}, {Last: storage.LogPosition{Index: 1}}, {Recorded: true, Replica: 1}, {Recorded: true, Replica: 2, Conf: []byte{0xff}}} {
 		_, err := Reconcile(2, f)
 		equal(t, fmt.Sprintf("%+v is quarantined", f), "true", errors.Is(err, ErrQuarantined))
 	}

@@ -96,7 +96,7 @@ func (s *scriptRunner) applyOne(m *testReplica) {
 		if on, ok := m.disk.entries[e.Index]; !ok || on.Term != e.Term {
 			s.t.Fatalf("replica %d applies entry %d, which is not in its log", m.id, e.Index)
 		}
-		m.state.applied = storage.Position{Index: e.Index, Term: e.Term}
+		m.state.applied = storage.LogPosition{Index: e.Index, Term: e.Term}
 		switch {
 		case IsConfChange(e):
 			cc, err := ConfChange(e)

@@ -317,7 +317,7 @@ func (s *scriptRunner) lose(d *datadriven.TestData, m *testReplica) error {
 		}
 	}
 	if d.HasArg("record") {
-		m.disk.recorded, m.disk.truncated = false, storage.Position{}
+		m.disk.recorded, m.disk.truncated = false, storage.LogPosition{}
 	}
 	if d.HasArg("state") {
 		m.state = appliedState{conf: m.state.conf}

@@ -10,7 +10,7 @@ import (
 // InitialPosition returns the position after which the log of a new group starts. It is not zero,
 // so that a joining replica, whose empty log starts at zero, is never mistaken for one that is up
 // to date and always gets a snapshot.
-func InitialPosition() storage.Position { return storage.Position{Index: 5, Term: 5} }
+func InitialPosition() storage.LogPosition { return storage.LogPosition{Index: 5, Term: 5} }
 
 // StoredState is the metadata of one replica that is read from disk at startup.
 type StoredState struct {
@@ -19,17 +19,17 @@ type StoredState struct {
 	Recorded  bool
 	Replica   storage.ReplicaID
 	Tombstone bool
-	Truncated storage.Position
+	Truncated storage.LogPosition
 	// HardState is the last hard state written, or zero.
 	HardState storage.HardState
 	// Last is the last entry of the log, or Truncated if the log is empty.
-	Last storage.Position
+	Last storage.LogPosition
 	// Applied is the state's applied index, or 0. Conf is the state's configuration as encoded by
 	// Conf.Marshal, or empty if it never changed.
 	Applied uint64
 	Conf    []byte
 	// Install is the marker of an interrupted snapshot install, or zero.
-	Install storage.Position
+	Install storage.LogPosition
 	// Terms is the last AppendJob.Terms written, or nil.
 	Terms Terms
 	// Join marks a new replica of an existing group, which starts empty and waits for a snapshot.
@@ -48,9 +48,9 @@ type Start struct {
 	// Drop means that a snapshot was not installed, and its marker must be removed. Staged data is
 	// deleted in any case.
 	Drop      bool
-	Truncated storage.Position
+	Truncated storage.LogPosition
 	HardState storage.HardState
-	Last      storage.Position
+	Last      storage.LogPosition
 	Applied   uint64
 	Conf      Conf
 	Terms     Terms
@@ -130,7 +130,7 @@ func startFresh(id storage.ReplicaID, f StoredState) (Start, error) {
 			f.Applied, f.Last.Index, ErrQuarantined)
 	}
 	if f.Join {
-		return Start{Fresh: true, Terms: Terms(nil).forLogEnding(storage.Position{})}, nil
+		return Start{Fresh: true, Terms: Terms(nil).forLogEnding(storage.LogPosition{})}, nil
 	}
 	p := InitialPosition()
 	return Start{

@@ -11,7 +11,7 @@ import (
 // write-ahead log. A replica that only the old map names is gone. Its replacement is intact and
 // must be left alone.
 func TestAReplicaThatWasFollowed(t *testing.T) {
-	at := storage.Position{Index: 9, Term: 6}
+	at := storage.LogPosition{Index: 9, Term: 6}
 	f := StoredState{
 		Recorded: true, Replica: 12, Truncated: at, Last: at, Applied: at.Index, Join: true,
 		HardState: storage.HardState{Term: 6, Commit: at.Index}, Conf: SoleVoter(12).Marshal(),

@@ -43,7 +43,7 @@ func (t Terms) upTo(index uint64) Terms {
 // forLogEnding returns the terms of a log whose last entry is last. t may be from an older or newer
 // log, or outdated by a build that did not maintain it. If t does not match, the result describes
 // only the last entry.
-func (t Terms) forLogEnding(last storage.Position) Terms {
+func (t Terms) forLogEnding(last storage.LogPosition) Terms {
 	t = t.upTo(last.Index)
 	if term, known := t.at(last.Index); known && term == last.Term {
 		return t

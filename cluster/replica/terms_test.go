@@ -54,15 +54,15 @@ func TestTermsOfALog(t *testing.T) {
 	kept := Terms{{5, 5}, {6, 6}, {8, 20}}
 	for _, c := range []struct {
 		kept Terms
-		last storage.Position
+		last storage.LogPosition
 		want Terms
 	}{
-		{kept, storage.Position{Index: 30, Term: 8}, kept},
-		{kept, storage.Position{Index: 19, Term: 6}, kept[:2]},
-		{kept, storage.Position{Index: 30, Term: 9}, Terms{{9, 30}}},
-		{kept, storage.Position{Index: 19, Term: 7}, Terms{{7, 19}}},
-		{kept, storage.Position{}, Terms{{0, 0}}},
-		{nil, storage.Position{Index: 30, Term: 8}, Terms{{8, 30}}},
+		{kept, storage.LogPosition{Index: 30, Term: 8}, kept},
+		{kept, storage.LogPosition{Index: 19, Term: 6}, kept[:2]},
+		{kept, storage.LogPosition{Index: 30, Term: 9}, Terms{{9, 30}}},
+		{kept, storage.LogPosition{Index: 19, Term: 7}, Terms{{7, 19}}},
+		{kept, storage.LogPosition{}, Terms{{0, 0}}},
+		{nil, storage.LogPosition{Index: 30, Term: 8}, Terms{{8, 30}}},
 	} {
 		if got := c.kept.forLogEnding(c.last); !slices.Equal(got, c.want) {
 			t.Errorf("%v for a log that ends with %v: %v, want %v", c.kept, c.last, got, c.want)

@@ -26,7 +26,7 @@ func (r *Replica) Truncate(upTo, floor uint64) (TruncateJob, bool, error) {
 	}
 	// Move the truncation point before the job is written, so that reads below it return
 	// ErrCompacted regardless of the write's progress.
-	to := storage.Position{Index: upTo, Term: term}
+	to := storage.LogPosition{Index: upTo, Term: term}
 	if !invariant.Broken(invariant.Unavailable) {
 		r.log.truncated = to
 	}

@@ -25,7 +25,7 @@ func TestAckedComesFirst(t *testing.T) {
 				told[h.Node] = h.Acked
 			}
 			receive := c.Receive
-			c.Receive = func(g storage.GroupID, ms []*pb.Message) {
+			c.Receive = func(g storage.RaftGroupID, ms []*pb.Message) {
 				mu.Lock()
 				if told[nodeID(int(ms[0].GetFrom()))] == "" {
 					t.Error("a message came before the hello was shown")

@@ -22,7 +22,7 @@ type receiveMeter struct {
 func newMeter() *receiveMeter { return &receiveMeter{bell: make(chan struct{}, 1)} }
 
 func (m *receiveMeter) count(c *Config) {
-	c.Receive = func(_ storage.GroupID, ms []*pb.Message) {
+	c.Receive = func(_ storage.RaftGroupID, ms []*pb.Message) {
 		m.got.Add(int64(len(ms)))
 		select {
 		case m.bell <- struct{}{}:
@@ -74,7 +74,7 @@ func benchTwoPeers(b *testing.B, size int) {
 		for to := 2; to <= 3; to++ {
 			x := message(pb.MsgApp, 1, to, uint64(i))
 			x.Entries = entries
-			a.Send(storage.GroupID(i%16), []*pb.Message{x})
+			a.Send(storage.RaftGroupID(i%16), []*pb.Message{x})
 		}
 	}
 	m.await(int64(2 * b.N))
@@ -168,7 +168,7 @@ func BenchmarkHeartbeats(b *testing.B) {
 	b.ResetTimer()
 	used := cpu(b)
 	for i := range b.N {
-		for g := range storage.GroupID(64) {
+		for g := range storage.RaftGroupID(64) {
 			a.Send(g, []*pb.Message{heartbeat(1, 2)})
 		}
 		m.await(int64(64 * (i + 1)))

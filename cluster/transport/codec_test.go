@@ -37,7 +37,7 @@ func encode(t testing.TB, messages []*pb.Message) []byte {
 	var e frameEncoder
 	e.begin()
 	for i, m := range messages {
-		if err := e.add(storage.GroupID(i/2), m, sizeMessage(m)); err != nil {
+		if err := e.add(storage.RaftGroupID(i/2), m, sizeMessage(m)); err != nil {
 			t.Fatal(err)
 		}
 	}

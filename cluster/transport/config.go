@@ -43,7 +43,7 @@ type Config struct {
 
 	// Resolve returns the node of a replica. It must be fast. For a replica that it does not know,
 	// the transport uses the node that the replica's messages came from.
-	Resolve func(storage.GroupID, storage.ReplicaID) (identity.NodeID, bool)
+	Resolve func(storage.RaftGroupID, storage.ReplicaID) (identity.NodeID, bool)
 	// Address returns a node's host:port. It is called before each attempt to connect, and may
 	// block briefly.
 	Address func(identity.NodeID) (string, bool)
@@ -52,17 +52,17 @@ type Config struct {
 	// the same sentinel there.
 	Admit func(Hello) error
 	// Receive takes ownership of received messages of one group. It must not block.
-	Receive func(storage.GroupID, []*pb.Message)
+	Receive func(storage.RaftGroupID, []*pb.Message)
 	// BeginBatch, if set, is called before a network frame's messages are passed to Receive. The
 	// function that it returns is called afterwards.
 	BeginBatch func() (end func())
 	// ReceiveSnapshot receives a snapshot. m is the MsgSnap as it was sent. body returns io.EOF
 	// only if all data arrived intact. The result is sent to the sender; nil counts as success only
 	// if body was read to its end.
-	ReceiveSnapshot func(from identity.NodeID, g storage.GroupID, m *pb.Message, body io.Reader) error
+	ReceiveSnapshot func(from identity.NodeID, g storage.RaftGroupID, m *pb.Message, body io.Reader) error
 	// Unreachable, if set, is called for each dropped append message, for raft's ReportUnreachable.
 	// It must not block. Send may call it too.
-	Unreachable func(storage.GroupID, storage.ReplicaID)
+	Unreachable func(storage.RaftGroupID, storage.ReplicaID)
 	// OnExit, if set, is called when the port of a previously connected node refuses connections,
 	// which means that its process has ended. It must not block.
 	OnExit func(identity.NodeID)

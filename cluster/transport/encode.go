@@ -109,7 +109,7 @@ func (e *frameEncoder) begin() {
 }
 
 // add appends a message. size must be sizeMessage(m).
-func (e *frameEncoder) add(g storage.GroupID, m *pb.Message, size int) error {
+func (e *frameEncoder) add(g storage.RaftGroupID, m *pb.Message, size int) error {
 	e.buf = binary.BigEndian.AppendUint32(e.buf, uint32(g))
 	e.buf = binary.BigEndian.AppendUint32(e.buf, uint32(size))
 	e.count++

@@ -292,7 +292,7 @@ func TestDropsOnlyOverLimits(t *testing.T) {
 	l := listen(t, "127.0.0.1:0")
 	w.setAddress(nodeID(2), l.Addr().String())
 	for i := range uint64(15) {
-		a.Send(storage.GroupID(i), []*pb.Message{appendMessage(1, 2, i, 100), heartbeat(1, 2)})
+		a.Send(storage.RaftGroupID(i), []*pb.Message{appendMessage(1, 2, i, 100), heartbeat(1, 2)})
 	}
 	s := a.status(2)
 	if s.Waiting != 15 || s.Dropped != 15 || s.Connected {

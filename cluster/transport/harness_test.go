@@ -27,7 +27,7 @@ func nodeID(i int) identity.NodeID { return identity.NodeID{15: byte(i)} }
 
 // receivedMessage is a message as a node got it.
 type receivedMessage struct {
-	group storage.GroupID
+	group storage.RaftGroupID
 	m     *pb.Message
 }
 
@@ -73,13 +73,13 @@ func (w *testNetwork) setAddress(n identity.NodeID, a string) {
 func (w *testNetwork) config(i int, n *testNode) Config {
 	c := DefaultConfig()
 	c.Self, c.Cluster, c.Boot, c.Life, c.Name = nodeID(i), testCluster, 1, uint64(100+i), "node"
-	c.Resolve = func(_ storage.GroupID, r storage.ReplicaID) (identity.NodeID, bool) {
+	c.Resolve = func(_ storage.RaftGroupID, r storage.ReplicaID) (identity.NodeID, bool) {
 		return nodeID(int(r)), r != 0 && r < 100
 	}
 	c.Address = w.address
 	c.Receive = n.receive
-	c.ReceiveSnapshot = func(identity.NodeID, storage.GroupID, *pb.Message, io.Reader) error { return nil }
-	c.Unreachable = func(storage.GroupID, storage.ReplicaID) {
+	c.ReceiveSnapshot = func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.Reader) error { return nil }
+	c.Unreachable = func(storage.RaftGroupID, storage.ReplicaID) {
 		n.mu.Lock()
 		n.unreachable++
 		n.mu.Unlock()
@@ -136,7 +136,7 @@ func (n *testNode) stop() {
 	}
 }
 
-func (n *testNode) receive(g storage.GroupID, messages []*pb.Message) {
+func (n *testNode) receive(g storage.RaftGroupID, messages []*pb.Message) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, m := range messages {

@@ -49,8 +49,10 @@ func TestStopWaitsForCallbacks(t *testing.T) {
 			}
 			a := w.piped(1, nil)
 			n := w.piped(2, func(c *Config) {
-				c.Receive = func(storage.GroupID, []*pb.Message) { block("Receive") }
-				c.ReceiveSnapshot = func(identity.NodeID, storage.GroupID, *pb.Message, io.Reader) error { return block("ReceiveSnapshot") }
+				c.Receive = func(storage.RaftGroupID, []*pb.Message) { block("Receive") }
+				c.ReceiveSnapshot = func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.Reader) error {
+					return block("ReceiveSnapshot")
+				}
 			})
 			a.send(appendMessage(1, 2, 1, 1))
 			a.offer(message(pb.MsgSnap, 1, 2, 0))

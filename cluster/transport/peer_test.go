@@ -333,7 +333,7 @@ func TestSnapshotsShareTheRateAndAreCounted(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *testNetwork) {
 		a := w.piped(1, func(c *Config) { c.SnapshotBytesPerSecond, c.QueuedSnapshots = chunkBytes/4, 2 })
 		b := w.piped(2, func(c *Config) {
-			c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.GroupID, _ *pb.Message, body io.Reader) error {
+			c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, body io.Reader) error {
 				n, err := io.Copy(io.Discard, body)
 				if n == 1 {
 					return errors.New(strings.Repeat("no", maxText))

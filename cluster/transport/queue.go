@@ -9,7 +9,7 @@ import (
 )
 
 type queuedMessage struct {
-	group storage.GroupID
+	group storage.RaftGroupID
 	size  int // encoded size in bytes
 	m     *pb.Message
 }

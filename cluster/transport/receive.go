@@ -30,7 +30,7 @@ func readerOf(conn net.Conn) *bufio.Reader { return bufio.NewReaderSize(conn, re
 
 // groupMessages holds consecutive messages of one group from one frame.
 type groupMessages struct {
-	group    storage.GroupID
+	group    storage.RaftGroupID
 	messages []*pb.Message
 }
 
@@ -139,7 +139,7 @@ func (t *Transport) deliver(from identity.NodeID, batches []groupMessages) {
 
 // checkOrigin reports whether replica r is on node n. If the replica is unknown, it learns that
 // route.
-func (t *Transport) checkOrigin(g storage.GroupID, r storage.ReplicaID, n identity.NodeID) bool {
+func (t *Transport) checkOrigin(g storage.RaftGroupID, r storage.ReplicaID, n identity.NodeID) bool {
 	if at, ok := t.cfg.Resolve(g, r); ok {
 		return at == n
 	}
@@ -188,7 +188,7 @@ func (f *frameReader) readMessages(h frameHeader, crc uint32) ([]groupMessages, 
 
 // collect adds the last message of list to the last batch, or starts a new batch if the group
 // differs.
-func (f *frameReader) collect(g storage.GroupID, list []*pb.Message) {
+func (f *frameReader) collect(g storage.RaftGroupID, list []*pb.Message) {
 	n := len(list)
 	if k := len(f.batches) - 1; k >= 0 && f.batches[k].group == g {
 		start := n - 1 - len(f.batches[k].messages)
@@ -199,7 +199,7 @@ func (f *frameReader) collect(g storage.GroupID, list []*pb.Message) {
 }
 
 // readMessage reads one message into c and returns how many bytes of the body it consumed.
-func (f *frameReader) readMessage(c *messageAlloc, left int, crc *uint32) (g storage.GroupID, n int, err error) {
+func (f *frameReader) readMessage(c *messageAlloc, left int, crc *uint32) (g storage.RaftGroupID, n int, err error) {
 	if left < 8 {
 		return 0, 0, fmt.Errorf("%w: %d bytes for a message", errFrame, left)
 	}
@@ -207,7 +207,7 @@ func (f *frameReader) readMessage(c *messageAlloc, left int, crc *uint32) (g sto
 	if err != nil {
 		return 0, 0, err
 	}
-	g, n = storage.GroupID(binary.BigEndian.Uint32(word)), int(binary.BigEndian.Uint32(word[4:]))
+	g, n = storage.RaftGroupID(binary.BigEndian.Uint32(word)), int(binary.BigEndian.Uint32(word[4:]))
 	if n > left-8 || n > f.limit {
 		return 0, 0, fmt.Errorf("%w: message of %d bytes", errFrame, n)
 	}

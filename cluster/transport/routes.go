@@ -12,7 +12,7 @@ import (
 const maxRoutes = 1 << 16
 
 type replicaKey struct {
-	group   storage.GroupID
+	group   storage.RaftGroupID
 	replica storage.ReplicaID
 }
 
@@ -23,7 +23,7 @@ type learnedRoutes struct {
 	to map[replicaKey]identity.NodeID
 }
 
-func (r *learnedRoutes) find(g storage.GroupID, id storage.ReplicaID) (identity.NodeID, bool) {
+func (r *learnedRoutes) find(g storage.RaftGroupID, id storage.ReplicaID) (identity.NodeID, bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	n, ok := r.to[replicaKey{g, id}]
@@ -32,7 +32,7 @@ func (r *learnedRoutes) find(g storage.GroupID, id storage.ReplicaID) (identity.
 
 // learn records that a message of the replica came from n. It returns false if the replica is known
 // to be on another node; replicas never move.
-func (r *learnedRoutes) learn(g storage.GroupID, id storage.ReplicaID, n identity.NodeID) bool {
+func (r *learnedRoutes) learn(g storage.RaftGroupID, id storage.ReplicaID, n identity.NodeID) bool {
 	if known, ok := r.find(g, id); ok {
 		return known == n
 	}

@@ -12,7 +12,7 @@ import (
 
 // snapshotJob is a snapshot to send. done is called once.
 type snapshotJob struct {
-	group storage.GroupID
+	group storage.RaftGroupID
 	m     *pb.Message
 	body  func(io.Writer) error
 	done  func(error)

@@ -41,7 +41,7 @@ func (t *Transport) serveSnapshot(conn net.Conn, h Hello) {
 	_ = r.writeFrame(frameSnapResult, []byte{0}) // best effort
 }
 
-func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.GroupID, error) {
+func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.RaftGroupID, error) {
 	g, m, err := r.readHeader()
 	if err != nil {
 		return g, err
@@ -79,7 +79,7 @@ type snapshotReader struct {
 	out []byte
 }
 
-func (r *snapshotReader) readHeader() (storage.GroupID, *pb.Message, error) {
+func (r *snapshotReader) readHeader() (storage.RaftGroupID, *pb.Message, error) {
 	kind, body, err := r.nextFrame(maxSnapHeader)
 	if err != nil {
 		return 0, nil, fmt.Errorf("read header: %w", err)
@@ -87,11 +87,11 @@ func (r *snapshotReader) readHeader() (storage.GroupID, *pb.Message, error) {
 	return parseSnapHeader(kind, body)
 }
 
-func parseSnapHeader(kind frameKind, body []byte) (storage.GroupID, *pb.Message, error) {
+func parseSnapHeader(kind frameKind, body []byte) (storage.RaftGroupID, *pb.Message, error) {
 	if kind != frameSnapHeader || len(body) < 4 {
 		return 0, nil, fmt.Errorf("%w: kind %d of %d bytes where a snapshot's header should be", errFrame, kind, len(body))
 	}
-	g, m := storage.GroupID(binary.BigEndian.Uint32(body)), new(pb.Message)
+	g, m := storage.RaftGroupID(binary.BigEndian.Uint32(body)), new(pb.Message)
 	if err := proto.Unmarshal(body[4:], m); err != nil {
 		return g, nil, fmt.Errorf("%w: header: %w", errFrame, err)
 	}

@@ -29,7 +29,7 @@ const maxSnapHeader = 4 << 20
 // body is called from another goroutine and writes the snapshot. It should return the writer's
 // error, if any. done is called exactly once, with nil after the receiver has accepted the whole
 // snapshot. It may be called before SendSnapshot returns, and must not block.
-func (t *Transport) SendSnapshot(g storage.GroupID, m *pb.Message, body func(io.Writer) error, done func(error)) {
+func (t *Transport) SendSnapshot(g storage.RaftGroupID, m *pb.Message, body func(io.Writer) error, done func(error)) {
 	p := t.peerOf(g, storage.ReplicaID(m.GetTo()))
 	if p == nil {
 		err := fmt.Errorf("send snapshot of group %d: the node of replica %d is unknown", g, m.GetTo())

@@ -18,7 +18,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-type snapReceiver = func(identity.NodeID, storage.GroupID, *pb.Message, io.Reader) error
+type snapReceiver = func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.Reader) error
 
 // sendSnap sends a snapshot and returns where its outcome comes.
 func sendSnap(a *testNode, to int, body func(io.Writer) error) <-chan error {
@@ -48,7 +48,7 @@ func await[T any](t *testing.T, what string, c <-chan T) T {
 }
 
 func takes(into *bytes.Buffer) snapReceiver {
-	return func(_ identity.NodeID, _ storage.GroupID, _ *pb.Message, r io.Reader) error {
+	return func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, r io.Reader) error {
 		_, err := into.ReadFrom(r)
 		return err
 	}
@@ -60,7 +60,7 @@ func TestSnapshotSizes(t *testing.T) {
 	var header *pb.Message
 	a := w.start(1, nil)
 	w.start(2, func(c *Config) {
-		c.ReceiveSnapshot = func(from identity.NodeID, g storage.GroupID, m *pb.Message, r io.Reader) error {
+		c.ReceiveSnapshot = func(from identity.NodeID, g storage.RaftGroupID, m *pb.Message, r io.Reader) error {
 			if from != nodeID(1) || g != 5 {
 				return errors.New("from elsewhere")
 			}
@@ -86,7 +86,7 @@ func TestSnapshotOfKnownSize(t *testing.T) {
 	w := newWorld(t)
 	a := w.start(1, nil)
 	w.start(2, func(c *Config) {
-		c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.GroupID, _ *pb.Message, r io.Reader) error {
+		c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, r io.Reader) error {
 			_, err := io.CopyN(io.Discard, r, 1000)
 			return err
 		}
@@ -107,7 +107,7 @@ func TestSnapshotDoesNotBlockMessages(t *testing.T) {
 	a := w.start(1, func(c *Config) { c.SnapshotBytesPerSecond = 0 })
 	sum, more := uint32(0), make(chan struct{})
 	b := w.start(2, func(c *Config) {
-		c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.GroupID, _ *pb.Message, r io.Reader) error {
+		c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, r io.Reader) error {
 			h := crc32.New(castagnoli)
 			if _, err := io.CopyN(h, r, size/2); err != nil {
 				return err
@@ -152,7 +152,7 @@ func TestOneSnapshotAtATime(t *testing.T) {
 	active, most := 0, 0
 	first, goOn := make(chan struct{}, 10), make(chan struct{})
 	w.start(2, func(c *Config) {
-		c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.GroupID, _ *pb.Message, r io.Reader) error {
+		c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, r io.Reader) error {
 			mu.Lock()
 			active++
 			most = max(most, active)
@@ -188,7 +188,7 @@ func TestOneSnapshotAtATime(t *testing.T) {
 func TestSnapshotFailures(t *testing.T) {
 	big := bytes.Repeat([]byte("x"), 8<<20)
 	var sink bytes.Buffer
-	full := func(_ identity.NodeID, _ storage.GroupID, _ *pb.Message, r io.Reader) error {
+	full := func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, r io.Reader) error {
 		if _, err := io.CopyN(io.Discard, r, 1000); err != nil {
 			return err
 		}
@@ -201,11 +201,11 @@ func TestSnapshotFailures(t *testing.T) {
 		body    func(io.Writer) error
 		text    string
 	}{
-		"the receiver fails at once": {2, func(identity.NodeID, storage.GroupID, *pb.Message, io.Reader) error {
+		"the receiver fails at once": {2, func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.Reader) error {
 			return errors.New("no such group")
 		}, noBody, "no such group"},
 		"the receiver fails later":    {2, full, bytesOf(big), "disk full"},
-		"the receiver does not read":  {2, func(identity.NodeID, storage.GroupID, *pb.Message, io.Reader) error { return nil }, bytesOf(big), "not read to its end"},
+		"the receiver does not read":  {2, func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.Reader) error { return nil }, bytesOf(big), "not read to its end"},
 		"the body fails at once":      {2, takes(&sink), func(io.Writer) error { return errors.New("cannot read state") }, "cannot read state"},
 		"the body fails later":        {2, takes(&sink), func(w io.Writer) error { return errors.Join(bytesOf(big)(w), errors.New("cannot go on")) }, "cannot go on"},
 		"the replica lives nowhere":   {900, nil, noBody, "the node of replica 900 is unknown"},
@@ -221,7 +221,7 @@ func TestSnapshotFailures(t *testing.T) {
 					c.ReceiveSnapshot = takes(&sink)
 				}
 				if name == "the replica lives elsewhere" {
-					c.Resolve = func(storage.GroupID, storage.ReplicaID) (identity.NodeID, bool) { return nodeID(9), true }
+					c.Resolve = func(storage.RaftGroupID, storage.ReplicaID) (identity.NodeID, bool) { return nodeID(9), true }
 				}
 			})
 			if err := await(t, "the outcome", sendSnap(a, x.to, x.body)); err == nil || !strings.Contains(err.Error(), x.text) {
@@ -254,7 +254,7 @@ func TestSnapshotNeverEndsEarly(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			outcome := make(chan error, 1)
 			n := newWorld(t).start(1, func(c *Config) {
-				c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.GroupID, _ *pb.Message, r io.Reader) error {
+				c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, r io.Reader) error {
 					_, err := io.Copy(io.Discard, r)
 					if _, again := r.Read(make([]byte, 1)); again == nil {
 						err = nil // an error must stay
@@ -314,7 +314,7 @@ func TestSlowSnapshot(t *testing.T) {
 			w := newWorld(t)
 			change := func(c *Config) {
 				c.Timeout = 3 * time.Second
-				c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.GroupID, _ *pb.Message, r io.Reader) error {
+				c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, r io.Reader) error {
 					nap("before it reads")
 					_, err := io.Copy(io.Discard, r)
 					nap("after it read")
@@ -378,7 +378,7 @@ func TestSnapshotWhileAnotherIsTaken(t *testing.T) {
 	begun := make(chan struct{}, 1)
 	n := newWorld(t).start(1, func(c *Config) {
 		c.HelloTimeout = 4 * time.Second
-		c.ReceiveSnapshot = func(identity.NodeID, storage.GroupID, *pb.Message, io.Reader) error {
+		c.ReceiveSnapshot = func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.Reader) error {
 			begun <- struct{}{}
 			<-stuck
 			return nil

@@ -93,7 +93,7 @@ func TestMutualTLS(t *testing.T) {
 	}
 	a, b := w.start(1, secure), w.start(2, secure)
 	for i := range uint64(20) {
-		a.Send(storage.GroupID(i%3), []*pb.Message{appendMessage(1, 2, i, int(i*i)*1000)})
+		a.Send(storage.RaftGroupID(i%3), []*pb.Message{appendMessage(1, 2, i, int(i*i)*1000)})
 	}
 	b.await("all messages", func(got []receivedMessage) bool { return len(got) == 20 })
 	if err := await(t, "the outcome", sendSnap(a, 2, bytesOf(make([]byte, 1<<20)))); err == nil {

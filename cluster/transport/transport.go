@@ -158,7 +158,7 @@ func (t *Transport) GRPCListener() net.Listener { return t.grpc }
 // Send queues messages of one group and takes ownership of them and of the data that they point to.
 // It does not block. Messages that cannot be sent are dropped; raft resends them. Routine
 // heartbeats and their responses wait for the next other message or for Flush.
-func (t *Transport) Send(g storage.GroupID, messages []*pb.Message) {
+func (t *Transport) Send(g storage.RaftGroupID, messages []*pb.Message) {
 	for _, m := range messages {
 		t.send(g, m)
 	}
@@ -171,7 +171,7 @@ func (t *Transport) Flush() {
 	}
 }
 
-func (t *Transport) send(g storage.GroupID, m *pb.Message) {
+func (t *Transport) send(g storage.RaftGroupID, m *pb.Message) {
 	it := queuedMessage{group: g, size: sizeMessage(m), m: m}
 	p := t.peerOf(g, storage.ReplicaID(m.GetTo()))
 	switch {
@@ -229,7 +229,7 @@ func (t *Transport) Forget(n identity.NodeID) {
 const maxForgotten = 1 << 12
 
 // peerOf returns the peer that hosts a replica, or nil.
-func (t *Transport) peerOf(g storage.GroupID, r storage.ReplicaID) *peer {
+func (t *Transport) peerOf(g storage.RaftGroupID, r storage.ReplicaID) *peer {
 	n, ok := t.cfg.Resolve(g, r)
 	if !ok {
 		if n, ok = t.routes.find(g, r); !ok {

@@ -21,16 +21,16 @@ func TestMessagesArriveInOrder(t *testing.T) {
 	w := newWorld(t)
 	a, b, c := w.start(1, nil), w.start(2, nil), w.start(3, nil)
 	const groups, each = 5, 200
-	sent := map[storage.GroupID][]*pb.Message{}
+	sent := map[storage.RaftGroupID][]*pb.Message{}
 	for i := range uint64(each) {
-		for g := range storage.GroupID(groups) {
+		for g := range storage.RaftGroupID(groups) {
 			m := appendMessage(1, 2, i, int(i)*41)
 			sent[g] = append(sent[g], m)
 			a.Send(g, []*pb.Message{m, appendMessage(1, 3, i, 10)})
 		}
 	}
 	all := func(got []receivedMessage) bool { return len(got) == groups*each }
-	next := map[storage.GroupID]int{}
+	next := map[storage.RaftGroupID]int{}
 	for _, r := range b.await("all messages", all) {
 		if want := sent[r.group][next[r.group]]; !proto.Equal(r.m, want) {
 			t.Fatalf("group %d: %d-th message has index %d, want %d", r.group, next[r.group], r.m.GetIndex(), want.GetIndex())

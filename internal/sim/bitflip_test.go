@@ -18,7 +18,7 @@ import (
 type bitFlip struct {
 	node     int
 	ident    identity.NodeID
-	group    storage.GroupID
+	group    storage.RaftGroupID
 	store    func(*node) *memstore.Store
 	key      []byte
 	detected bool
@@ -29,7 +29,7 @@ type corruptRead struct{ error }
 
 // flipBit corrupts a record of raft group g on this node, if the group can afford to lose the
 // replica.
-func (n *node) flipBit(g storage.GroupID, seed uint64) bool {
+func (n *node) flipBit(g storage.RaftGroupID, seed uint64) bool {
 	w := n.w
 	w.clearOverwrittenFlip()
 	m := n.logModels[g]
@@ -85,7 +85,7 @@ func (w *world) clearFlip() {
 }
 
 // caused reports whether the flip explains err in node n's replica of g. f may be nil.
-func (f *bitFlip) caused(n *node, g storage.GroupID, err error) bool {
+func (f *bitFlip) caused(n *node, g storage.RaftGroupID, err error) bool {
 	return f != nil && errors.Is(err, storage.ErrCorrupt) && f.node == n.id && f.group == g
 }
 
@@ -126,7 +126,7 @@ func (w *world) quarantine() {
 }
 
 // markQuarantined prevents a replica from running, also after restarts.
-func (l *process) markQuarantined(g storage.GroupID, id storage.ReplicaID) {
+func (l *process) markQuarantined(g storage.RaftGroupID, id storage.ReplicaID) {
 	l.w.trace("%d.%d is quarantined", l.id, g)
 	l.w.oracle.rememberDurable(l.node, g)
 	l.quarantined[g], l.everQuarantined[g] = id, id
@@ -146,7 +146,7 @@ func (o *oracle) probeForDamage(g *raftGroup, m *repository.Machine) {
 
 // rememberDurable records which of a replica's entries are durable on a majority, before the
 // replica is lost. Such entries may still be acknowledged afterwards.
-func (o *oracle) rememberDurable(n *node, g storage.GroupID) {
+func (o *oracle) rememberDurable(n *node, g storage.RaftGroupID) {
 	m, t := n.logModels[g], o.groups[g]
 	if m == nil {
 		return

@@ -28,7 +28,7 @@ func (s *clientStream) queueReply(take func()) {
 type client struct {
 	w              *world
 	name           string
-	group          storage.GroupID
+	group          storage.RaftGroupID
 	stream         *clientStream
 	brokenStreams  []*clientStream
 	healing        bool   // the faults are over: send no new packets, and behave well

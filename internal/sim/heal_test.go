@@ -121,7 +121,7 @@ func (w *world) boot() error {
 
 // unplacedGroup describes a raft group that does not match the placement map yet, or returns "".
 func (w *world) unplacedGroup() string {
-	for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
+	for g := storage.RaftGroupID(0); int(g) <= w.settings.Groups; g++ {
 		if why := w.confMismatch(g); why != "" {
 			return why
 		}
@@ -291,7 +291,7 @@ func (w *world) unfinishedWork() string {
 		}
 	}
 	for g := 1; g <= w.settings.Groups; g++ {
-		if repo, seq := w.oracle.groups[storage.GroupID(g)].firstUnsettled(w, g); repo != "" {
+		if repo, seq := w.oracle.groups[storage.RaftGroupID(g)].firstUnsettled(w, g); repo != "" {
 			return fmt.Sprintf("packet %d of %s is not settled", seq, repo)
 		}
 	}
@@ -299,7 +299,7 @@ func (w *world) unfinishedWork() string {
 		return why
 	}
 	for g := 1; g <= w.settings.Groups && len(w.deletedGroups) > 0; g++ {
-		if why := w.oracle.groups[storage.GroupID(g)].leftoverKeys(w, g); why != "" {
+		if why := w.oracle.groups[storage.RaftGroupID(g)].leftoverKeys(w, g); why != "" {
 			return why
 		}
 	}
@@ -315,9 +315,9 @@ func (w *world) unfinishedWork() string {
 // It returns "" if the group is up to date.
 func (w *world) laggingReplica(g int) string {
 	leads := false
-	t := w.oracle.groups[storage.GroupID(g)]
+	t := w.oracle.groups[storage.RaftGroupID(g)]
 	last := t.first + uint64(len(t.applied)) - 1
-	for _, r := range w.oracle.view.DesiredReplicas(storage.GroupID(g)) {
+	for _, r := range w.oracle.view.DesiredReplicas(storage.RaftGroupID(g)) {
 		i := w.machineOf(r.Node)
 		x := w.group(i, g)
 		if x == nil || x.replica != r.ID {

@@ -108,7 +108,7 @@ func (w *world) anyDraining() bool {
 func (w *world) anyDamaged() bool {
 	w.clearOverwrittenFlip()
 	for _, n := range w.nodes[1:] {
-		for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
+		for g := storage.RaftGroupID(0); int(g) <= w.settings.Groups; g++ {
 			if n.damaged[g] {
 				return true
 			}
@@ -129,7 +129,7 @@ func (n *node) wipe() bool {
 	if n.proc != nil {
 		return false
 	}
-	for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
+	for g := storage.RaftGroupID(0); int(g) <= w.settings.Groups; g++ {
 		for _, c := range w.oracle.groups[g].recentConfs() {
 			for _, id := range slices.Concat(c.Voters, c.Outgoing, c.Learners) {
 				if w.machineWith(id) == n.id {
@@ -148,7 +148,7 @@ func (n *node) wipe() bool {
 
 // votersKnowNewestConf reports whether every voter has durably recorded that the newest
 // configuration is committed. A voter that has not may still use the previous configuration.
-func (w *world) votersKnowNewestConf(g storage.GroupID) bool {
+func (w *world) votersKnowNewestConf(g storage.RaftGroupID) bool {
 	for _, id := range w.oracle.groups[g].conf.Voters {
 		i := w.machineWith(id)
 		if i == 0 || !w.nodes[i].knowsNewestConf(g) {
@@ -160,7 +160,7 @@ func (w *world) votersKnowNewestConf(g storage.GroupID) bool {
 
 // knowsNewestConf reports whether the node has durably recorded that the newest configuration is
 // committed.
-func (n *node) knowsNewestConf(g storage.GroupID) bool {
+func (n *node) knowsNewestConf(g storage.RaftGroupID) bool {
 	if n.proc == nil || n.proc.written > 0 {
 		return false
 	}
@@ -171,7 +171,7 @@ func (n *node) knowsNewestConf(g storage.GroupID) bool {
 
 // confMismatch describes how a raft group's configuration differs from the placement map, or
 // returns "".
-func (w *world) confMismatch(g storage.GroupID) string {
+func (w *world) confMismatch(g storage.RaftGroupID) string {
 	conf := w.oracle.groups[g].conf
 	var voters, learners []storage.ReplicaID
 	for _, r := range w.oracle.view.DesiredReplicas(g) {
@@ -189,7 +189,7 @@ func (w *world) confMismatch(g storage.GroupID) string {
 
 // isExpendable reports whether raft group g can permanently lose this node's replica. The group
 // must be stable and undamaged, and have at least three voters if the replica votes.
-func (n *node) isExpendable(g storage.GroupID) bool {
+func (n *node) isExpendable(g storage.RaftGroupID) bool {
 	w := n.w
 	if w.confMismatch(g) != "" {
 		return false
@@ -222,7 +222,7 @@ func (n *node) rollback(seed uint64) bool {
 		return false
 	}
 	old := n.olderLogs[seed%uint64(len(n.olderLogs))].Crash(0)
-	for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
+	for g := storage.RaftGroupID(0); int(g) <= w.settings.Groups; g++ {
 		if !n.isExpendable(g) {
 			return false
 		}

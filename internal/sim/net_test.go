@@ -10,7 +10,7 @@ import (
 
 // raftMessage is an encoded raft message in transit.
 type raftMessage struct {
-	group storage.GroupID
+	group storage.RaftGroupID
 	data  []byte
 }
 
@@ -19,7 +19,7 @@ const maxLinkMessages = 64
 
 func (w *world) linkIndex(from, to int) int { return from*len(w.nodes) + to }
 
-func (l *process) send(g storage.GroupID, ms []*pb.Message) {
+func (l *process) send(g storage.RaftGroupID, ms []*pb.Message) {
 	w := l.w
 	for _, m := range ms {
 		to := l.resolve(g, storage.ReplicaID(m.GetTo()))
@@ -73,7 +73,7 @@ func (w *world) netStep(o op) bool {
 
 // resolve returns the machine of a replica, from this node's placement map or else from the
 // replica's earlier messages. It returns 0 if the machine is unknown.
-func (l *process) resolve(g storage.GroupID, id storage.ReplicaID) int {
+func (l *process) resolve(g storage.RaftGroupID, id storage.ReplicaID) int {
 	if n, ok := l.store.View().NodeOf(g, id); ok {
 		return l.w.machineOf(n)
 	}
@@ -82,7 +82,7 @@ func (l *process) resolve(g storage.GroupID, id storage.ReplicaID) int {
 
 // admits reports whether a replica's messages may come from the given machine. It learns the
 // machine of an unknown replica.
-func (l *process) admits(g storage.GroupID, id storage.ReplicaID, from int) bool {
+func (l *process) admits(g storage.RaftGroupID, id storage.ReplicaID, from int) bool {
 	if at := l.resolve(g, id); at != 0 {
 		return at == from
 	}

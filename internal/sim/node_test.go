@@ -26,20 +26,20 @@ type node struct {
 	clockOffset time.Duration // error of the wall clock
 	proc        *process      // nil while the node is down
 	membership
-	logModels map[storage.GroupID]*logModel
+	logModels map[storage.RaftGroupID]*logModel
 	// olderLogs holds earlier contents of the log. damaged marks the raft groups that have lost
 	// data on this node.
 	olderLogs []*memstore.Store
-	damaged   map[storage.GroupID]bool
+	damaged   map[storage.RaftGroupID]bool
 	// folderCopies holds earlier contents of the whole folder. timesLed counts the node's
 	// leaderships per raft group. acked is what the node knows other replicas to have acknowledged;
 	// in the simulator it always survives a crash.
 	folderCopies []folderCopy
-	timesLed     map[storage.GroupID]int
-	acked        map[storage.GroupID][]replica.Acked
+	timesLed     map[storage.RaftGroupID]int
+	acked        map[storage.RaftGroupID][]replica.Acked
 	restored     bool // the node is starting on one of folderCopies
 	// everQuarantined survives restarts, so that a quarantined replica never runs again.
-	everQuarantined map[storage.GroupID]storage.ReplicaID
+	everQuarantined map[storage.RaftGroupID]storage.ReplicaID
 }
 
 // membership is what a data folder durably records about its cluster.
@@ -66,9 +66,9 @@ func (n *node) resetFolder() {
 	for g := range n.logModels {
 		n.w.oracle.rememberDurable(n, g)
 	}
-	n.logModels, n.damaged = map[storage.GroupID]*logModel{}, map[storage.GroupID]bool{}
-	n.everQuarantined = map[storage.GroupID]storage.ReplicaID{}
-	n.folderCopies, n.timesLed, n.acked = nil, map[storage.GroupID]int{}, map[storage.GroupID][]replica.Acked{}
+	n.logModels, n.damaged = map[storage.RaftGroupID]*logModel{}, map[storage.RaftGroupID]bool{}
+	n.everQuarantined = map[storage.RaftGroupID]storage.ReplicaID{}
+	n.folderCopies, n.timesLed, n.acked = nil, map[storage.RaftGroupID]int{}, map[storage.RaftGroupID][]replica.Acked{}
 }
 
 func (n *node) self() meta.Node {
@@ -120,7 +120,7 @@ func (n *node) start() bool {
 	n.boots++
 	l := &process{
 		node: n, w: w, boot: n.boots, logs: logs, states: storage.NewState(n.state, quiet), peerClocks: map[int]clockReading{},
-		quarantined: map[storage.GroupID]storage.ReplicaID{}, routes: map[storage.ReplicaID]int{}, memberState: newMemberState(),
+		quarantined: map[storage.RaftGroupID]storage.ReplicaID{}, routes: map[storage.ReplicaID]int{}, memberState: newMemberState(),
 	}
 	n.proc = l
 	l.store, err = meta.Open(l.states)
@@ -150,7 +150,7 @@ func (w *world) logNow(g *raftGroup) int64 {
 
 // visiblyRolledBack lists the raft groups whose log in old is detectably behind the state. It
 // returns nil if any group has lost data in a way that the node cannot detect.
-func (n *node) visiblyRolledBack(old *memstore.Store) (hurt []storage.GroupID) {
+func (n *node) visiblyRolledBack(old *memstore.Store) (hurt []storage.RaftGroupID) {
 	quiet := slog.New(slog.DiscardHandler)
 	open := func(s *memstore.Store) *storage.Log {
 		logs, err := storage.NewLog(s, quiet)
@@ -161,7 +161,7 @@ func (n *node) visiblyRolledBack(old *memstore.Store) (hurt []storage.GroupID) {
 	n.log = n.log.Crash(0)
 	states := storage.NewState(n.state.Crash(0), quiet)
 	n.state = n.state.Crash(0)
-	for g := storage.GroupID(0); int(g) <= n.w.settings.Groups; g++ {
+	for g := storage.RaftGroupID(0); int(g) <= n.w.settings.Groups; g++ {
 		f, err := readReplicaLog(before, g)
 		n.w.must(err)
 		x, err := readReplicaLog(now, g)
@@ -178,7 +178,7 @@ func (n *node) visiblyRolledBack(old *memstore.Store) (hurt []storage.GroupID) {
 	return hurt
 }
 
-func (n *node) appliedIn(states *storage.State, g storage.GroupID) uint64 {
+func (n *node) appliedIn(states *storage.State, g storage.RaftGroupID) uint64 {
 	if g == meta.MetaGroup {
 		m, err := meta.Open(states)
 		n.w.must(err)

@@ -12,7 +12,7 @@ import (
 // oracle observes all nodes and clients, and reports every violation of a promise.
 type oracle struct {
 	w      *world
-	groups map[storage.GroupID]*groupModel
+	groups map[storage.RaftGroupID]*groupModel
 	view   *meta.View // the newest view of meta
 	// retired holds the replicas that meta has retired.
 	retired map[storage.ReplicaID]bool
@@ -49,7 +49,7 @@ type appliedEntry struct {
 }
 
 func newOracle(w *world) *oracle {
-	o := &oracle{w: w, groups: map[storage.GroupID]*groupModel{}, entries: map[uint64]*proposedEntry{}, view: &meta.View{}, retired: map[storage.ReplicaID]bool{}}
+	o := &oracle{w: w, groups: map[storage.RaftGroupID]*groupModel{}, entries: map[uint64]*proposedEntry{}, view: &meta.View{}, retired: map[storage.ReplicaID]bool{}}
 	for g := 0; g <= w.settings.Groups; g++ {
 		t := &groupModel{
 			first: 6, kv: map[string]string{}, leaders: map[uint64]int{}, logged: map[[2]uint64]uint64{}, onceDurable: map[[2]uint64]bool{},
@@ -62,7 +62,7 @@ func newOracle(w *world) *oracle {
 		// Node 1 founded the group. The first replica ids are assigned in group order.
 		t.conf = replica.SoleVoter(meta.FirstReplica + storage.ReplicaID(g))
 		t.confs = []replica.Conf{t.conf}
-		o.groups[storage.GroupID(g)] = t
+		o.groups[storage.RaftGroupID(g)] = t
 	}
 	return o
 }
@@ -193,7 +193,7 @@ func (o *oracle) checkReapplied(g *raftGroup, index uint64, f appliedEntry) bool
 }
 
 // recordConfChange records a new configuration and checks the replicas that it adds.
-func (o *oracle) recordConfChange(g storage.GroupID, e storage.Entry) {
+func (o *oracle) recordConfChange(g storage.RaftGroupID, e storage.Entry) {
 	t, w := o.groups[g], o.w
 	cc, err := replica.ConfChange(&e)
 	w.must(err)

@@ -71,7 +71,7 @@ func (t *groupModel) recordNewGroup(w *world, m *repository.Machine, c *reposito
 				w.violate("packet %d of %s is gone, and not settled", seq, repo)
 			}
 			l.ended[seq] = c.Start == repository.StartLatest || !kept[seq] || r.atMs[seq] < c.StartMs
-			if x, is := t.lookupDeadLetter(partitionOf(storage.GroupID(g)), c.ID, repo, seq); is { // expired in the same entry
+			if x, is := t.lookupDeadLetter(partitionOf(storage.RaftGroupID(g)), c.ID, repo, seq); is { // expired in the same entry
 				l.dead[seq] = x
 			}
 		}

@@ -14,7 +14,7 @@ func (o *oracle) checkDurable(g *raftGroup, index, term uint64) {
 	o.w.violate("entry %d of group %d is acknowledged, and not synced on a majority of %v", index, g.id, t.conf)
 }
 
-func (o *oracle) onMajority(g storage.GroupID, index, term uint64) bool {
+func (o *oracle) onMajority(g storage.RaftGroupID, index, term uint64) bool {
 	for _, c := range o.groups[g].recentConfs() {
 		if o.majority(g, c.Voters, index, term) && o.majority(g, c.Outgoing, index, term) {
 			return true
@@ -23,7 +23,7 @@ func (o *oracle) onMajority(g storage.GroupID, index, term uint64) bool {
 	return false
 }
 
-func (o *oracle) majority(g storage.GroupID, voters []storage.ReplicaID, index, term uint64) bool {
+func (o *oracle) majority(g storage.RaftGroupID, voters []storage.ReplicaID, index, term uint64) bool {
 	have := 0
 	for _, id := range voters {
 		i := o.w.machineWith(id)
@@ -38,7 +38,7 @@ func (o *oracle) majority(g storage.GroupID, voters []storage.ReplicaID, index, 
 }
 
 // recordLogReset updates the log model when a snapshot replaces the log.
-func (o *oracle) recordLogReset(g *raftGroup, to storage.Position, hs storage.HardState, entries []storage.Entry) {
+func (o *oracle) recordLogReset(g *raftGroup, to storage.LogPosition, hs storage.HardState, entries []storage.Entry) {
 	m := g.proc.logModels[g.id]
 	m.writtenHardState = hs
 	m.written = logTerms{truncated: to.Index}

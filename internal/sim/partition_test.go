@@ -11,13 +11,13 @@ import (
 // partitionMachine is the state machine of a partition on one node.
 type partitionMachine struct {
 	w       *world
-	id      storage.GroupID
+	id      storage.RaftGroupID
 	state   *storage.State
 	machine *repository.Machine
 	eff     repository.Effects
 }
 
-func newPartition(w *world, l *process, g storage.GroupID) (*partitionMachine, error) {
+func newPartition(w *world, l *process, g storage.RaftGroupID) (*partitionMachine, error) {
 	p := &partitionMachine{w: w, id: g}
 	return p, p.reload(l)
 }

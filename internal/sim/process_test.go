@@ -21,7 +21,7 @@ type process struct {
 	states      *storage.State
 	store       *meta.Store
 	groups      []*raftGroup
-	quarantined map[storage.GroupID]storage.ReplicaID
+	quarantined map[storage.RaftGroupID]storage.ReplicaID
 	clock       *logclock.Core
 	// writes is the log writer's queue. Its first written items are in the log's memory and wait
 	// for a sync.
@@ -68,7 +68,7 @@ func (l *process) self() meta.Node {
 	return l.node.self()
 }
 
-func (l *process) group(id storage.GroupID) *raftGroup {
+func (l *process) group(id storage.RaftGroupID) *raftGroup {
 	for _, g := range l.groups {
 		if g.id == id {
 			return g
@@ -78,7 +78,7 @@ func (l *process) group(id storage.GroupID) *raftGroup {
 }
 
 // open starts a replica, unless the raft group already has one on this node.
-func (l *process) open(id storage.GroupID, r storage.ReplicaID, join bool) {
+func (l *process) open(id storage.RaftGroupID, r storage.ReplicaID, join bool) {
 	if l.group(id) != nil || l.quarantined[id] != 0 {
 		return
 	}
@@ -119,7 +119,7 @@ func (l *process) open(id storage.GroupID, r storage.ReplicaID, join bool) {
 }
 
 // tryPrepare is prepare, but returns a corrupt read as an error instead of panicking.
-func (l *process) tryPrepare(id storage.GroupID, r storage.ReplicaID, join bool) (g *raftGroup, err error) {
+func (l *process) tryPrepare(id storage.RaftGroupID, r storage.ReplicaID, join bool) (g *raftGroup, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			d, ok := v.(corruptRead)
@@ -133,7 +133,7 @@ func (l *process) tryPrepare(id storage.GroupID, r storage.ReplicaID, join bool)
 }
 
 // prepare reconciles a replica with its disk, as the engine does.
-func (l *process) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*raftGroup, error) {
+func (l *process) prepare(id storage.RaftGroupID, r storage.ReplicaID, join bool) (*raftGroup, error) {
 	w := l.w
 	g := &raftGroup{proc: l, w: w, id: id, replica: r, cache: entrycache.New(int64(w.settings.Cache)), waiters: map[proposalKey]*proposalWaiter{}}
 	if id == meta.MetaGroup {
@@ -165,12 +165,12 @@ func (l *process) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*
 	b, some := l.logs.NewBatch(), start.Fresh || start.Redo || start.Drop
 	switch {
 	case start.Fresh:
-		b.PutReplica(storage.ReplicaMeta{Group: id, Replica: r, State: storage.ReplicaLive, Truncated: start.Truncated})
+		b.PutReplica(storage.ReplicaRecord{Group: id, Replica: r, State: storage.ReplicaLive, Truncated: start.Truncated})
 		b.SetHardState(id, start.HardState)
 	case start.Redo:
 		b.Reset(id, start.Truncated, start.HardState)
 	case start.Drop:
-		b.DropInstall(id)
+		b.DropInstallMarker(id)
 	}
 	if some {
 		l.commit(b)
@@ -182,7 +182,7 @@ func (l *process) prepare(id storage.GroupID, r storage.ReplicaID, join bool) (*
 	if start.Applied > start.Truncated.Index {
 		term, err := l.logs.Term(id, start.Applied)
 		w.must(err)
-		g.appliedAt = storage.Position{Index: start.Applied, Term: term}
+		g.appliedAt = storage.LogPosition{Index: start.Applied, Term: term}
 	}
 	c := replica.DefaultConfig()
 	c.Group, c.ID, c.Start, c.Log, c.Cache = id, r, start, l.logs, g.cache
@@ -209,7 +209,7 @@ func (l *process) readReplica(logs *storage.Log, g *raftGroup, join bool) (f rep
 	return f, err
 }
 
-func readReplicaLog(logs *storage.Log, g storage.GroupID) (f replica.StoredState, err error) {
+func readReplicaLog(logs *storage.Log, g storage.RaftGroupID) (f replica.StoredState, err error) {
 	records, err := logs.Replicas()
 	if err != nil {
 		return f, err
@@ -227,14 +227,14 @@ func readReplicaLog(logs *storage.Log, g storage.GroupID) (f replica.StoredState
 			return f, err
 		}
 	}
-	terms, err := logs.Node(termsKey(g))
+	terms, err := logs.NodeRecord(termsKey(g))
 	if err == nil {
 		f.Terms, err = replica.ParseTerms(terms)
 	}
 	if err != nil && !errors.Is(err, storage.ErrNotFound) {
 		return f, err
 	}
-	all, err := logs.Installs()
+	all, err := logs.InstallMarkers()
 	for _, i := range all {
 		if i.Group == g && i.Replica == f.Replica {
 			f.Install = i.To
@@ -271,7 +271,7 @@ func (l *process) step(o op) bool {
 	case opCall:
 		return l.tryCall(o.b)
 	}
-	g := l.group(storage.GroupID(o.b))
+	g := l.group(storage.RaftGroupID(o.b))
 	if g == nil {
 		return false
 	}
@@ -351,7 +351,7 @@ func (l *process) write(most int) bool {
 		}
 		batch.Append(it.group.id, it.job.Entries)
 		if it.job.Terms != nil {
-			batch.PutNode(termsKey(it.group.id), it.job.Terms.Marshal())
+			batch.PutNodeRecord(termsKey(it.group.id), it.job.Terms.Marshal())
 		}
 		if it.job.HardState != nil {
 			batch.SetHardState(it.group.id, *it.job.HardState)

@@ -14,7 +14,7 @@ import (
 type sentPacket struct {
 	serial   uint64
 	repo     string
-	group    storage.GroupID
+	group    storage.RaftGroupID
 	content  []byte
 	crc      uint32
 	rank     repository.Rank
@@ -69,7 +69,7 @@ type repoOutbox struct {
 func newProducer(w *world, i int) *producer {
 	r := rand.New(rand.NewPCG(w.settings.Seed, uint64(100+i)))
 	p := &producer{epoch: 1, client: &client{
-		w: w, name: fmt.Sprintf("p%d", i), group: storage.GroupID(1 + i%w.settings.Groups), stream: &clientStream{node: 1},
+		w: w, name: fmt.Sprintf("p%d", i), group: storage.RaftGroupID(1 + i%w.settings.Groups), stream: &clientStream{node: 1},
 	}}
 	p.onStreamBroken = func() {
 		for _, l := range p.outboxes {

@@ -16,7 +16,7 @@ import (
 type raftGroup struct {
 	proc    *process
 	w       *world
-	id      storage.GroupID
+	id      storage.RaftGroupID
 	replica storage.ReplicaID
 	core    *replica.Replica
 	sm      stateMachine
@@ -25,8 +25,8 @@ type raftGroup struct {
 	cache   *entrycache.Cache
 
 	applied        uint64
-	appliedAt      storage.Position // index and term of the last applied entry
-	conf           replica.Conf     // as seen by the apply loop
+	appliedAt      storage.LogPosition // index and term of the last applied entry
+	conf           replica.Conf        // as seen by the apply loop
 	install        *snapshotInstall
 	incoming       *snapshotTransfer // a snapshot that is completely staged
 	accepted       bool              // raft has accepted the incoming snapshot
@@ -58,7 +58,7 @@ type logTruncation struct {
 type logWrite struct {
 	group    *raftGroup
 	job      *replica.AppendJob
-	truncate storage.Position
+	truncate storage.LogPosition
 }
 
 type pendingApply struct {
@@ -171,7 +171,7 @@ func (g *raftGroup) applyOne(e storage.Entry) {
 		return
 	}
 	res := g.sm.apply(g, e)
-	g.applied, g.appliedAt = e.Index, storage.Position{Index: e.Index, Term: e.Term}
+	g.applied, g.appliedAt = e.Index, storage.LogPosition{Index: e.Index, Term: e.Term}
 	if len(e.Data) == 0 {
 		switch {
 		case g.leaderTerm != e.Term:
@@ -200,7 +200,7 @@ func (g *raftGroup) applyConf(e storage.Entry) {
 	g.w.must(err)
 	next, refused := g.conf.Next(cc)
 	g.sm.applyConf(g, e, next)
-	g.applied, g.appliedAt, g.conf = e.Index, storage.Position{Index: e.Index, Term: e.Term}, next
+	g.applied, g.appliedAt, g.conf = e.Index, storage.LogPosition{Index: e.Index, Term: e.Term}, next
 	if c := cc.GetContext(); len(c) == 16 {
 		k := proposalKey{binary.BigEndian.Uint64(c), binary.BigEndian.Uint64(c[8:])}
 		if x := g.waiters[k]; x != nil && k.term == e.Term {

@@ -14,12 +14,12 @@ type memberState struct {
 	calls       []*metaCall
 	announced   bool
 	toldRemoved bool // a peer has reported that this node was removed
-	movers      map[storage.GroupID]*groupMover
+	movers      map[storage.RaftGroupID]*groupMover
 	silentSince map[int]silenceStart
 }
 
 func newMemberState() memberState {
-	return memberState{movers: map[storage.GroupID]*groupMover{}, silentSince: map[int]silenceStart{}}
+	return memberState{movers: map[storage.RaftGroupID]*groupMover{}, silentSince: map[int]silenceStart{}}
 }
 
 // reconcile starts the replicas that the placement map assigns to this node, and deletes those that
@@ -125,7 +125,7 @@ func (l *process) removeUnwanted(v *meta.View, r meta.Replica, seed *uint64) boo
 }
 
 // liveReplicaInLog returns the live replica of a group that the log records, or 0.
-func (l *process) liveReplicaInLog(g storage.GroupID) storage.ReplicaID {
+func (l *process) liveReplicaInLog(g storage.RaftGroupID) storage.ReplicaID {
 	f, err := readReplicaLog(l.logs, g)
 	l.must(err)
 	if !f.Recorded || f.Tombstone {
@@ -136,7 +136,7 @@ func (l *process) liveReplicaInLog(g storage.GroupID) storage.ReplicaID {
 
 // erase deletes a replica in three steps: it writes a tombstone, deletes the state, and deletes the
 // log. If seed modulo 6 is a step's index, the node crashes before that step.
-func (l *process) erase(g storage.GroupID, id storage.ReplicaID, seed *uint64) {
+func (l *process) erase(g storage.RaftGroupID, id storage.ReplicaID, seed *uint64) {
 	w := l.w
 	var sm stateMachine = &metaMachine{w: w, store: l.store}
 	if g != meta.MetaGroup {
@@ -149,7 +149,7 @@ func (l *process) erase(g storage.GroupID, id storage.ReplicaID, seed *uint64) {
 	steps := []func(){
 		func() {
 			b := l.logs.NewBatch()
-			b.PutReplica(storage.ReplicaMeta{Group: g, Replica: id, State: storage.ReplicaTombstone})
+			b.PutReplica(storage.ReplicaRecord{Group: g, Replica: id, State: storage.ReplicaTombstone})
 			l.commit(b)
 		},
 		func() { l.deleteState(sm) },
@@ -246,7 +246,7 @@ func (l *process) deleteState(sm stateMachine) {
 	l.must(l.states.Install(id, lower, upper))
 }
 
-func (l *process) deleteLog(id storage.GroupID) {
+func (l *process) deleteLog(id storage.RaftGroupID) {
 	b := l.logs.NewBatch()
 	b.DropGroup(id)
 	l.commit(b)

@@ -15,7 +15,7 @@ import (
 type folderCopy struct {
 	log, state *memstore.Store
 	membership membership
-	timesLed   map[storage.GroupID]int
+	timesLed   map[storage.RaftGroupID]int
 }
 
 // saveFolderCopy keeps a copy of the disk after a crash.
@@ -49,7 +49,7 @@ func (n *node) restore(seed uint64) bool {
 	p := n.folderCopies[at]
 	then, now := p.log.Crash(0), n.log.Crash(0)
 	n.log = n.log.Crash(0) // reading a copy must not change the disk
-	for g := storage.GroupID(0); int(g) <= w.settings.Groups; g++ {
+	for g := storage.RaftGroupID(0); int(g) <= w.settings.Groups; g++ {
 		if !n.isExpendable(g) || p.membership != n.membership || p.timesLed[g] != n.timesLed[g] || n.replicaIn(then, g) != n.replicaIn(now, g) {
 			return false
 		}
@@ -68,7 +68,7 @@ func (n *node) restore(seed uint64) bool {
 }
 
 // replicaIn returns the live replica of a raft group that a log records, or 0.
-func (n *node) replicaIn(s *memstore.Store, g storage.GroupID) storage.ReplicaID {
+func (n *node) replicaIn(s *memstore.Store, g storage.RaftGroupID) storage.ReplicaID {
 	logs, err := storage.NewLog(s, slog.New(slog.DiscardHandler))
 	n.w.must(err)
 	f, err := readReplicaLog(logs, g)

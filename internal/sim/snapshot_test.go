@@ -132,7 +132,7 @@ func (l *process) receiveSnapshot(p *snapshotTransfer) bool {
 }
 
 // termsKey returns the log key that stores the terms of a raft group's entries.
-func termsKey(g storage.GroupID) []byte { return []byte{'t', byte(g)} }
+func termsKey(g storage.RaftGroupID) []byte { return []byte{'t', byte(g)} }
 
 // installStep runs the next step of the snapshot install.
 func (g *raftGroup) installStep() bool {
@@ -147,8 +147,8 @@ func (g *raftGroup) installStep() bool {
 	switch step {
 	case replica.InstallMark:
 		b := l.logs.NewBatch()
-		b.PutInstall(storage.Install{Group: g.id, Replica: g.replica, To: to})
-		b.PutNode(termsKey(g.id), x.job.Terms.Marshal())
+		b.PutInstallMarker(storage.InstallMarker{Group: g.id, Replica: g.replica, To: to})
+		b.PutNodeRecord(termsKey(g.id), x.job.Terms.Marshal())
 		l.commit(b)
 	case replica.InstallState:
 		l.applyAll(g)

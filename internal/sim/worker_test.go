@@ -46,7 +46,7 @@ type heldLease struct {
 
 func newWorker(w *world, i int) *worker {
 	x := &worker{
-		client:        &client{w: w, name: fmt.Sprintf("w%d", i), group: storage.GroupID(1 + i%w.settings.Groups), stream: &clientStream{node: 1}},
+		client:        &client{w: w, name: fmt.Sprintf("w%d", i), group: storage.RaftGroupID(1 + i%w.settings.Groups), stream: &clientStream{node: 1}},
 		consumerGroup: repository.GroupID(1 + (i/w.settings.Groups)%w.settings.Consumers),
 		endedLeases:   map[leaseKey]bool{},
 	}

@@ -211,7 +211,7 @@ func (w *world) node(i int) *node {
 // group returns a running replica, or nil.
 func (w *world) group(n, g int) *raftGroup {
 	if x := w.node(n); x != nil && x.proc != nil {
-		return x.proc.group(storage.GroupID(g))
+		return x.proc.group(storage.RaftGroupID(g))
 	}
 	return nil
 }
@@ -245,7 +245,7 @@ func (w *world) step(o op) bool {
 	case opRestore:
 		return n.restore(o.n)
 	case opFlip:
-		return n.flipBit(storage.GroupID(o.b), o.n)
+		return n.flipBit(storage.RaftGroupID(o.b), o.n)
 	case opClock:
 		n.clockOffset += time.Duration(int64(o.n)-1<<32) * time.Millisecond
 		w.maxClockOffset = max(w.maxClockOffset, n.clockOffset)
@@ -275,7 +275,7 @@ func (w *world) repos(g int) (names []string) {
 	return names
 }
 
-func partitionOf(g storage.GroupID) repository.PartitionID { return repository.PartitionID(g - 1) }
+func partitionOf(g storage.RaftGroupID) repository.PartitionID { return repository.PartitionID(g - 1) }
 
 func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 2)) }
 
@@ -287,7 +287,7 @@ func (w *world) printStats() {
 	}
 	fmt.Printf("flips met: %d, gone by mistake: %d\n", w.detectedFlips, w.falseExits)
 	for g := 0; g <= w.settings.Groups; g++ {
-		t := w.oracle.groups[storage.GroupID(g)]
+		t := w.oracle.groups[storage.RaftGroupID(g)]
 		n := uint64(0)
 		for _, r := range t.repos {
 			n += uint64(r.head)

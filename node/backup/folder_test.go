@@ -60,7 +60,7 @@ type folderContents struct {
 	id       identity.Identity
 	of       member.Membership
 	view     *meta.View
-	replicas []storage.ReplicaMeta
+	replicas []storage.ReplicaRecord
 	hard     []storage.HardState
 	applied  []uint64
 	last     []uint64
@@ -91,7 +91,7 @@ func inspect(t *testing.T, dir string) (f folderContents) {
 		noError(t, err)
 		f.replicas, err = log.Replicas()
 		noError(t, err)
-		for g := range storage.GroupID(3) {
+		for g := range storage.RaftGroupID(3) {
 			hard, err := log.HardState(g)
 			noError(t, err)
 			index, _, err := store.Applied()
@@ -107,11 +107,11 @@ func inspect(t *testing.T, dir string) (f folderContents) {
 }
 
 // continues checks that log, state and map agree, a jump and a term behind the given positions.
-func (f folderContents) continues(t *testing.T, old folderContents, name string, from []storage.Position) {
+func (f folderContents) continues(t *testing.T, old folderContents, name string, from []storage.LogPosition) {
 	t.Helper()
 	for g, at := range from {
 		at.Index, at.Term = at.Index+1<<40, at.Term+1
-		equal(t, "replica", f.replicas[g], storage.ReplicaMeta{Group: storage.GroupID(g), Replica: f.view.Replicas[g].ID, State: storage.ReplicaLive, Truncated: at})
+		equal(t, "replica", f.replicas[g], storage.ReplicaRecord{Group: storage.RaftGroupID(g), Replica: f.view.Replicas[g].ID, State: storage.ReplicaLive, Truncated: at})
 		equal(t, "hard state", f.hard[g], storage.HardState{Term: at.Term, Commit: at.Index})
 		equal(t, "applied", f.applied[g], at.Index)
 	}

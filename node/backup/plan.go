@@ -113,7 +113,7 @@ func (all survivingFolders) plan(empty []uint) (*Plan, []groupSource, error) {
 	}
 	p := &Plan{ClusterID: first.membership.Cluster.String(), Cluster: first.membership.Name, Node: first.membership.Node, Folder: first.dir}
 	var sources []groupSource
-	for g := range storage.GroupID(first.membership.Partitions) + 1 {
+	for g := range storage.RaftGroupID(first.membership.Partitions) + 1 {
 		if g != meta.MetaGroup && slices.Contains(empty, uint(g-1)) {
 			sources = append(sources, groupSource{from: first, empty: true})
 			continue
@@ -131,7 +131,7 @@ func (all survivingFolders) plan(empty []uint) (*Plan, []groupSource, error) {
 	}
 	p.GivenUp = otherMembers(view, first.id.Node)
 	for i, x := range sources {
-		p.Groups = append(p.Groups, all.groupOutcome(storage.GroupID(i), x, view))
+		p.Groups = append(p.Groups, all.groupOutcome(storage.RaftGroupID(i), x, view))
 	}
 	return p, sources, nil
 }
@@ -140,20 +140,20 @@ func (all survivingFolders) plan(empty []uint) (*Plan, []groupSource, error) {
 // of any group in any folder. All groups of a cluster have had the same number of jumps, so after
 // the next Jump this is above every index that the partition ever used.
 func (all survivingFolders) positionEmptyPartitions(sources []groupSource) {
-	var last storage.Position
+	var last storage.LogPosition
 	for g, x := range sources {
 		last.Index, last.Term = max(last.Index, x.copy.Last.Index), max(last.Term, x.copy.Term)
 		for _, s := range all {
-			_, to := s.log.Bounds(storage.GroupID(g))
+			_, to := s.log.Bounds(storage.RaftGroupID(g))
 			last.Index = max(last.Index, to)
-			if hard, err := s.log.HardState(storage.GroupID(g)); err == nil { // on an error, the hard state itself is damaged
+			if hard, err := s.log.HardState(storage.RaftGroupID(g)); err == nil { // on an error, the hard state itself is damaged
 				last.Term = max(last.Term, hard.Term)
 			}
 		}
 	}
 	for g := range sources {
 		if sources[g].empty {
-			sources[g].copy = cluster.StoredReplica{Group: storage.GroupID(g), Last: last, Term: last.Term}
+			sources[g].copy = cluster.StoredReplica{Group: storage.RaftGroupID(g), Last: last, Term: last.Term}
 		}
 	}
 }
@@ -170,7 +170,7 @@ func otherMembers(v *meta.View, self identity.NodeID) []Member {
 }
 
 // groupOutcome describes the recovery of one group.
-func (all survivingFolders) groupOutcome(g storage.GroupID, x groupSource, view *meta.View) GroupPlan {
+func (all survivingFolders) groupOutcome(g storage.RaftGroupID, x groupSource, view *meta.View) GroupPlan {
 	o := GroupPlan{
 		Meta: g == meta.MetaGroup, From: x.from.dir, Applied: x.copy.Applied, Committed: x.copy.Commit, Last: x.copy.Last.Index, Term: x.copy.Last.Term,
 		Voters: []string{}, Absent: []string{},

@@ -27,7 +27,7 @@ func TestNothingIsLostOnlyWithBothMajorities(t *testing.T) {
 		{ids{1, 2, 3}, ids{1, 3, 4}, ids{1, 2, 3, 4}, false},
 		{ids{1, 3, 4}, ids{1, 2, 3}, ids{1, 2, 3, 4}, false},
 	} {
-		x := cluster.StoredReplica{Conf: replica.Conf{Voters: c.voters, Outgoing: c.outgoing}, Last: storage.Position{Index: 9}}
+		x := cluster.StoredReplica{Conf: replica.Conf{Voters: c.voters, Outgoing: c.outgoing}, Last: storage.LogPosition{Index: 9}}
 		want := "what was acknowledged after entry 9, by c, d"
 		if c.safe {
 			want = "nothing: a majority of its voters is here"

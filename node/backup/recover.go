@@ -94,8 +94,8 @@ func (r *recovery) build() error {
 		if r.sources[g].empty {
 			continue
 		}
-		if err := r.copyState(storage.GroupID(g)); err != nil {
-			return fmt.Errorf("%s: take the copy of %s: %w", r.sources[g].from.dir, groupName(storage.GroupID(g)), err)
+		if err := r.copyState(storage.RaftGroupID(g)); err != nil {
+			return fmt.Errorf("%s: take the copy of %s: %w", r.sources[g].from.dir, groupName(storage.RaftGroupID(g)), err)
 		}
 	}
 	if err := r.replay(); err != nil {
@@ -106,8 +106,8 @@ func (r *recovery) build() error {
 		return err
 	}
 	for g := range r.sources[1:] {
-		if err := r.reposition(storage.GroupID(g)+1, made.Replicas[g+1]); err != nil {
-			return fmt.Errorf("move %s: %w", groupName(storage.GroupID(g)+1), err)
+		if err := r.reposition(storage.RaftGroupID(g)+1, made.Replicas[g+1]); err != nil {
+			return fmt.Errorf("move %s: %w", groupName(storage.RaftGroupID(g)+1), err)
 		}
 	}
 	if err := r.putMeta(made, r.newPosition(meta.MetaGroup)); err != nil {
@@ -119,13 +119,13 @@ func (r *recovery) build() error {
 }
 
 // newPosition returns the index and term at which a group continues.
-func (r *recovery) newPosition(g storage.GroupID) storage.Position {
+func (r *recovery) newPosition(g storage.RaftGroupID) storage.LogPosition {
 	c := r.sources[g].copy
-	return storage.Position{Index: c.Last.Index + Jump, Term: c.Term + 1}
+	return storage.LogPosition{Index: c.Last.Index + Jump, Term: c.Term + 1}
 }
 
 // copyState copies a group's records into the new state, unchanged.
-func (r *recovery) copyState(g storage.GroupID) error {
+func (r *recovery) copyState(g storage.RaftGroupID) error {
 	from := r.sources[g].from.state
 	return r.stageRecords(g, from, func(_, v []byte) ([]byte, bool) { return v, true }, func(stage *storage.Stage, lower, upper []byte) error {
 		if err := stage.Seal(); err != nil {
@@ -136,7 +136,7 @@ func (r *recovery) copyState(g storage.GroupID) error {
 }
 
 // reposition installs a partition as the new replica id at its new position.
-func (r *recovery) reposition(g storage.GroupID, id storage.ReplicaID) error {
+func (r *recovery) reposition(g storage.RaftGroupID, id storage.ReplicaID) error {
 	at := r.newPosition(g)
 	if r.sources[g].empty {
 		return r.createEmpty(g, id, at)
@@ -153,12 +153,12 @@ func (r *recovery) reposition(g storage.GroupID, id storage.ReplicaID) error {
 			return errors.Join(failed, stage.Discard())
 		}
 		r.overdue.add(old)
-		return r.install(stage, storage.ReplicaMeta{Group: g, Replica: id, Truncated: at}, lower, upper)
+		return r.install(stage, storage.ReplicaRecord{Group: g, Replica: id, Truncated: at}, lower, upper)
 	})
 }
 
 // createEmpty installs a partition that has only its log position.
-func (r *recovery) createEmpty(g storage.GroupID, id storage.ReplicaID, at storage.Position) error {
+func (r *recovery) createEmpty(g storage.RaftGroupID, id storage.ReplicaID, at storage.LogPosition) error {
 	stage, err := r.state.NewStage(g)
 	if err != nil {
 		return err
@@ -167,13 +167,13 @@ func (r *recovery) createEmpty(g storage.GroupID, id storage.ReplicaID, at stora
 		return errors.Join(err, stage.Discard())
 	}
 	lower, upper := keyRange(g)
-	return r.install(stage, storage.ReplicaMeta{Group: g, Replica: id, Truncated: at}, lower, upper)
+	return r.install(stage, storage.ReplicaRecord{Group: g, Replica: id, Truncated: at}, lower, upper)
 }
 
 // stageRecords passes each record of a group through change, stages the records that change keeps,
 // and then calls end to install them.
 func (r *recovery) stageRecords(
-	g storage.GroupID, from *storage.State, change func(k, v []byte) ([]byte, bool), end func(stage *storage.Stage, lower, upper []byte) error,
+	g storage.RaftGroupID, from *storage.State, change func(k, v []byte) ([]byte, bool), end func(stage *storage.Stage, lower, upper []byte) error,
 ) error {
 	lower, upper := keyRange(g)
 	snapshot := from.SnapshotRange(lower, upper)
@@ -279,15 +279,17 @@ type offlineProposer struct{}
 var errOffline = errors.New("nothing is replicated while a data folder is recovered")
 
 // Propose implements actors.Proposer.
-func (offlineProposer) Propose(_ storage.GroupID, _ uint64, _ []byte, done func(any, error)) {
+func (offlineProposer) Propose(_ storage.RaftGroupID, _ uint64, _ []byte, done func(any, error)) {
 	done(nil, errOffline)
 }
 
 // ReadIndex implements actors.Proposer.
-func (offlineProposer) ReadIndex(_ storage.GroupID, done func(uint64, error)) { done(0, errOffline) }
+func (offlineProposer) ReadIndex(_ storage.RaftGroupID, done func(uint64, error)) {
+	done(0, errOffline)
+}
 
 // ReadAt implements actors.Proposer.
-func (offlineProposer) ReadAt(_ storage.GroupID, _ uint64, _, _ int, dst []byte) ([]byte, error) {
+func (offlineProposer) ReadAt(_ storage.RaftGroupID, _ uint64, _, _ int, dst []byte) ([]byte, error) {
 	return dst, storage.ErrCompacted
 }
 

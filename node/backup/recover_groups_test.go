@@ -23,7 +23,7 @@ func TestRecoverKeepsGroupsThatMetaLacks(t *testing.T) {
 	want, ok := inspect(t, newer).view.Group("late")
 	equal(t, "created", ok, true)
 	commit(t, newer, func(b *storage.LogBatch) {
-		b.Reset(0, storage.Position{Index: 5000, Term: 40}, storage.HardState{Term: 50, Commit: 5000})
+		b.Reset(0, storage.LogPosition{Index: 5000, Term: 40}, storage.HardState{Term: 50, Commit: 5000})
 	})
 	p, err := backup.Recover([]string{older, newer}, nil, 0, quiet)
 	noError(t, err)

@@ -13,9 +13,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-func (f folderContents) ends() (all []storage.Position) {
+func (f folderContents) ends() (all []storage.LogPosition) {
 	for g, last := range f.last {
-		all = append(all, storage.Position{Index: last, Term: f.hard[g].Term})
+		all = append(all, storage.LogPosition{Index: last, Term: f.hard[g].Term})
 	}
 	return all
 }
@@ -32,7 +32,7 @@ func commit(t *testing.T, dir string, build func(*storage.LogBatch)) {
 func testRecover(t *testing.T, old folderContents, dir string) {
 	// The node had joined, has started once more than the map knows, and has an uncommitted entry and a later term.
 	from := old.ends()
-	from[1] = storage.Position{Index: old.last[1] + 1, Term: 70}
+	from[1] = storage.LogPosition{Index: old.last[1] + 1, Term: 70}
 	old.id.Boot++
 	old.of.Founder = false
 	withLog(t, dir, func(log *storage.Log) {
@@ -64,7 +64,7 @@ func testRecover(t *testing.T, old folderContents, dir string) {
 func testEmptyPartition(t *testing.T, old folderContents, whole string) {
 	dir := clone(t, whole)
 	commit(t, dir, func(b *storage.LogBatch) {
-		b.Reset(2, storage.Position{Index: 5000, Term: 40}, storage.HardState{Term: 50, Commit: 5000})
+		b.Reset(2, storage.LogPosition{Index: 5000, Term: 40}, storage.HardState{Term: 50, Commit: 5000})
 	})
 	_, err := backup.Survey([]string{dir}, nil, quiet)
 	isError(t, "the state is behind the log", err, backup.ErrNoCopy)
@@ -77,7 +77,7 @@ func testEmptyPartition(t *testing.T, old folderContents, whole string) {
 	p, err = backup.Recover([]string{dir}, []uint{1}, 0, quiet)
 	noError(t, err)
 	equal(t, "outcome", p.Groups[2], backup.GroupPlan{Partition: 1, Voters: []string{}, Absent: []string{}, Lost: "everything: it begins anew, empty"})
-	inspect(t, dir).continues(t, old, "one", append(old.ends()[:2], storage.Position{Index: 5000, Term: 50}))
+	inspect(t, dir).continues(t, old, "one", append(old.ends()[:2], storage.LogPosition{Index: 5000, Term: 50}))
 }
 
 // Each refusal must release the folders for the next try.

@@ -210,12 +210,12 @@ func (t *restoreTarget) restoreMeta(f File, n meta.Node) (c meta.Cluster, replic
 }
 
 // restoredPosition returns the index and term at which a restored group continues.
-func restoredPosition(head *waystationv1.GroupHead) storage.Position {
-	return storage.Position{Index: head.GetIndex() + Jump, Term: head.GetTerm() + 1}
+func restoredPosition(head *waystationv1.GroupHead) storage.LogPosition {
+	return storage.LogPosition{Index: head.GetIndex() + Jump, Term: head.GetTerm() + 1}
 }
 
 func (t *restoreTarget) restorePartition(f File, replica storage.ReplicaID, old *repository.RetentionPreview) error {
-	g := storage.GroupID(f.Group)
+	g := storage.RaftGroupID(f.Group)
 	lower, upper := repository.KeyRange(repository.PartitionID(g - 1))
 	stage, err := t.state.NewStage(g)
 	if err != nil {
@@ -234,5 +234,5 @@ func (t *restoreTarget) restorePartition(f File, replica storage.ReplicaID, old 
 	if err != nil {
 		return err
 	}
-	return t.install(stage, storage.ReplicaMeta{Group: g, Replica: replica, Truncated: restoredPosition(head)}, lower, upper)
+	return t.install(stage, storage.ReplicaRecord{Group: g, Replica: replica, Truncated: restoredPosition(head)}, lower, upper)
 }

@@ -27,11 +27,11 @@ func testRestore(t *testing.T, old folderContents, e groupExports) {
 	noError(t, err)
 	equal(t, "partitions come first", said, []backup.File{m.Files[1], m.Files[2], m.Files[0]})
 	equal(t, "manifest", []any{m.ClusterID, m.Cluster, m.CreatedAt.IsZero()}, []any{fmt.Sprintf("%x", old.of.Cluster[:]), "backup-test", false})
-	var from []storage.Position
+	var from []storage.LogPosition
 	for g := range e {
 		h := e[g][0].GetHead()
 		equal(t, "head", []any{h.GetHashSeed(), h.GetTerm() > 0, h.GetIndex() > 0, len(h.GetConf()) > 0, h.GetLogTimeMs() > 0}, []any{old.of.HashSeed, true, true, true, g > 0})
-		from = append(from, storage.Position{Index: h.GetIndex(), Term: h.GetTerm()})
+		from = append(from, storage.LogPosition{Index: h.GetIndex(), Term: h.GetTerm()})
 	}
 	noError(t, os.MkdirAll(data+".restoring/log", 0o750))
 	_, err = backup.Restore(dir, data, "new", 0, quiet)

@@ -33,7 +33,7 @@ func openStores(dataDir string, logger *slog.Logger) (*dataStores, error) {
 func (s *dataStores) close() error { return errors.Join(s.state.Close(), s.log.Close()) }
 
 // putMeta installs the new meta records as a replica.
-func (s *dataStores) putMeta(made meta.RebootstrapResult, at storage.Position) error {
+func (s *dataStores) putMeta(made meta.RebootstrapResult, at storage.LogPosition) error {
 	stage, err := s.state.NewStage(meta.MetaGroup)
 	if err != nil {
 		return err
@@ -44,11 +44,11 @@ func (s *dataStores) putMeta(made meta.RebootstrapResult, at storage.Position) e
 		}
 	}
 	lower, upper := (*meta.Store)(nil).KeyRange()
-	return s.install(stage, storage.ReplicaMeta{Group: meta.MetaGroup, Replica: made.Replicas[0], Truncated: at}, lower, upper)
+	return s.install(stage, storage.ReplicaRecord{Group: meta.MetaGroup, Replica: made.Replicas[0], Truncated: at}, lower, upper)
 }
 
 // install turns the staged records into a live replica with an empty log.
-func (s *dataStores) install(stage *storage.Stage, r storage.ReplicaMeta, lower, upper []byte) error {
+func (s *dataStores) install(stage *storage.Stage, r storage.ReplicaRecord, lower, upper []byte) error {
 	if err := stage.Seal(); err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func TestSurveyCountsTheVoterOfEachFolder(t *testing.T) {
 	})
 	second := clone(t, first)
 	withLog(t, second, func(log *storage.Log) {
-		r := storage.ReplicaMeta{Group: 1, Replica: 101, State: storage.ReplicaLive, Truncated: log.Truncated(1)}
+		r := storage.ReplicaRecord{Group: 1, Replica: 101, State: storage.ReplicaLive, Truncated: log.Truncated(1)}
 		b := log.NewBatch()
 		b.PutReplica(r)
 		noError(t, b.Commit(true))

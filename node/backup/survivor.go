@@ -80,7 +80,7 @@ func (s *survivingFolder) closeStores() error {
 func (s *survivingFolder) close() error { return errors.Join(s.closeStores(), s.lock.Close()) }
 
 // copyOf returns this folder's copy of a group.
-func (s *survivingFolder) copyOf(g storage.GroupID) (cluster.StoredReplica, error) {
+func (s *survivingFolder) copyOf(g storage.RaftGroupID) (cluster.StoredReplica, error) {
 	if g == meta.MetaGroup {
 		return cluster.FindStoredReplica(s.log, g, func() (uint64, []byte, error) { return (*meta.Store)(nil).AppliedIn(s.state) })
 	}
@@ -93,7 +93,7 @@ func (s *survivingFolder) copyOf(g storage.GroupID) (cluster.StoredReplica, erro
 }
 
 // keyRange returns the bounds of a group's keys in the state.
-func keyRange(g storage.GroupID) (lower, upper []byte) {
+func keyRange(g storage.RaftGroupID) (lower, upper []byte) {
 	if g == meta.MetaGroup {
 		return (*meta.Store)(nil).KeyRange()
 	}
@@ -132,7 +132,7 @@ func (all survivingFolders) close() error {
 }
 
 // bestCopy returns the most complete copy of a group.
-func (all survivingFolders) bestCopy(g storage.GroupID) (from *survivingFolder, best cluster.StoredReplica, err error) {
+func (all survivingFolders) bestCopy(g storage.RaftGroupID) (from *survivingFolder, best cluster.StoredReplica, err error) {
 	var errs []error
 	for _, s := range all {
 		c, err := s.copyOf(g)
@@ -150,14 +150,14 @@ func (all survivingFolders) bestCopy(g storage.GroupID) (from *survivingFolder, 
 }
 
 // noCopyRemedy returns the advice for a group without a usable copy.
-func noCopyRemedy(g storage.GroupID) string {
+func noCopyRemedy(g storage.RaftGroupID) string {
 	if g == meta.MetaGroup {
 		return "or restore a backup"
 	}
 	return fmt.Sprintf("or restore a backup, or restart it without data with --empty-partition %d (its packets are lost, the other partitions are kept)", g-1)
 }
 
-func groupName(g storage.GroupID) string {
+func groupName(g storage.RaftGroupID) string {
 	if g == meta.MetaGroup {
 		return "the cluster's own state"
 	}

@@ -15,7 +15,7 @@ import (
 // checksumAt computes the checksum of this node's replica right after entry index is applied. It
 // calls armed once the replica is waiting for that entry. Failures are reported in the response;
 // the only error returned is that of armed.
-func (c *Copies) checksumAt(ctx context.Context, g storage.GroupID, index uint64, armed func() error) (*peerv1.VerifyResponse, error) {
+func (c *Copies) checksumAt(ctx context.Context, g storage.RaftGroupID, index uint64, armed func() error) (*peerv1.VerifyResponse, error) {
 	armedSnapshot, err := c.cfg.Engine.ViewAt(g, index)
 	if errors.Is(err, cluster.ErrIndexPassed) {
 		return &peerv1.VerifyResponse{Passed: true, Index: c.cfg.Engine.Status(g).Applied}, nil
@@ -44,7 +44,7 @@ func (c *Copies) checksumAt(ctx context.Context, g storage.GroupID, index uint64
 
 // failureResponse builds the response for an unreadable replica. It passes a damaged replica to
 // Config.Damaged, which quarantines it if other replicas exist.
-func (c *Copies) failureResponse(g storage.GroupID, err error) *peerv1.VerifyResponse {
+func (c *Copies) failureResponse(g storage.RaftGroupID, err error) *peerv1.VerifyResponse {
 	out := &peerv1.VerifyResponse{Error: err.Error(), Damaged: isDamage(err)}
 	if out.GetDamaged() {
 		given := c.cfg.Damaged(g, err)
@@ -53,7 +53,7 @@ func (c *Copies) failureResponse(g storage.GroupID, err error) *peerv1.VerifyRes
 	return out
 }
 
-func (c *Copies) checksumSnapshot(ctx context.Context, g storage.GroupID, snapshot *cluster.StateView) (*peerv1.VerifyResponse, error) {
+func (c *Copies) checksumSnapshot(ctx context.Context, g storage.RaftGroupID, snapshot *cluster.StateView) (*peerv1.VerifyResponse, error) {
 	end, err := c.acquireRead(ctx)
 	if err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ type Config struct {
 	Calls      *meta.Calls
 	Partitions []*actors.Partition
 	// Damaged is called for a damaged replica, and reports whether the replica was quarantined.
-	Damaged func(g storage.GroupID, err error) bool
+	Damaged func(g storage.RaftGroupID, err error) bool
 	// BytesPerSecond limits the total rate at which this node's replicas are read.
 	BytesPerSecond int
 	Logger         *slog.Logger
@@ -70,7 +70,7 @@ func (c *Copies) acquireRead(ctx context.Context) (end func(), err error) {
 	}
 }
 
-func (c *Copies) partition(g storage.GroupID) *actors.Partition {
+func (c *Copies) partition(g storage.RaftGroupID) *actors.Partition {
 	if g == meta.MetaGroup || int(g) > len(c.cfg.Partitions) {
 		return nil
 	}

@@ -24,7 +24,7 @@ const exportChunkBytes = 256 << 10
 // Export streams a raft group's state, with all payloads that it refers to, from the group's
 // leader. It sends the head first, and then the range stream in chunks. send may block to apply
 // backpressure. A chunk is valid only during the call of send.
-func (c *Copies) Export(ctx context.Context, g storage.GroupID, send func(*waystationv1.ExportGroupResponse) error) error {
+func (c *Copies) Export(ctx context.Context, g storage.RaftGroupID, send func(*waystationv1.ExportGroupResponse) error) error {
 	if int(g) > len(c.cfg.Partitions) {
 		return fmt.Errorf("export group %d: %w", g, errNoGroup)
 	}
@@ -56,7 +56,7 @@ func isDiskFull(err error) bool {
 	return errors.Is(err, storage.ErrNoRoom) || status.Code(err) == codes.ResourceExhausted
 }
 
-func (c *Copies) exportFrom(ctx context.Context, g storage.GroupID, n identity.NodeID, send func(*waystationv1.ExportGroupResponse) error) error {
+func (c *Copies) exportFrom(ctx context.Context, g storage.RaftGroupID, n identity.NodeID, send func(*waystationv1.ExportGroupResponse) error) error {
 	if n == c.cfg.Self {
 		return c.exportLocal(ctx, g, send)
 	}
@@ -82,7 +82,7 @@ func (c *Copies) exportFrom(ctx context.Context, g storage.GroupID, n identity.N
 	}
 }
 
-func (c *Copies) exportLocal(ctx context.Context, g storage.GroupID, send func(*waystationv1.ExportGroupResponse) error) error {
+func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send func(*waystationv1.ExportGroupResponse) error) error {
 	if !c.cfg.Engine.Status(g).Leads {
 		return fmt.Errorf("export group %d: this node does not lead it", g)
 	}
@@ -123,7 +123,7 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.GroupID, send func(*
 }
 
 // awaitReadIndex blocks until this node has applied all acknowledged entries.
-func (c *Copies) awaitReadIndex(ctx context.Context, g storage.GroupID) error {
+func (c *Copies) awaitReadIndex(ctx context.Context, g storage.RaftGroupID) error {
 	done := make(chan error, 1)
 	c.cfg.Engine.ReadIndex(g, func(_ uint64, err error) { done <- err })
 	select {

@@ -24,7 +24,7 @@ type peerService struct {
 
 // Verify implements peerv1.CopiesServer.
 func (s *peerService) Verify(q *peerv1.VerifyRequest, stream grpc.ServerStreamingServer[peerv1.VerifyResponse]) error {
-	out, err := s.c.checksumAt(stream.Context(), storage.GroupID(q.GetGroup()), q.GetIndex(), func() error {
+	out, err := s.c.checksumAt(stream.Context(), storage.RaftGroupID(q.GetGroup()), q.GetIndex(), func() error {
 		return stream.Send(&peerv1.VerifyResponse{})
 	})
 	if err != nil {
@@ -35,15 +35,15 @@ func (s *peerService) Verify(q *peerv1.VerifyRequest, stream grpc.ServerStreamin
 
 // Advance implements peerv1.CopiesServer.
 func (s *peerService) Advance(ctx context.Context, q *peerv1.AdvanceRequest) (*peerv1.AdvanceResponse, error) {
-	if err := s.c.advance(ctx, storage.GroupID(q.GetGroup()), q.GetIndex()); err != nil {
+	if err := s.c.advance(ctx, storage.RaftGroupID(q.GetGroup()), q.GetIndex()); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	return &peerv1.AdvanceResponse{Applied: s.c.cfg.Engine.Status(storage.GroupID(q.GetGroup())).Applied}, nil
+	return &peerv1.AdvanceResponse{Applied: s.c.cfg.Engine.Status(storage.RaftGroupID(q.GetGroup())).Applied}, nil
 }
 
 // Export implements peerv1.CopiesServer.
 func (s *peerService) Export(q *peerv1.ExportRequest, stream grpc.ServerStreamingServer[peerv1.ExportResponse]) error {
-	err := s.c.exportLocal(stream.Context(), storage.GroupID(q.GetGroup()), func(r *waystationv1.ExportGroupResponse) error {
+	err := s.c.exportLocal(stream.Context(), storage.RaftGroupID(q.GetGroup()), func(r *waystationv1.ExportGroupResponse) error {
 		return stream.Send(&peerv1.ExportResponse{Head: r.GetHead(), Data: r.GetData()})
 	})
 	if errors.Is(err, storage.ErrNoRoom) {
@@ -56,7 +56,7 @@ func (s *peerService) Export(q *peerv1.ExportRequest, stream grpc.ServerStreamin
 }
 
 // advance proposes no-op entries until this node has applied index.
-func (c *Copies) advance(ctx context.Context, g storage.GroupID, index uint64) error {
+func (c *Copies) advance(ctx context.Context, g storage.RaftGroupID, index uint64) error {
 	for c.cfg.Engine.Status(g).Applied < index {
 		if err := c.proposeNoOp(ctx, g); err != nil {
 			return fmt.Errorf("advance group %d: %w", g, err)
@@ -67,7 +67,7 @@ func (c *Copies) advance(ctx context.Context, g storage.GroupID, index uint64) e
 
 // proposeNoOp proposes one entry and waits until it is applied. The entry changes nothing, except
 // that it may expire packets that are due anyway.
-func (c *Copies) proposeNoOp(ctx context.Context, g storage.GroupID) error {
+func (c *Copies) proposeNoOp(ctx context.Context, g storage.RaftGroupID) error {
 	if g == meta.MetaGroup {
 		return c.cfg.Calls.RaiseFeature(ctx, c.cfg.Meta.View().Cluster.FeatureLevel)
 	}

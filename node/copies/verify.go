@@ -29,7 +29,7 @@ func (c *Copies) Verify(ctx context.Context, limit time.Duration) (*waystationv1
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	out := &waystationv1.VerifyClusterResponse{}
-	for g := range storage.GroupID(len(c.cfg.Partitions) + 1) {
+	for g := range storage.RaftGroupID(len(c.cfg.Partitions) + 1) {
 		v := &waystationv1.VerifiedGroup{Meta: g == meta.MetaGroup}
 		if g != meta.MetaGroup {
 			v.Partition = uint32(g) - 1
@@ -41,7 +41,7 @@ func (c *Copies) Verify(ctx context.Context, limit time.Duration) (*waystationv1
 }
 
 // verifyGroup compares the replicas of one group, and writes the result to v.
-func (c *Copies) verifyGroup(ctx context.Context, g storage.GroupID, v *waystationv1.VerifiedGroup) {
+func (c *Copies) verifyGroup(ctx context.Context, g storage.RaftGroupID, v *waystationv1.VerifiedGroup) {
 	for try, distance := range compareDistances {
 		leader, applied, err := c.findLeader(ctx, g)
 		if err != nil {
@@ -61,7 +61,7 @@ func (c *Copies) verifyGroup(ctx context.Context, g storage.GroupID, v *waystati
 
 // findLeader returns the node that leads a group, and its applied index. It waits up to armTimeout
 // for a group without a leader.
-func (c *Copies) findLeader(ctx context.Context, g storage.GroupID) (n identity.NodeID, applied uint64, err error) {
+func (c *Copies) findLeader(ctx context.Context, g storage.RaftGroupID) (n identity.NodeID, applied uint64, err error) {
 	limited, cancel := context.WithTimeout(ctx, armTimeout)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -73,7 +73,7 @@ func (c *Copies) findLeader(ctx context.Context, g storage.GroupID) (n identity.
 		term := uint64(0)
 		for node, r := range reports {
 			for _, x := range r.GetGroups() {
-				if storage.GroupID(x.GetGroup()) == g && x.GetError() == "" && x.GetLeader() == x.GetReplica() && x.GetTerm() > term {
+				if storage.RaftGroupID(x.GetGroup()) == g && x.GetError() == "" && x.GetLeader() == x.GetReplica() && x.GetTerm() > term {
 					n, applied, term = node, x.GetApplied(), x.GetTerm()
 				}
 			}
@@ -99,7 +99,7 @@ type replicaCheck struct {
 
 // compareAt collects the checksums of all replicas of a group at index. If a replica was already
 // past index, it returns true and leaves no replicas and no error in v.
-func (c *Copies) compareAt(ctx context.Context, g storage.GroupID, leader identity.NodeID, index uint64, v *waystationv1.VerifiedGroup) (passed bool) {
+func (c *Copies) compareAt(ctx context.Context, g storage.RaftGroupID, leader identity.NodeID, index uint64, v *waystationv1.VerifiedGroup) (passed bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	list := c.newReplicaChecks(g)
@@ -133,7 +133,7 @@ func (c *Copies) compareAt(ctx context.Context, g storage.GroupID, leader identi
 }
 
 // newReplicaChecks returns a replicaCheck for each replica of the group that should be running.
-func (c *Copies) newReplicaChecks(g storage.GroupID) (list []*replicaCheck) {
+func (c *Copies) newReplicaChecks(g storage.RaftGroupID) (list []*replicaCheck) {
 	view := c.cfg.Meta.View()
 	for _, r := range view.GroupReplicas(g) {
 		if !r.State.Runs() {
@@ -164,7 +164,7 @@ func (c *Copies) awaitArmed(ctx context.Context, list []*replicaCheck) {
 }
 
 // advanceLeader makes the group's current leader apply entries up to index.
-func (c *Copies) advanceLeader(ctx context.Context, g storage.GroupID, leader identity.NodeID, index uint64) error {
+func (c *Copies) advanceLeader(ctx context.Context, g storage.RaftGroupID, leader identity.NodeID, index uint64) error {
 	err := retryOnLeader(ctx, leader,
 		func(n identity.NodeID) error { return c.advanceAt(ctx, g, n, index) },
 		func() (identity.NodeID, error) {
@@ -177,7 +177,7 @@ func (c *Copies) advanceLeader(ctx context.Context, g storage.GroupID, leader id
 	return nil
 }
 
-func (c *Copies) advanceAt(ctx context.Context, g storage.GroupID, n identity.NodeID, index uint64) error {
+func (c *Copies) advanceAt(ctx context.Context, g storage.RaftGroupID, n identity.NodeID, index uint64) error {
 	if n == c.cfg.Self {
 		return c.advance(ctx, g, index)
 	}
@@ -219,7 +219,7 @@ func retryOnLeader(ctx context.Context, leader identity.NodeID, do func(identity
 }
 
 // requestChecksum gets the checksum of one local or remote replica. It closes a.armed.
-func (c *Copies) requestChecksum(ctx context.Context, g storage.GroupID, index uint64, a *replicaCheck) *peerv1.VerifyResponse {
+func (c *Copies) requestChecksum(ctx context.Context, g storage.RaftGroupID, index uint64, a *replicaCheck) *peerv1.VerifyResponse {
 	armed := sync.OnceFunc(func() { close(a.armed) })
 	defer armed()
 	var out *peerv1.VerifyResponse
@@ -235,7 +235,7 @@ func (c *Copies) requestChecksum(ctx context.Context, g storage.GroupID, index u
 	return out
 }
 
-func (c *Copies) requestPeerChecksum(ctx context.Context, g storage.GroupID, index uint64, n identity.NodeID, armed func()) (*peerv1.VerifyResponse, error) {
+func (c *Copies) requestPeerChecksum(ctx context.Context, g storage.RaftGroupID, index uint64, n identity.NodeID, armed func()) (*peerv1.VerifyResponse, error) {
 	peer, err := c.peerClient(n)
 	if err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ const ackGracePeriod = 500 * time.Millisecond
 // healthy voter has that index on disk by now.
 type commitHistory struct {
 	mu     sync.Mutex
-	groups map[storage.GroupID]*commitSamples
+	groups map[storage.RaftGroupID]*commitSamples
 }
 
 // commitSamples holds two commit indexes of one term. They were sampled at least ackGracePeriod
@@ -27,13 +27,13 @@ type commitSamples struct {
 }
 
 // observe records a leader's commit index at time now.
-func (a *commitHistory) observe(g storage.GroupID, term, commit uint64, now time.Duration) {
+func (a *commitHistory) observe(g storage.RaftGroupID, term, commit uint64, now time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	x := a.groups[g]
 	if x == nil || x.term != term {
 		if a.groups == nil {
-			a.groups = map[storage.GroupID]*commitSamples{}
+			a.groups = map[storage.RaftGroupID]*commitSamples{}
 		}
 		// The indexes that earlier leaders acknowledged are unknown, but not above commit.
 		a.groups[g] = &commitSamples{term: term, older: commit, newer: commit, at: now}
@@ -46,7 +46,7 @@ func (a *commitHistory) observe(g storage.GroupID, term, commit uint64, now time
 
 // expectedIndex returns the index that every voter of a group should have. Without a sample for the
 // term it returns commit.
-func (a *commitHistory) expectedIndex(g storage.GroupID, term, commit uint64) uint64 {
+func (a *commitHistory) expectedIndex(g storage.RaftGroupID, term, commit uint64) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if x := a.groups[g]; x != nil && x.term == term {

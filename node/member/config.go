@@ -76,7 +76,7 @@ type Components struct {
 // Callbacks holds the callbacks into the rest of the node that Run needs.
 type Callbacks struct {
 	// Machine returns the state machine of a partition's group.
-	Machine func(storage.GroupID) cluster.StateMachine
+	Machine func(storage.RaftGroupID) cluster.StateMachine
 	// Spread applies a consumer group change or a producer fence to the partitions that this node
 	// leads, and returns those partitions.
 	Spread func(context.Context, *peerv1.SpreadRequest) ([]uint32, error)
@@ -92,7 +92,7 @@ type Callbacks struct {
 	// SaveForgotten saves the entries that a local replica has but its group has lost; see
 	// cluster.Engine.Missing. It is called before the replica is deleted, and retried until it
 	// succeeds.
-	SaveForgotten func(storage.GroupID) error
+	SaveForgotten func(storage.RaftGroupID) error
 	// DiskFree returns the free disk space in bytes.
 	DiskFree func() int64
 	// Services registers the other gRPC services of the peer port, besides Peer.

@@ -110,9 +110,9 @@ func newFixture(t *testing.T, n byte) *fixture {
 	store := f.newStore()
 	store.LeaderStart(1)
 	f.p = &Components{Meta: store, Calls: meta.NewCalls(store, f, nil), Callbacks: Callbacks{
-		Machine:       func(g storage.GroupID) cluster.StateMachine { return testMachine{f.newStore(), g} },
+		Machine:       func(g storage.RaftGroupID) cluster.StateMachine { return testMachine{f.newStore(), g} },
 		ShouldResign:  func() bool { return false },
-		SaveForgotten: func(storage.GroupID) error { return f.asideErr },
+		SaveForgotten: func(storage.RaftGroupID) error { return f.asideErr },
 		Services:      func(*grpc.Server) {},
 	}}
 	f.parts.Store(f.p)
@@ -122,7 +122,7 @@ func newFixture(t *testing.T, n byte) *fixture {
 // testMachine is the state machine of any group.
 type testMachine struct {
 	*meta.Store
-	group storage.GroupID
+	group storage.RaftGroupID
 }
 
 func (m testMachine) KeyRange() (lower, upper []byte) {
@@ -136,7 +136,7 @@ func (f *fixture) newStore() *meta.Store {
 }
 
 // Propose implements meta.Proposer.
-func (f *fixture) Propose(_ storage.GroupID, _ uint64, data []byte, done func(any, error)) {
+func (f *fixture) Propose(_ storage.RaftGroupID, _ uint64, data []byte, done func(any, error)) {
 	f.applying.Lock()
 	defer f.applying.Unlock()
 	if f.failures > 0 {
@@ -186,7 +186,7 @@ func (f *fixture) among(count byte) *fixture {
 }
 
 // wish maps a group to node 1 as its leader, and to other nodes in a role.
-func (f *fixture) wish(g storage.GroupID, role meta.Role, others ...byte) {
+func (f *fixture) wish(g storage.RaftGroupID, role meta.Role, others ...byte) {
 	f.t.Helper()
 	w := meta.DesiredGroup{Group: g, Replicas: []meta.DesiredReplica{{Replica: storage.ReplicaID(g) + 1, Node: nodeID(1), Role: meta.Voter, Leader: true}}}
 	for _, n := range others {
@@ -198,7 +198,7 @@ func (f *fixture) wish(g storage.GroupID, role meta.Role, others ...byte) {
 }
 
 // settle reports that a group is as the map wants it.
-func (f *fixture) settle(g storage.GroupID) {
+func (f *fixture) settle(g storage.RaftGroupID) {
 	f.t.Helper()
 	at, _ := f.current().Placement(g)
 	report := &meta.ReportGroup{Group: g, Version: at.Version, Term: 9}
@@ -245,7 +245,7 @@ func (f *fixture) open() *fixture {
 // lead starts the founder's replicas, and waits until they lead.
 func (f *fixture) lead() *fixture {
 	f.t.Helper()
-	for g := range storage.GroupID(3) {
+	for g := range storage.RaftGroupID(3) {
 		must(f.t, f.startReplica(f.p, g, storage.ReplicaID(g)+1))
 		eventually(f.t, "leading", func() bool {
 			st := f.p.Engine.Status(g)
@@ -268,7 +268,7 @@ func (f *fixture) meet(other *fixture) {
 
 func (f *fixture) seed() []string { return []string{f.Addresses().Gossip} }
 
-func (f *fixture) quarantine(g storage.GroupID) {
+func (f *fixture) quarantine(g storage.RaftGroupID) {
 	f.t.Helper()
 	f.p.Engine.ReportDamage(storage.Damage{Group: g, Err: storage.ErrCorrupt})
 	eventually(f.t, "quarantine", func() bool { return errors.Is(f.p.Engine.Status(g).Err, cluster.ErrQuarantined) })

@@ -94,7 +94,7 @@ func (m *Member) leaderTableLoop() {
 	defer timer.Stop()
 	var partitions []leadership
 	var nodes []nodeAddresses
-	reported := map[storage.GroupID]leadership{}
+	reported := map[storage.RaftGroupID]leadership{}
 	queriedAt, throttle := time.Now(), &summaryThrottle{}
 	for {
 		v, hasRemoteGroups := p.Meta.View(), false
@@ -140,7 +140,7 @@ func (m *Member) appendNodeAddresses(v *meta.View, to []nodeAddresses) []nodeAdd
 
 // NotifyLeaderChanged signals that a group has a new leader, and triggers a refresh of the leader table. It
 // does not block.
-func (m *Member) NotifyLeaderChanged(storage.GroupID) {
+func (m *Member) NotifyLeaderChanged(storage.RaftGroupID) {
 	select {
 	case m.leaderChanged <- struct{}{}:
 	default:
@@ -149,7 +149,7 @@ func (m *Member) NotifyLeaderChanged(storage.GroupID) {
 
 // leaderOf returns a group's leader according to the local replica. here is false if there is no
 // working local replica.
-func (m *Member) leaderOf(p *Components, v *meta.View, g storage.GroupID) (l leadership, here bool) {
+func (m *Member) leaderOf(p *Components, v *meta.View, g storage.RaftGroupID) (l leadership, here bool) {
 	st := p.Engine.Status(g)
 	if st.Err != nil || st.Conf.Empty() {
 		return l, false
@@ -162,7 +162,7 @@ func (m *Member) leaderOf(p *Components, v *meta.View, g storage.GroupID) (l lea
 }
 
 // queryLeaders asks all nodes for the leaders that they know.
-func (m *Member) queryLeaders(v *meta.View) map[storage.GroupID]leadership {
+func (m *Member) queryLeaders(v *meta.View) map[storage.RaftGroupID]leadership {
 	ctx, cancel := context.WithTimeout(m.ctx, leaderQueryInterval)
 	defer cancel()
 	return newestLeaders(v, m.Reports(ctx))
@@ -170,11 +170,11 @@ func (m *Member) queryLeaders(v *meta.View) map[storage.GroupID]leadership {
 
 // newestLeaders returns each group's leader according to the reports. The highest term wins,
 // because a former leader may not know yet that it was replaced.
-func newestLeaders(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse) map[storage.GroupID]leadership {
-	reported := map[storage.GroupID]leadership{}
+func newestLeaders(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse) map[storage.RaftGroupID]leadership {
+	reported := map[storage.RaftGroupID]leadership{}
 	for _, r := range reports {
 		for _, x := range r.GetGroups() {
-			g := storage.GroupID(x.GetGroup())
+			g := storage.RaftGroupID(x.GetGroup())
 			if n, ok := v.NodeOf(g, storage.ReplicaID(x.GetLeader())); ok && x.GetTerm() >= reported[g].term {
 				reported[g] = leadership{n, x.GetTerm()}
 			}

@@ -77,7 +77,7 @@ func parseBelonging(data []byte) (Membership, error) {
 
 // loadMembership reads the membership record. found is false for a new data folder.
 func loadMembership(log *storage.Log) (b Membership, found bool, err error) {
-	data, err := log.Node(membershipKey())
+	data, err := log.NodeRecord(membershipKey())
 	if errors.Is(err, storage.ErrNotFound) {
 		return Membership{}, false, nil
 	}
@@ -92,7 +92,7 @@ func loadMembership(log *storage.Log) (b Membership, found bool, err error) {
 
 func saveMembership(log *storage.Log, b Membership) error {
 	batch := log.NewBatch()
-	batch.PutNode(membershipKey(), b.append(nil))
+	batch.PutNodeRecord(membershipKey(), b.append(nil))
 	if err := batch.Commit(true); err != nil {
 		return fmt.Errorf("record membership: %w", err)
 	}
@@ -121,7 +121,7 @@ func TombstoneOldMeta(log *storage.Log, b *Membership) error {
 			continue
 		}
 		batch := log.NewBatch()
-		batch.PutReplica(storage.ReplicaMeta{Group: r.Group, Replica: r.Replica, State: storage.ReplicaTombstone})
+		batch.PutReplica(storage.ReplicaRecord{Group: r.Group, Replica: r.Replica, State: storage.ReplicaTombstone})
 		if err := batch.Commit(true); err != nil {
 			return fmt.Errorf("write tombstone for replica %d of meta: %w", r.Replica, err)
 		}

@@ -51,8 +51,8 @@ func TestOnlyAnOlderMetaReplicaIsBuried(t *testing.T) {
 	for seed := range uint64(30) {
 		f, successor := newFixture(t, 1), storage.ReplicaID(4+seed%3)
 		batch := f.cfg.Log.NewBatch()
-		batch.PutReplica(storage.ReplicaMeta{Group: 0, Replica: 5, State: storage.ReplicaLive})
-		batch.PutReplica(storage.ReplicaMeta{Group: 1, Replica: 2, State: storage.ReplicaLive})
+		batch.PutReplica(storage.ReplicaRecord{Group: 0, Replica: 5, State: storage.ReplicaLive})
+		batch.PutReplica(storage.ReplicaRecord{Group: 1, Replica: 2, State: storage.ReplicaLive})
 		must(t, batch.Commit(true))
 		must(t, TombstoneOldMeta(f.cfg.Log, &Membership{Replica: successor}))
 		f.cfg.Log = f.crash(seed)

@@ -30,7 +30,7 @@ const idleMoveInterval = time.Second
 // moverTable holds the movers of the groups that this node leads or has led.
 type moverTable struct {
 	mu     sync.Mutex
-	groups map[storage.GroupID]*groupMover
+	groups map[storage.RaftGroupID]*groupMover
 }
 
 // groupMover is the mover of one group. Only moverLoop uses mover.
@@ -54,11 +54,11 @@ type finishedStep struct {
 	outcome mover.StepOutcome
 }
 
-func (x *moverTable) get(g storage.GroupID) *groupMover {
+func (x *moverTable) get(g storage.RaftGroupID) *groupMover {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.groups == nil {
-		x.groups = map[storage.GroupID]*groupMover{}
+		x.groups = map[storage.RaftGroupID]*groupMover{}
 	}
 	if x.groups[g] == nil {
 		x.groups[g] = &groupMover{mover: mover.New(mover.DefaultConfig())}
@@ -213,7 +213,7 @@ func outcomeOf(k mover.Kind, err error) mover.StepOutcome {
 	return mover.Unknown
 }
 
-func (m *Member) executeStep(p *Components, g storage.GroupID, term uint64, s mover.Step, done func(error)) {
+func (m *Member) executeStep(p *Components, g storage.RaftGroupID, term uint64, s mover.Step, done func(error)) {
 	switch s.Kind {
 	case mover.Report:
 		done(m.callMeta(func(ctx context.Context) error { return p.Calls.ReportGroup(ctx, *s.Report) }))
@@ -227,7 +227,7 @@ func (m *Member) executeStep(p *Components, g storage.GroupID, term uint64, s mo
 }
 
 // moveStatus describes the current step and wait reasons of group g, which this node leads.
-func (m *Member) moveStatus(g storage.GroupID) string {
+func (m *Member) moveStatus(g storage.RaftGroupID) string {
 	m.movers.mu.Lock()
 	defer m.movers.mu.Unlock()
 	if x := m.movers.groups[g]; x != nil {

@@ -70,7 +70,7 @@ func (m *Member) replaceStaleMetaReplica(p *Components) {
 // replaceCopiedReplica asks meta for a successor of the replica copied, which ran in a copy of the
 // data folder. That replica has acknowledged entries that this folder lacks, so its id must never
 // vote again. Entries that only the local replica has are saved first.
-func (m *Member) replaceCopiedReplica(p *Components, g storage.GroupID, copied storage.ReplicaID) (next storage.ReplicaID, err error) {
+func (m *Member) replaceCopiedReplica(p *Components, g storage.RaftGroupID, copied storage.ReplicaID) (next storage.ReplicaID, err error) {
 	if err := m.saveForgottenEntries(p, g); err != nil {
 		return 0, err
 	}
@@ -174,7 +174,7 @@ func (m *Member) deleteStaleReplicas(p *Components, v *meta.View) *meta.View {
 	return p.Meta.View()
 }
 
-func (m *Member) deleteStaleReplica(p *Components, r storage.ReplicaMeta) error {
+func (m *Member) deleteStaleReplica(p *Components, r storage.ReplicaRecord) error {
 	if errors.Is(p.Engine.Status(r.Group).Err, cluster.ErrNoGroup) {
 		// The replica must be running to be compared and deleted.
 		if err := p.Engine.JoinGroup(r.Group, r.Replica, p.Machine(r.Group)); err != nil && !errors.Is(err, cluster.ErrQuarantined) {
@@ -197,7 +197,7 @@ var errNotCompared = errors.New("no other node can say yet whether the cluster h
 // compareWithGroup checks whether a replica that is about to be deleted has committed entries that
 // its group has lost. A group member learns this from its leader's messages, but this replica may
 // have been replaced while the node was down.
-func (m *Member) compareWithGroup(p *Components, g storage.GroupID) error {
+func (m *Member) compareWithGroup(p *Components, g storage.RaftGroupID) error {
 	own := p.Engine.Status(g)
 	if own.Err != nil {
 		return nil // it is damaged, or was already compared
@@ -241,11 +241,11 @@ func (m *Member) retryComparison(p *Components) error {
 // newestReport returns the report on group g with the highest term, and within that term the
 // highest commit index. The term comes first because a node that just restarted may have more
 // entries, but different ones. silent is true if a node of an older version reported without terms.
-func newestReport(g storage.GroupID, reports map[identity.NodeID]*peerv1.ReportResponse) (best *peerv1.GroupReport, silent bool) {
+func newestReport(g storage.RaftGroupID, reports map[identity.NodeID]*peerv1.ReportResponse) (best *peerv1.GroupReport, silent bool) {
 	for _, report := range reports {
 		for _, r := range report.GetGroups() {
 			switch {
-			case storage.GroupID(r.GetGroup()) != g || r.GetError() != "":
+			case storage.RaftGroupID(r.GetGroup()) != g || r.GetError() != "":
 			case len(r.GetTerms()) == 0:
 				silent = true
 			case best == nil || cmp.Or(cmp.Compare(r.GetTerm(), best.GetTerm()), cmp.Compare(r.GetTermsTo(), best.GetTermsTo())) > 0:

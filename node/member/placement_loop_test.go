@@ -14,7 +14,7 @@ import (
 func TestNewLeadershipForgetsOldSilences(t *testing.T) {
 	for _, interrupted := range []bool{false, true} {
 		f := newFixture(t, 1).among(3).open()
-		for g := range storage.GroupID(3) {
+		for g := range storage.RaftGroupID(3) {
 			f.settle(g)
 		}
 		synctest.Test(t, func(t *testing.T) {

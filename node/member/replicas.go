@@ -141,7 +141,7 @@ func (m *Member) ensureReplica(p *Components, r meta.Replica) {
 
 // startReplica starts a replica. The founder's first replicas create their groups. All other
 // replicas join, and catch up from their leaders.
-func (m *Member) startReplica(p *Components, g storage.GroupID, id storage.ReplicaID) error {
+func (m *Member) startReplica(p *Components, g storage.RaftGroupID, id storage.ReplicaID) error {
 	b := m.Membership()
 	if b.Founder && id <= meta.FirstReplica+storage.ReplicaID(b.Partitions) {
 		return p.Engine.AddGroup(g, id, p.Machine(g))
@@ -205,7 +205,7 @@ func (m *Member) deleteReplica(p *Components, v *meta.View, r meta.Replica) erro
 }
 
 // removeFromEngine deletes a replica after saving the entries that only it has.
-func (m *Member) removeFromEngine(p *Components, g storage.GroupID) error {
+func (m *Member) removeFromEngine(p *Components, g storage.RaftGroupID) error {
 	if err := m.saveForgottenEntries(p, g); err != nil {
 		return err
 	}
@@ -213,7 +213,7 @@ func (m *Member) removeFromEngine(p *Components, g storage.GroupID) error {
 }
 
 // saveForgottenEntries saves the entries that the local replica of g has but its group has lost.
-func (m *Member) saveForgottenEntries(p *Components, g storage.GroupID) error {
+func (m *Member) saveForgottenEntries(p *Components, g storage.RaftGroupID) error {
 	if err := m.compareWithGroup(p, g); err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestReplicaOfAnEarlierStartIsDeleted(t *testing.T) {
-	stored, mapped := storage.ReplicaMeta{Group: 1, Replica: 5, State: storage.ReplicaLive}, meta.Replica{Group: 1, ID: 5}
+	stored, mapped := storage.ReplicaRecord{Group: 1, Replica: 5, State: storage.ReplicaLive}, meta.Replica{Group: 1, ID: 5}
 	for name, remove := range map[string]func(*fixture) error{
 		"erase":   func(f *fixture) error { return f.deleteReplica(f.p, f.current(), mapped) },
 		"forsake": func(f *fixture) error { return f.deleteStaleReplica(f.p, stored) },

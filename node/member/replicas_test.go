@@ -25,15 +25,17 @@ func learner(t *testing.T) (*fixture, *stubPeer) {
 	return f, peer
 }
 
-func (f *fixture) running(g storage.GroupID) storage.ReplicaID { return f.p.Engine.Status(g).Replica }
+func (f *fixture) running(g storage.RaftGroupID) storage.ReplicaID {
+	return f.p.Engine.Status(g).Replica
+}
 
-func (f *fixture) stateOf(g storage.GroupID, id storage.ReplicaID) meta.ReplicaState {
+func (f *fixture) stateOf(g storage.RaftGroupID, id storage.ReplicaID) meta.ReplicaState {
 	r, _ := f.current().Replica(g, id)
 	return r.State
 }
 
 // compareUntil compares the map with the engine until replica id of g runs, or none if id is 0.
-func (f *fixture) compareUntil(g storage.GroupID, id storage.ReplicaID) {
+func (f *fixture) compareUntil(g storage.RaftGroupID, id storage.ReplicaID) {
 	f.t.Helper()
 	eventually(f.t, fmt.Sprint("replica ", id), func() bool { f.reconcile(); return f.running(g) == id })
 }
@@ -70,7 +72,7 @@ func TestReplicaFollowsTheMap(t *testing.T) {
 }
 
 func TestQuarantinedReplicaIsReplaced(t *testing.T) {
-	for g, old := range map[storage.GroupID]storage.ReplicaID{0: 4, 1: 5} {
+	for g, old := range map[storage.RaftGroupID]storage.ReplicaID{0: 4, 1: 5} {
 		f, _ := learner(t)
 		f.admitted.Store(true)
 		f.reconcile()

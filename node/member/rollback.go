@@ -82,7 +82,7 @@ func (m *Member) ackedForHello(of identity.NodeID) string {
 		all = e.Acked()
 	} else if b := m.membership.Load(); b != nil {
 		for g := range b.Partitions + 1 {
-			list, err := cluster.StoredAcked(m.cfg.Log, storage.GroupID(g))
+			list, err := cluster.StoredAcked(m.cfg.Log, storage.RaftGroupID(g))
 			if err != nil {
 				m.log.Warn("cannot read what other nodes' replicas acknowledged", "group", g, "err", err)
 			}

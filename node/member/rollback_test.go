@@ -26,7 +26,7 @@ func TestHelloOfManyPartitions(t *testing.T) {
 	view, batch := &meta.View{}, log.NewBatch()
 	want := map[identity.NodeID][]replica.Acked{}
 	next := storage.ReplicaID(1 << 32)
-	for g := range storage.GroupID(partitions + 1) {
+	for g := range storage.RaftGroupID(partitions + 1) {
 		var list []replica.Acked
 		for n := range byte(nodes) {
 			a := replica.Acked{Replica: next, Term: term, Index: 1 << 40}
@@ -37,7 +37,7 @@ func TestHelloOfManyPartitions(t *testing.T) {
 				want[id] = append(want[id], a)
 			}
 		}
-		batch.PutNode(binary.BigEndian.AppendUint32([]byte("acked/"), uint32(g)), cluster.AppendAcked(nil, list))
+		batch.PutNodeRecord(binary.BigEndian.AppendUint32([]byte("acked/"), uint32(g)), cluster.AppendAcked(nil, list))
 	}
 	if err := batch.Commit(true); err != nil {
 		t.Fatal(err)

@@ -80,7 +80,7 @@ func TestHelloQuarantinesARolledBackReplica(t *testing.T) {
 	hello(12)
 	f.forwardPendingAcks(f.p.Engine)
 	hello(13)
-	for g := storage.GroupID(1); g <= 3; g++ {
+	for g := storage.RaftGroupID(1); g <= 3; g++ {
 		_ = f.startReplica(f.p, g, storage.ReplicaID(10+g)) // the status has the error
 		eventually(t, "quarantine", func() bool { return errors.Is(f.p.Engine.Status(g).Err, cluster.ErrQuarantined) })
 	}

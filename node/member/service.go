@@ -156,7 +156,7 @@ func (s *peerService) Report(_ context.Context, q *peerv1.ReportRequest) (*peerv
 	}
 	if q.GetTerms() {
 		for _, r := range out.GetGroups() {
-			if st := p.Engine.Status(storage.GroupID(r.GetGroup())); st.Err == nil {
+			if st := p.Engine.Status(storage.RaftGroupID(r.GetGroup())); st.Err == nil {
 				r.Terms, r.TermsTo = st.Terms.Marshal(), st.Commit
 			}
 		}

@@ -12,7 +12,7 @@ import (
 // ReportsForLeaderless reports whether this node exports the metrics of a group that has no leader. Among the
 // voters that can reach each other, the one with the lowest replica id does, so that a sum over all
 // nodes counts the group once.
-func (m *Member) ReportsForLeaderless(g storage.GroupID) bool {
+func (m *Member) ReportsForLeaderless(g storage.RaftGroupID) bool {
 	st := m.parts.Load().Engine.Status(g)
 	return standsIn(&st, func(r storage.ReplicaID) bool {
 		n, ok := m.nodeOfReplica(g, r)
@@ -39,7 +39,7 @@ func standsIn(st *cluster.Status, reachable func(storage.ReplicaID) bool) bool {
 
 // LacksCopy reports whether a group has fewer durable copies than it should have voters. It is true
 // only on the group's leader, or on the stand-in for a missing leader.
-func (m *Member) LacksCopy(g storage.GroupID) bool {
+func (m *Member) LacksCopy(g storage.RaftGroupID) bool {
 	p := m.parts.Load()
 	st := p.Engine.Status(g)
 	if !st.Leads {

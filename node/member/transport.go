@@ -53,7 +53,7 @@ func (m *Member) admitPeer(h transport.Hello) error {
 }
 
 // nodeOfReplica returns the node that hosts a replica.
-func (m *Member) nodeOfReplica(g storage.GroupID, r storage.ReplicaID) (identity.NodeID, bool) {
+func (m *Member) nodeOfReplica(g storage.RaftGroupID, r storage.ReplicaID) (identity.NodeID, bool) {
 	p := m.parts.Load()
 	if p == nil {
 		return identity.NodeID{}, false
@@ -64,7 +64,7 @@ func (m *Member) nodeOfReplica(g storage.GroupID, r storage.ReplicaID) (identity
 // onPeerExit is called when the process of node n has exited. It triggers elections in the groups
 // that n led.
 func (m *Member) onPeerExit(n identity.NodeID) {
-	m.gate.ReportExit(func(g storage.GroupID, r storage.ReplicaID) bool {
+	m.gate.ReportExit(func(g storage.RaftGroupID, r storage.ReplicaID) bool {
 		at, ok := m.nodeOfReplica(g, r)
 		return ok && at == n
 	})

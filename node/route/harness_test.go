@@ -177,7 +177,7 @@ func (c *threeNodes) settled() {
 	for i := range testPartitions {
 		p := repository.PartitionID(i)
 		c.w.mu.Lock()
-		at := c.w.logs[storage.GroupID(p)+1].leader
+		at := c.w.logs[storage.RaftGroupID(p)+1].leader
 		c.w.mu.Unlock()
 		if at < 0 {
 			continue
@@ -280,7 +280,7 @@ func (g *groupRegistry) Missing(name string) *refuse.Refusal {
 func (w *toyReplication) command(ctx context.Context, p repository.PartitionID, add func(*repository.EntryBuilder)) error {
 	for {
 		w.mu.Lock()
-		at := w.logs[storage.GroupID(p)+1].leader
+		at := w.logs[storage.RaftGroupID(p)+1].leader
 		w.mu.Unlock()
 		err := errDropped
 		if at >= 0 {

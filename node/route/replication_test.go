@@ -26,7 +26,7 @@ var (
 // every node. Leaders change when the test says so.
 type toyReplication struct {
 	mu      sync.Mutex
-	logs    map[storage.GroupID]*toyLog
+	logs    map[storage.RaftGroupID]*toyLog
 	nodes   []*testNode
 	jobs    []func()
 	changed chan struct{} // closed when a leader changes
@@ -56,11 +56,11 @@ type toyEntry struct {
 
 func newToyReplication(partitions int) *toyReplication {
 	w := &toyReplication{
-		logs: map[storage.GroupID]*toyLog{}, changed: make(chan struct{}),
+		logs: map[storage.RaftGroupID]*toyLog{}, changed: make(chan struct{}),
 		wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{}),
 	}
 	for i := range partitions {
-		w.logs[storage.GroupID(i+1)] = &toyLog{leader: -1, last: 5, term: 1, entries: map[uint64][]byte{}}
+		w.logs[storage.RaftGroupID(i+1)] = &toyLog{leader: -1, last: 5, term: 1, entries: map[uint64][]byte{}}
 	}
 	return w
 }
@@ -95,7 +95,7 @@ func (w *toyReplication) step() bool {
 		return true
 	}
 	type todo struct {
-		g storage.GroupID
+		g storage.RaftGroupID
 		e toyEntry
 	}
 	var list []todo
@@ -127,7 +127,7 @@ type toyProposer struct {
 }
 
 // Propose implements actors.Proposer.
-func (p toyProposer) Propose(g storage.GroupID, term uint64, data []byte, done func(any, error)) {
+func (p toyProposer) Propose(g storage.RaftGroupID, term uint64, data []byte, done func(any, error)) {
 	w := p.w
 	w.mu.Lock()
 	l := w.logs[g]
@@ -143,7 +143,7 @@ func (p toyProposer) Propose(g storage.GroupID, term uint64, data []byte, done f
 	w.signal()
 }
 
-func (w *toyReplication) append(g storage.GroupID, by int, data []byte, done func(any, error)) {
+func (w *toyReplication) append(g storage.RaftGroupID, by int, data []byte, done func(any, error)) {
 	l := w.logs[g]
 	l.last++
 	l.entries[l.last] = data
@@ -151,7 +151,7 @@ func (w *toyReplication) append(g storage.GroupID, by int, data []byte, done fun
 }
 
 // ReadIndex implements actors.Proposer.
-func (p toyProposer) ReadIndex(g storage.GroupID, done func(uint64, error)) {
+func (p toyProposer) ReadIndex(g storage.RaftGroupID, done func(uint64, error)) {
 	w := p.w
 	w.mu.Lock()
 	l := w.logs[g]
@@ -168,7 +168,7 @@ func (p toyProposer) ReadIndex(g storage.GroupID, done func(uint64, error)) {
 }
 
 // ReadAt implements actors.Proposer.
-func (p toyProposer) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
+func (p toyProposer) ReadAt(g storage.RaftGroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
 	p.w.reading[p.at].RLock()
 	defer p.w.reading[p.at].RUnlock()
 	p.w.mu.Lock()
@@ -183,7 +183,7 @@ func (p toyProposer) ReadAt(g storage.GroupID, index uint64, off, n int, dst []b
 // hold pauses or resumes applying a partition's proposals.
 func (w *toyReplication) hold(p repository.PartitionID, held bool) {
 	w.mu.Lock()
-	w.logs[storage.GroupID(p)+1].held = held
+	w.logs[storage.RaftGroupID(p)+1].held = held
 	w.mu.Unlock()
 	w.signal()
 }
@@ -191,7 +191,7 @@ func (w *toyReplication) hold(p repository.PartitionID, held bool) {
 // lead makes a node the leader of a partition, or leaves it without one for -1. The former leader's
 // proposals stay in the log, but are no longer awaited.
 func (w *toyReplication) lead(p repository.PartitionID, to int) {
-	g := storage.GroupID(p) + 1
+	g := storage.RaftGroupID(p) + 1
 	w.mu.Lock()
 	l := w.logs[g]
 	old, term := l.leader, l.term
@@ -245,7 +245,7 @@ type clusterView struct {
 func (s *clusterView) Leader(p repository.PartitionID) (Leader, bool) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
-	l := s.w.logs[storage.GroupID(p)+1]
+	l := s.w.logs[storage.RaftGroupID(p)+1]
 	if l.leader < 0 {
 		return Leader{}, false
 	}

@@ -29,13 +29,13 @@ const (
 type admissionControl struct {
 	partitions []*actors.Partition
 	// voters returns the nodes that hold a raft group's voters.
-	voters func(g storage.GroupID) []identity.NodeID
+	voters func(g storage.RaftGroupID) []identity.NodeID
 	// headroom returns the bytes that a node may write before it reaches its disk reserve (negative
 	// below the reserve), and whether the node has reported that recently.
 	headroom func(n identity.NodeID) (bytes int64, known bool)
 	// logPressure returns how close the log that is retained for a snapshot is to its limit, from 0
 	// to 1.
-	logPressure func(g storage.GroupID) float64
+	logPressure func(g storage.RaftGroupID) float64
 	// nodeName supplies the node names in refusals. If it is nil, refusals name no node.
 	nodeName identity.Names
 }
@@ -63,7 +63,7 @@ func (a *admissionControl) update() {
 
 // refusalFor returns the function that decides whether a partition refuses a packet, or nil if it
 // accepts all packets.
-func (a *admissionControl) refusalFor(g storage.GroupID) func() *refuse.Refusal {
+func (a *admissionControl) refusalFor(g storage.RaftGroupID) func() *refuse.Refusal {
 	if a.majorityLacksDisk(a.voters(g)) {
 		r := refuse.DiskFull(diskFullRetryAfter, a.slowestGroup(g), a.votersLowOnDisk(g)...)
 		return func() *refuse.Refusal { return r }
@@ -81,7 +81,7 @@ func (a *admissionControl) refusalFor(g storage.GroupID) func() *refuse.Refusal 
 }
 
 // votersLowOnDisk returns the names of a raft group's voters that are below their disk reserve.
-func (a *admissionControl) votersLowOnDisk(g storage.GroupID) (names []string) {
+func (a *admissionControl) votersLowOnDisk(g storage.RaftGroupID) (names []string) {
 	for _, n := range a.voters(g) {
 		if left, known := a.headroom(n); known && left < 0 && a.nodeName != nil {
 			names = append(names, a.nodeName(n))
@@ -91,7 +91,7 @@ func (a *admissionControl) votersLowOnDisk(g storage.GroupID) (names []string) {
 }
 
 // slowestGroup returns the consumer group with the most unsettled packets in a partition.
-func (a *admissionControl) slowestGroup(g storage.GroupID) string {
+func (a *admissionControl) slowestGroup(g storage.RaftGroupID) string {
 	for _, p := range a.partitions {
 		if p.Group() == g {
 			return p.MostBackloggedGroup()
@@ -128,7 +128,7 @@ func throttleDelay(pressure float64, now time.Time) time.Duration {
 func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 	pressure := n.engine.LogHoldPressure
 	if h.LogPressure != nil {
-		pressure = func(storage.GroupID) float64 { return h.LogPressure() }
+		pressure = func(storage.RaftGroupID) float64 { return h.LogPressure() }
 	}
 	n.admission = &admissionControl{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, logPressure: pressure, nodeName: n.member.NameOf}
 	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions(), n.disk.free.Load, n.logger)
@@ -139,7 +139,7 @@ func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 }
 
 // votersOf returns the nodes that hold a raft group's voters, as far as this node knows them.
-func (n *node) votersOf(g storage.GroupID) (nodes []identity.NodeID) {
+func (n *node) votersOf(g storage.RaftGroupID) (nodes []identity.NodeID) {
 	view := n.meta.View()
 	for _, r := range n.engine.Status(g).Conf.Voters {
 		if id, ok := view.NodeOf(g, r); ok {

@@ -42,13 +42,13 @@ func TestBrakesAskForVoters(t *testing.T) {
 	const room, low, silent = 1, -1, 0
 	disks, strained := [4]int64{}, 0.0
 	b := admissionControl{
-		voters:      func(g storage.GroupID) []identity.NodeID { return []identity.NodeID{{0}, {1}, {2}}[:g] },
+		voters:      func(g storage.RaftGroupID) []identity.NodeID { return []identity.NodeID{{0}, {1}, {2}}[:g] },
 		headroom:    func(n identity.NodeID) (int64, bool) { return disks[n[0]], disks[n[0]] != silent },
-		logPressure: func(storage.GroupID) float64 { return strained },
+		logPressure: func(storage.RaftGroupID) float64 { return strained },
 	}
 	for _, x := range []struct {
 		disks   [4]int64
-		voters  storage.GroupID
+		voters  storage.RaftGroupID
 		refused bool
 	}{
 		{[4]int64{room, room, room}, 3, false},

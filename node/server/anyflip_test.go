@@ -77,7 +77,7 @@ func stock(t *testing.T, dir string) *packetLedger {
 			t.Fatal(err)
 		}
 	}
-	for g := range storage.GroupID(n.partitions()) {
+	for g := range storage.RaftGroupID(n.partitions()) {
 		// A backup spills the payloads that it refers to.
 		if err := n.export(t.Context(), uint32(g)+1, func(*waystationv1.ExportGroupResponse) error { return nil }); err != nil {
 			t.Fatal(err)

@@ -104,9 +104,9 @@ func (x *fakePeer) connects(boot uint64) (why error) {
 	c.Self, c.Boot, c.Life, c.Name, c.Cluster = x.of.id, boot, 1, x.of.name, x.of.cluster
 	c.Feature, c.Format, c.TLS, c.Listener = meta.FeatureFirst, x.of.format, x.tls, l
 	c.Address = func(identity.NodeID) (string, bool) { return x.first.Addresses.Peer, true }
-	c.Resolve = func(storage.GroupID, storage.ReplicaID) (identity.NodeID, bool) { return to, true }
-	c.Receive = func(storage.GroupID, []*pb.Message) {}
-	c.ReceiveSnapshot = func(identity.NodeID, storage.GroupID, *pb.Message, io.Reader) error { return io.ErrUnexpectedEOF }
+	c.Resolve = func(storage.RaftGroupID, storage.ReplicaID) (identity.NodeID, bool) { return to, true }
+	c.Receive = func(storage.RaftGroupID, []*pb.Message) {}
+	c.ReceiveSnapshot = func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.Reader) error { return io.ErrUnexpectedEOF }
 	c.Logger, c.Registerer = slog.New(slog.DiscardHandler), prometheus.NewRegistry()
 	tr, err := transport.New(c)
 	if err != nil {

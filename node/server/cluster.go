@@ -73,7 +73,7 @@ func (c *clusterView) Verify(ctx context.Context, limit time.Duration) (*waystat
 
 // Export implements api.Cluster.
 func (c *clusterView) Export(ctx context.Context, group uint32, send func(*waystationv1.ExportGroupResponse) error) error {
-	return c.node.events.names().Wrap(c.node.copies.Export(ctx, storage.GroupID(group), send))
+	return c.node.events.names().Wrap(c.node.copies.Export(ctx, storage.RaftGroupID(group), send))
 }
 
 // Drain implements api.Cluster.

@@ -71,7 +71,7 @@ func (c *clusterView) stateOf(n *meta.Node, r *peerv1.ReportResponse) string {
 	return r.GetState()
 }
 
-func (c *clusterView) describeRaftGroup(id uint32, g storage.GroupID, view *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, nodes map[identity.NodeID]*waystationv1.Node) *waystationv1.Partition {
+func (c *clusterView) describeRaftGroup(id uint32, g storage.RaftGroupID, view *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, nodes map[identity.NodeID]*waystationv1.Node) *waystationv1.Partition {
 	d := &waystationv1.Partition{Id: id}
 	var leads *peerv1.GroupReport
 	for n, r := range reports {
@@ -105,7 +105,7 @@ func (c *clusterView) describeRaftGroup(id uint32, g storage.GroupID, view *meta
 }
 
 // replicaNodeID returns the id of the node that holds a replica.
-func replicaNodeID(view *meta.View, g storage.GroupID, replica uint64) string {
+func replicaNodeID(view *meta.View, g storage.RaftGroupID, replica uint64) string {
 	n, ok := view.NodeOf(g, storage.ReplicaID(replica))
 	if !ok {
 		return "?"
@@ -113,9 +113,9 @@ func replicaNodeID(view *meta.View, g storage.GroupID, replica uint64) string {
 	return n.String()
 }
 
-func groupReport(r *peerv1.ReportResponse, g storage.GroupID) *peerv1.GroupReport {
+func groupReport(r *peerv1.ReportResponse, g storage.RaftGroupID) *peerv1.GroupReport {
 	for _, x := range r.GetGroups() {
-		if storage.GroupID(x.GetGroup()) == g {
+		if storage.RaftGroupID(x.GetGroup()) == g {
 			return x
 		}
 	}

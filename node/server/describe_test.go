@@ -28,7 +28,7 @@ func fourNodes() (*meta.View, nodeReports) {
 			if g == 0 {
 				v.Nodes, reports[id] = append(v.Nodes, meta.Node{ID: id, State: meta.NodeActive}), &peerv1.ReportResponse{State: "serving"}
 			}
-			v.Replicas = append(v.Replicas, meta.Replica{Group: storage.GroupID(g), ID: storage.ReplicaID(10*g + n), Node: id})
+			v.Replicas = append(v.Replicas, meta.Replica{Group: storage.RaftGroupID(g), ID: storage.ReplicaID(10*g + n), Node: id})
 			r := &peerv1.GroupReport{
 				Group: uint32(g), Replica: 10*g + n, Leader: first, Term: 5, Commit: 100, Applied: 90 + n, BusyMs: uint32(n),
 				Voters: []uint64{first, first + 1, first + 2}, Learners: []uint64{first + 3}, Moves: fmt.Sprint("moves of ", n),

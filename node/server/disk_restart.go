@@ -36,7 +36,7 @@ func (e *diskFullError) Unwrap() error { return e.error }
 
 // wrapDiskFull wraps err in a diskFullError if its cause is a lack of space.
 func wrapDiskFull(dir string, err error) error {
-	if storage.NoSpace(err) {
+	if storage.IsNoSpace(err) {
 		return &diskFullError{dir, err}
 	}
 	return err

@@ -19,7 +19,7 @@ type copyCounter struct {
 // durableCopies counts the voters of a raft group that have all acknowledged entries on disk: the
 // leader, and each follower that has everything up to the leader's commit index. A node that is
 // starting, stopping or behind on meta does not count.
-func (c *copyCounter) durableCopies(g storage.GroupID, leads *peerv1.GroupReport) (n uint32) {
+func (c *copyCounter) durableCopies(g storage.RaftGroupID, leads *peerv1.GroupReport) (n uint32) {
 	for _, r := range leads.GetVoters() {
 		if node, ok := c.view.NodeOf(g, storage.ReplicaID(r)); ok && c.hasCommitted(node, g, r, leads) && c.serves(node) {
 			n++
@@ -53,7 +53,7 @@ func (c *copyCounter) serves(n identity.NodeID) bool {
 
 // hasCommitted reports whether a node's replica has all committed entries on disk, according to
 // both the leader's report and its own.
-func (c *copyCounter) hasCommitted(n identity.NodeID, g storage.GroupID, replica uint64, leads *peerv1.GroupReport) bool {
+func (c *copyCounter) hasCommitted(n identity.NodeID, g storage.RaftGroupID, replica uint64, leads *peerv1.GroupReport) bool {
 	if replica == leads.GetReplica() {
 		return true
 	}

@@ -145,7 +145,7 @@ func (f *fixture) eachPartition(what, want string, read func(*repository.Machine
 	}
 }
 
-func (f *fixture) quarantine(g storage.GroupID) {
+func (f *fixture) quarantine(g storage.RaftGroupID) {
 	f.t.Helper()
 	f.reportDamage(storage.Damage{Group: g, Err: storage.ErrCorrupt})
 	eventually(f.t, "quarantine", func() bool { return errors.Is(f.engine.Status(g).Err, cluster.ErrQuarantined) })

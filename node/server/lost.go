@@ -30,7 +30,7 @@ const Unconfirmed = "unconfirmed"
 
 // saveLostPackets writes the entries that this node's replica of g has and its raft group has lost
 // to a file, unless that was done before. The replica must not be deleted until it succeeds.
-func (n *node) saveLostPackets(g storage.GroupID) error {
+func (n *node) saveLostPackets(g storage.RaftGroupID) error {
 	missing, err := n.engine.LostEntries(g)
 	if err != nil || missing == nil {
 		return err

@@ -43,7 +43,7 @@ type lostPacketLine struct {
 // lostPacketWriter writes the lost entries of one raft group to a file.
 type lostPacketWriter struct {
 	log     entryReader
-	group   storage.GroupID
+	group   storage.RaftGroupID
 	missing *cluster.DivergenceError
 	cluster string
 
@@ -57,8 +57,8 @@ type lostPacketWriter struct {
 
 // entryReader is the part of storage.Log that lostPacketWriter needs.
 type entryReader interface {
-	Entries(g storage.GroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error)
-	Salvage(g storage.GroupID, index uint64) ([]byte, error)
+	Entries(g storage.RaftGroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error)
+	Salvage(g storage.RaftGroupID, index uint64) ([]byte, error)
 }
 
 func (lw *lostPacketWriter) groupLabel() string {

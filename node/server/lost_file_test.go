@@ -37,20 +37,20 @@ func TestLostPacketKeepsEveryField(t *testing.T) {
 // shortReads is a log from index 1 on that returns one entry at a time, and fails behind its last one.
 type shortReads []storage.Entry
 
-func (l shortReads) Entries(_ storage.GroupID, lo, _, _ uint64) ([]storage.Entry, error) {
+func (l shortReads) Entries(_ storage.RaftGroupID, lo, _, _ uint64) ([]storage.Entry, error) {
 	if lo > uint64(len(l)) {
 		return nil, errInjected
 	}
 	return l[lo-1 : lo], nil
 }
 
-func (shortReads) Salvage(storage.GroupID, uint64) ([]byte, error) { return nil, errInjected }
+func (shortReads) Salvage(storage.RaftGroupID, uint64) ([]byte, error) { return nil, errInjected }
 
 func TestLostFileIsWholeOrAbsent(t *testing.T) {
 	change := meta.EncodeEntry(&meta.OpenProducer{Name: "p"})
 	change[0] = envelope.Version1
 	for name, x := range map[string]struct {
-		group storage.GroupID
+		group storage.RaftGroupID
 		log   shortReads
 		file  string
 		gauge float64

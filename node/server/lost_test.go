@@ -59,7 +59,7 @@ func TestDamagedEntriesAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := log.NewBatch()
-	b.PutReplica(storage.ReplicaMeta{Group: 1, Replica: 2, State: storage.ReplicaLive, Truncated: storage.Position{Index: 5, Term: 5}})
+	b.PutReplica(storage.ReplicaRecord{Group: 1, Replica: 2, State: storage.ReplicaLive, Truncated: storage.LogPosition{Index: 5, Term: 5}})
 	b.Append(1, []storage.Entry{
 		publishing(t, 6, "agreed"), publishing(t, 7, "a", "b"), publishing(t, 8, "c", "lost", "d"), publishing(t, 9, "also lost"), publishing(t, 10, "e"),
 	})
@@ -120,7 +120,7 @@ func TestUnconfirmedPacketsAreMarked(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := log.NewBatch()
-	b.PutReplica(storage.ReplicaMeta{Group: 1, Replica: 2, State: storage.ReplicaLive, Truncated: storage.Position{Index: 5, Term: 5}})
+	b.PutReplica(storage.ReplicaRecord{Group: 1, Replica: 2, State: storage.ReplicaLive, Truncated: storage.LogPosition{Index: 5, Term: 5}})
 	b.Append(1, []storage.Entry{
 		publishingAt(t, 6, 1000, ""), publishingAt(t, 7, 1001, "", "own"), publishingAt(t, 8, 1500, ""), publishingAt(t, 9, 2001, ""), {Index: 10, Term: 7},
 	})

@@ -100,7 +100,7 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 		fs: x.fs, dir: x.cfg.DataDir, logger: x.logger, reg: x.reg, fatal: x.fatal, groups: n.keyRanges, damaged: n.reportDamage,
 	}
 	n.stores, err = openStores(disks, x.sizes)
-	if storage.NoSpace(err) && n.disk.removeBallastForQuota(err) {
+	if storage.IsNoSpace(err) && n.disk.removeBallastForQuota(err) {
 		n.stores, err = openStores(disks, x.sizes)
 	}
 	if err != nil {
@@ -191,7 +191,7 @@ func (n *node) startEngine(b *member.Membership, x *nodeDeps) (err error) {
 	c := cluster.DefaultConfig()
 	c.Log, c.State, c.Clock, c.Fatal = n.stores.log, n.stores.state, n.clock.NowMs, x.fatal
 	c.OnLeaderChange, c.HoldAtStart = n.member.NotifyLeaderChanged, true
-	c.ReadOnFollowers = func(g storage.GroupID) bool { return g == meta.MetaGroup }
+	c.ReadOnFollowers = func(g storage.RaftGroupID) bool { return g == meta.MetaGroup }
 	c.CheckSpace, c.DiskFull, c.FreeBytes = n.disk.checkSnapshotSpace, n.disk.full, n.disk.knownHeadroom
 	c.SpareBytes = n.disk.spillAllowance
 	c.Transport, c.Logger, c.Registerer = n.member.Transport(), n.logger, x.reg
@@ -319,7 +319,7 @@ func (n *node) raiseClock() error {
 
 // keyRanges returns each replica's range of keys. The state store calls it from its start on,
 // before the engine exists.
-func (n *node) keyRanges() []storage.GroupRange {
+func (n *node) keyRanges() []storage.RaftGroupRange {
 	if e := n.startedEngine.Load(); e != nil {
 		return e.Ranges()
 	}
@@ -334,7 +334,9 @@ func (n *node) reportDamage(d storage.Damage) {
 }
 
 // stateMachine returns the state machine of a partition's raft group.
-func (n *node) stateMachine(g storage.GroupID) cluster.StateMachine { return n.relay.Partitions()[g-1] }
+func (n *node) stateMachine(g storage.RaftGroupID) cluster.StateMachine {
+	return n.relay.Partitions()[g-1]
+}
 
 // transferLeaderships hands all of this node's leaderships to other nodes in parallel, where a
 // successor exists, and waits until that is done or ctx ends. Leaderships that the node wins later

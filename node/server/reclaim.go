@@ -94,7 +94,7 @@ func (r *spillReclaimer) reclaim(ctx context.Context) error {
 		err := r.state.Compact(ctx, lower, upper)
 		var after int64
 		if err == nil {
-			after, err = r.state.Usage(lower, upper)
+			after, err = r.state.EstimateDiskUsage(lower, upper)
 		}
 		if err != nil || after > s.needed+s.reclaimable()/2 {
 			r.pausedUntil[s.partition] = time.Now().Add(reclaimPause)
@@ -109,7 +109,7 @@ func (r *spillReclaimer) reclaim(ctx context.Context) error {
 func (r *spillReclaimer) measure(p *actors.Partition) (s spillUsage, err error) {
 	s.partition = p.ID()
 	lower, upper := repository.SpillRange(s.partition)
-	if s.used, err = r.state.Usage(lower, upper); err != nil {
+	if s.used, err = r.state.EstimateDiskUsage(lower, upper); err != nil {
 		return s, err
 	}
 	err = p.View(func(m *repository.Machine) error {

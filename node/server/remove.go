@@ -103,7 +103,7 @@ func removalBlocker(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResp
 }
 
 // leaderReport returns the report of a raft group's leader, or nil if there is no leader.
-func leaderReport(reports map[identity.NodeID]*peerv1.ReportResponse, g storage.GroupID) (leads *peerv1.GroupReport) {
+func leaderReport(reports map[identity.NodeID]*peerv1.ReportResponse, g storage.RaftGroupID) (leads *peerv1.GroupReport) {
 	for _, r := range reports {
 		x := groupReport(r, g)
 		if x != nil && x.GetError() == "" && x.GetLeader() == x.GetReplica() && x.GetReplica() != 0 && (leads == nil || x.GetTerm() > leads.GetTerm()) {
@@ -113,7 +113,7 @@ func leaderReport(reports map[identity.NodeID]*peerv1.ReportResponse, g storage.
 	return leads
 }
 
-func raftGroupName(g storage.GroupID) string {
+func raftGroupName(g storage.RaftGroupID) string {
 	if g == meta.MetaGroup {
 		return "meta"
 	}

@@ -31,7 +31,7 @@ type directProposer struct {
 	before  func(*storage.Entry) error
 }
 
-func (d *directProposer) Propose(_ storage.GroupID, term uint64, data []byte, done func(any, error)) {
+func (d *directProposer) Propose(_ storage.RaftGroupID, term uint64, data []byte, done func(any, error)) {
 	envelope.Envelope{Version: envelope.Version1, Kind: data[1], Term: term, TimeMs: 1}.Put(data)
 	e := storage.Entry{Term: term, Data: data}
 	if before := d.before; before != nil {

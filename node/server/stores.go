@@ -38,7 +38,7 @@ type storesConfig struct {
 	fatal func(error)
 	// groups returns each raft group's range of keys. damaged is called when a background task
 	// finds a raft group's data damaged.
-	groups  func() []storage.GroupRange
+	groups  func() []storage.RaftGroupRange
 	damaged func(storage.Damage)
 }
 
@@ -60,7 +60,7 @@ func openStores(d storesConfig, s resourcePlan) (*stores, error) {
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
-	st := &stores{log: log, state: state, markFormat: func() error { return storage.RaiseState(d.fs, stateCfg.Dir) }}
+	st := &stores{log: log, state: state, markFormat: func() error { return storage.RaiseStateFormat(d.fs, stateCfg.Dir) }}
 	if st.id, err = identity.Start(log, rand.Reader); err != nil {
 		return nil, errors.Join(fmt.Errorf("start in %s: %w", d.dir, err), st.close())
 	}
@@ -70,7 +70,7 @@ func openStores(d storesConfig, s resourcePlan) (*stores, error) {
 // quarantineIfReplaceable quarantines a replica with damaged payloads if the raft group can
 // continue without it and rebuild it from the other replicas. It reports whether the replica is
 // quarantined.
-func (s *stores) quarantineIfReplaceable(g storage.GroupID, err error) bool {
+func (s *stores) quarantineIfReplaceable(g storage.RaftGroupID, err error) bool {
 	e := s.engine.Load()
 	if e == nil {
 		return false

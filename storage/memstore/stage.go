@@ -10,13 +10,13 @@ import (
 // stage collects records outside the map. A crash loses it unless it is sealed.
 type stage struct {
 	store  *Store
-	group  storage.GroupID
+	group  storage.RaftGroupID
 	root   *treapNode
 	sealed bool // durable; no records can be added
 }
 
 // NewStage implements storage.KVStager.
-func (s *Store) NewStage(g storage.GroupID) (storage.KVStage, error) {
+func (s *Store) NewStage(g storage.RaftGroupID) (storage.KVStage, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.usable(); err != nil {
@@ -85,14 +85,14 @@ func (t *stage) Discard() error {
 }
 
 // Staged implements storage.KVStager.
-func (s *Store) Staged(g storage.GroupID) bool {
+func (s *Store) Staged(g storage.RaftGroupID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.stages[g] != nil && s.stages[g].sealed
 }
 
 // DropStage implements storage.KVStager.
-func (s *Store) DropStage(g storage.GroupID) error {
+func (s *Store) DropStage(g storage.RaftGroupID) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.usable(); err != nil {
@@ -104,7 +104,7 @@ func (s *Store) DropStage(g storage.GroupID) error {
 
 // Install implements storage.KVStager. If FailSync makes it fail, the seed of the next Crash
 // decides whether it took effect.
-func (s *Store) Install(g storage.GroupID, lower, upper []byte) error {
+func (s *Store) Install(g storage.RaftGroupID, lower, upper []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.usable(); err != nil {

@@ -24,14 +24,14 @@ type Store struct {
 	synced *treapNode
 	// pending are the roots after each commit that is not durable, in order.
 	pending []*treapNode
-	stages  map[storage.GroupID]*stage
+	stages  map[storage.RaftGroupID]*stage
 	fault   error
 	syncErr error
 	closed  bool
 }
 
 // New returns an empty store.
-func New() *Store { return &Store{stages: map[storage.GroupID]*stage{}} }
+func New() *Store { return &Store{stages: map[storage.RaftGroupID]*stage{}} }
 
 // Crash simulates a power loss. It closes the store, and returns a new one with the synced data,
 // the sealed stages, and a number of later commits chosen by the seed. It may be called after

@@ -47,13 +47,13 @@ func (n *engineModel) open(t *testing.T, d Disk) {
 	n.log, n.state = openLog(t, d), openState(t, d)
 }
 
-func appliedKey(g storage.GroupID) []byte { return fmt.Appendf(nil, "%d/applied", g) }
+func appliedKey(g storage.RaftGroupID) []byte { return fmt.Appendf(nil, "%d/applied", g) }
 
-func effectKey(g storage.GroupID, index uint64) []byte {
+func effectKey(g storage.RaftGroupID, index uint64) []byte {
 	return fmt.Appendf(nil, "%d/effect/%016x", g, index)
 }
 
-func appliedIn(t *testing.T, r storage.Reader, g storage.GroupID) uint64 {
+func appliedIn(t *testing.T, r storage.Reader, g storage.RaftGroupID) uint64 {
 	t.Helper()
 	v, err := r.Get(appliedKey(g))
 	if err == storage.ErrNotFound { //nolint:errorlint // it must not be wrapped
@@ -66,7 +66,7 @@ func appliedIn(t *testing.T, r storage.Reader, g storage.GroupID) uint64 {
 // replay checks the invariants that a start relies on, and applies the rest of the log.
 func (n *engineModel) replay(t *testing.T) {
 	t.Helper()
-	for g := range storage.GroupID(crashGroups) {
+	for g := range storage.RaftGroupID(crashGroups) {
 		first, last := n.log.Bounds(g)
 		applied := appliedIn(t, n.state, g)
 		if last < n.acked[g] {
@@ -88,7 +88,7 @@ func (n *engineModel) replay(t *testing.T) {
 
 func (n *engineModel) step(t *testing.T) {
 	t.Helper()
-	g := storage.GroupID(n.r.IntN(crashGroups))
+	g := storage.RaftGroupID(n.r.IntN(crashGroups))
 	switch n.r.IntN(8) {
 	case 0, 1, 2:
 		n.append(t)
@@ -107,7 +107,7 @@ func (n *engineModel) append(t *testing.T) {
 	t.Helper()
 	b := n.log.NewBatch()
 	last := n.acked
-	for g := range storage.GroupID(crashGroups) {
+	for g := range storage.RaftGroupID(crashGroups) {
 		for range n.r.IntN(3) {
 			last[g]++
 			b.Append(g, entries(last[g], last[g], 1, n.r.IntN(50_000)))
@@ -117,7 +117,7 @@ func (n *engineModel) append(t *testing.T) {
 	n.acked = last
 }
 
-func (n *engineModel) apply(t *testing.T, g storage.GroupID) {
+func (n *engineModel) apply(t *testing.T, g storage.RaftGroupID) {
 	t.Helper()
 	index := n.applied[g] + 1
 	es, err := n.log.Entries(g, index, index+1, 1)
@@ -129,7 +129,7 @@ func (n *engineModel) apply(t *testing.T, g storage.GroupID) {
 	n.applied[g] = index
 }
 
-func (n *engineModel) truncate(t *testing.T, g storage.GroupID) {
+func (n *engineModel) truncate(t *testing.T, g storage.RaftGroupID) {
 	t.Helper()
 	view, done := n.state.Durable()
 	durable := appliedIn(t, view, g)
@@ -138,11 +138,11 @@ func (n *engineModel) truncate(t *testing.T, g storage.GroupID) {
 		t.Fatalf("group %d: durable %d is ahead of applied %d", g, durable, n.applied[g])
 	}
 	b := n.log.NewBatch()
-	b.Truncate(g, storage.Position{Index: durable, Term: 1})
+	b.Truncate(g, storage.LogPosition{Index: durable, Term: 1})
 	must(t, b.Commit(n.r.IntN(2) == 0))
 }
 
-func (n *engineModel) checkEffects(t *testing.T, g storage.GroupID) {
+func (n *engineModel) checkEffects(t *testing.T, g storage.RaftGroupID) {
 	t.Helper()
 	next := uint64(1)
 	lower, upper := effectKey(g, 0), effectKey(g, ^uint64(0))

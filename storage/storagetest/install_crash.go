@@ -66,15 +66,15 @@ func NewInstaller(l *storage.Log, s *storage.State) *Installer { return &Install
 // Reopened continues with the stores opened after a crash.
 func (n *Installer) Reopened(l *storage.Log, s *storage.State) { n.Log, n.State, n.stage = l, s, nil }
 
-func groupRange(g storage.GroupID) (lower, upper []byte) {
+func groupRange(g storage.RaftGroupID) (lower, upper []byte) {
 	return fmt.Appendf(nil, "%d/", g), fmt.Appendf(nil, "%d0", g)
 }
 
 // Prepare writes the initial content of both groups.
 func (n *Installer) Prepare() error {
-	for _, g := range []storage.GroupID{installGroup, otherGroup} {
+	for _, g := range []storage.RaftGroupID{installGroup, otherGroup} {
 		b := n.Log.NewBatch()
-		b.PutReplica(storage.ReplicaMeta{Group: g, Replica: 7, State: storage.ReplicaLive})
+		b.PutReplica(storage.ReplicaRecord{Group: g, Replica: 7, State: storage.ReplicaLive})
 		b.Append(g, entries(1, oldLast, 1, 3000))
 		b.SetHardState(g, storage.HardState{Term: 1, Vote: 7, Commit: oldApplied})
 		if err := b.Commit(true); err != nil {
@@ -95,7 +95,7 @@ func (n *Installer) Prepare() error {
 	return nil
 }
 
-func (n *Installer) apply(g storage.GroupID, index uint64) error {
+func (n *Installer) apply(g storage.RaftGroupID, index uint64) error {
 	b := n.State.NewBatch()
 	b.Set(effectKey(g, index), data(index, 2000))
 	b.Set(appliedKey(g), binary.BigEndian.AppendUint64(nil, index))
@@ -129,12 +129,12 @@ func (n *Installer) fill() error {
 func (n *Installer) mark() error {
 	n.marked = true
 	b := n.Log.NewBatch()
-	b.PutInstall(marker())
+	b.PutInstallMarker(marker())
 	return b.Commit(true)
 }
 
-func marker() storage.Install {
-	return storage.Install{Group: installGroup, Replica: 7, To: storage.Position{Index: snapshotAt, Term: 3}}
+func marker() storage.InstallMarker {
+	return storage.InstallMarker{Group: installGroup, Replica: 7, To: storage.LogPosition{Index: snapshotAt, Term: 3}}
 }
 
 func (n *Installer) install() error {
@@ -196,7 +196,7 @@ func (n *Installer) checkOldLog() error {
 }
 
 func (n *Installer) found() (marked bool, err error) {
-	all, err := n.Log.Installs()
+	all, err := n.Log.InstallMarkers()
 	if err != nil || len(all) == 0 {
 		return false, err
 	}
@@ -241,7 +241,7 @@ const RecoverAll = 1 << 20
 
 // Recover runs the startup recovery, up to the given number of steps.
 func (n *Installer) Recover(steps int) error {
-	all, err := n.Log.Installs()
+	all, err := n.Log.InstallMarkers()
 	if err != nil {
 		return err
 	}
@@ -255,7 +255,7 @@ func (n *Installer) Recover(steps int) error {
 			n.reset = true
 			b.Reset(i.Group, i.To, storage.HardState{Term: 3, Vote: 7, Commit: i.To.Index})
 		} else {
-			b.DropInstall(i.Group)
+			b.DropInstallMarker(i.Group)
 		}
 		if steps--; steps < 0 {
 			b.Discard()
@@ -281,7 +281,7 @@ func (n *Installer) Ended() error {
 	if err := n.Check(); err != nil {
 		return err
 	}
-	for _, g := range []storage.GroupID{installGroup, otherGroup} {
+	for _, g := range []storage.RaftGroupID{installGroup, otherGroup} {
 		if err := n.replay(g); err != nil {
 			return err
 		}
@@ -297,7 +297,7 @@ func (n *Installer) Ended() error {
 
 // replay applies the log's entries after the state's applied index, and checks that there is no
 // gap.
-func (n *Installer) replay(g storage.GroupID) error {
+func (n *Installer) replay(g storage.RaftGroupID) error {
 	v, err := n.State.Get(appliedKey(g))
 	applied := uint64(0)
 	if err == nil {

@@ -29,8 +29,8 @@ func runLog(t *testing.T, fresh func(t *testing.T) Disk) {
 			d := fresh(t)
 			l := openLog(t, d)
 			test(t, l)
-			bounds := map[storage.GroupID][4]uint64{}
-			for g := range storage.GroupID(4) {
+			bounds := map[storage.RaftGroupID][4]uint64{}
+			for g := range storage.RaftGroupID(4) {
 				bounds[g] = boundsOf(l, g)
 			}
 			must(t, l.Close())
@@ -46,7 +46,7 @@ func runLog(t *testing.T, fresh func(t *testing.T) Disk) {
 	}
 }
 
-func boundsOf(l *storage.Log, g storage.GroupID) [4]uint64 {
+func boundsOf(l *storage.Log, g storage.RaftGroupID) [4]uint64 {
 	first, last := l.Bounds(g)
 	return [4]uint64{first, last, uint64(l.Bytes(g)), l.Truncated(g).Index}
 }
@@ -67,7 +67,7 @@ func entries(from, to, term uint64, size int) []storage.Entry {
 	return es
 }
 
-func wantEntries(t *testing.T, l *storage.Log, g storage.GroupID, want []storage.Entry) {
+func wantEntries(t *testing.T, l *storage.Log, g storage.RaftGroupID, want []storage.Entry) {
 	t.Helper()
 	first, last := want[0].Index, want[len(want)-1].Index
 	got, err := l.Entries(g, first, last+1, 1<<40)
@@ -87,7 +87,7 @@ func wantEntries(t *testing.T, l *storage.Log, g storage.GroupID, want []storage
 	}
 }
 
-func wantBounds(t *testing.T, l *storage.Log, g storage.GroupID, first, last uint64) {
+func wantBounds(t *testing.T, l *storage.Log, g storage.RaftGroupID, first, last uint64) {
 	t.Helper()
 	if f, la := l.Bounds(g); f != first || la != last {
 		t.Fatalf("group %d bounds: %d to %d, want %d to %d", g, f, la, first, last)
@@ -116,7 +116,7 @@ func testLogEmpty(t *testing.T, l *storage.Log) {
 	wantErr(t, "term of 1", err, storage.ErrUnavailable)
 	_, err = l.Entries(1, 1, 2, 1)
 	wantErr(t, "entries", err, storage.ErrUnavailable)
-	_, err = l.Node([]byte("id"))
+	_, err = l.NodeRecord([]byte("id"))
 	wantErr(t, "node record", err, storage.ErrNotFound)
 	if r, err := l.Replicas(); err != nil || len(r) != 0 {
 		t.Fatalf("replicas: %v, %v", r, err)
@@ -216,7 +216,7 @@ func testLogStaleTail(t *testing.T, l *storage.Log) {
 	commit(t, l, func(b *storage.LogBatch) { b.DeleteFrom(1, 3, 3) })
 	wantBounds(t, l, 1, 1, 2)
 	wantEntries(t, l, 1, entries(1, 2, 1, 10))
-	commit(t, l, func(b *storage.LogBatch) { b.Truncate(1, storage.Position{Index: 1, Term: 1}) })
+	commit(t, l, func(b *storage.LogBatch) { b.Truncate(1, storage.LogPosition{Index: 1, Term: 1}) })
 	b := l.NewBatch()
 	b.DeleteFrom(1, 1, 2)
 	wantErr(t, "a tail within what is truncated", b.Commit(true), storage.ErrCompacted)
@@ -229,7 +229,7 @@ func testLogTruncate(t *testing.T, l *storage.Log) {
 		b.Append(2, entries(1, 9, 1, 50_000))
 	})
 	each := l.Bytes(1) / 9
-	commit(t, l, func(b *storage.LogBatch) { b.Truncate(1, storage.Position{Index: 4, Term: 1}) })
+	commit(t, l, func(b *storage.LogBatch) { b.Truncate(1, storage.LogPosition{Index: 4, Term: 1}) })
 	wantBounds(t, l, 1, 5, 9)
 	if l.Bytes(1) != 5*each {
 		t.Fatalf("5 of 9 entries take %d bytes, want %d", l.Bytes(1), 5*each)
@@ -247,9 +247,9 @@ func testLogTruncate(t *testing.T, l *storage.Log) {
 	wantErr(t, "entries beyond both ends", err, storage.ErrCompacted)
 	_, err = l.ReadAt(1, 4, 0, 1, nil)
 	wantErr(t, "read", err, storage.ErrCompacted)
-	commit(t, l, func(b *storage.LogBatch) { b.Truncate(1, storage.Position{Index: 3, Term: 1}) })
+	commit(t, l, func(b *storage.LogBatch) { b.Truncate(1, storage.LogPosition{Index: 3, Term: 1}) })
 	wantBounds(t, l, 1, 5, 9)
-	commit(t, l, func(b *storage.LogBatch) { b.Truncate(1, storage.Position{Index: 9, Term: 1}) })
+	commit(t, l, func(b *storage.LogBatch) { b.Truncate(1, storage.LogPosition{Index: 9, Term: 1}) })
 	wantBounds(t, l, 1, 10, 9)
 	commit(t, l, func(b *storage.LogBatch) { b.Append(1, entries(10, 11, 2, 10)) })
 	wantEntries(t, l, 1, entries(10, 11, 2, 10))
@@ -260,7 +260,7 @@ func testLogTruncateBeyond(t *testing.T, l *storage.Log) {
 	commit(t, l, func(b *storage.LogBatch) { b.Append(1, entries(1, 9, 1, 10)) })
 	commit(t, l, func(b *storage.LogBatch) {
 		b.Append(1, entries(10, 12, 1, 10))
-		b.Truncate(1, storage.Position{Index: 100, Term: 7})
+		b.Truncate(1, storage.LogPosition{Index: 100, Term: 7})
 		b.SetHardState(1, storage.HardState{Term: 7, Commit: 100})
 	})
 	wantBounds(t, l, 1, 101, 100)
@@ -287,16 +287,16 @@ func testLogGap(t *testing.T, l *storage.Log) {
 }
 
 func testLogRecords(t *testing.T, l *storage.Log) {
-	metas := []storage.ReplicaMeta{
-		{Group: 0, Replica: 1, State: storage.ReplicaLive, Truncated: storage.Position{Index: 5, Term: 5}},
+	metas := []storage.ReplicaRecord{
+		{Group: 0, Replica: 1, State: storage.ReplicaLive, Truncated: storage.LogPosition{Index: 5, Term: 5}},
 		{Group: 3, Replica: 1 << 60, State: storage.ReplicaTombstone},
 	}
 	commit(t, l, func(b *storage.LogBatch) {
 		b.PutReplica(metas[1])
 		b.PutReplica(metas[0])
 		b.SetHardState(0, storage.HardState{Term: 1, Vote: 2, Commit: 3})
-		b.PutNode([]byte("id"), []byte("value"))
-		b.PutNode([]byte("empty"), nil)
+		b.PutNodeRecord([]byte("id"), []byte("value"))
+		b.PutNodeRecord([]byte("empty"), nil)
 	})
 	got, err := l.Replicas()
 	must(t, err)
@@ -307,24 +307,24 @@ func testLogRecords(t *testing.T, l *storage.Log) {
 	if h, err := l.HardState(0); err != nil || h != (storage.HardState{Term: 1, Vote: 2, Commit: 3}) {
 		t.Fatalf("hard state: %+v, %v", h, err)
 	}
-	if v, err := l.Node([]byte("id")); err != nil || string(v) != "value" {
+	if v, err := l.NodeRecord([]byte("id")); err != nil || string(v) != "value" {
 		t.Fatalf("node record: %q, %v", v, err)
 	}
-	if v, err := l.Node([]byte("empty")); err != nil || len(v) != 0 {
+	if v, err := l.NodeRecord([]byte("empty")); err != nil || len(v) != 0 {
 		t.Fatalf("empty node record: %q, %v", v, err)
 	}
 }
 
 func testLogDropGroup(t *testing.T, l *storage.Log) {
 	commit(t, l, func(b *storage.LogBatch) {
-		for g := range storage.GroupID(3) {
-			b.PutReplica(storage.ReplicaMeta{Group: g, Replica: 1, State: storage.ReplicaLive, Truncated: storage.Position{Index: 5, Term: 5}})
+		for g := range storage.RaftGroupID(3) {
+			b.PutReplica(storage.ReplicaRecord{Group: g, Replica: 1, State: storage.ReplicaLive, Truncated: storage.LogPosition{Index: 5, Term: 5}})
 			b.Append(g, entries(6, 9, 5, 10))
 			b.SetHardState(g, storage.HardState{Term: 5})
 		}
 	})
 	commit(t, l, func(b *storage.LogBatch) {
-		b.PutReplica(storage.ReplicaMeta{Group: 1, Replica: 1, State: storage.ReplicaTombstone})
+		b.PutReplica(storage.ReplicaRecord{Group: 1, Replica: 1, State: storage.ReplicaTombstone})
 		b.DropGroup(1)
 	})
 	wantBounds(t, l, 1, 1, 0)
@@ -346,12 +346,12 @@ func testLogManyGroups(t *testing.T, l *storage.Log) {
 	const groups = 40
 	for round := range uint64(5) {
 		commit(t, l, func(b *storage.LogBatch) {
-			for g := range storage.GroupID(groups) {
+			for g := range storage.RaftGroupID(groups) {
 				b.Append(g, entries(round*3+1, round*3+3, uint64(g)+1, int(g)*1000))
 			}
 		})
 	}
-	for g := range storage.GroupID(groups) {
+	for g := range storage.RaftGroupID(groups) {
 		wantEntries(t, l, g, entries(1, 15, uint64(g)+1, int(g)*1000))
 	}
 }

@@ -27,7 +27,7 @@ type logModel struct {
 }
 
 type groupModel struct {
-	truncated storage.Position
+	truncated storage.LogPosition
 	entries   []storage.Entry
 	hard      storage.HardState
 }
@@ -52,7 +52,7 @@ func runLogCrash(t *testing.T, fresh func(t *testing.T) Disk) {
 					for range 1 + r.IntN(4) {
 						next.mutate(r, b)
 					}
-					b.PutNode([]byte("commit"), binary.BigEndian.AppendUint64(nil, uint64(len(history))))
+					b.PutNodeRecord([]byte("commit"), binary.BigEndian.AppendUint64(nil, uint64(len(history))))
 					must(t, b.Commit(sync))
 					history = append(history, next)
 					if sync {
@@ -71,7 +71,7 @@ func recoverLog(t *testing.T, d Disk, history []logModel, synced int) []logModel
 	t.Helper()
 	l := openLog(t, d)
 	found := 0
-	if v, err := l.Node([]byte("commit")); err == nil {
+	if v, err := l.NodeRecord([]byte("commit")); err == nil {
 		found = int(binary.BigEndian.Uint64(v))
 	} else if synced > 0 {
 		t.Fatalf("commit %d was synced and is lost: %v", synced, err)
@@ -85,7 +85,7 @@ func recoverLog(t *testing.T, d Disk, history []logModel, synced int) []logModel
 }
 
 func (m *logModel) mutate(r *rand.Rand, b *storage.LogBatch) {
-	id := storage.GroupID(r.IntN(crashGroups))
+	id := storage.RaftGroupID(r.IntN(crashGroups))
 	g := &m.groups[id]
 	switch r.IntN(6) {
 	case 0, 1:
@@ -104,15 +104,15 @@ func (m *logModel) mutate(r *rand.Rand, b *storage.LogBatch) {
 	}
 }
 
-func (g *groupModel) append(r *rand.Rand, id storage.GroupID, b *storage.LogBatch, from uint64) {
+func (g *groupModel) append(r *rand.Rand, id storage.RaftGroupID, b *storage.LogBatch, from uint64) {
 	sizes := []int{0, 10, 5000, 32704, 40_000, 100_000}
 	es := entries(from, from+r.Uint64N(4), r.Uint64N(1<<40), sizes[r.IntN(len(sizes))])
 	b.Append(id, es)
 	g.entries = append(slices.Clip(g.entries[:from-g.truncated.Index-1]), es...)
 }
 
-func (g *groupModel) truncate(r *rand.Rand, id storage.GroupID, b *storage.LogBatch) {
-	to := storage.Position{Index: g.truncated.Index + r.Uint64N(uint64(len(g.entries))+3), Term: r.Uint64N(100)}
+func (g *groupModel) truncate(r *rand.Rand, id storage.RaftGroupID, b *storage.LogBatch) {
+	to := storage.LogPosition{Index: g.truncated.Index + r.Uint64N(uint64(len(g.entries))+3), Term: r.Uint64N(100)}
 	b.Truncate(id, to)
 	switch {
 	case to.Index <= g.truncated.Index:
@@ -127,7 +127,7 @@ func (g *groupModel) truncate(r *rand.Rand, id storage.GroupID, b *storage.LogBa
 
 func (m *logModel) check(t *testing.T, l *storage.Log) {
 	t.Helper()
-	for id := range storage.GroupID(crashGroups) {
+	for id := range storage.RaftGroupID(crashGroups) {
 		g := &m.groups[id]
 		must(t, l.Damaged(id))
 		wantBounds(t, l, id, g.truncated.Index+1, g.last())

@@ -25,7 +25,7 @@ func runStage(t *testing.T, fresh func(t *testing.T) Disk) {
 }
 
 // stage stages "key=value" records in order, and seals them.
-func stage(t *testing.T, s *storage.State, g storage.GroupID, records ...string) {
+func stage(t *testing.T, s *storage.State, g storage.RaftGroupID, records ...string) {
 	t.Helper()
 	st, err := s.NewStage(g)
 	must(t, err)
@@ -36,7 +36,7 @@ func stage(t *testing.T, s *storage.State, g storage.GroupID, records ...string)
 	must(t, st.Seal())
 }
 
-func install(t *testing.T, s *storage.State, g storage.GroupID, lower, upper string) {
+func install(t *testing.T, s *storage.State, g storage.RaftGroupID, lower, upper string) {
 	t.Helper()
 	must(t, s.Install(g, []byte(lower), []byte(upper)))
 	if s.Staged(g) {

@@ -12,7 +12,7 @@ import (
 // commit.
 func testStateNear(t *testing.T, s *storage.State) {
 	r := rand.New(rand.NewPCG(5, 6))
-	near := s.Near()
+	near := s.NewSeekReader()
 	key := func() string { return fmt.Sprintf("f%d/%c%02d", r.IntN(2), 'a'+r.IntN(3), r.IntN(40)) }
 	for range 3000 {
 		switch r.IntN(12) {

@@ -25,12 +25,12 @@ type Proposer struct {
 	Deposed atomic.Bool // another node leads, and this node does not know
 
 	mu        sync.Mutex
-	machines  map[storage.GroupID]StateMachine
-	logs      map[storage.GroupID]*fakeLog
-	held      map[storage.GroupID]bool // no entries are applied
-	allowed   map[storage.GroupID]int  // entries that are applied although held
-	drop      int                      // the number of proposals still to drop
-	clock     func() int64             // log time, ms
+	machines  map[storage.RaftGroupID]StateMachine
+	logs      map[storage.RaftGroupID]*fakeLog
+	held      map[storage.RaftGroupID]bool // no entries are applied
+	allowed   map[storage.RaftGroupID]int  // entries that are applied although held
+	drop      int                          // the number of proposals still to drop
+	clock     func() int64                 // log time, ms
 	proposals uint64
 	jobs      []func()
 	wake      chan struct{}
@@ -42,7 +42,7 @@ type Proposer struct {
 
 // StateMachine is the part of actors.Partition that a Proposer drives.
 type StateMachine interface {
-	Group() storage.GroupID
+	Group() storage.RaftGroupID
 	Apply(e storage.Entry) (any, error)
 	Spill(upTo uint64, budget int, read func(index uint64) ([]byte, error)) (reached uint64, copied int, err error)
 	LeaderStart(term uint64)
@@ -65,8 +65,8 @@ type fakeWaiter struct {
 // NewProposer starts a Proposer. The caller must call Stop.
 func NewProposer() *Proposer {
 	f := &Proposer{
-		machines: map[storage.GroupID]StateMachine{}, logs: map[storage.GroupID]*fakeLog{},
-		held: map[storage.GroupID]bool{}, allowed: map[storage.GroupID]int{}, clock: func() int64 { return time.Now().UnixMilli() },
+		machines: map[storage.RaftGroupID]StateMachine{}, logs: map[storage.RaftGroupID]*fakeLog{},
+		held: map[storage.RaftGroupID]bool{}, allowed: map[storage.RaftGroupID]int{}, clock: func() int64 { return time.Now().UnixMilli() },
 		wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{}), KeepLogs: true,
 	}
 	go f.run()
@@ -131,7 +131,7 @@ func (f *Proposer) step() bool {
 }
 
 // Propose implements actors.Proposer.
-func (f *Proposer) Propose(g storage.GroupID, term uint64, data []byte, done func(any, error)) {
+func (f *Proposer) Propose(g storage.RaftGroupID, term uint64, data []byte, done func(any, error)) {
 	f.mu.Lock()
 	l := f.logs[g]
 	if l == nil || l.term != term || f.drop > 0 {
@@ -151,7 +151,7 @@ func (f *Proposer) Propose(g storage.GroupID, term uint64, data []byte, done fun
 	f.signal()
 }
 
-func (f *Proposer) appendLocked(g storage.GroupID, term uint64, data []byte, done func(any, error)) {
+func (f *Proposer) appendLocked(g storage.RaftGroupID, term uint64, data []byte, done func(any, error)) {
 	l := f.logs[g]
 	l.last++
 	if f.KeepLogs {
@@ -161,7 +161,7 @@ func (f *Proposer) appendLocked(g storage.GroupID, term uint64, data []byte, don
 }
 
 // ReadIndex implements actors.Proposer.
-func (f *Proposer) ReadIndex(g storage.GroupID, done func(uint64, error)) {
+func (f *Proposer) ReadIndex(g storage.RaftGroupID, done func(uint64, error)) {
 	f.mu.Lock()
 	l := f.logs[g]
 	leads, last := l != nil && l.term != 0, uint64(0)
@@ -180,7 +180,7 @@ func (f *Proposer) ReadIndex(g storage.GroupID, done func(uint64, error)) {
 }
 
 // ReadAt implements actors.Proposer.
-func (f *Proposer) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
+func (f *Proposer) ReadAt(g storage.RaftGroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l := f.logs[g]
@@ -198,7 +198,7 @@ func (f *Proposer) ReadAt(g storage.GroupID, index uint64, off, n int, dst []byt
 }
 
 // Hold pauses or resumes applying the entries of a raft group.
-func (f *Proposer) Hold(g storage.GroupID, v bool) {
+func (f *Proposer) Hold(g storage.RaftGroupID, v bool) {
 	f.mu.Lock()
 	f.held[g] = v
 	f.mu.Unlock()
@@ -206,7 +206,7 @@ func (f *Proposer) Hold(g storage.GroupID, v bool) {
 }
 
 // Allow lets n entries of a held group be applied.
-func (f *Proposer) Allow(g storage.GroupID, n int) {
+func (f *Proposer) Allow(g storage.RaftGroupID, n int) {
 	f.mu.Lock()
 	f.allowed[g] += n
 	f.mu.Unlock()
@@ -214,7 +214,7 @@ func (f *Proposer) Allow(g storage.GroupID, n int) {
 }
 
 // LastIndex is the index of the last entry of a group.
-func (f *Proposer) LastIndex(g storage.GroupID) uint64 {
+func (f *Proposer) LastIndex(g storage.RaftGroupID) uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.logs[g].last
@@ -222,7 +222,7 @@ func (f *Proposer) LastIndex(g storage.GroupID) uint64 {
 
 // Lead makes this node the leader of a raft group in a new term. It applies the term's empty entry,
 // and then calls LeaderStart.
-func (f *Proposer) Lead(g storage.GroupID) {
+func (f *Proposer) Lead(g storage.RaftGroupID) {
 	f.mu.Lock()
 	l := f.logs[g]
 	if l == nil {
@@ -241,7 +241,7 @@ func (l *fakeLog) lastTerm() uint64 { return l.last } // any number that only gr
 
 // Resign ends this node's leadership. Proposals in flight fail with an unknown outcome, but their
 // entries stay in the log and are applied later.
-func (f *Proposer) Resign(g storage.GroupID) {
+func (f *Proposer) Resign(g storage.RaftGroupID) {
 	f.mu.Lock()
 	l, p := f.logs[g], f.machines[g]
 	term := l.term
@@ -264,7 +264,7 @@ func (f *Proposer) Resign(g storage.GroupID) {
 }
 
 // Truncate spills and truncates a group's log up to index.
-func (f *Proposer) Truncate(t testing.TB, g storage.GroupID, index uint64) {
+func (f *Proposer) Truncate(t testing.TB, g storage.RaftGroupID, index uint64) {
 	t.Helper()
 	read := func(i uint64) ([]byte, error) {
 		f.mu.Lock()
@@ -300,7 +300,7 @@ func (f *Proposer) Proposals() uint64 {
 }
 
 // Unapplied is the number of entries that wait to be applied.
-func (f *Proposer) Unapplied(g storage.GroupID) int {
+func (f *Proposer) Unapplied(g storage.RaftGroupID) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.logs[g].waiting)
@@ -337,12 +337,12 @@ func (f *Proposer) Attach(p StateMachine) { f.machines[p.Group()] = p }
 func (f *Proposer) InheritLogs(old *Proposer) { f.logs = old.logs }
 
 // StartLogAt gives a raft group an empty log that is truncated up to index, as after a snapshot.
-func (f *Proposer) StartLogAt(g storage.GroupID, index uint64) {
+func (f *Proposer) StartLogAt(g storage.RaftGroupID, index uint64) {
 	f.logs[g] = &fakeLog{last: index, truncated: index, entries: map[uint64][]byte{}}
 }
 
 // VoidNextEntry moves the first unapplied entry into another term, so that Apply voids it.
-func (f *Proposer) VoidNextEntry(g storage.GroupID) {
+func (f *Proposer) VoidNextEntry(g storage.RaftGroupID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.logs[g].waiting[0].entry.Term++
