@@ -12,7 +12,7 @@ import (
 
 func newLossy(t *testing.T, fs storage.FS, seed uint64, through int) *faultfs.LossyFS {
 	t.Helper()
-	l, err := faultfs.NewLossyFS(faultfs.LossyConfig{FS: fs, Dir: "data", Seed: seed, Through: through})
+	l, err := faultfs.NewLossyFS(faultfs.LossyConfig{FS: fs, Dir: "data", Seed: seed, WriteThroughPercent: through})
 	if err != nil {
 		t.Fatal(err)
 	}

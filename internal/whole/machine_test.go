@@ -144,7 +144,7 @@ func (m *machine) open(l *nodeProcess) (*trial.Disk, error) {
 		}
 		return nil
 	}))
-	disk, err := faultfs.NewLossyFS(faultfs.LossyConfig{FS: durable, Dir: m.dir, Seed: m.rng.Uint64(), Through: m.rng.IntN(101)})
+	disk, err := faultfs.NewLossyFS(faultfs.LossyConfig{FS: durable, Dir: m.dir, Seed: m.rng.Uint64(), WriteThroughPercent: m.rng.IntN(101)})
 	return trial.DiskOver(disk), err
 }
 

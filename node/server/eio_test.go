@@ -128,7 +128,7 @@ func (x *failingDisk) MaybeError(op errorfs.Op) error {
 
 // runNode runs a node with clients on the disk, and returns the outcome.
 func (x *failingDisk) runNode(b *packetLedger) string {
-	lossy, err := faultfs.NewLossyFS(faultfs.LossyConfig{Dir: x.dir, Seed: uint64(x.n), Through: 30})
+	lossy, err := faultfs.NewLossyFS(faultfs.LossyConfig{Dir: x.dir, Seed: uint64(x.n), WriteThroughPercent: 30})
 	if err != nil {
 		x.t.Fatal(err)
 	}

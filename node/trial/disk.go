@@ -39,7 +39,7 @@ func NewDisk(dataDir string, lossy bool, seed uint64) (*Disk, error) {
 	}
 	var below storage.FS
 	if lossy {
-		if below, err = faultfs.NewLossyFS(faultfs.LossyConfig{Dir: dir, Seed: seed, Through: survivingPercent}); err != nil {
+		if below, err = faultfs.NewLossyFS(faultfs.LossyConfig{Dir: dir, Seed: seed, WriteThroughPercent: survivingPercent}); err != nil {
 			return nil, err
 		}
 	}
@@ -50,4 +50,4 @@ func NewDisk(dataDir string, lossy bool, seed uint64) (*Disk, error) {
 func DiskOver(fs storage.FS) *Disk { return &Disk{faultfs.NewSlowFS(fs)} }
 
 // Slow adds delay to every later sync. It may be called at any time.
-func (d *Disk) Slow(delay time.Duration) { d.slow.Slow(delay) }
+func (d *Disk) Slow(delay time.Duration) { d.slow.SetSyncDelay(delay) }

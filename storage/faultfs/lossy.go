@@ -50,8 +50,8 @@ type LossyConfig struct {
 	FS  vfs.FS // nil: the disk
 	Dir string // the data folder; the scratch folder .unsynced is created in it
 	// Seed selects the changes that are written through at once.
-	Seed    uint64
-	Through int // percentage of pages and name changes written through, 0 to 100
+	Seed                uint64
+	WriteThroughPercent int // percentage of pages and name changes written through, 0 to 100
 }
 
 // NewLossyFS wraps c.FS. It does not access the disk.
@@ -59,11 +59,11 @@ func NewLossyFS(c LossyConfig) (*LossyFS, error) {
 	if c.FS == nil {
 		c.FS = vfs.Default
 	}
-	if c.Dir == "" || c.Through < 0 || c.Through > 100 {
-		return nil, fmt.Errorf("lossy disk: dir %q must not be empty, through %d must be from 0 to 100", c.Dir, c.Through)
+	if c.Dir == "" || c.WriteThroughPercent < 0 || c.WriteThroughPercent > 100 {
+		return nil, fmt.Errorf("lossy disk: dir %q must not be empty, through %d must be from 0 to 100", c.Dir, c.WriteThroughPercent)
 	}
 	return &LossyFS{
-		FS: c.FS, scratchDir: c.FS.PathJoin(c.Dir, scratchDirName), throughPercent: c.Through,
+		FS: c.FS, scratchDir: c.FS.PathJoin(c.Dir, scratchDirName), throughPercent: c.WriteThroughPercent,
 		rng:          rand.New(rand.NewPCG(c.Seed, 11)),
 		pendingNames: map[string]*lossyInode{}, durableNames: map[string]*lossyInode{},
 	}, nil

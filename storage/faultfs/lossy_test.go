@@ -17,7 +17,7 @@ import (
 
 func newLossy(t *testing.T, fs storage.FS, seed uint64, through int) *faultfs.LossyFS {
 	t.Helper()
-	l, err := faultfs.NewLossyFS(faultfs.LossyConfig{FS: fs, Dir: "data", Seed: seed, Through: through})
+	l, err := faultfs.NewLossyFS(faultfs.LossyConfig{FS: fs, Dir: "data", Seed: seed, WriteThroughPercent: through})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -250,7 +250,7 @@ func TestLossyScratch(t *testing.T) {
 	if err := lock.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for _, bad := range []faultfs.LossyConfig{{}, {Dir: "x", Through: 101}, {Dir: "x", Through: -1}} {
+	for _, bad := range []faultfs.LossyConfig{{}, {Dir: "x", WriteThroughPercent: 101}, {Dir: "x", WriteThroughPercent: -1}} {
 		if _, err := faultfs.NewLossyFS(bad); err == nil {
 			t.Errorf("%+v is accepted", bad)
 		}

@@ -21,8 +21,8 @@ func NewSlowFS(fs vfs.FS) *SlowFS {
 	return &SlowFS{FS: fs}
 }
 
-// Slow sets the delay of all syncs that start from now on.
-func (s *SlowFS) Slow(delay time.Duration) { s.delay.Store(int64(delay)) }
+// SetSyncDelay sets the delay of all syncs that start from now on.
+func (s *SlowFS) SetSyncDelay(delay time.Duration) { s.delay.Store(int64(delay)) }
 
 // DelaySync sleeps for the current delay. The log calls it before a synced direct write, which
 // bypasses the vfs.File and so would not be delayed otherwise.

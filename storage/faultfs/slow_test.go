@@ -27,7 +27,7 @@ func TestSlowFS(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, delay := range []time.Duration{0, time.Second, 0} {
-				fs.Slow(delay)
+				fs.SetSyncDelay(delay)
 				for _, sync := range []func() error{f.Sync, f.SyncData} {
 					begin := time.Now()
 					if err := sync(); err != nil || time.Since(begin) != delay {
