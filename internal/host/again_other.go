@@ -4,5 +4,5 @@ package host
 
 import "errors"
 
-// Again returns errors.ErrUnsupported on this system.
-func Again() error { return errors.ErrUnsupported }
+// Reexec returns errors.ErrUnsupported on this system.
+func Reexec() error { return errors.ErrUnsupported }

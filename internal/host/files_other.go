@@ -4,5 +4,5 @@ package host
 
 import "math"
 
-// OpenFiles returns the limit on open files. No limit is known on this system.
-func OpenFiles() int { return math.MaxInt32 }
+// OpenFileLimit returns the limit on open files. No limit is known on this system.
+func OpenFileLimit() int { return math.MaxInt32 }

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// child makes the test binary print the effects of Patient.
+// child makes the test binary print the effects of RaiseTimerSlack.
 const child = "WAYSTATION_TEST_PATIENT"
 
 func TestMain(m *testing.M) {

@@ -2,5 +2,5 @@
 
 package host
 
-// Patient does nothing on this system.
-func Patient() {}
+// RaiseTimerSlack does nothing on this system.
+func RaiseTimerSlack() {}

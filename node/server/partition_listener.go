@@ -32,7 +32,7 @@ func (l *partitionListener) LeaderStopped(p *actors.Partition, term uint64) {
 
 // OfferEarlyGrants implements actors.PartitionListener.
 func (l *partitionListener) OfferEarlyGrants(p *actors.Partition, term uint64, arrivals []actors.Arrival, grant actors.GrantFunc) {
-	l.delivery.Expect(p, term, arrivals, grant)
+	l.delivery.OfferEarlyGrants(p, term, arrivals, grant)
 }
 
 // LanesReady implements actors.PartitionListener.
