@@ -23,9 +23,9 @@ type Relay interface {
 	Unpark(ctx context.Context, repo string) (was bool, err error)
 }
 
-// Routed is a Relay that forwards packets to the partition leaders. It also lists those leaders, so
+// RoutedRelay is a Relay that forwards packets to the partition leaders. It also lists those leaders, so
 // that clients can send to them directly.
-type Routed interface {
+type RoutedRelay interface {
 	Relay
 	// Routes returns an encoded PublishStreamResponse that has only the routes, and a channel that
 	// is closed when the routes change. The message is immutable. Both are nil while no routes are
@@ -46,7 +46,7 @@ type Delivery interface {
 	Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error)
 	Settle(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error)
 	Renew(ctx context.Context, group string, list []delivery.LeaseRef) ([]delivery.RenewReply, error)
-	Reads
+	Queries
 }
 
 // Session is the node's state for one connected worker. *delivery.Connection implements it.
@@ -70,15 +70,15 @@ type Session interface {
 	Close()
 }
 
-// Reads reads packets, repositories, results and dead letters. It also redrives and discards dead
+// Queries reads packets, repositories, results and dead letters. It also redrives and discards dead
 // letters. *query.Handler implements it.
-type Reads interface {
+type Queries interface {
 	Lookup(ctx context.Context, repo string, name query.PacketName) (*query.PacketInfo, error)
 	ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error)
 	Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error)
 	DeadLetters(ctx context.Context, q query.DeadLetterQuery) ([]query.DeadLetter, string, error)
 	Result(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error)
-	EndDead(ctx context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error)
+	RedriveOrDiscard(ctx context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error)
 	// LogTimeMs returns the log time, by which dead letters are dated, in Unix milliseconds.
 	LogTimeMs() int64
 }

@@ -28,7 +28,7 @@ func TestBudgetAtItsLimit(t *testing.T) {
 }
 
 func TestHugeAnswerFitsBesideSmallOnes(t *testing.T) {
-	a := &responseLimiter{reads: NewTurns(1), budget: newByteBudget(512 << 10)}
+	a := &responseLimiter{reads: NewReadPermits(1), budget: newByteBudget(512 << 10)}
 	if _, err := a.reserve(64 << 10); err != nil || a.budget.used.Load() != 64<<10 {
 		t.Fatalf("%d bytes used, %v", a.budget.used.Load(), err)
 	}

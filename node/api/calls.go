@@ -36,9 +36,9 @@ func NewCalls(relay Relay, delivery Delivery, cluster Cluster, health *Health, l
 	return &Calls{relay: relay, delivery: delivery, cluster: cluster, health: health, limits: limits, unread: unreadAnswers{threshold: unreadThreshold}, log: slog.New(slog.DiscardHandler)}
 }
 
-// LogTo sets the logger for problems that only the node's operator can fix. It must be called
+// SetLogger sets the logger for problems that only the node's operator can fix. It must be called
 // before the first call.
-func (c *Calls) LogTo(log *slog.Logger) { c.log = log }
+func (c *Calls) SetLogger(log *slog.Logger) { c.log = log }
 
 // checkNotDraining refuses new work once the node is draining.
 func (c *Calls) checkNotDraining() error {

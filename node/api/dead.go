@@ -132,7 +132,7 @@ func (c *Calls) endDead(ctx context.Context, o query.DeadLetterCommand, limit, r
 		if limit > 0 {
 			o.Limit = min(o.Limit, limit-uint32(done.Examined))
 		}
-		page, err := c.delivery.EndDead(ctx, o)
+		page, err := c.delivery.RedriveOrDiscard(ctx, o)
 		done.Examined += page.Examined
 		done.Count += page.Count
 		if err != nil && done.Next != "" && ctx.Err() == nil {

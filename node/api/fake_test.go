@@ -281,8 +281,8 @@ func (d *fakeDelivery) DeadLetters(_ context.Context, q query.DeadLetterQuery) (
 // LogTimeMs differs from the wall clock, as after a clock jump.
 func (d *fakeDelivery) LogTimeMs() int64 { return accepted + d.passed }
 
-// EndDead has five dead letters, and ends at most two per call.
-func (d *fakeDelivery) EndDead(_ context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
+// RedriveOrDiscard has five dead letters, and ends at most two per call.
+func (d *fakeDelivery) RedriveOrDiscard(_ context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	d.orders = append(d.orders, o)
 	if d.err != nil {
 		return done, d.err

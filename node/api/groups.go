@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// NoGroup returns a new refusal for an unknown group name. It suggests a similar name from groups.
-func NoGroup(name string, groups []string) *refuse.Refusal {
+// UnknownGroup returns a new refusal for an unknown group name. It suggests a similar name from groups.
+func UnknownGroup(name string, groups []string) *refuse.Refusal {
 	remedy := "see `group list`"
 	if delivery.CheckGroup(name) == nil { // a valid name is short, so comparing it is cheap
 		if near := config.Nearest(name, groups); near != "" {
@@ -39,5 +39,5 @@ func (c *Calls) groupNamed(name string) (*waystationv1.Group, error) {
 	if at := slices.Index(names, name); at >= 0 {
 		return groups[at], nil
 	}
-	return nil, refused(NoGroup(name, names))
+	return nil, refused(UnknownGroup(name, names))
 }

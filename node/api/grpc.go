@@ -17,15 +17,15 @@ type GRPC struct {
 	calls        *Calls
 	buffers      sync.Pool      // of *[]byte, for publish results
 	readers      sync.WaitGroup // the read loops of all streams
-	publishTurns *Turns         // for unary requests that carry a packet
-	otherTurns   *Turns         // separate, so that workers do not wait for publishers
+	publishTurns *ReadPermits   // for unary requests that carry a packet
+	otherTurns   *ReadPermits   // separate, so that workers do not wait for publishers
 }
 
 // NewGRPC returns the gRPC interface of calls. arriving limits how many unary requests with a
 // packet are read at the same time, and separately how many others; 0 means no limit. The server
 // must use the codec of messages/codec.
 func NewGRPC(calls *Calls, arriving int) *GRPC {
-	return &GRPC{calls: calls, publishTurns: NewTurns(arriving), otherTurns: NewTurns(arriving)}
+	return &GRPC{calls: calls, publishTurns: NewReadPermits(arriving), otherTurns: NewReadPermits(arriving)}
 }
 
 // Wait blocks until the goroutines of all streams have ended. They end once the server is stopped.

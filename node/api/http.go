@@ -85,9 +85,9 @@ const (
 
 type overLimitKey struct{}
 
-// WithCrowd marks the context of a connection that is above the connection limit. Such a connection
+// WithOverLimit marks the context of a connection that is above the connection limit. Such a connection
 // is served only health checks, metrics and profiles, and is closed after one request.
-func WithCrowd(ctx context.Context) context.Context {
+func WithOverLimit(ctx context.Context) context.Context {
 	return context.WithValue(ctx, overLimitKey{}, true)
 }
 

@@ -98,15 +98,15 @@ type jsonFailure struct {
 	WorkerVersion string `json:"worker_version,omitempty"`
 }
 
-// DeadJSON is one page of a group's dead letters.
-type DeadJSON struct {
+// DeadPageJSON is one page of a group's dead letters.
+type DeadPageJSON struct {
 	Dead   []jsonDeadLetter `json:"dead"`
 	Cursor string           `json:"cursor"`
 }
 
 // DeadLettersJSON returns the response of GET /v1/groups/{group}/dead.
-func DeadLettersJSON(resp *waystationv1.ListDeadLettersResponse) DeadJSON {
-	out := DeadJSON{Dead: make([]jsonDeadLetter, 0, len(resp.GetDead())), Cursor: resp.GetCursor()}
+func DeadLettersJSON(resp *waystationv1.ListDeadLettersResponse) DeadPageJSON {
+	out := DeadPageJSON{Dead: make([]jsonDeadLetter, 0, len(resp.GetDead())), Cursor: resp.GetCursor()}
 	for _, d := range resp.GetDead() {
 		out.Dead = append(out.Dead, jsonDeadLetter{
 			RepoID: d.GetRepoId(), Sequence: d.GetSequence(), PacketID: d.GetPacketId(), Reason: d.GetReason(),
@@ -124,8 +124,8 @@ func DeadLettersJSON(resp *waystationv1.ListDeadLettersResponse) DeadJSON {
 	return out
 }
 
-// DeadDoneJSON reports how many dead letters were redriven or discarded.
-type DeadDoneJSON struct {
+// DeadProgressJSON reports how many dead letters were redriven or discarded.
+type DeadProgressJSON struct {
 	Redriven  *uint64 `json:"redriven,string,omitempty"`
 	Discarded *uint64 `json:"discarded,string,omitempty"`
 	// Scope is set if the request had no filter: no repository, sequence, reason or time.
@@ -142,13 +142,13 @@ func DeadScope(q *waystationv1.RedriveDeadLettersRequest) string {
 }
 
 // RedrivenJSON returns the response of POST /v1/groups/{group}/dead/redrive to q.
-func RedrivenJSON(resp *waystationv1.RedriveDeadLettersResponse, q *waystationv1.RedriveDeadLettersRequest) DeadDoneJSON {
+func RedrivenJSON(resp *waystationv1.RedriveDeadLettersResponse, q *waystationv1.RedriveDeadLettersRequest) DeadProgressJSON {
 	n := resp.GetRedriven()
-	return DeadDoneJSON{Redriven: &n, Scope: DeadScope(q), Cursor: resp.GetCursor()}
+	return DeadProgressJSON{Redriven: &n, Scope: DeadScope(q), Cursor: resp.GetCursor()}
 }
 
 // DiscardedJSON returns the response of POST /v1/groups/{group}/dead/discard to q.
-func DiscardedJSON(resp *waystationv1.DiscardDeadLettersResponse, q *waystationv1.RedriveDeadLettersRequest) DeadDoneJSON {
+func DiscardedJSON(resp *waystationv1.DiscardDeadLettersResponse, q *waystationv1.RedriveDeadLettersRequest) DeadProgressJSON {
 	n := resp.GetDiscarded()
-	return DeadDoneJSON{Discarded: &n, Scope: DeadScope(q), Cursor: resp.GetCursor()}
+	return DeadProgressJSON{Discarded: &n, Scope: DeadScope(q), Cursor: resp.GetCursor()}
 }

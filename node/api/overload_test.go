@@ -13,7 +13,7 @@ import (
 func TestMemoryRefusalsAreCounted(t *testing.T) {
 	c, counted := &Calls{}, map[string]int{}
 	c.CountOverloads(func(reason, _ string, n int) { counted[reason] += n })
-	c.BoundAnswers(3<<20, 1)
+	c.LimitResponses(3<<20, 1)
 	check := func(err error, reason, text string) {
 		t.Helper()
 		e, ok := errors.AsType[*callError](err)

@@ -95,7 +95,7 @@ func (p *publishStream) run(wg *sync.WaitGroup) error {
 // sendRoutes sends the partition leaders to the client, and returns a channel that is closed when
 // they change. The channel is nil if the relay does not forward.
 func (p *publishStream) sendRoutes() (changed <-chan struct{}, err error) {
-	r, ok := p.calls.relay.(Routed)
+	r, ok := p.calls.relay.(RoutedRelay)
 	if !ok {
 		return nil, nil
 	}

@@ -28,17 +28,17 @@ const (
 // may read slowly or not at all. The packets of calls that wait for their group use the same
 // budget. Deliveries are not counted: the workers' credit limits them.
 type responseLimiter struct {
-	reads     *Turns
+	reads     *ReadPermits
 	budget    *byteBudget
 	overloads overloadCounter
 	lastGC    atomic.Int64 // in Unix nanoseconds
 }
 
-// BoundAnswers limits the memory for packets that clients have requested and not yet read to about
+// LimitResponses limits the memory for packets that clients have requested and not yet read to about
 // bytes, and the concurrent reads to reads. It must be called before the first call. Without it
 // there is no limit.
-func (c *Calls) BoundAnswers(bytes int64, reads int) {
-	c.responses = &responseLimiter{reads: NewTurns(reads), budget: newByteBudget(bytes), overloads: c.overloads}
+func (c *Calls) LimitResponses(bytes int64, reads int) {
+	c.responses = &responseLimiter{reads: NewReadPermits(reads), budget: newByteBudget(bytes), overloads: c.overloads}
 }
 
 // read waits for a turn, runs call, and waits until copies times the response's size fits into the
@@ -48,11 +48,11 @@ func (l *responseLimiter) read(ctx context.Context, copies int, call func() (*co
 		raw, err = call()
 		return raw, func() {}, err
 	}
-	turn, err := l.reads.Take(ctx)
+	turn, err := l.reads.Acquire(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer turn.Give()
+	defer turn.Release()
 	if raw, err = call(); err != nil {
 		return nil, nil, err
 	}

@@ -18,7 +18,7 @@ func TestAnswersAreBounded(t *testing.T) {
 		const size = 1 << 20
 		c, counted := &Calls{}, map[string]int{}
 		c.CountOverloads(func(reason, _ string, n int) { counted[reason] += n })
-		c.BoundAnswers(2*size, 4)
+		c.LimitResponses(2*size, 4)
 		a := c.responses
 		var held []func() // keeps the reservations from being garbage collected
 		defer func() { runtime.KeepAlive(held) }()
@@ -63,7 +63,7 @@ func TestAnswersAreBounded(t *testing.T) {
 
 // TestLostAnswers: the response on a broken connection stops counting once it is garbage collected.
 func TestLostAnswers(t *testing.T) {
-	a := &responseLimiter{reads: NewTurns(4), budget: newByteBudget(1 << 20)}
+	a := &responseLimiter{reads: NewReadPermits(4), budget: newByteBudget(1 << 20)}
 	func() {
 		if _, err := a.readForGRPC(t.Context(), func() (*codec.Raw, error) { return &codec.Raw{Bytes: make([]byte, 1<<20)}, nil }); err != nil {
 			t.Fatal(err)

@@ -147,7 +147,7 @@ func (c *Calls) awaitGroup(ctx context.Context, name string, maxWait time.Durati
 			return nil
 		}
 		if time.Since(start) >= maxWait {
-			refusal := NoGroup(name, GroupNames(list))
+			refusal := UnknownGroup(name, GroupNames(list))
 			refusal.Message += "; a group is created by its first worker, or by `group create`; nothing was published"
 			return refused(refusal)
 		}

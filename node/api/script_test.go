@@ -98,7 +98,7 @@ func runScript(t *testing.T, d *datadriven.TestData, b *scriptBackend, draining 
 		ctx, cancel := context.WithTimeout(t.Context(), cancelAt)
 		defer cancel()
 		c := NewCalls(b, b, b, health, limits)
-		c.BoundAnswers(1<<20, 1)
+		c.LimitResponses(1<<20, 1)
 		c.responses.lastGC.Store(time.Now().UnixNano()) // no garbage collection
 		h := NewHTTP(c, HTTPConfig{Health: health, Logger: slog.New(slog.DiscardHandler), BodyBytes: 1 << 20, WebhookSecrets: []string{"X-Own"}})
 		others := int64(0)
@@ -139,7 +139,7 @@ func scriptHTTP(ctx context.Context, h *HTTP, d *datadriven.TestData) (code, bod
 	lines := strings.Split(head, "\n")
 	method, path, _ := strings.Cut(lines[0], " ")
 	if d.HasArg("crowded") {
-		ctx = WithCrowd(ctx)
+		ctx = WithOverLimit(ctx)
 	}
 	r := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(body))
 	for _, line := range lines[1:] {

@@ -142,8 +142,8 @@ func (b *scriptBackend) DeadLetters(ctx context.Context, q query.DeadLetterQuery
 	return x, "Next", err
 }
 
-// EndDead has 2,500 dead letters, of which every other one matches. A call that fails has ended one.
-func (b *scriptBackend) EndDead(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
+// RedriveOrDiscard has 2,500 dead letters, of which every other one matches. A call that fails has ended one.
+func (b *scriptBackend) RedriveOrDiscard(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	if err := b.called(ctx, "EndDead", o); err != nil {
 		return query.DeadLetterProgress{Examined: 1, Count: 1}, err
 	}

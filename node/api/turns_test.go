@@ -12,31 +12,31 @@ import (
 // block the others.
 func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns := NewTurns(2)
+		turns := NewReadPermits(2)
 		take := func() func() {
 			t.Helper()
-			turn, err := turns.Take(t.Context())
+			turn, err := turns.Acquire(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
-			return turn.Give
+			return turn.Release
 		}
 		begin := time.Now()
 		quick := take()
 		slow := take()
-		limited, cancel := context.WithTimeout(t.Context(), TurnLimit/2)
+		limited, cancel := context.WithTimeout(t.Context(), ReadPermitLimit/2)
 		defer cancel()
-		if _, err := turns.Take(limited); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := turns.Acquire(limited); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("a third one: %v", err)
 		}
 		quick()
 		quick() // counts once
 		third := take()
-		if took := time.Since(begin); took != TurnLimit/2 {
+		if took := time.Since(begin); took != ReadPermitLimit/2 {
 			t.Errorf("the third one waited until %v", took)
 		}
 		fourth := take()
-		if took := time.Since(begin); took != TurnLimit {
+		if took := time.Since(begin); took != ReadPermitLimit {
 			t.Errorf("the fourth one waited until %v for a slow one", took)
 		}
 		slow()

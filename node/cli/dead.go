@@ -254,7 +254,7 @@ func waitForRate(ctx context.Context, begun time.Time, done uint64, rate uint32)
 	}
 }
 
-func printDeadCount(s Streams, output, what string, count uint64, cursor string, j api.DeadDoneJSON) error {
+func printDeadCount(s Streams, output, what string, count uint64, cursor string, j api.DeadProgressJSON) error {
 	if output == "json" {
 		return printJSON(s.Out, j)
 	}

@@ -31,7 +31,7 @@ func suggestGroup(ctx context.Context, c *client.Client, group string, cause err
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if names, err := c.Groups(ctx); err == nil && !slices.Contains(names, group) {
-		return fmt.Errorf("%q: %s", group, api.NoGroup(group, names).Message)
+		return fmt.Errorf("%q: %s", group, api.UnknownGroup(group, names).Message)
 	}
 	return cause
 }

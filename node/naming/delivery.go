@@ -54,12 +54,12 @@ func (x *resolvingDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQ
 	return x.Delivery.DeadLetters(ctx, q)
 }
 
-// EndDead implements api.Reads.
-func (x *resolvingDelivery) EndDead(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
+// RedriveOrDiscard implements api.Reads.
+func (x *resolvingDelivery) RedriveOrDiscard(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	if o.Repo, err = x.names.Resolve(ctx, o.Repo); err != nil {
 		return done, err
 	}
-	return x.Delivery.EndDead(ctx, o)
+	return x.Delivery.RedriveOrDiscard(ctx, o)
 }
 
 // Result implements api.Reads.

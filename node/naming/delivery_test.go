@@ -14,7 +14,7 @@ import (
 // spyDelivery notes the arguments of the last call.
 type spyDelivery struct {
 	api.Delivery
-	api.Routed
+	api.RoutedRelay
 	got []any
 }
 
@@ -43,7 +43,7 @@ func (s *spyDelivery) DeadLetters(_ context.Context, q query.DeadLetterQuery) ([
 	return nil, "", s.note(q.Repo, q.Group)
 }
 
-func (s *spyDelivery) EndDead(_ context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error) {
+func (s *spyDelivery) RedriveOrDiscard(_ context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error) {
 	return query.DeadLetterProgress{}, s.note(o.Repo, o.Group)
 }
 
@@ -97,7 +97,7 @@ func TestEveryCallResolvesItsName(t *testing.T) {
 		check(succeeds(d.ReadPackets(ctx, repo, 1, 2)), 1, 2)
 		check(succeeds(d.Repository(ctx, repo)))
 		check(succeeds(d.DeadLetters(ctx, q)), "g")
-		check(succeeds(d.EndDead(ctx, query.DeadLetterCommand{DeadLetterQuery: q})), "g")
+		check(succeeds(d.RedriveOrDiscard(ctx, query.DeadLetterCommand{DeadLetterQuery: q})), "g")
 		check(succeeds(d.Result(ctx, query.ResultQuery{Repo: repo, Group: "g"})), "g")
 	}
 }

@@ -80,7 +80,7 @@ func TestMemoryIsBounded(t *testing.T) {
 
 // acceptingRelay is a relay that accepts everything.
 type acceptingRelay struct {
-	api.Routed
+	api.RoutedRelay
 	frames []*actors.Frame
 }
 

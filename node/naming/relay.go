@@ -15,10 +15,10 @@ const resolveTimeout = time.Second
 
 // Relay wraps r, so that it accepts any spelling of a repository's name. The result implements
 // api.Resolver.
-func (n *Names) Relay(r api.Routed) api.Routed { return &resolvingRelay{r, n} }
+func (n *Names) Relay(r api.RoutedRelay) api.RoutedRelay { return &resolvingRelay{r, n} }
 
 type resolvingRelay struct {
-	api.Routed
+	api.RoutedRelay
 	names *Names
 }
 
@@ -32,7 +32,7 @@ func (x *resolvingRelay) Parked(repo string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
 	name, err := x.names.Resolve(ctx, repo)
-	return err == nil && x.Routed.Parked(name)
+	return err == nil && x.RoutedRelay.Parked(name)
 }
 
 // Unpark implements api.Relay.
@@ -41,7 +41,7 @@ func (x *resolvingRelay) Unpark(ctx context.Context, repo string) (was bool, err
 	if err != nil {
 		return false, err
 	}
-	return x.Routed.Unpark(ctx, name)
+	return x.RoutedRelay.Unpark(ctx, name)
 }
 
 // Offer implements api.Relay.
@@ -52,7 +52,7 @@ func (x *resolvingRelay) Offer(f *actors.Frame, sink actors.Sink) {
 			return
 		}
 	}
-	x.Routed.Offer(f, sink)
+	x.RoutedRelay.Offer(f, sink)
 }
 
 // mayNeedRenaming reports whether a packet's bytes may have to change. Malformed packets are left
@@ -88,7 +88,7 @@ func (x *resolvingRelay) resolveAndOffer(f *actors.Frame, sink actors.Sink) {
 	}
 	if len(kept) > 0 {
 		f.Packets, f.Indexes = kept, indexes
-		x.Routed.Offer(f, sink)
+		x.RoutedRelay.Offer(f, sink)
 	} else if f.Release != nil {
 		f.Release()
 	}

@@ -45,11 +45,11 @@ func (x routedDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery
 	return dead, next, nil
 }
 
-// EndDead implements api.Reads. After an error, it is unknown which dead letters were ended.
-func (x routedDelivery) EndDead(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
+// RedriveOrDiscard implements api.Reads. After an error, it is unknown which dead letters were ended.
+func (x routedDelivery) RedriveOrDiscard(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	r := x.r
 	if r.table.Load().allLocal || o.Limit > maxDeadPageLen || o.Seq != 0 && o.Repo == "" {
-		return r.delivery.EndDead(ctx, o)
+		return r.delivery.RedriveOrDiscard(ctx, o)
 	}
 	if o.UntilMs == 0 { // otherwise each node would use its own time, and add it to the cursor
 		o.UntilMs = max(r.delivery.LogTimeMs(), o.SinceMs)
@@ -154,7 +154,7 @@ func (r *Router) endDeadAt(ctx context.Context, p repository.PartitionID, o quer
 		return done, err
 	}
 	if to.addr == "" {
-		return r.delivery.EndDead(ctx, o)
+		return r.delivery.RedriveOrDiscard(ctx, o)
 	}
 	since, until := timestampOf(o.SinceMs), timestampOf(o.UntilMs)
 	if o.Action == repository.DeadDiscard {

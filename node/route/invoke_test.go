@@ -214,7 +214,7 @@ func TestDeadLettersOfAllPartitions(t *testing.T) {
 				t.Errorf("node %d, %s: %d letters, %q, %v", at, name, len(list), next, err)
 			}
 			for _, action := range []repository.DeadAction{repository.DeadRedrive, repository.DeadDiscard} {
-				if done, err := n.router.Delivery().EndDead(t.Context(), query.DeadLetterCommand{Action: action, DeadLetterQuery: q}); err != nil || done.Count != 0 {
+				if done, err := n.router.Delivery().RedriveOrDiscard(t.Context(), query.DeadLetterCommand{Action: action, DeadLetterQuery: q}); err != nil || done.Count != 0 {
 					t.Errorf("node %d, %s: %+v, %v", at, name, done, err)
 				}
 			}
@@ -242,7 +242,7 @@ func (c *threeNodes) endDead(t *testing.T, n *testNode, action repository.DeadAc
 	count, o := 0, query.DeadLetterCommand{Action: action, DeadLetterQuery: query.DeadLetterQuery{Group: "g"}}
 	for count < most {
 		o.Limit = uint32(min(7, most-count))
-		done, err := n.router.Delivery().EndDead(t.Context(), o)
+		done, err := n.router.Delivery().RedriveOrDiscard(t.Context(), o)
 		if err != nil || done.Examined > int(o.Limit) || done.Examined == 0 {
 			t.Fatalf("%+v: %+v, %v", o, done, err)
 		}

@@ -85,7 +85,7 @@ func TestDeadLetterCallsKeepEveryField(t *testing.T) {
 			for seq, next := range map[repository.Seq]string{0: "2.y", 9: ""} {
 				o := query.DeadLetterCommand{Action: action, DeadLetterQuery: q, Seq: seq}
 				forwards(c, n, query.DeadLetterProgress{Examined: 7, Count: 5, Next: next}, func() (query.DeadLetterProgress, error) {
-					return c.r.Delivery().EndDead(t.Context(), o)
+					return c.r.Delivery().RedriveOrDiscard(t.Context(), o)
 				}, o)
 			}
 		}
@@ -120,7 +120,7 @@ func TestDeadLetterPagesSpanPartitions(t *testing.T) {
 		}
 		for since, until := range map[int64]int64{0: 5000, 6000: 6000} {
 			c.a.replies.add(query.DeadLetterProgress{Examined: 4, Count: 1, Next: "1."}, query.DeadLetterProgress{Examined: 996, Count: 2, Next: "1.x"})
-			done, _ := d.EndDead(t.Context(), query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 1000, SinceMs: since}})
+			done, _ := d.RedriveOrDiscard(t.Context(), query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 1000, SinceMs: since}})
 			equal(t, "sums", done, query.DeadLetterProgress{Examined: 1000, Count: 3, Next: "1.x"})
 			c.a.calls.expect(t, "orders",
 				query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 1000, Cursor: "0.", SinceMs: since, UntilMs: until}},

@@ -82,7 +82,7 @@ func (r *Router) spawn(f func()) bool {
 }
 
 // Relay returns a relay that accepts packets for all partitions.
-func (r *Router) Relay() api.Routed { return routedRelay{r} }
+func (r *Router) Relay() api.RoutedRelay { return routedRelay{r} }
 
 // routedDelivery implements api.Delivery.
 type routedDelivery struct{ r *Router }

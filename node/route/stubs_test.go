@@ -252,7 +252,7 @@ func (n *stubNode) DeadLetters(_ context.Context, q query.DeadLetterQuery) ([]qu
 	return page.dead, page.next, err
 }
 
-func (n *stubNode) EndDead(_ context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error) {
+func (n *stubNode) RedriveOrDiscard(_ context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error) {
 	return reply[query.DeadLetterProgress](n, o)
 }
 

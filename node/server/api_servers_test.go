@@ -81,9 +81,9 @@ func TestEndedCallsReturnTheirBytes(t *testing.T) {
 				h.HandleRPC(call, &stats.InPayload{WireLength: 100})
 			}
 			h.HandleRPC(call, &stats.End{Error: status.Error(x.code, "")})
-			equal(t, name+": held, turn", []any{a.budget.used.Load(), a.turn.Load().Lasts()}, []any{x.left - uncountedBytes, x.left == 3*mib})
+			equal(t, name+": held, turn", []any{a.budget.used.Load(), a.turn.Load().Held()}, []any{x.left - uncountedBytes, x.left == 3*mib})
 			h.HandleRPC(other, &stats.End{})
-			equal(t, "after the last call", []any{a.budget.used.Load(), a.turn.Load().Lasts()}, []any{int64(0), false})
+			equal(t, "after the last call", []any{a.budget.used.Load(), a.turn.Load().Held()}, []any{int64(0), false})
 			a.countRead(mib + uncountedBytes)
 			equal(t, "crowded at the limit", a.mustWait(), false)
 			a.countRead(controlFrameBytes)

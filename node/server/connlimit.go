@@ -109,7 +109,7 @@ func (c *countedConn) SetWriteDeadline(t time.Time) error {
 // markProbeConn tells the HTTP handlers that a connection was admitted for health probes only.
 func markProbeConn(ctx context.Context, conn net.Conn) context.Context {
 	if g, ok := conn.(*countedConn); ok && !g.expiry.IsZero() {
-		return api.WithCrowd(ctx)
+		return api.WithOverLimit(ctx)
 	}
 	return ctx
 }

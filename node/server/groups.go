@@ -67,7 +67,7 @@ func (g *groupRegistry) notFound(name string) *refuse.Refusal {
 	if !g.caughtUp() {
 		return refusalCatchingUp
 	}
-	return api.NoGroup(name, namesOfGroups(g.store.View()))
+	return api.UnknownGroup(name, namesOfGroups(g.store.View()))
 }
 
 func namesOfGroups(v *meta.View) []string {

@@ -48,7 +48,7 @@ type receiveBudget struct {
 	hardLimit    int64
 	maxMessage   int64 // bytes
 	used         atomic.Int64
-	turns        *api.Turns
+	turns        *api.ReadPermits
 	logger       *slog.Logger
 	countRefusal func(reason, message string, n int) // may be nil
 }
@@ -56,13 +56,13 @@ type receiveBudget struct {
 var errReceiveBudget = errors.New("the connection stalled in a message, or its incomplete messages exceed the node's memory budget")
 
 func newReceiveBudget(s resourcePlan, logger *slog.Logger) *receiveBudget {
-	return &receiveBudget{softLimit: s.partialMessageBytes(), hardLimit: s.share(2, 64*mib, 1<<40), maxMessage: int64(s.maxMessageBytes()), turns: api.NewTurns(s.concurrentReads()), logger: logger}
+	return &receiveBudget{softLimit: s.partialMessageBytes(), hardLimit: s.share(2, 64*mib, 1<<40), maxMessage: int64(s.maxMessageBytes()), turns: api.NewReadPermits(s.concurrentReads()), logger: logger}
 }
 
 // connBudget is one connection's share of the receiveBudget. The zero value counts nothing.
 type connBudget struct {
 	budget *receiveBudget
-	turn   atomic.Pointer[api.Turn] // the connection's latest turn
+	turn   atomic.Pointer[api.ReadPermit] // the connection's latest turn
 	calls  atomic.Int64
 
 	mu           sync.Mutex
@@ -74,7 +74,7 @@ type connBudget struct {
 // mustWait reports whether the budget is exceeded and the connection, which is in the middle of a
 // large message, has no turn.
 func (c *connBudget) mustWait() bool {
-	if c.budget == nil || c.budget.used.Load() <= c.budget.softLimit || c.turn.Load().Lasts() {
+	if c.budget == nil || c.budget.used.Load() <= c.budget.softLimit || c.turn.Load().Held() {
 		return false
 	}
 	c.mu.Lock()
@@ -86,14 +86,14 @@ func (c *connBudget) mustWait() bool {
 func (c *connBudget) awaitTurn() {
 	limited, cancel := context.WithTimeout(context.Background(), maxReadDelay)
 	defer cancel()
-	if turn, err := c.budget.turns.Take(limited); err == nil {
+	if turn, err := c.budget.turns.Acquire(limited); err == nil {
 		c.turn.Store(turn)
 	}
 }
 
 func (c *connBudget) releaseTurn() {
 	if turn := c.turn.Load(); turn != nil {
-		turn.Give()
+		turn.Release()
 	}
 }
 
@@ -118,7 +118,7 @@ func (c *connBudget) countRead(n int) bool {
 		return true
 	case now.Sub(c.lastRead) > partialStallLimit:
 		why = "the client stalled in the middle of a large message"
-	case c.partialBytes > c.budget.hardLimit || c.budget.used.Load() > c.budget.hardLimit && !c.turn.Load().Lasts():
+	case c.partialBytes > c.budget.hardLimit || c.budget.used.Load() > c.budget.hardLimit && !c.turn.Load().Held():
 		why = "incomplete large messages take half of this node's memory; send fewer at a time, or raise --memory-limit"
 		if c.budget.countRefusal != nil {
 			c.budget.countRefusal(refuse.ReasonGRPCMemory, why, 1)

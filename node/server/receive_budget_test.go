@@ -18,7 +18,7 @@ import (
 )
 
 func testArrivals(limit int64, turns int) *receiveBudget {
-	return &receiveBudget{softLimit: limit, hardLimit: 1 << 40, maxMessage: mib, turns: api.NewTurns(turns), logger: slog.New(slog.DiscardHandler)}
+	return &receiveBudget{softLimit: limit, hardLimit: 1 << 40, maxMessage: mib, turns: api.NewReadPermits(turns), logger: slog.New(slog.DiscardHandler)}
 }
 
 // Above the soft limit, only a few connections at a time continue a large message, each until it is
@@ -47,14 +47,14 @@ func TestArrivalsTakeTurns(t *testing.T) {
 			next(b, 100)
 			went <- time.Since(begin)
 		}()
-		time.Sleep(api.TurnLimit / 4)
+		time.Sleep(api.ReadPermitLimit / 4)
 		a.messageComplete(3 * mib)
-		if took := <-went; took != api.TurnLimit/4 {
+		if took := <-went; took != api.ReadPermitLimit/4 {
 			t.Errorf("the next one waited %v", took)
 		}
 		next(a, 2*mib)
 		next(a, 100) // b is slow
-		if took := time.Since(begin); took != api.TurnLimit/4+api.TurnLimit {
+		if took := time.Since(begin); took != api.ReadPermitLimit/4+api.ReadPermitLimit {
 			t.Errorf("a slow one kept others away until %v", took)
 		}
 		for _, x := range []*connBudget{a, b, c} {
@@ -64,10 +64,10 @@ func TestArrivalsTakeTurns(t *testing.T) {
 			t.Errorf("%d bytes are held for nobody", held)
 		}
 		begin = time.Now()
-		if turn, err := all.turns.Take(t.Context()); err != nil || time.Since(begin) != 0 {
+		if turn, err := all.turns.Acquire(t.Context()); err != nil || time.Since(begin) != 0 {
 			t.Errorf("the turn is held for nobody: %v after %v", err, time.Since(begin))
 		} else {
-			turn.Give()
+			turn.Release()
 		}
 	})
 }
@@ -77,11 +77,11 @@ func TestArrivalsTurnsAreApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &connBudget{budget: testArrivals(mib, 1)}
 		a.awaitTurn()
-		time.Sleep(api.TurnLimit / 2)
+		time.Sleep(api.ReadPermitLimit / 2)
 		a.messageComplete(mib)
 		a.awaitTurn()
-		time.Sleep(api.TurnLimit * 3 / 4)
-		if !a.turn.Load().Lasts() {
+		time.Sleep(api.ReadPermitLimit * 3 / 4)
+		if !a.turn.Load().Held() {
 			t.Error("the turn ended with the one before")
 		}
 		a.reset(true)

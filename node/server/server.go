@@ -133,8 +133,8 @@ func (in *instance) run(ctx context.Context) error {
 	names := naming.New(in.node.router.Spelling, in.cfg.Limits.RepoIDBytes)
 	calls := api.NewCalls(names.Relay(in.node.router.Relay()), names.Delivery(in.node.router.Delivery()), in.view, in.health, wireLimits(&in.cfg.Limits))
 	calls.CountOverloads(in.node.relay.CountOverload)
-	calls.BoundAnswers(s.unreadResponseBytes(), s.concurrentReads())
-	calls.LogTo(in.logger)
+	calls.LimitResponses(s.unreadResponseBytes(), s.concurrentReads())
+	calls.SetLogger(in.logger)
 	budget := newReceiveBudget(s, in.logger)
 	budget.countRefusal = in.node.relay.CountOverload
 	open.setReceiveBudget(budget)
