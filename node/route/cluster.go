@@ -7,11 +7,11 @@ import "github.com/waystation/waystation/actors/repository"
 type Cluster interface {
 	// Leader returns the node that leads a partition. ok is false while no leader is known.
 	Leader(p repository.PartitionID) (l Leader, ok bool)
-	// Lost reports whether the only replica of a partition is on this node and is damaged. Such a
+	// OnlyCopyDamaged reports whether the only replica of a partition is on this node and is damaged. Such a
 	// partition has no leader until an operator intervenes.
-	Lost(p repository.PartitionID) bool
-	// Level returns the cluster's feature level, which is at most that of its oldest node.
-	Level() uint32
+	OnlyCopyDamaged(p repository.PartitionID) bool
+	// FeatureLevel returns the cluster's feature level, which is at most that of its oldest node.
+	FeatureLevel() uint32
 	// Self returns this node. Its PeerAddr may be empty.
 	Self() Node
 	// Nodes returns the other nodes that are serving.

@@ -47,7 +47,7 @@ var (
 
 // noLeaderRefusal returns the refusal for a partition without a leader.
 func (r *Router) noLeaderRefusal(p repository.PartitionID) *refuse.Refusal {
-	if r.cluster.Lost(p) {
+	if r.cluster.OnlyCopyDamaged(p) {
 		return refusedLost
 	}
 	return refusedLeaderless

@@ -276,11 +276,11 @@ func (s *clusterView) Changed() <-chan struct{} {
 	return s.w.changed
 }
 
-// Lost implements Cluster.
-func (s *clusterView) Lost(repository.PartitionID) bool { return false }
+// OnlyCopyDamaged implements Cluster.
+func (s *clusterView) OnlyCopyDamaged(repository.PartitionID) bool { return false }
 
-// Level implements Cluster.
-func (s *clusterView) Level() uint32 { return repository.Level6 }
+// FeatureLevel implements Cluster.
+func (s *clusterView) FeatureLevel() uint32 { return repository.Level6 }
 
 // Suspect implements Cluster.
 func (s *clusterView) Suspect(repository.PartitionID, string) {

@@ -147,11 +147,11 @@ func (c *stubCluster) Leader(p repository.PartitionID) (Leader, bool) {
 	return Leader{Node: c.leaders[p], Local: c.leaders[p] == "a", Term: 1}, c.leaders[p] != ""
 }
 
-func (c *stubCluster) Lost(repository.PartitionID) bool { return c.lost }
-func (c *stubCluster) Level() uint32                    { return c.level }
-func (c *stubCluster) Self() Node                       { return Node{ID: "a", GRPCAddr: "a:2"} }
-func (c *stubCluster) Nodes() []Node                    { return c.others }
-func (c *stubCluster) Changed() <-chan struct{}         { return nil }
+func (c *stubCluster) OnlyCopyDamaged(repository.PartitionID) bool { return c.lost }
+func (c *stubCluster) FeatureLevel() uint32                        { return c.level }
+func (c *stubCluster) Self() Node                                  { return Node{ID: "a", GRPCAddr: "a:2"} }
+func (c *stubCluster) Nodes() []Node                               { return c.others }
+func (c *stubCluster) Changed() <-chan struct{}                    { return nil }
 
 func (c *stubCluster) Suspect(p repository.PartitionID, node string) {
 	c.suspects.add(fmt.Sprint(node, p))

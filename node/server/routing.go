@@ -25,11 +25,11 @@ func (r routingView) Leader(p repository.PartitionID) (route.Leader, bool) {
 	return route.Leader{Node: n.String(), Term: term, Local: n == r.self}, true
 }
 
-// Lost implements route.Cluster.
-func (r routingView) Lost(p repository.PartitionID) bool { return r.lost(p) }
+// OnlyCopyDamaged implements route.Cluster.
+func (r routingView) OnlyCopyDamaged(p repository.PartitionID) bool { return r.lost(p) }
 
-// Level implements route.Cluster.
-func (r routingView) Level() uint32 { return r.view().Cluster.FeatureLevel }
+// FeatureLevel implements route.Cluster.
+func (r routingView) FeatureLevel() uint32 { return r.view().Cluster.FeatureLevel }
 
 // Self implements route.Cluster.
 func (r routingView) Self() route.Node {
