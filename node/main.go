@@ -10,7 +10,7 @@ import (
 )
 
 func main() {
-	if cli.Serves(os.Args[1:]) {
+	if cli.StartsNode(os.Args[1:]) {
 		host.RaiseTimerSlack()
 	}
 	os.Exit(cli.Main(context.Background(), cli.OSStreams(), os.Args[1:]))

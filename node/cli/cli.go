@@ -155,8 +155,8 @@ func Main(ctx context.Context, s Streams, args []string) int {
 	return exitFailure
 }
 
-// Serves reports whether a command line starts a node rather than running a command.
-func Serves(args []string) bool {
+// StartsNode reports whether a command line starts a node rather than running a command.
+func StartsNode(args []string) bool {
 	_, args = splitCommonFlags(args)
 	return len(args) == 0 || strings.HasPrefix(args[0], "-")
 }
@@ -169,7 +169,7 @@ func dispatch(ctx context.Context, s Streams, args []string) error {
 	switch {
 	case len(common) > 0 && (len(args) == 0 || strings.HasPrefix(args[0], "-")):
 		return usagef("%s needs a command, as in: %s status", common[0], strings.Join(common, " "))
-	case Serves(args):
+	case StartsNode(args):
 		return runServe(ctx, s, args)
 	}
 	name, rest := args[0], args[1:]
