@@ -83,7 +83,7 @@ func (o *forwardOptions) run(ctx context.Context, s Streams, addr string, work *
 	defer c.Close()
 	var opts []client.WorkOption
 	if o.config.Fallback != "" {
-		opts = append(opts, client.WithFallback(withCancelOn(kill, f.Fallback)), client.WithFallbackFor(forward.Down))
+		opts = append(opts, client.WithFallback(withCancelOn(kill, f.Fallback)), client.WithFallbackFor(forward.IsServiceDown))
 	}
 	working, end := context.WithCancelCause(drain)
 	defer end(nil)

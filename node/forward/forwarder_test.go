@@ -107,7 +107,7 @@ func TestStatuses(t *testing.T) {
 		for _, status := range append(x.again, x.dead...) {
 			a := serviceResponse{status: status, header: http.Header{"Location": {"https://example.com/new"}}}
 			err := a.settlementError(time.Now(), retry)
-			if client.IsDead(err) != slices.Contains(x.dead, status) || Down(err) != (status >= 500) || errors.Is(err, ErrGone) != (status == 410) {
+			if client.IsDead(err) != slices.Contains(x.dead, status) || IsServiceDown(err) != (status >= 500) || errors.Is(err, ErrGone) != (status == 410) {
 				t.Errorf("%q: %d: %v", text, status, err)
 			}
 			if status/100 == 3 && !strings.Contains(err.Error(), "example.com/new") {
@@ -190,8 +190,8 @@ func TestFallback(t *testing.T) {
 		for what, h := range map[string]client.Handler{"service": f.Handle, "fallback": f.Fallback} {
 			d := delivery()
 			err := h(within(t), d)
-			if Down(err) != x.down || client.IsDead(err) != x.dead || (err == nil) != (string(d.Result()) == "said") {
-				t.Errorf("%s as %s: down %v, result %q, %v", name, what, Down(err), d.Result(), err)
+			if IsServiceDown(err) != x.down || client.IsDead(err) != x.dead || (err == nil) != (string(d.Result()) == "said") {
+				t.Errorf("%s as %s: down %v, result %q, %v", name, what, IsServiceDown(err), d.Result(), err)
 			}
 		}
 	}

@@ -77,13 +77,13 @@ func TestFailedRequestsReturnTheirConnection(t *testing.T) {
 	f := forwarder(t, url+"/hidden", func(c *Config) {
 		c.Fallback, c.Pool = service(t, func(http.ResponseWriter, *http.Request) {}), PoolConfig{KeepMax: 1, Wait: 1}
 	})
-	if err := f.Handle(within(t), delivery()); !Down(err) || strings.Contains(err.Error(), "hidden") {
+	if err := f.Handle(within(t), delivery()); !IsServiceDown(err) || strings.Contains(err.Error(), "hidden") {
 		t.Errorf("an aborted request: %v", err)
 	}
 	if _, _, err := f.service.acquire(within(t)); err != nil {
 		t.Fatal(err)
 	}
-	if busy, err := f.Handle(within(t), delivery()), f.Fallback(within(t), delivery()); !Down(busy) || err != nil {
+	if busy, err := f.Handle(within(t), delivery()), f.Fallback(within(t), delivery()); !IsServiceDown(busy) || err != nil {
 		t.Errorf("the busy service: %v; the fallback: %v", busy, err)
 	}
 }
@@ -134,7 +134,7 @@ func TestHeadersOnTheWireStayWithinTheLimit(t *testing.T) {
 
 // Services deduplicate by this id, so it must not change between releases.
 func TestIdentityIsStable(t *testing.T) {
-	if got := Identity("ci", "acme/api", 7); got != "pkt_DaOUuq-sxVsSXn0B67nCR2ShjqhKUZRn" {
+	if got := MessageID("ci", "acme/api", 7); got != "pkt_DaOUuq-sxVsSXn0B67nCR2ShjqhKUZRn" {
 		t.Error(got)
 	}
 }

@@ -31,7 +31,7 @@ func (c *Config) newRequest(ctx context.Context, url string, d *client.Delivery,
 	r.URL = webhook.AddQuery(r.URL, d.Metadata)
 	c.setBaseHeaders(r, d)
 	h := r.Header
-	id := Identity(c.Group, d.RepoID, d.Sequence)
+	id := MessageID(c.Group, d.RepoID, d.Sequence)
 	if d.ContentEncoding != client.EncodingIdentity {
 		h.Set("Content-Encoding", strings.ToLower(d.ContentEncoding.String()))
 	}
@@ -119,9 +119,9 @@ const omittedHeader = "Waystation-Metadata-Omitted"
 // headerSize returns the size of a header's line, including ": " and CRLF.
 func headerSize(name, value string) int { return len(name) + len(value) + 4 }
 
-// Identity returns the id under which a service sees a packet. It is the same for all attempts,
+// MessageID returns the id under which a service sees a packet. It is the same for all attempts,
 // differs between groups, and is safe to use in headers and signatures.
-func Identity(group, repo string, sequence uint64) string {
+func MessageID(group, repo string, sequence uint64) string {
 	h := sha256.New()
 	for _, part := range []string{group, repo} { // with lengths: "a"+"bc" is not "ab"+"c"
 		h.Write(binary.BigEndian.AppendUint32(nil, uint32(len(part))))

@@ -30,7 +30,7 @@ func TestRequest(t *testing.T) {
 	if err := forwarder(t, to+"/hook", nil).Handle(within(t), d); err != nil {
 		t.Fatal(err)
 	}
-	id := Identity("ci", d.RepoID, 7)
+	id := MessageID("ci", d.RepoID, 7)
 	for name, want := range map[string]string{
 		"Content-Type": "application/octet-stream", "Content-Encoding": "gzip", "Idempotency-Key": id,
 		"Waystation-Repo": "acme/gr%C3%B6%C3%9Fe%0D%0AX: y", "Waystation-Sequence": "7", "Waystation-Packet-Id": "push-1",
@@ -83,7 +83,7 @@ func TestWhoseHeaderCounts(t *testing.T) {
 	}
 	for name, want := range map[string]string{
 		"Content-Type": "text/xml", "Authorization": "Bearer ours", "User-Agent": "mine", "X-Github-Event": "push", "Waystation-Repo": "acme/api",
-		"Idempotency-Key": Identity("ci", "acme/api", 7), "Waystation-Meta-Branch": "main",
+		"Idempotency-Key": MessageID("ci", "acme/api", 7), "Waystation-Meta-Branch": "main",
 	} {
 		if v := got.Header.Get(name); v != want {
 			t.Errorf("%s: %q, want %q", name, v, want)
@@ -127,8 +127,8 @@ func TestIdentity(t *testing.T) {
 		group, repo string
 		sequence    uint64
 	}{{"a", "bc", 1}, {"ab", "c", 1}, {"a", "bc", 2}, {"b", "ac", 1}} {
-		id := Identity(x.group, x.repo, x.sequence)
-		if seen[id] || strings.ContainsAny(id, ". /") || len(id) > 64 || id != Identity(x.group, x.repo, x.sequence) {
+		id := MessageID(x.group, x.repo, x.sequence)
+		if seen[id] || strings.ContainsAny(id, ". /") || len(id) > 64 || id != MessageID(x.group, x.repo, x.sequence) {
 			t.Errorf("%v: %q", x, id)
 		}
 		seen[id] = true
@@ -159,7 +159,7 @@ func TestSigned(t *testing.T) {
 	id, signed := h.Get("Webhook-Id"), strings.Fields(h.Get("Webhook-Signature"))
 	seconds, err := strconv.ParseInt(h.Get("Webhook-Timestamp"), 10, 64)
 	at := time.Unix(seconds, 0)
-	if err != nil || id != Identity("ci", "acme/api", 7) || len(signed) != 2 || time.Since(at).Abs() > time.Hour {
+	if err != nil || id != MessageID("ci", "acme/api", 7) || len(signed) != 2 || time.Since(at).Abs() > time.Hour {
 		t.Fatalf("headers: %v", h)
 	}
 	for i, c := range []string{"n", "o"} {

@@ -48,9 +48,9 @@ type serviceDownError struct{ error }
 
 func (e *serviceDownError) Unwrap() error { return e.error }
 
-// Down reports whether an error from Handle means that the service is down: it returned 5xx or no
+// IsServiceDown reports whether an error from Handle means that the service is down: it returned 5xx or no
 // response.
-func Down(err error) bool {
+func IsServiceDown(err error) bool {
 	var down *serviceDownError
 	return errors.As(err, &down)
 }
