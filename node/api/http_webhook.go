@@ -100,7 +100,7 @@ func (h *HTTP) fillFromRequest(packet *wire.PacketFields, r *http.Request) {
 		}
 	}
 	metadata := make(map[string]string, len(r.Header))
-	h.secrets.Keep(metadata, r.Header, r.URL.RawQuery, fields...)
+	h.secrets.StoreRequest(metadata, r.Header, r.URL.RawQuery, fields...)
 	maps.Copy(metadata, packet.Metadata)
 	packet.Metadata = metadata
 	if packet.PacketID == "" {

@@ -92,7 +92,7 @@ func (c *Config) validateHeader() error {
 				return fmt.Errorf("header: %q cannot be sent: want a name and a value, such as Content-Type: application/json", name)
 			}
 		}
-		if strings.HasPrefix(name, "Waystation-") || webhook.OfConnection(name) && name != "Host" || len(c.Keys) > 0 && strings.HasPrefix(name, "Webhook-") {
+		if strings.HasPrefix(name, "Waystation-") || webhook.IsConnectionHeader(name) && name != "Host" || len(c.Keys) > 0 && strings.HasPrefix(name, "Webhook-") {
 			return fmt.Errorf("header: %s is set for each request: leave it out", name)
 		}
 	}

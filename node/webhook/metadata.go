@@ -19,16 +19,16 @@ var connectionHeaders = []string{
 	"Transfer-Encoding", "Upgrade",
 }
 
-// OfConnection reports whether a header concerns one connection or the coding of its messages. name
+// IsConnectionHeader reports whether a header concerns one connection or the coding of its messages. name
 // must be in the canonical form of http.Header.
-func OfConnection(name string) bool { return slices.Contains(connectionHeaders, name) }
+func IsConnectionHeader(name string) bool { return slices.Contains(connectionHeaders, name) }
 
-// Keep stores a request's headers and URL parameters in metadata. It omits secrets, connection
+// StoreRequest stores a request's headers and URL parameters in metadata. It omits secrets, connection
 // headers and the headers in skip, which must be in the canonical form of http.Header.
-func (s *Secrets) Keep(metadata map[string]string, header http.Header, query string, skip ...string) {
+func (s *Secrets) StoreRequest(metadata map[string]string, header http.Header, query string, skip ...string) {
 	named := strings.Split(strings.Join(header.Values("Connection"), ","), ",")
 	for name, values := range header {
-		if OfConnection(name) || slices.Contains(skip, name) || s.isSecretHeader(name) ||
+		if IsConnectionHeader(name) || slices.Contains(skip, name) || s.isSecretHeader(name) ||
 			slices.ContainsFunc(named, func(n string) bool { return strings.EqualFold(strings.TrimSpace(n), name) }) {
 			continue
 		}
@@ -79,7 +79,7 @@ func Restore(header http.Header, metadata map[string]string) {
 		name, ok := strings.CutPrefix(key, httpmeta.HeaderPrefix)
 		name = http.CanonicalHeaderKey(name)
 		if ok && httpguts.ValidHeaderFieldName(name) && httpguts.ValidHeaderFieldValue(value) &&
-			!OfConnection(name) && !strings.HasPrefix(name, "Waystation-") {
+			!IsConnectionHeader(name) && !strings.HasPrefix(name, "Waystation-") {
 			header.Set(name, value)
 		}
 	}

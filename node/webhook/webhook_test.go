@@ -41,7 +41,7 @@ func TestKeepAndRestore(t *testing.T) {
 		"Authorization": {"Basic eDp5"}, "Cookie": {"a=b"}, "Traceparent": {"00"}, "Waystation-Repo": {"other"},
 	}
 	kept := map[string]string{"branch": "main"}
-	NewSecrets(nil).Keep(kept, in, "project=a%20b&token=x&&flag&access%5Ftoken=y", "Traceparent")
+	NewSecrets(nil).StoreRequest(kept, in, "project=a%20b&token=x&&flag&access%5Ftoken=y", "Traceparent")
 	want := map[string]string{
 		"branch": "main", "header:content-type": "text/xml; charset=iso-8859-1", "header:x-hub-signature-256": "sha256=00", "header:x-list": "a, b",
 		"header:x-old": "Müller", "header:waystation-repo": "other", "url:query": "project=a%20b&flag",
@@ -102,7 +102,7 @@ func TestID(t *testing.T) {
 
 func TestQueryOfSecretsLeavesNothing(t *testing.T) {
 	kept := map[string]string{}
-	NewSecrets(nil).Keep(kept, nil, "Auth=1&pass=1&clientSecret=1&myPassword=1&myApiKey=1&user[pwd]=1&a.passwd=1&private_key=1&%73ig=1&%zz-token=1")
+	NewSecrets(nil).StoreRequest(kept, nil, "Auth=1&pass=1&clientSecret=1&myPassword=1&myApiKey=1&user[pwd]=1&a.passwd=1&private_key=1&%73ig=1&%zz-token=1")
 	if len(kept) != 0 {
 		t.Errorf("kept %v", kept)
 	}
