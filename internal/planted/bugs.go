@@ -36,7 +36,7 @@ var bugs = []bug{
 	{
 		name: "the log is reset without its marker's removal", promise: "P1",
 		file: "storage/log_install.go",
-		old:  "b.SetHardState(g, hs)\n\tb.DropInstall(g)", new: "b.SetHardState(g, hs)",
+		old:  "b.SetHardState(g, hs)\n\tb.DropInstallMarker(g)", new: "b.SetHardState(g, hs)",
 		pkg: "storage/memstore", test: "TestConformance/InstallCrash",
 	},
 	{

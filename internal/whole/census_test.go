@@ -13,7 +13,6 @@ const module = "github.com/waystation/waystation/"
 type census struct {
 	// values has, for "package.Type.field", a value that is not 0 if any object has one.
 	values map[string]int64
-	types  map[string]bool // "package.Type" of all objects
 	seen   map[object]bool
 }
 
@@ -23,7 +22,7 @@ type object struct {
 }
 
 func takeCensus(roots ...any) *census {
-	c := &census{values: map[string]int64{}, types: map[string]bool{}, seen: map[object]bool{}}
+	c := &census{values: map[string]int64{}, seen: map[object]bool{}}
 	for _, root := range roots {
 		c.visit("", reflect.ValueOf(root))
 	}
@@ -83,7 +82,6 @@ func (c *census) visitStruct(field string, v reflect.Value) {
 		if path == "" {
 			name = field
 		}
-		c.types[name] = true
 		for i := range t.NumField() {
 			c.visit(name+"."+t.Field(i).Name, v.Field(i))
 		}

@@ -1,9 +1,14 @@
 package whole
 
 import (
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 	"testing/synctest"
 	"time"
 )
@@ -13,40 +18,40 @@ import (
 
 // emptyWhenIdle are fields of nodes, by type, while workers are connected and all packets are settled.
 var emptyWhenIdle = map[string]string{
-	"actors.Partition":         "holdFunc waitingBytes",
-	"actors.Relay":             "passivatingActors",
-	"delivery.onDemandCredit":  "open returned",
-	"delivery.partitionLeader": "queuedRenewals roundRenewals",
-	"delivery.readyWindow":     "backfilling total",
-	"actors.partitionLoop":     "inFlight",
-	"delivery.groupLimiter":    "throttled",
-	"actors.queue":             "items",
-	"actors.registryShard":     "filterLost parked",
-	"delivery.session":         "inbox grantsInFlight reserved running heldBack",
-	"applied.watchTable":       "byKey count",
-	"api.budget":               "used",
-	"api.unread":               "answers",
-	"cluster.Engine":           "receiving",
-	"cluster.confirms":         "list",
-	"cluster.group":            "held incoming installing sends",
-	"cluster.input":            "bytes proposals reads",
-	"cluster.logWriter":        "busy waiting",
-	"cluster.reads":            "rounds",
-	"cluster.sender":           "photos",
-	"cluster.waiters":          "list n",
-	"intake.Batcher":           "bytes packets",
-	"intake.Budget":            "holders used",
-	"lease.Deadlines":          "heap",
-	"lease.Window":             "lanes paging",
-	"replica.Replica":          "paused",
-	"repository.group":         "dead",
-	"repository.stats":         "bytes",
-	"route.load":               "bytes packets",
-	"route.slots":              "open",
-	"server.groupRegistry":     "creating",
-	"storage.pebbleStages":     "open",
-	"transport.Transport":      "pending",
-	"transport.fifo":           "bytes",
+	"actors.Partition":          "holdFunc waitingBytes",
+	"actors.Relay":              "passivatingActors",
+	"actors.partitionLoop":      "inFlight",
+	"actors.queue":              "items",
+	"actors.registryShard":      "filterLost parked",
+	"api.byteBudget":            "used",
+	"api.unreadAnswers":         "count",
+	"applied.watchTable":        "byKey count",
+	"cluster.Engine":            "receiveSemaphore",
+	"cluster.confirmedReads":    "list",
+	"cluster.groupInput":        "proposalBytes proposals reads",
+	"cluster.logWriter":         "heldForInstall writeStart",
+	"cluster.proposalWaiters":   "count list",
+	"cluster.raftGroup":         "installing logPinned snapshotSends stagedSnapshot",
+	"cluster.readRounds":        "rounds",
+	"cluster.snapshotSender":    "views",
+	"delivery.groupLimiter":     "throttled",
+	"delivery.onDemandCredit":   "open returned",
+	"delivery.partitionLeader":  "queuedRenewals roundRenewals",
+	"delivery.readyWindow":      "backfilling total",
+	"delivery.session":          "inbox grantsInFlight reserved running heldBack",
+	"inflight.Table":            "n",
+	"intake.Batcher":            "bytes packets",
+	"intake.Budget":             "holders used",
+	"lease.Deadlines":           "heap",
+	"lease.ReadyWindow":         "lanes paging",
+	"replica.Replica":           "heldAtStart",
+	"repository.group":          "dead",
+	"repository.partitionStats": "bytes",
+	"route.partitionLoad":       "bytes packets",
+	"server.groupRegistry":      "creating",
+	"storage.pebbleStages":      "open",
+	"transport.Transport":       "pending",
+	"transport.messageQueue":    "bytes",
 }
 
 // emptyWhenAlone are further fields of nodes once all clients have left.
@@ -54,7 +59,7 @@ var emptyWhenAlone = map[string]string{
 	"delivery.consumerGroup":   "onDemandSessions stickySet waiting",
 	"delivery.partitionLeader": "windows",
 	"delivery.workerRecord":    "connected anonymous",
-	"route.Router":             "followers",
+	"route.Router":             "tableWatchers",
 	"server.apiServers":        "activeCalls",
 }
 
@@ -65,7 +70,51 @@ var emptyOnOneNode = map[string]string{
 	"delivery.workerRecord":    "sessions",
 }
 
-// checkEmpty wants each of the fields to be zero at some moment within five minutes: periodic work uses some of them.
+// TestCensusNamesExistingFields fails after a rename. A census cannot notice a stale name: a type
+// without any instance is normal there, and counts as empty.
+func TestCensusNamesExistingFields(t *testing.T) {
+	for _, table := range []map[string]string{emptyWhenIdle, emptyWhenAlone, emptyOnOneNode} {
+		for qualified, names := range table {
+			pkg, name, _ := strings.Cut(qualified, ".")
+			declared := declaredFields(t, pkg, name)
+			for field := range strings.FieldsSeq(names) {
+				if !slices.Contains(declared, field) {
+					t.Errorf("there is no field %s.%s: update the tables in rest_test.go", qualified, field)
+				}
+			}
+		}
+	}
+}
+
+// declaredFields returns the field names of a struct type, from the source of the package named pkg.
+func declaredFields(t *testing.T, pkg, name string) (fields []string) {
+	t.Helper()
+	top, _ := filepath.Glob("../../" + pkg + "/*.go")
+	nested, _ := filepath.Glob("../../*/" + pkg + "/*.go")
+	for _, path := range append(top, nested...) {
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for node := range ast.Preorder(file) {
+			spec, ok := node.(*ast.TypeSpec)
+			if !ok || spec.Name.Name != name {
+				continue
+			}
+			if s, ok := spec.Type.(*ast.StructType); ok {
+				for _, field := range s.Fields.List {
+					for _, ident := range field.Names {
+						fields = append(fields, ident.Name)
+					}
+				}
+			}
+		}
+	}
+	return fields
+}
+
+// checkEmpty requires each field to be zero at some moment within five minutes, because periodic
+// work uses some of them.
 func (u *randomUser) checkEmpty(when string, fields map[string]string) {
 	left := map[string]int64{}
 	for kind, names := range fields {
@@ -77,11 +126,7 @@ func (u *randomUser) checkEmpty(when string, fields map[string]string) {
 		sleep(7*time.Second + 377*time.Microsecond)
 		c := u.cluster.census()
 		for field := range left {
-			value, known := c.values[field]
-			if !known && c.types[field[:strings.LastIndex(field, ".")]] {
-				u.violate("there is no field %s: bring rest_test.go up to date", field)
-			}
-			if left[field] = value; value == 0 {
+			if left[field] = c.values[field]; left[field] == 0 {
 				delete(left, field)
 			}
 		}
