@@ -56,8 +56,9 @@ var emptyWhenIdle = map[string]string{
 
 // emptyWhenAlone are further fields of nodes once all clients have left.
 var emptyWhenAlone = map[string]string{
-	"delivery.consumerGroup":   "onDemandSessions stickySet waiting",
+	"delivery.consumerGroup":   "onDemandSessions waiting",
 	"delivery.partitionLeader": "windows",
+	"delivery.stickyWorkers":   "sessions",
 	"delivery.workerRecord":    "connected anonymous",
 	"route.Router":             "tableWatchers",
 	"server.apiServers":        "activeCalls",
