@@ -45,7 +45,7 @@ func TestValidFieldsHideNoInvalidOne(t *testing.T) {
 		for _, call := range []func(query.DeadLetterQuery) error{
 			func(q query.DeadLetterQuery) error { _, _, err := d.queries.DeadLetters(ctx, q); return err },
 			func(q query.DeadLetterQuery) error {
-				return actorstest.ErrOf(d.queries.EndDead(ctx, query.DeadLetterCommand{Action: repository.DeadDiscard, DeadLetterQuery: q}))
+				return actorstest.ErrOf(d.queries.RedriveOrDiscard(ctx, query.DeadLetterCommand{Action: repository.DeadDiscard, DeadLetterQuery: q}))
 			},
 		} {
 			refusesEach(t, query.DeadLetterQuery{Group: "g"}, query.DeadLetterQuery{Repo: "r", Reason: "expired", Limit: 1, Cursor: "0.", SinceMs: 1, UntilMs: 2, Packets: true},
@@ -100,7 +100,7 @@ func TestDeadFiltersCombine(t *testing.T) {
 			}
 			actorstest.Equal(t, fmt.Sprint("listed by ", q), strings.ReplaceAll(d.deadPages(q), " ", ""), want)
 			for range 9 {
-				if q.Cursor = actorstest.Must(d.queries.EndDead(t.Context(), query.DeadLetterCommand{Action: repository.DeadDiscard, DeadLetterQuery: q})).Next; q.Cursor == "" {
+				if q.Cursor = actorstest.Must(d.queries.RedriveOrDiscard(t.Context(), query.DeadLetterCommand{Action: repository.DeadDiscard, DeadLetterQuery: q})).Next; q.Cursor == "" {
 					break
 				}
 			}

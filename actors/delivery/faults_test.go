@@ -76,7 +76,7 @@ func TestDeadOrderEndsWithItsContext(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		o := query.DeadLetterCommand{Action: repository.DeadDiscard, DeadLetterQuery: query.DeadLetterQuery{Group: "g"}}
-		actorstest.Equal(t, "error", actorstest.ErrOf(d.queries.EndDead(ctx, o)), context.DeadlineExceeded)
+		actorstest.Equal(t, "error", actorstest.ErrOf(d.queries.RedriveOrDiscard(ctx, o)), context.DeadlineExceeded)
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 func (d *deliveryHarness) end(o query.DeadLetterCommand) (count int) {
 	d.t.Helper()
 	for {
-		done, err := d.queries.EndDead(d.t.Context(), o)
+		done, err := d.queries.RedriveOrDiscard(d.t.Context(), o)
 		if err != nil {
 			d.t.Fatalf("end dead letters %+v: %v", o, err)
 		}
@@ -140,7 +140,7 @@ func TestDeadOrdersRefused(t *testing.T) {
 			{query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Group: "g", Cursor: "x"}}, "cursor"},
 		} {
 			c.o.Action = repository.DeadRedrive
-			_, err := d.queries.EndDead(context.Background(), c.o)
+			_, err := d.queries.RedriveOrDiscard(context.Background(), c.o)
 			if r := actorstest.RefusalIn(err); r == nil || r.Field != c.field {
 				t.Errorf("%+v: got %v", c.o, err)
 			}

@@ -72,9 +72,9 @@ func TestDeadPagesAreBounded(t *testing.T) {
 		actorstest.Pass(0)
 		actorstest.Equal(t, "up to a partition that is led elsewhere", d.deadPages(query.DeadLetterQuery{}), "012 UNAVAILABLE")
 		o := query.DeadLetterCommand{Action: repository.DeadDiscard, DeadLetterQuery: query.DeadLetterQuery{Group: "g", SinceMs: began + 1500}}
-		actorstest.Equal(t, "discarded", actorstest.Must(d.queries.EndDead(t.Context(), o)), query.DeadLetterProgress{Examined: 3, Count: 2, Next: "1."})
+		actorstest.Equal(t, "discarded", actorstest.Must(d.queries.RedriveOrDiscard(t.Context(), o)), query.DeadLetterProgress{Examined: 3, Count: 2, Next: "1."})
 		o.Cursor = "1."
-		actorstest.Equal(t, "there", actorstest.CodeOf(actorstest.ErrOf(d.queries.EndDead(t.Context(), o))), refuse.CodeUnavailable)
+		actorstest.Equal(t, "there", actorstest.CodeOf(actorstest.ErrOf(d.queries.RedriveOrDiscard(t.Context(), o))), refuse.CodeUnavailable)
 	})
 }
 
@@ -86,7 +86,7 @@ func TestDeadOrdersOfOneEntryKeepTheirOutcomes(t *testing.T) {
 		for _, c := range [][2]int{{9, 0}, {2, 1}, {0, 2}} {
 			wg.Go(func() {
 				o := query.DeadLetterCommand{Action: repository.DeadDiscard, DeadLetterQuery: query.DeadLetterQuery{Group: "g", Repo: repo}, Seq: repository.Seq(c[0])}
-				actorstest.Equal(t, "discarded", actorstest.Must(d.queries.EndDead(t.Context(), o)).Count, c[1])
+				actorstest.Equal(t, "discarded", actorstest.Must(d.queries.RedriveOrDiscard(t.Context(), o)).Count, c[1])
 			})
 			actorstest.Pass(0)
 		}

@@ -29,10 +29,10 @@ type DeadLetterProgress struct {
 // lettersPerCommand bounds the dead letters that one replicated command examines.
 const lettersPerCommand = 256
 
-// EndDead redrives or discards dead letters, in the order of partition, repository and sequence.
-// This node must lead the first partition, and EndDead stops before one that it does not lead.
+// RedriveOrDiscard redrives or discards dead letters, in the order of partition, repository and sequence.
+// This node must lead the first partition, and RedriveOrDiscard stops before one that it does not lead.
 // After an error it is unknown what was done; repeating the command does the rest.
-func (h *Handler) EndDead(ctx context.Context, o DeadLetterCommand) (done DeadLetterProgress, err error) {
+func (h *Handler) RedriveOrDiscard(ctx context.Context, o DeadLetterCommand) (done DeadLetterProgress, err error) {
 	if err := checkDeadLetterQuery(&o.DeadLetterQuery); err != nil {
 		return done, err
 	}

@@ -144,7 +144,7 @@ func (b *scriptBackend) DeadLetters(ctx context.Context, q query.DeadLetterQuery
 
 // RedriveOrDiscard has 2,500 dead letters, of which every other one matches. A call that fails has ended one.
 func (b *scriptBackend) RedriveOrDiscard(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
-	if err := b.called(ctx, "EndDead", o); err != nil {
+	if err := b.called(ctx, "RedriveOrDiscard", o); err != nil {
 		return query.DeadLetterProgress{Examined: 1, Count: 1}, err
 	}
 	at, _ := strconv.Atoi(o.Cursor)
