@@ -54,8 +54,8 @@ func backlogMessage(repo []byte, group string, c repository.Config) string {
 		"Send again when the group's workers have caught up; if the group has no workers, delete it", full, group)
 }
 
-// MostBackloggedGroup returns the group with the most unsettled packets in the partition, or "" if there are
-// none.
+// MostBackloggedGroup returns the group with the most unsettled packets in the partition, or "" if
+// no group has any.
 func (p *Partition) MostBackloggedGroup() (group string) {
 	_ = p.View(func(m *repository.Machine) error { group = m.MostBackloggedGroup(); return nil })
 	return group

@@ -21,7 +21,7 @@ type batchHandler struct {
 	freedBytes  int // budget to release for answered packets
 	frameRefs   int // references to the frame that finish drops
 	completed   bool
-	likelyNew   bool // a single packet while many repositories are active; see intake.Packet.Likely
+	likelyNew   bool // a single packet while many repositories are active; see intake.Packet.AssumeNext
 }
 
 // handleBatch answers or queues each packet of a batch exactly once, even if it panics.

@@ -110,7 +110,7 @@ func testBeatGathers(t *testing.T, alone, sole bool) {
 	answered(before, from)
 }
 
-// A node that leads all partitions uses SoleBeat.
+// A node that leads all partitions uses SoleLeaderBeat.
 func TestBeatOfWhoLeadsAll(t *testing.T) {
 	h := newHarness(t, func(c *Config) {
 		c.Partitions, c.Beat, c.SoleLeaderBeat = 3, 5*time.Millisecond, 3*time.Millisecond

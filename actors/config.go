@@ -36,8 +36,8 @@ type Config struct {
 	// Beat is the interval at which partitions with followers propose together while packets flow
 	// steadily; see beatClock. 0 means that each proposes as soon as it can.
 	Beat time.Duration
-	// SoleLeaderBeat replaces Beat while this node leads all partitions, and so need not align with other
-	// leaders.
+	// SoleLeaderBeat replaces Beat while this node leads all partitions, because it then need not
+	// align with other leaders.
 	SoleLeaderBeat time.Duration
 	// NoFollowerBeat replaces Beat for partitions without followers.
 	NoFollowerBeat time.Duration

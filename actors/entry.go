@@ -13,9 +13,9 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// entry is a raft entry from its filling to its last answer: its content, and the callers that wait
-// for it. A partition has two, so that one can be in flight while the packets of the other are
-// answered.
+// entry holds the content of a raft entry and the callers that wait for it, from when it is filled
+// until its last answer is sent. A partition has two, so that one can be in flight while the
+// packets of the other are answered.
 type entry struct {
 	partition       *Partition
 	term            uint64

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Frame is the packets that a client sent in one message. The Relay owns it from Offer until it
+// Frame holds the packets that a client sent in one message. The Relay owns it from Offer until it
 // calls Release.
 type Frame struct {
 	// Packets are parsed views of the frame's bytes. Offer validates them.
@@ -50,7 +50,8 @@ type PublishResult struct {
 	Index uint64
 	// Repo and ID are the packet's. They are valid only during Sink.Results.
 	Repo, ID []byte
-	// Seq is the packet's sequence. Duplicate and ContentDiffers are as in a Receipt.
+	// Seq is the packet's sequence. Duplicate and ContentDiffers are as in the public API's
+	// Receipt.
 	Seq            repository.Seq
 	Duplicate      bool
 	ContentDiffers bool
@@ -77,7 +78,7 @@ type inboundFrame struct {
 	results   []PublishResult
 }
 
-// repoBatch is the packets of one repository in a frame. It is the message to the repository's
+// repoBatch holds the packets of one repository in a frame. It is the message to the repository's
 // actor.
 type repoBatch struct {
 	in    *inboundFrame
@@ -212,7 +213,7 @@ func (in *inboundFrame) post(o *repoBatch) {
 	}
 }
 
-// refuseChain refuses the packets of a chain, starting at the packet at.
+// refuseChain refuses the packets of a chain, starting at the packet with index at.
 func (in *inboundFrame) refuseChain(at int32, refusal *refuse.Refusal) {
 	for ; at != endOfChain; at = in.next[at] {
 		in.results = append(in.results, in.refusedResult(at, refusal))

@@ -41,7 +41,7 @@ type Mailbox struct {
 	runFunc    func()
 	memory     *actorMemory // the allocation that contains the mailbox, or nil
 
-	// inline backs the queues while they are short, which most always are.
+	// inline backs the queues while they are short, as they are for most actors.
 	inline struct {
 		control [2]any
 		work    [2]sizedMessage
@@ -163,9 +163,9 @@ func (m *Mailbox) idleLocked() bool {
 	return !m.closed && m.packets == 0 && m.work.len() == 0 && m.control.len() == 0
 }
 
-// closeForReuse is like CloseIfIdle, but also requires that all lookups, found in number, have
-// finished. No sender can then meet the closed mailbox, so it may be reopened for another
-// repository.
+// closeForReuse is like CloseIfIdle, but also requires that all registry lookups have finished;
+// lookups is their total. No sender can then post to the closed mailbox, so it may be reopened for
+// another repository.
 func (m *Mailbox) closeForReuse(lookups int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

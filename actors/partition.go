@@ -50,7 +50,7 @@ type Partition struct {
 	relay    *Relay
 	registry actorRegistry
 
-	holdFunc atomic.Pointer[func() *refuse.Refusal] // see Hold
+	holdFunc atomic.Pointer[func() *refuse.Refusal] // see RefusePacketsWhile
 
 	term         atomic.Uint64 // the term in which intake is open, or 0; written under mu
 	waitingBytes atomic.Int64  // of the queued packets when the last entry was filled
@@ -164,9 +164,9 @@ func enqueue[T any](p *Partition, q *queue[T], v T, urgent bool) *refuse.Refusal
 	return nil
 }
 
-// RefusePacketsWhile makes the partition refuse new packets whenever why returns a refusal, until RefusePacketsWhile is called
-// again. Commands continue, and resends of accepted packets still get their receipts. why must be
-// fast and safe for concurrent use. RefusePacketsWhile(nil) removes it.
+// RefusePacketsWhile makes the partition refuse new packets whenever why returns a refusal.
+// Commands continue, and resends of accepted packets still get their receipts. why must be fast and
+// safe for concurrent use. Each call replaces the previous function, and nil removes it.
 func (p *Partition) RefusePacketsWhile(why func() *refuse.Refusal) {
 	if why == nil {
 		p.holdFunc.Store(nil)

@@ -22,12 +22,12 @@ var (
 
 // Payload appends the packet that ref refers to, in the sender's protobuf encoding, to dst. It
 // reads the log, or the spill if the entry is truncated. The error wraps ErrGone, ErrDamaged,
-// ErrGivenUp or an error of the storage.
+// ErrReplicaDamaged or an error of the storage.
 func (s *State) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
 	dst, err := s.readPayload(ref, dst)
 	damaged := errors.Is(err, ErrDamaged) || errors.Is(err, storage.ErrCorrupt)
 	if report := s.cfg.Damaged; damaged && report != nil && report(s.Group(), err) {
-		err = fmt.Errorf("%w: %s", ErrReplicaDamaged, err.Error()) // does not wrap the damage, so that no dead letter follows
+		err = fmt.Errorf("%w: %s", ErrReplicaDamaged, err.Error()) // does not wrap ErrDamaged, so that the packet does not become a dead letter
 	}
 	return dst, err
 }

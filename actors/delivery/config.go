@@ -31,9 +31,9 @@ type Config struct {
 	SettleWait time.Duration
 	// MaxWait bounds how long a Pull may wait.
 	MaxWait time.Duration
-	// StopVariant stops a group's variant in the whole cluster, if run is still its current run,
-	// and returns once that is committed. why is shown with the group's settings. If nil, a failing
-	// variant is stopped on this node only.
+	// StopVariant stops a group's variant in the whole cluster, if run still equals its
+	// Variant.Run, and returns once that is committed. why is shown with the group's settings. If
+	// nil, a failing variant is stopped on this node only.
 	StopVariant func(ctx context.Context, group string, run uint64, why string) error
 	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
 	Groups func() []string

@@ -15,7 +15,7 @@ type Connection struct {
 	err         *refuse.Refusal // why it ended; set before done is closed
 	pull        bool
 	redelivered int             // packets that the worker held before, and gets again
-	holdRefusal *refuse.Refusal // why those are held back; guarded by s.mu
+	holdRefusal *refuse.Refusal // why the redelivered packets are held back; guarded by s.mu
 	direct      bool            // the worker is connected to this node
 	released    bool            // the worker called Release; guarded by s.mu
 	silent      bool            // see markSilent; guarded by s.mu
@@ -64,10 +64,10 @@ func (h *Connection) SetCredit(n uint32) {
 	s.wake()
 }
 
-// Ask requests up to n packets from a session that was opened with SessionConfig.Ask. Take returns
-// the packets that are ready. Once there are no more, Notes reports the rest of the credit as
-// returned. Ask(0) declines a ready signal, which then goes to another session. Ask does not block,
-// and does not call Notify itself.
+// Ask requests up to n packets from a session that was opened with SessionConfig.OnDemand. Take
+// returns the packets that are ready. Once there are no more, Notes reports the rest of the credit
+// as returned. Ask(0) declines a ready signal, which then goes to another session. Ask does not
+// block, and does not call Notify itself.
 func (h *Connection) Ask(n uint32) {
 	s := h.s
 	s.mu.Lock()

@@ -21,7 +21,7 @@ type consumerGroup struct {
 	readyLanes       atomic.Int64                   // lanes in all windows
 	readyByRank      [repository.Ranks]atomic.Int64 // readyLanes by priority
 	turns            priorityTurns
-	onDemandSessions atomic.Int32 // connected sessions that were opened with Ask
+	onDemandSessions atomic.Int32 // connected sessions that are on-demand
 	usedMs           atomic.Int64 // when the group last had a connected worker, on the monotonic clock
 
 	anonymousLeftAt atomic.Int64 // when a stable worker without a name last disconnected, in ns on the monotonic clock; 0: never

@@ -121,7 +121,7 @@ func (s *session) candidate() lease.Candidate {
 }
 
 // pickLanes moves up to want lanes into cb.picked. Each priority gets its share, which is spread
-// over the partitions, starting at turn.
+// over the partitions, starting at the partition that turn selects.
 func (g *consumerGroup) pickLanes(cb *commandBatch, turn, want int) {
 	cb.picked = cb.picked[:0]
 	cb.portions = g.splitByPriority(want, cb.portions[:0])

@@ -40,7 +40,7 @@ func (pl *partitionLeader) grantEarly(cb *commandBatch, w *readyWindow, term uin
 		return nil
 	})
 	if err != nil {
-		return // the regular grant will meet the same error
+		return // the regular grant will get the same error
 	}
 	for i := range arrivals {
 		if idle&(1<<i) == 0 {

@@ -50,7 +50,7 @@ func newPartitionLeader(d *Service, p Partition, at int) *partitionLeader {
 	}
 }
 
-// beginTerm starts run, after the run of the previous term has returned.
+// beginTerm starts the goroutine that calls run, after the previous term's goroutine has returned.
 func (pl *partitionLeader) beginTerm(term uint64) {
 	pl.mu.Lock()
 	before := pl.loopEnded

@@ -29,8 +29,8 @@ func (pl *partitionLeader) openWindowLocked(g *consumerGroup) {
 	g.windows[pl.index].Store(w)
 }
 
-// refillWindows reads the ready index for the windows that need lanes. It returns the time of its
-// next call, which is next at the latest.
+// refillWindows reads the ready index for the windows that need lanes. It returns when to call it
+// again, no later than the argument next.
 func (pl *partitionLeader) refillWindows(next time.Duration) time.Duration {
 	nowMs, now := pl.service.cfg.NowMs(), pl.service.mono()
 	pl.mu.Lock()
@@ -146,7 +146,7 @@ func (pl *partitionLeader) backfill(w *readyWindow, steadily bool) {
 		if err == nil && res.WorkDone >= int(limit) {
 			pl.itemLimit.Observe(limit, res.TookNs, pl.service.cfg.MaintainItems)
 		}
-		again := pl.service.cfg.NowMs() // read another page, which also marks the window as loaded
+		again := pl.service.cfg.NowMs() // request another page now; reading it also marks the window as loaded
 		if err != nil {
 			again += refuse.RetrySoon.Milliseconds()
 		}

@@ -178,8 +178,8 @@ func (pl *partitionLeader) extendLease(l *openLease) {
 	}
 }
 
-// expireLeases proposes the end of each lease whose deadline has passed. It returns the time of its
-// next call, which is next at the latest.
+// expireLeases proposes the end of each lease whose deadline has passed. It returns when to call it
+// again, no later than the argument next.
 func (pl *partitionLeader) expireLeases(next time.Duration) time.Duration {
 	cb := pl.service.newBatch()
 	defer cb.submit()

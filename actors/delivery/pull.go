@@ -30,8 +30,8 @@ type PullConfig struct {
 	Variant string
 }
 
-// Description describes the pull's worker. It is nil for a worker without a name, whose pulls cannot be
-// told from those of others.
+// Description describes the pull's worker. It is nil for a worker without a name, whose pulls
+// cannot be distinguished from those of others.
 func (c *PullConfig) Description() *WorkerDescription {
 	if c.Worker == "" {
 		return nil

@@ -75,7 +75,7 @@ func (w *readyWindow) updateCounts() int {
 	return max(grown, 0) + w.takeNewVariantLanes()
 }
 
-// Add is lease.Window.Add, except that the variant's lanes go to variantLanes. In the window,
+// Add is lease.ReadyWindow.Add, except that the variant's lanes go to variantLanes. In the window,
 // stable workers would keep dropping such a lane, and it would keep being read from the index.
 func (w *readyWindow) Add(repo string, rank repository.Rank, readyMs, nowMs int64) (grown bool) {
 	if readyMs <= nowMs && w.routeToVariant(repo, rank) {
@@ -84,12 +84,12 @@ func (w *readyWindow) Add(repo string, rank repository.Rank, readyMs, nowMs int6
 	return w.ReadyWindow.Add(repo, rank, readyMs, nowMs)
 }
 
-// Fill is lease.Window.Fill, unless the lane is the variant's.
+// Fill is lease.ReadyWindow.Fill, unless the lane is the variant's.
 func (w *readyWindow) Fill(repo string, rank repository.Rank) (room bool) {
 	return w.routeToVariant(repo, rank) || w.ReadyWindow.Fill(repo, rank)
 }
 
-// Put is lease.Window.Put, unless the lane is the variant's.
+// Put is lease.ReadyWindow.Put, unless the lane is the variant's.
 func (w *readyWindow) Put(l *lease.ReadyLane) bool {
 	if w.routeToVariant(l.Repo, l.Rank) {
 		return w.Drop(l)

@@ -94,7 +94,7 @@ func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r ren
 
 // runRenewals answers finished renewals, and starts a new round at most every RenewEvery. Renewals
 // are not written to the log. Instead, one read barrier confirms all that arrived before it
-// started. runRenewals returns the time of its next call, which is next at the latest.
+// started. runRenewals returns when to call it again, no later than the argument next.
 func (pl *partitionLeader) runRenewals(next time.Duration) time.Duration {
 	now := pl.service.mono()
 	pl.mu.Lock()

@@ -268,8 +268,8 @@ func (s *session) countSettled(settled int, kind repository.SettleKind) {
 	s.worker.done.Add(uint64(max(settled, 0)))
 }
 
-// releasePending releases the packets that were not handed out. With fresh, it keeps the leases
-// that the worker held before it connected.
+// releasePending releases the packets that were not handed out. If fresh is set, it keeps the
+// leases that the worker held before it connected.
 func (s *session) releasePending(fresh bool) {
 	cb := s.g.service.newBatch()
 	defer cb.submit()

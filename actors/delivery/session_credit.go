@@ -1,7 +1,8 @@
 package delivery
 
-// onDemandCredit is the credit of a session that was opened with Ask. Each Ask lends it credit, and
-// it returns at once the credit that finds no packet, so that another leader can use it.
+// onDemandCredit is the credit of a session that was opened with SessionConfig.OnDemand. Each Ask
+// lends the session credit. Credit for which there is no packet is returned at once, so that
+// another leader can use it.
 type onDemandCredit struct {
 	enabled        bool
 	open           int  // lent, and neither reserved nor returned
@@ -10,7 +11,8 @@ type onDemandCredit struct {
 	readySignalled bool // since the last Ask
 }
 
-// returnOpen returns the open credit, and reports whether Notes has anything returned to report.
+// returnOpen returns the open credit, and reports whether there is returned credit for Notes to
+// report.
 func (a *onDemandCredit) returnOpen() bool {
 	a.returned += a.open
 	a.open = 0

@@ -298,7 +298,7 @@ func (op *grantOp) finish(cb *commandBatch) {
 		s.refundAsk(op.requester, n)
 	case h != nil && h != op.requester: // the worker has reconnected, and may have been at another leader
 		l.mu.Lock()
-		l.redelivered = s.onDemand.enabled // the Ask ended with the old connection
+		l.redelivered = s.onDemand.enabled // the credit from Ask ended with the old connection
 		l.mu.Unlock()
 		holds.add(l, nil)
 	default:

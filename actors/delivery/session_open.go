@@ -25,8 +25,8 @@ type SessionConfig struct {
 	Credit uint32
 	// Weight is the worker's share under the weighted strategy. 0 means 1.
 	Weight uint32
-	// OnDemand opens an on-demand session, which has no credit except through Connection.OnDemand. It is for
-	// a worker that is connected to another node or is served by several leaders.
+	// OnDemand opens an on-demand session, which has no credit except through Connection.Ask. It is
+	// for a worker that is connected to another node or is served by several leaders.
 	OnDemand bool
 	// KnownGroup means that the caller has seen the group. A missing group is then reported as
 	// deleted, and is not created.
@@ -36,8 +36,8 @@ type SessionConfig struct {
 	MustExist bool
 	// Anonymous means that no worker will reconnect as Worker.
 	Anonymous bool
-	// Description is the worker's description, or nil if the worker is connected to another node. It must
-	// not be modified.
+	// Description holds the information that the worker sent when it connected. It is nil if the
+	// worker is connected to another node, and must not be modified.
 	Description *WorkerDescription
 	// Variant is the variant that the worker belongs to. Empty means a stable worker.
 	Variant string

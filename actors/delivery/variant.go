@@ -185,7 +185,8 @@ func (v *variantRouter) connect(name string) {
 	v.refresh()
 }
 
-// disconnect records the end of a worker's connection. The variant stays present for away.
+// disconnect records the end of a worker's connection. The variant stays present for the duration
+// away.
 func (v *variantRouter) disconnect(name string, away time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -195,7 +196,8 @@ func (v *variantRouter) disconnect(name string, away time.Duration) {
 	}
 }
 
-// pickLanes moves up to want of the variant's lanes into cb.picked, starting at the partition turn.
+// pickLanes moves up to want of the variant's lanes into cb.picked, starting at the partition that
+// turn selects.
 func (v *variantRouter) pickLanes(cb *commandBatch, turn, want int) {
 	cb.picked = cb.picked[:0]
 	for i := range v.g.service.leaders {

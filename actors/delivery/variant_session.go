@@ -161,7 +161,7 @@ func (s *session) laneChangedVariant(l *openLease) bool {
 			return err
 		})
 		if err != nil {
-			return true // the next preview of the lane meets the same error
+			return true // the next preview of the lane gets the same error
 		}
 		if matched {
 			v.addMatched(l.repo)

@@ -31,7 +31,7 @@ const (
 
 // variantTrial holds the outcomes of a variant's recent settlements.
 type variantTrial struct {
-	run      uint64 // of the variant
+	run      uint64 // the Variant.Run that the outcomes belong to
 	ended    bool   // the variant has failed
 	outcomes [trialSettlements]bool
 	seen     int

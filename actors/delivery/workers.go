@@ -67,7 +67,7 @@ type WorkerQuery struct {
 // WorkerInfo is a worker as this node knows it.
 type WorkerInfo struct {
 	Group, Name string
-	// Description is the worker's description, or nil if it is connected to another node.
+	// Description is nil if the worker was never connected to this node, or has shut down cleanly.
 	Description *WorkerDescription
 	Variant     string
 	Connected   bool

@@ -2,7 +2,8 @@ package intake
 
 import "time"
 
-// Reservation is one repository's reservation in a Budget. The zero value is ready for use.
+// Reservation is the bytes that one repository has reserved in a Budget. The zero value is ready
+// for use.
 type Reservation struct {
 	bytes   int
 	retryAt time.Duration // the retry time given in its last refusal
@@ -16,14 +17,14 @@ func (h *Reservation) Bytes() int { return h.bytes }
 type Budget struct {
 	limit   int
 	used    int
-	holders int // holdings with reserved bytes
+	holders int // reservations that are not empty
 	retries RetrySchedule
 }
 
 // NewBudget returns a budget of limit bytes.
 func NewBudget(limit int) Budget { return Budget{limit: limit} }
 
-// Used returns the sum of all holdings, in bytes.
+// Used returns the sum of all reservations, in bytes.
 func (b *Budget) Used() int { return b.used }
 
 // ReserveAll reserves n bytes of several packets for h, if that keeps h within a quarter of the
@@ -38,8 +39,8 @@ func (b *Budget) ReserveAll(h *Reservation, n int) bool {
 
 // Reserve reserves the n bytes of one packet for h if there is room. A repository may hold at most
 // a quarter of the free bytes, so that a busy one never starves the others. A repository that holds
-// nothing may exceed that with one packet. Such large packets must leave a reserve free, or a few
-// of them would fill the budget.
+// nothing may exceed that with one packet. Such large packets must leave a part of the budget free
+// (see reserveDivisor), or a few of them would fill the budget.
 func (b *Budget) Reserve(h *Reservation, n int) bool {
 	if h.bytes+n > b.share(h) && (h.bytes > 0 || n > b.maxSinglePacket()) {
 		return false
@@ -56,7 +57,7 @@ func (b *Budget) share(h *Reservation) int { return (b.limit - b.used + h.bytes)
 // share.
 const reserveDivisor = 16
 
-// maxSinglePacket returns the largest packet that an empty holding may add. In an unused budget
+// maxSinglePacket returns the largest packet that an empty reservation may add. In an unused budget
 // that is the whole limit.
 func (b *Budget) maxSinglePacket() int {
 	if b.used == 0 {
@@ -80,7 +81,7 @@ func (b *Budget) adjust(h *Reservation, n int) {
 // Release frees n of h's bytes.
 func (b *Budget) Release(h *Reservation, n int) { b.adjust(h, -n) }
 
-// Move transfers n bytes from one holding to another, without checking their shares.
+// Move transfers n bytes from one reservation to another, without checking their shares.
 func (b *Budget) Move(from, to *Reservation, n int) {
 	b.adjust(from, -n)
 	b.adjust(to, n)

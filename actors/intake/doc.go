@@ -16,7 +16,7 @@
 //   - Otherwise the packet is proposed, and Apply alone decides (package repository).
 //
 // To save a state read, the filter may assume that the first position it sees of a producer is the
-// next one, and propose the packet: see Packet.Likely.
+// next one, and propose the packet: see Packet.AssumeNext.
 //
 // The caller must propose packets in the order of their verdicts. It must pass every [Flight] to
 // [Filter.Resolve] exactly once, in the same order, when the outcome is known or can no longer be

@@ -11,7 +11,7 @@ import (
 type producerState[W any] struct {
 	name       unique.Handle[string] // interned: each packet is compared with it, and one shared copy stays in the CPU cache
 	known      bool                  // epoch, first and the chain are valid
-	guessed    bool                  // they come from a Likely packet, and must be checked against the state before use
+	guessed    bool                  // those fields come from a packet with AssumeNext; check them against the state before use
 	epoch      uint64
 	first      uint64
 	flights    []*Flight[W]
@@ -38,7 +38,7 @@ func (x *producerState[W]) startGuessedChain(epoch, first uint64) {
 }
 
 // reset drops the chain. The next packet starts a new one from the applied state, or from its own
-// position if it is Likely.
+// position if it has AssumeNext set.
 func (x *producerState[W]) reset() {
 	x.startChain(0, 0)
 	x.known = false
@@ -189,7 +189,7 @@ func (f *Filter[W]) newProducerFlight(x *producerState[W], p *Packet) *Flight[W]
 const maxProducers = 16
 
 // producerOf returns the state of a packet's producer. If that is unknown or guessed, it is read
-// from the applied state, unless a Likely packet allows a first guess.
+// from the applied state, unless Packet.AssumeNext allows a first guess.
 func (f *Filter[W]) producerOf(p *Packet, st State) (*producerState[W], error) {
 	x := f.lastProducer
 	if x == nil || x.name.Value() != string(p.Producer) {

@@ -29,9 +29,9 @@ const (
 	sampleResetPause = time.Second
 )
 
-// Schedule returns the retry delay for a request of n units that was refused at now, and would have
-// fit after missing more units had drained. It reserves drain time for the request. drained is the
-// total that has left the queue so far.
+// Schedule returns the retry delay for a request of n units that was refused at now. missing is how
+// many more units must drain before the request fits, and drained is the total that has left the
+// queue so far. Schedule reserves drain time for the request.
 func (t *RetrySchedule) Schedule(missing, n int, now time.Duration, drained int64) time.Duration {
 	own := t.DrainDelay(missing, now, drained)
 	if t.rate < 1 {
@@ -42,8 +42,8 @@ func (t *RetrySchedule) Schedule(missing, n int, now time.Duration, drained int6
 	return at - now
 }
 
-// DrainDelay returns the delay until missing units will have drained. Unlike After, it ignores earlier
-// refusals and reserves nothing.
+// DrainDelay returns the delay until missing units will have drained. Unlike Schedule, it ignores
+// earlier refusals and reserves nothing.
 func (t *RetrySchedule) DrainDelay(missing int, now time.Duration, drained int64) time.Duration {
 	t.measure(now, drained)
 	if t.rate < 1 { // nothing has drained since the first refusal: expect the stall to last as long again

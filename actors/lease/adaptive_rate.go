@@ -8,7 +8,7 @@ import "time"
 // twice the base, or when a fifth of the packets fail.
 //
 // Every five minutes it measures the base latency again. Otherwise a system that became slower for
-// other reasons would stay throttled for ever. Call Bound before use.
+// other reasons would stay throttled for ever. Call SetBounds before use.
 type AdaptiveRate struct {
 	minRate, maxRate float64
 	rate             float64

@@ -16,8 +16,8 @@ type modelBackend struct {
 	n     int
 }
 
-// drive feeds a worker for d at the Tempo's rate, but at most offered per second, and returns the
-// mean rate.
+// drive feeds a worker for d at the AdaptiveRate's limit, but at most offered per second, and
+// returns the mean rate.
 func (b *modelBackend) drive(t *AdaptiveRate, offered float64, d time.Duration) (mean float64) {
 	type packet struct{ begin, end time.Duration }
 	var held []packet // sorted by end time

@@ -16,7 +16,7 @@ type LeasedPacket struct {
 
 	done        bool // settled as done; Batch.durableEnd says whether that is durable
 	creditFreed bool
-	result      []byte // an encoded repository.Left
+	result      []byte // an encoded repository.WorkerResult
 }
 
 // Batch tracks the packets of one lease, in order. A worker settles them in any order, but Apply
@@ -83,7 +83,7 @@ func (b *Batch[T]) canDeliver() bool { return !b.ended && !b.suspended }
 // NoneDelivered reports whether no packet was delivered yet.
 func (b *Batch[T]) NoneDelivered() bool { return b.delivered == 0 }
 
-// Undelivered returns the number of packets that Hand has still to return.
+// Undelivered returns the number of packets that NextDelivery has still to return.
 func (b *Batch[T]) Undelivered() (n int) {
 	for i := b.delivered; i < b.stopIndex && b.canDeliver(); i++ {
 		if !b.items[i].done {
@@ -112,8 +112,8 @@ func (b *Batch[T]) Held() (n int) {
 	return n
 }
 
-// Rewind makes Hand return all unsettled packets again, for a worker that has reconnected and may
-// have missed them. They use credit again; held is their number.
+// Rewind makes NextDelivery return all unsettled packets again, for a worker that has reconnected
+// and may have missed them. They use credit again; held is their number.
 func (b *Batch[T]) Rewind() (held int) {
 	b.delivered = b.durableEnd
 	for i := b.durableEnd; i < b.stopIndex && b.canDeliver(); i++ {
@@ -144,8 +144,8 @@ func (b *Batch[T]) Suspend(dst []SettleReply[T]) (answers []SettleReply[T], held
 }
 
 // Resume is called when this node leads the partition again and the lease is still open. first is
-// the lease's first unsettled packet. Resume returns how many packets use credit again. Hand then
-// continues with the undelivered ones.
+// the lease's first unsettled packet. Resume returns how many packets use credit again.
+// NextDelivery then continues with the undelivered ones.
 func (b *Batch[T]) Resume(first repository.Seq) (held int) {
 	b.suspended = false
 	b.durableEnd, _ = b.find(first)

@@ -27,8 +27,8 @@ type Verdict uint8
 
 // The verdicts.
 const (
-	// Accepted means that the settlement waits for its Step. Its ticket is answered later, usually by
-	// Applied or Failed.
+	// Accepted means that the settlement waits for its Step. Its ticket is answered later, usually
+	// by StepApplied or StepFailed.
 	Accepted Verdict = iota
 	// Repeated means that the same settlement is already durable.
 	Repeated

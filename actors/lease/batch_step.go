@@ -7,9 +7,9 @@ import "github.com/waystation/waystation/actors/repository"
 const maxStepBytes = 512 << 10
 
 // Step is one settle command to propose. Its slices belong to the batch, and are valid until
-// Applied or Failed.
+// StepApplied or StepFailed.
 type Step struct {
-	// ID identifies the step within its batch, for Current.
+	// ID identifies the step within its batch, for IsCurrentStep.
 	ID      uint32
 	Through repository.Seq // 0: no further packet is done
 	Kind    repository.SettleKind

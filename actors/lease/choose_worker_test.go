@@ -62,7 +62,7 @@ func TestOwner(t *testing.T) {
 	}
 }
 
-// TakeFor returns preferred lanes out of order, but skips no lane for ever.
+// TakePreferred returns preferred lanes out of order, but skips no lane for ever.
 func TestWindowTakeFor(t *testing.T) {
 	w := NewReadyWindow(100)
 	for i := range 40 {

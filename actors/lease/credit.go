@@ -34,12 +34,13 @@ func (c *Credit) Hold(n int) { c.held += n }
 // Release frees the credit of n packets.
 func (c *Credit) Release(n int) { c.held = max(c.held-n, 0) }
 
-// MarkExpired records that the leases of n held packets have expired. Their credit stays in use until
-// Alive is called. Otherwise a hung worker would keep getting new lanes, and use up an attempt in
-// each.
+// MarkExpired records that the leases of n held packets have expired. Their credit stays in use
+// until ReleaseExpired is called. Otherwise a hung worker would keep getting new lanes, and use up
+// an attempt in each.
 func (c *Credit) MarkExpired(n int) { c.lost += n }
 
-// ReleaseExpired frees the credit of the lost packets. Call it when a message from the worker arrives.
+// ReleaseExpired frees the credit of the packets that MarkExpired has recorded. Call it when a
+// message from the worker arrives.
 func (c *Credit) ReleaseExpired() {
 	c.Release(c.lost)
 	c.lost = 0

@@ -2,8 +2,8 @@
 // or IO: times and random numbers are arguments. Open batch.go first.
 //
 // Nothing here decides for the cluster. Grants and settlements take effect only in Apply (package
-// repository; docs/replication.md, "Leases and settlement"). Losing a Batch, Window or Credit costs
-// a redelivery or a useless proposal, never a packet.
+// repository; docs/replication.md, "Leases and settlement"). Losing a Batch, ReadyWindow or Credit
+// costs a redelivery or a useless proposal, never a packet.
 //
 // # Inputs and outputs
 //
@@ -28,7 +28,8 @@
 //   - Guard each value with a lock: no type is safe for concurrent use.
 //   - Propose each Step from [Batch.NextStep]. Report its outcome with [Batch.StepApplied] or
 //     [Batch.StepFailed] before asking for the next one.
-//   - Return each lane taken from a Window with [ReadyWindow.Put], [ReadyWindow.Drop] or [ReadyWindow.DropUntil].
+//   - Return each lane taken from a ReadyWindow with [ReadyWindow.Put], [ReadyWindow.Drop] or
+//     [ReadyWindow.DropUntil].
 //   - Call [ReadyWindow.BeginPage] before reading a page of the ready index, and [ReadyWindow.EndPage]
 //     after adding its lanes.
 package lease

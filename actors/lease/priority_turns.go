@@ -21,7 +21,7 @@ type PriorityScheduler struct {
 	backlogged  [repository.Ranks]bool // the priority had ready lanes at the last check
 }
 
-// Split divides the next want lanes among the priorities, and appends the portions to dst in the
+// Split divides the next want lanes among the priorities, and appends the shares to dst in the
 // order of their first turns. ready is the number of ready lanes of each priority.
 func (t *PriorityScheduler) Split(ready [repository.Ranks]int, want int, dst []PriorityShare) []PriorityShare {
 	first := len(dst)
@@ -63,8 +63,8 @@ func (t *PriorityScheduler) next(ready *[repository.Ranks]int) (first repository
 	return first, ok
 }
 
-// Refund refunds a turn to a priority whose lane was taken but not served. The priority is then
-// next at best: refunds do not accumulate.
+// Refund gives a turn back to a priority whose lane was taken but not served. At most this makes
+// the priority the next one to be served: refunds do not accumulate.
 func (t *PriorityScheduler) Refund(r repository.Rank) {
 	t.due[r] = max(t.due[r], t.virtualTime+strides[r]) - strides[r]
 	t.backlogged[r] = true

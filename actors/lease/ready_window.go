@@ -2,7 +2,7 @@ package lease
 
 import "github.com/waystation/waystation/actors/repository"
 
-// ReadyLane is a ready lane in a Window.
+// ReadyLane is a ready lane in a ReadyWindow.
 type ReadyLane struct {
 	Repo string
 	Rank repository.Rank
@@ -10,7 +10,7 @@ type ReadyLane struct {
 	state      laneState
 	generation uint64 // only the queuedLane with this generation is valid
 	readyAgain bool   // an event arrived while the lane was taken; nextRank is that event's rank
-	skipped    uint8  // how often TakeFor preferred a later lane
+	skipped    uint8  // how often TakePreferred preferred a later lane
 	nextRank   repository.Rank
 }
 
@@ -27,9 +27,9 @@ type queuedLane struct {
 	generation uint64
 }
 
-// ReadyWindow is the ready window: a bounded in-memory part of one group's ready index in one partition.
-// The replicated index is authoritative. A superfluous lane in the window costs a state read, while
-// a missing lane waits for the next page. So in doubt the window keeps a lane.
+// ReadyWindow is a bounded in-memory part of one group's ready index in one partition. The
+// replicated index is authoritative. A superfluous lane in the window costs a state read, while a
+// missing lane waits for the next page. So in doubt the window keeps a lane.
 type ReadyWindow struct {
 	limit        int
 	lanes        map[string]*ReadyLane
@@ -112,7 +112,7 @@ func (w *ReadyWindow) push(l *ReadyLane, rank repository.Rank) {
 }
 
 // Take returns the lane of a priority that has been ready longest. The caller must return it with
-// Put, Drop or Wait.
+// Put, Drop or DropUntil.
 func (w *ReadyWindow) Take(rank repository.Rank) (*ReadyLane, bool) {
 	for {
 		p, ok := w.queues[rank].pop()
@@ -127,7 +127,7 @@ func (w *ReadyWindow) Take(rank repository.Rank) (*ReadyLane, bool) {
 	}
 }
 
-// maxSkips limits how often TakeFor skips one lane, and how many lanes it examines.
+// maxSkips limits how often TakePreferred skips one lane, and how many lanes it examines.
 const maxSkips = 16
 
 // TakePreferred is like Take, but returns a preferred lane if there is one among the next few. It never

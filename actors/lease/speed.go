@@ -28,8 +28,8 @@ const (
 	sufficientVariance = 0.02
 )
 
-// Add records that a worker settled the first packets of a lease, at least 1, within took after
-// their delivery.
+// Add records a sample. packets, at least 1, is how many leading packets of a lease the worker has
+// settled, and took is the time since their delivery.
 func (s *SpeedEstimator) Add(packets int, took time.Duration) {
 	x, y := 1/float64(packets), took.Seconds()/float64(packets)
 	s.n = s.n*sampleDecay + 1
@@ -51,8 +51,9 @@ func (s *SpeedEstimator) fitLine() (perPacket, variance float64) {
 	return max(y-max(fixed, 0)*x, 0), variance
 }
 
-// BatchSize returns how many packets the worker can settle within a time, between 1 and most. If the
-// sampled sizes vary too little, it doubles the number to get a different sample.
+// BatchSize returns how many packets the worker can settle in the duration within, at least 1 and
+// no more than the argument most. If the sampled sizes vary too little, it doubles the number to
+// get a different sample.
 func (s *SpeedEstimator) BatchSize(within time.Duration, most int) int {
 	perPacket, variance := s.fitLine()
 	if perPacket*float64(most) <= within.Seconds() {

@@ -6,9 +6,9 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// MaxIdleGroups is how many groups of a partition may stay awake without workers; above that
-// number, the idle groups are put to rest (ADR 0032). An awake group costs two records for each
-// packet of an idle repository, but shows at once how many repositories wait for it.
+// MaxIdleGroups is how many groups of a partition may be active before those without workers are
+// made dormant (ADR 0032). An active group costs two records for each packet of an idle repository,
+// but shows at once how many repositories wait for it.
 const MaxIdleGroups = 16
 
 // Partition is the partition that a Scheduler maintains.
@@ -28,7 +28,8 @@ type Groups interface {
 	// WithoutWorkers filters ids in place, keeping the groups that have had no worker recently.
 	WithoutWorkers(ids []repository.GroupID) []repository.GroupID
 	// MaintenanceDone is called from any goroutine when a command has finished or failed. rested
-	// lists the groups that it was to put to rest. MaintenanceDone must cause another call of Run.
+	// lists the groups that the command was meant to make dormant. MaintenanceDone must cause
+	// another call of Run.
 	MaintenanceDone(rested []repository.GroupID)
 }
 
@@ -39,7 +40,8 @@ type Config struct {
 	// MaxItems bounds the items that one command works on, and Limit adapts that bound to the machine.
 	MaxItems uint32
 	Limit    *ItemLimit
-	// RestAfter is how long workers have to find a new leader before it puts their groups to rest.
+	// RestAfter is how long workers have to find a new leader before their groups may be made
+	// dormant.
 	RestAfter time.Duration
 	// NowMs returns the log time in Unix milliseconds.
 	NowMs func() int64
@@ -72,8 +74,8 @@ func (s *Scheduler) NextTick(now time.Duration) time.Duration {
 	return now - now%s.cfg.Interval + s.cfg.Interval
 }
 
-// Run proposes the work that is due, and returns the time of its next call, which is next at the
-// latest. After an error the next tick tries again. Run must be called from a single goroutine.
+// Run proposes the work that is due, and returns when to call it again, no later than the argument
+// next. After an error the next tick tries again. Run must be called from a single goroutine.
 func (s *Scheduler) Run(now, next time.Duration) (time.Duration, error) {
 	select {
 	case more := <-s.done:
@@ -100,7 +102,7 @@ func (s *Scheduler) Run(now, next time.Duration) (time.Duration, error) {
 // dueWork is the content of one maintenance entry.
 type dueWork struct {
 	due       repository.MaintenanceDue
-	idle      []repository.GroupID // to be put to rest
+	idle      []repository.GroupID // to be made dormant
 	unindexed []repository.GroupID // their lanes must be added to the ready index
 }
 

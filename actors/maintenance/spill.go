@@ -45,7 +45,8 @@ func NewSpiller(state State) *Spiller {
 }
 
 // Settled returns the index, at most upTo, up to which nearly all packets are settled. Spilling up
-// to that index copies very little.
+// to that index copies very little. patient is the argument byPackets of
+// [repository.Machine.SpillableIndex].
 func (s *Spiller) Settled(upTo uint64, patient bool) (index uint64, err error) {
 	err = s.state.View(func(m *repository.Machine) (err error) {
 		index, err = m.SpillableIndex(upTo, patient)

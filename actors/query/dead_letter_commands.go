@@ -55,7 +55,7 @@ func (h *Handler) RedriveOrDiscard(ctx context.Context, o DeadLetterCommand) (do
 		page, err := h.runDeadLetterCommand(ctx, h.partitions[at], g, &o, after, min(int(o.Limit)-done.Examined, lettersPerCommand))
 		switch {
 		case err != nil && (at > from || done.Examined > 0):
-			done.Next = formatCursor(at, after) // the call that continues there meets the error
+			done.Next = formatCursor(at, after) // the next call, which continues at this cursor, gets the error
 			return done, nil
 		case err != nil:
 			return done, err

@@ -91,7 +91,7 @@ type Handler struct {
 
 	decompressor *resultcodec.Decompressor
 	results      *resultCache
-	commandTag   atomic.Uint64 // tells apart the dead letter commands that share an entry
+	commandTag   atomic.Uint64 // distinguishes the dead letter commands that share an entry
 }
 
 // New returns a Handler for partitions, which are ordered by id. hash maps a repository to its

@@ -176,7 +176,7 @@ func (a *resultCall) wait(ctx context.Context, w *applied.Watch, over <-chan tim
 	}
 }
 
-// check returns the packet's state. For a pending packet, at says what to watch.
+// check returns the packet's state. For a pending packet, at holds the rank and sequence to watch.
 func (a *resultCall) check() (x *PacketResult, at repository.PacketStatus, err error) {
 	var kept repository.Result
 	found, seq, now := false, a.q.Seq, a.h.cfg.NowMs()

@@ -66,7 +66,7 @@ type LaneEvent struct {
 	Repo    string
 	Rank    Rank
 	ReadyMs int64 // 0: at once
-	Matched bool  // one of its packets matched the group's variant; Runnable does not set this
+	Matched bool  // one of its packets matched the group's variant; ReadyLanes does not set this
 }
 
 // DeadLetterCount counts an entry's new dead letters of one group and reason, for metrics.
@@ -97,7 +97,7 @@ type Results struct {
 	NewDeadLetters []DeadLetterCount
 	Deduped        int
 	Dropped        int // packets that ended while no group had them waiting, and dead letters past their retention
-	ActiveGroups   int // see Machine.Awake
+	ActiveGroups   int // see Machine.ActiveGroups
 	WorkDone       int // work done by maintenance commands; reaching the limit means that more remains
 	// TookNs is how long this node took to apply the entry, in nanoseconds. The caller of Apply
 	// sets it. It never affects the state.

@@ -38,7 +38,7 @@ const (
 	packetHasTTL       = 1 << 4
 	packetHasDelay     = 1 << 5
 	packetSameProducer = 1 << 6 // producer and epoch are those of the previous packet
-	packetNeedsRepo    = 1 << 7 // only in entries: see PublishItem.Existing
+	packetNeedsRepo    = 1 << 7 // only in entries: see PublishPacket.RequireRepo
 )
 
 // PublishPacket is one packet of a publish command. AddPacket copies its slices.
@@ -54,8 +54,8 @@ type PublishPacket struct {
 	Sequence       uint64
 	TTLMs          uint64 // 0: none
 	DeliverAfterMs uint64
-	// RequireRepo makes Apply refuse the packet if its repository does not exist yet. Set it only if
-	// [Machine.JudgesNames] returns true.
+	// RequireRepo makes Apply refuse the packet if its repository does not exist yet. Set it only
+	// if [Machine.RestrictsNames] returns true.
 	RequireRepo bool
 }
 
@@ -109,7 +109,7 @@ type Settle struct {
 	// applies if it is longer.
 	RetryAfterMs uint64
 	// Uncharged makes a SettleRetry not count as an attempt. It requires Level6: see
-	// [Machine.KnowsUncharged].
+	// [Machine.AllowsUncharged].
 	Uncharged bool
 }
 

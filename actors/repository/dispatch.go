@@ -12,7 +12,7 @@ type Dispatch struct {
 	RateLimit    uint64 // packets per second in the whole cluster; 0: no limit
 	// WorkerRate is the maximum packets per second for each worker; 0 means no limit. A slow or
 	// failing worker gets fewer, but at least WorkerRateMin. If WorkerRateMin is 0, the minimum is
-	// the smaller of LeastWorkerRate and WorkerRate.
+	// the smaller of DefaultMinWorkerRate and WorkerRate.
 	WorkerRate, WorkerRateMin uint64
 }
 
@@ -31,13 +31,13 @@ func (x *Dispatch) WorkerRates() (least, most uint64) {
 // Strategy decides which of several waiting workers gets a repository's packets.
 type Strategy uint8
 
-// The strategyCount. They are stored: never renumber.
+// The strategies. They are stored: never renumber.
 const (
 	LeastLoaded   Strategy = 0 // the worker that holds the fewest packets
 	RoundRobin    Strategy = 1 // the worker that has waited longest
 	Random        Strategy = 2
 	Weighted      Strategy = 3 // in proportion to the workers' weights
-	Sticky        Strategy = 4 // the repository's previous worker, as long as it is connected
+	Sticky        Strategy = 4 // a fixed worker for each repository, chosen among the connected ones by a hash
 	strategyCount          = 5
 )
 

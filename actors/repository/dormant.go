@@ -41,9 +41,9 @@ func (m *Machine) ActiveGroups() (n int) {
 	return n
 }
 
-// DormancyCandidates lists the groups that AddRest would make dormant. It omits groups with a backfill in
-// progress: that backfill would restart whenever a worker returns, and might never reach the last
-// repositories.
+// DormancyCandidates lists the groups that AddDormant would make dormant. It omits groups with a
+// backfill in progress: that backfill would restart whenever a worker returns, and might never
+// reach the last repositories.
 func (m *Machine) DormancyCandidates() (list []GroupID) {
 	for _, g := range m.groups {
 		if g.backfill == nil && g.canBeDormant() {

@@ -6,8 +6,8 @@ package repository
 // beside it.
 const LevelCorrected = 5 // meta.FeatureCorrected
 
-// Level6 is the next feature level. Released builds know only LevelCorrected, so the rules of this
-// level are guarded by [Machine.level6].
+// Level6 is the feature level after LevelCorrected. Released builds know only LevelCorrected, so
+// the rules of this level are guarded by [Machine.level6].
 const Level6 = 6 // meta.Feature6
 
 // Level7 is the feature level from which leases and failures record their worker.

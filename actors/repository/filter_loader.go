@@ -5,9 +5,9 @@ import "bytes"
 // FilterLoader rebuilds one Bloom filter after a restart: that of the repositories, or that of a bucket's
 // ids. Filters are not stored, and without one each new id or repository costs a read.
 //
-// Get a FilterLoader from [Machine.FilterLoader], call Read until it is done, and pass it to [Machine.InstallFilter].
-// Read needs no lock on the Machine: keys that are written meanwhile go directly into the Machine's
-// filter.
+// Get a FilterLoader from [Machine.NextFilterLoader], call Read until it is done, and pass it to
+// [Machine.InstallFilter]. Read needs no lock on the Machine: keys that are written meanwhile go
+// directly into the Machine's filter.
 type FilterLoader struct {
 	machine     *Machine
 	bucket      uint32
@@ -73,7 +73,7 @@ func (l *FilterLoader) Read(r Reader, limit int) (more bool, err error) {
 	case err != nil || more:
 	case l.tooMany:
 		l.filter, l.hashes = newBloom(0), nil
-	default: // build the segment here, because Learn blocks Apply
+	default: // build the segment here, because InstallFilter blocks Apply
 		l.filter.addAll(l.hashes)
 		l.hashes = nil
 	}

@@ -117,8 +117,8 @@ func TestLessonOfAnother(t *testing.T) {
 	}
 }
 
-// The loader does its work in Read, because Learn blocks Apply. If the filter would exceed the
-// memory limit, the loader stops early and the ids are read from the state.
+// The loader does its work in Read, because InstallFilter blocks Apply. If the filter would exceed
+// the memory limit, the loader stops early and the ids are read from the state.
 func TestLessonBounds(t *testing.T) {
 	for _, x := range []struct{ filterBytes, want int }{{0, 300}, {200, 0}} {
 		c := newCluster(t)

@@ -11,7 +11,8 @@ import (
 const maxExpiredPerGrant = 16
 
 // expiryMs returns the log time at which a packet expires in this group, or 0 for never. The
-// packet's own time to live takes precedence. The group's counts from the packet's delivery time.
+// packet's own time to live takes precedence. The group's time to live counts from the packet's
+// delivery time.
 func (g *group) expiryMs(acceptedMs int64, it *runPacket, redriven bool) int64 {
 	switch {
 	case redriven: // a redrive cancels the time to live on purpose

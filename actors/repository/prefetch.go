@@ -3,8 +3,8 @@ package repository
 import "github.com/waystation/waystation/internal/hashtable"
 
 // repoPrefetcher reads a publish command a few repositories ahead of Apply, and prefetches their
-// cache entries. With very many repositories these are not in the CPU caches, and the chain of
-// cache misses takes longer than all other work for a packet.
+// slots in the record cache. With very many repositories these are not in the CPU caches, and the
+// chain of cache misses takes longer than all other work for a packet.
 type repoPrefetcher struct {
 	m      *Machine // nil: prefetching is off
 	d      decoder

@@ -108,7 +108,7 @@ func (m *Machine) Receipt(repo, producer []byte, epoch, position uint64) (Seq, C
 	return res.Seq, res.Code, nil
 }
 
-// FindID looks up a packet id in the dedup window. [Machine.ResultOf] explains now.
+// FindID looks up a packet id in the dedup window. The argument now is as for [Machine.ResultOf].
 func (m *Machine) FindID(repo, id []byte, now int64) (seq Seq, contentCRC uint32, found bool, err error) {
 	seq, at, contentCRC, found, err := m.findIDWithTime(string(repo), id)
 	if !found || at+int64(m.cfg.DedupWindowMs) <= now {

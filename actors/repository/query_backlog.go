@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// maxGroupsCompared limits how many groups Behind compares.
+// maxGroupsCompared limits how many groups SlowestGroup compares.
 const maxGroupsCompared = 8
 
 // SlowestGroup returns the group that a repository's backlog waits for: the one that has settled the

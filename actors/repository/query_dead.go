@@ -16,7 +16,7 @@ type DeadLetter struct {
 	AtMs     int64
 	// RedriveOf is the sequence of the dead letter that it was redriven from, or 0.
 	RedriveOf Seq
-	// FirstSeq is the number under which it was published, if it was redriven.
+	// FirstSeq is the sequence under which it was published, if it was redriven.
 	FirstSeq Seq
 	Ref      Ref
 	// AcceptedMs is when the packet was accepted, not when it became a dead letter.

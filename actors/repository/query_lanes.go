@@ -154,7 +154,7 @@ func (m *Machine) ReadyLanes(gid GroupID, after []byte, now int64, limit int, ds
 	return lanes, nil, nextReady, nil
 }
 
-// ReadyCursorAt returns the cursor for Runnable at which a priority's lanes start.
+// ReadyCursorAt returns the cursor for ReadyLanes at which a priority's lanes start.
 func ReadyCursorAt(rank Rank) []byte { return []byte{byte(rank)} }
 
 // readyKeyRepo extracts the repository from the part of a ready index key after the group.

@@ -159,7 +159,7 @@ func (m *Machine) removeResults(g *group, limit int) (n int, done bool, err erro
 }
 
 // removeRecords deletes at most limit records whose keys start with prefix, continuing after
-// g.removal.after. That cursor omits the key prefix table.
+// g.removal.after. That cursor is a key without its leading bytes, which are passed as table.
 func (m *Machine) removeRecords(g *group, table, prefix []byte, limit int) (n int, done bool, err error) {
 	lower := prefix
 	if x := g.removal.after; len(x) > 0 {

@@ -10,9 +10,9 @@ import (
 const RecoveryIndexGap = 1 << 40
 
 // seqFloor returns the value above which the entry at index assigns sequences. It is 0 before the
-// first Jump and rises with each one. So no repository reuses a sequence that lost replicas
-// assigned, even a repository that only they knew. meta.FeatureNumbers keeps out builds without
-// this rule.
+// first recovery or restore, and rises with each one (see RecoveryIndexGap). So no repository
+// reuses a sequence that lost replicas assigned, even a repository that only they knew.
+// meta.FeatureNumbers keeps out builds without this rule.
 func seqFloor(index uint64) Seq { return Seq(index &^ (RecoveryIndexGap - 1)) }
 
 // EmptyPartitionRecord returns the only record of an empty partition p that starts at index.

@@ -16,8 +16,8 @@ func (x *scanFloor) noteWrite(key []byte) {
 	}
 }
 
-// scan visits [lower, upper) of the table whose keys start with the prefix table. It skips the keys
-// below the floor, and raises the floor if it can.
+// scan visits [lower, upper) of a table; the argument table is the prefix of its keys. It skips the
+// keys below the floor, and raises the floor if it can.
 func (x *scanFloor) scan(scan scanFunc, table, lower, upper []byte, visit func(key, value []byte) bool) error {
 	first := bytes.Equal(lower, table) // no record precedes the scanned range
 	if bytes.Compare(*x, lower) >= 0 {

@@ -2,7 +2,7 @@ package repository
 
 // From LevelCorrected on, a new repository cannot have a name that package messages/reponame
 // rejects. The leader checks names, because the Unicode tables depend on the Go version, and sets
-// PublishItem.Existing on packets with such a name. Apply accepts those only for an existing
+// PublishPacket.RequireRepo on packets with such a name. Apply accepts those only for an existing
 // repository. So once the level is applied, the set of repositories with such names cannot grow. A
 // caller that finds no repository under a spelling may use the composed name from then on.
 
@@ -31,9 +31,9 @@ func (m *Machine) Spelling(repo []byte) (Spelling, error) {
 	return SpellingOpen, nil
 }
 
-// RestrictsNames reports whether the leader must set PublishItem.Existing for names that are not
-// allowed for new repositories. It is false until the partition has settings, because the feature
-// level is unknown before that.
+// RestrictsNames reports whether the leader must set PublishPacket.RequireRepo for names that are
+// not allowed for new repositories. It is false until the partition has settings, because the
+// feature level is unknown before that.
 func (m *Machine) RestrictsNames() bool { return m.levelCorrected() && m.cfg.Version > 0 }
 
 // spellingSeparator separates a producer's name from a spelling. The byte never occurs in UTF-8.

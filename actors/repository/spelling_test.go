@@ -43,7 +43,7 @@ func TestSpellingsAreClosedWithTheLevel(t *testing.T) {
 	}
 }
 
-// Below the level the Existing flag is ignored, because an older node applies the same entry
+// Below the level the RequireRepo flag is ignored, because an older node applies the same entry
 // without knowing it.
 func TestMarkCountsFromTheLevelOn(t *testing.T) {
 	c := newCluster(t)

@@ -113,7 +113,7 @@ func (s *spiller) spillRun(r *repo, rank Rank, first, last Seq) error {
 	}
 }
 
-// copyRun spills a run's payloads from the packet at index live on.
+// copyRun spills the payloads of x.packets[live:].
 func (s *spiller) copyRun(x *run, live int) error {
 	m, from := s.m, x.packets[live].offset
 	to := x.packets[len(x.packets)-1].offset + x.packets[len(x.packets)-1].length

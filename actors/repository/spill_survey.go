@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// Limits of one call of Settled. It stops after the entry in which it reaches surveyMaxRuns,
+// Limits of one call of SpillableIndex. It stops after the entry in which it reaches surveyMaxRuns,
 // because each run may cost a read of its repository.
 const (
 	surveyMaxEntries = 32
@@ -21,8 +21,8 @@ const (
 	sampledRuns   = 16
 )
 
-// spillSurvey accumulates the counts of all calls of Settled with the same arguments, so that the
-// allowed share of live runs applies to the whole range and not to each call.
+// spillSurvey accumulates the counts of all calls of SpillableIndex with the same arguments, so
+// that the allowed share of live runs applies to the whole range and not to each call.
 type spillSurvey struct {
 	upTo, reached uint64
 	byPackets     bool
@@ -39,9 +39,9 @@ func (s *spillSurvey) isSettled(index uint64) bool {
 	return len(s.settled) > 0 && s.settled[0] == index
 }
 
-// SpillableIndex returns the highest index, at most upTo, through which the log is cheap to spill: about
-// an eighth of its unspilled runs at most are still referenced. It examines a limited number of
-// entries per call. Spill those, then call it again with the same upTo. Call it from the apply
+// SpillableIndex returns the highest index, at most upTo, through which the log is cheap to spill:
+// at most about an eighth of its unspilled runs are still referenced. It examines a limited number
+// of entries per call. Spill those, then call it again with the same upTo. Call it from the apply
 // loop, between entries.
 //
 // If byPackets is set, it counts packets instead of runs. That leaves a busy repository's backlog

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Alternating Settled and Spill stops at the entries with waiting packets, however few each has and
-// however often Settled is called.
+// Alternating SpillableIndex and Spill stops at the entries with waiting packets, however few each
+// has and however often SpillableIndex is called.
 func TestSettledEndsWherePacketsWait(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
@@ -94,8 +94,8 @@ func TestSettledIsPatient(t *testing.T) {
 	}
 }
 
-// One call of Settled reads a limited number of repositories, because it blocks Apply. The next
-// call continues from there.
+// One call of SpillableIndex reads a limited number of repositories, because it blocks Apply. The
+// next call continues from there.
 func TestSettledLooksAtFewRepositories(t *testing.T) {
 	const entries, repos = 12, 400
 	c := newCluster(t)
@@ -187,7 +187,7 @@ func TestSpilledRunIsReadOnce(t *testing.T) {
 	}
 }
 
-// Settled leaves the repository cache unchanged.
+// SpillableIndex leaves the repository cache unchanged.
 func TestSettledForgetsNobody(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))

@@ -9,7 +9,7 @@ import (
 type RepoID string
 
 // Seq is a packet's sequence in its repository. Sequences start at 1, are shared by all priorities,
-// and have no gaps except after a recovery (see Jump).
+// and have no gaps except after a recovery (see RecoveryIndexGap).
 type Seq uint64
 
 // PartitionID is a hash range of repositories, from 0.
