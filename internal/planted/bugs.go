@@ -1,11 +1,11 @@
 package main
 
-// bug is one promise broken on purpose.
+// bug is a deliberate change to the source that breaks one promise. A test must detect it.
 type bug struct {
 	name, promise string
 	file          string
-	old, new      string // old stands once in file
-	pkg, test     string // must fail
+	old, new      string // new replaces old, which must occur exactly once in file
+	pkg, test     string // the test that must fail with this bug
 }
 
 var bugs = []bug{

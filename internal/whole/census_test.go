@@ -8,10 +8,11 @@ import (
 
 const module = "github.com/waystation/waystation/"
 
-// census reads the numbers, flags and lengths in all of Waystation's objects that can be reached from some roots. It
-// does not see objects that only a closure or a goroutine's stack refers to. No other goroutine may run meanwhile.
+// census records the numbers, booleans and lengths in all of Waystation's objects that are
+// reachable from given roots. It misses objects that only a closure or a goroutine's stack refers
+// to. No other goroutine may run while it is taken.
 type census struct {
-	// values has, for "package.Type.field", a value that is not 0 if any object has one.
+	// values maps "package.Type.field" to the first non-zero value found in that field, or to 0.
 	values map[string]int64
 	seen   map[object]bool
 }
@@ -35,7 +36,8 @@ func (c *census) record(field string, n int64) {
 	}
 }
 
-// visit records v as the value of a field, unless that is empty, and visits what v refers to.
+// visit records v as the value of field, unless field is "". It then visits the objects that v
+// refers to.
 func (c *census) visit(field string, v reflect.Value) {
 	switch kind := v.Kind(); {
 	case v.CanInt():

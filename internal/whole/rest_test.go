@@ -13,10 +13,12 @@ import (
 	"time"
 )
 
-// A counter that is not decremented on one path, or an entry that is never deleted, breaks no promise until it reaches a
-// limit, long after a test has ended. So once all work is done, these fields must be zero or empty in every object.
+// These tests look for leaks. A counter that one path fails to decrement, or a map element that is
+// never deleted, does no visible harm until it reaches a limit, long after a test has ended. So
+// once all work is done, the fields listed here must be zero or empty in every object.
 
-// emptyWhenIdle are fields of nodes, by type, while workers are connected and all packets are settled.
+// emptyWhenIdle lists, by type, the fields that must be empty while workers are connected and all
+// packets are settled.
 var emptyWhenIdle = map[string]string{
 	"actors.Partition":          "holdFunc waitingBytes",
 	"actors.Relay":              "passivatingActors",
@@ -54,7 +56,7 @@ var emptyWhenIdle = map[string]string{
 	"transport.messageQueue":    "bytes",
 }
 
-// emptyWhenAlone are further fields of nodes once all clients have left.
+// emptyWhenAlone lists the further fields that must be empty once all clients have disconnected.
 var emptyWhenAlone = map[string]string{
 	"delivery.consumerGroup":   "onDemandSessions waiting",
 	"delivery.partitionLeader": "windows",
@@ -64,15 +66,16 @@ var emptyWhenAlone = map[string]string{
 	"server.apiServers":        "activeCalls",
 }
 
-// emptyOnOneNode are checked only where leaders do not move: a former leader keeps its leases until it leads again.
+// emptyOnOneNode lists the fields that are checked only if leaders do not move, because a former
+// leader keeps its leases until it leads again.
 var emptyOnOneNode = map[string]string{
 	"delivery.consumerGroup":   "sessions",
 	"delivery.partitionLeader": "leases",
 	"delivery.workerRecord":    "sessions",
 }
 
-// TestCensusNamesExistingFields fails after a rename. A census cannot notice a stale name: a type
-// without any instance is normal there, and counts as empty.
+// TestCensusNamesExistingFields fails if the lists above name a type or field that does not exist.
+// A census cannot detect that: a type without any instance is normal, and counts as empty.
 func TestCensusNamesExistingFields(t *testing.T) {
 	for _, table := range []map[string]string{emptyWhenIdle, emptyWhenAlone, emptyOnOneNode} {
 		for qualified, names := range table {

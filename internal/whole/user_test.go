@@ -88,7 +88,7 @@ func (u *randomUser) startTask(f func(*rand.Rand)) {
 	u.tasks.Go(func() { f(rng) })
 }
 
-// violate reports a violate promise.
+// violate reports a broken promise.
 func (u *randomUser) violate(format string, args ...any) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

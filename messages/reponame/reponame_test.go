@@ -84,7 +84,7 @@ func BenchmarkOrdinary(b *testing.B) {
 	}
 }
 
-// Ordinary runs for every packet, so it must be cheap.
+// IsCanonical runs for every packet, so it must be cheap.
 func TestOrdinaryIsCheap(t *testing.T) {
 	name := []byte("acme/web-frontend")
 	if n := testing.AllocsPerRun(100, func() {

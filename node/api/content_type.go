@@ -59,7 +59,7 @@ func CheckEncoding(encoding uint8, content []byte) error {
 	switch encoding {
 	case 1: // gzip, RFC 1952
 		matches = bytes.HasPrefix(content, []byte{0x1f, 0x8b})
-	case 2: // zstd, RFC 8878: a frame, or a skippable frame, whose first byte has four free bits
+	case 2: // zstd, RFC 8878: a regular or a skippable frame; the latter's first byte is 0x50 to 0x5F
 		matches = bytes.HasPrefix(content, []byte{0x28, 0xb5, 0x2f, 0xfd}) ||
 			len(content) > 0 && content[0]&0xf0 == 0x50 && bytes.HasPrefix(content[1:], []byte{0x2a, 0x4d, 0x18})
 	}

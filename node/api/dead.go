@@ -115,10 +115,10 @@ const (
 	deadPagesPerSecond = 10
 )
 
-// endDead redrives or discards the dead letters that o selects. It examines at most limit of them
-// and ends at most rate per second; 0 means no limit. If an error occurs after the first page,
-// endDead returns its progress and a cursor instead. A lasting error is then reported by the call
-// that continues at the cursor.
+// endDead redrives or discards the dead letters that o selects. It examines at most limit of them,
+// and redrives or discards at most rate per second; 0 means no limit. If an error occurs after the
+// first page, endDead returns its progress and a cursor instead. If the error persists, the call
+// that continues at the cursor reports it.
 func (c *Calls) endDead(ctx context.Context, o query.DeadLetterCommand, limit, rate uint32) (done query.DeadLetterProgress, err error) {
 	if err := c.checkNotDraining(); err != nil {
 		return done, err

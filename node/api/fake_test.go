@@ -281,7 +281,7 @@ func (d *fakeDelivery) DeadLetters(_ context.Context, q query.DeadLetterQuery) (
 // LogTimeMs differs from the wall clock, as after a clock jump.
 func (d *fakeDelivery) LogTimeMs() int64 { return accepted + d.passed }
 
-// RedriveOrDiscard has five dead letters, and ends at most two per call.
+// RedriveOrDiscard simulates five dead letters, and handles at most two per call.
 func (d *fakeDelivery) RedriveOrDiscard(_ context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	d.orders = append(d.orders, o)
 	if d.err != nil {

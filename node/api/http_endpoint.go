@@ -18,7 +18,7 @@ type endpoint struct {
 	reads  requestParts
 }
 
-// requestParts says which parts of a request a handler requestParts.
+// requestParts says which parts of a request a handler reads.
 type requestParts uint8
 
 const (

@@ -19,8 +19,9 @@ type requestParams struct {
 	query  url.Values // only the parameters that the endpoint declares
 }
 
-// packetName interprets the path's last segment as a packet id or a sequence, as the parameter "by"
-// says. Without that parameter, a number may be either, and or is true.
+// packetName interprets the path's last segment as a packet id or a sequence, according to the URL
+// parameter "by". Without that parameter, a number may be either: it is returned as id, and the
+// result named "or" is true.
 func (p *requestParams) packetName() (sequence uint64, id string, or bool, err error) {
 	switch by := p.query.Get("by"); by {
 	case "id":

@@ -240,9 +240,9 @@ func elementError(fault *callError) *waystationv1.Error {
 	return e
 }
 
-// filterValid returns the items without a fault and their original indexes, and calls refuse for
-// the others. If no item is valid, err is the first item's fault. The result reuses the memory of
-// items.
+// filterValid returns the valid items and their original indexes, and calls refuse for each item
+// that has an error in faults. If no item is valid, err is the first item's error. The result
+// reuses the memory of items.
 func filterValid[T any](items []T, faults map[int]*callError, refuse func(i int, why *waystationv1.Error)) (valid []T, indexes []int, err error) {
 	valid, indexes = items[:0], make([]int, 0, len(items))
 	for i, x := range items {

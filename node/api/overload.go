@@ -10,8 +10,8 @@ import (
 type overloadCounter func(reason, message string, n int)
 
 // CountOverloads sets the function that is called for each request refused for lack of memory.
-// count must not block. CountOverloads must be called before BoundAnswers and before the first
-// call.
+// count must not block. CountOverloads must be called before LimitResponses, and before the first
+// request is served.
 func (c *Calls) CountOverloads(count func(reason, message string, n int)) { c.overloads = count }
 
 // refuse counts and returns a refusal for bytes that do not fit into b. purpose says what b is for.

@@ -9,18 +9,19 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// ReadPermitLimit is the longest duration of a turn. A slower request is not canceled, but continues
-// without its turn: its bytes arrive slowly anyway.
+// ReadPermitLimit is how long a permit lasts at most. A slower request is not canceled, but
+// continues without its permit: its bytes arrive slowly anyway.
 const ReadPermitLimit = time.Second
 
-// ReadPermits is a semaphore that limits how many requests are read at the same time. A message may have
-// 8 MiB, and counts against the intake budget only once it is complete, so a few hundred at once
-// would exhaust a small node's memory. A request without a turn waits in its connection, which
-// buffers at most its flow-control window. Streams do not take turns, but their connections do.
+// ReadPermits is a semaphore that limits how many requests are read at the same time. A message may
+// have 8 MiB, and counts against the intake budget only once it is complete, so a few hundred at
+// once would exhaust a small node's memory. A request without a permit waits in its connection,
+// which buffers at most its flow-control window. Streaming calls need no permit; package server
+// limits the reads of their connections instead.
 type ReadPermits struct{ taken chan struct{} }
 
-// NewReadPermits returns a semaphore with n turns. If n is not positive, it returns nil, which means no
-// limit.
+// NewReadPermits returns a semaphore with n permits. If n is not positive, it returns nil, which
+// means no limit.
 func NewReadPermits(n int) *ReadPermits {
 	if n <= 0 {
 		return nil
@@ -28,15 +29,15 @@ func NewReadPermits(n int) *ReadPermits {
 	return &ReadPermits{taken: make(chan struct{}, n)}
 }
 
-// ReadPermit is one acquired turn.
+// ReadPermit is one acquired permit.
 type ReadPermit struct {
 	turns   *ReadPermits
 	ended   atomic.Bool
 	timeout *time.Timer
 }
 
-// Acquire blocks until a turn is free or ctx ends. The turn ends with Give, or automatically after
-// TurnLimit.
+// Acquire blocks until a permit is free or ctx ends. The permit is held until Release is called, or
+// for ReadPermitLimit at most.
 func (t *ReadPermits) Acquire(ctx context.Context) (*ReadPermit, error) {
 	select {
 	case t.taken <- struct{}{}:
@@ -48,10 +49,10 @@ func (t *ReadPermits) Acquire(ctx context.Context) (*ReadPermit, error) {
 	return turn, nil
 }
 
-// Held reports whether the turn is still held. It is false for a nil Turn.
+// Held reports whether the permit is still held. It is false for a nil permit.
 func (t *ReadPermit) Held() bool { return t != nil && !t.ended.Load() }
 
-// Release ends the turn. A second call does nothing.
+// Release returns the permit. A second call does nothing.
 func (t *ReadPermit) Release() {
 	t.timeout.Stop()
 	t.end()
@@ -63,7 +64,7 @@ func (t *ReadPermit) end() {
 	}
 }
 
-// limitHandler wraps a unary handler, so that it holds a turn while it reads its request.
+// limitHandler wraps a unary handler, so that it holds a permit while it reads its request.
 func (t *ReadPermits) limitHandler(h grpc.StreamHandler) grpc.StreamHandler {
 	if t == nil {
 		return h

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestTurns: no more requests are read at a time than there are turns, and a slow request does not
-// block the others.
+// No more requests are read at a time than there are permits, and a slow request does not block the
+// others.
 func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		turns := NewReadPermits(2)

@@ -17,7 +17,8 @@ const (
 	jsonCopies = 4
 	// responsePollInterval is the time between two attempts to reserve memory for a response.
 	responsePollInterval = 10 * time.Millisecond
-	// maxResponseWait limits the wait for memory, because the request holds a turn meanwhile.
+	// maxResponseWait limits the wait for memory, because the request holds a read permit
+	// meanwhile.
 	maxResponseWait = time.Second
 	// minGCInterval is the shortest time between two garbage collections forced by refuse.
 	minGCInterval = 10 * time.Second
@@ -34,15 +35,16 @@ type responseLimiter struct {
 	lastGC    atomic.Int64 // in Unix nanoseconds
 }
 
-// LimitResponses limits the memory for packets that clients have requested and not yet read to about
-// bytes, and the concurrent reads to reads. It must be called before the first call. Without it
-// there is no limit.
+// LimitResponses sets two limits. bytes is the approximate memory for packets that clients have
+// requested and not yet read. reads is the number of concurrent reads from storage. It must be
+// called before the first request is served. Without it there is no limit.
 func (c *Calls) LimitResponses(bytes int64, reads int) {
 	c.responses = &responseLimiter{reads: NewReadPermits(reads), budget: newByteBudget(bytes), overloads: c.overloads}
 }
 
-// read waits for a turn, runs call, and waits until copies times the response's size fits into the
-// budget. The reservation ends when release is called, or else when release is garbage collected.
+// read acquires a read permit, runs call, and waits until the response's size, multiplied by
+// copies, fits into the budget. The reservation ends when release is called, or else when release
+// is garbage collected.
 func (l *responseLimiter) read(ctx context.Context, copies int, call func() (*codec.Raw, error)) (raw *codec.Raw, release func(), err error) {
 	if l == nil {
 		raw, err = call()
@@ -115,7 +117,7 @@ func (r *budgetReservation) release() {
 	}
 }
 
-// readForGRPC is read for a gRPC response. gRPC releases the reservation once it has sent the
+// readForGRPC calls read for a gRPC response. gRPC releases the reservation once it has sent the
 // response.
 func (l *responseLimiter) readForGRPC(ctx context.Context, call func() (*codec.Raw, error)) (any, error) {
 	raw, release, err := l.read(ctx, 1, call)

@@ -31,7 +31,7 @@ import (
 )
 
 // TestScripts sends each request of testdata/script to a new API with a fake clock. The output has the backend's calls with
-// their times and arguments, and the answer. No budget, turn or frame may be in use afterwards.
+// their times and arguments, and the answer. No budget, read permit or frame may be in use afterwards.
 //
 //	http           METHOD PATH, header lines, and "> BODY"
 //	grpc           the method, then a request in JSON on each line

@@ -142,7 +142,8 @@ func (b *scriptBackend) DeadLetters(ctx context.Context, q query.DeadLetterQuery
 	return x, "Next", err
 }
 
-// RedriveOrDiscard has 2,500 dead letters, of which every other one matches. A call that fails has ended one.
+// RedriveOrDiscard simulates 2,500 dead letters, of which every second one matches. A call that
+// fails has handled one.
 func (b *scriptBackend) RedriveOrDiscard(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	if err := b.called(ctx, "RedriveOrDiscard", o); err != nil {
 		return query.DeadLetterProgress{Examined: 1, Count: 1}, err

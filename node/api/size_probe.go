@@ -23,16 +23,17 @@ type probeState int
 
 const (
 	probeUnused   probeState = iota // no large packet so far
-	probeWaiting                    // for the worker to settle its other packets
-	probeRenewing                   // the leases of the withheld packets
-	probeSent                       // the stream may end now
+	probeWaiting                    // waiting for the worker to settle its other packets
+	probeRenewing                   // renewing the leases of the withheld packets
+	probeSent                       // the large packet was sent; it may break the stream
 	probePassed                     // the client receives large packets
 )
 
-// sizeProbe is the session of a worker that has not said whether it receives messages above 4 MiB. A client that does
-// not loses its stream at such a message, and cannot settle the other packets that it holds. So the first large packet
-// of a stream is sent alone: it is withheld, and the worker gets no new leases, until the worker has settled everything
-// else. Once the stream has survived the packet, sizeProbe passes all calls through.
+// sizeProbe wraps the session of a worker that has not declared whether it accepts messages above 4
+// MiB. If the worker does not accept them, such a message breaks its stream, and it cannot settle
+// the other packets that it holds. So the first large packet of a stream is sent alone: the packet
+// is withheld, and the worker gets no new leases, until the worker has settled everything else.
+// Once the stream has survived the packet, sizeProbe passes all calls through.
 type sizeProbe struct {
 	Session
 	wake      func() // causes another call of Take
@@ -173,7 +174,8 @@ func (p *sizeProbe) passIfSurvived() {
 	}
 }
 
-// setPaused stops new leases, or allows them again. A credit of 1 is used up by the large packet.
+// setPaused stops new leases, or allows them again. It pauses by setting the credit to 1, which the
+// withheld packet already uses.
 func (p *sizeProbe) setPaused(yes bool) {
 	p.creditMu.Lock()
 	defer p.creditMu.Unlock()

@@ -21,8 +21,9 @@ type unreadAnswers struct {
 
 func (u *unreadAnswers) add(n int) { u.count.Add(int64(n)) }
 
-// streamLimit returns how many answers may be outstanding on a stream that has unsent answers
-// waiting. That is limit, unless the stream lags and the node is above the threshold.
+// streamLimit returns how many answers may be outstanding on a stream. unsent is the number of
+// answers that the stream has not sent yet. The result is limit, unless the stream lags and the
+// node is above the threshold.
 func (u *unreadAnswers) streamLimit(unsent, limit int) int {
 	if unsent > 0 && u.count.Load() > u.threshold {
 		return min(limit, unreadLimitWhenFull)

@@ -1,9 +1,11 @@
 // Package backup writes backups, restores them, and recovers a cluster that has lost its majority.
-// Start reading at [Write] in write.go, then [Restore] and [Recover].
+// Start reading at [Write] in write.go, then [Restore] and [Recover]. In this package, "group"
+// alone means a raft group.
 //
 // A backup is a folder with one file for each raft group, and a manifest with their checksums. The
-// manifest is written last, so a folder without it is incomplete. Each file has a head that
-// identifies its cluster and group, followed by the storage's range stream.
+// manifest is written last, so a folder without it is incomplete. Each file starts with a header
+// (GroupHead) that identifies its cluster and group. The group's records follow, in the format that
+// storage.RangeReader reads.
 //
 // Restore creates the data folder of a new single-node cluster from a backup. Recover does the same
 // from the data folders of the surviving nodes: for each group it takes the most complete copy,

@@ -136,9 +136,9 @@ func (all survivingFolders) plan(empty []uint) (*Plan, []groupSource, error) {
 	return p, sources, nil
 }
 
-// positionEmptyPartitions sets the position of each empty partition to the highest index and term
-// of any group in any folder. All groups of a cluster have had the same number of jumps, so after
-// the next Jump this is above every index that the partition ever used.
+// positionEmptyPartitions sets the log position of each empty partition to the highest index and
+// term of any group in any folder. Every earlier restore or recovery added Jump to all groups
+// alike. So once Jump is added again, the index is above every index that the partition ever used.
 func (all survivingFolders) positionEmptyPartitions(sources []groupSource) {
 	var last storage.LogPosition
 	for g, x := range sources {

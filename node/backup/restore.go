@@ -127,7 +127,7 @@ type restoreTarget struct {
 	backupDir string
 }
 
-// openFile opens a backup file, checks its head, and returns a reader for its records.
+// openFile opens a backup file, checks its header, and returns a reader for its records.
 func (t *restoreTarget) openFile(f File) (*os.File, *waystationv1.GroupHead, *storage.RangeReader, error) {
 	path := filepath.Join(t.backupDir, f.Name)
 	r, err := os.Open(path)

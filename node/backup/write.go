@@ -21,14 +21,14 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Source streams one raft group of a cluster: the head first, then the range stream.
+// Source streams one raft group of a cluster: the header first, then the records.
 type Source func(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error
 
 // ErrRetry is returned by a Source to make Write request the group again from the start.
 var ErrRetry = errors.New("ask again")
 
-// headMagic starts each file. It is followed by the head's length u32, its CRC32C u32, and the
-// head.
+// headMagic starts each file. It is followed by the header's length u32, its CRC32C u32, and the
+// header.
 const headMagic = "wsbackup\x01"
 
 // Write creates a backup in dir, which must be absent or empty. It writes the partitions first and

@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// findNodes returns the nodes that answer, among those that addr or WAYSTATION_ADDR names, or else
-// among those on this machine.
+// findNodes returns the nodes that answer. It probes the addresses in addr or WAYSTATION_ADDR or,
+// if neither is set, the nodes on this machine.
 func findNodes(ctx context.Context, s Streams, addr string) ([]string, error) {
 	if addr == "" {
 		addr, _ = s.Getenv(config.AddrVariable)

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// proxyOf returns the proxy through which gRPC connects to a node, nil where it connects directly. gRPC follows HTTPS_PROXY and
-// NO_PROXY, and never uses a proxy for loopback.
+// proxyOf returns the proxy through which gRPC connects to a node, or nil for a direct connection.
+// gRPC follows HTTPS_PROXY and NO_PROXY, and never uses a proxy for loopback.
 func proxyOf(addr string) *url.URL {
 	proxy, err := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "https", Host: addr}})
 	if err != nil { // gRPC reports the same error when it connects

@@ -19,7 +19,8 @@ func checkRetention(fs *pflag.FlagSet, retention time.Duration) error {
 }
 
 // warnOverdue warns of the packets and dead letters that will expire as soon as a node starts on
-// the new data folder, while repeating the command can still prevent that.
+// the new data folder. Until that start, the user can keep them by repeating the command with a
+// longer retention.
 func warnOverdue(w io.Writer, command, again string, o *backup.Overdue) {
 	if o.Packets > 0 {
 		fmt.Fprintf(w, "waystation: %s: WARNING: %d packets are older than the cluster's retention of %v: as soon as the node starts, they become dead letters (reason retention)\n",

@@ -53,7 +53,7 @@ func mac(secret, text string) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// send posts a webhook to the node, as its sender does.
+// sendWebhook posts a webhook to the node, as its sender does.
 func sendWebhook(t *testing.T, url, body string, headers map[string]string) string {
 	t.Helper()
 	r, err := http.NewRequest(http.MethodPost, url, strings.NewReader(body))

@@ -23,7 +23,8 @@ func cgroupLimit(root string) (limit Bytes, ok bool) {
 	return limit, ok
 }
 
-// processCgroups reads the paths of this process's cgroups below the mounts of version 1's memory controller and of version 2.
+// processCgroups reads this process's two cgroup paths: v1Path for the memory controller of cgroup
+// v1, and v2Path for cgroup v2. Each path is relative to its mount point.
 func processCgroups(file string) (v1Path, v2Path string) {
 	data, err := os.ReadFile(file)
 	if err != nil {
@@ -43,8 +44,9 @@ func processCgroups(file string) (v1Path, v2Path string) {
 	return v1Path, v2Path
 }
 
-// cgroupAncestors returns the folders from own up to base. In a container, base may be the container's cgroup while own is its path
-// on the host, so that only base exists.
+// cgroupAncestors returns the folder of the cgroup own and those of its ancestors, up to the mount
+// point base. In a container, only base may exist: base can be the container's cgroup while own is
+// its path on the host.
 func cgroupAncestors(base, own string) (folders []string) {
 	for at := path.Clean("/" + own); at != "/"; at = path.Dir(at) {
 		folders = append(folders, base+at)
@@ -52,7 +54,8 @@ func cgroupAncestors(base, own string) (folders []string) {
 	return append(folders, base)
 }
 
-// cgroupV2Limits reads version 2's limits: beyond memory.max processes are killed, beyond memory.high they are slowed down.
+// cgroupV2Limits reads the limits of cgroup v2. Processes are killed above memory.max, and
+// throttled above memory.high.
 func cgroupV2Limits(base, own string) (limits []Bytes) {
 	for _, dir := range cgroupAncestors(base, own) {
 		limits = append(limits, readLimit(dir+"/memory.max"), readLimit(dir+"/memory.high"))

@@ -34,8 +34,8 @@ func (e *SettingError) Error() string {
 // Unwrap returns Err.
 func (e *SettingError) Unwrap() error { return e.Err }
 
-// SettingError returns a SettingError for a problem that shows only at the start, such as a port that is
-// in use.
+// SettingError builds the error for a problem with a setting that is detected only at startup, such
+// as a port that is in use.
 func (c *Config) SettingError(flag, value string, err error) error {
 	return &SettingError{Flag: flag, Source: c.sources[flag], Value: value, Err: err}
 }

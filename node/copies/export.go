@@ -22,8 +22,8 @@ import (
 const exportChunkBytes = 256 << 10
 
 // Export streams a raft group's state, with all payloads that it refers to, from the group's
-// leader. It sends the head first, and then the range stream in chunks. send may block to apply
-// backpressure. A chunk is valid only during the call of send.
+// leader. It sends the header first, and then the encoded records in chunks. send may block to
+// apply backpressure. A chunk is valid only during the call of send.
 func (c *Copies) Export(ctx context.Context, g storage.RaftGroupID, send func(*waystationv1.ExportGroupResponse) error) error {
 	if int(g) > len(c.cfg.Partitions) {
 		return fmt.Errorf("export group %d: %w", g, errNoGroup)

@@ -45,8 +45,8 @@ func (f *Forwarder) Handle(ctx context.Context, d *client.Delivery) error {
 	return f.settle(d, f.post(ctx, f.service, f.cfg.URL, d))
 }
 
-// Fallback is Handle for Config.Fallback, which must be set. Pass it to client.WithFallback, and
-// pass Down to client.WithFallbackFor.
+// Fallback is like Handle, but posts to Config.Fallback, which must be set. Pass it to
+// client.WithFallback, and pass IsServiceDown to client.WithFallbackFor.
 func (f *Forwarder) Fallback(ctx context.Context, d *client.Delivery) error {
 	return f.settle(d, f.post(ctx, f.fallback, f.cfg.Fallback, d))
 }

@@ -43,7 +43,7 @@ func (r *serviceResponse) retriable(extra Statuses) bool {
 	return r.serviceDown() || extra.Has(r.status)
 }
 
-// serviceDownError marks an error for Down.
+// serviceDownError marks an error for IsServiceDown.
 type serviceDownError struct{ error }
 
 func (e *serviceDownError) Unwrap() error { return e.error }

@@ -39,8 +39,9 @@ type Config struct {
 	TLS *tls.Config
 	// ServerOptions configure the gRPC server on the peer port.
 	ServerOptions []grpc.ServerOption
-	// LocalSeeds returns the gossip addresses of the other nodes on this machine; nil disables local
-	// discovery. FreeGossip lets gossip fall back to a free port if its configured port is taken.
+	// LocalSeeds returns the gossip addresses of the other nodes on this machine; nil disables
+	// local discovery. GossipPortFallback lets gossip use a free port if its configured port is
+	// taken.
 	LocalSeeds         func(context.Context) []string
 	GossipPortFallback bool
 	// Dial connects to other nodes, and Gossip overrides the advertised gossip address. The load
@@ -65,7 +66,7 @@ type Config struct {
 	Registerer prometheus.Registerer
 }
 
-// Components are the components that the Member receives through Attach and Run.
+// Components are the parts of the node that the Member receives through Attach and Run.
 type Components struct {
 	Engine *cluster.Engine
 	Meta   *meta.Store
@@ -73,7 +74,7 @@ type Components struct {
 	Callbacks
 }
 
-// Callbacks holds the callbacks into the rest of the node that Run needs.
+// Callbacks are the functions through which the Member calls the rest of the node, from Run on.
 type Callbacks struct {
 	// Machine returns the state machine of a partition's group.
 	Machine func(storage.RaftGroupID) cluster.StateMachine
@@ -90,7 +91,7 @@ type Callbacks struct {
 	// Events returns the latest events that this node has recorded. It may be nil.
 	Events func() []*waystationv1.Event
 	// SaveForgotten saves the entries that a local replica has but its group has lost; see
-	// cluster.Engine.Missing. It is called before the replica is deleted, and retried until it
+	// cluster.Engine.LostEntries. It is called before the replica is deleted, and retried until it
 	// succeeds.
 	SaveForgotten func(storage.RaftGroupID) error
 	// DiskFree returns the free disk space in bytes.

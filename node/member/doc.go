@@ -1,7 +1,7 @@
 // Package member manages a node's cluster membership. It finds the other nodes, creates or joins a
 // cluster, and runs the replicas that the placement map assigns to this node. It also moves the
 // replicas of the groups that this node leads and, on meta's leader, updates the placement map.
-// Start reading at member.go, then run.go.
+// Start reading at member.go, then run.go. In this package, "group" alone means a raft group.
 //
 // # Startup order
 //

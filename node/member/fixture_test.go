@@ -91,7 +91,7 @@ type fixture struct {
 
 	applying sync.Mutex
 	failures int   // the next proposals that fail
-	asideErr error // the result of Work.SetAside
+	asideErr error // the result of Callbacks.SaveForgotten
 }
 
 // newFixture returns node n, without a network or a cluster.

@@ -31,9 +31,10 @@ const (
 	joinLogInterval = 10 * time.Second
 )
 
-// JoinOrCreate returns this node's cluster membership. For a new data folder it creates a cluster if
-// found is true, and otherwise tries to join one through seeds until it succeeds or ctx ends. With
-// --bootstrap-expect, the nodes decide together and found is ignored. ErrRefused is permanent.
+// JoinOrCreate returns this node's cluster membership. A new data folder has none yet. If found is
+// true, this node then becomes the founder of a new cluster. Otherwise it tries to join one through
+// seeds, until it succeeds or ctx ends. With --bootstrap-expect, the nodes decide together and
+// found is ignored. ErrRefused is permanent.
 func (m *Member) JoinOrCreate(ctx context.Context, seeds []string, found bool) (Membership, error) {
 	if b := m.membership.Load(); b != nil {
 		if err := m.probeSeeds(ctx, seeds); err != nil {

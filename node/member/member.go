@@ -65,7 +65,7 @@ type Member struct {
 	metaQueriedAt        time.Time
 	staleReplicasDeleted bool
 
-	baseName    string // the name before useNextDefaultName; only Belong uses it and renameCount
+	baseName    string // the name before useNextDefaultName; only JoinOrCreate uses it and renameCount
 	renameCount int
 }
 

@@ -103,8 +103,8 @@ func (m *Member) moverLoop() {
 	}
 }
 
-// NotifyResigned signals that Work.Resign now returns true, so that the handover of leaderships starts at
-// once. It does not block.
+// NotifyResigned signals that Callbacks.ShouldResign now returns true, so that the handover of
+// leaderships starts at once. It does not block.
 func (m *Member) NotifyResigned() {
 	select {
 	case m.resigning <- struct{}{}:
@@ -197,7 +197,7 @@ func (m *Member) stepMover(p *Components, v *meta.View, st *cluster.Status, avoi
 }
 
 // outcomeOf maps a step's error to an outcome. Only a configuration change needs the distinction
-// between NotMade and Unknown.
+// between mover.Failed and mover.Unknown.
 func outcomeOf(k mover.Kind, err error) mover.StepOutcome {
 	switch {
 	case err == nil:

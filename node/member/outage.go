@@ -19,7 +19,7 @@ import (
 const outageAfter = 5 * time.Second
 
 // outageMonitor logs when nodes or leaders disappear and return. It measures time with
-// Engine.Awake, so that a pause of this process does not count as silence of other nodes.
+// Engine.UnpausedTime, so that a pause of this process does not count as silence of other nodes.
 type outageMonitor struct {
 	log    *slog.Logger
 	self   string

@@ -21,10 +21,10 @@ import (
 )
 
 // This file handles an outdated data folder. A copy of the folder may have run as this node, and
-// replicas may have been replaced during that time. Meta then lists other replicas for this node
-// than the folder has, and no leader contacts the folder's replicas. For a partition, the placement
-// map names the successor. For meta's own replica it cannot, because the map arrives through that
-// replica, so this node asks the other nodes.
+// replicas may have been replaced during that time. The replicas that meta lists for this node then
+// differ from those in the folder, and no leader contacts the folder's replicas. The placement map
+// names the successor of a partition's replica. It cannot name the successor of the meta replica,
+// because the map arrives through that replica. This node therefore asks the other nodes.
 
 const (
 	// metaLeaderWait is how long a started node waits for a meta leader before it asks other nodes

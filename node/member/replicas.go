@@ -50,7 +50,8 @@ func (m *Member) reconcile() {
 	}
 	m.failIfRemoved(p, v)
 	m.failIfIncompatible(v)
-	// Delete first, because a successor needs the place of its predecessor.
+	// Delete first: a node has one replica per group, so the old one must be gone before its
+	// successor starts.
 	v = m.deleteStaleReplicas(p, v)
 	for _, r := range v.ReplicasOn(m.cfg.Identity.Node) {
 		if !r.State.Runs() {
@@ -125,7 +126,7 @@ func (m *Member) ensureReplica(p *Components, r meta.Replica) {
 	switch {
 	case errors.Is(st.Err, cluster.ErrNoGroup):
 		if live, err := m.isLiveInLog(r); err == nil && !live && !m.admitted.Load() {
-			return // peers may know that it was here before a rollback: wait for admitReplicas
+			return // the folder may have been rolled back, which only the peers know: wait for admitReplicas
 		}
 		if err := m.startReplica(p, r.Group, r.ID); err != nil && m.ctx.Err() == nil && !errors.Is(err, cluster.ErrQuarantined) { // the engine logs a quarantine
 			m.log.Error("replica does not start", slog.Any("group", r.Group), slog.Any("replica", r.ID), slog.Any("err", err), cluster.StopEvent(r.Group, err))

@@ -70,9 +70,9 @@ func (m *Member) forwardPendingAcks(e *cluster.Engine) {
 	r.engine, r.pending = e, nil
 }
 
-// ackedForHello encodes the known acknowledgements of node of's replicas, for the hello to that
-// node. A hello has room for one replica of each possible partition, but not for the replicas of
-// all nodes.
+// ackedForHello encodes the known acknowledgements of the replicas on one node, for the hello to
+// that node. A hello has room for one replica of each possible partition, but not for the replicas
+// of all nodes.
 func (m *Member) ackedForHello(of identity.NodeID) string {
 	m.peerAcks.mu.Lock()
 	e := m.peerAcks.engine

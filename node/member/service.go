@@ -23,7 +23,7 @@ type peerService struct {
 
 func versionText() string { return config.Version() }
 
-// attachedParts returns the Parts, or UNAVAILABLE before Attach.
+// attachedParts returns the Components, or UNAVAILABLE before Attach.
 func (s *peerService) attachedParts() (*Components, error) {
 	if p := s.m.parts.Load(); p != nil {
 		return p, nil

@@ -9,9 +9,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ReportsForLeaderless reports whether this node exports the metrics of a group that has no leader. Among the
-// voters that can reach each other, the one with the lowest replica id does, so that a sum over all
-// nodes counts the group once.
+// ReportsForLeaderless reports whether this node exports the metrics of a group that has no leader.
+// Of the replicas that can reach each other, only one does so: the voter with the lowest replica
+// id, or else the first learner. A sum over all nodes therefore counts the group once.
 func (m *Member) ReportsForLeaderless(g storage.RaftGroupID) bool {
 	st := m.parts.Load().Engine.Status(g)
 	return standsIn(&st, func(r storage.ReplicaID) bool {
@@ -37,8 +37,9 @@ func standsIn(st *cluster.Status, reachable func(storage.ReplicaID) bool) bool {
 	return false
 }
 
-// LacksCopy reports whether a group has fewer durable copies than it should have voters. It is true
-// only on the group's leader, or on the stand-in for a missing leader.
+// LacksCopy reports whether a group has fewer durable copies than its desired number of voters. It
+// is true only on the group's leader or, without a leader, on the node that ReportsForLeaderless
+// selects.
 func (m *Member) LacksCopy(g storage.RaftGroupID) bool {
 	p := m.parts.Load()
 	st := p.Engine.Status(g)

@@ -19,7 +19,7 @@ type resolvingDelivery struct {
 	names *Names
 }
 
-// Lookup implements api.Reads.
+// Lookup implements api.Queries.
 func (x *resolvingDelivery) Lookup(ctx context.Context, repo string, packet query.PacketName) (*query.PacketInfo, error) {
 	name, err := x.names.Resolve(ctx, repo)
 	if err != nil {
@@ -28,7 +28,7 @@ func (x *resolvingDelivery) Lookup(ctx context.Context, repo string, packet quer
 	return x.Delivery.Lookup(ctx, name, packet)
 }
 
-// ReadPackets implements api.Reads.
+// ReadPackets implements api.Queries.
 func (x *resolvingDelivery) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
 	name, err := x.names.Resolve(ctx, repo)
 	if err != nil {
@@ -37,7 +37,7 @@ func (x *resolvingDelivery) ReadPackets(ctx context.Context, repo string, from r
 	return x.Delivery.ReadPackets(ctx, name, from, limit)
 }
 
-// Repository implements api.Reads.
+// Repository implements api.Queries.
 func (x *resolvingDelivery) Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error) {
 	name, err := x.names.Resolve(ctx, repo)
 	if err != nil {
@@ -46,7 +46,7 @@ func (x *resolvingDelivery) Repository(ctx context.Context, repo string) (*query
 	return x.Delivery.Repository(ctx, name)
 }
 
-// DeadLetters implements api.Reads. An empty name selects all repositories.
+// DeadLetters implements api.Queries. An empty name selects all repositories.
 func (x *resolvingDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery) (dead []query.DeadLetter, next string, err error) {
 	if q.Repo, err = x.names.Resolve(ctx, q.Repo); err != nil {
 		return nil, "", err
@@ -54,7 +54,7 @@ func (x *resolvingDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQ
 	return x.Delivery.DeadLetters(ctx, q)
 }
 
-// RedriveOrDiscard implements api.Reads.
+// RedriveOrDiscard implements api.Queries.
 func (x *resolvingDelivery) RedriveOrDiscard(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	if o.Repo, err = x.names.Resolve(ctx, o.Repo); err != nil {
 		return done, err
@@ -62,7 +62,7 @@ func (x *resolvingDelivery) RedriveOrDiscard(ctx context.Context, o query.DeadLe
 	return x.Delivery.RedriveOrDiscard(ctx, o)
 }
 
-// Result implements api.Reads.
+// Result implements api.Queries.
 func (x *resolvingDelivery) Result(ctx context.Context, q query.ResultQuery) (_ *query.PacketResult, err error) {
 	if q.Repo, err = x.names.Resolve(ctx, q.Repo); err != nil {
 		return nil, err

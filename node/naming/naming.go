@@ -2,7 +2,7 @@
 // and node/route, so that the rule of package reponame applies to every request. Start with
 // naming.go.
 //
-// Ordinary names, which are the names allowed for new repositories, pass through unchanged. Any
+// Canonical names, which are the names allowed for new repositories, pass through unchanged. Any
 // other name may belong to a repository created before the rule, and then means that repository. If
 // no repository has the name and none ever can, the name means its composed Unicode form, or is
 // refused. The name's partition knows which case applies. Both answers are final, so they are

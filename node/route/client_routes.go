@@ -49,7 +49,7 @@ func (r *Router) routesProto(t *leaderTable) *waystationv1.Routes {
 	return out
 }
 
-// Routes implements api.Routed.
+// Routes implements api.RoutedRelay.
 func (x routedRelay) Routes() (message []byte, changed <-chan struct{}) {
 	if t := x.r.clientRoutes.Load(); t != nil {
 		return t.message, t.changed

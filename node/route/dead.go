@@ -21,7 +21,7 @@ const (
 	maxDeadPageBytes   = 3 << 20 // a single dead letter may be larger
 )
 
-// DeadLetters implements api.Reads.
+// DeadLetters implements api.Queries.
 func (x routedDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery) (dead []query.DeadLetter, next string, err error) {
 	r := x.r
 	if r.table.Load().allLocal || q.Limit > maxDeadPageLen {
@@ -45,7 +45,8 @@ func (x routedDelivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery
 	return dead, next, nil
 }
 
-// RedriveOrDiscard implements api.Reads. After an error, it is unknown which dead letters were ended.
+// RedriveOrDiscard implements api.Queries. After an error, it is unknown which dead letters were
+// redriven or discarded.
 func (x routedDelivery) RedriveOrDiscard(ctx context.Context, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
 	r := x.r
 	if r.table.Load().allLocal || o.Limit > maxDeadPageLen || o.Seq != 0 && o.Repo == "" {
@@ -63,7 +64,7 @@ func (x routedDelivery) RedriveOrDiscard(ctx context.Context, o query.DeadLetter
 	return done, err
 }
 
-// LogTimeMs implements api.Reads.
+// LogTimeMs implements api.Queries.
 func (x routedDelivery) LogTimeMs() int64 { return x.r.delivery.LogTimeMs() }
 
 // forEachDeadPage calls page for one partition after another, until q.Limit dead letters are

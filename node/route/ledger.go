@@ -96,8 +96,8 @@ func (rec *leaseRecord) find(seq repository.Seq) (at int, known bool) {
 	return slices.BinarySearchFunc(rec.packets, seq, func(p packetRecord, seq repository.Seq) int { return cmp.Compare(p.seq, seq) })
 }
 
-// extend restarts the lease's time at now. The margin is wide, because ending a live lease here
-// would free its credit and give the worker more packets than it asked for.
+// extend sets expiredBy as if the lease began at now. The margin is wide, because ending a live
+// lease here would free its credit and give the worker more packets than it asked for.
 func (rec *leaseRecord) extend(now time.Time) { rec.expiredBy = now.Add(2*rec.duration + time.Second) }
 
 // addDelivery counts a delivery as held. It returns false if the packet is already recorded or its
@@ -234,7 +234,7 @@ func (l *leaseLedger) forget(rec *leaseRecord) {
 	l.recycled = rec
 }
 
-// extendLease restarts a lease's time after a renewal.
+// extendLease moves a lease's expiry after a renewal.
 func (l *leaseLedger) extendLease(k leaseKey) {
 	if rec := l.lookup(k); rec != nil {
 		rec.extend(time.Now())

@@ -20,7 +20,7 @@ import (
 type forwardLink struct {
 	r    *Router
 	node Node
-	// The router's refusals, with this link's node as the leader.
+	// Copies of the router's refusals that name this link's node as the leader.
 	refusedUnsent, refusedCredit, refusedMoving *refuse.Refusal
 
 	ctx     context.Context // canceled when the link is closed
@@ -151,7 +151,8 @@ const (
 )
 
 // nextFrame removes and returns the next frame to send, or nil. held is true if a small frame
-// should wait for more packets or for an answer. waited says that it has waited long enough.
+// should wait for more packets or for an answer. The caller sets waited once that wait has lasted
+// maxFrameDelay.
 func (l *forwardLink) nextFrame(waited bool) (f *publishFrame, held bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -201,7 +202,8 @@ func (l *forwardLink) abandon(p repository.PartitionID) {
 	out.Flush()
 }
 
-// failPacket answers a packet with a refusal in place of the node. The caller holds l.mu.
+// failPacket answers a packet with a refusal, without an answer from the remote node. The caller
+// holds l.mu.
 func (l *forwardLink) failPacket(out *resultGatherer, s *forwardedPacket, refusal *refuse.Refusal) {
 	*out.Next(s.sink) = actors.PublishResult{Index: s.index, Refusal: refusal}
 	l.releaseLoad(s)

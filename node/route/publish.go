@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// routedRelay implements api.Routed.
+// routedRelay implements api.RoutedRelay.
 type routedRelay struct{ r *Router }
 
 // Parked reports whether the repository is parked on this node. It is false unless this node leads

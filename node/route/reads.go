@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
-// Lookup implements api.Reads.
+// Lookup implements api.Queries.
 func (x routedDelivery) Lookup(ctx context.Context, repo string, name query.PacketName) (*query.PacketInfo, error) {
 	r := x.r
 	p := r.partitionOf([]byte(repo))
@@ -72,7 +72,7 @@ func malformedResponse(err error) error {
 	return &refuse.Refusal{Code: refuse.CodeInternal, Message: "invalid response from another node: " + err.Error()}
 }
 
-// ReadPackets implements api.Reads.
+// ReadPackets implements api.Queries.
 func (x routedDelivery) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
 	r := x.r
 	p := r.partitionOf([]byte(repo))
@@ -100,7 +100,7 @@ func (x routedDelivery) ReadPackets(ctx context.Context, repo string, from repos
 	return list, repository.Seq(head), nil
 }
 
-// Repository implements api.Reads.
+// Repository implements api.Queries.
 func (x routedDelivery) Repository(ctx context.Context, repo string) (*query.RepositoryInfo, error) {
 	r := x.r
 	p := r.partitionOf([]byte(repo))

@@ -13,7 +13,7 @@ import (
 // minResultRetryDelay is the shortest delay before Result asks again after losing a leader.
 const minResultRetryDelay = 20 * time.Millisecond
 
-// Result implements api.Reads. If the leader is lost during the wait, the wait continues at the
+// Result implements api.Queries. If the leader is lost during the wait, the wait continues at the
 // next leader. Each attempt waits for half of Config.CallTimeout at most, so that a leader that
 // disappears silently does not use up the whole wait.
 func (x routedDelivery) Result(ctx context.Context, q query.ResultQuery) (*query.PacketResult, error) {

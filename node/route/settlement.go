@@ -122,8 +122,8 @@ func (s *routedSession) resendSettlements() {
 	s.settleLocally(pending)
 }
 
-// rerouteSettlements routes the settlements again that are unsent or were sent to a former leader.
-// The caller holds s.mu.
+// rerouteSettlements routes the unsent settlements again, and those that were sent to a former
+// leader. The caller holds s.mu.
 func (s *routedSession) rerouteSettlements(t *leaderTable) (pending localSettlements) {
 	for _, x := range s.settlements {
 		to := &t.targets[s.partitionOf(x.settlement.Repo)]

@@ -287,7 +287,7 @@ type stubSession struct {
 	has      bool
 }
 
-// say delivers packets, returns credit, and reports whether more packets are ready.
+// answer delivers packets, returns credit, and reports whether more packets are ready.
 func (s *stubSession) answer(returned int, ready bool, list ...delivery.Delivery) {
 	s.mu.Lock()
 	s.queue, s.returned, s.has = append(s.queue, list...), s.returned+returned, ready

@@ -21,7 +21,7 @@ import (
 
 // subSession is the part of a routedSession on one node. A remote sub-session runs over a Deliver
 // stream, which is reopened when it breaks. For the local node, subSession only keeps the counts.
-// The fields from up on are guarded by routedSession.mu.
+// routedSession.mu guards the field "up" and all fields after it.
 type subSession struct {
 	s       *routedSession
 	node    Node // zero for the local node

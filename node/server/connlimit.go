@@ -117,7 +117,7 @@ func markProbeConn(ctx context.Context, conn net.Conn) context.Context {
 // throttleRead blocks until the receive budget allows a read.
 func (c *countedConn) throttleRead() {
 	if c.mustWait() {
-		c.awaitReadable() // an idle connection must not occupy a turn
+		c.awaitReadable() // an idle connection must not hold a read permit
 		c.awaitTurn()
 	}
 }

@@ -41,9 +41,10 @@ const (
 	bytesPerInode = 1 << 20
 )
 
-// inodeLimit lowers the free bytes of a file system that is about to run out of inodes: it then refuses
-// new files with ENOSPC, whatever space it has. With the default reserve of 256 MiB, publishing stops
-// below 256 inodes. File systems without a fixed number of inodes (btrfs, FAT) report none at all.
+// inodeLimit lowers the free bytes of a file system that is about to run out of inodes. Without
+// inodes, creating a file fails with ENOSPC even if space is free. With the default reserve of 256
+// MiB, publishing stops below 256 inodes. File systems without a fixed number of inodes (btrfs,
+// FAT) report 0 inodes, and are not limited.
 func inodeLimit(free int64, inodes, freeInodes uint64) int64 {
 	if inodes == 0 || freeInodes > maxFree/bytesPerInode {
 		return free

@@ -16,7 +16,7 @@ type copyCounter struct {
 	reports map[identity.NodeID]*peerv1.ReportResponse
 }
 
-// durableCopies counts the voters of a raft group that have all acknowledged entries on disk: the
+// durableCopies counts the voters of a raft group that have every acknowledged entry on disk: the
 // leader, and each follower that has everything up to the leader's commit index. A node that is
 // starting, stopping or behind on meta does not count.
 func (c *copyCounter) durableCopies(g storage.RaftGroupID, leads *peerv1.GroupReport) (n uint32) {

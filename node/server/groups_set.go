@@ -177,8 +177,8 @@ func variantToProto(v *repository.Variant, s *waystationv1.GroupSettings) {
 	}
 }
 
-// stopVariant stops deliveries to a group's variant, unless the variant was changed since run, its
-// restart counter, was read.
+// stopVariant stops deliveries to a group's variant. run is the variant's restart counter as the
+// caller read it. If the variant has changed since then, stopVariant does nothing.
 func (g *groupRegistry) stopVariant(ctx context.Context, name string, run uint64, why string) error {
 	for {
 		record, ok := g.store.View().Group(name)

@@ -12,7 +12,7 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
-// unusedChecksPerLimit is how often the nodes are asked for idle groups within the time of
+// unusedChecksPerLimit is how many times the nodes are asked for idle groups within one period of
 // --unused-groups.
 const unusedChecksPerLimit = 10
 
@@ -37,7 +37,7 @@ func (g *groupRegistry) activeSinceByID() map[uint32]time.Time {
 	for _, c := range *g.active.Load() {
 		out[uint32(c.ID)] = g.activeSince[uint32(c.ID)]
 	}
-	g.activeSince = maps.Clone(out) // the caller reads out without the lock
+	g.activeSince = maps.Clone(out) // the caller reads its map without the lock
 	return out
 }
 

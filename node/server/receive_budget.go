@@ -28,9 +28,9 @@ const (
 	framingBytes = kib
 	// partialStallLimit is how long a connection may stall in the middle of a large message.
 	partialStallLimit = time.Minute
-	// maxReadDelay is how long a connection waits for its turn before one read is allowed anyway.
-	// Clients consider a node dead if it reads nothing within their keepalive timeout, which is 3 s
-	// for our client.
+	// maxReadDelay is how long a connection waits for a read permit before one read is allowed
+	// anyway. Clients consider a node dead if it reads nothing within their keepalive timeout,
+	// which is 3 s for our client.
 	maxReadDelay = time.Second
 )
 
@@ -38,11 +38,12 @@ const (
 // covers them: the intake budget counts a message only once it is complete, gRPC allocates for the
 // whole message as soon as it begins, and a stream can begin one at any time.
 //
-// Above softLimit, the connections that are in the middle of a large message take turns, a few at a
-// time. Turns are short and waiting connections still get an occasional read, so this helps against
-// many senders but not against messages that stall. hardLimit therefore applies both to one
-// connection, which may have a thousand streams, and to the total. A connection that exceeds it is
-// closed, before the node runs out of memory and fails all clients.
+// Above softLimit, a connection in the middle of a large message needs a read permit, so only a few
+// such connections are read at a time. Permits expire quickly and waiting connections still get an
+// occasional read, so this helps against many senders but not against messages that stall.
+// hardLimit therefore applies both to one connection, which may have a thousand streams, and to the
+// total. A connection that exceeds it is closed, before the node runs out of memory and fails all
+// clients.
 type receiveBudget struct {
 	softLimit    int64
 	hardLimit    int64
@@ -62,7 +63,7 @@ func newReceiveBudget(s resourcePlan, logger *slog.Logger) *receiveBudget {
 // connBudget is one connection's share of the receiveBudget. The zero value counts nothing.
 type connBudget struct {
 	budget *receiveBudget
-	turn   atomic.Pointer[api.ReadPermit] // the connection's latest turn
+	turn   atomic.Pointer[api.ReadPermit] // the connection's latest read permit
 	calls  atomic.Int64
 
 	mu           sync.Mutex
@@ -72,7 +73,7 @@ type connBudget struct {
 }
 
 // mustWait reports whether the budget is exceeded and the connection, which is in the middle of a
-// large message, has no turn.
+// large message, has no read permit.
 func (c *connBudget) mustWait() bool {
 	if c.budget == nil || c.budget.used.Load() <= c.budget.softLimit || c.turn.Load().Held() {
 		return false
@@ -82,7 +83,7 @@ func (c *connBudget) mustWait() bool {
 	return c.partialBytes >= uncountedBytes && !c.closed
 }
 
-// awaitTurn blocks until the connection gets a turn, or for maxReadDelay.
+// awaitTurn blocks until the connection gets a read permit, for maxReadDelay at most.
 func (c *connBudget) awaitTurn() {
 	limited, cancel := context.WithTimeout(context.Background(), maxReadDelay)
 	defer cancel()

@@ -36,7 +36,7 @@ func TestArrivalsTakeTurns(t *testing.T) {
 		next(a, mib)
 		next(b, mib)
 		begin := time.Now()
-		next(a, mib) // takes the only turn
+		next(a, mib) // takes the only read permit
 		next(a, mib)
 		next(c, 100)
 		if took := time.Since(begin); took != 0 {
@@ -72,7 +72,7 @@ func TestArrivalsTakeTurns(t *testing.T) {
 	})
 }
 
-// A turn lasts its full time, even if the connection had one shortly before.
+// A read permit lasts its full time, even if the connection had one shortly before.
 func TestArrivalsTurnsAreApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &connBudget{budget: testArrivals(mib, 1)}
@@ -167,7 +167,7 @@ func TestArrivalsEndACrammedConnection(t *testing.T) {
 }
 
 // A connection that stalls in a large message is closed after a while. So is one that reads without
-// a turn while the total exceeds the hard limit.
+// a read permit while the total exceeds the hard limit.
 func TestArrivalsEndWhoStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := testArrivals(mib, 1)

@@ -14,8 +14,8 @@ import (
 // refusalLogInterval is the minimum time between two log lines about refusals with the same reason.
 const refusalLogInterval = 10 * time.Second
 
-// refusalLog turns the counters of refusals into events. Code that refuses only counts: an overloaded node must not
-// write a line for each packet.
+// refusalLog turns the counters of refusals into events. The code that refuses a packet only
+// increments a counter, because an overloaded node must not log a line for each packet.
 type refusalLog struct {
 	logger *slog.Logger
 	logged map[string]loggedRefusals // by reason

@@ -31,8 +31,8 @@ type nodeRemoval struct {
 	// blocker describes a raft group that depends on the node according to its leader, or returns
 	// "".
 	blocker func(ctx context.Context) string
-	// commit removes the node in meta. ErrLastCopies means that meta's records still depend on the
-	// node, because a raft group has not reported its new configuration yet.
+	// commit removes the node in meta. meta.ErrNeededForMajority means that meta's records still
+	// depend on the node, because a raft group has not reported its new configuration yet.
 	commit func(ctx context.Context) error
 	wait   time.Duration
 }
@@ -77,8 +77,8 @@ func (r *nodeRemoval) run(ctx context.Context) error {
 	}
 }
 
-// removalBlocker describes a raft group that has no leader, or would lose its majority without the
-// node gone. It returns "" if there is none.
+// removalBlocker describes a raft group that has no leader, or that would lose its majority if the
+// given node were removed. It returns "" if there is none.
 func removalBlocker(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, gone identity.NodeID) string {
 	for g := meta.MetaGroup; g <= meta.PartitionGroup(v.Cluster.Partitions-1); g++ {
 		leads := leaderReport(reports, g)

@@ -30,12 +30,13 @@ const stateMemTables = 3
 // processOverhead is the memory of the process that the garbage collector does not account for.
 const processOverhead = 32 * mib
 
-// localBeatsPerBeat divides --linger for partitions without followers, whose entries commit faster.
+// localBeatsPerBeat sets the linger of partitions without followers, whose entries commit faster.
+// That linger, the "local beat", is --linger divided by this number.
 const localBeatsPerBeat = 5
 
-// localBeatsPerSoleBeat sets the linger of a node that leads all partitions, in local beats. It is
-// shorter than --linger, because simultaneous proposals from one node cost the followers less than
-// proposals from each of three nodes.
+// localBeatsPerSoleBeat sets the linger of a node that leads all partitions, as a multiple of the
+// local beat. The result is shorter than --linger, because simultaneous proposals from one node
+// cost the followers less than proposals from each of three nodes.
 const localBeatsPerSoleBeat = 3
 
 // heap returns the memory for Go's heap. With cgo the stores allocate outside of it, so their share
@@ -134,8 +135,9 @@ func (p resourcePlan) configureRelay(c *actors.Config, l *config.Limits) {
 // was measured with ten thousand connections.
 const idleConnectionBytes = 24 * kib
 
-// grpcConnections allows idle gRPC clients a sixteenth of the memory. File descriptors limit
-// connections too, because a store that cannot open a file stops the node.
+// grpcConnections returns the limit on gRPC connections. Idle connections may use a sixteenth of
+// the memory. File descriptors limit connections too, because a store that cannot open a file stops
+// the node.
 func (p resourcePlan) grpcConnections() int { return p.connections(16, 256, 12) }
 func (p resourcePlan) httpConnections() int { return p.connections(32, 256, 5) }
 func (p resourcePlan) peerConnections() int { return p.connections(256, 64, 1) }

@@ -13,8 +13,8 @@ import (
 // does not delay every call.
 const workerPollReuse = 5 * time.Second
 
-// workerPoller asks all nodes for their workers. A partition's leader alone cannot tell an absent worker from one that
-// pulled packets of another leader and is busy with them.
+// workerPoller asks all nodes for their workers. A partition's leader needs this to distinguish an
+// absent worker from a worker that is busy with packets from another leader.
 type workerPoller struct {
 	node     *node
 	timedOut atomic.Pointer[timedOutPoll]
@@ -25,7 +25,7 @@ type timedOutPoll struct {
 	at      time.Time
 }
 
-// workers is delivery.Config.Workers. It blocks for at most reportTimeout.
+// workers implements delivery.Config.Workers. It blocks for at most reportTimeout.
 func (p *workerPoller) workers(ctx context.Context) map[string][]diagnosis.Worker {
 	if last := p.timedOut.Load(); last != nil && time.Since(last.at) < workerPollReuse {
 		return last.byGroup

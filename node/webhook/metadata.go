@@ -71,7 +71,7 @@ func toUTF8(value string) string {
 	return string(runes)
 }
 
-// Restore sets the headers that Keep stored in metadata. It omits connection headers, and
+// Restore sets the headers that StoreRequest stored in metadata. It omits connection headers, and
 // Waystation- headers, which would describe another delivery. Any sender can set metadata, so it
 // also omits invalid header names and values.
 func Restore(header http.Header, metadata map[string]string) {
@@ -85,7 +85,7 @@ func Restore(header http.Header, metadata map[string]string) {
 	}
 }
 
-// AddQuery returns the URL with the parameters that Keep stored in metadata. The URL's own
+// AddQuery returns the URL with the parameters that StoreRequest stored in metadata. The URL's own
 // parameters take precedence.
 func AddQuery(to *url.URL, metadata map[string]string) *url.URL {
 	own := to.Query()
