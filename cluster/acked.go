@@ -82,8 +82,9 @@ func (e *Engine) Acked() (all []replica.Acked) {
 	return all
 }
 
-// CheckAcked passes on another node's record of the indexes that this node's replicas acknowledged. A
-// replica that is still held (Config.Held) and has less on disk is quarantined. It does not block.
+// CheckAcked checks this node's replicas against another node's record of the indexes that they
+// acknowledged. A replica that is still held (Config.HoldAtStart) and has less on disk is
+// quarantined. It does not block.
 func (e *Engine) CheckAcked(known []replica.Acked) {
 	e.mu.Lock()
 	for _, a := range known {
@@ -109,8 +110,8 @@ func (e *Engine) checkFreshReplica(g *raftGroup, fresh bool) error {
 	return fmt.Errorf("%w: it had entries up to %d in term %d on disk, but the data folder has no record of the replica", ErrRolledBack, a.Index, a.Term)
 }
 
-// EndStartupHold ends the hold of Config.Held. Call it when every reachable node has reported its record. It
-// does not block.
+// EndStartupHold ends the hold of Config.HoldAtStart. Call it when every reachable node has
+// reported its record. It does not block.
 func (e *Engine) EndStartupHold() {
 	e.admitted.Store(true)
 	for _, g := range e.allGroups() {
@@ -118,8 +119,8 @@ func (e *Engine) EndStartupHold() {
 	}
 }
 
-// sendStartupChecks gives a newly added group the records and the end of the hold that the engine
-// received earlier.
+// sendStartupChecks repeats, for a newly added group, the earlier calls of CheckAcked and
+// EndStartupHold.
 func (e *Engine) sendStartupChecks(g *raftGroup) {
 	e.mu.Lock()
 	known := slices.Clone(e.ownAcked)

@@ -43,6 +43,6 @@ func (a *awakeClock) advance() (paused time.Duration) {
 	return gap - counted
 }
 
-// UnpausedTime returns the time since the engine was opened, minus the time during which this process was
-// paused. It never decreases.
+// UnpausedTime returns the time since the engine was opened, minus the time during which this
+// process was paused. It never decreases.
 func (e *Engine) UnpausedTime() time.Duration { return e.awake.now() }

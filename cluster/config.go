@@ -44,18 +44,18 @@ type Config struct {
 	// not wait for Stop.
 	Fatal func(error)
 
-	// OnLeaderChange, if set, is called when a group's term or leader, or the role of this node's replica,
-	// has changed. It must not block.
+	// OnLeaderChange, if set, is called when a group's term or leader, or the role of this node's
+	// replica, has changed. It must not block.
 	OnLeaderChange func(g storage.RaftGroupID)
 
-	// ReadOnFollowers reports whether a group's state is also read on followers. Such followers are sent
-	// each new commit index at once; others receive it with the next entries or the next tick. nil
-	// means no group.
+	// ReadOnFollowers reports whether a group's state is also read on followers. Such followers are
+	// sent each new commit index at once; others receive it with the next entries or the next tick.
+	// nil means that no group is read on followers.
 	ReadOnFollowers func(g storage.RaftGroupID) bool
 
-	// HoldAtStart keeps restarted replicas out of their groups until Engine.Admit, so that other nodes can
-	// first report whether the data folder was rolled back (Engine.Remind). The only replica of a
-	// group is never held.
+	// HoldAtStart keeps restarted replicas out of their groups until Engine.EndStartupHold, so that
+	// other nodes can first report whether the data folder was rolled back (Engine.CheckAcked). The
+	// only replica of a group is never held.
 	HoldAtStart bool
 
 	// Transport connects to other nodes. It may be nil if there are none.
@@ -84,11 +84,11 @@ type Config struct {
 	// of that. An unsettled payload takes the same space in the log as in the spill, and leaving it
 	// in the log saves a write.
 	MaxLogBytes int64
-	// FreeBytes returns the bytes that may still be written, and whether that is known. One round of
-	// truncation spills at most half of them. It must be fast. nil means unknown.
+	// FreeBytes returns the bytes that may still be written, and whether that is known. One round
+	// of truncation spills at most half of them. It must be fast. nil means unknown.
 	FreeBytes func() (bytes int64, known bool)
-	// SpareBytes returns the bytes that a spill may write so that logs can be truncated, even when the
-	// disk is too full for other writes. It must be fast. nil means no limit.
+	// SpareBytes returns the bytes that a spill may write so that logs can be truncated, even when
+	// the disk is too full for other writes. It must be fast. nil means no limit.
 	SpareBytes func() int64
 	// LogEntries is the number of entries in all logs together at which they are truncated
 	// regardless of size. Each entry costs memory, and time at startup.
@@ -111,11 +111,11 @@ type Config struct {
 	QueuedProposals, QueuedBytes int
 	// SnapshotWait is how long an incoming snapshot waits while another is being received.
 	SnapshotWait time.Duration
-	// CheckSpace returns an error if the disk has no space for that many more bytes. It is called before
-	// and while a snapshot is received. nil means no limit.
+	// CheckSpace returns an error if the disk has no space for that many more bytes. It is called
+	// before and while a snapshot is received. nil means no limit.
 	CheckSpace func(bytes int64) error
-	// DiskFull reports that the disk has reached its reserve. Followers on this node then drop appends,
-	// and so stop acknowledging entries. It must be fast. nil means never.
+	// DiskFull reports that the disk has reached its reserve. Followers on this node then drop
+	// appends, and so stop acknowledging entries. It must be fast. nil means never.
 	DiskFull func() bool
 	// HandoverAfter is how long one write to the log may take before this node transfers its
 	// leaderships to other nodes.

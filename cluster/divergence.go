@@ -9,7 +9,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// DivergenceError describes committed entries that a replica has and the rest of its group has lost.
+// DivergenceError describes committed entries that a replica has and the rest of its group has
+// lost.
 type DivergenceError = replica.DivergenceError
 
 // divergenceKey is the log key of the record that describes those entries until they are exported.
@@ -50,10 +51,10 @@ func parseDivergence(b []byte) (id storage.ReplicaID, c *DivergenceError, err er
 	}, nil
 }
 
-// CompareCommitted compares the committed entries of this node's replica of group g with those that another
-// node reports. A replica that is no longer a member receives no messages from a leader, so it has
-// no other way to find that the group has lost entries. Call Missing for the result. CompareCommitted blocks
-// until the comparison is done; the engine must be running.
+// CompareCommitted compares the committed entries of this node's replica of group g with those that
+// another node reports. A replica that is no longer a member receives no messages from a leader, so
+// it has no other way to find that the group has lost entries. Call LostEntries for the result.
+// CompareCommitted blocks until the comparison is done; the engine must be running.
 func (e *Engine) CompareCommitted(g storage.RaftGroupID, a replica.CommittedLog) error {
 	gr := e.group(g)
 	if gr == nil {
@@ -68,8 +69,8 @@ func (e *Engine) CompareCommitted(g storage.RaftGroupID, a replica.CommittedLog)
 	return nil
 }
 
-// LostEntries returns the committed entries that this node's replica of group g has and the group has
-// lost, or nil. The caller must export them before RemoveGroup deletes them.
+// LostEntries returns the committed entries that this node's replica of group g has and the group
+// has lost, or nil. The caller must export them before RemoveGroup deletes them.
 func (e *Engine) LostEntries(g storage.RaftGroupID) (*DivergenceError, error) {
 	gr := e.group(g)
 	if gr == nil {

@@ -95,11 +95,11 @@
 //
 // # Other failures stop one replica
 //
-// An error or a panic in one group stops that replica alone (group.fail). The
-// reason is logged and shown in its [Status]. A replica never skips an entry. If
-// its log or state cannot be trusted, it is quarantined ([ErrQuarantined]). The
-// quarantine is synced, so it survives a restart, and lasts until the replica
-// is removed and a new one replaces it.
+// An error or a panic in one group stops that replica alone (raftGroup.fail).
+// The reason is logged and shown in its [Status]. A replica never skips an
+// entry. If its log or state cannot be trusted, it is quarantined
+// ([ErrQuarantined]). The quarantine is synced, so it survives a restart, and
+// lasts until the replica is removed and a new one replaces it.
 //
 // # Membership and snapshots
 //

@@ -48,7 +48,7 @@ type Engine struct {
 	failed atomic.Bool
 
 	// ownAcked is how far this node's replicas acknowledged their logs, according to other nodes;
-	// guarded by mu. admitted is set when the hold of Config.Held has ended.
+	// guarded by mu. admitted is set when the hold of Config.HoldAtStart has ended.
 	ownAcked []replica.Acked
 	admitted atomic.Bool
 }
@@ -254,9 +254,10 @@ func (e *Engine) Unreachable(g storage.RaftGroupID, to storage.ReplicaID) {
 	})
 }
 
-// ReportExit reports that another node's process has certainly ended; it is not merely unreachable. lived
-// reports whether a replica ran in that process. The groups that it led elect a new leader without
-// waiting for the election timeout, once their other voters were notified too. It does not block.
+// ReportExit reports that another node's process has certainly ended; it is not merely unreachable.
+// lived reports whether a replica ran in that process. The groups that it led elect a new leader
+// without waiting for the election timeout, once their other voters were notified too. It does not
+// block.
 func (e *Engine) ReportExit(lived func(g storage.RaftGroupID, r storage.ReplicaID) bool) {
 	for _, g := range e.allGroups() {
 		leader := g.status.Load().Leader

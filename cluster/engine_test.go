@@ -25,7 +25,7 @@ const waitTimeout = 30 * time.Second
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// testNode is an engine over two Pebbles on one file system.
+// testNode is an engine over two Pebble databases on one file system.
 type testNode struct {
 	t      testing.TB
 	fs     vfs.FS

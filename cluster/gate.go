@@ -27,8 +27,8 @@ func (g *Gate) Receive(id storage.RaftGroupID, messages []*pb.Message) {
 	}
 }
 
-// BeginBatch starts a batch of Receive calls, so that the responses can share one network frame. The
-// returned function ends the batch.
+// BeginBatch starts a batch of Receive calls, so that the responses can share one network frame.
+// The returned function ends the batch.
 func (g *Gate) BeginBatch() (end func()) {
 	e := g.engine.Load()
 	if e == nil {

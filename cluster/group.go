@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// raftGroup is this node's replica of one raft raftGroup, with its queues. The fields of the first block
-// never change once the raftGroup is registered.
+// raftGroup is this node's replica of one raft group, with its queues. The fields of the first
+// block never change once the group is registered.
 type raftGroup struct {
 	engine  *Engine
 	id      storage.RaftGroupID

@@ -29,7 +29,7 @@ type groupInput struct {
 	exitedLeader    storage.ReplicaID   // a leader whose process has ended
 	snapshot        *stagedSnapshot
 	ownAcked        []replica.Acked        // what this replica acknowledged, according to other nodes
-	admit           bool                   // end the hold of Config.Held
+	admit           bool                   // end the hold of Config.HoldAtStart
 	committedTerms  []replica.CommittedLog // the group's committed terms, for a replica without a leader
 	// persistCommit requests a write of the commit index.
 	persistCommit bool

@@ -21,8 +21,9 @@ type sizeMark struct {
 }
 
 // init counts the entries from first to applied that are on disk at startup. Their individual sizes
-// are unknown, so the marks assume equal sizes. Entries after applied are counted twice: in bytes,
-// and when they are applied. Both errors only shift the first truncations slightly.
+// are unknown, so the marks assume equal sizes. Entries after applied are counted twice: in the
+// argument bytes, and again when they are applied. Both errors only shift the first truncations
+// slightly.
 func (x *logSizes) init(first, applied uint64, bytes, step int64) {
 	x.markSpacing, x.total = step, bytes
 	if applied < first || bytes == 0 {
@@ -58,10 +59,10 @@ func (x *logSizes) retained() int64 {
 	return x.total - x.truncatedBytes
 }
 
-// truncationTarget returns the index of the highest mark that leaves at least keep bytes or is
-// lower than below, or 0. It advances at most maxSpill bytes past the last requested index, but at
-// least one mark. A requested index is never returned again, so a failed truncation is retried only
-// after the log has grown.
+// truncationTarget returns the index of the highest mark that leaves at least keep bytes or whose
+// index is less than the argument below. It returns 0 if there is none. It advances at most
+// maxSpill bytes past the last requested index, but at least one mark. A requested index is never
+// returned again, so a failed truncation is retried only after the log has grown.
 func (x *logSizes) truncationTarget(keep int64, below uint64, maxSpill int64) (index uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -10,18 +10,19 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ReportDamage quarantines the replica whose records a store found damaged, in the log or in the state.
-// The quarantine lasts across restarts, until RemoveGroup deletes the replica. All damage found
-// outside the engine is reported here; the method fits storage.StateConfig. It may be called from
-// any goroutine, at any time and more than once, and does not block. Unknown groups are ignored.
+// ReportDamage quarantines the replica whose records a store found damaged, in the log or in the
+// state. The quarantine lasts across restarts, until RemoveGroup deletes the replica. All damage
+// found outside the engine is reported here; the method can serve as storage.StateConfig.Damaged.
+// It may be called from any goroutine, at any time and more than once, and does not block. Unknown
+// groups are ignored.
 func (e *Engine) ReportDamage(d storage.Damage) {
 	if gr := e.group(d.Group); gr != nil {
 		gr.fail(fmt.Errorf("%w: %w", ErrQuarantined, d.Err))
 	}
 }
 
-// Ranges returns the key ranges of all groups on this node. Like Damaged, it fits
-// storage.StateConfig and may be called at any time.
+// Ranges returns the key ranges of all groups on this node. It can serve as
+// storage.StateConfig.Groups, and may be called at any time.
 func (e *Engine) Ranges() []storage.RaftGroupRange {
 	var out []storage.RaftGroupRange
 	for _, g := range e.allGroups() {
@@ -41,7 +42,8 @@ func quarantineIfCorrupt(err error) error {
 	return err
 }
 
-// StopEvent returns the log attribute for the event that err has stopped group g's replica.
+// StopEvent returns the event attribute for the log line that reports that err has stopped group
+// g's replica. The event is a quarantine if err means damage.
 func StopEvent(g storage.RaftGroupID, err error) slog.Attr {
 	name, subject := event.ReplicaStopped, "cluster state"
 	if errors.Is(quarantineIfCorrupt(err), ErrQuarantined) {

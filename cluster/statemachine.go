@@ -22,7 +22,7 @@ type StateMachine interface {
 	// Apply applies one committed entry. It stores the effects and the applied index in one batch.
 	// Entries arrive in order and without gaps. An entry without data, such as the first of a term,
 	// has no commands. The result is passed to the proposer, or dropped if none waits, as on
-	// followers (see Unwanted). An error or a panic stops the replica. e.Data is shared: Apply may
+	// followers (see Droppable). An error or a panic stops the replica. e.Data is shared: Apply may
 	// keep it but must not modify it.
 	Apply(e storage.Entry) (result any, err error)
 

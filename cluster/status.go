@@ -16,9 +16,9 @@ type Status struct {
 	Leader storage.ReplicaID
 	Leads  bool
 	Term   uint64
-	// Established is set if this replica leads and has applied the first entry of Term, so that Conf
-	// includes all changes by earlier leaders. If the last change removed a voter, enough voters
-	// have also stored that change for the removed replica to be deleted safely.
+	// Established is set if this replica leads and has applied the first entry of Term, so that
+	// Conf includes all changes by earlier leaders. If the last change removed a voter, enough
+	// voters have also stored that change for the removed replica to be deleted safely.
 	Established bool
 	// Commit is the last index known to be committed. Applied is the last index applied by this
 	// replica.
@@ -32,8 +32,8 @@ type Status struct {
 	CacheBytes int64
 	// Conf is the configuration after the last applied change.
 	Conf replica.Conf
-	// SlowestApply is the longest time that applying one entry took within the last minute, including the
-	// current entry. Later entries waited that long.
+	// SlowestApply is the longest time that applying one entry took within the last minute,
+	// including the current entry. Later entries waited that long.
 	SlowestApply time.Duration
 	// Terms holds the terms of the entries up to Commit. It is shared and must not be modified.
 	Terms replica.Terms
@@ -69,8 +69,8 @@ func (e *Engine) Status(id storage.RaftGroupID) Status {
 	return out
 }
 
-// Alone reports whether entries proposed to group g here have no other replica to go to: the group
-// has only this one, or this node has none.
+// Alone reports whether this node has no other replica of group g to send entries to: either its
+// replica is the group's only one, or it has no replica of the group.
 func (e *Engine) Alone(g storage.RaftGroupID) bool {
 	gr := e.group(g)
 	return gr == nil || gr.status.Load().Alone

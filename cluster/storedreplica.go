@@ -29,9 +29,9 @@ type StoredReplica struct {
 	Quarantined string
 }
 
-// FindStoredReplica describes the stored replica of group g. applied reads the state's applied index and
-// configuration. FindStoredReplica writes nothing. It returns ErrNoGroup if there is no replica or the
-// replica is still empty, and ErrQuarantined if its data cannot be trusted.
+// FindStoredReplica describes the stored replica of group g. applied reads the state's applied
+// index and configuration. FindStoredReplica writes nothing. It returns ErrNoGroup if there is no
+// replica or the replica is still empty, and ErrQuarantined if its data cannot be trusted.
 func FindStoredReplica(log *storage.Log, g storage.RaftGroupID, applied func() (uint64, []byte, error)) (StoredReplica, error) {
 	f, err := readStored(log, g, applied)
 	if err != nil {
@@ -126,7 +126,7 @@ func (c StoredReplica) lastTime(log *storage.Log) (int64, error) {
 	return 0, nil
 }
 
-// Replay reads replayBytes of the log and spills replaySpillBytes at a time.
+// Replay reads the log in steps of replayBytes, and spills in steps of replaySpillBytes.
 const (
 	replayBytes      = 4 << 20
 	replaySpillBytes = 64 << 20

@@ -75,7 +75,7 @@ func (t *ticker) logPause(paused time.Duration) {
 
 // tryIdle enters the idle state, unless a group needs every tick.
 func (t *ticker) tryIdle() bool {
-	t.idle.Store(true) // set first, so that a group that changes after its check calls leaveIdle with effect
+	t.idle.Store(true) // set before the checks, so that a later call of leaveIdle is not lost
 	for _, g := range t.engine.allGroups() {
 		if !g.deferTicks.Load() && !g.status.Load().Alone && g.failure.Load() == nil {
 			t.idle.Store(false)

@@ -142,7 +142,7 @@ type toyResult struct {
 	toy   *toyMachine
 }
 
-// Drop implements cluster.Unwanted.
+// Drop implements cluster.Droppable.
 func (o toyResult) Drop() {
 	o.toy.mu.Lock()
 	defer o.toy.mu.Unlock()

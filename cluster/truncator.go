@@ -38,9 +38,9 @@ func (t *truncator) wake() {
 	}
 }
 
-// ReclaimSpace truncates the settled entries now and makes the log release the disk space that it keeps
-// for speed. Call it repeatedly while the disk is full: truncation is normally triggered by log
-// growth, and the logs hardly grow while publishing is refused. It does not block.
+// ReclaimSpace truncates the settled entries now and makes the log release the disk space that it
+// keeps for speed. Call it repeatedly while the disk is full: truncation is normally triggered by
+// log growth, and the logs hardly grow while publishing is refused. It does not block.
 func (e *Engine) ReclaimSpace() {
 	e.truncator.diskFull.Store(true)
 	e.truncator.wake()
@@ -88,7 +88,7 @@ func (t *truncator) truncate(g *raftGroup, upTo uint64) {
 	})
 }
 
-// unpinLog is called after a snapshot was sent. It retries the truncation that group.logPinned
+// unpinLog is called after a snapshot was sent. It retries the truncation that raftGroup.logPinned
 // prevented.
 func (t *truncator) unpinLog(g *raftGroup) {
 	g.logPinned.Store(false)
@@ -122,9 +122,9 @@ func (t *truncator) totalBytes() (n int64) {
 	return n
 }
 
-// idleFlushIntervals times SettledLogBytes is how much the logs may grow before the state is
-// flushed although nothing can be truncated. It limits the replay after a crash. A lower value
-// would create many small tables, which are compacted repeatedly.
+// idleFlushIntervals is how much the logs may grow, in multiples of Config.SettledLogBytes, before
+// the state is flushed although nothing can be truncated. It limits the replay after a crash. A
+// lower value would create many small tables, which are compacted repeatedly.
 const idleFlushIntervals = 2
 
 // settledTruncations plans a cheap truncation for every group, if the logs have grown by
@@ -238,9 +238,9 @@ func (t *truncator) holdPressure(g *raftGroup) float64 {
 // holdPressureFrom is the fraction of holdLimit at which the pressure starts to rise.
 const holdPressureFrom = 0.5
 
-// LogHoldPressure returns how close group g's log is to the limit of what is kept for replicas that are
-// receiving a snapshot: from 0 (far from it, or no snapshot) to 1 (at the limit). Proposers should
-// slow down in proportion, or those replicas never catch up.
+// LogHoldPressure returns how close group g's log is to the limit of what is kept for replicas that
+// are receiving a snapshot: from 0 (far from it, or no snapshot) to 1 (at the limit). Proposers
+// should slow down in proportion, or those replicas never catch up.
 func (e *Engine) LogHoldPressure(g storage.RaftGroupID) float64 {
 	if gr := e.group(g); gr != nil {
 		return e.truncator.holdPressure(gr)
@@ -320,8 +320,8 @@ func (t *truncator) oversizeTruncations() []truncation {
 }
 
 // cheapSpillBudget returns how many bytes the cheap spills of one round may copy. The limit is
-// needed because a few unsettled packets can be large. On a full disk it is Config.Spare. Otherwise
-// it is also kept small compared with the bytes that are truncated.
+// needed because a few unsettled packets can be large. On a full disk it is Config.SpareBytes.
+// Otherwise it is also kept small compared with the bytes that are truncated.
 func (t *truncator) cheapSpillBudget(diskFull bool) *int64 {
 	limit := int64(math.MaxInt64)
 	if spare := t.engine.cfg.SpareBytes; spare != nil {

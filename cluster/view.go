@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// StateView is a read-only view of a replica's state at one applied index, for long reads. The caller
-// must close it.
+// StateView is a read-only view of a replica's state at one applied index, for long reads. The
+// caller must close it.
 type StateView struct {
 	// State holds only the group's keys, which are those in [Lower, Upper).
 	State        *storage.StateSnapshot
@@ -28,8 +28,8 @@ func (p *StateView) Close() {
 	}
 }
 
-// ErrIndexPassed means that the replica has already applied entries after the index for which a view was
-// requested.
+// ErrIndexPassed means that the replica has already applied entries after the index for which a
+// view was requested.
 var ErrIndexPassed = errors.New("the replica is past that index")
 
 // maxPendingViews limits the pending views of one replica.
@@ -50,8 +50,8 @@ type PendingView struct {
 
 // ViewAt requests a view of this node's replica of group g right after entry index is applied. If
 // index is the last applied entry, the view is opened at once, or after the current snapshot
-// install. It returns ErrPassed if a later entry is already applied. It blocks until the apply loop
-// has taken the request.
+// install. It returns ErrIndexPassed if a later entry is already applied. It blocks until the apply
+// loop has taken the request.
 func (e *Engine) ViewAt(g storage.RaftGroupID, index uint64) (*PendingView, error) {
 	gr := e.group(g)
 	if gr == nil {
@@ -89,7 +89,7 @@ func (s *PendingView) Wait(ctx context.Context) (*StateView, error) {
 			return nil, fmt.Errorf("wait for entry %d of group %d: %w", s.index, s.group.id, ctx.Err())
 		case <-s.group.engine.quit:
 			return nil, ErrStopped
-		case <-tick.C: // poll: group.fail does not notify pending views
+		case <-tick.C: // poll: raftGroup.fail does not notify pending views
 			if s.group.failure.Load() != nil {
 				return nil, s.group.stoppedErr()
 			}
@@ -126,10 +126,10 @@ func (s *PendingView) complete(p *StateView, err error) {
 	close(s.ready)
 }
 
-// SpilledView spills all payloads of group g that are still needed and returns a view of the current
-// state, which therefore does not depend on the log. It blocks until the spill has ended, even if
-// ctx is done earlier. It returns storage.ErrNoRoom if the spill needs more than half of the free
-// disk space.
+// SpilledView spills all payloads of group g that are still needed and returns a view of the
+// current state, which therefore does not depend on the log. It blocks until the spill has ended,
+// even if ctx is done earlier. It returns storage.ErrNoRoom if the spill needs more than half of
+// the free disk space.
 func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*StateView, error) {
 	gr := e.group(g)
 	if gr == nil {

@@ -7,8 +7,8 @@ import (
 	"hash/crc64"
 )
 
-// RangeChecksum is the checksum of a key range. Replicas at the same applied index compare their sums: equal
-// sums mean equal records.
+// RangeChecksum is the checksum of a key range. Replicas at the same applied index compare their
+// checksums: equal checksums mean equal records.
 type RangeChecksum struct {
 	CRC64     uint64 // ECMA, over each record's lengths, key and value, in order
 	RangeSize        // the records that were summed

@@ -7,7 +7,8 @@
 //     contains its applied index, so a crash leaves an earlier, consistent state, and the log is
 //     replayed from there.
 //
-// In this package, "group" means a raft group.
+// In this package, "group" means a raft group, "frame" a segment frame, and "manifest" Pebble's
+// manifest. To "drain" a write buffer is to write its records to the KV.
 //
 // # Rules for the caller
 //

@@ -14,10 +14,10 @@ const (
 	flushCategory = "pebble-memtable-flush"
 )
 
-// flushPacer slows a flush of the state down while commits are running. A flush takes a core for
-// tens of milliseconds, and no request waits for it. Written in slices with pauses, it does not
-// delay commits by all that time at once. Memtables are still flushed several times faster than
-// commits can fill them. A flushPacer is safe for concurrent use.
+// flushPacer slows a flush of the state down while commits are running. A flush takes a CPU core
+// for tens of milliseconds, and no request waits for it. The pacer splits the flush into slices
+// with pauses, so that no commit is delayed by the whole flush. Memtables are still flushed several
+// times faster than commits can fill them. A flushPacer is safe for concurrent use.
 type flushPacer struct {
 	disabled           bool
 	commits            atomic.Uint64

@@ -14,7 +14,7 @@ const (
 	logFormat   = 2
 	StateFormat = 6 // also the format of entries, exports and backups
 
-	// newestStateFormat is the version that RaiseState writes. Records of version 6 are read
+	// newestStateFormat is the version that RaiseStateFormat writes. Records of version 6 are read
 	// unchanged.
 	newestStateFormat = 9
 )
@@ -44,9 +44,9 @@ func checkFormat(fs FS, dir, name string, oldest, newest int) error {
 	return nil
 }
 
-// RaiseStateFormat records in the FORMAT file that the state follows the newest rules of Apply. An older
-// program then refuses the folder, instead of applying further entries by its older rules. A nil fs
-// means the real disk.
+// RaiseStateFormat records in the FORMAT file that the state follows the newest rules of Apply. An
+// older program then refuses the folder, instead of applying further entries by its older rules. A
+// nil fs means the real disk.
 func RaiseStateFormat(fs FS, dir string) error {
 	if fs == nil {
 		fs = vfs.Default

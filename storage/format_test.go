@@ -92,7 +92,7 @@ func TestStateRaised(t *testing.T) {
 }
 
 // TestStateRaisedThoughASyncFailed: FORMAT was replaced, but the folder was not synced. The next
-// RaiseState must sync it, so that older builds refuse the folder even after a power loss.
+// RaiseStateFormat must sync it, so that older builds refuse the folder even after a power loss.
 func TestStateRaisedThoughASyncFailed(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	cfg := smallState(disk)

@@ -41,8 +41,8 @@ func LockDir(fs FS, dir string) (*DirLock, error) {
 	}
 	l := &DirLock{lock: lock, fs: fs, ownerPath: fs.PathJoin(dir, ownerFile)}
 	// The PID has its own file, because the lock file must not be opened again: on Unix, closing
-	// any descriptor of it drops the lock, and on Windows it cannot be read. A full disk is not an
-	// error here, because the lock's holder can free space.
+	// any file descriptor of it drops the lock, and on Windows it cannot be read. A full disk is
+	// not an error here, because the lock's holder can free space.
 	if err := writeAtomic(fs, dir, ownerFile, strconv.Itoa(os.Getpid())+"\n"); err != nil && !IsNoSpace(err) {
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), lock.Close())
 	}

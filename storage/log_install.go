@@ -6,8 +6,8 @@ import (
 	"sort"
 )
 
-// InstallMarker is the marker of a snapshot that is replacing a group's state. It exists from before
-// State.InstallMarker until the log is reset to the snapshot's position.
+// InstallMarker records that a snapshot is replacing a group's state. It exists from before
+// State.Install until the log is reset to the snapshot's position.
 type InstallMarker struct {
 	Group   RaftGroupID
 	Replica ReplicaID

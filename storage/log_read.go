@@ -19,7 +19,7 @@ func (l *Log) HardState(g RaftGroupID) (HardState, error) {
 	return parseHardState(b), nil
 }
 
-// NodeRecord returns a copy of the value that PutNode stored, or ErrNotFound.
+// NodeRecord returns a copy of the value that LogBatch.PutNodeRecord stored, or ErrNotFound.
 func (l *Log) NodeRecord(key []byte) ([]byte, error) {
 	b, err := l.readRecord(nodeKey(key), -1)
 	if err != nil {

@@ -82,7 +82,7 @@ func OpenState(cfg StateConfig) (*State, error) {
 	return s, nil
 }
 
-// baseOptions returns Pebble's options for a node with two or more cores. Measure changes with
+// baseOptions returns Pebble's options for a node with two or more CPU cores. Measure changes with
 // BenchmarkStateBatch and BenchmarkStateGet.
 func baseOptions(fs FS, cache int64, memTable uint64, memTables int) *pebble.Options {
 	if fs == nil {

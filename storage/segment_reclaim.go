@@ -1,8 +1,8 @@
 package storage
 
 // ReclaimSpace frees the disk space that the log keeps only for speed: recycled files, and obsolete
-// segments that later commits would retire. On a full disk those commits may never happen. ReclaimSpace
-// syncs, and fails like a commit.
+// segments that later commits would retire. On a full disk those commits may never happen.
+// ReclaimSpace syncs, and fails like a commit.
 func (l *Log) ReclaimSpace() error {
 	if kv, ok := l.kv.(interface{ makeRoom() error }); ok {
 		return kv.makeRoom()

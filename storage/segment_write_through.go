@@ -23,7 +23,7 @@ func (s *segment) zeroFill(off, end int64) error {
 	if s.direct == nil || end <= s.zeroFilled || end-off > maxZeroFillFrameBytes {
 		return nil
 	}
-	from := max(s.zeroFilled, (off+blockSize-1)&^(blockSize-1)) // the block before holds the end of the previous frame
+	from := max(s.zeroFilled, (off+blockSize-1)&^(blockSize-1)) // the preceding block holds the end of the previous frame
 	n := min(zeroFillStep, s.allocated-from)
 	if n <= 0 {
 		return nil

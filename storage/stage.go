@@ -10,12 +10,12 @@ import (
 // so that the next start can recover from a crash between any two:
 //
 //  1. NewStage, Add and Seal. These do not change the state.
-//  2. LogBatch.PutInstall, committed with sync.
+//  2. LogBatch.PutInstallMarker, committed with sync.
 //  3. State.Install, while the group applies no entries.
 //  4. LogBatch.Reset, committed with sync.
 //
-// At startup, for each marker in Log.Installs: if the state's applied index has reached the
-// marker's, repeat step 4; otherwise call LogBatch.DropInstall. In both cases, then call
+// At startup, for each marker in Log.InstallMarkers: if the state's applied index has reached the
+// marker's, repeat step 4; otherwise call LogBatch.DropInstallMarker. In both cases, then call
 // State.DropStage.
 //
 // A Stage is not safe for concurrent use.

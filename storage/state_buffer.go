@@ -20,9 +20,9 @@ func familyOf(key []byte) keyFamily { return keyFamily(binary.BigEndian.Uint16(k
 const (
 	// maxBufferLiveRecords limits the records that one drain writes.
 	maxBufferLiveRecords = 3072
-	// maxBufferRecordsFactor times that limit is allowed including cancelled records. This lets
-	// packet records stay in the buffer until workers have settled them, so that they never reach
-	// the KV.
+	// maxBufferRecordsFactor limits all records, including cancelled ones, as a multiple of the
+	// limit on live records. This lets packet records stay in the buffer until workers have settled
+	// them, so that they never reach the KV.
 	maxBufferRecordsFactor = 4
 	maxBufferBytes         = 1 << 20
 	// maxTotalBufferBytes limits all buffers together, for nodes with many groups.

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 )
 
-// writeBuffers has a buffer for each family that was ever written, or read through a Near. Lock
-// several buffers in ascending order of family.
+// writeBuffers has a buffer for each family that was ever written, or read through a SeekReader.
+// Lock several buffers in ascending order of family.
 type writeBuffers struct {
 	byFamily atomic.Pointer[map[keyFamily]*writeBuffer] // copy-on-write
 	mu       sync.Mutex                                 // serializes additions to byFamily
@@ -194,7 +194,8 @@ func (s *State) drainBuffer(b *writeBuffer) error {
 	return b.drainErr
 }
 
-// invalidateIters makes each Near reopen its iterator, after [lower, upper) has changed in the KV.
+// invalidateIters makes each SeekReader reopen its iterator, after [lower, upper) has changed in
+// the KV.
 func (s *State) invalidateIters(lower, upper []byte) {
 	for _, b := range s.buffers.overlapping(lower, upper) {
 		b.mu.Lock()

@@ -11,8 +11,8 @@ type compactableKV interface {
 	compact(ctx context.Context, lower, upper []byte) error
 }
 
-// EstimateDiskUsage estimates the disk space of the keys in [lower, upper). It includes deleted keys that are
-// not compacted yet, and excludes unflushed data.
+// EstimateDiskUsage estimates the disk space of the keys in [lower, upper). It includes deleted
+// keys that are not compacted yet, and excludes unflushed data.
 func (s *State) EstimateDiskUsage(lower, upper []byte) (int64, error) {
 	kv, ok := s.kv.(compactableKV)
 	if !ok {

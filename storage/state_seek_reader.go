@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// SeekReader is a Reader for many reads in one key family, ideally in ascending order. It reuses one
-// iterator, and seeking to a nearby key is much cheaper than State.Get or State.Scan. Each read
+// SeekReader is a Reader for many reads in one key family, ideally in ascending order. It reuses
+// one iterator, and seeking to a nearby key is much cheaper than State.Get or State.Scan. Each read
 // sees all earlier commits. A SeekReader is not safe for concurrent use, and must be closed.
 type SeekReader struct {
 	state     *State
@@ -19,8 +19,8 @@ type SeekReader struct {
 // NewSeekReader returns a reader for many reads of nearby keys.
 func (s *State) NewSeekReader() *SeekReader { return &SeekReader{state: s} }
 
-// refreshIter reopens the iterator if the family is another one, or has changed in the KV. The
-// caller holds b.mu.
+// refreshIter reopens the iterator if it is for a different family, or if the family has changed in
+// the KV. The caller holds b.mu.
 func (n *SeekReader) refreshIter(b *writeBuffer) error {
 	if n.it != nil && n.buf == b && n.kvVersion == b.kvVersion {
 		return nil

@@ -168,7 +168,7 @@ func (t *bufferTable) full(live int) bool {
 }
 
 // yieldRecords is the number of records between two yields in commit. Without them the scheduler
-// would let it run for ten milliseconds.
+// would let commit run for ten milliseconds.
 const yieldRecords = 64
 
 // commit writes the table to the KV as one batch. Concurrent reads are allowed.

@@ -33,8 +33,8 @@ type JoinSide struct {
 	Names map[identity.NodeID]string
 }
 
-// CheckJoin returns an error if the node here cannot join the cluster of there. The error names the
-// flag to change. Only ErrNoCluster is temporary.
+// CheckJoin returns an error if this node (here) cannot join the cluster of the other node (there).
+// The error names the flag to change. Only ErrNoCluster is temporary.
 func CheckJoin(here, there JoinSide) error {
 	if err := checkNode(here, there); err != nil {
 		return fmt.Errorf("join %s: %w", there.Address, err)

@@ -12,15 +12,15 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// PortClaim publishes the ports of a starting node that does not know its identity yet, so that nodes
-// starting at the same time pick other ports.
+// PortClaim publishes the ports of a starting node that does not know its identity yet, so that
+// nodes starting at the same time pick other ports.
 type PortClaim struct {
 	path   string
 	closed atomic.Bool
 }
 
-// ClaimPorts records the addresses (host:port) that this process listens on. The claim lasts until Close
-// or until the process exits.
+// ClaimPorts records the addresses (host:port) that this process listens on. The claim lasts until
+// Close or until the process exits.
 func (h *Home) ClaimPorts(addrs []string) (*PortClaim, error) {
 	b, err := json.Marshal(claimRecord{PID: os.Getpid(), Host: h.host, Addrs: addrs})
 	if err != nil {
@@ -55,8 +55,8 @@ func (c *PortClaim) Close() error {
 	return nil
 }
 
-// RegisterStarting writes the entry of a starting node. It returns ErrCopied if another process runs with
-// the same node id.
+// RegisterStarting writes the node file of a starting node. It returns ErrCopied if another process
+// runs with the same node id.
 func (h *Home) RegisterStarting(ctx context.Context, e NodeInfo) error {
 	all, err := h.ClusterNodes(ctx, e.Cluster)
 	if err != nil {

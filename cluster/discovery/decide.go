@@ -18,7 +18,7 @@ type Choice int
 
 // The choices.
 const (
-	// Bootstrap means that this node creates the cluster, and then calls Done with its entry.
+	// Bootstrap means that this node creates the cluster, and then calls Done with its NodeInfo.
 	Bootstrap Choice = iota + 1
 	// Join means that a cluster exists. Decision.Nodes has the addresses of its nodes.
 	Join
@@ -53,9 +53,9 @@ type Decision struct {
 	err  error
 }
 
-// Done releases the bootstrap lock. After a successful bootstrap, pass the node's entry; its gossip
-// port must already accept connections. Done writes the entry before it releases the lock, so the
-// next node finds it. After a failure, pass nil. A second call does nothing.
+// Done releases the bootstrap lock. After a successful bootstrap, pass the node's NodeInfo; its
+// gossip port must already accept connections. Done writes the node file before it releases the
+// lock, so the next node finds it. After a failure, pass nil. A second call does nothing.
 func (d *Decision) Done(e *NodeInfo) error {
 	d.once.Do(func() {
 		if e != nil {
@@ -80,7 +80,7 @@ type Self struct {
 	Node identity.NodeID
 	// Cluster is the cluster that the data folder belongs to, or zero.
 	Cluster meta.ClusterID
-	// DataDir is the node's data folder. It is compared with the entries of running nodes and
+	// DataDir is the node's data folder. It is compared with the data folders of running nodes and
 	// quoted in errors.
 	DataDir string
 }

@@ -5,11 +5,12 @@
 // # One machine
 //
 // The nodes of one user on one machine share a well-known folder ([Home]). Each running node has a
-// file there with its addresses ([NodeInfo]). The first node of a cluster name takes an exclusive
-// bootstrap lock in that folder, and holds it until it has written the entry of the new cluster. A
-// node that waited for the lock then finds the entry and joins. The operating system releases the
-// lock when its process exits for any reason. An entry is deleted if its process has exited, or if
-// it neither answers on its gossip port nor holds its data folder.
+// node file there with its addresses ([NodeInfo]). The first node of a cluster name takes an
+// exclusive bootstrap lock in that folder, and holds it until it has written its node file with the
+// id of the new cluster. A node that waited for the lock then finds that file and joins. The
+// operating system releases the lock when its process exits for any reason. A node file is deleted
+// if its process has exited, or if the process neither answers on its gossip port nor holds its
+// data folder.
 //
 // # Several machines
 //

@@ -20,8 +20,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// NodeInfo describes a running node to the other nodes on its machine. It is stored as a JSON file in
-// the Home.
+// NodeInfo describes a running node to the other nodes on its machine. It is stored in the Home as
+// JSON, in the node file.
 type NodeInfo struct {
 	PID  int    `json:"pid"`
 	Host string `json:"host"`
@@ -45,8 +45,8 @@ const (
 	dialTimeout   = 2 * time.Second
 )
 
-// Write creates or replaces a node's entry, and fills in PID and Host. The entry stays until
-// Remove, or until another node finds it stale.
+// Write creates or replaces a node file, and fills in PID and Host. The file stays until Remove, or
+// until another node finds it stale.
 func (h *Home) Write(e NodeInfo) error {
 	if _, err := identity.ParseNodeID(e.NodeID); err != nil {
 		return fmt.Errorf("write node entry: %w", err)
@@ -71,7 +71,7 @@ func (h *Home) Write(e NodeInfo) error {
 	return nil
 }
 
-// Remove deletes the node's entry if this process wrote it. It may be called twice.
+// Remove deletes a node file if this process wrote it. It may be called twice.
 func (h *Home) Remove(cluster string, node identity.NodeID) error {
 	path := filepath.Join(h.nodesDir(cluster), node.String()+entrySuffix)
 	e, err := readEntry(path)
@@ -101,8 +101,8 @@ func readEntry(path string) (NodeInfo, error) {
 	return e, nil
 }
 
-// ClusterNodes returns the running nodes of a cluster name, sorted by node id. It deletes stale entries,
-// and skips unreadable entries and nodes that do not answer on their gossip port.
+// ClusterNodes returns the running nodes of a cluster name, sorted by node id. It deletes stale
+// node files, and skips unreadable files and nodes that do not answer on their gossip port.
 func (h *Home) ClusterNodes(ctx context.Context, cluster string) ([]NodeInfo, error) {
 	all, _, err := h.scan(ctx, cluster)
 	return all, err
@@ -152,8 +152,8 @@ func isDataDirLocked(dir string) bool {
 	return false
 }
 
-// AddressInUse reports whether a running node of any cluster on this machine uses or has claimed addr.
-// All spellings of the loopback address are equal.
+// AddressInUse reports whether a running node of any cluster on this machine uses or has claimed
+// addr. All spellings of the loopback address are equal.
 func (h *Home) AddressInUse(addr string) bool {
 	if h.isClaimed(addr) {
 		return true
@@ -215,7 +215,7 @@ func acceptsConnections(ctx context.Context, addr string) bool {
 	return true
 }
 
-// parsedClusterID returns the entry's cluster id, or zero if it has none.
+// parsedClusterID returns the node's cluster id, or zero if it has none.
 func (e NodeInfo) parsedClusterID() meta.ClusterID {
 	id, err := ParseClusterID(e.ClusterID)
 	if err != nil {

@@ -30,7 +30,7 @@ func TestAnnouncedNodeIsFoundAndItsCopyRefused(t *testing.T) {
 	equal(t, "another node, twice", "<nil> <nil>", h.RegisterStarting(t.Context(), e), h.RegisterStarting(t.Context(), e))
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
-	equal(t, "cancelled", "true", errors.Is(h.RegisterStarting(over, e), context.Canceled)) // no entry is taken for stale
+	equal(t, "cancelled", "true", errors.Is(h.RegisterStarting(over, e), context.Canceled)) // no node file is mistaken for a stale one
 	found, err := h.ClusterNodes(t.Context(), "c")
 	if err != nil || len(found) != 2 {
 		t.Fatal(found, err)

@@ -55,8 +55,8 @@ func Exists(path string) bool {
 const portClaimTimeout = 3 * time.Second
 
 // PickPort listens on addr. If the user did not name the address (set is false) and another node on
-// this machine uses the port, PickPort falls back to the port of last, where clients and nodes may
-// still expect this node, and then to any free port.
+// this machine uses the port, PickPort falls back to the port of last, the address of the previous
+// run, where clients and nodes may still expect this node, and then to any free port.
 //
 // ours reports whether a node on this machine uses an address. PickPort polls it for up to three
 // seconds, because a node that just started may not have published its claim yet, and then returns

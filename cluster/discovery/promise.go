@@ -28,7 +28,7 @@ func LoadPromise(log *storage.Log) (*expect.Proposal, error) {
 }
 
 // SavePromise stores a promise durably. A data folder promises only once: saving a different
-// promise returns expect.ErrApart.
+// promise returns expect.ErrConflictingPromises.
 func SavePromise(log *storage.Log, p expect.Proposal) error {
 	had, err := LoadPromise(log)
 	if err != nil {

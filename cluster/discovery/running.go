@@ -10,11 +10,11 @@ import (
 )
 
 // runningDir returns the folder that lists all running nodes of this machine for the command line.
-// It includes nodes with --join none, which have no entry in their cluster's folder.
+// It includes nodes with --join none, which have no node file in their cluster's folder.
 func (h *Home) runningDir() string { return filepath.Join(h.dir, "running") }
 
-// AddRunning adds a serving node to the list of running nodes, or replaces its earlier entry. It fills in
-// PID and Host.
+// AddRunning adds a serving node to the list of running nodes, or replaces its earlier file in that
+// list. It fills in PID and Host.
 func (h *Home) AddRunning(e NodeInfo) error {
 	e.PID, e.Host = os.Getpid(), h.host
 	b, err := json.MarshalIndent(e, "", "  ")

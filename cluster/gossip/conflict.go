@@ -77,8 +77,8 @@ func (g *Gossip) isRunningElsewhere(m Member) bool {
 	return err == nil && h.node == m.Node && h.instance != g.instance
 }
 
-// reannounceCount announcements take longer than the other nodes need to declare a silent node
-// dead.
+// reannounceCount is the number of announcements. Together they take longer than the other nodes
+// need to declare a silent node dead.
 const reannounceCount = 20
 
 // startReannouncing makes joinLoop announce this node repeatedly. The other nodes refuse its new

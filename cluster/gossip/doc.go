@@ -1,5 +1,6 @@
 // Package gossip tracks which nodes are reachable. It runs SWIM over UDP and TCP with
-// hashicorp/memberlist, which no other package imports. Start reading at gossip.go.
+// hashicorp/memberlist, which no other production package imports. In this package, "packet" means
+// a UDP packet. Start reading at gossip.go.
 //
 // Gossip is only a hint. A missing member may be healthy, and a listed member may be dead. Package
 // meta decides which nodes belong to the cluster, and each raft group's configuration decides the

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Gossip is this node's participation in the gossip protocol. It is safe for concurrent use.
+// Gossip runs the gossip protocol on this node. It is safe for concurrent use.
 type Gossip struct {
 	config     Config
 	log        *slog.Logger

@@ -99,7 +99,7 @@ func parseHello(b []byte) (helloResponse, bool) {
 	return h, !h.node.IsZero()
 }
 
-// requestHello sends a hello to addr. It returns ErrForeign if another program answers.
+// requestHello sends a hello to addr. It returns ErrNotGossipPort if another program answers.
 func (t *transport) requestHello(ctx context.Context, addr string, n nonce) (helloResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()

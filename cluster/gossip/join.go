@@ -15,8 +15,9 @@ import (
 const joinTimeout = 30 * time.Second
 
 // Join resolves the addresses (host or host:port), exchanges member lists with each, and returns
-// how many it reached. If it reached none, the error joins the cause for each address: ErrLabel,
-// ErrKey, ErrForeign, ErrCopied, a network error, or ErrSelf (only if every address is this node).
+// how many it reached. If it reached none, the error joins the cause for each address:
+// ErrClusterName, ErrKey, ErrNotGossipPort, ErrCopied, a network error, or ErrSelf (only if every
+// address is this node).
 func (g *Gossip) Join(ctx context.Context, addresses []string) (int, error) {
 	if len(addresses) == 0 {
 		return 0, errors.New("join: no address")

@@ -34,7 +34,7 @@ func (s State) String() string {
 	return fmt.Sprintf("state %d", uint8(s))
 }
 
-// Meta is the member record that a node announces. Its encoding must fit in MetaBytes.
+// Meta is the member record that a node announces. Its encoding must fit in MaxMetaBytes.
 type Meta struct {
 	Node identity.NodeID
 	// Cluster is zero until the node belongs to a cluster.
@@ -60,7 +60,7 @@ const metaVersion = 1
 
 // Encode encodes the record: version u8, node id (16 bytes), cluster id (16 bytes), boot, state,
 // level and expect as uvarints, then each string with a length prefix. Decoding ignores bytes that
-// a later version appends. Encode returns ErrMeta if the result exceeds MetaBytes.
+// a later version appends. Encode returns ErrMeta if the result exceeds MaxMetaBytes.
 func (m Meta) Encode() ([]byte, error) {
 	b := make([]byte, 0, MaxMetaBytes)
 	b = append(b, metaVersion)

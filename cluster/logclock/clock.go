@@ -16,8 +16,8 @@ type Clock struct {
 }
 
 // New returns a clock that starts no earlier than last, the highest log time in the node's state,
-// in Unix milliseconds. now is time.Now; its result must have a monotonic reading. Until Follow is
-// called, the clock assumes that this node is the only voter.
+// in Unix milliseconds. now is time.Now; its result must have a monotonic reading. Until SetVoters
+// is called, the clock assumes that this node is the only voter.
 func New(last int64, now func() time.Time) *Clock {
 	return &Clock{
 		wall: now, begin: now(), core: NewCore(last*int64(time.Millisecond), 0),
@@ -27,7 +27,8 @@ func New(last int64, now func() time.Time) *Clock {
 
 // SetVoters sets the source of the other voters' clocks. voters is called on every reading, by one
 // goroutine at a time. It must be fast and must not call the clock. In a cluster with several
-// voters, call SetVoters before the first NowMs; otherwise log time starts from this node's own clock.
+// voters, call SetVoters before the first NowMs; otherwise log time starts from this node's own
+// clock.
 func (c *Clock) SetVoters(voters func() Voters) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -66,6 +67,6 @@ func (c *Clock) Skew() time.Duration {
 	return c.voters().Skew(c.wall().UnixNano())
 }
 
-// Skewed reports whether Skew exceeds Limit in either direction. The node should then transfer its
-// leaderships and report the problem.
+// Skewed reports whether Skew exceeds MaxSkew in either direction. The node should then transfer
+// its leaderships and report the problem.
 func (c *Clock) Skewed() bool { return c.Skew().Abs() > MaxSkew }

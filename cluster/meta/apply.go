@@ -20,8 +20,8 @@ type Result struct {
 	Group ConsumerGroup
 }
 
-// ApplyEffects is everything that Apply computes: the next view, the records to store and the command's
-// result.
+// ApplyEffects is everything that Apply computes: the next view, the records to store and the
+// command's result.
 type ApplyEffects struct {
 	View    *View
 	Records []Record

@@ -117,7 +117,7 @@ func applyNodeState(v *View, c *SetNodeState, at ApplyContext) ApplyEffects {
 }
 
 // checkRemovable returns an error if some group could lose its majority when node n is removed,
-// because no node talks to a removed node. Such a node must be drained first.
+// because the other nodes refuse a removed node. Node n must then be drained first.
 func checkRemovable(v *View, n Node) error {
 	for _, p := range v.Placements {
 		if !hasMajorityWithout(v, n, &p) {

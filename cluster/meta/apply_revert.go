@@ -3,8 +3,8 @@ package meta
 import "slices"
 
 // revertPromotion handles a damaged replica r that cannot be replaced because the map wants it as a
-// voter, although it was no voter in the group's last report. It may have become a voter since. Or
-// it never will, and the group would wait for it forever.
+// voter, although it was not a voter in the group's last report. It may have become a voter since.
+// Or it may never become one, and the group would wait for it forever.
 //
 // The map therefore returns to the reported voters, with r as a learner. The group's leader must
 // report its voters under the new version before it changes anything, and that report shows whether

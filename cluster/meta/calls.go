@@ -44,8 +44,8 @@ func NewCalls(store *Store, p Proposer, f Forwarder) *Calls {
 	return &Calls{store: store, proposer: p, forwarder: f}
 }
 
-// Init creates the cluster, and succeeds if the same cluster exists already. It returns ErrMade if
-// a different cluster exists.
+// Init creates the cluster, and succeeds if the same cluster exists already. It returns
+// ErrAlreadyCreated if a different cluster exists.
 func (c *Calls) Init(ctx context.Context, i Init) (*View, error) {
 	if _, err := c.execute(ctx, &i); err != nil {
 		return nil, fmt.Errorf("make cluster: %w", err)
@@ -105,7 +105,8 @@ func (c *Calls) ReplicaGone(ctx context.Context, g storage.RaftGroupID, r storag
 
 // ReplaceReplica reports a quarantined replica and returns its successor. It returns 0 if no
 // successor is needed. It also returns 0 if the replica first had to be taken out of the map's
-// voters; the caller must then report it again. ErrLastCopies means that the replica must be kept.
+// voters; the caller must then report it again. ErrNeededForMajority means that the replica must be
+// kept.
 func (c *Calls) ReplaceReplica(ctx context.Context, g storage.RaftGroupID, r storage.ReplicaID, why string) (storage.ReplicaID, error) {
 	res, err := c.execute(ctx, &ReplaceReplica{Group: g, Replica: r, Why: truncateUTF8(why, maxReasonBytes)})
 	if err != nil {
@@ -155,7 +156,7 @@ func (c *Calls) EnsureGroup(ctx context.Context, name string, settings []byte) (
 }
 
 // SetGroup creates a consumer group if version is 0. Otherwise it changes the settings of a group
-// that has this version. It returns ErrGroupThere, ErrNoGroup or ErrGroupChanged if the
+// that has this version. It returns ErrGroupExists, ErrNoGroup or ErrGroupChanged if the
 // precondition fails. It copies settings.
 func (c *Calls) SetGroup(ctx context.Context, name string, version uint32, settings []byte) (ConsumerGroup, error) {
 	r, err := c.execute(ctx, &SetGroup{Name: name, Version: version, Settings: settings})

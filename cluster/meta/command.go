@@ -127,8 +127,8 @@ func (c *RaiseFeature) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(append(b, version1), c.Level)
 }
 
-// EncodeEntry encodes a command as an entry of the meta group: an envelope followed by the body. It sets
-// only the envelope's kind; the proposer fills in the other fields.
+// EncodeEntry encodes a command as an entry of the meta group: an envelope followed by the body. It
+// sets only the envelope's kind; the proposer fills in the other fields.
 func EncodeEntry(c Command) []byte {
 	data := make([]byte, envelope.Size, envelope.Size+256)
 	envelope.Envelope{Kind: c.kind()}.Put(data)

@@ -25,8 +25,8 @@ type DesiredGroup struct {
 	Replicas []DesiredReplica
 }
 
-// DesiredReplica is one desired replica. Replica is the id of an existing replica of the group, or 0
-// for a new replica, whose id Apply assigns.
+// DesiredReplica is one desired replica. Replica is the id of an existing replica of the group, or
+// 0 for a new replica, whose id Apply assigns.
 type DesiredReplica struct {
 	Replica storage.ReplicaID
 	Node    identity.NodeID

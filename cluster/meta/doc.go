@@ -30,17 +30,18 @@
 // are never reused.
 //
 // A retired replica must never become a voter again. Without a guard, a leader with an older map
-// could promote the replica while another leader reports that it is out. So a leader changes its
-// group only after meta has accepted its report for the current map version in its term, and meta
-// refuses reports for any other version and from lower terms than it has seen. The leader that
-// reports a replica as out therefore has all changes of earlier leaders in its configuration, and
-// every later leader first learns that the replica is unwanted.
+// could promote the replica while another leader reports that the replica has left the
+// configuration. So a leader changes its group only after meta has accepted its report for the
+// current map version in its term, and meta refuses reports for any other version and from lower
+// terms than it has seen. The leader that reports that a replica has left therefore has all changes
+// of earlier leaders in its configuration, and every later leader first learns that the replica is
+// unwanted.
 //
 // # Records in the state
 //
 // Every key begins with ff ff, which is never a partition number, followed by the table. Integers
-// are big endian. Strings and bytes have a length prefix (u8 for names, u32 for settings and texts),
-// and lists of replicas have a count u16. Every value begins with a version, which is 1.
+// are big endian. Strings and bytes have a length prefix (u8 for names, u32 for settings and
+// texts), and lists of replicas have a count u16. Every value begins with a version, which is 1.
 //
 //	table  key after it      value after the version
 //	    1                    applied index u64
@@ -56,7 +57,7 @@
 //	    5  producer name     epoch u64
 //	    6  group id u32      group: name, version u32, settings
 //	    7  raft group u32    placement: version u64, and of the last report: term
-//	                         u64, version u64, settled u8, voters
+//	                         u64, version u64, matches map u8, voters
 //	    8  number u64        operation: log time i64 in ms, text; the last 1,000
 //	   15                    the group's replicas, a raftpb.ConfState; no version;
 //	                         absent: they never changed

@@ -31,8 +31,8 @@ var (
 	ErrMap = errors.New("invalid map")
 	// ErrNoReplica refuses a command that names an unknown replica.
 	ErrNoReplica = errors.New("no such replica")
-	// ErrNeededForMajority refuses to replace a replica or to remove a node if the remaining voters would
-	// not be a majority.
+	// ErrNeededForMajority refuses to replace a replica or to remove a node if the remaining voters
+	// would not be a majority.
 	ErrNeededForMajority = errors.New("the other copies are no majority")
 	// ErrGroupExists refuses to create a consumer group whose name is taken.
 	ErrGroupExists = errors.New("there is a group of that name")
@@ -40,8 +40,8 @@ var (
 	ErrNoGroup = errors.New("there is no such group")
 	// ErrGroupChanged refuses a change that is based on outdated settings.
 	ErrGroupChanged = errors.New("the group's settings have changed meanwhile")
-	// ErrWrongTerm is the result of a command that was appended in a different term than it was proposed
-	// in.
+	// ErrWrongTerm is the result of a command that was appended in a different term than it was
+	// proposed in.
 	ErrWrongTerm = errors.New("command of another term")
 	// ErrInvalid refuses a command that is invalid regardless of the state.
 	ErrInvalid = errors.New("invalid command")

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// RebootstrapOptions describes how to restart a cluster with a single node, from a copy of its meta records
-// that may be outdated.
+// RebootstrapOptions describes how to restart a cluster with a single node, from a copy of its meta
+// records that may be outdated.
 type RebootstrapOptions struct {
 	// Cluster is the id of the new cluster. If it is zero, the cluster keeps its id, and all nodes
 	// except Node are permanently removed.
@@ -28,20 +28,20 @@ type RebootstrapOptions struct {
 }
 
 // Ids and epochs may have been assigned after the copy was made, so the counters skip ahead by
-// these gaps. No cluster assigns that many between two calls of Refound.
+// these gaps. No cluster assigns that many between two calls of Rebootstrap.
 const (
 	replicaIDGap = 1 << 32
 	groupIDGap   = 1 << 16
 	epochGap     = 1 << 32
 )
 
-// RebootstrapResult is the result of Refound.
+// RebootstrapResult is the result of Rebootstrap.
 type RebootstrapResult struct {
 	Cluster Cluster
 	Records []Record
 	// Replicas has the single replica of each raft group, indexed by group id.
 	Replicas []storage.ReplicaID
-	// Removed lists the members that Refound removed.
+	// Removed lists the members that Rebootstrap removed.
 	Removed []Node
 }
 

@@ -14,7 +14,7 @@ func (r *commandRunner) records() (out []Record) {
 	return out
 }
 
-// refounded returns a runner on the output of Refound.
+// refounded returns a runner on the output of Rebootstrap.
 func refounded(t *testing.T, old *commandRunner, how RebootstrapOptions) (*commandRunner, RebootstrapResult) {
 	t.Helper()
 	made, err := Rebootstrap(old.records(), how)

@@ -87,8 +87,8 @@ type Placement struct {
 	Group storage.RaftGroupID
 	// Version is the map generation that last changed the group's desired replicas.
 	Version uint64
-	// Term is the term of the leader that sent the last report. ReportedVersion is the Version that this
-	// leader had seen.
+	// Term is the term of the leader that sent the last report. ReportedVersion is the Version that
+	// this leader had seen.
 	Term, ReportedVersion uint64
 	// MatchesMap is true if the reported configuration matched the map.
 	MatchesMap bool

@@ -126,8 +126,8 @@ func (s *Store) Apply(e storage.Entry) (any, error) {
 	return result, nil
 }
 
-// ApplyToView applies an entry to the view only, and does not write the state. Apply must not be called
-// on this Store afterwards.
+// ApplyToView applies an entry to the view only, and does not write the state. Apply must not be
+// called on this Store afterwards.
 func (s *Store) ApplyToView(e storage.Entry) error {
 	if len(e.Data) == 0 {
 		return nil

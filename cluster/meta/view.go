@@ -140,8 +140,8 @@ func (v *View) Replica(g storage.RaftGroupID, id storage.ReplicaID) (Replica, bo
 	return Replica{}, false
 }
 
-// MustDelete reports whether meta has permanently given up replica id of group g, so that its node must
-// delete it. It is false for a replica that is newer than this view.
+// MustDelete reports whether meta has permanently discarded replica id of group g, so that its node
+// must delete it. It is false for a replica that is newer than this view.
 func (v *View) MustDelete(g storage.RaftGroupID, id storage.ReplicaID) bool {
 	if r, ok := v.Replica(g, id); ok {
 		return !r.State.Runs()

@@ -9,7 +9,8 @@
 //
 // A configuration change stays pending until it shows in the configuration. If its outcome is
 // unknown, it stays pending until the term ends. Otherwise this leader could report that a replica
-// is out, while the next leader finds a change in its log that adds the replica.
+// has left the configuration, while the next leader finds a change in its log that adds the
+// replica.
 //
 // # Steps, in order of precedence
 //
@@ -31,6 +32,6 @@
 // stays a voter beside them until one of them leads. A voter, even a dead one, is never removed to
 // make room for a replica that is not ready.
 //
-// A replica is alive if it was seen active within Config.Window. Raft clears the active flag at
-// every election timeout, so any single observation may miss it.
+// A replica is alive if it was seen active within Config.AliveFor. One observation in which the
+// replica is inactive is not enough to count it as dead.
 package mover

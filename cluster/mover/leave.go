@@ -51,9 +51,9 @@ func (g *groupPlanner) successors() (able []storage.ReplicaID, others bool) {
 	return able, others
 }
 
-// chooseSuccessor returns the preferred leader if it is among able. Otherwise it spreads the groups
-// evenly over the other nodes or, if one node leads all groups, picks the same node for every
-// group.
+// chooseSuccessor returns the preferred leader if it is in the list able. Otherwise it spreads the
+// groups evenly over the other nodes or, if one node leads all groups, picks the same node for
+// every group.
 func (g *groupPlanner) chooseSuccessor(able []storage.ReplicaID) storage.ReplicaID {
 	if i := slices.IndexFunc(able, g.shouldLead); i >= 0 {
 		return able[i]

@@ -232,20 +232,20 @@ func (m *Mover) observe(in *Input) {
 	}
 }
 
-// isAlive reports whether a replica was seen active within Config.Window.
+// isAlive reports whether a replica was seen active within Config.AliveFor.
 func (m *Mover) isAlive(in *Input, id storage.ReplicaID) bool {
 	_, ok := m.aliveSince[id]
 	return ok || id == in.Self
 }
 
-// recentlyActive reports whether a replica was seen active within a third of Config.Window. The
+// recentlyActive reports whether a replica was seen active within a third of Config.AliveFor. The
 // latest observation alone may miss an active replica.
 func (m *Mover) recentlyActive(in *Input, id storage.ReplicaID) bool {
 	seen, ok := m.lastActive[id]
 	return id == in.Self || ok && in.Now-seen <= m.cfg.AliveFor/3
 }
 
-// isStable reports whether a replica was recently active and has been alive for Config.Steady.
+// isStable reports whether a replica was recently active and has been alive for Config.StableAfter.
 func (m *Mover) isStable(in *Input, id storage.ReplicaID) bool {
 	since, ok := m.aliveSince[id]
 	return id == in.Self || ok && m.recentlyActive(in, id) && in.Now-since >= m.cfg.StableAfter

@@ -10,8 +10,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Raft clears RecentActive at every election timeout. Observations that always fall just after that
-// must not make a replica count as dead.
+// Observations that miss an active replica must not make it count as dead.
 func TestALookMayMissWhoIsActive(t *testing.T) {
 	y := newToy(t.Fatalf)
 	y.must(&meta.JoinNode{Node: member("b")})

@@ -79,8 +79,8 @@ func (g *groupPlanner) nextVoters() []storage.ReplicaID {
 	return able
 }
 
-// resizeVoters truncates able to n replicas, or fills it up with current voters: this replica
-// first, then live ones, then any.
+// resizeVoters truncates the list able to n replicas, or fills it up with current voters: this
+// replica first, then live ones, then any.
 func (g *groupPlanner) resizeVoters(able []storage.ReplicaID, n int) []storage.ReplicaID {
 	if len(able) >= n {
 		return able[:n]
@@ -156,8 +156,8 @@ func (g *groupPlanner) planLeader() (Step, bool) {
 	return Step{}, false
 }
 
-// planTransferToBest transfers the leadership to a ready voter in to: the preferred leader, or else
-// the one with the longest log. It skips avoided nodes unless anyNode is true.
+// planTransferToBest transfers the leadership to a ready voter from the list to: the preferred
+// leader, or else the one with the longest log. It skips avoided nodes unless anyNode is true.
 func (g *groupPlanner) planTransferToBest(to []storage.ReplicaID, anyNode bool) (Step, bool) {
 	var able []storage.ReplicaID
 	for _, id := range to {

@@ -19,9 +19,9 @@ type Input struct {
 	// Unfit lists the nodes that should not lead because they are down, their clock is skewed or
 	// their disk is full. Lost and draining nodes need not be listed.
 	Unfit []identity.NodeID
-	// SingleLeader requests that one node leads all groups, if there are no more nodes than replicas per
-	// partition. Self, the node that computes the map, is preferred. Without SingleLeader the leaderships
-	// are spread.
+	// SingleLeader requests that one node leads all groups, if there are no more nodes than
+	// replicas per partition. Self, the node that computes the map, is preferred. Without
+	// SingleLeader the leaderships are spread.
 	SingleLeader bool
 	Self         identity.NodeID
 	// Replication is the desired number of replicas per partition, at least 1.
@@ -75,8 +75,8 @@ type groupTarget struct {
 	current []meta.Replica
 	desired []meta.DesiredReplica
 	urgency int
-	// moving is true if meta has the group as moving. change is true if this step changes its
-	// replicas.
+	// moving is true if meta still waits for the group to match the map. change is true if this
+	// step changes its replicas.
 	moving, change bool
 }
 

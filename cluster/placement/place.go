@@ -124,7 +124,8 @@ func rendezvousScore(n *memberNode, g storage.RaftGroupID) uint64 {
 }
 
 // fillWithCurrentNodes adds the group's current nodes to picks if there are too few eligible nodes:
-// lost nodes up to copies, then draining and removed nodes up to the number of voters.
+// first lost nodes, up to the number of replicas (copies), then draining and removed nodes, up to
+// the number of voters (want).
 func (p *planner) fillWithCurrentNodes(g storage.RaftGroupID, current []meta.Replica, picks []*memberNode, copies, want int) []*memberNode {
 	add := func(limit int, why string, is func(n *memberNode, r meta.Replica) bool) {
 		for _, voter := range []bool{true, false} {

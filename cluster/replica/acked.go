@@ -82,7 +82,7 @@ func (r *Replica) CheckAcked(a Acked) error {
 	return fmt.Errorf("%w: it had entries up to %d in term %d on disk, and now ends at %d in term %d", ErrRolledBack, a.Index, a.Term, has.Index, has.Term)
 }
 
-// EndStartupHold ends the hold of Config.Held. It does nothing if the replica is not held.
+// EndStartupHold ends the hold of Config.HoldAtStart. It does nothing if the replica is not held.
 func (r *Replica) EndStartupHold() {
 	if !r.heldAtStart {
 		return

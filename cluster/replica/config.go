@@ -47,9 +47,9 @@ type Config struct {
 	Cache Cache
 	// Acked is the Status.Acked that was stored before the restart.
 	Acked []Acked
-	// HoldAtStart keeps the replica out of its group until Admit, so that it can first be checked against
-	// other nodes' records of what it acknowledged. A new replica, or the only one of its group, is
-	// never held.
+	// HoldAtStart keeps the replica out of its group until EndStartupHold, so that it can first be
+	// checked against other nodes' records of what it acknowledged. A new replica, or the only one
+	// of its group, is never held.
 	HoldAtStart bool
 	// StartedAt is the process's start time in Unix seconds, or 0 if unknown. See termJump.
 	StartedAt uint64

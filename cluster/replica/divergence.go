@@ -99,7 +99,8 @@ func (r *Replica) termAt(index uint64) (uint64, bool) {
 	return term, err == nil
 }
 
-// divergenceError reports that replica by, in term, has different entries starting at index from.
+// divergenceError reports that the entries of another replica (by, in the given term) differ from
+// this replica's, starting at index from.
 func (r *Replica) divergenceError(by storage.ReplicaID, term, from uint64) error {
 	first := r.log.truncated.Index + 1
 	return &DivergenceError{
@@ -151,8 +152,8 @@ type CommittedLog struct {
 	Term uint64
 }
 
-// CompareCommitted returns a *Contradicted if this replica has committed entries that differ from those in
-// a. Entries after a.To are not compared.
+// CompareCommitted returns a *DivergenceError if this replica has committed entries that differ
+// from those in a. Entries after a.To are not compared.
 func (r *Replica) CompareCommitted(a CommittedLog) error {
 	if len(a.Terms) == 0 {
 		return nil

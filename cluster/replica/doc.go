@@ -54,11 +54,12 @@
 // the same pure function, so a restart in between finds the same configuration. An invalid change
 // is a no-op on every replica.
 //
-// A voter is always removed through a joint configuration. The removed voter may learn of its end
-// before the remaining voters do, because the leader can crash before it has written that entry
-// itself. The remaining voters then still need the removed voter's vote. So a removed voter keeps
-// granting votes (relaxVoteCheck). It is deleted, and further changes are accepted, only after a
-// majority of the remaining voters have stored that the removal is committed (Status.Opened).
+// A voter is always removed through a joint configuration. The removed voter may learn that the
+// joint configuration has ended before the remaining voters do, because the leader can crash before
+// it has written that entry itself. The remaining voters then still need the removed voter's vote.
+// So a removed voter keeps granting votes (relaxVoteCheck). It is deleted, and further changes are
+// accepted, only after a majority of the remaining voters have stored that the removal is committed
+// (Status.Established).
 //
 // # Truncation
 //
@@ -67,7 +68,8 @@
 // each slightly lagging replica after an election. So the leader sends its bound in the Index field
 // of its heartbeats, which raft does not use, and all replicas truncate at about the same index.
 // The bound only affects which replicas will need a snapshot: a follower never truncates beyond its
-// own durable state. The caller's floor limits how much is kept for a replica that stays away.
+// own durable state. The caller's floor limits how much is kept for a replica that is down for a
+// long time.
 //
 // # Snapshots
 //

@@ -28,7 +28,7 @@ var (
 	// Nothing was changed.
 	ErrConf = errors.New("change of configuration refused")
 
-	// errHeld means that the replica is still held; see Config.Held.
+	// errHeld means that the replica is still held; see Config.HoldAtStart.
 	errHeld = errors.New("replica is held until the other nodes have reported what it acknowledged")
 	// errRejected means that rejectAppend answered a message, which raft must not see.
 	errRejected = errors.New("message refused: it follows an entry that differs from a committed one")

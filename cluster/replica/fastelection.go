@@ -14,10 +14,10 @@ type fastElection struct {
 	rank, voters uint64 // this replica's turn, and the number of remaining voters
 }
 
-// ReportExit reports that the process of replica id has certainly ended; it is not merely unreachable. If
-// id was the leader, this replica forgets it, so that it can grant its vote at once. A voter also
-// campaigns within a few ticks. The remaining voters take turns, because one of them may lack
-// committed entries or be notified later than the others.
+// ReportExit reports that the process of replica id has certainly ended; it is not merely
+// unreachable. If id was the leader, this replica forgets it, so that it can grant its vote at
+// once. A voter also campaigns within a few ticks. The remaining voters take turns, because one of
+// them may lack committed entries or be notified later than the others.
 //
 // A false report is harmless: replicas that still hear the leader grant no vote, and this replica
 // follows the leader again after a later heartbeat.

@@ -35,8 +35,8 @@ type AppendJob struct {
 	Entries   []storage.Entry
 	HardState *storage.HardState
 	// Terms holds the terms of all entries if they have changed, and is nil otherwise. It is
-	// written in the same batch, or with an Install's marker, and becomes Found.Terms at the next
-	// start.
+	// written in the same batch, or with an Install's marker, and becomes StoredState.Terms at the
+	// next start.
 	Terms Terms
 	// Sync means that the job must be synced before Appended is called. A job without Sync, even an
 	// empty one, still completes only after the jobs before it.

@@ -20,7 +20,7 @@ type testReplica struct {
 	applies []*ApplyJob
 	snaps   []*pb.Message
 	reads   uint64
-	late    bool // Config.LateCommits
+	late    bool // Config.DelayCommits
 	begun   uint64
 	acked   []Acked
 	backup  *testReplica // a copy of log and state, like a disk image

@@ -53,7 +53,7 @@ type Replica struct {
 	// snapshotAfter is the tick before which no snapshot is requested.
 	snapshotAfter uint64
 
-	// heldAtStart is set until Admit; see Config.Held.
+	// heldAtStart is set until EndStartupHold; see Config.HoldAtStart.
 	heldAtStart bool
 	// termUntrusted is set from a restart until the replica hears from a leader or raises its term,
 	// which it does at termJumpTick at the latest. See maybeJumpTerm.
@@ -190,8 +190,8 @@ func (r *Replica) markHeard(from uint64) { r.lastHeard[from] = r.ticks }
 // not receive heartbeats during the stall.
 func (r *Replica) Tick(n int) { r.tick(min(n, r.cfg.maxTicks())) }
 
-// CanDeferTicks reports whether the next ticks may be deferred and counted later. That holds for a follower
-// that has just heard from its leader, and for a leader without delayed appends.
+// CanDeferTicks reports whether the next ticks may be deferred and counted later. That holds for a
+// follower that has just heard from its leader, and for a leader without delayed appends.
 func (r *Replica) CanDeferTicks() bool {
 	switch {
 	case r.leadership.Leads:
@@ -203,8 +203,8 @@ func (r *Replica) CanDeferTicks() bool {
 	return heard && at == r.ticks
 }
 
-// TickDeferred counts n deferred ticks. Call it before stepping the input that arrived meanwhile. It never
-// counts enough ticks to start an election, because that input may include a heartbeat.
+// TickDeferred counts n deferred ticks. Call it before stepping the input that arrived meanwhile.
+// It never counts enough ticks to start an election, because that input may include a heartbeat.
 func (r *Replica) TickDeferred(n int) { r.tick(min(n, max(0, r.cfg.ElectionTicks-2))) }
 
 func (r *Replica) tick(n int) {

@@ -21,9 +21,9 @@ type Status struct {
 	// SoleVoter are derived from it.
 	Conf             *Conf
 	Alone, SoleVoter bool
-	// Established is set if this replica leads and has applied the first entry of its term, so that Conf
-	// includes all changes by earlier leaders. If the last change removed a voter, enough voters
-	// have also stored that change for the removed replica to be deleted safely.
+	// Established is set if this replica leads and has applied the first entry of its term, so that
+	// Conf includes all changes by earlier leaders. If the last change removed a voter, enough
+	// voters have also stored that change for the removed replica to be deleted safely.
 	Established bool
 	// Acked records how far each other replica has its log on disk. It is shared and must not be
 	// modified. The caller stores it periodically, for Config.Acked.

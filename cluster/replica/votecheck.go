@@ -14,8 +14,7 @@ import (
 // voters would refuse forever, because their logs are longer, and they never campaign themselves.
 //
 // This is safe. Let y be the last configuration change in this replica's log, and x the change
-// before it. No entry after y can be committed on the strength of this replica's acknowledgement
-// alone:
+// before it. No entry after y can be committed with this replica's acknowledgement alone:
 //
 //   - A leader that counts acknowledgements for an entry after y has y in its
 //     log. It knows that x is committed, because y was proposed after x was

@@ -67,8 +67,8 @@ type Config struct {
 	// which means that its process has ended. It must not block.
 	OnExit func(identity.NodeID)
 	// Acked, if set, returns this node's record of what a peer's replicas have acknowledged, in at
-	// most MaxAcked bytes. It is sent in the hello. Met, if set, is called with the hello of each
-	// accepted peer, before the first message of that connection. Both must be fast.
+	// most MaxAcked bytes. It is sent in the hello. OnHello, if set, is called with the hello of
+	// each accepted peer, before the first message of that connection. Both must be fast.
 	Acked   func(peer identity.NodeID) string
 	OnHello func(Hello)
 	// Headroom returns how many bytes this node may write before it reaches its disk reserve,

@@ -11,8 +11,8 @@ var (
 	ErrAnotherCluster = errors.New("another cluster")
 	// ErrWrongNode means that the address belongs to a different node than the dialler expected.
 	ErrWrongNode = errors.New("reached a different node than dialled")
-	// ErrIncompatible means that the builds have no common protocol version, or that Admit found
-	// their formats or feature levels incompatible.
+	// ErrIncompatible means that the builds have no common protocol version, or that Config.Admit
+	// found their formats or feature levels incompatible.
 	ErrIncompatible = errors.New("incompatible version")
 	// ErrRemoved means that the node was removed from the cluster.
 	ErrRemoved = errors.New("removed node")
@@ -26,7 +26,7 @@ var (
 	// ErrBusy means that an earlier connection has not ended yet, or that too many snapshots are
 	// queued.
 	ErrBusy = errors.New("earlier connection still open")
-	// ErrRefused covers all other reasons, mainly those of Admit.
+	// ErrRefused covers all other reasons, mainly those of Config.Admit.
 	ErrRefused = errors.New("refused")
 )
 

@@ -8,8 +8,9 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// staleAfterTimeouts times Config.Timeout is the age at which a peer's clock and headroom no longer
-// count. Clocks drift little in that time, but the readings of an absent node must expire.
+// staleAfterTimeouts is the age, in multiples of Config.Timeout, at which a peer's clock and
+// headroom are ignored. Clocks drift little in that time, but the readings of an absent node must
+// expire.
 const staleAfterTimeouts = 10
 
 // PeerStatus describes the connection to another node.

@@ -157,7 +157,7 @@ func (t *Transport) GRPCListener() net.Listener { return t.grpc }
 
 // Send queues messages of one group and takes ownership of them and of the data that they point to.
 // It does not block. Messages that cannot be sent are dropped; raft resends them. Routine
-// heartbeats and their responses wait for the next other message or for Flush.
+// heartbeats and their responses wait for Flush, or for any other message to the same peer.
 func (t *Transport) Send(g storage.RaftGroupID, messages []*pb.Message) {
 	for _, m := range messages {
 		t.send(g, m)

@@ -115,8 +115,8 @@ func (n *lossyInode) write(p []byte, off int64, through int) error {
 	return n.writeRandomSectors(off, end, through)
 }
 
-// writeRandomSectors picks through percent of the pages in [off, end), and writes some sectors of
-// each to the disk.
+// writeRandomSectors picks random pages in [off, end), and writes some sectors of each to the disk.
+// through is the percentage of pages to pick.
 func (n *lossyInode) writeRandomSectors(off, end int64, through int) error {
 	for at := off - off%pageSize; at < end; at += pageSize {
 		if n.rng.IntN(100) >= through {

@@ -19,7 +19,8 @@ func (l *LossyFS) clean(name string) string {
 
 func (l *LossyFS) dirOf(name string) string { return l.clean(l.PathDir(name)) }
 
-// maybeCommitNames commits a change of names at once, with a probability of throughPercent.
+// maybeCommitNames commits a change of names at once, with the probability
+// LossyConfig.WriteThroughPercent.
 func (l *LossyFS) maybeCommitNames(names ...string) error {
 	if !l.drawWriteThrough() {
 		return nil

@@ -13,7 +13,7 @@ type SlowFS struct {
 	delay  atomic.Int64
 }
 
-// NewSlowFS wraps fs; nil means the real disk. There is no delay until Slow is called.
+// NewSlowFS wraps fs; nil means the real disk. There is no delay until SetSyncDelay is called.
 func NewSlowFS(fs vfs.FS) *SlowFS {
 	if fs == nil {
 		fs = vfs.Default

@@ -1,4 +1,5 @@
-// Package memfs is a file system in memory, for the stores of a node whose data ends with it.
+// Package memfs is an in-memory file system, for an embedded node that keeps no data after it
+// stops.
 package memfs
 
 import "github.com/cockroachdb/pebble/v2/vfs"

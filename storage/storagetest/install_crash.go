@@ -54,7 +54,7 @@ type Installer struct {
 	State *storage.State
 
 	stage     *storage.Stage
-	marked    bool // PutInstall was started
+	marked    bool // PutInstallMarker was started
 	installed bool // State.Install was started
 	certain   bool // State.Install has returned
 	reset     bool // the log reset was started
@@ -321,6 +321,6 @@ func (n *Installer) replay(g storage.RaftGroupID) error {
 	return nil
 }
 
-// During changes the expectations after a step into those in the middle of it: the step has
-// started, but has not finished.
+// During makes Check accept the outcomes of a crash in the middle of the last step, which has
+// started but not finished. before is a copy of the Installer from before that step.
 func (n *Installer) During(before Installer) { n.certain = before.certain }

@@ -210,7 +210,7 @@ func testLogStaleTail(t *testing.T, l *storage.Log) {
 	commit(t, l, func(b *storage.LogBatch) {
 		b.DeleteFrom(1, 4, 9)
 		b.Append(1, entries(4, 5, 2, 10))
-		b.DeleteFrom(1, 6, 9) // as a caller does that computes the tail behind what it appends
+		b.DeleteFrom(1, 6, 9) // a caller may also delete the tail after it has appended
 	})
 	wantBounds(t, l, 1, 1, 5)
 	commit(t, l, func(b *storage.LogBatch) { b.DeleteFrom(1, 3, 3) })

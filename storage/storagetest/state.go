@@ -96,7 +96,7 @@ func testStateScan(t *testing.T, s *storage.State) {
 	if visits != 2 {
 		t.Fatalf("a scan that was stopped visited %d keys", visits)
 	}
-	// A visit may write: the scan keeps what it began with.
+	// A visit may write: the scan still sees the content as of its start.
 	must(t, s.Scan(nil, nil, func(_, _ []byte) bool { write(t, s, "z=9", "-c"); return true }))
 	wantDump(t, s, "", "", "a=1 b=2 b\x00=3 z=9")
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// testStateNear compares a Near with the state itself during writes and flushes. It must see each
-// commit.
+// testStateNear compares a SeekReader with the state itself during writes and flushes. It must see
+// each commit.
 func testStateNear(t *testing.T, s *storage.State) {
 	r := rand.New(rand.NewPCG(5, 6))
 	near := s.NewSeekReader()

@@ -2,9 +2,9 @@
 // create one cluster. It is a state machine without clock, goroutine or IO. Start reading at
 // [Machine] in expect.go.
 //
-// Its inputs are gossip's view (See), messages from other nodes (Step) and a periodic tick (Tick).
-// Each returns [Effects], which the caller executes in field order. A promise must be durable
-// before the caller sends a message or creates the cluster.
+// Its inputs are gossip's view (Observe), messages from other nodes (Step) and a periodic tick
+// (Tick). Each returns [Effects], which the caller executes in field order. A promise must be
+// durable before the caller sends a message or creates the cluster.
 //
 // Each node promises once, to one cluster id and one member list. The member with the smallest id
 // is the founder. It asks the other members, and creates the cluster when all members, including
@@ -74,7 +74,8 @@ func (p Proposal) valid() bool {
 
 func compareNodes(a, b identity.NodeID) int { return bytes.Compare(a[:], b[:]) }
 
-// ErrConflictingPromises means that nodes that should form one cluster have promised to different clusters.
+// ErrConflictingPromises means that nodes that should form one cluster have promised to different
+// clusters.
 var ErrConflictingPromises = errors.New("nodes bootstrapped apart")
 
 // Kind is the type of a Message.
@@ -120,7 +121,7 @@ type Effects struct {
 	Create *Proposal
 	// Join is the cluster to join, or zero.
 	Join meta.ClusterID
-	// Err wraps ErrApart if the nodes cannot agree. The error is permanent.
+	// Err wraps ErrConflictingPromises if the nodes cannot agree. The error is permanent.
 	Err error
 }
 
@@ -143,7 +144,7 @@ type Machine struct {
 	proposed     *Proposal                // this node's proposal as founder, or nil
 	promisesFrom map[identity.NodeID]bool // the members that have promised to proposed
 	view         View
-	decided      bool // Effects.Make or Effects.Join was returned
+	decided      bool // Effects.Create or Effects.Join was returned
 	err          error
 }
 
