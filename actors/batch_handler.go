@@ -21,7 +21,7 @@ type batchHandler struct {
 	freedBytes  int // budget to release for answered packets
 	frameRefs   int // references to the frame that finish drops
 	completed   bool
-	likelyNew   bool // a single packet while many repositories are active; see intake.Packet.AssumeNext
+	assumeNext  bool // a single packet while many repositories are active; see intake.Packet.AssumeNext
 }
 
 // handleBatch answers or queues each packet of a batch exactly once, even if it panics.
@@ -32,7 +32,7 @@ func (a *repositoryActor) handleBatch(o *repoBatch) {
 		t = &batchHandler{}
 	}
 	*t = batchHandler{actor: a, batch: o, next: o.head, results: t.results[:0], unconfirmed: t.unconfirmed[:0], queued: t.queued[:0]}
-	t.likelyNew = o.count == 1 && relay.manyActors() && a.r.partition.holdRefusal() == nil
+	t.assumeNext = o.count == 1 && relay.manyActors() && a.r.partition.holdRefusal() == nil
 	defer t.finish()
 	for t.next != endOfChain {
 		if relay.onPacket != nil {
@@ -52,7 +52,7 @@ func (t *batchHandler) filterPacket() {
 	view := intake.Packet{ID: p.ID, ContentCRC: p.CRC}
 	if p.HasPosition {
 		view.Producer, view.Epoch, view.Sequence = producerOf(p), p.Epoch, p.Sequence
-		view.AssumeNext = t.likelyNew
+		view.AssumeNext = t.assumeNext
 	}
 	v, err := a.filter.Offer(&view, a.r)
 	if err != nil {

@@ -63,9 +63,9 @@ type Config struct {
 	HasNoFollowers func(g storage.RaftGroupID) bool
 	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
 	Groups func() []string
-	// StandsIn reports whether this node reports the queue depth of a leaderless partition from its
+	// ReportsForLeaderless reports whether this node reports the queue depth of a leaderless partition from its
 	// own replica. Nil means never.
-	StandsIn func(g storage.RaftGroupID) bool
+	ReportsForLeaderless func(g storage.RaftGroupID) bool
 	// NotProposed reports whether an error of the Proposer means that the entry was certainly not
 	// proposed. After any other error the outcome is unknown. Nil means never.
 	NotProposed func(error) bool

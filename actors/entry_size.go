@@ -40,5 +40,5 @@ const minEntryPackets = 64
 
 // maxEntryPackets returns the packet limit of the next entry.
 func (p *Partition) maxEntryPackets() int {
-	return min(p.relay.cfg.EntryPackets, max(maxLanesPerEntry/max(p.loop.awakeGroups, 1), minEntryPackets))
+	return min(p.relay.cfg.EntryPackets, max(maxLanesPerEntry/max(p.loop.activeGroups, 1), minEntryPackets))
 }

@@ -50,7 +50,7 @@ type Partition struct {
 	relay    *Relay
 	registry actorRegistry
 
-	holdFunc atomic.Pointer[func() *refuse.Refusal] // see RefusePacketsWhile
+	packetRefusalFunc atomic.Pointer[func() *refuse.Refusal] // see RefusePacketsWhile
 
 	term         atomic.Uint64 // the term in which intake is open, or 0; written under mu
 	waitingBytes atomic.Int64  // of the queued packets when the last entry was filled
@@ -169,14 +169,14 @@ func enqueue[T any](p *Partition, q *queue[T], v T, urgent bool) *refuse.Refusal
 // safe for concurrent use. Each call replaces the previous function, and nil removes it.
 func (p *Partition) RefusePacketsWhile(why func() *refuse.Refusal) {
 	if why == nil {
-		p.holdFunc.Store(nil)
+		p.packetRefusalFunc.Store(nil)
 		return
 	}
-	p.holdFunc.Store(&why)
+	p.packetRefusalFunc.Store(&why)
 }
 
 func (p *Partition) holdRefusal() *refuse.Refusal {
-	if why := p.holdFunc.Load(); why != nil {
+	if why := p.packetRefusalFunc.Load(); why != nil {
 		return (*why)()
 	}
 	return nil

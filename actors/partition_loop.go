@@ -21,7 +21,7 @@ type partitionLoop struct {
 	arrivals        []Arrival
 	lingerUntil     time.Duration // the beat that a small entry waits for, or 0
 	lastBeat        int64         // the beat of the last proposal
-	awakeGroups     int           // groups that are not dormant; see maxEntryPackets
+	activeGroups    int           // groups that are not dormant; see maxEntryPackets
 	backlogMessages map[string]cachedMessage
 }
 
@@ -255,7 +255,7 @@ func (p *Partition) finishEntry(e *entry) {
 	}
 	res := &e.applied.Effects.Results
 	p.countResults(res)
-	p.loop.awakeGroups = res.ActiveGroups
+	p.loop.activeGroups = res.ActiveGroups
 	if len(res.Lanes) > 0 && p.loop.ledTerm == e.term {
 		if l := p.relay.listener(); l != nil {
 			l.LanesReady(p, res.Lanes)

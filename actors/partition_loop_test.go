@@ -90,7 +90,7 @@ func TestEntrySizeFollowsLoad(t *testing.T) {
 	p, other, followed := &Partition{relay: r}, &Partition{}, &Partition{}
 	r.partitions = []*Partition{p, other, followed}
 	for awake, want := range map[int]int{0: 4096, 16: 4096, 32: 2048, 5000: 64} {
-		p.loop.awakeGroups = awake
+		p.loop.activeGroups = awake
 		actorstest.Equal(t, fmt.Sprint("packets with groups: ", awake), p.maxEntryPackets(), want)
 	}
 	p.term.Store(1)

@@ -189,7 +189,7 @@ func (r *Relay) hasNoFollowers(g storage.RaftGroupID) bool {
 func (r *Relay) Depths() map[string][repository.Ranks]uint64 {
 	sum := make(map[string][repository.Ranks]uint64)
 	for _, p := range r.partitions {
-		if _, ok := p.Leading(); !ok && (r.cfg.StandsIn == nil || !r.cfg.StandsIn(p.Group())) {
+		if _, ok := p.Leading(); !ok && (r.cfg.ReportsForLeaderless == nil || !r.cfg.ReportsForLeaderless(p.Group())) {
 			continue
 		}
 		_ = p.View(func(m *repository.Machine) error { // the callback cannot fail

@@ -252,7 +252,7 @@ func (n *node) startActors(b *member.Membership, x *nodeDeps) (err error) {
 	c := actors.DefaultConfig()
 	c.Partitions, c.HashSeed = int(b.Partitions), b.HashSeed
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.Alone, n.clock.NowMs
-	c.Groups, c.StandsIn = n.groupNames, n.member.ReportsForLeaderless
+	c.Groups, c.ReportsForLeaderless = n.groupNames, n.member.ReportsForLeaderless
 	x.sizes.configureRelay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, x.reg); err != nil {
 		return err
