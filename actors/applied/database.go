@@ -100,14 +100,14 @@ func (emptyReader) Get([]byte) ([]byte, error) { return nil, storage.ErrNotFound
 // Scan implements storage.Reader.
 func (emptyReader) Scan(_, _ []byte, _ func(key, value []byte) bool) error { return nil }
 
-type standaloneReader struct {
+type spilledViewReader struct {
 	storage.Reader
 	state   *State // only for WrapError
 	records repository.SpilledView
 }
 
 // Scan implements storage.Reader.
-func (s standaloneReader) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
+func (s spilledViewReader) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
 	if err := s.records.Scan(lower, upper, visit); err != nil {
 		return s.state.WrapError(err)
 	}

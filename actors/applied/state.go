@@ -185,7 +185,7 @@ func (s *State) View(f func(m *repository.Machine) error) error {
 // Standalone returns a view of the snapshot r that needs no log: the payloads that r refers to in
 // the log appear as if they were spilled. read returns the data of a log entry.
 func (s *State) Standalone(r storage.Reader, read func(index uint64) ([]byte, error)) storage.Reader {
-	return standaloneReader{r, s, repository.SpilledView{Partition: s.id, State: Reader(r), Read: read}}
+	return spilledViewReader{r, s, repository.SpilledView{Partition: s.id, State: Reader(r), Read: read}}
 }
 
 // Installed rebuilds the core after a snapshot has replaced the partition's records.
