@@ -187,7 +187,7 @@ func (d *deliveryHarness) auditLeases(s *session, idle bool) {
 func (d *deliveryHarness) auditWorkers() {
 	r := d.service.workers
 	r.mu.Lock()
-	known, gone := maps.Clone(r.known), r.gone.Len()
+	known, gone := maps.Clone(r.known), r.withoutSession.Len()
 	r.mu.Unlock()
 	without := 0
 	for key, m := range known {
@@ -201,7 +201,7 @@ func (d *deliveryHarness) auditWorkers() {
 		r.mu.Lock()
 		d.counts("sessions of a worker", m.sessions, oneIf(s != nil))
 		d.counts("connections of a worker", m.connected, oneIf(connected))
-		d.require((m.goneElement == nil) == (s != nil), "a worker is listed as gone when it has no session")
+		d.require((m.withoutSessionElement == nil) == (s != nil), "a worker is listed as gone when it has no session")
 		r.mu.Unlock()
 	}
 	d.counts("workers that are gone", gone, without)

@@ -10,20 +10,20 @@ import (
 // the commands together, so that they can share an entry, and sends the replies. It also holds the
 // scratch space for picking lanes. Batches are pooled.
 type commandBatch struct {
-	service        *Service
-	settles        []*settleOp
-	grants         []*grantOp
-	prefers        func(repo string) bool // lanes to pick first; nil: no preference
-	picked         []pickedLane
-	portions       []lease.PriorityShare
-	counts         []int
-	shares         []lease.PartitionShare
-	previews       []lanePreview
-	averagePackets int // moving average of packets per lane, times 16
-	finished       []lease.SettleReply[settleTicket]
-	replies        []queuedReply
-	touched        []*openLease
-	continued      []*openLease
+	service         *Service
+	settles         []*settleOp
+	grants          []*grantOp
+	prefers         func(repo string) bool // lanes to pick first; nil: no preference
+	picked          []pickedLane
+	priorityShares  []lease.PriorityShare
+	counts          []int
+	partitionShares []lease.PartitionShare
+	previews        []lanePreview
+	averagePackets  int // moving average of packets per lane, times 16
+	finished        []lease.SettleReply[settleTicket]
+	replies         []queuedReply
+	touched         []*openLease
+	continued       []*openLease
 }
 
 // preferOwnRepos makes takeLane prefer the repositories that s owns under the sticky strategy.

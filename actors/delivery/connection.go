@@ -50,7 +50,7 @@ func (h *Connection) signal() {
 // heartbeat.
 func (h *Connection) SetCredit(n uint32) {
 	s := h.s
-	s.markHeard()
+	s.recordMessageTime()
 	s.mu.Lock()
 	if s.conn != h {
 		s.mu.Unlock()
@@ -122,7 +122,7 @@ func (h *Connection) Renew(list []LeaseRef, done func([]RenewReply)) {
 // Return releases leases that the worker has not started on, without counting an attempt. It skips
 // leases that have ended. The packets go to any session with credit, including this one.
 func (h *Connection) Return(list []LeaseRef) {
-	h.s.markHeard()
+	h.s.recordMessageTime()
 	g := h.s.g
 	cb := g.service.newBatch()
 	defer cb.submit()

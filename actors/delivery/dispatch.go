@@ -124,8 +124,8 @@ func (s *session) candidate() lease.Candidate {
 // over the partitions, starting at the partition that turn selects.
 func (g *consumerGroup) pickLanes(cb *commandBatch, turn, want int) {
 	cb.picked = cb.picked[:0]
-	cb.portions = g.splitByPriority(want, cb.portions[:0])
-	for _, x := range cb.portions {
+	cb.priorityShares = g.splitByPriority(want, cb.priorityShares[:0])
+	for _, x := range cb.priorityShares {
 		cb.counts = cb.counts[:0]
 		for i := range g.windows {
 			n := 0
@@ -134,8 +134,8 @@ func (g *consumerGroup) pickLanes(cb *commandBatch, turn, want int) {
 			}
 			cb.counts = append(cb.counts, n)
 		}
-		cb.shares = lease.PlanShares(cb.counts, x.Lanes, turn, cb.shares[:0])
-		for _, sh := range cb.shares {
+		cb.partitionShares = lease.PlanShares(cb.counts, x.Lanes, turn, cb.partitionShares[:0])
+		for _, sh := range cb.partitionShares {
 			g.service.leaders[sh.Partition].takeLanes(g, x.Rank, sh.Lanes, cb)
 		}
 	}

@@ -20,11 +20,11 @@ type partitionLeader struct {
 	wakeup    chan struct{}
 	itemLimit maintenance.ItemLimit
 
-	pageBuf   []repository.LaneEvent // scratch space of run, like windowBuf and nudgeBuf
-	windowBuf []*readyWindow
-	nudgeBuf  []*consumerGroup
-	wakeBuf   []groupWakeup // scratch space of the partition loop, like earlyBuf
-	earlyBuf  []*readyWindow
+	pageBuf       []repository.LaneEvent // scratch space of run, like windowBuf and nudgeBuf
+	windowBuf     []*readyWindow
+	readyGroupBuf []*consumerGroup
+	wakeBuf       []groupWakeup // scratch space of the partition loop, like earlyBuf
+	earlyBuf      []*readyWindow
 
 	mu                sync.Mutex
 	term              uint64 // 0: this node does not lead

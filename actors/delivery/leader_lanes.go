@@ -265,14 +265,14 @@ func (pl *partitionLeader) finishLane(w *readyWindow, l *lease.ReadyLane, action
 // session that was signalled for them may have disconnected without answering.
 func (pl *partitionLeader) wakeForWaitingLanes() {
 	pl.mu.Lock()
-	pl.nudgeBuf = pl.nudgeBuf[:0]
+	pl.readyGroupBuf = pl.readyGroupBuf[:0]
 	for _, w := range pl.windows {
 		if w.total+len(w.variantLanes.names) > 0 {
-			pl.nudgeBuf = append(pl.nudgeBuf, w.g)
+			pl.readyGroupBuf = append(pl.readyGroupBuf, w.g)
 		}
 	}
 	pl.mu.Unlock()
-	for _, g := range pl.nudgeBuf {
+	for _, g := range pl.readyGroupBuf {
 		g.wake(1)
 	}
 }

@@ -112,7 +112,7 @@ func TestSignsOfLife(t *testing.T) {
 			w.nothing()
 			sign(w)
 			actorstest.Equal(t, name, seqs(w.atOnce()), "[1]")
-			actorstest.Equal(t, name, d.known("w").Heard, 0)
+			actorstest.Equal(t, name, d.known("w").SinceLastMessage, 0)
 		})
 	}
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
@@ -126,7 +126,7 @@ func TestSignsOfLife(t *testing.T) {
 		} {
 			actorstest.Pass(time.Second)
 			call()
-			actorstest.Equal(t, "heard", d.known("w").Heard, 0)
+			actorstest.Equal(t, "heard", d.known("w").SinceLastMessage, 0)
 		}
 	})
 }

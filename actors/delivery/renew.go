@@ -85,7 +85,7 @@ func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r ren
 	first := len(pl.queuedRenewals) == 0
 	pl.queuedRenewals = append(pl.queuedRenewals, r)
 	pl.mu.Unlock()
-	l.s.markHeard()
+	l.s.recordMessageTime()
 	if first {
 		pl.wake()
 	}

@@ -245,7 +245,7 @@ func (s *session) leasedPackets() (n int) {
 
 // markAlive records a message from the worker, which also frees the credit of its expired leases.
 func (s *session) markAlive() {
-	s.markHeard()
+	s.recordMessageTime()
 	s.mu.Lock()
 	before := s.credit.Held()
 	s.markResponsiveLocked()
@@ -256,8 +256,8 @@ func (s *session) markAlive() {
 	}
 }
 
-// markHeard records the time of the worker's latest message.
-func (s *session) markHeard() { s.worker.heardAt.Store(int64(s.g.service.mono())) }
+// recordMessageTime records the time of the worker's latest message.
+func (s *session) recordMessageTime() { s.worker.lastMessageAt.Store(int64(s.g.service.mono())) }
 
 // countSettled adds settled packets to the worker's totals.
 func (s *session) countSettled(settled int, kind repository.SettleKind) {

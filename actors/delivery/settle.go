@@ -165,7 +165,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	l.mu.Unlock()
 	if freed > 0 {
 		if s == nil { // a call without a session also shows that the worker is alive
-			l.s.markHeard()
+			l.s.recordMessageTime()
 		}
 		l.s.mu.Lock()
 		l.s.credit.ReleaseExpired()

@@ -29,9 +29,9 @@ type workerRegistry struct {
 	desc   *prometheus.Desc
 	groups func() []string // see Config.Groups
 
-	mu    sync.Mutex
-	known map[workerKey]*workerRecord
-	gone  list.List // the records without a session, oldest first
+	mu             sync.Mutex
+	known          map[workerKey]*workerRecord
+	withoutSession list.List // the records without a session, oldest first
 }
 
 type workerKey struct {
@@ -44,20 +44,20 @@ type workerRecord struct {
 	workerKey
 	groupName string
 
-	heardAt      atomic.Int64 // on the monotonic clock
-	done, failed atomic.Uint64
-	speed        workerSpeed
-	limiter      workerLimiter
+	lastMessageAt atomic.Int64 // on the monotonic clock
+	done, failed  atomic.Uint64
+	speed         workerSpeed
+	limiter       workerLimiter
 
 	// Guarded by workerRegistry.mu.
-	sessions    int
-	anonymous   bool          // the worker cannot reconnect
-	goneElement *list.Element // in workerRegistry.gone
-	goneAt      time.Duration
-	variant     string
-	description *WorkerDescription // nil: never connected to this node, or shut down cleanly
-	connected   int                // the worker's direct connections to this node
-	connectedAt time.Duration
+	sessions              int
+	anonymous             bool          // the worker cannot reconnect
+	withoutSessionElement *list.Element // in workerRegistry.gone
+	sessionEndedAt        time.Duration
+	variant               string
+	description           *WorkerDescription // nil: never connected to this node, or shut down cleanly
+	connected             int                // the worker's direct connections to this node
+	connectedAt           time.Duration
 }
 
 func (m *workerRecord) compare(group, name string) int {
@@ -81,7 +81,7 @@ func (r *workerRegistry) acquire(key workerKey, group string, anonymous bool) *w
 	if m == nil {
 		m = &workerRecord{workerKey: key, groupName: group, anonymous: anonymous}
 		if len(r.known) >= r.limit {
-			if oldest := r.gone.Front(); oldest != nil {
+			if oldest := r.withoutSession.Front(); oldest != nil {
 				r.remove(oldest)
 			}
 		}
@@ -90,9 +90,9 @@ func (r *workerRegistry) acquire(key workerKey, group string, anonymous bool) *w
 		}
 	}
 	m.sessions++
-	if m.goneElement != nil {
-		r.gone.Remove(m.goneElement)
-		m.goneElement = nil
+	if m.withoutSessionElement != nil {
+		r.withoutSession.Remove(m.withoutSessionElement)
+		m.withoutSessionElement = nil
 	}
 	return m
 }
@@ -103,7 +103,7 @@ func (r *workerRegistry) connect(m *workerRecord, self *WorkerDescription, varia
 	defer r.mu.Unlock()
 	m.description, m.variant, m.connectedAt = self, variant, r.mono()
 	m.connected++
-	m.heardAt.Store(int64(m.connectedAt))
+	m.lastMessageAt.Store(int64(m.connectedAt))
 }
 
 // disconnect records the end of a direct connection. goodbye means that the worker shut down
@@ -113,7 +113,7 @@ func (r *workerRegistry) disconnect(m *workerRecord, goodbye bool) {
 	defer r.mu.Unlock()
 	m.connected--
 	if m.description != nil && m.description.Pulls {
-		m.heardAt.Store(int64(r.mono())) // a pulling worker was alive until now
+		m.lastMessageAt.Store(int64(r.mono())) // a pulling worker was alive until now
 	}
 	if m.connected == 0 && goodbye {
 		m.description = nil
@@ -131,21 +131,21 @@ func (r *workerRegistry) release(m *workerRecord) {
 		delete(r.known, m.workerKey)
 		return
 	}
-	m.goneAt = r.mono()
-	m.goneElement = r.gone.PushBack(m)
+	m.sessionEndedAt = r.mono()
+	m.withoutSessionElement = r.withoutSession.PushBack(m)
 }
 
 // prune deletes the records that are older than workerRetention. The caller holds r.mu.
 func (r *workerRegistry) prune() {
 	limit := r.mono() - workerRetention
-	for e := r.gone.Front(); e != nil && e.Value.(*workerRecord).goneAt <= limit; e = r.gone.Front() { //nolint:forcetypeassert // the list holds only records
+	for e := r.withoutSession.Front(); e != nil && e.Value.(*workerRecord).sessionEndedAt <= limit; e = r.withoutSession.Front() { //nolint:forcetypeassert // the list holds only records
 		r.remove(e)
 	}
 }
 
 func (r *workerRegistry) remove(e *list.Element) {
-	m := r.gone.Remove(e).(*workerRecord) //nolint:forcetypeassert // the list holds only records
-	m.goneElement = nil
+	m := r.withoutSession.Remove(e).(*workerRecord) //nolint:forcetypeassert // the list holds only records
+	m.withoutSessionElement = nil
 	delete(r.known, m.workerKey)
 }
 
@@ -157,9 +157,9 @@ func (r *workerRegistry) removeGroup(g repository.GroupID) {
 		if key.group != g {
 			continue
 		}
-		if m.goneElement != nil {
-			r.gone.Remove(m.goneElement)
-			m.goneElement = nil
+		if m.withoutSessionElement != nil {
+			r.withoutSession.Remove(m.withoutSessionElement)
+			m.withoutSessionElement = nil
 		}
 		delete(r.known, key)
 	}
@@ -170,7 +170,7 @@ func (r *workerRegistry) listAfter(q *WorkerQuery) (found []*workerRecord) {
 	r.prune()
 	replaced := r.connectedNames()
 	for _, m := range r.known {
-		if m.goneElement != nil && m.description != nil && replaced[workerKey{m.group, m.description.Name}] {
+		if m.withoutSessionElement != nil && m.description != nil && replaced[workerKey{m.group, m.description.Name}] {
 			continue // it has no leases, and has restarted under the same name
 		}
 		if (q.Group == "" || m.groupName == q.Group) && m.compare(q.AfterGroup, q.AfterName) > 0 {

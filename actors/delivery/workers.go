@@ -71,8 +71,8 @@ type WorkerInfo struct {
 	Description *WorkerDescription
 	Variant     string
 	Connected   bool
-	// Since is the time since the worker connected, and Heard the time since its last message.
-	Since, Heard time.Duration
+	// SinceConnected is the time since the worker connected, and SinceLastMessage the time since its last message.
+	SinceConnected, SinceLastMessage time.Duration
 	// Held is the number of its leased packets. Held, Done and Failed cover the partitions that
 	// this node leads.
 	Held         int
@@ -94,9 +94,9 @@ func (d *Service) Workers(q WorkerQuery) (out []WorkerInfo, more bool) {
 		x := &out[i]
 		x.Group, x.Name = m.groupName, m.name
 		d.workers.mu.Lock()
-		x.Description, x.Variant, x.Connected, x.Since = m.description, m.variant, m.connected > 0, now-m.connectedAt
+		x.Description, x.Variant, x.Connected, x.SinceConnected = m.description, m.variant, m.connected > 0, now-m.connectedAt
 		d.workers.mu.Unlock()
-		x.Heard = max(now-time.Duration(m.heardAt.Load()), 0)
+		x.SinceLastMessage = max(now-time.Duration(m.lastMessageAt.Load()), 0)
 		x.Done, x.Failed = m.done.Load(), m.failed.Load()
 		if s := d.findSession(m.workerKey); s != nil {
 			x.Held, x.Rate = s.leasedPackets(), s.rate()

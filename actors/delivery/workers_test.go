@@ -34,12 +34,12 @@ func TestWorkersAreKnown(t *testing.T) {
 			t.Fatalf("known as %+v", x)
 		}
 		actorstest.Pass(7 * time.Second)
-		if x = d.known("w"); x.Heard != 7*time.Second || x.Since != 7*time.Second {
-			t.Errorf("heard %v ago, here for %v: want 7 s both", x.Heard, x.Since)
+		if x = d.known("w"); x.SinceLastMessage != 7*time.Second || x.SinceConnected != 7*time.Second {
+			t.Errorf("heard %v ago, here for %v: want 7 s both", x.SinceLastMessage, x.SinceConnected)
 		}
 		w.SetCredit(0)
-		if x = d.known("w"); x.Heard != 0 || x.Since != 7*time.Second {
-			t.Errorf("after a heartbeat: heard %v ago, here for %v", x.Heard, x.Since)
+		if x = d.known("w"); x.SinceLastMessage != 0 || x.SinceConnected != 7*time.Second {
+			t.Errorf("after a heartbeat: heard %v ago, here for %v", x.SinceLastMessage, x.SinceConnected)
 		}
 		w.settle(done(&b[0]), done(&b[1]), retry(&b[2], "no")).want("OK", "OK", "OK")
 		if x = d.known("w"); x.Done != 2 || x.Failed != 1 || x.Held != 0 {
@@ -147,11 +147,11 @@ func TestRosterIsBounded(t *testing.T) {
 			t.Errorf("worker %d known: %v, want %v", i, got, want)
 		}
 	}
-	if again := enter(0); again != all[0] || r.gone.Len() != 0 {
+	if again := enter(0); again != all[0] || r.withoutSession.Len() != 0 {
 		t.Error("a worker that came back is another one")
 	}
 	r.removeGroup(repository.GroupID(1))
-	if len(r.known)+r.gone.Len() != 0 {
+	if len(r.known)+r.withoutSession.Len() != 0 {
 		t.Errorf("%d known after their group was deleted", len(r.known))
 	}
 }

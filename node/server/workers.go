@@ -27,7 +27,7 @@ func (n *node) knownWorkers(q *peerv1.WorkersRequest) *peerv1.WorkersResponse {
 	for i := range list {
 		x := &list[i]
 		k := &peerv1.KnownWorker{
-			Group: x.Group, Name: x.Name, Connected: x.Connected, SinceMs: x.Since.Milliseconds(), HeardMs: x.Heard.Milliseconds(),
+			Group: x.Group, Name: x.Name, Connected: x.Connected, SinceMs: x.SinceConnected.Milliseconds(), HeardMs: x.SinceLastMessage.Milliseconds(),
 			Held: uint32(x.Held), Done: x.Done, Failed: x.Failed, Rate: x.Rate,
 		}
 		if s := x.Description; s != nil {
