@@ -14,10 +14,10 @@ func Of(f *Facts) Status {
 	if v := &f.Group.Variant; v.Stopped != "" && f.InVariant && s.Reason != VariantStopped {
 		s.Text += "; " + stoppedVariantText(v) + ", so stable workers get this repository"
 	}
-	if f.Full && s.Reason != BacklogFull {
+	if f.BacklogAtLimit && s.Reason != BacklogFull {
 		s.Text += "; " + f.fullBacklogText()
 	}
-	if f.Stopped && s.Reason != Stopped {
+	if f.RepoParked && s.Reason != Stopped {
 		s.Text += "; " + stoppedActorText
 	}
 	s.Text = oneLine(s.Text)
@@ -114,11 +114,11 @@ func (f *Facts) fullBacklogText() string {
 func (f *Facts) emptyStatus() Status {
 	count, first := &f.Lane.Count, &f.Lane.DeadLetter
 	switch {
-	case f.Stopped:
+	case f.RepoParked:
 		return Status{Reason: Stopped, Text: stoppedActorText, Remedy: formatCommand("repo", f.Repo, "--unpark")}
-	case f.Full && f.Slowest == "":
+	case f.BacklogAtLimit && f.Slowest == "":
 		return Status{Reason: BacklogFull, Text: f.fullBacklogText()}
-	case f.Full:
+	case f.BacklogAtLimit:
 		return Status{Reason: BacklogFull, Text: f.fullBacklogText(), Remedy: "workers --group " + shell.Quote(f.Slowest)}
 	case first.Seq == 0:
 		return Status{Reason: Idle, Text: "nothing waits" + skippedText(f.Group.Start)}

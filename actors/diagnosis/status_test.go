@@ -14,7 +14,7 @@ func TestStatus(t *testing.T) {
 	ci := repository.Worker{Name: "ci-4", Version: "7"}
 	bad := repository.Failure{AtMs: 20, Error: "schema\nunknown\n", Worker: ci}
 	with := func(w ...Worker) change { return func(f *Facts) { f.Workers = w } }
-	full := func(group string) change { return func(f *Facts) { f.Full, f.Slowest = true, group } }
+	full := func(group string) change { return func(f *Facts) { f.BacklogAtLimit, f.Slowest = true, group } }
 	failed := func(n uint32, until int64) change {
 		return func(f *Facts) { f.Lane.Next.Attempts, f.Lane.Next.RetryMs, f.Lane.Next.Failure = n, until, bad }
 	}
@@ -28,7 +28,7 @@ func TestStatus(t *testing.T) {
 		canary  = func(f *Facts) { f.Group.Variant.Name, f.InVariant, f.VariantServes = "canary", true, true }
 		halted  = func(f *Facts) { f.Group.Variant.Stopped, f.VariantServes = "it\x1bfails", false }
 		expired = func(f *Facts) { f.Lane.DeadLetter.Reason = repository.ReasonExpired }
-		stopped = func(f *Facts) { f.Stopped = true }
+		stopped = func(f *Facts) { f.RepoParked = true }
 		limited = func(f *Facts) { f.GroupLimited, f.Group.RateLimit = true, 5 }
 		free    = Worker{Connected: true, HeartbeatMs: 1000, SilentMs: 2999}
 		hung    = Worker{Connected: true, HeartbeatMs: 1000, SilentMs: 3000}

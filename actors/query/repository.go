@@ -142,7 +142,7 @@ func (info *RepositoryInfo) diagnose(lanes []diagnosis.Facts, stopped bool) {
 	}
 	for i := range lanes {
 		f, c := &lanes[i], &info.Groups[i]
-		f.Stopped, f.Full, f.Slowest = stopped, info.Full, slowest
+		f.RepoParked, f.BacklogAtLimit, f.Slowest = stopped, info.Full, slowest
 		n := &f.Lane.Count
 		c.Waiting, c.WaitingCapped, c.DeadLetters, c.DeadCapped = n.Waiting, !n.WaitingDone(), n.Dead, !n.DeadDone()
 		c.Status = diagnosis.Of(f)
