@@ -115,8 +115,8 @@ func TestRetryAfter(t *testing.T) {
 		var hot, quiet Reservation
 		b.adjust(&hot, c.hot*mib)
 		b.adjust(&quiet, c.quiet*mib)
-		if got := b.RetryAfter(&hot, mib, time.Second, 0); got != minBlindRetry {
-			t.Errorf("%s: %v before the rate is known, want %v", c.name, got, minBlindRetry)
+		if got := b.RetryAfter(&hot, mib, time.Second, 0); got != minRetryUnknownRate {
+			t.Errorf("%s: %v before the rate is known, want %v", c.name, got, minRetryUnknownRate)
 		}
 		if got := b.RetryAfter(&hot, c.n*mib, 2*time.Second, 10*mib); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)

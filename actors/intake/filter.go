@@ -52,16 +52,16 @@ type Verdict[W any] struct {
 // Filter decides which packets of one repository need no proposal. W is the caller's handle for a
 // resend that waits for the original's outcome.
 type Filter[W any] struct {
-	limit           int                          // of flights per producer, and of attached resends in total
-	blind           bool                         // packets of a discarded filter may still be in flight
-	producerList    []*producerState[W]          // oldest first, which is the eviction order
-	producersByName map[string]*producerState[W] // nil while there are few producers
-	lastProducer    *producerState[W]
-	ids             map[string]*Flight[W]
-	unresolved      int          // number of flights
-	attachedCount   int          // number of attached resends
-	withAttached    []*Flight[W] // flights that have attached resends
-	free            []*Flight[W]
+	limit            int                          // of flights per producer, and of attached resends in total
+	untrackedFlights bool                         // packets of a discarded filter may still be in flight
+	producerList     []*producerState[W]          // oldest first, which is the eviction order
+	producersByName  map[string]*producerState[W] // nil while there are few producers
+	lastProducer     *producerState[W]
+	ids              map[string]*Flight[W]
+	unresolved       int          // number of flights
+	attachedCount    int          // number of attached resends
+	withAttached     []*Flight[W] // flights that have attached resends
+	free             []*Flight[W]
 
 	// inline is storage for the first producer and flight. Most repositories need no more at a
 	// time, and Offer then touches only contiguous memory.
@@ -84,7 +84,7 @@ func NewFilter[W any](limit int, blind bool) *Filter[W] {
 }
 
 // Init initialises a zero Filter as NewFilter does.
-func (f *Filter[W]) Init(limit int, blind bool) { f.limit, f.blind = limit, blind }
+func (f *Filter[W]) Init(limit int, blind bool) { f.limit, f.untrackedFlights = limit, blind }
 
 // Reuse prepares an idle filter for another repository. It keeps the producer's name, which is
 // often the same there, but no more memory than a new filter has.

@@ -280,7 +280,7 @@ func TestRenewedFilterAsksAnew(t *testing.T) {
 			f.Resolve(fl, nil)
 		}
 		*st = stubState{}
-		f.blind = false
+		f.untrackedFlights = false
 		f.Reuse()
 		if v := offer(uint64(5 + flights)); v.Action != Reply || v.Result.Code != repository.UnknownProducer {
 			t.Errorf("%d flights: the next number of the repository before: %v", flights, v)

@@ -86,7 +86,7 @@ func (f *Filter[W]) offerPosition(p *Packet, st State) (Verdict[W], error) {
 
 func (f *Filter[W]) checkPosition(x *producerState[W], p *Packet, st State) (Verdict[W], error) {
 	switch {
-	case !x.known && p.Sequence != 1 && (f.blind || x.unresolved > 0):
+	case !x.known && p.Sequence != 1 && (f.untrackedFlights || x.unresolved > 0):
 		// The producer's earlier packets may still be in flight.
 		return f.proposeUnchained(x, p), nil
 	case !x.known && p.Sequence != 1:
@@ -200,7 +200,7 @@ func (f *Filter[W]) producerOf(p *Packet, st State) (*producerState[W], error) {
 	}
 	switch {
 	case x.known && !x.guessed:
-	case p.AssumeNext && !f.blind && !x.known && x.unresolved == 0:
+	case p.AssumeNext && !f.untrackedFlights && !x.known && x.unresolved == 0:
 		x.startGuessedChain(p.Epoch, p.Sequence)
 	default:
 		epoch, last, known, err := st.Position(p.Producer)

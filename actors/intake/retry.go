@@ -21,8 +21,8 @@ const (
 	// maxRetry another try is cheap enough.
 	minRetry = 5 * time.Millisecond
 	maxRetry = 5 * time.Second
-	// minBlindRetry is the minimum delay while the rate is unknown.
-	minBlindRetry = 50 * time.Millisecond
+	// minRetryUnknownRate is the minimum delay while the rate is unknown.
+	minRetryUnknownRate = 50 * time.Millisecond
 	// minSampleTime is the shortest useful sample of the rate. After sampleResetPause without a
 	// refusal, a new sample starts.
 	minSampleTime    = 50 * time.Millisecond
@@ -47,7 +47,7 @@ func (t *RetrySchedule) Schedule(missing, n int, now time.Duration, drained int6
 func (t *RetrySchedule) DrainDelay(missing int, now time.Duration, drained int64) time.Duration {
 	t.measure(now, drained)
 	if t.rate < 1 { // nothing has drained since the first refusal: expect the stall to last as long again
-		return min(max(now-t.sampleStart, minBlindRetry), maxRetry)
+		return min(max(now-t.sampleStart, minRetryUnknownRate), maxRetry)
 	}
 	return max(t.drainTime(missing), minRetry)
 }
