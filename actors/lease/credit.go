@@ -3,9 +3,9 @@ package lease
 // Credit counts the packets that one worker holds or has reserved for pending grants. The zero
 // value has a limit of 0.
 type Credit struct {
-	limit int
-	held  int
-	lost  int // the part of held whose leases expired while the worker had them
+	limit   int
+	held    int
+	expired int // the part of held whose leases expired while the worker had them
 }
 
 // SetLimit sets how many packets may be held at once. Packets above a lowered limit stay held, and
@@ -37,11 +37,11 @@ func (c *Credit) Release(n int) { c.held = max(c.held-n, 0) }
 // MarkExpired records that the leases of n held packets have expired. Their credit stays in use
 // until ReleaseExpired is called. Otherwise a hung worker would keep getting new lanes, and use up
 // an attempt in each.
-func (c *Credit) MarkExpired(n int) { c.lost += n }
+func (c *Credit) MarkExpired(n int) { c.expired += n }
 
 // ReleaseExpired frees the credit of the packets that MarkExpired has recorded. Call it when a
 // message from the worker arrives.
 func (c *Credit) ReleaseExpired() {
-	c.Release(c.lost)
-	c.lost = 0
+	c.Release(c.expired)
+	c.expired = 0
 }
