@@ -28,7 +28,7 @@ func TestManyIdleGroupsRest(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
 		partitions := len(d.relay.Partitions())
 		d.send("before", 1)
-		for i := range maintenance.MaxIdleGroups + 4 {
+		for i := range maintenance.MaxActiveGroups + 4 {
 			if got := d.pull(PullConfig{Group: fmt.Sprint("g", i), Max: 1}); len(got) != 1 {
 				t.Fatalf("group %d pulled %s", i, seqs(got))
 			}

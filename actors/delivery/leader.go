@@ -82,7 +82,7 @@ func (pl *partitionLeader) run(term uint64, stop <-chan struct{}) {
 	defer timer.Stop()
 	cfg := &pl.service.cfg
 	scheduler := maintenance.NewScheduler(maintenance.Config{
-		Interval: cfg.MaintainEvery, MaxItems: cfg.MaintainItems, Limit: &pl.itemLimit, RestAfter: windowIdleTime, NowMs: cfg.NowMs,
+		Interval: cfg.MaintainEvery, MaxItems: cfg.MaintainItems, Limit: &pl.itemLimit, DormantAfter: windowIdleTime, NowMs: cfg.NowMs,
 	}, pl.partition, pl, pl.service.mono())
 	for {
 		select {

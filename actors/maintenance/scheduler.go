@@ -6,10 +6,10 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// MaxIdleGroups is how many groups of a partition may be active before those without workers are
+// MaxActiveGroups is how many groups of a partition may be active before those without workers are
 // made dormant (ADR 0032). An active group costs two records for each packet of an idle repository,
 // but shows at once how many repositories wait for it.
-const MaxIdleGroups = 16
+const MaxActiveGroups = 16
 
 // Partition is the partition that a Scheduler maintains.
 type Partition interface {
@@ -40,9 +40,9 @@ type Config struct {
 	// MaxItems bounds the items that one command works on, and Limit adapts that bound to the machine.
 	MaxItems uint32
 	Limit    *ItemLimit
-	// RestAfter is how long workers have to find a new leader before their groups may be made
+	// DormantAfter is how long workers have to find a new leader before their groups may be made
 	// dormant.
-	RestAfter time.Duration
+	DormantAfter time.Duration
 	// NowMs returns the log time in Unix milliseconds.
 	NowMs func() int64
 }
@@ -111,7 +111,7 @@ func (s *Scheduler) findWork(now time.Duration) (work dueWork, err error) {
 	var groups []repository.GroupConfig
 	err = s.partition.View(func(m *repository.Machine) (err error) {
 		groups = m.Groups()
-		if m.ActiveGroups() > MaxIdleGroups && now-s.startedAt > s.cfg.RestAfter {
+		if m.ActiveGroups() > MaxActiveGroups && now-s.startedAt > s.cfg.DormantAfter {
 			work.idle = m.DormancyCandidates()
 		}
 		work.unindexed = m.PendingBackfills()
