@@ -36,7 +36,7 @@ type ResultQuery struct {
 type PacketResult struct {
 	Seq       repository.Seq
 	State     ResultState
-	Kept      bool // a result is stored
+	HasResult bool // a result is stored
 	Result    []byte
 	ExpiresMs int64 // log time at which the result expires
 	Reason    string
@@ -111,7 +111,7 @@ type resultCall struct {
 // run checks the packet, and watches its lane while it is pending. A stored result is final, so
 // only the other answers need a read barrier.
 func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*PacketResult, error) {
-	if x, _, err := a.check(); err == nil && x != nil && x.Kept {
+	if x, _, err := a.check(); err == nil && x != nil && x.HasResult {
 		return x, nil
 	}
 	if err := awaitBarrier(ctx, a.p); err != nil {
@@ -149,7 +149,7 @@ func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*PacketRes
 // settledResult returns the answer for a settled packet. It is NOT_FOUND if the packet was done
 // before the call and has no stored result.
 func (a *resultCall) settledResult(x *PacketResult, first bool) (*PacketResult, error) {
-	if x.State == ResultDone && !x.Kept && first && !a.q.AllowEmpty {
+	if x.State == ResultDone && !x.HasResult && first && !a.q.AllowEmpty {
 		return nil, &refuse.Refusal{
 			Code: refuse.CodeNotFound, Field: "sequence",
 			Message: "the packet is done, and no result of it is kept: the worker left none, or its time to live has passed",
@@ -217,7 +217,7 @@ func (h *Handler) decodeResult(kept *repository.Result) (*PacketResult, error) {
 	if err != nil {
 		return nil, refuse.OrInternal(err)
 	}
-	return &PacketResult{Seq: kept.Seq, State: ResultDone, Kept: true, Result: data, ExpiresMs: kept.UntilMs}, nil
+	return &PacketResult{Seq: kept.Seq, State: ResultDone, HasResult: true, Result: data, ExpiresMs: kept.UntilMs}, nil
 }
 
 // resultWithoutData returns the answer for a packet that has no stored result.

@@ -57,7 +57,7 @@ func (c *Calls) awaitResult(ctx context.Context, q query.ResultQuery) (*waystati
 		RepoId: q.Repo, Sequence: uint64(x.Seq), Group: q.Group, State: string(x.State), ExpiresAt: timestampOf(x.ExpiresMs),
 		Reason: x.Reason, Attempts: x.Attempts, LastError: x.LastError,
 	}
-	if x.Kept {
+	if x.HasResult {
 		out.Result = x.Result
 		if out.Result == nil {
 			out.Result = []byte{}

@@ -25,10 +25,10 @@ func TestCallOverHTTP(t *testing.T) {
 		want   map[string]any
 	}{
 		{
-			"done", &query.PacketResult{State: query.ResultDone, Kept: true, Result: []byte("hi"), ExpiresMs: accepted}, 200,
+			"done", &query.PacketResult{State: query.ResultDone, HasResult: true, Result: []byte("hi"), ExpiresMs: accepted}, 200,
 			map[string]any{"state": "done", "pending": false, "result": "aGk=", "expires_at": "2026-09-21T14:13:20Z"},
 		},
-		{"done and empty", &query.PacketResult{State: query.ResultDone, Kept: true}, 200, map[string]any{"state": "done", "result": ""}},
+		{"done and empty", &query.PacketResult{State: query.ResultDone, HasResult: true}, 200, map[string]any{"state": "done", "result": ""}},
 		{"done without one", &query.PacketResult{State: query.ResultDone}, 200, map[string]any{"state": "done", "result": nil}},
 		{"pending", &query.PacketResult{State: query.ResultPending}, 202, map[string]any{"state": "pending", "pending": true}},
 		{
@@ -73,7 +73,7 @@ func TestCallOverHTTP(t *testing.T) {
 // A packet without an id gets one, and the paths and parameters are passed on correctly.
 func TestCallNamesItsPacket(t *testing.T) {
 	f := newFixture(t)
-	f.delivery.result = &query.PacketResult{State: query.ResultDone, Kept: true, Result: []byte("x")}
+	f.delivery.result = &query.PacketResult{State: query.ResultDone, HasResult: true, Result: []byte("x")}
 	for range 2 {
 		if status, _, body := f.do(t, "POST", "/v1/repos/call/call?group=ci", `{"content":"aGk="}`, "Content-Type", "application/json"); status != 200 {
 			t.Fatalf("%d %s", status, body)
@@ -127,7 +127,7 @@ func TestCallNamesItsPacket(t *testing.T) {
 // packet that is refused for overload or permanently is not.
 func TestCallSendsAgain(t *testing.T) {
 	f, _, c := grpcFixture(t)
-	f.delivery.result = &query.PacketResult{State: query.ResultDone, Kept: true, Result: []byte("x")}
+	f.delivery.result = &query.PacketResult{State: query.ResultDone, HasResult: true, Result: []byte("x")}
 	req := func(waitMs uint32) *waystationv1.CallRequest {
 		return &waystationv1.CallRequest{Packet: &waystationv1.CodePacket{RepoId: "a", PacketId: "p"}, Group: "ci", WaitMs: waitMs}
 	}

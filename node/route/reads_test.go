@@ -51,7 +51,7 @@ func TestReadsKeepEveryField(t *testing.T) {
 			forwards(c, n, info, func() (*query.PacketInfo, error) { return d.Lookup(ctx, repo, name) }, repo, name)
 			result := filled[*query.PacketResult]()
 			q := query.ResultQuery{Repo: repo, Group: "g", Seq: name.Seq, ID: name.ID, OrSequence: name.OrSequence, WaitMs: 30, AllowEmpty: true}
-			for _, r := range []*query.PacketResult{result, {Seq: 1, State: "done"}, {Seq: 1, State: "done", Kept: true, Result: []byte{}}} {
+			for _, r := range []*query.PacketResult{result, {Seq: 1, State: "done"}, {Seq: 1, State: "done", HasResult: true, Result: []byte{}}} {
 				forwards(c, n, r, func() (*query.PacketResult, error) { return d.Result(ctx, q) }, q)
 			}
 		}

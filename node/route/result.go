@@ -79,7 +79,7 @@ func (r *Router) resultAt(ctx context.Context, q query.ResultQuery) (*query.Pack
 	}
 	x := resp.GetResult()
 	return &query.PacketResult{
-		Seq: repository.Seq(x.GetSequence()), State: query.ResultState(x.GetState()), Kept: x != nil && x.Result != nil, Result: x.GetResult(),
+		Seq: repository.Seq(x.GetSequence()), State: query.ResultState(x.GetState()), HasResult: x != nil && x.Result != nil, Result: x.GetResult(),
 		ExpiresMs: unixMs(x.GetExpiresAt()), Reason: x.GetReason(), Attempts: x.GetAttempts(), LastError: x.GetLastError(),
 	}, nil
 }
