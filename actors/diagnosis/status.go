@@ -75,7 +75,7 @@ func (f *Facts) leasedStatus() Status {
 	l := &f.Lane
 	s := Status{Reason: Leased, SinceMs: l.LeasedMs, UntilMs: f.LeasedUntilMs, Remedy: f.workersCommand()}
 	settled := "nothing settled"
-	if l.Progress {
+	if l.PartlySettled {
 		settled = "earlier packets settled"
 	}
 	s.Text = fmt.Sprintf("packet %d is leased by %s, %s", l.Next.Seq, formatWorker(l.Holder), settled)

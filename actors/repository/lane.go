@@ -152,9 +152,9 @@ func (m *Machine) initCursors(g *group, r *repo, l *lane) error {
 	return nil
 }
 
-// fixLateStarts stores the lanes of groups that start at the end or at a time. Call it before
+// storeLateStartLanes stores the lanes of groups that start at the end or at a time. Call it before
 // adding packets, so that the cursors stay below them.
-func (m *Machine) fixLateStarts(r *repo) error {
+func (m *Machine) storeLateStartLanes(r *repo) error {
 	for _, g := range m.publishGroups.lateStart {
 		l, err := m.loadLane(g, r)
 		if err != nil {

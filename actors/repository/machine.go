@@ -63,7 +63,7 @@ type Machine struct {
 
 	maxFilterBytes int // see Options
 
-	cacheMissing bool // the last publish command loaded several repositories into a full cache
+	repoCacheThrashing bool // the last publish command loaded several repositories into a full cache
 
 	delayedIDs []delayedID // only where invariant.DedupApart is planted
 

@@ -253,7 +253,7 @@ func (m *referenceModel) checkHolds(g GroupID, r *modelRepo, l *modelLane) {
 	if err != nil || info.Blocked != l.blocked || info.Parking != (l.parkTo != 0) {
 		m.t.Fatalf("entry %d: lane %q of group %d: %+v, %v; want it held by %d, parking up to %d", m.index(), r.name, g, info, err, l.blocked, l.parkTo)
 	}
-	if info.Count.Dead != uint64(len(l.dead)) || l.lease != 0 && (info.Holder != l.worker || info.LeasedMs != l.since || info.Progress != (l.done != 0)) {
+	if info.Count.Dead != uint64(len(l.dead)) || l.lease != 0 && (info.Holder != l.worker || info.LeasedMs != l.since || info.PartlySettled != (l.done != 0)) {
 		m.t.Fatalf("entry %d: lane %q of group %d: %+v, want %+v", m.index(), r.name, g, info, l)
 	}
 }

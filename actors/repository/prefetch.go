@@ -20,7 +20,7 @@ const prefetchDistance = 4
 // publish command missed the repository cache.
 func (m *Machine) newRepoPrefetcher(body []byte) repoPrefetcher {
 	s := repoPrefetcher{d: decoder{b: body}}
-	if m.cacheMissing {
+	if m.repoCacheThrashing {
 		s.m = m
 	}
 	for range 2 * prefetchDistance {

@@ -77,7 +77,7 @@ func (m *Machine) applyPublish(body []byte, off int) error {
 	if d.err != nil {
 		return fmt.Errorf("decode publish: %w", d.err)
 	}
-	m.cacheMissing = len(m.repos.transient) > transient+prefetchDistance
+	m.repoCacheThrashing = len(m.repos.transient) > transient+prefetchDistance
 	return nil
 }
 
@@ -163,7 +163,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 		return PublishResult{Code: BacklogFull}, nil
 	}
 	if !b.anyAccepted {
-		if err := m.fixLateStarts(r); err != nil {
+		if err := m.storeLateStartLanes(r); err != nil {
 			return PublishResult{}, err
 		}
 		b.anyAccepted = true

@@ -9,8 +9,8 @@ type LaneDetail struct {
 	// Holder has the lease, since LeasedMs. Below Level7 only its session is known, and LeasedMs is 0.
 	Holder   Worker
 	LeasedMs int64
-	// Progress is true if part of the lease is settled.
-	Progress bool
+	// PartlySettled is true if part of the lease is settled.
+	PartlySettled bool
 	// DeadLetter is the dead letter that blocks the lane, or else the lane's first one. Its Seq is 0 if
 	// there is none.
 	DeadLetter DeadLetter
@@ -48,7 +48,7 @@ func (m *Machine) LaneDetail(id GroupID, repo []byte, now int64) (x LaneDetail, 
 		return x, err
 	}
 	if l.token != 0 {
-		x.Holder, x.LeasedMs, x.Progress = l.leaseholder(), l.leasedMs, l.heads[l.leaseRank].seq != x.Next.Seq
+		x.Holder, x.LeasedMs, x.PartlySettled = l.leaseholder(), l.leasedMs, l.heads[l.leaseRank].seq != x.Next.Seq
 	}
 	x.Count = m.beginCount(g, r, l)
 	if l.blockedSeq != 0 {

@@ -23,7 +23,7 @@ func (w *SpilledView) Scan(lower, upper []byte, visit func(key, value []byte) bo
 	if err != nil {
 		return err
 	}
-	s := standaloneScan{w: w, m: m, lower: lower, upper: upper, visit: visit}
+	s := spilledViewScan{w: w, m: m, lower: lower, upper: upper, visit: visit}
 	from, upTo := m.spilled, m.applied
 	if from >= upTo {
 		return s.emitStored(lower, upper)
@@ -46,7 +46,7 @@ func (w *SpilledView) Scan(lower, upper []byte, visit func(key, value []byte) bo
 	return nil
 }
 
-type standaloneScan struct {
+type spilledViewScan struct {
 	w            *SpilledView
 	m            *Machine
 	lower, upper []byte
@@ -55,14 +55,14 @@ type standaloneScan struct {
 }
 
 // emit visits one record if it is in the requested range.
-func (s *standaloneScan) emit(key, value []byte) {
+func (s *spilledViewScan) emit(key, value []byte) {
 	if bytes.Compare(key, s.lower) >= 0 && (s.upper == nil || bytes.Compare(key, s.upper) < 0) {
 		s.stopped = !s.visit(key, value)
 	}
 }
 
 // emitStored visits the stored records in [from, to) that are in the requested range.
-func (s *standaloneScan) emitStored(from, to []byte) error {
+func (s *spilledViewScan) emitStored(from, to []byte) error {
 	if bytes.Compare(from, s.lower) < 0 {
 		from = s.lower
 	}
@@ -79,7 +79,7 @@ func (s *standaloneScan) emitStored(from, to []byte) error {
 }
 
 // emitSpill visits the spill records that Spill would write for the entries first to last.
-func (s *standaloneScan) emitSpill(first, last uint64) error {
+func (s *spilledViewScan) emitSpill(first, last uint64) error {
 	var eff Effects
 	var records []writeOp
 	for index := first; index <= last && !s.stopped; index++ {

@@ -25,7 +25,7 @@ type WorkerResult struct {
 const (
 	resultCompressed = 1 << 0
 	resultHasID      = 1 << 1
-	resultMoved      = 1 << 2 // only in the state: the result is stored under another sequence
+	resultRedirect   = 1 << 2 // only in the state: the result is stored under another sequence
 )
 
 // Append encodes x for SettleResult.Result.
@@ -59,7 +59,7 @@ func (x *WorkerResult) Decode(b []byte) error {
 	if flags&resultHasID != 0 {
 		x.ID, x.ContentCRC = d.bytes(), d.uint32()
 	}
-	if d.err == nil && flags >= resultMoved {
+	if d.err == nil && flags >= resultRedirect {
 		return errResultFlags
 	}
 	if d.err == nil {
@@ -101,7 +101,7 @@ func (m *Machine) storeResult(g *group, r *repo, rank Rank, l *lane, q *SettleRe
 		}
 	}
 	// Store redirects, so that the result is also found under the packet's earlier sequences.
-	b = binary.AppendUvarint(append(m.vbuf[:0], version1, resultMoved), uint64(until))
+	b = binary.AppendUvarint(append(m.vbuf[:0], version1, resultRedirect), uint64(until))
 	m.vbuf = binary.AppendUvarint(b, uint64(q.Seq))
 	for _, seq := range before {
 		m.eff.set(m.keyResult(in, g.cfg.ID, r.id, seq), m.vbuf)
@@ -186,10 +186,10 @@ func (m *Machine) readResult(id GroupID, repo []byte, seq Seq, x *Result) (moved
 		}
 		d := decoder{b: v}
 		version, flags, until := d.byte(), d.byte(), int64(d.uvarint())
-		if flags == resultMoved {
+		if flags == resultRedirect {
 			moved = Seq(d.uvarint())
 		}
-		if d.err != nil || version != version1 || flags&^(resultCompressed|resultMoved) != 0 {
+		if d.err != nil || version != version1 || flags&^(resultCompressed|resultRedirect) != 0 {
 			return 0, &CorruptError{cloneKey(key), "result"}
 		}
 		if moved == 0 {

@@ -157,7 +157,7 @@ func TestLeftDecodesWhatItEncoded(t *testing.T) {
 		if err := got.Decode(b); err != nil || fmt.Sprint(got) != fmt.Sprint(x) {
 			t.Errorf("%d: %+v became %+v: %v", i, x, got, err)
 		}
-		if err := got.Decode(append([]byte{resultMoved}, b[1:]...)); err == nil {
+		if err := got.Decode(append([]byte{resultRedirect}, b[1:]...)); err == nil {
 			t.Errorf("%d: unknown flags decode", i)
 		}
 	}
