@@ -113,9 +113,9 @@ func (e *Engine) checkFreshReplica(g *raftGroup, fresh bool) error {
 // EndStartupHold ends the hold of Config.HoldAtStart. Call it when every reachable node has
 // reported its record. It does not block.
 func (e *Engine) EndStartupHold() {
-	e.admitted.Store(true)
+	e.startupHoldEnded.Store(true)
 	for _, g := range e.allGroups() {
-		g.post(func(in *groupInput) { in.admit = true })
+		g.post(func(in *groupInput) { in.endStartupHold = true })
 	}
 }
 
@@ -126,8 +126,8 @@ func (e *Engine) sendStartupChecks(g *raftGroup) {
 	known := slices.Clone(e.ownAcked)
 	e.mu.Unlock()
 	g.postOwnAcked(known)
-	if e.admitted.Load() {
-		g.post(func(in *groupInput) { in.admit = true })
+	if e.startupHoldEnded.Load() {
+		g.post(func(in *groupInput) { in.endStartupHold = true })
 	}
 }
 

@@ -20,12 +20,12 @@ func TestAddGroupPassesSettingsOn(t *testing.T) {
 		c := r.coreConfig(a, replica.Start{})
 		r.equal("core", all(c.Group, c.ID, c.ElectionTicks, c.HeartbeatTicks, c.HoldAtStart, c.StartedAt, c.DelayCommits), all(3, 1, 17, 4, true, 77, false))
 		r.equal("late commits if not watched", r.coreConfig(b, replica.Start{}).DelayCommits, true)
-		r.equal("groups", all(r.Groups(), r.Ranges(), r.Acked(), a.driver != b.driver), "[[2 3] [{2 [0 2] [0 3]} {3 [0 3] [0 4]}] [{2 5 4}] true]")
+		r.equal("groups", all(r.Groups(), r.KeyRanges(), r.Acked(), a.driver != b.driver), "[[2 3] [{2 [0 2] [0 3]} {3 [0 3] [0 4]}] [{2 5 4}] true]")
 		r.is(r.AddGroup(3, 1, a.sm), errAlreadyRunning)
 		r.CheckAcked([]replica.Acked{{Replica: 1, Term: 5, Index: 5}, {Replica: 9, Term: 5, Index: 1}})
 		r.EndStartupHold()
 		for _, g := range []*raftGroup{a, r.add(4)} {
-			r.equal("reminders, admitted", all(g.inbox.in.ownAcked, g.inbox.in.admit), "[[{1 5 5}] true]")
+			r.equal("reminders, admitted", all(g.inbox.in.ownAcked, g.inbox.in.endStartupHold), "[[{1 5 5}] true]")
 		}
 		r.is(r.JoinGroup(5, 9, &tracedMachine{r: r, id: 5}), ErrRolledBack)
 		r.expect("sync")

@@ -93,7 +93,7 @@ func openBenchTransport(b *testing.B, k int, ports []net.Listener, gate *cluster
 	}
 	c.Address = func(n identity.NodeID) (string, bool) { return ports[n[1]].Addr().String(), true }
 	c.Receive, c.ReceiveSnapshot = gate.Receive, gate.ReceiveSnapshot
-	c.Unreachable, c.BeginBatch = gate.Unreachable, gate.BeginBatch
+	c.Unreachable, c.BeginBatch = gate.ReportUnreachable, gate.BeginBatch
 	way, err := transport.New(c)
 	if err != nil {
 		b.Fatal(err)

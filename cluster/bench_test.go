@@ -82,9 +82,9 @@ func (r *referenceMachine) Apply(e storage.Entry) (any, error) {
 	return nil, b.Commit()
 }
 
-func (r *referenceMachine) Settled(upTo uint64, _ bool) (uint64, error) { return upTo, nil }
+func (r *referenceMachine) SpillableIndex(upTo uint64, _ bool) (uint64, error) { return upTo, nil }
 
-func (r *referenceMachine) Standalone(state storage.Reader, _ func(uint64) ([]byte, error)) storage.Reader {
+func (r *referenceMachine) SpilledView(state storage.Reader, _ func(uint64) ([]byte, error)) storage.Reader {
 	return state
 }
 

@@ -118,7 +118,7 @@ func TestOnlyCopyIsCutPastDamage(t *testing.T) {
 func TestDamageFoundByTheStoreQuarantines(t *testing.T) {
 	n := openMemory(t, memstore.New(), memstore.New())
 	term := n.leader(0)
-	if r := n.engine.Ranges(); len(r) != 1 || r[0].Group != 0 || string(r[0].Lower) >= string(r[0].Upper) {
+	if r := n.engine.KeyRanges(); len(r) != 1 || r[0].Group != 0 || string(r[0].Lower) >= string(r[0].Upper) {
 		t.Fatalf("%+v", r)
 	}
 	n.engine.ReportDamage(storage.Damage{Group: 7, Err: storage.ErrCorrupt}) // an unknown group

@@ -92,7 +92,7 @@ func (d *raftDriver) runGuarded(g *raftGroup) {
 			g.fail(raftPanicError(g, v))
 		}
 		if g.failure.Load() != nil {
-			g.refuse(d.in)
+			g.failRequests(d.in)
 			g.readRounds.fail(g.stoppedErr())
 			g.declineSnapshot()
 		}
@@ -124,15 +124,15 @@ func (d *raftDriver) runGroup(g *raftGroup) {
 		d.campaign(g)
 	}
 	d.propose(g, &d.in)
-	if d.in.handover {
+	if d.in.handOverLeadership {
 		d.in.transferTo = g.core.Successor()
 	}
 	if len(d.in.confChanges) > 0 || d.in.transferTo != 0 {
 		d.proposeConfChanges(g, &d.in)
 	}
 	d.startReadRound(g, &d.in)
-	if d.in.truncate > 0 {
-		d.truncate(g, d.in.truncate, d.in.floor)
+	if d.in.truncateTo > 0 {
+		d.truncate(g, d.in.truncateTo, d.in.truncateFloor)
 	}
 	d.dispatchJobs(g, d.in.ticks > 0 && g.leaderTerm.Load() != 0)
 	if d.in.persistCommit {
@@ -160,7 +160,7 @@ func (d *raftDriver) runStartupChecks(g *raftGroup, in *groupInput) error {
 			return err
 		}
 	}
-	if in.admit {
+	if in.endStartupHold {
 		g.core.EndStartupHold()
 	}
 	return nil

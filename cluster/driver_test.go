@@ -123,7 +123,7 @@ func TestLeaderStatusAndMetrics(t *testing.T) {
 			"[1 1 true true 6 7 7 6 8 voters [1 2 3] [{5 5} {6 6}]]")
 		r.equal("progress", s.Progress, "[{2 7 false true false} {3 0 false false true}]")
 		r.equal("sizes", all(s.LogBytes > 100, s.CacheBytes > 100, g.sizes.retained()), all(true, true, envelope.Size))
-		r.equal("alone", all(r.Alone(0), r.Alone(9)), all(false, true))
+		r.equal("alone", all(r.HasNoOtherReplica(0), r.HasNoOtherReplica(9)), all(false, true))
 		for name, want := range map[string]int{
 			"proposals_total": 2, "entries_applied_total": 2, "apply_seconds": 2, "log_entries_total": 3, "log_sync_seconds": 4, "log_batch_bytes": 4,
 		} {
@@ -155,10 +155,10 @@ func TestInboxLimits(t *testing.T) {
 		r.expect("read dropped", "change dropped")
 		r.Receive(0, make([]*pb.Message, maxMessages-1))
 		r.Receive(0, make([]*pb.Message, 2))
-		r.Unreachable(0, 999) // ignored by a follower
+		r.ReportUnreachable(0, 999) // ignored by a follower
 		g.leaderTerm.Store(6)
 		for i := range storage.ReplicaID(4 * maxUnreachable) {
-			r.Unreachable(0, i/2)
+			r.ReportUnreachable(0, i/2)
 		}
 		in := g.inbox.take()
 		r.equal("messages, unreachable replicas", all(len(in.messages), len(in.unreachable), in.unreachable[:3]), all(maxMessages, maxUnreachable, "[0 1 2]"))
@@ -203,7 +203,7 @@ func TestGateAndFlushes(t *testing.T) {
 		lived := func(_ storage.RaftGroupID, id storage.ReplicaID) bool { return id == 2 }
 		gate.BeginBatch()()
 		gate.Receive(0, nil)
-		gate.Unreachable(0, 2)
+		gate.ReportUnreachable(0, 2)
 		gate.ReportExit(lived)
 		r.is(gate.ReceiveSnapshot(identity.NodeID{}, 0, nil, nil), errNoEngine)
 		gate.Open(r.Engine)

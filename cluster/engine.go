@@ -49,8 +49,8 @@ type Engine struct {
 
 	// ownAcked is how far this node's replicas acknowledged their logs, according to other nodes;
 	// guarded by mu. admitted is set when the hold of Config.HoldAtStart has ended.
-	ownAcked []replica.Acked
-	admitted atomic.Bool
+	ownAcked         []replica.Acked
+	startupHoldEnded atomic.Bool
 }
 
 // groupSet is immutable.
@@ -68,7 +68,7 @@ func Open(cfg Config) (*Engine, error) {
 		cfg: cfg, transport: cfg.Transport, openedAt: time.Now(),
 		quit: make(chan struct{}), ended: make(chan struct{}), receiveSemaphore: make(chan struct{}, 1),
 	}
-	e.awake = newAwakeClock(e.now, time.Duration(cfg.HeartbeatTicks)*cfg.Tick)
+	e.awake = newAwakeClock(e.sinceOpen, time.Duration(cfg.HeartbeatTicks)*cfg.Tick)
 	e.groups.Store(&groupSet{})
 	var err error
 	if e.metrics, err = newMetrics(cfg.Registerer, e.countQuarantined, e.maxHoldPressure, e.longestCurrentApply); err != nil {
@@ -130,7 +130,7 @@ func (e *Engine) shutdown() {
 	e.applier.shutdown(groups)
 	e.snapshotSender.shutdown()
 	for _, g := range groups {
-		g.refuse(g.inbox.close())
+		g.failRequests(g.inbox.close())
 		g.waiters.close(ErrUnknown)
 		g.readRounds.fail(ErrStopped)
 		g.confirmedReads.fail(ErrStopped)
@@ -241,8 +241,8 @@ func withoutAppends(messages []*pb.Message) []*pb.Message {
 	return slices.DeleteFunc(messages, func(m *pb.Message) bool { return m.GetType() == pb.MsgApp })
 }
 
-// Unreachable reports that a message of group g to replica to was dropped. It does not block.
-func (e *Engine) Unreachable(g storage.RaftGroupID, to storage.ReplicaID) {
+// ReportUnreachable reports that a message of group g to replica to was dropped. It does not block.
+func (e *Engine) ReportUnreachable(g storage.RaftGroupID, to storage.ReplicaID) {
 	gr := e.group(g)
 	if gr == nil || gr.leaderTerm.Load() == 0 {
 		return // only a leader tracks the other replicas
@@ -347,5 +347,5 @@ func (e *Engine) releaseFlush() bool {
 	return last
 }
 
-// now returns the monotonic time since Open.
-func (e *Engine) now() time.Duration { return time.Since(e.openedAt) }
+// sinceOpen returns the monotonic time since Open.
+func (e *Engine) sinceOpen() time.Duration { return time.Since(e.openedAt) }

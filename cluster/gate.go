@@ -38,10 +38,10 @@ func (g *Gate) BeginBatch() (end func()) {
 	return func() { e.releaseFlush() }
 }
 
-// Unreachable forwards to Engine.Unreachable.
-func (g *Gate) Unreachable(id storage.RaftGroupID, to storage.ReplicaID) {
+// ReportUnreachable forwards to Engine.ReportUnreachable.
+func (g *Gate) ReportUnreachable(id storage.RaftGroupID, to storage.ReplicaID) {
 	if e := g.engine.Load(); e != nil {
-		e.Unreachable(id, to)
+		e.ReportUnreachable(id, to)
 	}
 }
 

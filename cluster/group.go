@@ -266,16 +266,16 @@ func (g *raftGroup) fail(err error) {
 	if term := g.leaderTerm.Swap(0); term != 0 {
 		e.applier.notifyLeadershipLost(g, term)
 	}
-	g.refuse(g.inbox.close())
+	g.failRequests(g.inbox.close())
 	g.waiters.close(ErrUnknown)
 	g.confirmedReads.fail(g.stoppedErr())
 	// The driver owns the open read rounds. Schedule the group so that the driver fails them.
 	g.driver.schedule(g)
 }
 
-// refuse fails the requests in an input that the driver will not process. Requests that were
+// failRequests fails the requests in an input that the driver will not process. Requests that were
 // already handled are zero values.
-func (g *raftGroup) refuse(in groupInput) {
+func (g *raftGroup) failRequests(in groupInput) {
 	for _, p := range in.proposals {
 		if p.done != nil {
 			p.done(nil, g.stoppedErr())

@@ -93,17 +93,17 @@ func TestFullFollower(t *testing.T) {
 // Reports of lost messages are accepted at any time and for any replica.
 func TestUnreachable(t *testing.T) {
 	var gate cluster.Gate
-	gate.Unreachable(0, 22)
+	gate.ReportUnreachable(0, 22)
 	c := newTestCluster(t).growToThree()
 	c.propose(1)
 	for k, n := range c.nodes {
 		if k == 1 {
 			gate.Open(n.engine)
-			gate.Unreachable(0, 22)
+			gate.ReportUnreachable(0, 22)
 		}
 		for _, id := range []storage.ReplicaID{11, 22, 33, 99} {
-			n.engine.Unreachable(0, id)
-			n.engine.Unreachable(7, id)
+			n.engine.ReportUnreachable(0, id)
+			n.engine.ReportUnreachable(7, id)
 		}
 		n.engine.Receive(0, []*pb.Message{})
 	}

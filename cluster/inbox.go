@@ -11,26 +11,26 @@ import (
 
 // groupInput is the input that a group has accumulated for its driver's next pass.
 type groupInput struct {
-	proposals       []proposal
-	proposalBytes   int
-	reads           []func(uint64, error)
-	messages        []*pb.Message
-	appended        []*replica.AppendJob
-	applied         []*replica.ApplyJob
-	ticks           int
-	campaign        bool
-	truncate        uint64
-	floor           uint64 // replicas that lack entries up to this index get a snapshot
-	confChanges     []confProposal
-	transferTo      storage.ReplicaID
-	handover        bool
-	snapshotReports []snapshotReport
-	unreachable     []storage.ReplicaID // replicas to which messages were dropped
-	exitedLeader    storage.ReplicaID   // a leader whose process has ended
-	snapshot        *stagedSnapshot
-	ownAcked        []replica.Acked        // what this replica acknowledged, according to other nodes
-	admit           bool                   // end the hold of Config.HoldAtStart
-	committedTerms  []replica.CommittedLog // the group's committed terms, for a replica without a leader
+	proposals          []proposal
+	proposalBytes      int
+	reads              []func(uint64, error)
+	messages           []*pb.Message
+	appended           []*replica.AppendJob
+	applied            []*replica.ApplyJob
+	ticks              int
+	campaign           bool
+	truncateTo         uint64
+	truncateFloor      uint64 // replicas that lack entries up to this index get a snapshot
+	confChanges        []confProposal
+	transferTo         storage.ReplicaID
+	handOverLeadership bool
+	snapshotReports    []snapshotReport
+	unreachable        []storage.ReplicaID // replicas to which messages were dropped
+	exitedLeader       storage.ReplicaID   // a leader whose process has ended
+	snapshot           *stagedSnapshot
+	ownAcked           []replica.Acked        // what this replica acknowledged, according to other nodes
+	endStartupHold     bool                   // end the hold of Config.HoldAtStart
+	committedTerms     []replica.CommittedLog // the group's committed terms, for a replica without a leader
 	// persistCommit requests a write of the commit index.
 	persistCommit bool
 }
@@ -60,7 +60,7 @@ const (
 type groupInbox struct {
 	mu        sync.Mutex
 	in        groupInput
-	spare     groupInput
+	recycled  groupInput
 	scheduled bool
 	closed    bool
 }
@@ -70,7 +70,7 @@ func (b *groupInbox) take() groupInput {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	in := b.in
-	b.in, b.spare, b.scheduled = b.spare, groupInput{}, false
+	b.in, b.recycled, b.scheduled = b.recycled, groupInput{}, false
 	return in
 }
 
@@ -84,7 +84,7 @@ func (b *groupInbox) recycle(in groupInput) {
 	clear(in.applied)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.spare = groupInput{
+	b.recycled = groupInput{
 		proposals: in.proposals[:0], reads: in.reads[:0], messages: in.messages[:0],
 		appended: in.appended[:0], applied: in.applied[:0],
 	}

@@ -150,7 +150,7 @@ func (w *logWriter) commit(batch *storage.LogBatch, sync bool, entries int) erro
 	m := w.engine.metrics
 	m.logBatchBytes.Observe(float64(batch.Len()))
 	m.logEntries.Add(float64(entries))
-	begin := w.engine.now()
+	begin := w.engine.sinceOpen()
 	w.writeStart.Store(int64(w.engine.awake.now()) + 1)
 	err := batch.Commit(sync)
 	w.writeStart.Store(0)
@@ -158,7 +158,7 @@ func (w *logWriter) commit(batch *storage.LogBatch, sync bool, entries int) erro
 		return fmt.Errorf("write raft log: %w", err)
 	}
 	if sync {
-		m.logSync.Observe((w.engine.now() - begin).Seconds())
+		m.logSync.Observe((w.engine.sinceOpen() - begin).Seconds())
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func TestLogWriterOverwritesInOnePass(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.Log = log
 	e := &Engine{cfg: cfg, metrics: m}
-	e.awake = newAwakeClock(e.now, time.Second)
+	e.awake = newAwakeClock(e.sinceOpen, time.Second)
 	w := newLogWriter(e)
 	g := &raftGroup{id: 3}
 	batch := log.NewBatch()

@@ -21,9 +21,9 @@ func (e *Engine) ReportDamage(d storage.Damage) {
 	}
 }
 
-// Ranges returns the key ranges of all groups on this node. It can serve as
+// KeyRanges returns the key ranges of all groups on this node. It can serve as
 // storage.StateConfig.Groups, and may be called at any time.
-func (e *Engine) Ranges() []storage.RaftGroupRange {
+func (e *Engine) KeyRanges() []storage.RaftGroupRange {
 	var out []storage.RaftGroupRange
 	for _, g := range e.allGroups() {
 		lower, upper := g.sm.KeyRange()

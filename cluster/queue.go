@@ -9,10 +9,10 @@ import (
 // limit of its own: raft's limits on uncommitted and unapplied entries bound the queues between
 // driver, log writer and apply loop.
 type workQueue[T any] struct {
-	mu     sync.Mutex
-	items  []T
-	spare  []T
-	wakeup chan struct{}
+	mu       sync.Mutex
+	items    []T
+	recycled []T
+	wakeup   chan struct{}
 }
 
 func newWorkQueue[T any]() workQueue[T] { return workQueue[T]{wakeup: make(chan struct{}, 1)} }
@@ -58,7 +58,7 @@ func (q *workQueue[T]) take() []T {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	items := q.items
-	q.items, q.spare = q.spare, nil
+	q.items, q.recycled = q.recycled, nil
 	return items
 }
 
@@ -67,7 +67,7 @@ func (q *workQueue[T]) recycle(items []T) {
 	clear(items)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.spare = items[:0]
+	q.recycled = items[:0]
 }
 
 // wait blocks until the consumer is woken. It returns false once quit is closed.

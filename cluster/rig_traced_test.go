@@ -171,11 +171,11 @@ func (m *tracedMachine) Spill(upTo uint64, budget int, _ func(uint64) ([]byte, e
 	return m.spill(upTo, budget)
 }
 
-func (m *tracedMachine) Standalone(r storage.Reader, _ func(uint64) ([]byte, error)) storage.Reader {
+func (m *tracedMachine) SpilledView(r storage.Reader, _ func(uint64) ([]byte, error)) storage.Reader {
 	return r
 }
 
-func (m *tracedMachine) Settled(upTo uint64, patient bool) (uint64, error) {
+func (m *tracedMachine) SpillableIndex(upTo uint64, patient bool) (uint64, error) {
 	if err := m.r.note("settled", upTo, patient); err != nil || m.settled == nil {
 		return upTo, err
 	}

@@ -93,7 +93,7 @@ func TestGatePassesNothingUntilOpened(t *testing.T) {
 			g.leaderTerm.Store(6)
 			end := gate.BeginBatch()
 			gate.Receive(0, []*pb.Message{m})
-			gate.Unreachable(0, 3)
+			gate.ReportUnreachable(0, 3)
 			gate.ReportExit(func(storage.RaftGroupID, storage.ReplicaID) bool { return true })
 			r.equal("holds, messages, losses", all(r.flushHolds.Load()-held, len(g.inbox.in.messages), len(g.inbox.in.unreachable)), all(opened, opened, opened))
 			r.is(gate.ReceiveSnapshot(identity.NodeID{}, 0, m, nil), want)

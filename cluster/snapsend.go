@@ -77,7 +77,7 @@ func (s *snapshotSender) send(req snapshotRequest) error {
 		return p.err
 	}
 	req.m.Snapshot = replica.SnapshotOf(p.at, p.conf, req.group.status.Load().Terms)
-	return s.stream(req, req.group.sm.Standalone(p.state, req.group.readEntry))
+	return s.stream(req, req.group.sm.SpilledView(p.state, req.group.readEntry))
 }
 
 // checkStillNeeded returns an error if sending should stop: the engine is stopping, the leadership

@@ -126,7 +126,7 @@ func (a *applier) spillOnce(s *spillRequest) (done bool, err error) {
 	err = catchPanic(func() (err error) {
 		before := s.upTo
 		if s.cheapUpTo != 0 {
-			if s.upTo, err = g.sm.Settled(s.cheapUpTo, s.canWait); err != nil {
+			if s.upTo, err = g.sm.SpillableIndex(s.cheapUpTo, s.canWait); err != nil {
 				return err
 			}
 		}

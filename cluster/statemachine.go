@@ -46,17 +46,17 @@ type StateMachine interface {
 	// payloads that it has read so far and returns that error.
 	Spill(upTo uint64, budget int, read func(index uint64) ([]byte, error)) (reached uint64, copied int, err error)
 
-	// Standalone wraps r, a snapshot of the state, so that it reads as if all applied entries were
-	// spilled. The result is enough for a replica without a log. read is as in Spill. Standalone is
+	// SpilledView wraps r, a snapshot of the state, so that it reads as if all applied entries were
+	// spilled. The result is enough for a replica without a log. read is as in Spill. SpilledView is
 	// called from any goroutine and may use only its arguments.
-	Standalone(r storage.Reader, read func(index uint64) ([]byte, error)) storage.Reader
+	SpilledView(r storage.Reader, read func(index uint64) ([]byte, error)) storage.Reader
 
-	// Settled returns the highest index, at most upTo, up to which a spill is cheap because almost
+	// SpillableIndex returns the highest index, at most upTo, up to which a spill is cheap because almost
 	// all payloads are settled. It is called between entries and must be fast. It may stop early:
 	// after a spill up to the returned index it is called again with the same upTo, and "almost
 	// all" then applies to these calls together. canWait means that the log has space, so it is
 	// better to wait than to copy payloads that will soon be settled.
-	Settled(upTo uint64, canWait bool) (index uint64, err error)
+	SpillableIndex(upTo uint64, canWait bool) (index uint64, err error)
 	// Durable reports whether r has an applied index of at least upTo and all payloads spilled up
 	// to that index. It is called concurrently with Apply and may read only r.
 	Durable(r storage.Reader, upTo uint64) (bool, error)

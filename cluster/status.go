@@ -69,9 +69,9 @@ func (e *Engine) Status(id storage.RaftGroupID) Status {
 	return out
 }
 
-// Alone reports whether this node has no other replica of group g to send entries to: either its
+// HasNoOtherReplica reports whether this node has no other replica of group g to send entries to: either its
 // replica is the group's only one, or it has no replica of the group.
-func (e *Engine) Alone(g storage.RaftGroupID) bool {
+func (e *Engine) HasNoOtherReplica(g storage.RaftGroupID) bool {
 	gr := e.group(g)
 	return gr == nil || gr.status.Load().Alone
 }

@@ -34,7 +34,7 @@ func newTicker(e *Engine) *ticker {
 
 func (t *ticker) loop() {
 	every := t.engine.cfg.Tick
-	last, ticks := t.engine.now(), 1 // the number of ticks to count when the timer fires
+	last, ticks := t.engine.sinceOpen(), 1 // the number of ticks to count when the timer fires
 	timer := time.NewTimer(every)
 	defer timer.Stop()
 	for {
@@ -42,7 +42,7 @@ func (t *ticker) loop() {
 		case <-t.engine.quit:
 			return
 		case <-t.wakeup:
-			ticks = min(ticks, int((t.engine.now()-last)/every)+1)
+			ticks = min(ticks, int((t.engine.sinceOpen()-last)/every)+1)
 			timer.Reset(t.phase)
 			continue
 		case <-timer.C:
@@ -54,7 +54,7 @@ func (t *ticker) loop() {
 		for range ticks { // a stall adds no ticks: this node could not receive heartbeats during it
 			t.tickGroups()
 		}
-		last, ticks = t.engine.now(), 1
+		last, ticks = t.engine.sinceOpen(), 1
 		wait := every
 		if t.tryIdle() {
 			ticks, wait = t.untilHeartbeat()
@@ -144,7 +144,7 @@ func (t *ticker) checkLogWriter() {
 func (t *ticker) handOver() (groups int) {
 	for _, g := range t.engine.allGroups() {
 		if g.leaderTerm.Load() != 0 && !g.status.Load().SoleVoter {
-			g.post(func(in *groupInput) { in.handover = true })
+			g.post(func(in *groupInput) { in.handOverLeadership = true })
 			groups++
 		}
 	}

@@ -44,7 +44,7 @@ func (silentTransport) Flush() {}
 func idleEngine() (*Engine, *raftGroup) {
 	e := &Engine{cfg: Config{Tick: 50 * time.Millisecond, HeartbeatTicks: 3, ElectionTicks: 100}, openedAt: time.Now()}
 	e.quit, e.transport = make(chan struct{}), silentTransport{}
-	e.ticker, e.writer, e.awake = newTicker(e), newLogWriter(e), newAwakeClock(e.now, time.Second)
+	e.ticker, e.writer, e.awake = newTicker(e), newLogWriter(e), newAwakeClock(e.sinceOpen, time.Second)
 	g := &raftGroup{engine: e, driver: newRaftDriver(e)}
 	g.deferTicks.Store(true)
 	g.status.Store(&publishedStatus{})
@@ -61,7 +61,7 @@ func TestTickerDozes(t *testing.T) {
 		go e.ticker.loop()
 		check := func(after time.Duration, want int) {
 			t.Helper()
-			time.Sleep(after - e.now())
+			time.Sleep(after - e.sinceOpen())
 			synctest.Wait()
 			g.inbox.mu.Lock()
 			defer g.inbox.mu.Unlock()

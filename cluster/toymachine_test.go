@@ -186,7 +186,7 @@ func (t *toyMachine) Apply(e storage.Entry) (any, error) {
 // settledScanEntries is how many entries Settled looks at.
 const settledScanEntries = 4
 
-func (t *toyMachine) Settled(upTo uint64, _ bool) (uint64, error) {
+func (t *toyMachine) SpillableIndex(upTo uint64, _ bool) (uint64, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := max(t.spilled, cluster.FirstIndex-1)
@@ -233,7 +233,7 @@ func (t *toyMachine) Spill(upTo uint64, budget int, read func(uint64) ([]byte, e
 	return i, copied, refused
 }
 
-func (t *toyMachine) Standalone(r storage.Reader, read func(uint64) ([]byte, error)) storage.Reader {
+func (t *toyMachine) SpilledView(r storage.Reader, read func(uint64) ([]byte, error)) storage.Reader {
 	return standaloneReader{r, t, read}
 }
 

@@ -84,7 +84,7 @@ func (t *truncator) truncate(g *raftGroup, upTo uint64) {
 		floor = g.sizes.floor(hold)
 	}
 	g.post(func(in *groupInput) {
-		in.truncate, in.floor = max(in.truncate, upTo), max(in.floor, floor)
+		in.truncateTo, in.truncateFloor = max(in.truncateTo, upTo), max(in.truncateFloor, floor)
 	})
 }
 
@@ -99,9 +99,9 @@ func (t *truncator) unpinLog(g *raftGroup) {
 
 // truncation is a planned truncation of one group's log.
 type truncation struct {
-	group *raftGroup
-	upTo  uint64
-	cheap bool // only as far as the entries are almost entirely settled
+	group       *raftGroup
+	upTo        uint64
+	settledOnly bool // only as far as the entries are almost entirely settled
 	// canWait means that the log has space for entries that may be settled soon.
 	canWait bool
 }
@@ -139,7 +139,7 @@ func (t *truncator) settledTruncations() []truncation {
 	for _, g := range groups {
 		// Keep the newest entries: workers are still handling them, and a spill would copy payloads
 		// that are about to be settled. On a full disk, do not wait for that.
-		c := truncation{group: g, upTo: g.applied.Load(), cheap: true}
+		c := truncation{group: g, upTo: g.applied.Load(), settledOnly: true}
 		if !diskFull {
 			c.upTo = g.sizes.indexLeaving(t.engine.cfg.SettledLogBytes / 2 / int64(len(groups)))
 			c.canWait = g.sizes.retained() < t.engine.cfg.GroupLogBytes
@@ -340,7 +340,7 @@ func (t *truncator) spill(truncations []truncation, diskFull bool) []truncation 
 	limit := t.cheapSpillBudget(diskFull)
 	for _, c := range truncations {
 		req := &spillRequest{group: c.group, upTo: c.upTo, done: done}
-		if c.cheap {
+		if c.settledOnly {
 			req.upTo, req.cheapUpTo, req.canWait, req.bytesLeft = 0, c.upTo, c.canWait, limit
 		}
 		t.engine.applier.requestSpill(req)

@@ -74,7 +74,7 @@ func TestTruncationStopsAtAnError(t *testing.T) {
 			r.failAt(at, errInjected)
 			r.running.Go(r.applier.loop)
 			r.truncator.runRound()
-			r.equal(at, all(r.take(), g.truncateTo.Load(), g.inbox.in.truncate, r.Status(0).Err != nil), want)
+			r.equal(at, all(r.take(), g.truncateTo.Load(), g.inbox.in.truncateTo, r.Status(0).Err != nil), want)
 			r.equal("asked for", g.sizes.requested, 10)
 		})
 	}
@@ -117,7 +117,7 @@ func TestLogKeptForOtherReplicas(t *testing.T) {
 		asked := func(upTo, floor int) {
 			r.t.Helper()
 			in := g.inbox.take()
-			r.equal("truncation, floor", all(in.truncate, in.floor), all(upTo, floor))
+			r.equal("truncation, floor", all(in.truncateTo, in.truncateFloor), all(upTo, floor))
 		}
 		g.truncateTo.Store(6)
 		r.truncator.retryTruncations()

@@ -190,11 +190,13 @@ func (s *Store) Spill(upTo uint64, _ int, _ func(uint64) ([]byte, error)) (uint6
 	return upTo, 0, nil
 }
 
-// Standalone implements cluster.StateMachine.
-func (s *Store) Standalone(r storage.Reader, _ func(uint64) ([]byte, error)) storage.Reader { return r }
+// SpilledView implements cluster.StateMachine.
+func (s *Store) SpilledView(r storage.Reader, _ func(uint64) ([]byte, error)) storage.Reader {
+	return r
+}
 
-// Settled implements cluster.StateMachine.
-func (s *Store) Settled(upTo uint64, _ bool) (uint64, error) { return upTo, nil }
+// SpillableIndex implements cluster.StateMachine.
+func (s *Store) SpillableIndex(upTo uint64, _ bool) (uint64, error) { return upTo, nil }
 
 // Durable implements cluster.StateMachine.
 func (s *Store) Durable(r storage.Reader, upTo uint64) (bool, error) {

@@ -19,7 +19,7 @@ func (m *Member) createTransport(id meta.ClusterID) (err error) {
 	c.Cluster, c.Feature, c.Format, c.Wall = id, featureLevel, m.cfg.Format, m.cfg.Wall
 	c.Listener, c.TLS, c.Dial = m.cfg.Listener, m.cfg.TLS, m.cfg.Dial
 	c.Resolve, c.Address, c.Admit = m.nodeOfReplica, m.transportAddress, m.admitPeer
-	c.Receive, c.ReceiveSnapshot, c.Unreachable = m.gate.Receive, m.gate.ReceiveSnapshot, m.gate.Unreachable
+	c.Receive, c.ReceiveSnapshot, c.Unreachable = m.gate.Receive, m.gate.ReceiveSnapshot, m.gate.ReportUnreachable
 	c.OnExit = m.onPeerExit
 	c.Acked, c.OnHello = m.ackedForHello, m.onHello
 	c.BeginBatch, c.Headroom = m.gate.BeginBatch, m.cfg.Headroom

@@ -251,7 +251,7 @@ func (n *node) createCluster(ctx context.Context, b *member.Membership) {
 func (n *node) startActors(b *member.Membership, x *nodeDeps) (err error) {
 	c := actors.DefaultConfig()
 	c.Partitions, c.HashSeed = int(b.Partitions), b.HashSeed
-	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.Alone, n.clock.NowMs
+	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.HasNoOtherReplica, n.clock.NowMs
 	c.Groups, c.ReportsForLeaderless = n.groupNames, n.member.ReportsForLeaderless
 	x.sizes.configureRelay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, x.reg); err != nil {
@@ -321,7 +321,7 @@ func (n *node) raiseClock() error {
 // before the engine exists.
 func (n *node) keyRanges() []storage.RaftGroupRange {
 	if e := n.startedEngine.Load(); e != nil {
-		return e.Ranges()
+		return e.KeyRanges()
 	}
 	return nil
 }
