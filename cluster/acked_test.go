@@ -182,7 +182,7 @@ func TestForgottenBehindASnapshot(t *testing.T) {
 	}
 	eventually(t, "the alarm", func() bool { return missing(n) != nil })
 	m := *missing(n)
-	if m.From > first || m.From+2 < first || m.Before || m.Commit < last || m.Last < last {
+	if m.From > first || m.From+2 < first || m.MayStartEarlier || m.Commit < last || m.Last < last {
 		t.Errorf("missing are %+v, forgotten were %d to %d", m, first, last)
 	}
 	if _, err := n.log.Entries(0, m.From, m.Last+1, 1<<20); err != nil {

@@ -157,7 +157,7 @@ func readStored(log *storage.Log, g storage.RaftGroupID, applied func() (uint64,
 			return f, err
 		}
 	}
-	if f.Install, err = installMarker(log, g, f.Replica); err != nil {
+	if f.InstallMarker, err = installMarker(log, g, f.Replica); err != nil {
 		return f, err
 	}
 	if f.Terms, err = storedTerms(log, g); err != nil {
@@ -207,9 +207,9 @@ func (e *Engine) persistStart(gr *raftGroup, s replica.Start) error {
 	case s.Fresh:
 		batch.PutReplica(storage.ReplicaRecord{Group: gr.id, Replica: gr.replica, State: storage.ReplicaLive, Truncated: s.Truncated})
 		batch.SetHardState(gr.id, s.HardState)
-	case s.Redo:
+	case s.RedoInstallLog:
 		batch.Reset(gr.id, s.Truncated, s.HardState)
-	case s.Drop:
+	case s.DropInstallMarker:
 		batch.DropInstallMarker(gr.id)
 	default:
 		batch.Discard()

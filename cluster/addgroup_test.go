@@ -78,7 +78,7 @@ func TestRemovalWaitsAndSuccessorClears(t *testing.T) {
 func TestMissingEntriesBelongToOneReplica(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		g := r.follower()
-		want := &DivergenceError{From: 6, Before: true, Commit: 7, Last: 8, Leader: 2, Term: 9}
+		want := &DivergenceError{From: 6, MayStartEarlier: true, Commit: 7, Last: 8, Leader: 2, Term: 9}
 		g.fail(fmt.Errorf("%600s: %w", "long", want))
 		r.expect("sync")
 		why, _ := storedQuarantine(r.cfg.Log, 0, 1)

@@ -24,7 +24,7 @@ const divergenceVersion = 1
 // or 0), Commit, Last, Leader and Term.
 func appendDivergence(b []byte, id storage.ReplicaID, c *DivergenceError) []byte {
 	before := uint64(0)
-	if c.Before {
+	if c.MayStartEarlier {
 		before = 1
 	}
 	b = append(b, divergenceVersion)
@@ -47,7 +47,7 @@ func parseDivergence(b []byte) (id storage.ReplicaID, c *DivergenceError, err er
 		v[i], b = field, b[n:]
 	}
 	return storage.ReplicaID(v[0]), &DivergenceError{
-		From: v[1], Before: v[2] == 1, Commit: v[3], Last: v[4], Leader: storage.ReplicaID(v[5]), Term: v[6],
+		From: v[1], MayStartEarlier: v[2] == 1, Commit: v[3], Last: v[4], Leader: storage.ReplicaID(v[5]), Term: v[6],
 	}, nil
 }
 

@@ -12,7 +12,7 @@ import (
 // is truncated or has an unknown version.
 func TestMissingRecord(t *testing.T) {
 	t.Parallel()
-	c := DivergenceError{From: 300, Before: true, Commit: 301, Last: 400, Leader: 17, Term: 1 << 20}
+	c := DivergenceError{From: 300, MayStartEarlier: true, Commit: 301, Last: 400, Leader: 17, Term: 1 << 20}
 	b := appendDivergence(nil, 5, &c)
 	if got := hex.EncodeToString(b); got != "0105ac0201ad02900311808040" {
 		t.Errorf("written: %s", got)

@@ -317,8 +317,8 @@ func (d *raftDriver) dispatchJobs(g *raftGroup, withProgress bool) {
 			break
 		}
 		worked = true
-		if jobs.Change != nil {
-			d.onLeaderChange(g, *jobs.Change)
+		if jobs.LeadershipChange != nil {
+			d.onLeaderChange(g, *jobs.LeadershipChange)
 			withProgress, leaderChanged = true, true
 		}
 		if jobs.Append != nil {
@@ -384,7 +384,7 @@ func (d *raftDriver) onLeaderChange(g *raftGroup, c replica.Leadership) {
 // error, so the original error is wrapped too: it shows whether the data is damaged.
 func raftPanicError(g *raftGroup, v any) error {
 	err := fmt.Errorf("raft panicked: %v\n%s", v, debug.Stack())
-	if fault := g.core.Fault(); fault != nil {
+	if fault := g.core.LastDiskError(); fault != nil {
 		err = fmt.Errorf("%w: %w", fault, err)
 	}
 	return err

@@ -59,7 +59,7 @@ func (i *snapshotInstall) step(step replica.InstallStep) error {
 		})
 	case replica.InstallReload:
 		return i.inApplyLoop(i.reload)
-	case replica.InstallAnswer:
+	case replica.InstallAcknowledge:
 		i.finish()
 		return nil
 	}

@@ -75,7 +75,7 @@ func TestComparedBeforeItIsDeleted(t *testing.T) {
 		n.mustPropose(0, term, packet(10, byte(i)))
 	}
 	s := n.engine.Status(0)
-	agreed := replica.CommittedLog{To: s.Commit, Terms: s.Terms, By: 99, Term: s.Term + 1}
+	agreed := replica.CommittedLog{To: s.Commit, Terms: s.Terms, Reporter: 99, Term: s.Term + 1}
 	for _, x := range []struct {
 		terms replica.Terms
 		from  uint64 // first lost entry; 0 if none

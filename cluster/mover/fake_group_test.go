@@ -134,7 +134,7 @@ func (t *fakeRaftGroup) input(view *meta.View) Input {
 		if id != t.leader {
 			in.Progress = append(in.Progress, replica.Progress{
 				Replica: id, Match: t.match[id], Active: t.lives(id),
-				Snapshot: t.lives(id) && t.match[id] == 0 && t.behind[id] == 0,
+				NeedsSnapshot: t.lives(id) && t.match[id] == 0 && t.behind[id] == 0,
 			})
 		}
 	}

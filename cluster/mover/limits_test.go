@@ -52,7 +52,7 @@ func TestLivenessLimits(t *testing.T) {
 	look(6000, true, "true true false")
 	in.Progress = in.Progress[1:]
 	look(6001, true, "false false false")
-	in.Progress[0].Match, in.Progress[1].Match, in.Progress[2].Snapshot = 68, 67, true
+	in.Progress[0].Match, in.Progress[1].Match, in.Progress[2].NeedsSnapshot = 68, 67, true
 	g := m.newPlanner(in)
 	equal(t, "caught up", "true false true false false", g.caughtUp(1), g.caughtUp(2), g.caughtUp(3), g.caughtUp(4), g.caughtUp(5))
 }

@@ -87,7 +87,7 @@ func (g *groupPlanner) progress(id storage.ReplicaID) (replica.Progress, bool) {
 // caughtUp reports whether a replica is at most MaxLag entries behind and needs no snapshot.
 func (g *groupPlanner) caughtUp(id storage.ReplicaID) bool {
 	p, ok := g.progress(id)
-	return id == g.in.Self || ok && !p.Snapshot && p.Match+g.m.cfg.MaxLag >= g.in.Commit
+	return id == g.in.Self || ok && !p.NeedsSnapshot && p.Match+g.m.cfg.MaxLag >= g.in.Commit
 }
 
 // ready reports whether a replica may become a voter or the leader.
@@ -111,7 +111,7 @@ func (g *groupPlanner) explainNotReady(id storage.ReplicaID) {
 	switch {
 	case !ok || !g.m.isAlive(g.in, id):
 		g.addWaitReason("%s is not responding", g.describeReplica(id))
-	case p.Snapshot:
+	case p.NeedsSnapshot:
 		g.addWaitReason("%s takes a snapshot", g.describeReplica(id))
 	case !g.caughtUp(id) && g.in.LogBytes != nil:
 		g.addWaitReason("%s is %s behind", g.describeReplica(id), formatBytes(g.in.LogBytes(p.Match)))

@@ -16,8 +16,8 @@ import (
 type DivergenceError struct {
 	// From is the first entry that differs. If Before is set, From is the first entry of the log,
 	// and truncated entries may differ too.
-	From   uint64
-	Before bool
+	From            uint64
+	MayStartEarlier bool
 	// Commit is the last entry that this replica knows to be committed. Last is the last entry of
 	// its log. The entries in between may have been acknowledged to clients too.
 	Commit, Last uint64
@@ -104,7 +104,7 @@ func (r *Replica) termAt(index uint64) (uint64, bool) {
 func (r *Replica) divergenceError(by storage.ReplicaID, term, from uint64) error {
 	first := r.log.truncated.Index + 1
 	return &DivergenceError{
-		From: max(from, first), Before: from < first, Commit: r.hardState.Commit, Last: r.log.written,
+		From: max(from, first), MayStartEarlier: from < first, Commit: r.hardState.Commit, Last: r.log.written,
 		Leader: by, Term: term,
 	}
 }
@@ -139,7 +139,7 @@ func (r *Replica) rejectAppend(m *pb.Message) error {
 // entries without having them.
 func (r *Replica) compareSnapshot(m *pb.Message) error {
 	in := InstallOf(m.GetSnapshot())
-	return r.CompareCommitted(CommittedLog{To: in.To.Index, Terms: in.Terms, By: storage.ReplicaID(m.GetFrom()), Term: m.GetTerm()})
+	return r.CompareCommitted(CommittedLog{To: in.To.Index, Terms: in.Terms, Reporter: storage.ReplicaID(m.GetFrom()), Term: m.GetTerm()})
 }
 
 // CommittedLog holds the terms of a group's committed entries, as reported by one of its replicas.
@@ -147,9 +147,9 @@ type CommittedLog struct {
 	// To is the index of the last of these entries.
 	To    uint64
 	Terms Terms
-	// By is the reporting replica, and Term is its current term.
-	By   storage.ReplicaID
-	Term uint64
+	// Reporter is the reporting replica, and Term is its current term.
+	Reporter storage.ReplicaID
+	Term     uint64
 }
 
 // CompareCommitted returns a *DivergenceError if this replica has committed entries that differ
@@ -171,11 +171,11 @@ func (r *Replica) CompareCommitted(a CommittedLog) error {
 		return nil
 	}
 	if upTo <= first {
-		return r.divergenceError(a.By, a.Term, first)
+		return r.divergenceError(a.Reporter, a.Term, first)
 	}
 	from := first + uint64(sort.Search(int(upTo-first), func(i int) bool { return differs(first + uint64(i)) }))
 	if from <= a.Terms[0].First {
 		from = first // earlier entries may differ too
 	}
-	return r.divergenceError(a.By, a.Term, from)
+	return r.divergenceError(a.Reporter, a.Term, from)
 }

@@ -11,7 +11,7 @@ import (
 type fastElection struct {
 	exitedLeader uint64
 	since        uint64 // the tick at which the exit was reported
-	rank, voters uint64 // this replica's turn, and the number of remaining voters
+	turn, voters uint64 // this replica's turn, and the number of remaining voters
 }
 
 // ReportExit reports that the process of replica id has certainly ended; it is not merely
@@ -35,7 +35,7 @@ func (r *Replica) ReportExit(id storage.ReplicaID) {
 	// The order of turns depends on the group, so that one node does not take over all leaderships
 	// of the ended node.
 	n := uint64(len(left))
-	r.fastElection = &fastElection{exitedLeader: uint64(id), since: r.ticks, rank: (uint64(at) + uint64(r.cfg.Group)) % n, voters: n}
+	r.fastElection = &fastElection{exitedLeader: uint64(id), since: r.ticks, turn: (uint64(at) + uint64(r.cfg.Group)) % n, voters: n}
 }
 
 // lateMessageTicks is how long messages that the ended leader had already sent may still arrive.
@@ -70,5 +70,5 @@ func (h *fastElection) isTurn(waited uint64) bool {
 		waited -= length * h.voters
 		length *= 2
 	}
-	return waited == length*h.rank+1
+	return waited == length*h.turn+1
 }

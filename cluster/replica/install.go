@@ -34,8 +34,8 @@ const (
 	InstallLog
 	// InstallReload makes the state machine reload its state.
 	InstallReload
-	// InstallAnswer calls [Replica.Appended], which acknowledges the snapshot to the leader.
-	InstallAnswer
+	// InstallAcknowledge calls [Replica.Appended], which acknowledges the snapshot to the leader.
+	InstallAcknowledge
 )
 
 // InstallSteps returns the steps in order. Clearing the log first would lose acknowledged entries
@@ -43,9 +43,9 @@ const (
 // data that a crash can still lose.
 func InstallSteps() []InstallStep {
 	if invariant.Broken(invariant.SnapshotOrder) {
-		return []InstallStep{InstallMark, InstallLog, InstallState, InstallReload, InstallAnswer}
+		return []InstallStep{InstallMark, InstallLog, InstallState, InstallReload, InstallAcknowledge}
 	}
-	return []InstallStep{InstallMark, InstallState, InstallLog, InstallReload, InstallAnswer}
+	return []InstallStep{InstallMark, InstallState, InstallLog, InstallReload, InstallAcknowledge}
 }
 
 // String returns the step's name, for logs and tests.

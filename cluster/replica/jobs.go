@@ -15,8 +15,8 @@ type Jobs struct {
 	Send []*pb.Message
 	// Reads holds confirmed reads. Each may be answered once its index is applied.
 	Reads []Read
-	// Change is set if the term, the leader or this replica's role has changed.
-	Change *Leadership
+	// LeadershipChange is set if the term, the leader or this replica's role has changed.
+	LeadershipChange *Leadership
 	// Snapshots holds messages for replicas that need truncated entries. The caller replaces each
 	// message's snapshot metadata with that of the state it sends. It reports success or failure
 	// with ReportSnapshot, unless the leadership has ended.

@@ -27,8 +27,8 @@ type logView struct {
 	start     Start
 	// snapshot returns the metadata for a replica that needs truncated entries.
 	snapshot func() *pb.Snapshot
-	// fault is the last disk error. Raft's panic keeps only its text.
-	fault error
+	// lastDiskError is the last disk error. Raft's panic keeps only its text.
+	lastDiskError error
 }
 
 var _ raft.Storage = (*logView)(nil)
@@ -106,8 +106,8 @@ func (l *logView) readErr(verb string, index uint64, err error) error {
 	case errors.Is(err, storage.ErrCompacted), index <= l.truncated.Index:
 		return raft.ErrCompacted
 	default:
-		l.fault = fmt.Errorf("%s %d of group %d: %w", verb, index, l.group, err)
-		return l.fault
+		l.lastDiskError = fmt.Errorf("%s %d of group %d: %w", verb, index, l.group, err)
+		return l.lastDiskError
 	}
 }
 

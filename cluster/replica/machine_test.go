@@ -55,7 +55,7 @@ func (m *testReplica) start(cacheBytes int64, join, held bool) error {
 	found := StoredState{
 		Recorded: m.disk.recorded, Replica: m.id, Truncated: m.disk.truncated,
 		HardState: m.disk.hard, Last: m.disk.last(), Applied: m.state.applied.Index, Conf: m.state.conf,
-		Install: m.disk.marker, Join: join,
+		InstallMarker: m.disk.marker, Join: join,
 	}
 	found.Terms, _ = ParseTerms(m.disk.terms)
 	start, err := Reconcile(m.id, found)
@@ -68,10 +68,10 @@ func (m *testReplica) start(cacheBytes int64, join, held bool) error {
 			start.Conf, err = ParseConf(m.state.conf)
 		}
 	}
-	if start.Redo {
+	if start.RedoInstallLog {
 		m.disk.reset(start.Truncated, start.HardState)
 	}
-	if start.Drop {
+	if start.DropInstallMarker {
 		m.disk.marker = storage.LogPosition{}
 	}
 	m.staged = nil

@@ -21,7 +21,7 @@ func (r *Replica) Ready() (Jobs, bool) {
 	rd := r.rn.Ready()
 	var jobs Jobs
 	sync := r.takeHardState(rd.HardState) || len(rd.Entries) > 0
-	jobs.Change = r.takeChange(rd)
+	jobs.LeadershipChange = r.takeChange(rd)
 	for _, m := range rd.Messages {
 		switch m.GetTo() {
 		case raft.LocalAppendThread:

@@ -251,5 +251,5 @@ func (r *Replica) Alone() bool { return r.SoleVoter() && len(r.conf.Learners) ==
 // Conf returns raft's current configuration, that of the last change reported to Applied.
 func (r *Replica) Conf() Conf { return *r.conf }
 
-// Fault returns the last disk error. Raft's panic keeps only its text.
-func (r *Replica) Fault() error { return r.log.fault }
+// LastDiskError returns the last disk error. Raft's panic keeps only its text.
+func (r *Replica) LastDiskError() error { return r.log.lastDiskError }

@@ -169,7 +169,7 @@ func TestCompareWithAgreedTerms(t *testing.T) {
 			{20, Terms{{6, 15}}, "{6 true 9 10 2 11}"},
 			{5, Terms{{4, 2}}, "{6 true 9 10 2 11}"},
 		} {
-			equal(t, fmt.Sprint(own, c), c.want, contradiction(r.CompareCommitted(CommittedLog{To: c.to, Terms: c.terms, By: 2, Term: 11})))
+			equal(t, fmt.Sprint(own, c), c.want, contradiction(r.CompareCommitted(CommittedLog{To: c.to, Terms: c.terms, Reporter: 2, Term: 11})))
 		}
 	}
 	s := restarted(t, nil).Status()
@@ -227,9 +227,9 @@ func TestLogViewForgetsWhatIsReplaced(t *testing.T) {
 	_, below := l.Entries(5, 7, 1)
 	_, above := l.Entries(8, 12, 1)
 	equal(t, "outside", "true true", errors.Is(below, raft.ErrCompacted), errors.Is(above, raft.ErrUnavailable))
-	equal(t, "truncated meanwhile", "true <nil>", errors.Is(l.readErr("read", 5, io.EOF), raft.ErrCompacted), r.Fault())
+	equal(t, "truncated meanwhile", "true <nil>", errors.Is(l.readErr("read", 5, io.EOF), raft.ErrCompacted), r.LastDiskError())
 	l.readErr("read", 6, storage.ErrCorrupt)
-	equal(t, "fault", "true", errors.Is(r.Fault(), storage.ErrCorrupt))
+	equal(t, "fault", "true", errors.Is(r.LastDiskError(), storage.ErrCorrupt))
 	l.install(storage.LogPosition{Index: 8, Term: 9})
 	equal(t, "installed", "0 9 8", l.cache.First(), r.Status().First, r.Status().Last)
 }
@@ -295,9 +295,9 @@ func TestVoteAndCommittedChangeAreSynced(t *testing.T) {
 func TestRedoneInstallKeepsOnlyACurrentVote(t *testing.T) {
 	for term, want := range map[uint64]string{6: "7 0 20", 7: "7 2 20", 8: "8 2 20"} {
 		s, err := Reconcile(1, StoredState{
-			Recorded: true, Replica: 1, Applied: 20, Install: storage.LogPosition{Index: 20, Term: 7}, HardState: storage.HardState{Term: term, Vote: 2},
+			Recorded: true, Replica: 1, Applied: 20, InstallMarker: storage.LogPosition{Index: 20, Term: 7}, HardState: storage.HardState{Term: term, Vote: 2},
 		})
-		equal(t, "hard state", want+" true false <nil>", s.HardState.Term, s.HardState.Vote, s.HardState.Commit, s.Redo, s.Drop, err)
+		equal(t, "hard state", want+" true false <nil>", s.HardState.Term, s.HardState.Vote, s.HardState.Commit, s.RedoInstallLog, s.DropInstallMarker, err)
 	}
 	for _, f := range []StoredState{{Applied: 1}, {HardState: storage.HardState{Vote: 1}}, {Last: storage.LogPosition{Index: 1}}, {Recorded: true, Replica: 1}, {Recorded: true, Replica: 2, Conf: []byte{0xff}}} {
 		_, err := Reconcile(2, f)

@@ -18,8 +18,8 @@ func (s *scriptRunner) ready(m *testReplica, out *strings.Builder) {
 		if !ok {
 			return
 		}
-		if jobs.Change != nil {
-			fmt.Fprintf(out, "change term=%d leader=%d leads=%t\n", jobs.Change.Term, jobs.Change.Leader, jobs.Change.Leads)
+		if jobs.LeadershipChange != nil {
+			fmt.Fprintf(out, "change term=%d leader=%d leads=%t\n", jobs.LeadershipChange.Term, jobs.LeadershipChange.Leader, jobs.LeadershipChange.Leads)
 		}
 		if jobs.Append != nil {
 			m.appends = append(m.appends, jobs.Append)

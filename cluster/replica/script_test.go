@@ -98,7 +98,7 @@ func (s *scriptRunner) run(d *datadriven.TestData, out *strings.Builder) error {
 		fmt.Fprintf(out, "%v; state %v\n", m.core.Conf(), m.conf())
 	case "progress":
 		for _, p := range m.core.Progress() {
-			fmt.Fprintf(out, "%d: match=%d learner=%t active=%t snapshot=%t\n", p.Replica, p.Match, p.Learner, p.Active, p.Snapshot)
+			fmt.Fprintf(out, "%d: match=%d learner=%t active=%t snapshot=%t\n", p.Replica, p.Match, p.Learner, p.Active, p.NeedsSnapshot)
 		}
 	case "ready":
 		s.ready(m, out)

@@ -28,8 +28,8 @@ type StoredState struct {
 	// Conf.Marshal, or empty if it never changed.
 	Applied uint64
 	Conf    []byte
-	// Install is the marker of an interrupted snapshot install, or zero.
-	Install storage.LogPosition
+	// InstallMarker is the marker of an interrupted snapshot install, or zero.
+	InstallMarker storage.LogPosition
 	// Terms is the last AppendJob.Terms written, or nil.
 	Terms Terms
 	// Join marks a new replica of an existing group, which starts empty and waits for a snapshot.
@@ -42,18 +42,18 @@ type Start struct {
 	// Fresh means that the creation record and HardState must be synced before the replica runs.
 	// The data of a removed replica must be deleted first.
 	Fresh bool
-	// Redo means that a snapshot was installed in the state but not in the log. InstallLog must be
+	// RedoInstallLog means that a snapshot was installed in the state but not in the log. InstallLog must be
 	// repeated, with Truncated and HardState, before the replica runs.
-	Redo bool
-	// Drop means that a snapshot was not installed, and its marker must be removed. Staged data is
+	RedoInstallLog bool
+	// DropInstallMarker means that a snapshot was not installed, and its marker must be removed. Staged data is
 	// deleted in any case.
-	Drop      bool
-	Truncated storage.LogPosition
-	HardState storage.HardState
-	Last      storage.LogPosition
-	Applied   uint64
-	Conf      Conf
-	Terms     Terms
+	DropInstallMarker bool
+	Truncated         storage.LogPosition
+	HardState         storage.HardState
+	Last              storage.LogPosition
+	Applied           uint64
+	Conf              Conf
+	Terms             Terms
 }
 
 // Reconcile decides whether replica id can start from f, and from which point. It returns
@@ -78,9 +78,9 @@ func Reconcile(id storage.ReplicaID, f StoredState) (Start, error) {
 	if f.Replica != id {
 		return Start{}, fmt.Errorf("start replica %d: the log belongs to replica %d: %w", id, f.Replica, ErrQuarantined)
 	}
-	s := Start{Drop: f.Install.Index != 0}
-	if s.Drop && f.Applied >= f.Install.Index {
-		s.Redo, s.Drop = true, false
+	s := Start{DropInstallMarker: f.InstallMarker.Index != 0}
+	if s.DropInstallMarker && f.Applied >= f.InstallMarker.Index {
+		s.RedoInstallLog, s.DropInstallMarker = true, false
 		f = afterInstall(f)
 	}
 	applied := f.Applied
@@ -116,10 +116,10 @@ func Reconcile(id storage.ReplicaID, f StoredState) (Start, error) {
 // clearing the vote is safe: if the hard state of the snapshot's term was not written, the replica
 // has neither voted nor acknowledged in that term.
 func afterInstall(f StoredState) StoredState {
-	f.Truncated, f.Last = f.Install, f.Install
-	f.HardState.Commit = f.Install.Index
-	if f.HardState.Term < f.Install.Term {
-		f.HardState.Term, f.HardState.Vote = f.Install.Term, 0
+	f.Truncated, f.Last = f.InstallMarker, f.InstallMarker
+	f.HardState.Commit = f.InstallMarker.Index
+	if f.HardState.Term < f.InstallMarker.Term {
+		f.HardState.Term, f.HardState.Vote = f.InstallMarker.Term, 0
 	}
 	return f
 }

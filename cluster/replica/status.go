@@ -44,8 +44,8 @@ type Progress struct {
 	Learner bool
 	// Active is set if the replica has sent a message within the last election timeout.
 	Active bool
-	// Snapshot is set if the replica is receiving a snapshot or needs one.
-	Snapshot bool
+	// NeedsSnapshot is set if the replica is receiving a snapshot or needs one.
+	NeedsSnapshot bool
 }
 
 // Status returns the replica's status as of the last Ready.
@@ -78,8 +78,8 @@ func (r *Replica) Progress() []Progress {
 		at, heard := r.lastHeard[id]
 		out = append(out, Progress{
 			Replica: storage.ReplicaID(id), Match: pr.Match, Learner: typ == raft.ProgressTypeLearner,
-			Active:   heard && r.ticks-at <= uint64(r.cfg.ElectionTicks),
-			Snapshot: pr.State == tracker.StateSnapshot || pr.Match < r.log.truncated.Index,
+			Active:        heard && r.ticks-at <= uint64(r.cfg.ElectionTicks),
+			NeedsSnapshot: pr.State == tracker.StateSnapshot || pr.Match < r.log.truncated.Index,
 		})
 	})
 	slices.SortFunc(out, func(a, b Progress) int { return cmp.Compare(a.Replica, b.Replica) })

@@ -102,7 +102,7 @@ func (w *world) isFlipPanic(v any) bool {
 		return false
 	}
 	g := w.group(w.flip.node, int(w.flip.group))
-	return g != nil && g.core != nil && errors.Is(g.core.Fault(), storage.ErrCorrupt)
+	return g != nil && g.core != nil && errors.Is(g.core.LastDiskError(), storage.ErrCorrupt)
 }
 
 // quarantine permanently stops the replica with the flipped bit, as the engine does.

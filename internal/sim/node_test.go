@@ -170,7 +170,7 @@ func (n *node) visiblyRolledBack(old *memstore.Store) (hurt []storage.RaftGroupI
 			continue // this group's log is unchanged
 		}
 		applied := n.appliedIn(states, g)
-		if !f.Recorded || f.Tombstone || f.Install.Index != 0 || f.Replica != x.Replica || applied <= f.Last.Index {
+		if !f.Recorded || f.Tombstone || f.InstallMarker.Index != 0 || f.Replica != x.Replica || applied <= f.Last.Index {
 			return nil
 		}
 		hurt = append(hurt, g)

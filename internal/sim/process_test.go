@@ -162,14 +162,14 @@ func (l *process) prepare(id storage.RaftGroupID, r storage.ReplicaID, join bool
 		}
 	}
 	w.must(l.states.DropStage(id))
-	b, some := l.logs.NewBatch(), start.Fresh || start.Redo || start.Drop
+	b, some := l.logs.NewBatch(), start.Fresh || start.RedoInstallLog || start.DropInstallMarker
 	switch {
 	case start.Fresh:
 		b.PutReplica(storage.ReplicaRecord{Group: id, Replica: r, State: storage.ReplicaLive, Truncated: start.Truncated})
 		b.SetHardState(id, start.HardState)
-	case start.Redo:
+	case start.RedoInstallLog:
 		b.Reset(id, start.Truncated, start.HardState)
-	case start.Drop:
+	case start.DropInstallMarker:
 		b.DropInstallMarker(id)
 	}
 	if some {
@@ -237,7 +237,7 @@ func readReplicaLog(logs *storage.Log, g storage.RaftGroupID) (f replica.StoredS
 	all, err := logs.InstallMarkers()
 	for _, i := range all {
 		if i.Group == g && i.Replica == f.Replica {
-			f.Install = i.To
+			f.InstallMarker = i.To
 		}
 	}
 	return f, err

@@ -76,8 +76,8 @@ func (g *raftGroup) drain() {
 			g.updateCalm()
 			return
 		}
-		if jobs.Change != nil {
-			g.onLeaderChange(*jobs.Change)
+		if jobs.LeadershipChange != nil {
+			g.onLeaderChange(*jobs.LeadershipChange)
 		}
 		if jobs.Append != nil && jobs.Append.Install != nil {
 			g.accepted = true

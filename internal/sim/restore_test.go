@@ -73,7 +73,7 @@ func (n *node) replicaIn(s *memstore.Store, g storage.RaftGroupID) storage.Repli
 	n.w.must(err)
 	f, err := readReplicaLog(logs, g)
 	n.w.must(err)
-	if !f.Recorded || f.Tombstone || f.Install.Index != 0 {
+	if !f.Recorded || f.Tombstone || f.InstallMarker.Index != 0 {
 		return 0
 	}
 	return f.Replica

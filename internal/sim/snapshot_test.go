@@ -167,7 +167,7 @@ func (g *raftGroup) installStep() bool {
 		}
 		g.applied, g.appliedAt, g.conf, g.truncation = to.Index, to, x.job.Install.Conf, nil
 		w.oracle.verify(g)
-	case replica.InstallAnswer:
+	case replica.InstallAcknowledge:
 		g.install, g.incoming, g.accepted = nil, nil, false
 		l.resumeWrites(x.deferredWrites)
 		g.catchUpTicks()

@@ -219,7 +219,7 @@ func (m *Member) compareWithGroup(p *Components, g storage.RaftGroupID) error {
 	if err != nil {
 		return fmt.Errorf("compare group %d with replica %d: %w", g, best.GetReplica(), err)
 	}
-	agreed := replica.CommittedLog{To: best.GetTermsTo(), Terms: terms, By: storage.ReplicaID(best.GetReplica()), Term: best.GetTerm()}
+	agreed := replica.CommittedLog{To: best.GetTermsTo(), Terms: terms, Reporter: storage.ReplicaID(best.GetReplica()), Term: best.GetTerm()}
 	if err := p.Engine.CompareCommitted(g, agreed); err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func (n *node) saveLostPackets(g storage.RaftGroupID) error {
 	n.savedLostFiles.Store(x.filePrefix(), true)
 	log := n.logger.With(slog.String("what", x.groupLabel()), slog.Uint64("from_entry", missing.From), slog.Uint64("to_entry", missing.Last),
 		slog.Int("packets", x.packets), slog.Int("other_commands", x.otherCommands))
-	if missing.Before {
+	if missing.MayStartEarlier {
 		log.Error("the cluster may have forgotten earlier entries as well: this node has truncated them from its log and cannot compare them",
 			slog.Uint64("before_entry", missing.From))
 	}
