@@ -367,7 +367,7 @@ func (d *raftDriver) onLeaderChange(g *raftGroup, c replica.Leadership) {
 	if c.Leads {
 		leads, cache = c.Term, d.engine.cfg.CacheBytes
 	}
-	g.cache.Limit(cache)
+	g.cache.SetLimit(cache)
 	if old := g.leaderTerm.Swap(leads); old != leads && old != 0 {
 		d.engine.applier.notifyLeadershipLost(g, old)
 	}

@@ -28,8 +28,8 @@ type Cache struct {
 // New returns a cache of about limit bytes. It always keeps the newest entry, whatever its size.
 func New(limit int64) *Cache { return &Cache{limit: limit} }
 
-// Limit changes the size limit.
-func (c *Cache) Limit(limit int64) {
+// SetLimit changes the size limit.
+func (c *Cache) SetLimit(limit int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.limit = limit
