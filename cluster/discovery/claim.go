@@ -33,7 +33,7 @@ func (h *Home) ClaimPorts(addrs []string) (*PortClaim, error) {
 	if err != nil {
 		return nil, fmt.Errorf("claim ports: %w", err)
 	}
-	c := &PortClaim{path: f.Name() + entrySuffix}
+	c := &PortClaim{path: f.Name() + nodeFileSuffix}
 	_, err = f.Write(b)
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(f.Name(), c.path)
@@ -85,7 +85,7 @@ func (h *Home) claimsDir() string { return filepath.Join(h.dir, "starting") }
 // isClaimed reports whether a running process has claimed addr. It deletes the claims of processes
 // that have exited.
 func (h *Home) isClaimed(addr string) bool {
-	paths, _ := filepath.Glob(filepath.Join(h.claimsDir(), claimPrefix+"*"+entrySuffix)) // the pattern is valid
+	paths, _ := filepath.Glob(filepath.Join(h.claimsDir(), claimPrefix+"*"+nodeFileSuffix)) // the pattern is valid
 	found := false
 	for _, path := range paths {
 		b, err := os.ReadFile(path)

@@ -59,7 +59,7 @@ type Decision struct {
 func (d *Decision) Done(e *NodeInfo) error {
 	d.once.Do(func() {
 		if e != nil {
-			d.err = d.writeEntry(*e)
+			d.err = d.writeNodeFile(*e)
 		}
 		if d.lock != nil {
 			d.err = errors.Join(d.err, d.lock.Close())
@@ -68,7 +68,7 @@ func (d *Decision) Done(e *NodeInfo) error {
 	return d.err
 }
 
-func (d *Decision) writeEntry(e NodeInfo) error {
+func (d *Decision) writeNodeFile(e NodeInfo) error {
 	if d.Choice == Bootstrap && e.parsedClusterID().IsZero() {
 		return fmt.Errorf("announce the cluster: the entry has the cluster id %q", e.ClusterID)
 	}
@@ -166,7 +166,7 @@ func (h *Home) findCluster(ctx context.Context, cluster string, self Self) (*Dec
 	for _, e := range clustered[1:] {
 		if e.ClusterID != clustered[0].ClusterID {
 			return nil, fmt.Errorf("%w: %q is %s in %s and %s in %s; name the one to join with --join %s, or choose a --cluster-name",
-				ErrSeveral, cluster, clustered[0].ClusterID, clustered[0].DataDir, e.ClusterID, e.DataDir, e.Gossip)
+				ErrSeveralClusters, cluster, clustered[0].ClusterID, clustered[0].DataDir, e.ClusterID, e.DataDir, e.Gossip)
 		}
 	}
 	return &Decision{Choice: Join, Nodes: clustered, home: h}, nil
@@ -208,8 +208,8 @@ func checkNoCopyRuns(all []NodeInfo, self Self) error {
 	return nil
 }
 
-// Gossip returns the nodes' gossip addresses.
-func (d *Decision) Gossip() []string {
+// GossipAddresses returns the nodes' gossip addresses.
+func (d *Decision) GossipAddresses() []string {
 	out := make([]string, len(d.Nodes))
 	for i, e := range d.Nodes {
 		out[i] = e.Gossip

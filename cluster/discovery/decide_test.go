@@ -81,7 +81,7 @@ func TestDecide(t *testing.T) {
 		"nobody":                     {nil, self, Bootstrap, 0, nil},
 		"one that has no cluster":    {[]meta.ClusterID{{}}, self, Bootstrap, 0, nil},
 		"a cluster":                  {[]meta.ClusterID{red, {}, red}, self, Join, 2, nil},
-		"two clusters":               {[]meta.ClusterID{red, blue}, self, 0, 0, ErrSeveral},
+		"two clusters":               {[]meta.ClusterID{red, blue}, self, 0, 0, ErrSeveralClusters},
 		"own data, nobody":           {nil, old, Resume, 0, nil},
 		"own data, its cluster":      {[]meta.ClusterID{red}, old, Resume, 1, nil},
 		"own data, both":             {[]meta.ClusterID{red, blue}, old, Resume, 1, nil},
@@ -102,7 +102,7 @@ func TestDecide(t *testing.T) {
 				s.Node = nodeID(8)
 			}
 			d, err := p.decides(s)
-			if !errors.Is(err, c.err) || err == nil && (d.Choice != c.choice || len(d.Nodes) != c.nodes || len(d.Gossip()) != c.nodes) {
+			if !errors.Is(err, c.err) || err == nil && (d.Choice != c.choice || len(d.Nodes) != c.nodes || len(d.GossipAddresses()) != c.nodes) {
 				t.Fatalf("%+v, %v", d, err)
 			}
 			if err != nil && !strings.Contains(err.Error(), "--") {
@@ -165,7 +165,7 @@ func TestStaleEntries(t *testing.T) {
 	}
 	data := t.TempDir()
 	p.write(NodeInfo{Cluster: "c", NodeID: nodeID(1).String(), ClusterID: meta.ClusterID{1}.String(), DataDir: data, Gossip: closed})
-	path := filepath.Join(p.home.nodesDir("c"), nodeID(2).String()+entrySuffix)
+	path := filepath.Join(p.home.nodesDir("c"), nodeID(2).String()+nodeFileSuffix)
 	gone := `{"pid": 2147483600, "host": "` + p.home.host + `", "cluster": "c", "cluster_id": "` + meta.ClusterID{1}.String() + `", "gossip": "127.0.0.1:1"}`
 	for name, text := range map[string]string{path: gone, filepath.Join(p.home.nodesDir("c"), "broken.json"): "{"} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
@@ -212,7 +212,7 @@ func TestRemoveIsForOnesOwn(t *testing.T) {
 		t.Error("Serves is wrong")
 	}
 	id, _ := identity.ParseNodeID(e.NodeID)
-	path := filepath.Join(p.home.nodesDir("c"), e.NodeID+entrySuffix)
+	path := filepath.Join(p.home.nodesDir("c"), e.NodeID+nodeFileSuffix)
 	mine, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

@@ -40,9 +40,9 @@ type NodeInfo struct {
 }
 
 const (
-	entrySuffix   = ".json"
-	maxEntryBytes = 64 << 10
-	dialTimeout   = 2 * time.Second
+	nodeFileSuffix   = ".json"
+	maxNodeFileBytes = 64 << 10
+	dialTimeout      = 2 * time.Second
 )
 
 // Write creates or replaces a node file, and fills in PID and Host. The file stays until Remove, or
@@ -60,7 +60,7 @@ func (h *Home) Write(e NodeInfo) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("write node entry: %w", err)
 	}
-	path := filepath.Join(dir, e.NodeID+entrySuffix)
+	path := filepath.Join(dir, e.NodeID+nodeFileSuffix)
 	temp := fmt.Sprintf("%s.%d.tmp", path, e.PID)
 	if err := os.WriteFile(temp, append(b, '\n'), 0o600); err != nil {
 		return fmt.Errorf("write node entry: %w", err)
@@ -73,8 +73,8 @@ func (h *Home) Write(e NodeInfo) error {
 
 // Remove deletes a node file if this process wrote it. It may be called twice.
 func (h *Home) Remove(cluster string, node identity.NodeID) error {
-	path := filepath.Join(h.nodesDir(cluster), node.String()+entrySuffix)
-	e, err := readEntry(path)
+	path := filepath.Join(h.nodesDir(cluster), node.String()+nodeFileSuffix)
+	e, err := readNodeFile(path)
 	if errors.Is(err, os.ErrNotExist) || err == nil && (e.PID != os.Getpid() || e.Host != h.host) {
 		return nil
 	}
@@ -84,13 +84,13 @@ func (h *Home) Remove(cluster string, node identity.NodeID) error {
 	return nil
 }
 
-func readEntry(path string) (NodeInfo, error) {
+func readNodeFile(path string) (NodeInfo, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return NodeInfo{}, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxEntryBytes))
+	b, err := io.ReadAll(io.LimitReader(f, maxNodeFileBytes))
 	if err != nil {
 		return NodeInfo{}, err
 	}
@@ -111,12 +111,12 @@ func (h *Home) ClusterNodes(ctx context.Context, cluster string) ([]NodeInfo, er
 // scan returns the nodes that answer, and separately the nodes that hold their data folder but do
 // not answer. Those may be starting, stopping or stuck.
 func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []NodeInfo, err error) {
-	paths, err := filepath.Glob(filepath.Join(h.nodesDir(cluster), "*"+entrySuffix))
+	paths, err := filepath.Glob(filepath.Join(h.nodesDir(cluster), "*"+nodeFileSuffix))
 	if err != nil {
 		return nil, nil, fmt.Errorf("list nodes: %w", err)
 	}
 	for _, path := range paths {
-		e, err := readEntry(path)
+		e, err := readNodeFile(path)
 		if err != nil || e.Host != h.host || e.Cluster != cluster {
 			continue
 		}
@@ -129,7 +129,7 @@ func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []No
 			silent = append(silent, e)
 		default:
 			// The node may have restarted and rewritten the file since it was read.
-			if again, err := readEntry(path); err == nil && again == e {
+			if again, err := readNodeFile(path); err == nil && again == e {
 				_ = os.Remove(path)
 			}
 		}
@@ -158,9 +158,9 @@ func (h *Home) AddressInUse(addr string) bool {
 	if h.isClaimed(addr) {
 		return true
 	}
-	paths, _ := filepath.Glob(filepath.Join(h.dir, "cluster-*", "nodes", "*"+entrySuffix))
+	paths, _ := filepath.Glob(filepath.Join(h.dir, "cluster-*", "nodes", "*"+nodeFileSuffix))
 	for _, path := range paths {
-		e, err := readEntry(path)
+		e, err := readNodeFile(path)
 		if err != nil || e.Host != h.host || !processAlive(e.PID) {
 			continue
 		}

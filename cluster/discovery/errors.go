@@ -20,8 +20,8 @@ var (
 	ErrFormat = errors.New("incompatible format")
 	// ErrTakenName means that another node of the cluster has this node's name.
 	ErrTakenName = errors.New("node name is taken")
-	// ErrSeveral means that several clusters with the same name run on this machine.
-	ErrSeveral = errors.New("several clusters of this name run on this machine")
+	// ErrSeveralClusters means that several clusters with the same name run on this machine.
+	ErrSeveralClusters = errors.New("several clusters of this name run on this machine")
 	// ErrNoHome means that the Home folder cannot be created.
 	ErrNoHome = errors.New("the folder cannot be created")
 	// ErrPortTaken means that another program uses a default port.

@@ -19,7 +19,7 @@ func FuzzEntry(f *testing.F) {
 	if err := h.Write(own); err != nil {
 		f.Fatal(err)
 	}
-	path := filepath.Join(h.nodesDir(own.Cluster), own.NodeID+entrySuffix)
+	path := filepath.Join(h.nodesDir(own.Cluster), own.NodeID+nodeFileSuffix)
 	seed, err := os.ReadFile(path)
 	if err != nil {
 		f.Fatal(err)
@@ -31,7 +31,7 @@ func FuzzEntry(f *testing.F) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		e, err := readEntry(path)
+		e, err := readNodeFile(path)
 		if err != nil {
 			return
 		}
@@ -40,7 +40,7 @@ func FuzzEntry(f *testing.F) {
 			t.Fatal(err)
 		}
 		e.PID, e.Host = os.Getpid(), h.host
-		if again, err := readEntry(path); err != nil || again != e {
+		if again, err := readNodeFile(path); err != nil || again != e {
 			t.Fatalf("%+v came back as %+v: %v", e, again, err)
 		}
 	})

@@ -24,7 +24,7 @@ func (h *Home) AddRunning(e NodeInfo) error {
 	if err := os.MkdirAll(h.runningDir(), 0o700); err != nil {
 		return fmt.Errorf("list node: %w", err)
 	}
-	path := filepath.Join(h.runningDir(), e.NodeID+entrySuffix)
+	path := filepath.Join(h.runningDir(), e.NodeID+nodeFileSuffix)
 	temp := fmt.Sprintf("%s.%d.tmp", path, e.PID)
 	if err := errors.Join(os.WriteFile(temp, append(b, '\n'), 0o600), os.Rename(temp, path)); err != nil {
 		return fmt.Errorf("list node: %w", err)
@@ -34,8 +34,8 @@ func (h *Home) AddRunning(e NodeInfo) error {
 
 // RemoveRunning removes a node from the list, if this process listed it.
 func (h *Home) RemoveRunning(node string) error {
-	path := filepath.Join(h.runningDir(), node+entrySuffix)
-	e, err := readEntry(path)
+	path := filepath.Join(h.runningDir(), node+nodeFileSuffix)
+	e, err := readNodeFile(path)
 	if errors.Is(err, os.ErrNotExist) || err == nil && (e.PID != os.Getpid() || e.Host != h.host) {
 		return nil
 	}
@@ -47,9 +47,9 @@ func (h *Home) RemoveRunning(node string) error {
 
 // Running returns the listed nodes whose process is running, and removes the others from the list.
 func (h *Home) Running() (list []NodeInfo) {
-	paths, _ := filepath.Glob(filepath.Join(h.runningDir(), "*"+entrySuffix)) // the pattern is valid
+	paths, _ := filepath.Glob(filepath.Join(h.runningDir(), "*"+nodeFileSuffix)) // the pattern is valid
 	for _, path := range paths {
-		e, err := readEntry(path)
+		e, err := readNodeFile(path)
 		switch {
 		case err != nil || e.Host != h.host || !strings.HasPrefix(filepath.Base(path), e.NodeID):
 		case processAlive(e.PID):

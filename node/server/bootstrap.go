@@ -124,7 +124,7 @@ func (bs *bootstrapper) joinOrCreateCluster(ctx context.Context, m *member.Membe
 		return member.Membership{}, err
 	}
 	bs.decision = d
-	return m.JoinOrCreate(ctx, d.Gossip(), d.Choice == discovery.Bootstrap)
+	return m.JoinOrCreate(ctx, d.GossipAddresses(), d.Choice == discovery.Bootstrap)
 }
 
 // announce makes this node visible to the other nodes on this machine, and releases the lock on
