@@ -49,8 +49,8 @@ func (e *bootstrappingNode) carryOut(out expect.Effects) []expect.Message {
 	if out.Err != nil {
 		e.Error(out.Err)
 	}
-	if out.Record != nil {
-		if err := SavePromise(e.log, *out.Record); err != nil {
+	if out.SavePromise != nil {
+		if err := SavePromise(e.log, *out.SavePromise); err != nil {
 			e.Error(err)
 			return nil
 		}

@@ -89,8 +89,8 @@ func (m *Member) stepBootstrap(step func(*expect.Machine) expect.Effects) []expe
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	e := step(f.machine)
-	if e.Record != nil {
-		if err := discovery.SavePromise(m.cfg.Log, *e.Record); err != nil {
+	if e.SavePromise != nil {
+		if err := discovery.SavePromise(m.cfg.Log, *e.SavePromise); err != nil {
 			trySend(f.fail, err)
 			return nil
 		}

@@ -92,7 +92,7 @@ func TestPromiseIsDurableBeforeItsEffects(t *testing.T) {
 			f.disk.FailSync(errInjected)
 		}
 		sent := f.stepBootstrap(func(*expect.Machine) expect.Effects {
-			return expect.Effects{Record: &promise, Create: &promise, Join: promise.Cluster, Send: make([]expect.Message, 1)}
+			return expect.Effects{SavePromise: &promise, Create: &promise, Join: promise.Cluster, Send: make([]expect.Message, 1)}
 		})
 		got := []int{len(sent), len(x.create), len(x.join), len(x.fail)}
 		if seed == 0 {

@@ -59,7 +59,7 @@ func (m Message) Encode() []byte {
 // ParseMessage decodes the output of Message.Encode, or returns ErrRecord. It does not keep b.
 func ParseMessage(b []byte) (Message, error) {
 	const head = 1 + 16 + 16 + 2
-	if len(b) < head || b[0] < byte(Propose) || b[0] > byte(Promised) || int(binary.BigEndian.Uint16(b[head-2:])) != len(b)-head {
+	if len(b) < head || b[0] < byte(Propose) || b[0] > byte(AlreadyPromised) || int(binary.BigEndian.Uint16(b[head-2:])) != len(b)-head {
 		return Message{}, fmt.Errorf("%w: message of %d bytes", ErrRecord, len(b))
 	}
 	p, err := ParseProposal(b[head:])

@@ -15,7 +15,7 @@ func TestGoldenPromise(t *testing.T) {
 	if got := hex.EncodeToString(p.Encode()); got != want {
 		t.Fatalf("record %s, want %s", got, want)
 	}
-	m := Message{Kind: Promised, From: identity.NodeID{0: 1}, To: identity.NodeID{0: 2}, Proposal: p}
+	m := Message{Kind: AlreadyPromised, From: identity.NodeID{0: 1}, To: identity.NodeID{0: 2}, Proposal: p}
 	back, err := ParseMessage(m.Encode())
 	if err != nil || back.Kind != m.Kind || back.From != m.From || back.To != m.To || !back.Proposal.Equal(p) {
 		t.Fatal(back, err)

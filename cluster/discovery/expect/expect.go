@@ -88,9 +88,9 @@ const (
 	Propose Kind = iota + 1
 	// Promise confirms that the sender has promised to the proposal.
 	Promise
-	// Promised refuses a Propose. It carries the different proposal that the sender promised to
+	// AlreadyPromised refuses a Propose. It carries the different proposal that the sender promised to
 	// earlier.
-	Promised
+	AlreadyPromised
 )
 
 // Message is a protocol message. Messages may be lost, duplicated, delayed or reordered.
@@ -112,8 +112,8 @@ type View struct {
 // Effects lists the caller's actions, in field order. Record must be durable before any later
 // action.
 type Effects struct {
-	// Record is the promise to make durable, or nil.
-	Record *Proposal
+	// SavePromise is the promise to make durable, or nil.
+	SavePromise *Proposal
 	// Send has the messages to send. Losing them is harmless.
 	Send []Message
 	// Create is the cluster to create on this node, or nil. After a crash it may be returned again,
@@ -234,7 +234,7 @@ func (e *Machine) Step(m Message) Effects {
 			e.promisesFrom[m.From] = true
 			return e.advance()
 		}
-	case Promised:
+	case AlreadyPromised:
 		if e.awaitsPromises() && m.Proposal.hasMember(m.From) {
 			return e.stepPromised(m)
 		}
@@ -255,7 +255,7 @@ func (e *Machine) stepPropose(m Message) Effects {
 	case e.promised != nil && e.promised.Equal(p):
 		return Effects{Send: []Message{reply}, Err: e.err}
 	case e.promised != nil:
-		reply.Kind, reply.Proposal = Promised, *e.promised
+		reply.Kind, reply.Proposal = AlreadyPromised, *e.promised
 		return Effects{Send: []Message{reply}, Err: e.err}
 	case e.err != nil || e.decided || e.proposed != nil:
 		// Do not promise while collecting promises for another list, after a failure, or after
@@ -263,7 +263,7 @@ func (e *Machine) stepPropose(m Message) Effects {
 		return Effects{Err: e.err}
 	}
 	e.promised = &p
-	return Effects{Record: &p, Send: []Message{reply}}
+	return Effects{SavePromise: &p, Send: []Message{reply}}
 }
 
 // stepPromised handles the reply of a member that has promised to another proposal.
@@ -300,7 +300,7 @@ func (e *Machine) advance() Effects {
 		return out
 	}
 	if e.promised == nil {
-		e.promised, out.Record = &p, &p
+		e.promised, out.SavePromise = &p, &p
 	}
 	e.decided = true
 	out.Create = &p

@@ -48,18 +48,18 @@ func TestEffectsOfInputs(t *testing.T) {
 		"joins the promised":       {[]input{asked, made(own.Cluster, other.Cluster)}, "[join]"},
 		"another was made":         {[]input{asked, made(own.Cluster), tick}, "[apart]"},
 		"two were made":            {[]input{made(own.Cluster, other.Cluster), asked}, "[apart]"},
-		"takes up its old list":    {[]input{see, from(2, Promised, earlier)}, "[propose 4]"},
-		"yields":                   {[]input{see, from(2, Promised, other), asked}, "[record promise 0]"},
-		"cannot yield":             {[]input{see, from(3, Promise, own), from(2, Promised, other)}, "[apart]"},
-		"left out":                 {[]input{see, from(2, Promised, proposalFor(2, 3, 4))}, "[apart]"},
-		"late answer":              {[]input{see, from(3, Promise, own), from(2, Promised, own)}, "[]"},
+		"takes up its old list":    {[]input{see, from(2, AlreadyPromised, earlier)}, "[propose 4]"},
+		"yields":                   {[]input{see, from(2, AlreadyPromised, other), asked}, "[record promise 0]"},
+		"cannot yield":             {[]input{see, from(3, Promise, own), from(2, AlreadyPromised, other)}, "[apart]"},
+		"left out":                 {[]input{see, from(2, AlreadyPromised, proposalFor(2, 3, 4))}, "[apart]"},
+		"late answer":              {[]input{see, from(3, Promise, own), from(2, AlreadyPromised, own)}, "[]"},
 	} {
 		m, out := New(nodeID(1), 3, nil), Effects{}
 		for _, in := range c.inputs {
 			out = in(m)
 		}
 		var got []any
-		for i, is := range []bool{out.Record != nil, out.Create != nil, !out.Join.IsZero(), errors.Is(out.Err, ErrConflictingPromises)} {
+		for i, is := range []bool{out.SavePromise != nil, out.Create != nil, !out.Join.IsZero(), errors.Is(out.Err, ErrConflictingPromises)} {
 			if is {
 				got = append(got, []string{"record", "make", "join", "apart"}[i])
 			}

@@ -71,8 +71,8 @@ func (m *clusterModel) carryOut(i int, out Effects, f crashPoint) {
 		m.crash(i)
 		return
 	}
-	if out.Record != nil {
-		n.record = out.Record
+	if out.SavePromise != nil {
+		n.record = out.SavePromise
 	}
 	if f == afterRecord {
 		m.crash(i)
@@ -338,7 +338,7 @@ func TestModelFindsASecondPromise(t *testing.T) {
 func TestExpectOneMakesAtOnce(t *testing.T) {
 	self := nodeID(0)
 	out := New(self, 1, nil).Observe(View{Candidates: []identity.NodeID{self}})
-	if out.Create == nil || out.Record == nil || !out.Create.Equal(ProposalOf([]identity.NodeID{self})) {
+	if out.Create == nil || out.SavePromise == nil || !out.Create.Equal(ProposalOf([]identity.NodeID{self})) {
 		t.Fatalf("%+v", out)
 	}
 }
