@@ -13,10 +13,10 @@ import (
 // was copied.
 type Conflict struct {
 	Node identity.NodeID
-	// Mine is true if this node is one of the two.
-	Mine bool
-	// Here is the member that was known first, There is the other one.
-	Here, There Member
+	// InvolvesSelf is true if this node is one of the two.
+	InvolvesSelf bool
+	// Known is the member that was known first, Other is the other one.
+	Known, Other Member
 }
 
 // conflictLoop checks node ids that memberlist has seen at two addresses. Usually the node has
@@ -57,7 +57,7 @@ func (g *Gossip) checkConflict(p addressConflict, reportedAt map[[2]netip.AddrPo
 	g.log.Error("two processes run with one node id: a data folder was copied",
 		"node", p.known.Node, "here", where[0], "there", where[1])
 	if g.config.OnConflict != nil {
-		g.config.OnConflict(Conflict{Node: p.known.Node, Mine: mine, Here: p.known, There: p.other})
+		g.config.OnConflict(Conflict{Node: p.known.Node, InvolvesSelf: mine, Known: p.known, Other: p.other})
 	}
 }
 

@@ -33,10 +33,10 @@ func TestCopiedFolderIsReported(t *testing.T) {
 	mu.Lock()
 	defer mu.Unlock()
 	f := told[0]
-	if f.Node != node(1) || !f.Mine || f.Here.Address == f.There.Address {
+	if f.Node != node(1) || !f.InvolvesSelf || f.Known.Address == f.Other.Address {
 		t.Fatalf("%+v", f)
 	}
-	for _, m := range []Member{f.Here, f.There} {
+	for _, m := range []Member{f.Known, f.Other} {
 		if m.Address != original.Address() && m.Address != copied.Address() {
 			t.Errorf("a conflict with %v", m.Address)
 		}

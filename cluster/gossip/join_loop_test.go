@@ -115,7 +115,9 @@ func TestConflictNeedsTwoAnswers(t *testing.T) {
 		g, _ := offline(t, map[uint16]*Gossip{10: process(1, 0), 11: process(1, 1), 20: process(2, 2), 21: process(2, 3)})
 		g.tasks.Go(g.conflictLoop)
 		var got []any
-		g.config.OnConflict = func(c Conflict) { got = []any{c.Node[0], c.Mine, c.Here.Address.Port(), c.There.Address.Port()} }
+		g.config.OnConflict = func(c Conflict) {
+			got = []any{c.Node[0], c.InvolvesSelf, c.Known.Address.Port(), c.Other.Address.Port()}
+		}
 		judge := func(id byte, known, other uint16, want string) {
 			t.Helper()
 			got = nil

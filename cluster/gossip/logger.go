@@ -26,12 +26,12 @@ type logAdapter struct {
 	mu          sync.Mutex // held while a line is logged, like log.Logger's own lock
 	closed      bool
 	periodStart time.Time
-	passed      map[slog.Level]int
+	logged      map[slog.Level]int
 	dropped     int
 }
 
 func newLogAdapter(l *slog.Logger, refused func(string)) *logAdapter {
-	return &logAdapter{log: l, countRefusal: refused, passed: map[slog.Level]int{}}
+	return &logAdapter{log: l, countRefusal: refused, logged: map[slog.Level]int{}}
 }
 
 func (b *logAdapter) logger() *log.Logger { return log.New(b, "", 0) }
@@ -113,12 +113,12 @@ func (b *logAdapter) allow(level slog.Level) bool {
 			b.log.Warn("memberlist lines left out", "lines", b.dropped)
 		}
 		b.periodStart, b.dropped = now, 0
-		clear(b.passed)
+		clear(b.logged)
 	}
-	if b.passed[level] >= logBurst {
+	if b.logged[level] >= logBurst {
 		b.dropped++
 		return false
 	}
-	b.passed[level]++
+	b.logged[level]++
 	return true
 }

@@ -95,9 +95,9 @@ func (m *Member) CheckNoCopyRuns(ctx context.Context, v *meta.View) error {
 // not recorded its start, it stops. Otherwise it continues, and failIfSuperseded stops it if meta
 // records the other process.
 func (m *Member) onGossipConflict(c gossip.Conflict) {
-	m.log.Error("two nodes run on copies of one data folder", "node", c.Node, "one", c.Here.Address, "other", c.There.Address)
-	if c.Mine && !m.startRecorded.Load() {
-		m.cfg.Fatal(m.copyRunningError(c.There.Address.String(), gossip.ErrCopied))
+	m.log.Error("two nodes run on copies of one data folder", "node", c.Node, "one", c.Known.Address, "other", c.Other.Address)
+	if c.InvolvesSelf && !m.startRecorded.Load() {
+		m.cfg.Fatal(m.copyRunningError(c.Other.Address.String(), gossip.ErrCopied))
 	}
 }
 

@@ -83,7 +83,7 @@ func TestWhichOfTwoCopiesEnds(t *testing.T) {
 	for _, announced := range []bool{false, true} {
 		f.startRecorded.Store(announced)
 		for _, mine := range []bool{false, true} {
-			f.onGossipConflict(gossip.Conflict{Mine: mine})
+			f.onGossipConflict(gossip.Conflict{InvolvesSelf: mine})
 			equal(t, fmt.Sprint("conflict ", announced, mine), errors.Is(f.ended(), ErrRefused), mine && !announced)
 		}
 		for start, later := range map[[2]uint64]bool{{5, 77}: false, {4, 1}: false, {5, 1}: true, {6, 1}: true} {
