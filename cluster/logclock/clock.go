@@ -7,8 +7,8 @@ import (
 
 // Clock runs a Core on this machine's clocks. It is safe for concurrent use and does not block.
 type Clock struct {
-	wall  func() time.Time
-	begin time.Time
+	wall      func() time.Time
+	createdAt time.Time
 
 	mu     sync.Mutex
 	core   *Core
@@ -20,7 +20,7 @@ type Clock struct {
 // is called, the clock assumes that this node is the only voter.
 func New(last int64, now func() time.Time) *Clock {
 	return &Clock{
-		wall: now, begin: now(), core: NewCore(last*int64(time.Millisecond), 0),
+		wall: now, createdAt: now(), core: NewCore(last*int64(time.Millisecond), 0),
 		voters: func() Voters { return Voters{} },
 	}
 }
@@ -41,7 +41,7 @@ func (c *Clock) NowMs() int64 {
 	defer c.mu.Unlock()
 	// Read under the lock, so that readings reach the core in order.
 	t := c.wall()
-	return c.core.Now(t.UnixNano(), t.Sub(c.begin), c.voters()) / int64(time.Millisecond)
+	return c.core.Now(t.UnixNano(), t.Sub(c.createdAt), c.voters()) / int64(time.Millisecond)
 }
 
 // Raise raises log time to at least t, in Unix milliseconds.

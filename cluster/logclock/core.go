@@ -27,16 +27,16 @@ const slewDivisor = 10
 // Core computes log time. Create it with NewCore. Wall clocks and log time are in nanoseconds since
 // the Unix epoch.
 type Core struct {
-	now   int64         // last log time
-	mono  time.Duration // last reading of the monotonic clock
-	lag   time.Duration // how far log time is behind a wall clock that jumped
-	fresh bool          // Now has not been called yet
+	now                int64         // last log time
+	mono               time.Duration // last reading of the monotonic clock
+	lag                time.Duration // how far log time is behind a wall clock that jumped
+	beforeFirstReading bool          // Now has not been called yet
 }
 
 // NewCore returns a core that starts at last, the highest log time known. mono is the current
 // reading of the monotonic clock.
 func NewCore(last int64, mono time.Duration) *Core {
-	return &Core{now: last, mono: mono, fresh: true}
+	return &Core{now: last, mono: mono, beforeFirstReading: true}
 }
 
 // Raise raises log time to at least t, so that it never falls behind a time that another node has
@@ -47,8 +47,8 @@ func (c *Core) Raise(t int64) { c.now = max(c.now, t) }
 // mono must never decrease between calls; wall and v may change arbitrarily.
 func (c *Core) Now(wall int64, mono time.Duration, v Voters) int64 {
 	passed := max(0, mono-c.mono)
-	fresh := c.fresh
-	c.mono, c.lag, c.fresh = mono, 0, false
+	fresh := c.beforeFirstReading
+	c.mono, c.lag, c.beforeFirstReading = mono, 0, false
 	if !v.alone() {
 		least, most := v.median(wall)
 		c.now = max(c.now, min(max(c.now+int64(passed), least), most))
