@@ -29,9 +29,9 @@ func (m *Mover) Leave(in Input) Step {
 	default:
 		to := g.chooseSuccessor(able)
 		m.lastTransferAt, m.transferTried = in.Now, true
-		return Step{Kind: Transfer, To: to, Text: fmt.Sprintf("%s: %s is to lead", g.name(), g.describeReplica(to)), Waits: g.waits}
+		return Step{Kind: Transfer, To: to, Text: fmt.Sprintf("%s: %s is to lead", g.name(), g.describeReplica(to)), WaitReasons: g.waitReasons}
 	}
-	return Step{Kind: Wait, Waits: g.waits}
+	return Step{Kind: Wait, WaitReasons: g.waitReasons}
 }
 
 // successors returns the voters that could lead at once. others is true if any other voter is a

@@ -20,8 +20,8 @@ type Config struct {
 	AliveFor time.Duration
 	// StableAfter is how long a replica must be alive before it becomes a voter or the leader.
 	StableAfter time.Duration
-	// Retry is the minimum time between two leadership transfers.
-	Retry time.Duration
+	// TransferInterval is the minimum time between two leadership transfers.
+	TransferInterval time.Duration
 	// MaxLag is how many entries a replica may be behind the commit index and still count as caught
 	// up. It allows for the entries in flight under load.
 	MaxLag uint64
@@ -29,7 +29,7 @@ type Config struct {
 
 // DefaultConfig suits election timeouts of 0.5 to 1 s.
 func DefaultConfig() Config {
-	return Config{AliveFor: 1500 * time.Millisecond, StableAfter: time.Second, Retry: 5 * time.Second, MaxLag: 32}
+	return Config{AliveFor: 1500 * time.Millisecond, StableAfter: time.Second, TransferInterval: 5 * time.Second, MaxLag: 32}
 }
 
 // Input is a raft group as its leader sees it. The Mover does not modify it.
@@ -98,8 +98,8 @@ type Step struct {
 	To     storage.ReplicaID
 	// Text describes the step.
 	Text string
-	// Waits describes what the group is waiting for, for display. Any kind of step may have it.
-	Waits []string
+	// WaitReasons describes what the group is waiting for, for display. Any kind of step may have it.
+	WaitReasons []string
 }
 
 // StepOutcome is the result of executing a step.
@@ -150,14 +150,14 @@ func (m *Mover) Plan(in Input) Step {
 	}
 	g := m.newPlanner(&in)
 	if m.stepPending(&in) {
-		return Step{Kind: Wait, Waits: []string{g.name() + ": a step is under way"}}
+		return Step{Kind: Wait, WaitReasons: []string{g.name() + ": a step is under way"}}
 	}
 	if joint := in.Conf.Joint(); joint != m.joint {
 		m.joint, m.jointSince = joint, in.Now
 	}
 	step := g.nextStep()
-	step.Waits = g.waits
-	if step.Kind == None && len(g.waits) > 0 {
+	step.WaitReasons = g.waitReasons
+	if step.Kind == None && len(g.waitReasons) > 0 {
 		step.Kind = Wait
 	}
 	m.markPending(&in, &step)

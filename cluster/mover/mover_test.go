@@ -48,7 +48,7 @@ func TestOneStepAtATime(t *testing.T) {
 		t.Helper()
 		y.now += 200 * time.Millisecond
 		s := y.mover.Plan(y.input(y.view))
-		if s.Kind != want || want == Wait && len(s.Waits) != 1 {
+		if s.Kind != want || want == Wait && len(s.WaitReasons) != 1 {
 			t.Fatalf("%+v, want %s", s, want)
 		}
 		return s
@@ -119,7 +119,7 @@ func TestAJointConfigurationIsLeft(t *testing.T) {
 		if s.Kind == Wait {
 			continue
 		}
-		if s.Kind != Change || !s.Change.LeaveJoint() || y.now < DefaultConfig().Retry {
+		if s.Kind != Change || !s.Change.LeaveJoint() || y.now < DefaultConfig().TransferInterval {
 			t.Fatalf("after %s: %+v", y.now, s)
 		}
 		return

@@ -23,7 +23,7 @@ type groupPlanner struct {
 	// voters and learners come from the configuration, ascending. In a joint configuration voters
 	// has both halves, and the planner only works on leaving that configuration.
 	voters, learners []storage.ReplicaID
-	waits            []string
+	waitReasons      []string
 }
 
 func (m *Mover) newPlanner(in *Input) *groupPlanner {
@@ -56,8 +56,8 @@ func (g *groupPlanner) describeReplica(id storage.ReplicaID) string {
 
 func (g *groupPlanner) addWaitReason(format string, args ...any) {
 	text := g.name() + ": " + fmt.Sprintf(format, args...)
-	if !slices.Contains(g.waits, text) {
-		g.waits = append(g.waits, text)
+	if !slices.Contains(g.waitReasons, text) {
+		g.waitReasons = append(g.waitReasons, text)
 	}
 }
 
@@ -169,7 +169,7 @@ func (g *groupPlanner) planReport() (Step, bool) {
 // happened after Config.Retry, it proposes the change itself, or transfers the leadership if this
 // replica is an outgoing voter.
 func (g *groupPlanner) planLeaveJoint() Step {
-	if g.in.Now-g.m.jointSince < g.m.cfg.Retry {
+	if g.in.Now-g.m.jointSince < g.m.cfg.TransferInterval {
 		g.addWaitReason("its voters are changing")
 		return Step{}
 	}

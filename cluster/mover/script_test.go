@@ -151,7 +151,7 @@ func (t *fakeRaftGroup) resign(out *strings.Builder, inVain bool) {
 	t.now += 10 * time.Millisecond
 	s := t.mover.Leave(t.input(t.view))
 	fmt.Fprintf(out, "%s\n", strings.TrimSuffix(s.Kind.String()+": "+s.Text, ": "))
-	for _, w := range s.Waits {
+	for _, w := range s.WaitReasons {
 		fmt.Fprintf(out, "waits: %s\n", w)
 	}
 	if s.Kind == Transfer && t.lives(s.To) && !inVain {
@@ -171,7 +171,7 @@ func (t *fakeRaftGroup) run(out *strings.Builder) {
 			quiet = 0
 		}
 	}
-	for _, w := range t.mover.Plan(t.input(t.view)).Waits {
+	for _, w := range t.mover.Plan(t.input(t.view)).WaitReasons {
 		fmt.Fprintf(out, "waits: %s\n", w)
 	}
 	fmt.Fprintf(out, "%s\n", t.members())

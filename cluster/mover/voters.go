@@ -199,7 +199,7 @@ func (g *groupPlanner) planTransfer(to storage.ReplicaID) (Step, bool) {
 	case !g.ready(to):
 		g.explainNotReady(to)
 		return Step{}, false
-	case g.m.transferTried && g.in.Now-g.m.lastTransferAt < g.m.cfg.Retry:
+	case g.m.transferTried && g.in.Now-g.m.lastTransferAt < g.m.cfg.TransferInterval:
 		g.addWaitReason("%s is to lead and has not taken over", g.describeReplica(to))
 		return Step{}, false
 	}

@@ -26,7 +26,7 @@ type moveResult struct {
 
 func (w *world) moverConfig() mover.Config {
 	c := mover.DefaultConfig()
-	c.StableAfter, c.Retry = 300*time.Millisecond, time.Second
+	c.StableAfter, c.TransferInterval = 300*time.Millisecond, time.Second
 	return c
 }
 
@@ -52,7 +52,7 @@ func (g *raftGroup) move() bool {
 	})
 	if s.Kind == mover.None || s.Kind == mover.Wait {
 		if *traceFlag {
-			fmt.Printf("%d: %d %v\n", g.w.steps, l.id, s.Waits)
+			fmt.Printf("%d: %d %v\n", g.w.steps, l.id, s.WaitReasons)
 		}
 		return false
 	}

@@ -140,7 +140,7 @@ func (m *Member) handOver(p *Components, v *meta.View, st *cluster.Status, avoid
 	}
 	x.idle = false
 	m.movers.mu.Lock()
-	x.status = append(x.status[:0], s.Waits...)
+	x.status = append(x.status[:0], s.WaitReasons...)
 	m.movers.mu.Unlock()
 	if s.Kind == mover.Transfer {
 		m.executeStep(p, st.Group, st.Term, s, func(err error) {
@@ -179,7 +179,7 @@ func (m *Member) stepMover(p *Components, v *meta.View, st *cluster.Status, avoi
 	if s.Text != "" {
 		x.status = append(x.status, s.Text)
 	}
-	x.status = append(x.status, s.Waits...)
+	x.status = append(x.status, s.WaitReasons...)
 	if s.Kind == mover.None || s.Kind == mover.Wait {
 		return
 	}
