@@ -18,7 +18,7 @@ func (p *planner) assignLeaders(targets []groupTarget) {
 		l := groupLeadership{target: t, fixed: t.moving && !t.change}
 		for j, w := range t.desired {
 			n := p.node(w.Node)
-			fit := w.Role == meta.Voter && n.eligible() && !n.unfit
+			fit := w.Role == meta.Voter && n.eligible() && !n.unfitToLead
 			if w.Leader && (fit || l.fixed) && l.leader == nil {
 				l.leader = n
 			} else {
@@ -33,7 +33,7 @@ func (p *planner) assignLeaders(targets []groupTarget) {
 		}
 		b.groups = append(b.groups, l)
 	}
-	if !p.singleLeader || p.activeCount > p.replication || !b.concentrate(p.nodes, p.self) {
+	if !p.singleLeader || p.activeCount > p.replication || !b.assignAllToOneNode(p.nodes, p.self) {
 		b.spread(p.nodes)
 	}
 	for _, l := range b.groups {
@@ -65,9 +65,9 @@ type leaderBalancer struct {
 	leaderCount map[*memberNode]int
 }
 
-// concentrate assigns all groups to one node that can lead them all. It prefers self, then the node
+// assignAllToOneNode assigns all groups to one node that can lead them all. It prefers self, then the node
 // that leads the most groups, then the oldest node. It returns false if there is no such node.
-func (b *leaderBalancer) concentrate(nodes []*memberNode, self identity.NodeID) bool {
+func (b *leaderBalancer) assignAllToOneNode(nodes []*memberNode, self identity.NodeID) bool {
 	var one *memberNode
 	for _, n := range nodes {
 		may := !slices.ContainsFunc(b.groups, func(l groupLeadership) bool { return l.assignable() && !slices.Contains(l.candidates, n) })

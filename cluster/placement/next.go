@@ -16,9 +16,9 @@ type Input struct {
 	View *meta.View
 	// Lost lists the nodes that have been down long enough to be replaced.
 	Lost []identity.NodeID
-	// Unfit lists the nodes that should not lead because they are down, their clock is skewed or
+	// UnfitToLead lists the nodes that should not lead because they are down, their clock is skewed or
 	// their disk is full. Lost and draining nodes need not be listed.
-	Unfit []identity.NodeID
+	UnfitToLead []identity.NodeID
 	// SingleLeader requests that one node leads all groups, if there are no more nodes than
 	// replicas per partition. Self, the node that computes the map, is preferred. Without
 	// SingleLeader the leaderships are spread.

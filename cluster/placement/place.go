@@ -53,7 +53,7 @@ func (p *planner) placePartition(g storage.RaftGroupID, current []meta.Replica) 
 	want := voterCount(copies)
 	picks := p.pickNodes(g, copies)
 	for _, n := range picks {
-		n.load++
+		n.replicaCount++
 	}
 	picks = p.fillWithCurrentNodes(g, current, picks, copies, want)
 	return p.assignRoles(current, picks, want)
@@ -113,7 +113,7 @@ func (p *planner) pickNodes(g storage.RaftGroupID, n int) []*memberNode {
 }
 
 // overload returns by how much one more replica would exceed the node's capacity.
-func (p *planner) overload(n *memberNode) int { return max(0, n.load+1-p.capacity) }
+func (p *planner) overload(n *memberNode) int { return max(0, n.replicaCount+1-p.capacity) }
 
 // rendezvousScore ranks a node for a group. The highest score wins.
 func rendezvousScore(n *memberNode, g storage.RaftGroupID) uint64 {
@@ -172,7 +172,7 @@ func (p *planner) assignRoles(current []meta.Replica, picks []*memberNode, want 
 				// several voters shrink to one, prefer one that is healthy now.
 				keeps := func(n *memberNode) bool { return votes(n) && n.State == meta.NodeActive }
 				several := currentVoters(current) > 1
-				if c := cmp.Or(boolCompare(several && a.unfit, several && b.unfit), boolCompare(keeps(b), keeps(a))); c != 0 {
+				if c := cmp.Or(boolCompare(several && a.unfitToLead, several && b.unfitToLead), boolCompare(keeps(b), keeps(a))); c != 0 {
 					return c
 				}
 			}

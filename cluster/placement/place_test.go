@@ -63,7 +63,7 @@ func (w *testCluster) set(n int, s meta.NodeState) {
 
 func (w *testCluster) next() Result {
 	in := w.in
-	in.View, in.Lost, in.Unfit = w.view, w.lost, w.unfit
+	in.View, in.Lost, in.UnfitToLead = w.view, w.lost, w.unfit
 	return Next(in)
 }
 

@@ -15,9 +15,9 @@ import (
 // memberNode is a node's record together with the health that the caller reported.
 type memberNode struct {
 	meta.Node
-	lost, unfit bool
-	// load is the number of partition replicas assigned to the node so far.
-	load int
+	lost, unfitToLead bool
+	// replicaCount is the number of partition replicas assigned to the node so far.
+	replicaCount int
 }
 
 // eligible reports whether the node may be assigned replicas.
@@ -45,7 +45,7 @@ func newPlanner(in Input) *planner {
 	p := &planner{view: in.View, replication: max(1, in.Replication), maxMoves: max(1, in.MaxMoves), singleLeader: in.SingleLeader, self: in.Self}
 	for _, n := range in.View.Nodes {
 		p.nodes = append(p.nodes, &memberNode{
-			Node: n, lost: slices.Contains(in.Lost, n.ID), unfit: slices.Contains(in.Unfit, n.ID),
+			Node: n, lost: slices.Contains(in.Lost, n.ID), unfitToLead: slices.Contains(in.UnfitToLead, n.ID),
 		})
 	}
 	slices.SortFunc(p.nodes, byAge)

@@ -109,7 +109,7 @@ func (l *process) planPlacement() bool {
 	}
 	v := l.store.View()
 	in := placement.Input{View: v, Replication: l.w.settings.Replication, MaxMoves: 2}
-	in.Lost, in.Unfit = l.missingNodes(v)
+	in.Lost, in.UnfitToLead = l.missingNodes(v)
 	r := placement.Next(in)
 	if len(r.Groups) == 0 {
 		return false

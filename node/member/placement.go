@@ -48,10 +48,10 @@ func (m *Member) updatePlacement(p *Components, silent silenceTracker, load *cpu
 	v := p.Meta.View()
 	in := placement.Input{View: v, Replication: m.cfg.Settings.Replication, MaxMoves: placement.DefaultMaxMoves}
 	now := m.startedAt.Add(p.Engine.UnpausedTime()) // excludes pauses of this process, which must not count as silence or idleness
-	in.Lost, in.Unfit = m.lostAndUnfitNodes(v, silent, now)
-	in.Unfit = append(in.Unfit, m.unhealthyNodes(v)...)
+	in.Lost, in.UnfitToLead = m.lostAndUnfitNodes(v, silent, now)
+	in.UnfitToLead = append(in.UnfitToLead, m.unhealthyNodes(v)...)
 	if p.ShouldResign() && m.HasSuccessor() {
-		in.Unfit = append(in.Unfit, m.cfg.Identity.Node)
+		in.UnfitToLead = append(in.UnfitToLead, m.cfg.Identity.Node)
 	}
 	in.Self, in.SingleLeader = m.cfg.Identity.Node, load.wantsSingleLeader(v, now, host.CPUTime(), runtime.GOMAXPROCS(0))
 	r := placement.Next(in)
