@@ -234,8 +234,8 @@ func TestPeerThatNeverReads(t *testing.T) {
 					index++
 					a.Send(1, []*pb.Message{appendMessage(1, 2, index, 256<<10)})
 				}
-				if s := a.status(2); s.WaitingBytes > limit+1<<20 {
-					t.Fatalf("%d bytes wait", s.WaitingBytes)
+				if s := a.status(2); s.QueuedBytes > limit+1<<20 {
+					t.Fatalf("%d bytes wait", s.QueuedBytes)
 				}
 				return a.metric("disconnects_total") > 0
 			})
@@ -295,7 +295,7 @@ func TestDropsOnlyOverLimits(t *testing.T) {
 		a.Send(storage.RaftGroupID(i), []*pb.Message{appendMessage(1, 2, i, 100), heartbeat(1, 2)})
 	}
 	s := a.status(2)
-	if s.Waiting != 15 || s.Dropped != 15 || s.Connected {
+	if s.Queued != 15 || s.Dropped != 15 || s.Connected {
 		t.Fatalf("%+v", s)
 	}
 	if a.told() != 5 {
@@ -310,7 +310,7 @@ func TestDropsOnlyOverLimits(t *testing.T) {
 		t.Fatalf("%v dropped: one is for nobody", d)
 	}
 	a.stop() // all queued messages count as dropped
-	if d := a.status(2); d.Dropped != 31 || d.Waiting != 0 {
+	if d := a.status(2); d.Dropped != 31 || d.Queued != 0 {
 		t.Fatalf("%+v", d)
 	}
 	l.Close()

@@ -160,7 +160,7 @@ func TestRefusals(t *testing.T) {
 		"an unknown kind":     {func(h *Hello) { h.Kind = 9 }, ErrIncompatible, "connection kind 9"},
 		"a removed node":      {func(h *Hello) { h.Node = removed }, ErrRemoved, "since monday"},
 		"whom admit refuses":  {func(h *Hello) { h.Node = nodeID(67) }, ErrRefused, "not on sundays"},
-		"oneself":             {func(h *Hello) { h.Node, h.Life = nodeID(1), 101 }, ErrOneself, ""},
+		"oneself":             {func(h *Hello) { h.Node, h.Life = nodeID(1), 101 }, ErrDialledSelf, ""},
 		"a copy of oneself":   {func(h *Hello) { h.Node, h.Life = nodeID(1), 7 }, ErrCopied, "life 7"},
 		"a copy of a peer":    {func(h *Hello) { h.Life = 7 }, ErrCopied, nodeID(2).String()},
 		"a peer rolled back":  {func(h *Hello) { h.Node, h.Boot = nodeID(3), 4 }, ErrCopied, "boot 4"},
@@ -254,7 +254,7 @@ func TestDiallingOneself(t *testing.T) {
 	n := w.start(1, nil)
 	w.setAddress(nodeID(2), n.cfg.Listener.Addr().String())
 	n.Connect(nodeID(2))
-	until(t, "a reason", func() bool { return errors.Is(n.status(2).Err, ErrOneself) })
+	until(t, "a reason", func() bool { return errors.Is(n.status(2).Err, ErrDialledSelf) })
 	n.Connect(nodeID(1))
 	n.Send(1, []*pb.Message{heartbeat(2, 1)})
 	if s := n.status(1); !s.Node.IsZero() || n.metric("messages_dropped_total") != 1 {

@@ -42,7 +42,7 @@ func (t *Transport) checkHello(h Hello) error {
 	case h.Cluster != cluster:
 		return fmt.Errorf("%w: node %s is in %s, node %s in %s", ErrAnotherCluster, h.Node, h.Cluster, t.cfg.Self, cluster)
 	case h.Node == t.cfg.Self && h.Boot == t.cfg.Boot && h.Life == t.cfg.Life:
-		return fmt.Errorf("%w: node %s", ErrOneself, h.Node)
+		return fmt.Errorf("%w: node %s", ErrDialledSelf, h.Node)
 	case h.Node == t.cfg.Self:
 		return fmt.Errorf("%w: node %s runs as boot %d life %x here, as boot %d life %x at %v",
 			ErrCopied, h.Node, t.cfg.Boot, t.cfg.Life, h.Boot, h.Life, h.Remote)

@@ -21,8 +21,8 @@ const stableConnTime = time.Second
 type peer struct {
 	t         *Transport
 	node      identity.NodeID
-	out       *outbox
-	snaps     *snapshotQueue
+	outbox    *outbox
+	snapshots *snapshotQueue
 	clock     peerClock
 	wake      chan struct{} // interrupts the back-off
 	forgotten bool          // re-created by a message after Forget
@@ -51,8 +51,8 @@ type connState struct {
 }
 
 func newPeer(t *Transport, n identity.NodeID) *peer {
-	p := &peer{t: t, node: n, out: newOutbox(&t.cfg), wake: make(chan struct{}, 1)}
-	p.snaps = newSnapshotQueue(t.cfg.QueuedSnapshots)
+	p := &peer{t: t, node: n, outbox: newOutbox(&t.cfg), wake: make(chan struct{}, 1)}
+	p.snapshots = newSnapshotQueue(t.cfg.QueuedSnapshots)
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	return p
 }
@@ -135,7 +135,7 @@ func (p *peer) connectAndSend() error {
 }
 
 func (p *peer) markConnected(address string) {
-	p.out.setDown(false)
+	p.outbox.setDown(false)
 	p.mu.Lock()
 	p.connBroke = false
 	p.conn, p.err = connState{up: true, address: address, since: time.Now()}, nil
@@ -145,7 +145,7 @@ func (p *peer) markConnected(address string) {
 
 // markFailed records why there is no connection, and logs the reason if it is new.
 func (p *peer) markFailed(err error) {
-	p.dropAll(p.out.setDown(true), dropDown)
+	p.dropAll(p.outbox.setDown(true), dropDown)
 	p.mu.Lock()
 	was, before := p.conn, p.err
 	p.conn, p.err = connState{address: was.address, since: was.since}, err
@@ -183,6 +183,6 @@ func isExpectedFailure(err error, first bool) bool {
 // shutdown stops the peer's loop, drops its queued messages and fails its queued snapshots.
 func (p *peer) shutdown(err error) {
 	p.cancel()
-	p.dropAll(p.out.close(), dropDown)
-	p.snaps.close(err)
+	p.dropAll(p.outbox.close(), dropDown)
+	p.snapshots.close(err)
 }

@@ -70,7 +70,7 @@ func TestPeerFromConnectToGone(t *testing.T) {
 		s := a.status(2)
 		equal(t, "idle", "pipe2 true 10.1s <nil> true 1h0m0s -5 100ms", s.Address, s.Connected, time.Since(s.Since), s.Err, s.Measured, s.Offset, s.Headroom, s.SinceHeard)
 		a.send(heartbeat(1, 2), heartbeat(3, 2))
-		equal(t, "before a flush", "2 20 20", a.status(2).Waiting, a.status(2).WaitingBytes, a.metric("queued_bytes"))
+		equal(t, "before a flush", "2 20 20", a.status(2).Queued, a.status(2).QueuedBytes, a.metric("queued_bytes"))
 		a.Flush()
 		synctest.Wait()
 		equal(t, "sent", "1 2 52", a.metric("frames_sent_total"), a.metric("messages_sent_total"), a.metric("sent_bytes_total"))
@@ -93,7 +93,7 @@ func TestPeerFromConnectToGone(t *testing.T) {
 		}
 		a.send(appendMessage(1, 2, 1, 10), heartbeat(1, 2))
 		s = a.status(2)
-		equal(t, "down", "pipe2 false 21s true 1 1 1", s.Address, s.Connected, time.Since(s.Since), errors.Is(s.Err, syscall.ECONNREFUSED), s.Dropped, s.Waiting, a.told())
+		equal(t, "down", "pipe2 false 21s true 1 1 1", s.Address, s.Connected, time.Since(s.Since), errors.Is(s.Err, syscall.ECONNREFUSED), s.Dropped, s.Queued, a.told())
 		equal(t, "gone, disconnects, peers", "1 1 0", gone.Load(), a.metric("disconnects_total"), a.metric("connected_peers"))
 	})
 }
@@ -103,7 +103,7 @@ func TestGoneNeedsARefusalAfterAConnection(t *testing.T) {
 		gone := 0
 		a := w.piped(1, func(c *Config) { c.OnExit = func(identity.NodeID) { gone++ } })
 		p := newPeer(a.Transport, nodeID(2))
-		p.out.push(itemOf(appendMessage(1, 2, 1, 1), 1))
+		p.outbox.push(itemOf(appendMessage(1, 2, 1, 1), 1))
 		var got []int
 		for _, err := range []error{syscall.ECONNREFUSED, syscall.ECONNREFUSED, nil, io.EOF, os.ErrDeadlineExceeded, syscall.ECONNREFUSED, syscall.ECONNREFUSED, nil} {
 			if err == nil {
@@ -172,7 +172,7 @@ func TestForgetDropsAllThatIsKnown(t *testing.T) {
 		a.Forget(nodeID(2))
 		synctest.Wait()
 		equal(t, "peers, lives, routes, connections", "0 0 1 0", len(a.Peers()), len(a.incarnations.byNode), len(a.routes.to), len(a.conns))
-		equal(t, "drops, reported, closed", "1 0 true false", p.drops.Load(), a.told(), errors.Is(p.snaps.push(snapshotJob{}), ErrRefused), p.out.push(itemOf(heartbeat(1, 2), 1)))
+		equal(t, "drops, reported, closed", "1 0 true false", p.drops.Load(), a.told(), errors.Is(p.snapshots.push(snapshotJob{}), ErrRefused), p.outbox.push(itemOf(heartbeat(1, 2), 1)))
 		a.send(appendMessage(1, 200, 1, 1))
 		equal(t, "reported without a route", "1", a.told())
 		a.Connect(nodeID(2))
@@ -189,7 +189,7 @@ func TestTablesAreBounded(t *testing.T) {
 		_, known := a.Headroom(nodeID(2))
 		equal(t, "peers", "2 2 3 false", len(a.Peers()), a.Peers()[0].Node[15], a.Peers()[1].Node[15], known)
 		a.send(heartbeat(1, 2), message(pb.MsgHeartbeat, 1, 2, 200))
-		equal(t, "messages of 10 and 11 bytes", "10 1", a.status(2).WaitingBytes, a.status(2).Dropped)
+		equal(t, "messages of 10 and 11 bytes", "10 1", a.status(2).QueuedBytes, a.status(2).Dropped)
 		for i := range maxForgotten + 1 {
 			a.Forget(identity.NodeID{1, byte(i), byte(i >> 8)})
 		}
@@ -290,12 +290,12 @@ func TestSenderWritesAllFramesAndReportsLosses(t *testing.T) {
 		here, there := net.Pipe()
 		s := newConnWriter(p, here)
 		for range 7 {
-			p.out.push(itemOf(message(pb.MsgApp, 1, 2, 1), 10))
+			p.outbox.push(itemOf(message(pb.MsgApp, 1, 2, 1), 10))
 		}
 		go io.CopyN(io.Discard, there, 2*52) // two frames of two messages
 		begin := time.Now()
 		err := s.drain()
-		equal(t, "timeout, frames, lost, waiting", "true 5s 2 2 1", errors.Is(err, os.ErrDeadlineExceeded), time.Since(begin), a.metric("frames_sent_total"), a.told(), p.status().Waiting)
+		equal(t, "timeout, frames, lost, waiting", "true 5s 2 2 1", errors.Is(err, os.ErrDeadlineExceeded), time.Since(begin), a.metric("frames_sent_total"), a.told(), p.status().Queued)
 	})
 }
 

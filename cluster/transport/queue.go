@@ -159,8 +159,8 @@ func (o *outbox) close() (dropped []queuedMessage) {
 	return append(o.control.drain(), o.appends.drain()...)
 }
 
-// waiting returns the number and the size of the queued messages.
-func (o *outbox) waiting() (messages, bytes int) {
+// queued returns the number and the size of the queued messages.
+func (o *outbox) queued() (messages, bytes int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.control.len() + o.appends.len(), o.control.bytes + o.appends.bytes

@@ -58,7 +58,7 @@ func TestOutboxLimits(t *testing.T) {
 	push(vote, 30, true)
 	push(vote, 1, true)
 	push(vote, 1, false)
-	if n, bytes := o.waiting(); n != 4 || bytes != 5091 {
+	if n, bytes := o.queued(); n != 4 || bytes != 5091 {
 		t.Fatalf("%d messages, %d bytes", n, bytes)
 	}
 	if dropped := o.setDown(true); len(dropped) != 1 {

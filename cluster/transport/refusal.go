@@ -19,8 +19,8 @@ var (
 	// ErrCopied means that two data folders have the same node id: one is a copy or was restored
 	// from a backup.
 	ErrCopied = errors.New("copied data folder")
-	// ErrOneself means that a node dialled itself.
-	ErrOneself = errors.New("node dialled itself")
+	// ErrDialledSelf means that a node dialled itself.
+	ErrDialledSelf = errors.New("node dialled itself")
 	// ErrNotMember means that one of the two nodes has not joined a cluster yet.
 	ErrNotMember = errors.New("not in a cluster yet")
 	// ErrBusy means that an earlier connection has not ended yet, or that too many snapshots are
@@ -49,7 +49,7 @@ const (
 func refusalErrors() [refusedOther + 1]error {
 	return [...]error{
 		refusedCluster: ErrAnotherCluster, refusedNode: ErrWrongNode, refusedIncompatible: ErrIncompatible,
-		refusedRemoved: ErrRemoved, refusedCopied: ErrCopied, refusedOneself: ErrOneself,
+		refusedRemoved: ErrRemoved, refusedCopied: ErrCopied, refusedOneself: ErrDialledSelf,
 		refusedNotMember: ErrNotMember, refusedBusy: ErrBusy, refusedOther: ErrRefused,
 	}
 }

@@ -62,7 +62,7 @@ func (s *connWriter) writeLoop() error {
 // wait blocks until there are messages to write or it has sent a ping.
 func (s *connWriter) wait() error {
 	select {
-	case <-s.p.out.wakeup:
+	case <-s.p.outbox.wakeup:
 		return nil
 	case <-s.pingTimer.C:
 		return s.sendPing()
@@ -82,7 +82,7 @@ func (s *connWriter) keepReadErr(err error) error {
 // drain writes frames until the outbox is empty. It sends a due ping between two frames.
 func (s *connWriter) drain() error {
 	for more := true; more; {
-		s.messages, more = s.p.out.take(s.messages[:0], s.p.t.cfg.FrameBytes)
+		s.messages, more = s.p.outbox.take(s.messages[:0], s.p.t.cfg.FrameBytes)
 		if len(s.messages) == 0 {
 			return nil
 		}

@@ -39,7 +39,7 @@ func (t *Transport) SendSnapshot(g storage.RaftGroupID, m *pb.Message, body func
 		done(err)
 		return
 	}
-	if err := p.snaps.push(snapshotJob{group: g, m: m, body: body, done: done}); err != nil {
+	if err := p.snapshots.push(snapshotJob{group: g, m: m, body: body, done: done}); err != nil {
 		done(fmt.Errorf("send snapshot of group %d: %w", g, err))
 	}
 }
@@ -48,12 +48,12 @@ func (t *Transport) SendSnapshot(g storage.RaftGroupID, m *pb.Message, body func
 func (p *peer) snapshotLoop() {
 	for {
 		select {
-		case <-p.snaps.wakeup:
+		case <-p.snapshots.wakeup:
 		case <-p.ctx.Done():
 			return
 		}
 		for p.ctx.Err() == nil {
-			j, ok := p.snaps.pop()
+			j, ok := p.snapshots.pop()
 			if !ok {
 				break
 			}

@@ -33,9 +33,9 @@ type PeerStatus struct {
 	// SinceHeard is the time since the last frame from the peer, on either raft connection. It is
 	// negative if there was none.
 	SinceHeard time.Duration
-	// Waiting and WaitingBytes measure the queued messages. Dropped counts all dropped messages.
-	Waiting, WaitingBytes int
-	Dropped               uint64
+	// Queued and QueuedBytes measure the queued messages. Dropped counts all dropped messages.
+	Queued, QueuedBytes int
+	Dropped             uint64
 }
 
 // Peers returns the status of all known peers, sorted by node id.
@@ -80,7 +80,7 @@ func (p *peer) status() PeerStatus {
 		Dropped: p.drops.Load(), SinceHeard: -1, Headroom: p.headroom.Load(),
 	}
 	p.mu.Unlock()
-	s.Waiting, s.WaitingBytes = p.out.waiting()
+	s.Queued, s.QueuedBytes = p.outbox.queued()
 	now := p.t.now()
 	if at := p.lastHeard.Load(); at != 0 {
 		s.SinceHeard = max(0, now-time.Duration(at))
@@ -115,7 +115,7 @@ func (t *Transport) connectedPeers() float64 {
 func (t *Transport) queuedBytes() float64 {
 	n := 0
 	for _, p := range *t.peers.Load() {
-		_, bytes := p.out.waiting()
+		_, bytes := p.outbox.queued()
 		n += bytes
 	}
 	return float64(n)

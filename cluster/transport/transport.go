@@ -167,7 +167,7 @@ func (t *Transport) Send(g storage.RaftGroupID, messages []*pb.Message) {
 // Flush sends the heartbeats and heartbeat responses that Send has held back. It does not block.
 func (t *Transport) Flush() {
 	for _, p := range *t.peers.Load() {
-		p.out.flush()
+		p.outbox.flush()
 	}
 }
 
@@ -180,7 +180,7 @@ func (t *Transport) send(g storage.RaftGroupID, m *pb.Message) {
 	case it.size > t.cfg.MessageBytes:
 		t.logThrottle.loggerFor("large").Warn("raft message too large to be sent", "group", g, "type", m.GetType(), "bytes", it.size)
 		p.drop(it, dropLarge)
-	case !p.out.push(it):
+	case !p.outbox.push(it):
 		p.drop(it, dropFull)
 	}
 }
