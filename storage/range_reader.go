@@ -19,7 +19,7 @@ type RangeReader struct {
 	payload     []byte // of the current chunk
 	rest        []byte // the unread part of payload
 	lastKey     []byte
-	amount      RangeSize
+	total       RangeSize
 	err         error
 }
 
@@ -44,15 +44,15 @@ func (d *RangeReader) Next() (key, value []byte, err error) {
 	switch {
 	case !ok:
 		d.err = d.corrupt(errLength)
-	case d.amount.Keys > 0 && string(key) <= string(d.lastKey):
+	case d.total.Keys > 0 && string(key) <= string(d.lastKey):
 		d.err = d.corrupt(fmt.Errorf("key %x after %x: %w", key, d.lastKey, ErrOrder))
 	}
 	if d.err != nil {
 		return nil, nil, d.err
 	}
 	d.lastKey = append(d.lastKey[:0], key...)
-	d.amount.Keys++
-	d.amount.Bytes += uint64(len(key) + len(value))
+	d.total.Keys++
+	d.total.Bytes += uint64(len(key) + len(value))
 	return key, value, nil
 }
 
@@ -117,8 +117,8 @@ func (d *RangeReader) checkTotals() error {
 		return d.corrupt(errLength)
 	}
 	total := RangeSize{Keys: binary.BigEndian.Uint64(d.payload), Bytes: binary.BigEndian.Uint64(d.payload[8:])}
-	if total != d.amount {
-		return d.corrupt(fmt.Errorf("%w: %+v were written, %+v read", errTotals, total, d.amount))
+	if total != d.total {
+		return d.corrupt(fmt.Errorf("%w: %+v were written, %+v read", errTotals, total, d.total))
 	}
 	return io.EOF
 }
@@ -161,13 +161,13 @@ func ImportRange(r io.Reader, to *Stage) (RangeSize, error) {
 	for {
 		key, value, err := d.Next()
 		if err == io.EOF { //nolint:errorlint // it is bare at a whole end, and only there
-			return d.amount, nil
+			return d.total, nil
 		}
 		if err == nil {
 			err = to.Add(key, value)
 		}
 		if err != nil {
-			return d.amount, fmt.Errorf("import range: %w", err)
+			return d.total, fmt.Errorf("import range: %w", err)
 		}
 	}
 }

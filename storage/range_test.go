@@ -36,9 +36,9 @@ func readStream(r io.Reader) (RangeSize, error) {
 	d := NewRangeReader(r)
 	for {
 		if _, _, err := d.Next(); err == io.EOF { //nolint:errorlint // bare
-			return d.amount, nil
+			return d.total, nil
 		} else if err != nil {
-			return d.amount, err
+			return d.total, err
 		}
 	}
 }

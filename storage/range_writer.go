@@ -37,7 +37,7 @@ type rangeWriter struct {
 	w           io.Writer
 	buf         []byte // header and payload of the current chunk
 	chunkNumber uint64
-	amount      RangeSize
+	total       RangeSize
 	lastKey     []byte
 	err         error
 }
@@ -53,7 +53,7 @@ func newRangeWriter(w io.Writer) *rangeWriter {
 // Add writes a record, and blocks on the underlying writer. It returns ErrOrder unless keys ascend.
 // Any error ends the stream.
 func (e *rangeWriter) Add(key, value []byte) error {
-	if e.amount.Keys > 0 && string(key) <= string(e.lastKey) {
+	if e.total.Keys > 0 && string(key) <= string(e.lastKey) {
 		e.fail(fmt.Errorf("key %x after %x: %w", key, e.lastKey, ErrOrder))
 	}
 	if len(key)+len(value) > maxRangeChunkBytes-2*binary.MaxVarintLen64 {
@@ -72,8 +72,8 @@ func (e *rangeWriter) Add(key, value []byte) error {
 	e.buf = binary.AppendUvarint(e.buf, uint64(len(value)))
 	e.buf = append(e.buf, value...)
 	e.lastKey = append(e.lastKey[:0], key...)
-	e.amount.Keys++
-	e.amount.Bytes += uint64(len(key) + len(value))
+	e.total.Keys++
+	e.total.Bytes += uint64(len(key) + len(value))
 	return nil
 }
 
@@ -85,8 +85,8 @@ func (e *rangeWriter) Close() error {
 	if e.err != nil {
 		return e.err
 	}
-	e.buf = binary.BigEndian.AppendUint64(e.buf, e.amount.Keys)
-	e.buf = binary.BigEndian.AppendUint64(e.buf, e.amount.Bytes)
+	e.buf = binary.BigEndian.AppendUint64(e.buf, e.total.Keys)
+	e.buf = binary.BigEndian.AppendUint64(e.buf, e.total.Bytes)
 	return e.writeChunk(rangeChunkEnd)
 }
 
@@ -122,10 +122,10 @@ func ExportRange(w io.Writer, r Reader, lower, upper []byte) (RangeSize, error) 
 	e := newRangeWriter(w)
 	err := r.Scan(lower, upper, func(key, value []byte) bool { return e.Add(key, value) == nil })
 	if e.err != nil {
-		return e.amount, e.err
+		return e.total, e.err
 	}
 	if err != nil {
-		return e.amount, fmt.Errorf("export range: %w", err)
+		return e.total, fmt.Errorf("export range: %w", err)
 	}
-	return e.amount, e.Close()
+	return e.total, e.Close()
 }

@@ -165,7 +165,7 @@ func (l *segmentLog) writeFrame(b *segmentBatch, sync bool) error {
 	l.sectorFrames.add(&f)
 	if through.durable {
 		l.durableSeq = l.lastSeq
-		l.observeSync(through.took)
+		l.observeSync(through.syncDuration)
 	}
 	s.end.Store(f.end())
 	l.mu.Lock()

@@ -186,8 +186,8 @@ func (l *segmentLog) replayTail(s *segment, t *logTail) error {
 		l.replayFrame(s, f)
 		next = f.seq + 1
 	}
-	if t.lost != "" {
-		l.markAllDamaged(s.header.number, t.nextSeq-1, t.lost)
+	if t.lostFramesText != "" {
+		l.markAllDamaged(s.header.number, t.nextSeq-1, t.lostFramesText)
 	}
 	if err := l.rewriteUnsynced(s, t); err != nil {
 		return &fileError{"write", s.path, err}

@@ -7,11 +7,11 @@ import (
 
 // logTail is the recovered content of the last segment.
 type logTail struct {
-	frames       []segmentFrame
-	end          int64 // end of the last accepted frame
-	nextSeq      uint64
-	oldestNeeded uint32
-	lost         string // describes synced frames that are missing at the end, if any
+	frames         []segmentFrame
+	end            int64 // end of the last accepted frame
+	nextSeq        uint64
+	oldestNeeded   uint32
+	lostFramesText string // describes synced frames that are missing at the end, if any
 	// The remaining fields are for rewriteUnsynced.
 	image     segmentImage
 	syncedSeq uint64 // all frames up to this one are known to have been synced
@@ -84,7 +84,7 @@ func (l *segmentLog) skipLost(file *segmentFile, v segmentImage, t *logTail, syn
 		return true
 	}
 	t.nextSeq = syncedSeq + 1
-	t.lost = fmt.Sprintf("%s: frames %d to %d were synced and are lost", file.path, from, syncedSeq)
+	t.lostFramesText = fmt.Sprintf("%s: frames %d to %d were synced and are lost", file.path, from, syncedSeq)
 	return false
 }
 

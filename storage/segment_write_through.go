@@ -38,11 +38,11 @@ func (s *segment) zeroFill(off, end int64) error {
 // writeThrough writes and syncs a frame in one system call. That saves a round trip between the
 // write and the sync, during which a busy machine would schedule other work.
 type writeThrough struct {
-	segment *segment
-	delayer syncDelayer   // nil except on a simulated slow disk
-	enabled bool          // a sync is wanted, all earlier frames are durable, and the frame is one write
-	durable bool          // result: the write was synced
-	took    time.Duration // result: the duration of the synced write
+	segment      *segment
+	delayer      syncDelayer   // nil except on a simulated slow disk
+	enabled      bool          // a sync is wanted, all earlier frames are durable, and the frame is one write
+	durable      bool          // result: the write was synced
+	syncDuration time.Duration // result: the duration of the synced write
 }
 
 func (w *writeThrough) WriteAt(p []byte, off int64) (int, error) {
@@ -60,7 +60,7 @@ func (w *writeThrough) WriteAt(p []byte, off int64) (int, error) {
 	case err != nil:
 		return n, err // never retry: a second sync may succeed although the data is lost
 	}
-	w.durable, w.took = true, time.Since(begin)
+	w.durable, w.syncDuration = true, time.Since(begin)
 	return n, nil
 }
 
