@@ -26,7 +26,7 @@ func TestInstallCrashAtEverySync(t *testing.T) {
 				t.Fatal(err)
 			}
 			asked := *n // the steps that had started before the power cut
-			asked.During(before)
+			asked.InterruptLastStep(before)
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			for len(at) < len(p.cuts) {
@@ -69,14 +69,14 @@ func openBoth(t *testing.T, fs storage.FS) (*storage.Log, *storage.State) {
 func recoverInstall(t *testing.T, m crashPoint, n storagetest.Installer) {
 	t.Helper()
 	l, s := openBoth(t, m.disk)
-	n.Reopened(l, s)
+	n.SetStores(l, s)
 	if err := n.Check(); err != nil {
 		t.Fatalf("%s: %v", m.what, err)
 	}
 	if err := n.Recover(storagetest.RecoverAll); err != nil {
 		t.Fatalf("%s: recover: %v", m.what, err)
 	}
-	if err := n.Ended(); err != nil {
+	if err := n.CheckFinished(); err != nil {
 		t.Fatalf("%s: after the recovery: %v", m.what, err)
 	}
 	if err := errors.Join(s.Close(), l.Close()); err != nil {

@@ -93,7 +93,7 @@ func TestLostSectorOfLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			disk := storagetest.NewBadSectors(sectorLog(t, sealed))
 			at := int64(4096 + 5*6200) // in an entry of group 1
-			disk.Lose(segment, at, at+1)
+			disk.MakeUnreadable(segment, at, at+1)
 			for range 2 {
 				l := openLogOn(t, disk)
 				damaged := wantLog(t, l, 1)
@@ -150,7 +150,7 @@ func TestLostSectorOfSmallFrames(t *testing.T) {
 	lose := func(from, to int64, most int) {
 		t.Helper()
 		disk := storagetest.NewBadSectors(left.CrashClone(vfs.CrashCloneCfg{}))
-		disk.Lose(segment, from, to)
+		disk.MakeUnreadable(segment, from, to)
 		for life := range 2 {
 			l := openLogOn(t, disk)
 			damaged := 0
@@ -191,7 +191,7 @@ func TestLostSectorOfLastFrame(t *testing.T) {
 	}
 	end := int64(len(bytes.TrimRight(data, "\x00")))
 	disk := storagetest.NewBadSectors(mem)
-	disk.Lose(segment, end-3000, end-2999) // of 6,000 bytes and more
+	disk.MakeUnreadable(segment, end-3000, end-2999) // of 6,000 bytes and more
 	l := openLogOn(t, disk)
 	defer func() { _ = l.Close() }()
 	if !errors.Is(l.Damaged(lateGroup), storage.ErrCorrupt) {
@@ -238,7 +238,7 @@ func loseStart(t *testing.T, disk *storagetest.BadSectors, name string, n int64,
 	}
 	clear(data[:min(n, int64(len(data)))])
 	if unreadable {
-		disk.Lose(name, 0, n)
+		disk.MakeUnreadable(name, 0, n)
 	}
 }
 
@@ -303,7 +303,7 @@ func TestLostSectorOfState(t *testing.T) {
 	}
 	for _, name := range names {
 		if strings.HasSuffix(name, ".sst") {
-			disk.Lose("data/state/"+name, 8<<10, 8<<10+1)
+			disk.MakeUnreadable("data/state/"+name, 8<<10, 8<<10+1)
 		}
 	}
 	c.FS, c.Damaged = disk, func(storage.Damage) {}
@@ -333,7 +333,7 @@ func TestLostSectorOfState(t *testing.T) {
 func TestDeadDiskIsNoDamage(t *testing.T) {
 	disk := storagetest.NewBadSectors(sectorLog(t, false))
 	for _, name := range []string{"data/log/0000000001.seg", "data/log/TRIAL"} {
-		disk.Lose(name, 0, 1<<20)
+		disk.MakeUnreadable(name, 0, 1<<20)
 	}
 	l, err := storage.OpenLog(smallLog(disk))
 	if !errors.Is(err, syscall.EIO) || errors.Is(err, storage.ErrCorrupt) {

@@ -168,7 +168,7 @@ func (x *bitFlip) draw(rng *rand.Rand, files []writtenFile) {
 
 func (x *bitFlip) do() {
 	if x.sectors != nil {
-		x.sectors.Lose(filepath.Join(x.dir, x.file), int64(x.at), int64(x.at)+1)
+		x.sectors.MakeUnreadable(filepath.Join(x.dir, x.file), int64(x.at), int64(x.at)+1)
 		return
 	}
 	f, err := os.OpenFile(filepath.Join(x.dir, x.file), os.O_RDWR, 0)

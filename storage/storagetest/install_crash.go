@@ -22,15 +22,15 @@ func runInstallCrash(t *testing.T, fresh func(t *testing.T) Disk) {
 					must(t, n.Step(step))
 				}
 				d.Crash(seed)
-				n.Reopened(openLog(t, d), openState(t, d))
+				n.SetStores(openLog(t, d), openState(t, d))
 				must(t, n.Check())
 				// The recovery may itself be interrupted.
 				must(t, n.Recover(int(seed%4)))
 				d.Crash(seed + 100)
-				n.Reopened(openLog(t, d), openState(t, d))
+				n.SetStores(openLog(t, d), openState(t, d))
 				must(t, n.Check())
 				must(t, n.Recover(RecoverAll))
-				must(t, n.Ended())
+				must(t, n.CheckFinished())
 				must(t, errors.Join(n.Log.Close(), n.State.Close()))
 			}
 		})
@@ -53,18 +53,18 @@ type Installer struct {
 	Log   *storage.Log
 	State *storage.State
 
-	stage     *storage.Stage
-	marked    bool // PutInstallMarker was started
-	installed bool // State.Install was started
-	certain   bool // State.Install has returned
-	reset     bool // the log reset was started
+	stage           *storage.Stage
+	marked          bool // PutInstallMarker was started
+	installed       bool // State.Install was started
+	installReturned bool // State.Install has returned
+	reset           bool // the log reset was started
 }
 
 // NewInstaller returns an Installer for empty stores.
 func NewInstaller(l *storage.Log, s *storage.State) *Installer { return &Installer{Log: l, State: s} }
 
-// Reopened continues with the stores opened after a crash.
-func (n *Installer) Reopened(l *storage.Log, s *storage.State) { n.Log, n.State, n.stage = l, s, nil }
+// SetStores continues with the stores opened after a crash.
+func (n *Installer) SetStores(l *storage.Log, s *storage.State) { n.Log, n.State, n.stage = l, s, nil }
 
 func groupRange(g storage.RaftGroupID) (lower, upper []byte) {
 	return fmt.Appendf(nil, "%d/", g), fmt.Appendf(nil, "%d0", g)
@@ -141,7 +141,7 @@ func (n *Installer) install() error {
 	n.installed = true
 	lower, upper := groupRange(installGroup)
 	err := n.State.Install(installGroup, lower, upper)
-	n.certain = err == nil
+	n.installReturned = err == nil
 	return err
 }
 
@@ -176,7 +176,7 @@ func (n *Installer) Check() error {
 		return errors.New("a new state with an old log, and no marker")
 	case isNew && !n.installed:
 		return errors.New("a new state that nobody installed")
-	case n.certain && !isNew:
+	case n.installReturned && !isNew:
 		return errors.New("what was installed is gone")
 	case oldLog:
 		return n.checkOldLog()
@@ -271,9 +271,9 @@ func (n *Installer) Recover(steps int) error {
 	return n.State.DropStage(installGroup)
 }
 
-// Ended checks that log and state are consistent, that no recovery is left to do, and that both
+// CheckFinished checks that log and state are consistent, that no recovery is left to do, and that both
 // groups can continue.
-func (n *Installer) Ended() error {
+func (n *Installer) CheckFinished() error {
 	marked, err := n.found()
 	if err != nil || marked || n.State.Staged(installGroup) {
 		return fmt.Errorf("left: marker %v, stage %v, %w", marked, n.State.Staged(installGroup), err)
@@ -321,6 +321,6 @@ func (n *Installer) replay(g storage.RaftGroupID) error {
 	return nil
 }
 
-// During makes Check accept the outcomes of a crash in the middle of the last step, which has
+// InterruptLastStep makes Check accept the outcomes of a crash in the middle of the last step, which has
 // started but not finished. before is a copy of the Installer from before that step.
-func (n *Installer) During(before Installer) { n.certain = before.certain }
+func (n *Installer) InterruptLastStep(before Installer) { n.installReturned = before.installReturned }

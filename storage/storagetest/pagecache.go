@@ -16,22 +16,22 @@ type PageCache struct {
 	// Disk is the content that survives a power loss.
 	Disk *vfs.MemFS
 
-	mu    sync.Mutex
-	dirty map[string]map[int64]bool // pages
-	syncs int
-	fail  int
+	mu          sync.Mutex
+	dirty       map[string]map[int64]bool // pages
+	syncs       int
+	failingSync int
 }
 
 // NewPageCache returns an empty disk. Its fail-th sync of a file fails, once.
 func NewPageCache(fail int) *PageCache {
-	return &PageCache{MemFS: vfs.NewMem(), Disk: vfs.NewMem(), dirty: map[string]map[int64]bool{}, fail: fail}
+	return &PageCache{MemFS: vfs.NewMem(), Disk: vfs.NewMem(), dirty: map[string]map[int64]bool{}, failingSync: fail}
 }
 
 // Failed reports whether the failing sync has happened.
 func (c *PageCache) Failed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.syncs >= c.fail
+	return c.syncs >= c.failingSync
 }
 
 // Create implements vfs.FS.
@@ -114,7 +114,7 @@ func (c *PageCache) sync(name string) error {
 	defer c.mu.Unlock()
 	pages := c.dirty[name]
 	delete(c.dirty, name)
-	if c.syncs++; c.syncs == c.fail {
+	if c.syncs++; c.syncs == c.failingSync {
 		return &os.PathError{Op: "sync", Path: name, Err: syscall.EIO}
 	}
 	data, err := c.UnsafeGetFileDataBuffer(name)

@@ -24,8 +24,8 @@ func NewBadSectors(fs vfs.FS) *BadSectors {
 	return &BadSectors{FS: fs, lost: map[string]map[int64]bool{}}
 }
 
-// Lose makes the sectors of a file that hold the bytes in [from, to) unreadable.
-func (b *BadSectors) Lose(name string, from, to int64) {
+// MakeUnreadable makes the sectors of a file that hold the bytes in [from, to) unreadable.
+func (b *BadSectors) MakeUnreadable(name string, from, to int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.lost[name] == nil {
