@@ -52,8 +52,8 @@ func failureProtos(list []repository.Failure) []*waystationv1.Failure {
 }
 
 func (c *Calls) redriveDead(ctx context.Context, q *waystationv1.RedriveDeadLettersRequest) (*waystationv1.RedriveDeadLettersResponse, error) {
-	o := deadOrderOf(repository.DeadRedrive, q, c.delivery.LogTimeMs())
-	done, err := c.endDead(ctx, o, q.GetLimit(), q.GetRate())
+	o := deadLetterCommandOf(repository.DeadRedrive, q, c.delivery.LogTimeMs())
+	done, err := c.redriveOrDiscard(ctx, o, q.GetLimit(), q.GetRate())
 	if err != nil {
 		return nil, err
 	}
@@ -61,8 +61,8 @@ func (c *Calls) redriveDead(ctx context.Context, q *waystationv1.RedriveDeadLett
 }
 
 func (c *Calls) discardDead(ctx context.Context, q *waystationv1.DiscardDeadLettersRequest, rate uint32) (*waystationv1.DiscardDeadLettersResponse, error) {
-	o := deadOrderOf(repository.DeadDiscard, q, c.delivery.LogTimeMs())
-	done, err := c.endDead(ctx, o, q.GetLimit(), rate)
+	o := deadLetterCommandOf(repository.DeadDiscard, q, c.delivery.LogTimeMs())
+	done, err := c.redriveOrDiscard(ctx, o, q.GetLimit(), rate)
 	if err != nil {
 		return nil, err
 	}
@@ -78,9 +78,9 @@ func cursorWithEndTime(next string, until *timestamppb.Timestamp, untilMs int64)
 	return next + "@" + strconv.FormatInt(untilMs, 10)
 }
 
-// deadOrderOf converts a redrive or discard request. Without an end time, the operation covers the
+// deadLetterCommandOf converts a redrive or discard request. Without an end time, the operation covers the
 // letters that were dead, in log time, when its first page was requested.
-func deadOrderOf(action repository.DeadAction, q interface {
+func deadLetterCommandOf(action repository.DeadAction, q interface {
 	GetGroup() string
 	GetRepoId() string
 	GetSequence() uint64
@@ -115,11 +115,11 @@ const (
 	deadPagesPerSecond = 10
 )
 
-// endDead redrives or discards the dead letters that o selects. It examines at most limit of them,
+// redriveOrDiscard redrives or discards the dead letters that o selects. It examines at most limit of them,
 // and redrives or discards at most rate per second; 0 means no limit. If an error occurs after the
-// first page, endDead returns its progress and a cursor instead. If the error persists, the call
+// first page, redriveOrDiscard returns its progress and a cursor instead. If the error persists, the call
 // that continues at the cursor reports it.
-func (c *Calls) endDead(ctx context.Context, o query.DeadLetterCommand, limit, rate uint32) (done query.DeadLetterProgress, err error) {
+func (c *Calls) redriveOrDiscard(ctx context.Context, o query.DeadLetterCommand, limit, rate uint32) (done query.DeadLetterProgress, err error) {
 	if err := c.checkNotDraining(); err != nil {
 		return done, err
 	}

@@ -14,18 +14,18 @@ import (
 
 // GRPC is the gRPC interface.
 type GRPC struct {
-	calls        *Calls
-	buffers      sync.Pool      // of *[]byte, for publish results
-	readers      sync.WaitGroup // the read loops of all streams
-	publishTurns *ReadPermits   // for unary requests that carry a packet
-	otherTurns   *ReadPermits   // separate, so that workers do not wait for publishers
+	calls          *Calls
+	buffers        sync.Pool      // of *[]byte, for publish results
+	readers        sync.WaitGroup // the read loops of all streams
+	publishPermits *ReadPermits   // for unary requests that carry a packet
+	otherPermits   *ReadPermits   // separate, so that workers do not wait for publishers
 }
 
 // NewGRPC returns the gRPC interface of calls. arriving limits how many unary requests with a
 // packet are read at the same time, and separately how many others; 0 means no limit. The server
 // must use the codec of messages/codec.
 func NewGRPC(calls *Calls, arriving int) *GRPC {
-	return &GRPC{calls: calls, publishTurns: NewReadPermits(arriving), otherTurns: NewReadPermits(arriving)}
+	return &GRPC{calls: calls, publishPermits: NewReadPermits(arriving), otherPermits: NewReadPermits(arriving)}
 }
 
 // Wait blocks until the goroutines of all streams have ended. They end once the server is stopped.
@@ -116,9 +116,9 @@ func (g *GRPC) Register(r grpc.ServiceRegistrar) {
 		switch s := &desc.Streams[i]; {
 		case s.ClientStreams:
 		case s.StreamName == "Publish", s.StreamName == "Call":
-			s.Handler = g.publishTurns.limitHandler(s.Handler)
+			s.Handler = g.publishPermits.limitHandler(s.Handler)
 		default:
-			s.Handler = g.otherTurns.limitHandler(s.Handler)
+			s.Handler = g.otherPermits.limitHandler(s.Handler)
 		}
 	}
 	r.RegisterService(desc, g)

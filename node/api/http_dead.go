@@ -34,7 +34,7 @@ func (h *HTTP) deadLetters(w http.ResponseWriter, r *http.Request, p requestPara
 
 func (h *HTTP) redrive(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	req := &waystationv1.RedriveDeadLettersRequest{}
-	if err := h.readRequest(w, r, func(in *jsonReader) { in.deadOrder(req) }); err != nil {
+	if err := h.readRequest(w, r, func(in *jsonReader) { in.deadLetterSelection(req) }); err != nil {
 		return err
 	}
 	req.Group = p.group
@@ -49,7 +49,7 @@ func (h *HTTP) redrive(w http.ResponseWriter, r *http.Request, p requestParams) 
 
 func (h *HTTP) discard(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	req := &waystationv1.RedriveDeadLettersRequest{}
-	if err := h.readRequest(w, r, func(in *jsonReader) { in.deadOrder(req) }); err != nil {
+	if err := h.readRequest(w, r, func(in *jsonReader) { in.deadLetterSelection(req) }); err != nil {
 		return err
 	}
 	clearDeadlines(w)

@@ -197,10 +197,10 @@ func (r *jsonReader) renew(req *waystationv1.RenewRequest) {
 	})
 }
 
-// deadOrder reads a redrive or discard request. An empty filter, such as a script's unset variable,
+// deadLetterSelection reads a redrive or discard request. An empty filter, such as a script's unset variable,
 // must not widen the request to all dead letters, or from one packet or repository to many. Typed
 // clients write 0 and "" for unset fields, so those values are accepted next to another filter.
-func (r *jsonReader) deadOrder(req *waystationv1.RedriveDeadLettersRequest) {
+func (r *jsonReader) deadLetterSelection(req *waystationv1.RedriveDeadLettersRequest) {
 	empty := ""
 	r.object(func(key string) {
 		switch key {

@@ -31,7 +31,7 @@ func NewReadPermits(n int) *ReadPermits {
 
 // ReadPermit is one acquired permit.
 type ReadPermit struct {
-	turns   *ReadPermits
+	permits *ReadPermits
 	ended   atomic.Bool
 	timeout *time.Timer
 }
@@ -44,7 +44,7 @@ func (t *ReadPermits) Acquire(ctx context.Context) (*ReadPermit, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	turn := &ReadPermit{turns: t}
+	turn := &ReadPermit{permits: t}
 	turn.timeout = time.AfterFunc(ReadPermitLimit, turn.end)
 	return turn, nil
 }
@@ -60,7 +60,7 @@ func (t *ReadPermit) Release() {
 
 func (t *ReadPermit) end() {
 	if !t.ended.Swap(true) {
-		<-t.turns.taken
+		<-t.permits.taken
 	}
 }
 
@@ -74,12 +74,12 @@ func (t *ReadPermits) limitHandler(h grpc.StreamHandler) grpc.StreamHandler {
 
 type permitLimitedStream struct {
 	grpc.ServerStream
-	turns *ReadPermits
+	permits *ReadPermits
 }
 
 // RecvMsg implements grpc.ServerStream.
 func (s permitLimitedStream) RecvMsg(m any) error {
-	turn, err := s.turns.Acquire(s.Context())
+	turn, err := s.permits.Acquire(s.Context())
 	if err != nil {
 		return status.FromContextError(err).Err()
 	}

@@ -219,7 +219,7 @@ func scriptGRPC(ctx context.Context, t *testing.T, c *Calls, d *datadriven.TestD
 	s := &scriptStream{ctx: ctx, codec: codec.NewServer(codec.NewPoisonedPool(), c.limits), method: methods.ByName(protoreflect.Name(lines[0])), requests: lines[1:]}
 	g := NewGRPC(c, 1)
 	turns := func(want [2]int) {
-		if got := [2]int{len(g.publishTurns.taken), len(g.otherTurns.taken)}; got != want {
+		if got := [2]int{len(g.publishPermits.taken), len(g.otherPermits.taken)}; got != want {
 			t.Errorf("%s: turns of packets and of other requests: %v, want %v", d.Pos, got, want)
 		}
 	}
