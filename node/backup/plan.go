@@ -131,7 +131,7 @@ func (all survivingFolders) plan(empty []uint) (*Plan, []groupSource, error) {
 	}
 	p.GivenUp = otherMembers(view, first.id.Node)
 	for i, x := range sources {
-		p.Groups = append(p.Groups, all.groupOutcome(storage.RaftGroupID(i), x, view))
+		p.Groups = append(p.Groups, all.planGroup(storage.RaftGroupID(i), x, view))
 	}
 	return p, sources, nil
 }
@@ -169,8 +169,8 @@ func otherMembers(v *meta.View, self identity.NodeID) []Member {
 	return out
 }
 
-// groupOutcome describes the recovery of one group.
-func (all survivingFolders) groupOutcome(g storage.RaftGroupID, x groupSource, view *meta.View) GroupPlan {
+// planGroup describes the recovery of one group.
+func (all survivingFolders) planGroup(g storage.RaftGroupID, x groupSource, view *meta.View) GroupPlan {
 	o := GroupPlan{
 		Meta: g == meta.MetaGroup, From: x.from.dir, Applied: x.copy.Applied, Committed: x.copy.Commit, Last: x.copy.Last.Index, Term: x.copy.Last.Term,
 		Voters: []string{}, Absent: []string{},
