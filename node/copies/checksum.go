@@ -47,7 +47,7 @@ func (c *Copies) checksumAt(ctx context.Context, g storage.RaftGroupID, index ui
 func (c *Copies) failureResponse(g storage.RaftGroupID, err error) *peerv1.VerifyResponse {
 	out := &peerv1.VerifyResponse{Error: err.Error(), Damaged: isDamage(err)}
 	if out.GetDamaged() {
-		given := c.cfg.Damaged(g, err)
+		given := c.cfg.OnDamage(g, err)
 		c.cfg.Logger.Error("replica is damaged", "group", g, "given_up", given, "err", err)
 	}
 	return out

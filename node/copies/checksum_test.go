@@ -136,7 +136,7 @@ func TestOnlyDamageGivesAReplicaUp(t *testing.T) {
 		context.Canceled: false, cluster.ErrNoGroup: false,
 	} {
 		told := false
-		c := New(Config{Logger: quiet, Damaged: func(g storage.RaftGroupID, _ error) bool { told = g == 3; return false }})
+		c := New(Config{Logger: quiet, OnDamage: func(g storage.RaftGroupID, _ error) bool { told = g == 3; return false }})
 		r := c.failureResponse(3, fmt.Errorf("read: %w", err))
 		equal(t, r.GetError(), []bool{r.GetDamaged(), told}, []bool{want, want})
 	}

@@ -34,8 +34,8 @@ type Config struct {
 	Meta       *meta.Store
 	Calls      *meta.Calls
 	Partitions []*actors.Partition
-	// Damaged is called for a damaged replica, and reports whether the replica was quarantined.
-	Damaged func(g storage.RaftGroupID, err error) bool
+	// OnDamage is called for a damaged replica, and reports whether the replica was quarantined.
+	OnDamage func(g storage.RaftGroupID, err error) bool
 	// BytesPerSecond limits the total rate at which this node's replicas are read.
 	BytesPerSecond int
 	Logger         *slog.Logger

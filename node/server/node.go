@@ -154,7 +154,7 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 	}
 	n.copies = copies.New(copies.Config{
 		Self: n.stores.id.Node, Nodes: n.member, Engine: n.engine, Meta: n.meta, Calls: n.calls, Partitions: n.relay.Partitions(),
-		Damaged: n.stores.quarantineIfReplaceable, BytesPerSecond: copies.DefaultBytesPerSecond, Logger: n.logger,
+		OnDamage: n.stores.quarantineIfReplaceable, BytesPerSecond: copies.DefaultBytesPerSecond, Logger: n.logger,
 	})
 	n.member.Run(member.Callbacks{
 		Services: func(s *grpc.Server) {
