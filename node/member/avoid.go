@@ -28,7 +28,7 @@ func (m *Member) nodesToAvoid(p *Components) []identity.NodeID {
 func (m *Member) unhealthyNodes(v *meta.View) (out []identity.NodeID) {
 	wall := func(n identity.NodeID) (int64, bool) {
 		if n == m.cfg.Identity.Node {
-			return m.cfg.Wall(), true
+			return m.cfg.WallClock(), true
 		}
 		return m.transport.Clock(n)
 	}

@@ -8,7 +8,7 @@ import (
 
 // Clocks returns the known wall clocks of meta's other voters.
 func (m *Member) Clocks() logclock.Voters {
-	p := m.parts.Load()
+	p := m.components.Load()
 	if p == nil {
 		return logclock.Voters{}
 	}

@@ -52,8 +52,8 @@ type Config struct {
 	ListenGossip gossip.Listen
 	// Format is the storage format; zero means this build's. Wall returns the time in Unix
 	// nanoseconds; nil means the system clock.
-	Format uint32
-	Wall   func() int64
+	Format    uint32
+	WallClock func() int64
 	// View returns this node's view of meta, also before Attach. Nil means an empty view.
 	View func() *meta.View
 	// Headroom returns the bytes that can be written before the disk reserve is reached. It is
@@ -78,9 +78,9 @@ type Components struct {
 type Callbacks struct {
 	// Machine returns the state machine of a partition's group.
 	Machine func(storage.RaftGroupID) cluster.StateMachine
-	// Spread applies a consumer group change or a producer fence to the partitions that this node
+	// ApplyBroadcast applies a consumer group change or a producer fence to the partitions that this node
 	// leads, and returns those partitions.
-	Spread func(context.Context, *peerv1.SpreadRequest) ([]uint32, error)
+	ApplyBroadcast func(context.Context, *peerv1.SpreadRequest) ([]uint32, error)
 	// Workers lists the workers that this node knows.
 	Workers func(*peerv1.WorkersRequest) *peerv1.WorkersResponse
 	// ShouldResign reports whether this node should give up all leaderships, for example because it is
@@ -90,12 +90,12 @@ type Callbacks struct {
 	Problem func() string
 	// Events returns the latest events that this node has recorded. It may be nil.
 	Events func() []*waystationv1.Event
-	// SaveForgotten saves the entries that a local replica has but its group has lost; see
+	// SaveLostEntries saves the entries that a local replica has but its group has lost; see
 	// cluster.Engine.LostEntries. It is called before the replica is deleted, and retried until it
 	// succeeds.
-	SaveForgotten func(storage.RaftGroupID) error
+	SaveLostEntries func(storage.RaftGroupID) error
 	// DiskFree returns the free disk space in bytes.
 	DiskFree func() int64
-	// Services registers the other gRPC services of the peer port, besides Peer.
-	Services func(*grpc.Server)
+	// RegisterServices registers the other gRPC services of the peer port, besides Peer.
+	RegisterServices func(*grpc.Server)
 }

@@ -25,10 +25,10 @@ const (
 // cpuLoad samples this process's CPU usage, to decide between a single leader and spread
 // leaderships.
 type cpuLoad struct {
-	spread      bool
-	beyondSince time.Time     // when the usage crossed the threshold; zero if it has not
-	sampledAt   time.Time     // zero before the first sample
-	cpuTime     time.Duration // total CPU time at sampledAt
+	spread             bool
+	thresholdCrossedAt time.Time     // when the usage crossed the threshold; zero if it has not
+	sampledAt          time.Time     // zero before the first sample
+	cpuTime            time.Duration // total CPU time at sampledAt
 }
 
 // wantsSingleLeader takes a sample, and reports whether one node should lead all groups. used is
@@ -49,15 +49,15 @@ func (s *cpuLoad) wantsSingleLeader(v *meta.View, now time.Time, used time.Durat
 	if s.spread {
 		beyond, lasting = share < idleCPUShare, idleFor
 	}
-	if beyond && s.beyondSince.IsZero() {
-		s.beyondSince = s.sampledAt
+	if beyond && s.thresholdCrossedAt.IsZero() {
+		s.thresholdCrossedAt = s.sampledAt
 	}
 	s.sampledAt, s.cpuTime = now, used
 	switch {
 	case !beyond:
-		s.beyondSince = time.Time{}
-	case now.Sub(s.beyondSince) >= lasting:
-		s.spread, s.beyondSince = !s.spread, time.Time{}
+		s.thresholdCrossedAt = time.Time{}
+	case now.Sub(s.thresholdCrossedAt) >= lasting:
+		s.spread, s.thresholdCrossedAt = !s.spread, time.Time{}
 	}
 	return !s.spread
 }

@@ -110,12 +110,12 @@ func newFixture(t *testing.T, n byte) *fixture {
 	store := f.newStore()
 	store.LeaderStart(1)
 	f.p = &Components{Meta: store, Calls: meta.NewCalls(store, f, nil), Callbacks: Callbacks{
-		Machine:       func(g storage.RaftGroupID) cluster.StateMachine { return testMachine{f.newStore(), g} },
-		ShouldResign:  func() bool { return false },
-		SaveForgotten: func(storage.RaftGroupID) error { return f.asideErr },
-		Services:      func(*grpc.Server) {},
+		Machine:          func(g storage.RaftGroupID) cluster.StateMachine { return testMachine{f.newStore(), g} },
+		ShouldResign:     func() bool { return false },
+		SaveLostEntries:  func(storage.RaftGroupID) error { return f.asideErr },
+		RegisterServices: func(*grpc.Server) {},
 	}}
-	f.parts.Store(f.p)
+	f.components.Store(f.p)
 	return f
 }
 
@@ -233,7 +233,7 @@ func (f *fixture) open() *fixture {
 	f.p.Engine, err = cluster.Open(c)
 	must(f.t, err)
 	f.p.Engine.Start()
-	f.parts.Store(f.p)
+	f.components.Store(f.p)
 	f.t.Cleanup(func() {
 		_ = f.gossip.Stop() // leaving would take a round of gossip
 		f.Stop(context.Background())

@@ -14,7 +14,7 @@ var errNoLeader = errors.New("the meta group has no leader that this node knows 
 // Forward implements meta.Forwarder. It sends a command to the node that this node believes to lead
 // meta.
 func (m *Member) Forward(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
-	p := m.parts.Load()
+	p := m.components.Load()
 	if p == nil {
 		return nil, errStarting
 	}

@@ -89,7 +89,7 @@ func (m *Member) LeadersChanged() <-chan struct{} {
 // leaderTableLoop keeps the leader table current. For groups without a local replica it queries the
 // other nodes.
 func (m *Member) leaderTableLoop() {
-	p := m.parts.Load()
+	p := m.components.Load()
 	timer := time.NewTimer(leaderRefreshInterval)
 	defer timer.Stop()
 	var partitions []leadership

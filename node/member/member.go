@@ -35,20 +35,20 @@ type Member struct {
 
 	bootstrap atomic.Pointer[bootstrapState]
 
-	membership     atomic.Pointer[Membership]
-	seeds          atomic.Pointer[[]string] // the --join addresses
-	startRecorded  atomic.Bool              // meta has recorded this start
-	admitted       atomic.Bool              // admitReplicas has finished
-	metaLeaderSeen atomic.Bool              // the local meta replica has seen a leader since this start
-	parts          atomic.Pointer[Components]
-	state          atomic.Uint32 // gossip.State
-	leaders        leaderTable
-	movers         moverTable
-	commits        commitHistory
-	startedAt      time.Time
-	gate           cluster.Gate
-	peerAcks       peerAcks
-	nextMetaVoter  atomic.Uint32 // round-robin counter of anyMetaVoter
+	membership       atomic.Pointer[Membership]
+	seeds            atomic.Pointer[[]string] // the --join addresses
+	startRecorded    atomic.Bool              // meta has recorded this start
+	startupHoldEnded atomic.Bool              // admitReplicas has finished
+	metaLeaderSeen   atomic.Bool              // the local meta replica has seen a leader since this start
+	components       atomic.Pointer[Components]
+	state            atomic.Uint32 // gossip.State
+	leaders          leaderTable
+	movers           moverTable
+	commits          commitHistory
+	startedAt        time.Time
+	gate             cluster.Gate
+	peerAcks         peerAcks
+	nextMetaVoter    atomic.Uint32 // round-robin counter of anyMetaVoter
 
 	ctx           context.Context // cancelled by Stop
 	cancel        context.CancelFunc
@@ -78,8 +78,8 @@ func Open(cfg Config) (*Member, error) {
 	if m.cfg.Format == 0 {
 		m.cfg.Format = storageFormat
 	}
-	if m.cfg.Wall == nil {
-		m.cfg.Wall = func() int64 { return time.Now().UnixNano() }
+	if m.cfg.WallClock == nil {
+		m.cfg.WallClock = func() int64 { return time.Now().UnixNano() }
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	b, found, err := loadMembership(cfg.Log)
@@ -133,7 +133,7 @@ func (m *Member) serve(p *Components) {
 	}
 	m.server = m.newServer()
 	peerv1.RegisterPeerServer(m.server, &peerService{m: m})
-	p.Services(m.server)
+	p.RegisterServices(m.server)
 	l := m.listeners.newServerListener()
 	m.tasks.Go(func() {
 		if err := m.server.Serve(l); err != nil && m.ctx.Err() == nil {

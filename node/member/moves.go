@@ -70,7 +70,7 @@ func (x *moverTable) get(g storage.RaftGroupID) *groupMover {
 // handing over leaderships, because other nodes may not know that it is resigning and transfer them
 // back. If a group has no possible successor, the normal steps continue, since they may create one.
 func (m *Member) moverLoop() {
-	p := m.parts.Load()
+	p := m.components.Load()
 	timer := time.NewTimer(moveInterval)
 	defer timer.Stop()
 	for {
@@ -114,7 +114,7 @@ func (m *Member) NotifyResigned() {
 
 // HasSuccessor reports whether this node leads a group that another node could lead.
 func (m *Member) HasSuccessor() bool {
-	p := m.parts.Load()
+	p := m.components.Load()
 	v, avoid := p.Meta.View(), m.nodesToAvoid(p)
 	for _, g := range p.Engine.Groups() {
 		st := p.Engine.Status(g)

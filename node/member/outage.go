@@ -45,7 +45,7 @@ func (o *outage) update(active bool, now, limit time.Duration) (began, ended boo
 }
 
 func (m *Member) watchOutages() {
-	p := m.parts.Load()
+	p := m.components.Load()
 	o := outageMonitor{log: m.log, self: m.cfg.Settings.Name}
 	for m.sleep(cadence.Until(time.Now(), reconcileInterval)) {
 		v, now := p.Meta.View(), p.Engine.UnpausedTime()

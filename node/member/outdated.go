@@ -71,7 +71,7 @@ func (m *Member) replaceStaleMetaReplica(p *Components) {
 // data folder. That replica has acknowledged entries that this folder lacks, so its id must never
 // vote again. Entries that only the local replica has are saved first.
 func (m *Member) replaceCopiedReplica(p *Components, g storage.RaftGroupID, copied storage.ReplicaID) (next storage.ReplicaID, err error) {
-	if err := m.saveForgottenEntries(p, g); err != nil {
+	if err := m.saveLostEntries(p, g); err != nil {
 		return 0, err
 	}
 	err = m.callMeta(func(ctx context.Context) error {

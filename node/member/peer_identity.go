@@ -27,7 +27,7 @@ var errWrongCertificate = errors.New("the certificate is for another host")
 
 // hostOf returns the host that meta has recorded for a node, or "" for an unknown node.
 func (m *Member) hostOf(id identity.NodeID) string {
-	if p := m.parts.Load(); p != nil {
+	if p := m.components.Load(); p != nil {
 		if n, ok := p.Meta.View().Node(id); ok {
 			return withoutPort(n.Addresses.Peer)
 		}

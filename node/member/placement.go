@@ -23,7 +23,7 @@ const (
 
 // placementLoop updates the placement map while this node leads meta.
 func (m *Member) placementLoop() {
-	p := m.parts.Load()
+	p := m.components.Load()
 	tick := time.NewTimer(cadence.Until(time.Now(), placementInterval))
 	defer tick.Stop()
 	silent := silenceTracker{}

@@ -21,7 +21,7 @@ func TestNewLeadershipForgetsOldSilences(t *testing.T) {
 			m := &Member{cfg: f.cfg, log: f.log, gossip: f.gossip, transport: f.transport, ctx: t.Context(), startedAt: time.Now()}
 			p := *f.p
 			p.ShouldResign = sync.OnceValue(func() bool { m.startedAt = m.startedAt.Add(time.Hour); return false }) // ends the first round
-			m.parts.Store(&p)
+			m.components.Store(&p)
 			go m.placementLoop()
 			synctest.Wait()
 			if interrupted {

@@ -33,7 +33,7 @@ func (m *Member) reconcileLoop() {
 }
 
 func (m *Member) reconcile() {
-	p := m.parts.Load()
+	p := m.components.Load()
 	m.replaceStaleMetaReplica(p)
 	v := p.Meta.View()
 	if !v.Created() {
@@ -125,14 +125,14 @@ func (m *Member) ensureReplica(p *Components, r meta.Replica) {
 	st := p.Engine.Status(r.Group)
 	switch {
 	case errors.Is(st.Err, cluster.ErrNoGroup):
-		if live, err := m.isLiveInLog(r); err == nil && !live && !m.admitted.Load() {
+		if live, err := m.isLiveInLog(r); err == nil && !live && !m.startupHoldEnded.Load() {
 			return // the folder may have been rolled back, which only the peers know: wait for admitReplicas
 		}
 		if err := m.startReplica(p, r.Group, r.ID); err != nil && m.ctx.Err() == nil && !errors.Is(err, cluster.ErrQuarantined) { // the engine logs a quarantine
 			m.log.Error("replica does not start", slog.Any("group", r.Group), slog.Any("replica", r.ID), slog.Any("err", err), cluster.StopEvent(r.Group, err))
 		}
 	case st.Replica == r.ID && errors.Is(st.Err, cluster.ErrQuarantined) && m.startRecorded.Load():
-		if err := p.SaveForgotten(r.Group); err != nil {
+		if err := p.SaveLostEntries(r.Group); err != nil {
 			m.log.Error("replica is not replaced yet", "group", r.Group, "replica", r.ID, "err", err)
 			return
 		}
@@ -207,18 +207,18 @@ func (m *Member) deleteReplica(p *Components, v *meta.View, r meta.Replica) erro
 
 // removeFromEngine deletes a replica after saving the entries that only it has.
 func (m *Member) removeFromEngine(p *Components, g storage.RaftGroupID) error {
-	if err := m.saveForgottenEntries(p, g); err != nil {
+	if err := m.saveLostEntries(p, g); err != nil {
 		return err
 	}
 	return p.Engine.RemoveGroup(g)
 }
 
-// saveForgottenEntries saves the entries that the local replica of g has but its group has lost.
-func (m *Member) saveForgottenEntries(p *Components, g storage.RaftGroupID) error {
+// saveLostEntries saves the entries that the local replica of g has but its group has lost.
+func (m *Member) saveLostEntries(p *Components, g storage.RaftGroupID) error {
 	if err := m.compareWithGroup(p, g); err != nil {
 		return err
 	}
-	return p.SaveForgotten(g)
+	return p.SaveLostEntries(g)
 }
 
 // deleteMetaReplica deletes the local meta replica and starts its successor in one step, because
@@ -233,7 +233,7 @@ func (m *Member) deleteMetaReplica(p *Components, v *meta.View) error {
 
 // switchMetaReplica replaces the local meta replica with the replica next.
 func (m *Member) switchMetaReplica(p *Components, next storage.ReplicaID) error {
-	if err := m.saveForgottenEntries(p, meta.MetaGroup); err != nil {
+	if err := m.saveLostEntries(p, meta.MetaGroup); err != nil {
 		return err // do not save the record yet: with it, a restart would delete the old replica
 	}
 	b := *m.Membership()

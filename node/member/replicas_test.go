@@ -44,7 +44,7 @@ func TestReplicaFollowsTheMap(t *testing.T) {
 	f, peer := learner(t)
 	f.reconcile()
 	equal(t, "replica before the other nodes were asked", f.running(1), 0)
-	f.admitted.Store(true)
+	f.startupHoldEnded.Store(true)
 	f.reconcile()
 	equal(t, "replica", f.running(1), 5)
 	equal(t, "voters of a replica that joins", len(f.p.Engine.Status(1).Conf.Voters), 0)
@@ -74,7 +74,7 @@ func TestReplicaFollowsTheMap(t *testing.T) {
 func TestQuarantinedReplicaIsReplaced(t *testing.T) {
 	for g, old := range map[storage.RaftGroupID]storage.ReplicaID{0: 4, 1: 5} {
 		f, _ := learner(t)
-		f.admitted.Store(true)
+		f.startupHoldEnded.Store(true)
 		f.reconcile()
 		f.quarantine(g)
 		f.reconcile()
@@ -171,7 +171,7 @@ func TestReplicaOfACopyIsNeverStarted(t *testing.T) {
 	must(t, f.startReplica(f.p, 1, 5))
 	f.apply(&meta.ReplaceReplica{Group: 1, Replica: 5, Why: "test"}, &meta.ReplicaGone{Group: 1, Replica: 5})
 	f.settle(1)
-	f.admitted.Store(true)
+	f.startupHoldEnded.Store(true)
 	f.reconcile()
 	equal(t, "before the start is recorded", f.running(1), 5)
 	f.startRecorded.Store(true)

@@ -28,7 +28,7 @@ func (m *Member) Reports(ctx context.Context) map[identity.NodeID]*peerv1.Report
 // events.
 func (m *Member) ReportsWithEvents(ctx context.Context) map[identity.NodeID]*peerv1.ReportResponse {
 	own := m.localReport()
-	own.Events = m.parts.Load().events()
+	own.Events = m.components.Load().events()
 	return askAll(ctx, m, own, func(ctx context.Context, p peerv1.PeerClient) (*peerv1.ReportResponse, error) {
 		return p.Report(ctx, &peerv1.ReportRequest{Events: true})
 	})
@@ -44,7 +44,7 @@ func (w *Callbacks) events() []*waystationv1.Event {
 // Workers returns the workers that each node knows, including this node. It queries the nodes
 // concurrently, and omits those that do not answer before ctx ends.
 func (m *Member) Workers(ctx context.Context, q *peerv1.WorkersRequest) map[identity.NodeID]*peerv1.WorkersResponse {
-	return askAll(ctx, m, m.parts.Load().Workers(q), func(ctx context.Context, p peerv1.PeerClient) (*peerv1.WorkersResponse, error) {
+	return askAll(ctx, m, m.components.Load().Workers(q), func(ctx context.Context, p peerv1.PeerClient) (*peerv1.WorkersResponse, error) {
 		return p.Workers(ctx, q)
 	})
 }
@@ -54,7 +54,7 @@ func askAll[A any](ctx context.Context, m *Member, own A, ask func(context.Conte
 	out := map[identity.NodeID]A{m.cfg.Identity.Node: own}
 	var mu sync.Mutex
 	var wait sync.WaitGroup
-	for _, n := range m.parts.Load().Meta.View().Nodes {
+	for _, n := range m.components.Load().Meta.View().Nodes {
 		if n.ID == m.cfg.Identity.Node || n.State == meta.NodeRemoved {
 			continue
 		}
@@ -86,7 +86,7 @@ func (m *Member) peerClient(n identity.NodeID) (peerv1.PeerClient, error) {
 
 // localReport returns the status of this node's replicas.
 func (m *Member) localReport() *peerv1.ReportResponse {
-	p := m.parts.Load()
+	p := m.components.Load()
 	out := &peerv1.ReportResponse{State: gossip.State(m.state.Load()).String()}
 	if p.Problem != nil && out.State == gossip.Serving.String() {
 		if t := p.Problem(); t != "" {

@@ -121,9 +121,9 @@ func ackedBy(v *meta.View, n identity.NodeID, all []replica.Acked) []replica.Ack
 	return append(list, unknown...)
 }
 
-// admitReplicas waits for the other nodes' hellos, and then lets the local replicas take part in
+// endStartupHold waits for the other nodes' hellos, and then lets the local replicas take part in
 // raft.
-func (m *Member) admitReplicas(e *cluster.Engine, store *meta.Store) {
+func (m *Member) endStartupHold(e *cluster.Engine, store *meta.Store) {
 	tick := time.NewTicker(helloPollInterval)
 	defer tick.Stop()
 	begin, called := time.Now(), map[identity.NodeID]bool{}
@@ -143,7 +143,7 @@ func (m *Member) admitReplicas(e *cluster.Engine, store *meta.Store) {
 		}
 	}
 	e.EndStartupHold()
-	m.admitted.Store(true)
+	m.startupHoldEnded.Store(true)
 	m.notifyMapChanged()
 }
 

@@ -21,18 +21,18 @@ const (
 // Run because a restarted node may need the other nodes to recover its state. The engine must
 // already have the meta replica, but need not be running.
 func (m *Member) Attach(e *cluster.Engine, store *meta.Store, calls *meta.Calls) {
-	m.parts.Store(&Components{Engine: e, Meta: store, Calls: calls})
+	m.components.Store(&Components{Engine: e, Meta: store, Calls: calls})
 	m.forwardPendingAcks(e)
 	m.gate.Open(e)
-	m.tasks.Go(func() { m.admitReplicas(e, store) })
+	m.tasks.Go(func() { m.endStartupHold(e, store) })
 }
 
 // Run starts the peer server and the background loops, which run until Stop. It does not block. The
 // engine must be running.
 func (m *Member) Run(w Callbacks) {
-	p := *m.parts.Load()
+	p := *m.components.Load()
 	p.Callbacks = w
-	m.parts.Store(&p)
+	m.components.Store(&p)
 	m.serve(&p)
 	m.keepJoining(*m.seeds.Load()) // from now on this includes the addresses in meta
 	p.Meta.Watch(func(*meta.View) {
@@ -74,7 +74,7 @@ func (m *Member) callMeta(f func(context.Context) error) error {
 // recordStart records this start in meta, and then activates the node. It retries while meta has no
 // quorum; the replicas run in the meantime.
 func (m *Member) recordStart() {
-	p := m.parts.Load()
+	p := m.components.Load()
 	for {
 		err := m.callMeta(func(ctx context.Context) error { return p.Calls.StartNode(ctx, m.self()) })
 		refused := permanentRefusal(err)
@@ -99,7 +99,7 @@ func (m *Member) recordStart() {
 
 // activate moves a joining node to NodeActive, so that it is assigned replicas.
 func (m *Member) activate() {
-	p := m.parts.Load()
+	p := m.components.Load()
 	for {
 		n, ok := p.Meta.View().Node(m.cfg.Identity.Node)
 		if ok && n.State != meta.NodeJoining {

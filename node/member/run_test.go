@@ -67,7 +67,7 @@ func TestReplicasWaitForEveryHello(t *testing.T) {
 	}
 	equal(t, "nodes dialled", len(f.transport.Peers()), 3)
 	f.Attach(f.p.Engine, f.p.Meta, f.p.Calls)
-	eventually(t, "admission", func() bool { return f.admitted.Load() && rung(f.mapChanged) })
+	eventually(t, "admission", func() bool { return f.startupHoldEnded.Load() && rung(f.mapChanged) })
 }
 
 // A hello reaches the engine whether it arrives before or after the engine is attached.

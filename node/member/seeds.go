@@ -30,7 +30,7 @@ func (m *Member) keepJoining(seeds []string) {
 
 // knownGossipAddresses returns the other members' gossip addresses from meta.
 func (m *Member) knownGossipAddresses() (out []string) {
-	p := m.parts.Load()
+	p := m.components.Load()
 	if p == nil {
 		return nil
 	}

@@ -23,9 +23,9 @@ type peerService struct {
 
 func versionText() string { return config.Version() }
 
-// attachedParts returns the Components, or UNAVAILABLE before Attach.
-func (s *peerService) attachedParts() (*Components, error) {
-	if p := s.m.parts.Load(); p != nil {
+// attachedComponents returns the Components, or UNAVAILABLE before Attach.
+func (s *peerService) attachedComponents() (*Components, error) {
+	if p := s.m.components.Load(); p != nil {
 		return p, nil
 	}
 	return nil, status.Error(codes.Unavailable, errStarting.Error())
@@ -46,7 +46,7 @@ func (s *peerService) Info(context.Context, *peerv1.InfoRequest) (*peerv1.InfoRe
 
 // Join implements peerv1.PeerServer.
 func (s *peerService) Join(ctx context.Context, q *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
-	p, err := s.attachedParts()
+	p, err := s.attachedComponents()
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +109,7 @@ func permanentRefusal(err error) error {
 
 // Propose implements peerv1.PeerServer.
 func (s *peerService) Propose(ctx context.Context, q *peerv1.ProposeRequest) (*peerv1.ProposeResponse, error) {
-	p, err := s.attachedParts()
+	p, err := s.attachedComponents()
 	if err != nil {
 		return nil, err
 	}
@@ -124,11 +124,11 @@ func (s *peerService) Propose(ctx context.Context, q *peerv1.ProposeRequest) (*p
 
 // Spread implements peerv1.PeerServer.
 func (s *peerService) Spread(ctx context.Context, q *peerv1.SpreadRequest) (*peerv1.SpreadResponse, error) {
-	p, err := s.attachedParts()
+	p, err := s.attachedComponents()
 	if err != nil {
 		return nil, err
 	}
-	done, err := p.Spread(ctx, q)
+	done, err := p.ApplyBroadcast(ctx, q)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
@@ -137,7 +137,7 @@ func (s *peerService) Spread(ctx context.Context, q *peerv1.SpreadRequest) (*pee
 
 // Workers implements peerv1.PeerServer.
 func (s *peerService) Workers(_ context.Context, q *peerv1.WorkersRequest) (*peerv1.WorkersResponse, error) {
-	p, err := s.attachedParts()
+	p, err := s.attachedComponents()
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func (s *peerService) Workers(_ context.Context, q *peerv1.WorkersRequest) (*pee
 
 // Report implements peerv1.PeerServer.
 func (s *peerService) Report(_ context.Context, q *peerv1.ReportRequest) (*peerv1.ReportResponse, error) {
-	p, err := s.attachedParts()
+	p, err := s.attachedComponents()
 	if err != nil {
 		return nil, err
 	}

@@ -13,8 +13,8 @@ import (
 // Of the replicas that can reach each other, only one does so: the voter with the lowest replica
 // id, or else the first learner. A sum over all nodes therefore counts the group once.
 func (m *Member) ReportsForLeaderless(g storage.RaftGroupID) bool {
-	st := m.parts.Load().Engine.Status(g)
-	return standsIn(&st, func(r storage.ReplicaID) bool {
+	st := m.components.Load().Engine.Status(g)
+	return isLeaderlessReporter(&st, func(r storage.ReplicaID) bool {
 		n, ok := m.nodeOfReplica(g, r)
 		return ok && slices.ContainsFunc(m.transport.Peers(), func(p transport.PeerStatus) bool {
 			return p.Node == n && p.Connected && heardRecently(&p)
@@ -22,7 +22,7 @@ func (m *Member) ReportsForLeaderless(g storage.RaftGroupID) bool {
 	})
 }
 
-func standsIn(st *cluster.Status, reachable func(storage.ReplicaID) bool) bool {
+func isLeaderlessReporter(st *cluster.Status, reachable func(storage.ReplicaID) bool) bool {
 	if st.Err != nil || st.Conf.Empty() || st.Leader != 0 && st.Leader != st.Replica && reachable(st.Leader) {
 		return false
 	}
@@ -41,7 +41,7 @@ func standsIn(st *cluster.Status, reachable func(storage.ReplicaID) bool) bool {
 // is true only on the group's leader or, without a leader, on the node that ReportsForLeaderless
 // selects.
 func (m *Member) LacksCopy(g storage.RaftGroupID) bool {
-	p := m.parts.Load()
+	p := m.components.Load()
 	st := p.Engine.Status(g)
 	if !st.Leads {
 		return m.ReportsForLeaderless(g)

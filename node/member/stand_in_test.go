@@ -26,7 +26,7 @@ func TestOneReplicaStandsInForTheLeader(t *testing.T) {
 		var got ids
 		for _, r := range x.up {
 			st := cluster.Status{Replica: r, Leader: x.leader, Err: x.err, Conf: replica.Conf{Voters: ids{2, 3, 4}, Learners: ids{1}}}
-			if standsIn(&st, func(other storage.ReplicaID) bool { return slices.Contains(x.up, other) }) {
+			if isLeaderlessReporter(&st, func(other storage.ReplicaID) bool { return slices.Contains(x.up, other) }) {
 				got = append(got, r)
 			}
 		}

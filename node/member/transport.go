@@ -16,7 +16,7 @@ import (
 func (m *Member) createTransport(id meta.ClusterID) (err error) {
 	c := transport.DefaultConfig()
 	c.Self, c.Boot, c.Life, c.Name = m.cfg.Identity.Node, m.cfg.Identity.Boot, m.cfg.Identity.Life, m.cfg.Settings.Name
-	c.Cluster, c.Feature, c.Format, c.Wall = id, featureLevel, m.cfg.Format, m.cfg.Wall
+	c.Cluster, c.Feature, c.Format, c.Wall = id, featureLevel, m.cfg.Format, m.cfg.WallClock
 	c.Listener, c.TLS, c.Dial = m.cfg.Listener, m.cfg.TLS, m.cfg.Dial
 	c.Resolve, c.Address, c.Admit = m.nodeOfReplica, m.transportAddress, m.admitPeer
 	c.Receive, c.ReceiveSnapshot, c.Unreachable = m.gate.Receive, m.gate.ReceiveSnapshot, m.gate.ReportUnreachable
@@ -42,7 +42,7 @@ func (m *Member) admitPeer(h transport.Hello) error {
 	if h.Format != m.cfg.Format {
 		return fmt.Errorf("%w: its storage format is %d, this node's %d: update the older one", transport.ErrIncompatible, h.Format, m.cfg.Format)
 	}
-	p := m.parts.Load()
+	p := m.components.Load()
 	if p == nil {
 		return nil
 	}
@@ -54,7 +54,7 @@ func (m *Member) admitPeer(h transport.Hello) error {
 
 // nodeOfReplica returns the node that hosts a replica.
 func (m *Member) nodeOfReplica(g storage.RaftGroupID, r storage.ReplicaID) (identity.NodeID, bool) {
-	p := m.parts.Load()
+	p := m.components.Load()
 	if p == nil {
 		return identity.NodeID{}, false
 	}
@@ -81,7 +81,7 @@ func (m *Member) transportAddress(n identity.NodeID) (string, bool) {
 			}
 		}
 	}
-	if p := m.parts.Load(); p != nil {
+	if p := m.components.Load(); p != nil {
 		if x, ok := p.Meta.View().Node(n); ok && x.Addresses.Peer != "" {
 			return x.Addresses.Peer, true
 		}
@@ -94,7 +94,7 @@ func (m *Member) transportAddress(n identity.NodeID) (string, bool) {
 func (m *Member) rpcAddress(n identity.NodeID) (string, bool) {
 	addr, ok := m.transportAddress(n)
 	if host := m.hostOf(n); ok && m.cfg.TLS != nil && host != "" && withoutPort(addr) != host {
-		x, _ := m.parts.Load().Meta.View().Node(n)
+		x, _ := m.components.Load().Meta.View().Node(n)
 		return x.Addresses.Peer, true
 	}
 	return addr, ok

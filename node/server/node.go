@@ -157,12 +157,12 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 		OnDamage: n.stores.quarantineIfReplaceable, BytesPerSecond: copies.DefaultBytesPerSecond, Logger: n.logger,
 	})
 	n.member.Run(member.Callbacks{
-		Services: func(s *grpc.Server) {
+		RegisterServices: func(s *grpc.Server) {
 			n.peers = n.router.Register(s, x.view(n), x.peerHealth)
 			n.copies.Register(s)
 		},
-		Machine: n.stateMachine, Spread: n.broadcaster.applyLocal, Workers: n.knownWorkers, DiskFree: n.disk.free.Load, Events: n.latestEvents,
-		ShouldResign: func() bool { return n.resigned.Load() || n.clock.Skewed() || n.disk.full() }, Problem: n.problem, SaveForgotten: n.saveLostPackets,
+		Machine: n.stateMachine, ApplyBroadcast: n.broadcaster.applyLocal, Workers: n.knownWorkers, DiskFree: n.disk.free.Load, Events: n.latestEvents,
+		ShouldResign: func() bool { return n.resigned.Load() || n.clock.Skewed() || n.disk.full() }, Problem: n.problem, SaveLostEntries: n.saveLostPackets,
 	})
 	n.meta.Watch(func(*meta.View) { n.notifyChanged() })
 	background, stop := context.WithCancel(context.Background())

@@ -208,7 +208,7 @@ func (in *instance) nodeDeps(open *ports, s resourcePlan) (nodeDeps, error) {
 		member: member.Config{
 			Settings: &in.cfg, Listener: open.peer, Fatal: in.fail, Logger: in.logger, Registerer: in.registry,
 			Addresses: at,
-			Format:    in.hooks.StorageFormat, Wall: func() int64 { return in.hooks.wallClock()().UnixNano() },
+			Format:    in.hooks.StorageFormat, WallClock: func() int64 { return in.hooks.wallClock()().UnixNano() },
 			TLS: peerCerts.config(), ServerOptions: peerOptions(wireLimits(&in.cfg.Limits), s.maxMessageBytes()),
 		},
 		logger: in.logger, reg: in.registry, fatal: in.fail, hooks: in.hooks, events: &in.events, ports: open,
