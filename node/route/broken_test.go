@@ -14,7 +14,7 @@ func (w *testWorker) lentTo(at int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x := s.remotes[nodeName(at)]
-	if x == nil || !x.up {
+	if x == nil || !x.streamOpen {
 		return 0
 	}
 	return x.lent

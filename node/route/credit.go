@@ -35,7 +35,7 @@ const (
 func (s *routedSession) remoteShare() float64 {
 	local, longest := s.subSessions[0], 0.0
 	for _, x := range s.subSessions {
-		if x.up && x.mayHavePackets {
+		if x.streamOpen && x.mayHavePackets {
 			longest = max(longest, x.meanWaitMs)
 		}
 	}
@@ -76,7 +76,7 @@ func (s *routedSession) assignShares() (sum float64) {
 	}
 	for i, x := range s.subSessions {
 		switch {
-		case !x.up || !x.mayHavePackets:
+		case !x.streamOpen || !x.mayHavePackets:
 			x.share = 0
 		case i == 0:
 			x.share = localShare
@@ -143,7 +143,7 @@ func (s *routedSession) lendTo(x *subSession, n int) {
 // s.mu.
 func (s *routedSession) declineOffers() {
 	for _, x := range s.subSessions {
-		if !x.up || !x.offered {
+		if !x.streamOpen || !x.offered {
 			continue
 		}
 		x.offered, x.declined = false, true
@@ -156,9 +156,9 @@ func (s *routedSession) declineOffers() {
 	}
 }
 
-// applyNotes records a sub-session's report: how much credit it returns, and whether it has packets
+// applyCreditReport records a sub-session's report: how much credit it returns, and whether it has packets
 // again. The caller holds s.mu.
-func (s *routedSession) applyNotes(x *subSession, returned int, ready bool) {
+func (s *routedSession) applyCreditReport(x *subSession, returned int, ready bool) {
 	if returned = min(returned, x.lent); returned > 0 {
 		x.lent -= returned
 		s.lent -= returned

@@ -41,7 +41,7 @@ func TestLending(t *testing.T) {
 			local := &askCountingSession{sticky: c.stick}
 			s := &routedSession{local: local, credit: credit, equalShares: c.even}
 			for i, wait := range c.waits {
-				x := &subSession{s: s, up: true, mayHavePackets: true, meanWaitMs: wait}
+				x := &subSession{s: s, streamOpen: true, mayHavePackets: true, meanWaitMs: wait}
 				if i > 0 {
 					x.wake, x.request = make(chan struct{}, 1), &peerv1.DeliverRequest{}
 				}
@@ -92,7 +92,7 @@ func TestFreshBesideOld(t *testing.T) {
 		local := &askCountingSession{}
 		s := &routedSession{local: local, credit: 1}
 		for i := range 3 {
-			x := &subSession{s: s, up: true}
+			x := &subSession{s: s, streamOpen: true}
 			if i > 0 {
 				x.wake, x.request = make(chan struct{}, 1), &peerv1.DeliverRequest{}
 			}

@@ -28,15 +28,15 @@ type forwardLink struct {
 	stopped chan struct{}
 	wake    chan struct{} // wakes the sender; capacity 1
 
-	mu          sync.Mutex
-	closed      bool
-	retryAt     time.Time       // after a failure, packets are refused until then
-	frames      []*publishFrame // not yet sent; the last one is being filled
-	unanswered  inflight.Table[forwardedPacket]
-	sent        uint64          // packets passed to the current stream
-	framesAhead int             // frames sent since the last answer
-	loads       []partitionLoad // by partition
-	silentSince time.Time
+	mu                sync.Mutex
+	closed            bool
+	retryAt           time.Time       // after a failure, packets are refused until then
+	frames            []*publishFrame // not yet sent; the last one is being filled
+	unanswered        inflight.Table[forwardedPacket]
+	sent              uint64          // packets passed to the current stream
+	framesSinceAnswer int             // frames sent since the last answer
+	loads             []partitionLoad // by partition
+	silentSince       time.Time
 }
 
 // forwardedPacket is what a link keeps of a packet until the packet is answered.
@@ -160,7 +160,7 @@ func (l *forwardLink) nextFrame(waited bool) (f *publishFrame, held bool) {
 		return nil, false
 	}
 	f = l.frames[0]
-	if !waited && len(l.frames) == 1 && f.packets < smallFramePackets && l.framesAhead >= maxFramesAhead {
+	if !waited && len(l.frames) == 1 && f.packets < smallFramePackets && l.framesSinceAnswer >= maxFramesAhead {
 		return nil, true
 	}
 	l.frames[0] = nil
@@ -168,7 +168,7 @@ func (l *forwardLink) nextFrame(waited bool) (f *publishFrame, held bool) {
 		l.frames = nil
 	}
 	l.sent += uint64(f.packets)
-	l.framesAhead++
+	l.framesSinceAnswer++
 	return f, false
 }
 
@@ -225,7 +225,7 @@ func (l *forwardLink) failAll(wait time.Duration) {
 	for _, f := range l.frames {
 		l.r.buffers.Put(f.buf)
 	}
-	l.frames, l.sent, l.framesAhead = nil, 0, 0
+	l.frames, l.sent, l.framesSinceAnswer = nil, 0, 0
 	l.retryAt = time.Now().Add(wait)
 	l.mu.Unlock()
 	out.Flush()

@@ -130,7 +130,7 @@ func (l *forwardLink) handleResults(message []byte, out *resultGatherer) error {
 	var suspects []repository.PartitionID
 	l.mu.Lock()
 	l.silentSince = time.Now()
-	l.framesAhead = 0
+	l.framesSinceAnswer = 0
 	unsent := false
 	err := wire.WalkResults(message, func(ordinal uint64, v *wire.ResultView) bool {
 		if unsent = ordinal >= l.sent; unsent {

@@ -161,7 +161,7 @@ func TestLinkLimits(t *testing.T) {
 			}
 			l.failAll(0)
 			equal(t, name, frames, x.frames)
-			equal(t, "answers, and what is left", []int{len(refused) + len(out.list), l.unanswered.Len(), l.framesAhead, int(l.sent)}, []int{8, 0, 0, 0})
+			equal(t, "answers, and what is left", []int{len(refused) + len(out.list), l.unanswered.Len(), l.framesSinceAnswer, int(l.sent)}, []int{8, 0, 0, 0})
 		}
 	}
 }

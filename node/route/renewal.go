@@ -34,7 +34,7 @@ func (s *routedSession) Renew(list []delivery.LeaseRef, done func([]delivery.Ren
 		switch {
 		case to.hasLeader && to.local:
 			local, indexes = append(local, list[i]), append(indexes, i)
-		case to.hasLeader && y != nil && y.up && !s.ended:
+		case to.hasLeader && y != nil && y.streamOpen && !s.ended:
 			s.lastRequestID++
 			y.queueRenewal(s.lastRequestID, x)
 		default:

@@ -20,7 +20,7 @@ func (s *routedSession) Return(list []delivery.LeaseRef) {
 		to := &t.targets[s.partitionOf(l.Repo)]
 		if to.hasLeader && to.local {
 			local = append(local, l)
-		} else if x := s.remotes[to.node]; to.hasLeader && x != nil && x.up {
+		} else if x := s.remotes[to.node]; to.hasLeader && x != nil && x.streamOpen {
 			x.queueReturn(l)
 		}
 	}

@@ -80,7 +80,7 @@ func (r *Router) openRoutedWithCredit(ctx context.Context, cfg delivery.SessionC
 	}
 	s.mu.Lock()
 	s.local = local
-	s.subSessions = append(s.subSessions, &subSession{s: s, up: true, mayHavePackets: true})
+	s.subSessions = append(s.subSessions, &subSession{s: s, streamOpen: true, mayHavePackets: true})
 	s.mu.Unlock()
 	s.cancelWatch = r.watchTable(s.onTableChange)
 	s.onTableChange()
@@ -152,7 +152,7 @@ func (s *routedSession) dropRemote(x *subSession) {
 		}
 	}
 	s.lent -= x.lent
-	x.lent, x.up, x.dropped = 0, false, true
+	x.lent, x.streamOpen, x.dropped = 0, false, true
 }
 
 // localSettlements are collected under s.mu, and passed to the local session by settleLocally after
@@ -175,7 +175,7 @@ func (s *routedSession) onLocalNotify() {
 	}
 	s.mu.Lock()
 	returned, ready := local.Notes() // under the lock, so that notes are applied in order
-	s.applyNotes(s.subSessions[0], returned, ready)
+	s.applyCreditReport(s.subSessions[0], returned, ready)
 	s.lendCredit()
 	s.mu.Unlock()
 	s.signalReady()
@@ -264,7 +264,7 @@ func (s *routedSession) openProgress() (all bool, redelivered int) {
 	defer s.mu.Unlock()
 	all, redelivered = true, s.local.Redelivered()
 	for _, x := range s.remotes {
-		all = all && x.attempted
+		all = all && x.firstOpenDone
 		redelivered += x.redelivered
 	}
 	return all, redelivered
@@ -285,7 +285,7 @@ func (s *routedSession) Pending() bool {
 	defer s.mu.Unlock()
 	for i := range t.targets {
 		to := &t.targets[i]
-		if x := s.remotes[to.node]; !to.hasLeader || !to.local && (x == nil || !x.up) {
+		if x := s.remotes[to.node]; !to.hasLeader || !to.local && (x == nil || !x.streamOpen) {
 			return true
 		}
 	}
@@ -309,7 +309,7 @@ func (s *routedSession) Drain() {
 	s.mu.Lock()
 	s.draining = true
 	for _, x := range s.remotes {
-		if x.up {
+		if x.streamOpen {
 			x.request.Drain = true
 			x.wakeSender()
 		}
@@ -325,7 +325,7 @@ func (s *routedSession) Release() {
 	s.ledger.endAllHeld()
 	s.queue = nil
 	for _, x := range s.remotes {
-		if x.up {
+		if x.streamOpen {
 			x.request.Release = true
 			x.wakeSender()
 		}

@@ -11,20 +11,20 @@ import (
 // pendingSettlement is a settlement that is not yet answered. It is sent to its partition's leader,
 // and again if the leader changes. That is safe, because settlements are idempotent.
 type pendingSettlement struct {
-	id         uint64
-	settlement delivery.Settlement
-	index      int
-	call       *settleCall
-	sentTo     *subSession // nil while it waits to be resent
-	start      time.Time
-	dead       bool // the settlement created a dead letter
+	id             uint64
+	settlement     delivery.Settlement
+	index          int
+	call           *settleCall
+	sentTo         *subSession // nil while it waits to be resent
+	start          time.Time
+	madeDeadLetter bool // the settlement created a dead letter
 }
 
 // settleAnswer is a leader's answer to the pendingSettlement with that id.
 type settleAnswer struct {
-	id      uint64
-	refusal *refuse.Refusal
-	dead    bool
+	id             uint64
+	refusal        *refuse.Refusal
+	madeDeadLetter bool
 }
 
 // settleCall identifies one call of Settle, so that its settlements can be answered together.
@@ -84,7 +84,7 @@ func (s *routedSession) routeSettlement(t *leaderTable, x *pendingSettlement, a 
 		a.list = append(a.list, x)
 		return
 	}
-	if y := s.remotes[to.node]; to.hasLeader && y != nil && y.up {
+	if y := s.remotes[to.node]; to.hasLeader && y != nil && y.streamOpen {
 		x.sentTo = y
 		y.queueSettlement(x)
 		return
@@ -127,7 +127,7 @@ func (s *routedSession) resendSettlements() {
 func (s *routedSession) rerouteSettlements(t *leaderTable) (pending localSettlements) {
 	for _, x := range s.settlements {
 		to := &t.targets[s.partitionOf(x.settlement.Repo)]
-		if x.sentTo != nil && (!to.hasLeader || to.local && !x.sentTo.isRemote() || x.sentTo.node.ID == to.node && x.sentTo.up) {
+		if x.sentTo != nil && (!to.hasLeader || to.local && !x.sentTo.isRemote() || x.sentTo.node.ID == to.node && x.sentTo.streamOpen) {
 			continue // it is at the leader, or no other leader is known
 		}
 		s.routeSettlement(t, x, &pending)
@@ -168,7 +168,7 @@ func (s *routedSession) onSettleAnswers(from *subSession, answers []settleAnswer
 			continue
 		}
 		s.finishSettlement(x, a.refusal)
-		x.dead = a.dead
+		x.madeDeadLetter = a.madeDeadLetter
 		finished = append(finished, x)
 		refusal = append(refusal, a.refusal)
 	}
@@ -212,7 +212,7 @@ func (s *routedSession) takeSettlements() (list []*pendingSettlement) {
 func answerEach(list []*pendingSettlement, refusal []*refuse.Refusal) {
 	out := make([]delivery.SettleReply, 0, len(list))
 	for i, x := range list {
-		out = append(out, delivery.SettleReply{Index: x.index, Repo: x.settlement.Repo, Seq: x.settlement.Seq, Refusal: refusal[i], Dead: x.dead})
+		out = append(out, delivery.SettleReply{Index: x.index, Repo: x.settlement.Repo, Seq: x.settlement.Seq, Refusal: refusal[i], Dead: x.madeDeadLetter})
 		if i+1 == len(list) || list[i+1].call != x.call {
 			x.call.done(slices.Clip(out))
 			out = out[len(out):]

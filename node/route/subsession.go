@@ -30,7 +30,7 @@ type subSession struct {
 	wake    chan struct{} // wakes sendLoop; capacity 1
 	stopped chan struct{} // closed when run returns
 
-	up             bool // the stream is open, so it can be asked for packets
+	streamOpen     bool // the stream is open, so it can be asked for packets
 	mayHavePackets bool
 	offered        bool // it reported ready packets, and was neither asked nor declined
 	declined       bool // it was told that there is no credit
@@ -39,7 +39,7 @@ type subSession struct {
 	share          float64 // its weight in the current distribution of credit
 	owed           float64 // its share of all credit so far, minus the credit lent to it
 	toLend         int     // credit that the current distribution is about to lend to it
-	attempted      bool    // the first stream has opened or failed
+	firstOpenDone  bool    // the first stream has opened or failed
 	redelivered    int     // packets that the node redelivers on this stream
 	closing        bool
 	dropped        bool
@@ -136,7 +136,7 @@ var errSessionReplaced = &refuse.Refusal{
 func (x *subSession) onStreamEnd(err error) (final bool) {
 	s := x.s
 	s.mu.Lock()
-	x.up, x.offered, x.declined, x.attempted, x.request = false, false, false, true, nil
+	x.streamOpen, x.offered, x.declined, x.firstOpenDone, x.request = false, false, false, true, nil
 	s.lent -= x.lent
 	x.lent = 0
 	renewals := x.renewals
@@ -206,7 +206,7 @@ func (x *subSession) onStreamOpen(first *peerv1.DeliverResponse) {
 	t := s.r.table.Load()
 	s.mu.Lock()
 	if !x.dropped {
-		x.up, x.mayHavePackets, x.attempted = true, true, true
+		x.streamOpen, x.mayHavePackets, x.firstOpenDone = true, true, true
 		x.redelivered = int(first.GetOpened().GetRedelivered())
 		x.request, x.renewals = &peerv1.DeliverRequest{Drain: s.draining, Release: s.released}, map[uint64]*pendingRenewal{}
 		pending = s.rerouteSettlements(t)
@@ -288,7 +288,7 @@ func (x *subSession) handleResponse(resp *peerv1.DeliverResponse) error {
 			s.queue = append(s.queue, list[i])
 		}
 	}
-	s.applyNotes(x, int(resp.GetReturned()), resp.GetReady())
+	s.applyCreditReport(x, int(resp.GetReturned()), resp.GetReady())
 	for _, o := range resp.GetRenewals() {
 		y := x.renewals[o.GetId()]
 		delete(x.renewals, o.GetId())

@@ -86,7 +86,7 @@ func reached(s *routedSession) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, to := range s.r.table.Load().targets {
-		if x := s.remotes[to.node]; !to.local && (x == nil || !x.up) {
+		if x := s.remotes[to.node]; !to.local && (x == nil || !x.streamOpen) {
 			return false
 		}
 	}
