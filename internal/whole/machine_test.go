@@ -128,7 +128,7 @@ func (m *machine) start() {
 	}
 	m.running = l
 	network := &server.Network{
-		Gossip: netip.MustParseAddrPort(cfg.Gossip), Peer: cfg.Peer, Dial: l.card.dial, Listen: l.card.listen, Packets: l.card.gossip,
+		Gossip: netip.MustParseAddrPort(cfg.Gossip), Peer: cfg.Peer, Dial: l.card.dial, Listen: l.card.listen, ListenGossip: l.card.gossip,
 		Inspect: func(root any) { l.root = root },
 	}
 	go func() { l.ended <- trial.Run(ctx, cfg, disk, network, io.Discard, m.logger) }()

@@ -35,7 +35,7 @@ func Run(ctx context.Context, l net.Listener, seed config.Seed, logger *slog.Log
 	cfg.MemoryLimit, cfg.Partitions = 512*config.MiB, 2
 	cfg.Limits.DiskReserve, cfg.Limits.Linger = 0, 0
 	network := &server.Network{
-		Gossip: netip.MustParseAddrPort(cfg.Gossip), Peer: cfg.Peer, Packets: gossip.Isolated,
+		Gossip: netip.MustParseAddrPort(cfg.Gossip), Peer: cfg.Peer, ListenGossip: gossip.Isolated,
 		Dial: func(context.Context, string, string) (net.Conn, error) {
 			return nil, errors.New("an embedded node connects to no other node")
 		},
@@ -48,7 +48,7 @@ func Run(ctx context.Context, l net.Listener, seed config.Seed, logger *slog.Log
 	}
 	if err = cfg.Validate(); err == nil {
 		err = server.RunWithHooks(ctx, cfg, io.Discard, logger, server.Hooks{
-			Disk: memfs.New(), DiskFree: func() int64 { return 1 << 40 }, Network: network, Embedded: ready,
+			Disk: memfs.New(), DiskFree: func() int64 { return 1 << 40 }, Network: network, OnEmbeddedReady: ready,
 		})
 	}
 	return errors.Join(err, os.RemoveAll(dir))

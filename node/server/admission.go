@@ -65,7 +65,7 @@ func (a *admissionControl) update() {
 // accepts all packets.
 func (a *admissionControl) refusalFor(g storage.RaftGroupID) func() *refuse.Refusal {
 	if a.majorityLacksDisk(a.voters(g)) {
-		r := refuse.DiskFull(diskFullRetryAfter, a.slowestGroup(g), a.votersLowOnDisk(g)...)
+		r := refuse.DiskFull(diskFullRetryAfter, a.mostBackloggedGroup(g), a.votersLowOnDisk(g)...)
 		return func() *refuse.Refusal { return r }
 	}
 	pressure := a.logPressure(g)
@@ -90,8 +90,8 @@ func (a *admissionControl) votersLowOnDisk(g storage.RaftGroupID) (names []strin
 	return names
 }
 
-// slowestGroup returns the consumer group with the most unsettled packets in a partition.
-func (a *admissionControl) slowestGroup(g storage.RaftGroupID) string {
+// mostBackloggedGroup returns the consumer group with the most unsettled packets in a partition.
+func (a *admissionControl) mostBackloggedGroup(g storage.RaftGroupID) string {
 	for _, p := range a.partitions {
 		if p.Group() == g {
 			return p.MostBackloggedGroup()
@@ -132,7 +132,7 @@ func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 	}
 	n.admission = &admissionControl{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, logPressure: pressure, nodeName: n.member.NameOf}
 	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions(), n.disk.free.Load, n.logger)
-	n.disk.makeRoom = func() { n.engine.ReclaimSpace(); spill.trigger() }
+	n.disk.reclaimSpace = func() { n.engine.ReclaimSpace(); spill.trigger() }
 	n.tasks.Go(func() { spill.watch(ctx) })
 	n.tasks.Go(func() { n.disk.watch(ctx) })
 	n.tasks.Go(func() { n.admission.watch(ctx) })

@@ -75,15 +75,15 @@ func TestEndedCallsReturnTheirBytes(t *testing.T) {
 			h.HandleRPC(call, &stats.Begin{})
 			h.HandleRPC(other, &stats.Begin{})
 			a.countRead(3 * mib)
-			a.awaitTurn()
+			a.awaitPermit()
 			if x.begun {
 				a.countRead(200 + framingBytes)
 				h.HandleRPC(call, &stats.InPayload{WireLength: 100})
 			}
 			h.HandleRPC(call, &stats.End{Error: status.Error(x.code, "")})
-			equal(t, name+": held, turn", []any{a.budget.used.Load(), a.turn.Load().Held()}, []any{x.left - uncountedBytes, x.left == 3*mib})
+			equal(t, name+": held, turn", []any{a.budget.used.Load(), a.permit.Load().Held()}, []any{x.left - uncountedBytes, x.left == 3*mib})
 			h.HandleRPC(other, &stats.End{})
-			equal(t, "after the last call", []any{a.budget.used.Load(), a.turn.Load().Held()}, []any{int64(0), false})
+			equal(t, "after the last call", []any{a.budget.used.Load(), a.permit.Load().Held()}, []any{int64(0), false})
 			a.countRead(mib + uncountedBytes)
 			equal(t, "crowded at the limit", a.mustWait(), false)
 			a.countRead(controlFrameBytes)
@@ -101,7 +101,7 @@ func TestConnectionWithATurnMayFinish(t *testing.T) {
 		all := testArrivals(mib, 1)
 		all.hardLimit = 4 * mib
 		a, b, small := &connBudget{budget: all}, &connBudget{budget: all}, &connBudget{budget: all}
-		b.awaitTurn()
+		b.awaitPermit()
 		defer b.reset(true)
 		equal(t, "go on", []bool{a.countRead(3 * mib), b.countRead(4 * mib), small.countRead(uncountedBytes - 1), a.countRead(controlFrameBytes), b.countRead(controlFrameBytes)}, []bool{true, true, true, false, false})
 	})

@@ -37,7 +37,7 @@ func TestLostNodeIsReplaced(t *testing.T) {
 // snapshot.
 func TestBackFromALongAbsence(t *testing.T) {
 	t.Parallel()
-	little := server.Hooks{HoldBytes: 16 << 10}
+	little := server.Hooks{LogHoldBytes: 16 << 10}
 	first, dir := startWith(t, dataDir(t), little), dataDir(t)
 	second := startWith(t, dir, little, joining(first, "second"))
 	startWith(t, dataDir(t), little, joining(first, "third"))

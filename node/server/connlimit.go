@@ -118,7 +118,7 @@ func markProbeConn(ctx context.Context, conn net.Conn) context.Context {
 func (c *countedConn) throttleRead() {
 	if c.mustWait() {
 		c.awaitReadable() // an idle connection must not hold a read permit
-		c.awaitTurn()
+		c.awaitPermit()
 	}
 }
 

@@ -40,9 +40,9 @@ type diskMonitor struct {
 	belowHardReserve atomic.Bool
 	quotaReached     atomic.Bool // a quota allows less than is free; no ballast is created
 	logger           *slog.Logger
-	// makeRoom is called about once a second while free space is below the reserve. It must not
+	// reclaimSpace is called about once a second while free space is below the reserve. It must not
 	// block.
-	makeRoom func()
+	reclaimSpace func()
 }
 
 func newDiskMonitor(dir string, reserve int64, measure func(string) (int64, bool), logger *slog.Logger, reg prometheus.Registerer) (*diskMonitor, error) {
@@ -71,7 +71,7 @@ func (d *diskMonitor) watch(ctx context.Context) {
 			d.poll()
 			if now := time.Now(); d.belowReserve.Load() && now.Sub(lastReclaim) >= diskPollInterval {
 				lastReclaim = now
-				d.makeRoom()
+				d.reclaimSpace()
 			}
 			tick.Reset(cadence.Until(time.Now(), d.pollInterval()))
 		case <-ctx.Done():

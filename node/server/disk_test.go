@@ -60,7 +60,7 @@ func TestRoomIsMadeOnceASecondWhileLow(t *testing.T) {
 		var free, made atomic.Int64
 		free.Store(4000)
 		d := testDisk(t, &free)
-		d.makeRoom = func() { made.Add(1) }
+		d.reclaimSpace = func() { made.Add(1) }
 		go d.watch(t.Context())
 		time.Sleep(time.Minute)
 		for _, x := range [][2]int64{{4000, 0}, {3999, 10}, {4000, 0}, {0, 10}} {

@@ -23,8 +23,8 @@ type Hooks struct {
 	FeatureLevel uint32
 	// StorageFormat, if not 0, is reported to other nodes instead of this build's storage format.
 	StorageFormat uint32
-	// HoldBytes is how much of a raft group's log is retained for an absent replica.
-	HoldBytes int64
+	// LogHoldBytes is how much of a raft group's log is retained for an absent replica.
+	LogHoldBytes int64
 	// Disk is the stores' file system; nil: the real one.
 	Disk storage.FS
 	// Network connects the node to the other nodes; nil: the real network.
@@ -38,8 +38,8 @@ type Hooks struct {
 	ReplaceAfter time.Duration
 	// OnEngineStart is called with the raft engine once it runs.
 	OnEngineStart func(*cluster.Engine)
-	// Embedded is set for a node inside another program, and is called once the node serves: see package embedded.
-	Embedded func()
+	// OnEmbeddedReady is set for a node inside another program, and is called once the node serves: see package embedded.
+	OnEmbeddedReady func()
 }
 
 // targetLevel returns the feature level to which the node raises its cluster.
@@ -70,8 +70,8 @@ type Network struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Listen opens the gRPC, HTTP and peer ports, and Packets opens the gossip port. If they are nil,
 	// the node opens real ports. Connections are limited and counted only on real ports.
-	Listen  func(address string) (net.Listener, error)
-	Packets gossip.Listen
+	Listen       func(address string) (net.Listener, error)
+	ListenGossip gossip.Listen
 	// Inspect, if set, receives the root of the node's objects before the node starts. A test may read
 	// them by reflection while all of the node's goroutines are blocked.
 	Inspect func(root any)

@@ -69,7 +69,7 @@ const initTimeout = 5 * time.Second
 type nodeDeps struct {
 	fs        storage.FS // nil: the real file system
 	cfg       *config.Config
-	sizes     resourcePlan
+	resources resourcePlan
 	bootstrap *bootstrapper
 	tls       *peerTLS // nil without --peer-cert
 	member    member.Config
@@ -99,9 +99,9 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 	disks := storesConfig{
 		fs: x.fs, dir: x.cfg.DataDir, logger: x.logger, reg: x.reg, fatal: x.fatal, groups: n.keyRanges, damaged: n.reportDamage,
 	}
-	n.stores, err = openStores(disks, x.sizes)
+	n.stores, err = openStores(disks, x.resources)
 	if storage.IsNoSpace(err) && n.disk.removeBallastForQuota(err) {
-		n.stores, err = openStores(disks, x.sizes)
+		n.stores, err = openStores(disks, x.resources)
 	}
 	if err != nil {
 		return nil, errors.Join(err, x.member.Listener.Close(), x.bootstrap.close(nil))
@@ -195,9 +195,9 @@ func (n *node) startEngine(b *member.Membership, x *nodeDeps) (err error) {
 	c.CheckSpace, c.DiskFull, c.FreeBytes = n.disk.checkSnapshotSpace, n.disk.full, n.disk.knownHeadroom
 	c.SpareBytes = n.disk.spillAllowance
 	c.Transport, c.Logger, c.Registerer = n.member.Transport(), n.logger, x.reg
-	x.sizes.configureEngine(&c, int(b.Partitions)+1)
-	if x.hooks.HoldBytes > 0 {
-		c.HoldBytes = x.hooks.HoldBytes
+	x.resources.configureEngine(&c, int(b.Partitions)+1)
+	if x.hooks.LogHoldBytes > 0 {
+		c.HoldBytes = x.hooks.LogHoldBytes
 	}
 	if n.engine, err = cluster.Open(c); err != nil {
 		return err
@@ -253,7 +253,7 @@ func (n *node) startActors(b *member.Membership, x *nodeDeps) (err error) {
 	c.Partitions, c.HashSeed = int(b.Partitions), b.HashSeed
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.HasNoOtherReplica, n.clock.NowMs
 	c.Groups, c.ReportsForLeaderless = n.groupNames, n.member.ReportsForLeaderless
-	x.sizes.configureRelay(&c, &n.cfg.Limits)
+	x.resources.configureRelay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, x.reg); err != nil {
 		return err
 	}
@@ -270,13 +270,13 @@ func (n *node) startActors(b *member.Membership, x *nodeDeps) (err error) {
 	d.NowMs, d.Mono = n.clock.NowMs, n.engine.UnpausedTime
 	d.StopVariant, d.Groups = n.groups.stopVariant, n.groupNames
 	d.Workers = (&workerPoller{node: n}).workers
-	x.sizes.configureDelivery(&d)
+	x.resources.configureDelivery(&d)
 	if n.delivery, err = delivery.New(d, n.relay.Partitions(), n.relay.PartitionOf, n.groups, n.logger, x.reg); err != nil {
 		return err
 	}
 	q := query.DefaultConfig()
 	q.NowMs, q.Mono = d.NowMs, d.Mono
-	x.sizes.configureQueries(&q)
+	x.resources.configureQueries(&q)
 	if n.queries, err = query.New(q, n.relay.Partitions(), n.relay.PartitionOf, n.delivery, n.logger, x.reg); err != nil {
 		return err
 	}
@@ -291,7 +291,7 @@ func (n *node) startRouter(b *member.Membership, x *nodeDeps) (err error) {
 	c.Partitions, c.HashSeed, c.Limits = int(b.Partitions), b.HashSeed, wireLimits(&n.cfg.Limits)
 	c.ClusterID, c.CountOverload = b.Cluster.String(), n.relay.CountOverload
 	c.FrameBytes = min(c.FrameBytes, c.Limits.FrameBytes)
-	view := routingView{member: n.member, self: n.stores.id.Node, view: n.meta.View, lost: n.unrecoverableID}
+	view := routingView{member: n.member, self: n.stores.id.Node, view: n.meta.View, onlyCopyDamaged: n.unrecoverableID}
 	n.router, err = route.New(c, n.relay, localDelivery{n.delivery, n.queries}, view, n.member.Pool(), n.logger, x.reg)
 	return err
 }

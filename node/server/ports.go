@@ -53,7 +53,7 @@ func openPorts(ctx context.Context, cfg *config.Config, s resourcePlan, f *boots
 		}
 		*x.to = l
 	}
-	if n != nil && n.Packets != nil {
+	if n != nil && n.ListenGossip != nil {
 		return p, nil
 	}
 	if err = pickGossipPort(ctx, cfg, last.Gossip, f); err != nil {

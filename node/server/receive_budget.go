@@ -49,7 +49,7 @@ type receiveBudget struct {
 	hardLimit    int64
 	maxMessage   int64 // bytes
 	used         atomic.Int64
-	turns        *api.ReadPermits
+	permits      *api.ReadPermits
 	logger       *slog.Logger
 	countRefusal func(reason, message string, n int) // may be nil
 }
@@ -57,13 +57,13 @@ type receiveBudget struct {
 var errReceiveBudget = errors.New("the connection stalled in a message, or its incomplete messages exceed the node's memory budget")
 
 func newReceiveBudget(s resourcePlan, logger *slog.Logger) *receiveBudget {
-	return &receiveBudget{softLimit: s.partialMessageBytes(), hardLimit: s.share(2, 64*mib, 1<<40), maxMessage: int64(s.maxMessageBytes()), turns: api.NewReadPermits(s.concurrentReads()), logger: logger}
+	return &receiveBudget{softLimit: s.partialMessageBytes(), hardLimit: s.share(2, 64*mib, 1<<40), maxMessage: int64(s.maxMessageBytes()), permits: api.NewReadPermits(s.concurrentReads()), logger: logger}
 }
 
 // connBudget is one connection's share of the receiveBudget. The zero value counts nothing.
 type connBudget struct {
 	budget *receiveBudget
-	turn   atomic.Pointer[api.ReadPermit] // the connection's latest read permit
+	permit atomic.Pointer[api.ReadPermit] // the connection's latest read permit
 	calls  atomic.Int64
 
 	mu           sync.Mutex
@@ -75,7 +75,7 @@ type connBudget struct {
 // mustWait reports whether the budget is exceeded and the connection, which is in the middle of a
 // large message, has no read permit.
 func (c *connBudget) mustWait() bool {
-	if c.budget == nil || c.budget.used.Load() <= c.budget.softLimit || c.turn.Load().Held() {
+	if c.budget == nil || c.budget.used.Load() <= c.budget.softLimit || c.permit.Load().Held() {
 		return false
 	}
 	c.mu.Lock()
@@ -83,17 +83,17 @@ func (c *connBudget) mustWait() bool {
 	return c.partialBytes >= uncountedBytes && !c.closed
 }
 
-// awaitTurn blocks until the connection gets a read permit, for maxReadDelay at most.
-func (c *connBudget) awaitTurn() {
+// awaitPermit blocks until the connection gets a read permit, for maxReadDelay at most.
+func (c *connBudget) awaitPermit() {
 	limited, cancel := context.WithTimeout(context.Background(), maxReadDelay)
 	defer cancel()
-	if turn, err := c.budget.turns.Acquire(limited); err == nil {
-		c.turn.Store(turn)
+	if turn, err := c.budget.permits.Acquire(limited); err == nil {
+		c.permit.Store(turn)
 	}
 }
 
-func (c *connBudget) releaseTurn() {
-	if turn := c.turn.Load(); turn != nil {
+func (c *connBudget) releasePermit() {
+	if turn := c.permit.Load(); turn != nil {
 		turn.Release()
 	}
 }
@@ -119,7 +119,7 @@ func (c *connBudget) countRead(n int) bool {
 		return true
 	case now.Sub(c.lastRead) > partialStallLimit:
 		why = "the client stalled in the middle of a large message"
-	case c.partialBytes > c.budget.hardLimit || c.budget.used.Load() > c.budget.hardLimit && !c.turn.Load().Held():
+	case c.partialBytes > c.budget.hardLimit || c.budget.used.Load() > c.budget.hardLimit && !c.permit.Load().Held():
 		why = "incomplete large messages take half of this node's memory; send fewer at a time, or raise --memory-limit"
 		if c.budget.countRefusal != nil {
 			c.budget.countRefusal(refuse.ReasonGRPCMemory, why, 1)
@@ -144,7 +144,7 @@ func (c *connBudget) messageComplete(bytes int) {
 	c.setPartial(max(c.partialBytes-2*int64(bytes)-framingBytes, 0))
 	c.mu.Unlock()
 	if bytes >= uncountedBytes {
-		c.releaseTurn()
+		c.releasePermit()
 	}
 }
 
@@ -154,7 +154,7 @@ func (c *connBudget) messageAborted() {
 	c.mu.Lock()
 	c.setPartial(max(c.partialBytes-c.budget.maxMessage, 0))
 	c.mu.Unlock()
-	c.releaseTurn()
+	c.releasePermit()
 }
 
 // reset clears the count when the last call has ended, or when the connection is closed (done).
@@ -166,7 +166,7 @@ func (c *connBudget) reset(done bool) {
 	c.closed = c.closed || done
 	c.setPartial(0)
 	c.mu.Unlock()
-	c.releaseTurn()
+	c.releasePermit()
 }
 
 // budgetAddr is a remote address that carries the connection's budget. The address is the only way

@@ -18,7 +18,7 @@ import (
 )
 
 func testArrivals(limit int64, turns int) *receiveBudget {
-	return &receiveBudget{softLimit: limit, hardLimit: 1 << 40, maxMessage: mib, turns: api.NewReadPermits(turns), logger: slog.New(slog.DiscardHandler)}
+	return &receiveBudget{softLimit: limit, hardLimit: 1 << 40, maxMessage: mib, permits: api.NewReadPermits(turns), logger: slog.New(slog.DiscardHandler)}
 }
 
 // Above the soft limit, only a few connections at a time continue a large message, each until it is
@@ -29,7 +29,7 @@ func TestArrivalsTakeTurns(t *testing.T) {
 		a, b, c := &connBudget{budget: all}, &connBudget{budget: all}, &connBudget{budget: all}
 		next := func(x *connBudget, n int) {
 			if x.mustWait() {
-				x.awaitTurn()
+				x.awaitPermit()
 			}
 			x.countRead(n)
 		}
@@ -64,7 +64,7 @@ func TestArrivalsTakeTurns(t *testing.T) {
 			t.Errorf("%d bytes are held for nobody", held)
 		}
 		begin = time.Now()
-		if turn, err := all.turns.Acquire(t.Context()); err != nil || time.Since(begin) != 0 {
+		if turn, err := all.permits.Acquire(t.Context()); err != nil || time.Since(begin) != 0 {
 			t.Errorf("the turn is held for nobody: %v after %v", err, time.Since(begin))
 		} else {
 			turn.Release()
@@ -76,12 +76,12 @@ func TestArrivalsTakeTurns(t *testing.T) {
 func TestArrivalsTurnsAreApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &connBudget{budget: testArrivals(mib, 1)}
-		a.awaitTurn()
+		a.awaitPermit()
 		time.Sleep(api.ReadPermitLimit / 2)
 		a.messageComplete(mib)
-		a.awaitTurn()
+		a.awaitPermit()
 		time.Sleep(api.ReadPermitLimit * 3 / 4)
-		if !a.turn.Load().Held() {
+		if !a.permit.Load().Held() {
 			t.Error("the turn ended with the one before")
 		}
 		a.reset(true)

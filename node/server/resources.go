@@ -55,9 +55,9 @@ func (p resourcePlan) heap() int64 {
 // and each collection adds tens of milliseconds to the latency of all requests.
 func (p resourcePlan) gcHeadroom() int64 { return p.share(64, 0, 64*mib) }
 
-// largePages returns how much of the heap may use huge pages. A node with little memory uses none,
+// hugePageBytes returns how much of the heap may use huge pages. A node with little memory uses none,
 // because the first byte used of a page commits 2 MiB.
-func (p resourcePlan) largePages() int64 {
+func (p resourcePlan) hugePageBytes() int64 {
 	if p.memory < 1024*mib {
 		return 0
 	}

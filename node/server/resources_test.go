@@ -76,7 +76,7 @@ func TestMemoryBudgets(t *testing.T) {
 		check("shelf", "256k 2m 8m", relay.Machine.RecordCacheBytes)
 		check("window", "192k 1536k 4m", s.streamWindowBytes())
 		check("requests", "4 24 192", s.concurrentReads())
-		check("large pages", "0 384m 1g", s.largePages())
+		check("large pages", "0 384m 1g", s.hugePageBytes())
 		check("gRPC connections", "512 4k 32k", s.grpcConnections())
 		check("HTTP connections", "256 2k 16k", s.httpConnections())
 		check("peer connections", "64 256 2k", s.peerConnections())

@@ -10,10 +10,10 @@ import (
 
 // routingView implements route.Cluster.
 type routingView struct {
-	member *member.Member
-	self   identity.NodeID
-	view   func() *meta.View
-	lost   func(repository.PartitionID) bool
+	member          *member.Member
+	self            identity.NodeID
+	view            func() *meta.View
+	onlyCopyDamaged func(repository.PartitionID) bool
 }
 
 // Leader implements route.Cluster.
@@ -26,7 +26,7 @@ func (r routingView) Leader(p repository.PartitionID) (route.Leader, bool) {
 }
 
 // OnlyCopyDamaged implements route.Cluster.
-func (r routingView) OnlyCopyDamaged(p repository.PartitionID) bool { return r.lost(p) }
+func (r routingView) OnlyCopyDamaged(p repository.PartitionID) bool { return r.onlyCopyDamaged(p) }
 
 // FeatureLevel implements route.Cluster.
 func (r routingView) FeatureLevel() uint32 { return r.view().Cluster.FeatureLevel }

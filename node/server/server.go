@@ -141,7 +141,7 @@ func (in *instance) run(ctx context.Context) error {
 	in.servers.startAPI(open.grpc, api.NewGRPC(calls, s.concurrentReads()), in.httpHandler(calls, s))
 	in.node.member.SetState(gossip.Serving)
 	in.health.Ready()
-	if in.hooks.Embedded != nil {
+	if in.hooks.OnEmbeddedReady != nil {
 		return in.waitEmbedded(ctx)
 	}
 	if err := in.announce(); err != nil {
@@ -155,7 +155,7 @@ func (in *instance) run(ctx context.Context) error {
 func (in *instance) planMemory() resourcePlan {
 	plan, bound := in.cfg.Memory(os.LookupEnv)
 	s := resourcePlan{memory: int64(plan), files: filesForConnections(host.OpenFileLimit())}
-	if in.hooks.Embedded != nil { // the heap belongs to the embedding program
+	if in.hooks.OnEmbeddedReady != nil { // the heap belongs to the embedding program
 		in.hugePages = new(host.Pages)
 		return s
 	}
@@ -163,7 +163,7 @@ func (in *instance) planMemory() resourcePlan {
 		debug.SetMemoryLimit(s.heap() + s.gcHeadroom())
 	}
 	in.gcBallast = host.AllocUntouched(int(s.gcHeadroom())) // allocate it first, so that it gets no huge pages
-	in.hugePages = host.LargePages(int(s.largePages()))
+	in.hugePages = host.LargePages(int(s.hugePageBytes()))
 	return s
 }
 
@@ -204,7 +204,7 @@ func (in *instance) nodeDeps(open *ports, s resourcePlan) (nodeDeps, error) {
 	}
 	peerCerts, err := newPeerTLS(&in.cfg, at.Peer, in.hooks.wallClock(), in.logger)
 	p := nodeDeps{
-		fs: in.hooks.Disk, cfg: &in.cfg, sizes: s, bootstrap: in.bootstrap, tls: peerCerts,
+		fs: in.hooks.Disk, cfg: &in.cfg, resources: s, bootstrap: in.bootstrap, tls: peerCerts,
 		member: member.Config{
 			Settings: &in.cfg, Listener: open.peer, Fatal: in.fail, Logger: in.logger, Registerer: in.registry,
 			Addresses: at,
@@ -215,7 +215,7 @@ func (in *instance) nodeDeps(open *ports, s resourcePlan) (nodeDeps, error) {
 		view: func(n *node) api.Cluster { return in.viewOf(n) }, peerHealth: in.peerHealth(),
 	}
 	if n := in.hooks.Network; n != nil {
-		p.member.Addresses.Peer, p.member.Gossip, p.member.Dial, p.member.ListenGossip = n.Peer, n.Gossip, n.Dial, n.Packets
+		p.member.Addresses.Peer, p.member.Gossip, p.member.Dial, p.member.ListenGossip = n.Peer, n.Gossip, n.Dial, n.ListenGossip
 	}
 	return p, err
 }

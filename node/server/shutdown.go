@@ -24,7 +24,7 @@ func (in *instance) wait(ctx context.Context) error {
 
 // waitEmbedded replaces announce and wait in an embedded node: it prints no banner and stops without a drain.
 func (in *instance) waitEmbedded(ctx context.Context) (err error) {
-	in.hooks.Embedded()
+	in.hooks.OnEmbeddedReady()
 	select {
 	case <-ctx.Done():
 	case err = <-in.fatal:

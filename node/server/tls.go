@@ -25,12 +25,12 @@ const certReloadInterval = 2 * time.Second
 // An expiring certificate should not need a restart, so a new certificate in the same files is used
 // from the next connection on. The CA is read only once.
 type peerTLS struct {
-	cfg     *config.Config
-	address string // this node's advertised peer address
-	wall    func() time.Time
-	logger  *slog.Logger
-	roots   *x509.CertPool
-	current atomic.Pointer[tls.Certificate]
+	cfg       *config.Config
+	address   string // this node's advertised peer address
+	wallClock func() time.Time
+	logger    *slog.Logger
+	roots     *x509.CertPool
+	current   atomic.Pointer[tls.Certificate]
 }
 
 // newPeerTLS reads and verifies the files, so that a bad certificate fails the start instead of
@@ -43,7 +43,7 @@ func newPeerTLS(cfg *config.Config, at string, wall func() time.Time, logger *sl
 	if err != nil {
 		return nil, cfg.SettingError("peer-ca", cfg.PeerCA, err)
 	}
-	p := &peerTLS{cfg: cfg, address: at, wall: wall, logger: logger, roots: x509.NewCertPool()}
+	p := &peerTLS{cfg: cfg, address: at, wallClock: wall, logger: logger, roots: x509.NewCertPool()}
 	if !p.roots.AppendCertsFromPEM(pem) {
 		return nil, cfg.SettingError("peer-ca", cfg.PeerCA, errors.New("no certificate in it: want PEM, with BEGIN CERTIFICATE"))
 	}
@@ -69,7 +69,7 @@ func (p *peerTLS) loadCertificate() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, p.cfg.SettingError("peer-cert", p.cfg.PeerCert, fmt.Errorf("with --peer-key %s: %w: want a certificate and its key, both as PEM", p.cfg.PeerKey, err))
 	}
-	if err := verifyCertificate(&cert, p.roots, p.address, p.wall()); err != nil {
+	if err := verifyCertificate(&cert, p.roots, p.address, p.wallClock()); err != nil {
 		return nil, p.cfg.SettingError("peer-cert", p.cfg.PeerCert, err)
 	}
 	return &cert, nil

@@ -58,8 +58,8 @@ type workerList struct {
 
 type mergedWorker struct {
 	node         string
-	newest       *peerv1.KnownWorker // report of the node that the worker is or was last connected to
-	heardMs      int64
+	newestReport *peerv1.KnownWorker // report of the node that the worker is or was last connected to
+	silentMs     int64
 	held         uint32
 	done, failed uint64
 	rate         float64
@@ -75,16 +75,16 @@ func (l *workerList) add(node string, a *peerv1.WorkersResponse) {
 		k := workerKey{x.GetGroup(), x.GetName()}
 		e := l.byKey[k]
 		if e == nil {
-			e = &mergedWorker{heardMs: x.GetHeardMs()}
+			e = &mergedWorker{silentMs: x.GetHeardMs()}
 			l.byKey[k] = e
 		}
-		e.heardMs = min(e.heardMs, x.GetHeardMs())
+		e.silentMs = min(e.silentMs, x.GetHeardMs())
 		e.held += x.GetHeld()
 		e.done += x.GetDone()
 		e.failed += x.GetFailed()
 		e.rate += x.GetRate()
-		if x.GetSelf() != nil && (e.newest == nil || isNewerReport(x, e.newest)) {
-			e.node, e.newest = node, x
+		if x.GetSelf() != nil && (e.newestReport == nil || isNewerReport(x, e.newestReport)) {
+			e.node, e.newestReport = node, x
 		}
 	}
 	if n := len(a.GetWorkers()); a.GetMore() && n > 0 {
@@ -115,7 +115,7 @@ func (l *workerList) page(limit int) (list []*waystationv1.Worker, cursor string
 			return list, names[i-1].cursor()
 		}
 		e := l.byKey[k]
-		if e.newest == nil {
+		if e.newestReport == nil {
 			continue
 		}
 		w := l.toProto(k, e)
@@ -131,11 +131,11 @@ func (l *workerList) page(limit int) (list []*waystationv1.Worker, cursor string
 }
 
 func (l *workerList) toProto(k workerKey, e *mergedWorker) *waystationv1.Worker {
-	self := e.newest.GetSelf()
+	self := e.newestReport.GetSelf()
 	return &waystationv1.Worker{
 		Group: k.group, Name: cmp.Or(self.GetName(), k.name), Id: k.name, Version: self.GetVersion(), Weight: cmp.Or(self.GetWeight(), 1), Variant: self.GetVariant(),
 		Metadata: self.GetMetadata(),
-		Node:     e.node, Since: l.ago(e.newest.GetSinceMs()), LastHeard: l.ago(e.heardMs), Healthy: e.healthy(),
+		Node:     e.node, Since: l.ago(e.newestReport.GetSinceMs()), LastHeard: l.ago(e.silentMs), Healthy: e.healthy(),
 		Held: e.held, Done: e.done, Failed: e.failed, Rate: e.rate,
 	}
 }
@@ -145,12 +145,12 @@ func (l *workerList) ago(ms int64) *timestamppb.Timestamp {
 }
 
 func (m *mergedWorker) healthy() bool {
-	every := time.Duration(m.newest.GetSelf().GetHeartbeatMs()) * time.Millisecond
+	every := time.Duration(m.newestReport.GetSelf().GetHeartbeatMs()) * time.Millisecond
 	if every == 0 {
-		if m.newest.GetConnected() || m.held > 0 {
+		if m.newestReport.GetConnected() || m.held > 0 {
 			return true
 		}
 		every = defaultHeartbeat
 	}
-	return time.Duration(m.heardMs)*time.Millisecond < missedHeartbeats*every
+	return time.Duration(m.silentMs)*time.Millisecond < missedHeartbeats*every
 }

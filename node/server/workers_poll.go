@@ -43,10 +43,10 @@ func (p *workerPoller) workers(ctx context.Context) map[string][]diagnosis.Worke
 			if after != nil && k.compare(*after) > 0 {
 				continue // it is on the next page, too
 			}
-			self := e.newest.GetSelf()
+			self := e.newestReport.GetSelf()
 			byGroup[k.group] = append(byGroup[k.group], diagnosis.Worker{
-				ID: k.name, Variant: self.GetVariant(), Connected: e.newest.GetConnected(), Held: int(e.held),
-				Known: self != nil, HeartbeatMs: int64(self.GetHeartbeatMs()), SilentMs: e.heardMs,
+				ID: k.name, Variant: self.GetVariant(), Connected: e.newestReport.GetConnected(), Held: int(e.held),
+				Known: self != nil, HeartbeatMs: int64(self.GetHeartbeatMs()), SilentMs: e.silentMs,
 			})
 		}
 	}
