@@ -38,7 +38,7 @@ func runNode(arg string, stdin io.Reader, stdout, stderr io.Writer) int {
 		return exitFailed
 	}
 	go func() {
-		readCommands(stdin, disk.Slow)
+		readCommands(stdin, disk.SetSyncDelay)
 		cancel()
 	}()
 	network, err := nodeNetwork(&spec)

@@ -145,7 +145,7 @@ func (m *machine) open(l *nodeProcess) (*trial.Disk, error) {
 		return nil
 	}))
 	disk, err := faultfs.NewLossyFS(faultfs.LossyConfig{FS: durable, Dir: m.dir, Seed: m.rng.Uint64(), WriteThroughPercent: m.rng.IntN(101)})
-	return trial.DiskOver(disk), err
+	return trial.NewDiskOnFS(disk), err
 }
 
 // kill simulates a power loss: the node is cut off from the network and its disk at the same

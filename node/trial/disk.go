@@ -43,11 +43,11 @@ func NewDisk(dataDir string, lossy bool, seed uint64) (*Disk, error) {
 			return nil, err
 		}
 	}
-	return DiskOver(below), nil
+	return NewDiskOnFS(below), nil
 }
 
-// DiskOver returns a disk on top of another file system, such as one in memory.
-func DiskOver(fs storage.FS) *Disk { return &Disk{faultfs.NewSlowFS(fs)} }
+// NewDiskOnFS returns a disk on top of another file system, such as one in memory.
+func NewDiskOnFS(fs storage.FS) *Disk { return &Disk{faultfs.NewSlowFS(fs)} }
 
-// Slow adds delay to every later sync. It may be called at any time.
-func (d *Disk) Slow(delay time.Duration) { d.slow.SetSyncDelay(delay) }
+// SetSyncDelay adds delay to every later sync. It may be called at any time.
+func (d *Disk) SetSyncDelay(delay time.Duration) { d.slow.SetSyncDelay(delay) }
