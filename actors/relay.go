@@ -185,7 +185,7 @@ func (r *Relay) hasNoFollowers(g storage.RaftGroupID) bool {
 }
 
 // Depths returns the waiting packets by group name and priority. It sums over the partitions that
-// this node leads, and the leaderless ones that it reports for (see Config.StandsIn).
+// this node leads, and the leaderless ones that it reports for (see Config.ReportsForLeaderless).
 func (r *Relay) Depths() map[string][repository.Ranks]uint64 {
 	sum := make(map[string][repository.Ranks]uint64)
 	for _, p := range r.partitions {

@@ -131,7 +131,7 @@ func TestEveryFailedReadOfAStateIsReturned(t *testing.T) {
 			"check":    func(r storage.Reader) error { return actorstest.ErrOf(p.Check(r, func(int) error { return nil })) },
 			"standalone": func(r storage.Reader) error {
 				lower, upper := p.KeyRange()
-				return p.Standalone(r, h.proposer.EntryReader(p)).Scan(lower, upper, func(_, _ []byte) bool { return true })
+				return p.SpilledView(r, h.proposer.EntryReader(p)).Scan(lower, upper, func(_, _ []byte) bool { return true })
 			},
 		} {
 			for n, failed := 1, true; failed; n++ {

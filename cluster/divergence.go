@@ -20,7 +20,7 @@ func divergenceKey(g storage.RaftGroupID) []byte {
 
 const divergenceVersion = 1
 
-// appendDivergence encodes the record: version u8, then as uvarints the replica id, From, Before (1
+// appendDivergence encodes the record: version u8, then as uvarints the replica id, From, MayStartEarlier (1
 // or 0), Commit, Last, Leader and Term.
 func appendDivergence(b []byte, id storage.ReplicaID, c *DivergenceError) []byte {
 	before := uint64(0)

@@ -19,7 +19,7 @@ type spillRequest struct {
 	// entirely settled, and at most up to cheapUpTo; upTo tracks how far that is. A cheap spill has
 	// low priority.
 	cheapUpTo uint64
-	// canWait is passed to StateMachine.Settled.
+	// canWait is passed to StateMachine.SpillableIndex.
 	canWait bool
 	// bytesLeft is how many bytes may still be copied; nil means no limit. Requests may share the
 	// counter, because only the apply loop uses it.
@@ -139,7 +139,7 @@ func (a *applier) spillOnce(s *spillRequest) (done bool, err error) {
 			return nil
 		}
 		done = reached >= s.upTo
-		// Settled examines only some entries per call, so continue while it advances. Stop early if
+		// SpillableIndex examines only some entries per call, so continue while it advances. Stop early if
 		// a log is too long: that log cannot be truncated before this round of the truncator has
 		// ended.
 		done = done && (s.upTo >= s.cheapUpTo || s.upTo == before || len(a.engine.truncator.oversizeTruncations()) > 0)

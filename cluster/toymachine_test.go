@@ -28,7 +28,7 @@ type toyMachine struct {
 	state  *storage.State
 	keep   func(index uint64) bool // what must be spilled
 	before func(e storage.Entry) error
-	// settled, if set, changes the result of Settled.
+	// settled, if set, changes the result of SpillableIndex.
 	settled func(index uint64) uint64
 
 	mu      sync.Mutex
@@ -183,7 +183,7 @@ func (t *toyMachine) Apply(e storage.Entry) (any, error) {
 	return out, nil
 }
 
-// settledScanEntries is how many entries Settled looks at.
+// settledScanEntries is how many entries SpillableIndex looks at.
 const settledScanEntries = 4
 
 func (t *toyMachine) SpillableIndex(upTo uint64, _ bool) (uint64, error) {

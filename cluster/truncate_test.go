@@ -60,7 +60,7 @@ func TestTruncationUnderLoad(t *testing.T) {
 }
 
 // Settled entries are truncated long before the log is large, up to the first entry that is still
-// needed. That takes many short slices, because Settled examines few entries per call.
+// needed. That takes many short slices, because SpillableIndex examines few entries per call.
 func TestSettledLogIsCutSoon(t *testing.T) {
 	n := openStores(t, vfs.NewMem(), func(c *cluster.Config) { c.SettledLogBytes = 32 << 10 })
 	if err := n.add(0); err != nil {

@@ -172,7 +172,7 @@ func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*State
 }
 
 // viewResult is the apply loop's answer to a request for a view of a group's state. Either the
-// state's payloads are all spilled, or the log is pinned and StateMachine.Standalone reads them
+// state's payloads are all spilled, or the log is pinned and StateMachine.SpilledView reads them
 // there.
 type viewResult struct {
 	state *storage.StateSnapshot

@@ -182,9 +182,9 @@ func (s *State) View(f func(m *repository.Machine) error) error {
 	return f(s.machine)
 }
 
-// Standalone returns a view of the snapshot r that needs no log: the payloads that r refers to in
+// SpilledView returns a view of the snapshot r that needs no log: the payloads that r refers to in
 // the log appear as if they were spilled. read returns the data of a log entry.
-func (s *State) Standalone(r storage.Reader, read func(index uint64) ([]byte, error)) storage.Reader {
+func (s *State) SpilledView(r storage.Reader, read func(index uint64) ([]byte, error)) storage.Reader {
 	return spilledViewReader{r, s, repository.SpilledView{Partition: s.id, State: Reader(r), Read: read}}
 }
 

@@ -33,7 +33,7 @@ func (h *Connection) Redelivered() int { return h.redelivered }
 // lend credit to all leaders evenly.
 func (h *Connection) Sticky() bool { return h.s.g.cfg.Load().Strategy == repository.Sticky }
 
-// Ready signals that Take or Notes may return something. Only one goroutine may receive at a time.
+// Ready signals that Take or TakeDemandStatus may return something. Only one goroutine may receive at a time.
 func (h *Connection) Ready() <-chan struct{} { return h.ready }
 
 func (h *Connection) signal() {
@@ -65,7 +65,7 @@ func (h *Connection) SetCredit(n uint32) {
 }
 
 // Ask requests up to n packets from a session that was opened with SessionConfig.OnDemand. Take
-// returns the packets that are ready. Once there are no more, Notes reports the rest of the credit
+// returns the packets that are ready. Once there are no more, TakeDemandStatus reports the rest of the credit
 // as returned. Ask(0) declines a ready signal, which then goes to another session. Ask does not
 // block, and does not call Notify itself.
 func (h *Connection) Ask(n uint32) {
@@ -85,9 +85,9 @@ func (h *Connection) Ask(n uint32) {
 	s.wake()
 }
 
-// Notes returns, and resets, the credit from Ask that found no packets. ready reports that lanes
+// TakeDemandStatus returns, and resets, the credit from Ask that found no packets. ready reports that lanes
 // are ready while no Ask is open; it is true only once between two calls of Ask.
-func (h *Connection) Notes() (returned int, ready bool) {
+func (h *Connection) TakeDemandStatus() (returned int, ready bool) {
 	s := h.s
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -109,15 +109,15 @@ func TestRateLimitReturnsAsks(t *testing.T) {
 		d := limited(t, 2, 10, 1)
 		w := d.open(SessionConfig{Worker: "w", OnDemand: true})
 		actorstest.Pass(0)
-		w.Notes()
+		w.TakeDemandStatus()
 		w.Ask(5)
 		actorstest.Pass(0)
 		got := len(w.Take(10, nil))
-		if returned, ready := w.Notes(); got != 1 || returned != 4 || ready {
+		if returned, ready := w.TakeDemandStatus(); got != 1 || returned != 4 || ready {
 			t.Fatalf("got %d packets, %d returned, ready %v; want 1, 4 and not yet", got, returned, ready)
 		}
 		actorstest.Pass(time.Second)
-		if returned, ready := w.Notes(); returned != 0 || !ready {
+		if returned, ready := w.TakeDemandStatus(); returned != 0 || !ready {
 			t.Fatalf("after a second %d returned, ready %v; want to be told", returned, ready)
 		}
 		w.Ask(1)

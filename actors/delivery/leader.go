@@ -20,7 +20,7 @@ type partitionLeader struct {
 	wakeup    chan struct{}
 	itemLimit maintenance.ItemLimit
 
-	pageBuf       []repository.LaneEvent // scratch space of run, like windowBuf and nudgeBuf
+	pageBuf       []repository.LaneEvent // scratch space of run, like windowBuf and readyGroupBuf
 	windowBuf     []*readyWindow
 	readyGroupBuf []*consumerGroup
 	wakeBuf       []groupWakeup // scratch space of the partition loop, like earlyBuf

@@ -142,7 +142,7 @@ func TestReplacedHandleChangesNothing(t *testing.T) {
 			old.nothing()
 			old.SetCredit(9)
 			old.Ask(9)
-			actorstest.Equal(t, "notes", fmt.Sprint(old.Notes()), "0 false")
+			actorstest.Equal(t, "notes", fmt.Sprint(old.TakeDemandStatus()), "0 false")
 			old.Drain()
 			old.Release()
 			old.finishPull()

@@ -39,7 +39,7 @@ func (a *onDemandWorker) look() {
 		}
 	}
 	a.got = append(a.got, list...)
-	returned, ready := a.Notes()
+	returned, ready := a.TakeDemandStatus()
 	a.lent -= returned
 	a.ready = a.ready || ready
 	if a.lent < 0 {

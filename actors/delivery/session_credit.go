@@ -6,12 +6,12 @@ package delivery
 type onDemandCredit struct {
 	enabled        bool
 	open           int  // lent, and neither reserved nor returned
-	returned       int  // returned, and not reported by Notes yet
-	ready          bool // lanes are ready, and Notes has not reported that yet
+	returned       int  // returned, and not reported by TakeDemandStatus yet
+	ready          bool // lanes are ready, and TakeDemandStatus has not reported that yet
 	readySignalled bool // since the last Ask
 }
 
-// returnOpen returns the open credit, and reports whether there is returned credit for Notes to
+// returnOpen returns the open credit, and reports whether there is returned credit for TakeDemandStatus to
 // report.
 func (a *onDemandCredit) returnOpen() bool {
 	a.returned += a.open

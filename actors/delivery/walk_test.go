@@ -149,7 +149,7 @@ func (x *randomWalk) step(i int) (did string) {
 
 func (x *randomWalk) take(w *walkWorker) {
 	notified := w.notified.Swap(false)
-	returned, ready := w.Notes()
+	returned, ready := w.TakeDemandStatus()
 	got := w.Take(1+x.rng.IntN(4), nil)
 	if !notified && (len(got) > 0 || returned > 0 || ready) {
 		x.t.Errorf("not notified of %d packets, %d returned, ready %v", len(got), returned, ready)

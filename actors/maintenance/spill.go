@@ -26,7 +26,7 @@ type State interface {
 	WrapError(err error) error
 }
 
-// Spiller prepares the truncation of a partition's log. The raft engine calls Settled to choose an
+// Spiller prepares the truncation of a partition's log. The raft engine calls SpillableIndex to choose an
 // index and Spill to copy the live payloads up to it. It then flushes the state, and truncates the
 // log once Durable confirms that the copies are on disk.
 type Spiller struct {
@@ -44,10 +44,10 @@ func NewSpiller(state State) *Spiller {
 	return s
 }
 
-// Settled returns the index, at most upTo, up to which nearly all packets are settled. Spilling up
+// SpillableIndex returns the index, at most upTo, up to which nearly all packets are settled. Spilling up
 // to that index copies very little. patient is the argument byPackets of
 // [repository.Machine.SpillableIndex].
-func (s *Spiller) Settled(upTo uint64, patient bool) (index uint64, err error) {
+func (s *Spiller) SpillableIndex(upTo uint64, patient bool) (index uint64, err error) {
 	err = s.state.View(func(m *repository.Machine) (err error) {
 		index, err = m.SpillableIndex(upTo, patient)
 		return err

@@ -51,7 +51,7 @@ func (c *GroupConfig) decodeStart(d *decoder) {
 
 // initCursorsAtTime sets the cursors of a StartTime group's lane without a record. Log time never
 // decreases, so packets in sequence order are also in time order. Only packets older than the group
-// need this search: a later packet first creates the lane's record (see fixLateStarts).
+// need this search: a later packet first creates the lane's record (see storeLateStartLanes).
 func (m *Machine) initCursorsAtTime(g *group, r *repo, l *lane) error {
 	if r.retainedPackets() == 0 || g.cfg.StartMs > m.logTimeMs {
 		return nil

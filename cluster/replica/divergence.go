@@ -14,7 +14,7 @@ import (
 // Last exist only in this replica's log, unless another replica that is down has them too. It wraps
 // ErrQuarantined.
 type DivergenceError struct {
-	// From is the first entry that differs. If Before is set, From is the first entry of the log,
+	// From is the first entry that differs. If MayStartEarlier is set, From is the first entry of the log,
 	// and truncated entries may differ too.
 	From            uint64
 	MayStartEarlier bool

@@ -139,7 +139,7 @@ func (r *Replica) TransferLeader(to storage.ReplicaID) error {
 
 // ReadIndex requests a read that sees every entry committed so far. The read appears in Jobs.Reads
 // under id. It never appears if the leadership is lost, so the caller must fail its open reads on
-// Jobs.Change.
+// Jobs.LeadershipChange.
 func (r *Replica) ReadIndex(id uint64) error {
 	if r.rn.BasicStatus().RaftState != raft.StateLeader {
 		return ErrNotLeader

@@ -72,7 +72,7 @@ var bugs = []bug{
 	{
 		name: "a segment's synced frames are not missed", promise: "P1",
 		file: "storage/segment_open.go",
-		old:  `if t.lost != "" {`, new: `if t.lost == "none" {`,
+		old:  `if t.lostFramesText != "" {`, new: `if t.lostFramesText == "none" {`,
 		pkg: "storage", test: "TestLostFrame",
 	},
 	{

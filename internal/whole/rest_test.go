@@ -20,7 +20,7 @@ import (
 // emptyWhenIdle lists, by type, the fields that must be empty while workers are connected and all
 // packets are settled.
 var emptyWhenIdle = map[string]string{
-	"actors.Partition":          "holdFunc waitingBytes",
+	"actors.Partition":          "packetRefusalFunc waitingBytes",
 	"actors.Relay":              "passivatingActors",
 	"actors.partitionLoop":      "inFlight",
 	"actors.queue":              "items",

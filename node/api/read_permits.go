@@ -44,9 +44,9 @@ func (t *ReadPermits) Acquire(ctx context.Context) (*ReadPermit, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	turn := &ReadPermit{permits: t}
-	turn.timeout = time.AfterFunc(ReadPermitLimit, turn.end)
-	return turn, nil
+	permit := &ReadPermit{permits: t}
+	permit.timeout = time.AfterFunc(ReadPermitLimit, permit.end)
+	return permit, nil
 }
 
 // Held reports whether the permit is still held. It is false for a nil permit.
@@ -79,10 +79,10 @@ type permitLimitedStream struct {
 
 // RecvMsg implements grpc.ServerStream.
 func (s permitLimitedStream) RecvMsg(m any) error {
-	turn, err := s.permits.Acquire(s.Context())
+	permit, err := s.permits.Acquire(s.Context())
 	if err != nil {
 		return status.FromContextError(err).Err()
 	}
-	defer turn.Release()
+	defer permit.Release()
 	return s.ServerStream.RecvMsg(m)
 }

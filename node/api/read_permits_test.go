@@ -12,21 +12,21 @@ import (
 // others.
 func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns := NewReadPermits(2)
+		permits := NewReadPermits(2)
 		take := func() func() {
 			t.Helper()
-			turn, err := turns.Acquire(t.Context())
+			permit, err := permits.Acquire(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
-			return turn.Release
+			return permit.Release
 		}
 		begin := time.Now()
 		quick := take()
 		slow := take()
 		limited, cancel := context.WithTimeout(t.Context(), ReadPermitLimit/2)
 		defer cancel()
-		if _, err := turns.Acquire(limited); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := permits.Acquire(limited); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("a third one: %v", err)
 		}
 		quick()
@@ -42,7 +42,7 @@ func TestTurns(t *testing.T) {
 		slow()
 		third()
 		fourth()
-		if n := len(turns.taken); n != 0 {
+		if n := len(permits.taken); n != 0 {
 			t.Errorf("%d turns are never over", n)
 		}
 	})

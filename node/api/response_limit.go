@@ -50,11 +50,11 @@ func (l *responseLimiter) read(ctx context.Context, copies int, call func() (*co
 		raw, err = call()
 		return raw, func() {}, err
 	}
-	turn, err := l.reads.Acquire(ctx)
+	permit, err := l.reads.Acquire(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer turn.Release()
+	defer permit.Release()
 	if raw, err = call(); err != nil {
 		return nil, nil, err
 	}

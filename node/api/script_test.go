@@ -218,7 +218,7 @@ func scriptGRPC(ctx context.Context, t *testing.T, c *Calls, d *datadriven.TestD
 	methods := (&waystationv1.Error{}).ProtoReflect().Descriptor().ParentFile().Services().Get(0).Methods()
 	s := &scriptStream{ctx: ctx, codec: codec.NewServer(codec.NewPoisonedPool(), c.limits), method: methods.ByName(protoreflect.Name(lines[0])), requests: lines[1:]}
 	g := NewGRPC(c, 1)
-	turns := func(want [2]int) {
+	permits := func(want [2]int) {
 		if got := [2]int{len(g.publishPermits.taken), len(g.otherPermits.taken)}; got != want {
 			t.Errorf("%s: turns of packets and of other requests: %v, want %v", d.Pos, got, want)
 		}
@@ -227,11 +227,11 @@ func scriptGRPC(ctx context.Context, t *testing.T, c *Calls, d *datadriven.TestD
 	if !ok {
 		reading = [2]int{0, 1}
 	}
-	s.onRecv = func() { turns(reading) }
+	s.onRecv = func() { permits(reading) }
 	g.Register(s)
 	err := s.handler(nil, s)
 	g.Wait()
-	turns([2]int{})
+	permits([2]int{})
 	if slices.ContainsFunc(s.frames, func(f *codec.PublishFrame) bool { return f.Bytes() != 0 }) {
 		t.Errorf("%s: a frame was not freed", d.Pos)
 	}

@@ -91,7 +91,7 @@ type fixture struct {
 
 	applying sync.Mutex
 	failures int   // the next proposals that fail
-	asideErr error // the result of Callbacks.SaveForgotten
+	asideErr error // the result of Callbacks.SaveLostEntries
 }
 
 // newFixture returns node n, without a network or a cluster.

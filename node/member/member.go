@@ -38,7 +38,7 @@ type Member struct {
 	membership       atomic.Pointer[Membership]
 	seeds            atomic.Pointer[[]string] // the --join addresses
 	startRecorded    atomic.Bool              // meta has recorded this start
-	startupHoldEnded atomic.Bool              // admitReplicas has finished
+	startupHoldEnded atomic.Bool              // endStartupHold has finished
 	metaLeaderSeen   atomic.Bool              // the local meta replica has seen a leader since this start
 	components       atomic.Pointer[Components]
 	state            atomic.Uint32 // gossip.State

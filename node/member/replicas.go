@@ -126,7 +126,7 @@ func (m *Member) ensureReplica(p *Components, r meta.Replica) {
 	switch {
 	case errors.Is(st.Err, cluster.ErrNoGroup):
 		if live, err := m.isLiveInLog(r); err == nil && !live && !m.startupHoldEnded.Load() {
-			return // the folder may have been rolled back, which only the peers know: wait for admitReplicas
+			return // the folder may have been rolled back, which only the peers know: wait for endStartupHold
 		}
 		if err := m.startReplica(p, r.Group, r.ID); err != nil && m.ctx.Err() == nil && !errors.Is(err, cluster.ErrQuarantined) { // the engine logs a quarantine
 			m.log.Error("replica does not start", slog.Any("group", r.Group), slog.Any("replica", r.ID), slog.Any("err", err), cluster.StopEvent(r.Group, err))

@@ -158,7 +158,7 @@ func (d *deliverStream) sendPending() (bool, error) {
 	var list []delivery.Delivery
 	if !finished {
 		list = d.session.Take(maxDeliveriesPerMessage, nil)
-		returned, ready := d.session.Notes()
+		returned, ready := d.session.TakeDemandStatus()
 		resp.Returned, resp.Ready = uint32(returned), ready
 	}
 	if n == 0 && len(list) == 0 && resp.Returned == 0 && !resp.Ready {

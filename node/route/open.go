@@ -15,7 +15,7 @@ import (
 type localSession interface {
 	api.Session
 	Ask(n uint32)
-	Notes() (returned int, ready bool)
+	TakeDemandStatus() (returned int, ready bool)
 	Redelivered() int
 	Sticky() bool
 	End(why *refuse.Refusal)

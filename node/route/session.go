@@ -174,7 +174,7 @@ func (s *routedSession) onLocalNotify() {
 		return // the session is still being opened
 	}
 	s.mu.Lock()
-	returned, ready := local.Notes() // under the lock, so that notes are applied in order
+	returned, ready := local.TakeDemandStatus() // under the lock, so that notes are applied in order
 	s.applyCreditReport(s.subSessions[0], returned, ready)
 	s.lendCredit()
 	s.mu.Unlock()

@@ -50,7 +50,7 @@ func (instantSettleSession) Settle(list []delivery.Settlement, done func([]deliv
 
 func (instantSettleSession) Take(_ int, dst []delivery.Delivery) []delivery.Delivery { return dst }
 
-func (instantSettleSession) Notes() (returned int, ready bool) { return 0, false }
+func (instantSettleSession) TakeDemandStatus() (returned int, ready bool) { return 0, false }
 
 // discardingStream discards the messages sent to it.
 type discardingStream struct {

@@ -307,7 +307,7 @@ func (s *stubSession) Take(limit int, dst []delivery.Delivery) []delivery.Delive
 	return dst
 }
 
-func (s *stubSession) Notes() (returned int, ready bool) {
+func (s *stubSession) TakeDemandStatus() (returned int, ready bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	returned, ready, s.returned, s.has = s.returned, s.has, 0, false

@@ -68,7 +68,7 @@ type Network struct {
 	Peer   string
 	// Dial connects to another node.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Listen opens the gRPC, HTTP and peer ports, and Packets opens the gossip port. If they are nil,
+	// Listen opens the gRPC, HTTP and peer ports, and ListenGossip opens the gossip port. If they are nil,
 	// the node opens real ports. Connections are limited and counted only on real ports.
 	Listen       func(address string) (net.Listener, error)
 	ListenGossip gossip.Listen

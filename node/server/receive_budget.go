@@ -87,14 +87,14 @@ func (c *connBudget) mustWait() bool {
 func (c *connBudget) awaitPermit() {
 	limited, cancel := context.WithTimeout(context.Background(), maxReadDelay)
 	defer cancel()
-	if turn, err := c.budget.permits.Acquire(limited); err == nil {
-		c.permit.Store(turn)
+	if permit, err := c.budget.permits.Acquire(limited); err == nil {
+		c.permit.Store(permit)
 	}
 }
 
 func (c *connBudget) releasePermit() {
-	if turn := c.permit.Load(); turn != nil {
-		turn.Release()
+	if permit := c.permit.Load(); permit != nil {
+		permit.Release()
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 	"github.com/waystation/waystation/node/api"
 )
 
-func testArrivals(limit int64, turns int) *receiveBudget {
-	return &receiveBudget{softLimit: limit, hardLimit: 1 << 40, maxMessage: mib, permits: api.NewReadPermits(turns), logger: slog.New(slog.DiscardHandler)}
+func testArrivals(limit int64, permits int) *receiveBudget {
+	return &receiveBudget{softLimit: limit, hardLimit: 1 << 40, maxMessage: mib, permits: api.NewReadPermits(permits), logger: slog.New(slog.DiscardHandler)}
 }
 
 // Above the soft limit, only a few connections at a time continue a large message, each until it is
@@ -64,10 +64,10 @@ func TestArrivalsTakeTurns(t *testing.T) {
 			t.Errorf("%d bytes are held for nobody", held)
 		}
 		begin = time.Now()
-		if turn, err := all.permits.Acquire(t.Context()); err != nil || time.Since(begin) != 0 {
+		if permit, err := all.permits.Acquire(t.Context()); err != nil || time.Since(begin) != 0 {
 			t.Errorf("the turn is held for nobody: %v after %v", err, time.Since(begin))
 		} else {
-			turn.Release()
+			permit.Release()
 		}
 	})
 }

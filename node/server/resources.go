@@ -34,10 +34,10 @@ const processOverhead = 32 * mib
 // That linger, the "local beat", is --linger divided by this number.
 const localBeatsPerBeat = 5
 
-// localBeatsPerSoleBeat sets the linger of a node that leads all partitions, as a multiple of the
+// localBeatsPerSoleLeaderBeat sets the linger of a node that leads all partitions, as a multiple of the
 // local beat. The result is shorter than --linger, because simultaneous proposals from one node
 // cost the followers less than proposals from each of three nodes.
-const localBeatsPerSoleBeat = 3
+const localBeatsPerSoleLeaderBeat = 3
 
 // heap returns the memory for Go's heap. With cgo the stores allocate outside of it, so their share
 // is subtracted.
@@ -124,7 +124,7 @@ func (p resourcePlan) configureRelay(c *actors.Config, l *config.Limits) {
 	c.Limits = wireLimits(l)
 	c.MailboxPackets, c.MailboxBytes = l.MailboxPackets, int(l.MailboxBytes)
 	c.IntakeBytes, c.MaxActors = p.intakeBytes(l), p.maxActors(l)
-	c.Beat, c.SoleLeaderBeat, c.NoFollowerBeat = l.Linger, localBeatsPerSoleBeat*l.Linger/localBeatsPerBeat, l.Linger/localBeatsPerBeat
+	c.Beat, c.SoleLeaderBeat, c.NoFollowerBeat = l.Linger, localBeatsPerSoleLeaderBeat*l.Linger/localBeatsPerBeat, l.Linger/localBeatsPerBeat
 	c.Machine.FilterBytes = int(p.share(16, 8*mib, 1<<40)) / c.Partitions // two bytes an id
 	// A decoded repository takes about half a KiB.
 	c.Machine.CachedRepositories = max(int(min(p.memory/64/512, cachedRepositories))/c.Partitions, 512)

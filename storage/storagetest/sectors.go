@@ -19,7 +19,7 @@ type BadSectors struct {
 	lost map[string]map[int64]bool
 }
 
-// NewBadSectors wraps fs. All sectors are readable until Lose is called.
+// NewBadSectors wraps fs. All sectors are readable until MakeUnreadable is called.
 func NewBadSectors(fs vfs.FS) *BadSectors {
 	return &BadSectors{FS: fs, lost: map[string]map[int64]bool{}}
 }
