@@ -200,13 +200,6 @@ type publishAnswer struct {
 	refusal        *refuse.Refusal
 }
 
-func (a publishAnswer) code() string {
-	if a.refusal == nil {
-		return "OK"
-	}
-	return a.refusal.Code
-}
-
 // testSink keeps answers, and fails the test on a second one for a packet.
 type testSink struct {
 	t     testing.TB

@@ -93,7 +93,6 @@ func (x *Settlement) check() *refuse.Refusal {
 
 const (
 	maxSettleError  = 4 << 10
-	MaxBytes        = 1 << 20
 	maxRetryAfterMs = 24 * 60 * 60 * 1000
 	maxRepoName     = 512
 )

@@ -73,6 +73,7 @@ func (e *Effects) copyBytes(b []byte) []byte {
 }
 
 func (e *Effects) set(key, value []byte) { e.add(writeOp{OpSet, e.copyBytes(key), e.copyBytes(value)}) }
+
 func (e *Effects) setNew(key, value []byte) {
 	e.add(writeOp{OpSetNew, e.copyBytes(key), e.copyBytes(value)})
 }

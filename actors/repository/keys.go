@@ -112,12 +112,15 @@ func (m *Machine) keyMeta(kind byte) []byte { return m.keepKeyBuf(append(m.key(t
 func (m *Machine) keyGroup(g GroupID) []byte {
 	return m.keepKeyBuf(appendU32(m.key(tableGroup), uint32(g)))
 }
+
 func (m *Machine) keyRepo(repo string) []byte {
 	return m.keepKeyBuf(appendRepo(m.key(tableRepo), repo))
 }
+
 func (m *Machine) keyFence(p string) []byte {
 	return m.keepKeyBuf(append(append(m.key(tableMeta), metaFence), p...))
 }
+
 func (m *Machine) keyManifest(i uint64) []byte {
 	return m.keepKeyBuf(appendU64(m.key(tableManifest), i))
 }

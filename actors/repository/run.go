@@ -117,8 +117,8 @@ func (r *run) decode(b []byte) error {
 	return nil
 }
 
-func (x *run) packet(i int) storedPacket {
-	return storedPacket{info: x.packets[i], ref: x.ref(i), acceptedMs: x.acceptedMs}
+func (r *run) packet(i int) storedPacket {
+	return storedPacket{info: r.packets[i], ref: r.ref(i), acceptedMs: r.acceptedMs}
 }
 
 // storedPacket is a published or redriven packet, with the data of its run.

@@ -23,7 +23,7 @@ func (m *Mover) Leave(in Input) Step {
 	case !others:
 		return Step{Kind: None}
 	case len(able) == 0:
-		g.addWaitReason("nobody can take over the leadership")
+		g.addWaitReason("no replica can take over the leadership")
 	case m.transferTried && in.Now-m.lastTransferAt < m.cfg.StableAfter:
 		g.addWaitReason("its leadership transfer has not finished")
 	default:

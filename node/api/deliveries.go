@@ -70,6 +70,7 @@ func deliveriesSize(list []delivery.Delivery) (size int) {
 	return size
 }
 
+// DeliveryView returns the fields of d for encoding. The view shares the packet's bytes with d.
 func DeliveryView(d *delivery.Delivery) wire.DeliveryView {
 	return wire.DeliveryView{
 		Packet: d.Packet, Sequence: uint64(d.Seq), LeaseToken: uint64(d.Token), Attempt: d.Attempt, LeaseMs: d.LeaseMs,

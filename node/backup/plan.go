@@ -184,7 +184,7 @@ func (all survivingFolders) planGroup(g storage.RaftGroupID, x groupSource, view
 	}
 	o.Quarantined = x.copy.Quarantined
 	if x.empty {
-		o.From, o.Lost = "", "everything: it begins anew, empty"
+		o.From, o.Lost = "", "everything: it restarts empty"
 		o.Applied, o.Committed, o.Last, o.Term = 0, 0, 0, 0
 		return o
 	}

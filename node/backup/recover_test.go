@@ -76,7 +76,7 @@ func testEmptyPartition(t *testing.T, old folderContents, whole string) {
 	isError(t, "a partition too many", err, backup.ErrNoPartition)
 	p, err = backup.Recover([]string{dir}, []uint{1}, 0, quiet)
 	noError(t, err)
-	equal(t, "outcome", p.Groups[2], backup.GroupPlan{Partition: 1, Voters: []string{}, Absent: []string{}, Lost: "everything: it begins anew, empty"})
+	equal(t, "outcome", p.Groups[2], backup.GroupPlan{Partition: 1, Voters: []string{}, Absent: []string{}, Lost: "everything: it restarts empty"})
 	inspect(t, dir).continues(t, old, "one", append(old.ends()[:2], storage.LogPosition{Index: 5000, Term: 50}))
 }
 

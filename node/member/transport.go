@@ -47,7 +47,7 @@ func (m *Member) admitPeer(h transport.Hello) error {
 		return nil
 	}
 	if n, ok := p.Meta.View().Node(h.Node); ok && n.State == meta.NodeRemoved {
-		return fmt.Errorf("%w: node %s (%s): start it on an empty --data-dir to join anew", transport.ErrRemoved, n.Name, h.Node)
+		return fmt.Errorf("%w: node %s (%s): start it on an empty --data-dir to join again", transport.ErrRemoved, n.Name, h.Node)
 	}
 	return m.verifyNode(peerCertificate(h.TLS), h.Node)
 }

@@ -63,7 +63,7 @@ func (w *watchedInstance) finish(ctx context.Context, t *testing.T) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	err := w.instance.run(ctx)
+	err := w.run(ctx)
 	equal(t, "timed out", errors.Is(ctx.Err(), context.DeadlineExceeded), false)
 	equal(t, "open stores", w.locks.Load(), 0)
 	for _, l := range []net.Listener{w.ports.grpc, w.ports.http, w.ports.peer} {
