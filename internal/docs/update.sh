@@ -26,7 +26,7 @@ fail() { # WHAT
 
 echo "-- build $released and this tree"
 mkdir "$work/tree"
-git archive "$released" | tar -xf - -C "$work/tree" || fail "the commit is not in this clone: git fetch --unshallow"
+git archive "$released^{commit}" | tar -xf - -C "$work/tree" || fail "the commit is not in this clone: git fetch --unshallow"
 (cd "$work/tree" && go build -o "$work/old" ./node && go build -o "$work/load" ./loadtest)
 go build -o "$work/new" ./node
 old=$work/old new=$work/new
@@ -116,8 +116,12 @@ EOF
 cat "$work"/packet-* | diff - "$work/got.txt" || fail "packets are gone, or out of order"
 "$new" verify > /dev/null || fail "the replicas differ after the corrected rules are in force"
 for n in 0 1 2; do end "$n"; done
-! timeout 30 "$old" --data-dir "$work/data-0" --join none > "$work/refused.txt" 2>&1 && grep -q 'state format 9, this program knows up to [678]' "$work/refused.txt" ||
-	fail "the released build took a folder that follows the corrected rules: $(cat "$work/refused.txt")"
+# A released build must refuse the folder only if this build has a newer state format.
+state_format() { sed -n 's/^| state \([0-9]*\) |.*/\1/p' "$1/docs/storage-format.md" | tail -n 1; } # TREE
+if [ "$(state_format "$work/tree")" != "$(state_format .)" ]; then
+	! timeout 30 "$old" --data-dir "$work/data-0" --join none > "$work/refused.txt" 2>&1 && grep -q 'state format 9, this program knows up to [678]' "$work/refused.txt" ||
+		fail "the released build took a folder that follows the corrected rules: $(cat "$work/refused.txt")"
+fi
 
 echo "-- the backup of $released, restored with this build"
 "$new" restore "$work/backup" --data-dir "$work/restored" > /dev/null
