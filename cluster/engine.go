@@ -30,6 +30,7 @@ type Engine struct {
 	truncator        *truncator
 	snapshotSender   *snapshotSender
 	ticker           *ticker
+	background       *backgroundPacer
 	receiveSemaphore chan struct{} // capacity 1: one snapshot is received at a time
 
 	groups atomic.Pointer[groupSet] // copied on write, under mu
@@ -69,6 +70,7 @@ func Open(cfg Config) (*Engine, error) {
 		quit: make(chan struct{}), ended: make(chan struct{}), receiveSemaphore: make(chan struct{}, 1),
 	}
 	e.awake = newAwakeClock(e.sinceOpen, time.Duration(cfg.HeartbeatTicks)*cfg.Tick)
+	e.background = newBackgroundPacer(e.sinceOpen, e.quit)
 	e.groups.Store(&groupSet{})
 	var err error
 	if e.metrics, err = newMetrics(cfg.Registerer, e.countQuarantined, e.maxHoldPressure, e.longestCurrentApply); err != nil {

@@ -158,7 +158,9 @@ func (w *logWriter) commit(batch *storage.LogBatch, sync bool, entries int) erro
 		return fmt.Errorf("write raft log: %w", err)
 	}
 	if sync {
-		m.logSync.Observe((w.engine.sinceOpen() - begin).Seconds())
+		took := w.engine.sinceOpen() - begin
+		m.logSync.Observe(took.Seconds())
+		w.engine.background.observeCommit(took)
 	}
 	return nil
 }
