@@ -87,7 +87,7 @@ chaos: ## Kill, pause and cut off three nodes in turn under load, and verify eve
 powerloss: ## Cut the power of three nodes under load, and verify every packet
 	go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault powerloss:every=15s
 
-.PHONY: workers-die isolation backlog batches burst
+.PHONY: workers-die isolation backlog weekend batches burst
 workers-die: ## Kill half of the workers every 3 s; leases must not overlap, and throughput must recover within one lease
 	go run ./loadtest --scenario workers-die
 
@@ -96,6 +96,9 @@ isolation: ## Measure how a stuck, a failing and a hot repository affect 1,000,0
 
 backlog: ## Queue 10,000,000 packets in 1,000,000 lanes, then start workers; takes minutes and about 3 GB of disk
 	go run ./loadtest --scenario backlog
+
+weekend: ## Measure receipts beside a backlog of BACKLOG=2GB while a node returns, a node is replaced, and the backlog is worked off; HTML=FILE writes a report
+	go run ./loadtest --scenario weekend:backlog=$(or $(BACKLOG),2GB) $(if $(HTML),--html $(HTML))
 
 burst: ## Send ten times the rate for 10 s to a node with 512 MiB, then run 8 hot repositories beside 1,000 quiet ones; HTML=FILE writes a report
 	go run ./loadtest --scenario burst $(if $(HTML),--html $(HTML))

@@ -136,6 +136,9 @@ func runTest(ctx context.Context, o options.Options, stream workload.Stream, std
 	if o.Targets != "" {
 		return driveLoad(ctx, cfg, stderr)
 	}
+	if err := checkSpace(&o); err != nil {
+		return report.Report{}, err
+	}
 	dir, err := makeFolder(&o)
 	if err != nil {
 		return report.Report{}, fmt.Errorf("make folder: %w", err)
@@ -148,13 +151,33 @@ func runTest(ctx context.Context, o options.Options, stream workload.Stream, std
 	cfg.Targets, cfg.Fleet = nodes.Targets(), nodes
 	r, err := driveLoad(ctx, cfg, stderr)
 	nodes.Stop()
-	if err == nil && !r.OK() {
+	switch {
+	case err != nil || r.OK():
+		removeUnless(o.Data != "", dir, stderr)
+	case o.Scenario.Name == options.Weekend && r.MissedOnlyGoals():
+		// The data takes many gigabytes, and does not explain a missed goal.
+		if err := nodes.Wipe(); err != nil {
+			fmt.Fprintf(stderr, "loadtest: %v\n", err)
+		}
+		fmt.Fprintf(stderr, "the nodes' logs are kept in %s\n", dir)
+	default:
 		// The nodes' data and logs are needed to investigate the failure.
 		fmt.Fprintf(stderr, "the nodes' data and logs are kept in %s\n", dir)
-	} else {
-		removeUnless(o.Data != "", dir, stderr)
 	}
 	return r, err
+}
+
+// checkSpace returns an error if the weekend scenario's backlog cannot fit in the temporary folder.
+func checkSpace(o *options.Options) error {
+	if o.Scenario.Name != options.Weekend {
+		return nil
+	}
+	need := o.Scenario.Weekend.DiskNeeded()
+	if free, known := fleet.FreeSpace(os.TempDir()); known && free < need {
+		return fmt.Errorf("--scenario weekend: the three nodes need at least %.1f GB, but %s has %.1f GB free; choose a smaller backlog=, or set TMPDIR to a folder on a larger disk",
+			float64(need)/1e9, os.TempDir(), float64(free)/1e9)
+	}
+	return nil
 }
 
 // makeFolder creates the folder for the nodes' data.

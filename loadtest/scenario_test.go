@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/loadtest/fleet"
 	"github.com/waystation/waystation/loadtest/report"
 )
 
@@ -59,5 +60,27 @@ func TestOverload(t *testing.T) {
 	s := scenario(t, "--scenario burst:hot=8,memory=256 --repos 100 --rate 300 --duration 2s --burst 10x:at=500ms,for=700ms --drain 2m")
 	if _, told := s.Figures["hot_refused"]; !told || s.Figures["refused"] != 0 || s.Figures["hot_refused_without_delay"] != 0 || s.Figures["ack_burst_p99_ms"] <= 0 {
 		t.Errorf("got %v", s.Figures)
+	}
+}
+
+func TestWeekend(t *testing.T) {
+	s := scenario(t, "--scenario weekend:backlog=2MB --repos 20 --rate 20 --drain 3m")
+	for _, step := range []string{"fill", "steady", "return", "lose", "replace", "work", "free"} {
+		if s.Figures[step+"_disk_mib"] <= 0 {
+			t.Errorf("step %s was not measured: %v", step, s.Missed)
+		}
+	}
+	if s.Figures["missed_bytes"] != 1e6 || s.Figures["work_settled_per_s"] <= 0 {
+		t.Errorf("got %v", s.Figures)
+	}
+}
+
+func TestWeekendRefusesASmallDisk(t *testing.T) {
+	if free, known := fleet.FreeSpace(t.TempDir()); !known || free > 1e15 {
+		t.Skip("the free space is unknown or unlimited")
+	}
+	code, _, stderr := loadtest(t, "--scenario weekend:backlog=400000GB --size 8388608 --repos 1000000")
+	if code != exitFailed || !strings.Contains(stderr, "set TMPDIR") || strings.Contains(stderr, "started local nodes") {
+		t.Errorf("exit %d: %s", code, stderr)
 	}
 }

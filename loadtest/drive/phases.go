@@ -21,13 +21,21 @@ func (r *testRun) execute(ctx context.Context) error {
 			}
 		})
 	}
-	if b, ok := r.scenario.(*backlogScenario); ok {
-		return b.run(ctx)
+	switch s := r.scenario.(type) {
+	case *backlogScenario:
+		return s.run(ctx)
+	case *weekendScenario:
+		return s.run(ctx)
 	}
 	stopWorkers := r.startWorkers(ctx)
 	r.applyLoad(ctx)
 	r.flush(ctx)
-	var err error
+	return r.verifyRest(ctx, stopWorkers)
+}
+
+// verifyRest waits for the workers to settle the remaining packets. Without workers, it reads all
+// packets back.
+func (r *testRun) verifyRest(ctx context.Context, stopWorkers func()) (err error) {
 	if r.o.Work {
 		err = r.drain(ctx)
 		stopWorkers()

@@ -31,6 +31,8 @@ func newScenario(r *testRun) scenario {
 		return newCrowdScenario(r)
 	case options.Soak:
 		return newSoakScenario(r)
+	case options.Weekend:
+		return newWeekendScenario(r)
 	}
 	return nil
 }

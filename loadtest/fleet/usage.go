@@ -74,3 +74,27 @@ func folderSize(dir string) (bytes int64) {
 	})
 	return bytes
 }
+
+// LargestMemory returns the current resident bytes of the node that has the most, or 0 if unknown.
+func (f *Fleet) LargestMemory() (most int64) {
+	for _, n := range f.list() {
+		n.usageMu.Lock()
+		pid := n.runningPID
+		n.usageMu.Unlock()
+		if pid != 0 {
+			most = max(most, readResident(pid))
+		}
+	}
+	return most
+}
+
+// LargestFolder returns the current size of the largest data folder.
+func (f *Fleet) LargestFolder() (most int64) {
+	for _, n := range f.list() {
+		most = max(most, folderSize(n.spec.DataDir))
+	}
+	return most
+}
+
+// FreeSpace returns the free bytes of the disk that holds the data folders, if they are known.
+func (f *Fleet) FreeSpace() (int64, bool) { return FreeSpace(f.cfg.Dir) }

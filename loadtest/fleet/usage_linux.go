@@ -29,6 +29,13 @@ func readProcessUsage(pid int) (processUsage, bool) {
 	return s, ok1 && ok2
 }
 
+// readResident returns a process's current resident bytes, or 0 if they are unknown.
+func readResident(pid int) int64 {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // empty if the process has ended
+	kib, _ := parseField(string(status), "VmRSS:")
+	return kib << 10
+}
+
 // parseField returns the number after a name at the start of a line.
 func parseField(text, name string) (int64, bool) {
 	for line := range strings.Lines(text) {

@@ -38,6 +38,18 @@ Scenarios, with the defaults of their parameters:
   --scenario soak
       Runs for an hour, or --duration. Memory, open files, goroutines and the
       data folder must stop growing.
+  --scenario weekend[:backlog=2GB,missed=1GB,steps=return+replace+work+free]
+      Fills a backlog of 10 KiB packets on three nodes, without workers. One
+      node is down for the last part: missed, by default at most half. Then it
+      runs the steps at 500 new packets a second, each for at most --drain:
+        return   the node comes back and catches up
+        replace  a node is lost, and an empty one takes its place
+        work     64 handlers work off the backlog
+        free     each data folder shrinks to allowance=512MiB
+        idle     instead of free: the same without new packets
+      No receipt may take over 0.1s, except in the election after the loss, and
+      the disk must be free within 60s. memory=N limits each node to N MiB.
+      The temporary folder needs at least 3.3 times the backlog and 1.6 GB.
 
 Exit codes:
   0  all checks passed

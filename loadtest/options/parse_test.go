@@ -52,6 +52,11 @@ func TestParse(t *testing.T) {
 			o.Scenario = Scenario{Name: Backlog, Depth: 3, Small: 0.1}
 			o.Workload, o.Repos, o.Size, o.Resend, o.Drain, o.Batch = Synthetic, 1_000_000, 100, 0, time.Second, 4
 		})},
+		{"--scenario weekend:backlog=20GB,steps=return,memory=1024", with(func(o *Options) {
+			o.Scenario = Scenario{Name: Weekend, Memory: 1024, Weekend: WeekendParams{Backlog: 20e9, Missed: 1e9, Allowance: defaultAllowance, Steps: []Step{Return}}}
+			o.Workload, o.Nodes, o.Size, o.Rate, o.Workers, o.Work = Synthetic, 3, 10240, 500, 4, false
+			o.Duration, o.Drain = time.Minute, 30*time.Minute
+		})},
 		{"--scenario burst:hot=8,memory=256 --rate 10", with(func(o *Options) {
 			o.Scenario = Scenario{Name: BurstScenario, Hot: 8, Memory: 256}
 			o.Workload, o.Rate, o.Duration, o.Window = Synthetic, 10, 60*time.Second, 1<<17
@@ -108,6 +113,14 @@ func TestParseRefuses(t *testing.T) {
 		{"--scenario burst --target a:1", "leave --target out"},
 		{"--scenario burst:memory=100", "256 MiB or more"},
 		{"--scenario burst:hot=0.5", "number of repositories"},
+		{"--scenario weekend:backlog=20", "such as 20GB"},
+		{"--scenario weekend:backlog=1GB,missed=2GB", "cannot be larger"},
+		{"--scenario weekend:steps=rest", "joined by +"},
+		{"--scenario weekend:steps=free", "need the step work"},
+		{"--scenario weekend:steps=work,missed=1GB", "needs the step return"},
+		{"--scenario weekend --nodes 1", "needs three nodes"},
+		{"--scenario weekend --repos 2", "raise --repos"},
+		{"--scenario weekend --phases publish", "leave --phases out"},
 		{"--scenario rollout", "must be workers-die"},
 		{"--scenario workers-die:hot=1", "unknown parameter"},
 		{"--scenario workers-die:every=soon", "not a valid value"},

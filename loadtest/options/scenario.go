@@ -25,6 +25,9 @@ const (
 	Crowd ScenarioName = "crowd"
 	// Soak runs a long, steady load and checks that the nodes' resource use stops growing.
 	Soak ScenarioName = "soak"
+	// Weekend fills a large backlog, and then publishes at a fixed rate while a node catches up, a
+	// node is replaced, and the backlog is worked off.
+	Weekend ScenarioName = "weekend"
 )
 
 // Scenario is the value of --scenario; the zero value means none. A scenario changes the defaults
@@ -40,12 +43,14 @@ type Scenario struct {
 	// share of the large backlog's lanes.
 	Depth int
 	Small float64
-	// Memory is each node's memory limit in MiB (BurstScenario).
+	// Memory is each node's memory limit in MiB (BurstScenario, Weekend); 0 means none.
 	Memory int
 	// Connections is the number of idle connections (Crowd). Kind is what they send first: grpc,
 	// http or mute.
 	Connections int
 	Kind        string
+	// Weekend holds the other parameters of that scenario.
+	Weekend WeekendParams
 }
 
 // ParseScenario reads "workers-die", "workers-die:every=3s" or "backlog:depth=10,small=0.1".
@@ -63,9 +68,11 @@ func ParseScenario(s string) (Scenario, error) {
 		sc.Memory = 512
 	case Crowd:
 		sc.Connections, sc.Kind = 10_000, "grpc"
+	case Weekend:
+		sc.Weekend = defaultWeekend()
 	case Soak:
 	default:
-		return sc, fmt.Errorf("scenario %q: must be %s, %s, %s, %s, %s or %s", name, WorkersDie, Isolation, Backlog, BurstScenario, Crowd, Soak)
+		return sc, fmt.Errorf("scenario %q: must be %s, %s, %s, %s, %s, %s or %s", name, WorkersDie, Isolation, Backlog, BurstScenario, Crowd, Soak, Weekend)
 	}
 	for param := range strings.SplitSeq(params, ",") {
 		if param == "" {
@@ -83,7 +90,7 @@ func (s *Scenario) set(param string) (err error) {
 	switch {
 	case key == "every" && s.Every > 0:
 		s.Every, err = time.ParseDuration(value)
-	case key == "memory" && s.Name == BurstScenario:
+	case key == "memory" && (s.Name == BurstScenario || s.Name == Weekend):
 		s.Memory, err = strconv.Atoi(value)
 	case key == "hot" && (s.Name == Isolation || s.Name == BurstScenario):
 		s.Hot, err = strconv.ParseFloat(value, 64)
@@ -95,6 +102,8 @@ func (s *Scenario) set(param string) (err error) {
 		s.Connections, err = strconv.Atoi(value)
 	case key == "kind" && s.Name == Crowd:
 		s.Kind = value
+	case s.Name == Weekend:
+		return s.Weekend.set(key, value)
 	default:
 		return fmt.Errorf("scenario %s: unknown parameter %q", s.Name, key)
 	}
@@ -141,6 +150,8 @@ func (o *Options) scenarioDefaults(given map[string]bool) {
 		unless("rate", func() { o.Rate = 2000 })
 		unless("duration", func() { o.Duration = time.Hour })
 		unless("resend", func() { o.Resend = 0.05 })
+	case Weekend:
+		o.weekendDefaults(unless)
 	}
 }
 
@@ -160,7 +171,7 @@ func (o *Options) validateScenario() (errs []error) {
 	if s.Name == "" {
 		return nil
 	}
-	need(o.Work, "cannot run without workers; leave --phases out")
+	need(o.Work || s.Name == Weekend, "cannot run without workers; leave --phases out")
 	need(!o.ChangesNodes(), "cannot be combined with --rolling-restart or --grow")
 	switch s.Name {
 	case WorkersDie:
@@ -194,6 +205,8 @@ func (o *Options) validateScenario() (errs []error) {
 		need(o.Rate > 0, "needs a fixed rate to detect growth; use --rate")
 		need(o.Duration >= minSoakDuration, "--duration %v: must be %v or more", o.Duration, minSoakDuration)
 		need(!o.Has(Kill) && !o.Has(PowerLoss), "a restart resets a node's resource use; remove kill and powerloss from --fault")
+	case Weekend:
+		o.validateWeekend(need)
 	}
 	return errs
 }

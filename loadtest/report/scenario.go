@@ -57,3 +57,8 @@ func (r *Report) Add(s *Scenario) {
 	}
 	r.Verdict += ", " + missed
 }
+
+// MissedOnlyGoals reports whether every promise held but the scenario missed a goal.
+func (r *Report) MissedOnlyGoals() bool {
+	return r.Scenario != nil && r.Verdict == strings.Join(r.Scenario.Missed, ", ")
+}

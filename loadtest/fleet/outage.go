@@ -1,0 +1,64 @@
+package fleet
+
+import (
+	"context"
+	"fmt"
+	"os"
+)
+
+// The methods of this file keep the last node down for as long as the caller wants. They must not
+// run beside each other, a fault or a resize.
+
+// KillLast kills the last node and returns its name. The node stays down until RestartLast or
+// ReplaceLast.
+func (f *Fleet) KillLast() string {
+	n := f.last()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.isDown() {
+		n.kill()
+	}
+	return n.Name()
+}
+
+// RestartLast starts the killed node with its data and addresses, and waits until it serves.
+func (f *Fleet) RestartLast(ctx context.Context) error {
+	n := f.last()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.restart(ctx)
+}
+
+// WipeLast deletes the data folder of the killed node.
+func (f *Fleet) WipeLast() error { return f.last().wipe() }
+
+// ReplaceLast starts an empty node in place of the killed one, and waits until it serves. The
+// caller removes the killed node from the cluster.
+func (f *Fleet) ReplaceLast(ctx context.Context) error {
+	lost := f.last()
+	lost.Stop()
+	if err := f.add(ctx, f.len()-1); err != nil {
+		return err
+	}
+	used := lost.Usage()
+	used.RSSBytes = min(used.RSSBytes, 0) // the two nodes never ran at the same time
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.removedUsage = append(f.removedUsage, used)
+	return nil
+}
+
+// Wipe deletes the nodes' data folders and keeps their logs. Call it after Stop.
+func (f *Fleet) Wipe() error { return forEachNode(f.list(), (*Node).wipe) }
+
+func (f *Fleet) last() *Node {
+	nodes := f.list()
+	return nodes[len(nodes)-1]
+}
+
+func (n *Node) wipe() error {
+	if err := os.RemoveAll(n.spec.DataDir); err != nil {
+		return fmt.Errorf("delete data of %s: %w", n.Name(), err)
+	}
+	return nil
+}
