@@ -29,6 +29,7 @@ type entry struct {
 	ids             []byte         // the ids of all packets, concatenated
 	data            *[]byte        // the proposed bytes
 	bytes           int            // chargedBytes of its packets
+	times           entryTimes
 
 	result  any
 	err     error
@@ -135,21 +136,19 @@ const crcField = 13<<3 | 5
 // content, it appends one, so that workers can verify the content.
 func addPacket(b *repository.EntryBuilder, p *wire.Packet, existing bool) {
 	item := repository.PublishPacket{
-		Raw: p.Raw, ContentCRC: p.CRC, Rank: repository.RankOf(p.Priority), ID: p.ID,
+		Raw: p.Raw, RawCRC: p.RawCRC(), ContentCRC: p.CRC, Rank: repository.RankOf(p.Priority), ID: p.ID,
 		TTLMs: uint64(p.TTLMs), DeliverAfterMs: uint64(p.DeliverAfterMs),
 		RequireRepo: existing,
 	}
 	if p.HasPosition {
 		item.Producer, item.Epoch, item.Sequence = producerOf(p), p.Epoch, p.Sequence
 	}
-	table := crc32.MakeTable(crc32.Castagnoli) // returns a shared table, without allocating
-	item.RawCRC = crc32.Checksum(p.Raw, table)
 	var tail [5]byte
 	if !p.HasCRC {
 		tail[0] = crcField
 		binary.LittleEndian.PutUint32(tail[1:], p.CRC)
 		item.Tail = tail[:]
-		item.RawCRC = crc32.Update(item.RawCRC, table, item.Tail)
+		item.RawCRC = crc32.Update(item.RawCRC, crc32.MakeTable(crc32.Castagnoli), item.Tail) // a shared table
 	}
 	b.AddPacket(&item)
 }
@@ -171,7 +170,7 @@ func (e *entry) releaseFrames() {
 
 // proposalDone is called by the Proposer, once for each proposal.
 func (e *entry) proposalDone(result any, err error) {
-	e.result, e.err = result, err
+	e.result, e.err, e.times.done = result, err, e.partition.relay.now()
 	e.partition.finished <- e // never blocks: only one entry is in flight
 }
 

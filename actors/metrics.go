@@ -15,6 +15,7 @@ import (
 type relayMetrics struct {
 	batchPackets    prometheus.Histogram
 	publishDuration *metric.Durations
+	stages          *stageCounters
 	refusals        *prometheus.CounterVec
 	byReason        map[string]*reasonCounter
 	deduplicated    prometheus.Counter
@@ -30,6 +31,7 @@ func newRelayMetrics() *relayMetrics {
 			Buckets: prometheus.ExponentialBuckets(1, 2, 13),
 		}),
 		publishDuration: metric.NewDurations("waystation_publish_duration_seconds", "From a packet's arrival to its receipt."),
+		stages:          newStageCounters(),
 		refusals: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "waystation_refusals_total", Help: "Packets and requests that were refused, by reason.",
 		}, []string{"reason"}),
@@ -63,7 +65,7 @@ func (r *Relay) registerMetrics(reg prometheus.Registerer) error {
 	}
 	collectors := []prometheus.Collector{
 		r.metrics.batchPackets, r.metrics.publishDuration, r.metrics.refusals, r.metrics.deduplicated,
-		r.metrics.restarts,
+		r.metrics.restarts, r.metrics.stages,
 		deadLetterCollector{r.metrics.deadLetters, r},
 		r.metrics.kinds,
 		gauge("waystation_intake_bytes", "Bytes of packets that were admitted and are not proposed yet.", func() float64 {

@@ -3,6 +3,7 @@ package actors
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -62,4 +63,22 @@ func TestMetrics(t *testing.T) {
 	if _, err := NewRelay(testConfig(), h.proposer, h.state, h.relay.logger, h.registry); err == nil {
 		t.Error("a second relay registered the same metrics")
 	}
+}
+
+// Two packets wait 5 s for their entry's commit. A third arrives after 3 s, and queues behind it.
+func TestStagesOfPublishingAreTimed(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		group := h.partition("r").Group()
+		h.proposer.Hold(group, true)
+		h.offer(newSink(t), 0, actorstest.PlainPacket("r", "a"), actorstest.PlainPacket("r", "b"))
+		actorstest.Pass(3 * time.Second)
+		h.offer(newSink(t), 0, actorstest.PlainPacket("r", "c"))
+		actorstest.Pass(2 * time.Second)
+		h.proposer.Hold(group, false)
+		actorstest.Pass(time.Second)
+		got := actorstest.Gather(t, h.registry)
+		for stage, want := range map[string]float64{"queue": 2, "build": 0, "commit": 2 * 5, "answer": 0} {
+			actorstest.Equal(t, stage, got["waystation_publish_stage_seconds_total stage="+stage], want)
+		}
+	})
 }

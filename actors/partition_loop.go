@@ -102,11 +102,13 @@ func (p *Partition) propose() {
 	if !p.fillEntry(e) {
 		return
 	}
+	e.times.filled = p.relay.now()
 	p.offerEarlyGrants(e)
 	e.build(&l.builder, p.relay)
 	p.relay.metrics.batchPackets.Observe(float64(len(e.packets)))
 	l.inFlight = e
-	l.lastBeat = p.currentBeat().recordEntry(p.relay.now(), len(e.packets))
+	e.times.proposed = p.relay.now()
+	l.lastBeat = p.currentBeat().recordEntry(e.times.proposed, len(e.packets))
 	p.relay.proposer.Propose(p.group, e.term, *e.data, e.onDone)
 }
 

@@ -103,6 +103,7 @@ func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []re
 	out.Flush()
 	refused.flush()
 	p.relay.metrics.publishDuration.Add(&t)
+	p.relay.metrics.stages.add(&e.times, now, &t)
 }
 
 func fillResult(res *PublishResult, repo, id []byte, index uint64, o *intake.Outcome) {

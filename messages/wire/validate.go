@@ -1,9 +1,5 @@
 package wire
 
-import (
-	"hash/crc32"
-)
-
 // MaxDurationMs is the longest time to live or delay: ten years of 365 days.
 const MaxDurationMs = 10 * 365 * 24 * 3600 * 1000
 
@@ -16,12 +12,6 @@ const (
 	maxPriority = 2
 	maxEncoding = 2
 )
-
-// ContentCRC returns the CRC-32C (Castagnoli) of content.
-func ContentCRC(content []byte) uint32 {
-	// MakeTable returns a cached table for this polynomial.
-	return crc32.Checksum(content, crc32.MakeTable(crc32.Castagnoli))
-}
 
 // Validate checks a parsed packet against l. It returns Bad, or a *FieldError for the first invalid
 // field. On success it sets CRC to the content's checksum, even if the sender gave none, so callers

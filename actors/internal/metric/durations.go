@@ -37,6 +37,9 @@ func (t *Tally) Add(d time.Duration) {
 	t.sum += d
 }
 
+// Total returns the number of durations and their sum.
+func (t *Tally) Total() (n int, sum time.Duration) { return int(t.n), t.sum }
+
 // Durations is a histogram that is updated with a Tally. It is safe for concurrent use.
 type Durations struct {
 	desc   *prometheus.Desc
