@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
@@ -51,8 +52,9 @@ type apiServers struct {
 
 // peerOptions returns the options of the gRPC server for the other nodes.
 func peerOptions(l wire.Limits, largest int) []grpc.ServerOption {
+	pool := codec.NewPool()
 	return []grpc.ServerOption{
-		grpc.ForceServerCodecV2(codec.NewServer(codec.NewPool(), l)),
+		grpc.ForceServerCodecV2(codec.NewServer(pool, l)), experimental.BufferPool(pool),
 		grpc.MaxRecvMsgSize(max(largest, l.MessageBytes())),
 		grpc.ReadBufferSize(bufferBytes), grpc.WriteBufferSize(bufferBytes),
 		grpc.InitialWindowSize(windowBytes), grpc.InitialConnWindowSize(windowBytes),
@@ -69,8 +71,9 @@ const keepaliveInterval, keepaliveTimeout = 15 * time.Second, 10 * time.Second
 
 func newAPIServers(l wire.Limits, largest, window int, logger *slog.Logger) *apiServers {
 	f := &apiServers{health: health.NewServer(), logger: logger, failed: make(chan error, 2)}
+	pool := codec.NewPool() // gRPC's own pool would clear each buffer before it receives into it
 	f.grpc = grpc.NewServer(
-		grpc.ForceServerCodecV2(codec.NewServer(codec.NewPool(), l)),
+		grpc.ForceServerCodecV2(codec.NewServer(pool, l)), experimental.BufferPool(pool),
 		grpc.MaxRecvMsgSize(max(largest, l.MessageBytes())),
 		grpc.ReadBufferSize(bufferBytes), grpc.WriteBufferSize(bufferBytes),
 		grpc.InitialWindowSize(int32(window)), grpc.InitialConnWindowSize(windowBytes),
