@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"strings"
@@ -33,14 +34,20 @@ func TestWorkIsDone(t *testing.T) {
 		method load.Method
 		nodes  int
 		fsync  bool
-	}{{load.Async, 1, false}, {load.Atomic, 3, true}, {load.Fast, 1, true}} {
-		t.Run(string(c.method), func(t *testing.T) {
-			r, err := measureJetStream(t.Context(), c.nodes, c.fsync, o.work(c.method, true, 4))
+		size   packetSize
+	}{{load.Async, 1, false, kib}, {load.Atomic, 3, true, kib}, {load.Fast, 1, true, kib}, {load.Fast, 1, false, mib}} {
+		t.Run(fmt.Sprint(c.method, " of ", c.size), func(t *testing.T) {
+			dir := t.TempDir()
+			t.Setenv("TMPDIR", dir)
+			r, err := measureJetStream(t.Context(), c.nodes, c.fsync, o.work(setting{workers: true, size: c.size}, c.method, 4))
 			if err != nil {
 				t.Fatal(err)
 			}
 			if r.Acked < connections {
 				t.Errorf("only %d packets were acknowledged, not even one for each connection", r.Acked)
+			}
+			if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+				t.Errorf("left behind: %v, %v", left, err)
 			}
 		})
 	}
@@ -65,7 +72,7 @@ func TestReportOfTheLoadTest(t *testing.T) {
 }
 
 func TestTables(t *testing.T) {
-	o := options{loadtest: "x", build: "v1", rounds: 3, duration: time.Second, only: regexp.MustCompile("/1/Waystation/producer")}
+	o := options{loadtest: "x", build: "v1", rounds: 3, duration: time.Second, sizes: []packetSize{kib}, only: regexp.MustCompile("/1/Waystation/producer")}
 	all := rows(&o)
 	if len(all) != 2 {
 		t.Fatalf("%d rows, want one that publishes and one that works", len(all))
@@ -86,6 +93,47 @@ func TestTables(t *testing.T) {
 	} {
 		if !strings.Contains(out.String(), line) {
 			t.Errorf("missing: %s\nin:\n%s", line, out.String())
+		}
+	}
+}
+
+func TestSummaryShowsSizesSideBySide(t *testing.T) {
+	o, err := parse([]string{"--loadtest", "x", "--fastest", "--only", "publish|work/1"}, io.Discard)
+	all := rows(&o)
+	if err != nil || len(all) != 3*2*2 {
+		t.Fatalf("%d rows, want three loads of two sizes for two systems: %v", len(all), err)
+	}
+	for _, r := range all[:len(all)-1] {
+		speed := 1e6 / float64(r.size/kib)
+		if r.system == systemNATS {
+			speed /= 2
+		}
+		r.results = []load.Result{{AckedPerS: speed, SettledPerS: speed / 10}}
+	}
+	var out strings.Builder
+	writeSummary(&out, o.sizes, all)
+	want := `| publish, 1 node | 1,000,000 | 500,000 | 2.00 | 100,000 | 50,000 | 2.00 |
+| publish, 3 nodes | 1,000,000 | 500,000 | 2.00 | 100,000 | 50,000 | 2.00 |
+| publish and work, 1 node | 100,000 | 50,000 | 2.00 | 10,000 | – | – |
+`
+	if !strings.HasSuffix(out.String(), want) {
+		t.Errorf("got:\n%s", out.String())
+	}
+}
+
+func TestWindowIsLimitedByBytes(t *testing.T) {
+	for text, want := range map[string]int{"16": 4096, "10KiB": 4096, "100KiB": 640, "1MiB": 64, "2MiB": 32} {
+		sizes, err := parseSizes(text)
+		if err != nil || sizes[0].window() != want {
+			t.Fatalf("%s: %v, %v, want a window of %d", text, sizes, err, want)
+		}
+		if work := new(options).work(setting{size: sizes[0]}, load.Fast, 1); work.Validate() != nil {
+			t.Errorf("%s: %v", text, work.Validate())
+		}
+	}
+	for _, text := range []string{"", "15", "-1KiB", "3MiB", "10KB", "1KiB,"} {
+		if _, err := parseSizes(text); err == nil {
+			t.Errorf("%q was accepted", text)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/waystation/waystation/loadtest/compare/broker"
 )
@@ -42,11 +43,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if len(all) == 0 {
 		return errors.New("--only: nothing matches")
 	}
-	sync, err := syncTime()
+	sync, _, err := syncTimes()
 	if err != nil {
 		return err
 	}
-	err = measure(ctx, o.rounds, all, stderr)
+	err = measure(ctx, o.rounds, all, sync, stderr)
 	if err != nil && ctx.Err() == nil {
 		return err
 	}
@@ -54,17 +55,21 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return errors.Join(writeReport(stdout, &o, all, sync), err)
 }
 
-// measure measures each row once per round.
-func measure(ctx context.Context, rounds int, all []*row, progress io.Writer) error {
+// measure measures each row once per round. Each measurement deletes its data. sync is the usual time
+// of a synced write.
+func measure(ctx context.Context, rounds int, all []*row, sync time.Duration, progress io.Writer) error {
 	for round := range rounds {
 		for i, r := range all {
+			if err := awaitQuietDisk(ctx, sync); err != nil {
+				return err
+			}
 			fmt.Fprintf(progress, "round %d of %d, %d of %d: %s: ", round+1, rounds, i+1, len(all), r.name())
 			result, err := r.measure(ctx)
 			if err != nil {
 				fmt.Fprintln(progress)
 				return fmt.Errorf("%s: %w", r.name(), err)
 			}
-			fmt.Fprintf(progress, "%.0f acked/s\n", result.AckedPerS)
+			fmt.Fprintf(progress, "%.0f/s\n", r.speed(result))
 			r.results = append(r.results, result)
 		}
 	}

@@ -18,6 +18,10 @@ type options struct {
 	rounds          int
 	warmup          time.Duration
 	duration        time.Duration
+	sizes           []packetSize
+	// fastest selects one variant of each system: Waystation's fastest, and JetStream's fastest
+	// without fsync.
+	fastest bool
 	// only selects the rows to measure; nil selects all.
 	only *regexp.Regexp
 	// streams is the number of JetStream streams; with 0, streamsFor chooses.
@@ -27,13 +31,11 @@ type options struct {
 // The load, which equals the load test's defaults.
 const (
 	repos       = 1000
-	size        = 1024
-	window      = 4096
 	connections = 8
 )
 
 func parse(args []string, out io.Writer) (options, error) {
-	o := options{rounds: 3, warmup: time.Second, duration: 4 * time.Second}
+	o := options{rounds: 3, warmup: time.Second, duration: 4 * time.Second, sizes: []packetSize{kib, 10 * kib}}
 	fs := flag.NewFlagSet("compare", flag.ContinueOnError)
 	fs.SetOutput(out)
 	fs.StringVar(&o.loadtest, "loadtest", "", "`PATH` of Waystation's load test binary")
@@ -42,6 +44,11 @@ func parse(args []string, out io.Writer) (options, error) {
 	fs.DurationVar(&o.warmup, "warmup", o.warmup, "`DURATION` of the load before measuring starts")
 	fs.DurationVar(&o.duration, "duration", o.duration, "`DURATION` of the measured load")
 	fs.IntVar(&o.streams, "streams", o.streams, "spread the repositories over `N` JetStream streams: 1, 2, 4 or 8 (default: the fastest choice on two cores)")
+	fs.Func("sizes", "`LIST` of packet sizes, such as 100KiB,1MiB (default 1KiB,10KiB)", func(s string) (err error) {
+		o.sizes, err = parseSizes(s)
+		return err
+	})
+	fs.BoolVar(&o.fastest, "fastest", false, "measure only Waystation with producer positions, and JetStream's fast ingest without fsync")
 	fs.Func("only", "measure only the rows that match `REGEXP`, such as 'publish/3' or 'work/1/NATS'", func(s string) (err error) {
 		o.only, err = regexp.Compile(s)
 		return err
@@ -84,9 +91,9 @@ func (o *options) streamsFor(nodes int, fsync, workers bool) int {
 	return 2
 }
 
-func (o *options) work(method load.Method, workers bool, streams int) load.Work {
+func (o *options) work(s setting, method load.Method, streams int) load.Work {
 	return load.Work{
-		Method: method, Workers: workers, Repos: repos, Size: size, Window: window, Connections: connections,
+		Method: method, Workers: s.workers, Repos: repos, Size: int(s.size), Window: s.size.window(), Connections: connections,
 		Streams: streams, Warmup: o.warmup, Duration: o.duration,
 	}
 }

@@ -5,15 +5,26 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/waystation/waystation/loadtest/compare/broker"
 	"github.com/waystation/waystation/loadtest/compare/load"
 )
 
-// row is one line of a table: one system under one load in one configuration.
-type row struct {
+// setting is a load that both systems get.
+type setting struct {
 	workers bool
 	nodes   int
+	size    packetSize
+}
+
+// nodeCounts lists the cluster sizes.
+var nodeCounts = []int{1, 3}
+
+// row is one line of a table: one system under one load in one configuration.
+type row struct {
+	setting
+
 	system  string
 	method  string
 	fsync   string
@@ -27,7 +38,7 @@ func (r *row) name() string {
 	if r.workers {
 		phase = "work"
 	}
-	return fmt.Sprintf("%s/%d/%s/%s/%s", phase, r.nodes, r.system, r.method, r.fsync)
+	return fmt.Sprintf("%s/%d/%s/%s/%s/%v", phase, r.nodes, r.system, r.method, r.fsync, r.size)
 }
 
 const (
@@ -41,9 +52,11 @@ const (
 func rows(o *options) []*row {
 	var all []*row
 	for _, workers := range []bool{false, true} {
-		for _, nodes := range []int{1, 3} {
-			all = append(all, waystationRows(o, nodes, workers)...)
-			all = append(all, jetStreamRows(o, nodes, workers)...)
+		for _, nodes := range nodeCounts {
+			for _, size := range o.sizes {
+				s := setting{workers: workers, nodes: nodes, size: size}
+				all = slices.Concat(all, waystationRows(o, s), jetStreamRows(o, s))
+			}
 		}
 	}
 	if o.only == nil {
@@ -58,29 +71,32 @@ func rows(o *options) []*row {
 	return some
 }
 
-func waystationRows(o *options, nodes int, workers bool) (all []*row) {
+func waystationRows(o *options, s setting) (all []*row) {
 	for _, way := range []struct{ ids, how string }{{"position", "producer positions"}, {"id", "packet ids"}} {
-		if workers && way.ids == "id" {
+		if (s.workers || o.fastest) && way.ids == "id" {
 			continue
 		}
 		all = append(all, &row{
-			workers: workers, nodes: nodes, system: systemWaystation, method: way.how, fsync: fsyncAlways,
+			setting: s, system: systemWaystation, method: way.how, fsync: fsyncAlways,
 			measure: func(ctx context.Context) (load.Result, error) {
-				return measureWaystation(ctx, o, nodes, way.ids, workers)
+				return measureWaystation(ctx, o, s, way.ids)
 			},
 		})
 	}
 	return all
 }
 
-func jetStreamRows(o *options, nodes int, workers bool) (all []*row) {
+func jetStreamRows(o *options, s setting) (all []*row) {
 	for _, fsync := range []string{fsyncAlways, fsyncPeriodic} {
-		streams := o.streamsFor(nodes, fsync == fsyncAlways, workers)
-		for _, method := range methods(workers, fsync == fsyncAlways) {
+		if o.fastest && fsync == fsyncAlways {
+			continue
+		}
+		streams := o.streamsFor(s.nodes, fsync == fsyncAlways, s.workers)
+		for _, method := range methods(s.workers || o.fastest, fsync == fsyncAlways) {
 			all = append(all, &row{
-				workers: workers, nodes: nodes, system: systemNATS, method: fmt.Sprintf("%s, %s", method, plural(streams, "stream")), fsync: fsync,
+				setting: s, system: systemNATS, method: fmt.Sprintf("%s, %s", method, plural(streams, "stream")), fsync: fsync,
 				measure: func(ctx context.Context) (load.Result, error) {
-					return measureJetStream(ctx, nodes, fsync == fsyncAlways, o.work(method, workers, streams))
+					return measureJetStream(ctx, s.nodes, fsync == fsyncAlways, o.work(s, method, streams))
 				},
 			})
 		}
@@ -95,10 +111,10 @@ func plural(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// methods returns all publish methods, or with workers only the fastest.
-func methods(workers, fsync bool) []load.Method {
+// methods returns all publish methods, or only the fastest.
+func methods(onlyFastest, fsync bool) []load.Method {
 	switch {
-	case !workers:
+	case !onlyFastest:
 		return []load.Method{load.Async, load.Atomic, load.Fast}
 	case fsync:
 		return []load.Method{load.Atomic}
@@ -113,7 +129,7 @@ func measureJetStream(ctx context.Context, nodes int, fsync bool, work load.Work
 		return result, fmt.Errorf("make folder: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	cluster, err := broker.Start(broker.Config{Dir: dir, Nodes: nodes, Fsync: fsync})
+	cluster, err := broker.Start(broker.Config{Dir: dir, Nodes: nodes, Fsync: fsync, MessageBytes: work.Size})
 	if err != nil {
 		return result, err
 	}

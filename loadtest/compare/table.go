@@ -2,10 +2,8 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
-	"os"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -22,10 +20,15 @@ func writeReport(w io.Writer, o *options, all []*row, sync time.Duration) error 
 	fmt.Fprintf(&b, "Waystation %s and NATS JetStream (nats-server %s, nats.go %s) on %s: %d cores, %s/%s, %s; a synced write of 4 KiB takes %.2f ms.\n",
 		cmp.Or(o.build, "(unnamed build)"), broker.Version, moduleVersion("github.com/nats-io/nats.go"), time.Now().UTC().Format(time.DateOnly),
 		runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version(), float64(sync.Microseconds())/1000)
-	fmt.Fprintf(&b, "%d incompressible bytes per packet, %d repositories, %d connections, at most %d packets in flight; load and nodes share the machine.\n",
-		size, repos, connections, window)
+	var windows []string
+	for _, size := range o.sizes {
+		windows = append(windows, fmt.Sprintf("%d packets of %v", size.window(), size))
+	}
+	fmt.Fprintf(&b, "Incompressible packets, %d repositories, %d connections, at most %s in flight; load and nodes share the machine.\n",
+		repos, connections, strings.Join(windows, " or "))
 	fmt.Fprintf(&b, "Medians of %s of %v, in turn, each after %v of warm-up. JetStream with file storage and a replica on each node.\n",
 		plural(o.rounds, "round"), o.duration, o.warmup)
+	writeSummary(&b, o.sizes, all)
 	for _, workers := range []bool{false, true} {
 		some := slices.DeleteFunc(slices.Clone(all), func(r *row) bool { return r.workers != workers || len(r.results) == 0 })
 		if len(some) > 0 {
@@ -52,13 +55,13 @@ Differences between the systems:
 
 func writeTable(b *strings.Builder, rows []*row, workers bool) {
 	if workers {
-		b.WriteString("\nPublish and work:\n\n| system | published | nodes | fsync | acked/s | settled/s | published to delivered p50, ms | p99, ms | node CPU, µs per packet |\n|---|---|---|---|---|---|---|---|---|\n")
+		b.WriteString("\nPublish and work:\n\n| size | system | published | nodes | fsync | acked/s | settled/s | published to delivered p50, ms | p99, ms | node CPU, µs per packet |\n|---|---|---|---|---|---|---|---|---|---|\n")
 	} else {
-		b.WriteString("\nPublish:\n\n| system | published | nodes | fsync | acked/s | ack p50, ms | p99, ms | node CPU, µs per packet |\n|---|---|---|---|---|---|---|---|\n")
+		b.WriteString("\nPublish:\n\n| size | system | published | nodes | fsync | acked/s | ack p50, ms | p99, ms | node CPU, µs per packet |\n|---|---|---|---|---|---|---|---|---|\n")
 	}
 	for _, r := range rows {
 		of := func(figure func(load.Result) float64) float64 { return median(r.results, figure) }
-		fmt.Fprintf(b, "| %s | %s | %d | %s | %s ", r.system, r.method, r.nodes, r.fsync, thousands(of(func(r load.Result) float64 { return r.AckedPerS })))
+		fmt.Fprintf(b, "| %v | %s | %s | %d | %s | %s ", r.size, r.system, r.method, r.nodes, r.fsync, thousands(of(func(r load.Result) float64 { return r.AckedPerS })))
 		latency := func(r load.Result) load.Quantiles { return r.Ack }
 		if workers {
 			fmt.Fprintf(b, "| %s ", thousands(of(func(r load.Result) float64 { return r.SettledPerS })))
@@ -102,26 +105,4 @@ func moduleVersion(path string) string {
 		}
 	}
 	return "of unknown version"
-}
-
-// syncTime returns the median time of a synced write in the folder that both systems use. It is
-// near zero on a memory file system, where comparing fsync settings is meaningless.
-func syncTime() (time.Duration, error) {
-	f, err := os.CreateTemp("", "waystation-compare-")
-	if err != nil {
-		return 0, fmt.Errorf("measure fsync time: %w", err)
-	}
-	defer func() { _ = errors.Join(f.Close(), os.Remove(f.Name())) }()
-	block := make([]byte, 4096)
-	times := make([]time.Duration, 101)
-	for i := range times {
-		begin := time.Now()
-		_, err1 := f.Write(block)
-		if err := errors.Join(err1, f.Sync()); err != nil {
-			return 0, fmt.Errorf("measure fsync time: %w", err)
-		}
-		times[i] = time.Since(begin)
-	}
-	slices.Sort(times)
-	return times[len(times)/2], nil
 }

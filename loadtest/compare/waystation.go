@@ -17,14 +17,14 @@ import (
 const interruptTimeout = 20 * time.Second
 
 // measureWaystation runs the load test, which starts and checks its own nodes.
-func measureWaystation(ctx context.Context, o *options, nodes int, ids string, workers bool) (load.Result, error) {
+func measureWaystation(ctx context.Context, o *options, s setting, ids string) (load.Result, error) {
 	phases := "publish"
-	if workers {
+	if s.workers {
 		phases = "publish,work"
 	}
 	cmd := exec.CommandContext(ctx, o.loadtest,
-		"--nodes", strconv.Itoa(nodes), "--phases", phases, "--ids", ids, "--workload", "synthetic",
-		"--repos", strconv.Itoa(repos), "--size", strconv.Itoa(size), "--window", strconv.Itoa(window),
+		"--nodes", strconv.Itoa(s.nodes), "--phases", phases, "--ids", ids, "--workload", "synthetic",
+		"--repos", strconv.Itoa(repos), "--size", strconv.Itoa(int(s.size)), "--window", strconv.Itoa(s.size.window()),
 		"--connections", strconv.Itoa(connections), "--resend", "0",
 		"--warmup", o.warmup.String(), "--duration", o.duration.String(), "--json", "-")
 	// After an interrupt, the load test stops its nodes and removes their files.

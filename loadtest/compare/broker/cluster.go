@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -22,6 +23,8 @@ type Config struct {
 	Nodes int
 	// Fsync syncs each write before it is acknowledged. The server's default is every two minutes.
 	Fsync bool
+	// MessageBytes is the largest message, without its headers.
+	MessageBytes int
 }
 
 // Cluster is one server or several.
@@ -65,11 +68,17 @@ func (c *Cluster) Stop() error {
 	return errors.Join(errs...)
 }
 
+// headerBytes is more than a message's headers take. They count towards max_payload.
+const headerBytes = 4096
+
 // configuration returns a server's configuration file. Settings that are not being compared keep
 // their defaults.
 func configuration(cfg Config, name, client, peer string, peers []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "server_name: %s\nlisten: %q\nlog_file: %q\n", name, client, filepath.Join(cfg.Dir, name+".log"))
+	if need := cfg.MessageBytes + headerBytes; need > server.MAX_PAYLOAD_SIZE {
+		fmt.Fprintf(&b, "max_payload: %d\n", need)
+	}
 	fmt.Fprintf(&b, "jetstream {\n  store_dir: %q\n", filepath.Join(cfg.Dir, name))
 	if cfg.Fsync {
 		b.WriteString("  sync_interval: always\n")

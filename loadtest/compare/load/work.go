@@ -10,9 +10,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// credit limits a worker's unacknowledged messages. It is above the default of 1,000 to keep the
-// worker busy.
-const credit = 4096
+// maxCredit limits a worker's unacknowledged messages. It is above the default of 1,000 to keep the
+// worker busy. maxCreditBytes keeps them below the 64 MiB at which server and client treat a
+// consumer as too slow.
+const (
+	maxCredit      = 4096
+	maxCreditBytes = 48 << 20
+)
 
 // worker consumes one stream sequentially. A second worker would break the order within a
 // repository, because JetStream has no lease per subject.
@@ -52,6 +56,7 @@ func (r *testRun) startWorkers(ctx context.Context) (stop func() error, err erro
 func (w *worker) start(ctx context.Context, stream int) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
+	credit := min(maxCredit, maxCreditBytes/w.run.Size)
 	w.consumer, err = w.run.streams[stream].CreateConsumer(ctx, jetstream.ConsumerConfig{
 		Durable: "workers", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: credit,
 	})

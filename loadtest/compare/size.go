@@ -1,0 +1,65 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// packetSize is the number of bytes of a packet's content.
+type packetSize int
+
+const (
+	kib packetSize = 1 << 10
+	mib packetSize = 1 << 20
+)
+
+const (
+	// The publish window of both systems has at most maxWindow packets, which is the load test's
+	// default, and at most maxWindowBytes. JetStream drops messages beyond 128 MiB that wait for one
+	// stream.
+	maxWindow      = 4096
+	maxWindowBytes = 64 * mib
+	// windowStep divides every window, so that JetStream's connections and their fast ingest can
+	// use all of it.
+	windowStep = 32
+
+	minSize packetSize = 16
+	maxSize            = maxWindowBytes / windowStep
+)
+
+// parseSizes reads a list such as "100,10KiB,1MiB".
+func parseSizes(list string) (sizes []packetSize, err error) {
+	for text := range strings.SplitSeq(list, ",") {
+		number, unit := text, packetSize(1)
+		if n, ok := strings.CutSuffix(text, "KiB"); ok {
+			number, unit = n, kib
+		} else if n, ok := strings.CutSuffix(text, "MiB"); ok {
+			number, unit = n, mib
+		}
+		n, err := strconv.Atoi(number)
+		if err != nil || n < 1 || packetSize(n) > maxSize/unit || packetSize(n)*unit < minSize {
+			return nil, fmt.Errorf("%q: must be %v to %v, written as 100, 10KiB or 1MiB", text, minSize, maxSize)
+		}
+		sizes = append(sizes, packetSize(n)*unit)
+	}
+	slices.Sort(sizes)
+	return slices.Compact(sizes), nil
+}
+
+// String formats the size in the largest unit that gives a whole number.
+func (s packetSize) String() string {
+	switch {
+	case s%mib == 0:
+		return fmt.Sprintf("%d MiB", s/mib)
+	case s%kib == 0:
+		return fmt.Sprintf("%d KiB", s/kib)
+	}
+	return fmt.Sprintf("%d bytes", int(s))
+}
+
+// window returns how many packets of this size may wait for a receipt.
+func (s packetSize) window() int {
+	return min(maxWindow, int(maxWindowBytes/s)/windowStep*windowStep)
+}
