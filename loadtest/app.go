@@ -112,7 +112,7 @@ func openStream(ctx context.Context, o *options.Options) (workload.Stream, strin
 	if err != nil {
 		return nil, "", err
 	}
-	about := fmt.Sprintf("source %s: %d files in %d repositories, %d MB", dir, s.Files, len(s.Repos()), s.Bytes>>20)
+	about := fmt.Sprintf("source %s: %d files in %d repositories, %d MiB", dir, s.Files, len(s.Repos()), s.Bytes>>20)
 	if s.Skipped > 0 {
 		about += fmt.Sprintf(" (%d skipped: unreadable, not a regular file, or too large for a packet)", s.Skipped)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/waystation/waystation/internal/freeport"
 	"github.com/waystation/waystation/internal/written"
 	"github.com/waystation/waystation/loadtest/fleet"
 	"github.com/waystation/waystation/loadtest/options"
@@ -44,6 +45,10 @@ func loadtest(t *testing.T, args string) (code int, stdout, stderr string) {
 func TestUsage(t *testing.T) {
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
+	nobody, err := freeport.Addr()
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, tc := range []struct {
 		args   string
 		code   int
@@ -54,7 +59,7 @@ func TestUsage(t *testing.T) {
 		{"--nodes 10", exitUsage, "", "1 to 9"},
 		{"--burst 2x", exitUsage, "", "needs a fixed rate to multiply"},
 		{"--source /does/not/exist", exitUsage, "", "--source"},
-		{"--workload synthetic --target 127.0.0.1:1", exitFailed, "", "127.0.0.1:1"},
+		{"--workload synthetic --target " + nobody, exitFailed, "", nobody},
 		{"--target http://127.0.0.1:7401", exitUsage, "", "must be a node's gRPC address"},
 		{"--workload synthetic --target " + web.Listener.Addr().String(), exitFailed, "", "use the node's gRPC address"},
 		{"--json /does/not/exist.json", exitUsage, "", "--json /does/not/exist.json: "},

@@ -94,7 +94,8 @@ func (m *isolationStream) Next(buf []byte) (workload.Packet, error) {
 	packet, err := m.Stream.Next(buf)
 	s := m.s
 	if packet.Repo >= s.stuck {
-		packet.Repo -= 3 // the three repositories before the faulty ones get these packets too
+		// The repositories before the faulty ones get these packets too. There may be fewer than three.
+		packet.Repo = max(packet.Repo-3, 0)
 	}
 	if err != nil || !s.disturbedAt(s.r.clock.now()) {
 		return packet, err

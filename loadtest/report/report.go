@@ -37,7 +37,7 @@ type Report struct {
 
 	// These are null with --target, whose nodes may have other work, and on systems that do not
 	// report them.
-	RSSMb              *float64 `json:"rss_mb"`
+	RSSMb              *float64 `json:"rss_mb"` // MiB
 	CPUSPerMillion     *float64 `json:"cpu_s_per_million"`
 	DiskBytesPerPacket *float64 `json:"disk_bytes_per_packet"`
 
@@ -205,7 +205,7 @@ func (r *Report) usage() string {
 		value  *float64
 		format string
 	}{
-		{r.RSSMb, "%.0f MB peak memory"},
+		{r.RSSMb, "%.0f MiB peak memory"},
 		{r.CPUSPerMillion, "%.2f CPU s per million packets"},
 		{r.DiskBytesPerPacket, "%.0f bytes written per packet"},
 	} {

@@ -127,7 +127,7 @@ func TestFigures(t *testing.T) {
 	if err := r.WriteText(&b, true); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"100000 acknowledged/s", "100 MB", "6.00 CPU", "verdict", "ok"} {
+	for _, want := range []string{"100000 acknowledged/s", "100 MiB", "6.00 CPU", "verdict", "ok"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("text lacks %q:\n%s", want, b.String())
 		}

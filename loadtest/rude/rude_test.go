@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/waystation/waystation/internal/awaiting"
+	"github.com/waystation/waystation/internal/freeport"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -53,6 +54,10 @@ func TestSilence(t *testing.T) {
 	g, addr, _ := server(t)
 	h := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }))
 	defer h.Close()
+	nobody, err := freeport.Addr()
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		kind Kind
 		addr string
@@ -68,7 +73,7 @@ func TestSilence(t *testing.T) {
 		c.end()
 		await(t, "the server's ends", func() bool { return s.ClosedByNode() == 100 })
 		s.Close()
-		if s, err := OpenIdle(t.Context(), c.kind, "127.0.0.1:1", 3); err == nil {
+		if s, err := OpenIdle(t.Context(), c.kind, nobody, 3); err == nil {
 			s.Close()
 			t.Errorf("%s: nobody is there, and no error", c.kind)
 		}
