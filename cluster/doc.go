@@ -59,6 +59,9 @@
 // Config.HoldBytes; a replica that is further behind gets a snapshot. Followers
 // truncate where their leader does.
 //
+// The log cleaner (logcleaner.go) frees the disk space of truncated entries,
+// beside the log writer and at a limited rate.
+//
 // The ticker (ticker.go) drives the raft clocks. It aligns the heartbeats of all
 // groups, so that they share one network frame per peer and an idle node rarely
 // wakes. The queues between driver, log writer and applier never block their

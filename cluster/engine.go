@@ -95,7 +95,7 @@ func (e *Engine) Start() {
 		return
 	}
 	e.started = true
-	loops := []func(){e.writer.loop, e.applier.loop, e.truncator.loop, e.snapshotSender.loop, e.ticker.loop}
+	loops := []func(){e.writer.loop, logCleaner{e}.loop, e.applier.loop, e.truncator.loop, e.snapshotSender.loop, e.ticker.loop}
 	for _, w := range e.drivers {
 		loops = append(loops, w.loop)
 	}

@@ -28,6 +28,7 @@ func TestLogWriterOverwritesInOnePass(t *testing.T) {
 	cfg.Log = log
 	e := &Engine{cfg: cfg, metrics: m}
 	e.awake = newAwakeClock(e.sinceOpen, time.Second)
+	e.background = newBackgroundPacer(e.sinceOpen, nil)
 	w := newLogWriter(e)
 	g := &raftGroup{id: 3}
 	batch := log.NewBatch()

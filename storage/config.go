@@ -21,7 +21,7 @@ type LogConfig struct {
 	// Fatal is called once, from any goroutine, with the first failure that must end the process.
 	// It must not block forever, and must not call the store.
 	Fatal func(error)
-	// Damaged, if not nil, is called during a commit when relocation finds a damaged entry. It must
+	// Damaged, if not nil, is called when a commit or a cleanup relocates a damaged entry. It must
 	// return quickly, and must not call the store. Log.Damaged returns this damage too, and also
 	// the damage that was found at startup.
 	Damaged func(Damage)

@@ -12,3 +12,6 @@ func FixNonces(c *LogConfig, first uint64) {
 // SmallBuffers makes a state drain its buffers after this many records, so that a drain is nearly
 // always running.
 func SmallBuffers(s *State, records int) { s.maxLiveRecords = records }
+
+// Unpaced lets a cleanup run at full speed.
+var Unpaced CleanupPacer = testPacer{}

@@ -176,6 +176,9 @@ func auditLog(t *testing.T, log *Log, fs *spyFS) {
 		equal(t, "a spare is too small", s.size < l.segmentBytes/2, false)
 		files, size = append(files, fs.PathBase(s.path)), size+s.size
 	}
+	for _, s := range l.removing {
+		files, size = append(files, fs.PathBase(s.path)), size+s.size
+	}
 	names, err := fs.List("log")
 	noError(t, err)
 	slices.Sort(names)
@@ -183,7 +186,7 @@ func auditLog(t *testing.T, log *Log, fs *spyFS) {
 	equal(t, "files", names, files)
 	equal(t, "disk bytes", log.DiskBytes(), size)
 	equal(t, "open files", fs.open.Load(), int64(len(open)+1))
-	equal(t, "too many spares", len(l.recycled) > 3, false)
+	equal(t, "more unused spares than spares", l.unusedRecycled > len(l.recycled), false)
 	for _, b := range l.chunkCache.slots {
 		if b != nil && b.refs.Load() != 1 {
 			t.Fatalf("a cached chunk has %d users", b.refs.Load())
@@ -228,6 +231,9 @@ func TestLogAgainstModel(t *testing.T) {
 			case 1:
 				noError(t, l.ReclaimSpace())
 				equal(t, "bytes kept after MakeRoom", l.kv.(*segmentLog).retiredBytes, 0)
+			case 2, 3:
+				cleanUpFully(t, l)
+				equal(t, "too many spares", len(l.kv.(*segmentLog).recycled) > 3, false)
 			}
 			compareLog(t, r, l, groups)
 			auditLog(t, l, fs)

@@ -25,7 +25,7 @@ func OpenLog(cfg LogConfig) (*Log, error) {
 	f := &faultLatch{store: "log", log: cfg.Logger, fatal: cfg.Fatal}
 	m := newLogMetrics(cfg.Registerer)
 	var l *Log
-	damaged := func(d Damage) { // called by commits only, so l is set
+	damaged := func(d Damage) { // called by relocation only, so l is set
 		l.markDamaged(d.Group, d.Err)
 		if cfg.Damaged != nil {
 			cfg.Damaged(d)

@@ -73,16 +73,6 @@ func (s *segment) release() error {
 	return nil
 }
 
-// recycledFile is an obsolete segment file kept for reuse. Overwriting a file is much cheaper than
-// growing a new one: no blocks are allocated, and a sync writes no metadata.
-type recycledFile struct {
-	path string
-	size int64
-}
-
-// maxRecycledFiles is about the number of segments that fill up between two log truncations.
-const maxRecycledFiles = 3
-
 // createSegment creates the next segment. Its header and name are durable before any frame is
 // written.
 func (l *segmentLog) createSegment(h segmentHeader) (*segment, error) {
@@ -109,16 +99,13 @@ func (l *segmentLog) createSegment(h segmentHeader) (*segment, error) {
 
 // renameRecycled renames a recycled file to path, and reports whether there was one.
 func (l *segmentLog) renameRecycled(path string) (bool, error) {
-	n := len(l.recycled)
-	if n == 0 {
+	f, ok := l.takeRecycled()
+	if !ok {
 		return false, nil
 	}
-	s := l.recycled[n-1]
-	l.recycled = l.recycled[:n-1]
-	if err := l.fs.Rename(s.path, path); err != nil {
-		return false, &fileError{"rename", s.path, err}
+	if err := l.fs.Rename(f.path, path); err != nil {
+		return false, &fileError{"rename", f.path, err}
 	}
-	l.addRetiredBytes(-s.size)
 	return true, nil
 }
 
@@ -131,72 +118,6 @@ func (l *segmentLog) writeHeader(s *segment) error {
 	}
 	if err := syncDir(l.fs, l.dir); err != nil {
 		return &fileError{"sync folder", l.dir, err}
-	}
-	return nil
-}
-
-func (l *segmentLog) addRetiredBytes(n int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.retiredBytes += n
-}
-
-// retiringSegment is an obsolete segment whose file must stay until a frame later than afterSeq is
-// durable. Only those frames record that the segment is no longer needed.
-type retiringSegment struct {
-	segment  *segment
-	afterSeq uint64
-}
-
-// retireSegments drops the oldest segments that have no live records. Two things must be durable
-// before a file is removed or reused: the frames that made its records obsolete, and a frame that
-// says that the segment is not needed. Otherwise the next start would report it missing.
-func (l *segmentLog) retireSegments() error {
-	for len(l.segments) > 1 && l.isObsolete(l.segments[0]) {
-		l.retireOldest()
-	}
-	for len(l.retiring) > 0 && l.retiring[0].afterSeq < l.durableSeq {
-		s := l.retiring[0].segment
-		l.retiring = l.retiring[1:]
-		if err := l.recycleOrRemove(s); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (l *segmentLog) isObsolete(s *segment) bool {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	u := l.index.segments[s.header.number]
-	return u == nil || len(u.entriesByGroup) == 0 && u.smallRecords == 0 && u.lastObsoletedBy <= l.durableSeq
-}
-
-func (l *segmentLog) retireOldest() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	s := l.segments[0]
-	l.segments = append([]*segment(nil), l.segments[1:]...)
-	delete(l.index.segments, s.header.number)
-	l.retiring = append(l.retiring, retiringSegment{s, l.lastSeq})
-	l.retiredBytes += s.end.Load()
-}
-
-// recycleOrRemove keeps a segment's file for reuse, or removes it. A file that still has readers is
-// never reused.
-func (l *segmentLog) recycleOrRemove(s *segment) error {
-	size := s.end.Load()
-	keep := len(l.recycled) < maxRecycledFiles && s.refs.Load() == 1 && size >= l.segmentBytes/2
-	if err := s.release(); err != nil {
-		return err
-	}
-	if keep {
-		l.recycled = append(l.recycled, recycledFile{s.path, size})
-		return nil
-	}
-	l.addRetiredBytes(-size)
-	if err := l.fs.Remove(s.path); err != nil {
-		l.log.Warn("segment not removed", "file", s.path, "error", err)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -27,12 +28,14 @@ func TestSparesAreKeptAndReused(t *testing.T) {
 	noError(t, err)
 	commitLog(t, l, func(b *LogBatch) { b.Truncate(1, LogPosition{5, 1}) })
 	equal(t, "spares before a later frame is synced", len(kv.recycled), 0)
-	equal(t, "segment 1 is being read, and 5 is one spare too many", fs.changes(func() { appendSized(t, l, 1, 1, 1) }),
-		"write log/0000000006.seg, sync log/0000000006.seg, write log/SYNCED, remove log/0000000001.seg, remove log/0000000005.seg")
+	equal(t, "a commit removes nothing", fs.changes(func() { appendSized(t, l, 1, 1, 1) }),
+		"write log/0000000006.seg, sync log/0000000006.seg, write log/SYNCED")
+	equal(t, "segment 1 is being read, and 2 is one spare too many", fs.changes(func() { cleanUpFully(t, l) }),
+		"remove log/0000000001.seg, remove log/0000000002.seg")
 	kv.unpin(read)
 	auditLog(t, l, fs)
 	equal(t, "rotation", fs.changes(func() { appendSized(t, l, 1, 1, 40_000) }),
-		"rename log/0000000004.seg, write log/0000000007.seg, sync log/0000000007.seg, sync log, "+
+		"rename log/0000000005.seg, write log/0000000007.seg, sync log/0000000007.seg, sync log, "+
 			"write log/0000000007.seg, sync log/0000000007.seg, write log/SYNCED")
 	equal(t, "an empty batch", fs.changes(func() { commitLog(t, l, func(*LogBatch) {}) }), "")
 	noError(t, l.Close())
@@ -85,16 +88,14 @@ func TestWhenSegmentsAreCrowded(t *testing.T) {
 		{9, 1, 0, true},
 		{20, 1000, 20_000, false},
 	} {
-		l := &segmentLog{segmentBytes: 1000, index: &segmentIndex{liveBytes: uint64(c.live)}}
-		for range c.segments {
-			l.segments = append(l.segments, &segment{})
-			l.active().end.Store(int64(c.each))
-		}
-		equal(t, fmt.Sprint(c), l.tooSparseLocked(), c.want)
+		s := &segment{}
+		s.end.Store(int64(c.each))
+		equal(t, fmt.Sprint(c), tooSparse(slices.Repeat([]*segment{s}, c.segments), int64(c.live), 1000), c.want)
 	}
 }
 
-// A commit relocates 256 KiB plus twice its own size, rounded up to whole entries.
+// A commit relocates entries only after two segments were written to a log that is too sparse. It
+// then relocates 256 KiB plus twice its own size, rounded up to whole entries.
 func TestCarryIsBounded(t *testing.T) {
 	l := openSpiedLog(t, newSpyFS(t))
 	kv := l.kv.(*segmentLog)
@@ -103,13 +104,15 @@ func TestCarryIsBounded(t *testing.T) {
 			b.Append(1, []Entry{{Index: i + 1, Data: make([]byte, 100_000)}})
 		}
 	})
-	appendSized(t, l, 2, 2, 600_000)
+	appendSized(t, l, 2, 2, 900_000)
 	commitLog(t, l, func(b *LogBatch) { b.DropGroup(2) })
-	equal(t, "entries in the first segment", len(kv.liveEntries(1, 1)), 10)
-	appendSized(t, l, 2, 1, 1)
-	equal(t, "after a small commit", len(kv.liveEntries(1, 1)), 7)
+	left := func() int { return kv.index.segments[1].entriesByGroup[1] }
+	appendSized(t, l, 2, 1, 130_000)
+	equal(t, "entries in the first segment", left(), 10)
+	appendSized(t, l, 2, 1, 2000)
+	equal(t, "after a small commit", left(), 7)
 	appendSized(t, l, 2, 1, 100_000)
-	equal(t, "after a large commit", len(kv.liveEntries(1, 1)), 2)
+	equal(t, "after a large commit", left(), 2)
 }
 
 // Whichever operation fails during a start, the start fails, closes its files and loses nothing.

@@ -98,17 +98,33 @@ func (x *segmentIndex) addLive(g RaftGroupID, p entryLocation) {
 	}
 }
 
-func (x *segmentIndex) removeLive(g RaftGroupID, p entryLocation, seq uint64) {
-	if p.segment == 0 {
-		return
+// removeLive counts entries as dead. It updates a segment's usage once for each run of entries in
+// that segment, because one truncation may remove a million entries while readers wait.
+func (x *segmentIndex) removeLive(g RaftGroupID, dead []entryLocation, seq uint64) {
+	for len(dead) > 0 {
+		segment, n, size := dead[0].segment, 0, uint64(0)
+		for ; n < len(dead) && dead[n].segment == segment; n++ {
+			size += storedBytes(int(dead[n].size))
+		}
+		if dead = dead[n:]; segment == 0 {
+			continue
+		}
+		u := x.usageOf(segment)
+		u.bytes -= size
+		x.liveBytes -= size
+		if u.entriesByGroup[g] -= n; u.entriesByGroup[g] == 0 {
+			delete(u.entriesByGroup, g)
+		}
+		u.lastObsoletedBy = max(u.lastObsoletedBy, seq)
 	}
-	u := x.usageOf(p.segment)
-	u.bytes -= storedBytes(int(p.size))
-	x.liveBytes -= storedBytes(int(p.size))
-	if u.entriesByGroup[g]--; u.entriesByGroup[g] == 0 {
-		delete(u.entriesByGroup, g)
+}
+
+// liveBytesIn returns the stored bytes of a segment's live entries. No entry is stored in 0 bytes.
+func (x *segmentIndex) liveBytesIn(segment uint32) uint64 {
+	if u := x.segments[segment]; u != nil {
+		return u.bytes
 	}
-	u.lastObsoletedBy = max(u.lastObsoletedBy, seq)
+	return 0
 }
 
 // maxAbsentEntries limits the gap between a group's entries during replay.
@@ -132,7 +148,7 @@ func (x *segmentIndex) putEntry(g RaftGroupID, index uint64, p entryLocation, se
 		x.removeEntries(g, e, from, len(e.locations), seq)
 	}
 	at := e.extendTo(index)
-	x.removeLive(g, *at, seq)
+	x.removeLive(g, []entryLocation{*at}, seq)
 	*at = p
 	x.addLive(g, p)
 	return err
@@ -171,9 +187,7 @@ func (p *groupEntries) firstAbsent() (index uint64, ok bool) {
 
 // removeEntries removes e.locations[from:to], which must be a prefix or a suffix.
 func (x *segmentIndex) removeEntries(g RaftGroupID, e *groupEntries, from, to int, seq uint64) {
-	for _, p := range e.locations[from:to] {
-		x.removeLive(g, p, seq)
-	}
+	x.removeLive(g, e.locations[from:to], seq)
 	if from == 0 {
 		e.locations = e.locations[to:]
 		e.first += uint64(to)

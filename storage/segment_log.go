@@ -21,7 +21,8 @@ import (
 // Segments are removed oldest first, so the files on disk are always a suffix of the history, and
 // replaying them restores the index (segment_open.go). A segment is removed once it has no live
 // entry; its small records are rewritten first. If a few long-lived entries keep many segments,
-// those entries are rewritten too (segment_relocate.go).
+// those entries are rewritten too (segment_relocate.go). Removing files and copying entries can
+// wait, so they run beside the commits (segment_cleanup.go, segment_retired.go).
 type segmentLog struct {
 	fs           FS
 	dir          string
@@ -30,8 +31,10 @@ type segmentLog struct {
 	faults       *faultLatch
 	observeSync  func(time.Duration)
 	// onDamage is called for each damaged entry that relocation finds.
-	onDamage func(Damage)
-	newNonce func() uint64
+	onDamage      func(Damage)
+	newNonce      func() uint64
+	onRealDisk    bool
+	cleanupWanted chan struct{}
 
 	// writeMu serializes writers, and is held during IO. Readers need none of the fields that it
 	// guards.
@@ -40,18 +43,25 @@ type segmentLog struct {
 	durableSeq   uint64 // the last frame that was synced
 	syncDelayer  syncDelayer
 	witness      *syncWitness
-	recycled     []recycledFile
 	retiring     []retiringSegment
 	closed       bool
 	blocks       *blockWriter
 	sectorFrames sectorFrames
 	gap          frameGap // used during replay only
 	freeBatches  freeList[segmentBatch]
+	// relocationDebt is how many bytes the relocation is behind the commits, while the log is too
+	// sparse.
+	relocationDebt int64
 
-	mu           sync.RWMutex // guards the fields that readers use; never held during IO
-	index        *segmentIndex
-	segments     []*segment // from the oldest needed segment to the active one
-	retiredBytes int64      // size of the recycled and retiring files
+	removeMu sync.Mutex // serializes the removal of files, and is held during IO; commits never take it
+
+	mu             sync.RWMutex // guards the fields that readers use; never held during IO
+	index          *segmentIndex
+	segments       []*segment    // from the oldest needed segment to the active one
+	recycled       []retiredFile // oldest first
+	unusedRecycled int           // how many of the recycled files were already there after the last cleanup
+	removing       []retiredFile
+	retiredBytes   int64 // size of the retiring, recycled and removing files
 
 	chunkCache chunkCache
 }
@@ -72,7 +82,7 @@ func newSegmentLog(c segmentConfig) *segmentLog {
 	l := &segmentLog{
 		fs: c.fs, dir: c.dir, segmentBytes: c.segmentBytes, log: c.log, faults: c.faults,
 		observeSync: c.observeSync, onDamage: c.onDamage, newNonce: c.nonce, index: newSegmentIndex(),
-		blocks: newBlockWriter(c.segmentBytes / 16),
+		blocks: newBlockWriter(c.segmentBytes / 16), cleanupWanted: make(chan struct{}, 1),
 	}
 	if l.fs == nil {
 		l.fs = vfs.Default
@@ -109,19 +119,20 @@ func (l *segmentLog) commit(b *segmentBatch, sync bool) error {
 	if err := b.finishOps(); err != nil {
 		return err
 	}
-	err := l.relocate(int64(b.Len()))
+	err := l.relocateIfBehind(int64(b.Len()))
+	if err == nil {
+		err = l.relocateSmallRecords()
+	}
 	if err == nil {
 		err = l.writeFrame(b, sync)
 	}
 	if err == nil && sync {
-		err = l.sync(l.observeSync)
-	}
-	if err == nil && sync {
-		err = l.retireSegments()
+		err = l.syncAndRetire()
 	}
 	if err != nil {
 		return l.faults.set(fmt.Errorf("commit: %w", err))
 	}
+	l.requestCleanupIfUseful()
 	return nil
 }
 
@@ -227,6 +238,8 @@ func (l *segmentLog) Fault() error { return l.faults.get() }
 
 // Close implements LogKV. It does not sync.
 func (l *segmentLog) Close() error {
+	l.removeMu.Lock()
+	defer l.removeMu.Unlock()
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
 	if l.closed {

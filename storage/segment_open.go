@@ -21,11 +21,12 @@ func openSegmentLog(c segmentConfig) (*segmentLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.witness = w
+	l.witness, l.onRealDisk = w, w.file.Fd() != vfs.InvalidFd
 	if err := l.recover(); err != nil {
 		_ = l.closeFiles() // the first error is more useful
 		return nil, err
 	}
+	l.requestCleanupIfUseful()
 	return l, nil
 }
 
@@ -255,8 +256,8 @@ func (l *segmentLog) removeUnneeded(files []segmentFile, next segmentHeader) err
 		if f.number >= next.oldestNeeded && f.number < next.number {
 			continue
 		}
-		if f.number < next.oldestNeeded && len(l.recycled) < maxRecycledFiles && f.size >= l.segmentBytes/2 {
-			l.recycled = append(l.recycled, recycledFile{f.path, f.size})
+		if f.number < next.oldestNeeded && f.size >= l.segmentBytes/2 {
+			l.recycled = append(l.recycled, retiredFile{path: f.path, size: f.size, canShrink: l.onRealDisk})
 			l.retiredBytes += f.size
 			continue
 		}

@@ -172,6 +172,11 @@ func startAgain(t *testing.T, m crashPoint) {
 // TestCarryCrashAtEverySync relocates a group's few entries from segment to segment, and restarts
 // from every crash point.
 func TestCarryCrashAtEverySync(t *testing.T) {
+	t.Run("by commits", func(t *testing.T) { carryAndCrash(t, false) })
+	t.Run("by cleanups", func(t *testing.T) { carryAndCrash(t, true) })
+}
+
+func carryAndCrash(t *testing.T, cleanUp bool) {
 	p := &powerCuts{mem: vfs.NewCrashableMem(), rng: rand.New(rand.NewPCG(9, 6))}
 	c := smallLog(cutFS{errorfs.Wrap(p.mem, p), p})
 	c.SegmentBytes = 64 << 10
@@ -193,6 +198,11 @@ func TestCarryCrashAtEverySync(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.acked.Store(index)
+		if cleanUp && index%3 == 0 {
+			if err := l.CleanUp(storage.Unpaced); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 	if got := l.DiskBytes(); got > 24*c.SegmentBytes {
 		t.Fatalf("%d bytes on disk: nothing was carried", got)

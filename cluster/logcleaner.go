@@ -1,0 +1,68 @@
+package cluster
+
+import "time"
+
+const (
+	// cleanupDelay is the pause before each round of cleanup. A busy log reuses its retired files
+	// within that time, which is cheaper than removing them.
+	cleanupDelay = time.Second
+	// maxRemovalRate limits the removal of files, in bytes per second. It matters on file systems
+	// that return at once and discard the freed blocks later.
+	maxRemovalRate = 1 << 30
+	// maxRemovalPause keeps the removal going on a disk that other work makes slow.
+	maxRemovalPause = 20 * time.Millisecond
+)
+
+// logCleaner is the goroutine that frees the disk space of truncated entries, so that the log's
+// commits need not. It sleeps while the log has nothing to free.
+type logCleaner struct{ engine *Engine }
+
+func (c logCleaner) loop() {
+	log := c.engine.cfg.Log
+	for {
+		select {
+		case <-c.engine.quit:
+			return
+		case <-log.CleanupWanted():
+		}
+		if !c.pause(cleanupDelay) || log.CleanUp(c) != nil { // the log reports its own failures as fatal
+			return
+		}
+	}
+}
+
+// BeforeCopy implements storage.CleanupPacer. Copies need space before they free any, so none are
+// made while the disk is short of it.
+func (c logCleaner) BeforeCopy(bytes int) bool {
+	if freeBytes := c.engine.cfg.FreeBytes; freeBytes != nil {
+		if free, known := freeBytes(); known && free < int64(bytes) {
+			return false
+		}
+	}
+	return c.engine.background.wait(bytes)
+}
+
+// AfterRemoval implements storage.CleanupPacer. Removal does not share the rate of the other
+// background work, because freeing a byte costs a small part of reading or writing it.
+func (c logCleaner) AfterRemoval(bytes int64, took time.Duration) bool {
+	return c.pause(removalPause(bytes, took))
+}
+
+// removalPause returns the pause after a step of removal. It leaves the disk to the commits for as
+// long as the step has used it.
+func removalPause(bytes int64, took time.Duration) time.Duration {
+	atMaxRate := time.Duration(float64(bytes) / maxRemovalRate * float64(time.Second))
+	return max(min(took, maxRemovalPause), atMaxRate-took)
+}
+
+// pause returns false if the engine stops.
+func (c logCleaner) pause(d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-c.engine.quit:
+		return false
+	}
+}

@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/storage"
+)
+
+// The space of truncated entries is freed although nothing more is written. While the disk is short
+// of space, the entry of an idle group is not copied, and keeps the segments.
+func TestLogCleanerFreesAnIdleLog(t *testing.T) {
+	const segment, entries = 64 << 10, 40
+	for free, wantFreed := range map[int64]bool{1 << 30: true, 0: false} {
+		synctest.Test(t, func(t *testing.T) {
+			c := storage.DefaultLogConfig("log")
+			c.FS, c.Logger, c.SegmentBytes = vfs.NewMem(), slog.New(slog.DiscardHandler), segment
+			log, err := storage.OpenLog(c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			e := &Engine{quit: make(chan struct{})}
+			e.cfg.Log, e.cfg.FreeBytes = log, func() (int64, bool) { return free, true }
+			start := time.Now()
+			e.background = newBackgroundPacer(func() time.Duration { return time.Since(start) }, e.quit)
+			go logCleaner{e}.loop()
+			defer close(e.quit)
+			for index := uint64(1); index <= entries; index++ {
+				b := log.NewBatch()
+				b.Append(1, []storage.Entry{{Index: index, Term: 1, Data: make([]byte, 60_000)}})
+				switch index {
+				case 1:
+					b.Append(2, []storage.Entry{{Index: 1, Term: 1}})
+				case entries:
+					b.Truncate(1, storage.LogPosition{Index: index, Term: 1})
+				}
+				if err := b.Commit(false); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(5 * cleanupDelay)
+			if got := log.DiskBytes(); (got <= 5*segment) != wantFreed {
+				t.Errorf("%d bytes free: the log has %d bytes", free, got)
+			}
+		})
+	}
+}
+
+func TestRemovalPause(t *testing.T) {
+	const ms = time.Millisecond
+	for took, want := range map[time.Duration]time.Duration{0: 15625 * time.Microsecond, 10 * ms: 10 * ms, 500 * ms: maxRemovalPause} {
+		if got := removalPause(16<<20, took); got != want {
+			t.Errorf("after a step of %v: %v, want %v", took, got, want)
+		}
+	}
+}

@@ -1,0 +1,157 @@
+package storage
+
+import (
+	"fmt"
+	"time"
+)
+
+// CleanupPacer limits the disk work of Log.CleanUp. Its methods may block. The log holds no lock
+// while it calls them.
+type CleanupPacer interface {
+	// BeforeCopy is called before that many bytes of live entries are written again. If it returns
+	// false, the round relocates nothing more.
+	BeforeCopy(bytes int) bool
+	// AfterRemoval is called after that many bytes of a file were freed, which took that long. If it
+	// returns false, the round ends.
+	AfterRemoval(bytes int64, took time.Duration) bool
+}
+
+// CleanupWanted returns a channel that receives a value when CleanUp has work to do. It is nil for
+// a store that needs no cleanup.
+func (l *Log) CleanupWanted() <-chan struct{} {
+	if kv, ok := l.kv.(*segmentLog); ok {
+		return kv.cleanupWanted
+	}
+	return nil
+}
+
+// CleanUp runs one round of the work that frees disk space, beside the commits and without needing
+// any. It removes files, relocates entries that keep dead segments, and retires segments. Without
+// it the log reuses its files, but does not shrink.
+//
+// A recycled file is removed only if no segment has taken it since the previous round, so leave
+// about a second between rounds. CleanUp must not be called concurrently. It fails like a commit.
+func (l *Log) CleanUp(p CleanupPacer) error {
+	if kv, ok := l.kv.(*segmentLog); ok {
+		return kv.cleanUp(p)
+	}
+	return nil
+}
+
+const (
+	// relocationStepBytes is the most that a cleanup relocates while a commit may be waiting, rounded
+	// up to whole entries.
+	relocationStepBytes = 512 << 10
+	// roundRelocationSegments limits the relocation of one round, in segments, so that the files
+	// that it frees are removed soon.
+	roundRelocationSegments = 4
+)
+
+func (l *segmentLog) cleanUp(p CleanupPacer) error {
+	for {
+		freed, took, ok := l.removeStep(false)
+		if !ok {
+			break
+		}
+		if !p.AfterRemoval(freed, took) {
+			return nil
+		}
+	}
+	unfinished, err := l.relocateAndRetire(p)
+	if err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unusedRecycled = len(l.recycled)
+	if unfinished || l.hasFilesToRemoveLocked() {
+		l.requestCleanup()
+	}
+	return nil
+}
+
+// relocateAndRetire relocates entries in steps, and retires each segment as soon as it has none
+// left, so that the next copies can reuse its file. It reports whether another round should follow.
+func (l *segmentLog) relocateAndRetire(p CleanupPacer) (unfinished bool, err error) {
+	for copied := int64(0); ; {
+		if err := l.asWriter(l.retireNow); err != nil {
+			return false, err
+		}
+		if copied >= roundRelocationSegments*l.segmentBytes {
+			return true, nil
+		}
+		n, err := l.relocateBesideCommits(p)
+		if n == 0 || err != nil { // the next commit requests another round
+			return false, err
+		}
+		copied += n
+	}
+}
+
+// asWriter runs write in turn with the commits. An error becomes the log's fault.
+func (l *segmentLog) asWriter(write func() error) error {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	if err := l.checkWritable(); err != nil {
+		return err
+	}
+	if err := write(); err != nil {
+		return l.faults.set(fmt.Errorf("free space in %s: %w", l.dir, err))
+	}
+	return nil
+}
+
+// requestCleanupIfUseful is called after each commit, and at the start.
+func (l *segmentLog) requestCleanupIfUseful() {
+	if len(l.cleanupWanted) > 0 {
+		return
+	}
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if l.canRetireLocked() || l.hasFilesToRemoveLocked() || l.wantsRelocationLocked() {
+		l.requestCleanup()
+	}
+}
+
+func (l *segmentLog) requestCleanup() {
+	select {
+	case l.cleanupWanted <- struct{}{}:
+	default:
+	}
+}
+
+// canRetireLocked reports whether retireNow would release a file.
+func (l *segmentLog) canRetireLocked() bool {
+	return len(l.retiring) > 0 || len(l.neededForEntriesLocked()) < len(l.segments)
+}
+
+func (l *segmentLog) hasFilesToRemoveLocked() bool {
+	return len(l.removing) > 0 || len(l.recycled) > keptRecycledFiles
+}
+
+// retireNow retires the leading segments without live entries. A file may be removed only after a
+// later frame is synced, so it writes an empty frame. It does no IO if there is no such segment.
+func (l *segmentLog) retireNow() error {
+	if !l.canRetireLocked() { // the writer needs no lock to read
+		return nil
+	}
+	if err := l.relocateSmallRecords(); err != nil {
+		return err
+	}
+	if err := l.syncAndRetire(); err != nil || len(l.retiring) == 0 {
+		return err
+	}
+	b := l.NewBatch(0).(*segmentBatch)
+	if err := l.writeFrame(b, true); err != nil {
+		return err
+	}
+	b.recycle()
+	return l.syncAndRetire()
+}
+
+func (l *segmentLog) syncAndRetire() error {
+	if err := l.sync(l.observeSync); err != nil {
+		return err
+	}
+	return l.retireSegments()
+}

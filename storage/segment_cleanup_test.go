@@ -1,0 +1,194 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// testPacer never waits. It calls the functions that are set.
+type testPacer struct {
+	copying func(bytes int) bool
+	removed func(bytes int64) bool
+}
+
+func (p testPacer) BeforeCopy(bytes int) bool { return p.copying == nil || p.copying(bytes) }
+
+func (p testPacer) AfterRemoval(bytes int64, _ time.Duration) bool {
+	return p.removed == nil || p.removed(bytes)
+}
+
+// cleanUpFully runs rounds for as long as the log asks for them.
+func cleanUpFully(t *testing.T, l *Log) { t.Helper(); cleanUpWith(t, l, testPacer{}) }
+
+func cleanUpWith(t *testing.T, l *Log, p testPacer) {
+	t.Helper()
+	for range 100 {
+		select {
+		case <-l.CleanupWanted():
+			noError(t, l.CleanUp(p))
+		default:
+			return
+		}
+	}
+	t.Fatal("the cleanup does not end")
+}
+
+func truncateUnsynced(t *testing.T, l *Log, g RaftGroupID, index uint64) {
+	t.Helper()
+	b := l.NewBatch()
+	b.Truncate(g, LogPosition{index, 1})
+	noError(t, b.Commit(false))
+}
+
+func wantEntry(t *testing.T, l *Log, g RaftGroupID, index uint64, size int) {
+	t.Helper()
+	es, err := l.Entries(g, index, index+1, 0)
+	noError(t, errors.Join(err, l.Damaged(g)))
+	equal(t, "the entry is intact", bytes.Equal(es[0].Data, noiseOf(index, size)), true)
+}
+
+// Dead segments are freed without a further commit, although an idle group has entries and records
+// in them, and although most of the log is live.
+func TestCleanupNeedsNoCommit(t *testing.T) {
+	for _, live := range []int{0, 30} {
+		fs := newSpyFS(t)
+		l := openSpiedLog(t, fs)
+		commitLog(t, l, func(b *LogBatch) { b.SetHardState(2, HardState{Term: 5}) })
+		for range 4 {
+			appendSized(t, l, 2, 1, 100)
+			appendSized(t, l, 1, 5, 50_000)
+		}
+		appendSized(t, l, 1, live, 50_000)
+		truncateUnsynced(t, l, 1, 20)
+		cleanUpFully(t, l)
+		auditLog(t, l, fs)
+		if got, most := l.DiskBytes(), int64(live+keptRecycledFiles+2)*56_000; got > most {
+			t.Errorf("%d live entries: %d bytes on disk, want at most %d", live, got, most)
+		}
+		equal(t, "another round", fs.changes(func() { noError(t, l.CleanUp(testPacer{})) }), "")
+		again := openSpiedLog(t, fs.CrashClone(vfs.CrashCloneCfg{}))
+		for index := range uint64(4) {
+			wantEntry(t, again, 2, index+1, 100)
+		}
+		h, err := again.HardState(2)
+		noError(t, err)
+		equal(t, "term", h.Term, 5)
+	}
+}
+
+func TestLogWithoutDeadDataWantsNoCleanup(t *testing.T) {
+	l := openSpiedLog(t, newSpyFS(t))
+	appendSized(t, l, 1, 10, 40_000)
+	equal(t, "requests", len(l.CleanupWanted()), 0)
+}
+
+// A commit succeeds while a removal or the read of a relocation is in progress. If it needed a lock
+// of theirs, the test would deadlock.
+func TestCommitsDoNotWaitForTheCleanup(t *testing.T) {
+	for name, c := range map[string]struct {
+		op  string
+		run func(*testing.T, *Log)
+	}{
+		"removal":    {"remove", cleanUpFully},
+		"relocation": {"read", cleanUpFully},
+		"full disk":  {"remove", func(t *testing.T, l *Log) { noError(t, l.ReclaimSpace()) }},
+	} {
+		fs := newSpyFS(t)
+		l := openSpiedLog(t, fs)
+		appendSized(t, l, 2, 1, 100)
+		appendSized(t, l, 1, 10, 40_000)
+		truncateUnsynced(t, l, 1, 10)
+		commits := 0
+		fs.on(func(op, _ string) error {
+			if op == c.op {
+				appendSized(t, l, 3, 1, 10)
+				commits++
+			}
+			return nil
+		})
+		c.run(t, l)
+		equal(t, name+": a commit ran", commits > 0, true)
+		auditLog(t, l, fs)
+	}
+}
+
+// An entry that is truncated or replaced between the read and the write of its relocation stays so.
+func TestRelocationDoesNotBringAnEntryBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*LogBatch)
+		want   int
+	}{
+		"truncated": {func(b *LogBatch) { b.Truncate(2, LogPosition{1, 1}) }, 0},
+		"replaced":  {func(b *LogBatch) { b.Append(2, []Entry{{Index: 1, Term: 2, Data: noiseOf(1, 7)}}) }, 7},
+	} {
+		l := openSpiedLog(t, newSpyFS(t))
+		appendSized(t, l, 2, 1, 100)
+		appendSized(t, l, 1, 10, 40_000)
+		truncateUnsynced(t, l, 1, 10)
+		cleanUpWith(t, l, testPacer{copying: func(int) bool { commitLog(t, l, c.change); return true }})
+		p, _ := l.kv.(*segmentLog).index.find(2, 1)
+		equal(t, name+": size of the entry", int(p.size), c.want)
+	}
+}
+
+func TestFilesThatAreReusedAreNotRemoved(t *testing.T) {
+	fs := newSpyFS(t)
+	l := openSpiedLog(t, fs)
+	for round := range uint64(4) {
+		appendSized(t, l, 1, 10, 40_000)
+		truncateUnsynced(t, l, 1, 10*(round+1))
+		noError(t, l.CleanUp(testPacer{removed: func(int64) bool { t.Fatal("a file is removed"); return false }}))
+	}
+	auditLog(t, l, fs)
+}
+
+// On a real disk a file is freed in steps. A start between two steps finds the log intact, and the
+// cleanup continues.
+func TestRemovalInSteps(t *testing.T) {
+	c := DefaultLogConfig(t.TempDir())
+	c.Logger, c.SegmentBytes = quiet, 64<<10
+	l, err := OpenLog(c)
+	noError(t, err)
+	defer func() { _ = l.Close() }()
+	appendSized(t, l, 1, 16, 60_000)
+	truncateUnsynced(t, l, 1, 15)
+	for _, steps := range []int{1, 3, 1000} {
+		before := l.DiskBytes()
+		cleanUpWith(t, l, testPacer{removed: func(bytes int64) bool {
+			if bytes > c.SegmentBytes/4+firstFrameOffset {
+				t.Errorf("%d bytes are freed in one step", bytes)
+			}
+			steps--
+			return steps > 0
+		}})
+		equal(t, "the log has shrunk", l.DiskBytes() < before, true)
+		noError(t, l.Close())
+		l, err = OpenLog(c)
+		noError(t, err)
+		wantEntry(t, l, 1, 16, 60_000)
+	}
+	files, err := filepath.Glob(filepath.Join(c.Dir, "*"+segmentSuffix))
+	noError(t, err)
+	equal(t, "few files are left", len(files) <= keptRecycledFiles+4, true)
+}
+
+func TestFileWithAReaderIsNotShrunk(t *testing.T) {
+	c := DefaultLogConfig(t.TempDir())
+	c.Logger, c.SegmentBytes = quiet, 64<<10
+	l, err := OpenLog(c)
+	noError(t, err)
+	defer func() { _ = l.Close() }()
+	appendSized(t, l, 1, 3, 60_000)
+	kv := l.kv.(*segmentLog)
+	p, s, err := kv.locate(1, 1)
+	noError(t, err)
+	truncateUnsynced(t, l, 1, 2)
+	cleanUpFully(t, l)
+	noError(t, readForRelocation(s, liveEntry{1, 1, p}, make([]byte, storedBytes(60_000))))
+	kv.unpin(s)
+}
