@@ -55,6 +55,14 @@ func TestSpillStopsAtBudgetAndErrors(t *testing.T) {
 	})
 }
 
+func TestSnapshotSizeIsEstimated(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		want := int64(h.stored().Length + h.stored().Length)
+		view := h.partition("r").SpilledView(h.state, nil).(interface{ EstimateBytes() int64 })
+		actorstest.Equal(t, "bytes", view.EstimateBytes(), want)
+	})
+}
+
 func TestDamagedPayloadIsReported(t *testing.T) {
 	var reports []storage.RaftGroupID
 	others := false

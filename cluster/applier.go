@@ -261,7 +261,7 @@ func (a *applier) openSnapshotView(g *raftGroup) viewResult {
 	}
 	g.logPinned.Store(true)
 	g.bytesAtSnapshot.Store(g.sizes.totalBytes())
-	return viewResult{state: a.engine.cfg.State.Snapshot(), at: g.appliedPos, conf: g.conf}
+	return viewResult{state: a.openView(g).State, at: g.appliedPos, conf: g.conf}
 }
 
 // shutdown calls LeaderStop on all state machines that still lead. The loop must have ended.

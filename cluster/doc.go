@@ -111,12 +111,14 @@
 // [Engine.RemoveGroup] deletes a replica permanently.
 //
 // A snapshot is the group's key range of the state between two entries, plus
-// the payloads that the state refers to in the log. The sender (snapsend.go)
-// pins its log and streams those payloads as if they were spilled, so the
-// receiver needs none of the earlier entries. The size is not known in advance,
-// so the receiver (snapreceive.go) checks the free space repeatedly while it
-// stages the data. A separate goroutine (install.go) then installs it, in the
-// order that package replica defines. Meanwhile the log writer holds back this
-// group's writes, and other groups continue. A node sends one snapshot and
-// receives one at a time.
+// the payloads that the state refers to in the log. A node sends one snapshot
+// and receives one at a time; the others wait in the sender's queue
+// (snapsend.go). When it is a snapshot's turn, the sender (snaptransfer.go) pins
+// its log and streams those payloads as if they were spilled, so the receiver
+// needs none of the earlier entries. The receiver (snapreceive.go) does not know
+// the size in advance, so it checks the free space repeatedly while it stages
+// the data. Both ends work at the pace of background work (snappace.go). A
+// separate goroutine (install.go) then installs the snapshot, in the order that
+// package replica defines. Meanwhile the log writer holds back this group's
+// writes, and other groups continue.
 package cluster

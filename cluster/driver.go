@@ -3,7 +3,6 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"math"
 	"runtime/debug"
 
 	"github.com/waystation/waystation/cluster/replica"
@@ -331,11 +330,7 @@ func (d *raftDriver) dispatchJobs(g *raftGroup, withProgress bool) {
 			d.engine.transport.Send(g.id, jobs.Send)
 		}
 		for _, m := range jobs.Snapshots {
-			if g.snapshotSends.Load() == 0 {
-				g.bytesAtSnapshot.Store(math.MaxInt64)
-			}
-			g.snapshotSends.Add(1)
-			d.engine.snapshotSender.requests.push(snapshotRequest{group: g, term: m.GetTerm(), m: m})
+			d.engine.snapshotSender.request(g, m)
 		}
 		for _, r := range jobs.Reads {
 			g.confirmedReads.add(r.Index, g.readRounds.end(r.ID), g.applied.Load)

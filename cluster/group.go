@@ -49,7 +49,7 @@ type raftGroup struct {
 
 	leaderTerm      atomic.Uint64 // the term in which this replica leads, or 0
 	deferTicks      atomic.Bool   // ticks need not wake the driver; see tick
-	snapshotSends   atomic.Int32  // snapshots that are queued or being sent
+	snapshotSends   atomic.Int32  // snapshots that are being sent, or whose receivers still catch up
 	bytesAtSnapshot atomic.Int64  // sizes.totalBytes when the newest of those snapshots was taken
 	logPinned       atomic.Bool   // a snapshot being sent reads the log: do not truncate
 	applied         atomic.Uint64

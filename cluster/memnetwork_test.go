@@ -134,11 +134,16 @@ func (m *memNetwork) blocked(from, to int) bool {
 
 var errCut = errors.New("the line is cut")
 
-func (p memTransport) SendSnapshot(g storage.RaftGroupID, x *pb.Message, body func(io.Writer) error, done func(error)) {
+func (p memTransport) SendSnapshot(g storage.RaftGroupID, x *pb.Message, open func() (*pb.Snapshot, error), body func(io.Writer) error, done func(error)) {
 	m, to := p.mesh, nodeOf(storage.ReplicaID(x.GetTo()))
 	e := m.engine(to)
 	if e == nil || m.blocked(p.node, to) {
 		done(errCut)
+		return
+	}
+	var err error
+	if x.Snapshot, err = open(); err != nil {
+		done(err)
 		return
 	}
 	m.mu.Lock()

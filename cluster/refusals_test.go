@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"io"
 	"math"
 	"testing"
 
@@ -70,15 +71,16 @@ func (u failingReader) Scan(_, _ []byte, _ func(k, v []byte) bool) error { retur
 
 func TestOnlyDamageInASnapshotQuarantinesItsSender(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		x := snapshotRequest{group: r.leader(), term: 6, m: &pb.Message{}}
+		x := &snapshotTransfer{sender: r.snapshotSender, req: &snapshotRequest{group: r.leader(), term: 6, index: 6}}
 		for i, err := range []error{errInjected, storage.ErrCorrupt} {
 			r.is(r.Status(0).Err, nil)
-			r.is(r.snapshotSender.stream(x, failingReader{err: err}), err)
+			x.records = failingReader{err: err}
+			r.is(x.writeBody(io.Discard), err)
 			r.equal("quarantined", errors.Is(r.Status(0).Err, ErrQuarantined), i == 1)
 		}
 		r.must(r.Stop(context.Background()))
-		r.is(r.snapshotSender.checkStillNeeded(x), ErrStopped)
-		noTransport{}.SendSnapshot(0, nil, nil, func(err error) { r.is(err, errNoTransport) })
+		r.is(x.checkStillNeeded(), ErrStopped)
+		noTransport{}.SendSnapshot(0, nil, nil, nil, func(err error) { r.is(err, errNoTransport) })
 	})
 }
 
@@ -87,7 +89,8 @@ func TestUnknownFreeSpaceRefusesNothing(t *testing.T) {
 		r.cfg.FreeBytes = func() (int64, bool) { return 0, false }
 		g := r.leader()
 		r.equal("limits", all(r.truncator.limits(0)), all(r.cfg.GroupLogBytes, r.cfg.TotalLogBytes, int64(math.MaxInt64)))
-		r.must(r.snapshotSender.checkStillNeeded(snapshotRequest{group: g, term: 6}))
+		x := &snapshotTransfer{sender: r.snapshotSender, req: &snapshotRequest{group: g, term: 6, index: 6}}
+		r.must(x.checkStillNeeded())
 		g.sm.(*tracedMachine).spill = func(upTo uint64, budget int) (uint64, int, error) {
 			r.equal("there is a budget", budget > 1000, true)
 			return upTo, 1000, nil

@@ -106,9 +106,15 @@ func (t tracedTransport) Flush() {
 	t.r.flushes++
 }
 
-func (t tracedTransport) SendSnapshot(g storage.RaftGroupID, m *pb.Message, body func(io.Writer) error, done func(error)) {
-	t.Send(g, []*pb.Message{m})
-	err := t.r.note("send snapshot")
+func (t tracedTransport) SendSnapshot(g storage.RaftGroupID, m *pb.Message, open func() (*pb.Snapshot, error), body func(io.Writer) error, done func(error)) {
+	err := t.r.note("await turn", m.GetTo())
+	if err == nil {
+		m.Snapshot, err = open()
+	}
+	if err == nil {
+		t.Send(g, []*pb.Message{m})
+		err = t.r.note("send snapshot")
+	}
 	if err == nil {
 		err = body(io.Discard)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrBusy means that another snapshot is being received. The sender should retry later.
-var ErrBusy = errors.New("another snapshot is being received")
+var ErrBusy = replica.ErrBusy
 
 // ErrSnapshot means that a snapshot was declined, because this replica does not need it or its
 // message is outdated.
@@ -29,8 +29,8 @@ type stagedSnapshot struct {
 // ReceiveSnapshot receives a snapshot of group g. m and body are the message and the bytes that the
 // sending engine passed to Transport.SendSnapshot. It blocks until the snapshot is installed, and
 // returns nil, or until the snapshot has failed. The replica keeps applying entries while the data
-// arrives. One snapshot is received at a time; another waits for Config.SnapshotWait and then fails
-// with ErrBusy.
+// arrives, at the pace of background work. One snapshot is received at a time; another waits for
+// Config.SnapshotWait and then fails with ErrBusy.
 func (e *Engine) ReceiveSnapshot(g storage.RaftGroupID, m *pb.Message, body io.Reader) error {
 	gr := e.group(g)
 	if gr == nil || gr.replica != storage.ReplicaID(m.GetTo()) {
@@ -106,7 +106,7 @@ func (e *Engine) stageSnapshot(gr *raftGroup, body io.Reader) error {
 		return err
 	}
 	r := storage.NewRangeReader(body)
-	checked := uint64(0)
+	checked, pace := uint64(0), snapshotPace{background: e.background}
 	for {
 		key, value, err := r.Next()
 		if errors.Is(err, io.EOF) {
@@ -119,6 +119,9 @@ func (e *Engine) stageSnapshot(gr *raftGroup, body io.Reader) error {
 		}
 		if err == nil {
 			err = stage.Add(key, value)
+		}
+		if err == nil {
+			err = pace.advance(int64(stage.Bytes()))
 		}
 		if err == nil && stage.Bytes()-checked >= spaceCheckBytes {
 			checked = stage.Bytes()

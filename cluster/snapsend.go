@@ -2,9 +2,10 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
-	"io"
+	"maps"
+	"slices"
 	"sync"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -12,40 +13,211 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// snapshotSender sends snapshots, one at a time, to replicas that need truncated entries. Its queue
-// is bounded: raft requests one snapshot per replica, and no other until the result is reported.
+// snapshotSender sends snapshots, one at a time, to replicas that need truncated entries.
+//
+// A request first waits in the queue. There it costs nothing: it has no view of the state, and the
+// log is kept only as for any lagging replica. If its receiver is busy with another snapshot, it
+// returns to the end of the queue, and raft does not notice. Otherwise a snapshotTransfer sends it
+// and the result is reported to raft. After a failure raft repeats the request, which then waits
+// for a back-off. After a success the log is kept until the receiver has caught up.
 type snapshotSender struct {
-	engine   *Engine
-	requests workQueue[snapshotRequest]
+	engine *Engine
+	wakeup chan struct{}
 	// views is buffered for the one view that is being opened.
 	views chan viewResult
+
+	mu sync.Mutex
+	// queue includes the request that is being sent. It is bounded: raft requests one snapshot per
+	// replica and term, and no other until the result is reported.
+	queue    []*snapshotRequest
+	failures map[snapshotReceiver]snapshotFailure
+}
+
+// snapshotReceiver identifies the replica that a snapshot is for.
+type snapshotReceiver struct {
+	group   storage.RaftGroupID
+	replica storage.ReplicaID
 }
 
 // snapshotRequest is raft's request for a snapshot. m is addressed to the receiver.
 type snapshotRequest struct {
 	group *raftGroup
+	to    snapshotReceiver
 	term  uint64
+	index uint64 // the applied index at the time of the request
 	m     *pb.Message
+
+	// Guarded by snapshotSender.mu.
+	notBefore time.Duration // on the clock of Engine.sinceOpen
+	progress  replica.SnapshotProgress
 }
 
+// snapshotFailure records the consecutive failed snapshots for one receiver.
+type snapshotFailure struct {
+	err             error
+	count, warnings int
+	at, nextWarning time.Duration
+}
+
+const (
+	// maxRetryDoublings limits the back-off after failures, which starts at one election timeout.
+	maxRetryDoublings = 3
+	// The pause between two warnings about one receiver starts at firstWarningPause and doubles
+	// maxWarningDoublings times.
+	firstWarningPause   = 4 * time.Second
+	maxWarningDoublings = 6
+	// failureLifetime is how long a failure is remembered if no other attempt follows.
+	failureLifetime = 10 * time.Minute
+)
+
 func newSnapshotSender(e *Engine) *snapshotSender {
-	return &snapshotSender{engine: e, requests: newWorkQueue[snapshotRequest](), views: make(chan viewResult, 1)}
+	return &snapshotSender{
+		engine: e, wakeup: make(chan struct{}, 1), views: make(chan viewResult, 1),
+		failures: map[snapshotReceiver]snapshotFailure{},
+	}
+}
+
+// request queues raft's request m for a snapshot of g. It does not block.
+func (s *snapshotSender) request(g *raftGroup, m *pb.Message) {
+	to := snapshotReceiver{g.id, storage.ReplicaID(m.GetTo())}
+	req := &snapshotRequest{
+		group: g, to: to, term: m.GetTerm(), index: m.GetSnapshot().GetMetadata().GetIndex(), m: m,
+		progress: replica.SnapshotProgress{To: to.replica},
+	}
+	s.mu.Lock()
+	if f, ok := s.failures[to]; ok && s.engine.sinceOpen()-f.at < failureLifetime {
+		req.notBefore, req.progress.LastErr = f.at+s.electionTimeout()<<min(f.count-1, maxRetryDoublings), f.err
+	}
+	s.queue = append(s.queue, req)
+	s.mu.Unlock()
+	select {
+	case s.wakeup <- struct{}{}:
+	default:
+	}
+}
+
+func (s *snapshotSender) electionTimeout() time.Duration {
+	return time.Duration(s.engine.cfg.ElectionTicks) * s.engine.cfg.Tick
 }
 
 func (s *snapshotSender) loop() {
-	for s.requests.wait(s.engine.quit) {
-		all := s.requests.take()
-		for _, req := range all {
-			err := s.send(req)
-			if err != nil {
-				s.engine.cfg.Logger.Warn("snapshot not sent", "group", req.group.id, "to", req.m.GetTo(), "err", err)
-			}
-			to := storage.ReplicaID(req.m.GetTo())
-			req.group.snapshotSends.Add(-1)
-			req.group.post(func(in *groupInput) { in.snapshotReports = append(in.snapshotReports, snapshotReport{to, err == nil}) })
+	for {
+		req, wait := s.next()
+		if req != nil {
+			s.attempt(req)
+			continue
 		}
-		s.requests.recycle(all)
+		var due <-chan time.Time
+		if wait > 0 {
+			due = time.After(wait)
+		}
+		select {
+		case <-s.engine.quit:
+			return
+		case <-s.wakeup:
+		case <-due:
+		}
 	}
+}
+
+// next returns the first request that is due. If there is none, it returns the time until one is
+// due, or 0 for an empty queue.
+func (s *snapshotSender) next() (req *snapshotRequest, wait time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.engine.sinceOpen()
+	for _, r := range s.queue {
+		if r.notBefore <= now {
+			return r, 0
+		}
+		if wait == 0 || r.notBefore-now < wait {
+			wait = r.notBefore - now
+		}
+	}
+	return nil, wait
+}
+
+// attempt tries to send one snapshot.
+func (s *snapshotSender) attempt(req *snapshotRequest) {
+	began := s.engine.sinceOpen()
+	t := &snapshotTransfer{sender: s, req: req}
+	err := t.run()
+	if errors.Is(err, ErrBusy) {
+		s.requeue(req, began+s.electionTimeout())
+		return
+	}
+	s.remove(req)
+	switch log := s.engine.cfg.Logger; {
+	case err == nil:
+		s.engine.metrics.snapshotsSent.Inc()
+		s.forgetFailures(req.to)
+	case errors.Is(err, errSnapshotObsolete), errors.Is(err, ErrNotLeader), errors.Is(err, ErrStopped):
+		log.Debug("snapshot cancelled", "group", req.to.group, "to", req.to.replica, "why", err)
+	default:
+		if count, warn := s.recordFailure(req.to, err); warn {
+			log.Warn("snapshot not sent", "group", req.to.group, "to", req.to.replica, "bytes", t.sent, "attempts", count, "err", err)
+		}
+	}
+	if req.group.leaderTerm.Load() == req.term { // a later term has its own requests
+		req.group.post(func(in *groupInput) {
+			in.snapshotReports = append(in.snapshotReports, snapshotReport{req.to.replica, err == nil})
+		})
+	}
+}
+
+// requeue moves a request whose receiver is busy to the end of the queue.
+func (s *snapshotSender) requeue(req *snapshotRequest, notBefore time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	req.notBefore, req.progress = notBefore, replica.SnapshotProgress{To: req.to.replica}
+	s.queue = append(slices.DeleteFunc(s.queue, func(r *snapshotRequest) bool { return r == req }), req)
+}
+
+func (s *snapshotSender) remove(req *snapshotRequest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.queue = slices.DeleteFunc(s.queue, func(r *snapshotRequest) bool { return r == req })
+}
+
+// recordFailure returns the number of consecutive failures, and whether this one is to be logged.
+func (s *snapshotSender) recordFailure(to snapshotReceiver, err error) (count int, warn bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, f := s.engine.sinceOpen(), s.failures[to]
+	maps.DeleteFunc(s.failures, func(_ snapshotReceiver, old snapshotFailure) bool { return now-old.at >= failureLifetime })
+	f.err, f.at = err, now
+	f.count++
+	if warn = now >= f.nextWarning; warn {
+		f.nextWarning = now + firstWarningPause<<min(f.warnings, maxWarningDoublings)
+		f.warnings++
+	}
+	s.failures[to] = f
+	return f.count, warn
+}
+
+func (s *snapshotSender) forgetFailures(to snapshotReceiver) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.failures, to)
+}
+
+// setProgress records that req is being sent.
+func (s *snapshotSender) setProgress(req *snapshotRequest, sent, total int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	req.progress.Sending, req.progress.SentBytes, req.progress.TotalBytes = true, sent, total
+}
+
+// progress describes the requests of g's current leadership.
+func (s *snapshotSender) progress(g *raftGroup) (list []replica.SnapshotProgress) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.queue {
+		if r.group == g && r.term == g.leaderTerm.Load() {
+			list = append(list, r.progress)
+		}
+	}
+	return list
 }
 
 // shutdown closes a view that was opened but not sent. The loops must have ended.
@@ -56,106 +228,3 @@ func (s *snapshotSender) shutdown() {
 	default:
 	}
 }
-
-func (s *snapshotSender) send(req snapshotRequest) error {
-	if err := s.checkStillNeeded(req); err != nil {
-		return err
-	}
-	s.engine.applier.call(func() { s.views <- s.engine.applier.openSnapshotView(req.group) })
-	var p viewResult
-	select {
-	case <-s.engine.quit:
-		return ErrStopped
-	case p = <-s.views:
-	}
-	defer s.engine.truncator.unpinLog(req.group)
-	defer p.close()
-	if p.err == nil {
-		p.err = s.verifyView(req.group, &p)
-	}
-	if p.err != nil {
-		return p.err
-	}
-	req.m.Snapshot = replica.SnapshotOf(p.at, p.conf, req.group.status.Load().Terms)
-	return s.stream(req, req.group.sm.SpilledView(p.state, req.group.readEntry))
-}
-
-// checkStillNeeded returns an error if sending should stop: the engine is stopping, the leadership
-// has ended, or the disk is too full to keep the log pinned.
-func (s *snapshotSender) checkStillNeeded(req snapshotRequest) error {
-	select {
-	case <-s.engine.quit:
-		return ErrStopped
-	default:
-	}
-	if req.group.leaderTerm.Load() != req.term {
-		return ErrNotLeader
-	}
-	if free := s.engine.cfg.FreeBytes; free != nil {
-		if left, known := free(); known && left <= 0 {
-			return errNoSpaceToPinLog
-		}
-	}
-	return nil
-}
-
-// verifyView checks that the view has the applied index and the configuration that the apply loop
-// recorded. A mismatch stops the replica.
-func (s *snapshotSender) verifyView(g *raftGroup, p *viewResult) error {
-	index, bytes, err := g.sm.AppliedIn(p.state)
-	if err != nil {
-		return err
-	}
-	conf, err := replica.ParseConf(bytes)
-	if err == nil && (index != p.at.Index || !conf.Equal(p.conf)) {
-		err = fmt.Errorf("the state is applied to %d under %v, the apply loop is at %d under %v", index, conf, p.at.Index, p.conf)
-		g.fail(err)
-	}
-	return err
-}
-
-// stream sends the snapshot and waits for the transport's result. Every write calls
-// checkStillNeeded, so an obsolete transfer ends soon.
-func (s *snapshotSender) stream(req snapshotRequest, state storage.Reader) error {
-	lower, upper := req.group.sm.KeyRange()
-	var stateMu sync.Mutex // held while body reads the state
-	finished := false
-	body := func(w io.Writer) error {
-		stateMu.Lock()
-		defer stateMu.Unlock()
-		if finished {
-			return ErrStopped
-		}
-		_, err := storage.ExportRange(checkedWriter{w, func() error { return s.checkStillNeeded(req) }}, state, lower, upper)
-		if errors.Is(err, storage.ErrCorrupt) {
-			req.group.fail(err)
-		}
-		return err
-	}
-	done := make(chan error, 1)
-	s.engine.transport.SendSnapshot(req.group.id, req.m, body, func(err error) { done <- err })
-	err := <-done
-	stateMu.Lock()
-	finished = true
-	stateMu.Unlock()
-	if err == nil {
-		s.engine.metrics.snapshotsSent.Inc()
-	}
-	return err
-}
-
-// checkedWriter calls check before each write and fails with its error.
-type checkedWriter struct {
-	w     io.Writer
-	check func() error
-}
-
-func (g checkedWriter) Write(b []byte) (int, error) {
-	if err := g.check(); err != nil {
-		return 0, err
-	}
-	return g.w.Write(b)
-}
-
-// errNoSpaceToPinLog aborts a snapshot that prevents truncation on a full disk.
-var errNoSpaceToPinLog = errors.New("the disk is too full to keep the log while a snapshot is sent")

@@ -48,7 +48,8 @@ type StateMachine interface {
 
 	// SpilledView wraps r, a snapshot of the state, so that it reads as if all applied entries were
 	// spilled. The result is enough for a replica without a log. read is as in Spill. SpilledView is
-	// called from any goroutine and may use only its arguments.
+	// called from any goroutine and may use only its arguments. The result may implement
+	// SizeEstimator.
 	SpilledView(r storage.Reader, read func(index uint64) ([]byte, error)) storage.Reader
 
 	// SpillableIndex returns the highest index, at most upTo, up to which a spill is cheap because almost
@@ -69,6 +70,14 @@ type StateMachine interface {
 	LeaderStop(term uint64)
 }
 
+// SizeEstimator is optionally implemented by a result of SpilledView, so that a snapshot's progress
+// can be shown.
+type SizeEstimator interface {
+	// EstimateBytes returns about how many bytes a scan of all records visits, or 0 if that is
+	// unknown. It must be fast.
+	EstimateBytes() int64
+}
+
 // Transport sends messages to other replicas. A group with one replica never uses it.
 type Transport interface {
 	// Send takes ownership of messages of one group. It must not block. It may drop messages; raft
@@ -78,9 +87,11 @@ type Transport interface {
 	// those of many groups share a network frame. It must not block.
 	Flush()
 	// SendSnapshot sends m, followed by the bytes that body writes, to the replica that m is
-	// addressed to. It calls done exactly once, with nil if the receiver's ReceiveSnapshot returned
-	// nil. SendSnapshot must not block. body blocks, and fails if its writer fails.
-	SendSnapshot(g storage.RaftGroupID, m *pb.Message, body func(io.Writer) error, done func(error))
+	// addressed to. It first calls open, when the receiver is ready, and sets m.Snapshot to the
+	// result. It calls done exactly once, and not during open: with nil if the receiver's
+	// ReceiveSnapshot returned nil, or with ErrBusy if the receiver is busy with another snapshot.
+	// SendSnapshot must not block. open and body block; body fails if its writer fails.
+	SendSnapshot(g storage.RaftGroupID, m *pb.Message, open func() (*pb.Snapshot, error), body func(io.Writer) error, done func(error))
 }
 
 // noTransport drops everything.
@@ -90,7 +101,7 @@ func (noTransport) Send(storage.RaftGroupID, []*pb.Message) {}
 
 func (noTransport) Flush() {}
 
-func (noTransport) SendSnapshot(_ storage.RaftGroupID, _ *pb.Message, _ func(io.Writer) error, done func(error)) {
+func (noTransport) SendSnapshot(_ storage.RaftGroupID, _ *pb.Message, _ func() (*pb.Snapshot, error), _ func(io.Writer) error, done func(error)) {
 	done(errNoTransport)
 }
 

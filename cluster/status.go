@@ -40,6 +40,8 @@ type Status struct {
 	// Progress is the leader's view of the other replicas at its last tick, sorted by id. It is nil
 	// on followers and must not be modified.
 	Progress []replica.Progress
+	// Snapshots lists the snapshots that this leader is sending, or that wait to be sent.
+	Snapshots []replica.SnapshotProgress
 	// Err is the reason why the replica has stopped, or nil. It wraps ErrQuarantined if the replica
 	// must be replaced.
 	Err error
@@ -65,6 +67,9 @@ func (e *Engine) Status(id storage.RaftGroupID) Status {
 	out.Established = out.Leads && s.Established
 	if f := g.failure.Load(); f != nil {
 		out.Err, out.Leads, out.Established, out.Leader, out.Progress = f.err, false, false, 0, nil
+	}
+	if out.Leads {
+		out.Snapshots = e.snapshotSender.progress(g)
 	}
 	return out
 }

@@ -106,6 +106,17 @@ type spilledViewReader struct {
 	records repository.SpilledView
 }
 
+// EstimateBytes returns the size of the retained packets, which make up nearly all of a large
+// snapshot. It returns 0 on an error, which Scan reports.
+func (s spilledViewReader) EstimateBytes() int64 {
+	m, err := repository.New(s.records.Partition, s.records.State, repository.Options{})
+	if err != nil {
+		return 0
+	}
+	_, bytes := m.Retained()
+	return int64(bytes)
+}
+
 // Scan implements storage.Reader.
 func (s spilledViewReader) Scan(lower, upper []byte, visit func(key, value []byte) bool) error {
 	if err := s.records.Scan(lower, upper, visit); err != nil {

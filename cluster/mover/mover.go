@@ -47,6 +47,8 @@ type Input struct {
 	Commit uint64
 	// Progress is the replication progress of the other replicas.
 	Progress []replica.Progress
+	// Snapshots lists the snapshots that the leader is sending, or that wait to be sent.
+	Snapshots []replica.SnapshotProgress
 	// LogBytes, if not nil, returns the size of the log after an index.
 	LogBytes func(index uint64) int64
 	// Avoid lists the nodes that should not lead, for example because their clock is skewed or they

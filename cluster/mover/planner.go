@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -112,13 +113,31 @@ func (g *groupPlanner) explainNotReady(id storage.ReplicaID) {
 	case !ok || !g.m.isAlive(g.in, id):
 		g.addWaitReason("%s is not responding", g.describeReplica(id))
 	case p.NeedsSnapshot:
-		g.addWaitReason("%s takes a snapshot", g.describeReplica(id))
+		g.addWaitReason("%s %s", g.describeReplica(id), g.describeSnapshot(id))
 	case !g.caughtUp(id) && g.in.LogBytes != nil:
 		g.addWaitReason("%s is %s behind", g.describeReplica(id), formatBytes(g.in.LogBytes(p.Match)))
 	case !g.caughtUp(id):
 		g.addWaitReason("%s is %d entries behind", g.describeReplica(id), g.in.Commit-p.Match)
 	default:
 		g.addWaitReason("%s has only just come up", g.describeReplica(id))
+	}
+}
+
+// describeSnapshot says how far the snapshot for a replica is.
+func (g *groupPlanner) describeSnapshot(id storage.ReplicaID) string {
+	i := slices.IndexFunc(g.in.Snapshots, func(s replica.SnapshotProgress) bool { return s.To == id })
+	if i < 0 {
+		return "takes a snapshot"
+	}
+	switch s := g.in.Snapshots[i]; {
+	case !s.Sending && s.LastErr != nil:
+		return "takes a snapshot: the last attempt failed: " + strings.ReplaceAll(s.LastErr.Error(), "\n", ", ")
+	case !s.Sending:
+		return "waits for its turn to take a snapshot"
+	case s.TotalBytes == 0 || s.SentBytes > 2*s.TotalBytes: // the estimate is of no use
+		return fmt.Sprintf("takes a snapshot: %s sent", formatBytes(s.SentBytes))
+	default:
+		return fmt.Sprintf("takes a snapshot: %s of about %s sent", formatBytes(s.SentBytes), formatBytes(max(s.TotalBytes, s.SentBytes)))
 	}
 }
 

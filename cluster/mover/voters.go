@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -141,10 +142,17 @@ func (g *groupPlanner) voterChangeStep(target []storage.ReplicaID) Step {
 }
 
 // planLeader transfers the leadership to the preferred leader. If that is not possible and this
-// node should not lead, it transfers to any suitable voter.
+// node should not lead, it transfers to any suitable voter. A node that may lead first finishes the
+// snapshot that it is sending, because the next leader would have to start it again.
 func (g *groupPlanner) planLeader() (Step, bool) {
+	sending := slices.IndexFunc(g.in.Snapshots, func(s replica.SnapshotProgress) bool { return s.Sending })
 	for _, r := range g.desired {
 		if r.Leader && r.ID != g.in.Self && slices.Contains(g.voters, r.ID) && !g.avoided(r.ID) {
+			if sending >= 0 && !g.avoided(g.in.Self) {
+				to := g.in.Snapshots[sending].To
+				g.addWaitReason("%s %s", g.describeReplica(to), g.describeSnapshot(to))
+				return Step{}, false
+			}
 			if s, ok := g.planTransfer(r.ID); ok {
 				return s, true
 			}

@@ -22,6 +22,9 @@ var (
 	// ErrSnapshot means that a snapshot was declined: it is not newer than this replica's log, or
 	// its message arrived without its data.
 	ErrSnapshot = errors.New("snapshot not taken")
+	// ErrBusy means that a node is receiving another snapshot, and that the sender should ask again.
+	// Senders recognize it by its text, which therefore must not change.
+	ErrBusy = errors.New("another snapshot is being received")
 	// ErrMisdirected means that a message is addressed to another replica.
 	ErrMisdirected = errors.New("message misdirected")
 	// ErrConf means that a configuration change is invalid, or that another one is in progress.

@@ -58,7 +58,7 @@ type Config struct {
 	BeginBatch func() (end func())
 	// ReceiveSnapshot receives a snapshot. m is the MsgSnap as it was sent. body returns io.EOF
 	// only if all data arrived intact. The result is sent to the sender; nil counts as success only
-	// if body was read to its end.
+	// if body was read to its end. There is one call at a time.
 	ReceiveSnapshot func(from identity.NodeID, g storage.RaftGroupID, m *pb.Message, body io.Reader) error
 	// Unreachable, if set, is called for each dropped append message, for raft's ReportUnreachable.
 	// It must not block. Send may call it too.
@@ -115,6 +115,9 @@ type Config struct {
 	// SnapshotStall is how long a live receiver may accept no bytes of a snapshot before the
 	// transfer fails.
 	SnapshotStall time.Duration
+	// SnapshotWait is how long an incoming snapshot waits for its turn before its sender is told to
+	// ask again.
+	SnapshotWait time.Duration
 }
 
 // DefaultConfig returns limits suited to a local network. The caller sets the other fields.
@@ -142,6 +145,7 @@ func DefaultConfig() Config {
 		SnapshotBytesPerSecond: 64 << 20,
 		QueuedSnapshots:        64,
 		SnapshotStall:          time.Minute,
+		SnapshotWait:           2 * time.Second,
 	}
 }
 
@@ -167,7 +171,7 @@ func (c *Config) Validate() error {
 	need(c.WriteTimeout > 0 && c.DialTimeout > 0 && c.HelloTimeout > 0, "timeouts must be positive")
 	need(c.BackoffMin > 0 && c.BackoffMax >= c.BackoffMin, "minimum back-off must be positive and at most the maximum")
 	need(c.PendingConns > 0 && c.GRPCBacklog > 0 && c.MaxPeers > 0, "connection limits must be positive")
-	need(c.SnapshotBytesPerSecond >= 0 && c.QueuedSnapshots > 0 && c.SnapshotStall > 0, "snapshot limits must be positive")
+	need(c.SnapshotBytesPerSecond >= 0 && c.QueuedSnapshots > 0 && c.SnapshotStall > 0 && c.SnapshotWait > 0, "snapshot limits must be positive")
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("transport configuration: %w", err)
 	}

@@ -13,7 +13,7 @@ import (
 var errUnknownAddress = errors.New("address unknown")
 
 // dial connects to a node and exchanges hellos. The connection is tracked; close it with closeConn.
-func (t *Transport) dial(ctx context.Context, n identity.NodeID, kind ConnKind) (net.Conn, string, error) {
+func (t *Transport) dial(ctx context.Context, n identity.NodeID, kind ConnKind) (*dialledConn, string, error) {
 	if t.cluster.Load().IsZero() {
 		return nil, "", fmt.Errorf("dial %s: %w", n, ErrNotMember)
 	}
@@ -43,8 +43,14 @@ func (t *Transport) dial(ctx context.Context, n identity.NodeID, kind ConnKind) 
 	return conn, address, nil
 }
 
+// dialledConn is a connection with the hello that its peer replied with.
+type dialledConn struct {
+	conn  net.Conn
+	hello Hello
+}
+
 // handshake sends this node's hello and checks the reply.
-func (t *Transport) handshake(ctx context.Context, raw net.Conn, address string, n identity.NodeID, kind ConnKind) (net.Conn, error) {
+func (t *Transport) handshake(ctx context.Context, raw net.Conn, address string, n identity.NodeID, kind ConnKind) (*dialledConn, error) {
 	// The peer may have to wait for an earlier connection to end.
 	if err := raw.SetDeadline(time.Now().Add(t.cfg.HelloTimeout)); err != nil {
 		return nil, err
@@ -71,7 +77,7 @@ func (t *Transport) handshake(ctx context.Context, raw net.Conn, address string,
 		return nil, r
 	}
 	h.Kind, h.Remote, h.TLS = kind, conn.RemoteAddr(), tlsState(conn)
-	return conn, t.acceptHelloReply(h, n)
+	return &dialledConn{conn, h}, t.acceptHelloReply(h, n)
 }
 
 // acceptHelloReply checks and records the hello of the dialled peer.

@@ -7,12 +7,16 @@
 //
 //	A ── raft connection, dialled by A ───────► B   messages, pings; B returns pongs
 //	A ◄────── raft connection, dialled by B ─── B
-//	A ── snapshot connection, one for each ───► B   header, chunks, end; B returns the result
+//	A ── snapshot connection, one for each ───► B   header, chunks, end; B returns the turn and the result
 //
 // A connection carries messages in one direction, from the node that dialled it. Only small control
-// frames go back: the reply to the hello, pongs, and a snapshot's result. Both ends can therefore
-// detect a dead peer whose sockets are still open: the dialler misses the pongs, and the acceptor
+// frames go back: the reply to the hello, pongs, and a snapshot's turn and result. Both ends can
+// therefore detect a dead peer whose sockets are still open: the dialler misses the pongs, and the acceptor
 // misses the pings. Each snapshot has its own connection, so raft messages never wait for one.
+//
+// A node receives one snapshot at a time. The sender prepares nothing until the receiver says that
+// it is this snapshot's turn. If the turn does not come within Config.SnapshotWait, the receiver
+// answers that it is busy, and the sender may ask again. Neither end counts that as a failure.
 //
 // # Wire format
 //

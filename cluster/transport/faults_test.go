@@ -341,7 +341,7 @@ func TestStopInTheMidst(t *testing.T) {
 			})
 			for range 3 {
 				sent++
-				from.SendSnapshot(2, message(pb.MsgSnap, from.i, to, 1), endless, func(err error) { done <- err })
+				from.SendSnapshot(2, message(pb.MsgSnap, from.i, to, 1), noDescription, endless, func(err error) { done <- err })
 			}
 		}
 	}
@@ -359,7 +359,7 @@ func TestStopInTheMidst(t *testing.T) {
 			t.Error("an endless snapshot was sent")
 		}
 	}
-	nodes[0].SendSnapshot(2, message(pb.MsgSnap, 1, 2, 1), endless, func(err error) { done <- err })
+	nodes[0].SendSnapshot(2, message(pb.MsgSnap, 1, 2, 1), noDescription, endless, func(err error) { done <- err })
 	if err := <-done; !errors.Is(err, ErrStopped) {
 		t.Fatal(err)
 	}

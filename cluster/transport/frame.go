@@ -42,6 +42,8 @@ const (
 	frameSnapResult frameKind = 8
 	// frameKeepalive: empty. It shows that a snapshot connection's other end is alive.
 	frameKeepalive frameKind = 9
+	// frameSnapTurn: empty. The receiver is ready for the snapshot's header.
+	frameSnapTurn frameKind = 10
 )
 
 // errFrame means that the received bytes are not a valid frame.

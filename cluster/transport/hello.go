@@ -74,6 +74,9 @@ type Hello struct {
 	// Acked is the sender's record of what the receiver's replicas have acknowledged. See
 	// Config.Acked.
 	Acked string
+	// SnapshotTurns is set on a snapshot connection by builds that know frameSnapTurn. The frame is
+	// used only if both ends set it.
+	SnapshotTurns bool
 
 	// Remote and TLS come from the connection and are not sent. TLS is nil on a plain connection.
 	Remote net.Addr
@@ -96,6 +99,7 @@ const (
 	helloDialled
 	helloKind
 	helloAcked
+	helloSnapshotTurns
 )
 
 // errHello means that the received bytes are not a valid hello.
@@ -124,6 +128,9 @@ func (h *Hello) append(b []byte) []byte {
 	b = appendNumber(b, helloKind, uint64(h.Kind))
 	if h.Acked != "" {
 		b = appendBytes(b, helloAcked, []byte(h.Acked))
+	}
+	if h.SnapshotTurns {
+		b = appendNumber(b, helloSnapshotTurns, 1)
 	}
 	return b
 }
@@ -159,6 +166,8 @@ func parseHello(b []byte) (h Hello, err error) {
 			return v <= 0xff
 		case helloAcked:
 			h.Acked = string(data)
+		case helloSnapshotTurns:
+			h.SnapshotTurns = v != 0
 		}
 		return true
 	})

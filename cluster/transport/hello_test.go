@@ -23,7 +23,7 @@ func testHello() Hello {
 
 func TestHelloRoundTrip(t *testing.T) {
 	h := testHello()
-	h.Acked = "what the receiver's replicas acknowledged"
+	h.Acked, h.SnapshotTurns = "what the receiver's replicas acknowledged", true
 	later := appendBytes(appendNumber(h.append(nil), 90, 1), 91, []byte("of a later build"))
 	got, err := parseHello(later)
 	if err != nil || got != h {

@@ -23,7 +23,8 @@ func (t *Transport) ownHello(kind ConnKind, to identity.NodeID, dials bool) Hell
 	return Hello{
 		Acked: acked, Version: Version, Oldest: OldestVersion, Cluster: *t.cluster.Load(), Node: t.cfg.Self,
 		Boot: t.cfg.Boot, Life: t.cfg.Life, Name: t.cfg.Name, Feature: t.cfg.Feature, Format: t.cfg.Format,
-		Wall: t.cfg.Wall(), Dialled: dialled, Kind: kind,
+		SnapshotTurns: kind == ConnSnapshot,
+		Wall:          t.cfg.Wall(), Dialled: dialled, Kind: kind,
 	}
 }
 

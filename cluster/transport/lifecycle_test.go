@@ -56,7 +56,7 @@ func TestStopWaitsForCallbacks(t *testing.T) {
 			})
 			a.send(appendMessage(1, 2, 1, 1))
 			a.offer(message(pb.MsgSnap, 1, 2, 0))
-			n.SendSnapshot(7, message(pb.MsgSnap, 2, 1, 0), func(io.Writer) error { return block("body") }, func(error) { block("done") })
+			n.SendSnapshot(7, message(pb.MsgSnap, 2, 1, 0), noDescription, func(io.Writer) error { return block("body") }, func(error) { block("done") })
 			synctest.Wait()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()

@@ -30,7 +30,7 @@ func TestMostEntriesInAMessage(t *testing.T) {
 // offer sends an empty snapshot and returns where its outcome arrives.
 func (n *testNode) offer(m *pb.Message) chan error {
 	done := make(chan error, 2)
-	n.SendSnapshot(7, m, func(io.Writer) error { return nil }, func(err error) { done <- err })
+	n.SendSnapshot(7, m, noDescription, func(io.Writer) error { return nil }, func(err error) { done <- err })
 	return done
 }
 
@@ -45,11 +45,14 @@ func TestLargestSnapshotHeader(t *testing.T) {
 		equal(t, "the sender refuses one byte more", "true", strings.Contains(fmt.Sprint(<-a.offer(m)), "header of 4194305 bytes"))
 		equal(t, "failures", "1 0", a.metric("snapshots_failed_total"), b.metric("snapshots_failed_total"))
 
-		conn, _, err := a.dial(t.Context(), nodeID(2), ConnSnapshot)
+		dialled, _, err := a.dial(t.Context(), nodeID(2), ConnSnapshot)
 		if err != nil {
 			t.Fatal(err)
 		}
+		conn := dialled.conn
 		defer a.closeConn(conn)
+		kind, _, err := readFrame(conn, nil, 0)
+		equal(t, "turn", "true <nil>", kind == frameSnapTurn, err)
 		head := make([]byte, headerSize)
 		putHeader(head, frameSnapHeader, 4<<20+1)
 		conn.Write(head)

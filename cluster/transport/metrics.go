@@ -59,7 +59,7 @@ func newMetrics(r prometheus.Registerer, peers, queued func() float64) (*metrics
 		damaged:           counter("damaged_frames_total", "Connections closed because of a malformed frame."),
 		snapshotsSent:     counter("snapshots_sent_total", "Snapshots that a peer accepted."),
 		snapshotsReceived: counter("snapshots_received_total", "Snapshots accepted from peers."),
-		snapshotsFailed:   counter("snapshots_failed_total", "Snapshots that failed, sent or received."),
+		snapshotsFailed:   counter("snapshots_failed_total", "Snapshots that failed, sent or received. Waiting for a busy receiver is not a failure."),
 		snapshotBytes:     counter("snapshot_sent_bytes_total", "Bytes of snapshots written to peers."),
 		roundTrip: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Namespace: "waystation", Subsystem: "transport", Name: "round_trip_seconds",

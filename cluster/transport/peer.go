@@ -122,10 +122,11 @@ func (p *peer) backOff(d time.Duration) bool {
 
 // connectAndSend connects and writes until the connection fails.
 func (p *peer) connectAndSend() error {
-	conn, address, err := p.t.dial(p.ctx, p.node, ConnRaft)
+	dialled, address, err := p.t.dial(p.ctx, p.node, ConnRaft)
 	if err != nil {
 		return err
 	}
+	conn := dialled.conn
 	defer p.t.closeConn(conn)
 	p.t.metrics.connects.Inc()
 	p.markConnected(address)

@@ -216,7 +216,7 @@ func TestHelloAndLives(t *testing.T) {
 		a := w.piped(1, func(c *Config) { c.Feature, c.Format, c.Acked = 6, 7, func(identity.NodeID) string { return acked } })
 		want := Hello{
 			Version: 1, Oldest: 1, Cluster: testCluster, Node: nodeID(1), Boot: 1, Life: 101, Name: "node", Feature: 6, Format: 7,
-			Wall: time.Now().UnixNano(), Dialled: nodeID(2), Kind: ConnSnapshot, Acked: acked,
+			Wall: time.Now().UnixNano(), Dialled: nodeID(2), Kind: ConnSnapshot, Acked: acked, SnapshotTurns: true,
 		}
 		equal(t, "hello is complete", "true", a.ownHello(ConnSnapshot, nodeID(2), true) == want)
 		acked += "a"

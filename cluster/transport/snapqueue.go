@@ -14,6 +14,7 @@ import (
 type snapshotJob struct {
 	group storage.RaftGroupID
 	m     *pb.Message
+	open  func() (*pb.Snapshot, error)
 	body  func(io.Writer) error
 	done  func(error)
 }

@@ -14,12 +14,17 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/storage"
 )
 
 // ErrSnapshot means that the receiver rejected a snapshot. The error that wraps it has the
 // receiver's reason as text.
 var ErrSnapshot = errors.New("snapshot not taken")
+
+// errWithdrawn means that a sender gave up between its turn and the header. It reports the reason
+// itself.
+var errWithdrawn = errors.New("the sender has withdrawn the snapshot")
 
 // serveSnapshot receives one snapshot and sends the result.
 func (t *Transport) serveSnapshot(conn net.Conn, h Hello) {
@@ -31,8 +36,10 @@ func (t *Transport) serveSnapshot(conn net.Conn, h Hello) {
 	close(quit)
 	helper.Wait()
 	if err != nil {
-		t.metrics.snapshotsFailed.Inc()
-		t.cfg.Logger.Warn("snapshot not taken", "group", g, "node", h.Node, "bytes", r.size, "err", err)
+		if !errors.Is(err, replica.ErrBusy) && !errors.Is(err, errWithdrawn) {
+			t.metrics.snapshotsFailed.Inc()
+			t.logThrottle.loggerFor("snapshot "+h.Node.String()).Warn("snapshot not taken", "group", g, "node", h.Node, "bytes", r.size, "err", err)
+		}
 		_ = r.writeFrame(frameSnapResult, append([]byte{1}, truncateText(err.Error())...)) // best effort
 		return
 	}
@@ -42,6 +49,15 @@ func (t *Transport) serveSnapshot(conn net.Conn, h Hello) {
 }
 
 func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.RaftGroupID, error) {
+	if err := t.takeSnapshotTurn(); err != nil {
+		return 0, err
+	}
+	defer func() { <-t.snapshotTurn }()
+	if h.SnapshotTurns {
+		if err := r.writeFrame(frameSnapTurn, nil); err != nil {
+			return 0, err
+		}
+	}
 	g, m, err := r.readHeader()
 	if err != nil {
 		return g, err
@@ -60,6 +76,21 @@ func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.RaftGro
 		return g, fmt.Errorf("body was not read to its end, only %d bytes", r.size)
 	}
 	return g, nil
+}
+
+// takeSnapshotTurn waits until no other snapshot is being received, for at most
+// Config.SnapshotWait. The limit lets the sender serve other receivers meanwhile.
+func (t *Transport) takeSnapshotTurn() error {
+	wait := time.NewTimer(t.cfg.SnapshotWait)
+	defer wait.Stop()
+	select {
+	case t.snapshotTurn <- struct{}{}:
+		return nil
+	case <-t.ctx.Done():
+		return ErrStopped
+	case <-wait.C:
+		return replica.ErrBusy
+	}
 }
 
 // snapshotReader reads a snapshot's body from its frames.
@@ -83,6 +114,9 @@ func (r *snapshotReader) readHeader() (storage.RaftGroupID, *pb.Message, error) 
 	kind, body, err := r.nextFrame(maxSnapHeader)
 	if err != nil {
 		return 0, nil, fmt.Errorf("read header: %w", err)
+	}
+	if kind == frameSnapAbort {
+		return 0, nil, errWithdrawn
 	}
 	return parseSnapHeader(kind, body)
 }

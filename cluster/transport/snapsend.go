@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -26,10 +28,14 @@ const maxSnapHeader = 4 << 20
 // SendSnapshot queues a snapshot for the replica that m is addressed to. Snapshots use their own
 // connection and are sent one at a time per peer. It does not block.
 //
-// body is called from another goroutine and writes the snapshot. It should return the writer's
-// error, if any. done is called exactly once, with nil after the receiver has accepted the whole
-// snapshot. It may be called before SendSnapshot returns, and must not block.
-func (t *Transport) SendSnapshot(g storage.RaftGroupID, m *pb.Message, body func(io.Writer) error, done func(error)) {
+// open and body are called from another goroutine, once it is this snapshot's turn at the receiver.
+// open returns the description that replaces m.Snapshot. body writes the snapshot, and should return
+// the writer's error, if any. done is called exactly once: with nil after the receiver has accepted
+// the whole snapshot, or with replica.ErrBusy if the turn did not come. It may be called before
+// SendSnapshot returns, and must not block.
+func (t *Transport) SendSnapshot(
+	g storage.RaftGroupID, m *pb.Message, open func() (*pb.Snapshot, error), body func(io.Writer) error, done func(error),
+) {
 	p := t.peerOf(g, storage.ReplicaID(m.GetTo()))
 	if p == nil {
 		err := fmt.Errorf("send snapshot of group %d: the node of replica %d is unknown", g, m.GetTo())
@@ -39,7 +45,7 @@ func (t *Transport) SendSnapshot(g storage.RaftGroupID, m *pb.Message, body func
 		done(err)
 		return
 	}
-	if err := p.snapshots.push(snapshotJob{group: g, m: m, body: body, done: done}); err != nil {
+	if err := p.snapshots.push(snapshotJob{group: g, m: m, open: open, body: body, done: done}); err != nil {
 		done(fmt.Errorf("send snapshot of group %d: %w", g, err))
 	}
 }
@@ -62,36 +68,52 @@ func (p *peer) snapshotLoop() {
 	}
 }
 
+// sendSnapshot leaves it to j.done to log a failure.
 func (p *peer) sendSnapshot(j snapshotJob) {
-	began := time.Now()
-	bytes, err := p.trySnapshot(j)
-	if err != nil {
-		p.t.metrics.snapshotsFailed.Inc()
-		err = p.t.wrapIfStopped(fmt.Errorf("send snapshot of group %d to %s: %w", j.group, p.node, err))
-		p.t.cfg.Logger.Warn("snapshot not sent", "group", j.group, "node", p.node, "bytes", bytes, "err", err)
-	} else {
+	err := p.trySnapshot(j)
+	if err == nil {
 		p.t.metrics.snapshotsSent.Inc()
-		p.t.cfg.Logger.Debug("snapshot sent", "group", j.group, "node", p.node, "bytes", bytes, "took", time.Since(began))
+		j.done(nil)
+		return
 	}
-	j.done(err)
+	if !errors.Is(err, replica.ErrBusy) {
+		p.t.metrics.snapshotsFailed.Inc()
+	}
+	j.done(p.t.wrapIfStopped(fmt.Errorf("send snapshot of group %d to %s: %w", j.group, p.node, err)))
 }
 
-func (p *peer) trySnapshot(j snapshotJob) (bytes int64, err error) {
-	head := binary.BigEndian.AppendUint32(nil, uint32(j.group))
+func (p *peer) trySnapshot(j snapshotJob) error {
+	dialled, _, err := p.t.dial(p.ctx, p.node, ConnSnapshot)
+	if err != nil {
+		return err
+	}
+	w := newSnapshotWriter(p, dialled.conn)
+	defer w.close()
+	if dialled.hello.SnapshotTurns { // an older build waits for the turn after it has read the header
+		if err := w.awaitTurn(); err != nil {
+			return err
+		}
+	}
+	head, err := j.header()
+	if err != nil {
+		return w.finalError(w.abort(err))
+	}
+	return w.finalError(w.send(head, j.body))
+}
+
+// header opens the snapshot and returns the body of its frameSnapHeader.
+func (j *snapshotJob) header() (head []byte, err error) {
+	if j.m.Snapshot, err = j.open(); err != nil {
+		return nil, err
+	}
+	head = binary.BigEndian.AppendUint32(nil, uint32(j.group))
 	if head, err = (proto.MarshalOptions{}).MarshalAppend(head, j.m); err != nil {
-		return 0, fmt.Errorf("marshal header: %w", err)
+		return nil, fmt.Errorf("marshal header: %w", err)
 	}
 	if len(head) > maxSnapHeader {
-		return 0, fmt.Errorf("header of %d bytes, the limit is %d", len(head), maxSnapHeader)
+		return nil, fmt.Errorf("header of %d bytes, the limit is %d", len(head), maxSnapHeader)
 	}
-	conn, _, err := p.t.dial(p.ctx, p.node, ConnSnapshot)
-	if err != nil {
-		return 0, err
-	}
-	w := newSnapshotWriter(p, conn)
-	defer w.close()
-	err = w.send(head, j.body)
-	return w.size, w.finalError(err)
+	return head, nil
 }
 
 // snapshotWriter writes a snapshot's body in chunks.
@@ -102,6 +124,7 @@ type snapshotWriter struct {
 	cancel context.CancelFunc
 
 	helpers sync.WaitGroup
+	turn    chan struct{} // buffered for the receiver's frameSnapTurn
 	result  chan error
 
 	mu  sync.Mutex // guards writes, which two goroutines make
@@ -111,12 +134,12 @@ type snapshotWriter struct {
 	size  int64
 	crc   uint32
 	err   error // the connection's error
-	// bodyErr is the body function's own error.
+	// bodyErr is the error of the header or of the body function.
 	bodyErr error
 }
 
 func newSnapshotWriter(p *peer, conn net.Conn) *snapshotWriter {
-	w := &snapshotWriter{p: p, conn: conn, result: make(chan error, 1), chunk: make([]byte, 0, chunkBytes)}
+	w := &snapshotWriter{p: p, conn: conn, turn: make(chan struct{}, 1), result: make(chan error, 1), chunk: make([]byte, 0, chunkBytes)}
 	w.ctx, w.cancel = context.WithCancel(p.ctx)
 	w.helpers.Go(w.readResult)
 	w.helpers.Go(w.keepAlive)
@@ -133,6 +156,19 @@ func (w *snapshotWriter) close() {
 func (w *snapshotWriter) closeOnCancel() {
 	<-w.ctx.Done()
 	w.p.t.closeConn(w.conn)
+}
+
+// awaitTurn blocks until the receiver is ready for the header, or has refused the snapshot.
+func (w *snapshotWriter) awaitTurn() error {
+	select {
+	case <-w.turn:
+		return nil
+	case err := <-w.result:
+		if err == nil {
+			err = fmt.Errorf("%w: a snapshot is accepted before it was sent", errFrame)
+		}
+		return err
+	}
 }
 
 // finalError waits for the receiver's result and combines it with the error of sending. A rejection
@@ -163,11 +199,16 @@ func (w *snapshotWriter) send(head []byte, body func(io.Writer) error) error {
 		return w.err
 	}
 	if err != nil {
-		w.bodyErr = err
-		return errors.Join(err, w.writeFrame(frameSnapAbort, []byte(truncateText(err.Error()))))
+		return w.abort(err)
 	}
 	end := binary.BigEndian.AppendUint64(nil, uint64(w.size))
 	return w.writeFrame(frameSnapEnd, binary.BigEndian.AppendUint32(end, w.crc))
+}
+
+// abort tells the receiver that the sender has failed with err, and returns err.
+func (w *snapshotWriter) abort(err error) error {
+	w.bodyErr = err
+	return errors.Join(err, w.writeFrame(frameSnapAbort, []byte(truncateText(err.Error()))))
 }
 
 // Write sends bytes of the body. It blocks on the rate limit, the network and the receiver.
@@ -251,8 +292,15 @@ func (w *snapshotWriter) awaitResult() error {
 		case err != nil:
 			return fmt.Errorf("wait for the answer: %w", noEOF(err))
 		case kind == frameKeepalive:
+		case kind == frameSnapTurn:
+			select {
+			case w.turn <- struct{}{}:
+			default:
+			}
 		case kind == frameSnapResult && len(body) > 0 && body[0] == 0:
 			return nil
+		case kind == frameSnapResult && bytes.HasSuffix(body, []byte(replica.ErrBusy.Error())):
+			return fmt.Errorf("%w: %w", ErrSnapshot, replica.ErrBusy)
 		case kind == frameSnapResult && len(body) > 0:
 			return fmt.Errorf("%w: %s", ErrSnapshot, body[1:])
 		default:

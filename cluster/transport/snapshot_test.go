@@ -23,11 +23,15 @@ type snapReceiver = func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.R
 // sendSnap sends a snapshot and returns where its outcome comes.
 func sendSnap(a *testNode, to int, body func(io.Writer) error) <-chan error {
 	m := message(pb.MsgSnap, a.i, to, 0)
-	m.Snapshot = &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: ptr(uint64(77)), Term: ptr(uint64(3))}}
+	open := func() (*pb.Snapshot, error) {
+		return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: ptr(uint64(77)), Term: ptr(uint64(3))}}, nil
+	}
 	done := make(chan error, 2)
-	a.SendSnapshot(5, m, body, func(err error) { done <- err })
+	a.SendSnapshot(5, m, open, body, func(err error) { done <- err })
 	return done
 }
+
+func noDescription() (*pb.Snapshot, error) { return nil, nil }
 
 func bytesOf(b []byte) func(io.Writer) error {
 	return func(w io.Writer) error {

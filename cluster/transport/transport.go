@@ -31,6 +31,7 @@ type Transport struct {
 	incarnations incarnationTable
 	grpc         *grpcListener
 	snapshotRate rateLimiter
+	snapshotTurn chan struct{} // capacity 1: one snapshot is received at a time
 	logThrottle  logThrottle
 
 	peers atomic.Pointer[map[identity.NodeID]*peer] // copied on write, under mu
@@ -62,7 +63,7 @@ func New(c Config) (*Transport, error) {
 		return nil, fmt.Errorf("make transport: %w", err)
 	}
 	t := &Transport{
-		cfg: c, createdAt: time.Now(), ended: make(chan struct{}),
+		cfg: c, createdAt: time.Now(), ended: make(chan struct{}), snapshotTurn: make(chan struct{}, 1),
 		incarnations: incarnationTable{limit: c.MaxPeers, byNode: map[identity.NodeID]incarnation{}},
 		grpc:         newGRPCListener(c.Listener.Addr(), c.GRPCBacklog),
 		conns:        map[net.Conn]struct{}{}, inbound: map[inboundKey]*inboundConn{},

@@ -35,7 +35,7 @@ var emptyWhenIdle = map[string]string{
 	"cluster.proposalWaiters":   "count list",
 	"cluster.raftGroup":         "installing logPinned snapshotSends stagedSnapshot",
 	"cluster.readRounds":        "rounds",
-	"cluster.snapshotSender":    "views",
+	"cluster.snapshotSender":    "queue views",
 	"delivery.groupLimiter":     "throttled",
 	"delivery.onDemandCredit":   "open returned",
 	"delivery.partitionLeader":  "queuedRenewals roundRenewals",
@@ -52,7 +52,7 @@ var emptyWhenIdle = map[string]string{
 	"route.partitionLoad":       "bytes packets",
 	"server.groupRegistry":      "creating",
 	"storage.pebbleStages":      "open",
-	"transport.Transport":       "pending",
+	"transport.Transport":       "pending snapshotTurn",
 	"transport.messageQueue":    "bytes",
 }
 

@@ -155,7 +155,7 @@ func (m *Member) handOver(p *Components, v *meta.View, st *cluster.Status, avoid
 func (m *Member) moverInput(v *meta.View, st *cluster.Status, avoid []identity.NodeID) mover.Input {
 	return mover.Input{
 		Group: st.Group, View: v, Self: st.Replica, Term: st.Term, Conf: st.Conf, Commit: st.Commit,
-		Progress: st.Progress, Avoid: avoid, Now: time.Since(m.startedAt),
+		Progress: st.Progress, Snapshots: st.Snapshots, Avoid: avoid, Now: time.Since(m.startedAt),
 	}
 }
 

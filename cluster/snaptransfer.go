@@ -1,0 +1,254 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/storage"
+)
+
+var (
+	// errNoSpaceToPinLog aborts a snapshot that prevents truncation on a full disk.
+	errNoSpaceToPinLog = errors.New("the disk is too full to keep the log while a snapshot is sent")
+	// errSnapshotObsolete cancels a snapshot whose receiver can continue from the log.
+	errSnapshotObsolete = errors.New("the replica no longer needs a snapshot")
+)
+
+// progressLogInterval is how often a snapshot's progress is logged. A faster snapshot is logged
+// only at debug level.
+const progressLogInterval = 10 * time.Second
+
+// snapshotTransfer is one attempt to send a snapshot.
+type snapshotTransfer struct {
+	sender *snapshotSender
+	req    *snapshotRequest
+
+	// mu is held while the transport calls open or writeBody, and guards the fields below.
+	mu       sync.Mutex
+	finished bool
+	view     viewResult
+	records  storage.Reader // view, with the payloads from the log
+	pace     snapshotPace
+	// read counts the bytes read from the log, sent those written to the transport. total estimates
+	// the final value of sent.
+	read, sent, total  int64
+	openedAt, loggedAt time.Duration
+}
+
+// run sends the snapshot and waits for the transport's result.
+func (t *snapshotTransfer) run() error {
+	if err := t.checkStillNeeded(); err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	t.sender.engine.transport.SendSnapshot(t.req.to.group, t.req.m, t.open, t.writeBody, func(err error) { done <- err })
+	err := <-done
+	t.finish(err == nil)
+	return err
+}
+
+// checkStillNeeded returns an error if sending should stop: the engine is stopping, the leadership
+// has ended, the receiver has caught up, or the disk is too full to keep the log pinned.
+func (t *snapshotTransfer) checkStillNeeded() error {
+	e, g := t.sender.engine, t.req.group
+	select {
+	case <-e.quit:
+		return ErrStopped
+	default:
+	}
+	if g.leaderTerm.Load() != t.req.term {
+		return ErrNotLeader
+	}
+	// Raft asks again if it learns of a snapshot's end before the receiver's acknowledgement.
+	if g.status.Load().matchOf(t.req.to.replica) >= t.req.index {
+		return errSnapshotObsolete
+	}
+	if free := e.cfg.FreeBytes; free != nil {
+		if left, known := free(); known && left <= 0 {
+			return errNoSpaceToPinLog
+		}
+	}
+	return nil
+}
+
+// open opens a view of the state, pins the log, and returns raft's description of the view.
+func (t *snapshotTransfer) open() (*pb.Snapshot, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err := t.checkStillNeeded(); err != nil {
+		return nil, err
+	}
+	s, e, g := t.sender, t.sender.engine, t.req.group
+	e.applier.call(func() { s.views <- e.applier.openSnapshotView(g) })
+	select {
+	case <-e.quit:
+		return nil, ErrStopped
+	case t.view = <-s.views:
+	}
+	if t.view.err != nil {
+		return nil, t.view.err
+	}
+	g.snapshotSends.Add(1)
+	if err := t.verifyView(); err != nil {
+		return nil, err
+	}
+	t.records = g.sm.SpilledView(t.view.state, t.readEntry)
+	if r, ok := t.records.(SizeEstimator); ok {
+		t.total = r.EstimateBytes()
+	}
+	t.pace, t.openedAt = snapshotPace{background: e.background}, e.sinceOpen()
+	t.loggedAt = t.openedAt
+	s.setProgress(t.req, 0, t.total)
+	return replica.SnapshotOf(t.view.at, t.view.conf, g.status.Load().Terms), nil
+}
+
+// verifyView checks that the view has the applied index and the configuration that the apply loop
+// recorded. A mismatch stops the replica.
+func (t *snapshotTransfer) verifyView() error {
+	g, p := t.req.group, &t.view
+	index, bytes, err := g.sm.AppliedIn(p.state)
+	if err != nil {
+		return err
+	}
+	conf, err := replica.ParseConf(bytes)
+	if err == nil && (index != p.at.Index || !conf.Equal(p.conf)) {
+		err = fmt.Errorf("the state is applied to %d under %v, the apply loop is at %d under %v", index, conf, p.at.Index, p.conf)
+		g.fail(err)
+	}
+	return err
+}
+
+// writeBody writes the view's records to w.
+func (t *snapshotTransfer) writeBody(w io.Writer) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.finished {
+		return ErrStopped
+	}
+	lower, upper := t.req.group.sm.KeyRange()
+	_, err := storage.ExportRange(transferWriter{t, w}, t.records, lower, upper)
+	if errors.Is(err, storage.ErrCorrupt) {
+		t.req.group.fail(err)
+	}
+	return err
+}
+
+// readEntry reads an entry whose payloads the snapshot needs.
+func (t *snapshotTransfer) readEntry(index uint64) ([]byte, error) {
+	if err := t.beforeStep(); err != nil {
+		return nil, err
+	}
+	data, err := t.req.group.readEntry(index)
+	t.read += int64(len(data))
+	return data, err
+}
+
+// transferWriter paces and counts the writes of a transfer.
+type transferWriter struct {
+	t *snapshotTransfer
+	w io.Writer
+}
+
+func (w transferWriter) Write(b []byte) (int, error) {
+	t := w.t
+	if err := t.beforeStep(); err != nil {
+		return 0, err
+	}
+	n, err := w.w.Write(b)
+	t.sent += int64(n)
+	t.sender.setProgress(t.req, t.sent, t.total)
+	if e := t.sender.engine; e.sinceOpen()-t.loggedAt >= progressLogInterval {
+		t.loggedAt = e.sinceOpen()
+		e.cfg.Logger.Info("sending snapshot", "group", t.req.to.group, "to", t.req.to.replica, "bytes", t.sent, "of_about", max(t.total, t.sent))
+	}
+	return n, err
+}
+
+// beforeStep gives way to new packets, and ends an obsolete transfer. It counts the bytes read if
+// they are more than those sent, because a whole entry is read for a single unsettled packet.
+func (t *snapshotTransfer) beforeStep() error {
+	if err := t.pace.advance(max(t.read, t.sent)); err != nil {
+		return err
+	}
+	return t.checkStillNeeded()
+}
+
+// finish releases what open has acquired.
+func (t *snapshotTransfer) finish(installed bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.finished = true
+	if t.view.state == nil {
+		return
+	}
+	e, g := t.sender.engine, t.req.group
+	t.view.close()
+	if installed {
+		t.logSent()
+	}
+	if installed && e.truncator.heldBytes(g) > 0 {
+		req := t.req
+		e.running.Go(func() {
+			e.awaitCatchUp(req)
+			g.snapshotSends.Add(-1)
+		})
+	} else {
+		g.snapshotSends.Add(-1)
+	}
+	e.truncator.unpinLog(g)
+}
+
+func (t *snapshotTransfer) logSent() {
+	e, level := t.sender.engine, slog.LevelDebug
+	took := e.sinceOpen() - t.openedAt
+	if took >= progressLogInterval {
+		level = slog.LevelInfo
+	}
+	e.cfg.Logger.Log(context.Background(), level, "snapshot sent", "group", t.req.to.group, "to", t.req.to.replica, "bytes", t.sent, "took", took.Round(time.Millisecond))
+}
+
+// catchUpPatience is for how many election timeouts the receiver of a snapshot may acknowledge
+// nothing before the log is no longer kept for it.
+const catchUpPatience = 20
+
+// awaitCatchUp blocks while the receiver of a snapshot fetches the entries that were written
+// during the transfer. They can be more than is kept for a lagging replica, and truncating them
+// would make the snapshot useless.
+func (e *Engine) awaitCatchUp(req *snapshotRequest) {
+	tick := time.NewTicker(e.snapshotSender.electionTimeout())
+	defer tick.Stop()
+	var match uint64
+	for stalled := 0; stalled < catchUpPatience; stalled++ {
+		commit := req.group.status.Load().Commit
+		select {
+		case <-e.quit:
+			return
+		case <-tick.C:
+		}
+		now := req.group.status.Load().matchOf(req.to.replica)
+		if now >= commit || req.group.leaderTerm.Load() != req.term {
+			return
+		}
+		if now > match {
+			match, stalled = now, -1
+		}
+	}
+}
+
+// matchOf returns the last index that another replica is known to have on disk, or 0.
+func (s *publishedStatus) matchOf(id storage.ReplicaID) uint64 {
+	for _, p := range s.progress {
+		if p.Replica == id {
+			return p.Match
+		}
+	}
+	return 0
+}

@@ -1,0 +1,98 @@
+package transport
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/storage"
+)
+
+func TestSnapshotIsOpenedOnlyInItsTurn(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		var log bytes.Buffer
+		logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		a, b := w.piped(1, nil), w.piped(2, func(c *Config) { c.Logger = logger })
+		receiver := w.piped(3, func(c *Config) { c.Logger = logger })
+		resume := make(chan struct{})
+		first := sendSnap(a, 3, func(io.Writer) error { <-resume; return nil })
+		synctest.Wait()
+
+		opened, second := 0, make(chan error, 1)
+		send := func() {
+			open := func() (*pb.Snapshot, error) { opened++; return noDescription() }
+			b.SendSnapshot(6, message(pb.MsgSnap, 2, 3, 0), open, bytesOf(nil), func(err error) { second <- err })
+		}
+		begin := time.Now()
+		send()
+		err := <-second
+		equal(t, "busy, after, opened", "true 2s 0", errors.Is(err, replica.ErrBusy), time.Since(begin), opened)
+
+		send()
+		time.AfterFunc(time.Second, func() { close(resume) })
+		equal(t, "results", "<nil> <nil>", <-first, <-second)
+		equal(t, "opened", "1", opened)
+		equal(t, "failures", "0 0", b.metric("snapshots_failed_total"), receiver.metric("snapshots_failed_total"))
+		equal(t, "warnings", "false", strings.Contains(log.String(), "snapshot"))
+	})
+}
+
+func TestWithdrawnSnapshotFreesTheTurn(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		a, b := w.piped(1, nil), w.piped(2, nil)
+		done, failure := make(chan error, 1), errors.New("no view")
+		open := func() (*pb.Snapshot, error) { return nil, failure }
+		a.SendSnapshot(5, message(pb.MsgSnap, 1, 2, 0), open, nil, func(err error) { done <- err })
+		equal(t, "result", "true", errors.Is(<-done, failure))
+		equal(t, "the next one", "<nil>", <-sendSnap(a, 2, bytesOf(nil)))
+		equal(t, "failures at the receiver", "0", b.metric("snapshots_failed_total"))
+	})
+}
+
+// A build without turns reads the header first, and has its own wording for being busy.
+func TestBusyReceiverWithoutTurns(t *testing.T) {
+	w := newWorld(t)
+	a := w.start(1, func(c *Config) { c.Timeout = time.Hour })
+	w.fakePeer(2, func(c net.Conn) {
+		for {
+			kind, _, err := readFrame(c, nil, maxSnapHeader)
+			if err != nil {
+				return
+			}
+			if kind == frameSnapHeader {
+				_, _ = c.Write(appendFrame(nil, frameSnapResult, []byte("\x01receive snapshot of group 5: another snapshot is being received")...))
+			}
+		}
+	})
+	err := await(t, "the outcome", sendSnap(a, 2, bytesOf(nil)))
+	equal(t, "busy, failures", "true 0", errors.Is(err, replica.ErrBusy), a.metric("snapshots_failed_total"))
+}
+
+// A build without turns would take frameSnapTurn for a broken answer.
+func TestSenderWithoutTurns(t *testing.T) {
+	n := newWorld(t).start(1, func(c *Config) {
+		c.Timeout = time.Hour
+		c.ReceiveSnapshot = func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.Reader) error { return nil }
+	})
+	c := dialSnapshot(t, n, message(pb.MsgSnap, 2, 1, 0))
+	if _, err := c.Write(appendFrame(nil, frameSnapEnd, make([]byte, 12)...)); err != nil {
+		t.Fatal(err)
+	}
+	for {
+		kind, body, err := readFrame(c, nil, maxText+1)
+		if err != nil || kind != frameKeepalive {
+			equal(t, "the answer", "true [0] <nil>", kind == frameSnapResult, body, err)
+			return
+		}
+	}
+}
