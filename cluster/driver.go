@@ -166,14 +166,19 @@ func (d *raftDriver) runStartupChecks(g *raftGroup, in *groupInput) error {
 }
 
 // feedCore passes the input to the core. Completed jobs go first, so that the next Ready includes
-// their consequences. It returns an error if a message shows that this replica, or the rest of its
-// group, has lost entries.
+// their consequences. It returns an error if the log cannot be read, or if a message shows that
+// this replica, or the rest of its group, has lost entries.
 func (d *raftDriver) feedCore(g *raftGroup, in *groupInput) error {
 	for _, job := range in.appended {
 		g.core.Appended(job)
 	}
 	for _, job := range in.applied {
 		g.core.Applied(job)
+	}
+	for _, f := range in.fetched {
+		if err := g.core.Fetched(f.job, f.entries, f.err); err != nil {
+			return err
+		}
 	}
 	for _, m := range in.messages {
 		if err := g.core.Step(m); errors.Is(err, ErrQuarantined) {
@@ -326,6 +331,9 @@ func (d *raftDriver) dispatchJobs(g *raftGroup, withProgress bool) {
 		if jobs.Apply != nil {
 			d.applies = append(d.applies, applyRequest{group: g, job: jobs.Apply})
 		}
+		for _, job := range jobs.Fetch {
+			d.engine.queueFetch(g, job)
+		}
 		if len(jobs.Send) > 0 {
 			d.engine.transport.Send(g.id, jobs.Send)
 		}
@@ -336,6 +344,7 @@ func (d *raftDriver) dispatchJobs(g *raftGroup, withProgress bool) {
 			g.confirmedReads.add(r.Index, g.readRounds.end(r.ID), g.applied.Load)
 		}
 	}
+	g.publishCatchUpBytes()
 	if worked {
 		g.publishStatus(withProgress)
 	}

@@ -29,6 +29,8 @@ type Engine struct {
 	applier          *applier
 	truncator        *truncator
 	snapshotSender   *snapshotSender
+	urgentFetcher    *fetcher
+	pacedFetcher     *fetcher
 	ticker           *ticker
 	background       *backgroundPacer
 	receiveSemaphore chan struct{} // capacity 1: one snapshot is received at a time
@@ -81,6 +83,7 @@ func Open(cfg Config) (*Engine, error) {
 	}
 	e.writer, e.applier, e.truncator = newLogWriter(e), newApplier(e), newTruncator(e)
 	e.snapshotSender, e.ticker = newSnapshotSender(e), newTicker(e)
+	e.urgentFetcher, e.pacedFetcher = newFetcher(e), newFetcher(e)
 	for range cfg.Drivers {
 		e.drivers = append(e.drivers, newRaftDriver(e))
 	}
@@ -96,6 +99,7 @@ func (e *Engine) Start() {
 	}
 	e.started = true
 	loops := []func(){e.writer.loop, logCleaner{e}.loop, e.applier.loop, e.truncator.loop, e.snapshotSender.loop, e.ticker.loop}
+	loops = append(loops, e.urgentFetcher.loop, e.pacedFetcher.loop)
 	for _, w := range e.drivers {
 		loops = append(loops, w.loop)
 	}

@@ -52,6 +52,7 @@ type raftGroup struct {
 	snapshotSends   atomic.Int32  // snapshots that are being sent, or whose receivers still catch up
 	bytesAtSnapshot atomic.Int64  // sizes.totalBytes when the newest of those snapshots was taken
 	logPinned       atomic.Bool   // a snapshot being sent reads the log: do not truncate
+	catchUpBytes    atomic.Int64  // the core's CatchUpBytes
 	applied         atomic.Uint64
 	applyTimer      applyTimer
 	truncateTo      atomic.Uint64 // the log is, or is about to be, truncated up to this index

@@ -17,6 +17,7 @@ type groupInput struct {
 	messages           []*pb.Message
 	appended           []*replica.AppendJob
 	applied            []*replica.ApplyJob
+	fetched            []fetchResult
 	ticks              int
 	campaign           bool
 	truncateTo         uint64

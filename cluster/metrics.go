@@ -12,6 +12,7 @@ type metrics struct {
 	logEntries     prometheus.Counter
 	logSync        prometheus.Histogram
 	logBatchBytes  prometheus.Histogram
+	fetchedBytes   prometheus.Counter
 	truncations    prometheus.Counter
 	replicasFailed prometheus.Counter
 
@@ -31,6 +32,7 @@ func newMetrics(r prometheus.Registerer, quarantined, strain, busy func() float6
 		proposals:         counter("proposals_total", "Proposals that raft accepted."),
 		applied:           counter("entries_applied_total", "Entries applied, of all groups."),
 		logEntries:        counter("log_entries_total", "Entries written to the raft log."),
+		fetchedBytes:      counter("log_fetched_bytes_total", "Bytes of entries read from the raft log to apply them, or for replicas that are behind."),
 		truncations:       counter("log_truncations_total", "Truncations of a group's log."),
 		replicasFailed:    counter("replicas_stopped_total", "Replicas that stopped because of an error."),
 		snapshotsSent:     counter("snapshots_sent_total", "Snapshots that another replica has installed."),
@@ -74,7 +76,7 @@ func newMetrics(r prometheus.Registerer, quarantined, strain, busy func() float6
 
 func (m *metrics) all() []prometheus.Collector {
 	return []prometheus.Collector{
-		m.proposals, m.applied, m.logEntries, m.logSync, m.logBatchBytes, m.truncations, m.replicasFailed,
+		m.proposals, m.applied, m.logEntries, m.fetchedBytes, m.logSync, m.logBatchBytes, m.truncations, m.replicasFailed,
 		m.snapshotsSent, m.snapshotsReceived, m.quarantined, m.holdPressure, m.applyBusy, m.applySeconds,
 	}
 }

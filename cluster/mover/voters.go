@@ -153,7 +153,9 @@ func (g *groupPlanner) planLeader() (Step, bool) {
 				g.addWaitReason("%s %s", g.describeReplica(to), g.describeSnapshot(to))
 				return Step{}, false
 			}
-			if s, ok := g.planTransfer(r.ID); ok {
+			if p, _ := g.progress(r.ID); p.CatchingUp && g.ready(r.ID) {
+				g.addWaitReason("%s is still catching up", g.describeReplica(r.ID))
+			} else if s, ok := g.planTransfer(r.ID); ok {
 				return s, true
 			}
 		}
@@ -165,7 +167,8 @@ func (g *groupPlanner) planLeader() (Step, bool) {
 }
 
 // planTransferToBest transfers the leadership to a ready voter from the list to: the preferred
-// leader, or else the one with the longest log. It skips avoided nodes unless anyNode is true.
+// leader, or else the one with the longest log. A voter that is still catching up comes last. It
+// skips avoided nodes unless anyNode is true.
 func (g *groupPlanner) planTransferToBest(to []storage.ReplicaID, anyNode bool) (Step, bool) {
 	var able []storage.ReplicaID
 	for _, id := range to {
@@ -183,7 +186,7 @@ func (g *groupPlanner) planTransferToBest(to []storage.ReplicaID, anyNode bool) 
 	return g.planTransfer(slices.MaxFunc(able, func(a, b storage.ReplicaID) int {
 		x, _ := g.progress(a)
 		y, _ := g.progress(b)
-		return cmp.Or(boolCompare(g.shouldLead(a), g.shouldLead(b)), cmp.Compare(x.Match, y.Match))
+		return cmp.Or(boolCompare(y.CatchingUp, x.CatchingUp), boolCompare(g.shouldLead(a), g.shouldLead(b)), cmp.Compare(x.Match, y.Match))
 	}))
 }
 

@@ -100,7 +100,7 @@ func (r *Replica) Held() bool { return r.heldAtStart }
 // CommitJob returns a job that writes the commit index, or nil if the log already has it. The
 // replica then still knows after a crash which entries were committed.
 func (r *Replica) CommitJob() *AppendJob {
-	if !r.hardStateDirty || r.rn.HasReady() {
+	if !r.hardStateDirty || r.rn.HasReady() && r.applyFetch.job == nil { // during that fetch, raft always has a Ready
 		return nil
 	}
 	hard := r.hardState

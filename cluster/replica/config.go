@@ -41,7 +41,7 @@ type Config struct {
 	ID    storage.ReplicaID
 	// Start is the result of Reconcile.
 	Start Start
-	// Log reads entries that are no longer cached.
+	// Log serves the few reads that are not fetch jobs; see the package documentation.
 	Log LogReader
 	// Cache keeps the newest entries.
 	Cache Cache

@@ -89,8 +89,8 @@ func (r *Replica) termDiffers(index, term uint64) bool {
 	return known && own != term
 }
 
-// termAt returns the term of the entry at index, or false if it is unknown. It asks r.terms first:
-// while new entries are being written, the disk may still have the entries that they overwrite.
+// termAt returns the term of the entry at index, or false if it is unknown. Unlike logView.Term,
+// it also knows truncated entries.
 func (r *Replica) termAt(index uint64) (uint64, bool) {
 	if term, known := r.terms.at(index); known {
 		return term, true

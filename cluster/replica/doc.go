@@ -7,7 +7,7 @@
 //
 // [Replica.Propose], [Replica.ProposeConf], [Replica.ReadIndex], [Replica.Step],
 // [Replica.StepSnapshot], [Replica.Tick], [Replica.Campaign], [Replica.TransferLeader] and
-// [Replica.Truncate] feed the replica. [Replica.Appended], [Replica.Applied] and
+// [Replica.Truncate] feed the replica. [Replica.Appended], [Replica.Applied], [Replica.Fetched] and
 // [Replica.ReportSnapshot] report completed jobs. Calls must not overlap, so each replica has one
 // owning goroutine.
 //
@@ -20,6 +20,7 @@
 //     job requires it).
 //   - Apply jobs must be applied in order and reported with [Replica.Applied].
 //     Their effects need not be durable by then.
+//   - Fetch jobs may run in any order, and must be reported with [Replica.Fetched].
 //   - Messages may be lost, duplicated and reordered.
 //   - A truncation must be written after all append jobs returned before it.
 //
@@ -27,6 +28,23 @@
 // applied only once it is in this replica's own synced log, because raft reads the entries to apply
 // from Storage alone. To avoid a disk read per entry, the replica puts the entries of append jobs
 // into a [Cache] of limited size.
+//
+// # Entries that are not cached
+//
+// The replica does not wait for the disk. When raft asks for uncached entries, to apply or to send
+// them, it gets none, and the caller gets a [FetchJob] (fetch.go). Terms come from [Terms].
+//
+// A leader fetches one message at a time for each replica that is behind (catchup.go). The job is
+// paced, and follows the acknowledgement of the previous message, unless:
+//
+//   - commits wait for the replica, or the leadership is being transferred to it;
+//   - the replica is only just behind the cache;
+//   - the job makes up for entries that were proposed during the catch-up. The pace thus limits
+//     only how fast the replica gains on its leader.
+//
+// Two rare reads go to [LogReader] directly: a term that [Terms] lacks, and the search for
+// unapplied configuration changes before an election, if the entries are from before the start or
+// include such a change.
 //
 // # The stale tail
 //

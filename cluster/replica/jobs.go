@@ -13,6 +13,8 @@ type Jobs struct {
 	Apply  *ApplyJob
 	// Send holds messages to send at once, without waiting for Append.
 	Send []*pb.Message
+	// Fetch holds reads of entries that are no longer cached. They may run in any order.
+	Fetch []*FetchJob
 	// Reads holds confirmed reads. Each may be answered once its index is applied.
 	Reads []Read
 	// LeadershipChange is set if the term, the leader or this replica's role has changed.

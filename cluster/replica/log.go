@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -11,9 +12,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// logView implements raft.Storage. It serves the entries of all append jobs returned so far, from
-// the cache or else from the disk. Raft keeps entries in its own memory until they are written, so
-// it never asks here for an entry whose write is in progress.
+// logView implements raft.Storage. It covers the entries of all append jobs returned so far. Raft
+// keeps entries in its own memory until they are written, so it never asks here for an entry whose
+// write is in progress.
 type logView struct {
 	group     storage.RaftGroupID
 	reader    LogReader
@@ -25,6 +26,12 @@ type logView struct {
 	// confirmed is used only by the planted bug invariant.StaleTail.
 	confirmed uint64
 	start     Start
+	// terms points to Replica.terms.
+	terms *Terms
+	// changesEnd is an index after which the log has no configuration change.
+	changesEnd uint64
+	// uncached answers Entries if the first entry is not cached.
+	uncached func(lo, hi, maxBytes uint64) ([]*pb.Entry, error)
 	// snapshot returns the metadata for a replica that needs truncated entries.
 	snapshot func() *pb.Snapshot
 	// lastDiskError is the last disk error. Raft's panic keeps only its text.
@@ -56,6 +63,9 @@ func (l *logView) Term(index uint64) (uint64, error) {
 	if t, ok := l.cache.Term(index); ok {
 		return t, nil
 	}
+	if t, ok := l.terms.at(index); ok {
+		return t, nil
+	}
 	t, err := l.reader.Term(l.group, index)
 	return t, l.readErr("read term of entry", index, err)
 }
@@ -70,10 +80,38 @@ func (l *logView) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 	if ents := l.cache.Slice(lo, hi, maxBytes); ents != nil {
 		return ents, nil
 	}
+	return l.uncached(lo, hi, maxBytes)
+}
+
+// uncachedEnd lowers hi to the first cached index after lo.
+func (l *logView) uncachedEnd(lo, hi uint64) uint64 {
 	if first := l.cache.First(); first > lo {
-		hi = min(hi, first)
+		return min(hi, first)
 	}
-	ents, err := l.reader.Entries(l.group, lo, hi, maxBytes)
+	return hi
+}
+
+// maxPlaceholders limits one result of entryTypes.
+const maxPlaceholders = 1024
+
+// entryTypes is Entries for a search for configuration changes: only the entries' types are valid.
+// It reads the disk only up to a configuration change, or for entries from before the start.
+func (l *logView) entryTypes(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
+	if lo > l.changesEnd {
+		return slices.Repeat([]*pb.Entry{{}}, int(min(hi-lo, maxPlaceholders))), nil
+	}
+	return l.read(lo, min(hi, l.changesEnd+1), maxBytes)
+}
+
+// read returns entries from the cache, or else from the disk. It may block.
+func (l *logView) read(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
+	if lo <= l.truncated.Index {
+		return nil, raft.ErrCompacted
+	}
+	if ents := l.cache.Slice(lo, hi, maxBytes); ents != nil {
+		return ents, nil
+	}
+	ents, err := l.reader.Entries(l.group, lo, l.uncachedEnd(lo, hi), maxBytes)
 	if err != nil {
 		return nil, l.readErr("read entry", lo, err)
 	}
@@ -90,7 +128,7 @@ func (l *logView) Snapshot() (*pb.Snapshot, error) {
 // install replaces the whole log with a snapshot at position to.
 func (l *logView) install(to storage.LogPosition) {
 	l.cache.Clear()
-	l.truncated, l.written = to, to.Index
+	l.truncated, l.written, l.changesEnd = to, to.Index, to.Index
 	l.start.Last = storage.LogPosition{}
 }
 
@@ -119,6 +157,11 @@ func (l *logView) append(ents []*pb.Entry) (from, to uint64) {
 	}
 	if i := ents[0].GetIndex(); i <= l.staleTo() {
 		from, to = i, l.staleTo()
+	}
+	for _, e := range ents {
+		if e.GetType() != pb.EntryNormal {
+			l.changesEnd = max(l.changesEnd, e.GetIndex())
+		}
 	}
 	l.cache.Put(ents)
 	l.written = ents[len(ents)-1].GetIndex()

@@ -39,6 +39,12 @@ func (m *testReplica) rollBack() {
 	m.takeBackup()
 }
 
+// fetch executes a fetch job.
+func (m *testReplica) fetch(j *FetchJob) error {
+	entries, err := m.disk.Entries(0, j.From, j.To, j.MaxBytes)
+	return m.core.Fetched(j, entries, err)
+}
+
 // appliedState is what was applied.
 type appliedState struct {
 	words   []string

@@ -15,10 +15,16 @@ import (
 // Ready until it returns false.
 func (r *Replica) Ready() (Jobs, bool) {
 	r.leavingJoint = false
+	r.advanceCatchUps()
 	if !r.rn.HasReady() {
 		return r.flushOutbox()
 	}
+	r.inReady = true
 	rd := r.rn.Ready()
+	r.inReady = false
+	if len(rd.Messages) == 0 && len(rd.ReadStates) == 0 && rd.SoftState == nil {
+		return r.flushOutbox() // raft has only entries to apply, and they are being fetched
+	}
 	var jobs Jobs
 	sync := r.takeHardState(rd.HardState) || len(rd.Entries) > 0
 	jobs.LeadershipChange = r.takeChange(rd)
@@ -36,17 +42,17 @@ func (r *Replica) Ready() (Jobs, bool) {
 	for _, s := range rd.ReadStates {
 		jobs.Reads = append(jobs.Reads, Read{ID: binary.BigEndian.Uint64(s.RequestCtx), Index: s.Index})
 	}
-	jobs.Send, r.outbox = r.outbox, nil
+	jobs.Send, jobs.Fetch, r.outbox, r.fetchJobs = r.outbox, r.fetchJobs, nil, nil
 	r.releaseReads()
 	return jobs, true
 }
 
 func (r *Replica) flushOutbox() (Jobs, bool) {
-	if len(r.outbox) == 0 {
+	if len(r.outbox) == 0 && len(r.fetchJobs) == 0 {
 		return Jobs{}, false
 	}
-	jobs := Jobs{Send: r.outbox}
-	r.outbox = nil
+	jobs := Jobs{Send: r.outbox, Fetch: r.fetchJobs}
+	r.outbox, r.fetchJobs = nil, nil
 	return jobs, true
 }
 
@@ -74,6 +80,7 @@ func (r *Replica) takeChange(rd raft.Ready) *Leadership {
 	}
 	r.leadership = next
 	r.termStart, r.removalIndex, r.pendingReads, r.delayedAppends = 0, 0, nil, nil
+	r.catchUps = catchUps{}
 	if next.Leads {
 		// A leader's first entry is in the same Ready that announces its leadership.
 		r.termStart = firstOfTerm(rd.Entries, next.Term)
@@ -107,9 +114,11 @@ func (r *Replica) appendJob(m *pb.Message, sync bool) *AppendJob {
 		in := InstallOf(snap)
 		job.Install, r.conf, r.hardStateDirty = &in, &in.Conf, true
 		r.log.install(in.To)
+		r.applyFetch = fetch{}
 		r.terms, job.Terms = in.Terms, in.Terms
 	}
 	r.recordConfChange(job.Entries)
+	r.creditCatchUps(m.GetEntries())
 	job.StaleFrom, job.StaleTo = r.log.append(m.GetEntries())
 	if terms, changed := r.terms.withAppended(job.Entries); changed {
 		r.terms, job.Terms = terms, terms
@@ -131,8 +140,10 @@ func (r *Replica) routeMessage(m *pb.Message, jobs *Jobs) {
 		// Raft does not use a heartbeat's Index and LogTerm. They carry the truncation bound and
 		// the end of the leader's synced log.
 		m.Index, m.LogTerm = new(r.truncateBound()), new(r.ownDurableIndex())
+	case pb.MsgHeartbeatResp:
+		r.reportUnapplied(m)
 	case pb.MsgApp:
-		if r.cfg.DelayCommits && !r.sendNowOrDelay(m) {
+		if r.isStarvedProbe(m) || r.cfg.DelayCommits && !r.sendNowOrDelay(m) {
 			return
 		}
 	}

@@ -31,6 +31,14 @@ type Replica struct {
 	// delayedAppends holds appends without entries, at most one per peer. See sendNowOrDelay.
 	delayedAppends []*pb.Message
 
+	// fetchJobs holds the jobs for the next Jobs.Fetch. applyFetch is the fetch of the next entries
+	// to apply.
+	fetchJobs  []*FetchJob
+	applyFetch fetch
+	catchUps   catchUps
+	// inReady is set during raft's Ready.
+	inReady bool
+
 	// conf is raft's current configuration.
 	conf *Conf // replaced, never modified
 	// confChangeIndex and confChangeTerm locate the last configuration change that the caller or
@@ -78,10 +86,11 @@ func New(cfg Config) (*Replica, error) {
 	}
 	log := &logView{
 		group: cfg.Group, reader: cfg.Log, cache: cfg.Cache,
-		truncated: cfg.Start.Truncated, written: cfg.Start.Last.Index, start: cfg.Start,
+		truncated: cfg.Start.Truncated, written: cfg.Start.Last.Index, changesEnd: cfg.Start.Last.Index, start: cfg.Start,
 	}
 	r := &Replica{cfg: cfg, log: log, hardState: cfg.Start.HardState, conf: &cfg.Start.Conf, lastHeard: map[uint64]uint64{}}
-	log.snapshot = r.snapshot
+	r.terms = cfg.Start.Terms
+	log.terms, log.uncached, log.snapshot = &r.terms, r.uncached, r.snapshot
 	rn, err := raft.NewRawNode(&raft.Config{
 		ID:                        uint64(cfg.ID),
 		ElectionTick:              cfg.ElectionTicks,
@@ -106,7 +115,6 @@ func New(cfg Config) (*Replica, error) {
 	r.rn = rn
 	r.leadership.Term = r.hardState.Term
 	r.acked = slices.Clone(cfg.Acked)
-	r.terms = cfg.Start.Terms
 	r.heldAtStart = cfg.HoldAtStart && !cfg.Start.Fresh && !r.Alone()
 	// Unapplied entries may have added other replicas.
 	r.termUntrusted = r.heldAtStart || cfg.HoldAtStart && !cfg.Start.Fresh && cfg.Start.Applied < cfg.Start.Last.Index
@@ -178,6 +186,9 @@ func (r *Replica) step(m *pb.Message) error {
 		return fmt.Errorf("step message from replica %d: %w", m.GetFrom(), err)
 	}
 	r.recordAcked(m)
+	if m.GetType() == pb.MsgHeartbeatResp {
+		r.recordUnapplied(m)
+	}
 	if m.GetType() == pb.MsgHeartbeat && r.rn.BasicStatus().Lead == m.GetFrom() {
 		r.leaderTruncateBound = m.GetIndex()
 	}
@@ -185,6 +196,12 @@ func (r *Replica) step(m *pb.Message) error {
 }
 
 func (r *Replica) markHeard(from uint64) { r.lastHeard[from] = r.ticks }
+
+// active reports whether a replica has sent a message within the last election timeout.
+func (r *Replica) active(id uint64) bool {
+	at, heard := r.lastHeard[id]
+	return heard && r.ticks-at <= uint64(r.cfg.ElectionTicks)
+}
 
 // Tick counts n ticks, but at most a fifth of an election timeout per call: a stalled process could
 // not receive heartbeats during the stall.

@@ -222,7 +222,7 @@ func TestLogViewForgetsWhatIsReplaced(t *testing.T) {
 	l := r.log
 	from, to := l.append(toRaft(entriesOf(10, 9)))
 	term, _ := l.Term(10)
-	ents, _ := l.Entries(8, 11, 1<<20)
+	ents, _ := l.read(8, 11, 1<<20)
 	equal(t, "stale range, term, entries from disk", "10 10 9 2", from, to, term, len(ents))
 	_, below := l.Entries(5, 7, 1)
 	_, above := l.Entries(8, 12, 1)

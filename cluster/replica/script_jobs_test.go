@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ready takes a replica's jobs without executing them.
+// ready takes a replica's jobs. It executes only the fetch jobs.
 func (s *scriptRunner) ready(m *testReplica, out *strings.Builder) {
 	for {
 		jobs, ok := m.core.Ready()
@@ -28,6 +28,11 @@ func (s *scriptRunner) ready(m *testReplica, out *strings.Builder) {
 		if jobs.Apply != nil {
 			m.applies = append(m.applies, jobs.Apply)
 			fmt.Fprintf(out, "apply %s\n", list(jobs.Apply.Entries))
+		}
+		for _, j := range jobs.Fetch {
+			if err := m.fetch(j); err != nil {
+				s.t.Fatal(err)
+			}
 		}
 		for _, x := range jobs.Send {
 			fmt.Fprintf(out, "send %s\n", raft.DescribeMessage(x, nil))

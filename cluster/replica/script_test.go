@@ -338,12 +338,12 @@ func (s *scriptRunner) dump(m *testReplica, out *strings.Builder) {
 		list(ents), m.disk.hard.Term, m.disk.hard.Vote, m.disk.hard.Commit)
 }
 
-// entries reads what raft would read.
+// entries reads entries as the replica sees them.
 func (s *scriptRunner) entries(d *datadriven.TestData, m *testReplica, out *strings.Builder) error {
 	var lo, hi uint64
 	d.ScanArgs(s.t, "lo", &lo)
 	d.ScanArgs(s.t, "hi", &hi)
-	ents, err := m.core.log.Entries(lo, hi, 1<<20)
+	ents, err := m.core.log.read(lo, hi, 1<<20)
 	if err == nil {
 		fmt.Fprintln(out, list(fromRaft(ents)))
 	}

@@ -46,6 +46,9 @@ type Progress struct {
 	Active bool
 	// NeedsSnapshot is set if the replica is receiving a snapshot or needs one.
 	NeedsSnapshot bool
+	// CatchingUp is set if the replica is being sent entries from disk, or has many committed
+	// entries left to apply. If it became the leader now, proposals would wait.
+	CatchingUp bool
 }
 
 // Status returns the replica's status as of the last Ready.
@@ -75,10 +78,10 @@ func (r *Replica) Progress() []Progress {
 		if id == uint64(r.cfg.ID) {
 			return
 		}
-		at, heard := r.lastHeard[id]
 		out = append(out, Progress{
 			Replica: storage.ReplicaID(id), Match: pr.Match, Learner: typ == raft.ProgressTypeLearner,
-			Active:        heard && r.ticks-at <= uint64(r.cfg.ElectionTicks),
+			Active:        r.active(id),
+			CatchingUp:    r.catchUpOf(storage.ReplicaID(id)) != nil || slices.Contains(r.catchUps.applying, id),
 			NeedsSnapshot: pr.State == tracker.StateSnapshot || pr.Match < r.log.truncated.Index,
 		})
 	})

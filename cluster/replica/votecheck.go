@@ -56,7 +56,7 @@ func (r *Replica) candidateHas(m *pb.Message, index uint64) bool {
 // be read.
 func (r *Replica) mayHaveConfChange(from uint64) bool {
 	for from <= r.log.written {
-		ents, err := r.log.Entries(from, r.log.written+1, r.cfg.MaxMessageBytes)
+		ents, err := r.log.entryTypes(from, r.log.written+1, r.cfg.MaxMessageBytes)
 		if err != nil || len(ents) == 0 {
 			return true
 		}

@@ -62,6 +62,9 @@ func newDriver(w *world) *driver {
 	if f := rand.New(rand.NewPCG(w.settings.Seed, 4)); w.settings.Flips > 0 && f.IntN(2) == 0 {
 		d.weights[opFlip] = 4 * math.Exp(-3*f.Float64())
 	}
+	if w.settings.Fetches > 0 {
+		d.weights[opFetch] = 20 * math.Exp(-2*rand.New(rand.NewPCG(w.settings.Seed, 11)).Float64())
+	}
 	if w.settings.Restores > 0 {
 		d.weights[opRestore] = 20
 	}
@@ -226,6 +229,9 @@ func (d *driver) fill(o *op) bool {
 	case opApply:
 		o.b, o.n = 0, uint64(1+r.IntN(4))
 		return len(proc.applies) > 0
+	case opFetch:
+		o.b = r.IntN(max(1, len(proc.fetches)))
+		return d.diskReady(o.a) && len(proc.fetches) > 0
 	case opFlush:
 		o.b = 0
 		return d.diskReady(o.a)

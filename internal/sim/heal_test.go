@@ -248,6 +248,9 @@ func (w *world) pendingOps() (ops []op) {
 		if l.written > 0 {
 			ops = append(ops, op{kind: opSync, a: i})
 		}
+		for range l.fetches {
+			ops = append(ops, op{kind: opFetch, a: i})
+		}
 		if len(l.applies) > 0 {
 			ops = append(ops, op{kind: opApply, a: i, n: 100})
 		}

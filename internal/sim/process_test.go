@@ -28,6 +28,7 @@ type process struct {
 	writes           []logWrite
 	written          int
 	applies          []pendingApply
+	fetches          []pendingFetch
 	snapshotRequests []snapshotRequest
 	peerClocks       map[int]clockReading // by machine
 	routes           map[storage.ReplicaID]int
@@ -256,6 +257,8 @@ func (l *process) step(o op) bool {
 		return l.sync()
 	case opApply:
 		return l.apply(max(int(o.n), 1))
+	case opFetch:
+		return l.stepFetch(o.b)
 	case opFlush:
 		l.flush()
 		return true

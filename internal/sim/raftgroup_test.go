@@ -91,6 +91,9 @@ func (g *raftGroup) drain() {
 		if jobs.Apply != nil {
 			l.applies = append(l.applies, pendingApply{group: g, job: jobs.Apply})
 		}
+		for _, job := range jobs.Fetch {
+			g.queueFetch(job)
+		}
 		l.send(g.id, jobs.Send)
 		for _, r := range jobs.Reads {
 			if g.leader != nil {

@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/storage"
@@ -229,6 +230,7 @@ func (l *process) close(g *raftGroup) {
 		}
 	}
 	l.applies = applies
+	l.fetches = slices.DeleteFunc(l.fetches, func(f pendingFetch) bool { return f.group == g })
 }
 
 func (l *process) must(err error) { l.w.must(err) }

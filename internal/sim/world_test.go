@@ -43,6 +43,7 @@ type settings struct {
 	Singly      int // 1: workers settle packet by packet, in any order, as through a session
 	Timed       int // 1: some consumer groups start at a time
 	Restores    int // 1: data folders are rolled back
+	Fetches     int // 1: fetch jobs wait for an op; 0: they run at once
 }
 
 func newSettings(seed uint64) settings {
@@ -71,6 +72,9 @@ func newSettings(seed uint64) settings {
 	}
 	if s.Consumers > 1 {
 		s.Timed = rand.New(rand.NewPCG(seed, 9)).IntN(2)
+	}
+	if rand.New(rand.NewPCG(seed, 10)).IntN(4) > 0 {
+		s.Fetches = 1
 	}
 	if *policyFlag {
 		s.Policies = 1
