@@ -26,8 +26,13 @@ func (i instantSender) PublishAsync(_ context.Context, _ *client.Packet, done fu
 func (i instantSender) Flush(context.Context) error { return nil }
 
 func BenchmarkPublisher(b *testing.B) {
+	b.Run("1KiB", func(b *testing.B) { benchmarkPublisher(b, 1<<10) })
+	b.Run("10KiB", func(b *testing.B) { benchmarkPublisher(b, 10<<10) })
+}
+
+func benchmarkPublisher(b *testing.B, size int) {
 	loading, end := context.WithCancel(b.Context())
-	stream := &limitedStream{Stream: workload.NewSynthetic(1000, 1024, 0, 1), n: b.N, end: end}
+	stream := &limitedStream{Stream: workload.NewSynthetic(1000, size, 0, 1), n: b.N, end: end}
 	sender := instantSender{make(chan func(client.Receipt, error), 4096)}
 	names := newRunNames(stream.Repos())
 	p := &publisher{

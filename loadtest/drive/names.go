@@ -99,18 +99,18 @@ func (n *runNames) fillPacket(p *client.Packet, packet workload.Packet, index ui
 	metadata := p.Metadata
 	*p = client.Packet{RepoID: n.repos[packet.Repo], Content: packet.Content}
 	if packet.Writable {
-		mark.Stamp(packet.Content)
+		mark.Restamp(packet.Content)
 	} else {
 		if metadata == nil {
 			metadata = make(map[string]string, 2)
 		}
-		metadata[workload.MarkKey] = mark.Text(packet.Content)
+		metadata[workload.MarkKey] = mark.Text(packet.Sum)
 		if packet.Path != "" {
 			metadata["path"] = packet.Path
 		}
 		p.Metadata = metadata
 	}
 	if withID {
-		p.PacketID = mark.Text(nil)
+		p.PacketID = mark.Text(0)
 	}
 }

@@ -30,7 +30,9 @@ func TestRecognise(t *testing.T) {
 	other := newRunNames([]string{"a", "b"})
 	dressed := func(n *runNames, repo int, own bool) client.Packet {
 		var p client.Packet
-		n.fillPacket(&p, workload.Packet{Repo: repo, Content: make([]byte, 32), Writable: own, Path: "x.go"}, 5, true)
+		content := make([]byte, 32)
+		workload.Mark{}.Stamp(content)
+		n.fillPacket(&p, workload.Packet{Repo: repo, Content: content, Sum: workload.Sum(content), Writable: own, Path: "x.go"}, 5, true)
 		return p
 	}
 	for _, own := range []bool{true, false} {

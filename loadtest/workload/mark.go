@@ -25,11 +25,23 @@ const MarkKey = "loadtest"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// Sum returns the checksum of some bytes. A mark's checksum is the Sum of its fields XOR the Sum of
+// the content, so a sender that reuses content has to sum it only once. A receiver sums every byte.
+func Sum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+
 // Stamp writes the mark over content's first MarkSize bytes. The rest must not
 // change afterwards.
 func (m Mark) Stamp(content []byte) {
 	m.putFields(content)
 	binary.BigEndian.PutUint32(content[12:MarkSize], checksum(content[:12], content[MarkSize:]))
+}
+
+// Restamp replaces the mark of stamped content. It does not read the rest, which must not have
+// changed since Stamp.
+func (m Mark) Restamp(content []byte) {
+	rest := binary.BigEndian.Uint32(content[12:MarkSize]) ^ Sum(content[:12])
+	m.putFields(content)
+	binary.BigEndian.PutUint32(content[12:MarkSize], Sum(content[:12])^rest)
 }
 
 func (m Mark) putFields(b []byte) {
@@ -39,9 +51,7 @@ func (m Mark) putFields(b []byte) {
 	binary.BigEndian.PutUint32(b[8:], m.Index)
 }
 
-func checksum(head, rest []byte) uint32 {
-	return crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, rest)
-}
+func checksum(head, rest []byte) uint32 { return Sum(head) ^ Sum(rest) }
 
 // ReadStamp returns the mark at the start of content. ok reports whether there is a mark and its
 // checksum matches.
@@ -57,16 +67,16 @@ func ReadStamp(content []byte) (m Mark, ok bool) {
 	return m, binary.BigEndian.Uint32(content[12:]) == checksum(content[:12], content[MarkSize:])
 }
 
-// Text returns the mark for the metadata of a packet with this content:
+// Text returns the mark for the metadata of a packet whose content has this Sum:
 // "run.repo.index.crc", in hexadecimal.
-func (m Mark) Text(content []byte) string {
+func (m Mark) Text(sum uint32) string {
 	var head [12]byte
 	m.putFields(head[:])
 	b := make([]byte, 0, 36)
 	for _, part := range [...]uint32{m.Run, m.Repo, m.Index} {
 		b = append(strconv.AppendUint(b, uint64(part), 16), '.')
 	}
-	return string(strconv.AppendUint(b, uint64(checksum(head[:], content)), 16))
+	return string(strconv.AppendUint(b, uint64(Sum(head[:])^sum), 16))
 }
 
 // ParseMark parses the output of Text. ok reports whether text is a mark and its checksum matches

@@ -34,6 +34,7 @@ type Source struct {
 type sourceFile struct {
 	path    string // relative to root, with slashes
 	content []byte // nil: not cached
+	sum     uint32 // of the cached content
 	size    int64
 }
 
@@ -114,7 +115,7 @@ func (s *Source) load(path string, entry fs.DirEntry, walked error) (_ sourceFil
 	}
 	f := sourceFile{path: filepath.ToSlash(rel), size: int64(len(content))}
 	if s.Bytes+f.size <= cacheBytes {
-		f.content = content
+		f.content, f.sum = content, Sum(content)
 	}
 	return f, true
 }
@@ -152,13 +153,14 @@ func (s *Source) Next(buf []byte) (Packet, error) {
 	s.next++
 	f := &s.files[repo][s.cursor[repo]]
 	s.cursor[repo]++
-	item := Packet{Repo: repo, Path: strings.ToValidUTF8(f.path, "\uFFFD"), Content: f.content}
+	item := Packet{Repo: repo, Path: strings.ToValidUTF8(f.path, "\uFFFD"), Content: f.content, Sum: f.sum}
 	if f.content == nil && f.size > 0 {
 		content, err := os.ReadFile(filepath.Join(s.root, filepath.FromSlash(f.path)))
 		if err != nil {
 			return Packet{}, fmt.Errorf("read source: %w", err)
 		}
 		item.Content = content[:min(len(content), MaxContent)]
+		item.Sum = Sum(item.Content)
 	}
 	return item, nil
 }

@@ -45,11 +45,16 @@ func (s *Synthetic) Next(buf []byte) (Packet, error) {
 	if s.zipf != nil {
 		repo = s.zipf.pick(uint32(drawn), float64(drawn>>32)/(1<<32))
 	}
-	if len(buf) != s.size {
-		buf = make([]byte, s.size)
-		_, _ = s.fill.Read(buf) // never fails
+	if len(buf) == s.size && s.size >= MarkSize {
+		return Packet{Repo: repo, Content: buf, Writable: true}, nil
 	}
-	return Packet{Repo: repo, Content: buf, Writable: s.size >= MarkSize}, nil
+	buf = make([]byte, s.size)
+	_, _ = s.fill.Read(buf) // never fails
+	if s.size < MarkSize {
+		return Packet{Repo: repo, Content: buf, Sum: Sum(buf)}, nil
+	}
+	Mark{}.Stamp(buf)
+	return Packet{Repo: repo, Content: buf, Writable: true}, nil
 }
 
 // scale maps a random 32-bit number onto 0 to n-1.

@@ -13,8 +13,10 @@ type Packet struct {
 	Path string
 	// Content is read-only unless Writable is set.
 	Content []byte
-	// Writable is set if the caller owns Content and a Mark fits in it.
+	// Writable is set if the caller owns Content. It is then stamped, and ready for Mark.Restamp.
 	Writable bool
+	// Sum is the Sum of Content, unless Writable is set.
+	Sum uint32
 }
 
 // Stream is an endless source of packets. It is not safe for concurrent use.

@@ -14,7 +14,8 @@ func TestMarkInContent(t *testing.T) {
 	m := Mark{Run: 0xdeadbeef, Repo: 999, Index: 1 << 31}
 	for _, size := range []int{MarkSize, MarkSize + 1, 1024} {
 		content := bytes.Repeat([]byte{7}, size)
-		m.Stamp(content)
+		Mark{Run: 1, Repo: 2, Index: 3}.Stamp(content)
+		m.Restamp(content)
 		if got, ok := ReadStamp(content); !ok || got != m {
 			t.Fatalf("size %d: got %v, %v", size, got, ok)
 		}
@@ -34,7 +35,7 @@ func TestMarkInContent(t *testing.T) {
 func TestMarkInMetadata(t *testing.T) {
 	m := Mark{Run: 0xdeadbeef, Repo: 0, Index: 77}
 	for _, content := range [][]byte{nil, []byte("package main\n")} {
-		text := m.Text(content)
+		text := m.Text(Sum(content))
 		if got, ok := ParseMark(text, content); !ok || got != m {
 			t.Fatalf("%q: got %v, %v", text, got, ok)
 		}
@@ -46,6 +47,44 @@ func TestMarkInMetadata(t *testing.T) {
 		if _, ok := ParseMark(text, nil); ok {
 			t.Errorf("%q is taken for a mark", text)
 		}
+	}
+}
+
+// A packet of any stream can be marked without summing its content again.
+func TestStreamsSumTheirContent(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, map[string]string{"a/cached.go": "package a\n", "a/empty.go": "", "a/uncached.go": "package b\n"})
+	source, err := OpenSource(dir, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	source.files[0][2].content, source.files[0][2].sum = nil, 0
+	for _, s := range []Stream{source, NewSynthetic(1, MarkSize-1, 0, 1), NewSynthetic(1, 1024, 0, 1)} {
+		var buf []byte
+		for i := range uint32(3) {
+			p, err := s.Next(buf)
+			want := Mark{Run: 9, Index: i}
+			got, ok := ParseMark(want.Text(p.Sum), p.Content)
+			if p.Writable {
+				buf = p.Content
+				want.Restamp(buf)
+				got, ok = ReadStamp(buf)
+			}
+			if err != nil || !ok || got != want {
+				t.Errorf("%T, %d bytes: got %v, %v, %v", s, len(p.Content), got, ok, err)
+			}
+		}
+	}
+}
+
+// The checksum is carried over, so content that changed in the sender does not get a valid mark.
+func TestRestampKeepsCorruptionVisible(t *testing.T) {
+	content := make([]byte, 64)
+	Mark{}.Stamp(content)
+	content[40]++
+	Mark{Index: 1}.Restamp(content)
+	if _, ok := ReadStamp(content); ok {
+		t.Error("changed content has a valid mark")
 	}
 }
 
@@ -236,7 +275,7 @@ func BenchmarkSynthetic(b *testing.B) {
 	b.ReportAllocs()
 	for i := range b.N {
 		item, _ := s.Next(buf)
-		Mark{Run: 1, Repo: uint32(item.Repo), Index: uint32(i)}.Stamp(item.Content)
+		Mark{Run: 1, Repo: uint32(item.Repo), Index: uint32(i)}.Restamp(item.Content)
 	}
 }
 
