@@ -61,6 +61,9 @@ type Config struct {
 	// HasNoFollowers reports whether a raft group has no other replica, which makes its entries cheap. It
 	// must not block. Nil means always.
 	HasNoFollowers func(g storage.RaftGroupID) bool
+	// SpillPressure reports how far the spill is behind the log's growth: 0 if the log has space, 1 at
+	// its limit. Packets are proposed more slowly as it rises. It must not block. Nil means 0.
+	SpillPressure func() float64
 	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
 	Groups func() []string
 	// ReportsForLeaderless reports whether this node reports the queue depth of a leaderless partition from its

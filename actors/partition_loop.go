@@ -20,6 +20,7 @@ type partitionLoop struct {
 	results         inflight.Gatherer[Sink, PublishResult]
 	arrivals        []Arrival
 	lingerUntil     time.Duration // the beat that a small entry waits for, or 0
+	packetsFrom     time.Duration // no packet is proposed before this time; see slowdown.go
 	lastBeat        int64         // the beat of the last proposal
 	activeGroups    int           // groups that are not dormant; see maxEntryPackets
 	backlogMessages map[string]cachedMessage
@@ -127,11 +128,20 @@ func (p *Partition) fillEntry(e *entry) bool {
 		return false
 	}
 	urgent := pending > p.batcher.Packets() || p.draining
+	paused := p.packetsPaused()
+	if paused && pending == p.batcher.Packets() {
+		p.lingering, p.commandsLinger = true, false
+		return false
+	}
 	if p.lingers(urgent, pending) {
 		return false
 	}
 	limit := p.maxEntryBytes()
 	room := max(limit-p.takeCommands(e, p.relay.cfg.EntryBytes/2), limit/2) // commands and packets cannot starve each other
+	if paused {
+		e.bytes = 0
+		return true
+	}
 	e.bytes, _ = p.batcher.Fill(room, p.maxEntryPackets(), func(_ *intake.Flow[queuedPacket], items []intake.FlowItem[queuedPacket]) {
 		g := repoSpan{repo: items[0].Value.repo, from: len(e.queued)}
 		for i := range items {
@@ -141,6 +151,7 @@ func (p *Partition) fillEntry(e *entry) bool {
 		g.to = len(e.queued)
 		e.repos = append(e.repos, g)
 	})
+	p.pausePackets(e.bytes)
 	return true
 }
 

@@ -63,6 +63,17 @@ func TestSnapshotSizeIsEstimated(t *testing.T) {
 	})
 }
 
+func TestSpillPlanNamesTheLivePayloads(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		p, first, second := h.partition("r"), h.stored(), h.stored()
+		var got [][3]int
+		reached := actorstest.Must(p.PlanSpill(second.Index, 1, func(index uint64, from, to int) { got = append(got, [3]int{int(index), from, to}) }))
+		actorstest.Equal(t, "reached within the budget", reached, first.Index)
+		actorstest.Equal(t, "ranges", got, [][3]int{{int(first.Index), int(first.Offset), int(first.Offset + first.Length)}})
+		actorstest.Equal(t, "both packets are live", p.LiveBytes() >= 12_000, true)
+	})
+}
+
 func TestDamagedPayloadIsReported(t *testing.T) {
 	var reports []storage.RaftGroupID
 	others := false

@@ -44,6 +44,7 @@ func (e *Engine) addGroup(g storage.RaftGroupID, id storage.ReplicaID, sm StateM
 	}
 	e.sendStartupChecks(gr)
 	gr.post(func(in *groupInput) { in.campaign = gr.status.Load().SoleVoter })
+	e.truncator.timed.arm()
 	if gr.sizes.retained() > e.cfg.GroupLogBytes {
 		e.truncator.wake()
 	}

@@ -96,7 +96,7 @@ func TestMissingEntriesBelongToOneReplica(t *testing.T) {
 }
 
 func TestConfigRequiresItsFields(t *testing.T) {
-	optional := strings.Fields("OnLeaderChange ReadOnFollowers HoldAtStart Transport MaxLogBytes FreeBytes SpareBytes CheckSpace DiskFull")
+	optional := strings.Fields("OnLeaderChange OnTimedCheck ReadOnFollowers HoldAtStart Transport MaxLogBytes FreeBytes SpareBytes CheckSpace DiskFull")
 	withRig(t, func(r *engineRig) {
 		for _, f := range reflect.VisibleFields(reflect.TypeFor[Config]()) {
 			c := r.cfg

@@ -12,7 +12,7 @@ import (
 
 // applier is the apply loop. This one goroutine applies the committed entries of all groups and
 // notifies their state machines of leadership changes. Between entries it spills, one slice at a
-// time.
+// time, from bytes that the spillReader has read.
 type applier struct {
 	engine          *Engine
 	jobs            workQueue[applyRequest]
@@ -70,7 +70,7 @@ func (a *applier) loop() {
 			done()
 		}
 		a.calls.recycle(calls)
-		a.spillSlice()
+		a.spillNext()
 	}
 }
 
@@ -132,8 +132,10 @@ func (a *applier) applyOne(g *raftGroup, e storage.Entry) error {
 		a.completeViews(g)
 	}
 	if g.sizes.add(e.Index, len(e.Data)) {
+		a.engine.truncator.updatePressure()
 		a.engine.truncator.wake()
 	}
+	a.engine.truncator.timed.arm()
 	switch {
 	case change:
 		return nil

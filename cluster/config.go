@@ -48,6 +48,11 @@ type Config struct {
 	// replica, has changed. It must not block.
 	OnLeaderChange func(g storage.RaftGroupID)
 
+	// OnTimedCheck, if set, is called every few seconds while entries are applied, and at least once
+	// more afterwards. It is the moment to look for disk space to free. quiet means that the logs have
+	// hardly grown since the previous call. It must not block.
+	OnTimedCheck func(quiet bool)
+
 	// ReadOnFollowers reports whether a group's state is also read on followers. Such followers are
 	// sent each new commit index at once; others receive it with the next entries or the next tick.
 	// nil means that no group is read on followers.
@@ -77,7 +82,8 @@ type Config struct {
 	CacheBytes, FollowerCacheBytes int64
 	// GroupLogBytes is the size, in payload bytes, at which a group's log is truncated to about
 	// half. TotalLogBytes is the same limit for all groups together. Payloads that are still needed
-	// are then spilled, which writes them a second time.
+	// are then spilled, which writes them a second time. The spill starts in the background at three
+	// quarters of a limit; see logfill.go.
 	GroupLogBytes, TotalLogBytes int64
 	// MaxLogBytes raises TotalLogBytes on a disk with enough space: the logs may then grow to a
 	// quarter of the free space plus their own size, up to MaxLogBytes, and one group may use half

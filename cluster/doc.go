@@ -55,9 +55,11 @@
 // of copying them. Before a prefix of the log is dropped, the payloads that are
 // still needed are spilled into the state, and the state is flushed and checked
 // to be durable. Settled entries are truncated early, unsettled ones only when
-// the log is too large. Entries that a lagging replica needs are kept, up to
+// the log is nearly full. Entries that a lagging replica needs are kept, up to
 // Config.HoldBytes; a replica that is further behind gets a snapshot. Followers
-// truncate where their leader does.
+// truncate where their leader does. Settled entries are also found by time
+// (timedcheck.go). A spill reads the log beside the apply loop (spillreader.go)
+// and gives way to new entries until the log nears its limit (logfill.go).
 //
 // The log cleaner (logcleaner.go) frees the disk space of truncated entries,
 // beside the log writer and at a limited rate.

@@ -28,6 +28,7 @@ type Engine struct {
 	writer           *logWriter
 	applier          *applier
 	truncator        *truncator
+	spillReader      *spillReader
 	snapshotSender   *snapshotSender
 	urgentFetcher    *fetcher
 	pacedFetcher     *fetcher
@@ -84,6 +85,7 @@ func Open(cfg Config) (*Engine, error) {
 	e.writer, e.applier, e.truncator = newLogWriter(e), newApplier(e), newTruncator(e)
 	e.snapshotSender, e.ticker = newSnapshotSender(e), newTicker(e)
 	e.urgentFetcher, e.pacedFetcher = newFetcher(e), newFetcher(e)
+	e.spillReader = newSpillReader(e)
 	for range cfg.Drivers {
 		e.drivers = append(e.drivers, newRaftDriver(e))
 	}
@@ -100,6 +102,7 @@ func (e *Engine) Start() {
 	e.started = true
 	loops := []func(){e.writer.loop, logCleaner{e}.loop, e.applier.loop, e.truncator.loop, e.snapshotSender.loop, e.ticker.loop}
 	loops = append(loops, e.urgentFetcher.loop, e.pacedFetcher.loop)
+	loops = append(loops, e.spillReader.loop)
 	for _, w := range e.drivers {
 		loops = append(loops, w.loop)
 	}

@@ -1,6 +1,10 @@
 package cluster
 
-import "sync"
+import (
+	"sort"
+	"sync"
+	"time"
+)
 
 // logSizes tracks the size of the applied part of a group's log, so that the truncator can find the
 // index that leaves a given number of bytes. It keeps one mark per markSpacing bytes instead of a
@@ -11,6 +15,7 @@ type logSizes struct {
 	total          int64 // payload bytes of all entries ever added
 	truncatedBytes int64 // the part of total that was truncated
 	requested      uint64
+	unmarked       uint64 // the last entry, if it was added after the last mark; otherwise 0
 	marks          []sizeMark
 }
 
@@ -18,12 +23,13 @@ type logSizes struct {
 type sizeMark struct {
 	index uint64
 	bytes int64
+	at    time.Time // orders the marks of different groups
 }
 
 // init counts the entries from first to applied that are on disk at startup. Their individual sizes
-// are unknown, so the marks assume equal sizes. Entries after applied are counted twice: in the
-// argument bytes, and again when they are applied. Both errors only shift the first truncations
-// slightly.
+// and ages are unknown, so the marks assume equal sizes, spread over the same past period in all
+// groups. Entries after applied are counted twice: in the argument bytes, and again when they are
+// applied. Both errors only shift the first truncations slightly.
 func (x *logSizes) init(first, applied uint64, bytes, step int64) {
 	x.markSpacing, x.total = step, bytes
 	if applied < first || bytes == 0 {
@@ -32,7 +38,8 @@ func (x *logSizes) init(first, applied uint64, bytes, step int64) {
 	n := applied - first + 1
 	parts := min(n, max(1, uint64(bytes/step)))
 	for k := uint64(1); k <= parts; k++ {
-		x.marks = append(x.marks, sizeMark{first + n*k/parts - 1, bytes * int64(k) / int64(parts)})
+		at := time.Unix(0, 0).Add(time.Hour / time.Duration(parts) * time.Duration(k-1))
+		x.marks = append(x.marks, sizeMark{first + n*k/parts - 1, bytes * int64(k) / int64(parts), at})
 	}
 }
 
@@ -46,10 +53,73 @@ func (x *logSizes) add(index uint64, bytes int) bool {
 		last = x.marks[n-1].bytes
 	}
 	if x.total-last < x.markSpacing {
+		x.unmarked = index
 		return false
 	}
-	x.marks = append(x.marks, sizeMark{index, x.total})
+	x.marks, x.unmarked = append(x.marks, sizeMark{index, x.total, time.Now()}), 0
 	return true
+}
+
+// markEnd adds a mark after the last entry, unless there is one. It returns the index of the last
+// mark, or 0.
+func (x *logSizes) markEnd() uint64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.unmarked != 0 {
+		x.marks, x.unmarked = append(x.marks, sizeMark{x.unmarked, x.total, time.Now()}), 0
+	}
+	if len(x.marks) == 0 {
+		return 0
+	}
+	return x.marks[len(x.marks)-1].index
+}
+
+// marksAfterLocked returns the marks after index, and the value of total before them.
+func (x *logSizes) marksAfterLocked(index uint64) (marks []sizeMark, begin int64) {
+	i := sort.Search(len(x.marks), func(i int) bool { return x.marks[i].index > index })
+	if i == 0 {
+		return x.marks, x.truncatedBytes
+	}
+	return x.marks[i:], x.marks[i-1].bytes
+}
+
+// bytesAfter returns the retained bytes after index, rounded up to a mark.
+func (x *logSizes) bytesAfter(index uint64) int64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	_, begin := x.marksAfterLocked(index)
+	return x.total - begin
+}
+
+// stepEnd returns the time of the first mark that is at least step bytes after index and after the
+// last requested index. ok is false if there is none.
+func (x *logSizes) stepEnd(index uint64, step int64) (at time.Time, ok bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	marks, begin := x.marksAfterLocked(max(index, x.requested))
+	for _, m := range marks {
+		if m.bytes-begin >= step {
+			return m.at, true
+		}
+	}
+	return at, false
+}
+
+// indexAt returns the index of the last mark that is not later than until, or 0. It considers the
+// marks after index and after the last requested index, up to the one that stepEnd finds.
+func (x *logSizes) indexAt(until time.Time, index uint64, step int64) (found uint64) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	marks, begin := x.marksAfterLocked(max(index, x.requested))
+	for _, m := range marks {
+		if m.at.After(until) {
+			break
+		}
+		if found = m.index; m.bytes-begin >= step {
+			break
+		}
+	}
+	return found
 }
 
 // retained returns the bytes that are not truncated yet.
@@ -120,7 +190,7 @@ func (x *logSizes) markRequested(index uint64) {
 func (x *logSizes) reset() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.truncatedBytes, x.marks = x.total, x.marks[:0]
+	x.truncatedBytes, x.marks, x.unmarked = x.total, x.marks[:0], 0
 }
 
 func (x *logSizes) markTruncated(index uint64) {

@@ -21,6 +21,10 @@ type spillRequest struct {
 	cheapUpTo uint64
 	// canWait is passed to StateMachine.SpillableIndex.
 	canWait bool
+	// skipSurvey makes a cheap spill cover all entries up to cheapUpTo.
+	skipSurvey bool
+	// givesWay makes the spill background work, unless the logs are near their limit.
+	givesWay bool
 	// bytesLeft is how many bytes may still be copied; nil means no limit. Requests may share the
 	// counter, because only the apply loop uses it.
 	bytesLeft *int64
@@ -29,6 +33,21 @@ type spillRequest struct {
 	// applied entries are spilled.
 	view   chan<- viewResult
 	rounds int
+
+	surveying bool        // a cheap spill may extend beyond upTo
+	slice     *spillSlice // planned and not yet copied, or nil
+	scratch   []byte      // for spillSlice.entryData
+}
+
+// isPaced reports whether the next slice waits for Engine.background. The later rounds of a spill
+// for a view do not, because they must catch up with new entries.
+func (s *spillRequest) isPaced() bool {
+	return s.givesWay && s.rounds <= 1 && s.group.engine.SpillPressure() == 0
+}
+
+// needsRead reports whether the planned slice must go to the spillReader.
+func (s *spillRequest) needsRead() bool {
+	return s.slice != nil && !s.slice.loaded && len(s.slice.entries) > 0 && (s.bytesLeft == nil || *s.bytesLeft > 0)
 }
 
 type spillResult struct {
@@ -46,11 +65,13 @@ const spillOvershootBytes = 1 << 20
 
 // readEntry returns the data of an entry to spill, or storage.ErrNoRoom if bytesLeft does not allow
 // it.
-func (s *spillRequest) readEntry(index uint64) ([]byte, error) {
+func (s *spillRequest) readEntry(index uint64) (data []byte, err error) {
 	if s.bytesLeft != nil && *s.bytesLeft <= 0 {
 		return nil, storage.ErrNoRoom
 	}
-	data, err := s.group.readEntry(index)
+	if data = s.slice.entryData(index, &s.scratch); data == nil {
+		data, err = s.group.readEntry(index)
+	}
 	if s.bytesLeft != nil && int64(len(data))-spillOvershootBytes > *s.bytesLeft {
 		return nil, storage.ErrNoRoom
 	}
@@ -70,18 +91,17 @@ const (
 	maxSpillPause    = 4 * time.Millisecond
 )
 
-// spillSlice runs one slice of one spill request, urgent requests first, and wakes the loop again
-// if work remains.
-func (a *applier) spillSlice() {
+// spillNext runs one slice of one spill request, and wakes the loop again if work remains.
+func (a *applier) spillNext() {
 	requests := a.spillRequests.take()
 	a.activeSpills = append(a.activeSpills, requests...)
 	a.spillRequests.recycle(requests)
 	if len(a.activeSpills) == 0 {
 		return
 	}
-	next := max(0, slices.IndexFunc(a.activeSpills, func(s *spillRequest) bool { return s.cheapUpTo == 0 }))
+	next := a.pickSpill()
 	s := a.activeSpills[next]
-	if s.cheapUpTo != 0 {
+	if s.cheapUpTo != 0 && s.slice == nil {
 		if rest := time.Until(a.nextCheapSpill); rest > 0 {
 			a.cheapSpillTimer.Reset(rest)
 			return
@@ -93,63 +113,132 @@ func (a *applier) spillSlice() {
 		end := time.Now()
 		a.nextCheapSpill = end.Add(min(spillPauseFactor*end.Sub(begin), maxSpillPause))
 	}
-	if done || err != nil {
-		if s.view != nil {
-			a.completeSpilledView(s, err)
-		} else {
-			s.done <- spillResult{s, err}
-		}
+	ended := done || err != nil
+	if ended || s.needsRead() {
 		a.activeSpills = slices.Delete(a.activeSpills, next, next+1)
+	}
+	switch {
+	case ended:
+		a.endSpill(s, err)
+	case s.needsRead():
+		a.engine.spillReader.requests.push(s)
 	}
 	if len(a.activeSpills) > 0 {
 		a.jobs.wake()
 	}
 }
 
+// pickSpill returns the position of the next request in activeSpills: one whose slice is in memory,
+// or else an urgent one, or else the oldest.
+func (a *applier) pickSpill() int {
+	if i := slices.IndexFunc(a.activeSpills, func(s *spillRequest) bool { return s.slice != nil }); i >= 0 {
+		return i
+	}
+	return max(0, slices.IndexFunc(a.activeSpills, func(s *spillRequest) bool { return s.cheapUpTo == 0 }))
+}
+
+func (a *applier) endSpill(s *spillRequest, err error) {
+	a.engine.spillReader.release(s)
+	if s.view != nil {
+		a.completeSpilledView(s, err)
+	} else {
+		s.done <- spillResult{s, err}
+	}
+}
+
+// spillOnce advances a request by one slice, or plans a slice that must be read first.
 func (a *applier) spillOnce(s *spillRequest) (done bool, err error) {
 	g := s.group
 	if err := g.checkStateUsable(); err != nil {
 		return false, err
 	}
-	budget := a.engine.cfg.SpillBytes
-	if s.view != nil {
-		// Entries that are applied during a round are left to the next round. Each round doubles
-		// the budget, up to 64 times, so that the spill catches up.
-		if s.rounds == 0 {
-			s.rounds, s.upTo = 1, g.applied.Load()
-		}
-		budget <<= min(s.rounds-1, 6)
+	if s.view != nil && s.rounds == 0 {
+		s.rounds, s.upTo = 1, g.applied.Load()
 	}
-	if s.bytesLeft != nil {
-		budget = int(min(int64(budget), max(*s.bytesLeft, minSpillSliceBytes)))
-	}
+	budget := s.sliceBudget()
 	err = catchPanic(func() (err error) {
-		before := s.upTo
-		if s.cheapUpTo != 0 {
-			if s.upTo, err = g.sm.SpillableIndex(s.cheapUpTo, s.canWait); err != nil {
+		if s.slice == nil {
+			if err := s.prepareSlice(budget); err != nil || s.needsRead() {
 				return err
 			}
 		}
-		reached, copied, err := g.sm.Spill(s.upTo, budget, s.readEntry)
-		if s.bytesLeft != nil {
-			*s.bytesLeft -= int64(copied)
-		}
-		if errors.Is(err, storage.ErrNoRoom) && s.view == nil {
-			s.upTo, done = reached, true // stop at the last entry that fitted
-			return nil
-		}
-		done = reached >= s.upTo
-		// SpillableIndex examines only some entries per call, so continue while it advances. Stop early if
-		// a log is too long: that log cannot be truncated before this round of the truncator has
-		// ended.
-		done = done && (s.upTo >= s.cheapUpTo || s.upTo == before || len(a.engine.truncator.oversizeTruncations()) > 0)
-		if now := g.applied.Load(); done && s.view != nil && s.upTo < now {
-			s.rounds, s.upTo, done = s.rounds+1, now, false
-		}
+		done, err = a.copySlice(s, budget)
 		return err
 	})
 	if err != nil && !errors.Is(err, storage.ErrNoRoom) {
 		g.fail(fmt.Errorf("spill entries up to %d: %w", s.upTo, err))
 	}
 	return done, err
+}
+
+// sliceBudget returns how many bytes the next slice may copy.
+func (s *spillRequest) sliceBudget() int {
+	budget := s.group.engine.cfg.SpillBytes
+	if s.view != nil {
+		// Entries that are applied during a round are left to the next round. Each round doubles
+		// the budget, up to 64 times, so that the spill catches up.
+		budget <<= min(s.rounds-1, 6)
+	}
+	if s.bytesLeft != nil {
+		budget = int(min(int64(budget), max(*s.bytesLeft, minSpillSliceBytes)))
+	}
+	return budget
+}
+
+// maxReadAheadRounds is the last round of a spill for a view that uses the spillReader. Later rounds
+// read in the apply loop: the last one must end before another entry is applied.
+const maxReadAheadRounds = 3
+
+// prepareSlice extends a cheap spill as far as it stays cheap, and plans the next slice if the state
+// machine can.
+func (s *spillRequest) prepareSlice(budget int) (err error) {
+	before := s.upTo
+	switch {
+	case s.skipSurvey:
+		s.upTo = s.cheapUpTo
+	case s.cheapUpTo != 0:
+		if s.upTo, err = s.group.sm.SpillableIndex(s.cheapUpTo, s.canWait); err != nil {
+			return err
+		}
+	}
+	// SpillableIndex examines only some entries per call, so it is called while it advances.
+	s.surveying = s.upTo < s.cheapUpTo && s.upTo != before
+	if p, ok := s.group.sm.(SpillPlanner); ok && s.rounds <= maxReadAheadRounds {
+		s.slice, err = planSlice(p, s.upTo, budget)
+	}
+	return err
+}
+
+// copySlice copies one slice into the state, and reports whether the request is done.
+func (a *applier) copySlice(s *spillRequest, budget int) (done bool, err error) {
+	g, upTo := s.group, s.upTo
+	if s.slice != nil {
+		upTo = min(upTo, s.slice.upTo)
+	}
+	reached, copied, err := g.sm.Spill(upTo, budget, s.readEntry)
+	if s.bytesLeft != nil {
+		*s.bytesLeft -= int64(copied)
+	}
+	if reached >= upTo {
+		a.engine.spillReader.release(s)
+	}
+	g.spilledTo.Store(max(g.spilledTo.Load(), reached))
+	a.engine.truncator.updatePressure()
+	switch now := g.applied.Load(); {
+	case errors.Is(err, storage.ErrNoRoom) && s.view == nil:
+		s.upTo = reached // stop at the last entry that fitted
+		return true, nil
+	case err != nil:
+		return false, err
+	case s.view != nil && reached >= s.upTo && s.upTo < now:
+		s.rounds, s.upTo = s.rounds+1, now
+		return false, nil
+	case reached >= s.upTo && !s.surveying:
+		return true, nil
+	case s.cheapUpTo != 0 && len(a.engine.truncator.oversizeTruncations()) > 0:
+		// Stop early: the oversized log cannot be truncated before this round has ended.
+		s.upTo = min(s.upTo, reached)
+		return true, nil
+	}
+	return false, nil
 }

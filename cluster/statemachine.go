@@ -78,6 +78,20 @@ type SizeEstimator interface {
 	EstimateBytes() int64
 }
 
+// SpillPlanner is implemented by a StateMachine that refers to payloads in the log. It lets the
+// engine read them beside the apply loop. The read function of Spill then returns entries in which
+// only the planned bytes are defined, and which are valid only until its next call.
+type SpillPlanner interface {
+	// PlanSpill calls need for each range [from, to) that Spill would copy from the next entries, in
+	// the order of the entries. It examines entries up to upTo, but stops after about budget bytes
+	// and must be fast. It returns the last entry that it has examined or that is already spilled. A
+	// later Spill of these entries must use no other bytes. It is called between entries.
+	PlanSpill(upTo uint64, budget int, need func(index uint64, from, to int)) (reached uint64, err error)
+	// LiveBytes estimates the size of the payloads that are still needed. It is called from any
+	// goroutine.
+	LiveBytes() int64
+}
+
 // Transport sends messages to other replicas. A group with one replica never uses it.
 type Transport interface {
 	// Send takes ownership of messages of one group. It must not block. It may drop messages; raft

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 
@@ -198,6 +199,23 @@ func (t *toyMachine) SpillableIndex(upTo uint64, _ bool) (uint64, error) {
 	}
 	return i, nil
 }
+
+// PlanSpill makes the engine read the entries beside the apply loop.
+func (t *toyMachine) PlanSpill(upTo uint64, budget int, need func(uint64, int, int)) (uint64, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	i := max(t.spilled, cluster.FirstIndex-1)
+	for ; i < upTo && budget > 0; i++ {
+		if v, err := t.state.Get(t.key('e', i+1)); err == nil && t.keep(i+1) {
+			size := int(binary.BigEndian.Uint32(v[len(v)-4:]))
+			need(i+1, 0, size)
+			budget -= size
+		}
+	}
+	return i, nil
+}
+
+func (t *toyMachine) LiveBytes() int64 { return math.MaxInt64 }
 
 func (t *toyMachine) Spill(upTo uint64, budget int, read func(uint64) ([]byte, error)) (uint64, int, error) {
 	t.mu.Lock()

@@ -15,18 +15,21 @@ import (
 //
 // There are two kinds of rounds. Settled entries are truncated early, while most of their records
 // are still in the memtable; if workers keep up, no payload is written twice. Unsettled entries
-// stay in the log until it is too large, because spilling them is a second write.
+// stay in the log until it nears its limit (logfill.go), because spilling them is a second write.
+// Rounds are triggered by the logs' growth, and by time (timedcheck.go).
 type truncator struct {
 	engine           *Engine
 	wakeup           chan struct{}
 	nextSettledCheck int64 // the totalBytes at which to look for settled entries again
 	nextFlush        int64 // the totalBytes at which to flush the state even if nothing can be truncated
 	diskFull         atomic.Bool
+	pressure         atomic.Uint64 // the bits of Engine.SpillPressure
+	timed            *timedCheck
 }
 
 func newTruncator(e *Engine) *truncator {
 	t := &truncator{engine: e, wakeup: make(chan struct{}, 1)}
-	t.nextSettledCheck = t.settledInterval()
+	t.nextSettledCheck, t.timed = t.settledInterval(), newTimedCheck(t)
 	return t
 }
 
@@ -39,14 +42,15 @@ func (t *truncator) wake() {
 }
 
 // ReclaimSpace truncates the settled entries now and makes the log release the disk space that it
-// keeps for speed. Call it repeatedly while the disk is full: truncation is normally triggered by
-// log growth, and the logs hardly grow while publishing is refused. It does not block.
+// keeps for speed. Call it repeatedly while the disk is full: other rounds are less frequent, and
+// spare the newest entries. It does not block.
 func (e *Engine) ReclaimSpace() {
 	e.truncator.diskFull.Store(true)
 	e.truncator.wake()
 }
 
 func (t *truncator) loop() {
+	defer t.timed.timer.Stop()
 	for {
 		select {
 		case <-t.engine.quit:
@@ -104,6 +108,10 @@ type truncation struct {
 	settledOnly bool // only as far as the entries are almost entirely settled
 	// canWait means that the log has space for entries that may be settled soon.
 	canWait bool
+	// skipSurvey means that the entries up to upTo are known to be almost entirely settled.
+	skipSurvey bool
+	// givesWay lets a spill of unsettled entries run in the background.
+	givesWay bool
 }
 
 // settledInterval returns how much the logs may grow before the next check for settled entries. The
@@ -151,21 +159,31 @@ func (t *truncator) settledTruncations() []truncation {
 	return truncations
 }
 
-// runRound runs one round and reports whether it had anything to truncate.
+// runRound runs the most urgent round that has anything to truncate, and reports whether there was
+// one.
 func (t *truncator) runRound() bool {
-	truncations := t.oversizeTruncations()
-	for _, c := range truncations {
-		c.group.sizes.markRequested(c.upTo)
-	}
-	if len(truncations) == 0 {
-		truncations = t.settledTruncations()
-	}
+	t.updatePressure()
+	return t.runTruncations(t.oversizeTruncations(), nil) || t.runTruncations(t.timed.run()) ||
+		t.runTruncations(t.settledTruncations(), nil) || t.runTruncations(t.earlyTruncations(), nil)
+}
+
+// runTruncations runs one round and reports whether it had anything to truncate. budget limits its
+// cheap spills; nil means cheapSpillBudget.
+func (t *truncator) runTruncations(truncations []truncation, budget *int64) bool {
 	if len(truncations) == 0 {
 		return false
 	}
-	diskFull := t.diskFull.Swap(false)
+	for _, c := range truncations {
+		if !c.settledOnly {
+			c.group.sizes.markRequested(c.upTo)
+		}
+	}
+	diskFull := budget == nil && t.diskFull.Swap(false)
+	if budget == nil {
+		budget = t.cheapSpillBudget(diskFull)
+	}
 	written := t.totalBytes()
-	if truncations = t.spill(truncations, diskFull); truncations == nil || len(truncations) == 0 && (diskFull || written < t.nextFlush) {
+	if truncations = t.spill(truncations, budget, diskFull); truncations == nil || len(truncations) == 0 && (diskFull || written < t.nextFlush) {
 		return false
 	}
 	t.nextFlush = written + idleFlushIntervals*t.engine.cfg.SettledLogBytes
@@ -191,6 +209,7 @@ func (t *truncator) runRound() bool {
 		}
 		c.group.truncateTo.Store(c.upTo)
 		t.truncate(c.group, c.upTo)
+		t.timed.arm()
 	}
 	t.engine.metrics.truncations.Add(float64(len(truncations)))
 	return len(truncations) > 0
@@ -312,8 +331,8 @@ func (t *truncator) oversizeTruncations() []truncation {
 			below = g.applied.Load() - most/2
 		}
 		upTo := g.sizes.truncationTarget(keep, below, min(max(quickSpill, g.sizes.retained()-share), maxSpill/groupCount))
-		if upTo > 0 && g.failure.Load() == nil && !g.logPinned.Load() {
-			truncations = append(truncations, truncation{group: g, upTo: upTo})
+		if upTo > 0 && g.canSpill() {
+			truncations = append(truncations, truncation{group: g, upTo: upTo, givesWay: !tooLarge && entries <= cfg.LogEntries+cfg.LogEntries/4})
 		}
 	}
 	return truncations
@@ -335,13 +354,13 @@ func (t *truncator) cheapSpillBudget(diskFull bool) *int64 {
 
 // spill has the apply loop spill the entries to be truncated. It returns the truncations whose
 // spill succeeded, or nil if the engine stops.
-func (t *truncator) spill(truncations []truncation, diskFull bool) []truncation {
+func (t *truncator) spill(truncations []truncation, limit *int64, diskFull bool) []truncation {
 	done := make(chan spillResult, len(truncations))
-	limit := t.cheapSpillBudget(diskFull)
 	for _, c := range truncations {
-		req := &spillRequest{group: c.group, upTo: c.upTo, done: done}
+		req := &spillRequest{group: c.group, upTo: c.upTo, done: done, givesWay: (c.givesWay || c.settledOnly) && !diskFull}
 		if c.settledOnly {
 			req.upTo, req.cheapUpTo, req.canWait, req.bytesLeft = 0, c.upTo, c.canWait, limit
+			req.skipSurvey = c.skipSurvey
 		}
 		t.engine.applier.requestSpill(req)
 	}

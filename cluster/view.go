@@ -139,7 +139,7 @@ func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*State
 		return nil, fmt.Errorf("view state of group %d: %w", g, err)
 	}
 	got := make(chan viewResult, 1)
-	req := &spillRequest{group: gr, view: got}
+	req := &spillRequest{group: gr, view: got, givesWay: true}
 	if free := e.cfg.FreeBytes; free != nil {
 		if left, known := free(); known {
 			req.bytesLeft = new(max(left, 0) / 2)

@@ -22,6 +22,8 @@ type flushPacer struct {
 	disabled           bool
 	commits            atomic.Uint64
 	commitsAtLastPause atomic.Uint64
+	// exemptBytes may be flushed without pauses. They are payloads, which their writer has paced.
+	exemptBytes atomic.Int64
 }
 
 // newFlushPacer disables the pauses on an in-memory file system, which tests use inside a synctest
@@ -36,6 +38,15 @@ func newFlushPacer(fs FS) *flushPacer {
 }
 
 func (g *flushPacer) countCommit() { g.commits.Add(1) }
+
+// maxExemptBytes bounds the exemption that is left by payloads which were never flushed.
+const maxExemptBytes = 64 << 20
+
+func (g *flushPacer) exempt(bytes int) {
+	if g.exemptBytes.Load() < maxExemptBytes {
+		g.exemptBytes.Add(int64(bytes))
+	}
+}
 
 // pauseIfBusy sleeps for flushPause if there was a commit since the last call.
 func (g *flushPacer) pauseIfBusy() {
@@ -70,6 +81,10 @@ type pacedFile struct {
 
 func (f *pacedFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
+	if f.pacer.exemptBytes.Load() > 0 {
+		f.pacer.exemptBytes.Add(-int64(n))
+		return n, err
+	}
 	if f.written += n; f.written >= flushSliceBytes {
 		f.written = 0
 		f.pacer.pauseIfBusy()

@@ -23,6 +23,10 @@ type pebbleKV struct {
 	closed        atomic.Bool
 	freeBatches   freeList[pebbleBatch] // Pebble's own pool drops buffers over 1 MiB
 
+	// Commits are close to a stall above these values.
+	busyMemTableBytes uint64
+	busySublevels     int32
+
 	dir           string
 	readFS        FS
 	readerOptions sstable.ReaderOptions
@@ -51,6 +55,8 @@ func (p *pebbleKV) get(r pebble.Reader, key []byte) ([]byte, io.Closer, error) {
 
 func (p *pebbleKV) open(dir string, o *pebble.Options) error {
 	p.dir, p.readFS, p.readerOptions = dir, o.FS, o.MakeReaderOptions()
+	p.busyMemTableBytes = uint64(o.MemTableStopWritesThreshold-1) * o.MemTableSize
+	p.busySublevels = int32(o.L0StopWritesThreshold / 2)
 	err := p.stages.load(o.FS, dir)
 	if err == nil {
 		if p.db, err = pebble.Open(dir, o); err != nil && p.faults.watcher != nil {

@@ -1,14 +1,40 @@
 package storage
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // compactableKV is a KV in which deleted data uses disk space until it is compacted.
 type compactableKV interface {
 	usage(lower, upper []byte) (int64, error)
 	compact(ctx context.Context, lower, upper []byte) error
+	split(lower, upper []byte, partBytes int64) ([]RangePart, error)
+}
+
+// RangePart is the key range [Lower, Upper), with the size of the tables that begin in it.
+type RangePart struct {
+	Lower, Upper []byte
+	Bytes        int64
+}
+
+// SplitRange divides [lower, upper) between tables, into parts of at least partBytes except for the
+// last one. Only one compaction runs at a time, so a large range must be compacted in parts: commits
+// would otherwise stall behind it.
+func (s *State) SplitRange(lower, upper []byte, partBytes int64) ([]RangePart, error) {
+	kv, ok := s.kv.(compactableKV)
+	if !ok {
+		return []RangePart{{Lower: lower, Upper: upper}}, nil
+	}
+	parts, err := kv.split(lower, upper, partBytes)
+	if err != nil {
+		return nil, fmt.Errorf("measure state: %w", err)
+	}
+	return parts, nil
 }
 
 // EstimateDiskUsage estimates the disk space of the keys in [lower, upper). It includes deleted
@@ -46,4 +72,23 @@ func (p *pebbleKV) usage(lower, upper []byte) (int64, error) {
 
 func (p *pebbleKV) compact(ctx context.Context, lower, upper []byte) error {
 	return p.faults.faultOr(p.readErr(lower, p.db.Compact(ctx, lower, upper, false)))
+}
+
+func (p *pebbleKV) split(lower, upper []byte, partBytes int64) ([]RangePart, error) {
+	levels, err := p.db.SSTables(pebble.WithKeyRangeFilter(lower, upper))
+	if err != nil {
+		return nil, p.readErr(lower, err)
+	}
+	tables := slices.Concat(levels...)
+	slices.SortFunc(tables, func(a, b pebble.SSTableInfo) int { return bytes.Compare(a.Smallest.UserKey, b.Smallest.UserKey) })
+	parts := []RangePart{{Lower: lower, Upper: upper}}
+	for i := range tables {
+		first, last := tables[i].Smallest.UserKey, &parts[len(parts)-1]
+		if last.Bytes >= partBytes && bytes.Compare(first, last.Lower) > 0 && bytes.Compare(first, upper) < 0 {
+			last.Upper = bytes.Clone(first)
+			parts = append(parts, RangePart{Lower: last.Upper, Upper: upper})
+		}
+		parts[len(parts)-1].Bytes += int64(tables[i].Size)
+	}
+	return parts, nil
 }

@@ -72,3 +72,24 @@ func TestCompact(t *testing.T) {
 		}
 	}
 }
+
+// The parts of a range are adjacent and cover it.
+func TestSplitRange(t *testing.T) {
+	s, _ := stateOn(t, vfs.NewMem())
+	defer func() { _ = s.Close() }()
+	for _, key := range []string{"a", "k1", "k2", "k3", "k4", "k5", "z"} {
+		b := s.NewBatch()
+		b.Set([]byte(key), noiseOf(1, 10_000))
+		if err := errors.Join(b.Commit(), s.Flush()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	parts, err := s.SplitRange([]byte("k"), []byte("l"), 20_000)
+	got := ""
+	for _, p := range parts {
+		got += fmt.Sprintf("[%s %s %d]", p.Lower, p.Upper, p.Bytes/10_000)
+	}
+	if want := "[k k3 2][k3 k5 2][k5 l 1]"; got != want || err != nil {
+		t.Errorf("parts %s, %v; want %s", got, err, want)
+	}
+}

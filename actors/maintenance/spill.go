@@ -58,6 +58,30 @@ func (s *Spiller) SpillableIndex(upTo uint64, patient bool) (index uint64, err e
 	return index, nil
 }
 
+// PlanSpill reports the byte ranges that the next calls of Spill will copy, so that the raft engine
+// can read them without holding the partition's lock. See [repository.Machine.PlanSpill].
+func (s *Spiller) PlanSpill(upTo uint64, budget int, need func(index uint64, from, to int)) (reached uint64, err error) {
+	err = s.state.View(func(m *repository.Machine) (err error) {
+		reached, err = m.PlanSpill(upTo, budget, need)
+		return err
+	})
+	if err != nil {
+		return 0, s.state.WrapError(err)
+	}
+	return reached, nil
+}
+
+// LiveBytes returns the size of the retained packets, in the log or in the spill. It omits dead
+// letters.
+func (s *Spiller) LiveBytes() int64 {
+	var bytes uint64
+	_ = s.state.View(func(m *repository.Machine) error { // the callback cannot fail
+		_, bytes = m.Retained()
+		return nil
+	})
+	return int64(bytes)
+}
+
 // Spill copies the live payloads of the entries up to upTo into the state, and stops early after
 // about budget bytes. It returns the last entry that is spilled and the bytes copied. If read
 // returns storage.ErrNoRoom, Spill keeps the entries before that one and returns the error.

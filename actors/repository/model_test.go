@@ -3,6 +3,7 @@ package repository
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"testing"
 )
@@ -192,6 +193,8 @@ func (m *referenceModel) step() {
 
 func (m *referenceModel) spillSome(rep *testReplica) {
 	n := m.rng.IntN(60)
+	rep.planEntries(m.log)
+	defer rep.planEntries(m.log) // for the next call, after further commands
 	if uint64(n) >= m.index()-rep.m.Spilled() {
 		alone := rep.standalone(m.log)
 		defer func() { rep.compareStandalone(alone) }()
@@ -199,7 +202,7 @@ func (m *referenceModel) spillSome(rep *testReplica) {
 	for ; n > 0 && rep.m.Spilled() < m.index(); n-- {
 		rep.eff.Reset()
 		i := rep.m.Spilled() + 1
-		if err := rep.m.Spill(i, func() ([]byte, error) { return m.log[i-1], nil }, &rep.eff); err != nil {
+		if err := rep.m.Spill(i, func() ([]byte, error) { return rep.planned[i], nil }, &rep.eff); err != nil {
 			m.t.Fatal(err)
 		}
 		rep.state.write(&rep.eff)
@@ -292,4 +295,25 @@ func TestMachineAgainstModel(t *testing.T) {
 			passed = !t.Failed()
 		})
 	}
+}
+
+// planEntries keeps a copy of each unspilled entry that has only the bytes which PlanSpill names.
+// An entry is planned once, so the plan may be much older than its spill.
+func (r *testReplica) planEntries(log [][]byte) {
+	maps.DeleteFunc(r.planned, func(index uint64, _ []byte) bool { return index <= r.m.Spilled() })
+	fresh := map[uint64][]byte{}
+	_, err := r.m.PlanSpill(uint64(len(log)), 1<<30, func(index uint64, from, to int) {
+		if r.planned[index] != nil {
+			return
+		}
+		if fresh[index] == nil {
+			fresh[index] = make([]byte, len(log[index-1]))
+		}
+		copy(fresh[index][from:to], log[index-1][from:to])
+	})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	maps.Copy(fresh, r.planned)
+	r.planned = fresh
 }

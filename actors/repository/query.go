@@ -48,6 +48,14 @@ func (m *Machine) Groups() []GroupConfig {
 	return out
 }
 
+// DeadLetterTotal returns the number of dead letters of all groups.
+func (m *Machine) DeadLetterTotal() (n uint64) {
+	for _, g := range m.groups {
+		n += g.dead
+	}
+	return n
+}
+
 // GroupByName finds a group.
 func (m *Machine) GroupByName(name string) (GroupConfig, bool) {
 	for i := len(m.groups) - 1; i >= 0; i-- { // newest first: an older group of that name may await its deletion

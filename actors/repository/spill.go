@@ -52,6 +52,9 @@ type spiller struct {
 	index uint64
 	read  func() ([]byte, error)
 	data  []byte
+	// plan, if set, receives the ranges to copy, and nothing is read or written.
+	plan func(index uint64, from, to uint32)
+	runs int // examined so far
 }
 
 func (s *spiller) entryBytes(from, to uint32) ([]byte, error) {
@@ -83,6 +86,7 @@ func (s *spiller) spillRuns() error {
 		if d.err != nil || rank >= Ranks {
 			break
 		}
+		s.runs++
 		r, err := m.peekRepo(repo)
 		if err != nil {
 			return err
@@ -117,6 +121,10 @@ func (s *spiller) spillRun(r *repo, rank Rank, first, last Seq) error {
 func (s *spiller) copyRun(x *run, live int) error {
 	m, from := s.m, x.packets[live].offset
 	to := x.packets[len(x.packets)-1].offset + x.packets[len(x.packets)-1].length
+	if s.plan != nil {
+		s.plan(s.index, from, max(from, to))
+		return nil
+	}
 	data, err := s.entryBytes(from, to)
 	if err != nil {
 		return err
@@ -150,6 +158,10 @@ func (s *spiller) spillPayloads() error {
 		return err
 	}
 	for _, x := range spans {
+		if s.plan != nil {
+			s.plan(s.index, x.offset, max(x.offset, x.offset+x.length))
+			continue
+		}
 		data, err := s.entryBytes(x.offset, x.offset+x.length)
 		if err != nil {
 			return err

@@ -15,7 +15,8 @@ type testReplica struct {
 	eff   Effects
 	opt   Options
 
-	lesson *FilterLoader
+	lesson  *FilterLoader
+	planned map[uint64][]byte // see planEntries
 }
 
 func newReplica(t testing.TB, opt Options) *testReplica {

@@ -132,6 +132,8 @@ func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 	}
 	n.admission = &admissionControl{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, logPressure: pressure, nodeName: n.member.NameOf}
 	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions(), n.disk.free.Load, n.logger)
+	spill.pace = n.engine.PaceBackground
+	n.reclaimer.Store(spill)
 	n.disk.reclaimSpace = func() { n.engine.ReclaimSpace(); spill.trigger() }
 	n.tasks.Go(func() { spill.watch(ctx) })
 	n.tasks.Go(func() { n.disk.watch(ctx) })

@@ -49,6 +49,7 @@ type node struct {
 	groups        *groupRegistry
 	disk          *diskMonitor
 	admission     *admissionControl
+	reclaimer     atomic.Pointer[spillReclaimer] // nil until the disk tasks run
 	startedEngine atomic.Pointer[cluster.Engine] // for callbacks of the stores, which are opened before the engine
 	changed       chan struct{}                  // wakes reconcileLoop after a change of leadership or of meta
 	targetLevel   uint32                         // feature level to which the node raises the cluster
@@ -193,7 +194,7 @@ func (n *node) startEngine(b *member.Membership, x *nodeDeps) (err error) {
 	c.OnLeaderChange, c.HoldAtStart = n.member.NotifyLeaderChanged, true
 	c.ReadOnFollowers = func(g storage.RaftGroupID) bool { return g == meta.MetaGroup }
 	c.CheckSpace, c.DiskFull, c.FreeBytes = n.disk.checkSnapshotSpace, n.disk.full, n.disk.knownHeadroom
-	c.SpareBytes = n.disk.spillAllowance
+	c.SpareBytes, c.OnTimedCheck = n.disk.spillAllowance, n.reclaimInBackground
 	c.Transport, c.Logger, c.Registerer = n.member.Transport(), n.logger, x.reg
 	x.resources.configureEngine(&c, int(b.Partitions)+1)
 	if x.hooks.LogHoldBytes > 0 {
@@ -253,6 +254,7 @@ func (n *node) startActors(b *member.Membership, x *nodeDeps) (err error) {
 	c.Partitions, c.HashSeed = int(b.Partitions), b.HashSeed
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.HasNoOtherReplica, n.clock.NowMs
 	c.Groups, c.ReportsForLeaderless = n.groupNames, n.member.ReportsForLeaderless
+	c.SpillPressure = n.engine.SpillPressure
 	x.resources.configureRelay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, x.reg); err != nil {
 		return err
@@ -337,6 +339,8 @@ func (n *node) reportDamage(d storage.Damage) {
 func (n *node) stateMachine(g storage.RaftGroupID) cluster.StateMachine {
 	return n.relay.Partitions()[g-1]
 }
+
+var _ cluster.SpillPlanner = (*actors.Partition)(nil)
 
 // transferLeaderships hands all of this node's leaderships to other nodes in parallel, where a
 // successor exists, and waits until that is done or ctx ends. Leaderships that the node wins later

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/waystation/waystation/actors"
@@ -12,51 +13,97 @@ import (
 
 const (
 	// minReclaimBytes is the smallest expected gain for which a partition's spill is compacted.
-	minReclaimBytes = 1 << 20
+	// minBusyReclaimBytes replaces it while the node has both writes and disk space: Pebble then frees
+	// small amounts by itself, and more cheaply.
+	minReclaimBytes     = 1 << 20
+	minBusyReclaimBytes = 64 << 20
+	// reclaimPartBytes is about the size of one compaction, and reclaimStepBytes of one wait before it.
+	reclaimPartBytes = 16 << 20
+	reclaimStepBytes = 1 << 20
 	// reclaimPause is how long a partition is skipped after a compaction failed or freed less than
-	// expected. The estimate can be too high because it does not count the dead letters in the
-	// spill.
+	// expected. The estimate can be too high because the size of the dead letters in the spill is
+	// unknown.
 	reclaimPause = 10 * time.Minute
 )
 
 // spillReclaimer frees the space of settled payloads in the state. Pebble does that by itself as
-// more data is written, but on a full disk nothing may be written.
+// more data is written, but after a backlog or on a full disk nothing may be written.
 type spillReclaimer struct {
-	state       *storage.State
-	partitions  []*actors.Partition
-	free        func() int64 // bytes on disk
-	logger      *slog.Logger
-	wakeup      chan struct{}
+	state      *storage.State
+	partitions []*actors.Partition
+	free       func() int64 // bytes on disk; -1: unknown
+	// pace blocks until background work may use that many bytes of the disk's time. It returns false
+	// if the node stops.
+	pace   func(bytes int) bool
+	logger *slog.Logger
+	wakeup chan struct{}
+
+	diskFull atomic.Bool // the next check is for a full disk
+	quiet    atomic.Bool // the node hardly writes
+
 	pausedUntil map[repository.PartitionID]time.Time
+	retained    map[repository.PartitionID]int64 // bytes, at the previous check
+	deadLetters map[repository.PartitionID]deadLetterUsage
+}
+
+// deadLetterUsage is the space that a compaction left beyond the retained packets, and the number of
+// dead letters at that time.
+type deadLetterUsage struct {
+	count uint64
+	bytes int64
+}
+
+// bytesOf estimates the space of count dead letters. It assumes that additional ones take none.
+func (d deadLetterUsage) bytesOf(count uint64) int64 {
+	if d.count == 0 {
+		return 0
+	}
+	return int64(float64(d.bytes) * float64(min(count, d.count)) / float64(d.count))
 }
 
 func newSpillReclaimer(state *storage.State, partitions []*actors.Partition, free func() int64, logger *slog.Logger) *spillReclaimer {
 	return &spillReclaimer{
-		state: state, partitions: partitions, free: free, logger: logger,
+		state: state, partitions: partitions, free: free, pace: func(int) bool { return true }, logger: logger,
 		wakeup: make(chan struct{}, 1), pausedUntil: map[repository.PartitionID]time.Time{},
+		retained: map[repository.PartitionID]int64{}, deadLetters: map[repository.PartitionID]deadLetterUsage{},
 	}
 }
 
-// spillUsage is the bytes that a partition's spill occupies, and an upper bound on the bytes that
-// are still needed.
+// spillUsage describes a partition's spill.
 type spillUsage struct {
-	partition repository.PartitionID
-	used      int64
-	needed    int64
+	partition   repository.PartitionID
+	used        int64 // bytes on disk
+	retained    int64 // bytes of the retained packets, including those in the log
+	deadLetters uint64
+	needed      int64 // an estimate of the bytes that a compaction would leave
 }
 
 // reclaimable returns the bytes that a compaction should free.
 func (s *spillUsage) reclaimable() int64 { return s.used - s.needed }
 
-// trigger requests a check of all partitions. It does not block.
+// trigger requests a check of all partitions for a full disk. It does not block.
 func (r *spillReclaimer) trigger() {
+	r.diskFull.Store(true)
+	r.wake()
+}
+
+// reclaimInBackground requests a check of all partitions that gives way to other work. It does not
+// block.
+func (n *node) reclaimInBackground(quiet bool) {
+	if r := n.reclaimer.Load(); r != nil {
+		r.quiet.Store(quiet)
+		r.wake()
+	}
+}
+
+func (r *spillReclaimer) wake() {
 	select {
 	case r.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// watch runs reclaim after each trigger, until ctx ends.
+// watch runs reclaim after each request, until ctx ends.
 func (r *spillReclaimer) watch(ctx context.Context) {
 	for {
 		select {
@@ -64,7 +111,7 @@ func (r *spillReclaimer) watch(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err := r.reclaim(ctx); err != nil && ctx.Err() == nil {
+		if err := r.reclaim(ctx, r.diskFull.Swap(false)); err != nil && ctx.Err() == nil {
 			r.logger.Warn("cannot reclaim disk space from the state", slog.Any("error", err))
 		}
 	}
@@ -72,9 +119,17 @@ func (r *spillReclaimer) watch(ctx context.Context) {
 
 // reclaim compacts the spills that appear to be mostly settled. A compaction also rewrites the
 // other tables that overlap them, so it runs only if there is space for a second copy of all the
-// state's live data.
-func (r *spillReclaimer) reclaim(ctx context.Context) error {
+// state's live data. Unless the disk is full, it skips partitions whose backlog is shrinking fast:
+// it would rewrite payloads that are about to be settled.
+func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
+	minGain := int64(minBusyReclaimBytes)
+	if diskFull || r.quiet.Load() {
+		minGain = minReclaimBytes
+	}
 	needed := r.state.DiskBytes()
+	if needed < minGain {
+		return nil
+	}
 	var candidates []spillUsage
 	for _, p := range r.partitions {
 		s, err := r.measure(p)
@@ -82,24 +137,18 @@ func (r *spillReclaimer) reclaim(ctx context.Context) error {
 			return err
 		}
 		needed -= max(s.reclaimable(), 0)
-		if s.reclaimable() >= max(s.needed, minReclaimBytes) && time.Now().After(r.pausedUntil[s.partition]) {
+		before := r.retained[s.partition]
+		r.retained[s.partition] = s.retained
+		shrinking := before-s.retained > max(before/8, minGain) && s.retained > 0
+		if s.reclaimable() >= max(s.needed, minGain) && (diskFull || !shrinking) && time.Now().After(r.pausedUntil[s.partition]) {
 			candidates = append(candidates, s)
 		}
 	}
-	if needed > r.free()/2 {
+	if free := r.free(); free != -1 && needed > free/2 {
 		return nil
 	}
-	for _, s := range candidates {
-		lower, upper := repository.SpillRange(s.partition)
-		err := r.state.Compact(ctx, lower, upper)
-		var after int64
-		if err == nil {
-			after, err = r.state.EstimateDiskUsage(lower, upper)
-		}
-		if err != nil || after > s.needed+s.reclaimable()/2 {
-			r.pausedUntil[s.partition] = time.Now().Add(reclaimPause)
-		}
-		if err != nil {
+	for i := range candidates {
+		if err := r.reclaimSpill(ctx, &candidates[i], diskFull); err != nil {
 			return err
 		}
 	}
@@ -114,8 +163,45 @@ func (r *spillReclaimer) measure(p *actors.Partition) (s spillUsage, err error) 
 	}
 	err = p.View(func(m *repository.Machine) error {
 		_, bytes := m.Retained()
-		s.needed = int64(bytes)
+		s.retained, s.deadLetters = int64(bytes), m.DeadLetterTotal()
 		return nil
 	})
+	s.needed = s.retained + r.deadLetters[s.partition].bytesOf(s.deadLetters)
 	return s, err
+}
+
+// reclaimSpill compacts one partition's spill and records the result.
+func (r *spillReclaimer) reclaimSpill(ctx context.Context, s *spillUsage, diskFull bool) error {
+	lower, upper := repository.SpillRange(s.partition)
+	err := r.compact(ctx, lower, upper, diskFull)
+	var after int64
+	if err == nil {
+		after, err = r.state.EstimateDiskUsage(lower, upper)
+	}
+	if err != nil || after > s.needed+s.reclaimable()/2 {
+		r.pausedUntil[s.partition] = time.Now().Add(reclaimPause)
+	}
+	if err == nil {
+		r.deadLetters[s.partition] = deadLetterUsage{s.deadLetters, max(after-s.retained, 0)}
+	}
+	return err
+}
+
+// compact compacts a key range in parts, which are paced unless the disk is full.
+func (r *spillReclaimer) compact(ctx context.Context, lower, upper []byte, diskFull bool) error {
+	parts, err := r.state.SplitRange(lower, upper, reclaimPartBytes)
+	if err != nil {
+		return err
+	}
+	for _, part := range parts {
+		for left := part.Bytes; left > 0 && !diskFull && !r.diskFull.Load(); left -= reclaimStepBytes {
+			if !r.pace(int(min(left, reclaimStepBytes))) || ctx.Err() != nil {
+				return context.Canceled
+			}
+		}
+		if err := r.state.Compact(ctx, part.Lower, part.Upper); err != nil {
+			return err
+		}
+	}
+	return nil
 }

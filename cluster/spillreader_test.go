@@ -1,0 +1,68 @@
+package cluster
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A spill reads only the needed bytes, and entries are applied while it waits for the disk.
+func TestSpillReadsBesideTheApplyLoop(t *testing.T) {
+	for _, readErr := range []error{nil, errInjected} { // after an error, the apply loop reads the entry
+		withRig(t, func(r *engineRig) {
+			tracing, m, done := r.traceChunkReads(), r.planner(0), make(chan spillResult, 1)
+			index := m.publish(200_000, byteSpan{100_001, 100_003}, byteSpan{300, 302})
+			tracing.Store(true)
+			resume := make(chan struct{})
+			r.on("read", func() error { <-resume; return readErr })
+			r.applier.requestSpill(&spillRequest{group: r.group(0), upTo: index, done: done})
+			r.equal("reads so far", r.count("read"), 1)
+			m.publish(100)
+			r.equal("ended early", len(done), 0)
+			close(resume)
+			r.must((<-done).err)
+			r.equal("bytes", m.copyOf(index), []byte{100_001 % 256, 100_002 % 256, 300 % 256, 301 % 256})
+			if readErr == nil {
+				r.equal("further reads", r.count("read"), 1)
+			}
+			r.equal("slices in memory", len(r.spillReader.loaded), 0)
+		})
+	}
+}
+
+// busyState admits no payloads while busy is set.
+type busyState struct {
+	StateStore
+	busy atomic.Bool
+}
+
+func (s *busyState) AdmitPayloads(int) bool { return !s.busy.Load() }
+
+func TestSpillGivesWay(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		state := &busyState{StateStore: r.cfg.State}
+		r.cfg.State, r.cfg.GroupLogBytes = state, 10_000
+		m, done := r.planner(0), make(chan spillResult, 1)
+		spill := func(givesWay bool) (ended bool) {
+			index := m.publish(100, byteSpan{0, 100})
+			r.applier.requestSpill(&spillRequest{group: r.group(0), upTo: index, givesWay: givesWay, done: done})
+			time.Sleep(100 * time.Millisecond)
+			synctest.Wait()
+			ended = len(done) == 1
+			r.must((<-done).err)
+			return ended
+		}
+		r.background.reserve(startBackgroundRate / 2)
+		r.equal("an urgent spill ends beside other background work", spill(false), true)
+		r.equal("another spill does", spill(true), false)
+		r.background.reserve(startBackgroundRate / 2)
+		r.group(0).sizes.mu.Lock()
+		r.group(0).sizes.total += 9000 // near the limit
+		r.group(0).sizes.mu.Unlock()
+		r.truncator.updatePressure()
+		r.equal("it does near the log's limit", spill(true), true)
+		state.busy.Store(true)
+		r.equal("a spill ends at once although the state is busy", spill(false), false)
+	})
+}

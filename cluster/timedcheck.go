@@ -1,0 +1,142 @@
+package cluster
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// timedCheckInterval is the time between two timed checks. A check truncates only entries that the
+// previous one has seen, so workers have at least this long to settle a packet before it is copied.
+const timedCheckInterval = 5 * time.Second
+
+// The thresholds of a timed check, as fractions of Config.SettledLogBytes.
+const (
+	quietGrowthDivisor = 1024 // logs that grow less between two checks are quiet
+	minTimedLogDivisor = 4    // smaller logs are not worth a flush of the state
+)
+
+// timedCheck starts a round of the truncator when the logs grow too slowly to trigger one: a
+// backlog is being worked off, or the node has become idle. Its timer runs only after an entry was
+// applied, and until nothing is left to free.
+type timedCheck struct {
+	truncator *truncator
+	timer     *time.Timer
+	armed     atomic.Bool // the timer runs, or the check is due
+	due       atomic.Bool
+	previous  logCensus // owned by the truncator's loop
+}
+
+// logCensus describes the logs of all running replicas at one check.
+type logCensus struct {
+	applied map[*raftGroup]uint64
+	// marked is set if each log has a mark at its end, so that a truncation there is counted exactly.
+	marked bool
+
+	written, retained int64 // bytes
+	// live estimates how many of the retained bytes are still needed.
+	live int64
+	// held is set if a truncation waits for a lagging replica or a snapshot.
+	held bool
+}
+
+func newTimedCheck(t *truncator) *timedCheck {
+	c := &timedCheck{truncator: t}
+	c.timer = time.AfterFunc(time.Hour, func() { c.due.Store(true); t.wake() })
+	c.timer.Stop()
+	return c
+}
+
+// arm schedules a check, unless one is scheduled. It is cheap enough to be called for each entry.
+func (c *timedCheck) arm() {
+	if !c.armed.Load() && c.armed.CompareAndSwap(false, true) {
+		c.timer.Reset(timedCheckInterval)
+	}
+}
+
+// run runs the check if it is due. It returns the truncations to try, and the bytes that their
+// spills may copy.
+func (c *timedCheck) run() (truncations []truncation, budget *int64) {
+	if !c.due.Swap(false) {
+		return nil, nil
+	}
+	c.armed.Store(false) // before the census, so that no entry is missed
+	t, cfg := c.truncator, &c.truncator.engine.cfg
+	before, now := c.previous, c.takeCensus()
+	c.previous = now
+	if now.held {
+		t.retryTruncations()
+	}
+	if now.held || now.differsFrom(&before) {
+		c.arm()
+	}
+	quiet := now.written-before.written <= cfg.SettledLogBytes/quietGrowthDivisor
+	if cfg.OnTimedCheck != nil {
+		cfg.OnTimedCheck(quiet)
+	}
+	// While workers keep up with a steady load, the rounds that its growth triggers are enough.
+	if !now.marked || !before.marked || !quiet && now.retained <= 2*cfg.SettledLogBytes {
+		return nil, nil
+	}
+	return c.plan(&before, &now)
+}
+
+func (c *timedCheck) takeCensus() logCensus {
+	e := c.truncator.engine
+	n := logCensus{applied: map[*raftGroup]uint64{}}
+	for _, g := range e.allGroups() {
+		if g.failure.Load() != nil {
+			continue
+		}
+		retained := g.sizes.retained()
+		n.applied[g] = g.applied.Load()
+		n.written, n.retained = n.written+g.sizes.totalBytes(), n.retained+retained
+		n.held = n.held || g.truncateTo.Load() >= max(g.status.Load().First, 1)
+		if p, ok := g.sm.(SpillPlanner); ok {
+			retained = min(retained, p.LiveBytes())
+		}
+		n.live += retained
+	}
+	if n.marked = n.retained > e.cfg.SettledLogBytes/minTimedLogDivisor; n.marked {
+		for g, applied := range n.applied {
+			n.applied[g] = max(applied, g.sizes.markEnd())
+		}
+	}
+	return n
+}
+
+// differsFrom reports whether an entry was applied between two checks.
+func (n *logCensus) differsFrom(before *logCensus) bool {
+	for g, applied := range n.applied {
+		if applied != before.applied[g] {
+			return true
+		}
+	}
+	return false
+}
+
+// plan returns the truncations of a check, and the budget of their spills.
+//
+// While workers are reducing the live bytes, little is copied: they will soon settle the rest. Once
+// they have stopped and at most an eighth is live, all of it is copied, wherever it is. The groups
+// share the log's files, so even a small log that stays would keep the space of all others.
+func (c *timedCheck) plan(before, now *logCensus) (truncations []truncation, budget *int64) {
+	t := c.truncator
+	budget = t.cheapSpillBudget(false)
+	steady := now.live >= before.live-before.live/8
+	if steady {
+		*budget = min(*t.cheapSpillBudget(true), max(*budget, now.retained/4))
+	}
+	for _, g := range t.engine.allGroups() {
+		upTo := before.applied[g]
+		if upTo > g.truncateTo.Load() && upTo >= g.status.Load().First && g.failure.Load() == nil {
+			truncations = append(truncations, truncation{
+				group: g, upTo: upTo, settledOnly: true, canWait: true, skipSurvey: steady && now.live <= now.retained/8,
+			})
+		}
+	}
+	return truncations, budget
+}
+
+// PaceBackground blocks until background work outside the engine may read or write that many bytes
+// on the disk, at most about 1 MiB. It returns false if the engine stops first.
+func (e *Engine) PaceBackground(bytes int) bool { return e.background.wait(bytes) }
