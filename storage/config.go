@@ -50,6 +50,11 @@ type StateConfig struct {
 	Groups  func() []RaftGroupRange
 	Damaged func(Damage)
 
+	// NextBoundary, if set, returns the first key above key at which a range of payloads begins or
+	// ends, or nil if there is none. A large state keeps such ranges in tables of their own. It is
+	// called from any goroutine, and must not keep key.
+	NextBoundary func(key []byte) []byte
+
 	CacheBytes    int64  // block cache; memory that the memtables do not use adds to it
 	MemTableBytes uint64 // size of one memtable
 	MemTables     int    // commits wait for a flush when this many are unflushed

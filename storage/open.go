@@ -71,6 +71,11 @@ func OpenState(cfg StateConfig) (*State, error) {
 		f.watcher = newDamageWatcher(&cfg, cfg.Dir, f)
 		o.Experimental.CompactionScheduler = f.watcher.compactions
 	}
+	var splitter *tableSplitter
+	if cfg.NextBoundary != nil {
+		splitter = &tableSplitter{nextBoundary: cfg.NextBoundary, minBytes: minSplitStateBytes}
+		o.Experimental.SpanPolicyFunc = splitter.spanPolicy
+	}
 	pacer := newFlushPacer(cfg.FS)
 	o.FS = &pacedFS{FS: &retryFS{FS: o.FS, dir: cfg.Dir, store: "state", log: cfg.Logger}, pacer: pacer}
 	kv, err := openPebble("state", cfg.Dir, o, f)
@@ -78,7 +83,8 @@ func OpenState(cfg StateConfig) (*State, error) {
 		return nil, err
 	}
 	s := NewState(kv, cfg.Logger)
-	s.pacer, s.drainAsync = pacer, true
+	s.pacer, s.splitter, s.drainAsync = pacer, splitter, true
+	splitter.update(kv)
 	return s, nil
 }
 

@@ -34,8 +34,9 @@ type State struct {
 	buffers        writeBuffers
 	freeBatches    freeList[StateBatch] // every applied entry needs a batch
 	pacer          *flushPacer
-	drainAsync     bool // drains run in their own goroutines
-	maxLiveRecords int  // a buffer with this many live records is drained
+	splitter       *tableSplitter // may be nil
+	drainAsync     bool           // drains run in their own goroutines
+	maxLiveRecords int            // a buffer with this many live records is drained
 }
 
 // NewState opens the state stored in kv. The State takes ownership of kv.
@@ -101,6 +102,7 @@ func (s *State) Flush() error {
 	if err != nil {
 		return fmt.Errorf("flush state: %w", err)
 	}
+	s.splitter.update(s.kv)
 	return nil
 }
 

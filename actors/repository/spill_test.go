@@ -203,3 +203,14 @@ func TestSettledForgetsNobody(t *testing.T) {
 		t.Error("the repository that was used last is not in memory any more")
 	}
 }
+
+func TestNextSpillBoundary(t *testing.T) {
+	for key, want := range map[string]string{
+		"": "\x00\x00\x10", "\x00": "\x00\x00\x10", "\x00\x01\x0fx": "\x00\x01\x10", "\x00\x01\x10": "\x00\x01\x11",
+		"\x00\x01\x10x": "\x00\x01\x11", "\x00\xff\x11": "\x01\x00\x10", "\xff\xff\x01": "",
+	} {
+		if got := NextSpillBoundary([]byte(key)); string(got) != want {
+			t.Errorf("after %x: %x, want %x", key, got, want)
+		}
+	}
+}

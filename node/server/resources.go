@@ -4,6 +4,7 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/config"
@@ -94,6 +95,7 @@ func (p resourcePlan) configureLog(c *storage.LogConfig) {
 
 func (p resourcePlan) configureState(c *storage.StateConfig) {
 	c.MemTableBytes, c.MemTables, c.CacheBytes = uint64(p.stateMemTable()), stateMemTables, p.stateCache()
+	c.NextBoundary = repository.NextSpillBoundary
 }
 
 func (p resourcePlan) configureEngine(c *cluster.Config, groups int) {
