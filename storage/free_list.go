@@ -5,7 +5,7 @@ import "sync"
 const (
 	// freeBatchCount is the maximum number of batches in a freeList.
 	freeBatchCount = 4
-	// freeBatchBytes is the largest buffer that a reused log batch or Pebble batch keeps.
+	// freeBatchBytes is the largest buffer that a reused Pebble batch keeps.
 	freeBatchBytes = 8 << 20
 )
 

@@ -39,8 +39,9 @@ func (l *Log) NewBatch() *LogBatch {
 	return b
 }
 
-// Append adds consecutive entries, and copies their data. If the first index already exists, that
-// entry and all later ones are replaced, as raft requires.
+// Append adds consecutive entries. It keeps their data, which must not change until Commit or
+// Discard has returned. If the first index already exists, that entry and all later ones are
+// replaced, as raft requires.
 func (b *LogBatch) Append(g RaftGroupID, entries []Entry) {
 	if len(entries) == 0 || b.err != nil {
 		return
@@ -63,15 +64,11 @@ func (b *LogBatch) Append(g RaftGroupID, entries []Entry) {
 }
 
 func (b *LogBatch) putEntry(g RaftGroupID, d *groupDraft, e *Entry) {
-	c := entryChunk{kind: e.Type, size: uint32(len(e.Data)), term: e.Term, start: d.endBytes}
-	rest := e.Data
-	for n := range chunkCount(len(e.Data)) {
-		part := rest[:min(chunkDataSize, len(rest))]
-		rest = rest[len(part):]
-		key, value := b.kv.Set(entryKeySize, chunkHeaderSize+len(part))
-		putEntryKey(key, g, e.Index, uint32(n))
-		putChunkHeader(value, &c)
-		copy(value[chunkHeaderSize:], part)
+	whole := entryChunk{kind: e.Type, size: uint32(len(e.Data)), term: e.Term, start: d.endBytes, data: e.Data}
+	if kv, ok := b.kv.(entrySetter); ok {
+		kv.setEntry(g, e.Index, whole)
+	} else {
+		b.setChunks(g, e.Index, &whole)
 	}
 	if d.firstAppended == 0 {
 		d.firstAppended = e.Index
@@ -79,6 +76,21 @@ func (b *LogBatch) putEntry(g RaftGroupID, d *groupDraft, e *Entry) {
 	d.appended = append(d.appended, appendedEntry{start: d.endBytes, term: e.Term})
 	d.last = LogPosition{Index: e.Index, Term: e.Term}
 	d.endBytes += storedBytes(len(e.Data))
+}
+
+// entrySetter is a KVBatch that divides entries into chunks by itself.
+type entrySetter interface {
+	// setEntry adds an entry, given as its header and all its data. It keeps the data.
+	setEntry(g RaftGroupID, index uint64, whole entryChunk)
+}
+
+func (b *LogBatch) setChunks(g RaftGroupID, index uint64, whole *entryChunk) {
+	for n := range chunkCount(len(whole.data)) {
+		key, value := b.kv.Set(entryKeySize, chunkHeaderSize+chunkLen(len(whole.data), n))
+		putEntryKey(key, g, index, uint32(n))
+		putChunkHeader(value, whole)
+		copy(value[chunkHeaderSize:], whole.data[n*chunkDataSize:])
+	}
 }
 
 // SetHardState replaces the group's hard state.

@@ -25,12 +25,33 @@ func (l *Log) entries(g RaftGroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
 	if err := errors.Join(b.checkIndex(lo), b.checkIndex(hi-1)); err != nil {
 		return nil, rangeError(err)
 	}
+	if kv, ok := l.kv.(entryReader); ok {
+		return l.readEntries(kv, g, lo, hi, maxBytes)
+	}
 	it, err := l.kv.Iter(entryKey(g, lo, 0), entryKey(g, hi, 0))
 	if err != nil {
 		return nil, err
 	}
 	entries, err := l.collectEntries(it, g, lo, hi, maxBytes)
 	return entries, firstErr(err, it.Close())
+}
+
+// readEntries reads each entry with one call, and none beyond those that it returns.
+func (l *Log) readEntries(kv entryReader, g RaftGroupID, lo, hi, maxBytes uint64) ([]Entry, error) {
+	entries := make([]Entry, 0, min(hi-lo, 64))
+	var total uint64
+	for index := lo; index < hi; index++ {
+		if size, ok := kv.entrySize(g, index); ok && index > lo && total+uint64(size) > maxBytes {
+			break
+		}
+		whole, err := kv.readEntry(g, index)
+		if err != nil {
+			return nil, l.explainEntryError(g, index, err)
+		}
+		total += uint64(whole.size)
+		entries = append(entries, Entry{Index: index, Term: whole.term, Type: whole.kind, Data: whole.data})
+	}
+	return entries, nil
 }
 
 // Salvage returns the data of a damaged entry, with zeros in place of each unreadable chunk. It is

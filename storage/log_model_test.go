@@ -193,7 +193,7 @@ func auditLog(t *testing.T, log *Log, fs *spyFS) {
 		}
 	}
 	for _, b := range l.freeBatches.list {
-		equal(t, "content of a free batch", b.Len()+len(b.smallRecords), 0)
+		equal(t, "content of a free batch", b.Len()+len(b.entries), 0)
 	}
 }
 

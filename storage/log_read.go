@@ -120,6 +120,29 @@ func wrapCorrupt(key []byte, err error) error {
 	return err
 }
 
+// entryReader is a LogKV that reads many chunks of an entry at once. Its errors name the damaged
+// chunk. For a missing entry the error is ErrNotFound.
+type entryReader interface {
+	// readRange appends the bytes [off, end) of an entry's data to dst.
+	readRange(g RaftGroupID, index uint64, off, end int, dst []byte) ([]byte, error)
+	// readEntry returns an entry's header and all its data, which the caller owns.
+	readEntry(g RaftGroupID, index uint64) (entryChunk, error)
+	// entrySize returns the length of an entry's data. It does no IO.
+	entrySize(g RaftGroupID, index uint64) (size uint32, ok bool)
+}
+
+// maxCachedReadBytes is the longest range that ReadAt reads chunk by chunk, through the chunk cache.
+// A longer range shares little of its chunks with other packets.
+const maxCachedReadBytes = chunkDataSize
+
+// explainEntryError returns the error for a failed read of an entryReader.
+func (l *Log) explainEntryError(g RaftGroupID, index uint64, err error) error {
+	if errors.Is(err, ErrNotFound) {
+		return l.explainChunkError(g, index, entryKey(g, index, 0), err)
+	}
+	return err
+}
+
 // ReadAt appends n bytes of an entry's data, starting at off, to dst. It reads only the chunks that
 // contain them. It returns ErrCompacted for a truncated entry, ErrUnavailable for a future entry,
 // and ErrRange for bytes outside the entry.
@@ -129,6 +152,13 @@ func (l *Log) ReadAt(g RaftGroupID, index uint64, off, n int, dst []byte) ([]byt
 	}
 	if off < 0 || n < 0 || uint64(off)+uint64(n) > math.MaxUint32 { // no entry is that long
 		return dst, fmt.Errorf("read group %d index %d: %w: offset %d length %d", g, index, ErrRange, off, n)
+	}
+	if kv, ok := l.kv.(entryReader); ok && n > maxCachedReadBytes {
+		dst, err := kv.readRange(g, index, off, off+n, dst)
+		if err != nil {
+			return dst, fmt.Errorf("read group %d index %d: %w", g, index, l.explainEntryError(g, index, err))
+		}
+		return dst, nil
 	}
 	for end := off + n; ; {
 		grown, err := l.appendChunkRange(g, index, off, end, dst)

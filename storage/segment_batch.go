@@ -4,62 +4,49 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 )
 
-// segmentBatch builds one frame. Chunks are placed directly in the buffer that is written: the
-// leading descriptor goes into the headroom before them, and the trailing one is appended.
+// segmentBatch builds one frame. It only refers to the data of its entries, which is copied once:
+// into the buffers that are written.
 type segmentBatch struct {
-	log          *segmentLog
-	buf          []byte // headroom, then chunks
-	headroom     int
-	ops          []frameOp
-	smallRecords []pendingSmallRecord
-	descriptor   []byte
-	err          error
+	log        *segmentLog
+	ops        []frameOp
+	entries    []entryChunk // header and whole data of each op that has chunks, in order
+	bodyLen    uint64
+	descriptor []byte
+	// chunkStart is space for the address and the head of one chunk, which would otherwise be allocated.
+	chunkStart [chunkAddressSize + chunkOverhead]byte
 }
 
-// pendingSmallRecord is a small record whose key and value the caller of Set has yet to fill in.
-type pendingSmallRecord struct {
-	op         int
-	key, value []byte
-}
-
-const initialHeadroom = 4 << 10
+// chunkAddressSize is the size of the nonce and the offset, which a chunk's checksum starts with.
+const chunkAddressSize = 8 + 4
 
 // NewBatch returns an empty batch. It reuses a free batch if there is one.
-func (l *segmentLog) NewBatch(size int) KVBatch {
+func (l *segmentLog) NewBatch(int) KVBatch {
 	if b := l.freeBatches.get(); b != nil {
 		return b
 	}
-	b := &segmentBatch{log: l, headroom: initialHeadroom}
-	b.buf = make([]byte, b.headroom, b.headroom+max(size, 64<<10))
-	return b
+	return &segmentBatch{log: l}
 }
 
-// Set implements KVBatch. The chunks of an entry must be set consecutively and in order.
+// Set implements KVBatch, for small records. The Log adds entries with setEntry.
 func (b *segmentBatch) Set(keyLen, valueLen int) (key, value []byte) {
-	if keyLen != entryKeySize {
-		p := make([]byte, keyLen+valueLen)
-		key, value = p[:keyLen:keyLen], p[keyLen:]
-		b.smallRecords = append(b.smallRecords, pendingSmallRecord{len(b.ops), key, value})
-		b.ops = append(b.ops, frameOp{kind: opSet})
-		return key, value
-	}
-	b.ops = append(b.ops, frameOp{kind: opEntry, off: uint32(len(b.buf) - b.headroom)})
-	p := b.extend(crcSize + keyLen + valueLen)[crcSize:]
-	return p[:keyLen:keyLen], p[keyLen:]
+	p := make([]byte, keyLen+valueLen)
+	key, value = p[:keyLen:keyLen], p[keyLen:]
+	b.ops = append(b.ops, frameOp{kind: opSet, key: key, value: value})
+	return key, value
 }
 
-// extend appends n uninitialized bytes to the buffer and returns them.
-func (b *segmentBatch) extend(n int) []byte {
-	begin := len(b.buf)
-	if cap(b.buf)-begin < n {
-		grown := make([]byte, begin, max(2*cap(b.buf), begin+n))
-		copy(grown, b.buf)
-		b.buf = grown
-	}
-	b.buf = b.buf[:begin+n]
-	return b.buf[begin:]
+// setEntry implements entrySetter.
+func (b *segmentBatch) setEntry(g RaftGroupID, index uint64, whole entryChunk) {
+	b.addEntry(opEntry, g, index, whole)
+}
+
+func (b *segmentBatch) addEntry(kind byte, g RaftGroupID, index uint64, whole entryChunk) {
+	b.ops = append(b.ops, frameOp{kind: kind, group: g, index: index, size: whole.size, off: uint32(b.bodyLen)})
+	b.entries = append(b.entries, whole)
+	b.bodyLen += storedBytes(len(whole.data))
 }
 
 func (b *segmentBatch) Delete(key []byte) {
@@ -70,7 +57,7 @@ func (b *segmentBatch) DeleteRange(lower, upper []byte) {
 	b.ops = append(b.ops, frameOp{kind: opDeleteRange, key: bytes.Clone(lower), value: bytes.Clone(upper)})
 }
 
-func (b *segmentBatch) Len() int { return len(b.buf) - b.headroom + len(b.ops)*entryOpSize }
+func (b *segmentBatch) Len() int { return int(b.bodyLen) + len(b.ops)*entryOpSize }
 
 // Commit writes the batch as one frame. Commits are serialized.
 func (b *segmentBatch) Commit(sync bool) error {
@@ -83,91 +70,54 @@ func (b *segmentBatch) Commit(sync bool) error {
 
 func (b *segmentBatch) Discard() { b.recycle() }
 
+// maxReusedOps is the most operations that a reused batch keeps space for.
+const maxReusedOps = 1 << 14
+
 func (b *segmentBatch) recycle() {
 	clear(b.ops)
-	clear(b.smallRecords)
-	b.buf, b.ops, b.smallRecords, b.err = b.buf[:b.headroom], b.ops[:0], b.smallRecords[:0], nil
-	if cap(b.buf) <= freeBatchBytes {
+	clear(b.entries)
+	b.ops, b.entries, b.bodyLen = b.ops[:0], b.entries[:0], 0
+	if cap(b.ops) <= maxReusedOps {
 		b.log.freeBatches.put(b)
 	}
 }
 
-// finishOps copies the filled-in small records into their ops, and reduces the ops of an entry's
-// chunks to one.
-func (b *segmentBatch) finishOps() error {
-	for _, s := range b.smallRecords {
-		b.ops[s.op].key, b.ops[s.op].value = s.key, s.value
+// describe completes f, which will be written at f.off, and encodes its descriptor.
+func (b *segmentBatch) describe(f *segmentFrame, nonce uint64) error {
+	if b.bodyLen > maxFrameBytes {
+		return fmt.Errorf("%w: a batch of %d bytes", errLength, b.bodyLen)
 	}
-	kept := b.ops[:0]
-	for i := range b.ops {
-		o := b.ops[i]
-		if o.kind == opEntry {
-			first, err := b.identifyChunk(&o)
-			if err != nil {
-				return err
-			}
-			if !first {
-				continue
-			}
-		}
-		kept = append(kept, o)
-	}
-	clear(b.ops[len(kept):])
-	b.ops = kept
+	f.ops, f.bodyLen = b.ops, uint32(b.bodyLen)
+	b.descriptor = f.appendDescriptor(b.descriptor[:0], nonce)
 	return nil
 }
 
-// identifyChunk sets o's group, index and size from the chunk's key and header. It reports whether
-// the chunk is the first of its entry.
-func (b *segmentBatch) identifyChunk(o *frameOp) (first bool, err error) {
-	p := b.buf[b.headroom+int(o.off)+crcSize:]
-	g, index, ok := parseEntryKey(p[:entryKeySize])
-	if !ok || len(p) < entryKeySize+chunkHeaderSize {
-		return false, fmt.Errorf("%w: key %x", errFrame, p[:entryKeySize])
-	}
-	o.group, o.index = g, index
-	o.size = binary.BigEndian.Uint32(p[entryKeySize+1:])
-	return binary.BigEndian.Uint32(p[entryKeySize-4:]) == 0, nil
-}
-
-// seal adds the checksums and both descriptors, for a frame that will be written at f.off.
-func (b *segmentBatch) seal(f *segmentFrame, nonce uint64) error {
-	f.ops = b.ops
-	if uint64(len(b.buf)-b.headroom) > maxFrameBytes {
-		return fmt.Errorf("%w: a batch of %d bytes", errLength, len(b.buf)-b.headroom)
-	}
-	f.bodyLen = uint32(len(b.buf) - b.headroom)
-	b.descriptor = f.appendDescriptor(b.descriptor[:0], nonce)
-	if len(b.descriptor) > b.headroom {
-		b.growHeadroom(len(b.descriptor))
-	}
-	at := f.bodyOffset()
+// encode appends the described frame to w.
+func (b *segmentBatch) encode(w *blockWriter, f *segmentFrame, nonce uint64) {
+	w.append(b.descriptor)
+	entries := b.entries
 	for i := range b.ops {
 		if o := &b.ops[i]; o.kind <= opRelocated {
-			b.checksumEntry(o, at, nonce)
+			b.encodeEntry(w, o, &entries[0], f.bodyOffset()+int64(o.off), nonce)
+			entries = entries[1:]
 		}
 	}
-	copy(b.buf[b.headroom-len(b.descriptor):], b.descriptor)
-	copy(b.extend(len(b.descriptor)), b.descriptor)
-	return nil
+	w.append(b.descriptor)
 }
 
-func (b *segmentBatch) checksumEntry(o *frameOp, at int64, nonce uint64) {
-	off := int(o.off)
-	for n := range chunkCount(int(o.size)) {
-		end := off + chunkOverhead + chunkLen(int(o.size), n)
-		p := b.buf[b.headroom+off : b.headroom+end]
-		binary.BigEndian.PutUint32(p, chunkCRC(nonce, at+int64(off), p[crcSize:]))
-		off = end
+// encodeEntry appends an entry's chunks, which will be at off. It copies each chunk right after it
+// has summed it, while the chunk is in the processor's cache.
+func (b *segmentBatch) encodeEntry(w *blockWriter, o *frameOp, whole *entryChunk, off int64, nonce uint64) {
+	address, head := b.chunkStart[:chunkAddressSize], b.chunkStart[chunkAddressSize:]
+	binary.BigEndian.PutUint64(address, nonce)
+	putChunkHeader(head[crcSize+entryKeySize:], whole)
+	for n := range chunkCount(len(whole.data)) {
+		data := whole.data[n*chunkDataSize:][:chunkLen(len(whole.data), n)]
+		binary.BigEndian.PutUint32(address[8:], uint32(off+int64(n)*chunkStride))
+		putEntryKey(head[crcSize:], o.group, o.index, uint32(n))
+		crc := crc32.Update(crc32.Checksum(address, castagnoli), castagnoli, head[crcSize:])
+		binary.BigEndian.PutUint32(head, crc32.Update(crc, castagnoli, data))
+		w.append(head)
+		w.append(data)
 	}
 }
-
-func (b *segmentBatch) growHeadroom(n int) {
-	room := 2 * n
-	buf := make([]byte, room+len(b.buf)-b.headroom, room+cap(b.buf))
-	copy(buf[room:], b.buf[b.headroom:])
-	b.buf, b.headroom = buf, room
-}
-
-// frameBytes returns the sealed frame.
-func (b *segmentBatch) frameBytes() []byte { return b.buf[b.headroom-len(b.descriptor):] }

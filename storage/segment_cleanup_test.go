@@ -189,6 +189,7 @@ func TestFileWithAReaderIsNotShrunk(t *testing.T) {
 	noError(t, err)
 	truncateUnsynced(t, l, 1, 2)
 	cleanUpFully(t, l)
-	noError(t, readForRelocation(s, liveEntry{1, 1, p}, make([]byte, storedBytes(60_000))))
+	_, err = readWholeEntry(s, liveEntry{1, 1, p})
+	noError(t, err)
 	kv.unpin(s)
 }

@@ -70,7 +70,9 @@ func TestLargeFrameUsesAnEmptySegment(t *testing.T) {
 	equal(t, "allocated bytes", kv.active().allocated, 128<<10)
 	equal(t, "free batches", len(kv.freeBatches.list), 1)
 	b := kv.NewBatch(0)
-	b.Set(entryKeySize, 8<<20)
+	for range maxReusedOps + 1 {
+		b.Delete(nil)
+	}
 	b.Discard()
 	equal(t, "free batches after a very large one", len(kv.freeBatches.list), 0)
 }

@@ -15,7 +15,7 @@ import (
 // segmentLog implements LogKV with append-only segment files. Memory holds the location of each
 // entry, and the small records (segment_index.go).
 //
-// A commit appends one frame to the newest segment, with one write and at most one sync
+// A commit appends one frame to the newest segment, with at most one sync
 // (segment_format.go). Entries are read from where they were written (segment_read.go).
 //
 // Segments are removed oldest first, so the files on disk are always a suffix of the history, and
@@ -116,9 +116,6 @@ func (l *segmentLog) commit(b *segmentBatch, sync bool) error {
 	if len(b.ops) == 0 {
 		return nil
 	}
-	if err := b.finishOps(); err != nil {
-		return err
-	}
 	err := l.relocateIfBehind(int64(b.Len()))
 	if err == nil {
 		err = l.relocateSmallRecords()
@@ -161,15 +158,17 @@ func (l *segmentLog) writeFrame(b *segmentBatch, sync bool) error {
 	if o, ok := l.sectorFrames.groupsOp(f.seq); ok {
 		b.ops = append(b.ops, o)
 	}
-	if err := b.seal(&f, s.header.nonce); err != nil {
+	if err := b.describe(&f, s.header.nonce); err != nil {
 		return err
 	}
 	s.allocate(f.end(), l.segmentBytes)
 	if err := s.zeroFill(int64(f.off), f.end()); err != nil {
 		return &fileError{"write", s.path, err}
 	}
-	through := writeThrough{segment: s, delayer: l.syncDelayer, enabled: sync && l.durableSeq == l.lastSeq && l.blocks.fitsOneWrite(len(b.frameBytes()))}
-	if err := l.blocks.write(&through, b.frameBytes(), int64(f.off)); err != nil {
+	through := writeThrough{segment: s, delayer: l.syncDelayer, enabled: sync && l.durableSeq == l.lastSeq && l.blocks.fitsOneWrite(int(f.end()-int64(f.off)))}
+	l.blocks.begin(&through, s.parallelWriter(), int64(f.off))
+	b.encode(l.blocks, &f, s.header.nonce)
+	if err := l.blocks.finish(); err != nil {
 		return &fileError{"write", s.path, err}
 	}
 	l.lastSeq = f.seq

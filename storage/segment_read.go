@@ -88,6 +88,10 @@ func readChunk(s *segment, off int64, buf, key []byte) ([]byte, error) {
 	if err := readFull(s, off, buf, key); err != nil {
 		return nil, err
 	}
+	return verifyReadChunk(s, off, buf, key)
+}
+
+func verifyReadChunk(s *segment, off int64, buf, key []byte) ([]byte, error) {
 	value, err := verifyChunk(s.header.nonce, off, buf, key)
 	if err != nil && fileHasLostBlock(s.file, off, int64(len(buf))) {
 		err = errUnreadable

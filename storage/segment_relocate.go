@@ -178,17 +178,14 @@ func (l *segmentLog) readRelocation(limit int64) (*relocation, error) {
 	b := l.NewBatch(0).(*segmentBatch)
 	r := &relocation{batch: b, entries: entries}
 	for _, c := range entries {
-		begin := len(b.buf)
-		o := frameOp{kind: opRelocated, group: c.group, index: c.index, size: c.location.size, off: uint32(begin - b.headroom)}
-		err := readForRelocation(s, c, b.extend(int(storedBytes(int(c.location.size)))))
+		whole, err := readWholeEntry(s, c)
 		switch {
 		case errors.Is(err, ErrCorrupt):
-			b.buf = b.buf[:begin]
-			r.lost = append(r.lost, lostEntry{o, err})
+			r.lost = append(r.lost, lostEntry{frameOp{group: c.group, index: c.index, size: c.location.size}, err})
 		case err != nil:
 			return nil, err
 		default:
-			b.ops = append(b.ops, o)
+			b.addEntry(opRelocated, c.group, c.index, whole)
 		}
 	}
 	return r, nil
@@ -238,12 +235,6 @@ func damageText(err error) []byte {
 	return []byte(strings.ToValidUTF8(text[:min(len(text), 300)], ""))
 }
 
-type liveEntry struct {
-	group    RaftGroupID
-	index    uint64
-	location entryLocation
-}
-
 // liveEntries lists a segment's entries, group by group, until they exceed limit bytes. They are
 // usually their group's first entries, so the loop ends early.
 func (x *segmentIndex) liveEntries(number uint32, limit int64) (all []liveEntry) {
@@ -258,21 +249,4 @@ func (x *segmentIndex) liveEntries(number uint32, limit int64) (all []liveEntry)
 		}
 	}
 	return all
-}
-
-// readForRelocation reads an entry's chunks into buf and verifies them. Sealing the new frame
-// recomputes their checksums.
-func readForRelocation(s *segment, c liveEntry, buf []byte) error {
-	if err := readFull(s, int64(c.location.off), buf, entryKey(c.group, c.index, 0)); err != nil {
-		return err
-	}
-	for n := range chunkCount(int(c.location.size)) {
-		key := entryKey(c.group, c.index, uint32(n))
-		at := n * chunkStride
-		p := buf[at : at+chunkOverhead+chunkLen(int(c.location.size), n)]
-		if _, err := verifyChunk(s.header.nonce, int64(c.location.off)+int64(at), p, key); err != nil {
-			return fmt.Errorf("carry: %w", corruptLog(key, err))
-		}
-	}
-	return nil
 }

@@ -10,44 +10,123 @@ import (
 // blockSize is the unit and alignment of writes. Every disk accepts it for direct IO.
 const blockSize = 4096
 
-// maxWriteBytes limits the size of one write.
-const maxWriteBytes = 1 << 20
+const (
+	// maxWriteBytes limits the size of one write. A longer frame is written in parts.
+	maxWriteBytes = 2 << 20
+	// maxPartsInFlight is the number of parts that may be written or filled at the same time.
+	maxPartsInFlight = 3
+)
 
 // blockWriter appends data in whole blocks. It pads the last block with zeros, and the next write
 // rewrites that block, as the page cache would. The old bytes are rewritten unchanged, so they
 // survive even if the block is torn.
+//
+// A frame is one call of begin, calls of append, and one call of finish. The parts of a long frame
+// can be written by goroutines while the next part is filled. They may then reach the disk in any
+// order, as unsynced blocks always may. A frame of one part starts no goroutine.
 type blockWriter struct {
-	buf        []byte // aligned; starts with the data of the last, partial block
-	partialLen int    // length of that data
+	buf  []byte // aligned; the part that is being filled
+	used int    // bytes in buf; between frames, those of the last, partial block
+
+	to       io.WriterAt
+	parallel io.WriterAt // nil: the parts are written one after the other
+	off      int64       // of buf in the file
+	err      error       // the frame's first error
+
+	written  chan writtenPart
+	inFlight int
+	free     [][]byte // further buffers, allocated when first needed
+}
+
+// writtenPart is the result of a write in a goroutine.
+type writtenPart struct {
+	buf []byte
+	err error
 }
 
 func newBlockWriter(size int64) *blockWriter {
 	n := int(min(max(size, 16*blockSize), maxWriteBytes)) &^ (blockSize - 1)
+	return &blockWriter{buf: alignedBuffer(n), written: make(chan writtenPart, maxPartsInFlight)}
+}
+
+func alignedBuffer(n int) []byte {
 	b := make([]byte, n+blockSize)
 	skip := -int(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) & (blockSize - 1)
-	return &blockWriter{buf: b[skip : skip+n]}
+	return b[skip : skip+n]
 }
 
 // fitsOneWrite reports whether n more bytes need only one write.
-func (w *blockWriter) fitsOneWrite(n int) bool { return w.partialLen+n <= len(w.buf) }
+func (w *blockWriter) fitsOneWrite(n int) bool { return w.used+n <= len(w.buf) }
 
 // reset makes the next write start at a block boundary.
-func (w *blockWriter) reset() { w.partialLen = 0 }
+func (w *blockWriter) reset() { w.used = 0 }
 
-// write writes p at off, which must be the end of the previous write.
-func (w *blockWriter) write(to io.WriterAt, p []byte, off int64) error {
-	for len(p) > 0 {
-		n := copy(w.buf[w.partialLen:], p)
-		used := w.partialLen + n
-		filled := (used + blockSize - 1) &^ (blockSize - 1)
-		clear(w.buf[used:filled])
-		if _, err := to.WriteAt(w.buf[:filled], off-int64(w.partialLen)); err != nil {
-			return err
+// begin starts a frame at off, which must be the end of the previous one. If parallel is not nil, it
+// writes to the same file as to, and is safe for concurrent use.
+func (w *blockWriter) begin(to, parallel io.WriterAt, off int64) {
+	w.to, w.parallel, w.off, w.err = to, parallel, off-int64(w.used), nil
+}
+
+// append adds p to the frame. After an error, which finish returns, it starts no further write.
+func (w *blockWriter) append(p []byte) {
+	for len(p) > 0 && w.err == nil {
+		if w.used == len(w.buf) {
+			w.writeFullPart()
 		}
-		off, p = off+int64(n), p[n:]
-		w.partialLen = copy(w.buf, w.buf[used&^(blockSize-1):used])
+		n := copy(w.buf[w.used:], p)
+		w.used, p = w.used+n, p[n:]
 	}
-	return nil
+}
+
+func (w *blockWriter) writeFullPart() {
+	buf, off := w.buf, w.off
+	w.off, w.used = off+int64(len(buf)), 0
+	if w.parallel == nil {
+		_, w.err = w.to.WriteAt(buf, off)
+		return
+	}
+	go func(to io.WriterAt) {
+		_, err := to.WriteAt(buf, off)
+		w.written <- writtenPart{buf, err}
+	}(w.parallel)
+	if w.inFlight++; w.inFlight == maxPartsInFlight {
+		w.awaitPart()
+	}
+	if n := len(w.free) - 1; n >= 0 {
+		w.buf, w.free = w.free[n], w.free[:n]
+	} else {
+		w.buf = alignedBuffer(len(buf))
+	}
+}
+
+func (w *blockWriter) awaitPart() {
+	part := <-w.written
+	w.inFlight--
+	w.free, w.err = append(w.free, part.buf), firstErr(w.err, part.err)
+}
+
+// finish writes the frame's last part, and waits for all others.
+func (w *blockWriter) finish() error {
+	if w.err == nil && w.used > 0 {
+		filled := (w.used + blockSize - 1) &^ (blockSize - 1)
+		clear(w.buf[w.used:filled])
+		_, w.err = w.to.WriteAt(w.buf[:filled], w.off)
+		w.used = copy(w.buf, w.buf[w.used&^(blockSize-1):w.used])
+	}
+	for w.inFlight > 0 {
+		w.awaitPart()
+	}
+	w.to, w.parallel = nil, nil
+	return w.err
+}
+
+// parallelWriter returns the file for concurrent writes, or nil. It returns the direct file once
+// that is known to work, because the fallback in WriteAt is not safe for concurrent use.
+func (s *segment) parallelWriter() io.WriterAt {
+	if s.direct == nil || s.end.Load() == firstFrameOffset {
+		return nil
+	}
+	return s.direct
 }
 
 // WriteAt writes whole blocks, with direct IO if possible. The log is rarely read, and allocating a

@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -47,7 +49,9 @@ func TestBlockWriter(t *testing.T) {
 			}
 			off := int64(len(want))
 			want = append(want, p...)
-			if err := w.write(c, p, off); err != nil {
+			w.begin(c, nil, off)
+			w.append(p)
+			if err := w.finish(); err != nil {
 				t.Fatal(err)
 			}
 			c.end = int64(len(want))
@@ -146,4 +150,76 @@ func TestWriteThatTheFileSystemRefuses(t *testing.T) {
 	if err := s.release(); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// gatedFile is an in-memory file. Each write waits for a value from gate, and fails with it.
+type gatedFile struct {
+	gate    chan error
+	waiting atomic.Int32
+	data    []byte
+}
+
+func (f *gatedFile) WriteAt(p []byte, off int64) (int, error) {
+	f.waiting.Add(1)
+	defer f.waiting.Add(-1)
+	if err := <-f.gate; err != nil {
+		return 0, err
+	}
+	return copy(f.data[off:], p), nil
+}
+
+// The parts of a long frame are filled while earlier ones are written, up to a limit. The frame is
+// finished only when no write is left, and the failure of any part fails it.
+func TestPartsAreWrittenInParallel(t *testing.T) {
+	const parts = 6
+	for failing := range parts + 1 { // the last round has no failure
+		synctest.Test(t, func(t *testing.T) {
+			w := newBlockWriter(1)
+			want := noiseOf(1, parts*len(w.buf)-100)
+			f := &gatedFile{gate: make(chan error), data: make([]byte, len(want)+100)}
+			finished := make(chan error, 1)
+			go func() {
+				w.begin(f, f, 0)
+				w.append(want)
+				finished <- w.finish()
+			}()
+			synctest.Wait()
+			equal(t, "writes at the same time", f.waiting.Load(), maxPartsInFlight)
+			var wantErr error
+			for n := 0; f.waiting.Load() > 0; n++ {
+				equal(t, "finished during a write", len(finished), 0)
+				if n == failing {
+					wantErr = syscall.EIO
+					f.gate <- wantErr
+				} else {
+					f.gate <- nil
+				}
+				synctest.Wait()
+			}
+			isError(t, "finish", <-finished, wantErr)
+			equal(t, "content matches", bytes.Equal(f.data[:len(want)], want), wantErr == nil)
+		})
+	}
+}
+
+// Frames of many parts, between small ones, are intact on a real disk, in new and in recycled files.
+func TestLongFramesOnDisk(t *testing.T) {
+	c := DefaultLogConfig(t.TempDir())
+	c.Logger, c.SegmentBytes = quiet, 1<<20
+	l, err := OpenLog(c)
+	noError(t, err)
+	sizes := []int{10, 400_000, 1, 65_000, 300_001}
+	for round := range uint64(6) {
+		truncateUnsynced(t, l, 1, 5*round)
+		for _, size := range sizes {
+			appendSized(t, l, 1, 1, size)
+		}
+	}
+	noError(t, l.Close())
+	l, err = OpenLog(c)
+	noError(t, err)
+	for i, size := range sizes {
+		wantEntry(t, l, 1, uint64(26+i), size)
+	}
+	noError(t, l.Close())
 }

@@ -14,7 +14,7 @@ const (
 	zeroFillStep = 256 << 10
 )
 
-var zeros = newBlockWriter(zeroFillStep).buf
+var zeros = alignedBuffer(zeroFillStep)
 
 // zeroFill writes zeros ahead of a small frame. A file system records whether each allocated block
 // was ever written, and the sync after the first write must also write that metadata. Zero-filling
