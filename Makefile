@@ -108,7 +108,7 @@ batches: ## Redraw docs/batches.svg and batches-latency.svg: throughput and late
 	bash internal/docs/batches.sh
 
 .PHONY: compare versus engine compare-test
-compare: ## Compare Waystation with NATS JetStream at 1 KiB and 10 KiB; ARGS="--fastest --sizes 100KiB,1MiB" runs one variant of each at other sizes
+compare: ## Compare Waystation with NATS JetStream at 1 KiB and 10 KiB; ARGS="--fastest --sizes 100KiB,1MiB" runs only the fastest variants, at other sizes
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	go build -o "$$dir/loadtest" ./loadtest && (cd loadtest/compare && go build -o "$$dir/compare" .) && \
 	"$$dir/compare" --loadtest "$$dir/loadtest" --build "$(VERSION)" $(ARGS)

@@ -35,7 +35,7 @@ func TestWorkIsDone(t *testing.T) {
 		nodes  int
 		fsync  bool
 		size   packetSize
-	}{{load.Async, 1, false, kib}, {load.Atomic, 3, true, kib}, {load.Fast, 1, true, kib}, {load.Fast, 1, false, mib}} {
+	}{{load.Async, 1, false, kib}, {load.Atomic, 3, true, kib}, {load.Fast, 1, true, kib}, {load.Async, 1, false, mib}} {
 		t.Run(fmt.Sprint(c.method, " of ", c.size), func(t *testing.T) {
 			dir := t.TempDir()
 			t.Setenv("TMPDIR", dir)

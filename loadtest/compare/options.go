@@ -19,8 +19,7 @@ type options struct {
 	warmup          time.Duration
 	duration        time.Duration
 	sizes           []packetSize
-	// fastest selects one variant of each system: Waystation's fastest, and JetStream's fastest
-	// without fsync.
+	// fastest selects only Waystation's fastest variant, and JetStream's fastest without fsync.
 	fastest bool
 	// only selects the rows to measure; nil selects all.
 	only *regexp.Regexp
@@ -48,7 +47,7 @@ func parse(args []string, out io.Writer) (options, error) {
 		o.sizes, err = parseSizes(s)
 		return err
 	})
-	fs.BoolVar(&o.fastest, "fastest", false, "measure only Waystation with producer positions, and JetStream's fast ingest without fsync")
+	fs.BoolVar(&o.fastest, "fastest", false, "measure only Waystation with producer positions, and JetStream's fast ingest without fsync (above 10 KiB also async)")
 	fs.Func("only", "measure only the rows that match `REGEXP`, such as 'publish/3' or 'work/1/NATS'", func(s string) (err error) {
 		o.only, err = regexp.Compile(s)
 		return err

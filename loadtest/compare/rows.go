@@ -92,7 +92,7 @@ func jetStreamRows(o *options, s setting) (all []*row) {
 			continue
 		}
 		streams := o.streamsFor(s.nodes, fsync == fsyncAlways, s.workers)
-		for _, method := range methods(s.workers || o.fastest, fsync == fsyncAlways) {
+		for _, method := range methods(s.size, s.workers || o.fastest, fsync == fsyncAlways) {
 			all = append(all, &row{
 				setting: s, system: systemNATS, method: fmt.Sprintf("%s, %s", method, plural(streams, "stream")), fsync: fsync,
 				measure: func(ctx context.Context) (load.Result, error) {
@@ -112,12 +112,15 @@ func plural(n int, noun string) string {
 }
 
 // methods returns all publish methods, or only the fastest.
-func methods(onlyFastest, fsync bool) []load.Method {
+func methods(size packetSize, onlyFastest, fsync bool) []load.Method {
 	switch {
 	case !onlyFastest:
 		return []load.Method{load.Async, load.Atomic, load.Fast}
 	case fsync:
 		return []load.Method{load.Atomic}
+	case size > 10*kib:
+		// With large packets a receipt for each costs little, and either method can be faster.
+		return []load.Method{load.Async, load.Fast}
 	}
 	return []load.Method{load.Fast}
 }
