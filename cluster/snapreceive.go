@@ -131,7 +131,7 @@ func (e *Engine) stageSnapshot(gr *raftGroup, body io.Reader) error {
 			err = gr.stoppedErr()
 		}
 		if err != nil {
-			return errors.Join(err, stage.Discard())
+			return errors.Join(err, stage.DiscardInSteps(logCleaner{e}.AfterRemoval))
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -41,6 +42,8 @@ type pebbleStage struct {
 	done    bool
 	table   *sstable.Writer
 	summary stageSummary
+	// onRealDisk means that shrinkFile can reach the tables.
+	onRealDisk bool
 }
 
 func (p *pebbleKV) NewStage(g RaftGroupID) (KVStage, error) {
@@ -92,6 +95,7 @@ func (t *pebbleStage) ensureTable(n int) error {
 	if err != nil {
 		return err
 	}
+	t.onRealDisk = file.Fd() != vfs.InvalidFd
 	// Sync while writing: one large sync at the end would delay all other syncs.
 	file = vfs.NewSyncingFile(file, vfs.SyncingFileOptions{BytesPerSync: 512 << 10})
 	t.table = sstable.NewWriter(objstorageprovider.NewFileWritable(file), t.kv.writerOptions)
@@ -153,6 +157,32 @@ func (t *pebbleStage) Discard() error {
 		return ErrClosed
 	}
 	return t.kv.DropStage(t.group)
+}
+
+// removeTables stops an unsealed stage and removes its finished tables step by step, until after
+// returns false or a removal fails. It leaves a sealed stage alone, whose tables may already be
+// linked into the database.
+func (t *pebbleStage) removeTables(after func(bytes int64, took time.Duration) bool) {
+	s := &t.kv.stages
+	s.mu.Lock()
+	unsealed := s.open[t.group] == t
+	s.mu.Unlock()
+	if !unsealed {
+		return
+	}
+	t.stop()
+	for n, size := range t.summary.tableSizes {
+		for rest := int64(size); rest > 0; {
+			begin, left := time.Now(), int64(0)
+			if t.onRealDisk {
+				left = min(rest, shrinkFile(t.tablePath(n), maxRemovalStep))
+			}
+			if left == 0 && s.fs.Remove(t.tablePath(n)) != nil || !after(rest-left, time.Since(begin)) {
+				return
+			}
+			rest = left
+		}
+	}
 }
 
 // stop aborts a stage that is being dropped.

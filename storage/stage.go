@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"fmt"
+	"time"
 )
 
 // Stage collects a group's records outside the state, until State.Install replaces the group's
@@ -69,6 +70,16 @@ func (t *Stage) Discard() error {
 		return fmt.Errorf("discard stage: %w", err)
 	}
 	return nil
+}
+
+// DiscardInSteps is Discard for a stage that may hold gigabytes. It frees the files of an unsealed
+// stage in small steps, and calls after as CleanupPacer.AfterRemoval is called. Once after has
+// returned false, the rest is freed at once.
+func (t *Stage) DiscardInSteps(after func(bytes int64, took time.Duration) bool) error {
+	if kv, ok := t.kv.(*pebbleStage); ok {
+		kv.removeTables(after)
+	}
+	return t.Discard()
 }
 
 // Install atomically replaces all keys in [lower, upper) with the group's sealed stage, and drops

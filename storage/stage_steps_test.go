@@ -1,0 +1,91 @@
+package storage
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+func TestStageIsDiscardedInSteps(t *testing.T) {
+	c := DefaultStateConfig(t.TempDir())
+	c.Logger = slog.New(slog.DiscardHandler)
+	s, err := OpenState(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = s.Close() }()
+	kv := s.kv.(*pebbleKV)
+	kv.maxStageFileBytes = stageFileSlack + maxRemovalStep + 1<<20
+	dir := kv.stages.groupDir(5)
+
+	var steps int
+	err = fill(t, s, 5, 1000).DiscardInSteps(func(bytes int64, _ time.Duration) bool { // one finished table
+		_, err := os.Stat(filepath.Join(dir, "000001.sst"))
+		if steps++; bytes > maxRemovalStep || (err == nil) != (steps == 1) {
+			t.Errorf("step %d frees %d bytes; the table: %v", steps, bytes, err)
+		}
+		return true
+	})
+	if _, statErr := os.Stat(dir); err != nil || steps != 2 || !os.IsNotExist(statErr) {
+		t.Errorf("%d steps, error %v; the folder: %v", steps, err, statErr)
+	}
+
+	sealed := fill(t, s, 5, 1)
+	if err := sealed.Seal(); err != nil {
+		t.Fatal(err)
+	}
+	err = sealed.DiscardInSteps(func(int64, time.Duration) bool { t.Error("a sealed table was cut"); return true })
+	if err != nil || s.Staged(5) {
+		t.Errorf("error %v; staged: %v", err, s.Staged(5))
+	}
+}
+
+// stageWriteBackFS records the most that was written to a staged table between two syncs.
+type stageWriteBackFS struct {
+	vfs.FS
+	most int
+}
+
+func (f *stageWriteBackFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	file, err := f.FS.Create(name, c)
+	if err != nil || !strings.Contains(name, stageDir) {
+		return file, err
+	}
+	return &stageWriteBackFile{File: file, fs: f}, nil
+}
+
+type stageWriteBackFile struct {
+	vfs.File
+	fs       *stageWriteBackFS
+	unsynced int
+}
+
+func (f *stageWriteBackFile) Write(p []byte) (int, error) {
+	f.unsynced += len(p)
+	f.fs.most = max(f.fs.most, f.unsynced)
+	return f.File.Write(p)
+}
+
+func (f *stageWriteBackFile) SyncData() error {
+	f.unsynced = 0
+	return f.File.SyncData()
+}
+
+// One large sync at the end of a table would delay the log's commits.
+func TestStageIsWrittenBackInSteps(t *testing.T) {
+	fs := &stageWriteBackFS{FS: vfs.NewMem()}
+	s, kv := stateOn(t, fs)
+	defer func() { _ = s.Close() }()
+	kv.maxStageFileBytes = stageFileBytes
+	if err := fill(t, s, 5, 600).Seal(); err != nil {
+		t.Fatal(err)
+	}
+	if fs.most == 0 || fs.most > 2<<20 {
+		t.Errorf("%d bytes were written between two syncs", fs.most)
+	}
+}
