@@ -127,8 +127,10 @@ type snapshotWriter struct {
 	turn    chan struct{} // buffered for the receiver's frameSnapTurn
 	result  chan error
 
-	mu  sync.Mutex // guards writes, which two goroutines make
-	buf []byte
+	// writing has capacity 1 and guards writes, which two goroutines make. A write blocks while the
+	// receiver pauses, and waiting for a mutex meanwhile would stop the clock of a synctest bubble.
+	writing chan struct{}
+	buf     []byte
 
 	chunk []byte
 	size  int64
@@ -139,7 +141,10 @@ type snapshotWriter struct {
 }
 
 func newSnapshotWriter(p *peer, conn net.Conn) *snapshotWriter {
-	w := &snapshotWriter{p: p, conn: conn, turn: make(chan struct{}, 1), result: make(chan error, 1), chunk: make([]byte, 0, chunkBytes)}
+	w := &snapshotWriter{
+		p: p, conn: conn, turn: make(chan struct{}, 1), result: make(chan error, 1),
+		writing: make(chan struct{}, 1), chunk: make([]byte, 0, chunkBytes),
+	}
 	w.ctx, w.cancel = context.WithCancel(p.ctx)
 	w.helpers.Go(w.readResult)
 	w.helpers.Go(w.keepAlive)
@@ -245,8 +250,8 @@ func (w *snapshotWriter) flush() error {
 }
 
 func (w *snapshotWriter) writeFrame(kind frameKind, body []byte) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	w.writing <- struct{}{}
+	defer func() { <-w.writing }()
 	w.buf = appendFrame(w.buf[:0], kind, body...)
 	if err := w.conn.SetWriteDeadline(time.Now().Add(w.p.t.cfg.SnapshotStall)); err != nil {
 		return err

@@ -59,6 +59,21 @@ func TestWithdrawnSnapshotFreesTheTurn(t *testing.T) {
 	})
 }
 
+// In a bubble, time must pass while a receiver gives way to other work and the sender is blocked.
+func TestReceiverMayPause(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		a := w.piped(1, nil)
+		w.piped(2, func(c *Config) {
+			c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, body io.Reader) error {
+				<-time.After(5 * time.Second)
+				_, err := io.Copy(io.Discard, body)
+				return err
+			}
+		})
+		equal(t, "result", "<nil>", <-sendSnap(a, 2, bytesOf(make([]byte, 4*chunkBytes))))
+	})
+}
+
 // A build without turns reads the header first, and has its own wording for being busy.
 func TestBusyReceiverWithoutTurns(t *testing.T) {
 	w := newWorld(t)
