@@ -55,6 +55,7 @@ type spiller struct {
 	// plan, if set, receives the ranges to copy, and nothing is read or written.
 	plan func(index uint64, from, to uint32)
 	runs int // examined so far
+	run  run // findRun's result
 }
 
 func (s *spiller) entryBytes(from, to uint32) ([]byte, error) {
@@ -105,14 +106,33 @@ func (s *spiller) spillRuns() error {
 }
 
 func (s *spiller) spillRun(r *repo, rank Rank, first, last Seq) error {
+	x, err := s.findRun(r, rank, first, last)
+	if err != nil || x == nil {
+		return err
+	}
+	return s.copyRun(x, x.indexAbove(r.ranks[rank].first-1))
+}
+
+// findRun returns what is left of a run of the entry, or nil. It tries the key under which the run
+// was published first, because an iteration also reads the runs after it.
+func (s *spiller) findRun(r *repo, rank Rank, first, last Seq) (*run, error) {
 	m := s.m
+	if !r.allInline() {
+		v, ok, err := m.state.Get(m.keyRun(r.id, rank, last))
+		if err != nil {
+			return nil, err
+		}
+		if ok && s.run.decode(v) == nil && s.run.index == s.index { // the iteration reports damage
+			return &s.run, nil
+		}
+	}
 	for w := m.iterateRuns(r, nil, rank, max(first, r.ranks[rank].first)); ; {
 		x, err := w.next()
 		if err != nil || x == nil || x.first() > last {
-			return err
+			return nil, err
 		}
 		if x.index == s.index {
-			return s.copyRun(x, x.indexAbove(r.ranks[rank].first-1))
+			return x, nil
 		}
 	}
 }
