@@ -53,6 +53,7 @@ type Delivery struct {
 	hasCRC bool
 	lease  time.Duration
 	age    time.Duration // time from the grant to the delivery's arrival
+	extra  bool          // the packet uses no credit at the relay
 }
 
 // SetResult sets the result that the relay stores with the packet if the handler returns nil.

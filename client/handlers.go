@@ -105,6 +105,10 @@ func (w *worker) runLane(l *leasedLane) {
 		if n == 0 || !w.mayStart() || !w.passesIsolation(l) {
 			return
 		}
+		if w.holdsHandlerTooLong(l) {
+			w.releaseRest(l)
+			return
+		}
 		if !w.cfg.batches {
 			n = 1
 		} else if w.cfg.maxPackets > 0 {
@@ -158,6 +162,10 @@ func (w *worker) runHandler(ctx context.Context, l *leasedLane, c *handlerCall) 
 			w.mu.Lock()
 		}
 		w.running--
+		if !l.isStale(c.batch[0]) {
+			l.handled += n
+			l.handlerTime += w.now() - c.startedAt
+		}
 		w.packetsEnded += n
 		w.unsentSettlements += w.ledger.finish(l, list...)
 		if left := len(c.batch) - n; left > 0 {

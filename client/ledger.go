@@ -49,6 +49,9 @@ type leasedLane struct {
 	mayRegain     bool        // lost on an earlier stream, so the relay may redeliver the grant
 	awaitsRenewal bool        // the lease may have expired in transit: nothing runs until it is renewed
 
+	handled     int           // packets of the newest grant that handlers have finished
+	handlerTime time.Duration // the time that they took
+
 	leaseDuration time.Duration
 	expiresAt     time.Duration   // the earliest time at which the relay may expire the lease
 	renewAt       time.Duration   // when to send the next renewal
@@ -114,6 +117,11 @@ func (l *leasedLane) take(n int) []*Delivery {
 	return l.running
 }
 
+// sentSettlement returns the index of the oldest sent settlement with this sequence, or -1.
+func (l *leasedLane) sentSettlement(sequence uint64) int {
+	return slices.IndexFunc(l.settlements, func(s settlement) bool { return s.sequence == sequence && s.sent })
+}
+
 // isStale reports whether d's lease was lost or replaced.
 func (l *leasedLane) isStale(d *Delivery) bool { return d.LeaseToken != l.token || l.lost }
 
@@ -168,6 +176,7 @@ func (ld *leaseLedger) beginGrant(now time.Duration, l *leasedLane, d *Delivery)
 			ld.loseLease(l) // the relay has ended the previous grant
 		}
 		l.token, l.failed = d.LeaseToken, false
+		l.handled, l.handlerTime = 0, 0
 	}
 	l.ctx, l.cancel = nil, nil // the previous context is already canceled
 	l.lost, l.mayRegain = false, false
@@ -267,7 +276,7 @@ func (ld *leaseLedger) markDirty(l *leasedLane) {
 // token and, if the answer is final, its event. After a retriable error the settlement is sent
 // again.
 func (ld *leaseLedger) onSettlementResult(now time.Duration, l *leasedLane, sequence uint64, err *Error) (token uint64, event *WorkEvent, ended bool) {
-	at := slices.IndexFunc(l.settlements, func(s settlement) bool { return s.sequence == sequence && s.sent })
+	at := l.sentSettlement(sequence)
 	if at < 0 {
 		return 0, nil, false
 	}

@@ -87,7 +87,7 @@ func (w *worker) usefulCredit() int {
 		if l.running != nil {
 			idleHandlers--
 			if !l.lost { // a lost lease no longer uses credit at the relay
-				held += len(l.running) + len(l.queue)
+				held += creditUsed(l.running) + creditUsed(l.queue)
 			}
 		}
 	}
@@ -99,7 +99,7 @@ func (w *worker) usefulCredit() int {
 		free = min(free, 1)
 	}
 	if l := w.readAhead.isolatedLane; l != nil { // new deliveries would be returned at once, and then delivered again
-		held += len(l.queue)
+		held += creditUsed(l.queue)
 		free = 0
 	}
 	if w.cfg.batches {

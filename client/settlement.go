@@ -12,9 +12,10 @@ type settlementOutcome uint8
 
 // The values match the protobuf enum Outcome.
 const (
-	outcomeDone  settlementOutcome = 1
-	outcomeRetry settlementOutcome = 2
-	outcomeDead  settlementOutcome = 3
+	outcomeDone    settlementOutcome = 1
+	outcomeRetry   settlementOutcome = 2
+	outcomeDead    settlementOutcome = 3
+	outcomeRelease settlementOutcome = 4
 )
 
 type settlement struct {

@@ -41,6 +41,8 @@ type workConfig struct {
 	adaptive       bool
 	minConcurrency int  // with adaptive, concurrency is the maximum
 	batches        bool // set by WorkBatch
+	largeLeases    bool // a lease may exceed maxBatch
+	extraPackets   bool // it may do so without credit
 }
 
 func defaultWorkConfig(group string) workConfig {
@@ -52,6 +54,8 @@ const defaultBatch = 32
 
 // applyDefaults fills in the settings whose defaults depend on other settings.
 func (c *workConfig) applyDefaults() {
+	c.largeLeases = !c.batches && c.maxBatch == 0
+	c.extraPackets = c.largeLeases && c.credit == 0 && !c.limitsByCredit()
 	if c.batches && c.maxBatch == 0 {
 		c.maxBatch = defaultBatch
 	}
@@ -65,6 +69,11 @@ func (c *workConfig) applyDefaults() {
 		c.maxBatch = min(max(c.credit/c.concurrency, 1), defaultBatch)
 	}
 	c.id = workerID(c.name)
+}
+
+// limitsByCredit reports whether an option relies on the credit to limit the worker's packets.
+func (c *workConfig) limitsByCredit() bool {
+	return c.slowStart || c.adaptive || c.breaker != nil || c.rateLimit != nil || c.maxPackets > 0
 }
 
 // listedName is the name under which the relay lists the worker.
@@ -116,11 +125,17 @@ func WithConcurrency(n int) WorkOption { return func(c *workConfig) { c.concurre
 
 // WithCredit sets how many packets the worker holds at most, running or waiting for a handler. The
 // default is 4 × concurrency, and with [Client.WorkBatch] 2 × concurrency × max batch.
+//
+// The default of [Client.Work] does not count the extra packets of large leases: see [WithMaxBatch].
 func WithCredit(packets int) WorkOption { return func(c *workConfig) { c.credit = packets } }
 
 // WithMaxBatch limits how many packets of one repository are delivered under one lease. With
 // [Client.WorkBatch] the default is 32. With [Client.Work] it is credit / concurrency, at most 32,
 // so that one long backlog cannot use up the credit while other handlers are idle.
+//
+// Without this option, a repository with a backlog gets larger leases from [Client.Work] while the
+// handlers are fast: as many packets as they handle in half a second, up to the group's setting.
+// With [WithCredit], or an option that lowers the credit, such a lease uses only spare credit.
 func WithMaxBatch(packets int) WorkOption { return func(c *workConfig) { c.maxBatch = packets } }
 
 // WithLease sets how long a lease lasts without a renewal: 1 s to 12 h. The default is the group's

@@ -48,7 +48,7 @@ func (d *parsedDelivery) parse(message []byte) (err error) {
 		return err
 	}
 	d.Sequence, d.Attempt, d.LeaseToken, d.lease = v.Sequence, v.Attempt, v.LeaseToken, millis(int64(v.LeaseMs))
-	d.Redelivered, d.RedriveOf, d.Suspect = v.Redelivered, v.RedriveOf, v.Suspect
+	d.Redelivered, d.RedriveOf, d.Suspect, d.extra = v.Redelivered, v.RedriveOf, v.Suspect, v.Extra
 	d.FirstSequence = cmp.Or(v.FirstSequence, v.RedriveOf, v.Sequence)
 	return d.parsePacket(v.Packet)
 }
@@ -143,12 +143,13 @@ func (w *worker) handleResponse(resp *workResponse) {
 		}
 		repo := l.repo // read first: onSettlementResult may recycle the lane
 		refusal := errorFromView(a.Error)
+		released := l.isReleasing(a.Sequence) // no handler has seen the packet
 		token, event, ended := w.ledger.onSettlementResult(now, l, a.Sequence, refusal)
 		if event != nil {
 			events = append(events, event.withAnswer(a.Dead, errorOf(refusal)))
 		}
 		switch {
-		case ended && observed:
+		case ended && observed && !released:
 			notices = append(notices, settledNotice{repo, a.Sequence, token, errorOf(refusal)})
 		case !ended && token != 0:
 			w.unsentSettlements++

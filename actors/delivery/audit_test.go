@@ -17,7 +17,7 @@ func (d *deliveryHarness) auditDelivery() {
 	idle := !d.applying() && !slices.ContainsFunc(d.taps, func(p *partitionTap) bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return len(p.barriers)+len(p.commands.calls)+len(p.grants.calls) > 0
+		return len(p.barriers)+len(p.commands.calls)+len(p.grants.calls)+len(p.settles.calls) > 0
 	})
 	led := 0
 	for _, k := range d.service.leaders {

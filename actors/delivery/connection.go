@@ -138,7 +138,7 @@ func (h *Connection) Return(list []LeaseRef) {
 		l.advance(cb)
 		l.mu.Unlock()
 		l.s.mu.Lock()
-		l.s.releaseCredit(l, freed, unseen)
+		l.s.releaseCredit(l, freed, min(unseen, freed)) // no Ask has paid for extra packets
 		l.s.mu.Unlock()
 	}
 }

@@ -21,6 +21,14 @@ type handout struct {
 	redelivered bool
 }
 
+// credit is how much of the worker's credit the packet uses.
+func (x *handout) credit() int {
+	if x.item.Extra {
+		return 0
+	}
+	return 1
+}
+
 // Take appends up to limit deliveries to dst. It may read from the disk, but does not wait for
 // packets to arrive. The caller owns the packets' bytes.
 func (h *Connection) Take(limit int, dst []Delivery) []Delivery {
@@ -44,19 +52,21 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 	}
 	dst = slices.Grow(dst, len(list))
 	slab := make([]byte, 0, size)
-	first := len(dst)
+	unreadable := 0 // without extra packets, for which no Ask has paid
 	var t metric.Tally
 	nowMs := time.Now().UnixMilli()
 	var ended *openLease // the last lease with an unreadable packet
 	for i := range list {
 		x := &list[i]
 		if x.l == ended {
+			unreadable += x.credit()
 			continue // released together with the packets after the unreadable one
 		}
 		n := len(slab)
 		data, err := x.l.leader.partition.Payload(x.item.Ref, slab)
 		if err != nil {
 			ended = x.l
+			unreadable += x.credit()
 			h.s.settleUnreadable(x, err)
 			continue
 		}
@@ -64,14 +74,14 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 		dst = append(dst, Delivery{
 			Repo: x.l.repo, Seq: x.item.Seq, Token: x.l.token, Attempt: x.attempt, LeaseMs: x.l.leaseMs,
 			ExpiresMs: x.expiresMs, AcceptedMs: x.item.AcceptedMs, Redelivered: x.redelivered, RedriveOf: x.item.RedriveOf,
-			Suspect: x.at == 0 && x.l.suspect, FirstSeq: x.item.FirstSeq,
+			Suspect: x.at == 0 && x.l.suspect, FirstSeq: x.item.FirstSeq, Extra: x.item.Extra,
 			Packet: data[n:len(data):len(data)],
 		})
 		t.Add(time.Duration(nowMs-x.item.AcceptedMs) * time.Millisecond)
 	}
 	h.s.g.deliveryTimes.Add(&t)
-	if len(dst)-first < len(list) {
-		h.s.refundUnreadable(h, len(list)-(len(dst)-first))
+	if ended != nil {
+		h.s.refundUnreadable(h, unreadable)
 	}
 	return dst
 }
@@ -153,7 +163,7 @@ func (s *session) settleUnreadable(x *handout, err error) {
 	l.mu.Unlock()
 	s.mu.Lock()
 	s.credit.Release(freed)
-	s.refundAsk(l.requester, unseen)
+	s.refundAsk(l.requester, min(unseen, freed))
 	s.mu.Unlock()
 	s.requestGrants(cb)
 	cb.submit()

@@ -55,7 +55,7 @@ func (pl *partitionLeader) grantEarly(cb *commandBatch, w *readyWindow, term uin
 			pl.finishLane(w, lane, dropLane, 0)
 			return
 		}
-		s.addCountedGrant(cb, &pickedLane{pl, w, lane, term}, requester, n, leaseMs, n > 1)
+		s.addCountedGrant(cb, &pickedLane{pl, w, lane, term}, requester, grantSize{n, n}, leaseMs, n > 1)
 	}
 }
 

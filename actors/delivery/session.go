@@ -24,16 +24,19 @@ import (
 //     (dispatch.go). Sessions pick for themselves, so there is no central
 //     dispatcher that all packets would queue for.
 //  3. Grant. Each picked lane becomes a grant command. Only Apply creates a lease,
-//     so a stale window can waste a command but cannot lease a lane twice.
+//     so a stale window can waste a command but cannot lease a lane twice. The
+//     grant's size follows the lane's backlog and the worker's speed
+//     (worker_speed.go).
 //  4. Hand out. The partition loop posts the result to the session's inbox. The
 //     pump registers the lease, queues it and signals the connection. Take reads
 //     the payloads on the caller's goroutine, so a slow disk or worker delays
 //     neither the partition loop nor other sessions.
 //  5. Settle. Settlements arrive in any order, but a lane's cursor moves only over
 //     a prefix. The lease's batch holds them until they form one, and has one
-//     settle command in flight at a time. Credit is freed when a settlement
-//     arrives, so the next grant shares an entry with it. The worker gets its
-//     reply only after Apply.
+//     settle command in flight at a time; only the last one of a lane with more
+//     packets does not wait. Credit is freed when a settlement arrives, so the
+//     next grant shares an entry with it. The worker gets its reply only after
+//     Apply.
 //  6. End. A lease ends with its last settlement, a failure, a release or its
 //     expiry. A disconnect ends no lease whose packets the worker has seen,
 //     because the worker may still be processing them.
@@ -65,6 +68,8 @@ type session struct {
 	credit         lease.Credit
 	leaseMs        uint32
 	maxBatch       uint32
+	largeLeases    bool
+	extraPackets   bool
 	weight         uint32
 	draining       bool
 	grantsInFlight int
@@ -103,6 +108,7 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) (redelivered int) {
 	}
 	s.conn, s.draining = h, false
 	s.leaseMs, s.maxBatch, s.weight = cfg.LeaseMs, cfg.MaxBatch, cfg.Weight
+	s.largeLeases, s.extraPackets = cfg.LargeLeases, cfg.ExtraPackets
 	s.credit, s.onDemand = lease.Credit{}, onDemandCredit{enabled: cfg.OnDemand}
 	s.credit.SetLimit(min(int(cfg.Credit), s.g.service.cfg.MaxCredit))
 	s.queue = s.queue[:0]
@@ -237,7 +243,7 @@ func (s *session) leasedPackets() (n int) {
 	defer s.mu.Unlock()
 	for l := s.leases; l != nil; l = l.next {
 		l.mu.Lock()
-		n += l.batch.Held()
+		n += l.batch.Held() + l.batch.HeldExtra()
 		l.mu.Unlock()
 	}
 	return n

@@ -19,6 +19,14 @@ func (a *onDemandCredit) returnOpen() bool {
 	return a.returned > 0
 }
 
+// freeCredit returns how much credit can be reserved. The caller holds s.mu.
+func (s *session) freeCredit() int {
+	if s.onDemand.enabled {
+		return s.onDemand.open
+	}
+	return s.credit.Free()
+}
+
 // reserve reserves up to limit of the session's credit. The caller holds s.mu.
 func (s *session) reserve(limit int) (n int) {
 	if !s.onDemand.enabled {

@@ -31,7 +31,7 @@ func (s *session) requestGrants(cb *commandBatch) {
 	cb.preferOwnRepos(s)
 	for {
 		s.mu.Lock()
-		budget, batch, leaseMs, requester := 0, s.batchSize(), s.leaseMs, s.conn
+		budget, sizes, leaseMs, requester := 0, s.grantSizes(), s.leaseMs, s.conn
 		if s.conn != nil && !s.draining {
 			budget = s.reserve(s.g.service.cfg.MaxCredit)
 		}
@@ -56,7 +56,7 @@ func (s *session) requestGrants(cb *commandBatch) {
 			for i+n < len(cb.picked) && cb.picked[i+n].leader == cb.picked[i].leader {
 				n++
 			}
-			left = s.grantPicked(cb, cb.picked[i:i+n], requester, left, batch, leaseMs)
+			left = s.grantPicked(cb, cb.picked[i:i+n], requester, left, sizes, leaseMs, len(cb.picked)-i-n)
 			i += n
 		}
 		s.unreserve(requester, left)
@@ -92,8 +92,9 @@ func (s *session) passOnWakeup() {
 
 // grantPicked adds the grants for picks, which are of one partition, and returns the remaining
 // credit. It reads the lanes first, so that a grant reserves no more credit than it needs and a
-// leased lane costs no command.
-func (s *session) grantPicked(cb *commandBatch, picks []pickedLane, requester *Connection, credit int, batch, leaseMs uint32) (left int) {
+// leased lane costs no command. laterPicks is the number of picked lanes in other partitions that
+// still need credit.
+func (s *session) grantPicked(cb *commandBatch, picks []pickedLane, requester *Connection, credit int, sizes lease.Sizes, leaseMs uint32, laterPicks int) (left int) {
 	pl, now := picks[0].leader, s.g.service.cfg.NowMs()
 	cb.previews = cb.previews[:0]
 	err := pl.partition.View(func(m *repository.Machine) error {
@@ -114,10 +115,10 @@ func (s *session) grantPicked(cb *commandBatch, picks []pickedLane, requester *C
 			s.returnTurn(p.lane.Rank)
 			continue
 		case cb.previews[next].waiting > 0:
-			n := min(int(batch), cb.previews[next].waiting, credit)
+			n := sizes.Credit(cb.previews[next].waiting, credit, len(picks)-next-1+laterPicks+max(int(s.readyLanes()), 0))
 			credit -= n
 			cb.averagePackets += n - cb.averagePackets>>4
-			s.addGrant(cb, p, requester, n, leaseMs, cb.previews[next].mixedRanks)
+			s.addGrant(cb, p, requester, grantSize{n, sizes.Packets(n)}, leaseMs, cb.previews[next].mixedRanks)
 			continue
 		}
 		s.returnTurn(p.lane.Rank)
@@ -163,9 +164,9 @@ func (s *session) continueLane(cb *commandBatch, l *openLease) {
 	}
 	pl := l.leader
 	s.mu.Lock()
-	n, leaseMs, requester := 0, s.leaseMs, s.conn
+	n, sizes, leaseMs, requester := 0, s.grantSizes(), s.leaseMs, s.conn
 	if s.conn != nil && !s.draining {
-		n = s.reserve(int(s.batchSize()))
+		n = s.reserve(sizes.Credit(sizes.Large, s.freeCredit(), 0))
 	}
 	s.reserved += n
 	s.mu.Unlock()
@@ -196,10 +197,14 @@ func (s *session) continueLane(cb *commandBatch, l *openLease) {
 		s.wake() // the pump may have found no credit while it was reserved here
 		return
 	}
-	s.addGrant(cb, &pickedLane{pl, w, lane, term}, requester, n, leaseMs, l.hasOtherRanks)
+	s.addGrant(cb, &pickedLane{pl, w, lane, term}, requester, grantSize{n, sizes.Packets(n)}, leaseMs, l.hasOtherRanks)
 }
 
-func (s *session) addGrant(cb *commandBatch, p *pickedLane, requester *Connection, n int, leaseMs uint32, inTurn bool) {
+// grantSize is the credit that is reserved for a grant, and the grant's limit. Packets beyond the
+// credit are extra packets.
+type grantSize struct{ credit, packets int }
+
+func (s *session) addGrant(cb *commandBatch, p *pickedLane, requester *Connection, n grantSize, leaseMs uint32, inTurn bool) {
 	s.refs.Add(1)
 	s.mu.Lock()
 	s.grantsInFlight++
@@ -208,14 +213,14 @@ func (s *session) addGrant(cb *commandBatch, p *pickedLane, requester *Connectio
 }
 
 // addCountedGrant is addGrant for a caller that has already incremented grantsInFlight and refs.
-func (s *session) addCountedGrant(cb *commandBatch, p *pickedLane, requester *Connection, n int, leaseMs uint32, inTurn bool) {
+func (s *session) addCountedGrant(cb *commandBatch, p *pickedLane, requester *Connection, n grantSize, leaseMs uint32, inTurn bool) {
 	op := s.g.service.newGrantOp()
 	op.requester = requester
-	op.s, op.leader, op.w, op.lane, op.term, op.reserved = s, p.leader, p.w, p.lane, p.term, n
+	op.s, op.leader, op.w, op.lane, op.term, op.reserved = s, p.leader, p.w, p.lane, p.term, n.credit
 	op.atMs = time.Now().UnixMilli()
 	op.cmd = repository.Grant{
 		Group: s.g.id, Repo: nocopy.Bytes(p.lane.Repo), Session: nocopy.Bytes(s.name), Worker: s.label.Load(),
-		MaxPackets: uint32(n), MaxBytes: s.g.service.cfg.GrantBytes, LeaseMs: leaseMs, InTurn: inTurn,
+		MaxPackets: uint32(n.packets), MaxBytes: s.g.service.cfg.GrantBytes, LeaseMs: leaseMs, InTurn: inTurn,
 	}
 	cb.grants = append(cb.grants, op)
 }
@@ -266,8 +271,10 @@ func (op *grantOp) finish(cb *commandBatch) {
 	defer s.unref()
 	defer op.recycle()
 	var l *openLease
+	unused := max(op.reserved-len(op.res.Packets), 0)
 	if op.err == nil && op.res.Code == repository.OK {
 		l = newLease(s, pl, op.lane.Repo, op.cmd.LeaseMs, &op.res)
+		l.batch.MarkExtra(max(len(op.res.Packets)-op.reserved, 0))
 		l.promisedMs = op.atMs + int64(op.cmd.LeaseMs)
 		if !pl.registerLease(l, op.term) {
 			l = nil // the term has ended, and the next leader loads the lease
@@ -285,8 +292,8 @@ func (op *grantOp) finish(cb *commandBatch) {
 		s.refundTokens(op.reserved)
 		return
 	}
-	s.credit.Release(op.reserved - len(op.res.Packets))
-	s.refundAsk(op.requester, op.reserved-len(op.res.Packets))
+	s.credit.Release(unused)
+	s.refundAsk(op.requester, unused)
 	s.linkLease(l)
 	l.requester = op.requester
 	h := s.conn
@@ -305,7 +312,7 @@ func (op *grantOp) finish(cb *commandBatch) {
 		s.queue = append(s.queue, l)
 	}
 	s.mu.Unlock()
-	s.refundTokens(op.reserved - len(op.res.Packets))
+	s.refundTokens(unused)
 	holds.confirm()
 	if h != nil && !h.pull && holds == nil { // a pull waits for all its grants, and the pump signals it
 		h.signal()

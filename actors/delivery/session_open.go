@@ -21,6 +21,11 @@ type SessionConfig struct {
 	LeaseMs uint32
 	// MaxBatch bounds the packets of one grant. 0 means the group's setting.
 	MaxBatch uint32
+	// LargeLeases lets a fast worker's grants exceed MaxBatch, up to the group's setting, with credit
+	// that no other lane needs.
+	LargeLeases bool
+	// ExtraPackets, with LargeLeases, lets them do so without credit too.
+	ExtraPackets bool
 	// Credit is how many packets the worker holds at once. 0 means one batch.
 	Credit uint32
 	// Weight is the worker's share under the weighted strategy. 0 means 1.

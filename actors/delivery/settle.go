@@ -109,6 +109,9 @@ func (g *consumerGroup) settle(s *session, list []Settlement, done func([]Settle
 			continue
 		}
 		l.mu.Lock()
+		if l.laneHasMore { // the next grant would otherwise wait for two more entries
+			l.batch.Overtake()
+		}
 		l.advance(cb)
 		again := l.laneHasMore && l.batch.StepCompletesLease()
 		l.mu.Unlock()
@@ -163,14 +166,14 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 		unseen -= l.batch.Undelivered()
 	}
 	l.mu.Unlock()
-	if freed > 0 {
+	if freed > 0 || verdict == lease.Accepted { // an extra packet frees no credit
 		if s == nil { // a call without a session also shows that the worker is alive
 			l.s.recordMessageTime()
 		}
 		l.s.mu.Lock()
 		l.s.credit.ReleaseExpired()
 		l.s.credit.Release(freed)
-		l.s.refundAsk(l.requester, unseen)
+		l.s.refundAsk(l.requester, min(unseen, freed))
 		l.s.mu.Unlock()
 	}
 	switch verdict {

@@ -109,7 +109,7 @@ func (op *settleOp) finishStep(cb *commandBatch) {
 	l.mu.Lock()
 	if !l.batch.IsCurrentStep(op.step) {
 		l.mu.Unlock()
-		return // the step was abandoned, and its settlements are answered
+		return // the step was abandoned: its settlements are answered, or wait for a later step
 	}
 	if refusal == nil {
 		settled, t := op.finishApplied(cb)

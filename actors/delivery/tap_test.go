@@ -18,6 +18,7 @@ type partitionTap struct {
 	rounds   int           // barriers asked for
 	commands callGate
 	grants   callGate
+	settles  callGate
 	spoil    func(data []byte, err error) ([]byte, error)
 	viewErr  error
 	change   func(*repository.Settle) // for the next settlement
@@ -101,6 +102,9 @@ func (p *partitionTap) holdCommands() (release func()) { return p.hold(&p.comman
 // holdGrants lets no grant reach the partition.
 func (p *partitionTap) holdGrants() (release func()) { return p.hold(&p.grants) }
 
+// holdNextSettle keeps the next settlement from the partition, and lets later ones pass.
+func (p *partitionTap) holdNextSettle() (release func()) { return p.hold(&p.settles) }
+
 // Command is the partition's, unless it is held or refused.
 func (p *partitionTap) Command(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
 	p.mu.Lock()
@@ -167,7 +171,12 @@ func (p *partitionTap) Settle(s *repository.Settle, done func(repository.SettleO
 	p.mu.Lock()
 	change := p.change
 	p.change = nil
+	kept := p.settles.keep(func() { p.Partition.Settle(s, done) })
+	p.settles.on = false
 	p.mu.Unlock()
+	if kept {
+		return
+	}
 	if change != nil {
 		change(s)
 	}

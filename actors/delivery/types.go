@@ -29,6 +29,8 @@ type Delivery struct {
 	FirstSeq repository.Seq
 	// Suspect is set if every earlier attempt ended without a settlement.
 	Suspect bool
+	// Extra is set if the packet does not use the worker's credit.
+	Extra bool
 	// Packet is the packet's protobuf bytes as sent. The receiver owns them.
 	Packet []byte
 }

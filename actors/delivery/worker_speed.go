@@ -18,6 +18,7 @@ const batchLeaseDivisor = 4
 type workerSpeed struct {
 	mu sync.Mutex
 	lease.SpeedEstimator
+	large lease.LargeLeaseLimit
 }
 
 // batchSize returns the packet limit of the worker's next grant. The caller holds s.mu.
@@ -26,6 +27,19 @@ func (s *session) batchSize() uint32 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return uint32(v.BatchSize(time.Duration(s.leaseMs)*time.Millisecond/batchLeaseDivisor, int(s.maxBatch)))
+}
+
+// grantSizes returns the limits of the worker's next grants. The caller holds s.mu.
+func (s *session) grantSizes() lease.Sizes {
+	batch := int(s.batchSize())
+	if !s.largeLeases || batch < int(s.maxBatch) {
+		return lease.Sizes{Batch: batch, Large: batch}
+	}
+	c, v := s.g.cfg.Load(), &s.worker.speed
+	extra := s.extraPackets && c.RateLimit == 0 && c.WorkerRate == 0 // rate limits take their tokens with the credit
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.large.Sizes(batch, int(c.MaxBatch), extra)
 }
 
 // recordSpeed records the processing time of packets that were just settled. A redelivered lease
@@ -51,4 +65,5 @@ func (l *openLease) recordSpeed(now time.Duration, settled []lease.LeasedPacket,
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.Add(n, now-since)
+	v.large.Add(n, l.batch.DoneBytes(), now-since)
 }

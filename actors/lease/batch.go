@@ -13,6 +13,8 @@ type LeasedPacket struct {
 	repository.GrantedPacket
 	// DeliveredAt is when the packet was delivered, on the caller's clock.
 	DeliveredAt time.Duration
+	// Extra is true if the packet was granted without credit.
+	Extra bool
 
 	done        bool // settled as done; Batch.durableEnd says whether that is durable
 	creditFreed bool
@@ -51,6 +53,14 @@ func (b *Batch[T]) Reset(items []repository.GrantedPacket) {
 	*b = Batch[T]{items: make([]LeasedPacket, len(items)), stopIndex: len(items), failIndex: -1}
 	for i := range items {
 		b.items[i].GrantedPacket = items[i]
+	}
+}
+
+// MarkExtra marks the first n packets as granted without credit. The others keep the lease's credit
+// in use until it is nearly settled. Call it right after Reset.
+func (b *Batch[T]) MarkExtra(n int) {
+	for i := range b.items[:n] {
+		b.items[i].Extra, b.items[i].creditFreed = true, true
 	}
 }
 
@@ -102,6 +112,24 @@ func (b *Batch[T]) Done() (n int, since time.Duration) {
 	return b.durableEnd, b.items[0].DeliveredAt
 }
 
+// DoneBytes returns the size of the durably done prefix.
+func (b *Batch[T]) DoneBytes() (n int) {
+	for i := range b.items[:b.durableEnd] {
+		n += int(b.items[i].Ref.Length)
+	}
+	return n
+}
+
+// HeldExtra returns the number of extra packets that the worker has still to settle.
+func (b *Batch[T]) HeldExtra() (n int) {
+	for i := b.durableEnd; i < b.stopIndex && b.items[i].Extra && b.canDeliver(); i++ {
+		if !b.items[i].done {
+			n++
+		}
+	}
+	return n
+}
+
 // Held returns the number of packets that still use the worker's credit.
 func (b *Batch[T]) Held() (n int) {
 	for i := b.durableEnd; i < len(b.items); i++ {
@@ -113,10 +141,11 @@ func (b *Batch[T]) Held() (n int) {
 }
 
 // Rewind makes NextDelivery return all unsettled packets again, for a worker that has reconnected
-// and may have missed them. They use credit again; held is their number.
+// and may have missed them. They all use credit, extra ones too; held is their number.
 func (b *Batch[T]) Rewind() (held int) {
 	b.delivered = b.durableEnd
 	for i := b.durableEnd; i < b.stopIndex && b.canDeliver(); i++ {
+		b.items[i].Extra = false
 		if !b.items[i].done {
 			b.items[i].creditFreed = false
 			held++
@@ -151,7 +180,7 @@ func (b *Batch[T]) Resume(first repository.Seq) (held int) {
 	b.durableEnd, _ = b.find(first)
 	b.delivered, b.stopIndex = max(b.delivered, b.durableEnd), len(b.items)
 	for i := b.durableEnd; i < len(b.items); i++ {
-		b.items[i].creditFreed = false
+		b.items[i].creditFreed, b.items[i].Extra = false, false
 		held++
 	}
 	return held

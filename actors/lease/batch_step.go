@@ -59,6 +59,22 @@ func (b *Batch[T]) NextStep() (s Step, ok bool) {
 	return s, true
 }
 
+// Overtake abandons the step in flight if all later packets are done too, so that NextStep returns
+// a step that completes the lease without waiting for it. That step repeats the abandoned one, so
+// Apply may get them in either order, or only the new one. Overtake does nothing if there are
+// results, which would be written twice.
+func (b *Batch[T]) Overtake() {
+	if !b.stepInFlight || b.stepEnd == len(b.items) || b.stopIndex < len(b.items) {
+		return
+	}
+	for i := len(b.items) - 1; i >= b.durableEnd; i-- {
+		if !b.items[i].done || len(b.items[i].result) > 0 {
+			return
+		}
+	}
+	b.stepInFlight = false
+}
+
 // donePrefix returns the end of the done items that the next step can settle within maxStepBytes.
 func (b *Batch[T]) donePrefix() (to int) {
 	size := 0
@@ -75,7 +91,7 @@ func (b *Batch[T]) donePrefix() (to int) {
 func (b *Batch[T]) StepInFlight() bool { return b.stepInFlight }
 
 // IsCurrentStep reports whether the step with this ID is still in flight. If End or Suspend has cancelled
-// it, its tickets are already answered.
+// it, its tickets are already answered. After Overtake, the next step answers them.
 func (b *Batch[T]) IsCurrentStep(id uint32) bool { return b.stepInFlight && b.stepID == id }
 
 // StepCompletesLease reports whether the step in flight ends the lease with every packet done.

@@ -16,6 +16,8 @@
 //   - [Credit] (credit.go) takes a worker's reservations and releases, and returns how many more
 //     packets it may get.
 //   - [SpeedEstimator] (speed.go) takes settlement times, and returns a worker's batch size.
+//   - [LargeLeaseLimit] (large_lease.go) takes the same times, and returns how far a grant for a lane
+//     with a backlog may exceed that size.
 //   - [AdaptiveRate] (adaptive_rate.go) takes settlement times and failures, and returns a worker's
 //     rate limit.
 //   - [Batch] (batch*.go) takes one lease's settlements in any order, and returns each [Step] to
@@ -27,7 +29,7 @@
 //
 //   - Guard each value with a lock: no type is safe for concurrent use.
 //   - Propose each Step from [Batch.NextStep]. Report its outcome with [Batch.StepApplied] or
-//     [Batch.StepFailed] before asking for the next one.
+//     [Batch.StepFailed] before asking for the next one, unless [Batch.Overtake] has abandoned it.
 //   - Return each lane taken from a ReadyWindow with [ReadyWindow.Put], [ReadyWindow.Drop] or
 //     [ReadyWindow.DropUntil].
 //   - Call [ReadyWindow.BeginPage] before reading a page of the ready index, and [ReadyWindow.EndPage]

@@ -14,8 +14,8 @@ type DeliveryView struct {
 	Redelivered bool
 	// RedriveOf and FirstSequence are as in Delivery; omitted if 0.
 	RedriveOf, FirstSequence uint64
-	// Suspect is as in Delivery.
-	Suspect bool
+	// Suspect and Extra are as in Delivery.
+	Suspect, Extra bool
 	// AddCRC writes CRC as the packet's content_crc32c, for packets that were sent without one. The
 	// packet's own checksum takes precedence.
 	AddCRC bool
@@ -49,7 +49,7 @@ func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 	expires, accepted := protoTimestamp(d.LeaseExpiresMs), protoTimestamp(d.AcceptedMs)
 	size := sizeUint(d.Sequence) + sizeUint(uint64(d.Attempt)) + sizeUint(d.LeaseToken) +
 		sizeUint(uint64(d.LeaseMs)) + sizeTime(expires) + sizeBool(d.Redelivered) + sizeTime(accepted) + sizeUint(d.RedriveOf) + sizeBool(d.Suspect) +
-		sizeUint(d.FirstSequence) + sizeLen(sizeEmbedded(d.Packet, d.AddCRC))
+		sizeUint(d.FirstSequence) + sizeBool(d.Extra) + sizeLen(sizeEmbedded(d.Packet, d.AddCRC))
 	b = appendLen(b, 1<<3|byte(bytes), size)
 	b = appendUint(b, 2<<3|byte(varint), d.Sequence)
 	b = appendUint(b, 3<<3|byte(varint), uint64(d.Attempt))
@@ -61,6 +61,7 @@ func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 	b = appendUint(b, 9<<3|byte(varint), d.RedriveOf)
 	b = appendBool(b, 10<<3|byte(varint), d.Suspect)
 	b = appendUint(b, 11<<3|byte(varint), d.FirstSequence)
+	b = appendBool(b, 12<<3|byte(varint), d.Extra)
 	return appendPacketHead(b, d.Packet, d.AddCRC, d.CRC)
 }
 

@@ -44,6 +44,8 @@ func (d *DeliveryView) parse(message []byte) (expires, accepted protoTime, err e
 			d.Suspect = s.value != 0
 		case 11<<3 | varint:
 			d.FirstSequence = s.value
+		case 12<<3 | varint:
+			d.Extra = s.value != 0
 		}
 	}
 	if !ok || s.malformed {

@@ -75,6 +75,6 @@ func DeliveryView(d *delivery.Delivery) wire.DeliveryView {
 	return wire.DeliveryView{
 		Packet: d.Packet, Sequence: uint64(d.Seq), LeaseToken: uint64(d.Token), Attempt: d.Attempt, LeaseMs: d.LeaseMs,
 		LeaseExpiresMs: d.ExpiresMs, AcceptedMs: d.AcceptedMs, Redelivered: d.Redelivered, RedriveOf: uint64(d.RedriveOf),
-		Suspect: d.Suspect, FirstSequence: uint64(d.FirstSeq),
+		Suspect: d.Suspect, FirstSequence: uint64(d.FirstSeq), Extra: d.Extra,
 	}
 }

@@ -91,6 +91,7 @@ func (w *workStream) open() (*waystationv1.WorkRequest, error) {
 	cfg := delivery.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Credit: credit,
 		Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), MustExist: o.GetExistingGroup(),
+		LargeLeases: o.GetLargeLeases(), ExtraPackets: o.GetExtraPackets() && o.GetLargeMessages(), // sizeProbe counts packets by their credit
 		Description: &delivery.WorkerDescription{
 			Name: o.GetName(), Version: o.GetVersion(), Weight: o.GetWeight(), Metadata: o.GetMetadata(), HeartbeatMs: o.GetHeartbeatMs(),
 		},

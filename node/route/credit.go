@@ -173,7 +173,7 @@ func (s *routedSession) applyCreditReport(x *subSession, returned int, ready boo
 // false if the worker holds the packet or has settled it, or if the lease has ended. The caller
 // holds s.mu.
 func (s *routedSession) admitDelivery(x *subSession, d *delivery.Delivery, now time.Time) bool {
-	if !d.Redelivered && x.lent > 0 {
+	if !d.Redelivered && !d.Extra && x.lent > 0 {
 		x.lent--
 		s.lent--
 	}

@@ -62,6 +62,7 @@ func (v *Service) deliver(_ any, stream grpc.ServerStream) error {
 	session, err := v.r.openLocal(stream.Context(), delivery.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Anonymous: o.GetAnonymous(), OnDemand: true,
 		KnownGroup: true, Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(),
+		LargeLeases: o.GetLargeLeases(), ExtraPackets: o.GetExtraPackets(),
 	})
 	if err != nil {
 		return statusOf(err)

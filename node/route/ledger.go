@@ -100,8 +100,8 @@ func (rec *leaseRecord) find(seq repository.Seq) (at int, known bool) {
 // lease here would free its credit and give the worker more packets than it asked for.
 func (rec *leaseRecord) extend(now time.Time) { rec.expiredBy = now.Add(2*rec.duration + time.Second) }
 
-// addDelivery counts a delivery as held. It returns false if the packet is already recorded or its
-// lease has ended.
+// addDelivery records a delivery, and counts it as held unless it is an extra packet. It returns
+// false if the packet is already recorded or its lease has ended.
 func (l *leaseLedger) addDelivery(d *delivery.Delivery, now time.Time) bool {
 	rec := l.lookupOrAdd(leaseKey{d.Repo, d.Token})
 	if rec.ended {
@@ -111,9 +111,11 @@ func (l *leaseLedger) addDelivery(d *delivery.Delivery, now time.Time) bool {
 	if known {
 		return false
 	}
-	rec.packets = slices.Insert(rec.packets, at, packetRecord{seq: d.Seq, held: true})
-	rec.held++
-	l.held++
+	rec.packets = slices.Insert(rec.packets, at, packetRecord{seq: d.Seq, held: !d.Extra})
+	if !d.Extra {
+		rec.held++
+		l.held++
+	}
 	rec.duration = time.Duration(d.LeaseMs) * time.Millisecond // the record may stem from a settlement, which has no duration
 	rec.extend(now)
 	return true

@@ -48,6 +48,7 @@ func fired(c <-chan struct{}) bool {
 func deliveryOf(repo string, seq repository.Seq) delivery.Delivery {
 	d := filled[delivery.Delivery]()
 	d.Repo, d.Seq, d.Token, d.LeaseMs, d.Redelivered, d.Packet = repo, seq, 50, 30_000, false, packetOf(repo)
+	d.Extra = false
 	return d
 }
 

@@ -178,7 +178,7 @@ func (x *subSession) runStream() (opened bool, err error) {
 	c := &x.s.cfg
 	err = st.SendMsg(&peerv1.DeliverRequest{Open: &peerv1.DeliverOpen{
 		Group: c.Group, Worker: c.Worker, Name: c.Name, LeaseMs: c.LeaseMs, MaxBatch: c.MaxBatch, Anonymous: c.Anonymous,
-		Variant: c.Variant, Weight: c.Weight, Version: c.Version,
+		Variant: c.Variant, Weight: c.Weight, Version: c.Version, LargeLeases: c.LargeLeases, ExtraPackets: c.ExtraPackets,
 	}})
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err
@@ -337,7 +337,7 @@ func parseDeliveries(raw [][]byte) ([]delivery.Delivery, error) {
 		list[i] = delivery.Delivery{
 			Repo: repo, Seq: repository.Seq(v.Sequence), Token: repository.Token(v.LeaseToken), Attempt: v.Attempt, LeaseMs: v.LeaseMs,
 			ExpiresMs: v.LeaseExpiresMs, AcceptedMs: v.AcceptedMs, Redelivered: v.Redelivered, RedriveOf: repository.Seq(v.RedriveOf),
-			Suspect: v.Suspect, FirstSeq: repository.Seq(v.FirstSequence), Packet: v.Packet,
+			Suspect: v.Suspect, FirstSeq: repository.Seq(v.FirstSequence), Extra: v.Extra, Packet: v.Packet,
 		}
 	}
 	return list, nil

@@ -1179,6 +1179,13 @@ type WorkOpen struct {
 	// ExistingGroup ends the stream with NOT_FOUND if the group does not exist, instead of creating
 	// it. Older nodes ignore this field.
 	ExistingGroup bool `protobuf:"varint,34,opt,name=existing_group,json=existingGroup,proto3" json:"existing_group,omitempty"`
+	// LargeLeases lets a lease exceed max_batch, up to the group's setting, if more packets wait and
+	// the worker has recently settled as many within half a second. Such a lease uses only credit that
+	// other repositories do not need. Older nodes ignore this field.
+	LargeLeases bool `protobuf:"varint,35,opt,name=large_leases,json=largeLeases,proto3" json:"large_leases,omitempty"`
+	// ExtraPackets, with large_leases, also lets a lease grow without credit: see Delivery.extra.
+	// Older nodes ignore this field.
+	ExtraPackets  bool `protobuf:"varint,36,opt,name=extra_packets,json=extraPackets,proto3" json:"extra_packets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1300,6 +1307,20 @@ func (x *WorkOpen) GetLargeMessages() bool {
 func (x *WorkOpen) GetExistingGroup() bool {
 	if x != nil {
 		return x.ExistingGroup
+	}
+	return false
+}
+
+func (x *WorkOpen) GetLargeLeases() bool {
+	if x != nil {
+		return x.LargeLeases
+	}
+	return false
+}
+
+func (x *WorkOpen) GetExtraPackets() bool {
+	if x != nil {
+		return x.ExtraPackets
 	}
 	return false
 }
@@ -1427,6 +1448,9 @@ type Delivery struct {
 	// FirstSequence is the sequence under which a redriven packet was published. It is the same after
 	// every redrive. If it is 0, use redrive_of, and if that is 0 too, use sequence.
 	FirstSequence uint64 `protobuf:"varint,11,opt,name=first_sequence,json=firstSequence,proto3" json:"first_sequence,omitempty"`
+	// Extra is true if the packet does not use the worker's credit. Only a worker that has set
+	// WorkOpen.extra_packets gets such packets. They are the first ones of their lease.
+	Extra         bool `protobuf:"varint,12,opt,name=extra,proto3" json:"extra,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1536,6 +1560,13 @@ func (x *Delivery) GetFirstSequence() uint64 {
 		return x.FirstSequence
 	}
 	return 0
+}
+
+func (x *Delivery) GetExtra() bool {
+	if x != nil {
+		return x.Extra
+	}
+	return false
 }
 
 type Settlement struct {
@@ -6617,7 +6648,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\brenewals\x18\x03 \x03(\v2\x17.waystation.v1.LeaseRefR\brenewals\x12\x16\n" +
 	"\x06credit\x18\x04 \x01(\rR\x06credit\x12\x14\n" +
 	"\x05drain\x18\x05 \x01(\bR\x05drain\x121\n" +
-	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xd9\x03\n" +
+	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xa1\x04\n" +
 	"\bWorkOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -6631,7 +6662,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\avariant\x18\x1f \x01(\tR\avariant\x12\x12\n" +
 	"\x04name\x18  \x01(\tR\x04name\x12%\n" +
 	"\x0elarge_messages\x18! \x01(\bR\rlargeMessages\x12%\n" +
-	"\x0eexisting_group\x18\" \x01(\bR\rexistingGroup\x1a;\n" +
+	"\x0eexisting_group\x18\" \x01(\bR\rexistingGroup\x12!\n" +
+	"\flarge_leases\x18# \x01(\bR\vlargeLeases\x12#\n" +
+	"\rextra_packets\x18$ \x01(\bR\fextraPackets\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x02\n" +
@@ -6646,7 +6679,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"returnable\x18\x06 \x01(\bR\n" +
 	"returnable\x12\x1a\n" +
-	"\breturned\x18\a \x01(\rR\breturned\"\xb4\x03\n" +
+	"\breturned\x18\a \x01(\rR\breturned\"\xca\x03\n" +
 	"\bDelivery\x121\n" +
 	"\x06packet\x18\x01 \x01(\v2\x19.waystation.v1.CodePacketR\x06packet\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x18\n" +
@@ -6662,7 +6695,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"redrive_of\x18\t \x01(\x04R\tredriveOf\x12\x18\n" +
 	"\asuspect\x18\n" +
 	" \x01(\bR\asuspect\x12%\n" +
-	"\x0efirst_sequence\x18\v \x01(\x04R\rfirstSequence\"\x86\x02\n" +
+	"\x0efirst_sequence\x18\v \x01(\x04R\rfirstSequence\x12\x14\n" +
+	"\x05extra\x18\f \x01(\bR\x05extra\"\x86\x02\n" +
 	"\n" +
 	"Settlement\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +

@@ -1473,7 +1473,11 @@ type DeliverOpen struct {
 	// Name is as in waystation.v1.WorkOpen.
 	Name string `protobuf:"bytes,31,opt,name=name,proto3" json:"name,omitempty"`
 	// Version is as in waystation.v1.WorkOpen.
-	Version       string `protobuf:"bytes,32,opt,name=version,proto3" json:"version,omitempty"`
+	Version string `protobuf:"bytes,32,opt,name=version,proto3" json:"version,omitempty"`
+	// LargeLeases is as in waystation.v1.WorkOpen.
+	LargeLeases bool `protobuf:"varint,35,opt,name=large_leases,json=largeLeases,proto3" json:"large_leases,omitempty"`
+	// ExtraPackets is as in waystation.v1.WorkOpen. Extra deliveries do not count against an ask.
+	ExtraPackets  bool `protobuf:"varint,36,opt,name=extra_packets,json=extraPackets,proto3" json:"extra_packets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1569,6 +1573,20 @@ func (x *DeliverOpen) GetVersion() string {
 		return x.Version
 	}
 	return ""
+}
+
+func (x *DeliverOpen) GetLargeLeases() bool {
+	if x != nil {
+		return x.LargeLeases
+	}
+	return false
+}
+
+func (x *DeliverOpen) GetExtraPackets() bool {
+	if x != nil {
+		return x.ExtraPackets
+	}
+	return false
 }
 
 // DeliverSettlement is a settlement with an id that its DeliverOutcome repeats.
@@ -2746,7 +2764,7 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\brenewals\x18\x05 \x03(\v2\".waystation.peer.v1.DeliverRenewalR\brenewals\x12\x14\n" +
 	"\x05drain\x18\x06 \x01(\bR\x05drain\x12\x18\n" +
 	"\arelease\x18\a \x01(\bR\arelease\x121\n" +
-	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xf1\x01\n" +
+	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xb9\x02\n" +
 	"\vDeliverOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -2756,7 +2774,9 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\x06weight\x18\a \x01(\rR\x06weight\x12\x18\n" +
 	"\avariant\x18\x1e \x01(\tR\avariant\x12\x12\n" +
 	"\x04name\x18\x1f \x01(\tR\x04name\x12\x18\n" +
-	"\aversion\x18  \x01(\tR\aversion\"^\n" +
+	"\aversion\x18  \x01(\tR\aversion\x12!\n" +
+	"\flarge_leases\x18# \x01(\bR\vlargeLeases\x12#\n" +
+	"\rextra_packets\x18$ \x01(\bR\fextraPackets\"^\n" +
 	"\x11DeliverSettlement\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x129\n" +
 	"\n" +

@@ -1,0 +1,100 @@
+package lease
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestLargeLeaseLimitFollowsSpeed(t *testing.T) {
+	var x LargeLeaseLimit
+	equal(t, "unmeasured", x.Sizes(4, 256, true).Packets(4), 4)
+	for _, c := range []struct {
+		why     string
+		n       int
+		took    time.Duration
+		packets int
+	}{
+		{"slow", 4, 4 * time.Second, 4},
+		{"fast: four times the measured size", 4, time.Millisecond, 16},
+		{"what fits into half a second", 16, 200 * time.Millisecond, 40},
+		{"a small lease says nothing about a large one", 1, 100 * time.Millisecond, 40},
+		{"no time at all", 40, 0, 160},
+		{"the group's limit", 160, time.Millisecond, 256},
+		{"slower", 100, time.Second, 50},
+		{"slow again", 1, time.Second, 4},
+	} {
+		x.Add(c.n, c.n*100, c.took)
+		equal(t, c.why, x.Sizes(4, 256, true).Packets(4), c.packets)
+	}
+}
+
+func TestExtraPacketsAreBounded(t *testing.T) {
+	for _, c := range []struct {
+		why                          string
+		packetBytes, credit, packets int
+		extra                        bool
+	}{
+		{"a full batch of credit", 1 << 10, 4, 32, true},
+		{"in proportion to the credit", 1 << 10, 1, 8, true},
+		{"at most a large lease", 1 << 10, 16, 32, true},
+		{"large packets", 100 << 10, 4, 8, true},
+		{"very large packets", 1 << 20, 4, 4, true},
+		{"not allowed", 1 << 10, 4, 4, false},
+	} {
+		var x LargeLeaseLimit
+		x.Add(32, 32*c.packetBytes, time.Millisecond)
+		equal(t, c.why, x.Sizes(4, 32, c.extra).Packets(c.credit), c.packets)
+	}
+}
+
+func TestLargeLeaseUsesSpareCredit(t *testing.T) {
+	z := Sizes{Batch: 4, Large: 100}
+	for _, c := range []struct{ waiting, free, others, want int }{
+		{1000, 1000, 0, 100}, {1000, 64, 0, 32}, {1000, 64, 8, 16}, {1000, 64, 100, 4}, {1000, 3, 0, 3}, {7, 64, 0, 7},
+	} {
+		equal(t, fmt.Sprint(c), z.Credit(c.waiting, c.free, c.others), c.want)
+	}
+}
+
+// Checks the last output line of each script, on a batch whose first two packets of three are extra.
+func TestExtraPacketsUseNoCredit(t *testing.T) {
+	for lines, want := range map[string]string{
+		"done 10":               "done 10: taken, 0 freed",
+		"done 30":               "done 30: taken, 1 freed",
+		"retry 10":              "retry 10: taken, 1 freed",
+		"hand,end":              "end: 0 held, 1 unseen",
+		"rewind":                "rewind: 3 held",
+		"hand,rewind,end":       "end: 0 held, 3 unseen",
+		"suspend,resume 10,end": "end: 0 held, 3 unseen",
+	} {
+		b := &Batch[int]{}
+		b.Reset(granted(3))
+		b.MarkExtra(2)
+		if got := script(b, strings.ReplaceAll(lines, ",", "\n")); !strings.HasSuffix("\n"+got, "\n"+want+"\n") {
+			t.Errorf("got:\n%swant at the end: %s", got, want)
+		}
+	}
+}
+
+func TestOnlyACompleteLeaseOvertakes(t *testing.T) {
+	for before, want := range map[string]string{
+		"done 10,next,done 20,done 30":  "next: through 30, done",
+		"done 10,next,done 20":          "next:",
+		"done 10,next,done 30":          "next:",
+		"done 10,next,done 20,retry 30": "next:",
+		"done 10,done 20,done 30,next":  "next:",
+	} {
+		b := batchOf(3)
+		script(b, strings.ReplaceAll(before, ",", "\n"))
+		b.Overtake()
+		equal(t, before, script(b, "next"), want+"\n")
+	}
+	b := batchOf(2)
+	b.Settle(10, Done, FailureDetail{}, []byte("result"), 0)
+	first, _ := b.NextStep()
+	script(b, "done 20")
+	b.Overtake()
+	equal(t, "a step with a result stays", b.IsCurrentStep(first.ID), true)
+}
