@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/waystation/waystation/messages/codec"
@@ -75,6 +76,7 @@ func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
 		grpc.WithWriteBufferSize(buffer),
 		grpc.WithInitialWindowSize(window),
 		grpc.WithInitialConnWindowSize(2 * window),
+		experimental.WithBufferPool(pool), // gRPC's own pool clears each buffer before it receives into it
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDisableRetry(),
 		grpc.WithConnectParams(grpc.ConnectParams{

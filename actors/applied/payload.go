@@ -1,6 +1,7 @@
 package applied
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -32,6 +33,31 @@ func (s *State) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
 	return dst, err
 }
 
+// PayloadSpan reads several payloads of one run at once. refs are in ascending order. It appends the
+// bytes from the first payload to the end of the last to dst, including those in between. It returns
+// false unless all payloads are read and pass their checksums; Payload then gives the reason.
+func (s *State) PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool) {
+	start, all, last := len(dst), refs[0], refs[len(refs)-1]
+	all.Length = last.Offset + last.Length - all.Offset
+	dst, err := s.cfg.Log.ReadAt(s.Group(), all.Index, int(all.Offset), int(all.Length), dst)
+	if errors.Is(err, storage.ErrCompacted) {
+		dst, err = s.readSpillBesideApply(all, dst[:start])
+	}
+	if err != nil || len(dst)-start != int(all.Length) {
+		return dst[:start], false
+	}
+	for _, ref := range refs {
+		if at := start + int(ref.Offset-all.Offset); !isIntact(dst[at:at+int(ref.Length)], ref) {
+			return dst[:start], false
+		}
+	}
+	return dst, true
+}
+
+func isIntact(payload []byte, ref repository.Ref) bool {
+	return len(payload) == int(ref.Length) && crc32.Checksum(payload, crc32.MakeTable(crc32.Castagnoli)) == ref.CRC
+}
+
 func (s *State) readPayload(ref repository.Ref, dst []byte) ([]byte, error) {
 	start := len(dst)
 	dst, err := s.cfg.Log.ReadAt(s.Group(), ref.Index, int(ref.Offset), int(ref.Length), dst)
@@ -41,15 +67,19 @@ func (s *State) readPayload(ref repository.Ref, dst []byte) ([]byte, error) {
 	if err != nil {
 		return dst[:start], fmt.Errorf("read payload of partition %d index %d offset %d: %w", s.id, ref.Index, ref.Offset, err)
 	}
-	got := dst[start:]
-	if len(got) != int(ref.Length) || crc32.Checksum(got, crc32.MakeTable(crc32.Castagnoli)) != ref.CRC {
+	if !isIntact(dst[start:], ref) {
+		s.lastSpill.Store(nil) // it may be the damaged copy
 		return dst[:start], fmt.Errorf("read payload of partition %d index %d offset %d length %d: %w",
 			s.id, ref.Index, ref.Offset, ref.Length, ErrDamaged)
 	}
 	return dst, nil
 }
 
+// readSpill takes the partition's lock only to confirm that a payload is gone.
 func (s *State) readSpill(ref repository.Ref, dst []byte) ([]byte, error) {
+	if grown, err := s.readSpillBesideApply(ref, dst); !errors.Is(err, ErrGone) {
+		return grown, err
+	}
 	var data []byte
 	var ok bool
 	err := s.View(func(m *repository.Machine) (err error) {
@@ -61,6 +91,29 @@ func (s *State) readSpill(ref repository.Ref, dst []byte) ([]byte, error) {
 		return dst, err
 	case !ok:
 		return dst, ErrGone
+	}
+	return append(dst, data...), nil
+}
+
+// readSpillBesideApply reads spilled bytes without the partition's lock, so that Apply does not wait
+// for the disk. It keeps a run's record until its last bytes are read, because the packets of a run
+// are usually read one after the other. Its ErrGone is not final.
+func (s *State) readSpillBesideApply(ref repository.Ref, dst []byte) ([]byte, error) {
+	if r := s.lastSpill.Load(); r != nil {
+		if data, last, ok := r.Payload(ref); ok {
+			if last {
+				s.lastSpill.CompareAndSwap(r, nil)
+			}
+			return append(dst, data...), nil
+		}
+	}
+	r, ok, err := repository.FindSpillRecord(Reader(s.db), s.id, ref)
+	if err != nil || !ok {
+		return dst, cmp.Or(err, ErrGone)
+	}
+	data, last, _ := r.Payload(ref)
+	if !last {
+		s.lastSpill.Store(&r)
 	}
 	return append(dst, data...), nil
 }

@@ -50,6 +50,7 @@ type State struct {
 
 	results     freeList[Result]
 	retentionMs atomic.Int64
+	lastSpill   atomic.Pointer[repository.SpillRecord] // see readSpillBesideApply
 	watches     watchTable
 }
 
@@ -197,6 +198,7 @@ func (s *State) Installed() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.machine, s.loadErr = m, nil
+	s.lastSpill.Store(nil)
 	s.cfg.Reloaded()
 	return nil
 }

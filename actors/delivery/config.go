@@ -18,6 +18,8 @@ type Config struct {
 	GrantBytes uint32
 	// TakeBytes bounds the packets of one Take or Pull. A larger packet is returned alone.
 	TakeBytes int
+	// Buffers, if not nil, provides the memory for the packets of Take.
+	Buffers BufferPool
 	// MaxCredit bounds the packets that one session holds.
 	MaxCredit int
 	// RenewEvery is the minimum time between two renewal rounds of a partition.

@@ -19,6 +19,10 @@ type handout struct {
 	attempt     uint32
 	expiresMs   int64
 	redelivered bool
+
+	payload []byte
+	buffer  *packetBuffer // holds payload; nil if that is not pooled
+	err     error         // why the payload cannot be read
 }
 
 // credit is how much of the worker's credit the packet uses.
@@ -30,28 +34,34 @@ func (x *handout) credit() int {
 }
 
 // Take appends up to limit deliveries to dst. It may read from the disk, but does not wait for
-// packets to arrive. The caller owns the packets' bytes.
+// packets to arrive. The caller owns the packets' bytes, and may recycle them: see NewRecycler.
 func (h *Connection) Take(limit int, dst []Delivery) []Delivery {
 	return h.takeUpTo(limit, h.s.g.service.cfg.TakeBytes, dst)
 }
 
 // takeUpTo is Take with a byte limit. It stops after the packet that reaches maxBytes.
 func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
-	buf, _ := h.s.g.service.handoutPool.Get().(*[]handout)
-	if buf == nil {
-		buf = new([]handout)
+	d := h.s.g.service
+	r, _ := d.readerPool.Get().(*payloadReader)
+	if r == nil {
+		r = new(payloadReader)
 	}
-	list, size := h.dequeue(limit, maxBytes, (*buf)[:0])
-	defer func() {
-		clear(list)
-		*buf = list
-		h.s.g.service.handoutPool.Put(buf)
-	}()
-	if len(list) == 0 {
+	defer d.readerPool.Put(r)
+	defer r.reset()
+	if r.list = h.dequeue(limit, maxBytes, r.list); len(r.list) == 0 {
 		return dst
 	}
+	pool := d.cfg.Buffers
+	if h.pull {
+		pool = nil // the packets of a pull are not recycled
+	}
+	r.read(d, pool)
+	return h.appendDeliveries(dst, r.list)
+}
+
+// appendDeliveries appends the packets that could be read to dst, and settles the others.
+func (h *Connection) appendDeliveries(dst []Delivery, list []handout) []Delivery {
 	dst = slices.Grow(dst, len(list))
-	slab := make([]byte, 0, size)
 	unreadable := 0 // without extra packets, for which no Ask has paid
 	var t metric.Tally
 	nowMs := time.Now().UnixMilli()
@@ -62,20 +72,17 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 			unreadable += x.credit()
 			continue // released together with the packets after the unreadable one
 		}
-		n := len(slab)
-		data, err := x.l.leader.partition.Payload(x.item.Ref, slab)
-		if err != nil {
+		if x.err != nil {
 			ended = x.l
 			unreadable += x.credit()
-			h.s.settleUnreadable(x, err)
+			h.s.settleUnreadable(x, x.err)
 			continue
 		}
-		slab = data
 		dst = append(dst, Delivery{
 			Repo: x.l.repo, Seq: x.item.Seq, Token: x.l.token, Attempt: x.attempt, LeaseMs: x.l.leaseMs,
 			ExpiresMs: x.expiresMs, AcceptedMs: x.item.AcceptedMs, Redelivered: x.redelivered, RedriveOf: x.item.RedriveOf,
 			Suspect: x.at == 0 && x.l.suspect, FirstSeq: x.item.FirstSeq, Extra: x.item.Extra,
-			Packet: data[n:len(data):len(data)],
+			Packet: slices.Clip(x.payload), buffer: x.buffer,
 		})
 		t.Add(time.Duration(nowMs-x.item.AcceptedMs) * time.Millisecond)
 	}
@@ -87,13 +94,13 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 }
 
 // dequeue removes packets from the session's queue, up to the limits.
-func (h *Connection) dequeue(limit, maxBytes int, list []handout) (_ []handout, size int) {
-	s := h.s
+func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
+	s, size := h.s, 0
 	now := s.g.service.mono()
 	s.mu.Lock()
 	if s.conn != h || s.draining {
 		s.mu.Unlock()
-		return nil, 0
+		return list
 	}
 	var late leaseHolds
 	for len(list) < limit && len(s.queue) > 0 && (size < maxBytes) {
@@ -116,7 +123,7 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) (_ []handout, 
 			if at == 0 {
 				attempt = l.attempt
 			}
-			list = append(list, handout{l, at, *it, attempt, l.promisedMs, l.redelivered})
+			list = append(list, handout{l: l, at: at, item: *it, attempt: attempt, expiresMs: l.promisedMs, redelivered: l.redelivered})
 			size += int(it.Ref.Length)
 		}
 		empty := l.batch.Undelivered() == 0
@@ -133,7 +140,7 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) (_ []handout, 
 	if more {
 		h.signal() // packets remain in the queue
 	}
-	return list, size
+	return list
 }
 
 // settleUnreadable settles a packet whose payload cannot be read. A damaged or missing payload

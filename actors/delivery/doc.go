@@ -8,6 +8,7 @@
 //	leader.go         the goroutine of a led partition
 //	leader_leases.go  deadlines, expiry, and loading leases after an election
 //	settle.go         settlements
+//	payloads.go       reading the packets that are handed out
 //	renew.go          renewals
 //	*_limiter.go      rate limits of groups and workers
 //	variant*.go       routing repositories to a group's variant

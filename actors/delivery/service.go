@@ -37,6 +37,7 @@ type Partition interface {
 	Command(add func(*repository.EntryBuilder), done func(*repository.Results, error))
 	Barrier(done func(error))
 	Payload(ref repository.Ref, dst []byte) ([]byte, error)
+	PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool)
 }
 
 // Service delivers the packets of the partitions that this node leads. It picks ready lanes,
@@ -59,9 +60,10 @@ type Service struct {
 	closed     bool
 
 	ledPartitions    atomic.Int64
+	payloadReaders   atomic.Int64 // goroutines that read beside the callers of Take
 	nextVariantCheck atomic.Int64 // on the monotonic clock
 
-	batchPool, grantPool, settlePool, handoutPool sync.Pool
+	batchPool, grantPool, settlePool, readerPool sync.Pool
 
 	stopping   chan struct{}
 	goroutines sync.WaitGroup

@@ -20,6 +20,7 @@ type partitionTap struct {
 	grants   callGate
 	settles  callGate
 	spoil    func(data []byte, err error) ([]byte, error)
+	onRead   func(payloads int)
 	viewErr  error
 	change   func(*repository.Settle) // for the next settlement
 	refuse   int                      // commands that are still to be refused
@@ -40,6 +41,7 @@ func (p *partitionTap) Barrier(done func(error)) {
 
 // Payload is the partition's, spoiled if the test says so.
 func (p *partitionTap) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
+	p.beginRead(1)
 	data, err := p.Partition.Payload(ref, dst)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -47,6 +49,25 @@ func (p *partitionTap) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
 		return p.spoil(data, err)
 	}
 	return data, err
+}
+
+// PayloadSpan is the partition's. It fails while the test spoils payloads.
+func (p *partitionTap) PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool) {
+	p.beginRead(len(refs))
+	data, ok := p.Partition.PayloadSpan(refs, dst)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return data, ok && p.spoil == nil
+}
+
+// beginRead calls onRead for a read of n payloads.
+func (p *partitionTap) beginRead(n int) {
+	p.mu.Lock()
+	f := p.onRead
+	p.mu.Unlock()
+	if f != nil {
+		f(n)
+	}
 }
 
 // holdBarriers lets no barrier pass until the returned function is called with

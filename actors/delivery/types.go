@@ -33,6 +33,8 @@ type Delivery struct {
 	Extra bool
 	// Packet is the packet's protobuf bytes as sent. The receiver owns them.
 	Packet []byte
+
+	buffer *packetBuffer // holds Packet; nil if that is not pooled
 }
 
 // Outcome is a worker's verdict on one packet.

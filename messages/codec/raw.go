@@ -1,6 +1,8 @@
 package codec
 
 import (
+	"bytes"
+	"slices"
 	"sync/atomic"
 
 	"google.golang.org/grpc/mem"
@@ -46,12 +48,23 @@ func (r *Raw) buffers() mem.BufferSlice {
 
 func (r *Raw) fill(data mem.BufferSlice) {
 	n := data.Len()
+	r.Parts = nil
 	if cap(r.Bytes) < n {
-		r.Bytes = make([]byte, n)
+		r.Bytes = join(data)
+		return
 	}
 	r.Bytes = r.Bytes[:n]
 	data.CopyTo(r.Bytes)
-	r.Parts = nil
+}
+
+// join copies data into new memory. Unlike make, bytes.Join does not clear that memory first.
+func join(data mem.BufferSlice) []byte {
+	var few [8][]byte
+	parts := slices.Grow(few[:0], len(data))
+	for _, b := range data {
+		parts = append(parts, b.ReadOnlyData())
+	}
+	return bytes.Join(parts, nil)
 }
 
 // releaseCounter counts the buffers of one Raw that gRPC still holds. It implements mem.BufferPool

@@ -22,9 +22,9 @@ func pooledSlice[T any](pool *sync.Pool) *[]T {
 // the message.
 const minZeroCopyBytes = 4 << 10
 
-// copiedSize returns the buffer size for a message's deliveries, without the packets that are not
+// CopiedSize returns the buffer size for a message's deliveries, without the packets that are not
 // copied.
-func copiedSize(list []delivery.Delivery) (size int) {
+func CopiedSize(list []delivery.Delivery) (size int) {
 	for i := range list {
 		size += delivery.OverheadBytes
 		if n := len(list[i].Packet); n < minZeroCopyBytes {
@@ -34,8 +34,8 @@ func copiedSize(list []delivery.Delivery) (size int) {
 	return size
 }
 
-// appendDeliveries returns the message that consists of b followed by the deliveries.
-func appendDeliveries(b []byte, list []delivery.Delivery) *codec.Raw {
+// AppendDeliveries returns the message that consists of b followed by the deliveries.
+func AppendDeliveries(b []byte, list []delivery.Delivery) *codec.Raw {
 	var parts [][]byte
 	begin := 0
 	for i := range list {

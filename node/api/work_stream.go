@@ -232,14 +232,15 @@ func (w *workStream) sendPending() (bool, error) {
 // sendMessage sends the n answers and the deliveries in one message.
 func (w *workStream) sendMessage(answers *waystationv1.WorkResponse, n int, list []delivery.Delivery) error {
 	pooled := pooledSlice[byte](&w.calls.messagePool)
-	message, err := proto.MarshalOptions{}.MarshalAppend(slices.Grow(*pooled, copiedSize(list)+64*n), answers)
+	message, err := proto.MarshalOptions{}.MarshalAppend(slices.Grow(*pooled, CopiedSize(list)+64*n), answers)
 	if err != nil {
 		return err
 	}
-	raw := appendDeliveries(message, list)
-	if raw.Parts == nil { // otherwise gRPC also holds packets' own memory, which must not be pooled
-		*pooled = raw.Bytes
-		raw.Release = func() { w.calls.messagePool.Put(pooled) }
+	raw, packets := AppendDeliveries(message, list), delivery.NewRecycler(list)
+	*pooled = raw.Bytes // it has the capacity of the whole buffer
+	raw.Release = func() {
+		w.calls.messagePool.Put(pooled)
+		packets.Recycle()
 	}
 	if err := w.stream.SendMsg(raw); err != nil {
 		return err

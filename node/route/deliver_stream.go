@@ -17,7 +17,6 @@ import (
 	"github.com/waystation/waystation/messages/codec"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/api"
 )
 
@@ -165,21 +164,17 @@ func (d *deliverStream) sendPending() (bool, error) {
 	if n == 0 && len(list) == 0 && resp.Returned == 0 && !resp.Ready {
 		return false, nil
 	}
-	size := proto.Size(resp)
-	for i := range list {
-		size += len(list[i].Packet) + 96
-	}
-	buf := d.buffers.Get(size)
+	buf := d.buffers.Get(proto.Size(resp) + api.CopiedSize(list))
 	b, err := proto.MarshalOptions{}.MarshalAppend((*buf)[:0], resp)
 	if err != nil {
 		return false, err
 	}
-	for i := range list {
-		v := api.DeliveryView(&list[i])
-		b = wire.AppendDelivery(b, &v)
+	raw, packets := api.AppendDeliveries(b, list), delivery.NewRecycler(list)
+	raw.Release = func() {
+		d.buffers.Put(buf)
+		packets.Recycle()
 	}
-	*buf = b
-	if err := d.stream.SendMsg(&codec.Raw{Bytes: b, Release: func() { d.buffers.Put(buf) }}); err != nil {
+	if err := d.stream.SendMsg(raw); err != nil {
 		return false, err
 	}
 	d.mu.Lock()

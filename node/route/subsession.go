@@ -13,10 +13,9 @@ import (
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
-	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/codec"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/messages/wire"
 )
 
 // subSession is the part of a routedSession on one node. A remote sub-session runs over a Deliver
@@ -260,8 +259,12 @@ func hasContent(q *peerv1.DeliverRequest) bool {
 // receiveLoop handles the node's responses until the stream ends.
 func (x *subSession) receiveLoop(st grpc.ClientStream) error {
 	for {
+		var raw codec.Raw
+		if err := st.RecvMsg(&raw); err != nil {
+			return err
+		}
 		var resp peerv1.DeliverResponse
-		if err := st.RecvMsg(&resp); err != nil {
+		if err := parseResponse(raw.Bytes, &resp); err != nil {
 			return err
 		}
 		if err := x.handleResponse(&resp); err != nil {
@@ -316,29 +319,4 @@ func (x *subSession) handleResponse(resp *peerv1.DeliverResponse) error {
 		s.onSettleAnswers(x, answers)
 	}
 	return nil
-}
-
-// parseDeliveries decodes deliveries. Their packets alias raw.
-func parseDeliveries(raw [][]byte) ([]delivery.Delivery, error) {
-	list := make([]delivery.Delivery, len(raw))
-	repo := ""
-	for i := range raw {
-		var v wire.DeliveryView
-		if err := v.Parse(raw[i]); err != nil {
-			return nil, err
-		}
-		name, err := wire.RepoOf(v.Packet)
-		if err != nil {
-			return nil, err
-		}
-		if repo != string(name) { // a lease's packets are adjacent, so they share one string
-			repo = string(name)
-		}
-		list[i] = delivery.Delivery{
-			Repo: repo, Seq: repository.Seq(v.Sequence), Token: repository.Token(v.LeaseToken), Attempt: v.Attempt, LeaseMs: v.LeaseMs,
-			ExpiresMs: v.LeaseExpiresMs, AcceptedMs: v.AcceptedMs, Redelivered: v.Redelivered, RedriveOf: repository.Seq(v.RedriveOf),
-			Suspect: v.Suspect, FirstSeq: repository.Seq(v.FirstSequence), Extra: v.Extra, Packet: v.Packet,
-		}
-	}
-	return list, nil
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/logclock"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/messages/codec"
 	"github.com/waystation/waystation/node/api"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/copies"
@@ -272,6 +273,7 @@ func (n *node) startActors(b *member.Membership, x *nodeDeps) (err error) {
 	d.NowMs, d.Mono = n.clock.NowMs, n.engine.UnpausedTime
 	d.StopVariant, d.Groups = n.groups.stopVariant, n.groupNames
 	d.Workers = (&workerPoller{node: n}).workers
+	d.Buffers = codec.NewPool()
 	x.resources.configureDelivery(&d)
 	if n.delivery, err = delivery.New(d, n.relay.Partitions(), n.relay.PartitionOf, n.groups, n.logger, x.reg); err != nil {
 		return err

@@ -1,0 +1,56 @@
+package route
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/repository"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+)
+
+func TestResponseIsParsedInAnyOrder(t *testing.T) {
+	encode := func(m *peerv1.DeliverResponse) []byte {
+		b, err := proto.Marshal(m)
+		equal(t, "marshal", err, nil)
+		return b
+	}
+	a, b := encode(&peerv1.DeliverResponse{Deliveries: [][]byte{[]byte("first")}}), encode(&peerv1.DeliverResponse{Deliveries: [][]byte{[]byte("second")}})
+	x, y := encode(&peerv1.DeliverResponse{Returned: 3}), encode(&peerv1.DeliverResponse{Settlements: []*peerv1.DeliverOutcome{{Id: 7}}})
+	for _, message := range [][]byte{nil, x, slices.Concat(x, y, a, b), slices.Concat(a, b, x, y), slices.Concat(x, a, y, b)} {
+		var got, want peerv1.DeliverResponse
+		equal(t, "unmarshal", proto.Unmarshal(message, &want), nil)
+		if err := parseResponse(message, &got); err != nil || !proto.Equal(&got, &want) {
+			t.Errorf("got %v, %v; want %v", &got, err, &want)
+		}
+	}
+	equal(t, "a truncated message is refused", parseResponse(a[:len(a)-1], &peerv1.DeliverResponse{}) != nil, true)
+}
+
+func TestExtraDeliveryStaysExtra(t *testing.T) {
+	withHeldLease(t, func(t *testing.T, h *heldLease) {
+		d := deliveryOf(h.lease.Repo, 3)
+		d.Extra = true
+		h.leader.answer(0, false, d)
+		synctest.Wait()
+		equal(t, "taken", h.s.Take(1, nil), []delivery.Delivery{d})
+		equal(t, "held", h.s.Held(), 2)
+	})
+}
+
+func TestExtraDeliveriesUseNoCredit(t *testing.T) {
+	s, x := &routedSession{lent: 2}, &subSession{lent: 2}
+	s.ledger.init()
+	for i, extra := range []bool{true, true, false} {
+		d := &delivery.Delivery{Repo: "r", Seq: repository.Seq(i + 1), Token: 7, LeaseMs: 1000, Extra: extra}
+		equal(t, "admitted", s.admitDelivery(x, d, time.Now()), true)
+	}
+	equal(t, "lent and held", []int{s.lent, x.lent, s.ledger.held}, []int{1, 1, 1})
+	equal(t, "admitted twice", s.admitDelivery(x, &delivery.Delivery{Repo: "r", Seq: 1, Token: 7, Redelivered: true}, time.Now()), false)
+	s.ledger.beginSettlement(deliveryKey{leaseKey{"r", 7}, 1}, time.Now())
+	equal(t, "held after an extra packet is settled", s.ledger.held, 1)
+}
