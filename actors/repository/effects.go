@@ -2,6 +2,7 @@ package repository
 
 import (
 	"bytes"
+	"slices"
 	"sort"
 	"unsafe"
 )
@@ -65,6 +66,14 @@ func (e *Effects) Len() int { return len(e.ops) }
 
 // Bytes returns the total size of the written keys and values.
 func (e *Effects) Bytes() int { return len(e.buf) }
+
+// reserve makes space for n more bytes. It grows the buffer in larger steps than append, which would
+// copy a batch of payloads about five times.
+func (e *Effects) reserve(n int) {
+	if cap(e.buf)-len(e.buf) < n {
+		e.buf = slices.Grow(e.buf, n+2*len(e.buf))
+	}
+}
 
 func (e *Effects) copyBytes(b []byte) []byte {
 	n := len(e.buf)

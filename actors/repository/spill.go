@@ -150,6 +150,7 @@ func (s *spiller) copyRun(x *run, live int) error {
 		return err
 	}
 	m.vbuf = append(binary.BigEndian.AppendUint32(m.vbuf[:0], from), data...)
+	m.eff.reserve(len(m.vbuf))
 	m.eff.set(m.keySpill(s.index, x.base, spillRun), m.vbuf)
 	return nil
 }
