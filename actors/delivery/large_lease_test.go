@@ -74,7 +74,7 @@ func TestExtraPacketsRefundNoAsk(t *testing.T) {
 				actorstest.Pass(0)
 				w.Ask(4)
 				actorstest.Pass(0)
-				actorstest.Equal(t, "leased, and with credit", []int{w.s.leasedPackets(), w.Held()}, []int{16, 4})
+				actorstest.Equal(t, "leased, and with credit", []int{w.s.leasedPackets(), w.Held()}, []int{32, 4})
 				end(d, w)
 				actorstest.Pass(0)
 				returned, _ := w.TakeDemandStatus()

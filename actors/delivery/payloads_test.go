@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -38,9 +39,14 @@ func TestNeighboursAreReadTogether(t *testing.T) {
 		for i := range list {
 			wantContent(t, &list[i], fmt.Append(nil, i%20))
 		}
-		if len(reads) > 15 { // one for each entry, of which the actor may make several
-			t.Errorf("30 packets were read as %v", reads)
-		}
+		entries := map[uint64]bool{}
+		_ = d.tap("r").View(func(m *repository.Machine) error {
+			for _, x := range actorstest.Must(m.Packets([]byte("r"), 1, 30, nil)) {
+				entries[x.Ref.Index] = true
+			}
+			return nil
+		})
+		actorstest.Equal(t, "reads, one for each entry", len(reads), len(entries))
 	})
 }
 

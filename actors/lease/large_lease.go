@@ -6,8 +6,10 @@ const (
 	// largeLeaseTime is how long a worker may need for a large lease. It bounds how long the lease
 	// keeps a handler from other repositories.
 	largeLeaseTime = 500 * time.Millisecond
-	// largeLeaseGrowth bounds a lease relative to the largest one that was measured.
-	largeLeaseGrowth = 4
+	// largeLeaseGrowth bounds a lease relative to the largest one that was measured. It is above
+	// the usual batch size of 4, or a worker whose credit returns one packet at a time would never get
+	// a second packet in a lease.
+	largeLeaseGrowth = 8
 	// bytesPerCredit is the expected size of one packet that uses credit together with its extra
 	// packets. It bounds the worker's memory.
 	bytesPerCredit = 256 << 10

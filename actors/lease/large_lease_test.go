@@ -17,10 +17,10 @@ func TestLargeLeaseLimitFollowsSpeed(t *testing.T) {
 		packets int
 	}{
 		{"slow", 4, 4 * time.Second, 4},
-		{"fast: four times the measured size", 4, time.Millisecond, 16},
+		{"fast: eight times the measured size", 4, time.Millisecond, 32},
 		{"what fits into half a second", 16, 200 * time.Millisecond, 40},
 		{"a small lease says nothing about a large one", 1, 100 * time.Millisecond, 40},
-		{"no time at all", 40, 0, 160},
+		{"no time at all", 20, 0, 160},
 		{"the group's limit", 160, time.Millisecond, 256},
 		{"slower", 100, time.Second, 50},
 		{"slow again", 1, time.Second, 4},
@@ -28,6 +28,17 @@ func TestLargeLeaseLimitFollowsSpeed(t *testing.T) {
 		x.Add(c.n, c.n*100, c.took)
 		equal(t, c.why, x.Sizes(4, 256, true).Packets(4), c.packets)
 	}
+}
+
+func TestLeasesGrowFromOnePacketOfCredit(t *testing.T) {
+	var x LargeLeaseLimit
+	var sizes []int
+	for range 5 {
+		n := x.Sizes(4, 32, true).Packets(1)
+		x.Add(n, n*100, time.Duration(n)*time.Millisecond)
+		sizes = append(sizes, n)
+	}
+	equal(t, "sizes", fmt.Sprint(sizes), "[1 2 4 8 8]")
 }
 
 func TestExtraPacketsAreBounded(t *testing.T) {
