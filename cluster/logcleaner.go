@@ -10,7 +10,7 @@ const (
 	// that return at once and discard the freed blocks later.
 	maxRemovalRate = 1 << 30
 	// maxRemovalPause keeps the removal going on a disk that other work makes slow.
-	maxRemovalPause = 20 * time.Millisecond
+	maxRemovalPause = 10 * time.Millisecond
 )
 
 // logCleaner is the goroutine that frees the disk space of truncated entries, so that the log's

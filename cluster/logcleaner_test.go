@@ -52,7 +52,7 @@ func TestLogCleanerFreesAnIdleLog(t *testing.T) {
 
 func TestRemovalPause(t *testing.T) {
 	const ms = time.Millisecond
-	for took, want := range map[time.Duration]time.Duration{0: 15625 * time.Microsecond, 10 * ms: 10 * ms, 500 * ms: maxRemovalPause} {
+	for took, want := range map[time.Duration]time.Duration{0: 15625 * time.Microsecond, 9 * ms: 9 * ms, 500 * ms: maxRemovalPause} {
 		if got := removalPause(16<<20, took); got != want {
 			t.Errorf("after a step of %v: %v, want %v", took, got, want)
 		}

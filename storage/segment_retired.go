@@ -35,8 +35,8 @@ const (
 	// number of segments that fill up between two log truncations.
 	keptRecycledFiles = 3
 	// maxRemovalStep is the most that is freed at a time. A file system that discards freed blocks
-	// delays all writes meanwhile: on ext4, by 40 ms for 64 MiB.
-	maxRemovalStep = 8 << 20
+	// delays all writes meanwhile: on ext4, by 10 ms for this size.
+	maxRemovalStep = 16 << 20
 )
 
 // retireSegments drops the oldest segments that have no live records. Two things must be durable
