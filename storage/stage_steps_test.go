@@ -24,7 +24,7 @@ func TestStageIsDiscardedInSteps(t *testing.T) {
 	dir := kv.stages.groupDir(5)
 
 	var steps int
-	err = fill(t, s, 5, 1000).DiscardInSteps(func(bytes int64, _ time.Duration) bool { // one finished table
+	err = fill(t, s, 5, 2000).DiscardInSteps(func(bytes int64, _ time.Duration) bool { // one finished table
 		_, err := os.Stat(filepath.Join(dir, "000001.sst"))
 		if steps++; bytes > maxRemovalStep || (err == nil) != (steps == 1) {
 			t.Errorf("step %d frees %d bytes; the table: %v", steps, bytes, err)
