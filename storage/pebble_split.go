@@ -10,18 +10,25 @@ import (
 // smaller one the additional files would cost more than they save.
 const minSplitStateBytes = 128 << 20
 
+// largePayloadBytes is the size of a batch of payloads that has them split off in any state. A value
+// is one block, which a seek for the keys before it loads too. The cache may not keep a block of
+// this size, so each check for due maintenance would read it again.
+const largePayloadBytes = 2 << 20
+
 // tableSplitter ends tables at StateConfig.NextBoundary. Payloads are written once and in key order,
 // so tables that hold nothing else rarely overlap, and Pebble moves them down without rewriting them.
 // In a table with frequently changed records they would be rewritten with those.
 type tableSplitter struct {
 	nextBoundary func(key []byte) []byte
 	minBytes     int64
-	active       atomic.Bool
+	largeState   atomic.Bool
+	// largePayloads is set from the first large batch until the state is too small to contain one.
+	largePayloads atomic.Bool
 }
 
 // spanPolicy implements pebble.SpanPolicyFunc.
 func (s *tableSplitter) spanPolicy(first []byte) (policy pebble.SpanPolicy, end []byte, err error) {
-	if s.active.Load() {
+	if s.largeState.Load() || s.largePayloads.Load() {
 		end = s.nextBoundary(first)
 	}
 	return policy, end, nil
@@ -29,7 +36,19 @@ func (s *tableSplitter) spanPolicy(first []byte) (policy pebble.SpanPolicy, end 
 
 // update turns the splitter on or off for the state's present size. s may be nil.
 func (s *tableSplitter) update(kv KV) {
-	if s != nil {
-		s.active.Store(kv.DiskBytes() >= s.minBytes)
+	if s == nil {
+		return
+	}
+	size := kv.DiskBytes()
+	s.largeState.Store(size >= s.minBytes)
+	if size < largePayloadBytes {
+		s.largePayloads.Store(false)
+	}
+}
+
+// expect announces a batch with that many bytes of payloads. s may be nil.
+func (s *tableSplitter) expect(bytes int) {
+	if s != nil && bytes >= largePayloadBytes {
+		s.largePayloads.Store(true)
 	}
 }

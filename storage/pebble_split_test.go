@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A large state keeps a key range in tables of its own. A range deletion may cross its bounds.
+// A large state, or one with large payloads, keeps a key range in tables of its own. A range deletion may cross its bounds.
 func TestLargeStateSplitsTablesAtBoundaries(t *testing.T) {
 	c := (&damageCollector{}).config(vfs.NewMem())
 	c.NextBoundary = func(key []byte) []byte {
@@ -39,6 +39,15 @@ func TestLargeStateSplitsTablesAtBoundaries(t *testing.T) {
 	}
 	if n := tables(10, "a1", "m1", "z1"); n != 1 {
 		t.Errorf("a small state flushed %d tables", n)
+	}
+	for size, want := range map[int]int{largePayloadBytes - 1: 1, largePayloadBytes: 3} {
+		s.AdmitPayloads(size)
+		if n := tables(10, "a1", "m1", "z1"); n != want {
+			t.Errorf("a small state flushed %d tables after payloads of %d bytes, want %d", n, size, want)
+		}
+	}
+	if n := tables(10, "a1", "m1", "z1"); n != 1 {
+		t.Errorf("a state that is too small for a large payload flushed %d tables", n)
 	}
 	tables(1<<20, "zz")
 	if n := tables(10, "a2", "b2", "m2", "m3", "x2", "z2"); n != 3 {

@@ -14,6 +14,7 @@ func (s *State) AdmitPayloads(bytes int) bool {
 		return false
 	}
 	s.pacer.exempt(bytes)
+	s.splitter.expect(bytes)
 	return true
 }
 
