@@ -40,9 +40,9 @@ func (c *stageCounters) add(t *entryTimes, now time.Duration, sinceArrival *metr
 	if packets == 0 {
 		return
 	}
-	n := time.Duration(packets)
-	c.queue.Add(max(total-n*(now-t.filled), 0).Seconds())
-	c.build.Add((n * (t.proposed - t.filled)).Seconds())
-	c.commit.Add((n * (t.done - t.proposed)).Seconds())
-	c.answer.Add((n * (now - t.done)).Seconds())
+	n := float64(packets)
+	c.queue.Add(max(total.Seconds()-n*(now-t.filled).Seconds(), 0))
+	c.build.Add(n * (t.proposed - t.filled).Seconds())
+	c.commit.Add(n * (t.done - t.proposed).Seconds())
+	c.answer.Add(n * (now - t.done).Seconds())
 }
