@@ -40,9 +40,11 @@ type spillRequest struct {
 }
 
 // isPaced reports whether the next slice waits for Engine.background. The later rounds of a spill
-// for a view do not, because they must catch up with new entries.
+// for a view do not, because they must catch up with new entries. Nor does any spill while
+// the round for a full disk waits for it.
 func (s *spillRequest) isPaced() bool {
-	return s.givesWay && s.rounds <= 1 && s.group.engine.SpillPressure() == 0
+	e := s.group.engine
+	return s.givesWay && s.rounds <= 1 && e.SpillPressure() == 0 && !e.truncator.diskFull.Load()
 }
 
 // needsRead reports whether the planned slice must go to the spillReader.

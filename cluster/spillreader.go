@@ -38,8 +38,8 @@ type spillEntry struct {
 	spans []byteSpan
 	bytes int // of all spans
 	end   int // the highest end of a span
-	// data is the whole entry, or else the bytes of the spans, one after the other. It is nil if
-	// nothing was read.
+	// data is the entry up to end if whole is set, or else the bytes of the spans, one after the
+	// other. It is nil if nothing was read.
 	data  []byte
 	whole bool
 }
@@ -116,11 +116,15 @@ func (r *spillReader) awaitCapacity(s *spillRequest) bool {
 	return true
 }
 
-// read reads the needed part of an entry, or all of it if most is needed. After an error it leaves
-// the entry to the apply loop, which knows whether the entry is still needed.
+// read reads the needed spans of an entry, with the gaps if these are less than half. After an error
+// it leaves the entry to the apply loop, which knows whether the entry is still needed.
 func (r *spillReader) read(g *raftGroup, e *spillEntry) {
 	if e.whole = e.bytes > e.end/2; e.whole {
-		e.data, _ = g.readEntry(e.index)
+		if data, ok := g.cache.Data(e.index); ok {
+			e.data = data
+		} else if data, err := r.engine.cfg.Log.ReadAt(g.id, e.index, 0, e.end, nil); err == nil {
+			e.data = data
+		}
 		return
 	}
 	data := make([]byte, 0, e.bytes)

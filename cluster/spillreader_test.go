@@ -31,6 +31,27 @@ func TestSpillReadsBesideTheApplyLoop(t *testing.T) {
 	}
 }
 
+// The memory of a slice depends on the needed bytes, not on the size of their entries.
+func TestSpillReadsNothingAfterTheLastSpan(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		m := r.planner(0)
+		e := &spillEntry{index: m.publish(200_000), spans: []byteSpan{{100, 1100}}, bytes: 1000, end: 1100}
+		r.group(0).cache.Clear()
+		r.spillReader.read(r.group(0), e)
+		r.equal("bytes read", len(e.data), 1100)
+	})
+}
+
+func TestSpillIsNotPacedOnAFullDisk(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.planner(0)
+		s := &spillRequest{group: r.group(0), givesWay: true}
+		r.equal("paced", s.isPaced(), true)
+		r.truncator.diskFull.Store(true)
+		r.equal("paced on a full disk", s.isPaced(), false)
+	})
+}
+
 // busyState admits no payloads while busy is set.
 type busyState struct {
 	StateStore

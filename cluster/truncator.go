@@ -1,11 +1,14 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 
+	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -233,12 +236,17 @@ func (t *truncator) holdLimit(g *raftGroup) int64 {
 }
 
 // heldBytes returns the most that a lagging replica can need of g's log: the entries after the
-// snapshot that is being sent, or else the whole log.
+// snapshot that is being sent, as far as they are unacknowledged, or else the whole log.
 func (t *truncator) heldBytes(g *raftGroup) int64 {
 	if g.snapshotSends.Load() == 0 {
 		return g.sizes.retained()
 	}
-	return max(g.sizes.totalBytes()-g.bytesAtSnapshot.Load(), 0)
+	held := max(g.sizes.totalBytes()-g.bytesAtSnapshot.Load(), 0)
+	if progress := g.status.Load().progress; len(progress) > 0 {
+		slowest := slices.MinFunc(progress, func(a, b replica.Progress) int { return cmp.Compare(a.Match, b.Match) })
+		held = min(held, g.sizes.bytesAfter(slowest.Match))
+	}
+	return held
 }
 
 // holdPressure returns how close the log that leader g keeps for a snapshot's receiver is to
