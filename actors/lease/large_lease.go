@@ -60,9 +60,13 @@ type Sizes struct {
 
 // Credit returns how much of the free credit a grant uses. waiting is the number of the lane's
 // packets, and otherLanes the number of other lanes that are ready. Beyond one batch, the grant gets
-// half of the credit that those lanes do not need, so that the next lane finds credit too.
+// half of the credit that those lanes do not need, so that the next lane finds credit too. It gets
+// none of that for packets that can be extra packets.
 func (z Sizes) Credit(waiting, free, otherLanes int) int {
 	spare := (free - otherLanes*z.Batch) / 2
+	if z.perCredit > 1 {
+		spare = min(spare, (z.Large+z.perCredit-1)/z.perCredit)
+	}
 	return min(max(z.Batch, min(z.Large, spare)), waiting, free)
 }
 

@@ -109,3 +109,15 @@ func TestOnlyACompleteLeaseOvertakes(t *testing.T) {
 	b.Overtake()
 	equal(t, "a step with a result stays", b.IsCurrentStep(first.ID), true)
 }
+
+// Credit that a lease does not need keeps the other handlers available for further repositories.
+func TestExtraPacketsSaveSpareCredit(t *testing.T) {
+	for perCredit, want := range map[int]int{0: 16, 1: 16, 2: 16, 3: 11, 8: 4, 256: 4} {
+		z := Sizes{Batch: 4, Large: 32, perCredit: perCredit}
+		credit := z.Credit(1000, 32, 0)
+		equal(t, fmt.Sprint("credit with ", perCredit), credit, want)
+		if perCredit > 1 {
+			equal(t, fmt.Sprint("packets with ", perCredit), z.Packets(credit), 32)
+		}
+	}
+}

@@ -38,7 +38,7 @@ func TestExtraDeliveryStaysExtra(t *testing.T) {
 		h.leader.answer(0, false, d)
 		synctest.Wait()
 		equal(t, "taken", h.s.Take(1, nil), []delivery.Delivery{d})
-		equal(t, "held", h.s.Held(), 2)
+		equal(t, "held, with the extra packet", h.s.Held(), 3)
 	})
 }
 

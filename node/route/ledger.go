@@ -41,6 +41,7 @@ type packetRecord struct {
 	settling int32 // unanswered settlements
 	held     bool
 	settled  bool
+	extra    bool // it uses no credit
 }
 
 // maxFinishedPackets is how many packets of finished leases the ledger remembers, in case a former
@@ -52,7 +53,8 @@ const maxFinishedPackets = 4096
 // how it differs from the ledgers in client and in that package.
 type leaseLedger struct {
 	leases          map[leaseKey]*leaseRecord
-	held            int
+	held            int            // packets that the worker holds and that use credit
+	heldExtra       int            // packets that it holds besides
 	lastUsed        *leaseRecord   // caches the last lookup
 	finished        []*leaseRecord // leases without held packets or unanswered settlements, oldest first
 	finishedWeight  int            // the packets in finished; a lease without any counts as one
@@ -100,8 +102,25 @@ func (rec *leaseRecord) find(seq repository.Seq) (at int, known bool) {
 // lease here would free its credit and give the worker more packets than it asked for.
 func (rec *leaseRecord) extend(now time.Time) { rec.expiredBy = now.Add(2*rec.duration + time.Second) }
 
-// addDelivery records a delivery, and counts it as held unless it is an extra packet. It returns
-// false if the packet is already recorded or its lease has ended.
+// setHeld records whether the worker holds a packet.
+func (l *leaseLedger) setHeld(rec *leaseRecord, p *packetRecord, held bool) {
+	if p.held == held {
+		return
+	}
+	change := -1
+	if p.held = held; held {
+		change = 1
+	}
+	rec.held += change
+	if p.extra {
+		l.heldExtra += change
+	} else {
+		l.held += change
+	}
+}
+
+// addDelivery records a delivery, and counts it as held. It returns false if the packet is already
+// recorded or its lease has ended.
 func (l *leaseLedger) addDelivery(d *delivery.Delivery, now time.Time) bool {
 	rec := l.lookupOrAdd(leaseKey{d.Repo, d.Token})
 	if rec.ended {
@@ -111,11 +130,8 @@ func (l *leaseLedger) addDelivery(d *delivery.Delivery, now time.Time) bool {
 	if known {
 		return false
 	}
-	rec.packets = slices.Insert(rec.packets, at, packetRecord{seq: d.Seq, held: !d.Extra})
-	if !d.Extra {
-		rec.held++
-		l.held++
-	}
+	rec.packets = slices.Insert(rec.packets, at, packetRecord{seq: d.Seq, extra: d.Extra})
+	l.setHeld(rec, &rec.packets[at], true)
 	rec.duration = time.Duration(d.LeaseMs) * time.Millisecond // the record may stem from a settlement, which has no duration
 	rec.extend(now)
 	return true
@@ -130,11 +146,7 @@ func (l *leaseLedger) beginSettlement(k deliveryKey, now time.Time) {
 		rec.packets = slices.Insert(rec.packets, at, packetRecord{seq: k.seq})
 	}
 	p := &rec.packets[at]
-	if p.held {
-		p.held = false
-		rec.held--
-		l.held--
-	}
+	l.setHeld(rec, p, false)
 	p.settling++
 	rec.settling++
 	rec.extend(now)
@@ -162,9 +174,7 @@ func (l *leaseLedger) abortSettlement(k deliveryKey) {
 		return
 	}
 	if p.settling == 0 && !p.settled && !rec.ended && !p.held {
-		p.held = true
-		rec.held++
-		l.held++
+		l.setHeld(rec, p, true)
 		rec.extend(time.Now())
 	}
 	l.retireIfIdle(rec)
@@ -201,10 +211,9 @@ func (l *leaseLedger) returnLease(k leaseKey) {
 
 // releasePackets ends a lease and stops counting its packets as held.
 func (l *leaseLedger) releasePackets(rec *leaseRecord) {
-	l.held -= rec.held
-	rec.held, rec.ended = 0, true
+	rec.ended = true
 	for i := range rec.packets {
-		rec.packets[i].held = false
+		l.setHeld(rec, &rec.packets[i], false)
 	}
 }
 

@@ -148,3 +148,25 @@ func TestLeasesThatRanOutAreForgotten(t *testing.T) {
 		t.Errorf("%d leases are remembered, %d packets are held", n, b.held)
 	}
 }
+
+// An extra packet never uses credit, but a draining node waits for it like for any other.
+func TestLedgerHoldsExtraPacketsWithoutCredit(t *testing.T) {
+	s := &routedSession{}
+	s.ledger.init()
+	l, now := &s.ledger, time.Now()
+	key := deliveryKey{leaseKey{"r", 1}, 7}
+	check := func(when string, want int) {
+		t.Helper()
+		if l.held != 0 || s.Held() != want {
+			t.Errorf("%s: %d packets held, %d with credit; want %d, none with credit", when, s.Held(), l.held, want)
+		}
+	}
+	l.addDelivery(&delivery.Delivery{Repo: "r", Token: 1, Seq: 7, LeaseMs: 1000, Extra: true}, now)
+	check("delivered", 1)
+	l.beginSettlement(key, now)
+	check("being settled", 0)
+	l.abortSettlement(key)
+	check("settlement undecided", 1)
+	l.endExpired(now.Add(time.Hour))
+	check("expired", 0)
+}

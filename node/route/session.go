@@ -274,7 +274,7 @@ func (s *routedSession) openProgress() (all bool, redelivered int) {
 func (s *routedSession) Held() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ledger.held + s.lent
+	return s.ledger.held + s.ledger.heldExtra + s.lent
 }
 
 // Pending implements api.Session. More packets may arrive while a partition has no leader, a leader
