@@ -268,6 +268,27 @@ func TestEndOfASessionAnswersItsSettlements(t *testing.T) {
 	}
 }
 
+// A node may act on the Open of a broken stream after that of the next stream, and then reports the
+// next one as replaced.
+func TestLateOpenOfABrokenStreamEndsNoSession(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		s, _ := c.session(delivery.SessionConfig{Credit: 2})
+		defer s.Close()
+		replace := func(after time.Duration) {
+			elapse(after)
+			x := c.c.sessions.one(t)
+			x.End(errSessionReplaced)
+			x.answer(0, false)
+		}
+		c.c.failOpen.Store(true)
+		c.wires.cut()
+		replace(time.Second)
+		equal(t, "ended soon after an unanswered Open", fired(s.Done()), false)
+		replace(lateOpenTime)
+		equal(t, "ended later", fired(s.Done()), true)
+	})
+}
+
 func TestReleaseReachesEveryNode(t *testing.T) {
 	withHeldLease(t, func(t *testing.T, h *heldLease) {
 		h.other.answer(0, false, deliveryOf(h.repos[2], 1))

@@ -164,6 +164,7 @@ type stubNode struct {
 	sessions recorder[*stubSession]
 	offered  recorder[func(actors.PublishResult)] // each answers one packet
 	again    atomic.Int32                         // the count that new sessions report as redelivered
+	failOpen atomic.Bool                          // the next Open fails
 }
 
 func (n *stubNode) serve(t *testing.T, cfg Config, id string) *bufconn.Listener {
@@ -265,6 +266,9 @@ func (n *stubNode) Result(_ context.Context, q query.ResultQuery) (*query.Packet
 }
 
 func (n *stubNode) Open(_ context.Context, cfg delivery.SessionConfig) (api.Session, error) {
+	if n.failOpen.Swap(false) {
+		return nil, errors.New("no answer")
+	}
 	s := &stubSession{cfg: cfg, again: int(n.again.Load()), ready: make(chan struct{}, 1), done: make(chan struct{})}
 	n.sessions.add(s)
 	return s, nil

@@ -20,7 +20,7 @@ import (
 
 // subSession is the part of a routedSession on one node. A remote sub-session runs over a Deliver
 // stream, which is reopened when it breaks. For the local node, subSession only keeps the counts.
-// routedSession.mu guards the field "up" and all fields after it.
+// routedSession.mu guards the field streamOpen and all fields after it.
 type subSession struct {
 	s       *routedSession
 	node    Node // zero for the local node
@@ -28,6 +28,8 @@ type subSession struct {
 	cancel  context.CancelFunc
 	wake    chan struct{} // wakes sendLoop; capacity 1
 	stopped chan struct{} // closed when run returns
+	// unansweredOpenAt is when a stream last broke between its Open and the answer. Only run uses it.
+	unansweredOpenAt time.Time
 
 	streamOpen     bool // the stream is open, so it can be asked for packets
 	mayHavePackets bool
@@ -130,6 +132,10 @@ var errSessionReplaced = &refuse.Refusal{
 	Message: "another session was opened under the same worker name",
 }
 
+// lateOpenTime is how long a node may still act on the Open of a broken stream. That Open replaces the
+// stream that has followed it, which is no reason to end the session.
+const lateOpenTime = 2 * time.Second
+
 // onStreamEnd takes back the stream's credit, schedules its settlements for a resend and refuses
 // its renewals. It reports whether the sub-session has ended.
 func (x *subSession) onStreamEnd(err error) (final bool) {
@@ -153,7 +159,7 @@ func (x *subSession) onStreamEnd(err error) (final bool) {
 	for _, y := range renewals {
 		y.answer(0, refusedNoAnswer)
 	}
-	if !final && status.Code(err) == codes.Aborted {
+	if !final && status.Code(err) == codes.Aborted && time.Since(x.unansweredOpenAt) > lateOpenTime {
 		s.end(errSessionReplaced)
 		return true
 	}
@@ -184,6 +190,7 @@ func (x *subSession) runStream() (opened bool, err error) {
 	}
 	var first peerv1.DeliverResponse
 	if err := st.RecvMsg(&first); err != nil {
+		x.unansweredOpenAt = time.Now()
 		return false, err
 	}
 	x.onStreamOpen(&first)
