@@ -95,8 +95,8 @@ func TestForgottenPacketsAreKept(t *testing.T) {
 	for i := range repos {
 		nodes[0].publish(fmt.Sprintf("acme/r%d", i), "before")
 	}
+	nodes[2].stop() // before the copy, or it could see the second node acknowledge what the copy lacks
 	photo := snapshotDataDir(t, dirs[1])
-	nodes[2].stop()
 	sent := map[string]bool{}
 	for i := range repos * each {
 		repo, content := fmt.Sprintf("acme/r%d", i%repos), fmt.Sprintf("packet %d", i)
