@@ -15,8 +15,8 @@ const (
 )
 
 const (
-	// slowCommitMargin defines a slow commit: one that takes this much longer than twice the
-	// fastest one. A disk that is slow by nature is thus not mistaken for a busy one.
+	// slowCommitMargin defines a slow commit: it takes more than twice the fastest commit plus
+	// this margin. A disk that is always slow is thus not mistaken for a busy disk.
 	slowCommitMargin = 15 * time.Millisecond
 	// backgroundHalvingGap is the least time between two halvings of the rate. Work that was
 	// started at the old rate slows several commits in a row.
@@ -49,17 +49,7 @@ func newBackgroundPacer(now func() time.Duration, quit <-chan struct{}) *backgro
 // wait blocks until a step of that many bytes may start. It returns false if the engine stops first.
 func (p *backgroundPacer) wait(bytes int) bool {
 	delay := p.reserve(bytes)
-	if delay <= 0 {
-		return true
-	}
-	timer := time.NewTimer(delay)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-p.quit:
-		return false
-	}
+	return delay <= 0 || sleep(delay, p.quit)
 }
 
 // reserve accounts for a step of that many bytes, and returns the time until it may start. The

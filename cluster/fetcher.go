@@ -55,12 +55,7 @@ func (e *Engine) queueFetch(g *raftGroup, job *replica.FetchJob) {
 	f.wake()
 }
 
-func (f *fetcher) wake() {
-	select {
-	case f.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (f *fetcher) wake() { signal(f.wakeup) }
 
 func (f *fetcher) loop() {
 	for {

@@ -25,7 +25,7 @@ func (c logCleaner) loop() {
 			return
 		case <-log.CleanupWanted():
 		}
-		if !c.pause(cleanupDelay) || log.CleanUp(c) != nil { // the log reports its own failures as fatal
+		if !sleep(cleanupDelay, c.engine.quit) || log.CleanUp(c) != nil { // the log reports its own failures as fatal
 			return
 		}
 	}
@@ -45,7 +45,7 @@ func (c logCleaner) BeforeCopy(bytes int) bool {
 // AfterRemoval implements storage.CleanupPacer. Removal does not share the rate of the other
 // background work, because freeing a byte costs a small part of reading or writing it.
 func (c logCleaner) AfterRemoval(bytes int64, took time.Duration) bool {
-	return c.pause(removalPause(bytes, took))
+	return sleep(removalPause(bytes, took), c.engine.quit)
 }
 
 // removalPause returns the pause after a step of removal. It leaves the disk to the commits for as
@@ -53,16 +53,4 @@ func (c logCleaner) AfterRemoval(bytes int64, took time.Duration) bool {
 func removalPause(bytes int64, took time.Duration) time.Duration {
 	atMaxRate := time.Duration(float64(bytes) / maxRemovalRate * float64(time.Second))
 	return max(min(took, maxRemovalPause), atMaxRate-took)
-}
-
-// pause returns false if the engine stops.
-func (c logCleaner) pause(d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-c.engine.quit:
-		return false
-	}
 }

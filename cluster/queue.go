@@ -46,12 +46,7 @@ func (q *workQueue[T]) wakeIfPending() {
 }
 
 // wake wakes the consumer, even if the queue is empty.
-func (q *workQueue[T]) wake() {
-	select {
-	case q.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (q *workQueue[T]) wake() { signal(q.wakeup) }
 
 // take returns all items without blocking. They are valid until recycle.
 func (q *workQueue[T]) take() []T {

@@ -90,10 +90,7 @@ func (s *snapshotSender) request(g *raftGroup, m *pb.Message) {
 	}
 	s.queue = append(s.queue, req)
 	s.mu.Unlock()
-	select {
-	case s.wakeup <- struct{}{}:
-	default:
-	}
+	signal(s.wakeup)
 }
 
 func (s *snapshotSender) electionTimeout() time.Duration {

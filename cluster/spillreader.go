@@ -107,9 +107,7 @@ func (r *spillReader) awaitCapacity(s *spillRequest) bool {
 	}
 	state, ok := e.cfg.State.(payloadAdmitter)
 	for i := 0; ok && i < maxAdmitRetries && !state.AdmitPayloads(s.slice.bytes); i++ {
-		select {
-		case <-time.After(admitRetryInterval):
-		case <-e.quit:
+		if !sleep(admitRetryInterval, e.quit) {
 			return false
 		}
 	}

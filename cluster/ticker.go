@@ -99,10 +99,7 @@ func (t *ticker) untilHeartbeat() (ticks int, wait time.Duration) {
 
 func (t *ticker) leaveIdle() {
 	if t.idle.CompareAndSwap(true, false) {
-		select {
-		case t.wakeup <- struct{}{}:
-		default:
-		}
+		signal(t.wakeup)
 	}
 }
 

@@ -37,12 +37,7 @@ func newTruncator(e *Engine) *truncator {
 }
 
 // wake makes the truncator check the logs' sizes. It does not block.
-func (t *truncator) wake() {
-	select {
-	case t.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (t *truncator) wake() { signal(t.wakeup) }
 
 // ReclaimSpace truncates the settled entries now and makes the log release the disk space that it
 // keeps for speed. Call it repeatedly while the disk is full: other rounds are less frequent, and

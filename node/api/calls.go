@@ -71,7 +71,7 @@ func (c *Calls) pull(ctx context.Context, q *waystationv1.PullRequest) (*codec.R
 	}
 	b := make([]byte, 0, deliveriesSize(list))
 	for i := range list {
-		v := DeliveryView(&list[i])
+		v := deliveryView(&list[i])
 		b = wire.AppendDelivery(b, &v)
 	}
 	return &codec.Raw{Bytes: b}, nil

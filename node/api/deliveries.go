@@ -40,7 +40,7 @@ func AppendDeliveries(b []byte, list []delivery.Delivery) *codec.Raw {
 	begin := 0
 	for i := range list {
 		d := &list[i]
-		v := DeliveryView(d)
+		v := deliveryView(d)
 		if len(d.Packet) < minZeroCopyBytes {
 			b = wire.AppendDelivery(b, &v)
 			continue
@@ -70,8 +70,8 @@ func deliveriesSize(list []delivery.Delivery) (size int) {
 	return size
 }
 
-// DeliveryView returns the fields of d for encoding. The view shares the packet's bytes with d.
-func DeliveryView(d *delivery.Delivery) wire.DeliveryView {
+// deliveryView returns the fields of d for encoding. The view shares the packet's bytes with d.
+func deliveryView(d *delivery.Delivery) wire.DeliveryView {
 	return wire.DeliveryView{
 		Packet: d.Packet, Sequence: uint64(d.Seq), LeaseToken: uint64(d.Token), Attempt: d.Attempt, LeaseMs: d.LeaseMs,
 		LeaseExpiresMs: d.ExpiresMs, AcceptedMs: d.AcceptedMs, Redelivered: d.Redelivered, RedriveOf: uint64(d.RedriveOf),
