@@ -12,7 +12,6 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 	"github.com/waystation/waystation/loadtest/verify"
 	"github.com/waystation/waystation/loadtest/workload"
-	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // backlogScenario checks that a large backlog is delivered as fast as a small one. It fills a few
@@ -95,10 +94,8 @@ func (b *backlogScenario) run(ctx context.Context) error {
 	// So collect garbage half as often.
 	defer debug.SetGCPercent(debug.SetGCPercent(200))
 	r := b.r
-	api, _ := r.raw.api()
-	// A pull creates the consumer group. There are no packets yet.
-	if _, err := api.Pull(ctx, &waystationv1.PullRequest{Group: r.names.group, Max: 1, Worker: r.names.group}); err != nil {
-		return fmt.Errorf("make group: %w", err)
+	if err := r.createGroup(ctx); err != nil {
+		return err
 	}
 	r.spawn(&r.background, func() error { return r.runResender(ctx) })
 	begin := r.clock.now()

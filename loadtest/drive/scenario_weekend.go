@@ -11,7 +11,6 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/loadtest/options"
 	"github.com/waystation/waystation/loadtest/workload"
-	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // weekendFleet is what the weekend scenario needs from the local nodes, beyond Fleet.
@@ -75,10 +74,8 @@ func (w *weekendScenario) run(ctx context.Context) error {
 	if w.fleet == nil {
 		return errors.New("the weekend scenario needs local nodes")
 	}
-	api, _ := r.raw.api()
-	// A pull creates the consumer group. There are no packets yet.
-	if _, err := api.Pull(ctx, &waystationv1.PullRequest{Group: r.names.group, Max: 1, Worker: r.names.group}); err != nil {
-		return fmt.Errorf("make group: %w", err)
+	if err := r.createGroup(ctx); err != nil {
+		return err
 	}
 	r.spawn(&r.background, func() error { return r.runResender(ctx) })
 	defer func() { w.stopWorkers() }()

@@ -1,4 +1,4 @@
-package server
+package host
 
 import (
 	"syscall"
@@ -24,7 +24,7 @@ func TestFreeSpaceOfFileSystems(t *testing.T) {
 			t.Errorf("%s: %d bytes free, want %d", name, got, c.want)
 		}
 	}
-	if free, known := diskFree(t.TempDir()); !known || free <= 0 {
+	if free, known := DiskFree(t.TempDir()); !known || free <= 0 {
 		t.Errorf("this disk has %d bytes, known: %v", free, known)
 	}
 }
