@@ -141,7 +141,7 @@ func TestFullDiskIsWorkedFree(t *testing.T) {
 			}
 			return nil
 		})
-		return free
+		return max(free, 0) // to the node, a negative number means unknown
 	}
 	n := startWith(t, dir, server.Hooks{DiskFree: left}, func(c *config.Config) { c.Limits.DiskReserve = reserve })
 	content, sent := strings.Repeat("x", 2<<20), 0
