@@ -106,7 +106,7 @@ func (x *logSizes) stepEnd(index uint64, step int64) (at time.Time, ok bool) {
 }
 
 // indexAt returns the index of the last mark that is not later than until, or 0. It considers the
-// marks after index and after the last requested index, up to the one that stepEnd finds.
+// marks after index and after the last requested index, up to the mark of stepEnd.
 func (x *logSizes) indexAt(until time.Time, index uint64, step int64) (found uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

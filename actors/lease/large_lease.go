@@ -6,9 +6,9 @@ const (
 	// largeLeaseTime is how long a worker may need for a large lease. It bounds how long the lease
 	// keeps a handler from other repositories.
 	largeLeaseTime = 500 * time.Millisecond
-	// largeLeaseGrowth bounds a lease relative to the largest one that was measured. It is above
-	// the usual batch size of 4, or a worker whose credit returns one packet at a time would never get
-	// a second packet in a lease.
+	// largeLeaseGrowth bounds a lease relative to the largest measured lease. The factor must
+	// exceed the usual batch size of 4, or a worker whose credit returns one packet at a time would
+	// never get a second packet in a lease.
 	largeLeaseGrowth = 8
 	// bytesPerCredit is the expected size of one packet that uses credit together with its extra
 	// packets. It bounds the worker's memory.
@@ -55,7 +55,7 @@ func (x *LargeLeaseLimit) Sizes(batch, most int, extra bool) Sizes {
 type Sizes struct {
 	Batch     int // of an ordinary lease
 	Large     int // of a large lease; not above Batch: the worker gets none
-	perCredit int // packets for each one that uses credit; 0 or 1: no extra packets
+	perCredit int // packets for each unit of credit; 0 or 1: no extra packets
 }
 
 // Credit returns how much of the free credit a grant uses. waiting is the number of the lane's

@@ -113,8 +113,8 @@ func (s *spiller) spillRun(r *repo, rank Rank, first, last Seq) error {
 	return s.copyRun(x, x.indexAbove(r.ranks[rank].first-1))
 }
 
-// findRun returns what is left of a run of the entry, or nil. It tries the key under which the run
-// was published first, because an iteration also reads the runs after it.
+// findRun returns the stored remainder of one of the entry's runs, or nil. It first tries the run's
+// original key, because an iteration also reads the following runs.
 func (s *spiller) findRun(r *repo, rank Rank, first, last Seq) (*run, error) {
 	m := s.m
 	if !r.allInline() {

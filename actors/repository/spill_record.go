@@ -7,8 +7,8 @@ type SpillRecord struct {
 }
 
 // FindSpillRecord returns the record that holds the bytes of ref. It needs no Machine, so it can run
-// beside Apply. A payload that Apply moves meanwhile may be missed: only Machine.ReadSpill can tell
-// that a payload is gone. The values of state.Get must stay valid.
+// beside Apply. A payload that Apply moves meanwhile may be missed: only Machine.ReadSpill can confirm
+// that a payload was deleted. The values of state.Get must stay valid.
 func FindSpillRecord(state Reader, p PartitionID, ref Ref) (r SpillRecord, ok bool, err error) {
 	keys := Machine{partition: p}
 	for _, at := range [...]struct {

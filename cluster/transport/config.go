@@ -115,8 +115,8 @@ type Config struct {
 	// SnapshotStall is how long a live receiver may accept no bytes of a snapshot before the
 	// transfer fails.
 	SnapshotStall time.Duration
-	// SnapshotWait is how long an incoming snapshot waits for its turn before its sender is told to
-	// ask again.
+	// SnapshotWait is how long an incoming snapshot waits for its turn. After that time the
+	// receiver answers that it is busy, and the sender retries.
 	SnapshotWait time.Duration
 }
 

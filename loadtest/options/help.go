@@ -47,9 +47,10 @@ Scenarios, with the defaults of their parameters:
         work     64 handlers work off the backlog
         free     each data folder shrinks to allowance=512MiB
         idle     instead of free: the same without new packets
-      No receipt may take over 0.1s, except in the election after the loss, and
-      the disk must be free within 60s. memory=N limits each node to N MiB.
-      The temporary folder needs at least 3.3 times the backlog and 1.6 GB.
+      Each receipt must arrive within 0.1s, except in the election after the
+      loss. The disk must be free within 60s. memory=N limits each node to
+      N MiB. The temporary folder needs at least 3.3 times the backlog and
+      1.6 GB.
 
 Exit codes:
   0  all checks passed
