@@ -14,6 +14,7 @@ linters:
     - revive
     - sloglint
     - depguard
+    - forbidigo
     - bodyclose
     - copyloopvar
     - durationcheck
@@ -47,6 +48,10 @@ linters:
     sloglint:
       no-global: all
       static-msg: true
+    forbidigo:
+      forbid:
+        - pattern: ^synctest\.Test$
+          msg: use internal/bubble.Test, or the race detector crashes now and then
     depguard:
       rules:
         relay:
@@ -65,6 +70,9 @@ linters:
       # A test's helpers need no prose, and closing in a test is checked by goleak.
       - path: _test\.go
         linters: [revive, errcheck]
+      # The one place that starts a bubble.
+      - path: internal/bubble/bubble\.go
+        linters: [forbidigo]
       # Closing what was only read can't lose anything.
       - linters: [errcheck]
         source: "defer .*\\.Close\\(\\)"

@@ -8,13 +8,7 @@ include messages.mk
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 FUZZTIME ?= 30s
 # Packages that start goroutines. `make race` tests these.
-CONCURRENT := ./actors/... ./cluster/... ./storage/... ./client/... ./node/... ./messages/codec/... ./loadtest/...
-
-# Packages whose tests use testing/synctest. Under the race detector they run with -cpu 1: in Go 1.26 a
-# bubble's timers share one detector context, and two timers that fire on two threads at once crash the
-# process (runtime.(*timer).unlockAndRun). The detector uses happens-before order, so it finds the same
-# races on one thread.
-BUBBLES := ./actors ./actors/delivery ./client ./loadtest/drive
+CONCURRENT := ./actors/... ./cluster/... ./storage/... ./client/... ./node/... ./messages/codec/... ./loadtest/... ./internal/bubble
 
 # Tests that `make race` skips, because each takes minutes under the race detector: whole clusters with
 # faults, and the store's conformance suite on a crashing disk. It still runs TestThreeNodesBecomeACluster,
@@ -36,8 +30,7 @@ test: ## Run all tests, as the README does
 	go test ./...
 
 race: ## Test the concurrent packages with the race detector
-	go test -race -short -timeout 15m -cpu 1 $(BUBBLES)
-	go test -race -short -timeout 15m -skip '$(WHOLE)' $$(go list $(CONCURRENT) | grep -vxF "$$(go list $(BUBBLES))")
+	go test -race -short -timeout 15m -skip '$(WHOLE)' $(CONCURRENT)
 
 model: ## Check the replicated core against its model; SEEDS=200, FIRST=0 is the first seed
 	go test ./actors/repository -count=1 -run '^TestMachineAgainstModel$$' -timeout 6h -model.seeds $(or $(SEEDS),200) -model.first $(or $(FIRST),0)

@@ -4,10 +4,10 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestStopWaitsForGoroutines(t *testing.T) {
@@ -16,7 +16,7 @@ func TestStopWaitsForGoroutines(t *testing.T) {
 		"loop":  func(h *relayHarness, f func()) stopper { h.relay.loops.Go(f); return h.relay },
 		"actor": func(h *relayHarness, f func()) stopper { h.relay.dispatcher.Schedule(f); return h.relay },
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var ended atomic.Bool
 			s := start(newHarness(t, nil), func() { time.Sleep(time.Second); ended.Store(true) })
 			actorstest.Equal(t, name, s.Stop(t.Context()), nil)
@@ -27,7 +27,7 @@ func TestStopWaitsForGoroutines(t *testing.T) {
 }
 
 func TestStopCancelsRestarts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		h := newHarness(t, nil)
 		restart := func() { t.Error("restarted after Stop") }
 		h.relay.supervisor.restartAfter(time.Second, restart)

@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // saturatingService handles width requests at a time and queues the others.
@@ -77,8 +78,8 @@ func TestAdaptiveGoesByFailures(t *testing.T) {
 
 // The worker respects the limit and its bounds, and keeps the order.
 func TestWorkAdaptiveConcurrency(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		var repos []string
 		for i := range 40 {
 			repos = append(repos, fmt.Sprint("repo-", i))

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/waystation/waystation/internal/bubble"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -65,8 +65,8 @@ func TestWorkBatch(t *testing.T) {
 // After a call, a prefix of the batch is done and at most one packet fails. The rest is delivered
 // again without being charged an attempt.
 func TestWorkBatchAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		attempts := charged(r)
 		fill(r, 8, "a")
 		c := dial(t, r)
@@ -116,8 +116,8 @@ func TestWorkBatchAnswers(t *testing.T) {
 
 // A batch that hangs is abandoned as a whole, and its first packet is charged.
 func TestWorkBatchTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		fill(r, 3, "a")
 		c := dial(t, r)
 		release := make(chan struct{})
@@ -142,8 +142,8 @@ func TestWorkBatchTimeout(t *testing.T) {
 
 // The fallback gets the packet that failed, and the handler gets the rest.
 func TestWorkBatchFallback(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		fill(r, 4, "a")
 		c := dial(t, r)
 		var calls [][]uint64

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/client/internal/fakerelay"
+	"github.com/waystation/waystation/internal/bubble"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -50,8 +50,8 @@ func charged(r *fakerelay.Relay) map[string]uint32 {
 // While the service is down, only a few packets are charged an attempt. Once it is back, all
 // packets are processed.
 func TestCircuitBreakerSparesAttempts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		attempts := charged(r)
 		repos := []string{"a", "b", "c", "d", "e", "f", "g", "h"}
 		fill(r, 4, repos...)
@@ -104,8 +104,8 @@ func TestCircuitBreakerSparesAttempts(t *testing.T) {
 // A handler that is still running while the breaker is open keeps its lease. Waiting packets are
 // neither lost nor charged, and the trial still starts on time.
 func TestCircuitBreakerWhileAHandlerRuns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		r.Lease = 10 * time.Second
 		attempts := charged(r)
 		fill(r, 2, "1st")
@@ -148,8 +148,8 @@ func TestCircuitBreakerWhileAHandlerRuns(t *testing.T) {
 }
 
 func TestCircuitBreakerToFallback(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		fill(r, 10, "a")
 		c := dial(t, r)
 		var tried []uint64
@@ -198,8 +198,8 @@ func TestOpenBreakerJudgesNoPacket(t *testing.T) {
 // While the fallback is down too, the worker pauses as if it had none, and tries both with one
 // packet at a time.
 func TestCircuitBreakerWithoutAnybody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		attempts := charged(r)
 		fill(r, 4, "a", "b", "c")
 		c := dial(t, r)
@@ -242,8 +242,8 @@ func TestCircuitBreakerWithoutAnybody(t *testing.T) {
 // A fallback whose consecutive failures stay below the threshold keeps working while the handler's
 // service is down.
 func TestFallbackThatFailsNowAndThen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		fill(r, 6, "a", "b")
 		c := dial(t, r)
 		begin, calls := time.Now(), 0
@@ -266,8 +266,8 @@ func TestFallbackThatFailsNowAndThen(t *testing.T) {
 // A failed fallback is tried again after each rest period, even if WithFallbackFor excludes the
 // handler's errors.
 func TestFallbackComesBackWhileBreakerIsOpen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		fill(r, 6, "a", "b")
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 		defer cancel()
@@ -293,8 +293,8 @@ func TestFallbackComesBackWhileBreakerIsOpen(t *testing.T) {
 
 // A paused worker exits at once when its context ends.
 func TestCircuitBreakerDrains(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		fill(r, 2, "a", "b")
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/client/internal/fakerelay"
+	"github.com/waystation/waystation/internal/bubble"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -52,7 +52,7 @@ func TestWorkPacketTimeout(t *testing.T) {
 
 // A handler that respects its context is not abandoned, and its own error is kept.
 func TestPacketTimeoutReturned(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		left := false
 		w := &worker{cfg: workConfig{packetTimeout: time.Minute}, c: &Client{cfg: config{
 			logger: slog.New(slog.DiscardHandler), observer: Observer{OnAbandoned: func(*Delivery, time.Time) { left = true }},

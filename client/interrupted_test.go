@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/waystation/waystation/internal/bubble"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -89,8 +89,8 @@ func TestCanceledCallIsCharged(t *testing.T) {
 
 // Deleting a group cancels its handlers at once, without waiting for their leases to expire.
 func TestDeletedGroupEndsItsHandlers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		r.Lease = time.Hour
 		var deleted atomic.Bool
 		r.OnOpen = func(string) error {

@@ -31,8 +31,8 @@ func relay(t testing.TB, set func(*fakerelay.Relay)) *fakerelay.Relay {
 	return r
 }
 
-// bubble returns a relay for a synctest bubble, and a context whose deadline ends a hanging test.
-func bubble(t *testing.T) (*fakerelay.Relay, context.Context) {
+// bubbleRelay returns a relay for a synctest bubble, and a context whose deadline ends a hanging test.
+func bubbleRelay(t *testing.T) (*fakerelay.Relay, context.Context) {
 	ctx, cancel := context.WithTimeout(context.Background(), 24*time.Hour)
 	t.Cleanup(cancel)
 	return relay(t, nil), ctx

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -12,8 +13,8 @@ import (
 // it, and so fences the old epoch, before the client learns of it. Packets that are fenced in
 // between must continue under the new epoch.
 func TestProducerIsNotFencedByItsOwnNextEpoch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		asked, answer := make(chan struct{}), make(chan struct{})
 		given := false // the second epoch; Dial gets the first
 		r.OnPacket = func(p *wire.Packet) *wire.ResultView {

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/client/internal/fakerelay"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -380,8 +380,8 @@ func TestSmallFrameIsNotHeldForEver(t *testing.T) {
 }
 
 func TestLingerGathers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, _ := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, _ := bubbleRelay(t)
 		c := dial(t, r, WithLinger(200*time.Millisecond))
 		load(t, c, 1, 3)
 		if frames, _ := r.Counts(); frames != 1 {

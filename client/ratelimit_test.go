@@ -6,15 +6,15 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/waystation/waystation/internal/bubble"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 func TestRateLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		r.Lease = time.Second
 		attempts := charged(r)
 		repos := []string{"a", "b", "c", "d"}
@@ -50,8 +50,8 @@ func TestRateLimit(t *testing.T) {
 
 // A rate-limited worker leaves the packets that it cannot start soon to other workers.
 func TestRateLimitHoldsCreditBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		held, most := 0, 0 // hooks run one at a time
 		r.OnDelivery = func(*waystationv1.Delivery) { held++; most = max(most, held) }
 		r.OnSettle = func(*waystationv1.Settlement) *waystationv1.Error { held--; return nil }
@@ -77,8 +77,8 @@ func TestRateLimitHoldsCreditBack(t *testing.T) {
 }
 
 func TestRateLimitOfBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		fill(r, 30, "a")
 		c := dial(t, r)
 		begin := time.Now()

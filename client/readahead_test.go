@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/waystation/waystation/internal/bubble"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -20,8 +20,8 @@ func TestSuspectPacketsBeginAlone(t *testing.T) {
 		{100 * time.Millisecond, time.Second, true},
 		{10 * time.Second, 16 * time.Second, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			r, ctx := bubble(t)
+		bubble.Test(t, func(t *testing.T) {
+			r, ctx := bubbleRelay(t)
 			r.Returnable = true
 			r.OnDelivery = func(d *waystationv1.Delivery) { d.Suspect = true }
 			fill(r, 1, "a", "b", "c", "d", "e")

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestRelayClock(t *testing.T) {
@@ -53,8 +55,8 @@ func (c slowConn) Read(b []byte) (int, error) {
 // A delivery is on its way for longer than its lease, and another worker gets the packet. The first worker must not
 // run it as well.
 func TestDeliveryThatArrivesAfterItsLeaseDoesNotRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		r.Lease = 3 * time.Second
 		var until atomic.Pointer[time.Time]
 		slow := dial(t, r, WithDialer(func(ctx context.Context, addr string) (net.Conn, error) {

@@ -24,6 +24,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // scriptedClient is a client in a synctest bubble. Its nodes, a:1, b:1 and c:1, send only the
@@ -50,7 +52,7 @@ type scriptedRPC struct {
 // withScript runs a test with a client whose retries wait 100 ms, 200 ms, and so on, without jitter.
 func withScript(t *testing.T, targets string, test func(*testing.T, *scriptedClient), opts ...Option) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, ports := &scriptedClient{t: t}, map[string]*bufconn.Listener{}
 		for _, addr := range []string{"a:1", "b:1", "c:1"} {
 			server := grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second}),

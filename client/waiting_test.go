@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // waits returns the options that make packets wait inside a worker.
@@ -29,8 +30,8 @@ func waits() map[string][]WorkOption {
 func TestWaitingPacketsKeepTheirLeases(t *testing.T) {
 	for name, opts := range waits() {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r, ctx := bubble(t)
+			bubble.Test(t, func(t *testing.T) {
+				r, ctx := bubbleRelay(t)
 				r.Lease = time.Second
 				attempts := charged(r)
 				fill(r, 4, "a", "b", "c", "d")
@@ -69,8 +70,8 @@ func TestWaitingPacketsKeepTheirLeases(t *testing.T) {
 func TestDrainWhilePacketsWait(t *testing.T) {
 	for name, opts := range waits() {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r, ctx := bubble(t)
+			bubble.Test(t, func(t *testing.T) {
+				r, ctx := bubbleRelay(t)
 				attempts := charged(r)
 				fill(r, 4, "a", "b", "c", "d")
 				c := dial(t, r)

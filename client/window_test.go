@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/waystation/waystation/internal/awaiting"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestWindowServesInOrder(t *testing.T) {
@@ -47,7 +48,7 @@ func TestWindowServesInOrder(t *testing.T) {
 
 // When a waiting packet is canceled, smaller ones behind it are admitted.
 func TestWindowServesThoseBehindOneThatLeaves(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newPublishWindow(3, 100)
 		if err := w.acquire(t.Context(), 60); err != nil {
 			t.Fatal(err)

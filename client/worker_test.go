@@ -11,10 +11,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/client/internal/fakerelay"
+	"github.com/waystation/waystation/internal/bubble"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -256,8 +256,8 @@ func TestWorkMaxPackets(t *testing.T) {
 
 // This test and the next run in a bubble, because a stalled machine would lose leases.
 func TestWorkRenewsWhileHandlerRuns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		r.Lease = 300 * time.Millisecond
 		fill(r, 1, "a")
 		c := dial(t, r)
@@ -283,8 +283,8 @@ func TestWorkLeaseLost(t *testing.T) {
 	later := &waystationv1.Error{Code: CodeUnavailable, Message: "no leader"}
 	for name, answer := range map[string]*waystationv1.Error{"refused": stale, "not renewed": later} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r, ctx := bubble(t)
+			bubble.Test(t, func(t *testing.T) {
+				r, ctx := bubbleRelay(t)
 				r.Lease = 60 * time.Millisecond
 				r.OnRenew = func(*waystationv1.LeaseRef) *waystationv1.Error { return answer }
 				fill(r, 1, "a")
@@ -315,8 +315,8 @@ func TestWorkLeaseLost(t *testing.T) {
 // Other workers get the packet once the lease expires, so the handler's context must end by then,
 // even while the client is blocked in a dial.
 func TestHandlerEndsWithItsLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, ctx := bubble(t)
+	bubble.Test(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
 		r.Lease = 13 * time.Second
 		fill(r, 1, "a")
 		var conn net.Conn

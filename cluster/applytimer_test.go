@@ -2,13 +2,14 @@ package cluster
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // TestBusy shows a slow entry while it is being applied, and for a minute after.
 func TestBusy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := applyTimer{origin: time.Now()}
 		pass := func(d time.Duration, now, lately time.Duration) {
 			t.Helper()

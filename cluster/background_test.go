@@ -2,8 +2,9 @@ package cluster
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // pacedMiB does steps of 1 MiB for d, and returns their number. Each step takes stepTime, and is
@@ -36,7 +37,7 @@ func TestBackgroundRateFollowsCommits(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				start := time.Now()
 				p := newBackgroundPacer(func() time.Duration { return time.Since(start) }, nil)
 				for _, x := range c.before {

@@ -15,6 +15,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/envelope"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/memstore"
@@ -41,7 +42,7 @@ type engineRig struct {
 // withRig runs test in a synctest bubble, with an engine that is not started yet.
 func withRig(t *testing.T, test func(r *engineRig)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := &engineRig{t: t, registry: prometheus.NewRegistry(), hooks: map[string]func() error{}}
 		cfg := DefaultConfig()
 		cfg.Logger, cfg.Registerer, cfg.Transport = slog.New(slog.DiscardHandler), r.registry, tracedTransport{r}

@@ -4,8 +4,9 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestSlowDiskIsAnEvent(t *testing.T) {
@@ -29,7 +30,7 @@ func TestSlowDiskIsAnEvent(t *testing.T) {
 }
 
 func TestPauseIsAnEvent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		e, _ := idleEngine()
 		e.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))

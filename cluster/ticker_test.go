@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // Two groups that elect this node at different ticks send their heartbeats together from then on,
@@ -54,7 +56,7 @@ func idleEngine() (*Engine, *raftGroup) {
 
 // An idle ticker wakes only for heartbeats, at the same moments on all nodes, and loses no tick.
 func TestTickerDozes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		time.Sleep(20 * time.Millisecond) // the bubble's clock starts at a heartbeat moment
 		e, g := idleEngine()
 		e.ticker.phase = 10 * time.Millisecond

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // busyCompactionDB is a database that always has something to compact.
@@ -51,7 +53,7 @@ func (c *busyCompactionDB) want(t *testing.T, what string, begun int) {
 
 // TestCompactionsPause checks when compactions resume after they have hit damage.
 func TestCompactionsPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		db, c := &busyCompactionDB{allowed: 2, waiting: true}, newCompactionScheduler()
 		c.Register(2, db)
 		for range 2 {

@@ -6,11 +6,12 @@ import (
 	"io"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestOnlyTheFirstFaultOfAnOpenStoreIsFatal(t *testing.T) {
@@ -76,7 +77,7 @@ func TestStateRefusesCallsAfterAFault(t *testing.T) {
 }
 
 func TestWatcherReportsAGroupOnceUntilItIsHealed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var told []RaftGroupID
 		f := &faultLatch{log: quiet}
 		w := newDamageWatcher(&StateConfig{Damaged: func(d Damage) { told = append(told, d.Group) }, Groups: func() []RaftGroupRange { return nil }}, "", f)
@@ -121,7 +122,7 @@ func TestGroupsOfADamagedTable(t *testing.T) {
 }
 
 func TestCompactionPausesGrowAndEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := newCompactionScheduler()
 		end := (&faultLatch{watcher: &damageWatcher{compactions: c}}).eventListener().CompactionEnd
 		for range 2 {

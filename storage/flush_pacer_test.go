@@ -2,18 +2,18 @@ package storage
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/storage/faultfs"
 )
 
 // A flush pauses only while there are commits. Writes of other files never pause.
 func TestGentleWritesPauseForCommits(t *testing.T) {
 	took := func(c vfs.DiskWriteCategory, commits bool) (d time.Duration) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			fs := &pacedFS{FS: vfs.NewMem(), pacer: &flushPacer{}}
 			f, err := fs.Create("table", c)
 			if err != nil {

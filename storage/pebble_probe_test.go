@@ -11,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // tableCopyFixture is a healthy database whose edge checks and watcher read a copy of its only
@@ -135,7 +137,7 @@ func TestWatcherSearchesAllTablesForUnnamedDamage(t *testing.T) {
 }
 
 func TestWatcherNeverBlocksReadersAndCloseWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		resume, closed := make(chan struct{}), make(chan struct{}, 1)
 		w := newDamageWatcher(&StateConfig{Groups: func() []RaftGroupRange { <-resume; return nil }}, "", &faultLatch{log: quiet})
 		w.close() // before start

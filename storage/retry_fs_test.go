@@ -8,14 +8,15 @@ import (
 	"os"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestOpenWaitsForDescriptors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		disk := newSpyFS(t)
 		fs := &retryFS{FS: disk, log: quiet}
 		for _, open := range []func() (vfs.File, error){
@@ -82,7 +83,7 @@ func TestUnreadableBlock(t *testing.T) {
 		{"1.seg", "sync", lost, lost, lost},
 		{"1.seg", "open", lost, lost, lost},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			disk := newSpyFS(t)
 			disk.fail(c.op, c.trial)
 			f := &retryFile{File: badBlockFile{err: c.read}, fs: &retryFS{FS: disk, log: quiet}, name: c.name}

@@ -14,6 +14,8 @@ import (
 	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // blockChecker is an in-memory file that accepts only whole blocks. Only the last block may be
@@ -173,7 +175,7 @@ func (f *gatedFile) WriteAt(p []byte, off int64) (int, error) {
 func TestPartsAreWrittenInParallel(t *testing.T) {
 	const parts = 6
 	for failing := range parts + 1 { // the last round has no failure
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			w := newBlockWriter(1)
 			want := noiseOf(1, parts*len(w.buf)-100)
 			f := &gatedFile{gate: make(chan error), data: make([]byte, len(want)+100)}

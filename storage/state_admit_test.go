@@ -4,10 +4,11 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // blockedFlushFS lets no flush create a file until open is closed.
@@ -56,7 +57,7 @@ func TestPayloadsAreAdmittedUntilTheLastMemTable(t *testing.T) {
 }
 
 func TestAdmittedPayloadsAreFlushedWithoutPauses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := NewState(nil, nil)
 		f, err := (&pacedFS{FS: vfs.NewMem(), pacer: s.pacer}).Create("table", flushCategory)
 		if err != nil || !s.AdmitPayloads(3*flushSliceBytes) {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // gatedKV is a store whose commits wait for their result.
@@ -51,7 +53,7 @@ func drainingState(t *testing.T) (*State, *gatedKV) {
 }
 
 func TestFlushWaitsForBothTables(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, kv := drainingState(t)
 		done := make(chan error, 2)
 		for range 2 {
@@ -69,7 +71,7 @@ func TestFlushWaitsForBothTables(t *testing.T) {
 }
 
 func TestFailedDrainFailsAllWaiters(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, kv := drainingState(t)
 		calls := []func() error{
 			s.Flush,
@@ -96,7 +98,7 @@ func TestFailedDrainFailsAllWaiters(t *testing.T) {
 }
 
 func TestCloseWaitsForADrainUntilAFault(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, kv := drainingState(t)
 		done := make(chan error, 1)
 		go func() { done <- s.Close() }()

@@ -6,13 +6,13 @@ import (
 	"reflect"
 	"runtime/debug"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/client/clienttest"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -33,7 +33,7 @@ func must[T any](v T, err error) T {
 
 // withRelay runs a test in a bubble, with the given number of packets in the repository "r".
 func withRelay(t *testing.T, packets int, test func(context.Context, *testing.T, *client.Client), opts ...client.Option) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := clienttest.New(t).Client(t, opts...)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()

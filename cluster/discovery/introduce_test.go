@@ -5,10 +5,10 @@ import (
 	"errors"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestAnnouncedNodeIsFoundAndItsCopyRefused(t *testing.T) {
@@ -39,7 +39,7 @@ func TestAnnouncedNodeIsFoundAndItsCopyRefused(t *testing.T) {
 }
 
 func TestDecideRetriesUntilTheFirstNodeGivesUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		h, begin := &Home{dir: t.TempDir(), host: "here"}, time.Now()
 		for i, want := range []string{"bootstrap 0s", "bootstrap 150ms"} {
 			d, err := h.Decide(t.Context(), "c", Self{Node: nodeID(i + 1)})

@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // offline is node 1 without memberlist and without sockets, for a synctest bubble. It sends each address
@@ -62,7 +63,7 @@ func listed(m Member) *memberlist.Node {
 }
 
 func TestJoinLoopSchedule(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		g, dialled := offline(t, nil)
 		g.tasks.Go(g.joinLoop)
 		next := func(port uint16, ms ...int) {
@@ -108,7 +109,7 @@ func TestJoinLoopSchedule(t *testing.T) {
 }
 
 func TestConflictNeedsTwoAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		process := func(id, instance byte) *Gossip {
 			return &Gossip{config: Config{Meta: Meta{Node: node(id)}}, instance: [8]byte{instance}}
 		}
@@ -142,7 +143,7 @@ func TestConflictNeedsTwoAnswers(t *testing.T) {
 }
 
 func TestOnlyFailedMembersAreLost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		g, _ := offline(t, nil)
 		leaving := memberAt(3, 3)
 		leaving.State = Leaving
@@ -174,7 +175,7 @@ func TestOnlyFailedMembersAreLost(t *testing.T) {
 }
 
 func TestStreamPlacesAreReturnedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		g, _ := offline(t, nil)
 		tr := g.transport
 		refused := 0
@@ -208,7 +209,7 @@ func TestStreamPlacesAreReturnedOnce(t *testing.T) {
 }
 
 func TestLogBurstsStartAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		b := newLogAdapter(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})), func(string) {})
 		for i, want := range []string{"20 20 23 0", "20 20 23 1", "20 20 23 1", "0 0 0 0"} {
@@ -246,7 +247,7 @@ func TestEachSideNeedsTheOthersFirstKey(t *testing.T) {
 
 func TestKeyFileErrorsAreReportedOnceEachTime(t *testing.T) {
 	path := keyFile(t, 1)
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		g, _ := offline(t, nil)
 		g.config.KeyFile = path
 		g.keyring, _ = memberlist.NewKeyring(nil, bytes.Repeat([]byte{1}, 32))

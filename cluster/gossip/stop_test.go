@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // memoryPort is a Port without sockets. Like a real one, it cannot shut down until its last packet is taken.
@@ -37,7 +39,7 @@ func inMemory() (Config, memoryPort) {
 }
 
 func TestEveryStopWaitsForAllGoroutines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c, _ := inMemory()
 		failing := c
 		failing.Listen = func(netip.AddrPort) (Port, error) { return nil, os.ErrPermission }
@@ -63,7 +65,7 @@ func TestEveryStopWaitsForAllGoroutines(t *testing.T) {
 }
 
 func TestTransportShutsDownWithoutMemberlist(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c, port := inMemory()
 		tr, err := newTransport(c, nil, nil)
 		if err != nil {

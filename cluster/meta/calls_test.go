@@ -9,11 +9,11 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/envelope"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/memstore"
@@ -72,7 +72,7 @@ func TestCallsPassArgumentsAndRefusalsOn(t *testing.T) {
 
 func TestCallIsRepeatedInTheNextTerm(t *testing.T) {
 	for first, want := range map[error]string{cluster.ErrUnknown: "[6 7] 9", cluster.ErrNotLeader: "[6 7] 9", nil: "[6 7] 9", cluster.ErrStopped: "[6] 0"} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			s := memoryStore(t)
 			s.LeaderStart(6)
 			var terms []uint64
@@ -94,7 +94,7 @@ func TestCallIsRepeatedInTheNextTerm(t *testing.T) {
 }
 
 func TestForwardingBacksOffUntilThisNodeLeads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, begin := memoryStore(t), time.Now()
 		var tries []int64
 		c := NewCalls(s, proposeFunc(func(uint64, []byte) (Result, error) { return Result{}, nil }), forwardFunc(func(context.Context, uint8, []byte) ([]byte, error) {
@@ -108,7 +108,7 @@ func TestForwardingBacksOffUntilThisNodeLeads(t *testing.T) {
 }
 
 func TestChangesWaitUntilTheyAreSeen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, ctx := memoryStore(t), t.Context()
 		s.Apply(entryOf(initCommand(), 6, 6))
 		delay := 10 * time.Millisecond

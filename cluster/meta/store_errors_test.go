@@ -6,10 +6,10 @@ import (
 	"io"
 	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/memstore"
 )
@@ -61,7 +61,7 @@ func TestErrorsLeaveTheViewUnchanged(t *testing.T) {
 }
 
 func TestWaitForTheNextTermEndsWithTheContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, proposals := memoryStore(t), 0
 		s.LeaderStart(6)
 		c := NewCalls(s, proposeFunc(func(uint64, []byte) (Result, error) { proposals++; return Result{}, cluster.ErrUnknown }), nil)

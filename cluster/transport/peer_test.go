@@ -20,6 +20,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -43,7 +44,7 @@ func (w *testNetwork) piped(i int, change func(*Config)) *testNode {
 }
 
 func inBubble(t *testing.T, test func(t *testing.T, w *testNetwork)) {
-	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t)) })
+	bubble.Test(t, func(t *testing.T) { test(t, newWorld(t)) })
 }
 
 func elapse(d time.Duration) {

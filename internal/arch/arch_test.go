@@ -40,12 +40,13 @@ var table = map[string][]string{
 	"internal/written":   {},
 	"internal/arch":      {},
 	"internal/awaiting":  {},
+	"internal/bubble":    {},
 	"internal/crash":     {},
 	"internal/planted":   {},
 	"internal/whole":     {},
 	"internal/docs":      {},
 
-	"actors/internal/actorstest": {"actors/refuse", "storage", "messages", "internal/awaiting"},
+	"actors/internal/actorstest": {"actors/refuse", "storage", "messages", "internal/awaiting", "internal/bubble"},
 }
 
 // exceptions lists single files that may import one more prefix, each with its reason.

@@ -2,8 +2,9 @@ package cadence
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestUntil(t *testing.T) {
@@ -23,7 +24,7 @@ func TestUntil(t *testing.T) {
 
 // Two loops that began at different moments wake at the same ones.
 func TestLoopsWakeTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		turns := func(n int, period time.Duration) (at time.Time) {
 			for range n {
 				time.Sleep(Until(time.Now(), period)) // the bubble's clock, not the machine's

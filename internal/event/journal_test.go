@@ -6,9 +6,10 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 	"unicode/utf8"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestFrequentKindKeepsRareOnes(t *testing.T) {
@@ -28,7 +29,7 @@ func TestFrequentKindKeepsRareOnes(t *testing.T) {
 }
 
 func TestRepetitionsAreCounted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var j Journal
 		log := slog.New(j.Handler(slog.DiscardHandler, strings.Clone))
 		for i, node := range []string{"a", "b", "a", "a", "b"} {

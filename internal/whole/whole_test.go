@@ -8,8 +8,9 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 var (
@@ -32,7 +33,7 @@ func TestRandomUser(t *testing.T) {
 				panic(fmt.Sprintf("seed %d did not finish in %v. Simulated time cannot advance while these goroutines wait for a lock or keep running:\n\n%s", seed, *realTimeLimit, busyStacks()))
 			})
 			defer stuck.Stop()
-			synctest.Test(t, func(t *testing.T) { runRandomUser(t, seed, *unrest, logger) })
+			bubble.Test(t, func(t *testing.T) { runRandomUser(t, seed, *unrest, logger) })
 			if t.Failed() {
 				t.Logf("to run it again: make user FIRST=%d SEEDS=1; goroutines take turns in another order each time, so it may need some runs", seed)
 			}

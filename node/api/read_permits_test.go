@@ -4,14 +4,15 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // No more requests are read at a time than there are permits, and a slow request does not block the
 // others.
 func TestTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		permits := NewReadPermits(2)
 		take := func() func() {
 			t.Helper()

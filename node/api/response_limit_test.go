@@ -4,17 +4,17 @@ import (
 	"errors"
 	"runtime"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/codec"
 )
 
 // TestAnswersAreBounded: unread responses stay within their budget. A further request waits, and
 // gets a retriable refusal if no client reads. Small responses always succeed.
 func TestAnswersAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const size = 1 << 20
 		c, counted := &Calls{}, map[string]int{}
 		c.CountOverloads(func(reason, _ string, n int) { counted[reason] += n })

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
@@ -25,6 +24,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -77,7 +77,7 @@ func TestScripts(t *testing.T) {
 }
 
 func runScript(t *testing.T, d *datadriven.TestData, b *scriptBackend, draining bool) (code, body string) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b.begun, b.flip, b.items = time.Now(), d.HasArg("flip"), d.HasArg("items")
 		b.refusal = &refuse.Refusal{Code: refuse.CodeFenced, Field: "Field", Message: "Message", Expected: 4, Leader: "Leader"}
 		drainAt, cancelAt := time.Hour, time.Hour

@@ -9,8 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestTunnelSendsTheProxyPassword(t *testing.T) {
@@ -51,7 +52,7 @@ func TestKnockAtAnHTTPPort(t *testing.T) {
 
 // After the first success, the other probes get one second. A failure does not start that timer.
 func TestAskAllWaitsFromTheFirstAnswer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		got := probeAll(t.Context(), 4, func(ctx context.Context, i int) []string {
 			select {
 			case <-time.After([]time.Duration{0, 2900 * time.Millisecond, 2 * time.Second, 3100 * time.Millisecond}[i]):

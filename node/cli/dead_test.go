@@ -4,9 +4,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/waystation/waystation/internal/bubble"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -28,7 +28,7 @@ func TestInSlices(t *testing.T) {
 		"a rate for long":   {there: 30, rate: 1, done: 30, calls: 15, takes: 28 * time.Second, notes: 2},
 		"none":              {calls: 1},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var notes strings.Builder
 			calls, at, begun := 0, uint32(0), time.Now()
 			done, cursor, err := inChunks(t.Context(), &waystationv1.RedriveDeadLettersRequest{Limit: x.limit, Rate: x.rate}, newProgressPrinter(&notes, "dead redrive"),

@@ -8,17 +8,17 @@ import (
 	"io"
 	"os/exec"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // After a signal has ended a command, the worker waits a second for its own signal.
 func TestCommandSignaledBeforeItsWorker(t *testing.T) {
 	for text, waits := range map[string]bool{"kill -TERM $$": true, "exit 129": true, "exit 130": true, "exit 143": true, "exit 15": false, "exit 137": false} {
 		exit, _ := errors.AsType[*exec.ExitError](exec.CommandContext(t.Context(), "sh", "-c", text).Run())
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			ending, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
 			defer cancel()
 			w := &commandRunner{stopping: ending}

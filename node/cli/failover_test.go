@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/waystation/waystation/internal/bubble"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/backup"
 )
@@ -66,7 +66,7 @@ func TestPersistentGivesUp(t *testing.T) {
 		"refused for long": {refused.Err(), true, time.Minute, time.Minute + 1, false},
 		"patient for ever": {refused.Err(), true, 0, time.Hour, true},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			p := &failoverConn{node: &nodeConn{addr: "127.0.0.1:0"}, stderr: io.Discard, reached: x.reached, maxUnavailable: x.patience}
 			if x.since > 0 {
 				p.unavailableTooLong(x.err)

@@ -6,8 +6,9 @@ import (
 	"net"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // A node on a busy machine is found even if its port takes seconds to accept. A node that refuses
@@ -39,7 +40,7 @@ func TestBusyMachineIsKnockedAtLonger(t *testing.T) {
 		{[]string{"silent", "soon", "at once", "closed"}, []string{"soon", "at once"}, probeGrace},
 		{[]string{"silent", "closed"}, nil, probeTimeout},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			begin := time.Now()
 			if got := reachableAddrs(t.Context(), x.addrs, dial); !slices.Equal(got, x.want) {
 				t.Errorf("of %q %q open, want %q", x.addrs, got, x.want)

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -96,7 +96,7 @@ func TestEnvironmentHasEveryField(t *testing.T) {
 }
 
 func TestFailureNotesOnceASecond(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var notes strings.Builder
 		f, bad := &failureReporter{stderr: &notes}, errors.New("bad\nmore")
 		fail := func(after time.Duration, outcome client.WorkOutcome) {
@@ -134,7 +134,7 @@ func TestStartRetriesOnlyWhatPasses(t *testing.T) {
 	for cause, want := range map[error]time.Duration{
 		syscall.EAGAIN: long, syscall.ENOMEM: long, syscall.EMFILE: long, syscall.ENFILE: long, syscall.EACCES: 0, syscall.E2BIG: 0,
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 			defer cancel()
 			begun, command := time.Now(), func() *exec.Cmd { return &exec.Cmd{Err: cause} }
@@ -149,7 +149,7 @@ func TestStartRetriesOnlyWhatPasses(t *testing.T) {
 }
 
 func TestForwardedRequestEndsWithTheKill(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		kill, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		h := withCancelOn(kill, func(ctx context.Context, _ *client.Delivery) error {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -20,6 +19,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/bubble"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/storage"
@@ -52,7 +52,7 @@ func localCopies(t *testing.T) *Copies {
 }
 
 func TestSumOfALocalReplica(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := localCopies(t)
 		at, armed := c.cfg.Engine.Status(0).Applied, 0
 		sum := func(index uint64, limit time.Duration) *peerv1.VerifyResponse {
@@ -88,7 +88,7 @@ func TestSumOfALocalReplica(t *testing.T) {
 }
 
 func TestLocalExportEndsAtAFailedPart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := localCopies(t)
 		for n := 1; ; n++ {
 			sent := 0
@@ -115,7 +115,7 @@ func TestLocalExportEndsAtAFailedPart(t *testing.T) {
 }
 
 func TestReplicasStopWaitingWhenTheLeaderFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c, v := localCopies(t), &waystationv1.VerifiedGroup{}
 		c.cfg.Nodes = &fakePeer{reports: func() map[identity.NodeID]*peerv1.ReportResponse { return nil }}
 		c.cfg.Meta.View().Replicas = []meta.Replica{{ID: 1, State: meta.ReplicaWanted}}
@@ -143,7 +143,7 @@ func TestOnlyDamageGivesAReplicaUp(t *testing.T) {
 }
 
 func TestPacerBehindItsRateStillEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p := newRateLimiter(ctx, 1<<20)
 		time.Sleep(time.Minute)

@@ -4,13 +4,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/bubble"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -35,7 +35,7 @@ func TestJudge(t *testing.T) {
 }
 
 func TestLeaderHasTheHighestTerm(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		begin := time.Now()
 		c := New(Config{Nodes: &fakePeer{reports: func() map[identity.NodeID]*peerv1.ReportResponse {
 			if time.Since(begin) < time.Second {
@@ -129,7 +129,7 @@ func TestReplicaWithoutAnAnswer(t *testing.T) {
 }
 
 func TestWaitForArmedReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for after, want := range map[time.Duration]time.Duration{time.Second: 3 * time.Second, 8 * time.Second: 10 * time.Second} {
 			var list []*replicaCheck
 			for at := after; at <= 3*after; at += after {

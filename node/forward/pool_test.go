@@ -8,12 +8,13 @@ import (
 	"net/http/httptest"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestPoolWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := newConnPool(PoolConfig{KeepMin: 1, KeepMax: 2, Burst: 1, Wait: 30 * time.Second})
 		defer p.close()
 		var give []func()

@@ -8,8 +8,9 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // lateResolver is a name server that knows a host from its third answer on.
@@ -31,7 +32,7 @@ func TestAdvertisedNameAppearsLater(t *testing.T) {
 		"10.0.0.7":  "level=INFO msg=\"the host of --advertise is known now\"",
 		"192.0.2.1": "level=ERROR msg=\"the host of --advertise resolves to a different address than gossip advertises: restart this node\"",
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
 			a := advertiser{"node-0.example", &lateResolver{at: []netip.Addr{netip.MustParseAddr("::ffff:" + found)}}, slog.New(slog.NewTextHandler(&log, nil))}
 			own := netip.MustParseAddr("10.0.0.7")

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/cluster"
@@ -14,6 +13,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/mover"
 	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/internal/bubble"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	"github.com/waystation/waystation/storage"
 )
@@ -31,7 +31,7 @@ func TestOutcomeOfAStep(t *testing.T) {
 }
 
 func TestMoverGetsTheWholeStatus(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f, avoid := newFixture(t, 1), []identity.NodeID{{7}}
 		st := cluster.Status{Group: 1, Replica: 2, Term: 3, Commit: 4, Conf: replica.Conf{Voters: []storage.ReplicaID{2}}, Progress: []replica.Progress{{Replica: 6}}}
 		time.Sleep(time.Second)
@@ -40,7 +40,7 @@ func TestMoverGetsTheWholeStatus(t *testing.T) {
 }
 
 func TestSettledGroupIsPlannedAgainAfterAnyChange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t, 1).among(2)
 		f.wish(1, meta.Learner, 2)
 		f.wish(1, meta.Learner)

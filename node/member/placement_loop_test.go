@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -17,7 +18,7 @@ func TestNewLeadershipForgetsOldSilences(t *testing.T) {
 		for g := range storage.RaftGroupID(3) {
 			f.settle(g)
 		}
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := &Member{cfg: f.cfg, log: f.log, gossip: f.gossip, transport: f.transport, ctx: t.Context(), startedAt: time.Now()}
 			p := *f.p
 			p.ShouldResign = sync.OnceValue(func() bool { m.startedAt = m.startedAt.Add(time.Hour); return false }) // ends the first round

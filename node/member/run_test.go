@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/cluster"
@@ -13,11 +12,12 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/cluster/transport"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/storage"
 )
 
 func TestStartIsRecordedDespiteFailures(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for before, want := range map[meta.NodeState]meta.NodeState{meta.NodeJoining: meta.NodeActive, meta.NodeDraining: meta.NodeDraining} {
 			f := newFixture(t, 2).among(2)
 			if before == meta.NodeDraining {

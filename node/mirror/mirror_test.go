@@ -6,10 +6,10 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestSameClusterIsRefused(t *testing.T) {
@@ -18,7 +18,7 @@ func TestSameClusterIsRefused(t *testing.T) {
 }
 
 func TestPacketKeepsEveryField(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := &Mirror{cfg: Config{SourceID: "src", TargetID: "dst"}}
 		d := &client.Delivery{
 			RepoID: "a/b", PacketID: "id", Priority: client.PriorityLow, Content: []byte("x"), ContentEncoding: client.EncodingZstd,

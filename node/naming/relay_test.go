@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestRenamedFrameKeepsIndexesAndCountsBytes(t *testing.T) {
@@ -23,7 +23,7 @@ func TestRenamedFrameKeepsIndexesAndCountsBytes(t *testing.T) {
 }
 
 func TestFrameWaitsOneSecondForAllItsNames(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		got, begin, why := recordingSink{}, time.Now(), &refuse.Refusal{Code: refuse.CodeUnavailable}
 		New(func(ctx context.Context, _ string) (repository.Spelling, error) {
 			<-ctx.Done()
@@ -36,7 +36,7 @@ func TestFrameWaitsOneSecondForAllItsNames(t *testing.T) {
 }
 
 func TestNamesAreRememberedForAMinute(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := &fakePartitions{}
 		r := New(p.lookup, len(decomposed)).Relay(&acceptingRelay{})
 		for _, want := range []int{1, 1, 1, 2, 2} {

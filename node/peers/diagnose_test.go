@@ -12,10 +12,11 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // selfSigned returns the settings of a node named host that trusts only its own certificate.
@@ -64,7 +65,7 @@ func fakePort(t *testing.T, config *tls.Config, greeting string) Dial {
 }
 
 func TestDiagnoseNamesTheSetting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const peer = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
 		good, foreign := selfSigned(t, "node", time.Hour), selfSigned(t, "node", time.Hour)
 		misnamed, expired := selfSigned(t, "other", time.Hour), selfSigned(t, "node", -time.Hour)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"testing"
-	"testing/synctest"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -12,12 +11,13 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/codec"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
 func TestReaderWaitsUntilAnswersAreSent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &stubSession{}
 		d := &deliverStream{stream: discardingStream{ctx: t.Context()}, session: s, buffers: codec.NewPool(), roomFreed: make(chan struct{}, 1)}
 		var admitted recorder[bool]

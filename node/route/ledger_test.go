@@ -2,11 +2,11 @@ package route
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // TestWhatIsBeingSettledIsNotTakenAgain: a new leader redelivers a lease's packets while the
@@ -57,7 +57,7 @@ func TestLeasesThatAreKeptCount(t *testing.T) {
 		"a settlement that is not decided": func(b *leaseLedger, k deliveryKey) { b.beginSettlement(k, time.Now()); b.abortSettlement(k) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				var b leaseLedger
 				b.init()
 				for _, repo := range []string{"kept", "left"} {

@@ -3,13 +3,13 @@ package route
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/codec"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -18,7 +18,7 @@ import (
 // TestSettlementWithoutLeaderIsAnswered: the settlement is resent until settleTimeout, and then
 // refused, so that the worker resends it.
 func TestSettlementWithoutLeaderIsAnswered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := &Router{cfg: Config{Partitions: 1}}
 		r.table.Store(&leaderTable{targets: make([]partitionTarget, 1)})
 		s := &routedSession{r: r, ready: make(chan struct{}, 1), remotes: map[string]*subSession{}, settlements: map[uint64]*pendingSettlement{}}

@@ -23,6 +23,7 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/codec"
 	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/api"
@@ -50,7 +51,7 @@ type stubCluster struct {
 // withStubs runs a test in a synctest bubble.
 func withStubs(t *testing.T, test func(*testing.T, *stubCluster)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		cfg := DefaultConfig()
 		cfg.Partitions = 3
 		c := &stubCluster{t: t, a: &stubNode{}, b: &stubNode{}, c: &stubNode{}, leaders: [3]string{"a", "b", "c"}, metrics: prometheus.NewRegistry()}

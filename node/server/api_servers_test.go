@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,12 +14,13 @@ import (
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/api"
 )
 
 func TestDrainWaitsForCallsAndThenAMoment(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f, begin := &apiServers{logger: noLog()}, time.Now()
 		call := func(service any, d time.Duration) {
 			err := f.recoverStream(service, nil, &grpc.StreamServerInfo{}, func(any, grpc.ServerStream) error { time.Sleep(d); panic("defect") })
@@ -68,7 +68,7 @@ func TestEndedCallsReturnTheirBytes(t *testing.T) {
 		"timed out":         {true, codes.DeadlineExceeded, 2 * mib},
 		"without a message": {false, codes.Internal, 2 * mib},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			a, h := &connBudget{budget: testArrivals(mib, 1)}, budgetStats{}
 			conn := h.TagConn(t.Context(), &stats.ConnTagInfo{RemoteAddr: budgetAddr{conn: a}})
 			call, other := h.TagRPC(conn, nil), h.TagRPC(conn, nil)
@@ -97,7 +97,7 @@ func TestEndedCallsReturnTheirBytes(t *testing.T) {
 }
 
 func TestConnectionWithATurnMayFinish(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		all := testArrivals(mib, 1)
 		all.hardLimit = 4 * mib
 		a, b, small := &connBudget{budget: all}, &connBudget{budget: all}, &connBudget{budget: all}

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 
 	"google.golang.org/grpc/encoding"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // Only a few messages are decompressed at a time, and a corrupt message releases the semaphore.
@@ -22,7 +24,7 @@ func TestUnpackingTakesTurns(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		u := limitedDecompressor{encoding.GetCompressor("gzip").(limitedDecompressor).Compressor, make(chan struct{}, 1)}
 		if _, err := u.Decompress(bytes.NewReader([]byte("no gzip"))); err == nil {
 			t.Error("what is no gzip is unpacked")

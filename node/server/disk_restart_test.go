@@ -9,8 +9,9 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // A node that stopped on a full disk restarts once enough space is free, counting its ballast, and
@@ -18,7 +19,7 @@ import (
 func TestRoomIsAwaited(t *testing.T) {
 	const reserve = 256 * mib
 	dir, logger := t.TempDir(), slog.New(slog.DiscardHandler)
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		begin := time.Now()
 		measure := func(string) (int64, bool) {
 			if time.Since(begin) < time.Hour {

@@ -9,12 +9,12 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/member"
 )
@@ -56,7 +56,7 @@ func TestDiskThresholds(t *testing.T) {
 }
 
 func TestRoomIsMadeOnceASecondWhileLow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var free, made atomic.Int64
 		free.Store(4000)
 		d := testDisk(t, &free)
@@ -95,7 +95,7 @@ func TestBallastThresholds(t *testing.T) {
 }
 
 func TestOnlyAFullDiskIsAwaited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		cfg, dir := config.Default(), filepath.Join(t.TempDir(), "unmeasured")
 		for err, want := range map[error]time.Duration{syscall.EIO: 0, syscall.ENOSPC: time.Second, syscall.EDQUOT: 31 * time.Second} {
 			begin := time.Now()

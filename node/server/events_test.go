@@ -9,13 +9,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/internal/event"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -71,7 +71,7 @@ func TestEventsOfAllNodesAreMerged(t *testing.T) {
 }
 
 func TestEveryRefusalIsLoggedInFewLines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/memstore"
 )
@@ -173,7 +174,7 @@ func TestFeatureLevelRisesInOrder(t *testing.T) {
 }
 
 func TestWorkersWaitForTheOneThatMakesTheirGroup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		store, err := meta.Open(storage.NewState(memstore.New(), noLog()))
 		must(t, err)
 		g := newGroupRegistry(nil, store, nil, nil, noLog())

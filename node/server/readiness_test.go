@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // restarted returns the fixture's node with a boot number that the cluster's state does not have yet.
@@ -27,7 +27,7 @@ func TestRestartWaitsForTheClusterState(t *testing.T) {
 	if err := n.awaitReady(ended); !errors.Is(err, errCatchingUp) || !errors.Is(err, context.Canceled) {
 		t.Errorf("start with an old state: %v", err)
 	}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		begin := time.Now()

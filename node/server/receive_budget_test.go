@@ -7,13 +7,13 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/node/api"
 )
 
@@ -24,7 +24,7 @@ func testArrivals(limit int64, permits int) *receiveBudget {
 // Above the soft limit, only a few connections at a time continue a large message, each until it is
 // complete. Other connections are not delayed.
 func TestArrivalsTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		all := testArrivals(mib, 1)
 		a, b, c := &connBudget{budget: all}, &connBudget{budget: all}, &connBudget{budget: all}
 		next := func(x *connBudget, n int) {
@@ -74,7 +74,7 @@ func TestArrivalsTakeTurns(t *testing.T) {
 
 // A read permit lasts its full time, even if the connection had one shortly before.
 func TestArrivalsTurnsAreApart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a := &connBudget{budget: testArrivals(mib, 1)}
 		a.awaitPermit()
 		time.Sleep(api.ReadPermitLimit / 2)
@@ -169,7 +169,7 @@ func TestArrivalsEndACrammedConnection(t *testing.T) {
 // A connection that stalls in a large message is closed after a while. So is one that reads without
 // a read permit while the total exceeds the hard limit.
 func TestArrivalsEndWhoStops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		all := testArrivals(mib, 1)
 		all.hardLimit = 4 * mib
 		counted := map[string]int{}

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/bubble"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
@@ -107,7 +107,7 @@ func TestRemovalAsksBothEachTime(t *testing.T) {
 		"another refusal":                      {[]string{""}, []error{meta.ErrNoNode}, 1, meta.ErrNoNode.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				asked, tries := 0, 0
 				r := nodeRemoval{wait: removeWait}
 				r.blocker = func(context.Context) string { asked++; return x.counted[min(asked, len(x.counted))-1] }

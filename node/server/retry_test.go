@@ -16,6 +16,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/envelope"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/member"
@@ -68,7 +69,7 @@ func TestCommandIsRepeatedUntilItIsApplied(t *testing.T) {
 		"dropped":  func(*storage.Entry) error { return cluster.ErrDropped },
 		"void":     func(e *storage.Entry) error { e.Term++; return nil },
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			p, d := directPartition(t)
 			d.before = first
 			time.AfterFunc(time.Second, func() { p.LeaderStart(1) })
@@ -84,7 +85,7 @@ func TestCommandIsRepeatedUntilItIsApplied(t *testing.T) {
 }
 
 func TestOnlyTheFoundersFlagsBecomeSettings(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		all := make([]*actors.Partition, 3)
 		for i := range all {
 			all[i], _ = directPartition(t)
@@ -130,7 +131,7 @@ func directGroups(t *testing.T) (*groupRegistry, *directProposer) {
 }
 
 func TestGroupChangeThatLosesARace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		g, d := directGroups(t)
 		ctx := t.Context()
 		set := func(fields string) error { return errorOf(g.update(ctx, "a", settingsOf(t, fields))) }

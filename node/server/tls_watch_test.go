@@ -12,15 +12,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/internal/written"
 	"github.com/waystation/waystation/node/config"
 )
 
 func TestBrokenCertificateIsKeptOutAndLoggedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		public, key, err := ed25519.GenerateKey(nil)
 		must(t, err)
 		template := &x509.Certificate{DNSNames: []string{"node.test"}, NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour)}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/internal/awaiting"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // audits check that counters equal what they count, and that no goroutine sleeps while it has work.
@@ -19,7 +20,7 @@ var passes int
 // Bubble runs f in a synctest bubble. The audits run in Pass and at the end.
 func Bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		audits, passes = []func(){}, 0
 		defer func() { audits = nil }()
 		f(t)
