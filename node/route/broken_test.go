@@ -63,8 +63,11 @@ func TestWorkWhileConnectionsBreak(t *testing.T) {
 	for p := range testPartitions {
 		for r := range 2 {
 			x := &testProducer{t: t, n: c.nodes[(p+r)%3], repo: c.repoIn(p, r), name: "p", sink: newSink(t), placed: map[uint64]uint64{}}
-			for next := uint64(1); next <= packets && !t.Failed(); {
-				c.nodes[(p+r)%3].conns.cut()
+			for next, cutAt := uint64(1), uint64(0); next <= packets && !t.Failed(); {
+				if next > cutAt { // a cut before every retry would let no connection open, and settlements would time out
+					c.nodes[(p+r)%3].conns.cut()
+					cutAt = next
+				}
 				next = x.send(next, min(next+19, packets))
 				w.take()
 				w.settle(1 << 30)
