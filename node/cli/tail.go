@@ -111,6 +111,9 @@ func (t *tailer) reportMissed(next uint64, page *waystationv1.ReadPacketsRespons
 
 func (t *tailer) readPage(ctx context.Context, from, limit uint64) (*waystationv1.ReadPacketsResponse, error) {
 	req := &waystationv1.ReadPacketsRequest{RepoId: t.repo, From: from, Limit: uint32(min(limit, maxPagePackets))}
+	if n := t.node.node; !t.follow { // only a follower waits for a node that has stopped
+		return call(ctx, n, n.ReadPackets, req)
+	}
 	return callWithFailover(ctx, t.node, waystationv1.WaystationClient.ReadPackets, req, callTimeout)
 }
 

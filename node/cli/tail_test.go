@@ -118,3 +118,13 @@ func TestTailFollowsOverRestart(t *testing.T) {
 		t.Errorf("exit code %d, %q, %q", code, out.String(), errs.String())
 	}
 }
+
+// Without --follow, tail does not wait for a node that stops between two pages.
+func TestTailFailsWhenItsNodeStops(t *testing.T) {
+	n := startScripted(t)
+	n.script(0, "ReadPackets head:1 packets{sequence:1}", "ReadPackets !UNAVAILABLE away")
+	r := cli(t, "", "tail", "r", "--from", "1", "--addr", n.addr)
+	if r.code != exitUnreachable || numbers(r.out) != "1" || r.err != "waystation: could not reach "+n.addr+": away\n" {
+		t.Errorf("%+v", r)
+	}
+}
