@@ -19,3 +19,11 @@ func TestEveryUnitUpToOverflow(t *testing.T) {
 		}
 	}
 }
+
+func TestSizesArePrintedInTheLargestWholeUnit(t *testing.T) {
+	for b, want := range map[Bytes]string{0: "0", 1023: "1023", KiB: "1KiB", KiB + 1: "1025", MiB: "1MiB", 1536 * MiB: "1536MiB", GiB: "1GiB", TiB: "1TiB"} {
+		if again, err := ParseBytes(" " + want + " "); b.String() != want || again != b || err != nil {
+			t.Errorf("%d is printed as %v, and %s is read as %d, %v", b, b, want, again, err)
+		}
+	}
+}

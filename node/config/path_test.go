@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -56,5 +57,30 @@ func TestFolderThatIsCalledHome(t *testing.T) {
 	}
 	if got, err := ExpandPath("~/ws"); err != nil || got != filepath.Join(home, "ws") {
 		t.Errorf("once it was moved: %s, %v", got, err)
+	}
+}
+
+func TestEveryPathSettingIsExpandedOrRefused(t *testing.T) {
+	for _, flag := range []string{"config", "data-dir", "gossip-key-file", "peer-cert", "peer-key", "peer-ca"} {
+		name := variableName(flag)
+		_, err := Load(nil, env(name, "$HOME/x", "WAYSTATION_PEER_CERT", "c", "WAYSTATION_PEER_KEY", "k", "WAYSTATION_PEER_CA", "a"))
+		if want := name + ": --" + flag + " $HOME/x: variables in a path are not replaced: write the whole path"; fmt.Sprint(err) != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+	if _, err := Load([]string{"--data-dir=$A", "--gossip-key-file=$B"}, env()); strings.Count(fmt.Sprint(err), "are not replaced") != 2 {
+		t.Errorf("two wrong paths: %v", err)
+	}
+}
+
+func TestExistingPathIsTakenAsWritten(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, path := range []string{"$data", "~data"} {
+		if err := os.Mkdir(path, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := ExpandPath(path); err != nil || got != path {
+			t.Errorf("%s: %q, %v", path, got, err)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -66,6 +67,76 @@ func TestEveryTypoIsRecognized(t *testing.T) {
 			if err == nil || !strings.HasPrefix(err.Error(), typo+": ") || !strings.HasSuffix(err.Error(), ": did you mean --"+name+"?") {
 				t.Errorf("%s: %v", typo, err)
 			}
+		}
+	}
+}
+
+func TestEditDistance(t *testing.T) {
+	for _, x := range []struct {
+		a, b string
+		want int
+	}{
+		{"", "abc", 3}, {"abc", "abc", 0}, {"A_b-c", "abc", 0}, {"abc", "axc", 1}, {"abc", "bc", 1}, {"abc", "ab", 1}, {"xyabc", "abc", 2},
+		{"abc", "bac", 1}, {"abc", "acb", 1}, {"abcd", "badc", 2}, {"ab", "bx", 2}, {"abc", "xyz", 3},
+	} {
+		if got, back := editDistance(x.a, x.b), editDistance(x.b, x.a); got != x.want || back != x.want {
+			t.Errorf("%q and %q: %d, and back %d", x.a, x.b, got, back)
+		}
+	}
+}
+
+func TestNearestAmongSeveral(t *testing.T) {
+	for _, x := range []struct{ name, names, want string }{
+		{"retention", "retentixx retentiox retentxxx", "retentiox"},
+		{"retention", "retentiox retentixx", "retentiox"},
+		{"retention", "retentxxx", ""},
+		{"lease", "least leash", "least"},
+		{"lease", "lease-duration least", "least"},
+		{"max", "max-attempts max-batch max-actors max-bytes", "max-batch"},
+		{"MAX_B", "max-attempts max-backoff", "max-backoff"},
+		{"abcd", "abxx", ""},
+	} {
+		if got := Nearest(x.name, strings.Fields(x.names)); got != x.want {
+			t.Errorf("%+v: got %q", x, got)
+		}
+	}
+}
+
+func TestVariableWithASuffixMeansItsSetting(t *testing.T) {
+	variables := []string{"WAYSTATION_PEER", "WAYSTATION_PEER_CA", "WAYSTATION_PEER_CERT", "WAYSTATION_ADDR"}
+	for name, want := range map[string]string{"PEER_CRT": "PEER_CERT", "PEER_ID": "PEER", "PEER_ADDRESS": "PEER", "PEERLESS": ""} {
+		got := ""
+		for _, typo := range Misspelt([]string{"WAYSTATION_" + name + "=x"}, variables) {
+			got += strings.TrimPrefix(typo.Meant, "WAYSTATION_")
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+	if got := Misspelt([]string{"PEERS=x", "WAYSTATION_ADDR=x"}, []string{"WAYSTATION_PEER", "WAYSTATION_ADDS"}); got != nil {
+		t.Errorf("another program's variable, and that of the commands: %v", got)
+	}
+}
+
+func TestOnlyAFollowingFlagIsAMissingValue(t *testing.T) {
+	for line, missing := range map[string]bool{
+		"--zone --insecure": true, "--zone --name=n": true, "--zone=--insecure": false, "--zone --nothing": false, "--zone insecure": false,
+	} {
+		if _, err := Load(strings.Fields(line), env()); (err != nil) != missing {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+}
+
+func TestWrongDashesAreBlamedOnTheRightArgument(t *testing.T) {
+	for line, want := range map[string]string{
+		"--name zone -zone z": "-zone: flags begin with two dashes: did you mean --zone?",
+		"--zone z -zone z":    "-zone: flags begin with two dashes: did you mean --zone?",
+		"--name -n -zone z":   "-zone: flags begin with two dashes: did you mean --zone?",
+		"--name -n -http a":   "-http: flags begin with two dashes: did you mean --http?",
+	} {
+		if _, err := Load(strings.Fields(line), env()); fmt.Sprint(err) != want {
+			t.Errorf("%s: %v", line, err)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -34,5 +35,19 @@ func TestSettingsThatContradictEachOther(t *testing.T) {
 	c.Name, c.MemoryLimit, c.Limits.IntakeBytes = "n", 256*MiB, GiB
 	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "--intake-bytes") {
 		t.Errorf("more than all memory: %v", err)
+	}
+}
+
+func TestAllContradictionsAreReported(t *testing.T) {
+	c := Default()
+	c.Seed.Retention, c.Seed.RetentionBytes = 10*time.Second, 6*MiB
+	got := fmt.Sprint(c.ValidateNew())
+	for _, want := range []string{
+		"--retention: 10s: a packet that keeps failing waits for 15s between its 5 attempts",
+		"--retention-bytes: 6MiB: each of the 6 partitions retains 1MiB of it, less than one packet of --max-content-bytes 8MiB",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is not in: %s", want, got)
+		}
 	}
 }

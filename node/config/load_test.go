@@ -1,0 +1,89 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestEmptyVariableIsNotSet(t *testing.T) {
+	c, err := Load([]string{"--config", write(t, "zone: z")}, env("WAYSTATION_ZONE", "", "WAYSTATION_PARTITIONS", ""))
+	if err != nil || c.Zone != "z" || c.Given("partitions") {
+		t.Errorf("zone %q, partitions given %v: %v", c.Zone, c.Given("partitions"), err)
+	}
+}
+
+func TestLogSettingsIgnoreCase(t *testing.T) {
+	for _, level := range []string{"DEBUG", "Info", "WARN", "Error"} {
+		if !accepted("--log-level", level, "--log-format", "JSON") {
+			t.Errorf("%s as JSON is refused", level)
+		}
+	}
+}
+
+func TestNodeIsNamedAfterItsHost(t *testing.T) {
+	host, err := os.Hostname()
+	if err != nil || host == "" {
+		t.Skip("the machine has no name")
+	}
+	if c, err := Load(nil, env()); err != nil || c.Name != host {
+		t.Errorf("%q, %v", c.Name, err)
+	}
+}
+
+// Each mistake causes exactly one error, which this test compares in full. FILE stands for the settings file's path.
+func TestOneErrorForEachMistake(t *testing.T) {
+	const (
+		lines = "want lines such as `http: 127.0.0.1:7401`"
+		list  = `FILE:1: "join": is a list: write the addresses on one line, with commas: `
+	)
+	for text, want := range map[string]string{
+		"zone: a\n---\nb: c\n d: e":   "FILE:4: is not valid YAML: mapping values are not allowed in this context: " + lines,
+		"zone: *a":                    "FILE: is not valid YAML: unknown anchor 'a' referenced: " + lines,
+		"join: []":                    list + "`join: none`",
+		`join: ["a:1", "", [b], c:1]`: list + "`join: a:1,c:1`",
+		"join: {a: b}":                `FILE:1: "join": has more than one value: want a value, such as auto`,
+		"zone\u00a0: a":               "FILE: line 1 has a no-break space beside its colon: type it again as an ordinary one",
+		"zone: a\nzone: [b]":          `FILE:2: "zone": line 1 sets it too: leave one of them out`,
+		"backlog-packets: many":       `FILE:1: --backlog-packets: "many": want a whole number, such as 1000000`,
+		"http: 0.0.0.0:x":             `FILE:1: --http: port "x": want 0 to 65535; 0 takes a free one`,
+		"peer: '[fe80::1%eth0]:1'":    "FILE:1: --peer: [fe80::1%eth0]:1 is valid only on one interface of this machine: name an address that the other nodes can reach",
+		"http: nowhere":               `FILE:1: --http: "nowhere" is not an address: want host:port, such as 127.0.0.1:7400`,
+	} {
+		file := write(t, text+"\n")
+		c, err := Load([]string{"--config", file}, env())
+		if err == nil {
+			err = c.Validate()
+		}
+		if want = strings.ReplaceAll(want, "FILE", file); fmt.Sprint(err) != want {
+			t.Errorf("%q:\n got %v\nwant %s", text, err, want)
+		}
+	}
+}
+
+func TestNoBreakSpaceInACommentIsHarmless(t *testing.T) {
+	if !accepted("--config", write(t, "# a\u00a0b\nzone: a # b\u00a0c\n")) {
+		t.Error("refused")
+	}
+}
+
+func TestSettingErrorKeepsItsCause(t *testing.T) {
+	if _, err := Load([]string{"--config", filepath.Join(t.TempDir(), "absent")}, env()); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestListsInSettings(t *testing.T) {
+	for join, want := range map[string][]string{"auto": nil, "none": nil, " a:1 ,, b:2": {"a:1", "b:2"}} {
+		if got := (&Config{Join: join}).JoinAddresses(); !slices.Equal(got, want) {
+			t.Errorf("--join %q: %q", join, got)
+		}
+	}
+	if got := (&Config{WebhookSecrets: "a,b c, d,"}).WebhookSecretNames(); !slices.Equal(got, []string{"a", "b", "c", "d"}) {
+		t.Errorf("--webhook-secrets: %q", got)
+	}
+}
