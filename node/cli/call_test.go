@@ -3,9 +3,12 @@ package cli
 import (
 	"context"
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/waystation/waystation/client"
 )
@@ -122,5 +125,38 @@ func TestKeptOutputIsBounded(t *testing.T) {
 	}
 	if f.attachTo(&d, &notes); len(d.Result()) != maxResultBytes || !strings.Contains(notes.String(), "truncated") {
 		t.Errorf("%d bytes, %q", len(d.Result()), notes.String())
+	}
+}
+
+func TestCallSendsItsFile(t *testing.T) {
+	n := startScripted(t)
+	n.script(0, `Call result{state:"done" result:"answer"}`)
+	r := cli(t, "not this", "call", "--repo", "r", "--group", "g", "--addr", n.addr, file(t, "question", "abc"))
+	if r.code != exitOK || r.out != "answer" || !strings.Contains(strings.Join(n.requests(), "\n"), `"content":"YWJj"`) {
+		t.Errorf("%+v after %q", r, n.requests())
+	}
+}
+
+func TestFailedCallsAndResultsHaveTheirExitCodes(t *testing.T) {
+	n := startScripted(t)
+	n.script(0, "Call !NOT_FOUND no such group", "GetResult !UNAVAILABLE away")
+	cli(t, "x", "call", "--repo", "r", "--group", "g", "--addr", n.addr).says(t, exitFailure, "no such group")
+	cli(t, "", "result", "r", "1", "--group", "g", "--addr", n.addr).says(t, exitUnreachable, "away")
+	cli(t, "", "result", "r", "18446744073709551616", "--sequence", "--group", "g", "--addr", n.addr).says(t, exitUsage, "want a whole number")
+}
+
+// Only the end of --wait is reported as a missing result.
+func TestCallTellsItsCallersDeadlineFromItsOwn(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	n := startScripted(t)
+	n.serveStream("Call", func(stream grpc.ServerStream) error {
+		cancel(context.DeadlineExceeded)
+		<-stream.Context().Done()
+		return nil
+	})
+	r := cliTo(ctx, io.Discard, "call", "--repo", "r", "--group", "g", "--wait", "1h", "--addr", n.addr)
+	if r.code == exitOK || strings.Contains(r.err, "no result within") {
+		t.Errorf("%+v", r)
 	}
 }

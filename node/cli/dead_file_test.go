@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/waystation/waystation/client"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/server"
 )
 
 // An export contains all fields of the dead letters. Importing it creates each packet once, however
@@ -194,6 +196,44 @@ func TestEditedDeadLetters(t *testing.T) {
 			t.Errorf("%s: %+v, %v", line, p, err)
 		case want != "" && (err == nil || !strings.Contains(err.Error(), want)):
 			t.Errorf("%s: %v, want %q", line, err, want)
+		}
+	}
+}
+
+func TestImportWarnsOfUnconfirmedPackets(t *testing.T) {
+	n := startScripted(t)
+	n.answerPackets(nil)
+	const line = `{"repo_id":"r","text":"x","reason":%q}` + "\n"
+	for unconfirmed := range 3 {
+		text := fmt.Sprintf(line, "attempts") + strings.Repeat(fmt.Sprintf(line, server.Unconfirmed), unconfirmed)
+		r := cli(t, text, "dead", "import", "--same-ids", "-", "--addr", n.addr, "--output", "json")
+		warned := strings.HasPrefix(r.err, fmt.Sprintf("waystation: %d of these packets were accepted just before the node ended", unconfirmed))
+		if r.code != exitOK || strings.Count(r.out, `{"repo_id":"r"`) != 1+unconfirmed || warned != (unconfirmed > 0) || !warned && r.err != "" {
+			t.Errorf("%d unconfirmed: %+v", unconfirmed, r)
+		}
+	}
+}
+
+// A line may hold the largest packet in base64, but not grow without a limit.
+func TestImportLimitsItsLines(t *testing.T) {
+	for size, good := range map[int]bool{12 << 20: true, 16<<20 + 1: false} {
+		line := append(bytes.Repeat([]byte(" "), size), `{"text":"x"}`...)
+		var errs []error
+		for it := range deadLetterInputs(bytes.NewReader(line), true, new(int)) {
+			_, err := it.load()
+			errs = append(errs, err)
+		}
+		if len(errs) != 1 || (errs[0] == nil) != good {
+			t.Errorf("%d bytes: %v", size, errs)
+		}
+	}
+}
+
+func TestImportRefusesTextWithAnyCompression(t *testing.T) {
+	for _, encoding := range []string{"zstd", "GZIP"} {
+		_, err := parseDeadLetter(fmt.Appendf(nil, `{"text":"x","content_encoding":%q}`, encoding), true)
+		if !strings.Contains(fmt.Sprint(err), "not compressed with "+encoding) {
+			t.Errorf("%s: %v", encoding, err)
 		}
 	}
 }

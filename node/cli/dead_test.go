@@ -1,6 +1,9 @@
 package cli
 
 import (
+	"context"
+	"errors"
+	"io"
 	"strconv"
 	"strings"
 	"testing"
@@ -47,5 +50,45 @@ func TestInSlices(t *testing.T) {
 				t.Errorf("%s: %d done with %d calls in %v, cursor %q, %v", name, done, calls, time.Since(begun), cursor, err)
 			}
 		})
+	}
+}
+
+func TestInterruptedRedriveKeepsItsProgress(t *testing.T) {
+	for rate, want := range map[uint32]uint64{0: 4, 1: 2} {
+		bubble.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
+			defer cancel()
+			calls := 0
+			sum, cursor, err := inChunks(ctx, &waystationv1.RedriveDeadLettersRequest{Rate: rate, Limit: 100}, newProgressPrinter(io.Discard, ""),
+				func(*waystationv1.RedriveDeadLettersRequest) (uint64, uint64, string, error) {
+					time.Sleep(time.Second)
+					calls++
+					return 2, 2, strconv.Itoa(2 * calls), nil
+				})
+			if !errors.Is(err, context.DeadlineExceeded) || sum != want || cursor != strconv.FormatUint(want, 10) {
+				t.Errorf("rate %d: %d done, cursor %q, %v", rate, sum, cursor, err)
+			}
+		})
+	}
+}
+
+// The rate applies to the dead letters that were redriven, and progress counts those of all calls.
+func TestRedriveProgressIsTheSumSoFar(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var notes strings.Builder
+		begun := time.Now()
+		_, _, err := inChunks(t.Context(), &waystationv1.RedriveDeadLettersRequest{Rate: 1, Limit: 24}, newProgressPrinter(&notes, "dead redrive"),
+			func(*waystationv1.RedriveDeadLettersRequest) (uint64, uint64, string, error) {
+				return 1, 2, "more", nil
+			})
+		if err != nil || time.Since(begun) != 11*time.Second || notes.String() != "waystation: dead redrive: 11 so far\n" {
+			t.Errorf("%v after %v: %q", err, time.Since(begun), notes.String())
+		}
+	})
+}
+
+func TestPartialProgressKeepsTheExitCode(t *testing.T) {
+	if err := withPartialProgress(&unreachableError{"away"}, "redriven", 1, "c"); !isUnreachable(err) {
+		t.Errorf("got %#v", err)
 	}
 }

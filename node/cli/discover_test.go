@@ -1,10 +1,15 @@
 package cli
 
 import (
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/cluster/discovery"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -49,6 +54,67 @@ func TestNodesOfOneCluster(t *testing.T) {
 		slices.Sort(x.want)
 		if !slices.Equal(got, x.want) || (err != nil) != (x.want == nil) {
 			t.Errorf("%s: %v, %v", name, got, err)
+		}
+	}
+}
+
+func TestLocalNodesAreRegisteredOrInTheCurrentFolder(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("the test moves the discovery folder as on Linux")
+	}
+	isolate(t)
+	t.Chdir(t.TempDir())
+	home, err := discovery.OpenHome("")
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := strings.Repeat("1", 32)
+	if err := home.AddRunning(discovery.NodeInfo{NodeID: id, PID: os.Getpid(), GRPC: "a:1", ClusterID: id, Cluster: "one", DataDir: "a"}); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{"a", "b"} {
+		e := &config.Endpoints{Cluster: "two", DataDir: dir, Addresses: config.Addresses{GRPC: dir + ":1"}}
+		if err := errors.Join(os.Mkdir(dir, 0o700), config.WriteEndpoints(e)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, want := localNodes(), []localNode{{"a:1", id, "one", "a"}, {"b:1", "", "two", "b"}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestClustersAreComparedByNameOnlyWithoutAnID(t *testing.T) {
+	a := localNode{cluster: "1", name: "x"}
+	for b, want := range map[localNode]bool{
+		{cluster: "1", name: "y"}: true, {cluster: "2", name: "x"}: false, {name: "x"}: true, {name: "y"}: false,
+	} {
+		if a.sameCluster(b) != want || b.sameCluster(a) != want {
+			t.Errorf("%+v: want %v", b, want)
+		}
+	}
+}
+
+func TestEachLocalClusterIsNamedOnce(t *testing.T) {
+	addrs := []string{hung(t), hung(t), hung(t)}
+	slices.Sort(addrs)
+	_, err := chooseLocalCluster(t.Context(), []localNode{{addrs[2], "2", "y", "/c"}, {addrs[1], "1", "x", "/b"}, {addrs[0], "1", "x", "/a"}}, addrs[0])
+	want := fmt.Sprintf("2 clusters run on this machine: x at %s (/a), y at %s (/c): choose one with --addr or WAYSTATION_ADDR", addrs[0], addrs[2])
+	if fmt.Sprint(err) != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
+func TestAddressFlagOverridesItsVariable(t *testing.T) {
+	flag, variable := startScripted(t).addr, startScripted(t).addr
+	var notes strings.Builder
+	s := Streams{
+		Err:     &notes,
+		Getenv:  func(name string) (string, bool) { return variable, name == config.AddrVariable },
+		Environ: func() []string { return []string{"WAYSTATION_ADDRESS=unused"} },
+	}
+	for given, want := range map[string]string{flag: flag, "": variable} {
+		if found, err := findNodes(t.Context(), s, given); err != nil || !slices.Equal(found, []string{want}) || notes.Len() > 0 {
+			t.Errorf("--addr %q: %v, %v, notes %q", given, found, err, notes.String())
 		}
 	}
 }

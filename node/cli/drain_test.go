@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/waystation/waystation/internal/bubble"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -30,4 +33,46 @@ func TestDrainThatTakesTooLong(t *testing.T) {
 	n := startScripted(t)
 	n.script(0, `DescribeCluster nodes{name:"a" replicas:1} partitions{} partitions{moving:"slowly"}`)
 	cli(t, "", "drain", "a", "--wait", "1ns", "--addr", n.addr).says(t, 1, "a still holds 1 of 2 partitions after 1ns (slowly)")
+}
+
+func TestDrainIsFollowedToItsEnd(t *testing.T) {
+	const (
+		holds  = `DescribeCluster nodes{name:"a" leaders:1 replicas:2} partitions{leader:"b"} partitions{leader:"b"} partitions{leader:"b"}`
+		done   = `DescribeCluster nodes{name:"a"} partitions{leader:"b"}`
+		broken = "DescribeCluster !INTERNAL broken"
+		first  = `{"node":"a","leaders":1,"holds":2,"partitions":3,"done":false}` + "\n"
+	)
+	for _, x := range []struct {
+		answers  []string
+		takes    time.Duration
+		out, err string
+	}{
+		{[]string{holds, broken, holds, done}, 750 * time.Millisecond, first + `{"node":"a","leaders":0,"holds":0,"partitions":1,"done":true}` + "\n", "<nil>"},
+		{[]string{holds, broken}, 1100 * time.Millisecond, first, "broken"},
+		{[]string{holds}, 1100 * time.Millisecond, first, "a still holds 2 of 3 partitions after 1.1s: the drain continues; see `nodes`, or `drain a --undo`"},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			n, _, conn := scriptedInMemory(t)
+			n.script(0, x.answers...)
+			var out strings.Builder
+			d, begun := drainWatcher{node: &failoverConn{node: conn}, name: "a", out: &out, json: true, wait: 1100 * time.Millisecond}, time.Now()
+			if err := d.follow(t.Context()); fmt.Sprint(err) != x.err || out.String() != x.out || time.Since(begun) != x.takes {
+				t.Errorf("%q: %v after %v: %s", x.answers, err, time.Since(begun), out.String())
+			}
+		})
+	}
+}
+
+func TestVoterLossCountsTheNodesThatStay(t *testing.T) {
+	a, b := &waystationv1.Node{Id: "a", State: "up"}, &waystationv1.Node{Id: "b", State: "up"}
+	r := &waystationv1.DescribeClusterResponse{
+		Nodes: []*waystationv1.Node{a}, Partitions: []*waystationv1.Partition{{Voters: make([]string, 3)}, {Voters: make([]string, 1)}},
+	}
+	if got := voterLossWarning(r, a); got != "" {
+		t.Errorf("no node stays: %s", got)
+	}
+	r.Nodes = append(r.Nodes, b)
+	if got := voterLossWarning(r, a); !strings.HasPrefix(got, "1 node stays") || !strings.Contains(got, "from 3 to 1 voter") {
+		t.Errorf("one node stays: %s", got)
+	}
 }

@@ -98,3 +98,36 @@ func TestExportErrors(t *testing.T) {
 		}
 	}
 }
+
+// Only a node that has answered once is waited for, and for a minute if it refuses.
+func TestFailoverBeginsWithTheFirstAnswer(t *testing.T) {
+	n := startScripted(t)
+	if p := persistAt(t, n, io.Discard); !p.reached || p.maxUnavailable != time.Minute {
+		t.Errorf("after an answer: %+v", p)
+	}
+	n.script(1)
+	p := persistAt(t, n, io.Discard)
+	if p.reached || !slices.Equal(p.addrs, []string{n.addr}) {
+		t.Errorf("without an answer: %+v", p)
+	}
+	if _, err := callWithFailover(t.Context(), p, waystationv1.WaystationClient.ListGroups, &waystationv1.ListGroupsRequest{}, time.Minute); err != nil || !p.reached {
+		t.Errorf("after a later answer: %+v, %v", p, err)
+	}
+}
+
+func TestOutageIsReportedOnceAndWaitedOut(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var notes strings.Builder
+		p := &failoverConn{node: &nodeConn{addr: "127.0.0.1:0"}, stderr: &notes, command: "tail"}
+		for range 2 {
+			ctx, cancel := context.WithTimeout(t.Context(), 1700*time.Millisecond)
+			if p.reconnect(ctx, status.Error(codes.Unavailable, "away")); ctx.Err() == nil {
+				t.Error("returned without a node")
+			}
+			cancel()
+		}
+		if notes.String() != "waystation: tail: could not reach 127.0.0.1:0: away: retrying until a node answers\n" {
+			t.Error(notes.String())
+		}
+	})
+}

@@ -118,3 +118,31 @@ func TestReleasedFlagsStillExist(t *testing.T) {
 		t.Error("no flag was checked")
 	}
 }
+
+func TestWrongValuesGetAHint(t *testing.T) {
+	n := startScripted(t)
+	for line, want := range map[string]string{
+		"status --copies x":       `status: --copies "x": want a whole number from 0 on`,
+		"tail r --from -1":        `tail: --from "-1": want a whole number from 0 on`,
+		"work --rate x":           `work: --rate "x": want a number`,
+		"work --meta x":           `work: --meta "x": want key=value`,
+		"remove a --yes=x":        `remove: --yes "x": want true or false`,
+		"status --wait x":         `status: --wait "x": want a duration such as 30s, 1h30m or 7d`,
+		"group set g --strategy=": "group set: --strategy has no value: give one, or leave it out",
+	} {
+		if r := cli(t, "", strings.Fields("--addr "+n.addr+" "+line)...); r != (commandResult{code: exitUsage, err: "waystation: " + want + "\n"}) {
+			t.Errorf("%s: %+v", line, r)
+		}
+	}
+}
+
+func TestCommonFlagsEndAtTheFirstOtherArgument(t *testing.T) {
+	for line, n := range map[string]int{
+		"": 0, "--addr": 0, "--addr a": 2, "--addr=a": 1, "--output json --addr=a status --addr b": 3, "--addr a --output": 2, "--copies 1 --addr a": 0,
+	} {
+		args := strings.Fields(line)
+		if flags, rest := splitCommonFlags(args); !slices.Equal(flags, args[:n]) || !slices.Equal(rest, args[n:]) {
+			t.Errorf("%q: %q and %q", line, flags, rest)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/waystation/waystation/internal/awaiting"
 	"github.com/waystation/waystation/internal/written"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/mirror"
 )
@@ -281,5 +282,70 @@ func TestMirrorGroupSettings(t *testing.T) {
 	}
 	if retryForever().GiveUpAfter != 0 || retryWithin(time.Second).GiveUpAfter != time.Second {
 		t.Errorf("a mirror retries with %+v, send with %+v", retryForever(), retryWithin(time.Second))
+	}
+}
+
+func TestMirrorOpensItsWorker(t *testing.T) {
+	for _, x := range []struct {
+		flags, group string
+		credit       uint32
+	}{{"", "mirror-b", 1024}, {"--group m --concurrency 1", "m", 128}, {"--concurrency 9", "mirror-b", 144}} {
+		source, target := startScripted(t), startScripted(t)
+		source.script(0, `DescribeCluster cluster_id:"a"`, "Work !INVALID_ARGUMENT refused")
+		target.script(0, `DescribeCluster cluster_id:"b"`)
+		r := cli(t, "", strings.Fields("mirror --addr "+source.addr+" --to "+target.addr+" "+x.flags)...)
+		if r.says(t, exitFailure, "waystation: mirror: ", "refused\n"); r.out != "" {
+			t.Errorf("statistics of a failed mirror: %s", r.out)
+		}
+		commandResult{out: strings.Join(source.requests(), "\n")}.says(t, 0,
+			fmt.Sprintf(`CreateGroup {"name":%q`, x.group), fmt.Sprintf(`Work {"open":{"group":%q`, x.group), fmt.Sprintf(`"max_batch":128,"credit":%d`, x.credit))
+	}
+}
+
+func TestStoppedMirrorPrintsItsStatistics(t *testing.T) {
+	source, target := startScripted(t), startScripted(t)
+	source.script(0, `DescribeCluster cluster_id:"a"`)
+	source.deliver()
+	target.script(0, `DescribeCluster cluster_id:"b"`)
+	args := []string{"mirror", "--addr", source.addr, "--to", target.addr, "--output", "json"}
+	const progress = "waystation: mirror: 0 forwarded, "
+	var out strings.Builder
+	cliUntil(t, progress, "", &out, args...).says(t, exitOK, progress)
+	if !strings.HasPrefix(out.String(), `{"forwarded":"0"`) {
+		t.Errorf("got %q", out.String())
+	}
+	cliUntil(t, progress, "", writerFunc(fullOutput), args...).says(t, exitFailure, "output is full")
+}
+
+func TestMirrorStatisticsHaveEveryCount(t *testing.T) {
+	const counts = "forwarded: 4, of which the target had 3; from the target itself: 2; refused by it: 1\n"
+	for incomplete, want := range []string{counts, counts + "repositories whose earlier packets the target has not got: 1\n"} {
+		var out strings.Builder
+		x := mirror.Stats{Forwarded: 4, Duplicates: 3, Skipped: 2, Refused: 1, Incomplete: uint64(incomplete)}
+		if err := printMirrorStats(Streams{Out: &out}, "text", x); err != nil || out.String() != want {
+			t.Errorf("%q, %v", out.String(), err)
+		}
+	}
+}
+
+func TestNewMirrorNamesOnlyOtherMirrors(t *testing.T) {
+	var notes strings.Builder
+	warnNewMirrorGroup(&notes, "mirror-a", []*waystationv1.Group{{Name: "ci"}, {Name: "mirror-a"}, {Name: "mirror-b"}, {Name: "mirror-c"}})
+	if strings.Count(notes.String(), "\n") != 3 {
+		t.Error(notes.String())
+	}
+	commandResult{err: notes.String()}.says(t, 0, "group mirror-a is new", "`group delete mirror-b --yes`", "`group delete mirror-c --yes`")
+}
+
+func TestMirrorAcceptsOnlyAGroupThatBlocks(t *testing.T) {
+	n := startScripted(t)
+	for policy, good := range map[string]bool{"block": true, "skip": false, "park": false} {
+		n.script(0, fmt.Sprintf(`ListGroups groups{name:"m" settings{order_policy:%q}}`, policy))
+		if err := ensureMirrorGroup(t.Context(), Streams{}, n.addr, "m"); (err == nil) != good || len(n.requests()) != 1 {
+			t.Errorf("%s: %v after %q", policy, err, n.requests())
+		}
+	}
+	if err := ensureMirrorGroup(t.Context(), Streams{}, unusedAddr(t), "m"); !isUnreachable(err) {
+		t.Errorf("without a node: %v", err)
 	}
 }

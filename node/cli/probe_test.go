@@ -1,10 +1,14 @@
 package cli
 
 import (
+	"bufio"
 	"context"
 	"errors"
+	"io"
 	"net"
+	"net/http"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -50,4 +54,67 @@ func TestBusyMachineIsKnockedAtLonger(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAddressesMayBeWrittenAsURLsAndWithSpaces(t *testing.T) {
+	n := startScripted(t)
+	host, port, _ := net.SplitHostPort(n.addr)
+	for _, addr := range []string{"http://" + n.addr + "/", unusedAddr(t) + " , " + n.addr + " ", "[::ffff:" + host + "%lo]:" + port} {
+		if found, err := probeNamedNodes(t.Context(), addr); err != nil || !slices.Equal(found, []string{n.addr}) {
+			t.Errorf("%q: %v, %v", addr, found, err)
+		}
+	}
+}
+
+func TestProbeOverHTTP(t *testing.T) {
+	const ok = "HTTP/1.1 200 OK\r\n\r\n"
+	for name, x := range map[string]struct {
+		answer    string
+		found     []string
+		responded bool
+	}{
+		"a cluster":        {ok + `{"nodes":[{"addresses":{"grpc":"a:1","http":"a:2"}},{"addresses":{"grpc":"b:1"}}]}`, []string{"a:1", "b:1"}, true},
+		"another service":  {ok + "<html>", nil, true},
+		"another protocol": {"\x00\x00\x06\x04\n", nil, true},
+		"a starting node":  {"HTTP/1.1 503 Service Unavailable\r\n\r\n", nil, false},
+		"no answer":        {"", nil, false},
+	} {
+		conn, request := answerOnce(t, x.answer)
+		found, responded := clusterAddrsOverHTTP(t.Context(), conn, "node:1")
+		if !slices.Equal(found, x.found) || responded != x.responded {
+			t.Errorf("%s: %v, responded %v", name, found, responded)
+		}
+		if r := <-request; r == nil || r.Method != http.MethodGet || r.Host+r.URL.Path != "node:1/v1/cluster" || !r.Close {
+			t.Errorf("%s: requested %+v", name, r)
+		}
+	}
+}
+
+// answerOnce returns a connection whose other end reads one HTTP request, writes answer and closes.
+func answerOnce(t *testing.T, answer string) (net.Conn, <-chan *http.Request) {
+	here, there := net.Pipe()
+	request := make(chan *http.Request, 1)
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		defer there.Close()
+		r, _ := http.ReadRequest(bufio.NewReader(there))
+		if request <- r; answer != "" {
+			_, _ = io.WriteString(there, answer)
+		}
+	})
+	t.Cleanup(func() { _ = here.Close(); serving.Wait() })
+	return here, request
+}
+
+func TestCanceledProbeDoesNotWaitForItsDeadline(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		here, there := net.Pipe() // nothing reads the request
+		defer there.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		time.AfterFunc(time.Second, cancel)
+		begun := time.Now()
+		if _, responded := clusterAddrsOverHTTP(ctx, here, "node:1"); responded || time.Since(begun) != time.Second {
+			t.Errorf("responded %v after %v", responded, time.Since(begun))
+		}
+	})
 }

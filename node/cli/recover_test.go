@@ -81,3 +81,24 @@ func TestRecoverForLonger(t *testing.T) {
 	e, _ := serve(t, cfg)
 	cli(t, "x", "send", "--repo", "acme/api", "--deliver-after", "10d", "--addr", e.Addresses.GRPC).says(t, exitOK)
 }
+
+func TestFinishedPlanSaysHowToContinue(t *testing.T) {
+	plan := &backup.Plan{Cluster: "c", ClusterID: "id", Node: "n", Folder: "dir", Done: true, Before: "old"}
+	var out strings.Builder
+	if err := printPlan(&out, plan); err != nil {
+		t.Fatal(err)
+	}
+	commandResult{out: strings.Join(strings.Fields(out.String()), " ")}.says(t, 0, "cluster c (id) goes on n, on dir given up for good nobody",
+		"n is the only node of the cluster now: start it with --data-dir dir the old databases are in old:")
+	for _, lost := range []string{"PARTITION", "only node"} {
+		err := printPlan(writerFunc(func(p []byte) (int, error) {
+			if strings.Contains(string(p), lost) {
+				return fullOutput(p)
+			}
+			return len(p), nil
+		}), plan)
+		if err == nil {
+			t.Errorf("no error, though %q was not written", lost)
+		}
+	}
+}

@@ -1,11 +1,15 @@
 package cli
 
 import (
+	"io"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/written"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -44,4 +48,51 @@ func TestCallNamesAFullBacklog(t *testing.T) {
 	cli(t, "", "group", "create", "g", addr).says(t, exitOK)
 	cli(t, "x", "send", "--repo", "r", addr).says(t, exitOK)
 	cli(t, "x", "call", "--repo", "r", "--group", "g", "--wait", "100ms", addr).says(t, exitFailure, "backlog is full")
+}
+
+func TestRefusalNoticeAtItsLimits(t *testing.T) {
+	const s = time.Second
+	for _, x := range []struct {
+		retryAfter time.Duration
+		times      []time.Duration
+		notices    int
+	}{
+		{2*s - 1, []time.Duration{0}, 0},
+		{2 * s, []time.Duration{0}, 1},
+		{0, []time.Duration{0, 2*s - 1}, 0},
+		{0, []time.Duration{0, 2 * s}, 1},
+		// A series ends after the notice's delay, the requested delay and the client's longest back-off.
+		{3 * s, []time.Duration{0, 7 * s, 14 * s}, 1},
+		{3 * s, []time.Duration{0, 7*s + 1}, 2},
+	} {
+		var notes strings.Builder
+		r := &refusalNotifier{stderr: &notes}
+		for _, at := range x.times {
+			r.onRefused("r", &client.Error{RetryAfter: x.retryAfter}, time.Unix(100, 0).Add(at))
+		}
+		if got := strings.Count(notes.String(), "\n"); got != x.notices {
+			t.Errorf("%+v: %d notices", x, got)
+		}
+	}
+}
+
+func TestConcurrentRefusalsCauseOneNotice(t *testing.T) {
+	var notes written.Buffer
+	var refusing sync.WaitGroup
+	r := &refusalNotifier{stderr: &notes}
+	for range 8 {
+		refusing.Go(func() { r.onRefused("r", &client.Error{RetryAfter: time.Minute}, time.Unix(100, 0)) })
+	}
+	if refusing.Wait(); strings.Count(notes.String(), "\n") != 1 {
+		t.Error(notes.String())
+	}
+}
+
+func TestSendAndImportReportRefusals(t *testing.T) {
+	n := startScripted(t)
+	n.answerPackets(&waystationv1.Error{Code: client.CodeResourceExhausted, Message: "r: full", RetryAfterMs: 2000})
+	for command, args := range map[string]string{"send": "--repo r", "dead import": "--same-ids -"} {
+		want := "waystation: " + command + ": r refuses packets for now, retrying: full\n"
+		cliUntil(t, want, `{"repo_id":"r","text":"x"}`, io.Discard, strings.Fields(command+" "+args+" --addr "+n.addr)...).says(t, exitFailure, want)
+	}
 }

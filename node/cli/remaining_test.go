@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/node/mirror"
 )
 
@@ -114,5 +117,50 @@ func TestLeftKeepsTheEarliestTime(t *testing.T) {
 	}
 	if sum.packets != 10 || sum.runnable != 5 || sum.delayNotice(time.Unix(10, 0)) == "" || sum.delayNotice(time.Unix(10, 1)) != "" {
 		t.Errorf("%+v", sum)
+	}
+}
+
+func TestMetricsAreReadWholeOrNotAtAll(t *testing.T) {
+	const depth = `waystation_queue_depth{group="a\\\n"} `
+	for name, x := range map[string]struct {
+		text    string
+		packets int // 0: an error
+	}{
+		"a long line":     {"# " + strings.Repeat("x", 100_000) + "\n" + depth + "2e+06\n", 2_000_000},
+		"an endless line": {depth + "1\n# " + strings.Repeat("x", 1<<20) + "\n", 0},
+		"no number":       {depth + "many\n", 0},
+	} {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/metrics" {
+				fmt.Fprint(w, x.text)
+			}
+		}))
+		got, err := remainingOnNode(t.Context(), s.Listener.Addr().String(), "a\\\n")
+		if s.Close(); (err != nil) != (x.packets == 0) || err == nil && got.packets != x.packets {
+			t.Errorf("%s: %+v, %v", name, got, err)
+		}
+	}
+}
+
+// The checks that only add a notice give up on a hung node after 5 s.
+func TestSideChecksDoNotWaitForAHungNode(t *testing.T) {
+	for name, check := range map[string]func(context.Context, *client.Client){
+		"backlog":       func(ctx context.Context, c *client.Client) { _, _ = remainingInCluster(ctx, c, "g") },
+		"new group":     func(ctx context.Context, c *client.Client) { warnNewGroup(ctx, io.Discard, c, "g") },
+		"similar group": func(ctx context.Context, c *client.Client) { _ = suggestGroup(ctx, c, "g", io.EOF) },
+		"empty group": func(ctx context.Context, c *client.Client) {
+			(&emptyWatcher{client: c, stderr: io.Discard}).poll(ctx, true)
+		},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			n, c, _ := scriptedInMemory(t)
+			n.hang(t)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			begun := time.Now()
+			if check(ctx, c); time.Since(begun) != 5*time.Second {
+				t.Errorf("%s: took %v", name, time.Since(begun))
+			}
+		})
 	}
 }

@@ -43,3 +43,29 @@ func TestHeldRepository(t *testing.T) {
 		t.Errorf("no dead letter holds it any more: %+v", r)
 	}
 }
+
+func TestWaitIsUnexplainedWithoutAnAnswer(t *testing.T) {
+	n := startScripted(t)
+	n.script(1)
+	for _, addr := range []string{n.addr, unusedAddr(t)} {
+		if got := whyWaiting(t.Context(), Streams{}, addr, "r", "g"); got != "the packet runs if it was accepted" {
+			t.Errorf("got %q", got)
+		}
+	}
+}
+
+func TestRemediesCanBePastedIntoAShell(t *testing.T) {
+	n := startScripted(t)
+	for state, want := range map[string]string{
+		`full:true`:                                  "`repo 'a b'`",
+		`groups{group:"g h" waiting:1}`:              "`workers --group 'g h'`",
+		`groups{group:"g h" waiting:1 blocked_by:2}`: "`dead discard --group 'g h' --repo 'a b' --sequence 2`",
+	} {
+		n.script(0, "GetRepository "+state)
+		if got := whyWaiting(t.Context(), Streams{}, n.addr, "a b", "g h"); !strings.Contains(got, want) || n.requests()[0] != `GetRepository {"repo_id":"a b"}` {
+			t.Errorf("%s: %s after %q", state, got, n.requests())
+		}
+	}
+	n.script(0, `ListGroups groups{name:"g h"}`, "ListDeadLetters dead{}")
+	cli(t, "", "repo", "a b", "--unpark", "--addr", n.addr).says(t, exitFailure, "`dead redrive --group 'g h' --repo 'a b'`")
+}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -84,6 +85,8 @@ type scriptedNode struct {
 	answers map[string][]string
 	fail    int
 	log     []string
+	onCall  func(ctx context.Context, method string)
+	streams map[string]func(grpc.ServerStream) error
 }
 
 func startScripted(t *testing.T) *scriptedNode {
@@ -92,7 +95,11 @@ func startScripted(t *testing.T) *scriptedNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &scriptedNode{addr: l.Addr().String()}
+	return serveScripted(t, l)
+}
+
+func serveScripted(t *testing.T, l net.Listener) *scriptedNode {
+	n := &scriptedNode{addr: l.Addr().String(), streams: map[string]func(grpc.ServerStream) error{}}
 	s := grpc.NewServer(grpc.UnknownServiceHandler(n.serve), grpc.WaitForHandlers(true))
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = s.Serve(l) })
@@ -111,6 +118,20 @@ func (n *scriptedNode) script(fail int, lines ...string) {
 		name, text, _ := strings.Cut(line, " ")
 		n.answers[name] = append(n.answers[name], text)
 	}
+}
+
+// beforeCalls makes the node run f before it serves a call.
+func (n *scriptedNode) beforeCalls(f func(ctx context.Context, method string)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.onCall = f
+}
+
+// serveStream makes f serve a method instead of the script.
+func (n *scriptedNode) serveStream(method string, f func(grpc.ServerStream) error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.streams[method] = f
 }
 
 func (n *scriptedNode) requests() []string {
@@ -137,6 +158,15 @@ func (n *scriptedNode) next(name string, request []byte) string {
 
 func (n *scriptedNode) serve(_ any, stream grpc.ServerStream) error {
 	full, _ := grpc.MethodFromServerStream(stream)
+	n.mu.Lock()
+	onCall, own := n.onCall, n.streams[path.Base(full)]
+	n.mu.Unlock()
+	if onCall != nil {
+		onCall(stream.Context(), path.Base(full))
+	}
+	if own != nil {
+		return own(stream)
+	}
 	m := (&waystationv1.Error{}).ProtoReflect().Descriptor().ParentFile().Services().Get(0).Methods().ByName(protoreflect.Name(path.Base(full)))
 	in, out := dynamicpb.NewMessage(m.Input()), dynamicpb.NewMessage(m.Output())
 	if err := stream.RecvMsg(in); err != nil {

@@ -1,15 +1,25 @@
 package cli
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // A refused packet does not suppress the receipts of the packets in flight with it.
@@ -91,4 +101,75 @@ func TestSendChecksTheEncoding(t *testing.T) {
 	if r := cli(t, "", "send", "--repo", "a", "--encoding", "gzip", packed); r.code != 0 || r.out != "a 1\n" {
 		t.Errorf("a packed file: %+v", r)
 	}
+}
+
+func TestInputsEndWithTheirReader(t *testing.T) {
+	for name, inputs := range map[string]iter.Seq[packetInput]{
+		"files": fileInputs(client.Packet{}, Streams{}, []string{"a", "b"}),
+		"lines": deadLetterInputs(strings.NewReader("a\nb\n"), true, new(int)),
+	} {
+		calls := 0
+		if inputs(func(packetInput) bool { calls++; return false }); calls != 1 {
+			t.Errorf("%s: %d inputs after the reader stopped at the first", name, calls)
+		}
+	}
+}
+
+func TestOnlyEmptyStandardInputCausesANotice(t *testing.T) {
+	var notes strings.Builder
+	s := Streams{In: iotest.ErrReader(io.ErrClosedPipe), Err: &notes}
+	for it := range fileInputs(client.Packet{}, s, []string{file(t, "empty", ""), "-"}) {
+		if _, err := it.load(); errors.Is(err, io.ErrClosedPipe) != (it.name == "-") || notes.Len() > 0 {
+			t.Errorf("%s: %v, notes %q", it.name, err, notes.String())
+		}
+	}
+}
+
+func TestEndlessInputIsReadOnlyPastTheLimit(t *testing.T) {
+	if content, err := readContent(bytes.NewReader(make([]byte, 9<<20)), "-"); err != nil || len(content) != 8<<20+1 {
+		t.Errorf("%d bytes, %v", len(content), err)
+	}
+}
+
+func TestEveryWrongFileIsNamed(t *testing.T) {
+	absent, dir := filepath.Join(t.TempDir(), "absent"), t.TempDir()
+	want := "send " + absent + ": there is no such file: correct its name or leave it out; nothing was sent\n" +
+		"waystation: send " + dir + ": is a folder: name the files in it; nothing was sent"
+	if err := checkFiles([]string{"-", absent, file(t, "good", "x"), dir}, 0); fmt.Sprint(err) != want {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestSenderCountsWhatItDidNotSend(t *testing.T) {
+	for last, want := range map[int]string{
+		0: "send 0: bad",
+		1: "send 0: bad\nwaystation: not sent after that: 1, from 1 on: send them again",
+		3: "send 0: bad\nwaystation: not sent after that: 3, from 1 on: send them again",
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			err := (&sender{}).run(t.Context(), func(yield func(packetInput) bool) {
+				for i := 0; i <= last && yield(packetInput{strconv.Itoa(i), func() (client.Packet, error) { return client.Packet{}, errors.New("bad") }}); i++ {
+					synctest.Wait() // until the failure is known
+				}
+			})
+			if fmt.Sprint(err) != want {
+				t.Errorf("got %v, want %s", err, want)
+			}
+		})
+	}
+}
+
+func TestSenderKeepsSeveralPacketsInFlight(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n, c, _ := scriptedInMemory(t)
+		n.hang(t)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var loaded atomic.Int32
+		packet := packetInput{"a", func() (client.Packet, error) { loaded.Add(1); return client.Packet{RepoID: "r"}, nil }}
+		err := (&sender{client: c}).run(ctx, slices.Values(slices.Repeat([]packetInput{packet}, 200)))
+		if synctest.Wait(); !errors.Is(err, context.DeadlineExceeded) || loaded.Load() < 64 || loaded.Load() > 66 {
+			t.Errorf("%d packets without a receipt: %v", loaded.Load(), err)
+		}
+	})
 }

@@ -64,3 +64,14 @@ func TestSettingsThatAStartRefuses(t *testing.T) {
 		t.Errorf("what was there before: %v", err)
 	}
 }
+
+func TestWrongSettingsNameMisspeltVariables(t *testing.T) {
+	var errs strings.Builder
+	code := Main(t.Context(), Streams{
+		Err:     &errs,
+		Getenv:  func(string) (string, bool) { return "", false },
+		Environ: func() []string { return []string{"WAYSTATION_JION=none", "WAYSTATION_DATADIR=d"} },
+	}, []string{"--partitions", "many"})
+	commandResult{code: code, err: errs.String()}.says(t, exitUsage, "--partitions: ",
+		"\nthe variable WAYSTATION_JION has no effect: did you mean WAYSTATION_JOIN?\nthe variable WAYSTATION_DATADIR has no effect")
+}

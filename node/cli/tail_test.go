@@ -3,10 +3,15 @@ package cli
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
+	"google.golang.org/grpc"
+
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/internal/written"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -116,6 +121,32 @@ func TestTailFollowsOverRestart(t *testing.T) {
 	cancel()
 	if code := <-ended; code != exitOK || numbers(out.String()) != "1 2" || !strings.Contains(errs.String(), "retrying until a node answers") {
 		t.Errorf("exit code %d, %q, %q", code, out.String(), errs.String())
+	}
+}
+
+func TestFollowerPollsTwiceASecondUntilItIsStopped(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n, _, conn := scriptedInMemory(t) // the repository has no packets yet
+		ctx, cancel := context.WithTimeout(t.Context(), 1700*time.Millisecond)
+		defer cancel()
+		x, begun := tailer{node: &failoverConn{node: conn}, follow: true, from: 1}, time.Now()
+		if err := x.run(ctx, io.Discard); err != nil || len(n.requests()) != 4 || time.Since(begun) != 1700*time.Millisecond {
+			t.Errorf("%v after %v and %q", err, time.Since(begun), n.requests())
+		}
+	})
+}
+
+func TestOnlyAFollowerEndsWellWhenInterrupted(t *testing.T) {
+	for flag, code := range map[string]int{"--follow": exitOK, "--follow=false": exitFailure} {
+		ctx, cancel := context.WithCancel(t.Context())
+		n := startScripted(t)
+		n.serveStream("ReadPackets", func(stream grpc.ServerStream) error {
+			cancel()
+			<-stream.Context().Done()
+			return stream.Context().Err()
+		})
+		cliTo(ctx, io.Discard, "tail", "r", flag, "--addr", n.addr).says(t, code)
+		cancel()
 	}
 }
 

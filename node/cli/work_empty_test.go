@@ -1,13 +1,18 @@
 package cli
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/bubble"
+	"github.com/waystation/waystation/internal/written"
 )
 
 // --exit-when-empty waits for a back-off and for a delayed packet, even if they take longer than
@@ -51,5 +56,73 @@ func TestWorkSaysThatItCannot(t *testing.T) {
 	r.poll(t.Context(), true)
 	if strings.Count(notes.String(), "\n") != 1 || !strings.Contains(notes.String(), "see `status`") || r.emptySince(time.Time{}) {
 		t.Errorf("%q", notes.String())
+	}
+}
+
+// A busy worker checks the leaders every 5 s. An idle one causes one poll at the next tick.
+func TestEmptyWatcherPollsWhenAskedAndRarelyOtherwise(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n, c, _ := scriptedInMemory(t)
+		begun := time.Now()
+		var polls written.Buffer
+		n.beforeCalls(func(context.Context, string) { fmt.Fprint(&polls, time.Since(begun), " ") })
+		w := &emptyWatcher{client: c}
+		stop := w.start(t.Context())
+		time.Sleep(5100 * time.Millisecond)
+		if w.emptySince(begun) {
+			t.Error("empty, though only the leaders were checked")
+		}
+		time.Sleep(11 * time.Second)
+		if stop(); polls.String() != "5s 5.25s 10.25s 15.25s " || !w.emptySince(begun) {
+			t.Errorf("polls at %s, empty %v", polls.String(), w.emptySince(begun))
+		}
+	})
+}
+
+func TestStopWaitsForTheEmptyWatcher(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n, c, _ := scriptedInMemory(t)
+		n.script(0, "DescribeCluster partitions{}")
+		var printed atomic.Bool
+		stop := (&emptyWatcher{client: c, stderr: writerFunc(func(p []byte) (int, error) {
+			time.Sleep(time.Second)
+			printed.Store(true)
+			return len(p), nil
+		})}).start(t.Context())
+		time.Sleep(5500 * time.Millisecond)
+		if stop(); !printed.Load() {
+			t.Error("stop returned while a notice was printed")
+		}
+	})
+}
+
+// A packet may fail while a poll runs, so the poll proves nothing for a worker that became idle after its start.
+func TestSlowPollCountsFromItsStart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n, c, _ := scriptedInMemory(t)
+		n.beforeCalls(func(context.Context, string) { time.Sleep(time.Second) })
+		w, begun := &emptyWatcher{client: c}, time.Now()
+		if w.poll(t.Context(), true); !w.emptySince(begun.Add(-1)) || w.emptySince(begun) {
+			t.Errorf("empty at %v after a poll from %v", w.emptyAt, begun)
+		}
+	})
+}
+
+func TestInterruptedPollReportsNoOutage(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n, c, _ := scriptedInMemory(t)
+		n.hang(t)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var notes strings.Builder
+		if (&emptyWatcher{client: c, stderr: &notes}).poll(ctx, true); notes.Len() > 0 {
+			t.Error(notes.String())
+		}
+	})
+}
+
+func TestBlockedPacketsFailOnlyAWorkerThatExitedByItself(t *testing.T) {
+	if err := (&emptyWatcher{blockedPackets: 1}).exitError(); err != nil {
+		t.Error(err)
 	}
 }

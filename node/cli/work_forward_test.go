@@ -1,16 +1,26 @@
 package cli
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/waystation/waystation/client"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/forward"
 )
 
 // get reads JSON from the node's HTTP interface.
@@ -175,5 +185,102 @@ func TestWorkBreakerToFallback(t *testing.T) {
 	}
 	if open != 4 {
 		t.Errorf("%d results say that the breaker was open, want 4", open)
+	}
+}
+
+func TestForwardFlagsReachTheForwarder(t *testing.T) {
+	fs, _ := newFlagSet("work")
+	o := &workFlags(fs).forward
+	if err := fs.Parse(strings.Fields("--forward u --fallback f --max-headers 1 --timeout 2s --max-result 3 --retry-status 418 " +
+		"--connections-min 4 --connections-max 5 --connections-burst 6 --connection-wait 7s")); err != nil {
+		t.Fatal(err)
+	}
+	retry, err := forward.ParseStatuses("418")
+	want := forward.Config{
+		URL: "u", Fallback: "f", MaxHeaders: 1, Timeout: 2 * time.Second, MaxResult: 3, Retry: retry,
+		Pool: forward.PoolConfig{KeepMin: 4, KeepMax: 5, Burst: 6, Wait: 7 * time.Second},
+	}
+	if err != nil || !reflect.DeepEqual(o.config, want) {
+		t.Errorf("%+v, %v", o.config, err)
+	}
+}
+
+func TestEveryFlagOfTheForwarderRequiresForward(t *testing.T) {
+	all := pflag.NewFlagSet("", pflag.ContinueOnError)
+	new(forwardOptions).flags(all)
+	all.VisitAll(func(f *pflag.Flag) {
+		if f.Name != "forward" {
+			cli(t, "", "work", "--group", "g", "--"+f.Name+"="+f.DefValue).says(t, exitUsage, "--"+f.Name+" requires --forward")
+		}
+	})
+}
+
+func TestOnlyGoneStopsTheWorkerAndOnlyIfAsked(t *testing.T) {
+	gone := client.Dead(forward.ErrGone)
+	for _, x := range []struct {
+		asked bool
+		err   error
+		stops bool
+	}{{true, gone, true}, {true, io.EOF, false}, {true, nil, false}, {false, gone, false}} {
+		working, end := context.WithCancelCause(t.Context())
+		h := (&forwardOptions{exitWhenGone: x.asked}).stopWhenGone(end, func(context.Context, *client.Delivery) error { return x.err })
+		err := h(t.Context(), nil)
+		returned := errors.Is(err, context.Canceled) && !client.IsDead(err)
+		if (working.Err() != nil) != x.stops || returned != x.stops || !x.stops && !errors.Is(err, x.err) {
+			t.Errorf("%+v: %v; the worker: %v", x, err, working.Err())
+		}
+		end(nil)
+	}
+}
+
+// statusService answers each request with the status that is its body.
+func statusService(t *testing.T) (url string) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var code int
+		_, _ = fmt.Fscan(r.Body, &code)
+		w.WriteHeader(code)
+	}))
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+func TestFallbackIsOnlyForAServiceThatIsDown(t *testing.T) {
+	spare := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer spare.Close()
+	for code, want := range map[string]waystationv1.Outcome{"503": waystationv1.Outcome_DONE, "408": waystationv1.Outcome_RETRY} {
+		n := startScripted(t)
+		sent := n.deliver(code)
+		cli(t, "", "work", "--group", "g", "--max", "1", "--addr", n.addr, "--forward", statusService(t), "--fallback", spare.URL).says(t, exitOK)
+		if _, got := sent.read(); len(got) != 1 || got[0].GetOutcome() != want {
+			t.Errorf("%s: settled with %v", code, got)
+		}
+	}
+}
+
+// The end of the command's context stops requests as a second signal does, without waiting for --drain-timeout.
+func TestKillEndsRequestsToServiceAndFallback(t *testing.T) {
+	for _, fallback := range []bool{false, true} {
+		ctx, kill := context.WithCancel(t.Context())
+		var waitedOut atomic.Bool
+		slow := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body) // else the server does not notice that the request is canceled
+			kill()
+			select {
+			case <-r.Context().Done():
+			case <-time.After(time.Minute):
+				waitedOut.Store(true)
+			}
+		}))
+		n := startScripted(t)
+		n.deliver("503")
+		args := []string{"work", "--group", "g", "--addr", n.addr, "--drain-timeout", "1h", "--timeout", "1h", "--forward", slow.URL}
+		if fallback {
+			args = append(args, "--forward", statusService(t), "--fallback", slow.URL)
+		}
+		cliTo(ctx, io.Discard, args...).says(t, exitOK)
+		if slow.Close(); waitedOut.Load() {
+			t.Errorf("fallback %v: the request was not canceled", fallback)
+		}
+		kill()
 	}
 }

@@ -4,17 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os/exec"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/bubble"
+	"github.com/waystation/waystation/internal/written"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -171,5 +174,78 @@ func TestHeadersFromFlagsAndFiles(t *testing.T) {
 		if o.headers = []string{bad}; o.readHeaders() == nil {
 			t.Errorf("%q is accepted", bad)
 		}
+	}
+}
+
+func TestWorkerIdentityFlagsReachTheClient(t *testing.T) {
+	o := workOptions{version: "v", existingGroup: true}
+	want := []client.WorkOption{client.WithWorkerVersion("v"), client.WithExistingGroup()}
+	if got := applied(o.clientOptions()); !reflect.DeepEqual(got, applied(want)) {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestBreakerChangesAreReported(t *testing.T) {
+	for fallback, want := range map[string]string{
+		"":  "waystation: takes no packets for 1m0s, after consecutive failures: EOF\nwaystation: takes packets again\n",
+		"f": "waystation: gives all packets to the fallback for 1m0s, after consecutive failures: EOF\nwaystation: gives packets to the service again\n",
+	} {
+		var notes strings.Builder
+		o := workOptions{breakerRest: time.Minute}
+		o.forward.config.Fallback = fallback
+		for _, state := range []client.BreakerState{client.BreakerOpen, client.BreakerHalfOpen, client.BreakerClosed} {
+			o.observer(&notes).OnBreaker("g", state, io.EOF, time.Time{})
+		}
+		if notes.String() != want {
+			t.Error(notes.String())
+		}
+	}
+}
+
+func TestConcurrentFailuresAreAllCounted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var notes written.Buffer
+		var failing sync.WaitGroup
+		f, e := &failureReporter{stderr: &notes}, client.WorkEvent{Outcome: client.WorkRetry, Err: errors.New("\n bad\x1b"), Delivery: &client.Delivery{RepoID: "r"}}
+		f.onWorked(client.WorkEvent{Outcome: client.WorkUnsettled, Delivery: e.Delivery}) // the handler has not failed
+		for range 8 {
+			failing.Go(func() { f.onWorked(e) })
+		}
+		failing.Wait()
+		time.Sleep(time.Second)
+		const line = "waystation: r #0 failed at attempt 0: bad\ufffd"
+		if f.onWorked(e); notes.String() != line+"\n"+line+"; 7 others failed since the last such line\n" {
+			t.Error(notes.String())
+		}
+	})
+}
+
+// A command's children may still write to its standard error while the worker reads the text.
+func TestErrorTextIsReadWhileItIsWritten(t *testing.T) {
+	var last tailBuffer
+	var using sync.WaitGroup
+	for range 4 {
+		using.Go(func() { _, _ = last.Write([]byte("x\xff")) })
+		using.Go(func() { last.text() })
+	}
+	if using.Wait(); last.text() != strings.Repeat("x\ufffd", 4) {
+		t.Errorf("got %q", last.text())
+	}
+}
+
+func TestStandardErrorIsKeptEvenIfItCannotBePrinted(t *testing.T) {
+	var last tailBuffer
+	if _, err := (&teeWriter{a: writerFunc(fullOutput), b: &last}).Write([]byte("why")); err == nil || last.text() != "why" {
+		t.Errorf("%q, %v", last.text(), err)
+	}
+}
+
+func TestStopEndsDrainAndKill(t *testing.T) {
+	drain, kill, stop := drainThenKill(t.Context(), io.Discard, "")
+	if drain.Err() != nil || kill.Err() != nil {
+		t.Error("ended without a signal")
+	}
+	if stop(); drain.Err() == nil || kill.Err() == nil {
+		t.Errorf("drain %v, kill %v", drain.Err(), kill.Err())
 	}
 }
