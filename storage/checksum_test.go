@@ -2,8 +2,10 @@ package storage_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc64"
 	"log/slog"
 	"testing"
 
@@ -114,5 +116,22 @@ func BenchmarkChecksum(b *testing.B) {
 		if _, err := storage.Checksum(b.Context(), s, nil, nil, nil); err != nil {
 			b.Fatal(err)
 		}
+	}
+}
+
+// Replicas that run different builds compare their sums, so the definition must not change.
+func TestChecksumCoversLengthsKeysAndValuesInOrder(t *testing.T) {
+	s := storage.NewState(memstore.New(), discarded)
+	var summed []byte
+	commit(t, s, func(b *storage.StateBatch) {
+		for i := range 5 {
+			key, value := fmt.Append(nil, "b", i), noise(20_000+i)
+			b.Set(key, value)
+			summed = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(summed, 2), uint32(len(value)))
+			summed = append(append(summed, key...), value...)
+		}
+	})
+	if got, want := sumOf(t, s, nil).CRC64, crc64.Checksum(summed, crc64.MakeTable(crc64.ECMA)); got != want {
+		t.Errorf("sum %x, want %x", got, want)
 	}
 }

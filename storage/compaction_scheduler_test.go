@@ -90,3 +90,48 @@ func TestCompactionsPause(t *testing.T) {
 		db.want(t, "ended", 5)
 	})
 }
+
+func TestAllAllowedCompactionsStartAtOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		db, c := &busyCompactionDB{waiting: true}, newCompactionScheduler()
+		c.Register(2, db)
+		defer c.Unregister()
+		time.Sleep(time.Minute) // the loop's first timer has fired
+		if ok, _ := c.TrySchedule(); ok {
+			t.Error("a compaction begins although none is allowed")
+		}
+		time.Sleep(time.Minute + compactionRetryInterval/2)
+		db.mu.Lock()
+		db.allowed = 3
+		db.mu.Unlock()
+		time.Sleep(compactionRetryInterval)
+		db.want(t, "the limit has risen", 3)
+	})
+}
+
+// slowCompactionDB answers once resume is closed.
+type slowCompactionDB struct {
+	*busyCompactionDB
+	resume chan struct{}
+}
+
+func (s slowCompactionDB) GetWaitingCompaction() (bool, pebble.WaitingCompaction) {
+	<-s.resume
+	return false, pebble.WaitingCompaction{}
+}
+
+func TestUnregisterWaitsUntilTheDatabaseIsNoLongerUsed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		db, c := slowCompactionDB{&busyCompactionDB{allowed: 1}, make(chan struct{})}, newCompactionScheduler()
+		c.Register(2, db)
+		c.UpdateGetAllowedWithoutPermission()
+		synctest.Wait()
+		ended := make(chan struct{}, 1)
+		go func() { c.Unregister(); ended <- struct{}{} }()
+		synctest.Wait()
+		early := len(ended)
+		close(db.resume)
+		<-ended
+		equal(t, "ended during a call of the database", early, 0)
+	})
+}

@@ -43,3 +43,64 @@ func TestOperationsMustFillTheirFrame(t *testing.T) {
 		isError(t, "unknown operation", err, errFrame)
 	}
 }
+
+func TestSealOfAnotherVersionOrWithAFlippedBitIsRefused(t *testing.T) {
+	whole := (&stageSummary{tableSizes: []uint64{300}, keys: 5, first: []byte("ab"), last: []byte("cd")}).encode()
+	for i := range whole {
+		b := slices.Clone(whole)
+		b[i] ^= 1
+		_, err := parseSeal(b)
+		isError(t, fmt.Sprint("byte ", i), err, errSeal)
+	}
+	whole[crcSize]++
+	binary.BigEndian.PutUint32(whole, crc32.Checksum(whole[crcSize:], castagnoli))
+	_, err := parseSeal(whole)
+	isError(t, "another version", err, errSeal)
+}
+
+func TestShortHeadersDescriptorsAndChunksAreRefused(t *testing.T) {
+	header := (&segmentHeader{number: 1}).encode()
+	for n := range len(header) + 1 {
+		_, ok := parseSegmentHeader(header[:n:n])
+		equal(t, fmt.Sprint("a header of ", n, " bytes"), ok, n == len(header))
+	}
+	descriptor := (&segmentFrame{ops: []frameOp{{kind: opDelete, key: []byte("k")}}}).appendDescriptor(nil, 7)
+	for n := range len(descriptor) + 1 {
+		_, err := parseDescriptor(descriptor[:n:n], 7)
+		equal(t, fmt.Sprint("a descriptor of ", n, " bytes"), err == nil, n == len(descriptor))
+	}
+	_, err := parseDescriptor(descriptor, 8)
+	isError(t, "a descriptor of another segment", err, errFrame)
+	for n, want := range map[uint32]bool{descriptorHeaderSize - 1: false, descriptorHeaderSize: true, maxFrameBytes: true, maxFrameBytes + 1: false} {
+		binary.BigEndian.PutUint32(descriptor[12:], n)
+		_, ok := descriptorLen(descriptor, 7)
+		equal(t, fmt.Sprint("a length of ", n), ok, want)
+	}
+	for n := range chunkOverhead {
+		_, err := verifyChunk(7, 0, make([]byte, n), entryKey(1, 1, 0))
+		isError(t, fmt.Sprint("a chunk of ", n, " bytes"), err, errLength)
+	}
+	isError(t, "more operations than bytes", (&segmentFrame{}).parseOps(nil, 1), errLength)
+	isError(t, "a frame beyond any segment", (&segmentFrame{off: 1<<32 - 1, descriptorLen: 48}).parseOps(nil, 0), errLength)
+}
+
+// A packet may contain a copy of a frame, and a file may end within a frame.
+func TestFrameCountsOnlyAtItsOwnOffsetAndWhenItIsComplete(t *testing.T) {
+	f := segmentFrame{seq: 7, off: 5000}
+	whole := f.appendDescriptor(f.appendDescriptor(nil, 9), 9)
+	for name, c := range map[string]struct {
+		at, cut int
+		seq     uint64
+		want    bool
+	}{
+		"as written":     {5000, 0, 7, true},
+		"another number": {5000, 0, 8, false},
+		"moved":          {5001, 0, 7, false},
+		"cut off":        {5000, 1, 7, false},
+	} {
+		v := segmentImage{data: append(make([]byte, c.at), whole[:len(whole)-c.cut]...), nonce: 9}
+		_, at := v.frameAt(int64(c.at), c.seq)
+		_, next := v.nextFrame(firstFrameOffset, c.seq-1)
+		equal(t, name+": found at its offset, found by a search", []bool{at, next}, []bool{c.want, c.want})
+	}
+}

@@ -283,6 +283,7 @@ func TestLockErrors(t *testing.T) {
 		{errors.New("lock held by current process"), true, "another process"},
 		{opening(syscall.EACCES), false, "permission denied"},
 		{syscall.ENOLCK, false, "no file locks"},
+		{syscall.ENOSYS, false, "no file locks"},
 		{syscall.EOPNOTSUPP, false, "no file locks"},
 		{opening(syscall.EROFS), false, "read-only"},
 		{opening(syscall.ENOSPC), false, "make room"},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"syscall"
 	"testing"
@@ -164,4 +165,44 @@ func TestSegmentCursor(t *testing.T) {
 			}
 		}
 	}
+}
+
+// An iterator reads an entry only when its value is asked for. The entry may have changed by then.
+func TestIteratorFindsNoValueForAChunkThatIsGone(t *testing.T) {
+	for name, change := range map[string]func(*LogBatch){
+		"truncated":                 func(b *LogBatch) { b.Truncate(1, LogPosition{1, 1}) },
+		"replaced by a shorter one": func(b *LogBatch) { b.Append(1, []Entry{{Index: 1, Term: 2}}) },
+	} {
+		fs := newSpyFS(t)
+		l := openSpiedLog(t, fs)
+		appendSized(t, l, 1, 1, 9000)
+		it, err := l.kv.Iter(entryKey(1, 1, 1), nil)
+		noError(t, err)
+		equal(t, "the second chunk is found", it.First(), true)
+		commitLog(t, l, change)
+		_, err = it.ValueAndErr()
+		isError(t, name, err, ErrNotFound)
+		auditLog(t, l, fs)
+	}
+}
+
+func TestIteratorReadsAnEntryOnceAndAgainAfterAFailure(t *testing.T) {
+	fs := newSpyFS(t)
+	l := openSpiedLog(t, fs)
+	appendSized(t, l, 1, 2, 9000)
+	it, err := l.kv.Iter(entryKey(1, 1, 0), nil)
+	noError(t, err)
+	it.First()
+	fs.fail("read", io.EOF)
+	_, err = it.ValueAndErr()
+	isError(t, "a short file", err, ErrCorrupt)
+	var data []byte
+	equal(t, "reads", fs.reads(func() {
+		for ok := true; ok; ok = it.Next() {
+			_, c, err := iterChunk(it)
+			noError(t, err)
+			data = append(data, c.data...)
+		}
+	}), 2)
+	equal(t, "data matches", bytes.Equal(data, append(noiseOf(1, 9000), noiseOf(2, 9000)...)), true)
 }

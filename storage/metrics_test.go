@@ -1,11 +1,15 @@
 package storage_test
 
 import (
+	"maps"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -61,4 +65,33 @@ func syncs(t *testing.T, registry *prometheus.Registry) uint64 {
 	}
 	t.Fatal("no waystation_fsync_duration_seconds")
 	return 0
+}
+
+func TestMetricsShowTheLogsSizeAndSyncTime(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		registry := prometheus.NewRegistry()
+		c := smallLog(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileSyncData {
+				time.Sleep(250 * time.Millisecond)
+			}
+			return nil
+		})))
+		c.Registerer = registry
+		l, err := storage.OpenLog(c)
+		must(t, err)
+		defer func() { must(t, l.Close()) }()
+		b := l.NewBatch()
+		b.PutNodeRecord([]byte("key"), nil)
+		must(t, b.Commit(true))
+		families, err := registry.Gather()
+		must(t, err)
+		got := map[string]float64{}
+		for _, f := range families {
+			got[f.GetName()] = f.GetMetric()[0].GetGauge().GetValue() + f.GetMetric()[0].GetHistogram().GetSampleSum()
+		}
+		want := map[string]float64{"waystation_fsync_duration_seconds": 0.25, "waystation_storage_log_bytes": float64(l.DiskBytes())}
+		if !maps.Equal(got, want) {
+			t.Errorf("metrics %v, want %v", got, want)
+		}
+	})
 }

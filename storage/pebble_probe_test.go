@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"syscall"
@@ -10,7 +11,9 @@ import (
 	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/waystation/waystation/internal/bubble"
 )
@@ -153,4 +156,55 @@ func TestWatcherNeverBlocksReadersAndCloseWaits(t *testing.T) {
 		<-closed
 		equal(t, "closed during a probe", early, 0)
 	})
+}
+
+// Damage outside the records is a group's damage only if that group owns the whole table.
+func TestDamagedIndexFilterOrFooterOfATable(t *testing.T) {
+	base := writtenState(t, 100)
+	p := newProbed(t, base)
+	readable, err := openTable(base, p.table.path)
+	noError(t, err)
+	r, err := sstable.NewReader(t.Context(), readable, p.readerOptions)
+	noError(t, err)
+	layout, err := r.Layout()
+	noError(t, errors.Join(err, r.Close()))
+	shared := p.w.groupRanges
+	for name, at := range map[string]uint64{
+		"index": layout.Index[0].Offset, "filter": layout.Filter[0].Offset, "properties": layout.Properties.Offset, "footer": layout.Footer.Offset + 20,
+	} {
+		flip(t, p.disk.MemFS, p.table.path, int(8*at))
+		p.w.groupRanges = func() []RaftGroupRange { return []RaftGroupRange{{7, nil, []byte("h")}} }
+		groups, _ := p.w.findDamagedGroups(t.Context(), p.readerOptions, p.table)
+		equal(t, name+" of one group", groups, []RaftGroupID{7})
+		if name != "index" { // without it each group's own records are unreadable
+			p.w.groupRanges = shared
+			groups, _ = p.w.findDamagedGroups(t.Context(), p.readerOptions, p.table)
+			equal(t, name+" of four groups", groups, nil)
+		}
+		flip(t, p.disk.MemFS, p.table.path, int(8*at))
+	}
+}
+
+func TestWatcherStopsReadingWhenItIsClosed(t *testing.T) {
+	p := newProbed(t, writtenState(t, 1000))
+	p.w.groupRanges = func() []RaftGroupRange { return []RaftGroupRange{{7, nil, []byte("h")}} }
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	readable, err := openTable(p.disk, p.table.path)
+	noError(t, err)
+	r, err := sstable.NewReader(t.Context(), readable, p.readerOptions)
+	noError(t, err)
+	_, err = readTable(ctx, r, []byte("g"), []byte("h"))
+	noError(t, r.Close())
+	isError(t, "a long range", err, context.Canceled)
+	groups, err := p.w.findDamagedGroups(ctx, p.readerOptions, p.table)
+	isError(t, "the table", err, context.Canceled)
+	equal(t, "damaged groups", groups, nil)
+}
+
+func TestTableOfUnknownSizeIsClosedAgain(t *testing.T) {
+	disk := newSpyFS(t)
+	write(t, disk, "1.sst", nil)
+	_, err := openTable(failingKind(disk, errorfs.OpFileStat), "1.sst")
+	isError(t, "open", err, syscall.EIO)
 }

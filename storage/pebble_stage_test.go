@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -155,4 +157,40 @@ func TestInstallOfDamagedStage(t *testing.T) {
 	if err := errors.Join(fill(t, s, 5, 10).Seal(), s.Install(5, []byte("g"), []byte("h"))); err != nil {
 		t.Fatalf("a good stage after a damaged one: %v", err)
 	}
+}
+
+// Tables of an earlier stage must never be taken for those of the next one.
+func TestStageThatCannotBeRemovedIsNotReused(t *testing.T) {
+	fs := newSpyFS(t)
+	s, _ := openSpiedState(t, fs)
+	fill(t, s, 5, 1)
+	fs.on(func(op, name string) error {
+		if op == "remove" && name == "state/stage/5" {
+			return syscall.EIO
+		}
+		return nil
+	})
+	_, err := s.NewStage(5)
+	isError(t, "NewStage", err, syscall.EIO)
+	noError(t, s.Close())
+	c := DefaultStateConfig("state")
+	c.FS, c.Logger = fs, quiet
+	_, err = OpenState(c)
+	isError(t, "the next start", err, syscall.EIO)
+}
+
+func TestRecordThatTheTableRefusesIsNotCounted(t *testing.T) {
+	s, _ := openSpiedState(t, vfs.NewMem())
+	st := fill(t, s, 5, 1).kv.(*pebbleStage)
+	equal(t, "a lower key is refused", st.Add([]byte("a"), nil) != nil, true)
+	equal(t, "summary", st.summary, stageSummary{keys: 1, first: []byte("g000000"), last: []byte("g000000")})
+}
+
+func TestStageWithLongKeysSurvivesARestart(t *testing.T) {
+	fs := vfs.NewMem()
+	s, _ := openSpiedState(t, fs)
+	st := fill(t, s, 5, 0)
+	noError(t, errors.Join(st.Add([]byte(strings.Repeat("g", 5000)), nil), st.Seal(), s.Close()))
+	s, _ = openSpiedState(t, fs)
+	noError(t, s.Install(5, []byte("g"), []byte("h")))
 }

@@ -2,6 +2,9 @@ package storage
 
 import (
 	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -37,4 +40,30 @@ func TestImportEndsWhenTheStageFails(t *testing.T) {
 	noError(t, st.Discard())
 	_, err := ImportRange(bytes.NewReader(rangeStream(t, 3)), st)
 	isError(t, "import", err, ErrClosed)
+}
+
+func TestOverlongChunkIsDamageAndTheErrorLasts(t *testing.T) {
+	for size, want := range map[uint32]error{maxRangeChunkBytes: io.ErrUnexpectedEOF, maxRangeChunkBytes + 1: ErrCorrupt} {
+		stream := rangeStream(t, 1)
+		binary.BigEndian.PutUint32(stream[rangeHeaderSize:], size)
+		d := NewRangeReader(bytes.NewReader(stream))
+		for range 2 {
+			_, _, err := d.Next()
+			isError(t, "Next", err, want)
+		}
+		equal(t, "memory is taken for bytes that never arrive", cap(d.payload) > 2<<20, false)
+	}
+}
+
+func TestEmptyFirstKeyAndRecordOfSeveralReadsArrive(t *testing.T) {
+	var stream bytes.Buffer
+	w, value := newRangeWriter(&stream), noiseOf(1, 1<<20+100)
+	noError(t, errors.Join(w.Add(nil, value), w.Close()))
+	d := NewRangeReader(&stream)
+	key, got, err := d.Next()
+	noError(t, err)
+	equal(t, "the record matches", len(key) == 0 && bytes.Equal(got, value), true)
+	equal(t, "chunks before the last one", d.chunkNumber, 1)
+	_, _, err = d.Next()
+	equal(t, "the end", err, io.EOF)
 }

@@ -105,3 +105,41 @@ func TestUnreadableBlock(t *testing.T) {
 		})
 	}
 }
+
+func TestDiskThatReturnsOtherBytesDoesNotWork(t *testing.T) {
+	disk := newSpyFS(t)
+	disk.on(func(op, name string) error {
+		if op == "open" {
+			flip(t, disk.MemFS, name, 0)
+		}
+		return nil
+	})
+	equal(t, "the disk works", (&retryFS{FS: disk, log: quiet}).diskWorks(), false)
+}
+
+// The disk may recover between the last retry and the read of single blocks.
+func TestReadThatSucceedsInARetryLosesNothing(t *testing.T) {
+	for failures, ms := range map[int]int64{1: 5, 2: 25, 3: 105, 4: 105} {
+		bubble.Test(t, func(t *testing.T) {
+			disk := newSpyFS(t)
+			write(t, disk, "MANIFEST-1", []byte("content"))
+			logger, logged := recordingLogger()
+			f, err := (&retryFS{FS: disk, log: logger}).Open("MANIFEST-1")
+			noError(t, err)
+			disk.on(func(op, name string) error {
+				if op != "read" || name != "MANIFEST-1" || failures == 0 {
+					return nil
+				}
+				failures--
+				return sectorErrors[0]
+			})
+			begin, p := time.Now(), make([]byte, 100)
+			n, err := f.Read(p)
+			noError(t, err)
+			equal(t, "text, milliseconds, lines", []any{string(p[:n]), time.Since(begin).Milliseconds(), logged()}, []any{"content", ms, ""})
+			_, err = f.Read(p)
+			isError(t, "the next read", err, io.EOF)
+			noError(t, f.Close())
+		})
+	}
+}

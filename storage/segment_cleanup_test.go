@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -192,4 +193,50 @@ func TestFileWithAReaderIsNotShrunk(t *testing.T) {
 	_, err = readWholeEntry(s, liveEntry{1, 1, p})
 	noError(t, err)
 	kv.unpin(s)
+}
+
+func TestCleanupCopiesNothingThatThePacerRefuses(t *testing.T) {
+	l := sparseLog(t, newSpyFS(t))
+	index := l.kv.(*segmentLog).index
+	before, _ := index.find(2, 1)
+	var asked []int
+	noError(t, l.CleanUp(testPacer{copying: func(bytes int) bool { asked = append(asked, bytes); return false }}))
+	after, _ := index.find(2, 1)
+	equal(t, "bytes asked for", asked, []int{100 + chunkOverhead + entryOpSize})
+	equal(t, "the entry's location", after, before)
+}
+
+func TestRoundEndsAfterFourSegmentsOfCopiesAndAsksForAnother(t *testing.T) {
+	l := openSpiedLog(t, newSpyFS(t))
+	kv := l.kv.(*segmentLog)
+	appendSized(t, l, 2, 6, 60_000)
+	appendSized(t, l, 1, 10, 60_000)
+	truncateUnsynced(t, l, 1, 10)
+	<-l.CleanupWanted()
+	kv.relocationDebt = 400_000
+	copies, copied := 0, int64(0)
+	pacer := testPacer{copying: func(bytes int) bool { copies, copied = copies+1, copied+int64(bytes); return true }}
+	noError(t, l.CleanUp(pacer))
+	equal(t, "entries copied, requests", []int{copies, len(l.CleanupWanted())}, []int{5, 1})
+	equal(t, "what commits would still have to copy", kv.relocationDebt, 400_000-copied)
+	cleanUpWith(t, l, pacer)
+	equal(t, "entries copied in all rounds", copies, 6)
+	appendSized(t, l, 1, 1, 1)
+	equal(t, "what commits have to copy in a dense log", kv.relocationDebt, 0)
+}
+
+func TestStartAsksForACleanupOfASparseLog(t *testing.T) {
+	fs := newSpyFS(t)
+	noError(t, sparseLog(t, fs).Close())
+	equal(t, "requests", len(openSpiedLog(t, fs).CleanupWanted()), 1)
+}
+
+func TestShrunkFileKeepsItsHeader(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "f")
+	equal(t, "an absent file", shrinkFile(path, 1), 0)
+	noError(t, os.WriteFile(path, make([]byte, firstFrameOffset+11), 0o600))
+	equal(t, "sizes", []int64{shrinkFile(path, 10), shrinkFile(path, 1)}, []int64{firstFrameOffset + 1, 0})
+	info, err := os.Stat(path)
+	noError(t, err)
+	equal(t, "size on disk", info.Size(), firstFrameOffset+1)
 }

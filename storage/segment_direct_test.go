@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"reflect"
 	"syscall"
 	"testing"
 
@@ -104,4 +105,24 @@ func TestFreeSpaceOfAFolder(t *testing.T) {
 	equal(t, "there is space", free > 0, true)
 	_, err = FreeSpace(filepath.Join(dir, "absent"))
 	isError(t, "absent folder", err, os.ErrNotExist)
+}
+
+// The fallback from direct IO is not safe for concurrent use, so a segment's first frame must find out.
+func TestPartsAreWrittenInParallelOnlyOnceDirectWritesWork(t *testing.T) {
+	s := diskSegment(t, nil, os.O_WRONLY)
+	equal(t, "for the first frame", s.parallelWriter(), nil)
+	s.end.Add(1)
+	equal(t, "for later frames", s.parallelWriter() == s.direct, true)
+	buffered := &segment{}
+	equal(t, "without direct IO", buffered.parallelWriter() == nil, true)
+}
+
+func TestWriteBufferIsAlignedAndBounded(t *testing.T) {
+	for size, want := range map[int64]int{1: 64 << 10, 100<<10 + 1: 100 << 10, 1 << 30: maxWriteBytes} {
+		w := newBlockWriter(size)
+		equal(t, "length", len(w.buf), want)
+		equal(t, "offset in a block", reflect.ValueOf(w.buf).Pointer()%blockSize, 0)
+		w.used = 10
+		equal(t, "fits", []bool{w.fitsOneWrite(want - 10), w.fitsOneWrite(want - 9)}, []bool{true, false})
+	}
 }

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"syscall"
 	"testing"
@@ -180,4 +181,12 @@ func TestSegmentNames(t *testing.T) {
 		_, ok := segmentNumber(name)
 		equal(t, name, ok, want)
 	}
+}
+
+func TestRecycledFileIsNeitherAllocatedNorZeroedAgain(t *testing.T) {
+	l := sparseLog(t, newSpyFS(t))
+	noError(t, l.CleanUp(testPacer{}))
+	appendSized(t, l, 1, 1, 40_000)
+	s := l.kv.(*segmentLog).active()
+	equal(t, "allocated, zeroed", []int64{s.allocated, s.zeroFilled}, []int64{math.MaxInt64, math.MaxInt64})
 }

@@ -116,3 +116,23 @@ func TestChunkIsBoundToItsPlace(t *testing.T) {
 		isError(t, "a record of the wrong length", err, ErrCorrupt)
 	}
 }
+
+func TestGapBetweenEntriesIsLimited(t *testing.T) {
+	const first = 3 * maxAbsentEntries
+	e := groupEntries{first: first, locations: make([]entryLocation, 2)}
+	for index, want := range map[uint64]bool{
+		first - maxAbsentEntries - 1: false, first - maxAbsentEntries: true,
+		first + 2 + maxAbsentEntries: true, first + 3 + maxAbsentEntries: false,
+	} {
+		equal(t, fmt.Sprint("index ", index), e.accepts(index), want)
+	}
+}
+
+func TestIndexReturnsTheFirstErrorOfAFrameAndAppliesTheRest(t *testing.T) {
+	x := newSegmentIndex()
+	entry := frameOp{kind: opEntry, group: 1, index: 5}
+	ops := []frameOp{{kind: opDeleteRange, key: []byte{1}, value: []byte{2}}, entry, entry}
+	isError(t, "a range of other records than entries", x.apply(1, 100, &segmentFrame{seq: 1, ops: ops}), errFrame)
+	equal(t, "groups", x.groups(), []RaftGroupID{1})
+	equal(t, "an entry twice", fmt.Sprint(x.apply(1, 100, &segmentFrame{seq: 2, ops: ops[1:]})), "group 1 index 5 is inconsistent with the earlier entries")
+}

@@ -3,6 +3,8 @@ package storage
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -89,4 +91,55 @@ func TestDamageIsCarriedAlone(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestEntryLostInARelocationIsDamageForEveryRead(t *testing.T) {
+	fs := newSpyFS(t)
+	l := openSpiedLog(t, fs)
+	appendSized(t, l, 2, 3, 10_000)
+	appendSized(t, l, 1, 6, 40_000)
+	truncateUnsynced(t, l, 1, 6)
+	damageChunk(t, fs.MemFS, entryKey(2, 1, 1))
+	cleanUpFully(t, l)
+	isError(t, "the group", l.Damaged(2), ErrCorrupt)
+	_, term := l.Term(2, 1)
+	_, short := l.ReadAt(2, 1, 0, 10, nil)
+	_, long := l.ReadAt(2, 1, 0, 10_000, nil)
+	_, salvage := l.Salvage(2, 1)
+	it, err := l.kv.Iter(entryKey(2, 1, 0), nil)
+	noError(t, err)
+	equal(t, "the entry is listed", it.First(), true)
+	_, listed := it.ValueAndErr()
+	for _, err := range []error{term, short, long, salvage, listed} {
+		wantCorruptError(t, err, "group 2 index 1 chunk 0")
+	}
+	auditLog(t, l, fs)
+}
+
+// Each segment has 1,000 bytes, and the last one is active.
+func TestWhenFewEntriesKeepMuch(t *testing.T) {
+	for _, c := range []struct {
+		live []uint64
+		want bool
+	}{
+		{[]uint64{1, 0, 0}, false},
+		{[]uint64{1, 0, 0, 1000}, true},
+		{[]uint64{0, 1, 0, 0}, false}, // the first segment is retired without copies
+		{[]uint64{100, 100, 0, 50, 0}, true},
+		{[]uint64{100, 100, 0, 51, 0}, false},
+		{[]uint64{1, 0, 0, 1000, 1000, 0}, true},
+	} {
+		l := &segmentLog{segmentBytes: 1000, index: newSegmentIndex()}
+		for i, live := range c.live {
+			s := &segment{header: segmentHeader{number: uint32(i + 1)}}
+			s.end.Store(1000)
+			l.segments = append(l.segments, s)
+			l.index.usageOf(s.header.number).bytes = live
+		}
+		equal(t, fmt.Sprint(c.live), l.fewEntriesKeepMuchLocked(), c.want)
+	}
+}
+
+func TestDamageRecordIsShortAndValidText(t *testing.T) {
+	equal(t, "text", string(damageText(errors.New("x"+strings.Repeat("é", 200)))), "x"+strings.Repeat("é", 149))
 }

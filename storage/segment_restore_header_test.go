@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // The log has segments with two frames each, an empty one that a restart left, and a last one.
@@ -45,4 +47,46 @@ func TestFramesOfAFilesEarlierUseAreIgnored(t *testing.T) {
 			equal(t, fmt.Sprint("frame 7 at ", off, ", least ", least), found, want)
 		}
 	}
+}
+
+// The restored header says where the previous segment ends, although that one has lost a frame.
+func TestHeaderIsRestoredBehindALostFrame(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	l := openSpiedLog(t, fs)
+	appendSized(t, l, 1, 4, 18_000) // three in the first segment
+	noError(t, l.Close())
+	want, _ := parseSegmentHeader(bytesOfSegment(t, fs, 2))
+	clear(bytesOfSegment(t, fs, 2)[:firstFrameOffset])
+	loseDescriptors(t, fs, 2)
+	l = openSpiedLog(t, fs)
+	equal(t, "header", l.kv.(*segmentLog).segments[1].header, want)
+	isError(t, "the group", l.Damaged(1), ErrCorrupt)
+	_, err := l.Entries(1, 3, 5, 1<<20)
+	noError(t, err)
+}
+
+// The last segment has one small frame, which is unreadable like the header. The witness is lost too.
+func TestUnreadableSegmentIsNotTakenForAnUnfinishedOne(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	for range 2 {
+		l := openSpiedLog(t, fs)
+		appendSized(t, l, 1, 1, 100)
+		noError(t, l.Close())
+	}
+	noError(t, fs.Remove("log/"+witnessFile))
+	want, _ := parseSegmentHeader(bytesOfSegment(t, fs, 2))
+	bubble.Test(t, func(t *testing.T) {
+		disk := spiedCopy(t, fs)
+		disk.on(func(op, name string) error {
+			if op == "read" && name == "log/"+segmentName(2) {
+				return sectorErrors[0]
+			}
+			return nil
+		})
+		l := openSpiedLog(t, disk)
+		isError(t, "the group", l.Damaged(1), ErrCorrupt)
+		got := l.kv.(*segmentLog).segments[1].header
+		want.nonce = got.nonce // no frame has it
+		equal(t, "header", got, want)
+	})
 }

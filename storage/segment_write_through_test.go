@@ -2,6 +2,7 @@ package storage
 
 import (
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -88,4 +89,29 @@ func TestSlowDiskIsFound(t *testing.T) {
 	if got := findSyncDelayer(vfs.Default); got != nil {
 		t.Errorf("found %v in the real disk", got)
 	}
+}
+
+type delayCountingFS struct {
+	vfs.FS
+	delays int
+}
+
+func (f *delayCountingFS) DelaySync() { f.delays++ }
+
+func TestSyncedDirectWriteIsDelayedAndMeasured(t *testing.T) {
+	fs := &delayCountingFS{FS: vfs.Default}
+	c := DefaultLogConfig(t.TempDir())
+	c.FS, c.Logger, c.SegmentBytes = fs, quiet, 64<<10
+	l, err := OpenLog(c)
+	noError(t, err)
+	defer func() { noError(t, l.Close()) }()
+	kv, measured := l.kv.(*segmentLog), 0
+	kv.observeSync = func(time.Duration) { measured++ }
+	delays := 0
+	if kv.active().direct != nil { // else the file system's own sync is delayed
+		delays = 1
+	}
+	appendSized(t, l, 1, 1, 100)
+	truncateUnsynced(t, l, 1, 1)
+	equal(t, "delays, measured syncs", []int{fs.delays, measured}, []int{delays, 1})
 }

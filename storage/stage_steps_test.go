@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -87,5 +88,36 @@ func TestStageIsWrittenBackInSteps(t *testing.T) {
 	}
 	if fs.most == 0 || fs.most > 2<<20 {
 		t.Errorf("%d bytes were written between two syncs", fs.most)
+	}
+}
+
+func TestRestOfAStageIsFreedAtOnceWhenTheStepsEnd(t *testing.T) {
+	for name, c := range map[string]struct {
+		more   bool
+		remove error // of a single table
+		steps  int
+	}{
+		"all steps":      {true, nil, 3},
+		"the pacer ends": {false, nil, 1},
+		"removals fail":  {true, syscall.EIO, 0},
+	} {
+		fs := newSpyFS(t)
+		s, kv := openSpiedState(t, fs)
+		kv.maxStageFileBytes = 0 // a table for each record
+		st, steps := fill(t, s, 5, 4), 0
+		fs.on(func(op, name string) error {
+			if op == "remove" && strings.HasSuffix(name, ".sst") {
+				return c.remove
+			}
+			return nil
+		})
+		noError(t, st.DiscardInSteps(func(bytes int64, _ time.Duration) bool {
+			steps++
+			equal(t, "a step frees a table", bytes > 10_000 && bytes < 20_000, true)
+			return c.more
+		}))
+		left, err := fs.List("state/stage")
+		noError(t, err)
+		equal(t, name+": steps, folders left", []int{steps, len(left)}, []int{c.steps, 0})
 	}
 }

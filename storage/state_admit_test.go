@@ -73,3 +73,22 @@ func TestAdmittedPayloadsAreFlushedWithoutPauses(t *testing.T) {
 		}
 	})
 }
+
+func TestPayloadsAreRefusedWhileCompactionsAreBehind(t *testing.T) {
+	s, kv := openSpiedState(t, vfs.NewMem())
+	equal(t, "half of the limit of L0", kv.busySublevels, 16)
+	kv.busySublevels, kv.busyMemTableBytes = 1, 1<<30
+	for _, want := range []bool{true, false} {
+		noError(t, errors.Join(setKey(s, "aaa", 1), s.Flush()))
+		equal(t, "admitted", s.AdmitPayloads(100), want)
+		equal(t, "bytes to flush without pauses", s.pacer.exemptBytes.Swap(0) > 0, want)
+	}
+}
+
+func TestExemptionFromPausesIsBounded(t *testing.T) {
+	s := NewState(nil, nil)
+	for range 100 {
+		s.AdmitPayloads(1 << 20)
+	}
+	equal(t, "bytes", s.pacer.exemptBytes.Load(), maxExemptBytes)
+}

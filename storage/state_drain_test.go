@@ -154,3 +154,58 @@ func TestFreeList(t *testing.T) {
 	equal(t, "kept after close", f.put(new(int)), false)
 	equal(t, "item after close", f.get(), nil)
 }
+
+func TestFlushPausesBetweenBuffersAfterCommits(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		kv := &gatedKV{results: make(chan error)}
+		close(kv.results)
+		s := NewState(kv, quiet)
+		noError(t, errors.Join(setKey(s, "aa1", 1), setKey(s, "bb1", 1)))
+		begin := time.Now()
+		noError(t, errors.Join(s.Flush(), s.Flush()))
+		equal(t, "pauses", time.Since(begin), flushPause)
+	})
+}
+
+// Buffers are locked in this order.
+func TestBuffersOfARangeAreListedInOrder(t *testing.T) {
+	var all writeBuffers
+	for _, family := range []string{"ba", "ab", "ca", "aa", "bb"} {
+		all.getOrCreate(familyOf([]byte(family)))
+	}
+	for bounds, want := range map[[2]string]string{
+		{"", "z"}: "aa ab ba bb ca ", {"ab1", "bb"}: "ab ba ", {"ab", "bb0"}: "ab ba bb ", {"ba1", "ba2"}: "ba ", {"bc1", "bc2"}: "",
+	} {
+		got := ""
+		for _, b := range all.overlapping([]byte(bounds[0]), []byte(bounds[1])) {
+			got += string([]byte{byte(b.family >> 8), byte(b.family), ' '})
+		}
+		equal(t, fmt.Sprint(bounds), got, want)
+	}
+}
+
+func TestKeysWithOneHashAreToldApart(t *testing.T) {
+	var x bufferTable
+	keys := []string{"aa1", "aa2", "aa3"}
+	for _, key := range keys {
+		x.write(writeSet, []byte(key), []byte(key), 63) // the last slot, so the search wraps around
+	}
+	for _, key := range keys {
+		value, _, _ := x.get([]byte(key), 63)
+		equal(t, "value", string(value), key)
+	}
+}
+
+func TestDrainSkipsCancelledRecordsAndYields(t *testing.T) {
+	var x bufferTable
+	x.write(writeNew, []byte("aa1"), nil, 1)
+	x.write(writeDelete, []byte("aa1"), nil, 1)
+	noError(t, x.commit(nil, nil)) // it needs no store
+	kv, yields := &gatedKV{results: make(chan error)}, 0
+	close(kv.results)
+	for i := range 2*yieldRecords + 1 {
+		x.write(writeSet, fmt.Append(nil, "aab", i), nil, uint64(i))
+	}
+	noError(t, x.commit(kv, func() { yields++ }))
+	equal(t, "yields to other goroutines", yields, 3)
+}

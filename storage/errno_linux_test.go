@@ -1,0 +1,19 @@
+package storage
+
+import (
+	"syscall"
+	"testing"
+)
+
+func TestErrorsOfLostDataAndOfAFullDisk(t *testing.T) {
+	for cause, want := range map[syscall.Errno][2]bool{
+		syscall.EIO: {true, false}, syscall.ENODATA: {true, false}, syscall.EILSEQ: {true, false},
+		syscall.EBADMSG: {true, false}, syscall.EUCLEAN: {true, false},
+		syscall.ENOSPC: {false, true}, syscall.EDQUOT: {false, true},
+		syscall.ENOMEM: {}, syscall.EMFILE: {}, syscall.EINTR: {},
+	} {
+		err := &fileError{"read", "f", cause}
+		equal(t, cause.Error()+": lost, full", [2]bool{isSectorError(err), IsNoSpace(err)}, want)
+	}
+	equal(t, "no error", isSectorError(nil) || IsNoSpace(nil), false)
+}

@@ -1,0 +1,63 @@
+package storage
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+)
+
+func TestFolderThatCannotBeCreatedOrListedIsRefused(t *testing.T) {
+	for _, kind := range []errorfs.OpKind{errorfs.OpStat, errorfs.OpMkdirAll, errorfs.OpList, errorfs.OpOpen} {
+		disk := vfs.NewMem()
+		isError(t, "checkFormat", checkFormat(failingKind(disk, kind), "a/b", "log", 2, 2), syscall.EIO)
+		_, err := disk.Stat("a/b/" + formatFile)
+		isError(t, "the format file", err, os.ErrNotExist)
+	}
+	_, err := LockDir(failingKind(vfs.NewMem(), errorfs.OpMkdirAll), "a")
+	isError(t, "LockDir", err, syscall.EIO)
+}
+
+func TestFormatIsRaisedOnlyWhereThereIsOne(t *testing.T) {
+	dir := t.TempDir()
+	isError(t, "an empty folder", RaiseStateFormat(nil, dir), os.ErrNotExist)
+	left, err := os.ReadDir(dir)
+	noError(t, err)
+	equal(t, "files", len(left), 0)
+}
+
+func TestSmallFileIsReadUpToItsLimitAndClosed(t *testing.T) {
+	fs := newSpyFS(t)
+	write(t, fs, "f", make([]byte, 5000))
+	text, err := readSmallFile(fs, "f")
+	noError(t, err)
+	equal(t, "bytes", len(text), 4096)
+	fs.fail("close", syscall.EIO)
+	_, err = readSmallFile(fs, "f")
+	isError(t, "a read", err, syscall.EIO)
+	isError(t, "a folder's sync", syncDir(fs, ""), syscall.EIO)
+	isError(t, "a write", writeAtomic(fs, "", "g", "x"), syscall.EIO)
+	_, err = fs.Stat("g")
+	isError(t, "a file that was not closed", err, os.ErrNotExist)
+}
+
+func TestLockIsReleasedWhateverHappensToItsOwnerFile(t *testing.T) {
+	for cause, want := range map[error]error{os.ErrNotExist: nil, syscall.EIO: syscall.EIO} {
+		fs := newSpyFS(t)
+		l, err := LockDir(fs, "d")
+		noError(t, err)
+		write(t, fs, "d/"+ownerFile, []byte("no number"))
+		_, err = LockDir(fs, "d")
+		equal(t, "locked by an unknown process", errors.Is(err, ErrLocked) && strings.Contains(err.Error(), "by another process"), true)
+		fs.fail("remove", cause)
+		isError(t, "Close", l.Close(), want)
+		fs.hook.Store(nil)
+		l, err = LockDir(fs, "d")
+		noError(t, err)
+		noError(t, l.Close())
+	}
+}

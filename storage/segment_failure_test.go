@@ -1,0 +1,203 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/internal/bubble"
+)
+
+// failNth makes the n-th operation fail once with ENOMEM, which is no damage. A read also fails in
+// its retries. The result names that operation once it has run.
+func (s *spyFS) failNth(n int) *string {
+	failed, retries := new(string), 0
+	s.on(func(op, name string) error {
+		if retries > 0 {
+			retries--
+			return syscall.ENOMEM
+		}
+		if n--; n != 0 {
+			return nil
+		}
+		if *failed = op + " " + name; op == "read" {
+			retries = readRetries
+		}
+		return syscall.ENOMEM
+	})
+	return failed
+}
+
+func spiedCopy(t *testing.T, base *vfs.MemFS) *spyFS {
+	fs := newSpyFS(t)
+	fs.MemFS = base.CrashClone(killed())
+	return fs
+}
+
+func bytesOfSegment(t *testing.T, fs *vfs.MemFS, number uint32) []byte {
+	t.Helper()
+	data, err := fs.UnsafeGetFileDataBuffer("log/" + segmentName(number))
+	noError(t, err)
+	return data
+}
+
+// sparseLog has a hard state alone in its first segment, an entry of group 2 in the second, and then
+// dead entries of group 1. The truncation is not synced.
+func sparseLog(t *testing.T, fs FS) *Log {
+	t.Helper()
+	l := openSpiedLog(t, fs)
+	commitLog(t, l, func(b *LogBatch) { b.SetHardState(2, HardState{Term: 5}) })
+	appendSized(t, l, 1, 2, 40_000)
+	appendSized(t, l, 2, 1, 100)
+	appendSized(t, l, 1, 4, 40_000)
+	truncateUnsynced(t, l, 1, 6)
+	return l
+}
+
+// Whichever operation fails while space is freed, the log has a fault and loses nothing. A file that
+// cannot be removed is no fault.
+func TestEachFailureWhileSpaceIsFreedIsAFault(t *testing.T) {
+	for name, run := range map[string]func(*Log) error{
+		"CleanUp":      func(l *Log) error { return l.CleanUp(testPacer{}) },
+		"ReclaimSpace": (*Log).ReclaimSpace,
+		"a commit that relocates and rotates": func(l *Log) error {
+			l.kv.(*segmentLog).relocationDebt = 1 << 30
+			b := l.NewBatch()
+			b.Append(3, []Entry{{Index: 1, Data: make([]byte, 40_000)}})
+			return b.Commit(true)
+		},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			reads := 0
+			for n := 1; ; n++ {
+				fs := newSpyFS(t)
+				l := sparseLog(t, fs)
+				failed := fs.failNth(n)
+				err := run(l)
+				fs.hook.Store(nil)
+				what := name + ": " + *failed
+				if *failed == "" || strings.HasPrefix(*failed, "remove") {
+					isError(t, what, errors.Join(err, l.Fault()), nil)
+				} else {
+					isError(t, what, err, ErrSync)
+					isError(t, what+": fault", l.Fault(), syscall.ENOMEM)
+				}
+				noError(t, l.Damaged(2))
+				again := openSpiedLog(t, fs.CrashClone(vfs.CrashCloneCfg{}))
+				wantEntry(t, again, 2, 1, 100)
+				hard, err := again.HardState(2)
+				noError(t, err)
+				equal(t, what+": term", hard.Term, 5)
+				if strings.HasPrefix(*failed, "read") {
+					reads++
+				}
+				if *failed == "" {
+					equal(t, name+": entries read for relocation", reads, 1)
+					return
+				}
+			}
+		})
+	}
+}
+
+// A start that repairs or tidies the log must not mistake a failed operation for damage, or for the
+// end of a segment.
+func TestEachFailureOfAStartWithRepairsIsReturned(t *testing.T) {
+	for name, spoil := range map[string]func(*Log, *vfs.MemFS){
+		"lost header":        func(_ *Log, fs *vfs.MemFS) { clear(bytesOfSegment(t, fs, 2)[:firstFrameOffset]) },
+		"damaged descriptor": func(_ *Log, fs *vfs.MemFS) { bytesOfSegment(t, fs, 1)[firstFrameOffset+20]++ },
+		"unfinished segment": func(_ *Log, fs *vfs.MemFS) { write(t, fs, "log/"+segmentName(4), nil) },
+		"long descriptor": func(l *Log, _ *vfs.MemFS) {
+			commitLog(t, l, func(b *LogBatch) { b.PutNodeRecord([]byte("long"), make([]byte, scanBufferBytes)) })
+			appendSized(t, l, 2, 1, 1)
+		},
+	} {
+		base := vfs.NewCrashableMem()
+		l := openSpiedLog(t, base)
+		appendSized(t, l, 1, 3, 33_000)
+		spoil(l, base)
+		bubble.Test(t, func(t *testing.T) {
+			for n := 1; ; n++ {
+				fs := spiedCopy(t, base)
+				failed := fs.failNth(n)
+				l, err := OpenLog(damageConfig(fs))
+				fs.hook.Store(nil)
+				if *failed != "" {
+					what := fmt.Sprintf("%s, operation %d, %s: %v: cause, damage", name, n, *failed, err)
+					equal(t, what, []bool{errors.Is(err, syscall.ENOMEM), errors.Is(err, ErrCorrupt)}, []bool{true, false})
+					continue
+				}
+				noError(t, err)
+				for index := range uint64(3) {
+					wantEntry(t, l, 1, index+1, 33_000)
+				}
+				auditLog(t, l, fs)
+				noError(t, l.Close())
+				return
+			}
+		})
+	}
+}
+
+func TestFailedCloseOfASegmentIsAFault(t *testing.T) {
+	for _, file := range []string{segmentName(1), witnessFile} {
+		fs := newSpyFS(t)
+		l := openSpiedLog(t, fs)
+		fs.on(func(_, name string) error {
+			if name == "log/"+file {
+				return syscall.EIO
+			}
+			return nil
+		})
+		isError(t, file, l.Close(), ErrSync)
+		isError(t, file+": fault", l.Fault(), syscall.EIO)
+	}
+
+	fs := newSpyFS(t)
+	l := openSpiedLog(t, fs)
+	kv := l.kv.(*segmentLog)
+	appendSized(t, l, 1, 3, 40_000)
+	_, s, err := kv.locate(1, 1)
+	noError(t, err)
+	truncateUnsynced(t, l, 1, 2)
+	cleanUpFully(t, l)
+	fs.fail("close", syscall.EIO)
+	kv.unpin(s)
+	isError(t, "the last reader of a retired segment", l.Fault(), syscall.EIO)
+	_, err = l.Replicas()
+	isError(t, "a scan after the fault", err, ErrSync)
+	_, err = l.ReadAt(1, 3, 0, 20_000, nil)
+	isError(t, "a long read after the fault", err, ErrSync)
+}
+
+func TestFailedOrClosedLogRemovesNoFiles(t *testing.T) {
+	for want, end := range map[error]func(*Log){
+		ErrSync:   func(l *Log) { _ = l.kv.(*segmentLog).faults.set(syscall.EIO) },
+		ErrClosed: func(l *Log) { noError(t, l.Close()) },
+	} {
+		fs := newSpyFS(t)
+		l := sparseLog(t, fs)
+		noError(t, l.CleanUp(testPacer{}))
+		equal(t, "there are files to remove", l.kv.(*segmentLog).hasFilesToRemoveLocked(), true)
+		end(l)
+		equal(t, "changes", fs.changes(func() {
+			isError(t, "CleanUp", l.CleanUp(testPacer{}), want)
+			isError(t, "ReclaimSpace", l.ReclaimSpace(), want)
+		}), "")
+	}
+}
+
+func TestBatchThatExceedsAFrameIsNotWritten(t *testing.T) {
+	fs := newSpyFS(t)
+	b := openSpiedLog(t, fs).NewBatch()
+	b.Append(1, []Entry{{Index: 1}})
+	kv := b.kv.(*segmentBatch)
+	kv.bodyLen = maxFrameBytes
+	noError(t, kv.describe(&segmentFrame{}, 1))
+	kv.bodyLen++
+	equal(t, "changes", fs.changes(func() { isError(t, "commit", b.Commit(true), errLength) }), "")
+}

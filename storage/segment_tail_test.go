@@ -1,0 +1,81 @@
+package storage
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// loseDescriptors damages both descriptors of a frame in the first segment.
+func loseDescriptors(t *testing.T, fs *vfs.MemFS, seq uint64) {
+	t.Helper()
+	front, back, path := frameOf(t, fs, seq)
+	flip(t, fs, path, int(8*(front+20)))
+	flip(t, fs, path, int(8*(back+20)))
+}
+
+// Frame n has the first entry of group n. The first two of the five frames are synced and intact.
+func TestDefectiveFrameIsTornUnlessItWasSynced(t *testing.T) {
+	for name, c := range map[string]struct {
+		synced  uint64 // one further frame that is synced
+		witness bool   // the witness survives
+		defects string // of the frames 3 to 5: t torn data, b one flipped bit, d both descriptors
+		want    string // of the groups 3 to 5: + intact, ! damaged, - no entry
+	}{
+		"not synced":                           {0, true, "t..", "---"},
+		"one bit, not synced":                  {0, true, "b..", "!++"},
+		"a later frame says that it is synced": {3, false, "t..", "!++"},
+		"torn behind a synced one":             {3, false, "tt.", "!--"},
+		"the witness says that it is synced":   {5, true, "t.t", "!+!"},
+		"nothing says that it is synced":       {5, false, "t..", "---"},
+		"no descriptors, not synced":           {0, true, "d..", "---"},
+		"lost before an intact frame":          {3, true, "d..", "-++"},
+		"lost before a torn frame":             {3, true, "dt.", "---"},
+		"lost, intact, torn":                   {3, true, "d.t", "-+-"},
+		"lost before damaged frames":           {5, true, "dtt", "-!!"},
+		"lost twice":                           {5, true, "d.d", "-+-"},
+		"lost before a gap of torn frames":     {3, true, "dd.", "---"},
+	} {
+		fs := vfs.NewCrashableMem()
+		l := openSpiedLog(t, fs)
+		for seq := uint64(1); seq <= 5; seq++ {
+			b := l.NewBatch()
+			b.Append(RaftGroupID(seq), []Entry{{Index: 1, Term: 1, Data: noiseOf(1, 6000)}})
+			noError(t, b.Commit(seq <= 2 || seq == c.synced))
+		}
+		noError(t, l.Close())
+		if !c.witness {
+			noError(t, fs.Remove("log/"+witnessFile))
+		}
+		for i, defect := range c.defects {
+			front, _, path := frameOf(t, fs, uint64(3+i))
+			switch defect {
+			case 't':
+				clear(bytesOfSegment(t, fs, 1)[front+1000:][:2*sectorSize])
+			case 'b':
+				flip(t, fs, path, int(8*(front+1000)))
+			case 'd':
+				loseDescriptors(t, fs, uint64(3+i))
+			}
+		}
+		for start := range 2 {
+			l = openSpiedLog(t, fs)
+			got := ""
+			for g := RaftGroupID(3); g <= 5; g++ {
+				if _, ok := l.kv.(*segmentLog).entrySize(g, 1); !ok {
+					got += "-"
+				} else if _, err := l.Entries(g, 1, 2, 0); err != nil {
+					got += "!"
+					isError(t, name, l.Damaged(g), ErrCorrupt)
+				} else {
+					got += "+"
+				}
+			}
+			what := fmt.Sprint(name, ", start ", start)
+			equal(t, what, got, c.want)
+			equal(t, what+": frames count as lost", l.Damaged(1) != nil, c.defects[0] == 'd' && c.synced != 0)
+			noError(t, l.Close())
+		}
+	}
+}

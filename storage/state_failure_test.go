@@ -1,0 +1,124 @@
+package storage_test
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
+)
+
+// filledState has aa1, aa3 and bb1 in its store, and aa2 and bb2 in its write buffers.
+func filledState(t *testing.T, kv storage.KV, logger *slog.Logger) *storage.State {
+	t.Helper()
+	s := storage.NewState(kv, logger)
+	for _, key := range []string{"aa1", "aa3", "bb1"} {
+		overwrite(t, kv, []byte(key), []byte("v"))
+	}
+	for _, key := range []string{"aa2", "bb2"} {
+		commit(t, s, func(b *storage.StateBatch) { b.Set([]byte(key), nil) })
+	}
+	return s
+}
+
+func scanRange(r storage.Reader, lower, upper string) error {
+	return r.Scan([]byte(lower), []byte(upper), func(_, _ []byte) bool { return true })
+}
+
+func TestStateReturnsEachFailureOfItsStore(t *testing.T) {
+	// seeking runs reads until one fails. The reader's Close must not hide that the read returned nil.
+	seeking := func(reads ...func(storage.Reader) error) func(*storage.State) error {
+		return func(s *storage.State) error {
+			r := s.NewSeekReader()
+			for _, read := range reads {
+				if err := read(r); err != nil {
+					_ = r.Close()
+					return err
+				}
+			}
+			return r.Close()
+		}
+	}
+	durable := func(read func(storage.Reader) error) func(*storage.State) error {
+		return func(s *storage.State) error {
+			r, done := s.Durable()
+			defer done()
+			return read(r)
+		}
+	}
+	get := func(key string) func(storage.Reader) error {
+		return func(r storage.Reader) error { return errorOf(r.Get([]byte(key))) }
+	}
+	scan := func(r storage.Reader) error { return scanRange(r, "aa0", "aa9") }
+	set := func(key string, size int) func(*storage.State) error {
+		return func(s *storage.State) error {
+			b := s.NewBatch()
+			b.Set([]byte(key), make([]byte, size))
+			return b.Commit()
+		}
+	}
+	for name, call := range map[string]func(*storage.State) error{
+		"Get":                  func(s *storage.State) error { return get("aa1")(s) },
+		"Scan":                 func(s *storage.State) error { return scan(s) },
+		"Scan without buffers": func(s *storage.State) error { return scanRange(s, "cc0", "cc9") },
+		"seeking Get":          seeking(get("aa1"), get("bb1")),
+		"seeking Scan":         seeking(scan, get("bb1"), scan),
+		"durable Get":          durable(get("aa1")),
+		"durable Scan":         durable(scan),
+		"large batch":          set("aa4", 200<<10),
+		"batch of no family":   set("a", 1),
+		"Flush":                (*storage.State).Flush,
+		"Close":                (*storage.State).Close,
+		"Compact":              func(s *storage.State) error { return s.Compact(t.Context(), nil, nil) },
+		"Checksum":             func(s *storage.State) error { return errorOf(storage.Checksum(t.Context(), s, nil, nil, nil)) },
+		"ExportRange":          func(s *storage.State) error { return errorOf(storage.ExportRange(io.Discard, s, nil, nil)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachKVFailure(t, nil, func(kv *failingKV) func() error {
+				s := filledState(t, kv, discarded)
+				return func() error { return call(s) }
+			})
+		})
+	}
+}
+
+func TestDrainThatFailsForASnapshotIsLoggedAndReturnedLater(t *testing.T) {
+	var logged strings.Builder
+	kv := &failingKV{Store: memstore.New()}
+	s := filledState(t, kv, slog.New(slog.NewTextHandler(&logged, nil)))
+	kv.until = 1
+	must(t, s.Snapshot().Close())
+	if want := `level=ERROR msg="state could not be written" error="the store fails"`; !strings.Contains(logged.String(), want) {
+		t.Errorf("logged %q, want %q", logged.String(), want)
+	}
+	if err := s.Flush(); !errors.Is(err, errKV) {
+		t.Errorf("the next flush: %v", err)
+	}
+	must(t, errorOf(s.Get([]byte("aa2"))))
+}
+
+func TestSeekReaderKeepsItsIteratorUntilItsFamilyChangesInTheStore(t *testing.T) {
+	kv := &failingKV{Store: memstore.New()}
+	s := filledState(t, kv, discarded)
+	r := s.NewSeekReader()
+	read := func(what string, want int) {
+		t.Helper()
+		must(t, errors.Join(errorOf(r.Get([]byte("aa1"))), scanRange(r, "aa0", "aa9"), errorOf(r.Get([]byte("aa3")))))
+		if kv.iters != want || kv.held != 1 {
+			t.Errorf("%s: %d iterators were opened and %d are open, want %d and 1", what, kv.iters, kv.held, want)
+		}
+	}
+	read("at first", 1)
+	commit(t, s, func(b *storage.StateBatch) { b.Set([]byte("aa4"), nil) })
+	read("after a buffered commit", 1)
+	must(t, s.SnapshotRange([]byte("bb"), []byte("bc")).Close())
+	must(t, s.SnapshotRange([]byte("a"), []byte("aa")).Close())
+	read("after drains of other ranges", 1)
+	must(t, s.Flush())
+	read("after a flush", 2)
+	must(t, r.Close())
+	read("after Close", 3)
+}
