@@ -120,8 +120,8 @@ func (l *Log) loadBounds(g RaftGroupID, truncated LogPosition) (*logBounds, erro
 		return b, corruptLog(entryKey(g, want, 0), fmt.Errorf("%w: the next one is index %d", errMissing, index))
 	}
 	b.startBytes = c.start
-	if !it.Last() {
-		return nil, it.Error()
+	if !it.Last() { // the last entry is in a lost frame
+		return b, it.Error()
 	}
 	if index, c, err = iterChunk(it); err != nil {
 		return b, err

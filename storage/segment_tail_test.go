@@ -79,3 +79,22 @@ func TestDefectiveFrameIsTornUnlessItWasSynced(t *testing.T) {
 		}
 	}
 }
+
+// Entry 2 is in a lost frame, and a later frame deletes entry 3. The group's log then ends in a gap.
+func TestGroupThatEndsInALostEntryIsDamaged(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	l := openSpiedLog(t, fs)
+	appendSized(t, l, 1, 3, 6000)
+	commitLog(t, l, func(b *LogBatch) { b.DeleteFrom(1, 3, 3) })
+	noError(t, l.Close())
+	loseDescriptors(t, fs, 2)
+	l = openSpiedLog(t, fs)
+	isError(t, "the group", l.Damaged(1), ErrCorrupt)
+	first, _ := l.Bounds(1)
+	equal(t, "first entry", first, 1)
+	commitLog(t, l, func(b *LogBatch) {
+		b.PutReplica(ReplicaRecord{Group: 1, Replica: 7, State: ReplicaTombstone})
+		b.DropGroup(1)
+	})
+	noError(t, l.Damaged(1))
+}
