@@ -2,7 +2,9 @@ package backup
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"testing"
 
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -30,5 +32,29 @@ func TestDamagedCompletionMarkIsRefused(t *testing.T) {
 		if err := swapDatabases(t.TempDir(), before); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%q: %v", before, err)
 		}
+	}
+}
+
+func TestShortOrMalformedHeadIsDamage(t *testing.T) {
+	data := []byte{0xff} // not a message, although its checksum is right
+	file := binary.BigEndian.AppendUint32([]byte(headMagic), 1)
+	file = append(binary.BigEndian.AppendUint32(file, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli))), data...)
+	for n := range len(file) + 1 {
+		if _, err := readHead(bytes.NewReader(file[:n])); !errors.Is(err, ErrDamaged) {
+			t.Errorf("%d of %d bytes: %v", n, len(file), err)
+		}
+	}
+}
+
+func TestFileOfAnotherGroupIsDamage(t *testing.T) {
+	dir := t.TempDir()
+	m, err := Write(t.Context(), dir, 1, headsOnly, func(File) {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := m.Files[0]
+	f.Name = m.Files[1].Name // both are at index 0
+	if _, err := (&restoreTarget{backupDir: dir}).forEachRecord(f, nil); !errors.Is(err, ErrDamaged) {
+		t.Errorf("read: %v", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/storage"
 )
 
 // obstruct puts a folder that is not empty at path. Not even root can read or replace it as a file.
@@ -84,5 +85,29 @@ func TestFolderThatFailsToOpenIsReleased(t *testing.T) {
 		if _, err := Survey([]string{dir}, nil, logger); !errors.Is(err, ErrNoFolder) {
 			t.Errorf("%s is empty: %v", name, err)
 		}
+	}
+}
+
+func TestSwapWithoutAFolderForTheOldDatabasesMovesNothing(t *testing.T) {
+	dir := t.TempDir()
+	for _, f := range []string{"state/old", "recovering/state/new", "before-recovery-1"} {
+		write(t, filepath.Join(dir, f))
+	}
+	if err := swapDatabases(dir, "before-recovery-1"); err == nil || !exists(filepath.Join(dir, "state", "old")) {
+		t.Errorf("swap: %v", err)
+	}
+	if err := syncDir(filepath.Join(dir, "absent")); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("sync of an absent folder: %v", err)
+	}
+}
+
+// Whoever waits for the answer would block the recovery for good.
+func TestProposalsAndLogReadsAreRefusedDuringARecovery(t *testing.T) {
+	var proposed, read error
+	offlineProposer{}.Propose(1, 1, nil, func(_ any, err error) { proposed = err })
+	offlineProposer{}.ReadIndex(1, func(_ uint64, err error) { read = err })
+	dst, err := offlineProposer{}.ReadAt(1, 1, 0, 1, []byte("kept"))
+	if !errors.Is(proposed, errOffline) || !errors.Is(read, errOffline) || !errors.Is(err, storage.ErrCompacted) || string(dst) != "kept" {
+		t.Errorf("proposal: %v; read index: %v; read: %q, %v", proposed, read, dst, err)
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/awaiting"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/backup"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/member"
 	"github.com/waystation/waystation/node/server"
@@ -141,6 +142,15 @@ func (e groupExports) source(_ context.Context, g uint32, each func(*waystationv
 	return nil
 }
 
+// write returns the folder and the manifest of a backup of the exports.
+func (e groupExports) write(t *testing.T) (string, *backup.Manifest) {
+	t.Helper()
+	dir := t.TempDir()
+	m, err := backup.Write(t.Context(), dir, 2, e.source, func(backup.File) {})
+	noError(t, err)
+	return dir, m
+}
+
 // stoppedNode returns the folder and the exports of a node with 16 packets.
 func stoppedNode(t *testing.T) (dir string, e groupExports) {
 	dir = t.TempDir()
@@ -175,4 +185,10 @@ func TestFolders(t *testing.T) {
 	t.Run("recover", func(t *testing.T) { testRecover(t, old, clone(t, dir)) })
 	t.Run("empty partition", func(t *testing.T) { testEmptyPartition(t, old, dir) })
 	t.Run("foreign folder", func(t *testing.T) { testForeignFolder(t, old, dir) })
+	t.Run("refused recovery", func(t *testing.T) { testRefusedRecovery(t, old, dir) })
+	t.Run("unknown node", func(t *testing.T) { testUnknownNode(t, old, clone(t, dir)) })
+	t.Run("damaged payload", func(t *testing.T) { testDamagedPayload(t, clone(t, dir)) })
+	t.Run("failing stores", func(t *testing.T) { testFailingStores(t, old, clone(t, dir), e) })
+	t.Run("refused restore", func(t *testing.T) { testRefusedRestore(t, e) })
+	t.Run("restored records", func(t *testing.T) { testRestoredRecords(t, e) })
 }

@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -10,14 +11,17 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/backup"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
 )
 
 func testRestore(t *testing.T, old folderContents, e groupExports) {
@@ -105,4 +109,67 @@ func TestWriteRetriesUntilCancelled(t *testing.T) {
 	}, nil)
 	isError(t, "Write", err, backup.ErrRetry)
 	equal(t, "tries", tries, 3)
+}
+
+// changed returns the exports with a change to the records of one group.
+func (e groupExports) changed(t *testing.T, g int, change func(*storage.StateBatch)) groupExports {
+	t.Helper()
+	var stream bytes.Buffer
+	for _, part := range e[g][1:] {
+		stream.Write(part.GetData())
+	}
+	state := storage.NewState(memstore.New(), quiet)
+	b, records := state.NewBatch(), storage.NewRangeReader(&stream)
+	for k, v, err := records.Next(); err == nil; k, v, err = records.Next() {
+		b.Set(k, v)
+	}
+	change(b)
+	noError(t, b.Commit())
+	_, err := storage.ExportRange(&stream, state, nil, nil)
+	noError(t, err)
+	e[g] = []*waystationv1.ExportGroupResponse{e[g][0], {Data: stream.Bytes()}}
+	return e
+}
+
+func testRefusedRestore(t *testing.T, e groupExports) {
+	refused := func(dir, says string, meddle func(data string)) {
+		t.Helper()
+		data := t.TempDir()
+		_, err := backup.Restore(dir, data, "new", 0, meddling(func() { meddle(data) }))
+		equal(t, fmt.Sprintf("%v says %q", err, says), strings.Contains(fmt.Sprint(err), says), true)
+		left, err := filepath.Glob(data + "*/[^x]*")
+		noError(t, err)
+		equal(t, says+": files left", left, nil)
+	}
+	dir, _ := e.changed(t, 0, func(b *storage.StateBatch) { b.DeleteRange([]byte{0xff}, []byte{0xff, 0xff, 0xff}) }).write(t)
+	refused(dir, "there is no cluster among the records", func(string) {})
+	dir, _ = e.changed(t, 1, func(b *storage.StateBatch) { b.Set(tableKey(tableOfRepositories), nil) }).write(t)
+	refused(dir, "group-00001.wsb: ", func(string) {})
+	dir, m := e.write(t)
+	refused(dir, "restore: remove ", func(data string) { _ = os.WriteFile(filepath.Join(data, "x"), nil, 0o600) })
+	refused(dir, "restore: open ", func(string) { _ = os.Remove(filepath.Join(dir, m.Files[1].Name)) })
+
+	dir = t.TempDir() // the files say that there are three partitions, and meta says two
+	_, err := backup.Write(t.Context(), dir, 3, func(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+		parts := slices.Clone(e[min(g, 2)])
+		parts[0] = proto.CloneOf(parts[0])
+		parts[0].Head.Group, parts[0].Head.Partitions = g, 3
+		return groupExports{parts}.source(t.Context(), 0, each)
+	}, func(backup.File) {})
+	noError(t, err)
+	refused(dir, "backup is damaged: group-00003.wsb belongs to no partition", func(string) {})
+}
+
+// The voters of the old cluster do not come back, and the packets are older than the new retention.
+func testRestoredRecords(t *testing.T, e groupExports) {
+	_, voters := repository.RaftStateKeys(0)
+	dir, _ := e.changed(t, 1, func(b *storage.StateBatch) { b.Set(voters, e[1][0].GetHead().GetConf()) }).write(t)
+	data := t.TempDir()
+	r, err := backup.Restore(dir, data, "new", time.Millisecond, quiet)
+	noError(t, err)
+	equal(t, "overdue", r.Overdue, backup.Overdue{Retention: time.Millisecond, Packets: 16})
+	withState(t, data, func(state *storage.State) {
+		_, err := state.Get(voters)
+		isError(t, "the old voters", err, storage.ErrNotFound)
+	})
 }

@@ -1,0 +1,39 @@
+package backup
+
+import (
+	"errors"
+	"log/slog"
+
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/storage"
+)
+
+// Builder fills the stores of a new data folder.
+type Builder func(*storage.Log, *storage.State) error
+
+// WithRecovery opens a data folder, and calls use with the Builder of its recovery.
+func WithRecovery(dir string, empty []uint, logger *slog.Logger, use func(Builder)) error {
+	all, err := openSurvivors([]string{dir}, logger)
+	if err != nil {
+		return err
+	}
+	_, sources, err := all.plan(empty)
+	if err == nil {
+		use(func(log *storage.Log, state *storage.State) error {
+			return (&recovery{dataStores: &dataStores{log, state}, first: all[0], sources: sources, logger: logger}).build()
+		})
+	}
+	return errors.Join(err, all.close())
+}
+
+// RestoreOf returns the Builder that restores meta and the first partition of a backup.
+func RestoreOf(dir string, m *Manifest, n meta.Node) Builder {
+	return func(log *storage.Log, state *storage.State) error {
+		t := &restoreTarget{dataStores: &dataStores{log, state}, backupDir: dir}
+		_, replicas, err := t.restoreMeta(m.Files[0], n)
+		if err != nil {
+			return err
+		}
+		return t.restorePartition(m.Files[1], replicas[1], newOverdueCounter(0))
+	}
+}
