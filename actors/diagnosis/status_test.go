@@ -98,3 +98,87 @@ func TestStatus(t *testing.T) {
 		}
 	}
 }
+
+// TestWholeText checks that a status has exactly the clauses that apply.
+func TestWholeText(t *testing.T) {
+	const (
+		noWorker = "no worker is connected or has pulled lately (one with an open breaker disconnects: see its log)"
+		leased   = "packet 4 is leased by ci, nothing settled"
+		stopped  = "new packets are refused: the repository is stopped because its actor kept failing"
+		full     = "new packets are refused: the backlog is full"
+	)
+	lease := func(f *Facts, w ...Worker) {
+		f.Lane.Token, f.Lane.Session, f.Lane.Holder.Name, f.Workers = 1, "s", "ci", w
+	}
+	variant := func(f *Facts, in, serves bool, stopped string, w ...Worker) {
+		f.Group.Variant.Name, f.Group.Variant.Stopped, f.InVariant, f.VariantServes, f.Workers = "v", stopped, in, serves, w
+	}
+	dead := func(f *Facts) {
+		f.Lane.Next.Seq, f.Lane.Count.Dead, f.Lane.DeadLetter = 0, 1, repository.DeadLetter{Seq: 2, Reason: repository.ReasonRetention}
+	}
+	free, hung := Worker{Connected: true}, Worker{Connected: true, HeartbeatMs: 10, SilentMs: 30}
+	for _, c := range []struct {
+		want   string
+		change func(*Facts)
+	}{
+		{noWorker, func(*Facts) {}},
+		{noWorker, func(f *Facts) { f.Lane.Next.DeliverMs, f.Workers = 100, []Worker{{}} }},
+		{noWorker, func(f *Facts) { variant(f, false, true, "") }},
+		{noWorker, func(f *Facts) { variant(f, true, false, "") }},
+		{noWorker, func(f *Facts) { variant(f, false, false, "why") }},
+		{noWorker + "; " + full + `, and waits for group "x"; ` + stopped, func(f *Facts) { f.BacklogAtLimit, f.Slowest, f.RepoParked = true, "x", true }},
+		{noWorker + `; packet 4 failed 1 of 5 attempts, last with "no"`, func(f *Facts) {
+			f.Lane.Next.Attempts, f.Lane.Next.RetryMs, f.Lane.Next.Failure.Error = 1, 50, "no"
+		}},
+		{"nothing waits", func(f *Facts) { f.Lane.Next.Seq = 0 }},
+		{stopped, func(f *Facts) { dead(f); f.RepoParked = true }},
+		{full + ", and waits for this group", func(f *Facts) { dead(f); f.BacklogAtLimit, f.Slowest = true, "g" }},
+		{"nothing waits, but 1 packet was given up, first dead letter 2 (retention)", dead},
+		{"1 packet is parked among the dead letters, which begin with dead letter 2 (retention)", func(f *Facts) { dead(f); f.Lane.Count.Parked = 1 }},
+		{"packet 4 was sent with a delay of 91ms", func(f *Facts) { f.Lane.Next.DeliverMs = 101 }},
+		{leased, func(f *Facts) { lease(f, hung, Worker{}, Worker{ID: "s", Connected: true}) }},
+		{leased, func(f *Facts) { lease(f, Worker{ID: "s", Held: 1, SilentMs: 99_000}) }},
+		{leased + "; the worker is disconnected, and the packet waits for the end of the lease", func(f *Facts) {
+			lease(f, Worker{ID: "s", HeartbeatMs: 10, SilentMs: 30})
+		}},
+		{leased + `; packet 4 failed without an attempt charged, last with ""`, func(f *Facts) { lease(f); f.Lane.Next.RetryMs = 50 }},
+		{"packet 4 is leased by ci, earlier packets settled", func(f *Facts) { lease(f); f.Lane.PartlySettled = true }},
+		{`variant "v" is stopped (why), and there is no stable worker`, func(f *Facts) { variant(f, true, false, "why") }},
+		{"2 workers are connected, but no heartbeats arrive", func(f *Facts) { f.Workers = []Worker{hung, hung, {Connected: true, Variant: "v"}} }},
+		{"no stable worker: 2 workers belong to a variant that does not get this repository", func(f *Facts) {
+			f.Workers = []Worker{{Connected: true, Variant: "v"}, {Held: 1, Variant: "v"}, {Variant: "v"}}
+		}},
+		{`waits for the next pull of a worker of variant "v"`, func(f *Facts) { variant(f, true, true, "", free, Worker{Known: true, Variant: "v"}) }},
+		{`all workers of variant "v" (1) are busy with other repositories`, func(f *Facts) { variant(f, true, true, "", free, Worker{Held: 3, Variant: "v"}) }},
+		{"waits to be taken: 2 of 3 workers hold no packets; if this lasts, read their logs", func(f *Facts) { f.Workers = []Worker{free, free, {Held: 3}} }},
+		{"the group's rate limit of 5/s is used up", func(f *Facts) {
+			f.Workers, f.GroupLimited, f.WorkerLimited, f.Group.RateLimit = []Worker{{Held: 1}}, true, true, 5
+		}},
+	} {
+		f := &Facts{NowMs: 100, Group: repository.DefaultGroupConfig("g")}
+		f.Lane.Next = repository.NextPacket{Seq: 4, AcceptedMs: 10}
+		c.change(f)
+		if got := Of(f).Text; got != c.want {
+			t.Errorf("got  %s\nwant %s", got, c.want)
+		}
+	}
+}
+
+func TestLaneIsReadySinceItsLatestTime(t *testing.T) {
+	for _, next := range []repository.NextPacket{{AcceptedMs: 50}, {DeliverMs: 50}, {RetryMs: 50}, {ReadyIndexMs: 50}} {
+		f := &Facts{NowMs: 100}
+		f.Lane.Next = next
+		f.Lane.Next.Seq, f.Lane.Next.AcceptedMs = 1, max(next.AcceptedMs, 10)
+		if got := Of(f).SinceMs; got != 50 {
+			t.Errorf("%+v: since %d", next, got)
+		}
+	}
+}
+
+func TestBusyVariantIsHelpedByAWorkerOfThatVariant(t *testing.T) {
+	f := &Facts{InVariant: true, VariantServes: true, Workers: []Worker{{Held: 1, Variant: "a b"}}}
+	f.Lane.Next.Seq, f.Group.Name, f.Group.Variant.Name = 1, "c d", "a b"
+	if got, want := Of(f).Remedy, "work --group 'c d' --variant 'a b' -- CMD"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -1,0 +1,32 @@
+package diagnosis
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+func TestFormats(t *testing.T) {
+	long := strings.Repeat("é", maxErrorChars)
+	f := &Facts{Repo: "r s"}
+	f.Group.Name = "a b"
+	for _, c := range [][2]string{
+		{formatFailure(&repository.Failure{Error: " " + long + "\n"}), `"` + long + `"`},
+		{formatFailure(&repository.Failure{Error: long + "x"}), `"` + long + `…"`},
+		{formatFailure(&repository.Failure{Error: "no", Worker: repository.Worker{Name: "ci"}}), `"no" at ci`},
+		{formatDuration(0), "0ms"},
+		{formatDuration(999), "999ms"},
+		{formatDuration(1000), "1s"},
+		{formatDuration(90_061_999), "1d1h1m1s"},
+		{formatDuration(2*86_400_000 + 5000), "2d5s"},
+		{formatCommand("repo", "a b", "--unpark"), "repo 'a b' --unpark"},
+		{f.deadCommand("list"), "dead list --group 'a b' --repo 'r s'"},
+		{f.workersCommand(), "workers --group 'a b'"},
+		{Of(&Facts{BacklogAtLimit: true, Slowest: "a b"}).Remedy, "workers --group 'a b'"},
+	} {
+		if c[0] != c[1] {
+			t.Errorf("got %s, want %s", c[0], c[1])
+		}
+	}
+}
