@@ -207,3 +207,58 @@ func TestDrainAll(t *testing.T) {
 	p.push(3, 7) // the batcher is still usable
 	p.fill(t, 100, 10)
 }
+
+// There may be very many flows, so an empty one keeps little memory, and none keeps items that it handed out.
+func TestFlowsReleaseTheirMemory(t *testing.T) {
+	for _, c := range []struct {
+		items         int
+		idle, onReuse bool // memory is kept
+	}{{2, true, true}, {20, true, false}, {200, false, false}} {
+		p := newPile(1)
+		f := p.flows[0]
+		for range c.items {
+			p.push(0, 1)
+		}
+		for p.packets() > 0 {
+			p.fill(t, 999, 15)
+			held := 0
+			for _, it := range f.items[:cap(f.items)] {
+				held += it.Size
+			}
+			equal(t, "items in memory", held, f.Len())
+			equal(t, "compacted", f.head <= max(maxIdleCapacity, f.Len()), true)
+		}
+		equal(t, "kept when empty", cap(f.items) > 0, c.idle)
+		f.Reuse()
+		equal(t, "kept for another repository", cap(f.items) > 0, c.onReuse)
+		equal(t, "flows in the queue", len(p.b.queue)+len(p.b.touched), 0)
+	}
+}
+
+// A flow gets no head start from bytes that it did not use before it became empty.
+func TestEmptiedFlowSavesNothing(t *testing.T) {
+	for _, drained := range []bool{false, true} {
+		p := newPile(2)
+		p.push(0, 1)
+		if drained {
+			p.push(0, 1)
+		}
+		p.fill(t, 1<<20, 1)
+		p.b.Drain(p.flows[0], func([]FlowItem[flowItem]) { equal(t, "has items", drained, true) })
+		p.want[0] = nil
+		for i := range 8 {
+			p.push(i%2, minQuantum)
+		}
+		p.fill(t, 4*minQuantum, 99)
+		equal(t, "left", [2]int{p.flows[0].Len(), p.flows[1].Len()}, [2]int{2, 2})
+	}
+}
+
+func TestEntryIsFilledToItsLimit(t *testing.T) {
+	p := newPile(1)
+	for range 9 {
+		p.push(0, 100)
+	}
+	p.fill(t, 500, 99)
+	equal(t, "left", p.packets(), 4)
+}

@@ -163,3 +163,46 @@ func TestDelaysForgetWhoLeft(t *testing.T) {
 		t.Errorf("with the same in it, one that was never used has delays of %v, one that was of %v", fresh, old)
 	}
 }
+
+func TestSeveralPacketsMustFitTheShare(t *testing.T) {
+	b := NewBudget(1000)
+	var h, other Reservation
+	equal(t, "over a quarter", b.ReserveAll(&other, 251), false)
+	equal(t, "within a quarter", b.ReserveAll(&other, 200), true)
+	equal(t, "a part of a quarter of the rest", b.ReserveAll(&h, 150), true)
+	equal(t, "one byte too many", b.ReserveAll(&h, 51), false)
+	equal(t, "the whole share", b.ReserveAll(&h, 50), true)
+	equal(t, "reserved", [3]int{h.Bytes(), other.Bytes(), b.Used()}, [3]int{200, 200, 400})
+}
+
+func TestSinglePacketAtItsLimit(t *testing.T) {
+	for used, largest := range map[int]int{0: 1600, 100: 1400} {
+		b := NewBudget(1600)
+		var h, other Reservation
+		b.Reserve(&other, used)
+		equal(t, "too large", b.Reserve(&h, largest+1), false)
+		equal(t, "the largest", b.Reserve(&h, largest), true)
+	}
+}
+
+// A repository that holds nothing waits only until its one packet fits, and reserves drain time
+// only for its share.
+func TestRetryOfALargeSinglePacket(t *testing.T) {
+	b := NewBudget(1600)
+	var holder, first, second Reservation
+	b.Reserve(&holder, 1200)
+	b.RetryDrained(&holder, time.Second, 0)
+	equal(t, "first", b.RetryAfter(&first, 800, 2*time.Second, 1000), 500*time.Millisecond)
+	equal(t, "second", b.RetryAfter(&second, 800, 2*time.Second, 1000), 600*time.Millisecond)
+}
+
+func TestDrainDelayCountsNoMoreThanIsReserved(t *testing.T) {
+	b := NewBudget(1 << 20)
+	var hot Reservation
+	b.Reserve(&hot, 1000)
+	for range 4 {
+		b.Reserve(&Reservation{}, 250)
+	}
+	b.RetryDrained(&hot, time.Second, 0)
+	equal(t, "delay", b.RetryDrained(&hot, 2*time.Second, 1000), 2*time.Second)
+}

@@ -350,3 +350,72 @@ func TestLikelyPositions(t *testing.T) {
 		}
 	}
 }
+
+// A flight without Apply's decision has the code OK, but its resends must not get a receipt.
+func TestResendsShareAFailure(t *testing.T) {
+	for _, c := range []struct {
+		p         *Packet
+		out, want Outcome
+	}{
+		{at(1, 1), Outcome{Failure: Unknown}, Outcome{Failure: Unknown}},
+		{&Packet{ID: []byte("a")}, Outcome{Failure: NotProposed}, Outcome{Failure: NotProposed}},
+		{at(1, 1), Outcome{}, Outcome{Result: repository.PublishResult{Code: repository.Duplicate}}}, // contents are compared only by id
+	} {
+		f := NewFilter[int](9, false)
+		v, _ := f.Offer(c.p, &stubState{})
+		f.Attach(v.Flight, 77, 1)
+		v.Flight.Outcome = c.out
+		var got []Outcome
+		f.Resolve(v.Flight, func(_ int, o Outcome) { got = append(got, o) })
+		equal(t, "outcomes", fmt.Sprint(got), fmt.Sprint([]Outcome{c.want}))
+	}
+}
+
+func TestAbandonedResendsAreHandedBackOnce(t *testing.T) {
+	f := NewFilter[int](9, false)
+	v, _ := f.Offer(at(1, 1), &stubState{})
+	f.Attach(v.Flight, 0, 1)
+	f.Attach(v.Flight, 0, 2)
+	sum := 0
+	f.Abandon(func(w int) { sum += w })
+	equal(t, "handed back, attached, kept by the flight", [3]int{sum, f.AttachedCount(), len(v.Flight.attached)}, [3]int{3, 0, 0})
+}
+
+// Reuse keeps only a filter that is as small as a new one. Any other is replaced, with the same limit.
+func TestReusedFilterIsSmallAndKeepsItsLimit(t *testing.T) {
+	other := func(name string) *Packet { return &Packet{Producer: []byte(name), Epoch: 1, Sequence: 1} }
+	for name, c := range map[string]struct {
+		sent   []*Packet
+		resend bool
+		kept   int // producers
+	}{
+		"one producer":  {[]*Packet{at(1, 1), at(1, 2)}, false, 1},
+		"a long chain":  {[]*Packet{at(1, 1), at(1, 2), at(1, 3)}, false, 0},
+		"many flights":  {[]*Packet{at(1, 1), at(2, 1), at(3, 1)}, false, 0},
+		"two producers": {[]*Packet{at(1, 1), other("q")}, false, 0},
+		"an id":         {[]*Packet{at(1, 1), {ID: []byte("a")}}, false, 0},
+		"a resend":      {[]*Packet{at(1, 1)}, true, 0},
+		"no packet":     {nil, false, 0},
+	} {
+		f, st := NewFilter[int](3, false), &stubState{}
+		var flights []*Flight[int]
+		for _, p := range c.sent {
+			v, _ := f.Offer(p, st)
+			flights = append(flights, v.Flight)
+		}
+		if c.resend {
+			f.Attach(flights[0], 0, 1)
+		}
+		for _, fl := range flights {
+			f.Resolve(fl, func(int, Outcome) {})
+		}
+		f.Reuse()
+		equal(t, name+": producers", len(f.producerList), c.kept)
+		got := ""
+		for _, seq := range []uint64{2, 1, 2, 3, 4} {
+			v, _ := f.Offer(at(1, seq), st)
+			got += v.String() + " "
+		}
+		equal(t, name, got, fmt.Sprint("code ", repository.UnknownProducer, " propose propose propose busy "))
+	}
+}

@@ -81,3 +81,99 @@ func TestNoVerdictOnAKnownProducerWithoutTheState(t *testing.T) {
 		equal(t, "no gap where the state is further", v.Action, Propose)
 	}
 }
+
+func TestPositionIsGuessedOnlyIfNothingMayBeInFlight(t *testing.T) {
+	likely := at(1, 9)
+	likely.AssumeNext = true
+	st := &stubState{epoch: 1, last: 4, known: true}
+	v, _ := NewFilter[int](9, true).Offer(likely, st)
+	equal(t, "after a discarded filter", v.String(), "gap 5")
+
+	f := NewFilter[int](9, false)
+	first, _ := f.Offer(at(1, 5), st)
+	v, _ = f.Offer(at(1, 6), st)
+	equal(t, "second", v.Action, Propose)
+	first.Flight.Outcome.Failure = NotProposed
+	f.Resolve(first.Flight, nil)
+	v, _ = f.Offer(likely, st)
+	equal(t, "beside a flight of a dropped chain", v.String(), "gap 5")
+}
+
+// A guessed chain goes on only if the state expects its first packet.
+func TestGuessIsCheckedAgainstTheState(t *testing.T) {
+	for _, c := range []struct {
+		state stubState
+		seq   uint64 // guessed in epoch 2, and then sent again
+		want  string
+	}{
+		{stubState{}, 1, "attach"},
+		{stubState{}, 5, "propose"},
+		{stubState{epoch: 1, last: 4, known: true}, 1, "attach"},
+		{stubState{epoch: 1, last: 4, known: true}, 5, "gap 1"},
+		{stubState{epoch: 2, last: 4, known: true}, 5, "attach"},
+		{stubState{epoch: 2, last: 4, known: true}, 1, fmt.Sprint("code ", repository.TooOld)},
+		{stubState{epoch: 3, last: 4, known: true}, 1, fmt.Sprint("code ", repository.Fenced)},
+		{stubState{epoch: 3, last: 4, known: true}, 5, fmt.Sprint("code ", repository.Fenced)},
+	} {
+		f, p := NewFilter[int](9, false), at(2, c.seq)
+		p.AssumeNext = true
+		first, _ := f.Offer(p, &c.state)
+		again, _ := f.Offer(p, &c.state)
+		equal(t, fmt.Sprint(c), first.String()+", "+again.String(), "propose, "+c.want)
+		if again.Action == Attach {
+			_, err := f.Offer(p, &c.state)
+			equal(t, "error", err, nil)
+			equal(t, "reads once the guess is confirmed", c.state.asked, 1)
+		}
+	}
+}
+
+func TestAppliedPositionWithoutAReceipt(t *testing.T) {
+	f, st := NewFilter[int](9, false), &stubState{epoch: 1, last: 4, known: true}
+	v, _ := f.Offer(at(1, 5), st)
+	f.Resolve(v.Flight, nil)
+	v, _ = f.Offer(at(1, 5), st)
+	equal(t, "if the state lags", v.String(), "propose")
+	st.epoch = 2
+	v, _ = f.Offer(at(1, 4), st)
+	equal(t, "after a fence", v.String(), fmt.Sprint("code ", repository.Fenced))
+}
+
+func TestFlightResolvedOutOfOrderEndsTheChain(t *testing.T) {
+	f, st := NewFilter[int](9, false), &stubState{epoch: 1, last: 4, known: true}
+	first, _ := f.Offer(at(1, 5), st)
+	second, _ := f.Offer(at(1, 6), st)
+	f.Resolve(second.Flight, nil)
+	v, _ := f.Offer(at(1, 6), st)
+	equal(t, "the resend does not attach to a resolved flight", v.String(), "gap 5")
+	f.Resolve(first.Flight, nil)
+	equal(t, "idle", f.Idle(), true)
+}
+
+// A producer that always has packets in flight must not keep a place for each packet it ever sent.
+func TestChainOfABusyProducerStaysShort(t *testing.T) {
+	f, st := NewFilter[int](9, false), &stubState{}
+	previous, _ := f.Offer(at(1, 1), st)
+	for seq := uint64(2); seq < 500; seq++ {
+		v, _ := f.Offer(at(1, seq), st)
+		f.Resolve(previous.Flight, nil)
+		previous = v
+	}
+	equal(t, "few places", cap(f.inline.producer.flights) < 200, true)
+}
+
+// Each tracked producer keeps its own chain, with and without the map of names.
+func TestProducersKeepTheirChainsApart(t *testing.T) {
+	f, st := NewFilter[int](9, false), &stubState{}
+	var flights []*Flight[int]
+	offer := func(producer int) Verdict[int] {
+		v, _ := f.Offer(&Packet{Producer: fmt.Append(nil, producer), Epoch: 1, Sequence: 1}, st)
+		return v
+	}
+	for n := range maxProducers + 2 {
+		flights = append(flights, offer(n).Flight)
+		for i, fl := range flights {
+			equal(t, fmt.Sprint("resend of producer ", i, " of ", n+1), offer(i), Verdict[int]{Action: Attach, Flight: fl})
+		}
+	}
+}
