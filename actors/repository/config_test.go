@@ -2,6 +2,7 @@ package repository
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 )
 
@@ -36,5 +37,69 @@ func TestSetKindTTLLeavesCopiesAlone(t *testing.T) {
 		c.SetKindTTL(x.kind, x.ms)
 		equal(t, "list", fmt.Sprint(c.KindTTLs), x.want)
 		equal(t, "copy", fmt.Sprint(old), text)
+	}
+}
+
+// fillDistinct gives every field of v another value that is not zero.
+func fillDistinct(v reflect.Value, n *int) {
+	switch *n++; {
+	case v.Kind() == reflect.Struct:
+		for _, f := range v.Fields() {
+			fillDistinct(f, n)
+		}
+	case v.Kind() == reflect.Slice:
+		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
+		fillDistinct(v.Index(0), n)
+		fillDistinct(v.Index(1), n)
+	case v.Kind() == reflect.String:
+		v.SetString(fmt.Sprint(*n))
+	case v.Kind() == reflect.Uint8: // an enum; for Start, the value that has a time
+		v.SetUint(2)
+	case v.CanInt():
+		v.SetInt(int64(1000 + *n))
+	default:
+		v.SetUint(uint64(1000 + *n))
+	}
+}
+
+func TestEverySettingSurvivesARestart(t *testing.T) {
+	var want struct {
+		Partition Config
+		Group     GroupConfig
+	}
+	fillDistinct(reflect.ValueOf(&want).Elem(), new(int))
+	r := newReplica(t, Options{})
+	r.apply(1, entry(1, func(e *EntryBuilder) { e.AddConfigure(&want.Partition); e.AddSetGroup(&want.Group) }))
+	r.restart()
+	equal(t, "settings", r.m.Config(), want.Partition)
+	equal(t, "groups", r.m.Groups(), []GroupConfig{want.Group})
+}
+
+func TestSettingsOfAnOlderBuildKeepNewDefaults(t *testing.T) {
+	got, want := Config{RetentionBytes: 9}, DefaultConfig()
+	want.Version, want.FeatureLevel = 4, 1
+	equal(t, "error", got.Decode([]byte{4, 1}), nil)
+	equal(t, "settings", got, want)
+}
+
+func TestValidateNamesEveryFault(t *testing.T) {
+	equal(t, "faults", new(Config).Validate().Error(),
+		"dedup window: must be between 1 minute and 7 days\nretention: must be at least 1 minute\nbacklog limits: must be at least 1")
+}
+
+func TestOnlyNewerSettingsApply(t *testing.T) {
+	c := newCluster(t)
+	equal(t, "level before any settings", c.first().Config().FeatureLevel, 1)
+	for _, x := range []struct{ version, value, want uint64 }{{2, 5, 5}, {2, 6, 5}, {1, 7, 5}, {3, 8, 8}} {
+		c.do(settings(
+			func(c *Config) { c.Version, c.BacklogPackets = x.version, x.value },
+			func(g *GroupConfig) {
+				g.Version, g.MaxBatch, g.Start, g.StartMs = x.version, x.value, Start(x.value%3), int64(x.value)
+			}))
+		c.replicas[1].restart()
+		for _, r := range c.replicas {
+			g := r.m.Groups()[0]
+			equal(t, fmt.Sprint(x), answer(r.m.Config().BacklogPackets, g.MaxBatch, g.Start, g.StartMs), answer(x.want, x.want, StartTime, int64(5)))
+		}
 	}
 }

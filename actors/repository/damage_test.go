@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 
@@ -176,4 +177,175 @@ func TestSpillRefusesGapsAndShortEntries(t *testing.T) {
 	}
 	got := []bool{refused(2, c.log[1]), refused(1, nil), refused(1, nil), refused(2, c.log[1][:envelope.Size]), refused(2, c.log[1])}
 	equal(t, "refused", got, []bool{true, false, true, true, false})
+}
+
+// A key with the wrong shape is reported by each call that interprets it.
+func TestMalformedKeysAreReported(t *testing.T) {
+	apply := func(commands ...func(*EntryBuilder)) func(*Machine) error {
+		return func(m *Machine) error {
+			return m.Apply(m.Applied()+1, 1, entry(m.LogTime(), together(commands...)), &Effects{})
+		}
+	}
+	query := func(name string) func(*Machine) error { return everyQuery([]byte("a"), 1, 1)[name] }
+	const group, early, eight = "\x00\x00\x00\x01", "\x00\x00\x00\x00\x00\x00\x00\x01", "12345678"
+	remove := apply(dropOf(1), removeOf(99))
+	discard := apply(func(e *EntryBuilder) { e.AddDeadLetters(DeadDiscard, &DeadFilter{Group: 1}, 9) })
+	unblock := apply(settings(nil, func(g *GroupConfig) { g.Version = 2 }), parkOf(9))
+	dead, redriven := (&deadRecord{}).append(nil), (&redrivenPacket{}).append(nil)
+	oneRun := (&run{packets: []runPacket{{seq: 1}}}).append(nil)
+	for i, x := range []struct {
+		table byte
+		tails []string
+		value []byte
+		calls []func(*Machine) error
+	}{
+		{tableRepo, []string{"x", "x\x00\x01y"}, nil, []func(*Machine) error{apply(backfillOf(1, 9)), remove}},
+		{tableDead, []string{group + "x", group + "x\x00\x01y"}, dead, []func(*Machine) error{query("DeadLetters"), discard, remove}},
+		{tableDead, []string{group + "x"}, dead, []func(*Machine) error{unblock}},
+		{tableRedriven, []string{group + "x", group + "x\x00\x01\x00", group + "x\x00\x01\x03" + eight}, redriven, []func(*Machine) error{remove}},
+		{tableRun, []string{"x", "x\x00\x01\x00", "x\x00\x01\x03" + eight}, oneRun, []func(*Machine) error{query("References")}},
+		{tableReady, []string{group + "\x01" + early + "x", group + "\x01" + early + "x\x00\x01y", group + "\x01\x00\x00\x00\x01"}, nil, []func(*Machine) error{query("Runnable")}},
+		{tableReady, []string{group + "\x01" + early + "x"}, nil, []func(*Machine) error{query("Due"), apply(expireOf(9))}},
+		{tableLease, []string{"x", group + "x"}, appendLease(nil, &lane{}), []func(*Machine) error{query("Leases")}},
+		{tableDeadline, []string{early + "x\x00\x01\x00", early + "x\x00\x01\x03" + eight}, nil, []func(*Machine) error{apply(expireOf(9))}},
+		{tableDeadAge, []string{early + group + "x\x00\x01y" + eight}, nil, []func(*Machine) error{apply(sweepOf(9))}},
+		{tableParking, []string{group + "x\x00\x01y"}, nil, []func(*Machine) error{apply(parkOf(9))}},
+	} {
+		for _, tail := range x.tails {
+			c := newCluster(t)
+			c.do(settings(nil, func(g *GroupConfig) { g.OrderPolicy, g.TimeToLiveMs = OrderBlock, hour }))
+			c.publish("a", 1)
+			c.fail(1, "a")
+			key := append([]byte{0, 3, x.table}, tail...)
+			rep := c.replicas[0]
+			rep.state.set(key, x.value)
+			for k, call := range x.calls {
+				rep.restart()
+				var corrupt *CorruptError
+				if err := call(rep.m); !errors.As(err, &corrupt) || !bytes.Equal(corrupt.Key, key) {
+					t.Errorf("case %d, call %d, key %x: %v", i, k, key, err)
+				}
+			}
+		}
+	}
+}
+
+// A record of a newer build may decode without an error, and mean something else.
+func TestNewerRecordsAreRefused(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.do(publishOf("a", packet("x"), withID("id"), packet("x")))
+	c.fail(1, "a")
+	c.finish(1, "id", "result")
+	c.mustGrant(1, "a", 1)
+	state := c.replicas[0].state
+	for _, x := range []struct {
+		table byte
+		at    int
+		query string
+	}{{tableID, 0, "FindID"}, {tableLease, 0, "Leases"}, {tableResult, 0, "ResultOf"}, {tableResult, 1, "ResultOf"}, {tableDead, 0, "Count"}} {
+		flip := func() {
+			for k, v := range state.all() {
+				if k[2] == x.table {
+					v[x.at] ^= 0x40
+				}
+			}
+		}
+		flip()
+		equal(t, fmt.Sprint(x), isCorrupt(everyQuery([]byte("a"), 1, 2)[x.query](c.first())), true)
+		flip()
+	}
+	count := must(c.first().LaneDetail(1, []byte("a"), c.now)).Count
+	for _, value := range [][]byte{{version1}, {version1 + 1, 1}} {
+		state.set(c.first().DeadKey(1, []byte("a"), 1), value)
+		rest := count
+		equal(t, "counting dead letters", isCorrupt(c.first().Count(&rest, 9)), true)
+	}
+	stats := c.first().appendStats(nil)
+	equal(t, "short statistics", new(Machine).decodeStats(stats[:len(stats)-1]) != nil, true)
+	stats[0]++
+	equal(t, "newer statistics", new(Machine).decodeStats(stats) != nil, true)
+}
+
+// Values that no build writes would index past an array or break an order that Apply relies on.
+func TestImpossibleValuesDoNotDecode(t *testing.T) {
+	refused := func(what string, err error) { t.Helper(); equal(t, what+" is refused", err != nil, true) }
+	for what, l := range map[string]lane{
+		"priority of a lease":       {token: 1, leaseRank: Ranks},
+		"priority of a block":       {blockedSeq: 1, blockedRank: Ranks},
+		"kind of an ended lease":    {ended: endedLeases{{token: 1, kind: SettleExpire + 1}}},
+		"ended leases out of order": {ended: endedLeases{{token: 1}, {token: 1}}},
+		"too many failures":         {heads: [Ranks]headAttempts{{seq: 1, failures: make(failureHistory, maxFailuresKept+1)}}},
+	} {
+		refused(what, new(lane).decode(l.append(nil)))
+	}
+	refused("no rare field", new(lane).decode([]byte{version1, laneRare, 0, 0, 0, 0, 0}))
+	refused("unknown rare field", new(lane).decode([]byte{version1, laneRare, 0, 0, 0, 0, rareMatched << 1}))
+	refused("ended lease without a token", new(lane).decode([]byte{version1, 0, 0, 0, 0, 1, 0, 0, 0}))
+	refused("five ended leases", new(lane).decode([]byte{version1, 0, 0, 0, 0, 5, 9, 0, 0, 1, 0, 0, 1, 0, 0, 1, 0, 0, 1, 0, 0}))
+	refused("priority of a dead letter", new(deadRecord).decode((&deadRecord{rank: Ranks}).append(nil)))
+	for what, g := range map[string]group{
+		"strategy":            {cfg: GroupConfig{Dispatch: Dispatch{Strategy: strategyCount}}},
+		"step of a removal":   {removal: removal{since: 1, step: removalDone}},
+		"priority of a count": {cfg: GroupConfig{Start: StartTime}, backfill: []byte{}, startCount: startCount{rank: Ranks + 1}},
+	} {
+		refused(what, new(group).decode(g.append(nil)))
+	}
+	timed := (&GroupConfig{Start: StartTime}).Append(nil)
+	timed[len(timed)-2]++
+	refused("section of the start", new(GroupConfig).Decode(timed))
+	for what, packets := range map[string][]runPacket{"empty run": nil, "run out of order": {{seq: 2}, {seq: 2}}} {
+		refused(what, new(run).decode((&run{packets: packets}).append(nil)))
+	}
+	refused("huge run", new(run).decode(binary.AppendUvarint([]byte{version1, 0, 0, 0, 0}, 1<<60)))
+	for what, ranges := range map[string][]positionRange{
+		"empty range": {{n: 0}}, "more receipts than positions": {{n: 2}, {n: 2}}, "overflow": {{n: 2}, {n: math.MaxUint64}},
+	} {
+		refused(what, new(producer).decode((&producer{last: 3, ranges: ranges}).append(nil)))
+	}
+	refused("missing inline run", (&inlineRuns{n: 1}).each(func(*inlineRun) bool { return true }))
+	for _, size := range []int{7, 9} {
+		_, err := DecodeIndex(make([]byte, size))
+		refused("index", err)
+	}
+}
+
+func TestMalformedCommandsStopTheReplica(t *testing.T) {
+	command := func(kind byte, body ...byte) []byte {
+		return entry(1, func(e *EntryBuilder) {
+			e.beginCommand(kind)
+			e.b = append(e.b, body...)
+			e.endCommand()
+		})
+	}
+	settle := func(s Settle) []byte {
+		s.Group, s.Repo, s.Token = 1, []byte("a"), 3
+		return entry(1, settleOf(s))
+	}
+	for what, data := range map[string][]byte{
+		"envelope":                    {1, 2, 3},
+		"settings":                    command(cmdConfigure, 0x80),
+		"group":                       command(cmdSetGroup, 1),
+		"kind of a settlement":        settle(Settle{Kind: 7}),
+		"result":                      settle(Settle{Through: 1, Results: []SettleResult{{1, []byte{resultRedirect, 0}}}}),
+		"position without a producer": command(cmdPublish, 1, 'a', 1, 0, 0, 0, packetHasPosition|packetSameProducer, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0),
+	} {
+		c := newCluster(t)
+		c.do(settings(nil, nil))
+		c.publish("a", 1)
+		c.mustGrant(1, "a", 1)
+		err := c.first().Apply(4, 1, data, &Effects{})
+		equal(t, what+": refused, and last applied", answer(err != nil, c.first().Applied()), answer(true, uint64(3)))
+	}
+}
+
+func TestEachPacketReportsEmptyAndMissingPackets(t *testing.T) {
+	visited := 0
+	visit := func(int, []byte) error { visited++; return nil }
+	_, err := EachPacket(entry(1, publishOf("a", packet(""), packet("x"))), visit)
+	equal(t, "an empty packet", answer(visited, errors.Is(err, storage.ErrCorrupt)), answer(1, true))
+	data := entry(1, publishOf("a", packet("x")))
+	data[envelope.Size+commandHeader+2]++ // the number of packets
+	_, err = EachPacket(data, visit)
+	equal(t, "a missing packet", answer(visited, errors.Is(err, errShort)), answer(2, true))
 }

@@ -250,3 +250,53 @@ func TestFencesEnd(t *testing.T) {
 	}
 	c.compare()
 }
+
+// Six buckets cover the longest time for which anything in them is kept.
+func TestBucketLengthFollowsTheLongestRetention(t *testing.T) {
+	for want, build := range map[int64]func(*EntryBuilder){
+		2 * hour: settings(func(c *Config) { c.DedupWindowMs = 12 * hour }),
+		3 * hour: settings(func(c *Config) { c.ResultTTLMs = 18 * hour }),
+		4 * hour: settings(nil, func(g *GroupConfig) { g.ResultTTLMs = day; g.SetKindTTL("k", hour) }, nil),
+		5 * hour: settings(nil, nil, func(g *GroupConfig) { g.SetKindTTL("k", 30*hour) }),
+	} {
+		c := newCluster(t)
+		c.do(together(build, publishOf("a", withID("x"))))
+		equal(t, "length", c.first().buckets[0].endMs-c.now, want)
+	}
+}
+
+func TestExpiredBucketsAreDeleted(t *testing.T) {
+	for name, build := range map[string]func(*EntryBuilder){"housekeeping": housekeepOf(1), "a new bucket": publishOf("b", withID("new"))} {
+		c := newCluster(t)
+		c.do(settings(nil))
+		for _, id := range []string{"1", "2", "3"} {
+			c.now += 10 * minute
+			c.publishOne("a", withID(id))
+		}
+		c.now += hour // the third bucket ends in ten minutes
+		added := len(c.do(build).Publish)
+		c.replicas[0].restart()
+		equal(t, name+": ids and buckets", answer(c.records(tableID)[0], len(c.first().buckets)), answer(1+added, 1+added))
+	}
+}
+
+// The entry carries a producer's name and epoch once for consecutive packets, but only within one repository.
+func TestProducerIsRepeatedForEachRepositoryAndEpoch(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil))
+	for _, res := range c.do(publishToMany(3, positioned("p", 1, 1))).Publish {
+		equal(t, "result", res, PublishResult{Seq: 1})
+	}
+	res := c.do(publishOf("a", positioned("p", 1, 1), positioned("p", 2, 1), packet("x"), positioned("p", 2, 2), positioned("q", 2, 1)))
+	equal(t, "results", res.Publish, []PublishResult{{Seq: 1}, {Seq: 2}, {Seq: 3}, {Seq: 4}, {Seq: 5}})
+}
+
+func TestPositionOutsideTheWindowIsTooOld(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(func(c *Config) { c.ProducerWindowItems = 2 }))
+	for position := range uint64(5) {
+		c.do(publishOf("a", packet("between"), positioned("p", 1, position+1)))
+	}
+	res := c.do(publishOf("a", positioned("p", 1, 3), positioned("p", 1, 4)))
+	equal(t, "results", res.Publish, []PublishResult{{Code: TooOld, Expected: 6}, {Code: Duplicate, Seq: 8}})
+}

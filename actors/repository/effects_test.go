@@ -1,6 +1,9 @@
 package repository
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 // A scan can be stopped at a stored, a new and an overwritten record.
 func TestScanOverOwnWritesStopsWhereAsked(t *testing.T) {
@@ -24,4 +27,34 @@ func TestScanOverOwnWritesStopsWhereAsked(t *testing.T) {
 		equal(t, "error", err, nil)
 		equal(t, "visited", string(got), all[:n])
 	}
+}
+
+func TestResetEffectsKeepLittleMemory(t *testing.T) {
+	for size, kept := range map[int]bool{1000: true, 1 << 20: false} {
+		var e Effects
+		e.set([]byte("key"), make([]byte, size))
+		e.delete([]byte("key"))
+		equal(t, "writes and bytes", answer(e.Len(), e.Bytes()), answer(2, size+6))
+		e.Reset()
+		equal(t, "after Reset", answer(e.Len(), e.Bytes(), cap(e.buf) > 0), answer(0, 0, kept))
+	}
+}
+
+// The first lookups search the writes, and later ones use an index. Both must agree.
+func TestReadsSeeTheLastWriteOfTheEntry(t *testing.T) {
+	key := func(c byte) []byte { return []byte{0, 0, 1, c} }
+	state := newMemState()
+	state.set(key('a'), []byte("stored"))
+	state.set(key('b'), []byte("stored"))
+	m := &Machine{state: state, eff: &Effects{}}
+	m.eff.deleteRange(key('a'), key('a'))
+	m.eff.delete(key('b'))
+	for i := range maxLinearLookups {
+		m.eff.setNew(key('c'), fmt.Append(nil, i))
+		for k, want := range []string{"stored", "", fmt.Sprint(i)} {
+			v, ok, err := m.get(key('a' + byte(k)))
+			equal(t, "value", answer(string(v), ok, err), answer(want, want != "", nil))
+		}
+	}
+	equal(t, "indexed", m.eff.byKey != nil, true)
 }

@@ -217,3 +217,82 @@ func TestBloom(t *testing.T) {
 		t.Errorf("%d of %d others are in it", wrong, n)
 	}
 }
+
+func TestFiltersLoadRepositoriesFirstThenNewestIDs(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil))
+	for bucket := range 3 {
+		c.now += 10 * minute
+		for i := range bucket + 1 {
+			c.publishOne("a", withID(fmt.Sprint(bucket, i)))
+		}
+	}
+	r := c.replicas[0]
+	r.restart()
+	var loaded [][2]int // ids, and calls of Read
+	for l := r.m.NextFilterLoader(); l != nil && len(loaded) < 9; l = r.m.NextFilterLoader() {
+		equal(t, "failed read", answer(l.Read(&faultyReader{r.state, 1}, 2)), answer(false, errReadFault))
+		calls := 1
+		for must(l.Read(r.state, 2)) {
+			calls++
+		}
+		loaded = append(loaded, [2]int{l.LoadedIDs(), calls})
+		r.m.InstallFilter(l)
+		size := r.m.repoFilter.bytes() + r.m.buckets[2].bytes()
+		r.m.InstallFilter(l)
+		equal(t, "bytes after a second installation", r.m.repoFilter.bytes()+r.m.buckets[2].bytes(), size)
+	}
+	equal(t, "loaded", loaded, [][2]int{{0, 1}, {3, 2}, {2, 1}, {1, 1}})
+}
+
+// The loader of a dropped bucket must not mark another bucket's filter as complete.
+func TestFilterOfADroppedBucketIsIgnored(t *testing.T) {
+	c := newCluster(t)
+	c.do(together(settings(nil), publishOf("a", withID("old"))))
+	r := c.replicas[0]
+	r.restart()
+	r.loadRepoFilter()
+	l := r.m.NextFilterLoader()
+	must(l.Read(r.state, 9))
+	c.now += day
+	c.publishOne("a", withID("new"))
+	r.m.buckets[0].keyFilter = keyFilter{bloom: newBloom(0)}
+	r.m.InstallFilter(l)
+	equal(t, "resend", c.publishOne("a", withID("new")).Code, Duplicate)
+}
+
+func TestRepositoryFilterTakesAtMostHalfOfTheMemory(t *testing.T) {
+	const size = repoFilterCapacity * bloomBitsPerKey / 8
+	for limit, want := range map[int]int{2 * size: size, 2*size - 2: 0} {
+		r := newReplica(t, Options{FilterBytes: limit})
+		r.apply(1, entry(1, publishOf("a", packet("x"))))
+		equal(t, "bytes, and nothing to load", answer(r.m.repoFilter.bytes(), r.m.NextFilterLoader() == nil), answer(want, true))
+	}
+}
+
+func TestBloomDoublesItsSegments(t *testing.T) {
+	f := newBloom(0)
+	var grownAt []int
+	for i := range 3*minSegmentKeys + 1 {
+		if f.add(uint64(i)) {
+			grownAt = append(grownAt, i/minSegmentKeys)
+		}
+	}
+	equal(t, "grown at, keys, bytes", answer(grownAt, f.keys, f.bytes()), answer([]int{0, 1, 3}, 3*minSegmentKeys+1, 2*7*minSegmentKeys))
+	loaded := newBloom(0)
+	loaded.addAll(nil)
+	loaded.addAll([]uint64{1, 2})
+	f.merge(loaded)
+	grown := f.add(0)
+	equal(t, "grows, segments, keys", answer(grown, len(f.segments), f.keys), answer(false, 4, 3*minSegmentKeys+4))
+	equal(t, "largest first segment", newBloom(1<<30).firstCapacity, maxSegmentKeys)
+}
+
+func TestNewBucketExpectsAsManyIDsAsTheLast(t *testing.T) {
+	c := newCluster(t)
+	c.do(together(settings(nil), publishOf("a", withID("1"))))
+	c.first().buckets[0].bloom.keys = 2 * minSegmentKeys
+	c.now += 10 * minute
+	c.publishOne("a", withID("2"))
+	equal(t, "bytes", c.first().buckets[1].bytes(), 4*minSegmentKeys)
+}

@@ -1,6 +1,11 @@
 package repository
 
-import "testing"
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
 
 // The token is the entry's index, so a second lease from the same entry would accept the first one's settlements.
 func TestLaneIsGrantedOncePerEntry(t *testing.T) {
@@ -14,4 +19,50 @@ func TestLaneIsGrantedOncePerEntry(t *testing.T) {
 	})
 	equal(t, "grants", []Code{res.Grants[0].Code, res.Grants[1].Code}, []Code{OK, NotReady})
 	equal(t, "in the next entry", c.mustGrant(1, "a", 1).Packets[0].Seq, 2)
+}
+
+func TestGrantLimits(t *testing.T) {
+	for _, x := range []struct {
+		grant   Grant
+		packets int
+		leaseMs uint32
+	}{
+		{Grant{MaxBytes: 99}, 1, 30 * second},
+		{Grant{MaxPackets: 9, LeaseMs: 7}, 1, 7},
+		{Grant{MaxPackets: 9, MaxBytes: 3}, 3, 30 * second},
+		{Grant{MaxPackets: 9, MaxBytes: 99}, 4, 30 * second},
+	} {
+		c := newCluster(t)
+		c.do(settings(nil, func(g *GroupConfig) { g.MaxBatch = 4 }))
+		c.publishRun("a", 9)
+		x.grant.Group, x.grant.Repo = 1, []byte("a")
+		res := c.do(func(e *EntryBuilder) { e.AddGrant(&x.grant) }).Grants[0]
+		equal(t, fmt.Sprint(x), answer(len(res.Packets), c.lane(1, "a").LeaseMs), answer(x.packets, x.leaseMs))
+	}
+}
+
+// Below LevelCorrected a grant must end all expired packets, as an older build does.
+func TestExpiredPacketsPerGrantByLevel(t *testing.T) {
+	for _, x := range []struct{ level, groupTTL, dead uint64 }{{LevelCorrected - 1, 0, 20}, {LevelCorrected - 1, hour, 16}, {LevelCorrected, 0, 16}} {
+		c := newCluster(t)
+		c.do(settings(func(c *Config) { c.FeatureLevel = x.level }, func(g *GroupConfig) { g.TimeToLiveMs = x.groupTTL }))
+		c.do(publishOf("a", slices.Repeat([]*PublishPacket{expiringPacket()}, 20)...))
+		c.now += second
+		c.grant(1, "a", 1)
+		equal(t, fmt.Sprint(x), c.first().DeadLetterTotal(), x.dead)
+	}
+}
+
+// With packets of all priorities, 16 of 21 grants are high, 4 normal and 1 low, cycle after cycle.
+func TestPrioritiesOfALaneTakeTurns(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.do(publishOf("a", prioritized(RankHigh), prioritized(RankNormal), prioritized(RankLow)))
+	got := ""
+	for range 2 * priorityTurns {
+		res := c.do(func(e *EntryBuilder) { e.AddGrant(&Grant{Group: 1, Repo: []byte("a"), InTurn: true}) }).Grants[0]
+		got += res.Rank.String()[:1]
+		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: res.Token, Kind: SettleRelease})
+	}
+	equal(t, "priorities", got, strings.Repeat("hhhhnhhhhnhhhhnhhhhnl", 2))
 }

@@ -1,6 +1,8 @@
 package repository
 
 import (
+	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"testing"
@@ -44,4 +46,48 @@ func (c *testCluster) backlogs(repos ...string) (list []uint64) {
 		list = append(list, info.Backlog)
 	}
 	return list
+}
+
+// answer collects the results of a call, to compare them at once.
+func answer(results ...any) []any { return results }
+
+// together builds one entry from several commands.
+func together(commands ...func(*EntryBuilder)) func(*EntryBuilder) {
+	return func(e *EntryBuilder) {
+		for _, add := range commands {
+			add(e)
+		}
+	}
+}
+
+func expireOf(limit uint32) func(*EntryBuilder) { return func(e *EntryBuilder) { e.AddExpire(limit) } }
+
+func parkOf(limit uint32) func(*EntryBuilder) { return func(e *EntryBuilder) { e.AddPark(limit) } }
+
+func removeOf(limit uint32) func(*EntryBuilder) { return func(e *EntryBuilder) { e.AddRemove(limit) } }
+
+func housekeepOf(limit uint32) func(*EntryBuilder) {
+	return func(e *EntryBuilder) { e.AddHousekeep(limit) }
+}
+
+func backfillOf(g GroupID, limit uint32) func(*EntryBuilder) {
+	return func(e *EntryBuilder) { e.AddBackfill(g, limit) }
+}
+
+// publishToMany publishes a packet to each of n repositories in one command.
+func publishToMany(n int, p *PublishPacket) func(*EntryBuilder) {
+	return func(e *EntryBuilder) {
+		e.BeginPublish()
+		for i := range n {
+			e.BeginRepo(fmt.Appendf(nil, "r%04d", i))
+			e.AddPacket(p)
+			e.EndRepo()
+		}
+		e.EndPublish()
+	}
+}
+
+func isCorrupt(err error) bool {
+	var corrupt *CorruptError
+	return errors.As(err, &corrupt)
 }

@@ -437,3 +437,17 @@ func TestBackoff(t *testing.T) {
 		}
 	}
 }
+
+func TestVoidEntryLeavesTheLogTime(t *testing.T) {
+	r := newReplica(t, Options{})
+	r.apply(1, entry(5, sweepOf(1)))
+	equal(t, "error", r.m.Apply(2, 2, entry(9, sweepOf(1)), &Effects{}), nil)
+	equal(t, "log time", r.m.LogTime(), 5)
+}
+
+func TestBacklogMayReachItsByteLimit(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(func(c *Config) { c.BacklogBytes = 5 }))
+	res := c.do(publishOf("a", packet("123"), packet("456"), packet("45"), packet("6")))
+	equal(t, "results", res.Publish, []PublishResult{{Seq: 1}, {Code: BacklogFull}, {Seq: 2}, {Code: BacklogFull}})
+}

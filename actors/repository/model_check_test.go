@@ -75,6 +75,9 @@ func (m *referenceModel) checkGrant(r *modelRepo, g GroupID, n, size int, inTurn
 		got.ReadyMs != want.ReadyMs || len(got.Packets) != len(items) {
 		m.t.Fatalf("entry %d grants %q to %d: got %+v, want %+v with %d items", m.index(), r.name, g, got, want, len(items))
 	}
+	if got.Code == OK {
+		m.checkGrantHints(r, r.lanes[g], got)
+	}
 	for i, p := range items {
 		if got.Packets[i].Seq != p.seq || got.Packets[i].RedriveOf != p.of || got.Packets[i].FirstSeq != p.first || got.Packets[i].AcceptedMs != p.acceptAt {
 			m.t.Fatalf("entry %d grants %q to %d: item %d is %+v, want %+v", m.index(), r.name, g, i, got.Packets[i], p)
@@ -84,6 +87,22 @@ func (m *referenceModel) checkGrant(r *modelRepo, g GroupID, n, size int, inTurn
 				m.t.Fatalf("payload of %d is %q, want %q", p.seq, c, p.content)
 			}
 		}
+	}
+}
+
+// checkGrantHints checks what a grant tells the leader about the rest of the lane.
+func (m *referenceModel) checkGrantHints(r *modelRepo, l *modelLane, got *GrantResult) {
+	others := false
+	for rank := range Rank(Ranks) {
+		others = others || rank != l.rank && len(r.next(l, rank)) > 0
+	}
+	waiting := r.next(l, l.rank)
+	mayHaveMore := slices.ContainsFunc(r.packets[l.last:], func(p *modelPacket) bool { return p.rank == l.rank }) ||
+		slices.ContainsFunc(waiting, func(p *modelPacket) bool { return p.only != 0 })
+	h := l.heads[l.rank]
+	if got.OtherPriorities != others || !got.More && len(waiting) > len(l.held) || got.More && !mayHaveMore ||
+		h.failures <= maxFailuresKept && got.Suspect != h.silent {
+		m.t.Fatalf("entry %d grants %q: %+v, with %d waiting, other priorities %v, head %+v", m.index(), r.name, got, len(waiting), others, h)
 	}
 }
 

@@ -1,6 +1,9 @@
 package repository
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 // TestOverdue checks that the counts match what a partition restored from the copy really loses,
 // unless its retention is raised.
@@ -58,4 +61,21 @@ func TestOverdue(t *testing.T) {
 	if o, _ := overdue(now+5*hour, 30*day); o.Dead != 0 {
 		t.Errorf("dead letters kept for longer: %+v", o)
 	}
+}
+
+// KeepMs never shortens the retention of dead letters, and other records pass unchanged.
+func TestPreviewRewritesOnlyTheRetention(t *testing.T) {
+	cfg, o := DefaultConfig(), RetentionPreview{NowMs: 40 * day, KeepMs: hour}
+	stored := cfg.Append(nil)
+	for _, key := range []string{"", "\x00\x03\x01", "\x00\x03\x01s", "\x00\x03\x01cx", "\x00\x03\x0d"} {
+		equal(t, fmt.Sprintf("%q", key), must(o.CountRecord([]byte(key), stored)), stored)
+	}
+	cfg.RetentionMs = hour
+	equal(t, "settings", must(o.CountRecord([]byte{0, 3, tableMeta, metaConfig}, stored)), cfg.Append(nil))
+	for _, ageMs := range []uint64{30*day - 1, 30*day + 1} {
+		must(o.CountRecord(appendU64([]byte{0, 3, tableDeadAge}, 40*day-ageMs), nil))
+	}
+	equal(t, "dead letters", o.Dead, 1)
+	_, err := o.CountRecord([]byte{0, 3, tableRepo}, (&repo{inline: inlineRuns{n: 1}}).append(nil))
+	equal(t, "damaged inline runs are reported", isCorrupt(err), true)
 }

@@ -71,3 +71,116 @@ func TestQueriesAboutAnUnknownGroup(t *testing.T) {
 		equal(t, name, query(c.first()), nil)
 	}
 }
+
+func TestEachMaintenanceIsDueOnTime(t *testing.T) {
+	for name, x := range map[string]struct {
+		group   func(*GroupConfig)
+		prepare func(*testCluster)
+		afterMs int64
+		want    MaintenanceDue
+	}{
+		"time to live": {func(g *GroupConfig) { g.TimeToLiveMs = hour }, func(c *testCluster) { c.publishOne("a", expiringPacket()) }, second, MaintenanceDue{Expire: true}},
+		"group's time to live": {func(g *GroupConfig) { g.TimeToLiveMs = hour }, func(c *testCluster) {
+			c.do(settings(nil, nil, func(g *GroupConfig) { g.TimeToLiveMs = day }))
+			c.publishOne("a", prioritized(RankLow))
+		}, hour, MaintenanceDue{Expire: true}},
+		"retention":     {nil, func(c *testCluster) { c.publish("a", 1) }, 7 * day, MaintenanceDue{Sweep: true}},
+		"bytes":         {nil, func(c *testCluster) { c.publishRun("a", 101) }, 0, MaintenanceDue{Sweep: true}},
+		"dead letter":   {nil, func(c *testCluster) { c.publish("a", 1); c.fail(1, "a") }, 3 * day, MaintenanceDue{Sweep: true}},
+		"fence":         {nil, func(c *testCluster) { c.do(func(e *EntryBuilder) { e.AddFence([]byte("p"), 1) }) }, day, MaintenanceDue{Housekeep: true}},
+		"idle producer": {nil, func(c *testCluster) { c.do(publishOf("a", positioned("p", 1, 1), positioned("q", 1, 1))) }, day, MaintenanceDue{Housekeep: true}},
+		"dedup bucket":  {nil, func(c *testCluster) { c.publishOne("a", withID("x")) }, hour + hour/6, MaintenanceDue{Housekeep: true}},
+		"parking":       {parks, func(c *testCluster) { c.publishRun("a", 20); c.fail(1, "a") }, 0, MaintenanceDue{Park: true}},
+		"deleted group": {nil, func(c *testCluster) { c.do(dropOf(1)) }, 0, MaintenanceDue{Remove: true}},
+	} {
+		c := newCluster(t)
+		c.do(settings(func(c *Config) { c.RetentionBytes, c.ProducerIdleMs, c.DeadRetentionMs = 100, day, 3*day }, x.group))
+		c.do(backfillOf(1, 1))
+		equal(t, name+", at first", must(c.first().MaintenanceDue(c.now)).Any(), false)
+		x.prepare(c)
+		if x.afterMs > 0 {
+			equal(t, name+", too early", must(c.first().MaintenanceDue(c.now+x.afterMs-1)), MaintenanceDue{})
+		}
+		due := must(c.first().MaintenanceDue(c.now + x.afterMs))
+		equal(t, name, answer(due, due.Any()), answer(x.want, true))
+	}
+}
+
+func TestGroupByNameFindsTheNewest(t *testing.T) {
+	c := newCluster(t)
+	same := func(g *GroupConfig) { g.Name = "same" }
+	c.do(settings(nil, nil, same, same, nil))
+	for name, want := range map[string]GroupID{"g1": 1, "same": 3, "g4": 4, "other": 0} {
+		g, ok := c.first().GroupByName(name)
+		equal(t, name, answer(g.ID, ok), answer(want, want != 0))
+	}
+}
+
+func TestNumericIDLooksInEveryBucket(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil))
+	ids := []string{"7", "8", "9"}
+	for _, id := range ids {
+		c.publishOne("a", withID(id))
+		c.now += 11 * minute
+	}
+	for i, id := range ids {
+		equal(t, "id", must(c.first().NumericID([]byte("a"), Seq(i+1))), id)
+	}
+}
+
+// Queries block Apply, so a search among dead letters is limited, and ends at its first match.
+func TestSearchesAmongDeadLettersAreLimited(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil, parks))
+	c.publishRun("a", 1100)
+	state := c.replicas[0].state
+	visits := func(query string, seq Seq) int {
+		state.visits = 0
+		equal(t, query, everyQuery([]byte("a"), 2, seq)[query](c.first()), nil)
+		return state.visits
+	}
+	state.scans = 0
+	visits("Buried", 1)
+	equal(t, "scans without dead letters", state.scans, 0)
+	x := c.mustGrant(2, "a", 2)
+	c.settle(Settle{Group: 2, Repo: []byte("a"), Token: x.Token, Through: 1, Kind: SettleDead, Failed: 2})
+	c.do(parkOf(2000))
+	equal(t, "records visited", []int{visits("Buried", 1), visits("Buried", 2), visits("Standing", 1), visits("DeadLetters", 0)}, []int{100, 1, 1024, 9})
+	count := must(c.first().LaneDetail(2, []byte("a"), c.now)).Count
+	equal(t, "count", c.first().Count(&count, 10), nil)
+	equal(t, "after one step", answer(count.Dead, count.Parked, count.WaitingDone(), count.DeadDone()), answer(uint64(10), uint64(9), true, false))
+}
+
+func TestDeadLetterCommandContinuesAtItsCursor(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, parks))
+	for _, repo := range []string{"a", "b"} {
+		c.publishRun(repo, 3)
+		c.fail(1, repo)
+	}
+	f := DeadFilter{Group: 1, Reason: ReasonParked}
+	for _, want := range [][]any{{2, 1, true}, {2, 1, true}, {2, 2, true}, {0, 0, false}} {
+		out := c.endDead(DeadDiscard, f, 2)
+		equal(t, "examined, discarded, more", answer(out.Examined, out.Count, out.Next != nil), want)
+		f.After = out.Next
+	}
+}
+
+func TestReadyLanesOfOnePriorityOnwards(t *testing.T) {
+	c := newCluster(t)
+	c.do(together(settings(nil, nil), backfillOf(1, 1)))
+	var want []LaneEvent
+	for rank := range Rank(Ranks) {
+		c.publishOne(rank.String(), prioritized(rank))
+		want = append(want, LaneEvent{Group: 1, Repo: rank.String(), Rank: rank})
+	}
+	since := c.now
+	c.now += second
+	c.publishOne("low", prioritized(RankLow))
+	equal(t, "ready since", must(c.first().LaneDetail(1, []byte("low"), c.now)).Next.ReadyIndexMs, since)
+	for rank := range Rank(Ranks) {
+		got, next, _, err := c.first().ReadyLanes(1, ReadyCursorAt(rank), c.now, 1, []LaneEvent{{Repo: "kept"}})
+		equal(t, "page", answer(got, next != nil, err), answer([]LaneEvent{{Repo: "kept"}, want[rank]}, rank != RankLow, nil))
+	}
+}

@@ -36,3 +36,69 @@ func TestReadAhead(t *testing.T) {
 		t.Errorf("%d gets and %d scans after all was read", x.state.gets, x.state.scans)
 	}
 }
+
+// nearCounter counts the iterators that are open, and the reads that go past them.
+type nearCounter struct {
+	Reader
+	opened, open, direct int
+}
+
+func (r *nearCounter) Get(key []byte) ([]byte, bool, error) {
+	r.direct++
+	return r.Reader.Get(key)
+}
+
+func (r *nearCounter) Near() (Reader, func()) {
+	r.opened++
+	r.open++
+	return r.Reader, func() { r.open-- }
+}
+
+func TestManyReadsShareOneIteratorAndCloseIt(t *testing.T) {
+	c := newCluster(t)
+	c.do(together(settings(nil, nil), backfillOf(1, 1), publishToMany(3, packet("x"))))
+	for name, call := range map[string]func(*Machine){
+		"ReadAhead":      func(m *Machine) { m.ReadAhead(1, c.runnable(1)) },
+		"SpillableIndex": func(m *Machine) { must(m.SpillableIndex(1, true)) },
+		"PlanSpill":      func(m *Machine) { must(m.PlanSpill(1, 99, func(uint64, int, int) {})) },
+	} {
+		r := &nearCounter{Reader: c.replicas[0].state}
+		m := must(New(3, r, Options{}))
+		r.direct = 0
+		call(m)
+		equal(t, name+": opened, open, direct reads", []int{r.opened, r.open, r.direct}, []int{1, 0, 0})
+		equal(t, name+" restores the reader", m.state == Reader(r), true)
+	}
+}
+
+func TestReadAheadFillsAQuarterOfTheCache(t *testing.T) {
+	c := newCluster(t)
+	c.do(together(settings(nil, nil), backfillOf(1, 1), publishToMany(9, packet("x"))))
+	state, lanes := c.replicas[0].state, c.runnable(1)
+	for _, opt := range []Options{{CachedRepositories: 8, CachedBytes: 1 << 20}, {CachedBytes: 8 * (repoCost + laneCost)}} {
+		m := must(New(3, state, opt))
+		m.ReadAhead(7, lanes)
+		m.ReadAhead(1, lanes)
+		equal(t, "cached", m.repos.names(), []string{"r0000", "r0001"})
+		m.ReadAhead(1, lanes)
+		equal(t, "cached next", m.repos.names(), []string{"r0000", "r0001", "r0002", "r0003"})
+	}
+	small := must(New(3, state, Options{CachedRepositories: 4, CachedBytes: 1 << 20}))
+	for i := range lanes {
+		small.ReadAhead(1, lanes[i:])
+	}
+	equal(t, "cached at most", small.repos.byName.Len(), 4)
+	for _, x := range []struct {
+		what   string
+		reader func(*faultyReader) Reader
+	}{
+		{"without an iterator", func(r *faultyReader) Reader { return r }},
+		{"after a failed read", func(r *faultyReader) Reader { return &nearCounter{Reader: r} }},
+	} {
+		r := &faultyReader{Reader: state}
+		m := must(New(3, x.reader(r), Options{}))
+		r.n = 1
+		m.ReadAhead(1, lanes)
+		equal(t, "cached "+x.what, answer(m.repos.byName.Len(), r.n >= 0), answer(0, true))
+	}
+}

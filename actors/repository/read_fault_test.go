@@ -102,3 +102,149 @@ func everyQuery(repo []byte, g GroupID, seq Seq) map[string]func(*Machine) error
 		"Count":       func(m *Machine) error { return last(counted(m, g, repo)) },
 	}
 }
+
+// eventfulLog builds a log with what the model lacks: deleted groups, variants, a sweep by bytes,
+// and a feature level that rises at the end.
+func eventfulLog(t *testing.T, level uint64) *testCluster {
+	c := newCluster(t)
+	configure := func(version, level, retentionBytes uint64) func(*Config) {
+		return func(c *Config) { c.Version, c.FeatureLevel, c.RetentionBytes = version, level, retentionBytes }
+	}
+	redrive := func(g GroupID) { c.endDead(DeadRedrive, DeadFilter{Group: g}, 2) }
+	mixed := func(repo string) {
+		c.do(publishOf(repo, withID("id"), expiringPacket(), packet("x"), expiringPacket(), prioritized(RankLow), tagged("tag", "canary")))
+		c.do(publishOf(repo, prioritized(RankLow, func(p *PublishPacket) { p.DeliverAfterMs = minute }), positioned("p", 1, 1), positioned("q", 1, 1)))
+	}
+	c.do(settings(configure(1, level, 0)))
+	mixed("a")
+	mixed("b")
+	start := c.now
+	c.do(settings(configure(1, level, 0), ordered(OrderBlock), parks, canary,
+		func(g *GroupConfig) { g.TimeToLiveMs = hour },
+		func(g *GroupConfig) { g.Start, g.StartMs = StartTime, start },
+		func(g *GroupConfig) { g.Start, g.StartMs = StartTime, start+1 },
+		func(g *GroupConfig) { g.Start = StartLatest }))
+	c.do(together(backfillOf(1, 9), backfillOf(4, 9), backfillOf(5, 1)))
+	c.do(backfillOf(5, 3))
+	c.publishRun("b", 20)
+	mixed("c")
+	for _, repo := range []string{"a", "b", "c"} {
+		c.fail(1, repo)
+		c.fail(2, repo)
+		c.fail(3, repo)
+	}
+	c.finish(4, "id", "result")
+	redrive(2)
+	redrive(3)
+	c.publish("a", 1)
+	c.now += second
+	c.do(expireOf(3))
+	c.mustGrant(5, "b", 9)
+	c.do(together(expireOf(9), parkOf(2)))
+	c.finish(2, "id", "result of a redriven packet")
+	c.fail(2, "a")
+	c.reorder(OrderPark)
+	c.do(parkOf(2))
+	c.do(parkOf(99))
+	redrive(1)
+	c.now += hour
+	c.grant(4, "c", 1)
+	c.do(expireOf(9))
+	c.do(settings(configure(2, level, 150)))
+	c.do(sweepOf(9))
+	c.do(together(publishOf("c", packet("x")), dropOf(3), dropOf(4), dropOf(5)))
+	c.do(together(publishOf("c", packet("x")), removeOf(3)))
+	c.do(settings(configure(3, level, 0)))
+	c.now += 8 * day
+	c.do(sweepOf(5))
+	c.do(together(expireOf(9), housekeepOf(9)))
+	c.do(settings(configure(4, Level7, 0)))
+	c.do(parkOf(9))
+	c.do(dropOf(2))
+	c.now += 31 * day
+	c.do(sweepOf(30))
+	c.removeAll(30)
+	checkState(t, c.replicas[0])
+	return c
+}
+
+func TestFailedReadsAndDamageStopRareCommands(t *testing.T) {
+	for _, level := range []uint64{LevelCorrected - 1, Level7} {
+		rep := newReplica(t, Options{})
+		for i, data := range eventfulLog(t, level).log {
+			index, what := uint64(i+1), fmt.Sprint("level ", level, ", entry ", i+1)
+			failEachRead(t, what, rep, func(m *Machine) error { return m.Apply(index, 1, data, &Effects{}) })
+			damageEachRecord(t, what, rep, []byte{tableRepo, tableDead, tableRun, tableLane, tableLease, tableResult}, func(m *Machine, eff *Effects) error {
+				return m.Apply(index, 1, data, eff)
+			})
+			rep.apply(index, data)
+		}
+	}
+}
+
+// queriesWithAnswers returns calls that change nothing. The last of their results is the error.
+func queriesWithAnswers(repo []byte, g GroupID, log [][]byte) map[string]func(*Machine) []any {
+	queries := map[string]func(*Machine) []any{
+		"DeadLetters":    func(m *Machine) []any { return answer(m.DeadLetters(g, nil, nil, 3)) },
+		"LaneDetail":     func(m *Machine) []any { return answer(counted(m, g, repo)) },
+		"MaintenanceDue": func(m *Machine) []any { return answer(m.MaintenanceDue(m.LogTime() + hour)) },
+		"Packets":        func(m *Machine) []any { return answer(m.Packets(repo, 2, 9, nil)) },
+		"Position":       func(m *Machine) []any { return answer(m.Position(repo, []byte("q"))) },
+		"Receipt":        func(m *Machine) []any { return answer(m.Receipt(repo, []byte("q"), 1, 1)) },
+		"ReadyLanes":     func(m *Machine) []any { return answer(m.ReadyLanes(g, nil, m.LogTime(), 9, nil)) },
+		"SpillableIndex": func(m *Machine) []any { return answer(m.SpillableIndex(min(m.Applied(), surveyMaxEntries), true)) },
+		"OpenGrant": func(m *Machine) []any {
+			var res GrantResult
+			session, err := m.OpenGrant(g, repo, &res)
+			return answer(res, session, err)
+		},
+		"PlanSpill": func(m *Machine) []any {
+			var ranges [][]any
+			reached, err := m.PlanSpill(min(m.Applied(), 12), 1<<20, func(index uint64, from, to int) { ranges = append(ranges, answer(index, from, to)) })
+			return answer(ranges, reached, err)
+		},
+		"SpilledView": func(m *Machine) []any {
+			n, view := 0, SpilledView{Partition: 3, State: m.state, Read: func(index uint64) ([]byte, error) { return log[index-1], nil }}
+			err := view.Scan(nil, []byte{0, 3, tableSpill, 0, 0, 0, 0, 0, 0, 0, 4}, func(_, _ []byte) bool { n++; return true })
+			return answer(n, err)
+		},
+	}
+	for seq := range Seq(3) {
+		queries[fmt.Sprint("PacketStatus ", seq+1)] = func(m *Machine) []any { return answer(m.PacketStatus(g, repo, seq+1)) }
+		queries[fmt.Sprint("FindDeadLetter ", seq+1)] = func(m *Machine) []any { return answer(m.FindDeadLetter(repo, seq+1)) }
+	}
+	return queries
+}
+
+// A failed read must not leave a cache or a scan floor that hides records from the next query.
+func TestQueryIsRightAfterAFailedRead(t *testing.T) {
+	log, rep := eventfulLog(t, Level7).log, newReplica(t, Options{})
+	for i, data := range log {
+		if rep.apply(uint64(i+1), data); i%3 != 0 {
+			continue
+		}
+		for name, query := range queriesWithAnswers([]byte{"ab"[i%2]}, GroupID(1+i/3%5), log) {
+			if name == "SpilledView" && i != 12 { // it makes many reads
+				continue
+			}
+			var want []any
+			for n := 0; ; n++ {
+				r := &faultyReader{Reader: rep.state}
+				m := must(New(3, r, Options{CachedRepositories: 8}))
+				r.n = n
+				got := query(m)
+				if n == 0 {
+					want = got
+					continue
+				}
+				if r.n > 0 {
+					break
+				}
+				what := fmt.Sprintf("%s after entry %d, read %d", name, i+1, n)
+				err, _ := got[len(got)-1].(error)
+				equal(t, what+" fails", errors.Is(err, errReadFault), true)
+				equal(t, what, query(m), want)
+			}
+		}
+	}
+}

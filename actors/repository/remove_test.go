@@ -259,3 +259,23 @@ func TestDeletedGroupsAmongOthers(t *testing.T) {
 		})
 	}
 }
+
+// A replica that restarts must remove the groups in the same order as one that does not.
+func TestGroupsAreRemovedInTheOrderOfTheirDeletion(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, parks, parks, nil))
+	c.publishRun("a", 20)
+	c.fail(1, "a")
+	c.fail(2, "a")
+	c.do(dropOf(2))
+	c.do(together(dropOf(1), dropOf(1), dropOf(9)))
+	c.do(settings(nil, nil, nil)) // from a proposer that does not know of the deletions
+	equal(t, "groups", len(c.first().Groups()), 1)
+	for len(c.keysOf(2)) > 0 && c.index() < 99 {
+		equal(t, "dead letters of the later group", c.keysOf(1)[tableDead], 1+parkAtOnce)
+		c.replicas[1].restart()
+		c.do(removeOf(1))
+	}
+	c.removeAll(9)
+	equal(t, "left", answer(len(c.keysOf(1)), len(c.keysOf(2)), c.backlogs("a")), answer(0, 0, []uint64{20}))
+}

@@ -141,3 +141,100 @@ func TestCacheForgetsWhoCame(t *testing.T) {
 		t.Errorf("%v is kept, want a", got)
 	}
 }
+
+// checkCacheCosts recounts the memory that is charged to the cache. The charge is approximate: it
+// ignores changes of a session's name, and counts twice a dropped producer that has returned.
+func checkCacheCosts(t testing.TB, m *Machine) {
+	t.Helper()
+	total := 0
+	for r := m.repos.clock.next; r != &m.repos.clock; r = r.next {
+		total += r.cost
+		least := repoCost + 2*len(r.id) + laneCost*len(r.lanes)
+		for _, x := range r.lanes {
+			for _, w := range x.lane.runCaches {
+				for i := 0; w != nil && i < len(w.runs); i++ {
+					least += cachedPacketCost * len(w.runs[i].packets)
+				}
+			}
+		}
+		for _, p := range r.producers.others {
+			least += max(p.cost(), producerCost)
+		}
+		if p := r.producers.inline; p != nil {
+			least += producerCost + positionCost*cap(p.ranges)
+		}
+		slack := 8
+		if r.producers.hasOthers {
+			slack += 2 * producerCost
+		}
+		if r.cost < least-8 || r.cost > least+slack {
+			t.Errorf("%q is charged %d bytes, recounted %d", r.id, r.cost, least)
+		}
+	}
+	equal(t, "bytes of the cache", m.repos.bytes, total)
+}
+
+// An idle partition applies no entry that would trim the cache, so each query must do it.
+func TestQueriesKeepTheCacheWithinItsLimit(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publishRun("a", 2)
+	c.publishRun("b", 2)
+	for _, repo := range []string{"a"} {
+		for name, query := range everyQuery([]byte(repo), 1, 1) {
+			m := must(New(3, c.replicas[0].state, Options{CachedRepositories: 1}))
+			must(m.Lane(1, []byte("b")))
+			equal(t, name, query(m), nil)
+			equal(t, name+" of "+repo+": cached", m.repos.byName.Len(), 1)
+		}
+	}
+	m := c.replicas[1].m
+	c.do(publishToMany(9, packet("x")))
+	equal(t, "cached after an entry", m.repos.byName.Len(), 1)
+	equal(t, "count", m.Count(&LaneCount{group: 1, repo: []byte("a"), to: [Ranks]Seq{RankNormal: 2}}, 9), nil)
+	equal(t, "cached after a count", m.repos.byName.Len(), 1)
+}
+
+func TestCacheIsLimitedByBytes(t *testing.T) {
+	c := newRepoCache(100, 3*(repoCost+2), 0)
+	for i := range 9 {
+		equal(t, fmt.Sprint("full with ", i), c.isFull(), i >= 3)
+		c.add(fmt.Sprint(i))
+		c.trim()
+		equal(t, "repositories", c.byName.Len(), min(i+1, 3))
+	}
+	equal(t, "transient", len(c.transient), 0)
+}
+
+func TestCachedProducersAreLimited(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil))
+	for i := range 2 * maxProducersCached {
+		c.publishOne("a", positioned(fmt.Sprint("p", i), 1, 1))
+		equal(t, "cached producers", len(c.first().cached("a").producers.others), i%(maxProducersCached+1))
+		checkCacheCosts(t, c.first())
+	}
+}
+
+func TestSpareRepositoriesAreLimited(t *testing.T) {
+	r := newReplica(t, Options{CachedRepositories: 8, CachedBytes: 1 << 20, RecordCacheBytes: shardBytes})
+	r.apply(1, entry(1, publishToMany(100, packet("x"))))
+	equal(t, "cached and spare", answer(r.m.repos.byName.Len(), len(r.m.repos.freeRepos)), answer(8, 2))
+	r.state.gets = 0
+	for i, res := range r.apply(2, entry(1, publishToMany(100, packet("x")))).Publish {
+		equal(t, fmt.Sprint("second packet of ", i), res, PublishResult{Seq: 2})
+	}
+	equal(t, "reads of evicted repositories", r.state.gets, 0)
+}
+
+func TestDefaultMemoryLimits(t *testing.T) {
+	for opt, want := range map[Options][]any{
+		{}:                                   {16_384, 8 << 20, 8, 64 << 20},
+		{CachedRepositories: 4096}:           {4096, 2 << 20, 2, 64 << 20},
+		{1, 2, 3 * shardBytes, 4}:            {1, 2, 3, 4},
+		{CachedBytes: -1, FilterBytes: 1024}: {16_384, 8 << 20, 8, 1024},
+	} {
+		m := must(New(3, newMemState(), opt))
+		equal(t, fmt.Sprint(opt), answer(m.repos.maxRepos, m.repos.maxBytes, len(m.repos.records), m.maxFilterBytes), want)
+	}
+}

@@ -1,6 +1,9 @@
 package repository
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 // moved returns a replica that continues at another index from a copy of r's records.
 func (r *testReplica) moved(index uint64) *testReplica {
@@ -73,4 +76,25 @@ func TestNumbersAfterARecovery(t *testing.T) {
 	if info, _, err := r.m.Repo([]byte("known")); err != nil || info.Head != want[len(want)-1] || info.Backlog != 0 {
 		t.Errorf("in the end: %+v, %v", info, err)
 	}
+}
+
+func TestRebaseChangesOnlyIndexesAndRaftConfiguration(t *testing.T) {
+	const index = "\x00\x00\x00\x00\x00\x00\x00\x09"
+	for tail, want := range map[string]string{"\x01a": index, "\x01x": index, "\x01v": "", "\x01s": "old", "\x01av": "old", "\x02a": "old", "": "old"} {
+		got, keep := RebaseRecord([]byte("\x00\x03"+tail), []byte("old"), 9)
+		equal(t, fmt.Sprintf("%q", tail), answer(string(got), keep), answer(want, want != ""))
+	}
+}
+
+func TestRedriveAfterARecoveryReusesNoSequence(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publish("a", 1)
+	c.fail(1, "a")
+	r := c.replicas[0].moved(RecoveryIndexGap)
+	res := r.apply(RecoveryIndexGap+1, entry(c.now, func(e *EntryBuilder) {
+		e.AddDeadLetters(DeadRedrive, &DeadFilter{Group: 1}, 9)
+		grantOf(1, "a", 1)(e)
+	}))
+	equal(t, "sequence", res.Grants[0].Packets[0].Seq, RecoveryIndexGap+1)
 }

@@ -115,3 +115,30 @@ func TestSettlementTwiceAfterOtherLeases(t *testing.T) {
 	}
 	c.compare()
 }
+
+func TestSettlementWithoutATokenIsStale(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publish("a", 1)
+	equal(t, "outcome", c.settle(Settle{Group: 1, Repo: []byte("a")}), SettleOutcome{Code: Stale, Ended: true})
+}
+
+func TestFailureMustNameALeasedPacket(t *testing.T) {
+	for packets := 1; packets <= 2; packets++ {
+		c := newCluster(t)
+		c.do(settings(nil, nil))
+		c.publish("a", packets)
+		token := c.mustGrant(1, "a", 1).Token
+		for _, failed := range []Seq{0, 2} {
+			out := c.settle(Settle{Group: 1, Repo: []byte("a"), Token: token, Through: 1, Kind: SettleDead, Failed: failed})
+			equal(t, "outcome and lease", answer(out, c.lane(1, "a").Token), answer(SettleOutcome{Code: BadSettlement}, token))
+		}
+	}
+}
+
+func TestErrorTextAtItsLimit(t *testing.T) {
+	full := strings.Repeat("x", maxErrorBytes)
+	for text, want := range map[string]string{"": "", full: full, full + "y": full, full[2:] + "€": full[2:], strings.Repeat("\x80", 600): ""} {
+		equal(t, "text", errorText([]byte(text)), want)
+	}
+}

@@ -1,6 +1,7 @@
 package repository
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 )
@@ -212,5 +213,141 @@ func TestNextSpillBoundary(t *testing.T) {
 		if got := NextSpillBoundary([]byte(key)); string(got) != want {
 			t.Errorf("after %x: %x, want %x", key, got, want)
 		}
+	}
+}
+
+func TestReadSpillTellsFaultsFromDeletedPayloads(t *testing.T) {
+	c, refs := spilledPartition(t)
+	read := func(m *Machine, ref Ref) error { _, _, err := m.ReadSpill(ref); return err }
+	for _, ref := range refs {
+		failEachRead(t, "ReadSpill", c.replicas[0], func(m *Machine) error { return read(m, ref) })
+		data, _, _ := c.first().ReadSpill(ref)
+		want := string(data)
+		clear(data)
+		equal(t, "after the caller changed its copy", c.payload(c.replicas[0], ref), want)
+	}
+	for _, ref := range []Ref{refs[0], refs[2]} {
+		ref.Length++
+		equal(t, "a reference past the record's end is damage", isCorrupt(read(c.first(), ref)), true)
+	}
+}
+
+// The spill of a payload that two dead letters share is kept if it is not known to be unused.
+func TestFailedReadKeepsASpilledPayload(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil, nil))
+	c.publish("a", 1)
+	c.fail(1, "a")
+	c.fail(2, "a")
+	c.spillAll(c.replicas[0])
+	data := entry(c.now, func(e *EntryBuilder) { e.AddDeadLetters(DeadDiscard, &DeadFilter{Group: 1}, 9) })
+	for n := 1; n < 9; n++ {
+		r := &faultyReader{Reader: c.replicas[0].state}
+		m := must(New(3, r, Options{}))
+		r.n = n
+		var eff Effects
+		if m.Apply(c.index()+1, 1, data, &eff) == nil {
+			eff.Each(func(_ OpKind, k, _ []byte) { equal(t, "the spill is changed", k[2] == tableSpill, false) })
+		}
+	}
+}
+
+func TestSpillStopsAtFaultsAndDamage(t *testing.T) {
+	c := newCluster(t)
+	c.do(together(settings(nil, nil), publishOf("a", packet("x"), packet("y"), expiringPacket()), publishOf("b", packet("x"))))
+	c.fail(1, "a")
+	c.now += second
+	c.do(expireOf(9)) // the run gets another key
+	rep := c.replicas[0]
+	spill := func(m *Machine) error {
+		err := m.Spill(1, func() ([]byte, error) { return c.log[0], nil }, &Effects{})
+		equal(t, "spilled only without an error", m.Spilled() == 1, err == nil)
+		return err
+	}
+	failEachRead(t, "Spill", rep, spill)
+	view := SpilledView{Partition: 3, State: rep.state, Read: func(uint64) ([]byte, error) { return nil, errReadFault }}
+	equal(t, "an unreadable entry fails the view", errors.Is(view.Scan(nil, []byte{0, 4}, func(_, _ []byte) bool { return true }), errReadFault), true)
+
+	manifest := cloneKey(rep.m.keyManifest(1))
+	for _, value := range []string{"\x01a\x01"} {
+		rep.state.set(manifest, []byte(value))
+		rep.restart()
+		_, err := rep.m.SpillableIndex(1, true)
+		equal(t, fmt.Sprintf("manifest %q is reported by the survey and the spill", value), answer(isCorrupt(err), isCorrupt(spill(rep.m))), answer(true, true))
+	}
+	rep.state.delete(manifest)
+	rep.restart()
+	err := rep.m.Spill(1, func() ([]byte, error) { return nil, errReadFault }, &Effects{})
+	equal(t, "an unreadable dead letter fails the spill", errors.Is(err, errReadFault), true)
+	rep.state.set(rep.m.keyPayload(&Ref{Index: 1}, payloadDead, 1, "a", 1), []byte{1})
+	equal(t, "a damaged reference is reported", isCorrupt(spill(rep.m)), true)
+}
+
+func TestSpillCopiesEachPayloadOnce(t *testing.T) {
+	c := newCluster(t)
+	c.do(together(settings(nil, nil, nil), publishOf("a", packet("dead")), publishOf("b", packet("waits"))))
+	c.fail(1, "a")
+	c.fail(2, "a")
+	var planned []string
+	must(c.first().PlanSpill(c.index(), 99, func(index uint64, from, to int) { planned = append(planned, string(c.log[index-1][from:to])) }))
+	equal(t, "planned", planned, []string{"waits", "dead"})
+	reads, rep := 0, c.replicas[0]
+	rep.eff.Reset()
+	equal(t, "error", rep.m.Spill(1, func() ([]byte, error) { reads++; return c.log[0], nil }, &rep.eff), nil)
+	rep.state.write(&rep.eff)
+	equal(t, "reads of the entry, records", answer(reads, c.records(tableSpill, tableManifest)), answer(1, []int{2, 0}))
+}
+
+func TestPlanOfASpillIsLimited(t *testing.T) {
+	for name, x := range map[string]struct {
+		entries, repos int
+		packet         *PublishPacket
+		upTo           uint64
+		budget         int
+		want           uint64
+	}{
+		"by its end":         {9, 1, packet("x"), 5, 99, 5},
+		"by bytes":           {9, 1, packet("xy"), 9, 6, 3},
+		"by entries":         {130, 0, nil, 130, 99, 128},
+		"by ranges":          {3, 128, packet("x"), 3, 999, 2},
+		"by runs, if unused": {3, 512, expiringPacket(), 3, 999, 2},
+	} {
+		r := newReplica(t, Options{})
+		for i := range x.entries {
+			r.apply(uint64(i+1), entry(1, publishToMany(x.repos, x.packet)))
+		}
+		r.apply(uint64(x.entries+1), entry(1+second, expireOf(9999)))
+		equal(t, name, must(r.m.PlanSpill(x.upTo, x.budget, func(uint64, int, int) {})), x.want)
+	}
+}
+
+// The survey passes live runs up to an eighth of all, and eight more if most of the log is settled.
+func TestSurveyToleratesFewLiveRuns(t *testing.T) {
+	const live = 40
+	for settled, tolerated := range map[uint64]uint64{64: 18, 16: 2} {
+		c := newCluster(t)
+		for i := range settled + live {
+			p := packet("x")
+			if i < settled {
+				p = expiringPacket()
+			}
+			c.publishOne(fmt.Sprint(i), p)
+		}
+		c.now += second
+		c.do(expireOf(999))
+		m, state := c.first(), c.replicas[0].state
+		equal(t, "a shorter range", must(m.SpillableIndex(3, false)), 3)
+		for call := range uint64(4) {
+			equal(t, "reached", must(m.SpillableIndex(settled+live, false)), min(surveyMaxEntries*(call+1), settled+tolerated))
+		}
+		state.gets = 0
+		must(m.PlanSpill(settled, 99, func(uint64, int, int) {}))
+		for index := range settled {
+			equal(t, "error", m.Spill(index+1, nil, &Effects{}), nil)
+		}
+		equal(t, "reads for entries that are known to be settled", state.gets, 0)
+		c.spillAll(c.replicas[0])
+		equal(t, "spilled runs", c.records(tableSpill), []int{live})
+		equal(t, "after the spill", must(m.SpillableIndex(c.index(), false)), c.index())
 	}
 }

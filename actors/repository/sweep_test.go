@@ -126,3 +126,65 @@ func TestRemovalCoversResultsOfEveryBucket(t *testing.T) {
 	c.removeAll(2)
 	equal(t, "results by group", []int{c.keysOf(1)[tableResult], c.keysOf(2)[tableResult]}, []int{0, 9})
 }
+
+// A redrive in place restarts the retention by age. It does not protect from the limit in bytes.
+func TestSweepByBytesEndsPacketsRedrivenInPlace(t *testing.T) {
+	for _, toTailFirst := range []bool{false, true} {
+		c := newCluster(t)
+		c.do(settings(nil, nil))
+		c.publish("a", 1)
+		if toTailFirst {
+			c.fail(1, "a")
+			c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+		}
+		c.reorder(OrderBlock)
+		c.publish("a", 1)
+		c.fail(1, "a")
+		c.now += 6 * day
+		c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+		c.now += 2 * day
+		c.runMaintenance()
+		equal(t, "dead letters by age", c.first().DeadLetterTotal(), 0)
+		c.do(settings(func(c *Config) { c.Version, c.RetentionBytes = 2, 1 }))
+		c.do(sweepOf(9))
+		equal(t, "dead letters by bytes", c.first().DeadLetterTotal(), 2)
+	}
+}
+
+// The sweep must not end a leased redriven packet to reach the old packet behind it.
+func TestSweepWaitsForALeasedRedrivenPacket(t *testing.T) {
+	for _, level := range []uint64{LevelCorrected - 1, LevelCorrected} {
+		c := newCluster(t)
+		c.do(settings(func(c *Config) { c.FeatureLevel = level }, nil))
+		c.publish("a", 1)
+		c.fail(1, "a")
+		c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+		c.publish("a", 1)
+		x := c.mustGrant(1, "a", 1)
+		c.now += 8 * day
+		c.runMaintenance()
+		equal(t, "dead letters during the lease", c.first().DeadLetterTotal(), 0)
+		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Kind: SettleRelease})
+		c.now += second
+		c.runMaintenance()
+		equal(t, "dead letters after the lease", c.first().DeadLetterTotal(), 2)
+	}
+}
+
+// A sweep by bytes passes packets that must stay, and returns to them after a whole pass.
+func TestSweepByBytesReturnsToPassedPackets(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(func(c *Config) { c.RetentionBytes = 1 }, nil))
+	c.publishRun("leased", 2)
+	x := c.mustGrant(1, "leased", 2)
+	c.now += second
+	c.publishRun("free", 3)
+	for _, want := range [][]uint64{{2, 3}, {2, 2}, {2, 1}, {2, 0}, {2, 0}} {
+		c.do(sweepOf(1))
+		c.replicas[1].restart()
+		equal(t, "backlogs", c.backlogs("leased", "free"), want)
+	}
+	c.settle(Settle{Group: 1, Repo: []byte("leased"), Token: x.Token, Kind: SettleRelease})
+	c.do(sweepOf(1))
+	equal(t, "after the lease", answer(c.backlogs("leased"), c.first().stats.sweptMs), answer([]uint64{1}, int64(0)))
+}

@@ -1,6 +1,7 @@
 package repository
 
 import (
+	"fmt"
 	"reflect"
 	"testing"
 
@@ -82,4 +83,32 @@ func TestVariantIsStoredWithTheSettings(t *testing.T) {
 	if got.Decode(b) == nil {
 		t.Error("took settings that it does not know")
 	}
+}
+
+// A ready lane keeps its place when it first matches, so only an event can tell the leader.
+func TestFirstMatchIsAnnouncedOnce(t *testing.T) {
+	c := newCluster(t)
+	c.do(together(settings(nil, canary), backfillOf(1, 1)))
+	match, plain := tagged("tag", "canary"), LaneEvent{Group: 1, Repo: "a", Rank: RankNormal}
+	matched := plain
+	matched.Matched = true
+	for i, x := range []struct {
+		packet *PublishPacket
+		events []LaneEvent
+		want   bool
+	}{
+		{packet("not protobuf"), []LaneEvent{plain}, false},
+		{packet(string(match.Raw) + string(tagged("tag", "stable").Raw)), nil, false}, // the last occurrence counts
+		{packet(string(match.Raw) + "\xff"), nil, false},
+		{packet(string(tagged("tag", "stable").Raw) + string(match.Raw) + string(tagged("x", "y").Raw)), []LaneEvent{matched}, true},
+		{match, nil, true},
+	} {
+		events := append([]LaneEvent(nil), c.do(publishOf("a", x.packet)).Lanes...)
+		equal(t, fmt.Sprint("events of packet ", i), events, x.events)
+		c.replicas[1].restart()
+		equal(t, "matches", must(c.replicas[1].m.MatchesVariant(1, []byte("a"))), x.want)
+	}
+	equal(t, "another repository or group", must(c.first().MatchesVariant(1, []byte("b"))) || must(c.first().MatchesVariant(2, []byte("a"))), false)
+	matched.Repo = "b"
+	equal(t, "a new lane", c.do(publishOf("b", match)).Lanes, []LaneEvent{matched})
 }

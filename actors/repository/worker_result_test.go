@@ -205,3 +205,24 @@ func TestResultOfAPacketRedrivenAgainAndAgain(t *testing.T) {
 	c.compare()
 	checkState(t, c.replicas[0])
 }
+
+func TestResultRedirectsEnd(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publish("a", 1)
+	c.fail(1, "a")
+	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+	c.settleWith(&WorkerResult{Compressed: true, Data: []byte("ok")})
+	m := c.first()
+	equal(t, "by the first sequence", answer(m.ResultOf(1, []byte("a"), 1, 0)), answer(Result{true, c.now + hour, []byte("ok"), 2}, true, nil))
+	c.replicas[0].state.set(m.keyResult(0, 1, "a", 2), []byte{version1, resultRedirect, 1, 1})
+	equal(t, "in a cycle", answer(m.ResultOf(1, []byte("a"), 1, 0)), answer(Result{}, false, nil))
+}
+
+func TestEmptyResultIsNotStored(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publish("a", 1)
+	out := c.settle(Settle{Group: 1, Repo: []byte("a"), Token: c.mustGrant(1, "a", 1).Token, Through: 1, Results: []SettleResult{{Seq: 1}}})
+	equal(t, "outcome and records", answer(out, c.records(tableResult)), answer(SettleOutcome{Ended: true}, []int{0}))
+}

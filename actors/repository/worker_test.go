@@ -20,3 +20,7 @@ func TestExpiredLeaseNamesItsWorker(t *testing.T) {
 		c.compare()
 	}
 }
+
+func TestWorkerSize(t *testing.T) {
+	equal(t, "sizes", []int{(*Worker)(nil).Size(), (&Worker{"ci-4", "v2"}).Size()}, []int{0, 6})
+}

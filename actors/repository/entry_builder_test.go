@@ -1,0 +1,22 @@
+package repository
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/waystation/waystation/messages/envelope"
+)
+
+func TestEntryBuilderReusesAndHandsOverItsBuffer(t *testing.T) {
+	var e EntryBuilder
+	for _, size := range []int{0, envelope.Size - 1, 999} {
+		buf := bytes.Repeat([]byte{0xff}, size)
+		e.Reset(buf)
+		e.AddSweep(5)
+		want := append(make([]byte, envelope.Size), cmdSweep, version1, 1, 0, 0, 0, 5)
+		equal(t, "length", e.Len(), len(want))
+		got := e.Bytes()
+		equal(t, "entry, and what the builder keeps", answer(got, e.Len()), answer(want, 0))
+		equal(t, "reused", size > 0 && &got[0] == &buf[0], size == 999)
+	}
+}

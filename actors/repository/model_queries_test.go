@@ -1,0 +1,267 @@
+package repository
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"testing"
+)
+
+// Every field of every answer follows from the model, whether the replica caches much or little.
+func TestQueriesAgainstModel(t *testing.T) {
+	for seed := range uint64(8) {
+		m := newModel(t, seed)
+		for step := 0; step < 400 && !t.Failed(); step++ {
+			before := m.index()
+			if m.step(); m.index() == before || m.index()%3 != 0 {
+				continue
+			}
+			x := m.replicas[m.index()%2].m
+			r := m.repos[int(m.index()/6)%len(m.repos)]
+			m.checkTotals(x)
+			m.checkRepoAnswers(x, r)
+			m.checkProducerAnswers(x, r)
+			m.checkDeadAnswers(x, r)
+			for g := GroupID(1); g <= modelGroups; g++ {
+				if r.lanes[g] != nil {
+					m.checkLaneAnswers(x, r, g)
+					m.checkPacketAnswers(x, r, g)
+				}
+			}
+			checkCacheCosts(t, x)
+			if t.Failed() {
+				t.Fatalf("seed %d, entry %d, repository %q", seed, m.index(), r.name)
+			}
+		}
+	}
+}
+
+func (m *referenceModel) checkTotals(x *Machine) {
+	var packets, size, dead uint64
+	var leases, got []Lease
+	for g := GroupID(1); g <= modelGroups; g++ {
+		for _, r := range m.repos {
+			if l := r.lanes[g]; l != nil {
+				if dead += uint64(len(l.dead)); l.lease != 0 {
+					leases = append(leases, Lease{g, r.name, l.lease, 30 * second, fmt.Sprint("w", g)})
+				}
+			}
+		}
+	}
+	for _, r := range m.repos {
+		info := r.info()
+		packets, size = packets+info.Backlog, size+info.BacklogBytes
+	}
+	gotPackets, gotSize := x.Retained()
+	equal(m.t, "packets, bytes, dead letters", []uint64{gotPackets, gotSize, x.DeadLetterTotal()}, []uint64{packets, size, dead})
+	equal(m.t, "error", x.Leases(func(l Lease) bool { got = append(got, l); return len(got) < 3 }), nil)
+	equal(m.t, "first leases", got, leases[:min(len(leases), 3)])
+}
+
+func (r *modelRepo) info() RepoInfo {
+	info := RepoInfo{Head: Seq(len(r.packets))}
+	for _, p := range r.packets {
+		if !p.gone && p.only == 0 {
+			info.Backlog++
+			info.BacklogBytes += uint64(len(p.content))
+			info.Counts[p.rank]++
+		}
+	}
+	return info
+}
+
+func (m *referenceModel) checkRepoAnswers(x *Machine, r *modelRepo) {
+	name := []byte(r.name)
+	equal(m.t, "repository", answer(x.Repo(name)), answer(r.info(), len(r.packets) > 0, nil))
+
+	from, limit := Seq(m.index()%uint64(len(r.packets)+1)), 1+int(m.index()%7)
+	want, got := []Seq{999}, []Seq(nil)
+	for _, p := range r.packets {
+		if !p.gone && p.only == 0 && p.seq >= from && len(want) <= limit {
+			want = append(want, p.seq)
+		}
+	}
+	for _, p := range must(x.Packets(name, from, limit, []RetainedPacket{{Seq: 999}})) {
+		got = append(got, p.Seq)
+	}
+	equal(m.t, "page of packets", got, want)
+
+	for id, known := range r.ids {
+		for _, now := range []int64{known.until - 1, known.until} {
+			want := answer(Seq(0), uint32(0), false, nil)
+			if known.until > max(now, m.now) {
+				want = answer(known.seq, r.packets[known.seq-1].crc, true, nil)
+			}
+			equal(m.t, id, answer(x.FindID(name, []byte(id), now)), want)
+		}
+	}
+}
+
+func (m *referenceModel) checkProducerAnswers(x *Machine, r *modelRepo) {
+	for _, id := range []string{"p0", "p1"} {
+		name, p, fenced := []byte(r.name), r.producers[id], m.fences[id].epoch
+		position := answer(x.Position(name, []byte(id)))
+		receipt := func(epoch, n uint64, seq Seq, code Code) {
+			equal(m.t, fmt.Sprint("receipt of ", id, epoch, n), answer(x.Receipt(name, []byte(id), epoch, n)), answer(seq, code, nil))
+		}
+		switch {
+		case p == nil || p.seen+modelIdle <= m.now:
+			equal(m.t, "unknown producer", position, answer(fenced, uint64(0), false, nil))
+			receipt(fenced+1, 2, 0, OK)
+		case fenced > p.epoch:
+			equal(m.t, "fenced producer", position, answer(fenced, uint64(0), true, nil))
+			receipt(p.epoch, 1, 0, Fenced)
+		default:
+			last := uint64(len(p.accepted))
+			equal(m.t, "producer", position, answer(p.epoch, last, true, nil))
+			receipt(p.epoch, 1, p.accepted[0], Duplicate)
+			receipt(p.epoch, last, p.accepted[last-1], Duplicate)
+			receipt(p.epoch, last+1, 0, OK)
+			receipt(p.epoch, last+2, 0, OK)
+			receipt(p.epoch-1, 1, 0, Fenced)
+		}
+	}
+}
+
+// latestCopy follows a packet through its redrives in a group.
+func (r *modelRepo) latestCopy(p *modelPacket, g GroupID) *modelPacket {
+	for _, next := range r.packets[p.seq:] {
+		if next.of == p.seq && next.only == g {
+			p = next
+		}
+	}
+	return p
+}
+
+// recent returns the packets that are checked one by one.
+func (r *modelRepo) recent() []*modelPacket { return r.packets[max(len(r.packets)-30, 0):] }
+
+func (m *referenceModel) checkDeadAnswers(x *Machine, r *modelRepo) {
+	for _, p := range r.recent() {
+		want := answer("", Seq(0), nil)
+		for g := GroupID(modelGroups); g > 0; g-- { // the lowest id wins
+			if l, last := r.lanes[g], r.latestCopy(p, g); l != nil && l.dead[last.seq].reason != 0 {
+				want = answer(fmt.Sprint("g", g), last.seq, nil)
+			}
+		}
+		equal(m.t, fmt.Sprint("dead letter of ", p.seq), answer(x.FindDeadLetter([]byte(r.name), p.seq)), want)
+	}
+	for g, l := range r.lanes {
+		var got []Seq
+		for cursor, more := []byte(nil), true; more; more = cursor != nil {
+			page, next, err := x.DeadLetters(g, []byte(r.name), cursor, 4)
+			equal(m.t, "error", err, nil)
+			for _, d := range page {
+				got = append(got, d.Seq)
+				equal(m.t, "accepted", d.AcceptedMs, r.packets[d.Seq-1].acceptAt)
+			}
+			if cursor = next; next != nil {
+				equal(m.t, "size and cursor of a full page", answer(len(page), next), answer(4, page[len(page)-1].Cursor()))
+			}
+		}
+		equal(m.t, "dead letters by pages", got, slices.Sorted(maps.Keys(l.dead)))
+	}
+}
+
+func (m *referenceModel) checkPacketAnswers(x *Machine, r *modelRepo, g GroupID) {
+	name, l := []byte(r.name), r.lanes[g]
+	for _, seq := range []Seq{0, Seq(len(r.packets) + 1)} {
+		equal(m.t, "never assigned", must(x.PacketStatus(g, name, seq)), PacketStatus{})
+	}
+	for _, p := range r.recent() {
+		if p.only != 0 && p.only != g {
+			continue
+		}
+		got, last := must(x.PacketStatus(g, name, p.seq)), r.latestCopy(p, g)
+		want := PacketStatus{State: StateDone, Seq: p.seq}
+		switch {
+		case l.dead[last.seq].reason != 0:
+			want = PacketStatus{State: StateDead, Seq: last.seq}
+			want.Dead, _, _ = x.DeadLetter(g, name, last.seq)
+		case !last.gone && l.settled[last.seq] == "":
+			want = PacketStatus{State: StateWaiting, Seq: last.seq, Rank: p.rank}
+			if last.only != 0 {
+				want.Ref, want.AcceptedMs = got.Ref, last.acceptAt
+				equal(m.t, "payload", m.payload(m.replicas[0], got.Ref), p.content)
+			}
+		}
+		equal(m.t, fmt.Sprint("status of ", p.seq), got, want)
+	}
+}
+
+// nextOf returns the packet that is leased, blocks the lane, backs off, or is delivered first.
+func (m *referenceModel) nextOf(r *modelRepo, l *modelLane) (next *modelPacket) {
+	switch {
+	case l.lease != 0:
+		return l.held[0]
+	case l.blocked != 0:
+		return r.packets[l.blocked-1]
+	}
+	for rank := range Rank(Ranks) {
+		switch list := r.next(l, rank); {
+		case len(list) == 0:
+		case l.hold() > m.now && l.heads[rank].notBefore == l.hold():
+			return list[0]
+		case next == nil || max(list[0].readyAt, m.now) < next.readyAt:
+			next = list[0]
+		}
+	}
+	return next
+}
+
+func (m *referenceModel) checkLaneAnswers(x *Machine, r *modelRepo, g GroupID) {
+	l, got := r.lanes[g], must(counted(x, g, []byte(r.name)))
+	want := LaneInfo{Cursors: got.Cursors, Blocked: l.blocked, Parking: l.parkTo != 0}
+	readyMs, ranks := int64(math.MaxInt64), 0
+	for rank := range Rank(Ranks) {
+		if list := r.next(l, rank); len(list) > 0 {
+			readyMs, ranks = min(readyMs, max(list[0].readyAt, l.hold())), ranks+1
+			equal(m.t, "the cursor is below the head", got.Cursors[rank] < list[0].seq, true)
+		}
+		if h := l.heads[rank]; h.attempts > 0 || h.failures > 0 {
+			want.Heads[rank] = HeadInfo{h.seq, h.attempts, got.Heads[rank].LastError}
+			equal(m.t, "has an error", got.Heads[rank].LastError != "", h.failures > 0)
+		}
+	}
+	want.MixedPriorities = ranks > 1
+	if want.Waiting = ranks > 0 && l.blocked == 0 && l.parkTo == 0; want.Waiting && readyMs > m.now {
+		want.ReadyMs = readyMs
+	}
+	if l.lease != 0 {
+		want.Token, want.Rank, want.Last, want.LeaseMs, want.Session = l.lease, l.rank, l.last, 30*second, fmt.Sprint("w", g)
+	}
+	var next NextPacket
+	if p := m.nextOf(r, l); p != nil {
+		next = NextPacket{Seq: p.seq, AcceptedMs: p.acceptAt, ReadyIndexMs: got.Next.ReadyIndexMs}
+		if p.readyAt > p.acceptAt {
+			next.DeliverMs = p.readyAt
+		}
+		if h := l.heads[p.rank]; h.seq == p.seq {
+			next.Attempts, next.RetryMs, next.Failure = h.attempts, h.notBefore, got.Next.Failure
+			next.Failure.Worker, next.Failure.Error = h.worker, got.Heads[p.rank].LastError
+		}
+		if h := want.Heads[p.rank]; want.Waiting {
+			want.HeadSeq, want.Attempts, want.LastError = h.Seq, h.Attempts, h.LastError
+		}
+	}
+	equal(m.t, "lane", got.LaneInfo, want)
+	equal(m.t, "next packet", got.Next, next)
+
+	first, parked := l.blocked, uint64(0)
+	for seq, d := range l.dead {
+		if l.blocked == 0 && (first == 0 || seq < first) {
+			first = seq
+		}
+		if d.reason == ReasonParked {
+			parked++
+		}
+	}
+	equal(m.t, "dead letter, parked", answer(got.DeadLetter.Seq, got.Count.Parked), answer(first, parked))
+
+	var open GrantResult
+	must(x.OpenGrant(g, []byte(r.name), &open))
+	if h := l.heads[l.rank]; l.lease != 0 && h.failures <= maxFailuresKept {
+		equal(m.t, "suspect", open.Suspect, h.seq == l.held[0].seq && h.silent)
+	}
+}

@@ -1,0 +1,24 @@
+package repository
+
+import "testing"
+
+func TestLaneChangesNameCursorsAndDeadLetters(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.do(publishOf("a", prioritized(RankHigh), withID("id"), prioritized(RankLow)))
+	lane, dead := string(c.first().LaneKey(1, []byte("a"))), string(c.first().DeadKey(1, []byte("a"), 1))
+	changes := func(what string, want ...[]any) {
+		t.Helper()
+		var got [][]any
+		c.replicas[0].eff.EachLaneChange(func(key []byte, cursors [Ranks]Seq, dead bool) { got = append(got, answer(string(key), cursors, dead)) })
+		equal(t, what, got, want)
+	}
+	c.fail(1, "a")
+	changes("rejected", answer(dead, [Ranks]Seq{}, true), answer(lane, [Ranks]Seq{1, 1, 2}, false))
+	c.got(1, "a")
+	c.now += day
+	c.do(housekeepOf(9))
+	changes("other tables")
+	c.endDead(DeadDiscard, DeadFilter{Group: 1}, 9)
+	changes("discarded", answer(dead, [Ranks]Seq{}, true))
+}
