@@ -37,11 +37,11 @@ func (m *Machine) PacketStatus(id GroupID, repo []byte, seq Seq) (x PacketStatus
 	if g == nil || seq == 0 {
 		return x, nil
 	}
+	defer m.repos.trim()
 	r, err := m.loadRepo(repo)
 	if err != nil || seq > r.lastSeq {
 		return x, err
 	}
-	defer m.repos.trim()
 	dead, ok, err := m.findDeadByAnySeq(g, repo, seq)
 	if err != nil || ok {
 		return PacketStatus{State: StateDead, Seq: dead.Seq, Dead: dead}, err

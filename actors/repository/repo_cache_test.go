@@ -180,7 +180,7 @@ func TestQueriesKeepTheCacheWithinItsLimit(t *testing.T) {
 	c.do(settings(nil, nil))
 	c.publishRun("a", 2)
 	c.publishRun("b", 2)
-	for _, repo := range []string{"a"} {
+	for _, repo := range []string{"a", "never published"} {
 		for name, query := range everyQuery([]byte(repo), 1, 1) {
 			m := must(New(3, c.replicas[0].state, Options{CachedRepositories: 1}))
 			must(m.Lane(1, []byte("b")))
