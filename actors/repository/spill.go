@@ -85,6 +85,7 @@ func (s *spiller) spillRuns() error {
 		repo, rank, first := d.bytes(), Rank(d.byte()), Seq(d.uvarint())
 		last := first + Seq(d.uvarint())
 		if d.err != nil || rank >= Ranks {
+			d.fail()
 			break
 		}
 		s.runs++

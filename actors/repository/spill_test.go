@@ -269,7 +269,7 @@ func TestSpillStopsAtFaultsAndDamage(t *testing.T) {
 	equal(t, "an unreadable entry fails the view", errors.Is(view.Scan(nil, []byte{0, 4}, func(_, _ []byte) bool { return true }), errReadFault), true)
 
 	manifest := cloneKey(rep.m.keyManifest(1))
-	for _, value := range []string{"\x01a\x01"} {
+	for _, value := range []string{"\x01a\x01", "\x01a\x03\x01\x00"} { // short, and of no priority
 		rep.state.set(manifest, []byte(value))
 		rep.restart()
 		_, err := rep.m.SpillableIndex(1, true)
