@@ -10,7 +10,11 @@ import (
 
 // Every field of every answer follows from the model, whether the replica caches much or little.
 func TestQueriesAgainstModel(t *testing.T) {
-	for seed := range uint64(8) {
+	seeds := uint64(8)
+	if testing.Short() {
+		seeds = 2
+	}
+	for seed := range seeds {
 		m := newModel(t, seed)
 		for step := 0; step < 400 && !t.Failed(); step++ {
 			before := m.index()
