@@ -4,8 +4,10 @@ import (
 	"bufio"
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -177,4 +179,70 @@ func known(m *pb.Message) bool {
 		}
 	}
 	return true
+}
+
+// These frames have the right checksum, so only their structure can reveal the fault.
+func TestMalformedFramesAreRefused(t *testing.T) {
+	messages := func(body string) []byte { return appendFrame(nil, frameMessages, []byte(body)...) }
+	const one, two, group = "\x00\x00\x00\x01", "\x00\x00\x00\x02", "\x00\x00\x00\x07"
+	for want, frame := range map[string][]byte{
+		"3 bytes of messages":     messages("\x00\x00\x00"),
+		"1 messages in 7 bytes":   messages(one + group + "\x00\x00\x00"),
+		"6 bytes for a message":   messages(two + group + two + "\x08\x01" + group + "\x00\x00"),
+		"message of 2 bytes":      messages(one + group + two + "\x08"),
+		"1 bytes are left over":   messages(one + group + two + "\x08\x01\x00"),
+		"invalid wire-format":     messages(one + group + one + "\x08"),
+		"the limit is 1048576":    appendFrame(nil, frameMessages, make([]byte, 1<<20+1)...),
+		"header 0000000001010000": {0, 0, 0, 0, 1, 1, 0, 0, 0, 0, 0, 0},
+		"header 0000000001000100": {0, 0, 0, 0, 1, 0, 1, 0, 0, 0, 0, 0},
+		"header 0000000001000001": {0, 0, 0, 0, 1, 0, 0, 1, 0, 0, 0, 0},
+	} {
+		if _, err := decode(frame); !errors.Is(err, errFrame) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+	_, err := decode(messages(one + group + two + "\x3a\x00"))
+	equal(t, "an empty entry", "<nil>", err)
+	_, err = decode(messages(one + group + "\x00\x00\x00\x03\x3a\x01\x08"))
+	equal(t, "half an entry", "true", errors.Is(err, errFrame))
+}
+
+func TestUnknownFieldsOfALaterBuildAreKept(t *testing.T) {
+	const unknown = "\xf8\x07\x01"
+	for _, b := range []string{"\x3a\x05\x18\x09" + unknown, "\x3a\x02\x18\x09\x62\x01c" + unknown, "\x3a\x07\x18\x09\x7d\x00\x00\x00\x00"} {
+		var got messageAlloc
+		var want pb.Message
+		if err := errors.Join(decodeMessage(&got, []byte(b), false), proto.Unmarshal([]byte(b), &want)); err != nil || !proto.Equal(&got.m, &want) {
+			t.Errorf("%x: %v, %v", b, &got.m, err)
+		}
+	}
+}
+
+func TestLargePayloadsAreNotCopied(t *testing.T) {
+	var e frameEncoder
+	for _, size := range []int{zeroCopyBytes, zeroCopyBytes - 1} {
+		m := appendMessage(1, 2, 1, size)
+		m.Entries = append(m.Entries, nil)
+		e.begin()
+		err := e.add(7, m, sizeMessage(m))
+		pieces := e.end()
+		shared := slices.ContainsFunc(pieces, func(p []byte) bool { return &p[0] == &m.Entries[0].Data[0] })
+		want, _ := proto.Marshal(m)
+		b := bytes.Join(pieces, nil)[headerSize+12:]
+		equal(t, "sent in place, as protobuf", fmt.Sprint(size == zeroCopyBytes, " true true <nil>"), shared, bytes.Equal(b, want), sizeMessage(m) == len(want), err)
+
+		var c messageAlloc
+		err = decodeMessage(&c, b, true)
+		clear(b)
+		data := c.m.Entries[0].Data
+		equal(t, "received in place, spare capacity", "0 0 <nil>", data[1], cap(data)-len(data), err)
+	}
+}
+
+func TestContextOfAHeartbeatOutlivesTheBuffer(t *testing.T) {
+	var c messageAlloc
+	b := []byte("\x62\x02id\x68\x01")
+	err := decodeMessage(&c, b, false)
+	clear(b)
+	equal(t, "context, capacity, entries", "id 2 true <nil>", string(c.m.Context), cap(c.m.Context), c.m.Entries == nil, err)
 }

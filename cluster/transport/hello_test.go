@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -148,4 +149,54 @@ func FuzzBlock(f *testing.F) {
 	}
 	f.Add(b.Bytes())
 	f.Fuzz(func(_ *testing.T, b []byte) { _, _ = readBlock(bytes.NewReader(b)) })
+}
+
+func TestHelloFieldsAtTheirLimits(t *testing.T) {
+	h := testHello()
+	good := h.append(nil)
+	for name, c := range map[string]struct {
+		field []byte
+		valid bool
+	}{
+		"the longest name": {appendBytes(nil, helloName, make([]byte, maxName)), true},
+		"the highest kind": {appendNumber(nil, helloKind, 255), true},
+		"no version":       {appendNumber(nil, helloVersion, 0), false},
+		"a long cluster":   {appendBytes(nil, helloCluster, make([]byte, 17)), false},
+		"a short node":     {appendBytes(nil, helloNode, []byte{1}), false},
+		"a short dialled":  {appendBytes(nil, helloDialled, []byte{1}), false},
+		"half a tag":       {[]byte{0x80}, false},
+		"half a number":    {[]byte{helloBoot << 3, 0x80}, false},
+		"a fixed number":   {[]byte{15<<3 | 5, 0, 0, 0, 0}, false},
+	} {
+		b := slices.Concat(good, c.field)
+		_, err := parseHello(b)
+		_, _, inReply := parseHelloReply(appendBytes(nil, replyHello, b))
+		equal(t, name, fmt.Sprint(!c.valid, !c.valid), errors.Is(err, errHello), errors.Is(inReply, errHello))
+	}
+	body, err := readBlock(bytes.NewReader(block(nil, make([]byte, maxHello))))
+	equal(t, "the largest block", "65536 <nil>", len(body), err)
+	_, err = readBlock(bytes.NewReader(block(nil, good)[:8]))
+	equal(t, "a block without its body", "unexpected EOF", err)
+}
+
+func TestTextOfARefusalIsLimitedAtBothEnds(t *testing.T) {
+	long := strings.Repeat("x", maxHello)
+	sent := appendHelloReply(nil, &Refusal{Code: refusedBusy, Text: long}, testHello())
+	_, r, err := parseHelloReply(appendBytes(bytes.Clone(sent), replyText, []byte(long)))
+	equal(t, "fits, received", "true 4096 <nil>", len(sent) < 2*maxText, len(r.Text), err)
+}
+
+func TestHelloIsCheckedAgainstThisNode(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		old, restarted := n.helloFrom(2), n.helloFrom(1)
+		old.Version, old.Oldest = OldestVersion-1, OldestVersion-1
+		restarted.Boot++
+		equal(t, "an older build", "true", errors.Is(n.checkHello(old), ErrIncompatible))
+		equal(t, "this node with another boot counter", "true", errors.Is(n.checkHello(restarted), ErrCopied))
+		n.cfg.Admit = func(Hello) error { return errInjected }
+		n.incarnations.record(Hello{Node: nodeID(2), Boot: 5})
+		equal(t, "a rolled-back peer", "true", errors.Is(n.checkHello(n.helloFrom(2)), ErrCopied))
+		n.cluster.Store(&meta.ClusterID{})
+		equal(t, "before this node has joined", "not in a cluster yet: node "+nodeID(1).String(), n.checkHello(n.helloFrom(3)))
+	})
 }

@@ -1,7 +1,9 @@
 package transport
 
 import (
+	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -200,4 +202,54 @@ func TestValidate(t *testing.T) {
 			t.Errorf("nothing about %s", what)
 		}
 	}
+}
+
+func TestOnlyRoutineHeartbeatsWaitForAFlush(t *testing.T) {
+	for _, c := range []struct {
+		typ     pb.MessageType
+		context string
+		waits   bool
+	}{{pb.MsgHeartbeat, "", true}, {pb.MsgHeartbeatResp, "", true}, {pb.MsgHeartbeat, "read", false}, {pb.MsgVote, "", false}, {pb.MsgApp, "", false}} {
+		o := smallOutbox()
+		woken := func() bool {
+			select {
+			case <-o.wakeup:
+				return true
+			default:
+				return false
+			}
+		}
+		flushed := func() bool { o.flush(); return woken() }
+		o.push(itemOf(&pb.Message{Type: &c.typ, Context: []byte(c.context)}, 1))
+		equal(t, fmt.Sprint(c, " wakes at once, at a flush, at another"), fmt.Sprint(!c.waits, c.waits, false), woken(), flushed(), flushed())
+		o.push(itemOf(heartbeat(1, 2), 1))
+		o.take(nil, 100)
+		equal(t, "a flush after the heartbeat was taken", "false", flushed())
+	}
+}
+
+func TestQueueKeepsNoMessageThatHasLeft(t *testing.T) {
+	f := messageQueue{maxLen: 10, maxBytes: 10}
+	for _, push := range []bool{true, true, true, true, false, false, false, true, false, false} {
+		if push {
+			f.push(itemOf(heartbeat(1, 2), 1))
+		} else {
+			f.pop()
+		}
+		held := slices.DeleteFunc(slices.Clone(f.items[:cap(f.items)]), func(it queuedMessage) bool { return it.m == nil })
+		equal(t, "messages held", fmt.Sprint(f.len()), len(held))
+	}
+	f.push(itemOf(heartbeat(1, 2), 1))
+	f.push(itemOf(heartbeat(1, 2), 1))
+	f.pop()
+	equal(t, "drained, left", "1 0 0", len(f.drain()), f.len(), f.bytes)
+}
+
+func TestWaitForTheRateEndsWithItsContext(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		p := rateLimiter{rate: 1}
+		time.AfterFunc(time.Second, n.cancel)
+		equal(t, "results, time", "<nil> context canceled 1s", p.wait(n.ctx, 100), p.wait(n.ctx, 1), n.now())
+		equal(t, "without a limit", "context canceled", new(rateLimiter).wait(n.ctx, 1))
+	})
 }

@@ -219,3 +219,39 @@ func TestGRPCListener(t *testing.T) {
 	}
 	closed(t, late)
 }
+
+func TestTLSNamesTheHostAndTheProtocol(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		ca := newAuthority(t)
+		own := ca.config("1")
+		n.cfg.TLS = own
+		handshake := func(address string) (tls.ConnectionState, error) {
+			here, there := net.Pipe()
+			defer here.Close()
+			accepted := make(chan net.Conn)
+			go func() {
+				conn, _, _ := n.detectProtocol(there)
+				accepted <- conn
+			}()
+			_ = here.SetDeadline(time.Now().Add(time.Second)) // both ends may be writing after a failure
+			conn, err := n.clientTLS(t.Context(), here, address)
+			if err == nil {
+				_, err = conn.Write(magic[:])
+			}
+			here.Close()
+			return (&replayConn{Conn: <-accepted}).ConnectionState(), err
+		}
+		state, err := handshake("127.0.0.1:7")
+		equal(t, "protocol", "waystation <nil>", state.NegotiatedProtocol, err)
+		equal(t, "the caller's configuration is unchanged", "[] true", own.NextProtos, own.ServerName == "")
+		for address, want := range map[string]string{"127.0.0.2:7": "tls handshake: ", "no port": "server name: "} {
+			state, err = handshake(address)
+			equal(t, address, "true false", strings.HasPrefix(fmt.Sprint(err), want), state.HandshakeComplete)
+		}
+		own.ServerName = "127.0.0.1"
+		_, err = handshake("127.0.0.2:7")
+		equal(t, "with a server name", "<nil>", err)
+		_, _, err = n.detectProtocol(connWith(magic[:]))
+		equal(t, "a peer without TLS", "true", strings.HasPrefix(fmt.Sprint(err), "tls handshake: "))
+	})
+}

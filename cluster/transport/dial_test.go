@@ -1,0 +1,79 @@
+package transport
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"testing"
+)
+
+func TestFailedHandshakeClosesTheConnection(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		for _, c := range []struct {
+			reply   []byte
+			want    error
+			refused string
+		}{
+			{[]byte{0xff}, errHello, "0"},
+			{appendHelloReply(nil, &Refusal{Code: refusedRemoved}, n.helloFrom(2)), ErrRemoved, "1"},
+			{appendHelloReply(nil, nil, n.helloFrom(3)), ErrWrongNode, "2"},
+			{appendHelloReply(nil, nil, n.helloFrom(1)), ErrDialledSelf, "3"},
+		} {
+			conn := connWith(block(nil, c.reply))
+			_, err := n.dialOver(conn, ConnRaft)
+			_, isRefusal := errors.AsType[*Refusal](err)
+			equal(t, c.want.Error(), fmt.Sprint("true true ", c.refused != "0", " ", c.refused), errors.Is(err, c.want), conn.closed.Load(), isRefusal, n.metric("refused_total"))
+		}
+		n.stop()
+		conn := connWith()
+		_, err := n.dialOver(conn, ConnRaft)
+		equal(t, "after Stop", "true true []", errors.Is(err, ErrStopped), conn.closed.Load(), conn.calls)
+	})
+}
+
+func TestDiallerShowsThePeersHello(t *testing.T) {
+	var shown []any
+	show := func(h Hello) { shown = append(shown, h.Node[15], h.Kind, h.Remote, h.TLS) }
+	withIdleNode(t, func(c *Config) { c.OnHello = show }, func(t *testing.T, n *idleNode) {
+		conn := connWith(block(nil, appendHelloReply(nil, nil, n.helloFrom(2))))
+		_, err := n.dialOver(conn, ConnSnapshot)
+		equal(t, "shown", "[2 snapshot there <nil>] <nil> false", shown, err, conn.closed.Load())
+		own := n.ownHello(ConnSnapshot, nodeID(2), true)
+		equal(t, "sent", "true", bytes.Equal(conn.out.Bytes(), block(magic[:], own.append(nil))))
+		equal(t, "turns on a raft connection", "false", n.ownHello(ConnRaft, nodeID(2), true).SnapshotTurns)
+	})
+}
+
+func TestDialEndsAtItsTimeout(t *testing.T) {
+	hang := func(ctx context.Context, _, _ string) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }
+	withIdleNode(t, func(c *Config) { c.Dial = hang }, func(t *testing.T, n *idleNode) {
+		_, address, err := n.dial(t.Context(), nodeID(2), ConnRaft)
+		equal(t, "address, timeout, time", "there true 1s", address, errors.Is(err, context.DeadlineExceeded), n.now())
+	})
+}
+
+func TestHelloOfAPeerThatRestartsDuringAdmitIsRefused(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		n.cfg.OnHello = func(Hello) { t.Error("the hello was shown") }
+		n.cfg.Admit = func(h Hello) error {
+			h.Boot++
+			n.incarnations.record(h)
+			return nil
+		}
+		_, inbound := n.admit(n.helloFrom(2), connWith())
+		outbound := n.acceptHelloReply(n.helloFrom(3), nodeID(3))
+		equal(t, "refused as a copy", "true true", errors.Is(inbound, ErrCopied), errors.Is(outbound, ErrCopied))
+	})
+}
+
+func TestTLSConnectionIsClosedWithoutAWrite(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		raw := connWith()
+		n.track(raw)
+		n.closeConn(tls.Client(raw, &tls.Config{MinVersion: tls.VersionTLS13}))
+		equal(t, "closed, tracked", "true 0", raw.closed.Load(), len(n.conns))
+	})
+}

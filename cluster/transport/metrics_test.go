@@ -1,0 +1,66 @@
+package transport
+
+import (
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/storage"
+)
+
+// dropsByReason returns the counts of dropped messages that are not 0.
+func (n *testNode) dropsByReason() map[string]float64 {
+	families, _ := n.registry.Gather()
+	drops := map[string]float64{}
+	for _, f := range families {
+		for _, m := range f.GetMetric() {
+			if len(m.GetLabel()) > 0 && m.GetCounter().GetValue() > 0 {
+				drops[m.GetLabel()[0].GetValue()] = m.GetCounter().GetValue()
+			}
+		}
+	}
+	return drops
+}
+
+func TestDropsAreCountedByReason(t *testing.T) {
+	withIdleNode(t, func(c *Config) { c.QueuedMessages, c.MessageBytes = 3, 50 }, func(t *testing.T, n *idleNode) {
+		var reported []any
+		n.cfg.Unreachable = func(g storage.RaftGroupID, r storage.ReplicaID) { reported = append(reported, g, r) }
+		n.Send(7, []*pb.Message{appendMessage(1, 500, 1, 1), heartbeat(1, 500)})
+		n.Send(8, []*pb.Message{appendMessage(1, 2, 1, 50)})
+		n.Send(9, slices.Repeat([]*pb.Message{appendMessage(1, 2, 1, 1)}, 7))
+		n.Send(9, []*pb.Message{heartbeat(1, 3)})
+		equal(t, "queued", "73", n.metric("queued_bytes"))
+		equal(t, "reported", "[7 500 8 2 9 2 9 2 9 2 9 2]", reported)
+		equal(t, "log", `WARN msg="raft message too large to be sent" group=8 type=MsgApp bytes=70`, n.logged())
+		n.cfg.Unreachable = nil
+		n.peer(nodeID(2)).markFailed(io.EOF)
+		equal(t, "dropped", "map[full:4 large:1 unknown:2 unreachable:3] 8", n.dropsByReason(), n.status(2).Dropped)
+	})
+}
+
+func TestMetricsAreExportedFromNewUntilStop(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		series := func() (count int) {
+			families, _ := n.registry.Gather()
+			for _, f := range families {
+				count += len(f.GetMetric())
+			}
+			return count
+		}
+		equal(t, "one for each field, and six reasons for drops", fmt.Sprint(reflect.TypeFor[metrics]().NumField()+5), series())
+		n.stop()
+		equal(t, "after Stop", "0", series())
+
+		n.registry.MustRegister(n.metrics.queued)
+		tr, err := New(n.cfg)
+		equal(t, "with a name that is taken", "true true true", tr == nil, err != nil, series() <= 1)
+		_, err = New(Config{})
+		equal(t, "with an invalid configuration", "true", strings.Contains(fmt.Sprint(err), "node id is missing"))
+	})
+}

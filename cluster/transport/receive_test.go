@@ -1,0 +1,50 @@
+package transport
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/storage"
+)
+
+func TestLargestFrameAndMessageAreReceived(t *testing.T) {
+	withIdleNode(t, func(c *Config) { c.FrameBytes, c.MessageBytes = 10*(maxMessages-1), 10 }, func(t *testing.T, n *idleNode) {
+		conn := connWith(encode(t, slices.Repeat([]*pb.Message{heartbeat(2, 1)}, maxMessages)), encode(t, []*pb.Message{message(pb.MsgHeartbeat, 2, 1, 200)}))
+		n.serveRaft(conn, n.helloFrom(2))
+		equal(t, "received, too large", "8192 true", len(n.got), strings.Contains(n.logged(), "message of 11 bytes"))
+	})
+}
+
+func TestPingIsAnsweredAndRecorded(t *testing.T) {
+	withIdleNode(t, func(c *Config) { c.Wall, c.Headroom = func() int64 { return 8 }, func() int64 { return 9 } }, func(t *testing.T, n *idleNode) {
+		n.Connect(nodeID(2))
+		time.Sleep(time.Second)
+		ping := appendPing(nil, framePing, pingBody{1, 2, 3})
+		conn := connWith(ping, damage(bytes.Clone(ping)))
+		n.serveRaft(conn, n.helloFrom(2))
+		equal(t, "one pong, damaged frames", "true 1", bytes.Equal(conn.out.Bytes(), appendPing(nil, framePong, pingBody{1, 8, 9})), n.metric("damaged_frames_total"))
+		time.Sleep(staleAfterTimeouts * n.cfg.Timeout)
+		headroom, ok := n.Headroom(nodeID(2))
+		equal(t, "headroom", "3 true", headroom, ok)
+		time.Sleep(1)
+		_, ok = n.Headroom(nodeID(2))
+		equal(t, "known any longer", "false", ok)
+		equal(t, "a long ping is refused unread", "bad frame: ping of 25 bytes", n.answerPing(conn, nodeID(2), nil, frameHeader{size: pingBodySize + 1}, 0))
+	})
+}
+
+func TestBatchEnclosesItsMessages(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		var calls []any
+		n.cfg.BeginBatch = func() func() { calls = append(calls, "begin"); return func() { calls = append(calls, "end") } }
+		n.cfg.Receive = func(g storage.RaftGroupID, ms []*pb.Message) { calls = append(calls, g, len(ms)) }
+		own, foreign := heartbeat(2, 1), heartbeat(3, 1)
+		n.deliver(nodeID(2), []groupMessages{{7, []*pb.Message{own, foreign, own}}, {8, []*pb.Message{foreign}}, {9, []*pb.Message{own}}})
+		equal(t, "calls, received", "[begin 7 2 9 1 end] 3", calls, n.metric("messages_received_total"))
+	})
+}
