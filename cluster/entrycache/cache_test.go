@@ -100,3 +100,18 @@ func TestCacheLimitShrinks(t *testing.T) {
 		t.Errorf("%d bytes, want both", c.Bytes())
 	}
 }
+
+func TestCacheKnowsTheTermsOfItsEntriesOnly(t *testing.T) {
+	c := New(2)
+	c.Put([]*pb.Entry{entry(6, 1, "a"), entry(7, 2, "b"), entry(8, 3, "c")})
+	c.Put(nil)
+	for index, want := range map[uint64]uint64{6: 0, 7: 2, 8: 3, 9: 0} {
+		if term, ok := c.Term(index); term != want || ok != (want != 0) {
+			t.Errorf("entry %d: term %d, %v", index, term, ok)
+		}
+	}
+	c.Slice(7, 9, 1<<20)[0] = nil
+	if data, _ := c.Data(7); string(data) != "b" {
+		t.Errorf("a change of the caller's slice left %q in the cache", data)
+	}
+}

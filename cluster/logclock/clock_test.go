@@ -24,3 +24,23 @@ func TestLagEndsWhenTheClockIsSetRight(t *testing.T) {
 		}
 	}
 }
+
+func TestClockAdvancesByItselfWhileOtherClocksAreUnknown(t *testing.T) {
+	now := time.UnixMilli(1_000_000)
+	c := New(5000, func() time.Time { return now })
+	c.SetVoters(func() Voters { return Voters{Count: 3} })
+	now = now.Add(2 * time.Second)
+	if got := c.NowMs(); got != 7000 {
+		t.Errorf("log time is %d, want 7000", got)
+	}
+}
+
+func TestClockIsSkewedOnlyBeyondTheLimit(t *testing.T) {
+	for skew, want := range map[time.Duration]bool{MaxSkew: false, -MaxSkew: false, MaxSkew + 1: true, -MaxSkew - 1: true} {
+		c := New(0, func() time.Time { return time.Unix(0, epoch).Add(skew) })
+		c.SetVoters(func() Voters { return Voters{3, []int64{epoch, epoch}} })
+		if c.Skew() != skew || c.Skewed() != want {
+			t.Errorf("%v ahead: skew %v, skewed %v", skew, c.Skew(), c.Skewed())
+		}
+	}
+}

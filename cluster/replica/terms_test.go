@@ -2,6 +2,7 @@ package replica
 
 import (
 	"encoding/hex"
+	"errors"
 	"reflect"
 	"slices"
 	"testing"
@@ -98,4 +99,15 @@ func FuzzParseTerms(f *testing.F) {
 			t.Errorf("%v became %v, %v", terms, again, err)
 		}
 	})
+}
+
+func TestTermsThatOverflowAreRefused(t *testing.T) {
+	const most = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"
+	for _, wrong := range []string{"\x01\x80", "\x01" + most[:9] + "\x7f\x01", "\x01\x05\x05" + most + "\x01", "\x01\x05\x05\x01" + most} {
+		if got, err := ParseTerms([]byte(wrong)); !errors.Is(err, errTerms) {
+			t.Errorf("%x was read as %v", wrong, got)
+		}
+	}
+	got, err := ParseTerms(Terms{{0, 0}, {6, 9}}.Marshal())
+	equal(t, "the terms of a replica that started empty", "[{0 0} {6 9}] <nil>", got, err)
 }

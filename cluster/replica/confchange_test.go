@@ -1,0 +1,143 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/waystation/waystation/storage"
+)
+
+func changeOf(t *testing.T, what string) *pb.ConfChangeV2 {
+	t.Helper()
+	changes, err := pb.ConfChangesFromString(what)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &pb.ConfChangeV2{Changes: changes}
+}
+
+func changeEntryOf(t *testing.T, index uint64, what string) storage.Entry {
+	t.Helper()
+	data, err := proto.Marshal(changeOf(t, what))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return storage.Entry{Index: index, Term: 8, Type: uint8(pb.EntryConfChangeV2), Data: data}
+}
+
+// panicOf returns the text of f's panic, or "<nil>".
+func panicOf(f func()) (text string) {
+	defer func() { text = fmt.Sprint(recover()) }()
+	f()
+	return ""
+}
+
+func TestUnreadableChangeIsNeverApplied(t *testing.T) {
+	for want, e := range map[string]storage.Entry{
+		"entry 10 is of type 1": {Index: 10, Type: uint8(pb.EntryConfChange)},
+		"entry 10: proto":       {Index: 10, Type: uint8(pb.EntryConfChangeV2), Data: []byte{0xff}},
+	} {
+		_, err := ConfChange(&e)
+		equal(t, want, "true", strings.Contains(fmt.Sprint(err), want))
+		equal(t, "applied", fmt.Sprint(err), panicOf(func() { restarted(t, nil).applyConf(&e) }))
+	}
+}
+
+func TestInvalidChangeIsAppliedAsANoOp(t *testing.T) {
+	r := restarted(t, nil)
+	r.Applied(&ApplyJob{Entries: []storage.Entry{changeEntryOf(t, 10, "r1 r2 r3"), changeEntryOf(t, 11, "l4")}})
+	equal(t, "configuration", "voters [1 2 3] learners [4]", r.Conf())
+	broken := Conf{Voters: []storage.ReplicaID{1}, Learners: []storage.ReplicaID{1}}
+	next, refused := broken.Next(changeOf(t, "v2"))
+	equal(t, "a change of an invalid configuration", "true true", next.Equal(broken), errors.Is(refused, ErrConf))
+}
+
+func TestConfigurationThatDiffersFromRaftsPanics(t *testing.T) {
+	r, e := restarted(t, nil), changeEntryOf(t, 10, "l4")
+	r.conf = &Conf{Voters: []storage.ReplicaID{1}}
+	equal(t, "panic", "entry 10 changes the configuration to voters [1] learners [4], raft says voters [1 2 3] learners [4]", panicOf(func() { r.applyConf(&e) }))
+}
+
+func TestEachObstacleRefusesAChange(t *testing.T) {
+	const inProgress = "change of configuration refused: an earlier change is in progress"
+	for name, c := range map[string]struct {
+		before func(r *Replica)
+		change string
+		want   string
+	}{
+		"none":                   {func(*Replica) {}, "l4", "<nil>"},
+		"no first entry":         {func(r *Replica) { r.termStart = 0 }, "l4", inProgress},
+		"first entry unapplied":  {func(r *Replica) { r.termStart++ }, "l4", inProgress},
+		"leaving a joint one":    {func(r *Replica) { r.leavingJoint = true }, "l4", inProgress},
+		"a change just proposed": {func(r *Replica) { _ = r.ProposeConf(6, changeOf(t, "l5")) }, "l4", inProgress},
+		"a change of raft's":     {func(r *Replica) { r.recordConfChange([]storage.Entry{{Index: 7, Term: 6, Type: 2}}) }, "l4", inProgress},
+		"an applied change": {func(r *Replica) {
+			r.recordConfChange([]storage.Entry{{Index: 6, Term: 6, Type: 2}, {Index: 7, Term: 6}})
+		}, "l4", "<nil>"},
+		"an overwritten change":  {func(r *Replica) { r.recordConfChange([]storage.Entry{{Index: 9, Term: 5, Type: 2}}) }, "l4", "<nil>"},
+		"nothing to leave":       {func(*Replica) {}, "", "change of configuration refused: a joint configuration must be left before the next change"},
+		"an unconfirmed removal": {func(r *Replica) { r.removalIndex = 6 }, "l4", "change of configuration refused: too few voters have stored the previous change"},
+		"a confirmed removal":    {func(r *Replica) { r.removalIndex = 5 }, "l4", "<nil>"},
+		"no voter left":          {func(*Replica) {}, "r1 r2 r3", "change of configuration refused: removed all voters"},
+		"a transfer":             {func(r *Replica) { _ = r.TransferLeader(2) }, "l4", "proposal dropped"},
+		"a follower":             {func(r *Replica) { r.tick(20) }, "l4", ErrNotLeader.Error()},
+	} {
+		r := three(t).nodes[1].core
+		c.before(r)
+		equal(t, name, c.want, r.ProposeConf(6, changeOf(t, c.change)))
+	}
+}
+
+func TestOnlyTheLossOfAVoteIsMadeJoint(t *testing.T) {
+	for what, want := range map[string]pb.ConfChangeTransition{
+		"r3": pb.ConfChangeTransitionJointImplicit, "l3": pb.ConfChangeTransitionJointImplicit, "l4": pb.ConfChangeTransitionAuto, "r3 v4": pb.ConfChangeTransitionAuto,
+	} {
+		cc := changeOf(t, what)
+		equal(t, what, fmt.Sprint("<nil> ", want), three(t).nodes[1].core.ProposeConf(6, cc), cc.GetTransition())
+	}
+}
+
+func TestOutgoingLeaderChoosesTheBestRemainingVoter(t *testing.T) {
+	all := []storage.ReplicaID{1, 2, 3}
+	joint := Conf{Voters: all[1:], Outgoing: all, AutoLeave: true}
+	for name, c := range map[string]struct {
+		conf          Conf
+		ahead, silent uint64
+		want          string
+	}{
+		"both alike":           {joint, 0, 0, "2"},
+		"the second is ahead":  {joint, 3, 0, "3"},
+		"the first is silent":  {joint, 2, 2, "3"},
+		"the second is silent": {joint, 3, 3, "2"},
+		"the other one leaves": {Conf{Voters: all[2:], Outgoing: all, AutoLeave: true}, 2, 3, "3"},
+		"the leader stays":     {Conf{Voters: all[:2], Outgoing: all, AutoLeave: true}, 0, 0, "0"},
+		"left explicitly":      {Conf{Voters: all[1:], Outgoing: all}, 0, 0, "0"},
+	} {
+		r := three(t).nodes[1].core
+		equal(t, "proposed", "<nil>", r.Propose(6, []byte("a")))
+		r.Ready()
+		_ = r.Step(messageTo(r, pb.MsgAppResp, c.ahead, 6, 7, 0)) // fails for replica 0
+		delete(r.lastHeard, c.silent)
+		r.conf = &c.conf
+		r.transferIfOutgoing()
+		equal(t, name, c.want, r.transferee())
+	}
+}
+
+func TestRemovalBarrierIsProposedOnlyIfNothingFollows(t *testing.T) {
+	for removal, want := range map[uint64]string{0: "6", 5: "6", 6: "7"} {
+		r := three(t).nodes[1].core
+		r.removalIndex = removal
+		for range 2 {
+			r.Tick(0)
+			r.Ready()
+			equal(t, fmt.Sprint("last entry after a removal at ", removal), want, r.Status().Last)
+		}
+		equal(t, "established", fmt.Sprint(removal < 6), r.Status().Established)
+	}
+}

@@ -1,0 +1,79 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/storage"
+)
+
+// brokenLog fails every read.
+type brokenLog struct{ err error }
+
+func (l brokenLog) Entries(storage.RaftGroupID, uint64, uint64, uint64) ([]storage.Entry, error) {
+	return nil, l.err
+}
+
+func (l brokenLog) Term(storage.RaftGroupID, uint64) (uint64, error) { return 0, l.err }
+
+// unreadable is restarted with a log that cannot be read, and without the terms of its entries.
+func unreadable(t *testing.T) *Replica {
+	return restarted(t, func(c *Config) { c.Group, c.Log, c.Start.Terms = 4, brokenLog{io.EOF}, nil })
+}
+
+func TestTermsComeFromMemoryIfTheyCan(t *testing.T) {
+	l := unreadable(t).log
+	term := func(index uint64) string { return fmt.Sprint(l.Term(index)) }
+	equal(t, "truncated", "0 "+raft.ErrCompacted.Error(), term(4))
+	equal(t, "beyond the end", "0 "+raft.ErrUnavailable.Error(), term(11))
+	equal(t, "known from the start", "5 <nil> 8 <nil>", term(5), term(10))
+	equal(t, "only on disk", "0 read term of entry 9 of group 4: EOF", term(9))
+	l.append(toRaft(entriesOf(11, 9)))
+	equal(t, "cached", "9 <nil>", term(11))
+}
+
+func TestUnreadableLogIsNeverGuessed(t *testing.T) {
+	r := unreadable(t)
+	_, ok, err := r.Truncate(8, 8)
+	equal(t, "truncation", "false true 6", ok, errors.Is(err, io.EOF), r.Status().First)
+	_, err = r.log.Snapshot()
+	equal(t, "snapshot", "true", errors.Is(err, raft.ErrSnapshotTemporarilyUnavailable))
+	_, err = r.log.read(7, 9, 1)
+	equal(t, "entries", "read entry 7 of group 4: EOF", err)
+	equal(t, "may have a change", "true", r.mayHaveConfChange(10))
+	equal(t, "a candidate has the entry", "false", r.candidateHas(messageTo(r, pb.MsgVote, 2, 10, 20, 9), 9))
+	equal(t, "a term differs", "false", r.termDiffers(8, 99))
+	equal(t, "a rejection without a hint", "{6 true 9 10 2 11}", contradiction(r.rejectAppend(messageTo(r, pb.MsgApp, 2, 11, 9, 6))))
+}
+
+func TestEmptyReplicaOffersNoSnapshot(t *testing.T) {
+	r := restarted(t, func(c *Config) { c.Start = Start{} })
+	equal(t, "snapshot", "true", r.snapshot() == nil)
+}
+
+func TestSearchForChangesReadsOnlyUpToTheLastOne(t *testing.T) {
+	r := restarted(t, nil)
+	l, disk := r.log, r.cfg.Log.(*fakeLog)
+	count := func(lo, hi uint64) int {
+		ents, _ := l.entryTypes(lo, hi, 1<<20)
+		return len(ents)
+	}
+	equal(t, "entries from before the start", "2 1", count(9, 20), count(10, 20))
+	equal(t, "later ones, disk reads", "9 1024 2", count(11, 20), count(11, 5000), disk.reads)
+	l.append(toRaft([]storage.Entry{{Index: 11}, {Index: 12, Type: 2}, {Index: 13}}))
+	equal(t, "up to a cached change, disk reads", "2 2", count(11, 14), disk.reads)
+	equal(t, "may have a change", "true true false", r.mayHaveConfChange(9), r.mayHaveConfChange(12), r.mayHaveConfChange(13))
+	_, err := l.read(5, 7, 1)
+	equal(t, "truncated, disk reads", "true 3", errors.Is(err, raft.ErrCompacted), disk.reads)
+}
+
+func TestRaftsAssertionsPanicWithoutALogger(t *testing.T) {
+	var l discardLogger
+	equal(t, "panics", "a1 b2 c3 d4", panicOf(func() { l.Fatal("a", 1) }), panicOf(func() { l.Fatalf("b%d", 2) }),
+		panicOf(func() { l.Panic("c", 3) }), panicOf(func() { l.Panicf("d%d", 4) }))
+}

@@ -1,0 +1,34 @@
+package replica
+
+import (
+	"fmt"
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/storage"
+)
+
+func TestTermJumpsOnceAndOnlyUpwards(t *testing.T) {
+	one := []storage.ReplicaID{1}
+	for name, c := range map[string]struct {
+		change func(*Config)
+		heard  uint64 // the term of an earlier response
+		want   uint64
+	}{
+		"a term beyond the start time": {func(c *Config) { c.Start.HardState.Term = 5*termJump + 1 }, 0, 6 * termJump},
+		"a higher term was heard of":   {func(*Config) {}, 3*termJump + 1, 3*termJump + 1},
+		"an outgoing voter":            {func(c *Config) { c.Start.Conf = Conf{Voters: one, Outgoing: []storage.ReplicaID{1, 2}} }, 0, 3 * termJump},
+		"a learner":                    {func(c *Config) { c.Start.Conf = Conf{Voters: one, Learners: []storage.ReplicaID{2}} }, 0, 3 * termJump},
+		"alone":                        {func(c *Config) { c.Start.Conf, c.Start.Applied, c.Start.HardState.Commit = SoleVoter(1), 10, 10 }, 0, 9},
+		"never held":                   {func(c *Config) { c.HoldAtStart = false }, 0, 9},
+	} {
+		r := restarted(t, func(cfg *Config) { cfg.HoldAtStart, cfg.StartedAt = true, 3; c.change(cfg) })
+		r.EndStartupHold()
+		if c.heard != 0 {
+			equal(t, "response", "<nil>", r.Step(messageTo(r, pb.MsgHeartbeatResp, 2, c.heard, 0, 0)))
+		}
+		r.TickDeferred(8)
+		equal(t, name, fmt.Sprint(c.want, " false"), r.rn.BasicStatus().GetTerm(), r.termUntrusted)
+	}
+}
