@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -103,5 +104,76 @@ func TestConfigRequiresItsFields(t *testing.T) {
 			reflect.ValueOf(&c).Elem().FieldByIndex(f.Index).SetZero()
 			r.equal("valid without "+f.Name, c.Validate() == nil, slices.Contains(optional, f.Name))
 		}
+	})
+}
+
+func TestAddedGroupSchedulesItsFirstWork(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.GroupLogBytes = 16_000
+		short := r.addWithEntries(0, 4, 1000)
+		r.equal("one of three voters campaigns", short.inbox.in.campaign, false)
+		r.equal("timed check, wake-ups of the truncator", all(r.truncator.timed.armed.Load(), len(r.truncator.wakeup)), all(true, 0))
+		r.equal("applied position, configuration", all(short.appliedPos, short.conf), all(storage.LogPosition{Index: 9, Term: 6}, threeVoters()))
+		r.equal("bytes, marks", all(short.sizes.retained(), markedIndexes(&short.sizes)), all(r.cfg.Log.Bytes(0), "[6 7 8 9]"))
+		r.addWithEntries(1, 17, 1000)
+		r.equal("wake-ups for a log that is too long", len(r.truncator.wakeup), 1)
+		r.must(r.AddGroup(2, 1, &tracedMachine{r: r, id: 2}))
+		r.equal("a sole voter campaigns", r.group(2).inbox.in.campaign, true)
+	})
+}
+
+func TestMarksAreCloseEnoughForBothLimits(t *testing.T) {
+	for _, c := range [][3]int64{{1600, 64_000, 100}, {16_000, 6400, 100}, {1, 1, 1}} {
+		withRig(t, func(r *engineRig) {
+			r.cfg.GroupLogBytes, r.cfg.SettledLogBytes = c[0], c[1]
+			r.equal("bytes between marks", r.add(0).sizes.markSpacing, c[2])
+		})
+	}
+}
+
+func TestCoreGetsTheLoggerAndNoNegativeStartTime(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.add(3)
+		log := r.logAt(slog.LevelWarn)
+		r.cfg.Clock = func() int64 { return -5000 }
+		c := r.coreConfig(g, replica.Start{})
+		c.Logger.Warning("x")
+		r.equal("start time, delayed commits, log", all(c.StartedAt, c.DelayCommits, log()), all(0, true, "level=WARN msg=raft group=3 says=x"))
+	})
+}
+
+func TestInstallMarkerBelongsToOneGroup(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		to := storage.LogPosition{Index: 9, Term: 6}
+		r.writeLog(func(b *storage.LogBatch) { b.PutInstallMarker(storage.InstallMarker{Group: 2, Replica: 1, To: to}) })
+		r.equal("of group 2", all(installMarker(r.cfg.Log, 2, 1)), all(to, nil))
+		r.equal("of group 3", all(installMarker(r.cfg.Log, 3, 1)), all(storage.LogPosition{}, nil))
+	})
+}
+
+// A new replica must not run on the data of its predecessor, nor without its own record.
+func TestJoinStopsAtEachFailedStep(t *testing.T) {
+	steps := []string{"new stage", "install", "sync", "reload", "drop stage"}
+	for i, step := range steps {
+		withRig(t, func(r *engineRig) {
+			r.traceStages()
+			sm := r.seed(0)
+			r.writeLog(func(b *storage.LogBatch) {
+				b.PutReplica(storage.ReplicaRecord{Replica: 1, State: storage.ReplicaTombstone})
+			})
+			r.failAt(step, errInjected)
+			r.is(r.JoinGroup(0, 7, sm), errInjected)
+			r.expect(steps[:i+1]...)
+			r.is(r.Status(0).Err, ErrNoGroup)
+		})
+	}
+}
+
+func TestRunningGroupIsNotTouchedByASecondAdd(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.traceStages()
+		g := r.add(0)
+		r.is(r.JoinGroup(0, 1, g.sm), errAlreadyRunning)
+		r.expect() // a snapshot that is being staged would be lost
 	})
 }

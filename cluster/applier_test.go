@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -113,5 +115,69 @@ func TestSpillBudgets(t *testing.T) {
 			r.equal("view done", all(r.applier.spillOnce(s)), all(i == 7, nil))
 		}
 		r.equal("budgets in MiB, reached", all(budgets, s.upTo), "[[1 2 4 8 16 32 64 64] 12]")
+	})
+}
+
+func (r *engineRig) queueApply(g *raftGroup, entries ...storage.Entry) {
+	r.applier.jobs.push(applyRequest{g, &replica.ApplyJob{Entries: entries}})
+}
+
+func TestApplyLoopEndsLeadershipsFirstAndRunsCallsLast(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		a, b := r.add(0), r.add(1)
+		a.startedTerm, b.startedTerm = 5, 4
+		r.applier.call(func() { r.note("call") })
+		r.queueApply(a, storage.Entry{Index: 6, Term: 5})
+		r.queueApply(a, storage.Entry{Index: 7, Term: 5})
+		r.applier.notifyLeadershipLost(a, 5)
+		r.on("apply 6", func() error { r.applier.notifyLeadershipLost(b, 4); return nil })
+		r.running.Go(r.applier.loop)
+		r.expect("resign 5", "apply 6", "resign 4", "apply 7", "call")
+		r.equal("jobs reported to the driver", len(a.inbox.take().applied), 2)
+	})
+}
+
+func TestFailedJobIsNeitherContinuedNorReported(t *testing.T) {
+	unreadable := storage.Entry{Index: 6, Term: 6, Type: uint8(pb.EntryConfChangeV2), Data: []byte{0xff}}
+	for want, first := range map[string]storage.Entry{"[] 5": unreadable, "[apply 6 lead 6 resign 6] 6": {Index: 6, Term: 6}} {
+		withRig(t, func(r *engineRig) {
+			g := r.add(0)
+			g.leaderTerm.Store(6)
+			r.on("lead 6", func() error { panic("broken") })
+			r.queueApply(g, first, storage.Entry{Index: 7, Term: 6})
+			r.running.Go(r.applier.loop)
+			r.equal("events, applied", fmt.Sprint(r.take(), g.applied.Load()), want)
+			r.equal("names the entry", strings.HasPrefix(fmt.Sprint(r.Status(0).Err), "apply entry 6: "), true)
+		})
+	}
+}
+
+func TestAppliedEntriesAlertTheTruncator(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.GroupLogBytes = 1600
+		g := r.sized(0, 15)
+		for _, c := range []struct {
+			size int
+			want string
+		}{{99, "[true 0 0]"}, {1, "[true 1 1]"}} {
+			r.truncator.timed.armed.Store(false)
+			r.must(r.applier.applyOne(g, storage.Entry{Index: g.applied.Load() + 1, Term: 6, Data: make([]byte, c.size)}))
+			r.equal("timed check, wake-ups, pressure", all(r.truncator.timed.armed.Load(), len(r.truncator.wakeup), r.SpillPressure()), c.want)
+		}
+	})
+}
+
+func TestSlowEntryShowsInStatusAndMetric(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.add(0)
+		r.add(1)
+		time.Sleep(time.Second)
+		r.on("apply 6", func() error {
+			time.Sleep(3 * time.Second)
+			r.equal("during the entry", all(r.metric("apply_busy_seconds"), r.Status(0).SlowestApply), "[3 3s]")
+			return nil
+		})
+		r.must(r.applier.applyOne(g, storage.Entry{Index: 6, Term: 6}))
+		r.equal("after it", all(r.metric("apply_busy_seconds"), r.Status(0).SlowestApply, r.Status(1).SlowestApply), "[0 3s 0s]")
 	})
 }

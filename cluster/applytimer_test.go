@@ -33,3 +33,18 @@ func TestBusy(t *testing.T) {
 		pass(0, 0, 0)
 	})
 }
+
+func TestFasterEntryIsReportedOnceTheSlowOneHasExpired(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := applyTimer{origin: time.Now()}
+		for _, took := range []time.Duration{3 * time.Second, time.Second} {
+			time.Sleep(slowApplyPeriod)
+			at := p.begin()
+			time.Sleep(took)
+			p.end(at)
+			if got := p.recentMax(); got != took {
+				t.Errorf("after an entry of %v: %v", took, got)
+			}
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -27,11 +28,8 @@ func (l readTracedLog) Iter(lower, upper []byte) (storage.KVIter, error) {
 // leaderAhead is leader with the entries up to 46, of which only the last is cached. Replica 3 has
 // none of them.
 func (r *engineRig) leaderAhead() {
-	r.cfg.Log.Close()
-	log, err := storage.NewLog(readTracedLog{tracedLog{memstore.New(), r}}, r.cfg.Logger)
-	r.must(err)
-	r.t.Cleanup(func() { log.Close() })
-	r.cfg.Log, r.cfg.CacheBytes = log, 1
+	r.traceRangeReads()
+	r.cfg.CacheBytes = 1
 	r.leader()
 	for index := uint64(7); index <= 46; index++ {
 		r.propose(6, envelope.Size)
@@ -116,5 +114,74 @@ func TestFailedFetchStopsTheReplica(t *testing.T) {
 		r.deliver(pb.MsgHeartbeatResp, 3, 6, 0)
 		synctest.Wait()
 		r.is(r.Status(0).Err, errInjected)
+	})
+}
+
+// traceRangeReads replaces the log. Call it before the first group is added.
+func (r *engineRig) traceRangeReads() {
+	r.cfg.Log.Close()
+	log, err := storage.NewLog(readTracedLog{tracedLog{memstore.New(), r}}, r.cfg.Logger)
+	r.must(err)
+	r.t.Cleanup(func() { log.Close() })
+	r.cfg.Log = log
+}
+
+func TestFetchesRunInOrderAndCountOnlyBytesForOthers(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		a, b := r.addWithEntries(0, 4, 1000), r.addWithEntries(1, 4, 1000)
+		r.background.reserve(1 << 40) // delays only paced jobs
+		a.catchUpBytes.Store(maxCatchUpBytes)
+		r.queueFetch(a, &replica.FetchJob{From: 6, To: 9, MaxBytes: 1 << 20})
+		r.queueFetch(b, &replica.FetchJob{From: 7, To: 8, MaxBytes: 1 << 20})
+		r.queueFetch(b, &replica.FetchJob{From: 8, To: 10, MaxBytes: 1, For: 2})
+		r.running.Go(r.urgentFetcher.loop)
+		r.take()
+		var got []any
+		for _, f := range append(a.inbox.take().fetched, b.inbox.take().fetched...) {
+			got = append(got, all(f.job.From, len(f.entries), f.err))
+		}
+		r.equal("first index, entries, error", got, "[[6 3 <nil>] [7 1 <nil>] [8 1 <nil>]]")
+		r.equal("unacknowledged", r.catchUpBytes(), maxCatchUpBytes+1000)
+		a.fail(errInjected)
+		r.equal("without a stopped group", r.catchUpBytes(), 1000)
+		b.closeStores() // returns only if the fetches have released the stores
+	})
+}
+
+func TestNothingIsFetchedForAStoppedReplica(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.addWithEntries(0, 1, 1000)
+		g.fail(errInjected)
+		job := &replica.FetchJob{From: 6, To: 7}
+		result, bytes := r.urgentFetcher.read(fetchRequest{g, job})
+		r.is(result.err, ErrStopped)
+		r.equal("job, entries, bytes", all(result.job == job, len(result.entries), bytes), all(true, 0, 0))
+	})
+}
+
+func TestStopEndsTheFetchers(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.addWithEntries(0, 1, 1000)
+		g.catchUpBytes.Store(maxCatchUpBytes)
+		r.queueFetch(g, &replica.FetchJob{From: 6, To: 7, For: 2, Paced: true})
+		r.running.Go(r.pacedFetcher.loop)
+		r.take()
+		r.queueFetch(g, &replica.FetchJob{From: 6, To: 7})
+		fetched := r.metrics.fetchedBytes
+		r.must(r.Stop(context.Background()))
+		_, more := r.urgentFetcher.next()
+		r.registry.MustRegister(fetched)
+		defer r.registry.Unregister(fetched)
+		r.equal("waited, bytes read, another job", all(r.sinceOpen() >= maxCatchUpWait, r.metric("log_fetched_bytes_total"), more), all(false, 0, false))
+	})
+}
+
+func TestPacedFetcherKeepsWaitingUntilEnoughIsAcknowledged(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.add(0)
+		g.catchUpBytes.Store(maxCatchUpBytes)
+		r.pacedFetcher.wake()
+		time.AfterFunc(time.Millisecond, func() { g.catchUpBytes.Add(-1); r.pacedFetcher.wake() })
+		r.equal("result, time", all(r.pacedFetcher.awaitAcknowledgements(), r.sinceOpen()), "[true 1ms]")
 	})
 }

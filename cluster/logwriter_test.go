@@ -116,3 +116,54 @@ func TestExtent(t *testing.T) {
 		t.Error("marks are not a step apart")
 	}
 }
+
+func TestWritesHeldForAnInstallKeepTheirOrder(t *testing.T) {
+	for fails, want := range map[bool]string{false: "[other held 1 held 2 later]", true: "[other later]"} {
+		withRig(t, func(r *engineRig) {
+			g, other := r.add(0), r.add(1)
+			write := func(g *raftGroup, name string) logRequest {
+				return logRequest{group: g, job: &replica.AppendJob{}, done: func() { r.note(name) }}
+			}
+			if fails {
+				g.fail(errInjected)
+			}
+			r.writer.heldForInstall[g] = nil
+			r.writer.requests.push(write(g, "held 1"), write(other, "other"), write(g, "held 2"), logRequest{group: g, installDone: true}, write(other, "later"))
+			r.running.Go(r.writer.loop)
+			r.equal("written", r.take(), want)
+		})
+	}
+}
+
+func TestOnlySyncedCommitsAreTimed(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.add(0)
+		write := func(term uint64, event string, took time.Duration) []any {
+			r.on(event, func() error {
+				time.Sleep(took)
+				r.equal("time of the current write", r.writer.currentWriteTime(), took)
+				return nil
+			})
+			job := &replica.AppendJob{HardState: &storage.HardState{Term: term}, Sync: event == "sync"}
+			_, err := r.writer.writeBatch([]logRequest{{group: g, job: job}})
+			r.must(err)
+			r.expect(event)
+			return all(r.metric("log_sync_seconds"), r.background.rate/(1<<20), r.writer.currentWriteTime())
+		}
+		r.equal("syncs, MiB/s, writing for", write(6, "sync", time.Millisecond), "[1 64 0s]")
+		r.equal("after a slow write", write(7, "write", 200*time.Millisecond), "[1 64 0s]")
+		r.equal("after a slow sync", write(8, "sync", 200*time.Millisecond), "[2 32 0s]")
+	})
+}
+
+func TestLogWriterEndsAtAFailedWrite(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.BatchBytes = 1
+		for range 2 {
+			r.writer.enqueueSynced(func(b *storage.LogBatch) { r.note("stage"); b.PutNodeRecord([]byte("k"), []byte("v")) }, func() { r.note("done") })
+		}
+		r.failAt("sync", errInjected)
+		r.writer.loop()
+		r.expect("stage", "sync", "fatal")
+	})
+}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/bubble"
+	"github.com/waystation/waystation/internal/written"
 	"github.com/waystation/waystation/messages/envelope"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/memstore"
@@ -265,4 +266,47 @@ func (r *engineRig) confirmRead() {
 	m.Context = beats[len(beats)-1].GetContext()
 	r.Receive(0, []*pb.Message{m})
 	synctest.Wait()
+}
+
+// logAt makes the engine log from that level on. The result returns the lines since its last call,
+// without their times.
+func (r *engineRig) logAt(level slog.Level) (take func() string) {
+	var log written.Buffer
+	r.cfg.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey {
+			return slog.Attr{}
+		}
+		return a
+	}}))
+	taken := 0
+	return func() string {
+		synctest.Wait()
+		lines := log.String()[taken:]
+		taken += len(lines)
+		return strings.TrimSpace(lines)
+	}
+}
+
+// addWithEntries is add for a replica whose log also has n applied entries of that size, in term 6.
+func (r *engineRig) addWithEntries(id storage.RaftGroupID, n uint64, size int) *raftGroup {
+	sm := r.seed(id)
+	r.must(sm.store(r.state, 5+n, nil))
+	r.writeLog(func(b *storage.LogBatch) {
+		for i := range n {
+			b.Append(id, []storage.Entry{{Index: 6 + i, Term: 6, Data: countingBytes(size)}})
+		}
+		b.SetHardState(id, storage.HardState{Term: 6, Commit: 5 + n})
+	})
+	r.must(r.AddGroup(id, 1, sm))
+	r.take()
+	return r.group(id)
+}
+
+// countingBytes returns data whose byte n is byte(n).
+func countingBytes(size int) []byte {
+	data := make([]byte, size)
+	for i := range data {
+		data[i] = byte(i)
+	}
+	return data
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"io"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -195,3 +196,34 @@ func (m *tracedMachine) Durable(_ storage.Reader, upTo uint64) (bool, error) {
 func (m *tracedMachine) LeaderStart(term uint64) { m.r.note("lead", term) }
 
 func (m *tracedMachine) LeaderStop(term uint64) { m.r.note("resign", term) }
+
+// stageTracedState also records the events "new stage" and "drop stage".
+type stageTracedState struct{ tracedState }
+
+func (r *engineRig) traceStages() { r.cfg.State = stageTracedState{tracedState{r.state, r}} }
+
+func (s stageTracedState) NewStage(g storage.RaftGroupID) (*storage.Stage, error) {
+	if err := s.r.note("new stage"); err != nil {
+		return nil, err
+	}
+	return s.State.NewStage(g)
+}
+
+func (s stageTracedState) DropStage(g storage.RaftGroupID) error {
+	if err := s.r.note("drop stage"); err != nil {
+		return err
+	}
+	return s.State.DropStage(g)
+}
+
+// misreadingMachine answers AppliedIn with the given configuration and error.
+type misreadingMachine struct {
+	StateMachine
+	conf []byte
+	err  error
+}
+
+func (m misreadingMachine) AppliedIn(r storage.Reader) (uint64, []byte, error) {
+	index, _, err := m.StateMachine.AppliedIn(r)
+	return index, m.conf, errors.Join(err, m.err)
+}

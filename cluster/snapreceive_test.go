@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"testing"
 	"time"
@@ -102,5 +104,83 @@ func TestGatePassesNothingUntilOpened(t *testing.T) {
 			r.equal("holds", r.flushHolds.Load(), held)
 		}
 		g.leaderTerm.Store(0)
+	})
+}
+
+// keyedState has one empty record for each key.
+type keyedState struct {
+	storage.Reader
+	keys []string
+}
+
+func (s keyedState) Scan(_, _ []byte, visit func(k, v []byte) bool) error {
+	for _, key := range s.keys {
+		visit([]byte(key), nil)
+	}
+	return nil
+}
+
+func TestOnlyTheGroupsOwnKeysAreStaged(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.add(1)
+		for key, own := range map[string]bool{"\x00\x00\xff": false, "\x00\x01": true, "\x00\x01\xff": true, "\x00\x02": false} {
+			var body bytes.Buffer
+			r.must(errorOf(storage.ExportRange(&body, keyedState{keys: []string{key}}, []byte{0, 0}, []byte{0, 9})))
+			err := r.stageSnapshot(g, &body)
+			r.equal(fmt.Sprintf("key %x is accepted, staged", key), all(err == nil, r.state.Staged(1)), all(own, own))
+			r.must(r.dropStaged(g))
+		}
+	})
+}
+
+func TestFailuresOfTheStagingAreReported(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.traceStages()
+		r.follower()
+		r.failAt("new stage", errInjected)
+		r.failAt("drop stage", io.ErrClosedPipe)
+		err := r.snapshotAt9(6, 0, 9, withLearner(), "")
+		r.is(err, errInjected)
+		r.is(err, io.ErrClosedPipe)
+		r.expect("new stage", "drop stage")
+
+		r.failAt("drop stage", errInjected)
+		err = r.snapshotAt9(5, 0, 9, withLearner(), "")
+		r.is(err, ErrSnapshot)
+		r.is(err, errInjected)
+		r.equal("installed, failure", all(r.metric("snapshots_installed_total"), r.Status(0).Err), all(0, nil))
+	})
+}
+
+func TestStagedSnapshotIsDroppedIfTheReplicaStopsAtItsEnd(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.follower().inbox.close()
+		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrStopped)
+		r.equal("staged", r.state.Staged(0), false)
+	})
+}
+
+func TestStagingEndsOnceTheReplicaHasStopped(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.add(0)
+		var body bytes.Buffer
+		r.must(errorOf(storage.ExportRange(&body, keyedState{keys: []string{"\x00\x00a"}}, []byte{0, 0}, []byte{0, 1})))
+		g.fail(errInjected)
+		r.is(r.stageSnapshot(g, &body), errInjected)
+		r.equal("staged", r.state.Staged(0), false)
+	})
+}
+
+func TestRemovalWaitsForASnapshotThatArrives(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.traceStages()
+		r.follower()
+		resume := r.blockAt("new stage")
+		go func() { r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrRemoved) }()
+		r.expect("new stage")
+		go func() { r.is(r.RemoveGroup(0), nil) }()
+		r.expect()
+		resume()
+		r.expect("drop stage", "sync", "new stage", "install", "sync", "reload")
 	})
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"log/slog"
 	"strings"
@@ -194,5 +195,92 @@ func TestStagingIsPaced(t *testing.T) {
 			out.CloseWithError(err)
 		}()
 		r.is(r.stageSnapshot(g, in), errInjected)
+	})
+}
+
+// requestSnapshot queues raft's request for a snapshot of index 9, without a running sender.
+func (r *engineRig) requestSnapshot(g *raftGroup, to, term uint64) *snapshotRequest {
+	r.snapshotSender.request(g, &pb.Message{To: &to, Term: &term, Snapshot: replica.SnapshotOf(storage.LogPosition{Index: 9, Term: 6}, threeVoters(), nil)})
+	return r.snapshotSender.queue[len(r.snapshotSender.queue)-1]
+}
+
+func TestSnapshotQueueServesTheFirstRequestThatIsDue(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		s, g := r.snapshotSender, r.add(0)
+		next := func() any {
+			req, wait := s.next()
+			if req != nil {
+				return req.to.replica
+			}
+			return wait
+		}
+		r.equal("empty", next(), "0s")
+		a, b, c := r.requestSnapshot(g, 2, 6), r.requestSnapshot(g, 3, 6), r.requestSnapshot(g, 4, 6)
+		r.equal("the oldest", next(), 2)
+		s.setProgress(a, 10, 20)
+		s.requeue(a, 0)
+		r.equal("after a busy receiver", all(next(), a.progress), all(3, replica.SnapshotProgress{To: 2}))
+		time.Sleep(time.Second)
+		s.requeue(a, 5*time.Second)
+		s.requeue(b, 3*time.Second)
+		s.requeue(c, 4*time.Second)
+		r.equal("none is due", next(), "2s")
+		time.Sleep(2 * time.Second)
+		r.equal("one is due", all(next(), len(s.queue)), all(3, 3))
+
+		other := r.add(1)
+		other.leaderTerm.Store(6)
+		r.equal("progress of another group", s.progress(other), "[]")
+	})
+}
+
+func TestCancelledSnapshotIsNoFailure(t *testing.T) {
+	for err, want := range map[error]string{
+		errSnapshotObsolete: "[0 [{3 false}]]", ErrNotLeader: "[0 [{3 false}]]", ErrStopped: "[0 [{3 false}]]", io.EOF: "[1 [{3 false}]]",
+	} {
+		withRig(t, func(r *engineRig) {
+			s, g, log := r.snapshotSender, r.add(2), r.logAt(slog.LevelWarn)
+			g.leaderTerm.Store(6)
+			r.failAt("await turn 3", err)
+			s.attempt(r.requestSnapshot(g, 3, 6))
+			r.equal("failures, reports", all(len(s.failures), g.inbox.take().snapshotReports), want)
+			if errors.Is(err, io.EOF) {
+				r.equal("log", log(), `level=WARN msg="snapshot not sent" group=2 to=3 bytes=0 attempts=1 err=EOF`)
+			}
+			r.take()
+			s.attempt(r.requestSnapshot(g, 3, 5))
+			r.equal("of an earlier term: events, reports, queued, log", all(r.take(), g.inbox.take().snapshotReports, len(s.queue), log()), "[[] [] 0 ]")
+		})
+	}
+}
+
+func TestSnapshotFailuresExpire(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		s, g := r.snapshotSender, r.add(0)
+		time.Sleep(time.Second)
+		s.recordFailure(snapshotReceiver{0, 3}, io.EOF)
+		time.Sleep(failureLifetime - 1)
+		req := r.requestSnapshot(g, 3, 6)
+		r.equal("remembered", all(req.notBefore, req.progress.LastErr), "[1.5s EOF]")
+		s.recordFailure(snapshotReceiver{0, 2}, io.EOF)
+		r.equal("receivers", len(s.failures), 2)
+		time.Sleep(1)
+		req = r.requestSnapshot(g, 3, 6)
+		r.equal("expired", all(req.notBefore, req.progress.LastErr), "[0s <nil>]")
+		s.recordFailure(snapshotReceiver{0, 2}, io.EOF)
+		r.equal("receivers", len(s.failures), 1)
+	})
+}
+
+func TestWarningsAboutOneReceiverBecomeRarer(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		var warned []int
+		for second := range 800 {
+			if _, warn := r.snapshotSender.recordFailure(snapshotReceiver{}, io.EOF); warn {
+				warned = append(warned, second)
+			}
+			time.Sleep(time.Second)
+		}
+		r.equal("seconds", warned, "[0 4 12 28 60 124 252 508 764]")
 	})
 }

@@ -223,3 +223,48 @@ func TestPhotosAreBoundedAndReleased(t *testing.T) {
 		r.is(err, errInjected)
 	})
 }
+
+func TestInstallFailsIfTheNewStateCannotBeRead(t *testing.T) {
+	for want, m := range map[string]misreadingMachine{"injected": {conf: withLearner().Marshal(), err: errInjected}, "parse configuration": {conf: []byte{0xff}}} {
+		withRig(t, func(r *engineRig) {
+			g := r.follower()
+			m.StateMachine = g.sm
+			g.sm = m
+			err := r.snapshotAt9(6, 0, 9, withLearner(), "")
+			r.expect("sync", "install")
+			r.equal(want, strings.Contains(fmt.Sprint(err), want), true)
+			r.equal("names the step", strings.Contains(fmt.Sprint(r.Status(0).Err), "install snapshot, step state: "+want), true)
+		})
+	}
+}
+
+// The next start completes or drops the install, so the replica has not failed.
+func TestStopInterruptsAnInstall(t *testing.T) {
+	for _, at := range []string{"sync", "install", "reload"} {
+		withRig(t, func(r *engineRig) {
+			r.follower()
+			resume := r.blockAt(at)
+			go func() { r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrStopped) }()
+			r.take()
+			go func() { r.is(r.Stop(context.Background()), nil) }()
+			r.expect() // Stop waits for the step
+			resume()
+			r.expect("flush")
+			r.is(r.Status(0).Err, nil)
+		})
+	}
+}
+
+func TestEntriesThatArriveWithASnapshotAreWrittenWithIt(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.follower()
+		hard := storage.HardState{Term: 7, Vote: 2, Commit: 9}
+		i := snapshotInstall{engine: r.Engine, group: g, job: &replica.AppendJob{
+			Install: &replica.Install{To: storage.LogPosition{Index: 9, Term: 6}}, HardState: &hard, Entries: []storage.Entry{{Index: 10, Term: 7}},
+		}}
+		r.must(i.step(replica.InstallLog))
+		r.expect("sync")
+		r.equal("log", all(all(r.cfg.Log.Bounds(0)), all(r.cfg.Log.HardState(0))), all(all(10, 10), all(hard, nil)))
+		r.equal("an unknown step", i.step(0), "step 0 is unknown")
+	})
+}

@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // A spill reads only the needed bytes, and entries are applied while it waits for the disk.
@@ -86,4 +89,65 @@ func TestSpillGivesWay(t *testing.T) {
 		state.busy.Store(true)
 		r.equal("a spill ends at once although the state is busy", spill(false), false)
 	})
+}
+
+func TestPlannedBytesAreReadAndPutInPlace(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.addWithEntries(0, 2, 100)
+		p := r.tracePlans(g)
+		for _, c := range []struct {
+			needs []byteSpan
+			want  string
+		}{
+			{[]byteSpan{{6, 8}, {1, 3}}, "[1 4 [0 1 2 0 0 0 6 7]]"},
+			{[]byteSpan{{5, 8}, {1, 3}}, "[1 5 [0 1 2 3 4 5 6 7]]"}, // more than half: with the gaps
+			{[]byteSpan{{99, 101}, {1, 2}}, "[1 3 []]"},
+			{[]byteSpan{{0, 101}}, "[1 101 []]"},
+		} {
+			p.needs = c.needs
+			s, err := planSlice(p, 7, 1)
+			r.must(err)
+			r.spillReader.read(g, &s.entries[0])
+			r.equal("entries, bytes, data", all(len(s.entries), s.bytes, s.entryData(7, new([]byte))), c.want)
+			r.equal("entries that were not planned", all(s.entryData(6, new([]byte)), s.entryData(8, new([]byte))), "[[] []]")
+		}
+		g.cache.Put([]*pb.Entry{{Index: new(uint64(7)), Data: []byte{9, 9}}})
+		cached := spillEntry{index: 7, bytes: 2, end: 2}
+		r.spillReader.read(g, &cached)
+		r.equal("from the cache", cached.data, "[9 9]")
+	})
+}
+
+func TestSliceWaitsForABusyStateOnlySoLong(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		state := &busyState{StateStore: r.cfg.State}
+		state.busy.Store(true)
+		r.cfg.State = state
+		s := &spillRequest{group: r.add(0), slice: &spillSlice{}}
+		r.equal("continues, after", all(r.spillReader.awaitCapacity(s), r.sinceOpen()), "[true 1s]")
+	})
+}
+
+func TestStopEndsEachWaitOfTheSpillReader(t *testing.T) {
+	for name, block := range map[string]func(*engineRig){
+		"memory": func(r *engineRig) {
+			for range maxLoadedSlices {
+				r.spillReader.loaded <- struct{}{}
+			}
+		},
+		"pace": func(r *engineRig) { r.background.reserve(1 << 40) },
+		"state": func(r *engineRig) {
+			state := &busyState{StateStore: r.cfg.State}
+			state.busy.Store(true)
+			r.cfg.State = state
+		},
+	} {
+		withRig(t, func(r *engineRig) {
+			block(r)
+			r.spillReader.requests.push(&spillRequest{group: r.add(0), slice: &spillSlice{}, givesWay: true})
+			time.AfterFunc(time.Millisecond, func() { r.Stop(context.Background()) })
+			r.spillReader.loop()
+			r.equal(name+": time, slices passed on", all(r.sinceOpen(), len(r.applier.spillRequests.take())), "[1ms 0]")
+		})
+	}
 }

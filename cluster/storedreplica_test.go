@@ -1,8 +1,14 @@
 package cluster
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/messages/envelope"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -57,4 +63,86 @@ func TestBetterCopy(t *testing.T) {
 			}
 		}
 	}
+}
+
+// storedWith stores a replica of group 0 whose log has the entries, all committed.
+func (r *engineRig) storedWith(entries ...storage.Entry) *tracedMachine {
+	sm := r.seed(0)
+	r.writeLog(func(b *storage.LogBatch) {
+		b.Append(0, entries)
+		b.SetHardState(0, storage.HardState{Term: 6, Commit: 5 + uint64(len(entries))})
+	})
+	return sm
+}
+
+func TestTimeOfACopyIsSoughtInItsLastEntries(t *testing.T) {
+	for untimed, want := range map[uint64]int{0: 600, maxUntimedEntries - 1: 600, maxUntimedEntries: 0} {
+		withRig(t, func(r *engineRig) {
+			entries := []storage.Entry{proposedEntry(6, 6, 6)}
+			for i := range untimed {
+				entries = append(entries, storage.Entry{Index: 7 + i, Term: 6})
+			}
+			c, err := FindStoredReplica(r.cfg.Log, 0, r.storedWith(entries...).Applied)
+			r.equal("time", all(c.TimeMs, err), all(want, nil))
+		})
+	}
+}
+
+func TestCopyWithAnEmptyLogEndsAtItsTruncation(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		c, err := FindStoredReplica(r.cfg.Log, 0, r.seed(0).Applied)
+		r.equal("last, term, time", all(c.Last, c.Term, c.TimeMs, err), all(replica.InitialPosition(), 5, 0, nil))
+	})
+}
+
+func TestCopyThatCannotBeTrustedIsRefused(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		change := proposedEntry(6, 6, 6) // an envelope is no configuration change
+		change.Type = uint8(pb.EntryConfChange)
+		sm := r.storedWith(change)
+		c, err := FindStoredReplica(r.cfg.Log, 0, sm.Applied)
+		r.equal("unreadable change, its time", all(strings.Contains(fmt.Sprint(err), "entry 6 is of type"), c.TimeMs), all(true, 0))
+		r.equal("changes", all(IsConfChange(change), IsConfChange(proposedEntry(6, 6, 6))), all(true, false))
+		r.must(sm.store(r.state, 7, nil))
+		r.is(errorOf(FindStoredReplica(r.cfg.Log, 0, sm.Applied)), ErrQuarantined)
+	})
+}
+
+// readingMachine spills by reading the last entry.
+type readingMachine struct{ *tracedMachine }
+
+func (m readingMachine) Spill(upTo uint64, _ int, read func(uint64) ([]byte, error)) (uint64, int, error) {
+	m.r.note("spill", upTo)
+	data, err := read(upTo)
+	m.r.note("read bytes", len(data))
+	return upTo, 0, err
+}
+
+func TestReplayReadsALongLogInSteps(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		sm := r.storedWith(storage.Entry{Index: 6, Term: 6, Data: make([]byte, replayBytes)}, changeEntry(7, 6, learnerChange(4)), proposedEntry(8, 6, 6))
+		c, err := FindStoredReplica(r.cfg.Log, 0, sm.Applied)
+		r.must(err)
+		r.must(c.Replay(r.cfg.Log, readingMachine{sm}))
+		r.expect("apply 6", "conf 7", "apply 8", "spill 8", fmt.Sprint("read bytes ", envelope.Size))
+		r.equal("state", all(sm.Applied()), all(8, withLearner().Marshal(), nil))
+	})
+}
+
+func TestDamageInACopysLogIsAQuarantine(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.traceRangeReads()
+		sm := r.storedWith(proposedEntry(6, 6, 6))
+		c, err := FindStoredReplica(r.cfg.Log, 0, sm.Applied)
+		r.must(err)
+		damage := func() error { r.failAt("read log", storage.ErrCorrupt); return nil }
+		damage()
+		r.is(errorOf(c.lastTime(r.cfg.Log)), ErrQuarantined)
+		damage()
+		r.is(c.Replay(r.cfg.Log, sm), ErrQuarantined)
+		r.on("spill 6", damage)
+		r.is(c.Replay(r.cfg.Log, readingMachine{sm}), ErrQuarantined)
+		r.on("apply 6", func() error { panic("broken") })
+		r.equal("a panic", strings.HasPrefix(fmt.Sprint(c.Replay(r.cfg.Log, sm)), "replay group 0: apply entry 6: state machine panicked: broken"), true)
+	})
 }

@@ -89,3 +89,61 @@ func TestTickerDozes(t *testing.T) {
 		close(e.quit)
 	})
 }
+
+func TestOnlyLeadershipsWithOtherVotersAreHandedOver(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.must(r.AddGroup(0, 1, &tracedMachine{r: r}))
+		sole, follower, leader := r.group(0), r.add(1), r.add(2)
+		sole.leaderTerm.Store(6)
+		leader.leaderTerm.Store(6)
+		r.equal("groups", r.ticker.handOver(), 1)
+		r.equal("asked", all(sole.inbox.in.handOverLeadership, follower.inbox.in.handOverLeadership, leader.inbox.in.handOverLeadership), all(false, false, true))
+	})
+}
+
+func TestIdleLeaderIsScheduledForEachHeartbeat(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.add(0)
+		g.leaderTerm.Store(6)
+		g.deferTicks.Store(true)
+		var scheduled []int
+		for tick := 1; tick <= 9; tick++ {
+			g.inbox.take()
+			if r.ticker.tickGroups(); g.inbox.scheduled {
+				scheduled = append(scheduled, tick)
+			}
+		}
+		r.equal("ticks", scheduled, "[2 5 8]")
+	})
+}
+
+func TestTickFlushesTheTransportIfNoDriverWill(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.ticker.tickGroups()
+		r.equal("flushes, holds", all(r.flushes, r.flushHolds.Load()), all(1, 0))
+		g := r.add(0)
+		<-g.driver.groups.wakeup
+		r.ticker.tickGroups()
+		r.equal("flushes, holds, wake-ups", all(r.flushes, r.flushHolds.Load(), len(g.driver.groups.wakeup)), all(1, 1, 1))
+	})
+}
+
+func TestOnlyAnIdleTickerIsWoken(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.add(0)
+		r.equal("idle", r.ticker.tryIdle(), false)
+		r.ticker.leaveIdle()
+		r.equal("wake-ups", len(r.ticker.wakeup), 0)
+	})
+}
+
+func TestPassWithoutTicksAlignsNothing(t *testing.T) {
+	tk := &ticker{engine: &Engine{cfg: Config{HeartbeatTicks: 3}}}
+	var g raftGroup
+	g.leaderTerm.Store(6)
+	expectPrinted(t, "ticks, aligned term", "0 0", tk.alignTicks(&g, 0), g.alignedTerm)
+	tk.alignTicks(&g, 1)
+	tk.count.Add(1)
+	g.leaderTerm.Store(0)
+	expectPrinted(t, "a deposed leader", "2 0", tk.alignTicks(&g, 2), g.alignedTerm)
+}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -82,5 +83,83 @@ func TestFollowerFreesSpaceByTime(t *testing.T) {
 		}
 		r.equal("truncated while another replica needs the entry", heartbeats(5), 5)
 		r.equal("truncated", heartbeats(6), 6)
+	})
+}
+
+// checkNow runs a timed check, and describes its truncations and their budget.
+func (r *engineRig) checkNow() string {
+	r.truncator.timed.due.Store(true)
+	truncations, budget := r.truncator.timed.run()
+	if budget == nil {
+		return "no round"
+	}
+	return fmt.Sprint(describeTruncations(truncations), " ", *budget)
+}
+
+func TestTimedCheckPlansByGrowthAndLiveBytes(t *testing.T) {
+	for name, c := range map[string]struct {
+		entries, added int // of 100 bytes: before the first check, and before the second
+		live           [2]int64
+		spare          int64
+		want           string
+	}{
+		"small logs":              {256, 0, [2]int64{0, 0}, 1 << 20, "no round"},
+		"small until just now":    {256, 1, [2]int64{0, 0}, 1 << 20, "no round"},
+		"settled":                 {257, 0, [2]int64{0, 0}, 1 << 20, "[0:262 settledOnly canWait skipSurvey] 25600"},
+		"hardly growing":          {300, 1, [2]int64{0, 0}, 1 << 20, "[0:305 settledOnly canWait skipSurvey] 25600"},
+		"a steady load":           {2046, 2, [2]int64{0, 0}, 1 << 20, "no round"},
+		"a load and long logs":    {2047, 2, [2]int64{0, 0}, 1 << 20, "[0:2052 settledOnly canWait skipSurvey] 51225"},
+		"an eighth is live":       {2000, 0, [2]int64{25_000, 25_000}, 1 << 20, "[0:2005 settledOnly canWait skipSurvey] 50000"},
+		"more is live":            {2000, 0, [2]int64{25_001, 25_001}, 1 << 20, "[0:2005 settledOnly canWait] 50000"},
+		"an eighth was settled":   {2000, 0, [2]int64{8000, 7000}, 1 << 20, "[0:2005 settledOnly canWait skipSurvey] 50000"},
+		"more was settled":        {2000, 0, [2]int64{8000, 6999}, 1 << 20, "[0:2005 settledOnly canWait] 25600"},
+		"an estimate beyond size": {2000, 0, [2]int64{1 << 30, 1 << 20}, 1 << 20, "[0:2005 settledOnly canWait] 50000"},
+		"little space":            {2000, 0, [2]int64{0, 0}, 30_000, "[0:2005 settledOnly canWait skipSurvey] 30000"},
+	} {
+		withRig(t, func(r *engineRig) {
+			r.cfg.SettledLogBytes, r.cfg.SpareBytes = 102_400, func() int64 { return c.spare }
+			r.cfg.OnTimedCheck = func(quiet bool) { r.note("quiet", quiet) }
+			g := r.sized(0, c.entries)
+			p := r.tracePlans(g)
+			p.live = c.live[0]
+			r.equal("the first check", r.checkNow(), "no round")
+			grow(g, c.added)
+			p.live = c.live[1]
+			r.equal(name, r.checkNow(), c.want)
+			r.expect("quiet false", fmt.Sprint("quiet ", c.added <= 1))
+			r.equal("another check follows", r.truncator.timed.armed.Load(), c.added > 0)
+		})
+	}
+}
+
+func TestTimedCheckOmitsLogsWithNothingToFree(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.SettledLogBytes = 1000
+		r.sized(0, 10).fail(errInjected)
+		stopsLater, truncated := r.sized(1, 1), r.sized(2, 1)
+		r.sized(3, 0)
+		r.sized(4, 3)
+		r.checkNow()
+		n := r.truncator.timed.previous
+		r.equal("written, retained, live, held", all(n.written, n.retained, n.live, n.held), all(500, 500, 500, false))
+		stopsLater.fail(errInjected)
+		truncated.truncateTo.Store(6)
+		r.equal("planned", r.checkNow(), "[4:8 settledOnly canWait] 250")
+		r.equal("a waiting truncation is retried, now and later", all(truncated.inbox.in.truncateTo, r.truncator.timed.armed.Load()), all(6, true))
+	})
+}
+
+func TestFurtherEntriesDoNotDelayATimedCheck(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		c := r.truncator.timed
+		c.arm()
+		time.Sleep(timedCheckInterval - 1)
+		c.arm()
+		r.equal("due before the interval", c.due.Load(), false)
+		time.Sleep(1)
+		r.take()
+		r.equal("due, wake-ups", all(c.due.Load(), len(r.truncator.wakeup)), all(true, 1))
+		c.run()
+		r.equal("due, armed after the check", all(c.due.Load(), c.armed.Load()), all(false, false))
 	})
 }

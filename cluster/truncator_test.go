@@ -1,7 +1,14 @@
 package cluster
 
 import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/storage"
 )
@@ -147,5 +154,172 @@ func TestLogKeptForOtherReplicas(t *testing.T) {
 		r.equal("strain beyond the limit", r.LogHoldPressure(0), 1)
 		g.leaderTerm.Store(0)
 		r.equal("strain of a follower", r.LogHoldPressure(0), 0)
+	})
+}
+
+// describeTruncations prints each truncation as group:index, followed by its flags.
+func describeTruncations(truncations []truncation) (words []string) {
+	for _, c := range truncations {
+		words = append(words, fmt.Sprintf("%d:%d", c.group.id, c.upTo))
+		for i, set := range []bool{c.settledOnly, c.canWait, c.skipSurvey, c.givesWay} {
+			if set {
+				words = append(words, []string{"settledOnly", "canWait", "skipSurvey", "givesWay"}[i])
+			}
+		}
+	}
+	return words
+}
+
+func TestOnlySlightlyTooManyEntriesGiveWay(t *testing.T) {
+	for name, c := range map[string]struct {
+		a, b  int
+		limit int64
+		want  string
+	}{
+		"a quarter too many":  {8, 2, 10_000, "[0:10 givesWay]"},
+		"more":                {9, 2, 10_000, "[0:11]"},
+		"too large as well":   {8, 2, 700, "[0:8]"},
+		"only too large": {7, 0, 600, "[0:8]"},
+	} {
+		withRig(t, func(r *engineRig) {
+			r.cfg.LogEntries, r.cfg.GroupLogBytes = 8, c.limit
+			r.sized(0, c.a)
+			r.sized(1, c.b)
+			r.equal(name, describeTruncations(r.truncator.oversizeTruncations()), c.want)
+		})
+	}
+}
+
+func TestLogLimitsGrowWithTheFreeSpace(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.GroupLogBytes, r.cfg.TotalLogBytes, r.cfg.MaxLogBytes = 1000, 1600, 5000
+		a, b := r.sized(0, 3), r.sized(1, 1)
+		a.snapshotSends.Store(1)
+		for free, want := range map[int64]string{
+			-9: "[[1000 1600 0] 800]", 6000: "[[1000 1600 3000] 800]", 6800: "[[1000 1800 3400] 900]", 11_600: "[[1500 3000 5800] 1500]", 1 << 20: "[[2500 5000 524288] 2500]",
+		} {
+			r.cfg.FreeBytes = func() (int64, bool) { return free, true }
+			r.equal(fmt.Sprint("limits, and the hold for a snapshot, with ", free), all(all(r.truncator.limits(400)), r.truncator.holdLimit(a)), want)
+		}
+		for _, c := range [][4]int64{{700, 1000, 1600, 700}, {5000, 1000, 1600, 800}, {5000, 600, 1600, 600}} {
+			r.cfg.HoldBytes, r.cfg.GroupLogBytes, r.cfg.TotalLogBytes = c[0], c[1], c[2]
+			r.equal("the hold without a snapshot", r.truncator.holdLimit(b), c[3])
+		}
+	})
+}
+
+func TestSettledIntervalVariesByAQuarter(t *testing.T) {
+	tr := truncator{engine: &Engine{cfg: Config{SettledLogBytes: 8}}}
+	seen := map[int64]bool{}
+	for range 1000 {
+		seen[tr.settledInterval()] = true
+	}
+	expectPrinted(t, "intervals", "[6 7 8]", slices.Sorted(maps.Keys(seen)))
+}
+
+func TestSettledRoundSharesWhatItKeepsBetweenTheGroups(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.SettledLogBytes, r.cfg.GroupLogBytes, r.truncator.nextSettledCheck = 1600, 600, 2100
+		r.sized(0, 5)
+		r.sized(1, 6)
+		r.sized(2, 5).fail(errInjected)
+		r.sized(3, 5).truncateTo.Store(8)
+		r.equal("planned", describeTruncations(r.truncator.settledTruncations()), "[0:8 settledOnly canWait 1:9 settledOnly]")
+		r.equal("without growth", describeTruncations(r.truncator.settledTruncations()), "[]")
+	})
+}
+
+func TestSpillOfARoundGivesWayUnlessItIsUrgent(t *testing.T) {
+	for _, diskFull := range []bool{false, true} {
+		withRig(t, func(r *engineRig) {
+			g, limit := r.add(0), new(int64(1))
+			g.truncateTo.Store(6)
+			result := make(chan []truncation)
+			go func() {
+				result <- r.truncator.spill([]truncation{
+					{group: g, upTo: 6}, {group: g, upTo: 7, givesWay: true}, {group: g, upTo: 8, settledOnly: true, skipSurvey: true}, {group: g, upTo: 9},
+				}, limit, diskFull)
+			}()
+			r.take()
+			for i, s := range r.applier.spillRequests.take() {
+				cheap := i == 2
+				r.equal("gives way, limited, skips the survey", all(s.givesWay, s.bytesLeft == limit, s.skipSurvey), all(!diskFull && (i == 1 || cheap), cheap, cheap))
+				s.upTo = max(s.upTo, s.cheapUpTo)
+				s.done <- spillResult{s, map[int]error{3: errInjected}[i]}
+			}
+			r.equal("spilled beyond the truncation", describeTruncations(<-result), "[0:7 0:8]")
+		})
+	}
+}
+
+func TestStopEndsARoundWithoutAFlush(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.sized(0, 3)
+		time.AfterFunc(time.Second, func() { r.Stop(context.Background()) })
+		r.equal("truncated", r.truncator.runTruncations([]truncation{{group: g, upTo: 7}}, nil), false)
+		r.expect("flush") // by Stop
+	})
+}
+
+func TestRoundContinuesAfterOneGroupFails(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		log := r.logAt(slog.LevelError)
+		panics, volatile, sound := r.sized(0, 5), r.sized(1, 5), r.sized(2, 5)
+		r.on("durable 6", func() error { panic("broken") })
+		volatile.sm.(*tracedMachine).volatile = true
+		r.truncator.timed.armed.Store(false)
+		r.running.Go(r.applier.loop)
+		r.equal("a round", r.truncator.runTruncations([]truncation{{group: panics, upTo: 6}, {group: volatile, upTo: 7}, {group: sound, upTo: 8, settledOnly: true}}, nil), true)
+		r.equal("truncated", all(panics.truncateTo.Load(), volatile.truncateTo.Load(), sound.truncateTo.Load()), all(0, 0, 8))
+		r.equal("stopped", all(r.Status(0).Err != nil, r.Status(1).Err), all(true, nil))
+		r.equal("logged", strings.HasSuffix(log(), `level=ERROR msg="log not truncated: a flushed state is not durable" group=1 index=7`), true)
+		r.equal("timed check, requested for settled entries", all(r.truncator.timed.armed.Load(), sound.sizes.requested), all(true, 0))
+	})
+}
+
+func TestFullDiskIsHandledByARoundWithItsOwnBudget(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.SettledLogBytes, r.cfg.SpareBytes = 400_000, func() int64 { return 200_000 }
+		g := r.sized(0, 5)
+		sm := g.sm.(*tracedMachine)
+		sm.settled = func() uint64 { return 0 }
+		sm.spill = func(upTo uint64, budget int) (uint64, int, error) { return upTo, 0, r.note("budget", budget) }
+		r.running.Go(r.applier.loop)
+		round := func(budget *int64) []any {
+			r.truncator.nextFlush = 0
+			more := r.truncator.runTruncations([]truncation{{group: g, upTo: 7, settledOnly: true}}, budget)
+			return all(more, r.take()[2:], r.truncator.diskFull.Load())
+		}
+		r.ReclaimSpace()
+		r.equal("a timed round", round(new(int64(70_000))), "[false [budget 70000 flush] true]")
+		r.equal("the round for the full disk", round(nil), "[false [budget 200000] false]")
+		r.equal("a later round", round(nil), "[false [budget 100000 flush] false]")
+	})
+}
+
+func TestTruncatorRunsRoundsUntilNoneIsDue(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.GroupLogBytes, r.cfg.FreeBytes = 1000, func() (int64, bool) { return 400, true }
+		g := r.sized(0, 11)
+		r.running.Go(r.applier.loop)
+		r.running.Go(r.truncator.loop)
+		r.truncator.wake()
+		time.Sleep(time.Second)
+		r.expect("spill 7", "flush", "durable 7", "spill 9", "flush", "durable 9", "spill 11", "flush", "durable 11")
+		r.equal("truncated", g.truncateTo.Load(), 11)
+	})
+}
+
+func TestOnlyWaitingTruncationsAreRetried(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		done, waiting := r.add(0), r.add(1)
+		done.truncateTo.Store(5)
+		waiting.truncateTo.Store(6)
+		r.truncator.unpinLog(done)
+		r.running.Go(r.applier.loop)
+		r.running.Go(r.truncator.loop)
+		r.ReclaimSpace()
+		r.take()
+		r.equal("asked", all(done.inbox.take().truncateTo, waiting.inbox.take().truncateTo), all(0, 6))
 	})
 }

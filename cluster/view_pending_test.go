@@ -1,0 +1,68 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/waystation/waystation/storage"
+)
+
+func TestViewWaitsForTheEndOfAnInstall(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.follower()
+		resume := r.blockAt("install")
+		go func() { r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), nil) }()
+		r.take()
+		old, err := r.ViewAt(0, 5) // the state is no longer that of index 5
+		r.must(err)
+		defer old.Close()
+		installed, err := r.ViewAt(0, 9)
+		r.must(err)
+		defer installed.Close()
+		resume()
+		r.is(errorOf(old.Wait(context.Background())), ErrIndexPassed)
+		v, err := installed.Wait(context.Background())
+		r.must(err)
+		defer v.Close()
+		r.equal("view", all(v.At, v.Conf), all(storage.LogPosition{Index: 9, Term: 6}, withLearner()))
+	})
+}
+
+// The rig checks at the end that the view was closed.
+func TestViewThatOpensAfterStopIsClosed(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.follower()
+		hold := make(chan struct{})
+		r.on("first", func() error { <-hold; return nil })
+		r.applier.call(func() { r.note("first") })
+		r.take()
+		resume := r.blockAt("second")
+		r.applier.call(func() { r.note("second") })
+		go func() { r.answered("view", nil, errorOf(r.ViewAt(0, 5))) }()
+		r.take()
+		close(hold) // the loop takes the next two calls together
+		r.expect("second")
+		go func() { r.is(r.Stop(context.Background()), nil) }()
+		r.expect("view stopped")
+		resume()
+	})
+}
+
+func TestSpilledViewGivesWayAndNamesALackOfSpace(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.FreeBytes = func() (int64, bool) { return -5, true }
+		m := r.planner(0)
+		m.publish(100, byteSpan{50, 100})
+		_, err := r.SpilledView(context.Background(), 0)
+		r.equal("error", err, fmt.Sprintf("view state of group 0: %v to copy the payloads from its log", storage.ErrNoRoom))
+	})
+	withRig(t, func(r *engineRig) {
+		r.planner(0).publish(100, byteSpan{50, 100})
+		r.background.reserve(startBackgroundRate)
+		v, err := r.SpilledView(context.Background(), 0)
+		r.must(err)
+		v.Close()
+		r.equal("waited", r.sinceOpen(), "1s")
+	})
+}
