@@ -2,7 +2,11 @@ package refuse_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
@@ -13,4 +17,33 @@ func TestOtherErrorsBecomeUnavailable(t *testing.T) {
 		actorstest.Equal(t, "passed on", refuse.OrUnavailable(err), err)
 	}
 	actorstest.Equal(t, "any other error", actorstest.RefusalIn(refuse.OrUnavailable(actorstest.ErrLeadershipLost)).Retriable(), true)
+}
+
+func TestOtherErrorsBecomeInternal(t *testing.T) {
+	for _, err := range []error{nil, refuse.NotLeader, fmt.Errorf("read: %w", refuse.Stopping)} {
+		actorstest.Equal(t, "passed on", refuse.OrInternal(err), err)
+	}
+	actorstest.Equal(t, "any other error", actorstest.RefusalIn(refuse.OrInternal(errors.New("no disk"))), &refuse.Refusal{Code: "INTERNAL", Message: "no disk"})
+}
+
+func TestRefusalsSayWhatHappened(t *testing.T) {
+	actorstest.Equal(t, "with a field", refuse.Invalid("limit", "is too high").Error(), "limit: is too high")
+	actorstest.Equal(t, "without a field", refuse.Invalid("", "is too high").Error(), "is too high")
+	actorstest.Equal(t, "an error that may pass", actorstest.RefusalIn(refuse.OrUnavailable(errors.New("no leader"))),
+		&refuse.Refusal{Code: "UNAVAILABLE", Message: "no leader", RetryAfter: refuse.RetrySoon})
+	actorstest.Equal(t, "no repository", actorstest.CodeOf(refuse.CheckRepository("")), "INVALID_ARGUMENT repo_id")
+
+	shared := refuse.Refusal{Code: "GAP", Field: "f", Message: "full", RetryAfter: 1, Reason: "gap"}
+	actorstest.Equal(t, "for a repository", *shared.ForRepository([]byte("r"), 2), refuse.Refusal{Code: "GAP", Field: "f", Message: "r: full", RetryAfter: 2, Reason: "gap"})
+	actorstest.Equal(t, "the shared refusal", []any{shared.Message, shared.RetryAfter}, []any{"full", time.Duration(1)})
+}
+
+func TestFullDiskNamesNodesAndGroup(t *testing.T) {
+	const nodes, group = "; nodes under their reserve: ", `; group "g" has the most unsettled packets: if it has no workers, delete it`
+	for want, r := range map[string]*refuse.Refusal{
+		"": refuse.DiskFull(7, ""), group: refuse.DiskFull(7, "g"), nodes + "a": refuse.DiskFull(7, "", "a"), nodes + "a, b" + group: refuse.DiskFull(7, "g", "a", "b"),
+	} {
+		_, rest, _ := strings.Cut(r.Message, "--disk-reserve is lowered")
+		actorstest.Equal(t, "refusal", []any{r.Code, r.RetryAfter, rest}, []any{"RESOURCE_EXHAUSTED", time.Duration(7), want})
+	}
 }
