@@ -2,11 +2,16 @@ package applied
 
 import (
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -56,4 +61,125 @@ func TestSharedTypesTakeTheirLocks(t *testing.T) {
 	} {
 		actorstest.Equal(t, x.name+" waits for its lock", actorstest.WaitsForLock(x.mu, x.call), true)
 	}
+}
+
+// A failed read is no damage, so the partition must not start empty.
+func TestOpenTellsDamageFromOtherErrors(t *testing.T) {
+	db, store := actorstest.NewFaultyState()
+	actorstest.Must(actorstest.Must(Open(0, db, Config{})).Apply(storage.Entry{Index: 1}))
+	actorstest.Equal(t, "flush", db.Flush(), nil)
+	store.FailReads.Store(true)
+	actorstest.Equal(t, "unreadable", errors.Is(actorstest.ErrOf(Open(0, db, Config{})), storage.ErrUnavailable), true)
+	store.FailReads.Store(false)
+	key, _ := repository.RaftStateKeys(0)
+	actorstest.Equal(t, "damaged", store.Damage(key), true)
+	_, _, err := actorstest.Must(Open(0, db, Config{})).Applied()
+	actorstest.Equal(t, "corrupt", errors.Is(err, storage.ErrCorrupt), true)
+}
+
+func TestFailedCommitIsReported(t *testing.T) {
+	for name, write := range map[string]func(*State) error{
+		"entry":         func(s *State) error { return actorstest.ErrOf(s.Apply(storage.Entry{Index: 1})) },
+		"configuration": func(s *State) error { return s.ApplyConf(storage.Entry{Index: 1}, []byte("conf")) },
+		"update": func(s *State) error {
+			return s.Update(func(m *repository.Machine, eff *repository.Effects) error { return m.Apply(1, 0, nil, eff) })
+		},
+	} {
+		db, store := actorstest.NewFaultyState()
+		store.BeforeCommit = func() error { return storage.ErrSync }
+		actorstest.Equal(t, name, errors.Is(write(actorstest.Must(Open(0, db, Config{}))), storage.ErrSync), true)
+	}
+}
+
+func TestFailedChangeIsNotCommitted(t *testing.T) {
+	s := actorstest.Must(Open(2, actorstest.NewState(), Config{}))
+	actorstest.Equal(t, "first entry", s.ApplyConf(storage.Entry{Index: 1}, []byte("first")), nil)
+	err := s.ApplyConf(storage.Entry{Index: 3}, []byte("after a gap"))
+	actorstest.Equal(t, "a gap names the partition", strings.HasPrefix(fmt.Sprint(err), "partition 2: "), true)
+	err = s.Update(func(m *repository.Machine, eff *repository.Effects) error {
+		return errors.Join(m.Apply(2, 0, nil, eff), storage.ErrNoRoom)
+	})
+	actorstest.Equal(t, "update fails", errors.Is(err, storage.ErrNoRoom), true)
+	index, conf, err := s.Applied()
+	actorstest.Equal(t, "applied", []any{index, string(conf), err}, []any{uint64(1), "first", nil})
+}
+
+// Maintenance sizes its commands by this time, so it must include the commit.
+func TestApplyReportsItsDuration(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		db, store := actorstest.NewFaultyState()
+		store.BeforeCommit = func() error { <-time.After(time.Second); return nil }
+		res := actorstest.Must(actorstest.Must(Open(0, db, Config{})).Apply(storage.Entry{Index: 1})).(*Result)
+		actorstest.Equal(t, "duration", res.Effects.Results.TookNs, 1e9)
+	})
+}
+
+func TestOnlyDamagedRecordsCountAsCorrupt(t *testing.T) {
+	s := &State{id: 4}
+	for err, corrupt := range map[error]bool{&repository.CorruptError{}: true, storage.ErrUnavailable: false} {
+		got := s.WrapError(err)
+		actorstest.Equal(t, got.Error(), []bool{errors.Is(got, storage.ErrCorrupt), errors.Is(got, err), strings.HasPrefix(got.Error(), "partition 4: ")}, []bool{corrupt, true, true})
+	}
+}
+
+func TestFewResultsAreRecycled(t *testing.T) {
+	var s State
+	var taken []*Result
+	for range 9 {
+		taken = append(taken, s.newResult())
+	}
+	for _, r := range taken {
+		r.Effects.Results.Deduped = 1
+		r.Drop()
+	}
+	recycled := 0
+	for range 9 {
+		r := s.newResult()
+		actorstest.Equal(t, "left from its last use", r.Effects.Results.Deduped, 0)
+		if slices.Contains(taken, r) {
+			recycled++
+		}
+	}
+	actorstest.Equal(t, "recycled", recycled, 4)
+}
+
+func TestStateTakesItsLocks(t *testing.T) {
+	s := actorstest.Must(Open(0, actorstest.NewState(), Config{Reloaded: func() {}, Leading: func() bool { return true }}))
+	var w *Watch
+	for _, x := range []struct {
+		name string
+		mu   sync.Locker
+		call func()
+	}{
+		{"Apply", &s.mu, func() { _, _ = s.Apply(storage.Entry{Index: 1}) }},
+		{"ApplyConf", &s.mu, func() { _ = s.ApplyConf(storage.Entry{Index: 2}, nil) }},
+		{"Update", &s.mu, func() { _ = s.Update(func(*repository.Machine, *repository.Effects) error { return nil }) }},
+		{"View", &s.mu, func() { _ = s.View(func(*repository.Machine) error { return nil }) }},
+		{"Installed", &s.mu, func() { _ = s.Installed() }},
+		{"Watch", &s.watches.mu, func() { w, _ = s.Watch(1, "r", 0, 1) }},
+		{"notify", &s.watches.mu, func() { s.watches.notify(&repository.Effects{}) }},
+		{"CheckWatches", &s.watches.mu, func() { _ = s.CheckWatches() }},
+		{"Unwatch", &s.watches.mu, func() { s.Unwatch(w) }},
+		{"EndWatches", &s.watches.mu, s.EndWatches},
+	} {
+		actorstest.Equal(t, x.name+" waits for its lock", actorstest.WaitsForLock(x.mu, x.call), true)
+	}
+}
+
+// Readers combine the database with the core's caches, so they must not run between the two writes.
+func TestLockIsHeldDuringTheCommit(t *testing.T) {
+	db, store := actorstest.NewFaultyState()
+	s, locked := actorstest.Must(Open(0, db, Config{})), 0
+	store.BeforeCommit = func() error {
+		if s.mu.TryLock() {
+			s.mu.Unlock()
+		} else {
+			locked++
+		}
+		return nil
+	}
+	actorstest.Must(s.Apply(storage.Entry{Index: 1}))
+	actorstest.Equal(t, "configuration", s.ApplyConf(storage.Entry{Index: 2}, []byte("conf")), nil)
+	actorstest.Equal(t, "update", s.Update(func(m *repository.Machine, eff *repository.Effects) error { return m.Apply(3, 0, nil, eff) }), nil)
+	actorstest.Equal(t, "commits under the lock", locked, 3)
 }

@@ -1,0 +1,39 @@
+package applied
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/internal/bubble"
+	"github.com/waystation/waystation/internal/written"
+)
+
+// A filter that lacks some ids must not be installed, because duplicates would pass it.
+func TestInterruptedLoadOfIDsIsRepeated(t *testing.T) {
+	db, store := actorstest.NewFaultyState()
+	storePayloads(t, actorstest.Must(Open(0, db, Config{})))
+	s, log := actorstest.Must(Open(0, db, Config{})), &written.Buffer{}
+	logger := slog.New(slog.NewTextHandler(log, nil))
+
+	store.FailReads.Store(true)
+	actorstest.Equal(t, "ids of an unreadable state", s.LoadIDs(nil, logger), 0)
+	actorstest.Equal(t, "logged", strings.Count(log.String(), "stored packet ids could not be loaded"), 1)
+	store.FailReads.Store(false)
+
+	bubble.Test(t, func(t *testing.T) {
+		stop := make(chan struct{})
+		close(stop)
+		store.BeforeRead = func() { <-time.After(time.Second) }
+		actorstest.Equal(t, "ids after a stop", s.LoadIDs(stop, logger), 0)
+
+		var reading time.Duration
+		store.BeforeRead = func() { reading += time.Second; <-time.After(time.Second) }
+		began := time.Now()
+		actorstest.Equal(t, "ids", s.LoadIDs(nil, logger), 2)
+		actorstest.Equal(t, "time with pauses", time.Since(began), reading*3/2)
+		actorstest.Equal(t, "ids the second time", s.LoadIDs(nil, logger), 0)
+	})
+}

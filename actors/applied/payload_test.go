@@ -1,0 +1,122 @@
+package applied
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"testing"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/envelope"
+	"github.com/waystation/waystation/storage"
+)
+
+// fixedLog answers every read with the same bytes and error.
+type fixedLog struct {
+	data string
+	err  error
+}
+
+func (l fixedLog) ReadAt(_ storage.RaftGroupID, _ uint64, _, _ int, dst []byte) ([]byte, error) {
+	return append(dst, l.data...), l.err
+}
+
+func refTo(payload string) repository.Ref {
+	return repository.Ref{Index: 1, Length: uint32(len(payload)), CRC: crc32.Checksum([]byte(payload), crc32.MakeTable(crc32.Castagnoli))}
+}
+
+func TestFailedReadLeavesNoBytes(t *testing.T) {
+	for _, c := range []struct {
+		log      fixedLog
+		want     error
+		reported bool
+	}{
+		{fixedLog{"abc", storage.ErrUnavailable}, storage.ErrUnavailable, false},
+		{fixedLog{"abc", storage.ErrCorrupt}, storage.ErrCorrupt, true},
+		{fixedLog{"abc", storage.ErrCompacted}, ErrGone, false},
+		{fixedLog{"ab", nil}, ErrDamaged, true},
+		{fixedLog{"abcd", nil}, ErrDamaged, true},
+	} {
+		reported := false
+		s := actorstest.Must(Open(0, actorstest.NewState(), Config{Log: c.log, Damaged: func(storage.RaftGroupID, error) bool { reported = true; return false }}))
+		got, err := s.Payload(refTo("abc"), []byte(">"))
+		actorstest.Equal(t, fmt.Sprint("payload from ", c.log), []any{string(got), errors.Is(err, c.want), reported}, []any{">", true, c.reported})
+		got, ok := s.PayloadSpan([]repository.Ref{refTo("abc")}, []byte(">"))
+		actorstest.Equal(t, fmt.Sprint("span from ", c.log), []any{string(got), ok}, []any{">", false})
+	}
+}
+
+// A packet whose payload is gone becomes a dead letter, so a failed read must not look like that.
+func TestUnreadableSpillIsNotGone(t *testing.T) {
+	db, store := actorstest.NewFaultyState()
+	s := actorstest.Must(Open(0, db, Config{Log: fixedLog{err: storage.ErrCompacted}}))
+	store.FailReads.Store(true)
+	c := payloadChecker{state: s, m: s.machine}
+	actorstest.Equal(t, "check", errors.Is(c.checkInSnapshot(refTo("abc")), storage.ErrUnavailable), true)
+	s.db = actorstest.NewState()
+	actorstest.Equal(t, "read under the lock", errors.Is(actorstest.ErrOf(s.Payload(refTo("abc"), nil)), storage.ErrUnavailable), true)
+	s.db, s.machine = db, actorstest.Must(repository.New(0, Reader(emptyReader{}), repository.Options{}))
+	actorstest.Equal(t, "read beside Apply", errors.Is(actorstest.ErrOf(s.Payload(refTo("abc"), nil)), storage.ErrUnavailable), true)
+}
+
+// storePayloads applies an entry with the packets "abc" and "def", and spills it.
+func storePayloads(t *testing.T, s *State) (refs []repository.Ref) {
+	t.Helper()
+	var e repository.EntryBuilder
+	e.Reset(nil)
+	e.BeginPublish()
+	e.BeginRepo([]byte("r"))
+	for _, payload := range []string{"abc", "def"} {
+		e.AddPacket(&repository.PublishPacket{Raw: []byte(payload), RawCRC: refTo(payload).CRC, ID: []byte(payload)})
+	}
+	e.EndRepo()
+	e.EndPublish()
+	data := e.Bytes()
+	envelope.Envelope{Version: envelope.Version1, Term: 1, Proposal: 1, TimeMs: 1000}.Put(data)
+	actorstest.Must(s.Apply(storage.Entry{Index: 1, Term: 1, Data: data}))
+	actorstest.Equal(t, "spill", s.Update(func(m *repository.Machine, eff *repository.Effects) error {
+		for _, x := range actorstest.Must(m.Packets([]byte("r"), 1, 2, nil)) {
+			refs = append(refs, x.Ref)
+		}
+		return m.Spill(1, func() ([]byte, error) { return data, nil }, eff)
+	}), nil)
+	actorstest.Equal(t, "flush", s.db.Flush(), nil)
+	return refs
+}
+
+// The record is kept from the first packet of a run to the last, unless it may be out of date.
+func TestSpilledRunIsReadOnce(t *testing.T) {
+	db, store := actorstest.NewFaultyState()
+	s := actorstest.Must(Open(0, db, Config{Log: fixedLog{err: storage.ErrCompacted}, Reloaded: func() {}}))
+	refs := storePayloads(t, s)
+	actorstest.Must(s.Payload(refs[0], nil))
+	store.FailReads.Store(true)
+	actorstest.Equal(t, "second packet", string(actorstest.Must(s.Payload(refs[1], []byte(">")))), ">def")
+	store.FailReads.Store(false)
+	wrong := refs[0]
+	wrong.CRC++
+	for name, event := range map[string]func(){
+		"its last packet":       func() { actorstest.Must(s.Payload(refs[1], nil)) },
+		"its last packet twice": func() { actorstest.Must(s.Payload(refs[1], actorstest.Must(s.Payload(refs[1], nil)))) },
+		"a wrong checksum":      func() { _, _ = s.Payload(wrong, nil) },
+		"a snapshot":            func() { actorstest.Equal(t, "installed", s.Installed(), nil) },
+	} {
+		actorstest.Must(s.Payload(refs[0], nil))
+		event()
+		actorstest.Equal(t, "record after "+name, s.lastSpill.Load(), nil)
+	}
+}
+
+// The read without the lock can miss a payload that Apply is moving to another record.
+func TestMissingPayloadIsLookedUpAgainUnderTheLock(t *testing.T) {
+	s := actorstest.Must(Open(0, actorstest.NewState(), Config{Log: fixedLog{err: storage.ErrCompacted}}))
+	ref := storePayloads(t, s)[0]
+	s.db = actorstest.NewState()
+	actorstest.Equal(t, "payload", string(actorstest.Must(s.Payload(ref, []byte(">")))), ">abc")
+
+	c := payloadChecker{state: s, m: s.machine}
+	actorstest.Equal(t, "check of the snapshot", c.checkInSnapshot(ref), nil)
+	ref.CRC++
+	actorstest.Equal(t, "with a wrong checksum", errors.Is(c.checkInSnapshot(ref), ErrDamaged), true)
+}
