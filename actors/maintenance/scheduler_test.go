@@ -1,0 +1,197 @@
+package maintenance
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/applied"
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/envelope"
+	"github.com/waystation/waystation/storage"
+)
+
+// testPartition is a partition and its delivery side. It records commands, and answers none.
+type testPartition struct {
+	*applied.State
+	db      *storage.State
+	store   *actorstest.FaultyStore
+	entries [][]byte
+
+	proposed    [][]byte
+	done        func(*repository.Results, error) // of the last command
+	checks      int
+	settings    int // groups in the last call of UpdateSettings
+	withWorkers []repository.GroupID
+	finished    [][]repository.GroupID
+}
+
+func newTestPartition() *testPartition {
+	p := &testPartition{}
+	p.db, p.store = actorstest.NewFaultyState()
+	p.State = actorstest.Must(applied.Open(3, p.db, applied.Config{}))
+	c := repository.DefaultConfig()
+	p.apply(func(e *repository.EntryBuilder) { e.AddConfigure(&c) })
+	return p
+}
+
+func encode(add func(*repository.EntryBuilder)) []byte {
+	var e repository.EntryBuilder
+	e.Reset(nil)
+	add(&e)
+	return e.Bytes()
+}
+
+// apply applies an entry at the log time 1000.
+func (p *testPartition) apply(add func(*repository.EntryBuilder)) {
+	data := encode(add)
+	p.entries = append(p.entries, data)
+	index := uint64(len(p.entries))
+	envelope.Envelope{Version: envelope.Version1, Term: 1, Proposal: index, TimeMs: 1000}.Put(data)
+	actorstest.Must(p.Apply(storage.Entry{Index: index, Term: 1, Data: data}))
+}
+
+func (p *testPartition) publish(packet repository.PublishPacket) {
+	p.apply(func(e *repository.EntryBuilder) {
+		e.BeginPublish()
+		e.BeginRepo([]byte("r"))
+		e.AddPacket(&packet)
+		e.EndRepo()
+		e.EndPublish()
+	})
+}
+
+func (p *testPartition) addGroup(id repository.GroupID, ttlMs uint64) {
+	c := repository.DefaultGroupConfig(fmt.Sprint(id))
+	c.ID, c.TimeToLiveMs = id, ttlMs
+	p.apply(func(e *repository.EntryBuilder) { e.AddSetGroup(&c) })
+}
+
+func (p *testPartition) Command(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
+	p.proposed, p.done = append(p.proposed, encode(add)), done
+}
+
+func (p *testPartition) RefreshWindows() { p.checks++ }
+
+func (p *testPartition) UpdateSettings(groups []repository.GroupConfig) { p.settings = len(groups) }
+
+func (p *testPartition) WithoutWorkers(ids []repository.GroupID) []repository.GroupID {
+	return slices.DeleteFunc(ids, func(id repository.GroupID) bool { return slices.Contains(p.withWorkers, id) })
+}
+
+func (p *testPartition) MaintenanceDone(rested []repository.GroupID) {
+	p.finished = append(p.finished, rested)
+}
+
+// scheduler returns a Scheduler that starts at 105, checks every 10, and sees the log time nowMs.
+func (p *testPartition) scheduler(nowMs int64) *Scheduler {
+	return NewScheduler(Config{Interval: 10, MaxItems: 100, Limit: &ItemLimit{}, DormantAfter: 45, NowMs: func() int64 { return nowMs }}, p, p, 105)
+}
+
+func TestChecksFollowTheTicks(t *testing.T) {
+	p := newTestPartition()
+	p.addGroup(1, 0)
+	s := p.scheduler(1000)
+	for _, c := range []struct{ now, next, want, checks int }{
+		{105, 999, 110, 0}, {109, 107, 107, 0}, {110, 999, 999, 1}, {110, 999, 120, 1}, {137, 999, 999, 2}, {138, 999, 140, 2},
+	} {
+		next := actorstest.Must(s.Run(time.Duration(c.now), time.Duration(c.next)))
+		actorstest.Equal(t, fmt.Sprint("next call and checks at ", c.now), []int{int(next), p.checks}, []int{c.want, c.checks})
+	}
+	actorstest.Equal(t, "commands, groups with settings", []int{len(p.proposed), p.settings}, []int{0, 1})
+}
+
+// Only a command that has reached its limit is followed at once, and changes the limit.
+func TestFullCommandIsFollowedAtOnce(t *testing.T) {
+	expire := func(limit uint32) []byte { return encode(func(e *repository.EntryBuilder) { e.AddExpire(limit) }) }
+	for _, c := range []struct {
+		res       *repository.Results
+		err       error
+		atOnce    bool
+		nextLimit uint32
+	}{
+		{&repository.Results{WorkDone: 100, TookNs: 1e9}, nil, true, 50},
+		{&repository.Results{WorkDone: 99, TookNs: 1e9}, nil, false, 100},
+		{nil, actorstest.ErrDropped, false, 100},
+	} {
+		p := newTestPartition()
+		p.addGroup(1, 0)
+		p.publish(repository.PublishPacket{Raw: []byte("x"), TTLMs: 1})
+		s := p.scheduler(2000)
+		actorstest.Must(s.Run(110, 999))
+		p.done(c.res, c.err)
+		actorstest.Equal(t, "calls of MaintenanceDone", len(p.finished), 1)
+		actorstest.Must(s.Run(111, 999))
+		actorstest.Equal(t, "followed at once", len(p.proposed) == 2, c.atOnce)
+		actorstest.Must(s.Run(120, 999))
+		actorstest.Equal(t, "next call while a command is in flight", actorstest.Must(s.Run(130, 999)), 999)
+		actorstest.Equal(t, "commands", p.proposed, [][]byte{expire(100), expire(c.nextLimit)})
+	}
+}
+
+func TestFailedCheckIsReportedAndRepeated(t *testing.T) {
+	p := newTestPartition()
+	p.addGroup(1, 0)
+	p.publish(repository.PublishPacket{Raw: []byte("x"), TTLMs: 1})
+	s := p.scheduler(2000)
+	p.store.FailReads.Store(true)
+	actorstest.Equal(t, "reported", errors.Is(actorstest.ErrOf(s.Run(110, 999)), storage.ErrUnavailable), true)
+	actorstest.Equal(t, "commands, groups with settings", []int{len(p.proposed), p.settings}, []int{0, 1})
+	p.store.FailReads.Store(false)
+	actorstest.Equal(t, "next call", actorstest.Must(s.Run(111, 999)), 120)
+	actorstest.Must(s.Run(120, 999))
+	actorstest.Equal(t, "commands", len(p.proposed), 1)
+}
+
+func TestOnlySurplusGroupsWithoutWorkersBecomeDormant(t *testing.T) {
+	for _, c := range []struct {
+		groups  repository.GroupID
+		now     time.Duration
+		dormant bool
+	}{{MaxActiveGroups + 1, 151, true}, {MaxActiveGroups + 1, 150, false}, {MaxActiveGroups, 151, false}} {
+		p := newTestPartition()
+		for id := range c.groups {
+			p.addGroup(id+1, 0)
+			p.apply(func(e *repository.EntryBuilder) { e.AddBackfill(id+1, 100) })
+			if id > 0 {
+				p.withWorkers = append(p.withWorkers, id+1)
+			}
+		}
+		actorstest.Must(p.scheduler(1000).Run(c.now, 999))
+		if !c.dormant {
+			actorstest.Equal(t, fmt.Sprintf("commands with %+v", c), len(p.proposed), 0)
+			continue
+		}
+		actorstest.Equal(t, "commands", p.proposed, [][]byte{encode(func(e *repository.EntryBuilder) { e.AddDormant(1) })})
+		p.done(&repository.Results{}, nil)
+		actorstest.Equal(t, "reported groups", p.finished, [][]repository.GroupID{{1}})
+	}
+}
+
+// A group with a time to live needs its lanes indexed. If it has workers, their window does that.
+func TestGroupsWithoutWorkersAreBackfilledOneAtATime(t *testing.T) {
+	p := newTestPartition()
+	p.publish(repository.PublishPacket{Raw: []byte("x")})
+	for id := range repository.GroupID(3) {
+		p.addGroup(id+1, 60_000)
+	}
+	p.withWorkers = []repository.GroupID{1}
+	actorstest.Must(p.scheduler(1000).Run(110, 999))
+	actorstest.Equal(t, "commands", p.proposed, [][]byte{encode(func(e *repository.EntryBuilder) { e.AddBackfill(2, 100) })})
+}
+
+func TestEachKindOfDueWorkHasItsCommand(t *testing.T) {
+	for due, add := range map[repository.MaintenanceDue]func(*repository.EntryBuilder, uint32){
+		{Park: true}:      (*repository.EntryBuilder).AddPark,
+		{Remove: true}:    (*repository.EntryBuilder).AddRemove,
+		{Expire: true}:    (*repository.EntryBuilder).AddExpire,
+		{Sweep: true}:     (*repository.EntryBuilder).AddSweep,
+		{Housekeep: true}: (*repository.EntryBuilder).AddHousekeep,
+	} {
+		got := encode(func(e *repository.EntryBuilder) { dueWork{due: due}.addTo(e, 7) })
+		actorstest.Equal(t, fmt.Sprintf("%+v", due), got, encode(func(e *repository.EntryBuilder) { add(e, 7) }))
+	}
+}
