@@ -2,9 +2,12 @@ package actors
 
 import (
 	"cmp"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
 )
 
 // The least recently used actor is taken first, and no actor is taken twice.
@@ -38,4 +41,16 @@ func TestAgesTakeTheLeastRecentlyUsed(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestLRUReturnsMoreThanOneBatch(t *testing.T) {
+	var lru actorLRU
+	for i := range 3 * lruTakeBatch {
+		x := &activeRepo{}
+		x.usedAt.Store(int64(i + 1))
+		lru.add(x)
+		lru.add(x)
+	}
+	actorstest.Equal(t, "limited by number", len(lru.takeUnused(lruTakeBatch+1, math.MaxInt64)), lruTakeBatch+1)
+	actorstest.Equal(t, "limited by time", len(lru.takeUnused(math.MaxInt, 3*lruTakeBatch-1)), 2*lruTakeBatch-2)
 }

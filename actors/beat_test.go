@@ -2,8 +2,11 @@ package actors
 
 import (
 	"fmt"
+	"log/slog"
 	"testing"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
@@ -130,4 +133,26 @@ func TestBeatOfWhoLeadsAll(t *testing.T) {
 	keeps(&h.relay.soleLeaderBeat, "it leads everything again")
 	p[2].LeaderStop(1)
 	keeps(&h.relay.sharedBeat, "another one leads another partition")
+}
+
+func TestBeatDependsOnFollowersAndLeadership(t *testing.T) {
+	cfg, alone := testConfig(), false
+	cfg.Beat, cfg.SoleLeaderBeat, cfg.NoFollowerBeat = 3*time.Millisecond, 2*time.Millisecond, time.Millisecond
+	cfg.HasNoFollowers = func(storage.RaftGroupID) bool { return alone }
+	r := actorstest.Must(NewRelay(cfg, nil, actorstest.NewState(), slog.New(slog.DiscardHandler), prometheus.NewRegistry()))
+	actorstest.Equal(t, "stop", r.Stop(t.Context()), nil)
+	for _, c := range []struct {
+		led   int32
+		alone bool
+		want  time.Duration
+	}{{1, false, r.Config().Beat}, {2, false, cfg.SoleLeaderBeat}, {1, true, cfg.NoFollowerBeat}, {2, true, cfg.NoFollowerBeat}} {
+		r.ledPartitions.Store(c.led)
+		alone = c.alone
+		b := r.Partition(0).currentBeat()
+		actorstest.Equal(t, fmt.Sprintf("%+v", c), []time.Duration{b.period, b.wallOffset}, []time.Duration{c.want, time.Duration(r.started.UnixNano())})
+	}
+
+	p := &Partition{wake: make(chan struct{}, 1)}
+	r.beatTimer.wakeAt(p, time.Hour)
+	actorstest.Equal(t, "wake-ups of a partition that lingers after the stop", len(p.wake), 1)
 }

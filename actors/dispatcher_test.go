@@ -4,8 +4,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // Each stuck actor blocks one goroutine, and the other actors still run.
@@ -46,4 +48,39 @@ func TestDispatcherRunsAll(t *testing.T) {
 	if ran.Load() != 4000 {
 		t.Errorf("%d of 4000 ran", ran.Load())
 	}
+}
+
+func TestDispatcherGrowsOnlyWhenItIsStuck(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		d, block := newActorDispatcher(), make(chan struct{})
+		d.maxGoroutines = 2
+		step := func(what string, want int, do func()) {
+			t.Helper()
+			do()
+			synctest.Wait()
+			actorstest.Equal(t, "goroutines "+what, d.goroutines, want)
+		}
+		blocked := func() { d.Schedule(func() { <-block }) }
+		step("for one task", 1, func() { d.Schedule(func() {}) })
+		step("while one is idle", 1, blocked)
+		step("while one is busy", 2, blocked)
+		step("without waiting tasks", 2, func() { d.growIfStuck(); d.growIfStuck() })
+		step("at the limit", 2, func() { blocked(); blocked() })
+		step("when stuck", 3, d.growIfStuck)
+		step("after progress", 3, d.growIfStuck)
+		step("when stuck again", 4, d.growIfStuck)
+		close(block)
+		d.close()
+	})
+}
+
+func TestClosingDispatcherRunsWhatIsQueued(t *testing.T) {
+	d, order := newActorDispatcher(), ""
+	d.close()
+	d.Schedule(func() { order += "a" })
+	d.Schedule(func() { order += "b" })
+	d.growIfStuck()
+	actorstest.Equal(t, "goroutines after the close", d.goroutines, 0)
+	d.close()
+	actorstest.Equal(t, "tasks", order, "ab")
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -96,4 +97,21 @@ func (h *relayHarness) carry(from *storage.State, p, q *Partition) {
 			h.t.Fatal(err)
 		}
 	}
+}
+
+func TestIDsAreLoadedAtTheStartAndAfterASnapshot(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		before := newHarness(t, nil)
+		before.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "a"}), actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "b"}))
+		before.close()
+		log := &written.Buffer{}
+		r := actorstest.Must(NewRelay(testConfig(), nil, before.state, slog.New(slog.NewTextHandler(log, nil)), prometheus.NewRegistry()))
+		for i := range 2 {
+			actorstest.Pass(0)
+			actorstest.Equal(t, "log lines", strings.Count(log.String(), `"stored packet ids are loaded" ids=2 `), i+1)
+			actorstest.Equal(t, "installed", r.Partition(r.PartitionOf([]byte("r"))).Installed(), nil)
+		}
+		actorstest.Equal(t, "stop", r.Stop(t.Context()), nil)
+		actorstest.Equal(t, "log without ids", before.log.String(), "")
+	})
 }

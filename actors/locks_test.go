@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
 )
 
 func TestSharedTypesTakeTheirLocks(t *testing.T) {
@@ -34,4 +35,42 @@ func TestSharedTypesTakeTheirLocks(t *testing.T) {
 	} {
 		actorstest.Equal(t, x.name+" waits for its lock", actorstest.WaitsForLock(x.mu, x.call), true)
 	}
+}
+
+func TestPartitionAndActorsTakeTheirLocks(t *testing.T) {
+	r := newManualRelay(t, nil)
+	p, x, d := r.p, r.addActor("r"), &actorDispatcher{ready: sync.NewCond(&sync.Mutex{})}
+	box, g, budget := &x.mailbox, &p.registry, &r.intake
+	for mu, calls := range map[sync.Locker]map[string]func(){
+		&p.mu: {
+			"Settle": func() { p.Settle(&repository.Settle{}, nil) }, "queuePackets": func() { _ = p.queuePackets(nil) },
+			"queuedPackets": func() { p.queuedPackets(x) }, "fillEntry": func() { p.fillEntry(&entry{}) },
+			"LeaderStart": func() { p.LeaderStart(2) }, "signalDrained": p.signalDrained,
+		},
+		&box.mu: {
+			"TryPost": func() { _ = box.TryPost(1, 1, 1) }, "skipPost": box.skipPost, "PostControl": func() { box.PostControl(1) },
+			"PostLazy": func() { box.PostLazy(1, &x.waitingResends) }, "CloseIfIdle": func() { box.CloseIfIdle() },
+			"closeForReuse": func() { box.closeForReuse(-1) }, "Close": func() { box.Close() }, "Held": func() { box.Held() },
+			"PostSystemMessage": func() { box.PostSystemMessage(1) }, "UserMessageCount": func() { box.UserMessageCount() },
+			"nextMessage": func() { box.nextMessage() }, "setSuspended": func() { box.setSuspended(true) },
+			"handleWork": func() { box.handleWork(sizedMessage{}) }, "closeIdleMailbox": func() { x.closeIdleMailbox(nil) },
+		},
+		&g.shard(x.hash).mu: {
+			"find": func() { _, _ = g.find(x.hash, x.name) }, "each": func() { g.each(func(*activeRepo) {}) }, "openAll": g.openAll,
+			"unpark": func() { g.unpark("r") }, "isParked": func() { g.isParked(x.name) }, "listParked": func() { g.listParked(nil) },
+			"recycleAfterEntry": func() { g.recycleAfterEntry(x, 9, nil) },
+		},
+		&budget.mu: {
+			"used": func() { budget.used() }, "reserve": func() { budget.reserve(&inboundFrame{}) }, "releaseRepos": func() { budget.releaseRepos(nil) },
+			"release": func() { budget.release(x, 1) }, "move": func() { budget.move(x, x, 0) }, "drainRetryDelay": func() { r.drainRetryDelay(x) },
+		},
+		&r.actorRetries: {"actorRetryDelay": func() { r.actorRetryDelay() }},
+		&d.mu:           {"growIfStuck": d.growIfStuck, "close": d.close},
+	} {
+		for name, call := range calls {
+			actorstest.Equal(t, name+" waits for its lock", actorstest.WaitsForLock(mu, call), true)
+		}
+	}
+	actorstest.Equal(t, "beginDrain waits for its lock", actorstest.WaitsForLock(&p.mu, p.beginDrain), true)
+	actorstest.Equal(t, "reopen waits for its lock", actorstest.WaitsForLock(&box.mu, box.reopen), true)
 }

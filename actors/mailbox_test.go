@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
 )
 
 // manualDispatcher runs actors when the test says so. It is also an invoker that records its
@@ -206,3 +208,30 @@ type countingInvoker struct{ n *atomic.Int64 }
 func (c countingInvoker) InvokeSystemMessage(any)  {}
 func (c countingInvoker) InvokeUserMessage(any)    { c.n.Add(1) }
 func (c countingInvoker) EscalateFailure(_, _ any) {}
+
+func TestMessagesOfTheActorSystemPassAFullMailbox(t *testing.T) {
+	box, m := newManualDispatcher(1, 1)
+	started := &actor.Started{}
+	box.PostSystemMessage(started)
+	actorstest.Equal(t, "runs for the start alone", len(m.scheduled), 0)
+	actorstest.Equal(t, "work", box.TryPost("work", 1, 1), nil)
+	box.PostUserMessage("pill")
+	actorstest.Equal(t, "queued", box.UserMessageCount(), 2)
+	m.run()
+	actorstest.Equal(t, "handled", m.handled, []any{started, "pill", "work"})
+}
+
+func TestEmptyQueueFreesOnlyALargeSlice(t *testing.T) {
+	for size, want := range map[int]int{64: 64, 65: 0} {
+		q := queue[int]{items: make([]int, 1, size)}
+		q.pop()
+		actorstest.Equal(t, "capacity", cap(q.items), want)
+	}
+	var q queue[int]
+	q.push(0)
+	for i := range 1000 {
+		q.push(i)
+		q.pop()
+	}
+	actorstest.Equal(t, "a queue that is never empty stays small", len(q.items) < 64, true)
+}

@@ -2,12 +2,17 @@ package actors
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/internal/metric"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
+	"github.com/waystation/waystation/storage"
 )
 
 // Senders choose the kinds, so the number of their labels is bounded.
@@ -80,5 +85,36 @@ func TestStagesOfPublishingAreTimed(t *testing.T) {
 		for stage, want := range map[string]float64{"queue": 2, "build": 0, "commit": 2 * 5, "answer": 0} {
 			actorstest.Equal(t, stage, got["waystation_publish_stage_seconds_total stage="+stage], want)
 		}
+	})
+}
+
+func TestEachStageGetsItsTime(t *testing.T) {
+	r := newManualRelay(t, nil)
+	var sinceArrival metric.Tally
+	sinceArrival.Add(20 * time.Second)
+	sinceArrival.Add(30 * time.Second)
+	r.metrics.stages.add(&entryTimes{filled: 93 * time.Second, proposed: 94 * time.Second, done: 96 * time.Second}, 100*time.Second, &sinceArrival)
+	got := actorstest.Gather(t, r.reg)
+	for stage, want := range map[string]float64{"queue": 13 + 23, "build": 2 * 1, "commit": 2 * 2, "answer": 2 * 4} {
+		actorstest.Equal(t, stage, got["waystation_publish_stage_seconds_total stage="+stage], want)
+	}
+}
+
+func TestDepthComesFromLeadersAndStandIns(t *testing.T) {
+	var standsIn atomic.Bool
+	withRelay(t, func(c *Config) {
+		c.ReportsForLeaderless = func(storage.RaftGroupID) bool { return standsIn.Load() }
+		c.Groups = func() []string { return []string{"g", "elsewhere"} }
+	}, func(t *testing.T, h *relayHarness) {
+		h.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", Kind: "push"}), actorstest.PlainPacket("r", "x"), actorstest.PlainPacket("日本/コード", "x"))
+		h.proposer.Resign(h.partition("r").Group())
+		actorstest.Pass(0)
+		actorstest.Equal(t, "the led partition", h.relay.Depths()["g"][repository.RankNormal], 1)
+		standsIn.Store(true)
+		actorstest.Equal(t, "both partitions", h.relay.Depths()["g"][repository.RankNormal], 3)
+		got := actorstest.Gather(t, h.registry)
+		_, known := got["waystation_queue_depth group=elsewhere priority=low"]
+		actorstest.Equal(t, "a group that no partition knows has a series", known, true)
+		actorstest.Equal(t, "packets with a kind", []float64{h.counter("waystation_actors_packets_total"), got["waystation_actors_packets_total kind=push"]}, []float64{1, 1})
 	})
 }

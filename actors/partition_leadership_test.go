@@ -31,3 +31,44 @@ func TestWaitingCommandsAreAnsweredWithoutALeader(t *testing.T) {
 		}
 	})
 }
+
+func TestTermThatHasEndedAlreadyIsNotBegun(t *testing.T) {
+	r, l := newManualRelay(t, nil), &countingListener{}
+	r.Listen(l)
+	w := actorstest.Must(r.p.Watch(1, "r", 0, 1))
+	r.p.LeaderStop(1)
+	actorstest.Equal(t, "term and watches before the loop runs", []int{int(r.p.term.Load()), r.p.Watches()}, []int{0, 0})
+	r.p.Unwatch(w)
+	r.p.LeaderStart(2)
+	r.p.LeaderStop(2)
+	r.p.LeaderStart(3)
+	r.p.applyLeadershipChanges()
+	actorstest.Equal(t, "term, starts, stops", []int{int(r.p.term.Load()), l.started, l.stopped}, []int{3, 1, 1})
+
+	actorstest.Must(r.p.Watch(1, "r", 0, 1))
+	r.p.LeaderStart(4)
+	r.p.applyLeadershipChanges()
+	actorstest.Equal(t, "watches and stops after a term without LeaderStop", []int{r.p.Watches(), l.stopped}, []int{0, 2})
+}
+
+func TestDrainEndsWhenNothingIsLeft(t *testing.T) {
+	for name, busy := range map[string]func(*Partition){
+		"":             func(*Partition) {},
+		"not draining": func(p *Partition) { p.draining = false },
+		"in flight":    func(p *Partition) { p.loop.inFlight = &entry{} },
+		"queued":       func(p *Partition) { p.grants.push(pendingGrant{}) },
+	} {
+		p := newManualRelay(t, nil).p
+		p.beginDrain()
+		actorstest.Equal(t, "wake-ups", len(p.wake), 1)
+		busy(p)
+		p.signalDrained()
+		p.signalDrained()
+		select {
+		case <-p.drained:
+			actorstest.Equal(t, "drained", name, "")
+		default:
+			actorstest.Equal(t, "busy", name != "", true)
+		}
+	}
+}

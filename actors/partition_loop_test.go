@@ -3,10 +3,12 @@ package actors
 import (
 	"fmt"
 	"math"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
@@ -133,4 +135,101 @@ func TestFailedEntryAnswersAll(t *testing.T) {
 			actorstest.Equal(t, how, []string{actorstest.Receive(t, got), actorstest.Receive(t, got), actorstest.Receive(t, got), sink.await(0).code()}, slices.Repeat([]string{code}, 4))
 		})
 	}
+}
+
+func TestCommandsAndPacketsShareAnEntry(t *testing.T) {
+	for _, c := range []struct{ commands, errorBytes, maxPackets, wantCommands, wantPackets int }{
+		{0, 0, 99, 0, 10}, {0, 0, 3, 0, 3}, {2, 0, 99, 2, 8}, {99, 0, 99, 8, 5}, {2, 900, 99, 1, 5},
+	} {
+		r, e := newManualRelay(t, func(s *Config) { s.EntryBytes, s.EntryPackets = 1000, c.maxPackets }), &entry{}
+		r.queue(r.addActor("r"), 50)
+		for range c.commands {
+			r.p.Settle(&repository.Settle{Error: make([]byte, c.errorBytes)}, nil)
+		}
+		r.p.fillEntry(e)
+		actorstest.Equal(t, fmt.Sprintf("%+v", c), []int{len(e.settles), len(e.queued), e.bytes}, []int{c.wantCommands, c.wantPackets, 100 * c.wantPackets})
+	}
+}
+
+// countingListener counts the calls that it gets, and adds one grant to each entry.
+type countingListener struct {
+	started, stopped, lanes int
+	arrivals                []Arrival
+}
+
+func (l *countingListener) LeaderStarted(*Partition, uint64) { l.started++ }
+
+func (l *countingListener) LeaderStopped(*Partition, uint64) { l.stopped++ }
+
+func (l *countingListener) LanesReady(*Partition, []repository.LaneEvent) { l.lanes++ }
+
+func (l *countingListener) OfferEarlyGrants(_ *Partition, _ uint64, arrivals []Arrival, grant GrantFunc) {
+	l.arrivals = slices.Clone(arrivals)
+	grant(&repository.Grant{}, nil)
+}
+
+func TestEarlyGrantsAreOfferedForSmallEntriesOfThisTerm(t *testing.T) {
+	for _, c := range []struct {
+		repos   int
+		term    uint64
+		offered bool
+	}{{0, 1, false}, {1, 1, true}, {16, 1, true}, {17, 1, false}, {1, 2, false}} {
+		r, l := newManualRelay(t, nil), &countingListener{}
+		r.Listen(l)
+		e := &entry{term: c.term, grants: make([]pendingGrant, 1), repos: slices.Repeat([]repoSpan{{repo: r.addActor("r"), from: 2, to: 5}}, c.repos)}
+		r.p.offerEarlyGrants(e)
+		actorstest.Equal(t, fmt.Sprintf("%+v", c), []any{e.firstEarlyGrant, len(e.grants) == 2}, []any{1, c.offered})
+		if c.offered {
+			actorstest.Equal(t, "arrivals", l.arrivals, slices.Repeat([]Arrival{{[]byte("r"), 3}}, c.repos))
+		}
+	}
+}
+
+func TestFinishedEntryReportsLanesOnlyInItsTerm(t *testing.T) {
+	for term, want := range map[uint64]int{1: 1, 2: 0} {
+		r, l, res := newManualRelay(t, nil), &countingListener{}, &applied.Result{}
+		r.Listen(l)
+		res.Effects.Results = repository.Results{Lanes: make([]repository.LaneEvent, 1), ActiveGroups: 40}
+		r.p.loop.lingerUntil = 5
+		r.p.finishEntry(&entry{term: term, result: res})
+		actorstest.Equal(t, "reports, active groups, beat", []int{l.lanes, r.p.loop.activeGroups, int(r.p.loop.lingerUntil)}, []int{want, 40, 0})
+	}
+}
+
+func TestEntryWithoutAResultIsNoSuccess(t *testing.T) {
+	r, sink := newManualRelay(t, nil), newSink(t)
+	var got error
+	r.p.finishEntry(&entry{
+		commands: []pendingCommand{{done: func(_ *repository.Results, err error) { got = err }}},
+		repos:    []repoSpan{{repo: r.addActor("r"), to: 1}}, packets: []proposedPacket{{sink: sink}},
+	})
+	r.p.answerFinishedEntry()
+	actorstest.Equal(t, "command, packet", []string{actorstest.CodeOf(got), sink.got[0].code()}, []string{refuse.CodeInternal, refuse.CodeUnknown})
+}
+
+// The Proposer may still read the bytes of an entry that has failed.
+func TestBufferOfAFailedEntryIsNotReused(t *testing.T) {
+	r := newManualRelay(t, nil)
+	r.p.finishEntry(&entry{data: new([]byte), err: actorstest.ErrLeadershipLost})
+	actorstest.Equal(t, "buffer", r.entryBuffers.Get(), nil)
+}
+
+func TestEntrySizeIsEstimatedFromAllItsParts(t *testing.T) {
+	e := &entry{
+		bytes: 1, repos: []repoSpan{{repo: &activeRepo{name: make([]byte, 2)}}}, commands: make([]pendingCommand, 1),
+		grants:  []pendingGrant{{grant: &repository.Grant{Worker: &repository.Worker{Name: "name"}}}},
+		settles: []pendingSettle{{settle: &repository.Settle{Results: []repository.SettleResult{{Result: make([]byte, 8)}, {Result: make([]byte, 16)}}}}},
+	}
+	actorstest.Equal(t, "bytes beyond an empty entry", e.estimatedSize()-(&entry{}).estimatedSize(), 1+2+4+8+16+3*2*commandSize)
+}
+
+func TestResetEntryKeepsNothingAlive(t *testing.T) {
+	repos, packets, grants := []repoSpan{{repo: &activeRepo{}}}, []proposedPacket{{sink: newSink(t)}}, []pendingGrant{{grant: &repository.Grant{}}}
+	settles, commands := []pendingSettle{{settle: &repository.Settle{}}}, []pendingCommand{{add: func(*repository.EntryBuilder) {}}}
+	e := &entry{repos: repos, packets: packets, grants: grants, settles: settles, commands: commands, ids: []byte("id"), bytes: 1, err: refuse.Unknown}
+	e.reset()
+	for _, v := range []any{repos[0], packets[0], grants[0], settles[0], commands[0]} {
+		actorstest.Equal(t, fmt.Sprintf("%T is cleared", v), reflect.ValueOf(v).IsZero(), true)
+	}
+	actorstest.Equal(t, "ids, bytes, error", []any{len(e.ids), e.bytes, e.err}, []any{0, 0, nil})
 }

@@ -1,11 +1,13 @@
 package actors
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -29,5 +31,50 @@ func TestReusedIDIsAnEvent(t *testing.T) {
 		actorstest.Pass(11 * time.Second)
 		h.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte("e"), Producer: "p", Epoch: 1, Sequence: 1}))
 		actorstest.Equal(t, "decided by an entry", logged(), 3)
+	})
+}
+
+// deadGroupSink collects the dead letters that receipts name.
+type deadGroupSink chan string
+
+func (s deadGroupSink) Results(rs []PublishResult) {
+	for i := range rs {
+		s <- fmt.Sprint(rs[i].DeadGroup, " ", rs[i].DeadSeq)
+	}
+}
+
+// The actor finds the duplicate of a packet without a position, and Apply that of one with a new position.
+func TestDuplicateNamesItsDeadLetter(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		h.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id"}))
+		h.leaseAndSettle(repository.Settle{Kind: repository.SettleDead, Failed: 1})
+		sink := make(deadGroupSink, 1)
+		for _, producer := range []string{"", "p"} {
+			h.offer(sink, 0, actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Producer: producer, Epoch: 1, Sequence: 1}))
+			actorstest.Equal(t, "dead letter", actorstest.Receive(t, sink), "g 1")
+		}
+		actorstest.Pass(0)
+		actorstest.Equal(t, "duplicates", h.counter("waystation_deduplicated_total"), 2)
+	})
+}
+
+func TestDedupWindowEndsWithoutEntries(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		h.configure(func(c *repository.Config) { c.DedupWindowMs = 10_000 })
+		packet := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id"})
+		h.publish(packet)
+		actorstest.Pass(30 * time.Second)
+		actorstest.Equal(t, "receipt", h.publish(packet)[0], publishAnswer{repo: "r", id: "id", seq: 2})
+	})
+}
+
+// Retry delays are estimated from this total.
+func TestAnsweredBytesCountAsDrained(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		packet := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id"})
+		h.publish(packet)
+		h.command(h.partition("r"), func(e *repository.EntryBuilder) { e.AddExpire(1) })
+		actorstest.Pass(0)
+		actorstest.Equal(t, "bytes", h.relay.intake.drainedBytes.Load(), int64(len(packet)+len("id")+packetOverhead))
 	})
 }

@@ -129,3 +129,45 @@ func TestOffersRacePassivation(t *testing.T) {
 		t.Errorf("the next number is %d, want %d", a.seq, producers*n+1)
 	}
 }
+
+func TestSurplusActorsAreAskedToStopInBatches(t *testing.T) {
+	for _, c := range []struct{ active, pending, want int }{{32, 0, 0}, {33, 0, 5}, {35, 1, 6}, {35, 3, 0}, {36, 9, 8}} {
+		r := newManualRelay(t, func(s *Config) { s.MaxActors = 32 })
+		for i := range c.active {
+			r.addActor(fmt.Sprint(i))
+		}
+		r.passivatingActors.Store(int64(c.pending))
+		r.passivateOldest()
+		actorstest.Equal(t, fmt.Sprintf("%+v", c), int(r.passivatingActors.Load())-c.pending, c.want)
+	}
+}
+
+func TestRequestToAClosedMailboxIsNotPending(t *testing.T) {
+	r := newManualRelay(t, nil)
+	x, removed := r.addActor("closed"), r.addActor("removed")
+	x.mailbox.Close()
+	x.requestPassivation()
+	removed.requestPassivation()
+	r.p.registry.remove(removed)
+	actorstest.Equal(t, "pending, active, removed", []int64{r.passivatingActors.Load(), r.activeActors.Load(), r.removedActors.Load()}, []int64{0, 1, 1})
+}
+
+func TestActorWithQueuedPacketsIsNotPassivated(t *testing.T) {
+	r := newManualRelay(t, nil)
+	x := r.addActor("r")
+	r.queue(x, 1)
+	r.lru.takeUnused(1, 0)
+	x.mailbox.memory.actor.passivate()
+	actorstest.Equal(t, "closed, asked again later", []bool{x.mailbox.closed, x.inFIFO}, []bool{false, true})
+}
+
+func TestPassivationTickUnblocksTheDispatcher(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		block, d := make(chan struct{}), h.relay.dispatcher
+		defer close(block)
+		for range d.maxGoroutines {
+			d.Schedule(func() { <-block })
+		}
+		actorstest.Equal(t, "answer", h.publish(actorstest.PlainPacket("r", "x"))[0].code(), "OK")
+	})
+}

@@ -2,6 +2,7 @@ package actors
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -111,5 +112,38 @@ func TestActiveRepositoriesAreBounded(t *testing.T) {
 		if a := h.publish(actorstest.PositionedPacket("one-more", "p", 1, 1, "x")); a[0].refusal != nil {
 			t.Errorf("with room: got %+v", a[0].refusal)
 		}
+	})
+}
+
+func TestNewActorsAreRefusedAQuarterAboveTheLimit(t *testing.T) {
+	for _, c := range []struct {
+		active          int64
+		refused, evicts bool
+	}{{7, false, false}, {8, false, true}, {10, false, true}, {11, true, true}} {
+		r := newManualRelay(t, func(s *Config) { s.MaxActors = 8 })
+		r.p.registry.makeSpare(&registryShard{}, r.addActor("spare"))
+		r.activeActors.Store(c.active)
+		_, why := r.p.registry.find(1, []byte("r"))
+		actorstest.Equal(t, fmt.Sprintf("%+v", c), []bool{why != nil && why.Retriable(), len(r.tooManyActors) == 1}, []bool{c.refused, c.evicts})
+	}
+}
+
+// Packets from before the parking may be in flight, which the next actor's filter does not know.
+func TestOnlyTheFirstActorAfterUnparkingDistrustsItsFilter(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		lost := func(repo string) bool {
+			actorstest.Pass(2 * time.Minute)
+			h.publish(actorstest.PlainPacket(repo, "x"))
+			actorstest.Pass(0)
+			return h.awaitActor(repo).filterLost
+		}
+		lost("r")
+		h.partition("r").registry.park(h.awaitActor("r"))
+		actorstest.Equal(t, "parked", []bool{h.partition("r").Parked("r"), h.partition("r").Parked("s")}, []bool{true, false})
+		for _, repo := range []string{"r", "s"} {
+			actorstest.Must(h.relay.Unpark(t.Context(), repo))
+		}
+		actorstest.Equal(t, "logged", strings.Count(h.log.String(), `"repository unparked"`), 1)
+		actorstest.Equal(t, "first, second, never parked", []bool{lost("r"), lost("r"), lost("s")}, []bool{true, false, false})
 	})
 }

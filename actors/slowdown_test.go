@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestPacketPause(t *testing.T) {
@@ -39,5 +40,21 @@ func TestPressureDelaysOnlyPackets(t *testing.T) {
 		actorstest.Pass(maxPacketPause)
 		actorstest.Equal(t, "queued after the pause", queued(), 0)
 		actorstest.Equal(t, "accepted", sink.await(2).refusal == nil, true)
+	})
+}
+
+func TestPauseEndsAtItsTimeOrWithADrain(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newManualRelay(t, func(c *Config) { c.SpillPressure = func() float64 { return 1 } })
+		r.ledPartitions.Store(2)
+		r.p.pausePackets(fullPressureRate / 64)
+		actorstest.Pass(time.Second/32 - 1)
+		actorstest.Equal(t, "paused, wake-ups", []any{r.p.packetsPaused(), len(r.p.wake)}, []any{true, 0})
+		actorstest.Pass(1)
+		actorstest.Equal(t, "paused, wake-ups", []any{r.p.packetsPaused(), len(r.p.wake)}, []any{false, 1})
+		r.p.pausePackets(fullPressureRate)
+		r.p.beginDrain()
+		actorstest.Equal(t, "paused during a drain", r.p.packetsPaused(), false)
+		actorstest.Equal(t, "pause of a node that leads nothing", packetPause(1, fullPressureRate/64, 0), time.Second/64)
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -201,4 +202,19 @@ func (h *relayHarness) publishHeld(repo string, n, size int) *testSink {
 	h.offer(sink, 0, raws...)
 	actorstest.Pass(0)
 	return sink
+}
+
+func TestBackoffVariesByAFifth(t *testing.T) {
+	for jitter, want := range map[float64]time.Duration{0: 4000, 0.5: 5000, 1: 6000} {
+		actorstest.Equal(t, "at a limit that is no power of two", backoff(100, time.Second, 5*time.Second, jitter).Round(time.Millisecond), want*time.Millisecond)
+	}
+}
+
+func TestFinishedRestartIsForgotten(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s, restarts := newSupervisor(nil), 0
+		s.restartAfter(time.Second, func() { restarts++ })
+		actorstest.Pass(time.Second)
+		actorstest.Equal(t, "restarts, timers", []int{restarts, len(s.timers)}, []int{1, 0})
+	})
 }

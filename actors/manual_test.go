@@ -1,0 +1,68 @@
+package actors
+
+import (
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/internal/hashtable"
+	"github.com/waystation/waystation/internal/written"
+	"github.com/waystation/waystation/messages/wire"
+	"github.com/waystation/waystation/storage"
+)
+
+// manualRelay is a relay with one led partition and no goroutine. A test calls the steps of the
+// partition loop and of the actors itself.
+type manualRelay struct {
+	*Relay
+	p     *Partition
+	db    *storage.State
+	store *actorstest.FaultyStore
+	log   *written.Buffer
+	reg   *prometheus.Registry
+}
+
+func newManualRelay(t *testing.T, change func(*Config)) *manualRelay {
+	t.Helper()
+	r := &manualRelay{log: &written.Buffer{}, reg: prometheus.NewRegistry()}
+	r.Relay = &Relay{
+		cfg: testConfig(), metrics: newRelayMetrics(), logger: slog.New(slog.NewTextHandler(r.log, nil)),
+		started: time.Now(), tooManyActors: make(chan struct{}, 1),
+	}
+	if r.cfg.Partitions = 1; change != nil {
+		change(&r.cfg)
+	}
+	r.intake.init(r.cfg.IntakeBytes)
+	r.db, r.store = actorstest.NewFaultyState()
+	r.p = actorstest.Must(newPartition(r.Relay, 0, r.db))
+	r.partitions = []*Partition{r.p}
+	actorstest.Equal(t, "register metrics", r.registerMetrics(r.reg), nil)
+	r.p.beginTerm(1)
+	return r
+}
+
+// addActor registers an idle actor that has handled one batch. Its mailbox runs nothing.
+func (r *manualRelay) addActor(repo string) *activeRepo {
+	m := &actorMemory{repo: activeRepo{
+		relay: r.Relay, partition: r.p, name: []byte(repo), hash: hashRepo(r.cfg.HashSeed, []byte(repo)), lookups: 1, done: make(chan struct{}),
+	}}
+	x, d := &m.repo, &manualDispatcher{}
+	x.mailbox.init(r.cfg.MailboxPackets, r.cfg.MailboxBytes)
+	x.mailbox.RegisterHandlers(d, d)
+	x.mailbox.memory, x.mailbox.finishedLookups, x.tableHash = m, 1, hashtable.Hash(x.name)
+	m.produce()
+	r.p.registry.shard(x.hash).repos.Put(x.tableHash, x)
+	r.lru.add(x)
+	r.activeActors.Add(1)
+	return x
+}
+
+// queue queues n packets of 100 charged bytes for the next entry.
+func (r *manualRelay) queue(x *activeRepo, n int) {
+	in := r.newInboundFrame(&Frame{Packets: []wire.Packet{{Raw: make([]byte, 100-packetOverhead)}}}, nil)
+	_ = r.p.queuePackets(slices.Repeat([]queuedPacket{{in: in, repo: x}}, n))
+}
