@@ -1,0 +1,58 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/diagnosis"
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/storage"
+)
+
+func TestCursorShowsItsLane(t *testing.T) {
+	h, _, _ := newStubHandler(1)
+	f := diagnosis.Facts{NowMs: 50, Group: repository.GroupConfig{Name: "g"}}
+	f.Lane.LaneInfo = repository.LaneInfo{Cursors: [repository.Ranks]repository.Seq{1, 2, 3}, Token: 4, Blocked: 5, ReadyMs: 51}
+	f.Lane.Next.Attempts, f.Lane.Next.Failure.Error = 6, "why"
+	want := GroupCursor{Group: "g", Cursors: f.Lane.Cursors, Token: 4, BlockedBy: 5, ReadyMs: 51, Attempts: 6, LastError: "why", LeasedUntilMs: 77, Worker: "holder", Rate: 2.5}
+	actorstest.Equal(t, "cursor", h.groupCursor(&f), want)
+	f.NowMs = 51
+	actorstest.Equal(t, "ready now", h.groupCursor(&f).ReadyMs, 0)
+}
+
+func TestBacklogIsFullWhenAnAveragePacketDoesNotFit(t *testing.T) {
+	h, p, _ := newStubHandler(1)
+	p.publish(3, 10, 0)
+	for i, c := range []struct {
+		packets, bytes uint64
+		full           bool
+	}{{4, 40, false}, {3, 40, true}, {4, 39, true}} {
+		cfg := repository.DefaultConfig()
+		cfg.Version, cfg.BacklogPackets, cfg.BacklogBytes = uint64(i+2), c.packets, c.bytes
+		p.apply(func(e *repository.EntryBuilder) { e.AddConfigure(&cfg) })
+		info := actorstest.Must(h.Repository(t.Context(), "r"))
+		actorstest.Equal(t, fmt.Sprintf("%+v", c), []any{info.Full, info.Partition}, []any{c.full, repository.PartitionID(3)})
+	}
+}
+
+func TestLongCountEndsWithAnErrorItsContextOrItsTime(t *testing.T) {
+	h, p, _ := newStubHandler(1)
+	p.addDeadLetters(3 * recordsPerView)
+	c := actorstest.Must(h.Repository(t.Context(), "r")).Groups[0]
+	actorstest.Equal(t, "complete", []any{c.DeadLetters, c.DeadCapped, c.WaitingCapped}, []any{uint64(3 * recordsPerView), false, false})
+
+	p.views, p.onView = 0, func(n int) error { return map[int]error{2: storage.ErrUnavailable}[n] }
+	actorstest.Equal(t, "failed read", actorstest.CodeOf(actorstest.ErrOf(h.Repository(t.Context(), "r"))), refuse.CodeInternal)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	p.onView = func(int) error { cancel(); return nil }
+	actorstest.Equal(t, "cancelled", actorstest.ErrOf(h.Repository(ctx, "r")), context.Canceled)
+
+	p.views, h.cfg.Mono = 0, func() time.Duration { return time.Duration(p.views) * maxCountTime }
+	c = actorstest.Must(h.Repository(t.Context(), "r")).Groups[0]
+	actorstest.Equal(t, "out of time", []any{p.views, c.DeadCapped, c.DeadLetters < 3*recordsPerView}, []any{2, true, true})
+}

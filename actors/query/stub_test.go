@@ -1,0 +1,117 @@
+package query
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waystation/waystation/actors/applied"
+	"github.com/waystation/waystation/actors/diagnosis"
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/written"
+	"github.com/waystation/waystation/messages/envelope"
+	"github.com/waystation/waystation/messages/wire"
+	"github.com/waystation/waystation/storage"
+)
+
+// stubPartition answers with what a test has set. Its state has the group 1 and the repository "r".
+type stubPartition struct {
+	Partition
+	state   *applied.State
+	index   uint64
+	views   int
+	onView  func(n int) error
+	barrier func(done func(error))
+	payload func() ([]byte, error)
+	command func(data []byte) (*repository.Results, error)
+}
+
+func (p *stubPartition) ID() repository.PartitionID { return 3 }
+
+func (p *stubPartition) Parked(string) bool { return false }
+
+func (p *stubPartition) Barrier(done func(error)) { p.barrier(done) }
+
+func (p *stubPartition) Payload(repository.Ref, []byte) ([]byte, error) { return p.payload() }
+
+func (p *stubPartition) View(f func(*repository.Machine) error) error {
+	if p.views++; p.onView != nil {
+		if err := p.onView(p.views); err != nil {
+			return err
+		}
+	}
+	return p.state.View(f)
+}
+
+func (p *stubPartition) Command(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
+	done(p.command(encode(add)))
+}
+
+func encode(add func(*repository.EntryBuilder)) []byte {
+	var e repository.EntryBuilder
+	e.Reset(nil)
+	add(&e)
+	return e.Bytes()
+}
+
+func (p *stubPartition) applyData(data []byte) (*repository.Results, error) {
+	p.index++
+	envelope.Envelope{Version: envelope.Version1, Term: 1, Proposal: p.index, TimeMs: 1000 * int64(p.index)}.Put(data)
+	return &actorstest.Must(p.state.Apply(storage.Entry{Index: p.index, Term: 1, Data: data})).(*applied.Result).Effects.Results, nil
+}
+
+func (p *stubPartition) apply(add func(*repository.EntryBuilder)) {
+	actorstest.Must(p.applyData(encode(add)))
+}
+
+// publish adds n packets of the given size.
+func (p *stubPartition) publish(n, size int, ttlMs uint64) {
+	p.apply(func(e *repository.EntryBuilder) {
+		e.BeginPublish()
+		e.BeginRepo([]byte("r"))
+		for range n {
+			e.AddPacket(&repository.PublishPacket{Raw: make([]byte, size), TTLMs: ttlMs})
+		}
+		e.EndRepo()
+		e.EndPublish()
+	})
+}
+
+// addDeadLetters lets n packets expire.
+func (p *stubPartition) addDeadLetters(n int) {
+	p.publish(n, 10, 1)
+	p.apply(func(e *repository.EntryBuilder) { e.AddExpire(uint32(2 * n)) })
+}
+
+// stubDelivery knows every group as the group 1, and a lease on every lane.
+type stubDelivery struct{ Delivery }
+
+func (stubDelivery) GroupID(string) (repository.GroupID, error) { return 1, nil }
+
+func (stubDelivery) DescribeLease(f *diagnosis.Facts) float64 {
+	f.LeasedUntilMs, f.Lane.Holder.Name = 77, "holder"
+	return 2.5
+}
+
+func (stubDelivery) DescribeWorkers(context.Context, []diagnosis.Facts) {}
+
+// newStubHandler returns a Handler whose partitions are n times the same one.
+func newStubHandler(n int) (*Handler, *stubPartition, *written.Buffer) {
+	p, log := &stubPartition{state: actorstest.Must(applied.Open(3, actorstest.NewState(), applied.Config{}))}, &written.Buffer{}
+	p.barrier, p.command = func(done func(error)) { done(nil) }, p.applyData
+	p.payload = func() ([]byte, error) { return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id"}), nil }
+	cluster, group, cfg := repository.DefaultConfig(), repository.DefaultGroupConfig("g"), DefaultConfig()
+	group.ID = 1
+	p.apply(func(e *repository.EntryBuilder) {
+		e.AddConfigure(&cluster)
+		e.AddSetGroup(&group)
+		e.AddBackfill(1, 9)
+	})
+	cfg.NowMs, cfg.Mono = func() int64 { return 1000 }, func() time.Duration { return 0 }
+	hash := func([]byte) repository.PartitionID { return 0 }
+	return actorstest.Must(New(cfg, slices.Repeat([]Partition{p}, n), hash, stubDelivery{}, slog.New(slog.NewTextHandler(log, nil)), prometheus.NewRegistry())), p, log
+}
