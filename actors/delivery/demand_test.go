@@ -1,9 +1,13 @@
 package delivery
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
@@ -47,4 +51,40 @@ func TestDemand(t *testing.T) {
 		d.open(SessionConfig{Group: "since", Credit: 100}).take(60)
 		want("since", 20, 20)
 	})
+}
+
+func TestEveryGroupOfTheClusterHasItsSeries(t *testing.T) {
+	groups := func() []string { return []string{"elsewhere"} }
+	withDelivery(t, func(s *harnessSettings) { s.delivery.Groups = groups }, func(t *testing.T, d *deliveryHarness) {
+		d.vary(all)
+		d.send("r", 1)
+		w := d.open(SessionConfig{Worker: "a", Variant: "canary", Description: &WorkerDescription{}})
+		d.open(SessionConfig{Worker: "left", Description: &WorkerDescription{}}).Close()
+		d.open(SessionConfig{Worker: "of another node"})
+		w.allDone(w.take(1))
+		actorstest.Pass(0)
+		got := actorstest.Gather(t, d.registry)
+		for name, want := range map[string]float64{
+			"workers group=g": 1, "workers group=elsewhere": 0, "demand_repositories group=elsewhere": 0, "delayed_partitions group=elsewhere": 0,
+			"variant_stops_total group=g": 0, "results_total from=memory": 0, "results_total from=state": 0,
+		} {
+			n, ok := got["waystation_actors_"+name]
+			actorstest.Equal(t, name, []any{n, ok}, []any{want, true})
+		}
+		actorstest.Equal(t, "listed variant", d.known("a").Variant, "canary")
+	})
+}
+
+func TestUnreadableDemandIsLogged(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		m.failRead(1)
+		m.countDemand()
+		actorstest.Equal(t, "log lines", strings.Count(m.logged.String(), "count ready lanes"), 1)
+	})
+}
+
+func TestFailedRegistrationLeavesNoMetrics(t *testing.T) {
+	reg := &actorstest.FailingRegistry{Registry: prometheus.NewRegistry(), N: 10}
+	_, err := newDeliveryMetrics(reg, newWorkerRegistry(nil))
+	actorstest.Equal(t, "fails, metrics left", []any{errors.Is(err, errors.ErrUnsupported), len(actorstest.Must(reg.Gather()))}, []any{true, 0})
 }

@@ -2,10 +2,12 @@ package delivery
 
 import (
 	"fmt"
+	"math"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -145,4 +147,72 @@ func TestPrioritiesOfOneRepository(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestEachLaneWakesOneSession(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		var list []*Connection
+		for i, held := range []int{4, 3, 2, 1} {
+			list = append(list, m.waiter(SessionConfig{Worker: fmt.Sprint(i)}))
+			list[i].s.credit.Hold(held)
+			list[i].s.addWaiting()
+		}
+		m.g.wake(0)
+		m.leader.wakeForWaitingLanes()
+		actorstest.Equal(t, "without lanes", woken(list...), "")
+		m.send(1, "a", "b")
+		actorstest.Equal(t, "the least loaded", woken(list...), "23")
+		m.leader.wakeForWaitingLanes()
+		actorstest.Equal(t, "for lanes that still wait", woken(list...), "1")
+		list[0].Close()
+		list[0].s.addWaiting()
+		actorstest.Equal(t, "waiting sessions", len(m.g.waiting), 0)
+	})
+}
+
+// The choice is random, but a failure by chance is less likely than one in ten million.
+func TestLongWaitingListIsSampledEverywhere(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		for range 6 {
+			m.waiter(SessionConfig{})
+		}
+		for i, s := range m.g.waiting {
+			s.credit.Hold(9 - i)
+		}
+		chosen := map[int]bool{}
+		for range 200 {
+			chosen[m.g.chooseWaiting()] = true
+		}
+		actorstest.Equal(t, "least loaded of four neighbours", chosen, map[int]bool{3: true, 4: true, 5: true})
+		for _, strategy := range []repository.Strategy{repository.Weighted, repository.Random} {
+			m.update(func(c *repository.GroupConfig) { c.Strategy = strategy })
+			m.g.waiting[0].weight = math.MaxUint32
+			clear(chosen)
+			for range 200 {
+				chosen[m.g.chooseWaiting()] = true
+			}
+			actorstest.Equal(t, "the first and the last were chosen", []bool{chosen[0], chosen[5]}, []bool{true, strategy == repository.Random})
+		}
+	})
+}
+
+func TestStickyLanesWakeTheirOwners(t *testing.T) {
+	withManualService(t, func(c *repository.GroupConfig) { c.Strategy = repository.Sticky }, func(t *testing.T, m *manualService) {
+		list := []*Connection{m.waiter(SessionConfig{Worker: "a"}), m.waiter(SessionConfig{Worker: "b"}), m.waiter(SessionConfig{Worker: "c"})}
+		m.open(SessionConfig{Worker: "canary", Variant: "canary"})
+		actorstest.Equal(t, "owners", len(m.g.stickySessions().sessions), 3)
+		owned := map[string]string{}
+		for i := range 100 {
+			owned[m.g.stickySessions().owner(fmt.Sprint(i)).name] = fmt.Sprint(i)
+		}
+		m.g.wakeOwners([]repository.LaneEvent{{Group: 2, Repo: owned["a"]}, {Group: 1, Repo: owned["c"]}, {Group: 1, Repo: owned["b"]}}, 1)
+		actorstest.Equal(t, "woken", woken(list...), "c")
+		m.g.wakeOwners([]repository.LaneEvent{{Group: 1, Repo: owned["c"]}}, 1)
+		actorstest.Equal(t, "woken for a busy owner", woken(list...), "a")
+
+		m.send(1, owned["a"], owned["b"], owned["c"])
+		list[1].SetCredit(1)
+		m.pump(list[1])
+		actorstest.Equal(t, "lane that b picks", string(m.p.grants[0].Repo), owned["b"])
+	})
 }

@@ -3,9 +3,11 @@ package delivery
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
@@ -193,4 +195,58 @@ func TestEarlyGrantsUseUpCredit(t *testing.T) {
 			w.nothing()
 		}
 	})
+}
+
+func TestEarlyGrantsNeedAFreeChoiceOfWorkers(t *testing.T) {
+	for name, change := range map[string]func(*manualService){
+		"":           func(*manualService) {},
+		"on demand":  func(m *manualService) { m.open(SessionConfig{OnDemand: true}) },
+		"ready lane": func(m *manualService) { m.g.readyLanes.Add(1) },
+		"variant":    func(m *manualService) { m.g.variants.route.Store(&variantRoute{}) },
+		"no worker":  func(m *manualService) { m.g.wake(wakeAll) },
+	} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			m.waiter(SessionConfig{})
+			change(m)
+			actorstest.Equal(t, name, m.g.wantsEarlyGrants(), name == "")
+		})
+	}
+}
+
+// earlyGrants offers two packets each of "a" and "b", and one of "c".
+func (m *manualService) earlyGrants() (out string) {
+	cb := m.newBatch()
+	m.leader.grantEarly(cb, m.w, 1, []actors.Arrival{{Repo: []byte("a"), Packets: 2}, {Repo: []byte("b"), Packets: 2}, {Repo: []byte("c"), Packets: 1}})
+	for _, op := range cb.grants {
+		out += fmt.Sprintf("%s%d %v ", op.cmd.Repo, op.cmd.MaxPackets, op.cmd.InTurn)
+	}
+	return strings.TrimSpace(out)
+}
+
+func TestEarlyGrantsSkipWhatHasChanged(t *testing.T) {
+	for name, c := range map[string]struct {
+		want   string
+		change func(*manualService, *session)
+	}{
+		"nothing":          {"a2 true b2 true c1 false", func(*manualService, *session) {}},
+		"small batches":    {"a1 false b1 false c1 false", func(_ *manualService, s *session) { s.maxBatch = 1 }},
+		"little credit":    {"a2 true b1 false", func(_ *manualService, s *session) { s.credit.SetLimit(3) }},
+		"picked lane":      {"b2 true c1 false", func(m *manualService, _ *session) { m.w.Claim("a", repository.RankNormal) }},
+		"delayed lane":     {"b2 true c1 false", func(m *manualService, _ *session) { m.publish(1, wire.PacketFields{DeliverAfter: time.Hour}, "a") }},
+		"closed window":    {"", func(m *manualService, _ *session) { m.leader.closeWindowLocked(m.w) }},
+		"unreadable state": {"", func(m *manualService, _ *session) { m.lease(m.open(SessionConfig{}), "a", 1); m.failRead(1) }},
+		"on demand":        {"", func(_ *manualService, s *session) { s.onDemand.enabled = true }},
+		"variant":          {"", func(_ *manualService, s *session) { s.variant.Store(new(string)) }},
+		"draining":         {"", func(_ *manualService, s *session) { s.draining = true }},
+	} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			s := m.waiter(SessionConfig{}).s
+			c.change(m, s)
+			actorstest.Equal(t, name, m.earlyGrants(), c.want)
+			if name == "on demand" || name == "variant" {
+				_, free := m.w.Claim("a", repository.RankNormal)
+				actorstest.Equal(t, name+": the session still waits, the lane is free", []bool{s.waiting, free}, []bool{true, true})
+			}
+		})
+	}
 }

@@ -160,3 +160,42 @@ func TestRateLimitFollowsLeadership(t *testing.T) {
 		}
 	})
 }
+
+// The node leads half of the partitions, so a limit of 2 gives it one token a second.
+func TestThrottledSessionsAreWokenInTurn(t *testing.T) {
+	withManualService(t, func(c *repository.GroupConfig) { c.RateLimit = 2 }, func(t *testing.T, m *manualService) {
+		p, a, b, c := &m.g.limiter, m.open(SessionConfig{Worker: "a"}), m.open(SessionConfig{Worker: "b"}), m.open(SessionConfig{Worker: "c"})
+		actorstest.Equal(t, "exhausted, has tokens", []bool{p.exhausted(), p.hasTokens(a.s)}, []bool{false, true})
+		actorstest.Equal(t, "tokens", p.take(a.s, 5), 1)
+		actorstest.Equal(t, "exhausted without tokens", p.exhausted(), true)
+		actorstest.Equal(t, "has tokens", p.hasTokens(b.s), false)
+		m.send(1, "r") // only a wait with ready lanes is measured
+		actorstest.Equal(t, "tokens", p.take(a.s, 5)+p.take(a.s, 5)+p.take(c.s, 5), 0)
+
+		actorstest.Pass(time.Second)
+		actorstest.Equal(t, "before the next token", woken(a, b, c), "")
+		actorstest.Pass(time.Millisecond)
+		actorstest.Equal(t, "for one token", woken(a, b, c), "b")
+		actorstest.Equal(t, "exhausted while others wait", p.exhausted(), true)
+		p.take(b.s, 1)
+		p.refund(1)
+		actorstest.Equal(t, "for a refund", woken(a, b, c), "a")
+		p.take(a.s, 1)
+		m.update(func(c *repository.GroupConfig) { c.RateLimit = 0 })
+		actorstest.Equal(t, "when the limit is removed", woken(a, b, c), "c")
+		actorstest.Equal(t, "exhausted without a limit", p.exhausted(), false)
+		actorstest.Equal(t, "measured waits", actorstest.Gather(t, m.registry)["waystation_actors_rate_limit_wait_seconds group=g"], 2)
+	})
+}
+
+func TestLimiterTimerIsNeverPostponed(t *testing.T) {
+	withManualService(t, func(c *repository.GroupConfig) { c.RateLimit = 2 }, func(t *testing.T, m *manualService) {
+		p, now := &m.g.limiter, time.Now()
+		for _, wait := range []time.Duration{2, 1, 3} {
+			p.armAt(now.Add(wait * time.Hour))
+		}
+		actorstest.Equal(t, "fires after", p.timerAt.Sub(now), time.Hour)
+		m.ledPartitions.Store(0)
+		actorstest.Equal(t, "share of a node that leads nothing", m.ledFraction(), 0.5)
+	})
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/storage"
 )
 
 // A deposed leader that does not know it yet redelivers nothing. Its successor may already have
@@ -214,4 +215,20 @@ func TestNewSessionAsksForNoRound(t *testing.T) {
 			t.Errorf("%d rounds", p.rounds)
 		}
 	})
+}
+
+func TestFailedHoldGivesItsReasonToAReconnectedWorker(t *testing.T) {
+	for err, want := range map[error]*refuse.Refusal{refuse.Unknown: refuse.Unknown, storage.ErrUnavailable: refuse.NotLeader, nil: refuse.NotLeader} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			m.lease(m.open(SessionConfig{Worker: "w"}), "r", 1)
+			h := m.open(SessionConfig{Worker: "w"})
+			actorstest.Equal(t, "while the pull waits", h.unconfirmedRefusal(false), nil)
+			if err == nil {
+				m.leader.endTerm(1)
+			}
+			m.p.barriers[0](err)
+			m.pump(h)
+			actorstest.Equal(t, "refusal, signal, deliveries", []any{h.unconfirmedRefusal(false), received(h.Ready()), len(h.Take(1, nil))}, []any{want, true, 0})
+		})
+	}
 }

@@ -3,6 +3,7 @@ package delivery
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -103,5 +104,77 @@ func TestBufferIsRecycledAfterItsLastPacket(t *testing.T) {
 		wantContent(t, &list[4], content)
 		NewRecycler(list[4:]).Recycle()
 		actorstest.Equal(t, "buffers at the end", pool.out, 0)
+	})
+}
+
+func TestSpanJoinsOnlyCloseNeighboursOfOneRun(t *testing.T) {
+	first, l := repository.Ref{Index: 1, Base: 5, Offset: 10, Length: 90}, &openLease{}
+	for _, c := range []struct {
+		l     *openLease
+		ref   repository.Ref
+		sizes []int
+	}{
+		{l, repository.Ref{Index: 1, Base: 5, Offset: 100, Length: 1}, []int{91}},
+		{l, repository.Ref{Index: 1, Base: 5, Offset: 99, Length: 1}, []int{90, 1}},
+		{l, repository.Ref{Index: 1, Base: 5, Offset: 100 + maxSpanGap, Length: 1}, []int{91 + maxSpanGap}},
+		{l, repository.Ref{Index: 1, Base: 5, Offset: 101 + maxSpanGap, Length: 1}, []int{90, 1}},
+		{l, repository.Ref{Index: 2, Base: 5, Offset: 100, Length: 1}, []int{90, 1}},
+		{l, repository.Ref{Index: 1, Base: 6, Offset: 100, Length: 1}, []int{90, 1}},
+		{&openLease{}, repository.Ref{Index: 1, Base: 5, Offset: 100, Length: 1}, []int{90, 1}},
+		{l, repository.Ref{Index: 1, Base: 5, Offset: 100, Length: maxSpanBytes - 90}, []int{maxSpanBytes}},
+		{l, repository.Ref{Index: 1, Base: 5, Offset: 100, Length: maxSpanBytes - 89}, []int{90, maxSpanBytes - 89}},
+	} {
+		r := &payloadReader{list: []handout{{l: l}, {l: c.l}}}
+		r.list[0].item.Ref, r.list[1].item.Ref = first, c.ref
+		r.findSpans()
+		var sizes []int
+		for _, s := range r.spans {
+			sizes = append(sizes, s.size)
+		}
+		actorstest.Equal(t, fmt.Sprintf("spans with %+v", c.ref), sizes, c.sizes)
+	}
+}
+
+// sizesPool records the sizes of the buffers that it hands out.
+type sizesPool []int
+
+func (p *sizesPool) Get(n int) *[]byte {
+	*p = append(*p, n)
+	b := make([]byte, n)
+	return &b
+}
+
+func (*sizesPool) Put(*[]byte) {}
+
+func TestSpansShareBuffersOfBoundedSize(t *testing.T) {
+	r, pool := &payloadReader{}, &sizesPool{}
+	for i, size := range []int{maxSpanBytes - 1, 1, minPooledBytes, maxSpanBytes, minPooledBytes - 1} {
+		r.list, r.spans = append(r.list, handout{}), append(r.spans, span{from: i, to: i + 1, size: size})
+	}
+	r.allocate(pool)
+	actorstest.Equal(t, "pooled buffers", *pool, sizesPool{maxSpanBytes, minPooledBytes, maxSpanBytes})
+}
+
+func TestPulledPacketsAreNotPooled(t *testing.T) {
+	pool := &sizesPool{}
+	withDelivery(t, func(s *harnessSettings) { s.delivery.Buffers = pool }, func(t *testing.T, d *deliveryHarness) {
+		d.publish(actorstest.PlainPacket("r", strings.Repeat("x", minPooledBytes)))
+		actorstest.Equal(t, "packets, buffers", []int{len(d.pull(PullConfig{})), len(*pool)}, []int{1, 0})
+	})
+}
+
+func TestReadersOfANodeAreBounded(t *testing.T) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+		for i := range 10 {
+			d.send(fmt.Sprint("r", i), 1)
+		}
+		w := d.open(SessionConfig{})
+		actorstest.Pass(0)
+		d.service.payloadReaders.Store(maxReaders - 2)
+		d.onReads(func(int) { <-time.After(time.Millisecond) })
+		began := time.Now()
+		actorstest.Equal(t, "packets", len(w.Take(10, nil)), 10)
+		actorstest.Equal(t, "time for one read, and then three at once", time.Since(began), 4*time.Millisecond)
+		actorstest.Equal(t, "readers", d.service.payloadReaders.Load(), maxReaders-2)
 	})
 }

@@ -203,3 +203,15 @@ func TestRenewalsShareRounds(t *testing.T) {
 		}
 	})
 }
+
+func TestRenewalNeverShortensThePromise(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		l := m.lease(m.open(SessionConfig{LeaseMs: 1000}), "r", 1)
+		promised := l.promisedMs
+		got, why := m.leader.applyRenewal(&renewRequest{l: l, arrivedMs: promised - 5000}) // the wall clock was set back
+		actorstest.Equal(t, "promise", []any{got, why == nil}, []any{promised, true})
+		m.leader.endTerm(1)
+		_, why = m.leader.applyRenewal(&renewRequest{l: l})
+		actorstest.Equal(t, "after the term", why, refusedStale)
+	})
+}

@@ -2,6 +2,8 @@ package delivery
 
 import (
 	"fmt"
+	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -194,5 +196,67 @@ func TestWorkerRateReturnsAsks(t *testing.T) {
 		if got := len(w.Take(10, nil)); got != 1 {
 			t.Fatalf("got %d packets, want 1", got)
 		}
+	})
+}
+
+// The node leads half of the partitions, so the worker gets a token every two seconds.
+func TestThrottledWorkerChecksItsLimitEverySecond(t *testing.T) {
+	withManualService(t, func(c *repository.GroupConfig) { c.WorkerRate = 1 }, func(t *testing.T, m *manualService) {
+		h, other := m.open(SessionConfig{Worker: "w", OnDemand: true}), m.open(SessionConfig{Worker: "other"})
+		l := &h.s.worker.limiter
+		actorstest.Equal(t, "exhausted, has tokens", []bool{l.exhausted(h.s), l.hasTokens(h.s)}, []bool{false, true})
+		actorstest.Equal(t, "tokens", h.s.takeTokens(5), 1)
+		actorstest.Equal(t, "exhausted", l.exhausted(h.s), true)
+		m.send(1, "r")
+		for _, try := range []func(){h.s.passOnWakeup, func() { h.s.takeTokens(1) }} {
+			other.s.addWaiting()
+			try()
+			actorstest.Equal(t, "woken in its place", woken(h, other), "other")
+			actorstest.Equal(t, "told of the lane", fmt.Sprint(h.TakeDemandStatus()), "0 false")
+			actorstest.Pass(time.Second - 1)
+			l.take(h.s, 1) // does not postpone the timer
+			actorstest.Pass(1)
+			actorstest.Equal(t, "woken after a second", woken(h, other), "w")
+		}
+		m.update(func(c *repository.GroupConfig) { c.WorkerRate = 0 })
+		actorstest.Equal(t, "exhausted and rate without a limit", []any{l.exhausted(h.s), h.s.rate()}, []any{false, 0.0})
+	})
+}
+
+func TestWorkerKeepsTheTokensThatItsGroupDenies(t *testing.T) {
+	withManualService(t, func(c *repository.GroupConfig) { c.RateLimit, c.WorkerRate, c.WorkerRateMin = 20, 100, 100 }, func(t *testing.T, m *manualService) {
+		s := m.open(SessionConfig{}).s
+		actorstest.Equal(t, "allowed, left to the worker", []int{s.takeTokens(5), s.worker.limiter.take(s, 99)}, []int{2, 4})
+	})
+}
+
+func TestWorkerRatesAsMetrics(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		const rate, slow, failures = "waystation_actors_worker_rate_packets_per_second group=g",
+			"waystation_actors_worker_rate_cuts_total cause=slow group=g", "waystation_actors_worker_rate_cuts_total cause=failures group=g"
+		metrics := func(want map[string]float64) {
+			t.Helper()
+			actorstest.Gather(t, m.registry) // a scrape creates the counters that the next one is sure to have
+			got := actorstest.Gather(t, m.registry)
+			maps.DeleteFunc(got, func(name string, _ float64) bool { return !strings.Contains(name, "worker_rate") })
+			actorstest.Equal(t, "metrics", got, want)
+		}
+		a, b := m.open(SessionConfig{Worker: "a"}).s, m.open(SessionConfig{Worker: "b"}).s
+		metrics(map[string]float64{})
+		m.update(func(c *repository.GroupConfig) { c.WorkerRate, c.WorkerRateMin = 1010, 10 })
+		a.takeTokens(1)
+		b.takeTokens(1)
+		metrics(map[string]float64{rate: 10, slow: 0, failures: 0})
+		list, _ := m.Workers(WorkerQuery{Limit: 1})
+		actorstest.Equal(t, "listed rate", list[0].Rate, 5)
+
+		a.worker.limiter.MarkThrottled()
+		a.adaptRate(time.Second, 2*time.Second, 10, false) // measures the base latency, and raises the rate to 110
+		a.adaptRate(2*time.Second, 9*time.Second, 10, false)
+		metrics(map[string]float64{rate: (55 + 10) / 2.0, slow: 1, failures: 0})
+		for range 10 {
+			a.adaptRate(10*time.Second, 10*time.Second, 0, true)
+		}
+		metrics(map[string]float64{rate: (55*0.75 + 10) / 2, slow: 1, failures: 1})
 	})
 }

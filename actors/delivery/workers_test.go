@@ -191,3 +191,49 @@ func TestWorkerSelfIsChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkerIsHiddenOnlyByAConnectedNamesake(t *testing.T) {
+	r := newWorkerRegistry(func() time.Duration { return 0 })
+	add := func(group repository.GroupID, id, name string, connected, session bool) {
+		m := r.acquire(workerKey{group, id}, "g", false)
+		r.connect(m, &WorkerDescription{Name: name}, "")
+		if !connected {
+			r.disconnect(m, false)
+		}
+		if !session {
+			r.release(m)
+		}
+	}
+	add(1, "a", "indexer", true, true)
+	add(1, "hidden", "indexer", false, false)
+	add(1, "b", "indexer", false, true) // it still holds leases
+	add(2, "c", "indexer", false, false)
+	add(1, "d", "", true, true)
+	add(1, "e", "", false, false)
+	got := ""
+	for _, m := range r.listAfter(&WorkerQuery{}) {
+		got += m.name
+	}
+	actorstest.Equal(t, "listed", got, "abcde")
+}
+
+func TestRegistryForgetsWorkersWithoutBeingListed(t *testing.T) {
+	now := time.Duration(0)
+	r := newWorkerRegistry(func() time.Duration { return now })
+	r.release(r.acquire(workerKey{1, "anonymous"}, "g", true))
+	r.release(r.acquire(workerKey{1, "named"}, "g", false))
+	for _, want := range []int{2, 1} {
+		now += workerRetention / 2
+		r.acquire(workerKey{1, "other"}, "g", false)
+		actorstest.Equal(t, fmt.Sprint("known after ", now), len(r.known), want)
+	}
+}
+
+func TestGoodbyeOfAReplacedConnectionKeepsTheDescription(t *testing.T) {
+	r := newWorkerRegistry(func() time.Duration { return 0 })
+	m := r.acquire(workerKey{}, "g", false)
+	r.connect(m, &WorkerDescription{Version: "1"}, "")
+	r.connect(m, &WorkerDescription{Version: "2"}, "")
+	r.disconnect(m, true)
+	actorstest.Equal(t, "description", m.description, &WorkerDescription{Version: "2"})
+}

@@ -1,0 +1,150 @@
+package delivery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/applied"
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+func TestConnectionNotifiesItsOwner(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		calls := 0
+		h := m.open(SessionConfig{Worker: "w", OnDemand: true, Notify: func() { calls++ }})
+		m.pump(h)
+		h.Ask(3)
+		actorstest.Equal(t, "calls after an ask", calls, 0)
+		h.Drain()
+		actorstest.Equal(t, "calls, signal after a drain", []any{calls, received(h.Ready())}, []any{1, true})
+		for _, want := range []string{"3 false", "0 false"} {
+			actorstest.Equal(t, "returned credit", fmt.Sprint(h.TakeDemandStatus()), want)
+		}
+		h.Ask(2)
+		m.pump(h)
+		actorstest.Equal(t, "calls, signal after a late ask", []any{calls, received(h.Ready())}, []any{2, true})
+		actorstest.Equal(t, "returned credit", fmt.Sprint(h.TakeDemandStatus()), "2 false")
+		actorstest.Equal(t, "error before the end", h.Err(), nil)
+		h.Close()
+		actorstest.Equal(t, "calls, done, error after Close", []any{calls, isClosed(h.Done()), h.Err()}, []any{3, true, nil})
+	})
+}
+
+func TestConnectionDescribesItsSession(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{Worker: "w", Version: "7", LeaseMs: 1000})
+		m.lease(h, "old", 1)
+		m.now += 500 * time.Millisecond
+		m.lease(h, "new", 2)
+		h.Ask(5)
+		actorstest.Equal(t, "an ask without OnDemand", h.s.onDemand, onDemandCredit{})
+		m.now += 500 * time.Millisecond
+		h = m.open(SessionConfig{Worker: "w"})
+		actorstest.Equal(t, "connection", []any{h.Name(), h.s.displayName(), h.Held(), h.Redelivered(), h.Sticky(), h.Returnable()}, []any{"w", "w", 3, 2, false, true})
+		m.update(func(c *repository.GroupConfig) { c.Strategy = repository.Sticky })
+		actorstest.Equal(t, "sticky", h.Sticky(), true)
+		a, b := m.open(SessionConfig{}).Name(), m.open(SessionConfig{}).Name()
+		actorstest.Equal(t, "random names", strings.HasPrefix(a, "anonymous-") && a != b, true)
+	})
+}
+
+func TestMorePacketsArePendingOnlyForAReason(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		for name, c := range map[string]struct {
+			pending bool
+			change  func(*session)
+		}{
+			"idle":                  {false, func(*session) {}},
+			"grant":                 {true, func(s *session) { s.grantsInFlight++ }},
+			"pump":                  {true, func(s *session) { s.running = true }},
+			"hold":                  {true, func(s *session) { s.heldBack++ }},
+			"loading":               {true, func(*session) { m.w.loaded.Store(false) }},
+			"loading and no credit": {false, func(s *session) { m.w.loaded.Store(false); s.credit.SetLimit(0) }},
+			"closed":                {false, func(s *session) { s.grantsInFlight++; s.conn.Close() }},
+		} {
+			m.w.loaded.Store(true)
+			h := m.open(SessionConfig{})
+			h.s.running = false
+			c.change(h.s)
+			actorstest.Equal(t, name, h.Pending(), c.pending)
+		}
+	})
+}
+
+func TestTakeStopsAtItsLimitsAndSignalsTheRest(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{})
+		l := m.lease(h, "r", 4)
+		m.lease(h, "s", 1)
+		l.attempt, l.suspect = 3, true
+		l.batch.MarkExtra(1)
+		take := func(limit, bytes int) (out []string) {
+			received(h.Ready())
+			for _, x := range h.takeUpTo(limit, bytes, nil) {
+				out = append(out, fmt.Sprintf("%s%d attempt %d suspect %v extra %v", x.Repo, x.Seq, x.Attempt, x.Suspect, x.Extra))
+			}
+			return append(out, fmt.Sprint("more ", received(h.Ready())))
+		}
+		size := len(actorstest.PlainPacket("r", ""))
+		actorstest.Equal(t, "by bytes", take(9, 2*size), []string{"r1 attempt 3 suspect true extra true", "r2 attempt 1 suspect false extra false", "more true"})
+		actorstest.Equal(t, "by number", take(1, 999), []string{"r3 attempt 1 suspect false extra false", "more true"})
+		actorstest.Equal(t, "the rest", take(9, 999), []string{"r4 attempt 1 suspect false extra false", "s1 attempt 1 suspect false extra false", "more false"})
+	})
+}
+
+// The payload of a packet that is settled meanwhile may be gone, which is no damage.
+func TestUnreadablePacketCountsOnlyUnderAnOpenLease(t *testing.T) {
+	for _, ended := range []bool{false, true} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			h := m.open(SessionConfig{})
+			l := m.lease(h, "r", 1)
+			x := &h.dequeue(1, 1, nil)[0]
+			if ended {
+				l.end(nil)
+			}
+			h.s.settleUnreadable(x, applied.ErrGone)
+			got := []int{len(m.p.settles), int(actorstest.Gather(t, m.registry)["waystation_actors_damaged_payloads_total"]), strings.Count(m.logged.String(), "repository=r sequence=1 group=g dead=true")}
+			actorstest.Equal(t, "settlements, damaged, log lines", got, slices.Repeat([]int{oneIf(!ended)}, 3))
+			if !ended {
+				actorstest.Equal(t, "reason", string(m.p.settles[0].Error), "payload is gone")
+			}
+		})
+	}
+}
+
+func TestAskAndReturnShowThatTheWorkerIsAlive(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{OnDemand: true, Variant: "canary"})
+		m.now += time.Second
+		h.Return([]LeaseRef{{"no lease", 1}})
+		actorstest.Equal(t, "last message", h.s.worker.lastMessageAt.Load(), int64(m.now))
+		h.s.markSilent()
+		h.s.markSilent()
+		actorstest.Equal(t, "silent workers", m.g.variants.presence["canary"].silent, 1)
+		h.Ask(1)
+		actorstest.Equal(t, "silent workers after an ask", m.g.variants.presence["canary"].silent, 0)
+	})
+}
+
+func TestDeletedGroupTakesNoConnection(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		open := func(cfg SessionConfig) *refuse.Refusal {
+			return actorstest.RefusalIn(actorstest.ErrOf(m.Open(t.Context(), cfg)))
+		}
+		actorstest.Equal(t, "a group that was known", open(SessionConfig{Group: "x", KnownGroup: true}), refusedDeleted)
+		actorstest.Equal(t, "a group that must exist", open(SessionConfig{Group: "x", MustExist: true}).Message, "there is no such group")
+		m.g.stop()
+		actorstest.Equal(t, "a group that stops during the call", open(SessionConfig{Group: "g"}), refuse.Stopping)
+	})
+}
+
+func TestBadGroupNameGetsARemedy(t *testing.T) {
+	for name, want := range map[string]string{"builds\n": `write "builds"`, " ": "use only visible characters"} {
+		actorstest.Equal(t, want, strings.HasSuffix(fmt.Sprint(CheckNewGroup(name)), want), true)
+	}
+}

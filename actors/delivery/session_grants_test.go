@@ -1,0 +1,118 @@
+package delivery
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+func TestGrantCarriesTheSessionsSettings(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		m.cfg.GrantBytes = 777
+		h := m.open(SessionConfig{Worker: "w", Name: "shown", Version: "7", LeaseMs: 2000, MaxBatch: 2, Credit: 9})
+		m.send(1, "r")
+		m.publish(3, wire.PacketFields{Priority: 1}, "r")
+		want := []*repository.Grant{{
+			Group: 1, Repo: []byte("r"), Session: []byte("w"), Worker: &repository.Worker{Name: "shown", Version: "7"}, MaxPackets: 2, MaxBytes: 777, LeaseMs: 2000, InTurn: true,
+		}}
+		m.pump(h)
+		actorstest.Equal(t, "grant", m.p.grants, want)
+		m.commit()
+		m.pump(h)
+		h.Settle(dones(h.Take(9, nil)), func([]SettleReply) {})
+		actorstest.Equal(t, "grant that continues the lane", m.p.grants, want)
+	})
+}
+
+func TestLaneIsContinuedOnlyIfNothingElseIsDue(t *testing.T) {
+	for name, change := range map[string]func(*manualService, *session){
+		"":            func(*manualService, *session) {},
+		"other lanes": func(m *manualService, _ *session) { m.send(1, "other") },
+		"no credit":   func(_ *manualService, s *session) { s.credit.SetLimit(2) },
+		"draining":    func(_ *manualService, s *session) { s.draining = true },
+		"variant":     func(_ *manualService, s *session) { s.variant.Store(new(string)) },
+		"picked":      func(m *manualService, _ *session) { m.w.Claim("r", repository.RankNormal) },
+		"no term":     func(m *manualService, _ *session) { m.leader.endTerm(1) },
+		"no tokens":   func(m *manualService, s *session) { m.g.limiter.take(s, 999) },
+	} {
+		withManualService(t, func(c *repository.GroupConfig) { c.RateLimit = 200 }, func(t *testing.T, m *manualService) {
+			h, cb := m.open(SessionConfig{Worker: "w", MaxBatch: 2, Credit: 4}), m.newBatch()
+			l := m.lease(h, "r", 4)
+			change(m, h.s)
+			woken(h)
+			tokens, n := m.g.limiter.tokens(time.Now()), oneIf(name == "")
+			h.s.continueLane(cb, l)
+			actorstest.Equal(t, name+": grants, credit in use, tokens", []int{len(cb.grants), h.Held(), m.g.limiter.tokens(time.Now())}, []int{n, 2 + 2*n, tokens - 2*n})
+			actorstest.Equal(t, name+": woken for its credit", woken(h) == "w", name == "picked" || name == "no term")
+		})
+	}
+}
+
+// The window is only a cache, so the state decides whether a picked lane is worth a command.
+func TestLaneThatIsNotReadyCostsNoGrant(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{})
+		m.lease(h, "leased", 1)
+		m.publish(1, wire.PacketFields{DeliverAfter: time.Minute}, "delayed")
+		m.w.BeginPage()
+		m.w.EndPage(false, 0) // forgets the delay
+		m.leader.addLanes([]repository.LaneEvent{{Group: 1, Repo: "leased"}, {Group: 1, Repo: "empty"}, {Group: 1, Repo: "delayed"}})
+		m.leaderWoken()
+		m.pump(h)
+		actorstest.Equal(t, "grants, credit in use, next page, leader woken", []any{len(m.p.grants), h.Held(), m.w.NextMs(), m.leaderWoken()}, []any{0, 1, m.nowMs + 60_000, true})
+	})
+}
+
+func TestUnreadableLaneIsPickedAgainLater(t *testing.T) {
+	for n, failed := 1, true; failed; n++ {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			h := m.open(SessionConfig{})
+			m.send(1, "r")
+			r := m.failRead(n)
+			m.pump(h)
+			failed = r.failed
+			actorstest.Equal(t, fmt.Sprint("granted and delayed at read ", n), []bool{len(m.p.grants) == 1, m.w.NextMs() == m.nowMs+refusedGrantDelayMs}, []bool{!failed, failed})
+		})
+	}
+}
+
+func TestLanesBeyondTheCreditKeepTheirOrder(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		m.send(3, "a", "b", "c")
+		h, cb := m.open(SessionConfig{}), m.newBatch()
+		m.g.pickLanes(cb, 0, 3)
+		actorstest.Equal(t, "credit left", h.s.grantPicked(cb, cb.picked, h, 3, lease.Sizes{Batch: 3, Large: 3}, 1000, 0), 0)
+		m.g.pickLanes(cb, 0, 3)
+		actorstest.Equal(t, "lanes", []string{string(cb.grants[0].cmd.Repo), cb.picked[0].lane.Repo, cb.picked[1].lane.Repo}, []string{"a", "b", "c"})
+	})
+}
+
+func TestLaneThatIsNotGrantedKeepsItsPrioritysTurn(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		m.send(1, "a", "b")
+		m.publish(1, wire.PacketFields{Priority: 2}, "c", "d")
+		h, cb := m.open(SessionConfig{}), m.newBatch()
+		for range 9 {
+			m.g.pickLanes(cb, 0, 1)
+			actorstest.Equal(t, "lane", cb.picked[0].lane.Repo, "a")
+			h.s.grantPicked(cb, cb.picked, h, 0, lease.Sizes{}, 1000, 0)
+		}
+	})
+}
+
+func TestSessionWithoutCreditPassesItsWakeupOn(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		m.send(1, "r")
+		full, asker, other := m.open(SessionConfig{Credit: 1}), m.open(SessionConfig{OnDemand: true}), m.waiter(SessionConfig{Worker: "other"})
+		full.s.credit.Hold(1)
+		m.pump(asker)
+		actorstest.Equal(t, "signalled, woken instead", []any{received(asker.Ready()), woken(other)}, []any{true, ""})
+		m.pump(full)
+		actorstest.Equal(t, "woken instead", woken(other), "other")
+	})
+}

@@ -1,0 +1,147 @@
+package delivery
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/internal/metric"
+	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+func withVariant(c *repository.GroupConfig) { c.Variant = all }
+
+func withMatch(c *repository.GroupConfig) {
+	c.Variant = repository.Variant{Name: "canary", MatchName: "tag", MatchValue: "x", Epoch: 1, Run: 1}
+}
+
+func TestVariantsLanesWakeOnlyItsOwnWorkers(t *testing.T) {
+	withManualService(t, withVariant, func(t *testing.T, m *manualService) {
+		list := []*Connection{m.open(SessionConfig{Worker: "x", Variant: "other"})}
+		for _, name := range []string{"a", "b", "c"} {
+			list = append(list, m.open(SessionConfig{Worker: name, Variant: "canary"}))
+		}
+		for _, h := range list {
+			h.s.addWaiting()
+			h.s.addWaiting()
+		}
+		m.publish(1, wire.PacketFields{DeliverAfter: time.Minute}, "later")
+		actorstest.Equal(t, "for a delayed lane", woken(list...), "")
+		m.send(1, "r")
+		actorstest.Equal(t, "for a lane", woken(list...), "a")
+		m.leader.wakeForWaitingLanes()
+		actorstest.Equal(t, "for a lane that still waits", woken(list...), "b")
+		m.pump(list[0])
+		actorstest.Equal(t, "grants for another variant", len(m.p.grants), 0)
+		m.update(func(c *repository.GroupConfig) { c.Variant.Name = "other" })
+		actorstest.Equal(t, "for a new route", woken(list...), "xc")
+	})
+}
+
+func TestVariantsLaneThatIsBeingGrantedIsNotLost(t *testing.T) {
+	for _, busy := range []bool{false, true} {
+		withManualService(t, withVariant, func(t *testing.T, m *manualService) {
+			m.open(SessionConfig{Variant: "canary"})
+			m.leader.readPages(m.w)
+			m.cfg.WindowLanes = 1
+			m.send(1, "a", "overflows")
+			m.leaderWoken()
+			cb := m.newBatch()
+			var l *lease.ReadyLane
+			if busy {
+				l, _ = m.w.Claim("a", repository.RankNormal)
+			}
+			m.g.variants.pickLanes(cb, 0, 5)
+			actorstest.Equal(t, "picked, next page, leader woken", []any{len(cb.picked), m.w.NextMs(), m.leaderWoken()}, []any{oneIf(!busy), m.nowMs + int64(oneIf(busy)), true})
+			actorstest.Equal(t, "overflow is remembered", m.w.variantLanes.overflowed, false)
+			if busy {
+				actorstest.Equal(t, "back after the other pick", m.w.Drop(l), true)
+			}
+		})
+	}
+}
+
+func TestVariantWorkerHandsBackALaneThatIsNoLongerItsOwn(t *testing.T) {
+	withManualService(t, withVariant, func(t *testing.T, m *manualService) {
+		h, cb := m.open(SessionConfig{Variant: "canary"}), m.newBatch()
+		m.send(1, "a", "b")
+		h.s.pickLanes(cb, 0, 1)
+		m.update(func(c *repository.GroupConfig) { c.Variant.Stopped = "by hand" })
+		left := h.s.grantPicked(cb, cb.picked, h, 5, lease.Sizes{Batch: 5}, 1000, 0)
+		actorstest.Equal(t, "picked, credit, grants, lanes for stable workers", []int{len(cb.picked), left, len(cb.grants), int(m.g.readyLanes.Load())}, []int{1, 5, 0, 1})
+	})
+}
+
+func TestStableWorkerHandsOverALaneThatBecameTheVariants(t *testing.T) {
+	for _, room := range []int{0, 1} {
+		withManualService(t, withVariant, func(t *testing.T, m *manualService) {
+			h, cb := m.open(SessionConfig{}), m.newBatch()
+			m.send(1, "a")
+			h.s.pickLanes(cb, 0, 1)
+			canary := m.waiter(SessionConfig{Worker: "canary", Variant: "canary"})
+			m.cfg.WindowLanes = room
+			h.s.grantPicked(cb, cb.picked, h, 5, lease.Sizes{Batch: 5}, 1000, 0)
+			actorstest.Equal(t, "kept, handed over, woken", []int{len(cb.grants), int(m.g.variants.readyLanes.Load()), oneIf(woken(canary) != "")}, []int{1 - room, room, room})
+		})
+	}
+}
+
+func TestLaneWithAnUnreadableMatchIsNotContinued(t *testing.T) {
+	withManualService(t, withMatch, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{})
+		l := m.lease(h, "r", 1)
+		m.open(SessionConfig{Variant: "canary"})
+		actorstest.Equal(t, "changed", h.s.laneChangedVariant(l), false)
+		m.failRead(1)
+		actorstest.Equal(t, "changed after a failed read", h.s.laneChangedVariant(l), true)
+	})
+}
+
+func TestMatchesLastAsLongAsTheirEpoch(t *testing.T) {
+	withManualService(t, withMatch, func(t *testing.T, m *manualService) {
+		m.open(SessionConfig{Variant: "canary"})
+		v := m.g.variants
+		m.leader.addLanes([]repository.LaneEvent{{Group: 1, Repo: "r", Matched: true}, {Group: 1, Repo: "s"}})
+		actorstest.Equal(t, "routed", []bool{v.routes("r"), v.routes("s")}, []bool{true, false})
+		m.leaderWoken()
+		v.refresh()
+		actorstest.Equal(t, "routed again without a change", m.leaderWoken(), false)
+		m.update(func(c *repository.GroupConfig) { c.Variant.Run++ })
+		actorstest.Equal(t, "routed again and still matched in a new run", []bool{m.leaderWoken(), v.routes("r")}, []bool{true, true})
+		m.update(func(c *repository.GroupConfig) { c.Variant.Epoch++ })
+		actorstest.Equal(t, "matched in a new epoch", v.routes("r"), false)
+	})
+}
+
+func TestRoutesAreRefreshedOnceASecond(t *testing.T) {
+	withManualService(t, withVariant, func(t *testing.T, m *manualService) {
+		m.open(SessionConfig{Variant: "canary"})
+		m.refreshVariants()
+		m.updateSettings([]repository.GroupConfig{{ID: 1, Name: "g", Version: 9}})
+		for _, want := range []bool{true, false} {
+			m.now += time.Second / 2
+			m.refreshVariants()
+			actorstest.Equal(t, "routed to a removed variant", m.g.variants.routes("r"), want)
+		}
+	})
+}
+
+func TestVariantStopsBeforeAPacketsLastAttempt(t *testing.T) {
+	for attempt, stopped := range map[uint32]bool{3: false, 4: true} {
+		withManualService(t, func(c *repository.GroupConfig) { c.Variant = all; c.Variant.MaxFailures = 5000 }, func(t *testing.T, m *manualService) {
+			s := m.open(SessionConfig{Variant: "canary"}).s
+			s.countForVariant(1, repository.SettleRetry, attempt, &metric.Tally{})
+			actorstest.Pass(0)
+			event := strings.Contains(m.logged.String(), `event=variant_stopped cause="variant \"canary\" of group \"g\": 1 of 1 settlements failed;`)
+			actorstest.Equal(t, fmt.Sprint("stopped and logged at attempt ", attempt), []bool{!s.inActiveVariant(), event}, []bool{stopped, stopped})
+
+			m.update(func(c *repository.GroupConfig) { c.Variant.Name = "blue" })
+			s.countForVariant(2, repository.SettleDone, 1, &metric.Tally{})
+			actorstest.Equal(t, "counted under the new name", actorstest.Gather(t, m.registry)["waystation_actors_variant_settlements_total group=g outcome=done variant=blue"], 2)
+		})
+	}
+}
