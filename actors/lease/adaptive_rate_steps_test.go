@@ -49,3 +49,20 @@ func TestTempoStepByStep(t *testing.T) {
 	x.AddSample(now-1, now+time.Second, 10, false)
 	equal(t, "new bounds, old packets", x.Rate(), 200)
 }
+
+func TestEitherNewBoundRestartsTheRate(t *testing.T) {
+	for bounds, want := range map[[2]float64]float64{{10, 100}: 80, {10, 200}: 10, {20, 100}: 20} {
+		r := AdaptiveRate{minRate: 10, maxRate: 100, rate: 80}
+		r.SetBounds(bounds[0], bounds[1])
+		equal(t, fmt.Sprint("rate with ", bounds), r.Rate(), want)
+	}
+}
+
+func TestFailuresDuringAMeasurementKeepTheRateToResume(t *testing.T) {
+	r := AdaptiveRate{minRate: 10, maxRate: 100, rate: 10, measuring: true, resumeRate: 80}
+	for range minDecisionSamples {
+		r.AddSample(time.Hour, time.Hour, 0, true)
+	}
+	r.AddSample(time.Hour, time.Hour+time.Second, minDecisionSamples, false)
+	equal(t, "rate", r.Rate(), 80)
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/actors/repository"
 )
@@ -81,4 +82,81 @@ func TestWhatAFailureCharges(t *testing.T) {
 		equal(t, "answer", answers[1], SettleReply[int]{Ticket: 2, Seq: 20})
 		equal(t, "settled", len(items), settled)
 	}
+}
+
+func TestBatchDescribesItsPackets(t *testing.T) {
+	items := granted(4)
+	for i := range items {
+		items[i].Ref.Length = 1 << i
+	}
+	var b Batch[int]
+	b.Reset(items)
+	b.MarkExtra(3)
+	for i := range 4 {
+		b.NextDelivery(time.Duration(5 + i))
+	}
+	equal(t, "packets", b.Len(), 4)
+	equal(t, "payload", fmt.Sprint(b.Ref(30)), fmt.Sprint(items[2].Ref, true))
+	equal(t, "payload of another packet", fmt.Sprint(b.Ref(25)), fmt.Sprint(repository.Ref{}, false))
+	equal(t, "done at first", fmt.Sprint(b.Done()), "0 0s")
+
+	b.Settle(20, Done, FailureDetail{}, nil, 0)
+	equal(t, "extra, with credit", [2]int{b.HeldExtra(), b.Held()}, [2]int{2, 1})
+	equal(t, "missing before 10 and 40", [2]repository.Seq{b.UnsettledBefore(10), b.UnsettledBefore(40)}, [2]repository.Seq{0, 10})
+	b.Settle(10, Done, FailureDetail{}, nil, 0)
+	equal(t, "missing before 30 and 40", [2]repository.Seq{b.UnsettledBefore(30), b.UnsettledBefore(40)}, [2]repository.Seq{0, 30})
+	b.NextStep()
+	equal(t, "the step completes the lease", b.StepCompletesLease(), false)
+	b.StepApplied(false, nil)
+	equal(t, "done", fmt.Sprint(b.Done()), "2 5ns")
+	equal(t, "done bytes, extra", [2]int{b.DoneBytes(), b.HeldExtra()}, [2]int{3, 1})
+
+	b.Suspend(nil)
+	equal(t, "extra while suspended", b.HeldExtra(), 0)
+	equal(t, "with credit after a new term", b.Resume(30), 2)
+	equal(t, "extra after a new term", b.HeldExtra(), 0)
+	b.Settle(30, Retry, FailureDetail{}, nil, 0)
+	equal(t, "missing behind a failure", b.UnsettledBefore(40), 0)
+}
+
+func TestUndeliverablePacketFailsOnlyAnOpenOne(t *testing.T) {
+	for name, before := range map[string]func(*Batch[int]){
+		"done":             func(b *Batch[int]) { b.Settle(20, Done, FailureDetail{}, nil, 0) },
+		"failed":           func(b *Batch[int]) { b.Settle(20, Retry, FailureDetail{}, nil, 0) },
+		"behind a failure": func(b *Batch[int]) { b.Settle(10, Retry, FailureDetail{}, nil, 0) },
+		"ended":            func(b *Batch[int]) { b.End(nil) },
+	} {
+		b := batchOf(3)
+		before(b)
+		equal(t, name+": freed", b.FailUndeliverable(1, Dead, nil), 0)
+		equal(t, name+": dead", b.failOutcome == Dead, false)
+	}
+}
+
+func TestOnlyOpenPacketsRemainToBeDelivered(t *testing.T) {
+	var b Batch[int]
+	b.Reset(granted(5))
+	b.MarkExtra(5)
+	b.NextDelivery(1)
+	b.Settle(20, Done, FailureDetail{}, nil, 0)
+	b.Settle(50, Retry, FailureDetail{}, nil, 0)
+	equal(t, "undelivered, extra, with credit", [3]int{b.Undelivered(), b.HeldExtra(), b.Held()}, [3]int{2, 3, 0})
+	equal(t, "with credit after a reconnect", b.Rewind(), 3)
+	equal(t, "undelivered, extra", [2]int{b.Undelivered(), b.HeldExtra()}, [2]int{3, 0})
+	b.Suspend(nil)
+	equal(t, "undelivered while suspended", b.Undelivered(), 0)
+}
+
+func TestEndedBatchRecordsNothing(t *testing.T) {
+	b := batchOf(3)
+	v, _ := b.Settle(5, Done, FailureDetail{}, nil, 0)
+	equal(t, "a packet before a lease that is not inherited", v, NotInLease)
+	b.Settle(10, Done, FailureDetail{}, nil, 0)
+	b.End(nil)
+	for _, o := range []SettleOutcome{Done, Retry} {
+		v, _ = b.Settle(20, o, FailureDetail{}, nil, 0)
+		equal(t, "verdict", v, LeaseEnded)
+	}
+	_, ok := b.NextStep()
+	equal(t, "a step", ok, false)
 }

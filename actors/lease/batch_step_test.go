@@ -1,6 +1,11 @@
 package lease
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+
+	"github.com/waystation/waystation/actors/repository"
+)
 
 // The details of a failure are in the step that reports it. A dead letter has no delay.
 func TestStepSaysWhy(t *testing.T) {
@@ -13,4 +18,27 @@ func TestStepSaysWhy(t *testing.T) {
 			t.Errorf("outcome %d: %+v, want a delay of %d", o, s, want)
 		}
 	}
+}
+
+func TestStepCarriesResultsAndFailure(t *testing.T) {
+	b := batchOf(4)
+	b.Settle(10, Done, FailureDetail{}, nil, 1)
+	b.Settle(20, Done, FailureDetail{}, []byte("result"), 2)
+	b.FailUndeliverable(3, Dead, []byte("damaged"))
+	s, _ := b.NextStep()
+	equal(t, "first step", fmt.Sprint(s), fmt.Sprint(Step{ID: 1, Through: 20, Kind: repository.SettleDone, Results: []repository.SettleResult{{Seq: 20, Result: []byte("result")}}}))
+	b.Settle(30, Done, FailureDetail{}, nil, 3)
+	answers, settled := b.StepApplied(false, nil)
+	equal(t, "answers and packets before the gap", [2]int{len(answers), len(settled)}, [2]int{2, 2})
+	s, _ = b.NextStep()
+	equal(t, "second step", fmt.Sprint(s), fmt.Sprint(Step{ID: 2, Through: 30, Kind: repository.SettleDead, Failed: 40, Error: []byte("damaged")}))
+}
+
+func TestStepThatReportsAFailureIsNotOvertaken(t *testing.T) {
+	b := batchOf(2)
+	b.Settle(20, Done, FailureDetail{}, nil, 1)
+	b.Settle(10, Retry, FailureDetail{}, nil, 2)
+	s, _ := b.NextStep()
+	b.Overtake()
+	equal(t, "in flight", b.IsCurrentStep(s.ID), true)
 }

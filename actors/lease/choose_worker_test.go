@@ -98,3 +98,13 @@ func TestWindowTakeFor(t *testing.T) {
 		t.Errorf("took %s of none", l.Repo)
 	}
 }
+
+// The leaders of one cluster may run different builds, and must prefer the same workers.
+func TestOwnersAreFixed(t *testing.T) {
+	got := ""
+	for repo := range uint64(24) {
+		got += fmt.Sprint(StickyOwner([]uint64{1 << 40, 2 << 40, 3 << 40, 4 << 40}, repo))
+	}
+	equal(t, "owners", got, "023012212320011211333022")
+	equal(t, "the only worker, with a score of 0", StickyOwner([]uint64{7}, 7), 0)
+}

@@ -59,3 +59,15 @@ func TestDeadlines(t *testing.T) {
 		})
 	})
 }
+
+func TestRenewedDeadlineMovesBehindOthers(t *testing.T) {
+	var q Deadlines[int]
+	var renewed, other Deadline[int]
+	q.Set(&renewed, 5)
+	q.Set(&other, 8)
+	q.Set(&renewed, 10)
+	_, due := q.Due(7)
+	next, _ := q.Next()
+	equal(t, "due", due, false)
+	equal(t, "next", next, 8)
+}

@@ -2,7 +2,10 @@ package lease
 
 import (
 	"fmt"
+	"slices"
 	"testing"
+
+	"github.com/waystation/waystation/actors/repository"
 )
 
 func TestPlan(t *testing.T) {
@@ -23,5 +26,18 @@ func TestPlan(t *testing.T) {
 		if got := fmt.Sprint(PlanShares(tc.ready, tc.want, 0, nil), " ", PlanShares(tc.ready, tc.want, 1, nil)); got != tc.plans {
 			t.Errorf("%s: got %s, want %s", tc.name, got, tc.plans)
 		}
+	}
+}
+
+func TestSharesAreAppended(t *testing.T) {
+	equal(t, "partitions", fmt.Sprint(PlanShares([]int{9, 1}, 6, 0, []PartitionShare{{0, 1}})), "[{0 1} {0 5} {1 1}]")
+	var s PriorityScheduler
+	got := s.Split([repository.Ranks]int{repository.RankHigh: 2}, 5, []PriorityShare{{repository.RankHigh, 1}})
+	equal(t, "priorities", slices.Equal(got, []PriorityShare{{repository.RankHigh, 1}, {repository.RankHigh, 2}}), true)
+}
+
+func TestPlanTakesNoMoreThanIsWantedOrReady(t *testing.T) {
+	for want, shares := range map[int]string{-1: "[]", 9: "[{0 5} {1 3} {2 1}]", 99: "[{0 9} {1 9} {2 1}]"} {
+		equal(t, fmt.Sprint("shares of ", want), fmt.Sprint(PlanShares([]int{9, 9, 1}, want, 0, nil)), shares)
 	}
 }

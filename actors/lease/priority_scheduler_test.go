@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -94,4 +95,19 @@ func TestTurnsAgainstRandomLoad(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestIdlePrioritySavesNoTurns(t *testing.T) {
+	var s PriorityScheduler
+	s.Split([repository.Ranks]int{repository.RankHigh: 999}, 500, nil)
+	got := s.Split([repository.Ranks]int{repository.RankHigh: 999, repository.RankLow: 999}, 17, nil)
+	equal(t, "shares", slices.Equal(got, []PriorityShare{{repository.RankHigh, 16}, {repository.RankLow, 1}}), true)
+}
+
+func TestRefundedPriorityIsServedNextEvenIfItWasEmpty(t *testing.T) {
+	var s PriorityScheduler
+	s.Split([repository.Ranks]int{repository.RankHigh: 999, repository.RankLow: 1}, 40, nil)
+	s.Refund(repository.RankLow)
+	got := s.Split([repository.Ranks]int{repository.RankHigh: 999, repository.RankLow: 1}, 1, nil)
+	equal(t, "priority", got[0].Rank, repository.RankLow)
 }

@@ -53,3 +53,81 @@ func TestEarliestDeadlineIsAnnounced(t *testing.T) {
 	var a, b Deadline[int]
 	equal(t, "earliest", fmt.Sprint(q.Set(&a, 5), q.Set(&b, 6), q.Set(&b, 4)), "true false true")
 }
+
+func TestLaneIsSkippedOnlySoOften(t *testing.T) {
+	w := NewReadyWindow(100)
+	w.Add("other", repository.RankNormal, 0, 0)
+	for range 2 { // the count starts again when the lane has had its turn
+		for i := range maxSkips + 1 {
+			w.Add("own", repository.RankNormal, 0, 0)
+			l, _ := w.TakePreferred(repository.RankNormal, func(repo string) bool { return repo == "own" })
+			equal(t, fmt.Sprint("skipped at turn ", i), l.Repo == "own", i < maxSkips)
+			if l.Repo == "other" {
+				own, _ := w.Take(repository.RankNormal)
+				w.Drop(own)
+				w.Add("other", repository.RankNormal, 0, 0)
+			}
+			w.Drop(l)
+		}
+	}
+}
+
+func TestPreferredLaneIsSoughtNearTheFrontOnly(t *testing.T) {
+	for before, want := range map[int]string{maxSkips - 1: "own", maxSkips: "0"} {
+		w := NewReadyWindow(100)
+		for i := range before {
+			w.Add(fmt.Sprint(i), repository.RankNormal, 0, 0)
+		}
+		w.Add("own", repository.RankNormal, 0, 0)
+		l, _ := w.TakePreferred(repository.RankNormal, func(repo string) bool { return repo == "own" })
+		equal(t, "lane", l.Repo, want)
+	}
+}
+
+func TestLaneThatChangedItsPriorityIsNotTakenAtTheOldOne(t *testing.T) {
+	w := NewReadyWindow(100)
+	w.Add("r", repository.RankLow, 0, 0)
+	equal(t, "grown", w.Add("r", repository.RankHigh, 0, 0), false)
+	_, ok := w.TakePreferred(repository.RankLow, func(string) bool { return true })
+	equal(t, "taken", ok, false)
+	equal(t, "ready", [2]int{w.Ready(repository.RankLow), w.Ready(repository.RankHigh)}, [2]int{0, 1})
+}
+
+func TestWindowIsLowBelowAQuarter(t *testing.T) {
+	w := NewReadyWindow(8)
+	w.Add("a", repository.RankHigh, 0, 0)
+	equal(t, "low and wants a page", w.IsLow() && w.WantsPage(0), true)
+	w.Add("b", repository.RankLow, 0, 0)
+	equal(t, "low or wants a page", w.IsLow() || w.WantsPage(0), false)
+
+	w = NewReadyWindow(8)
+	w.Postpone(5)
+	equal(t, "wants a page before and at its time", [2]bool{w.WantsPage(4), w.WantsPage(5)}, [2]bool{false, true})
+	w.BeginPage()
+	w.WakeAt(5)
+	equal(t, "wants a page or is idle during a page", w.WantsPage(5) || w.Idle(), false)
+}
+
+func TestDelayedLaneOnlySetsTheNextPage(t *testing.T) {
+	w := NewReadyWindow(9)
+	equal(t, "added before its time", w.Add("r", repository.RankNormal, 8, 7), false)
+	w.EndPage(false, 0)
+	equal(t, "next page", w.NextMs(), 8)
+	equal(t, "added at its time", w.Add("r", repository.RankNormal, 7, 7), true)
+	l, _ := w.Take(repository.RankNormal)
+	_, again := w.ClaimAhead("r", repository.RankNormal)
+	equal(t, "claimed while it is taken", again, false)
+	w.DropUntil(l, 5)
+	equal(t, "next page after a drop", w.NextMs(), 5)
+	equal(t, "a dropped lane is put back", w.Put(l), false)
+}
+
+func TestKnownLaneMovesToAFullPriority(t *testing.T) {
+	w := NewReadyWindow(1)
+	for _, repo := range []string{"first", "overflows"} {
+		w.Add(repo, repository.RankHigh, 0, 0)
+	}
+	w.Add("r", repository.RankLow, 0, 0)
+	w.Add("r", repository.RankHigh, 0, 0)
+	equal(t, "high, low", [2]int{w.Ready(repository.RankHigh), w.Ready(repository.RankLow)}, [2]int{2, 0})
+}
