@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"testing"
+	"testing/iotest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
 )
 
 func open(t *testing.T, fs vfs.FS) *storage.Log {
@@ -99,4 +102,51 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("%x came back as %x", b, i.append(nil))
 		}
 	})
+}
+
+func memoryLog(t *testing.T, kv *memstore.Store) *storage.Log {
+	t.Helper()
+	log, err := storage.NewLog(kv, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return log
+}
+
+func TestStartWithoutRandomBytesRecordsNothing(t *testing.T) {
+	for name, random := range map[string]io.Reader{
+		"for the node id":     iotest.TimeoutReader(iotest.HalfReader(rand.NewChaCha8([32]byte{}))),
+		"for the life number": iotest.TimeoutReader(rand.NewChaCha8([32]byte{})),
+	} {
+		log := memoryLog(t, memstore.New())
+		_, err := Start(log, random)
+		if _, loadErr := Load(log); !errors.Is(err, iotest.ErrTimeout) || !errors.Is(loadErr, storage.ErrNotFound) {
+			t.Errorf("%s: Start returns %v, and then Load returns %v", name, err, loadErr)
+		}
+	}
+}
+
+func TestSaveReportsAFailedSync(t *testing.T) {
+	kv := memstore.New()
+	log := memoryLog(t, kv)
+	kv.FailSync(io.ErrShortWrite)
+	if err := Save(log, Identity{Node: NodeID{1}, Boot: 1}); !errors.Is(err, io.ErrShortWrite) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRecordNeedsBothAnIDAndACounter(t *testing.T) {
+	for _, id := range []Identity{{Boot: 1}, {Node: NodeID{1}}} {
+		if _, err := parse(id.append(nil)); !errors.Is(err, ErrRecord) {
+			t.Errorf("%+v: %v", id, err)
+		}
+	}
+}
+
+func TestTextAfterANodeIDIsRefused(t *testing.T) {
+	for _, rest := range []string{"0", "zz"} {
+		if _, err := ParseNodeID(NodeID{1}.String() + rest); err == nil {
+			t.Errorf("%q was accepted", rest)
+		}
+	}
 }

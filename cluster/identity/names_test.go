@@ -28,3 +28,9 @@ func TestIDsBecomeNames(t *testing.T) {
 		t.Errorf("wrapped: %v", err)
 	}
 }
+
+func TestErrorWithoutAnIDIsNotWrapped(t *testing.T) {
+	if err := Names(func(NodeID) string { return "n1" }).Wrap(io.EOF); errors.Unwrap(err) != nil || !errors.Is(err, io.EOF) {
+		t.Errorf("got %#v", err)
+	}
+}
