@@ -60,3 +60,10 @@ func TestClaimOfTheDead(t *testing.T) {
 		t.Errorf("the claim is still there: %v", err)
 	}
 }
+
+func TestClaimIsWithdrawnOnlyOnce(t *testing.T) {
+	c := &PortClaim{path: filepath.Join(t.TempDir(), "claim")}
+	equal(t, "a claim whose file was deleted", "<nil>", c.Close())
+	putJSON(t, c.path, nil)
+	equal(t, "a later file of that name is kept", "<nil> true", c.Close(), Exists(c.path))
+}

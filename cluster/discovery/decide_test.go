@@ -3,6 +3,7 @@ package discovery
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -256,4 +257,68 @@ func TestHomeIsPrivate(t *testing.T) {
 	if got := defaultHomeDir(); !strings.Contains(got, "waystation") {
 		t.Errorf("without a home: %s", got)
 	}
+}
+
+func TestChoicesInWords(t *testing.T) {
+	equal(t, "choices", "bootstrap join resume choice 9", Bootstrap, Join, Resume, Choice(9))
+}
+
+func TestDecideFailsAtOnceInAnUnusableFolder(t *testing.T) {
+	for name, file := range map[string]func(*Home) string{
+		"the cluster's folder": func(h *Home) string { return h.clusterDir("c") },
+		"the lock's folder":    func(h *Home) string { return h.bootstrapLockDir("c") },
+	} {
+		p := newPlace(t)
+		putJSON(t, file(p.home), nil)
+		d, err := p.decides(self)
+		equal(t, name+" is a file", "true true false", d == nil, err != nil, errors.Is(err, context.Canceled))
+	}
+	p := newPlace(t)
+	if err := errors.Join(os.Mkdir(p.home.clusterDir("c"), 0o700), os.Chmod(p.home.clusterDir("c"), 0o777)); err != nil {
+		t.Fatal(err)
+	}
+	_, err := p.decides(self)
+	equal(t, "others may write to the cluster's folder", "true", strings.Contains(fmt.Sprint(err), "chmod 700"))
+}
+
+func TestCanceledDecideStartsNoCluster(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	d, err := newPlace(t).home.Decide(ctx, "c", self)
+	equal(t, "no decision, canceled", "true true", d == nil, errors.Is(err, context.Canceled))
+}
+
+func TestDecisionListsTheOtherNodesInOrder(t *testing.T) {
+	p, id := newPlace(t), meta.ClusterID{1}
+	second, first, own := p.runs(2, id), p.runs(1, id), p.runs(3, id)
+	for choice, cluster := range map[Choice]meta.ClusterID{Join: {}, Resume: id} {
+		d, err := p.decides(Self{Node: nodeID(3), DataDir: own.DataDir, Cluster: cluster})
+		if err != nil {
+			t.Fatal(err)
+		}
+		equal(t, "decision", fmt.Sprint(choice, []string{first.Gossip, second.Gossip}), d.Choice, d.GossipAddresses())
+		written := func(n int) bool {
+			err := d.Done(&NodeInfo{Cluster: choice.String(), NodeID: nodeID(n).String()})
+			return err == nil && Exists(filepath.Join(p.home.nodesDir(choice.String()), nodeID(n).String()+nodeFileSuffix))
+		}
+		equal(t, "only the first Done writes, and needs no cluster id", "true false", written(4), written(5))
+	}
+}
+
+func TestDecideNamesItsLatestReasonToWait(t *testing.T) {
+	p := newPlace(t)
+	if _, err := p.decides(Self{Node: nodeID(2)}); err != nil { // holds the bootstrap lock
+		t.Fatal(err)
+	}
+	silent := NodeInfo{Cluster: "c", ClusterID: meta.ClusterID{1}.String(), NodeID: nodeID(1).String(), DataDir: t.TempDir()}
+	lock, err := storage.LockDir(nil, silent.DataDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.write(silent)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	p.home.beforeWait = func() { lock.Close(); p.home.beforeWait = cancel }
+	_, err = p.home.Decide(ctx, "c", self)
+	equal(t, "silent, busy", "false true", errors.Is(err, errUnresponsive), strings.Contains(fmt.Sprint(err), "is creating the cluster"))
 }

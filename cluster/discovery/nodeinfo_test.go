@@ -3,9 +3,13 @@ package discovery
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/storage"
 )
 
 func TestEntriesOfAnotherHostAreLeftAlone(t *testing.T) {
@@ -32,4 +36,62 @@ func TestOnlyOtherMembersDelayABootstrap(t *testing.T) {
 	equal(t, "an earlier life, and a node without a cluster", "<nil> <nil>", checkUnresponsive([]NodeInfo{own, other}, self), checkNoCopyRuns([]NodeInfo{own, other}, self))
 	own.DataDir, other.ClusterID = "b", made
 	equal(t, "a member, and a copy", "true true", errors.Is(checkUnresponsive([]NodeInfo{own, other}, self), errUnresponsive), errors.Is(checkNoCopyRuns([]NodeInfo{other, own}, self), ErrCopied))
+}
+
+func TestOnlyTheWritingProcessRemovesAReadableFile(t *testing.T) {
+	h, e := &Home{dir: t.TempDir(), host: "here"}, NodeInfo{PID: os.Getpid() + 1, Host: "here", Cluster: "c", NodeID: nodeID(1).String()}
+	entry, listed := filepath.Join(h.nodesDir("c"), e.NodeID+".json"), filepath.Join(h.runningDir(), e.NodeID+".json")
+	for want, content := range map[string]any{"<nil> <nil> true true": e, "<nil> <nil> false false": "unreadable"} {
+		putJSON(t, entry, content)
+		putJSON(t, listed, content)
+		equal(t, "errors, files kept", want, h.Remove("c", nodeID(1)), h.RemoveRunning(e.NodeID), Exists(entry), Exists(listed))
+	}
+}
+
+func TestMisplacedAndOversizedFilesAreSkipped(t *testing.T) {
+	p := newPlace(t)
+	good := p.runs(1, meta.ClusterID{1})
+	good.PID, good.Host = os.Getpid(), p.home.host
+	otherCluster, large := good, good
+	otherCluster.Cluster, large.Name = "d", strings.Repeat("n", maxNodeFileBytes)
+	putJSON(t, filepath.Join(p.home.nodesDir("c"), "0.json"), otherCluster)
+	putJSON(t, filepath.Join(p.home.nodesDir("c"), "00.json"), large)
+	putJSON(t, filepath.Join(p.home.runningDir(), "0.json"), good)
+	putJSON(t, filepath.Join(p.home.runningDir(), "00.json"), "unreadable")
+	putJSON(t, filepath.Join(p.home.claimsDir(), "ports-!.json"), "unreadable")
+	_, claimErr := p.home.ClaimPorts([]string{"localhost:4"})
+	listErr := p.home.AddRunning(good)
+	found, err := p.home.ClusterNodes(t.Context(), "c")
+	equal(t, "found, listed, claimed", "1 1 true <nil>", len(found), len(p.home.Running()), p.home.AddressInUse("localhost:4"), errors.Join(err, claimErr, listErr))
+}
+
+func TestNodeFileThatCannotBeWrittenIsAnError(t *testing.T) {
+	e := NodeInfo{Cluster: "c", NodeID: nodeID(1).String()}
+	for name, file := range map[string]string{"the folder is a file": "", "the temporary file is a folder": fmt.Sprintf("%s.json.%d.tmp/file", e.NodeID, os.Getpid())} {
+		h := &Home{dir: t.TempDir()}
+		putJSON(t, filepath.Join(h.nodesDir("c"), file), nil)
+		putJSON(t, filepath.Join(h.runningDir(), file), nil)
+		equal(t, name, "true true true", h.Write(e) != nil, h.RegisterStarting(t.Context(), e) != nil, h.AddRunning(e) != nil)
+	}
+	e.NodeID = "x"
+	equal(t, "an invalid node id", "true", (&Home{dir: t.TempDir()}).RegisterStarting(t.Context(), e) != nil)
+}
+
+func TestWhichAddressesAreTheSame(t *testing.T) {
+	for pair, want := range map[[2]string]bool{
+		{"a:1", "a:1"}: true, {"a:1", "b:1"}: false, {"a:1", "a:2"}: false, {"192.0.2.1:1", "localhost:1"}: false,
+		{"[::1]:1", "0.0.0.0:1"}: true, {":1", "localhost:1"}: true, {"", ""}: false, {"", ":"}: false, {":", ""}: false,
+	} {
+		equal(t, fmt.Sprint(pair), fmt.Sprint(want), sameAddr(pair[0], pair[1]))
+	}
+}
+
+func TestLockCheckLeavesTheDataFolderAsItIs(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	equal(t, "a missing folder: locked, created", "false false", isDataDirLocked(dir), Exists(dir))
+	lock, err := storage.LockDir(nil, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	equal(t, "locked, and twice after the release", "true <nil> false false", isDataDirLocked(dir), lock.Close(), isDataDirLocked(dir), isDataDirLocked(dir))
 }

@@ -3,10 +3,14 @@ package discovery
 import (
 	"errors"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/internal/freeport"
 	"github.com/waystation/waystation/storage"
 )
@@ -116,3 +120,44 @@ func TestPickPort(t *testing.T) {
 }
 
 var errAny = errors.New("any")
+
+func TestDataFoldersThatAreTried(t *testing.T) {
+	for _, c := range []struct{ failing, want string }{{"d-3", "3 d-3 true"}, {"", "64 d-64 false"}} {
+		var tried []string
+		_, _, err := PickDataDir("d/", false, func(string) bool { return false }, func(dir string) (int, error) {
+			if tried = append(tried, dir); dir == c.failing {
+				return 0, os.ErrPermission
+			}
+			return 0, storage.ErrLocked
+		})
+		equal(t, "tries, last folder, other error", c.want, len(tried), tried[len(tried)-1], errors.Is(err, os.ErrPermission))
+	}
+}
+
+func TestPortsThatAreTried(t *testing.T) {
+	for name, c := range map[string]struct {
+		addr  string
+		first error
+		ours  bool
+		want  string
+		err   error
+	}{
+		"in use":             {"h:1", syscall.EADDRINUSE, true, "[h:1 h:2] 0s", nil},
+		"in use on Windows":  {"h:1", syscall.Errno(10048), true, "[h:1 h:2] 0s", nil},
+		"not allowed":        {"h:1", syscall.EACCES, true, "[h:1] 0s", syscall.EACCES},
+		"without a port":     {"h", syscall.EADDRINUSE, true, "[h] 0s", syscall.EADDRINUSE},
+		"of another program": {"h:1", syscall.EADDRINUSE, false, "[h:1] 3s", syscall.EADDRINUSE},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			var tried []string
+			begin := time.Now()
+			_, err := PickPort(t.Context(), c.addr, "old:2", false, func(string) bool { return c.ours }, func(addr string) (int, error) {
+				if tried = append(tried, addr); len(tried) == 1 {
+					return 0, c.first
+				}
+				return 0, nil
+			})
+			equal(t, name, c.want+" true", tried, time.Since(begin), errors.Is(err, c.err))
+		})
+	}
+}

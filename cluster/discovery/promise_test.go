@@ -2,6 +2,8 @@ package discovery
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"log/slog"
 	"testing"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/waystation/waystation/cluster/discovery/expect"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
 )
 
 func nodeID(i int) identity.NodeID { return identity.NodeID{byte(i + 1)} }
@@ -58,5 +61,36 @@ func TestParseClusterID(t *testing.T) {
 	}
 	if id, err := ParseClusterID("0a000000000000000000000000000000"); err != nil || id[0] != 10 {
 		t.Error(id, err)
+	}
+}
+
+// A promise that cannot be read must not count as no promise: the node would promise a second time.
+func TestPromiseErrorsAreReported(t *testing.T) {
+	p := expect.ProposalOf([]identity.NodeID{nodeID(0)})
+	for want, spoil := range map[error]func(*memstore.Store, *storage.Log){
+		expect.ErrRecord: func(_ *memstore.Store, log *storage.Log) {
+			b := log.NewBatch()
+			b.PutNodeRecord(promiseKey(), []byte{1})
+			b.Commit(true)
+		},
+		storage.ErrClosed: func(kv *memstore.Store, _ *storage.Log) { kv.Close() },
+		io.ErrShortWrite:  func(kv *memstore.Store, _ *storage.Log) { kv.FailSync(io.ErrShortWrite) },
+	} {
+		kv := memstore.New()
+		log, err := storage.NewLog(kv, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		spoil(kv, log)
+		_, err = LoadPromise(log)
+		equal(t, fmt.Sprint("load and save with ", want), fmt.Sprint(!errors.Is(want, io.ErrShortWrite), true), errors.Is(err, want), errors.Is(SavePromise(log, p), want))
+	}
+}
+
+func TestClusterIDOfTheWrongLengthIsRefused(t *testing.T) {
+	id := "0a000000000000000000000000000000"
+	for _, s := range []string{id[:30], id + "0", id + "00"} {
+		_, err := ParseClusterID(s)
+		equal(t, s+" is refused", "true", err != nil)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/waystation/waystation/cluster/identity"
@@ -34,4 +35,46 @@ func FuzzParseMessage(f *testing.F) {
 			t.Fatalf("%x came back as %x", b, m.Encode())
 		}
 	})
+}
+
+func TestDamagedMessageIsRefused(t *testing.T) {
+	good := Message{Kind: Propose, From: nodeID(0), To: nodeID(1), Proposal: proposalFor(0, 1)}.Encode()
+	const addressesEnd = 1 + 16 + 16
+	refused := func(b []byte) bool { _, err := ParseMessage(b); return errors.Is(err, ErrRecord) }
+	for n := range good {
+		equal(t, fmt.Sprint("cut at ", n), "true", refused(good[:n:n]))
+		bad := bytes.Clone(good)
+		bad[n] ^= 0x40
+		equal(t, fmt.Sprint("a bit of byte ", n), fmt.Sprint(n == 0 || n >= addressesEnd), refused(bad))
+	}
+	for kind := range byte(5) {
+		good[0] = kind
+		equal(t, fmt.Sprint("kind ", kind), fmt.Sprint(kind < 1 || kind > 3), refused(good))
+	}
+}
+
+func TestInvalidProposalIsRefused(t *testing.T) {
+	inOrder := func(members ...identity.NodeID) []byte {
+		p := Proposal{Members: members}
+		p.Cluster = p.deriveClusterID()
+		return p.Encode()
+	}
+	a, b, c := nodeID(0), nodeID(1), nodeID(2)
+	good := inOrder(a, b, c)
+	bad := map[string][]byte{
+		"no members": inOrder(), "a zero id": inOrder(identity.NodeID{}, a), "a node twice": inOrder(a, b, b),
+		"first two swapped": inOrder(b, a, c), "last two swapped": inOrder(a, c, b), "a byte too many": append(bytes.Clone(good), 0),
+	}
+	for n := range good {
+		bad[fmt.Sprint("cut at ", n)] = good[:n:n]
+	}
+	for name, record := range bad {
+		_, err := ParseProposal(record)
+		equal(t, name, "true", errors.Is(err, ErrRecord))
+	}
+}
+
+func TestEqualComparesTheIDAndTheMembers(t *testing.T) {
+	p, q := proposalFor(0, 1), proposalFor(0, 2)
+	equal(t, "equal", "true false false", p.Equal(proposalFor(1, 0)), p.Equal(Proposal{p.Cluster, q.Members}), p.Equal(Proposal{q.Cluster, p.Members}))
 }

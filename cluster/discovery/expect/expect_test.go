@@ -2,6 +2,9 @@ package expect
 
 import (
 	"errors"
+	"fmt"
+	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/waystation/waystation/cluster/identity"
@@ -69,4 +72,103 @@ func TestEffectsOfInputs(t *testing.T) {
 		}
 		equal(t, name, c.want, got)
 	}
+}
+
+// toNode1 is a message from node i.
+func toNode1(i int, k Kind, p Proposal) Message {
+	return Message{Kind: k, From: nodeID(i), To: nodeID(1), Proposal: p}
+}
+
+// founderOf returns node 1 after it has asked the other members of p.
+func founderOf(p Proposal) *Machine {
+	m := New(nodeID(1), len(p.Members), nil)
+	m.Observe(View{Candidates: p.Members})
+	return m
+}
+
+func TestStrayMessagesChangeNothing(t *testing.T) {
+	own, other := proposalFor(1, 2, 3), proposalFor(0, 1, 2)
+	fresh := func() *Machine { return New(nodeID(1), 3, nil) }
+	founder := func() *Machine { return founderOf(own) }
+	for name, c := range map[string]struct {
+		start   func() *Machine
+		message Message
+	}{
+		"for another node":             {fresh, Message{Kind: Propose, From: nodeID(0), To: nodeID(2), Proposal: other}},
+		"from this node":               {fresh, toNode1(1, Propose, own)},
+		"with a wrong cluster id":      {fresh, toNode1(0, Propose, Proposal{own.Cluster, other.Members})},
+		"a promise without a request":  {fresh, toNode1(2, Promise, own)},
+		"a refusal without a request":  {fresh, toNode1(2, AlreadyPromised, other)},
+		"a promise of a stranger":      {founder, toNode1(4, Promise, own)},
+		"a refusal for other nodes":    {founder, toNode1(3, AlreadyPromised, other)},
+		"a message of an unknown kind": {founder, toNode1(2, 9, own)},
+	} {
+		m := c.start()
+		equal(t, name, "true true", reflect.DeepEqual(m.Step(c.message), Effects{}), reflect.DeepEqual(m, c.start()))
+	}
+}
+
+func TestOnlyTheFirstOfExactlyTheExpectedNodesProposes(t *testing.T) {
+	for name, members := range map[string][]identity.NodeID{
+		"too few": proposalFor(1, 2).Members, "too many": proposalFor(1, 2, 3, 4).Members, "without this node": proposalFor(2, 3, 4).Members,
+		"not the first": proposalFor(0, 1, 2).Members, "a node twice": {nodeID(1), nodeID(2), nodeID(2)},
+	} {
+		m := New(nodeID(1), 3, nil)
+		equal(t, name, "[] []", m.Observe(View{Candidates: members}).Send, m.Tick().Send)
+	}
+}
+
+func TestFailureIsPermanent(t *testing.T) {
+	own, other := proposalFor(1, 2, 3), proposalFor(0, 1, 2)
+	for name, refusal := range map[string]Proposal{"without this node": proposalFor(2, 3, 4), "of another size": proposalFor(1, 2), "after its own promise": other} {
+		m := founderOf(own)
+		if refusal.Equal(other) {
+			m = New(nodeID(1), 3, &own)
+		}
+		for i, out := range []Effects{
+			m.Step(toNode1(2, AlreadyPromised, refusal)), m.Tick(), m.Observe(View{Existing: []meta.ClusterID{own.Cluster}}), m.Step(Message{}),
+			m.Step(toNode1(2, Promise, own)), m.Step(toNode1(3, Promise, own)), m.Step(toNode1(2, Propose, other)), m.Step(toNode1(0, Propose, other)),
+		} {
+			equal(t, fmt.Sprint(name, ", input ", i), "true true true true", errors.Is(out.Err, ErrConflictingPromises), out.Create == nil, out.SavePromise == nil, out.Join.IsZero())
+		}
+		equal(t, name+": status", "true", strings.HasPrefix(m.Status(), "nodes bootstrapped apart: node "+nodeID(2).String()))
+	}
+}
+
+func TestFailedNodeStillConfirmsItsPromise(t *testing.T) {
+	p := proposalFor(0, 1, 2)
+	m := New(nodeID(1), 3, &p)
+	m.Observe(View{Existing: []meta.ClusterID{{1}}})
+	out := m.Step(toNode1(0, Propose, p))
+	equal(t, "reply, failure", fmt.Sprint([]Message{{Promise, nodeID(1), nodeID(0), p}}, true), out.Send, errors.Is(out.Err, ErrConflictingPromises))
+}
+
+func TestRestartedFounderCreatesThePromisedClusterOnce(t *testing.T) {
+	p := proposalFor(1, 2)
+	m := New(nodeID(1), 2, &p)
+	equal(t, "request", fmt.Sprint([]Message{{Propose, nodeID(1), nodeID(2), p}}), m.Tick().Send)
+	equal(t, "creates without a second record", "true", reflect.DeepEqual(m.Step(toNode1(2, Promise, p)), Effects{Create: &p}))
+	equal(t, "afterwards", "true", reflect.DeepEqual([]Effects{m.Tick(), m.Observe(View{Existing: []meta.ClusterID{p.Cluster}})}, make([]Effects, 2)))
+}
+
+func TestStatusNamesWhatIsMissing(t *testing.T) {
+	own, other := proposalFor(1, 2, 3), proposalFor(0, 1, 2)
+	list := func(members ...int) string { return fmt.Sprint(proposalFor(members...).Members) }
+	m := New(nodeID(1), 3, nil)
+	for want, members := range map[string][]int{
+		"waiting for nodes: 2 of 3 are there": {1, 2},
+		"waiting for nodes: 3 of 3 are there": {0, 1, 2},
+		"4 nodes were started with --bootstrap-expect 3: " + list(1, 2, 3, 4) + "; stop the extra nodes": {1, 2, 3, 4},
+	} {
+		m.Observe(View{Candidates: proposalFor(members...).Members})
+		equal(t, "without a promise", want, m.Status())
+	}
+	m.Step(toNode1(0, Propose, other))
+	equal(t, "after a promise", fmt.Sprint("waiting until node ", nodeID(0), " makes cluster ", other.Cluster), m.Status())
+	m = founderOf(own)
+	equal(t, "founder", "waiting for the promise of "+list(2, 3), m.Status())
+	m.Step(toNode1(2, Promise, own))
+	equal(t, "founder with one promise", "waiting for the promise of "+list(3), m.Status())
+	m.Step(toNode1(3, Promise, own))
+	equal(t, "founder with all promises", "there is a cluster", m.Status())
 }

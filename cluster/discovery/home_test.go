@@ -1,0 +1,71 @@
+package discovery
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+)
+
+func TestHomeMustBeAFolderThatOnlyItsOwnerWrites(t *testing.T) {
+	dir := t.TempDir()
+	for mode, ok := range map[os.FileMode]bool{0o700: true, 0o755: true, 0o720: false, 0o702: false} {
+		if err := os.Chmod(dir, mode); err != nil {
+			t.Fatal(err)
+		}
+		_, err := OpenHome(dir)
+		equal(t, fmt.Sprint("opens with ", mode), fmt.Sprint(ok), err == nil)
+	}
+	link, file := filepath.Join(dir, "link"), filepath.Join(dir, "file")
+	if err := errors.Join(os.Symlink(t.TempDir(), link), os.WriteFile(file, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	_, err := OpenHome(link)
+	equal(t, "a link", "open the local discovery folder: "+link+" is not a folder", err)
+	_, err = OpenHome(filepath.Join(file, "below"))
+	equal(t, "below a file", "true", errors.Is(err, ErrNoHome))
+}
+
+func TestOnlyTheOwnerReadsWhatIsInTheHome(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "home")
+	h, err := OpenHome(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := NodeInfo{Cluster: "c", NodeID: nodeID(1).String()}
+	_, err = h.ClaimPorts(nil)
+	files := 0
+	err = errors.Join(err, h.Write(e), h.AddRunning(e), filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
+		if err != nil {
+			return err
+		}
+		if !info.IsDir() {
+			files++
+		}
+		equal(t, "rights of others on "+path, "0", int(info.Mode().Perm()&0o077))
+		return nil
+	}))
+	equal(t, "files", "3 <nil>", files, err)
+}
+
+func TestDefaultHomeIsForOneUserAndOneHost(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("other systems ignore XDG_CACHE_HOME")
+	}
+	cache, temp := t.TempDir(), t.TempDir()
+	file := filepath.Join(cache, "file")
+	putJSON(t, file, nil)
+	t.Setenv("TMPDIR", temp)
+	for setting, want := range map[string]string{cache: filepath.Join(cache, "waystation"), file: filepath.Join(temp, fmt.Sprint("waystation-", os.Getuid()))} {
+		t.Setenv("XDG_CACHE_HOME", setting)
+		h, err := OpenHome("")
+		if err != nil {
+			t.Fatal(err)
+		}
+		host, _ := os.Hostname()
+		equal(t, "folder, host", filepath.Join(want, hostDirName(host))+" "+host, h.dir, h.host)
+	}
+	equal(t, "one path element", "on-a-b-c-d-e f", hostDirName("a/b\\c:d\x1fe f"))
+}
