@@ -2,6 +2,7 @@ package mover
 
 import (
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
@@ -45,4 +46,31 @@ func TestHeirs(t *testing.T) {
 	if got := heirs(2); len(got) != 2 {
 		t.Errorf("it led a share: %v", got)
 	}
+}
+
+func TestSuccessorIsACurrentVoterThatHasCaughtUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*Input)
+		want   string
+	}{
+		"the preferred leader":  {func(*Input) {}, "transfer 3"},
+		"it is behind":          {func(in *Input) { in.Progress[1].Match = 1 }, "transfer 2"},
+		"it was silent lately":  {func(in *Input) { in.Progress[1].Active, in.Now = false, in.Now+time.Second }, "transfer 2"},
+		"it is losing its vote": {func(in *Input) { in.Conf.Voters, in.Conf.Outgoing = replicas(1), replicas(1, 2, 3) }, "none 0"},
+	} {
+		m, in := afterASecond(replicas(1, 2, 3), 1, 2, 3)
+		in.View.Replicas[2].Leader = true
+		c.change(in)
+		s := m.Leave(*in)
+		equal(t, name, c.want, s.Kind, s.To)
+	}
+}
+
+func TestLeaveRepeatsATransferAfterASecond(t *testing.T) {
+	m, in := New(DefaultConfig()), inputOf(replicas(1, 2, 3), 1, 2, 3)
+	var got []Kind
+	for _, in.Now = range []time.Duration{0, time.Second - 1, time.Second, time.Second + 1} {
+		got = append(got, m.Leave(*in).Kind)
+	}
+	equal(t, "steps", "[transfer wait transfer wait]", got)
 }

@@ -1,6 +1,7 @@
 package mover
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -171,4 +172,106 @@ func TestKindsAndSizesInWords(t *testing.T) {
 			t.Errorf("%d is %s", n, formatBytes(n))
 		}
 	}
+}
+
+func TestWaitReasons(t *testing.T) {
+	for want, change := range map[string]func(*Input){
+		"replica 2 on node b is not responding":    func(in *Input) { in.Progress = in.Progress[1:] },
+		"replica 2 on node b takes a snapshot":     func(in *Input) { in.Progress[0].NeedsSnapshot = true },
+		"replica 2 on node b is 40 entries behind": func(in *Input) { in.Progress[0].Match, in.Progress[0].CatchingUp = 60, true },
+		"replica 2 on node b is still catching up": func(in *Input) { in.Progress[0].CatchingUp = true },
+		"replica 2 on node b has only just come up": func(in *Input) {
+			in.Term, in.LogBytes = 7, func(uint64) int64 { return 0 }
+		},
+		"replica 3 on node c takes a snapshot: 1 MiB of about 1.0 GiB sent": func(in *Input) {
+			in.Snapshots = []replica.SnapshotProgress{{To: 4}, {To: 3, Sending: true, SentBytes: 1 << 20, TotalBytes: 1 << 30}}
+		},
+		"replica 9 on an unknown node leads and is no voter": func(in *Input) { in.Self = 9 },
+		"its voters are changing":                            func(in *Input) { in.Conf.Outgoing = replicas(1) },
+	} {
+		m, in := afterASecond(replicas(1, 2, 3), 1, 2, 3)
+		in.View.Replicas[1].Leader = true
+		change(in)
+		s := m.Plan(*in)
+		equal(t, "step", "wait [meta: "+want+"]", s.Kind, s.WaitReasons)
+	}
+}
+
+// afterASecond is inputOf with nodes named a to e, and a Mover that has watched the replicas long enough.
+func afterASecond(voters []storage.ReplicaID, wanted ...storage.ReplicaID) (*Mover, *Input) {
+	m, in := New(DefaultConfig()), inputOf(voters, wanted...)
+	for i := range in.View.Nodes {
+		in.View.Nodes[i].Name = string(rune('a' + i))
+	}
+	m.observe(in)
+	in.Now = time.Second
+	m.observe(in)
+	return m, in
+}
+
+func TestOutgoingLeaderHandsOverToTheBestNewVoter(t *testing.T) {
+	for want, change := range map[string]func(*Input){
+		"transfer 2 []": func(*Input) {},
+		"transfer 3 []": func(in *Input) { in.Avoid = []identity.NodeID{{2}, {4}} },
+		"transfer 4 []": func(in *Input) { in.Avoid, in.Progress[2].Match = []identity.NodeID{{2}, {3}, {4}}, 101 },
+		"wait 0 [meta: replica 2 on node b is not responding meta: replica 1 on node a leads and must first hand over, because it loses its vote]": func(in *Input) {
+			in.Conf.Voters, in.Progress = replicas(2), nil
+		},
+	} {
+		m, in := afterASecond(replicas(2, 3, 4), 2, 3, 4)
+		m.cfg.AliveFor, in.Conf.Outgoing = time.Hour, replicas(1, 2, 3)
+		m.Plan(*in)
+		in.Now += m.cfg.TransferInterval
+		change(in)
+		s := m.Plan(*in)
+		equal(t, "step", want, s.Kind, s.To, s.WaitReasons)
+	}
+}
+
+func TestLeaderKeepsItsVoteUntilAnotherVoterLeads(t *testing.T) {
+	for name, c := range map[string]struct {
+		avoid []identity.NodeID
+		want  storage.ReplicaID
+	}{"the first voter": {nil, 2}, "a node that may lead": {[]identity.NodeID{{2}}, 3}, "any node": {[]identity.NodeID{{2}, {3}}, 2}} {
+		m, in := afterASecond(replicas(1, 2, 3), 2, 3, 4)
+		in.Conf.Learners, in.Avoid = replicas(4), c.avoid
+		s := m.Plan(*in)
+		equal(t, name, fmt.Sprint(Transfer, " ", c.want), s.Kind, s.To)
+		m.Done(in.Term, Succeeded)
+		s = m.Plan(*in)
+		equal(t, name+", before it leads", fmt.Sprintf("wait [meta: replica %d on node %c is to lead and has not taken over]", c.want, 'a'+c.want-1), s.Kind, s.WaitReasons[:1])
+	}
+}
+
+func TestVotersThatAreBehindDelayAChange(t *testing.T) {
+	m, in := afterASecond(replicas(1, 2, 3, 4, 5), 1, 2, 3)
+	in.Progress[0].Match, in.Progress[1].NeedsSnapshot = 10, true
+	s := m.Plan(*in)
+	equal(t, "step", "wait [meta: replica 2 on node b is 90 entries behind meta: replica 3 on node c takes a snapshot meta: too few of its desired voters are alive]", s.Kind, s.WaitReasons)
+}
+
+func TestReportIsRepeatedAtOnceOnlyIfItDiffers(t *testing.T) {
+	m, in := afterASecond(replicas(1), 1)
+	plan := func(what, want string) {
+		t.Helper()
+		s := m.Plan(*in)
+		equal(t, what, want, s.Kind, s.Text, s.WaitReasons)
+	}
+	in.View.Placements[0].Version = 1
+	plan("a new map", "report meta: report to meta []")
+	plan("before the outcome", "wait  [meta: a step is under way]")
+	m.Done(in.Term, Succeeded)
+	plan("the same report", "wait  [meta: waiting for meta to confirm the report]")
+	in.View.Placements[0].Version = 2
+	plan("a newer map", "report meta: report to meta []")
+}
+
+func TestUnwantedLearnerIsRemovedBeforeTheLeadershipMoves(t *testing.T) {
+	m, in := afterASecond(replicas(1, 2, 3), 1, 2, 3)
+	in.Conf.Learners, in.View.Replicas[1].Leader, in.View.Placements[0].MatchesMap = replicas(4, 5), true, false
+	in.View.Replicas[3].State, in.View.Replicas[3].Role = meta.ReplicaWanted, meta.Learner
+	s := m.Plan(*in)
+	equal(t, "step", "meta: remove replica 5 on node e", s.Text)
+	next, err := in.Conf.Next(s.Change)
+	equal(t, "voters, learners", "[1 2 3] [4] <nil>", next.Voters, next.Learners, err)
 }
