@@ -89,3 +89,94 @@ func TestVotersAreChosenByHealthZoneAndAge(t *testing.T) {
 		equal(t, fmt.Sprint(c), c.want, got)
 	}
 }
+
+// Each word is a node, numbered from 1: active (a), lost (x), draining (d) or removed (r). An upper-case
+// letter has a voter, and a letter with "l" behind it has a learner.
+func TestReplicasStayWhereNoNodeCanTakeThem(t *testing.T) {
+	for nodes, want := range map[string]string{
+		"A Xl X":      "[1 2 3] [3 is lost, and no other could take its replica 2 is lost, and no other could take its replica]",
+		"A Xl X a":    "[1 3 4] [3 is lost, and no other could take its replica]",
+		"A D R x x":   "[1 2 3] [2 drains, and no other could take its replica 3 was removed, and no other could take its replica]",
+		"A D R a x":   "[1 2 4] [2 drains, and no other could take its replica]",
+		"A D x":       "[1] [0 no node is available to take copy 2 of 2]",
+		"A Rl x x":    "[1] [0 no node is available to take copy 2 of 3]",
+		"al R Rl x x": "[1] [0 no node is available to take copy 2 of 3]",
+		"D Xl":        "[1 2] [1 keeps its replica: no node is available to take it 2 keeps its replica: no node is available to take it]",
+	} {
+		in := Input{View: &meta.View{Cluster: meta.Cluster{Partitions: 1}}, Replication: 3}
+		var current []meta.Replica
+		for i, w := range strings.Fields(nodes) {
+			n := meta.Node{ID: id(i + 1), Name: fmt.Sprint("n", i+1), State: meta.NodeActive}
+			switch strings.ToLower(w[:1]) {
+			case "x":
+				in.Lost = append(in.Lost, n.ID)
+			case "d":
+				n.State = meta.NodeDraining
+			case "r":
+				n.State = meta.NodeRemoved
+			}
+			in.View.Nodes = append(in.View.Nodes, n)
+			if len(w) > 1 {
+				current = append(current, meta.Replica{Node: n.ID, Role: meta.Learner})
+			} else if w < "a" {
+				current = append(current, meta.Replica{Node: n.ID, Role: meta.Voter})
+			}
+		}
+		p := newPlanner(in)
+		var hosts, blocked []any
+		for _, a := range p.placePartition(5, current) {
+			hosts = append(hosts, a.node.ID[0])
+		}
+		for _, b := range p.blocked {
+			text, named := strings.CutPrefix(b.Text, "partition 4: ")
+			equal(t, b.Text+" names its group", "5 true", b.Group, named)
+			blocked = append(blocked, b.Node[0], strings.TrimPrefix(text, fmt.Sprintf("node n%d ", b.Node[0])))
+		}
+		equal(t, nodes, want, hosts, blocked)
+	}
+}
+
+func TestUrgencyOfRoleChanges(t *testing.T) {
+	p := newPlanner(Input{View: &meta.View{Nodes: []meta.Node{{ID: id(1), State: meta.NodeActive}, {ID: id(2), State: meta.NodeDraining}}}})
+	for name, c := range map[string]struct {
+		node     int
+		from, to meta.Role
+		want     int
+	}{
+		"a promotion":                         {1, meta.Learner, meta.Voter, urgencyGrow},
+		"a demotion":                          {1, meta.Voter, meta.Learner, urgencyBalance},
+		"a demotion on a draining node":       {2, meta.Voter, meta.Learner, urgencyLeave},
+		"no change on a draining node":        {2, meta.Voter, meta.Voter, urgencyBalance},
+		"a demotion on a node with no record": {9, meta.Voter, meta.Learner, urgencyLost},
+	} {
+		x := groupTarget{current: []meta.Replica{{ID: 1, Node: id(c.node), Role: c.from}}, desired: []meta.DesiredReplica{{Replica: 1, Role: c.to}}}
+		equal(t, name, fmt.Sprint(c.want), p.urgency(&x))
+	}
+}
+
+func TestStepIsDescribed(t *testing.T) {
+	w := newWorld(t, 2, "")
+	w.in = Input{} // one replica, and one move at a time
+	w.join(2, "")
+	w.settle()
+	w.set(1, meta.NodeDraining)
+	r := w.step()
+	equal(t, "a move", "1 meta n2=voter n1=learner; leaders to be changed: 2", r.Moving, r.Why)
+	w.settle()
+	equal(t, "the next move", "partition 0 +n2 -n1", w.step().Why)
+}
+
+// If two builds ranked the nodes differently, each change of meta's leader during an update would move replicas.
+func TestPlacementIsTheSameInEveryBuild(t *testing.T) {
+	w := newWorld(t, 12, "")
+	w.in.Replication = 1
+	for n := 2; n <= 4; n++ {
+		w.join(n, "")
+	}
+	w.run()
+	var got []string
+	for g := range w.view.Cluster.Partitions {
+		got = append(got, strings.TrimSuffix(w.on(meta.PartitionGroup(g)), "*"))
+	}
+	equal(t, "nodes of the partitions", "[3 1 3 3 2 2 2 1 3 1 4 1]", got)
+}
