@@ -157,3 +157,61 @@ func TestStoreRecordsEveryEntry(t *testing.T) {
 	check("11 [1] 6 0")
 	equal(t, "log time", "77 77", s.View().Nodes[0].JoinedMs, s.View().Operations[0].TimeMs)
 }
+
+func TestCallsReturnTheLeadersResult(t *testing.T) {
+	s, ctx, forwarded := memoryStore(t), t.Context(), 0
+	s.Apply(entryOf(initCommand(), 6, 6))
+	s.Apply(entryOf(&EnsureGroup{Name: "known"}, 7, 6))
+	c := NewCalls(s, nil, forwardFunc(func(context.Context, uint8, []byte) ([]byte, error) {
+		forwarded++
+		return (&Result{Replica: 8}).append(nil), nil
+	}))
+	successor, err := c.ReplaceReplica(ctx, 1, 2, "")
+	equal(t, "successor", "8 <nil>", successor, err)
+	g, err := c.EnsureGroup(ctx, "known", nil)
+	equal(t, "a known group needs no command", "1 <nil> 1", g.ID, err, forwarded)
+}
+
+func TestChangeThatWasOvertakenIsNotAwaited(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s, ctx, result := memoryStore(t), t.Context(), Result{}
+		s.publish(&View{Cluster: Cluster{NextGroup: 3}, Nodes: []Node{{ID: identity.NodeID{1}, State: NodeRemoved}}, Groups: []ConsumerGroup{{ID: 2, Name: "g", Version: 5}}})
+		c := NewCalls(s, nil, forwardFunc(func(context.Context, uint8, []byte) ([]byte, error) { return result.append(nil), nil }))
+		begin := time.Now()
+		for n := range byte(2) {
+			equal(t, "a forgotten or removed node", "<nil> 0s", c.SetNodeState(ctx, identity.NodeID{n}, NodeDraining), time.Since(begin))
+		}
+		for group, want := range map[[2]uint32]string{{1, 9}: "0s", {2, 4}: "0s", {2, 6}: "1s", {3, 1}: "1s"} {
+			result.Group, begin = ConsumerGroup{ID: group[0], Version: group[1]}, time.Now()
+			_, err := c.SetGroup(ctx, "g", 0, nil)
+			equal(t, fmt.Sprint("id and version ", group), want+" <nil>", time.Since(begin), err)
+		}
+	})
+}
+
+// silentProposer never answers.
+type silentProposer struct{}
+
+func (silentProposer) Propose(storage.RaftGroupID, uint64, []byte, func(any, error)) {}
+
+func TestUnansweredProposalEndsWithTheContext(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := memoryStore(t)
+		s.LeaderStart(6)
+		c := NewCalls(s, silentProposer{}, nil)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, forwarded := c.HandleForwarded(ctx, kindDropGroup, (&DropGroup{}).append(nil), believe)
+		equal(t, "own, forwarded", "true true", errors.Is(c.RaiseFeature(ctx, 2), context.DeadlineExceeded), errors.Is(forwarded, context.DeadlineExceeded))
+	})
+}
+
+func TestEveryWatcherSeesEveryView(t *testing.T) {
+	s := memoryStore(t)
+	var seen []any
+	for _, name := range []string{"first", "second"} {
+		s.Watch(func(v *View) { seen = append(seen, name, v.Created(), s.View() == v) })
+	}
+	s.Apply(entryOf(initCommand(), 6, 6))
+	equal(t, "calls", "[first false true second false true first true true second true true]", seen)
+}

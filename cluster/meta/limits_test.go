@@ -1,10 +1,13 @@
 package meta
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -45,4 +48,63 @@ func TestCommandsAtTheirLimits(t *testing.T) {
 			equal(t, fmt.Sprintf("case %d, %T of size %d is valid and readable", i, cmd, n), fmt.Sprint(valid, valid), cmd.validate() == nil, back != nil)
 		}
 	}
+}
+
+// A joining node gives up on ErrInvalid and ErrFeature, and retries after any other error.
+func TestInvalidCommandsHaveTheirSentinel(t *testing.T) {
+	long := strings.Repeat("x", 256)
+	refuses := func(want error, list ...Command) {
+		t.Helper()
+		for _, c := range list {
+			out, err := Apply(viewOf("1Vw", 1), c, ApplyContext{}, nil)
+			if err != nil || !errors.Is(out.Result.Err, want) {
+				t.Errorf("%T%.200v: %v, %v, want %v", c, fmt.Sprint(c), out.Result.Err, err, want)
+			}
+		}
+	}
+	for _, spoil := range []func(*Node){
+		func(n *Node) { n.ID = identity.NodeID{} }, func(n *Node) { n.Boot = 0 }, func(n *Node) { n.Name = "\xff" }, func(n *Node) { n.Zone = "\xff" },
+		func(n *Node) { n.Version = "\xff" }, func(n *Node) { n.Addresses.GRPC = "\xff" }, func(n *Node) { n.Addresses.HTTP = long }, func(n *Node) { n.Addresses.Peer = long },
+	} {
+		first := initCommand()
+		spoil(&first.Node)
+		refuses(ErrInvalid, first, &JoinNode{first.Node}, &StartNode{first.Node})
+	}
+	n := node(1, 1, 1)
+	refuses(ErrFeature, &Init{ClusterID{1}, "c", 1, 0, 3, n})
+	refuses(ErrInvalid, &Init{ClusterID{}, "c", 1, 0, 1, n}, &Init{ClusterID{1}, "", 1, 0, 1, n}, &Init{ClusterID{1}, "c", 0, 0, 1, n},
+		&JoinNode{Node{ID: n.ID, Name: "a", Boot: 1, Features: Features{2, 1}}}, &SetNodeState{n.ID, NodeJoining}, &OpenProducer{},
+		&EnsureGroup{}, &SetGroup{"g", 0, make([]byte, maxSettings+1)}, &SetMap{Why: long}, &ReplaceReplica{Why: long},
+		&ReportGroup{}, &ReportGroup{Voters: ids(2, 1)}, &ReportGroup{Voters: ids(1), Learners: ids(3, 2)})
+	voters := func(count, leaders byte) *SetMap {
+		var g DesiredGroup
+		for i := range count {
+			g.Replicas = append(g.Replicas, DesiredReplica{Node: identity.NodeID{i + 2}, Role: Voter, Leader: i < leaders})
+		}
+		return &SetMap{Generation: 2, Groups: []DesiredGroup{g}}
+	}
+	beyond, stranger := voters(1, 1), voters(1, 1)
+	beyond.Groups[0].Group, stranger.Groups[0].Replicas[0].Node = 2, identity.NodeID{99}
+	refuses(nil, voters(1, 0), voters(5, 1))
+	refuses(ErrMap, voters(7, 1), voters(4, 1), voters(3, 2), beyond, stranger)
+}
+
+func TestAllMembersCountTowardsTheLimit(t *testing.T) {
+	for state, want := range map[NodeState]error{NodeJoining: ErrTooMany, NodeActive: ErrTooMany, NodeDraining: ErrTooMany, NodeRemoved: nil} {
+		v := &View{Cluster: Cluster{FeatureLevel: 1}, Nodes: slices.Repeat([]Node{{State: state}}, MaxNodes)}
+		equal(t, state.String(), "true", errors.Is(applyJoin(v, &JoinNode{node(1, 1, 1)}, ApplyContext{}).Result.Err, want))
+	}
+}
+
+func TestOldestRemovedNodeWithoutReplicasIsForgotten(t *testing.T) {
+	v := &View{Replicas: []Replica{{ID: 1, Node: numbered(MaxRemoved - 1).ID, State: ReplicaLeaving}}}
+	for i := range MaxRemoved + 1 {
+		n := numbered(i)
+		n.State, n.ChangedMs = NodeRemoved, int64(MaxRemoved-i)
+		v.Nodes = append(v.Nodes, n)
+	}
+	v.Nodes[MaxRemoved].State = NodeActive
+	after := applyNodeState(v, &SetNodeState{numbered(MaxRemoved).ID, NodeRemoved}, ApplyContext{}).View
+	known := func(i int) bool { _, ok := after.Node(numbered(i).ID); return ok }
+	equal(t, "just removed, has a replica, oldest, nodes", "true true false 1024", known(MaxRemoved), known(MaxRemoved-1), known(MaxRemoved-2), len(after.Nodes))
 }

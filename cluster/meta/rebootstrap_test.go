@@ -1,9 +1,13 @@
 package meta
 
 import (
+	"errors"
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/storage"
 )
 
 // records returns the runner's stored records.
@@ -95,5 +99,49 @@ func TestRefoundNeverGivesOutAgain(t *testing.T) {
 	other, made := refounded(t, same, RebootstrapOptions{Cluster: ClusterID{9}, Node: self, Applied: 1 << 41, NowMs: 8})
 	if made.Cluster.ID != (ClusterID{9}) || len(other.view.Nodes) != 1 || len(other.view.Operations) != 0 {
 		t.Errorf("another cluster: %+v", other.view)
+	}
+}
+
+func TestRebootstrapRefusesUnusableInput(t *testing.T) {
+	old, self := grown(t).records(), node(1, 1, 1)
+	fails := func(old []Record, n Node, want error) bool {
+		out, err := Rebootstrap(old, RebootstrapOptions{Cluster: ClusterID{2}, Node: n})
+		return errors.Is(err, want) && out.Records == nil
+	}
+	equal(t, "no cluster", "true", fails(nil, self, ErrInvalid))
+	equal(t, "an invalid node", "true", fails(old, Node{}, ErrInvalid))
+	equal(t, "a short key", "true", fails(append(old, Record{Key: []byte{0xff, 0xff}}), self, errMalformed))
+	equal(t, "a damaged producer", "true", fails(append(old, Record{producerKey("p"), []byte{1}}), self, storage.ErrCorrupt))
+}
+
+func TestRebootstrapGivesEveryGroupToOneActiveNode(t *testing.T) {
+	r, self := grown(t), node(2, 7, 7)
+	r.must(&OpenProducer{"p"})
+	for id, want := range map[ClusterID]string{{}: "09 [a c] [removed 50 active 50 removed 50]", {8}: "08 [] [active 50]"} {
+		out, err := Rebootstrap(r.records(), RebootstrapOptions{Cluster: id, Node: self, NowMs: 50})
+		s := memoryStore(t)
+		putRecords(t, s, out.Records...)
+		if err := errors.Join(err, s.Installed()); err != nil {
+			t.Fatal(err)
+		}
+		v := s.View()
+		var removed []string
+		for _, n := range out.Removed {
+			removed = append(removed, n.Name)
+		}
+		slices.Sort(removed)
+		var states []any
+		for _, n := range v.Nodes {
+			states = append(states, n.State, n.ChangedMs)
+		}
+		equal(t, "cluster, removed, nodes", want, v.Cluster.ID.String()[:2], removed, states)
+		n, _ := v.Node(self.ID)
+		epoch, _ := s.producerEpoch("p")
+		equal(t, "joined, level, epoch, groups", "50 2 4294967297 5 true", n.JoinedMs, v.Cluster.FeatureLevel, epoch, len(out.Replicas), v.Cluster == out.Cluster)
+		for i, id := range out.Replicas {
+			g, generation := storage.RaftGroupID(i), r.view.Cluster.Generation+1
+			equal(t, "replicas, placement", fmt.Sprint([]Replica{{id, g, self.ID, Voter, true, ReplicaWanted}}, Placement{g, generation, 0, generation, true, ids(id)}), v.GroupReplicas(g), v.Placements[g])
+			equal(t, "replica ids below the next one", fmt.Sprint(len(out.Replicas)-i), v.Cluster.NextReplica-id)
+		}
 	}
 }

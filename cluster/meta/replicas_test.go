@@ -169,3 +169,42 @@ func TestRefoundKeepsHistory(t *testing.T) {
 		equal(t, fmt.Sprint("damage in record ", i), "true", errors.Is(err, storage.ErrCorrupt))
 	}
 }
+
+func TestPromotionIsRevertedOnlyToRunningVoters(t *testing.T) {
+	for _, c := range []struct {
+		view *View
+		want string // replica 2 is damaged
+	}{
+		{viewOf("1Ll 2Vw* 3Lw 4Vr", 1), "1Vw* 2Lw 3Lw 4Vr"},
+		{viewOf("1Vl 2Vw* 3Vl 4Vl 5Vw", 1, 3, 4, 5), "1Vw* 2Lw 3Vw 4Vw 5Lw"},
+		{viewOf("1Vw 2Vw"), ""},
+		{viewOf("1Vw 2Vw", 7), ""},
+		{viewOf("1Vw 2Lw", 1), ""},
+		{viewOf("1Vw 2Vl", 1), ""},
+		{viewOf("1Vw 2Vw", 1, 2), ""},
+		{viewOf("1Vw 2Vw 3Vw 4Vb", 1, 3, 4), ""},
+	} {
+		got := ""
+		if out, ok := revertPromotion(c.view, c.view.Replicas[1], ApplyContext{}); ok {
+			got = wordsOf(out.View)
+		}
+		equal(t, wordsOf(c.view), c.want, got)
+	}
+}
+
+func TestInitRecordsTheFounderAndItsSettings(t *testing.T) {
+	r := newRunner(t)
+	r.must(initCommand())
+	n := initCommand().Node
+	n.State, n.JoinedMs, n.ChangedMs = NodeActive, 1, 1
+	equal(t, "cluster, nodes", fmt.Sprint(Cluster{ClusterID{9}, "dev", 4, 77, 1, 6, 1, 0, 1}, []Node{n}), r.view.Cluster, r.view.Nodes)
+	equal(t, "replicas, last placement", "1Vw* 1Vw* 1Vw* 1Vw* 1Vw* {4 1 0 1 true [5]}", wordsOf(r.view), r.view.Placements[4])
+	r.must(&JoinNode{node(2, 1, 1)})
+	r.must(&StartNode{node(2, 2, 2)})
+	equal(t, "a start keeps the times of the join", "joining 2 2", r.view.Nodes[1].State, r.view.Nodes[1].JoinedMs, r.view.Nodes[1].ChangedMs)
+	equal(t, "the learner moves meta", "2 true", r.view.Placements[0].Version, r.view.Placements[0].Moving())
+	equal(t, "a refused copy gets no replica", "0", r.apply(&JoinNode{node(2, 2, 3)}).Replica)
+	equal(t, "an old counter with the same life is a copy", "true", errors.Is(r.apply(&StartNode{node(2, 1, 2)}).Err, ErrCopy))
+	r.must(&EnsureGroup{"g", nil})
+	equal(t, "the deleted group", "g", r.must(&DropGroup{1}).Group.Name)
+}

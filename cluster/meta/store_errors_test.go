@@ -3,6 +3,7 @@ package meta
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"testing"
@@ -70,4 +71,68 @@ func TestWaitForTheNextTermEndsWithTheContext(t *testing.T) {
 		err := c.RaiseFeature(ctx, 2)
 		equal(t, "timed out, proposals", "true 1", errors.Is(err, context.DeadlineExceeded), proposals)
 	})
+}
+
+// An epoch that cannot be read must not count as no epoch: it would be assigned again.
+func TestUnreadableEpochStopsApply(t *testing.T) {
+	for _, name := range []string{"p", unknownProducers} {
+		for want, spoil := range map[error]func(*Store, *memstore.Store){
+			errMalformed:       func(s *Store, _ *memstore.Store) { putRecords(t, s, Record{producerKey(name), []byte{1}}) },
+			storage.ErrCorrupt: func(s *Store, kv *memstore.Store) { damage(t, s, kv, producerKey(name)) },
+		} {
+			kv := memstore.New()
+			s, err := Open(storage.NewState(kv, slog.New(slog.DiscardHandler)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.Apply(entryOf(initCommand(), 6, 6))
+			putRecords(t, s, producerRecord(name, 4))
+			spoil(s, kv)
+			_, err = s.Apply(entryOf(&OpenProducer{"p"}, 7, 6))
+			applied, _, _ := s.Applied()
+			equal(t, fmt.Sprintf("producer %q, %v", name, want), "true true 6", errors.Is(err, want), errors.Is(err, storage.ErrCorrupt), applied)
+		}
+	}
+}
+
+// damage makes a record of s unreadable in kv, and drops the copy that s has in memory.
+func damage(t *testing.T, s *Store, kv *memstore.Store, key []byte) {
+	t.Helper()
+	equal(t, "flushed, damaged", "<nil> true", s.state.Flush(), kv.Damage(key))
+	s.state = storage.NewState(kv, slog.New(slog.DiscardHandler))
+}
+
+func TestDamagedRecordsFailTheirReaders(t *testing.T) {
+	for table, want := range map[byte]string{tableApplied: "true true false", tableConf: "true false false", tableNode: "false false true"} {
+		kv := memstore.New()
+		s, err := Open(storage.NewState(kv, slog.New(slog.DiscardHandler)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Apply(entryOf(initCommand(), 6, 6))
+		s.ApplyConf(storage.Entry{Index: 7}, []byte{1})
+		key := tablePrefix(table)
+		if table == tableNode {
+			key = nodeRecord(initCommand().Node).Key
+		}
+		damage(t, s, kv, key)
+		_, _, applied := s.Applied()
+		_, durable := s.Durable(s.state, 1)
+		equal(t, fmt.Sprint("Applied, Durable, Installed with table ", table), want, applied != nil, durable != nil, s.Installed() != nil)
+	}
+}
+
+// futureCommand is a command that Apply does not know.
+type futureCommand struct{ *DropGroup }
+
+func TestUnknownCommandStopsApply(t *testing.T) {
+	_, err := Apply(viewOf(""), futureCommand{&DropGroup{}}, ApplyContext{}, nil)
+	equal(t, "unreadable", "true", errors.Is(err, ErrCommand))
+}
+
+func TestMetaNeverHoldsBackTheLog(t *testing.T) {
+	s := memoryStore(t)
+	upTo, spilled, err := s.Spill(9, 1, nil)
+	index, indexErr := s.SpillableIndex(8, false)
+	equal(t, "spill, index, view", "9 0 8 <nil> true", upTo, spilled, index, errors.Join(err, indexErr), s.SpilledView(s.state, nil) == storage.Reader(s.state))
 }
