@@ -1,8 +1,10 @@
 package gossip
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -87,4 +89,36 @@ func TestInvalidMembersChangeNothing(t *testing.T) {
 		g.delegate.NotifyConflict(good, good)
 	}
 	equal(t, "queued conflicts", "16", len(g.delegate.conflicts))
+}
+
+func TestEveryUnreadableRecordIsCounted(t *testing.T) {
+	g, _ := offline(t, nil)
+	good, bad := listed(memberAt(2, 2)), listed(memberAt(2, 3))
+	bad.Name = "another"
+	g.delegate.NotifyUpdate(bad)
+	g.delegate.NotifyConflict(good, bad)
+	short := listed(memberAt(2, 3))
+	short.Addr = nil
+	equal(t, "errors", "true true <nil>", errors.Is(g.delegate.NotifyAlive(bad), ErrMeta), errors.Is(g.delegate.NotifyAlive(short), ErrMeta), g.delegate.NotifyAlive(good))
+	equal(t, "refusals", "4", count(t, g, "refused_total", "member"))
+}
+
+func TestMemberThatReturnsIsListedInOrderAndNoLongerSought(t *testing.T) {
+	g, _ := offline(t, nil)
+	changes := g.Subscribe()
+	equal(t, "a signal at first", "1", len(changes.C))
+	<-changes.C
+	changes.Close()
+	for _, id := range []byte{5, 3, 4, 2} {
+		g.failed.add(memberAt(id, uint16(id)))
+	}
+	for _, id := range []byte{5, 3, 2} {
+		n := listed(memberAt(id, uint16(id)))
+		n.Addr = net.IPv4(127, 0, 0, 1) // 16 bytes
+		g.delegate.NotifyJoin(n)
+	}
+	sought, _ := g.failed.pickAddress(1)
+	equal(t, "members, address, sought, signals after Close", "[1 2 3 5] 127.0.0.1:2 1 [::1]:4 0", ids(g), g.Members()[1].Address, len(g.failed.all), sought, len(changes.C))
+	g.delegate.NotifyLeave(listed(memberAt(1, 1)))
+	equal(t, "others, when this node is not listed", "3", g.members.countOthers())
 }

@@ -3,6 +3,7 @@ package gossip
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"slices"
@@ -10,6 +11,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestJoinSaysWhatIsWrong(t *testing.T) {
@@ -183,4 +188,88 @@ func TestSplitPort(t *testing.T) {
 			t.Errorf("%q: %q %v, want %q", in, got, err, want)
 		}
 	}
+}
+
+func TestJoinNamesEveryAddressThatFailed(t *testing.T) {
+	g, _ := offline(t, nil)
+	var dns fakeResolver
+	g.config.Resolver, g.transport.advertise = &dns, netip.MustParseAddrPort("127.0.0.1:1")
+	fails := func(want string, addresses ...string) {
+		t.Helper()
+		n, err := g.Join(t.Context(), addresses)
+		equal(t, "join", "0 "+want, n, err)
+	}
+	fails("join name: look up name: no address", "name")
+	dns.set(io.EOF)
+	fails("join name: look up name: EOF\njoin [::1]:2: connection refused", "name", "127.0.0.1:1", "[::1]:2")
+	dns.set(nil, netip.MustParseAddr("::ffff:127.0.0.1"), netip.IPv6Loopback())
+	fails("join name (127.0.0.1:7402): connection refused\njoin name ([::1]:7402): connection refused", "name", "[::ffff:127.0.0.1]:7402")
+	fails("join 127.0.0.1:1: the address is this node itself", "127.0.0.1:1")
+	equal(t, "failed, successful", "7 0", count(t, g, "joins_total", "error"), count(t, g, "joins_total", "ok"))
+}
+
+func TestRepeatedJoinFailureIsLoggedOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		g, dialled := offline(t, nil)
+		log := logOf(g)
+		g.tasks.Go(g.joinLoop)
+		warnings := func(what, want string) {
+			t.Helper()
+			time.Sleep(10 * time.Second)
+			synctest.Wait()
+			equal(t, what, want, strings.Count(log.String(), `level=WARN msg="no node was reached; retrying"`))
+		}
+		seeds := []string{"[::1]:8"}
+		g.KeepJoining(seeds)
+		seeds[0] = "[::1]:9"
+		warnings("one address", "1")
+		equal(t, "port, after the caller changed its list", "8", <-dialled)
+		g.KeepJoining([]string{"[::1]:8"})
+		warnings("the same address, set again", "2")
+		g.members.put(memberAt(2, 2))
+		warnings("with another member", "2")
+		g.delegate.NotifyLeave(listed(memberAt(2, 2)))
+		warnings("alone again", "3")
+		g.KeepJoining(nil)
+		warnings("without addresses", "3")
+	})
+}
+
+func TestJoinThatStopEndsIsNotLogged(t *testing.T) {
+	g, _ := offline(t, nil)
+	log := logOf(g)
+	ctx, cancel := context.WithCancel(t.Context())
+	g.ctx = ctx
+	cancel()
+	equal(t, "last failure, log", "earlier", g.tryJoin(func(context.Context) []string { return []string{"[::1]:9"} }, "earlier"), log)
+}
+
+func TestJoinCountsTheNodesThatItReached(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := startInMemory(t, 3)
+		g := all[0]
+		n, err := g.Join(t.Context(), []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:9", "127.0.0.1:3"})
+		equal(t, "reached, members, successful joins", "2 <nil> [1 2 3] 2", n, err, ids(g), count(t, g, "joins_total", "ok"))
+		equal(t, "a success forgets the last failure", "", g.tryJoin(func(context.Context) []string { return []string{"127.0.0.1:2"} }, "earlier"))
+	})
+}
+
+func TestJoinEndsWithItsContextAfterTheHello(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		g := startInMemory(t, 2)[0]
+		dial := g.transport.dialer
+		g.transport.dialer = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if first := dial; first != nil {
+				dial = nil
+				return first(ctx, network, address)
+			}
+			silent, _ := net.Pipe()
+			return silent, nil
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		begin := time.Now()
+		_, err := g.Join(ctx, []string{"127.0.0.1:2"})
+		equal(t, "time, timed out", "1s true", time.Since(begin), errors.Is(err, context.DeadlineExceeded))
+	})
 }

@@ -5,13 +5,17 @@ import (
 	"errors"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestParseKeys(t *testing.T) {
@@ -215,4 +219,52 @@ func TestKeysOfChangedFiles(t *testing.T) {
 	if _, err := start(t, 4, keys(keyFile(t, 1))).Join(t.Context(), []string{one.Address().String()}); !errors.Is(err, ErrKey) {
 		t.Errorf("the old key: %v", err)
 	}
+}
+
+func TestKeyFileErrorsNameTheFile(t *testing.T) {
+	dir := t.TempDir()
+	_, err := LoadKeys(dir)
+	equal(t, "a folder", "true", errors.Is(err, syscall.EISDIR))
+	path := filepath.Join(dir, "keys")
+	_, err = LoadKeys(path)
+	equal(t, "a missing file", "true", errors.Is(err, os.ErrNotExist))
+	putFile(t, path, "# a comment\n\n"+key(1)+"!")
+	_, err = LoadKeys(path)
+	equal(t, "a damaged line", "read gossip keys: "+path+": line 3 is not base64", err)
+	_, err = parseKeys([]byte(key(1) + "\n" + strings.Repeat("#", 1<<17)))
+	equal(t, "a line that is too long", "true", err != nil)
+	all, err := parseKeys([]byte(strings.Join(many(maxKeys), "\n")))
+	equal(t, "the most keys", "16 <nil>", len(all), err)
+}
+
+func TestReloadWarnsIfOthersCannotReadThisNode(t *testing.T) {
+	g, _ := offline(t, nil)
+	g.config.KeyFile = keyFile(t, 1)
+	g.keyring, _ = memberlist.NewKeyring(nil, bytes.Repeat([]byte{1}, 32))
+	for _, c := range []struct {
+		ring []byte
+		want string
+	}{{[]byte{1, 2}, "1 false true"}, {[]byte{2, 1}, "2 false true"}, {[]byte{3, 2}, "3 true true"}} {
+		log := logOf(g)
+		writeKeys(t, g.config.KeyFile, c.ring...)
+		equal(t, "reload", "<nil>", g.ReloadKeys())
+		equal(t, "first key, warned, logged", c.want, g.keyring.GetPrimaryKey()[0], strings.Contains(log.String(), "the first gossip key is new here"), strings.Contains(log.String(), `reloaded" keys=2`))
+	}
+}
+
+func TestKeyFileErrorIsLoggedAgainAfterAReload(t *testing.T) {
+	path := keyFile(t, 1)
+	bubble.Test(t, func(t *testing.T) {
+		g, _ := offline(t, nil)
+		log := logOf(g)
+		g.config.KeyFile = path
+		g.keyring, _ = memberlist.NewKeyring(nil, bytes.Repeat([]byte{1}, 32))
+		g.tasks.Go(func() { g.keyReloadLoop(time.Second) })
+		time.Sleep(time.Second / 2)
+		for _, ring := range [][]byte{nil, {1, 2}, nil} { // each is read once
+			writeKeys(t, path, ring...)
+			time.Sleep(time.Second)
+		}
+		equal(t, "errors", "2", strings.Count(log.String(), `level=ERROR msg="cannot reload the gossip keys`))
+	})
 }

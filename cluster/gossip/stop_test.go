@@ -1,16 +1,22 @@
 package gossip
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
+	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/internal/bubble"
 )
@@ -81,5 +87,131 @@ func TestTransportShutsDownWithoutMemberlist(t *testing.T) {
 		equal(t, "the stream that nobody took", "EOF 0", err, tr.inbound)
 		_, err = tr.DialTimeout("pipe", time.Second)
 		equal(t, "a dial is refused", "true", errors.Is(err, ErrStopped))
+	})
+}
+
+// streamPort is a Port that receives streams and drops packets.
+type streamPort struct {
+	isolatedPort
+	streams chan net.Conn
+}
+
+func (p streamPort) StreamCh() <-chan net.Conn { return p.streams }
+
+// startInMemory starts nodes 1 to count in a bubble. Node n is at 127.0.0.1:n, without sockets.
+func startInMemory(t *testing.T, count byte, options ...configOption) (all []*Gossip) {
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // memberlist's timers outlive Stop
+	ports := map[string]streamPort{}
+	for n := range count {
+		ports[fmt.Sprint("127.0.0.1:", n+1)] = streamPort{isolatedPort(n + 1), make(chan net.Conn, 16)}
+	}
+	for n := range count {
+		all = append(all, start(t, n+1, append(options, func(c *Config) {
+			c.Listen = func(netip.AddrPort) (Port, error) { return ports[fmt.Sprint("127.0.0.1:", n+1)], nil }
+			c.Dial = func(_ context.Context, _, address string) (net.Conn, error) {
+				here, there := net.Pipe()
+				select {
+				case ports[address].streams <- there:
+					return here, nil
+				default:
+					return nil, syscall.ECONNREFUSED
+				}
+			}
+		})...))
+	}
+	return all
+}
+
+func TestLeaveWaitsNoLongerThanAllowed(t *testing.T) {
+	noRounds := func(c *Config) { // so no announcement is ever sent
+		c.tuneMemberlist = func(m *memberlist.Config) { m.GossipInterval, m.ProbeInterval, m.PushPullInterval = 0, 0, 0 }
+	}
+	for limit, want := range map[time.Duration]string{time.Hour: "4s true false", time.Second: "1s true true"} {
+		bubble.Test(t, func(t *testing.T) {
+			all := startInMemory(t, 2, noRounds)
+			g := all[0]
+			join(t, g, all[1])
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			begin := time.Now()
+			err := g.Leave(ctx, 4*time.Second)
+			equal(t, "time, failed, by the context", want, time.Since(begin), err != nil, errors.Is(err, context.DeadlineExceeded))
+			begin = time.Now()
+			equal(t, "a second call", "<nil> 0s", g.Leave(t.Context(), time.Hour), time.Since(begin))
+			own, err := DecodeMeta(g.delegate.NodeMeta(0))
+			equal(t, "own record", "leaving n <nil>", own.State, own.Name, err)
+		})
+	}
+}
+
+// closingPort is a Port that hands over one more stream while it shuts down, and then fails.
+type closingPort struct {
+	streamPort
+	last net.Conn
+}
+
+func (p closingPort) Shutdown() error {
+	p.streams <- p.last
+	return os.ErrClosed
+}
+
+func TestFailedStartReleasesThePortAndTheMetrics(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := validConfig()
+		here, there := net.Pipe()
+		c.Listen = func(netip.AddrPort) (Port, error) {
+			return closingPort{streamPort{streams: make(chan net.Conn)}, there}, nil
+		}
+		tr, err := newTransport(c, nil, nil)
+		equal(t, "shutdown without a reader", "<nil> true true", err, errors.Is(tr.Shutdown(), os.ErrClosed), here.SetDeadline(time.Time{}) != nil)
+		c.tuneMemberlist = func(m *memberlist.Config) { m.ProtocolVersion = 0 }
+		_, err = Start(c)
+		equal(t, "the port was shut down, metrics", "true []", errors.Is(err, os.ErrClosed), series(t, c))
+	})
+}
+
+// series returns the exported metrics without their common prefix.
+func series(t *testing.T, c Config) (out []string) {
+	families, err := c.Registerer.(*prometheus.Registry).Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range families {
+		for _, m := range f.GetMetric() {
+			name := strings.TrimPrefix(f.GetName(), "waystation_gossip_")
+			for _, l := range m.GetLabel() {
+				name += "/" + l.GetValue()
+			}
+			out = append(out, fmt.Sprint(name, "=", m.GetCounter().GetValue()+m.GetGauge().GetValue()))
+		}
+	}
+	return out
+}
+
+func TestEveryMetricIsExportedFromStartToStop(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		g := startInMemory(t, 1)[0]
+		equal(t, "at the start", "[changes_total=1 conflicts_total=0 joins_total/error=0 joins_total/ok=0 key_reload_errors_total=0 key_reloads_total=0 members=1 "+
+			"refused_total/key=0 refused_total/label=0 refused_total/malformed=0 refused_total/member=0 refused_total/streams=0]", series(t, g.config))
+		equal(t, "after Stop, log closed", "<nil> [] true", g.Stop(), series(t, g.config), g.logAdapter.closed)
+		c := g.config
+		c.Registerer = prometheus.NewRegistry()
+		c.Registerer.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "waystation_gossip_conflicts_total"}))
+		_, err := Start(c)
+		equal(t, "a name that is taken", "true false", err != nil, slices.Contains(series(t, c), "members=0"))
+	})
+}
+
+func TestNothingWorksWithoutRandomBytes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		for size, want := range map[int]string{7: "start gossip: draw instance: unexpected EOF", 23: "start gossip: draw seed: unexpected EOF"} {
+			c, _ := inMemory()
+			c.Random = bytes.NewReader(make([]byte, size))
+			_, err := Start(c)
+			equal(t, "start", want, err)
+		}
+		all := startInMemory(t, 2, func(c *Config) { c.Random = bytes.NewReader(bytes.Repeat(c.Meta.Node[:1], 24)) })
+		_, err := all[0].Join(t.Context(), []string{"127.0.0.1:2"})
+		equal(t, "join, probe", "join 127.0.0.1:2: draw nonce: EOF false", err, all[0].isRunningElsewhere(all[1].Members()[0]))
 	})
 }

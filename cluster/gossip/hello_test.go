@@ -1,0 +1,81 @@
+package gossip
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
+)
+
+func TestOnlyAWholeHelloIsAccepted(t *testing.T) {
+	want := helloResponse{node: node(1), instance: [8]byte{2, 7: 3}, label: "red", keys: []fingerprint{{4}, {15: 5}}}
+	framed := func(magic string, body []byte, size int) []byte {
+		return append(binary.BigEndian.AppendUint16([]byte(magic), uint16(size)), append(body, make([]byte, size-len(body))...)...)
+	}
+	body := want.append(nil)
+	got, err := readHello(bytes.NewReader(framed(helloMagic, body, maxHelloBytes)))
+	equal(t, "the longest hello", "true <nil>", reflect.DeepEqual(got, want), err)
+	bad := map[string][]byte{"magic": framed("WSGX", body, len(body)), "size": framed(helloMagic, body, maxHelloBytes+1), "body": framed(helloMagic, nil, 99)}
+	good := framed(helloMagic, body, len(body))
+	for n := range good {
+		bad[fmt.Sprint("cut at ", n)] = good[:n]
+	}
+	for name, b := range bad {
+		_, err := readHello(bytes.NewReader(b))
+		equal(t, name, "true", errors.Is(err, ErrNotGossipPort))
+	}
+}
+
+func TestMalformedHelloRequestIsCountedAndNotAnswered(t *testing.T) {
+	nonce := strings.Repeat("n", nonceBytes)
+	for request, want := range map[string]string{
+		"WSGH\x01" + nonce: "true 0", "WSGH\x02" + nonce: "true 0", "WSGH\x00" + nonce: "false 1", "WSGX\x01" + nonce: "false 1", "WSGH\x01" + nonce[1:]: "false 1",
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			g, _ := offline(t, nil)
+			here, there := net.Pipe()
+			g.tasks.Go(func() { g.answerHello(there); there.Close() })
+			io.WriteString(here, request)
+			_, err := readHello(here)
+			equal(t, fmt.Sprintf("%q is answered, refusals", request), want, err == nil, count(t, g, "refused_total", "malformed"))
+		})
+	}
+}
+
+func TestHelloToASilentOrClosedPortFails(t *testing.T) {
+	for name, c := range map[string]struct {
+		serve func(net.Conn)
+		after string
+		want  error
+	}{
+		"silent": {func(c net.Conn) { go io.Copy(io.Discard, c) }, "5s", context.DeadlineExceeded},
+		"closed": {func(c net.Conn) { c.Close() }, "0s", io.ErrClosedPipe},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			g, _ := offline(t, nil)
+			g.transport.dialer = func(context.Context, string, string) (net.Conn, error) {
+				here, there := net.Pipe()
+				c.serve(there)
+				return here, nil
+			}
+			begin := time.Now()
+			_, err := g.transport.requestHello(t.Context(), "pipe", nonce{})
+			equal(t, name, c.after+" true false", time.Since(begin), errors.Is(err, c.want), errors.Is(err, ErrNotGossipPort))
+		})
+	}
+}
+
+func TestProcessRecognisesItselfAtAnotherAddress(t *testing.T) {
+	here := helloResponse{node: node(1), instance: [8]byte{1}}
+	equal(t, "itself", "true", errors.Is(checkCompatible(here, here), ErrSelf))
+	equal(t, "the same id under another cluster name", "true", errors.Is(checkCompatible(here, helloResponse{node: node(1), label: "x"}), ErrClusterName))
+}
