@@ -98,3 +98,25 @@ func TestDiagnoseNamesTheSetting(t *testing.T) {
 		}
 	})
 }
+
+func TestDiagnoseEndsAfterThreeSeconds(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		for _, config := range []*tls.Config{nil, selfSigned(t, "node", time.Hour)} {
+			p := NewPoolWithDialer(config, func(context.Context, string, string) (net.Conn, error) { unread, _ := net.Pipe(); return unread, nil })
+			begin := time.Now()
+			if err := p.Diagnose(t.Context(), "node:1"); err != nil || time.Since(begin) != 3*time.Second {
+				t.Errorf("after %v: %v", time.Since(begin), err)
+			}
+		}
+	})
+}
+
+func TestDiagnoseChecksTheConfiguredServerName(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		config := selfSigned(t, "cluster", time.Hour)
+		config.ServerName = "cluster"
+		if err := NewPoolWithDialer(config, fakePort(t, config, "\x00\x00\x00\x04\x00\x00\x00\x00\x00")).Diagnose(t.Context(), "node:1"); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/waystation/waystation/internal/bubble"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
@@ -122,4 +125,53 @@ func TestCallForAnotherNode(t *testing.T) {
 			t.Errorf("a stream for node %q: %v", node, err)
 		}
 	}
+}
+
+func TestEachNodeAtAnAddressHasItsOwnConnectionUntilClose(t *testing.T) {
+	p := NewPoolWithDialer(nil, func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed })
+	a, errA := p.Conn("a", "node:1")
+	b, errB := p.Conn("b", "node:1")
+	if a == b || errA != nil || errB != nil {
+		t.Fatalf("one connection for two nodes: %v, %v, %v", a == b, errA, errB)
+	}
+	if c, err := p.Conn("a", "%"); c != nil || err == nil || len(p.conns) != 2 {
+		t.Errorf("an invalid address: %v, %d connections", err, len(p.conns))
+	}
+	p.Close()
+	if a.Close() == nil || b.Close() == nil {
+		t.Error("a connection is still open")
+	}
+}
+
+func TestLargeResponseArrives(t *testing.T) {
+	name := strings.Repeat("n", 5<<20) // above gRPC's default limit
+	p := NewPool(nil)
+	defer p.Close()
+	if got, err := info(t, p, serve(t, name)); got != name || err != nil {
+		t.Errorf("%d bytes, %v", len(got), err)
+	}
+}
+
+func TestUnreachableNodeIsDialledEverySecond(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var dials atomic.Int32
+		p := NewPoolWithDialer(nil, func(_ context.Context, network, address string) (net.Conn, error) {
+			if network == "tcp" && address == "node:1" {
+				dials.Add(1)
+			}
+			return nil, net.ErrClosed
+		})
+		defer p.Close()
+		c, err := p.Conn("a", "node:1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Connect()
+		time.Sleep(time.Second / 2)
+		early := dials.Load()
+		time.Sleep(time.Minute)
+		if late := dials.Load() - early; early < 4 || late < 45 {
+			t.Errorf("%d dials in half a second, and %d in the next minute", early, late)
+		}
+	})
 }
