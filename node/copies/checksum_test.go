@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -20,6 +21,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/bubble"
+	"github.com/waystation/waystation/internal/written"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/storage"
@@ -27,8 +29,10 @@ import (
 )
 
 // localCopies leads group 0, which has 3 MiB and is read at 1 MiB a second. It needs a synctest bubble.
-func localCopies(t *testing.T) *Copies {
-	state := storage.NewState(memstore.New(), quiet)
+func localCopies(t *testing.T) *Copies { return localCopiesOn(t, memstore.New()) }
+
+func localCopiesOn(t *testing.T, kv storage.KV) *Copies {
+	state := storage.NewState(kv, quiet)
 	store, err := meta.Open(state)
 	noError(t, err)
 	cfg := cluster.DefaultConfig()
@@ -150,5 +154,62 @@ func TestPacerBehindItsRateStillEnds(t *testing.T) {
 		cancel()
 		noError(t, p.wait(1<<20-1))
 		isError(t, "after a MiB", p.wait(1), context.Canceled)
+	})
+}
+
+func TestReadersTakeTurnsUntilTheirContextEnds(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := localCopies(t)
+		end, err := c.acquireRead(t.Context())
+		noError(t, err)
+		defer end()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		r, err := c.checksumAt(ctx, 0, c.cfg.Engine.Status(0).Applied, func() error { return nil })
+		noError(t, err)
+		equal(t, "checksum", r.GetError(), "another replica is being read: context deadline exceeded")
+		isError(t, "export", c.exportLocal(ctx, 0, nil), context.DeadlineExceeded)
+		equal(t, "turns held", len(c.readSem), 1)
+	})
+}
+
+func TestDamageEndsAReadAndIsReported(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		kv, log, reports := memstore.New(), &written.Buffer{}, 0
+		c := localCopiesOn(t, kv)
+		c.cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
+		c.cfg.OnDamage = func(storage.RaftGroupID, error) bool { reports++; return true }
+		equal(t, "damaged", kv.Damage([]byte{0xff, 0xff, 200, 1}), true)
+		r, err := c.checksumAt(t.Context(), 0, c.cfg.Engine.Status(0).Applied, func() error { return nil })
+		equal(t, "checksum", []any{r.GetDamaged(), r.GetChecksum(), reports, err}, []any{true, uint64(0), 1, nil})
+		err = c.exportLocal(t.Context(), 0, func(*waystationv1.ExportGroupResponse) error { return nil })
+		equal(t, "export", []any{err != nil, reports}, []any{true, 2})
+		equal(t, "log", strings.Count(log.String(), `level=ERROR msg="replica is damaged" group=0 given_up=true`), 2)
+	})
+}
+
+func TestMissingReplicaIsReportedWithoutArming(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r, err := localCopies(t).checksumAt(t.Context(), 1, 1, func() error { return io.ErrClosedPipe })
+		noError(t, err)
+		equal(t, r.GetError(), []bool{strings.Contains(r.GetError(), cluster.ErrNoGroup.Error()), r.GetPassed(), r.GetDamaged()}, []bool{true, false, false})
+	})
+}
+
+func TestScanEndsWhenItsVisitorOrItsContextDoes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		state := storage.NewState(memstore.New(), quiet)
+		b := state.NewBatch()
+		for i := range byte(3) {
+			b.Set([]byte{i}, make([]byte, 1<<20-1)) // 1 MiB with the key
+		}
+		noError(t, b.Commit())
+		for more, want := range map[bool][]any{false: {1, time.Second, nil}, true: {1, 1500 * time.Millisecond, context.DeadlineExceeded}} {
+			ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
+			limiter, visits := newRateLimiter(ctx, 1<<20), 0
+			noError(t, rateLimitedReader{state, limiter}.Scan([]byte{0}, []byte{9}, func(_, _ []byte) bool { visits++; return more }))
+			equal(t, "visits, time, error", []any{visits, time.Since(limiter.start), limiter.scanErr}, want)
+			cancel()
+		}
 	})
 }

@@ -1,11 +1,15 @@
 package copies
 
 import (
+	"context"
+	"io"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/cluster/identity"
@@ -142,4 +146,41 @@ func TestWaitForArmedReplicas(t *testing.T) {
 			equal(t, "wait", time.Since(begin), want)
 		}
 	})
+}
+
+func TestWaitsEndWithTheirContext(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 600*time.Millisecond)
+		defer cancel()
+		begin, tries := time.Now(), 0
+		err := retryOnLeader(ctx, identity.NodeID{}, func(identity.NodeID) error { tries++; return io.EOF }, func() (identity.NodeID, error) { return identity.NodeID{}, nil })
+		New(Config{}).awaitArmed(ctx, []*replicaCheck{{}, {}})
+		equal(t, "tries, error, time", []any{tries, err, time.Since(begin)}, []any{3, io.EOF, 600 * time.Millisecond})
+	})
+}
+
+// slowNodes answers only when the request's context ends, as if one node were silent.
+type slowNodes struct{ Nodes }
+
+func (slowNodes) Reports(ctx context.Context) map[identity.NodeID]*peerv1.ReportResponse {
+	<-ctx.Done()
+	return map[identity.NodeID]*peerv1.ReportResponse{{1}: {Groups: []*peerv1.GroupReport{{Term: 1}}}}
+}
+
+func TestSilentNodeDelaysTheSearchForALeaderByASecond(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		begin := time.Now()
+		n, _, err := New(Config{Nodes: slowNodes{}}).findLeader(t.Context(), 0)
+		equal(t, "leader, time", []any{n, err, time.Since(begin)}, []any{identity.NodeID{1}, nil, time.Second})
+	})
+}
+
+func TestReplicaThatFailsAfterArmingIsReported(t *testing.T) {
+	c := (&fakePeer{verify: func(_ *peerv1.VerifyRequest, s peerv1.Copies_VerifyServer) error {
+		_ = s.Send(&peerv1.VerifyResponse{})
+		return status.Error(codes.Internal, "failed")
+	}}).copies(t)
+	armed := 0
+	_, err := c.requestPeerChecksum(t.Context(), 2, 1, identity.NodeID{1}, func() { armed++ })
+	equal(t, "armed, status", []any{armed, status.Code(err)}, []any{1, codes.Internal})
 }
