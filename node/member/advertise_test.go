@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/internal/bubble"
 )
 
@@ -64,4 +65,38 @@ func TestAdvertisedAddress(t *testing.T) {
 			t.Errorf("%+v: got %v, %v, %v", x, at, known, err)
 		}
 	}
+}
+
+// mutedResolver never answers.
+type mutedResolver struct{}
+
+func (mutedResolver) LookupNetIP(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestLookupWithoutAResultDoesNotStopTheStart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		own := netip.MustParseAddr("10.0.0.7")
+		for resolver, took := range map[gossip.Resolver]time.Duration{mutedResolver{}: 5 * time.Second, &lateResolver{asked: 2}: 0} {
+			f, begin := newFixture(t, 1), time.Now()
+			a := advertiser{"node-0.example", resolver, f.log}
+			at, known, err := a.initialAddress(within(t, time.Hour), own)
+			equal(t, "address, time", []any{at, known, err, time.Since(begin)}, []any{own, false, nil, took})
+			begin = time.Now()
+			a.retryLookup(within(t, 12*time.Second), at)
+			equal(t, "retries end with their context", []any{time.Since(begin), f.logged(slog.LevelError, "")}, []any{12 * time.Second, 0})
+		}
+	})
+}
+
+func TestWildcardIsNeverAdvertised(t *testing.T) {
+	f := newFixture(t, 1)
+	a := advertiser{"node-0.example", &lateResolver{}, f.log}
+	at, _, err := a.initialAddress(t.Context(), netip.IPv4Unspecified())
+	want, missing := gossip.PrivateAddr()
+	equal(t, "address, failed", []any{at, err != nil}, []any{want, missing != nil})
+	a.host = "::ffff:10.0.0.7"
+	at, _, err = a.initialAddress(t.Context(), netip.IPv4Unspecified())
+	equal(t, "IPv4 in the notation of IPv6", []any{at.String(), err}, []any{"10.0.0.7", nil})
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"reflect"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/written"
 	"github.com/waystation/waystation/messages/envelope"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/storage"
@@ -88,6 +90,7 @@ type fixture struct {
 	p     *Components
 	disk  *memstore.Store
 	fatal chan error
+	lines written.Buffer // the log
 
 	applying sync.Mutex
 	failures int   // the next proposals that fail
@@ -98,7 +101,7 @@ type fixture struct {
 func newFixture(t *testing.T, n byte) *fixture {
 	t.Helper()
 	f := &fixture{t: t, disk: memstore.New(), fatal: make(chan error, 64)}
-	logger, settings := slog.New(slog.DiscardHandler), config.Default()
+	logger, settings := slog.New(slog.NewTextHandler(&f.lines, &slog.HandlerOptions{Level: slog.LevelDebug})), config.Default()
 	settings.Name, settings.ClusterName, settings.Gossip, settings.Zone = fmt.Sprint("n", n), "member-test", "127.0.0.1:0", "rack"
 	log, err := storage.NewLog(f.disk, logger)
 	must(t, err)
@@ -222,7 +225,9 @@ func (f *fixture) removeNode(n byte) {
 func (f *fixture) open() *fixture {
 	f.t.Helper()
 	cfg := f.cfg
-	cfg.Listener = loopbackListener(f.t)
+	if cfg.Dial == nil { // not on a memoryNetwork
+		cfg.Listener = loopbackListener(f.t)
+	}
 	cfg.Addresses.Peer = cfg.Listener.Addr().String()
 	var err error
 	f.Member, err = Open(cfg)
@@ -272,6 +277,16 @@ func (f *fixture) quarantine(g storage.RaftGroupID) {
 	f.t.Helper()
 	f.p.Engine.ReportDamage(storage.Damage{Group: g, Err: storage.ErrCorrupt})
 	eventually(f.t, "quarantine", func() bool { return errors.Is(f.p.Engine.Status(g).Err, cluster.ErrQuarantined) })
+}
+
+// logged counts the log lines of a level that contain text.
+func (f *fixture) logged(level slog.Level, text string) (n int) {
+	for line := range strings.Lines(f.lines.String()) {
+		if strings.Contains(line, " level="+level.String()+" ") && strings.Contains(line, text) {
+			n++
+		}
+	}
+	return n
 }
 
 // ended returns the next error that was passed to Config.Fatal, or nil.

@@ -1,10 +1,13 @@
 package member
 
 import (
+	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -135,4 +138,94 @@ func TestConnectionWaitsForTheNextServer(t *testing.T) {
 	l.Close()
 	_, err = second.Accept()
 	wantError(t, "closed port", err, net.ErrClosed)
+}
+
+func TestJoinTriesEachMemberInTurn(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f, begin := n.node(1).open(), time.Now()
+		n.announce(f, memberAt(2, n.silent()))
+		n.announce(f, memberAt(3, "%")) // no valid address
+		n.announce(f, memberAt(4, n.answering(&peerv1.JoinResponse{ClusterId: []byte{9, 15: 0}, ClusterName: "c", Partitions: 2, HashSeed: 3, MetaReplica: 4}, nil)))
+		b, err := f.JoinOrCreate(within(t, 20*time.Second), nil, false)
+		equal(t, "membership, time", []any{b, err, time.Since(begin)}, []any{Membership{meta.ClusterID{9}, "c", 2, 3, 4, "n1", false}, nil, 10 * time.Second})
+		equal(t, "logged", f.logged(slog.LevelInfo, `msg="joined the cluster" cluster=`+b.Cluster.String()+" name=c by=n4"), 1)
+		equal(t, "the transport has the cluster", f.transport.SetCluster(meta.ClusterID{8}) != nil, true)
+	})
+}
+
+func TestHowAJoinEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		code  codes.Code
+		given bool
+		names []string
+		want  error
+		text  string
+	}{
+		"refused":               {codes.FailedPrecondition, false, []string{"n1"}, ErrRefused, ": why"},
+		"a given name is taken": {codes.AlreadyExists, true, []string{"n1"}, ErrRefused, "name taken: why"},
+		"every name is taken":   {codes.AlreadyExists, false, []string{"n1", "n1-2", "n1-2", "n1-3"}, context.DeadlineExceeded, "(n2 at 127.0.0."},
+		"unavailable":           {codes.Unavailable, true, []string{"n1", "n1"}, context.DeadlineExceeded, "desc = why"},
+	} {
+		inMemory(t, func(t *testing.T, n *memoryNetwork) {
+			f, asked := n.node(1), make(chan string, 99)
+			if c.given {
+				settings, err := config.Load([]string{"--name=n1", "--cluster-name=member-test", "--gossip=" + f.cfg.Settings.Gossip}, func(string) (string, bool) { return "", false })
+				must(t, err)
+				f.cfg.Settings = &settings
+			}
+			n.announce(f.open(), memberAt(2, n.peer(func(_ context.Context, q any) (any, error) {
+				asked <- q.(*peerv1.JoinRequest).GetNode().GetName()
+				return nil, status.Error(c.code, "why")
+			})))
+			_, err := f.JoinOrCreate(within(t, 400*time.Millisecond), nil, false)
+			wantError(t, name, err, c.want)
+			wantText(t, name, err, c.text)
+			var names []string
+			for len(asked) > 0 {
+				names = append(names, <-asked)
+			}
+			equal(t, name+": names", names, c.names)
+		})
+	}
+}
+
+func TestLoneNodeSaysWhyItStillWaits(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f, seed := n.node(1).open(), n.newAddress().String()
+		_, err := f.JoinOrCreate(within(t, 11*time.Second), []string{seed}, false)
+		wantText(t, "error", err, "context deadline exceeded", "no node that is part of a cluster was seen", "join "+seed+": connection refused")
+		equal(t, "lines", f.logged(slog.LevelInfo, `msg="waiting to join a cluster" join=[`+seed+`] last="join `+seed+": connection refused"), 2)
+	})
+}
+
+func TestJoinGivesUpAfterThreeSecondsOfWrongSettings(t *testing.T) {
+	for text, prepare := range map[string]func(*memoryNetwork, *fixture) []string{
+		"this node itself: name another node's gossip address": func(_ *memoryNetwork, f *fixture) []string { return f.seed() },
+		"has none: give it --peer-cert": func(n *memoryNetwork, f *fixture) []string {
+			f.useTLS()
+			return []string{n.announce(f, memberAt(2, n.silent()))}
+		},
+	} {
+		inMemory(t, func(t *testing.T, n *memoryNetwork) {
+			f := n.node(1).open()
+			seeds := prepare(n, f)
+			_, err := f.JoinOrCreate(within(t, 2900*time.Millisecond), seeds, false)
+			equal(t, "refused before three seconds", errors.Is(err, ErrRefused), false)
+			wantText(t, "the cause so far", err, strings.Split(text, ":")[0])
+			begin := time.Now()
+			_, err = f.JoinOrCreate(within(t, 5*time.Second), seeds, false)
+			equal(t, "refused, time", []any{errors.Is(err, ErrRefused), time.Since(begin)}, []any{true, 3 * time.Second})
+			wantText(t, "remedy", err, text)
+		})
+	}
+	equal(t, "remedies", []string{joinRemedy(gossip.ErrKey), joinRemedy(gossip.ErrClusterName)}, []string{": give all nodes the same --gossip-key-file", ""})
+}
+
+func TestClusterThatTheTransportRefusesIsAnError(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).open()
+		must(t, f.transport.SetCluster(meta.ClusterID{8}))
+		_, err := f.JoinOrCreate(t.Context(), nil, true)
+		equal(t, "failed", err != nil, true)
+	})
 }

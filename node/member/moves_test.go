@@ -3,8 +3,10 @@ package member
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/cluster"
@@ -139,5 +141,45 @@ func TestLeadersOfPartitionsElsewhereAreAskedFor(t *testing.T) {
 	peer.set(nil, errInjected)
 	eventually(t, "a silent leader is forgotten", func() bool {
 		return f.summarizePartitions(f.p, f.current()) == partitionSummary{led: 1, voters: 1, leaderless: 1}
+	})
+}
+
+func TestHandOverNeedsASuccessorThatIsReady(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).among(3).open()
+		f.wish(1, meta.Voter, 2, 3)
+		st := cluster.Status{Group: 1, Replica: 2, Term: 3, Conf: replica.Conf{Voters: []storage.ReplicaID{2, 6}}, Progress: []replica.Progress{{Replica: 6}}}
+		x := f.movers.get(1)
+		step := func(what string, avoid []identity.NodeID, want ...any) {
+			t.Helper()
+			x.idle = true
+			equal(t, what, []any{f.handOver(f.p, f.current(), &st, avoid), x.idle, f.moveStatus(1), f.logged(slog.LevelDebug, "leadership not handed over")}, want)
+		}
+		step("no candidate", []identity.NodeID{{2}}, false, true, "", 0)
+		step("a silent one", nil, true, false, "partition 0: replica 6 on node n2 is not responding; partition 0: no replica can take over the leadership", 0)
+		st.Progress[0].Active = true
+		step("a transfer, which fails without the group", nil, true, false, "", 1)
+	})
+}
+
+func TestStatusOfAMoveShowsItsStepAndWhyItWaits(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).among(3).open()
+		f.wish(1, meta.Voter, 2, 3)
+		st := cluster.Status{Group: 1, Replica: 2, Term: 3, Conf: replica.Conf{Voters: []storage.ReplicaID{2}, Learners: []storage.ReplicaID{6}}}
+		step := func(want string, outcomes ...finishedStep) {
+			t.Helper()
+			f.stepMover(f.p, f.current(), &st, nil)
+			synctest.Wait()
+			equal(t, "status, outcomes", []any{f.moveStatus(1), f.movers.get(1).finished}, []any{want, outcomes})
+		}
+		f.failures = 1
+		step("partition 0: report to meta", finishedStep{3, mover.Failed})
+		step("partition 0: report to meta", finishedStep{3, mover.Succeeded})
+		step("partition 0: add replica 7 on node n3 as a learner", finishedStep{3, mover.Failed}) // the engine has no such group
+		st.Conf.Learners = append(st.Conf.Learners, 7)
+		st.Progress = []replica.Progress{{Replica: 6, Active: true, NeedsSnapshot: true}}
+		st.Snapshots = []replica.SnapshotProgress{{To: 6}}
+		step("partition 0: replica 6 on node n2 waits for its turn to take a snapshot; partition 0: replica 7 on node n3 is not responding")
 	})
 }

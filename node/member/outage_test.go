@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,4 +43,22 @@ func TestOutagesAreEvents(t *testing.T) {
 		"no_leader":        "1 : it knows no leader for 2 of 6 partitions, and cannot reach b",
 		"leaders_ok":       "1 : all partitions have a leader again after about 15s",
 	})
+}
+
+func TestNodesThatWereNeverHeardAreUnreachableAfterFiveSeconds(t *testing.T) {
+	var j event.Journal
+	o := outageMonitor{log: slog.New(j.Handler(slog.DiscardHandler, strings.Clone)), self: "a"}
+	v := &meta.View{Nodes: []meta.Node{{ID: nodeID(1), Name: "c"}, {ID: nodeID(2), Name: "b"}, {ID: nodeID(3), Name: "d"}}}
+	all := []transport.PeerStatus{{Node: nodeID(1), SinceHeard: -1}, {Node: nodeID(2), SinceHeard: -1}, {Node: nodeID(3)}, {Node: nodeID(4), SinceHeard: -1}}
+	for _, after := range []time.Duration{0, 5*time.Second - 1, 5 * time.Second} {
+		equal(t, "events before", len(j.Latest()), 0)
+		equal(t, "silent nodes", o.checkNodes(v, all, time.Hour+after), []string{"b", "c"})
+		o.checkLeaders(1, 2, nil, time.Hour+after)
+	}
+	var got []string
+	for _, e := range j.Latest() {
+		got = append(got, e.Node+": "+e.Cause)
+	}
+	slices.Sort(got)
+	equal(t, "events", got, []string{": it knows no leader for 1 of 2 partitions", "b: a has heard nothing from it for 5s", "c: a has heard nothing from it for 5s"})
 }

@@ -1,10 +1,23 @@
 package member
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	"github.com/waystation/waystation/storage"
 )
 
 // The report with the highest term wins, however many entries an older one has. Nodes of older
@@ -40,4 +53,125 @@ func TestNewestOf(t *testing.T) {
 			t.Errorf("%s: replica %d, silent %v", name, best.GetReplica(), silent)
 		}
 	}
+}
+
+func TestMetaReplicaIsAskedOfEachMemberInTurn(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).among(1).open()
+		n.announce(f, gossip.Meta{Node: nodeID(2), Cluster: meta.ClusterID{8}, Peer: n.answering(nil, status.Error(codes.FailedPrecondition, "another cluster"))})
+		n.announce(f, memberAt(3, "%")) // no valid address
+		n.announce(f, memberAt(4, n.answering(nil, errInjected)))
+		n.announce(f, memberAt(6, n.silent()))
+		begin := time.Now()
+		_, err := f.queryMetaReplica()
+		wantText(t, "no answer", err, "connect to peer %", "n4: ", "n6: ")
+		equal(t, "refused, time", []any{errors.Is(err, ErrRefused), time.Since(begin)}, []any{false, 2 * time.Second})
+		answers := make(chan error, 3)
+		n.announce(f, memberAt(5, n.peer(func(_ context.Context, q any) (any, error) {
+			equal(t, "request", proto.Equal(q.(proto.Message), &peerv1.JoinRequest{Node: f.nodeProto(), ClusterName: "member-test", ClusterId: []byte{9, 15: 0}}), true)
+			return &peerv1.JoinResponse{MetaReplica: 7}, <-answers
+		})))
+		answers <- nil
+		id, err := f.queryMetaReplica()
+		equal(t, "replica", []any{id, err}, []any{storage.ReplicaID(7), nil})
+		for code, text := range map[codes.Code]string{codes.AlreadyExists: "taken", codes.FailedPrecondition: "start 3: " + meta.ErrCopy.Error()} {
+			answers <- status.Error(code, text)
+			_, err = f.queryMetaReplica()
+			equal(t, code.String(), []any{fmt.Sprint(err), errors.Is(err, ErrRefused), errors.Is(err, meta.ErrCopy)}, []any{"the cluster refuses this node: " + text, true, code == codes.FailedPrecondition})
+		}
+	})
+}
+
+func TestMetaReplicaWithoutALeaderIsQuestionedEveryThreeSeconds(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(2).among(2).open()
+		var asked, theirs atomic.Uint64
+		n.announce(f, memberAt(1, n.peer(func(_ context.Context, q any) (any, error) {
+			if _, ok := q.(*peerv1.JoinRequest); !ok {
+				return &peerv1.ReportResponse{Groups: []*peerv1.GroupReport{{}}}, nil
+			}
+			asked.Add(1)
+			return &peerv1.JoinResponse{MetaReplica: theirs.Load()}, nil
+		})))
+		must(t, f.startReplica(f.p, 0, 4))
+		after := func(d time.Duration, want uint64, lines int) {
+			t.Helper()
+			pass(d)
+			f.replaceStaleMetaReplica(f.p)
+			equal(t, "questions, warnings, errors, replica", []any{asked.Load(), f.logged(slog.LevelWarn, "has run in its place"), f.logged(slog.LevelError, "not replaced yet"), f.running(0)},
+				[]any{want, lines, lines, storage.ReplicaID(4)})
+		}
+		theirs.Store(4)
+		after(3*time.Second-1, 0, 0)
+		after(1, 1, 0)
+		after(3*time.Second-1, 1, 0)
+		theirs.Store(9) // meta cannot replace it
+		after(1, 2, 1)
+		f.quarantine(0)
+		after(3*time.Second, 2, 1)
+	})
+}
+
+func TestCopiedReplicaWithoutASuccessorIsTriedAgain(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(2).among(2).open()
+		f.wish(1, meta.Learner, 2)
+		f.wish(1, meta.Learner)
+		_, err := f.replaceCopiedReplica(f.p, 1, 5)
+		wantError(t, "a replica that leaves", err, errRetryReplace)
+		_, err = f.replaceCopiedReplica(f.p, 1, 99)
+		wantError(t, "an unknown replica", err, meta.ErrNoReplica)
+	})
+}
+
+func TestRefusalStopsTheNodeEvenIfItsCounterIsNotSaved(t *testing.T) {
+	f := newFixture(t, 1)
+	f.failRefused(meta.ErrCopy)
+	wantError(t, "ended", f.ended(), meta.ErrCopy)
+	f.disk.FailSync(errInjected)
+	f.failRefused(meta.ErrCopy)
+	wantError(t, "ended", f.ended(), meta.ErrCopy)
+	equal(t, "errors", f.logged(slog.LevelError, "the next start may be refused, too"), 1)
+}
+
+func TestSearchForStaleReplicasEndsWhenNoneIsLeft(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(2).among(2).open()
+		f.startRecorded.Store(true)
+		log := f.cfg.Log
+		search := func(what string, done bool, failures int) {
+			t.Helper()
+			f.deleteStaleReplicas(f.p, f.current())
+			equal(t, what, []any{f.staleReplicasDeleted, f.logged(slog.LevelError, "replaced")}, []any{done, failures})
+		}
+		f.cfg.Log = closedLog(t)
+		search("unreadable records", false, 1)
+		f.cfg.Log = log
+		f.wish(1, meta.Learner, 2)
+		must(t, errors.Join(f.startReplica(f.p, 0, 2), f.startReplica(f.p, 1, 5), f.startReplica(f.p, 2, 1)))
+		f.quarantine(2)
+		f.asideErr = errInjected
+		search("a replica that cannot be deleted", false, 2)
+		f.asideErr = nil
+		search("it is deleted", false, 2)
+		search("only a tombstone, meta and a replica of the map", true, 2)
+		f.cfg.Log = closedLog(t)
+		search("no further search", true, 2)
+		equal(t, "groups", f.p.Engine.Groups(), []storage.RaftGroupID{0, 1})
+	})
+}
+
+func TestComparisonWaitsTwoSecondsAndAsksForTerms(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		peer := n.peer(func(ctx context.Context, q any) (any, error) {
+			equal(t, "asks for terms", q.(*peerv1.ReportRequest).GetTerms(), true)
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		f := n.node(2).in(testNode(1, peer), testNode(2, "")).open()
+		must(t, f.startReplica(f.p, 1, 5))
+		begin := time.Now()
+		wantError(t, "a silent node", f.compareWithGroup(f.p, 1), errNotCompared)
+		equal(t, "time", time.Since(begin), 2*time.Second)
+	})
 }

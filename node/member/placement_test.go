@@ -1,10 +1,13 @@
 package member
 
 import (
+	"log/slog"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
 )
 
 // Short, separate silences do not add up, however long ago the first one was.
@@ -33,4 +36,25 @@ func TestEachSilenceCountsByItself(t *testing.T) {
 			t.Errorf("hour %d: a node that was never heard of is silent for %v", hour, quiet)
 		}
 	}
+}
+
+func TestPlacementUpdatesAreLogged(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).among(2).open()
+		update := func(what string, want ...int) {
+			t.Helper()
+			f.updatePlacement(f.p, silenceTracker{}, &cpuLoad{})
+			equal(t, what, []int{
+				f.logged(slog.LevelWarn, "placement map not updated"), f.logged(slog.LevelInfo, "placement map updated"), len(f.current().DesiredReplicas(2)),
+			}, want)
+		}
+		update("nothing to do", 0, 0, 1)
+		f.apply(&meta.SetNodeState{Node: nodeID(2), State: meta.NodeActive})
+		f.failures = 1
+		update("meta fails", 1, 0, 1)
+		f.p.ShouldResign = sync.OnceValue(func() bool { f.apply(&meta.JoinNode{Node: testNode(3, "")}); return false })
+		update("the map has changed meanwhile", 1, 0, 1)
+		update("success", 1, 1, 2)
+		equal(t, "line", f.logged(slog.LevelInfo, `groups=2 why="partition 0 +n2; partition 1 +n2" moving=3`), 1)
+	})
 }

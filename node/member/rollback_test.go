@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
@@ -66,5 +67,30 @@ func TestHelloOfManyPartitions(t *testing.T) {
 	}
 	if said.String() == "" {
 		t.Error("the log does not say that something is missing")
+	}
+}
+
+func TestStartupHoldEndsWithTheLastHelloOrAfterTwoSeconds(t *testing.T) {
+	for name, c := range map[string]struct {
+		after func(*fixture)
+		want  []any // the hold has ended after 1.5 s and after 2.1 s; warnings about node 2
+	}{
+		"a hello":             {func(f *fixture) { f.onHello(transport.Hello{Node: nodeID(2)}) }, []any{true, true, 0}},
+		"an unreadable hello": {func(f *fixture) { f.onHello(transport.Hello{Node: nodeID(2), Name: "n2", Acked: "\xff"}) }, []any{true, true, 1}},
+		"no hello":            {func(*fixture) {}, []any{false, true, 1}},
+		"Stop":                {func(f *fixture) { f.cancel() }, []any{false, false, 0}},
+	} {
+		inMemory(t, func(t *testing.T, n *memoryNetwork) {
+			f := n.node(1).among(2).open()
+			equal(t, "a hello without acknowledgements", f.ackedForHello(nodeID(2)), "")
+			f.Attach(f.p.Engine, f.p.Meta, f.p.Calls)
+			pass(time.Second)
+			equal(t, name+": ended before", f.startupHoldEnded.Load(), false)
+			c.after(f)
+			pass(500 * time.Millisecond)
+			early := f.startupHoldEnded.Load()
+			pass(600 * time.Millisecond)
+			equal(t, name, []any{early, f.startupHoldEnded.Load(), f.logged(slog.LevelWarn, "n2")}, c.want)
+		})
 	}
 }

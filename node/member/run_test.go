@@ -1,18 +1,28 @@
 package member
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+
 	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/cluster/transport"
 	"github.com/waystation/waystation/internal/bubble"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	"github.com/waystation/waystation/node/peers"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -101,4 +111,72 @@ func TestSignalsWakeTheirLoops(t *testing.T) {
 	rung(f.mapChanged)
 	f.among(1)
 	equal(t, "signals after a change of the map", []bool{rung(f.mapChanged), rung(f.leaderChanged)}, []bool{true, true})
+}
+
+func TestRunStartsEveryLoop(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).in(testNode(1, ""), testNode(2, n.newAddress().String())).open()
+		f.apply(&meta.SetNodeState{Node: nodeID(2), State: meta.NodeActive})
+		registered, callbacks := false, f.p.Callbacks
+		callbacks.RegisterServices = func(*grpc.Server) { registered = true }
+		f.keepJoining([]string{n.announce(nil, gossip.Meta{Node: nodeID(3), Cluster: meta.ClusterID{8}})})
+		f.Attach(f.p.Engine, f.p.Meta, f.p.Calls)
+		f.Run(callbacks)
+		pass(7 * time.Second)
+		client, err := f.pool.Peer(nodeID(1).String(), f.Addresses().Peer)
+		must(t, err)
+		_, err = client.Info(within(t, time.Second), &peerv1.InfoRequest{})
+		equal(t, "services", []any{registered, err}, []any{true, nil})
+		client, err = f.pool.Peer(nodeID(2).String(), f.Addresses().Peer)
+		must(t, err)
+		equal(t, "a call for another node", codeOf(client.Info(within(t, time.Second), &peerv1.InfoRequest{})), codes.Unavailable)
+		equal(t, "start recorded", f.startRecorded.Load(), true)
+		wantError(t, "seed of another cluster", f.ended(), ErrRefused)
+		equal(t, "replicas", f.p.Engine.Groups(), []storage.RaftGroupID{0, 1, 2})
+		equal(t, "learners of meta", f.p.Engine.Status(0).Conf.Learners, []storage.ReplicaID{4})
+		for text, level := range map[string]slog.Level{
+			`msg=partitions led_here=2 voters_here=2 learners_here=0 without_leader=0 of=2`: slog.LevelInfo,
+			`msg="node is unreachable" node=n2`:                                             slog.LevelWarn,
+		} {
+			equal(t, text, f.logged(level, text), 1)
+		}
+		equal(t, "the map was updated", f.logged(slog.LevelInfo, "placement map updated") > 0, true)
+		f.Stop(t.Context())
+		_, err = f.pool.Peer("", "")
+		wantError(t, "calls after Stop", err, peers.ErrClosed)
+		equal(t, "ports after Stop", []bool{n.port(f.Addresses().Peer) == nil, n.port(f.Addresses().Gossip) == nil}, []bool{true, true})
+		wantError(t, "the closed peer port", f.ended(), nil)
+	})
+}
+
+func TestClosedPeerPortStopsTheNode(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).open()
+		f.serve(f.p)
+		must(t, f.listeners.listener.Close())
+		synctest.Wait()
+		wantText(t, "ended", f.ended(), "serve peers: ")
+	})
+}
+
+func TestOthersSeeAStoppedNodeLeave(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f, other := n.node(1).open(), n.node(2).open()
+		f.meet(other)
+		f.Stop(t.Context())
+		pass(time.Second)
+		equal(t, "members that stay", slices.ContainsFunc(other.gossip.Members(), func(m gossip.Member) bool { return !m.Self && m.State != gossip.Leaving }), false)
+	})
+}
+
+func TestMetaCommandsAreLimitedAndRepeated(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f, begin := newFixture(t, 2).among(2), time.Now()
+		f.ctx = within(t, time.Hour)
+		err := f.callMeta(func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
+		equal(t, "a command without an answer", []any{err, time.Since(begin)}, []any{context.DeadlineExceeded, 5 * time.Second})
+		f.failures, begin = 3, time.Now()
+		f.recordStart()
+		equal(t, "three failures", time.Since(begin), 600*time.Millisecond)
+	})
 }

@@ -4,7 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/cluster/gossip"
@@ -105,4 +108,51 @@ func TestStartEndsOnlyIfAllOthersAreIncompatible(t *testing.T) {
 	f.apply(&meta.JoinNode{Node: testNode(3, "")})
 	f.failIfIncompatible(f.current())
 	wantError(t, "with a node that may be compatible", f.ended(), nil)
+}
+
+func TestSeedsAreProbedOnceASecond(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f, ctx := n.node(1).open(), t.Context()
+		mute, plain := n.listen(n.newAddress()).Addr().String(), []gossip.Member{{Meta: memberAt(2, n.silent())}}
+		f.useTLS()
+		for name, check := range map[string]func(*joinFailures) error{
+			"seeds": func(v *joinFailures) error { return f.checkSeedsRefuse(ctx, v, f.seed()) },
+			"TLS":   func(v *joinFailures) error { return f.checkTLSFailures(ctx, v, plain, io.EOF) },
+		} {
+			v := &joinFailures{}
+			var got []bool
+			for _, wait := range []time.Duration{0, time.Second - 1, 1, 1} {
+				time.Sleep(wait)
+				got = append(got, errors.Is(check(v), ErrRefused))
+			}
+			equal(t, name, got, []bool{true, false, true, false})
+		}
+		v, begin := &joinFailures{}, time.Now()
+		must(t, f.checkSeedsRefuse(ctx, v, []string{mute}))
+		equal(t, "a probe without an answer", []time.Duration{time.Since(begin), time.Since(v.since)}, []time.Duration{3 * time.Second, 0})
+		must(t, f.checkSeedsRefuse(ctx, v, nil))
+		w := &joinFailures{lastErr: io.EOF}
+		must(t, f.checkTLSFailures(ctx, w, nil, nil))
+		x := &joinFailures{lastErr: io.EOF}
+		must(t, f.checkTLSFailures(ctx, x, append(plain, gossip.Member{}), io.EOF))
+		equal(t, "causes that no longer hold", errors.Join(v.lastErr, w.lastErr, x.lastErr), nil)
+	})
+}
+
+func TestUnusableAddressesAreSkipped(t *testing.T) {
+	got := resolveAll(t.Context(), []string{"127.0.0.1", "127.0.0.2:99999", ":1", "[::ffff:127.0.0.3]:4", "[::1]:5"})
+	equal(t, "addresses", got, map[netip.AddrPort]bool{netip.MustParseAddrPort("127.0.0.3:4"): true, netip.MustParseAddrPort("[::1]:5"): true})
+}
+
+func TestLoneNodeSeeksItsSeedsAndItsMembers(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		recorded := testNode(2, "")
+		recorded.Addresses.Gossip = n.announce(nil, memberAt(2, ""))
+		f := n.node(1).in(testNode(1, ""), recorded).open()
+		f.keepJoining([]string{n.announce(nil, memberAt(3, "there")), recorded.Addresses.Gossip})
+		synctest.Wait()
+		equal(t, "each address once", f.logged(slog.LevelInfo, fmt.Sprintf(`addresses="[%s %s]"`, recorded.Addresses.Gossip, (*f.seeds.Load())[0])), 1)
+		candidates := f.joinCandidates(t.Context(), nil)
+		equal(t, "members, candidates with a peer port", []int{len(f.gossip.Members()), len(candidates)}, []int{3, 1})
+	})
 }

@@ -1,11 +1,14 @@
 package member
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -163,4 +166,58 @@ func TestGossipMovesANodeToAnotherHostOnlyWithoutTLS(t *testing.T) {
 		f.cfg.TLS = &tls.Config{}
 		equal(t, "with TLS", at(), secured)
 	}
+}
+
+func TestCallsReachTheirCallbacks(t *testing.T) {
+	f, ctx := newFixture(t, 1).among(1), t.Context()
+	s, spread, workers := &peerService{m: f.Member}, &peerv1.SpreadRequest{}, &peerv1.WorkersResponse{}
+	f.p.Workers = func(*peerv1.WorkersRequest) *peerv1.WorkersResponse { return workers }
+	f.p.ApplyBroadcast = func(_ context.Context, q *peerv1.SpreadRequest) ([]uint32, error) {
+		if q != spread {
+			return nil, errInjected
+		}
+		return []uint32{1}, nil
+	}
+	done, err := s.Spread(ctx, spread)
+	equal(t, "spread", []any{done.GetDone(), err, codeOf(s.Spread(ctx, nil))}, []any{[]uint32{1}, nil, codes.Unavailable})
+	got, err := s.Workers(ctx, nil)
+	equal(t, "workers", []any{got == workers, err}, []any{true, nil})
+	joined, err := s.Join(ctx, &peerv1.JoinRequest{Node: newFixture(t, 2).nodeProto(), ClusterName: "member-test"})
+	must(t, err)
+	equal(t, "join", joined, &peerv1.JoinResponse{ClusterId: []byte{9, 15: 0}, ClusterName: "member-test", Partitions: 2, HashSeed: 42, MetaReplica: 4})
+	info, err := (&peerService{m: newFixture(t, 3).Member}).Info(ctx, nil)
+	equal(t, "info of a new node", []any{info.GetClusterName(), len(info.GetClusterId()), err}, []any{"member-test", 0, nil})
+}
+
+func TestCommandsAreForwardedToMetasLeader(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		leader := n.node(1).among(2).open().lead()
+		leader.serve(leader.p)
+		f, ctx := n.node(2).among(2).open(), within(t, time.Second)
+		_, err := f.Forward(ctx, 0, nil)
+		wantError(t, "without its address", err, errNoAddress)
+		_, err = leader.Forward(ctx, 0, nil)
+		wantError(t, "on the leader itself", err, errNoLeader)
+		f.meet(leader)
+		calls := meta.NewCalls(f.newStore(), nil, f.Member)
+		epoch, err := calls.OpenProducer(ctx, "p")
+		equal(t, "epoch", []any{epoch, err}, []any{uint64(1), nil})
+		leader.cfg.TLS = &tls.Config{}
+		wantError(t, "a start without a certificate", calls.StartNode(ctx, f.Self()), meta.ErrInvalid)
+		leader.failures = math.MaxInt
+		_, err = calls.OpenProducer(ctx, "p")
+		wantText(t, "a failing leader", err, "code = Unavailable", errInjected.Error())
+		_, err = newFixture(t, 1).among(1).anyMetaVoter(leader.p)
+		wantError(t, "without another voter", err, errNoLeader)
+	})
+}
+
+func TestNodeBeforeAttachKnowsNoOtherNode(t *testing.T) {
+	f := newFixture(t, 1)
+	f.components.Store(nil)
+	f.cfg.TLS = &tls.Config{}
+	_, hosted := f.nodeOfReplica(0, 1)
+	_, reachable := f.PeerAddress(nodeID(2))
+	equal(t, "replica, address, seeds, voters, view", []any{hosted, reachable, len(f.knownGossipAddresses()), f.Clocks().Count, f.view()}, []any{false, false, 0, 0, &meta.View{}})
+	wantError(t, "hello", f.admitPeer(transport.Hello{Node: nodeID(2), Format: storageFormat}), nil)
 }

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"log/slog"
 	"testing"
 	"time"
 )
@@ -29,4 +30,16 @@ func TestWhatIsNews(t *testing.T) {
 		look(ms, partitionSummary{led: ms}, false)
 	}
 	look(30000, partitionSummary{led: 7}, true)
+}
+
+func TestPartitionsWithoutALeaderAreAWarning(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f, throttle := n.node(1).among(1).open(), &summaryThrottle{}
+		f.leaders.set([]leadership{{node: nodeID(2)}}, nil)
+		for range 3 {
+			f.logSummary(throttle, f.p, f.current())
+			pass(time.Second)
+		}
+		equal(t, "lines", f.logged(slog.LevelWarn, "msg=partitions led_here=0 voters_here=0 learners_here=0 without_leader=1 of=2"), 1)
+	})
 }

@@ -1,0 +1,106 @@
+package member
+
+import (
+	"errors"
+	"log/slog"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/waystation/waystation/cluster/discovery"
+	"github.com/waystation/waystation/cluster/gossip"
+	"github.com/waystation/waystation/cluster/meta"
+)
+
+func TestRestartProbesItsSeeds(t *testing.T) {
+	for name, c := range map[string]struct {
+		seed func(*memoryNetwork) string
+		want error
+		took time.Duration
+	}{
+		"a member":      {func(n *memoryNetwork) string { return n.announce(nil, memberAt(2, "")) }, nil, 0},
+		"a new node":    {func(n *memoryNetwork) string { return n.announce(nil, gossip.Meta{Node: nodeID(2)}) }, nil, 0},
+		"nobody":        {func(n *memoryNetwork) string { return n.newAddress().String() }, nil, 0},
+		"a silent port": {func(n *memoryNetwork) string { return n.listen(n.newAddress()).Addr().String() }, nil, 2 * time.Second},
+		"a copy":        {func(n *memoryNetwork) string { return n.announce(nil, memberAt(1, "")) }, gossip.ErrCopied, 0},
+		"another cluster": {func(n *memoryNetwork) string {
+			return n.announce(nil, gossip.Meta{Node: nodeID(2), Cluster: meta.ClusterID{8}})
+		}, discovery.ErrOtherCluster, 0},
+	} {
+		inMemory(t, func(t *testing.T, n *memoryNetwork) {
+			f, seed, begin := n.node(1).among(1).open(), c.seed(n), time.Now()
+			f.cfg.Settings.DataDir = "folder"
+			b, err := f.JoinOrCreate(t.Context(), []string{seed}, false)
+			wantError(t, name, err, c.want)
+			equal(t, name, []any{b, errors.Is(err, ErrRefused), time.Since(begin)}, []any{*f.Membership(), c.want != nil, c.took})
+			if c.want == nil {
+				equal(t, name+": seeds that are kept", f.seeds.Load(), &[]string{seed})
+			} else if errors.Is(c.want, discovery.ErrOtherCluster) {
+				wantText(t, name, err, "join "+seed+": ", "folder belongs to cluster "+b.Cluster.String()+" and that node to "+meta.ClusterID{8}.String())
+			}
+		})
+	}
+}
+
+func TestOnlyASeedOfAnotherClusterStopsTheNode(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f, other := n.node(1).among(1).open(), n.node(4).open()
+		stranger := n.announce(f, gossip.Meta{Node: nodeID(2), Cluster: meta.ClusterID{8}})
+		seeds := append(f.seed(), n.announce(f, gossip.Meta{Node: nodeID(3)}), other.seed()[0])
+		f.seeds.Store(&seeds)
+		f.tasks.Go(f.watchSeeds)
+		f.meet(other)
+		wantError(t, "a node without a cluster of its own", other.checkSeedClusters(t.Context(), []string{stranger}), nil)
+		wantError(t, "itself and new nodes", f.ended(), nil)
+		_, err := other.JoinOrCreate(t.Context(), nil, true)
+		must(t, err)
+		synctest.Wait()
+		f.meet(other)
+		synctest.Wait()
+		wantError(t, "a seed that founded a cluster", f.ended(), ErrRefused)
+		n.announce(f, memberAt(5, ""))
+		wantError(t, "a second time", f.ended(), nil)
+	})
+}
+
+func TestCopyAtTheLastRecordedAddressIsFound(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f, copied := n.node(1).open(), n.announce(nil, memberAt(1, ""))
+		for at, took := range map[string]time.Duration{
+			copied: 0, "": 0, f.seed()[0]: 0, n.announce(nil, memberAt(2, "")): 0, n.listen(n.newAddress()).Addr().String(): 2 * time.Second,
+		} {
+			begin := time.Now()
+			err := f.CheckNoCopyRuns(t.Context(), &meta.View{Nodes: []meta.Node{{ID: nodeID(1), Addresses: meta.Addresses{Gossip: at}}}})
+			equal(t, at, []any{err != nil, errors.Is(err, ErrRefused) && errors.Is(err, gossip.ErrCopied), time.Since(begin)}, []any{at == copied, at == copied, took})
+			if at == copied {
+				wantText(t, "copy", err, "(node "+nodeID(1).String()+"), at "+copied)
+			}
+		}
+	})
+}
+
+func TestCopyIsLoggedAndNamedByItsAddress(t *testing.T) {
+	f := newFixture(t, 1)
+	f.onGossipConflict(gossip.Conflict{InvolvesSelf: true, Other: gossip.Member{Address: netip.MustParseAddrPort("127.0.0.2:1")}})
+	wantText(t, "conflict", f.ended(), "at 127.0.0.2:1: ")
+	equal(t, "logged", f.logged(slog.LevelError, "two nodes run on copies of one data folder"), 1)
+	f.startRecorded.Store(true)
+	f.failIfSuperseded(meta.Node{Boot: 6})
+	wantError(t, "no record", f.ended(), nil)
+	f.failIfSuperseded(meta.Node{ID: nodeID(1), Boot: 6, Addresses: meta.Addresses{Gossip: "there:1"}})
+	wantText(t, "a later start", f.ended(), "at there:1: ")
+}
+
+func TestNewerOfTwoCopiesInGossipEnds(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		original, third, copied := n.node(1).open(), n.node(2).open(), n.node(1).open()
+		original.startRecorded.Store(true)
+		original.meet(third)
+		_, err := copied.gossip.Join(t.Context(), third.seed())
+		must(t, err)
+		synctest.Wait()
+		wantError(t, "the copy", copied.ended(), gossip.ErrCopied)
+		wantError(t, "the others", errors.Join(original.ended(), third.ended()), nil)
+	})
+}

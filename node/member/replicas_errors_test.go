@@ -1,0 +1,135 @@
+package member
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/storage"
+)
+
+func TestUnreadableReplicaRecordsAreErrors(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f, r := n.node(2).among(2).open(), meta.Replica{Group: 1, ID: 5, State: meta.ReplicaRetired}
+		b := f.cfg.Log.NewBatch()
+		b.PutReplica(storage.ReplicaRecord{Replica: 4, State: storage.ReplicaLive})
+		must(t, b.Commit(true))
+		f.disk.FailSync(errInjected)
+		wantError(t, "a tombstone that is not synced", TombstoneOldMeta(f.cfg.Log, &Membership{Replica: 5}), errInjected)
+		f.cfg.Log = closedLog(t)
+		wantError(t, "tombstone", TombstoneOldMeta(f.cfg.Log, &Membership{}), storage.ErrClosed)
+		_, found, err := LoadMembership(f.cfg.Log)
+		equal(t, "membership", []bool{found, errors.Is(err, storage.ErrClosed)}, []bool{false, true})
+		wantError(t, "delete", f.deleteReplica(f.p, f.current(), r), storage.ErrClosed)
+		f.deleteAndReport(f.p, f.current(), r)
+		equal(t, "errors", f.logged(slog.LevelError, `msg="replica is not deleted" group=1 replica=5`), 1)
+		f.ackedForHello(nodeID(1))
+		equal(t, "warnings, one for each group", f.logged(slog.LevelWarn, "cannot read what other nodes' replicas acknowledged"), 3)
+	})
+}
+
+func TestReplicaThatDoesNotStartIsLoggedAndKept(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f, r := n.node(2).among(2).open(), meta.Replica{Group: 1, ID: 5}
+		stored := storage.ReplicaRecord{Group: 1, Replica: 5, State: storage.ReplicaLive}
+		b := f.cfg.Log.NewBatch()
+		b.PutReplica(stored)
+		must(t, b.Commit(true))
+		must(t, f.startReplica(f.p, 0, 4))
+		must(t, f.p.Engine.Stop(t.Context()))
+		f.ensureReplica(f.p, r)
+		wantError(t, "delete", f.deleteReplica(f.p, f.current(), r), cluster.ErrStopped)
+		wantError(t, "delete a stale one", f.deleteStaleReplica(f.p, stored), cluster.ErrStopped)
+		f.cancel()
+		f.ensureReplica(f.p, r)
+		f.deleteAndReport(f.p, f.current(), r)
+		equal(t, "errors, none after Stop", []int{f.logged(slog.LevelError, `msg="replica does not start" group=1 replica=5`), f.logged(slog.LevelError, "not deleted")}, []int{1, 0})
+	})
+}
+
+func TestReplicaOfTheLogStartsBeforeTheHellos(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(2).among(2).open()
+		b := f.cfg.Log.NewBatch()
+		b.PutReplica(storage.ReplicaRecord{Group: 1, Replica: 5, State: storage.ReplicaLive})
+		must(t, b.Commit(true))
+		f.ensureReplica(f.p, meta.Replica{Group: 2, ID: 5})
+		f.ensureReplica(f.p, meta.Replica{Group: 1, ID: 5})
+		equal(t, "groups", f.p.Engine.Groups(), []storage.RaftGroupID{1})
+	})
+}
+
+func TestFailedReplacementIsLogged(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).among(1).open().lead()
+		f.startRecorded.Store(true)
+		r, _ := f.current().Replica(2, 3)
+		lines := func() []int {
+			return []int{
+				f.logged(slog.LevelError, `msg="replica is not replaced yet" group=2`), f.logged(slog.LevelError, `msg="quarantined replica is not replaced" group=2`),
+				f.logged(slog.LevelError, "a backup\" group=2 partition=1 replica=3"),
+			}
+		}
+		f.ensureReplica(f.p, r)
+		f.quarantine(2)
+		f.ensureReplica(f.p, meta.Replica{Group: 2, ID: 9})
+		equal(t, "a healthy replica, and the successor of a damaged one", lines(), []int{0, 0, 0})
+		f.asideErr = errInjected
+		f.ensureReplica(f.p, r)
+		equal(t, "its entries cannot be saved", lines(), []int{1, 0, 0})
+		f.asideErr, f.failures = nil, 1
+		f.ensureReplica(f.p, r)
+		equal(t, "meta fails", lines(), []int{1, 1, 0})
+		f.ensureReplica(f.p, r)
+		equal(t, "the only copy", lines(), []int{1, 1, 1})
+	})
+}
+
+func TestDeletionIsReportedUntilMetaKnowsIt(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(2).among(2).open()
+		f.failures = 2
+		for _, state := range []meta.ReplicaState{meta.ReplicaErased, meta.ReplicaRetired} {
+			f.deleteAndReport(f.p, f.current(), meta.Replica{Group: 1, ID: 5, State: state})
+		}
+		equal(t, "failures left, warnings, groups", []int{f.failures, f.logged(slog.LevelWarn, "cannot report a deleted replica"), len(f.p.Engine.Groups())}, []int{1, 1, 0})
+		must(t, f.startReplica(f.p, 0, 4))
+		must(t, f.deleteReplica(f.p, &meta.View{}, meta.Replica{ID: 4}))
+		equal(t, "a meta replica without a successor is kept", []storage.ReplicaID{f.running(0), f.Membership().Replica}, []storage.ReplicaID{4, 4})
+	})
+}
+
+func TestRefusalByAPeerStopsTheNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		prepare func(f, other *fixture, n *memoryNetwork)
+		want    error
+	}{
+		"nothing": {func(_, _ *fixture, _ *memoryNetwork) {}, nil},
+		"removed": {func(_, other *fixture, _ *memoryNetwork) { other.removeNode(2) }, errRemoved},
+		"a copy":  {connectCopyOfNode2, meta.ErrCopy},
+		"a copy, after meta recorded this start": {func(f, other *fixture, n *memoryNetwork) {
+			f.startRecorded.Store(true)
+			connectCopyOfNode2(f, other, n)
+		}, nil},
+	} {
+		inMemory(t, func(t *testing.T, n *memoryNetwork) {
+			other := n.node(1).among(2).open()
+			f := n.node(2).in(testNode(1, other.Addresses().Peer), testNode(2, "")).open()
+			c.prepare(f, other, n)
+			f.transport.Connect(nodeID(1))
+			pass(100 * time.Millisecond)
+			f.failIfRemoved(f.p, f.current())
+			wantError(t, name, f.ended(), c.want)
+		})
+	}
+}
+
+func connectCopyOfNode2(_, other *fixture, n *memoryNetwork) {
+	copied := n.node(2).in(testNode(1, other.Addresses().Peer), testNode(2, ""))
+	copied.cfg.Identity.Life++
+	copied.open().transport.Connect(nodeID(1))
+	pass(100 * time.Millisecond)
+}
