@@ -1,6 +1,8 @@
 package api
 
 import (
+	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -163,5 +165,18 @@ func TestJSONAsItIsWritten(t *testing.T) {
 		func(r *jsonReader) { r.groupSettings(nil, &settings) }); fault != nil || settings.MaxAttempts != nil || settings.TimeToLive != nil || settings.RateLimit != nil ||
 		settings.KindResultTtl != nil || settings.VariantShare != nil || settings.Lease == nil {
 		t.Errorf("null changes a setting: %+v, %v", &settings, fault)
+	}
+}
+
+func TestEveryTypeOfJSONIsRecognized(t *testing.T) {
+	for _, header := range []string{"application/x-json", "text/x-json", "'application/json'", "application/json,", "application/json\tcharset=utf-8"} {
+		got, err := isJSON(&http.Request{Header: http.Header{"Content-Type": {header}}})
+		equal(t, header, []any{got, err}, []any{true, nil})
+	}
+}
+
+func TestWholeMagicNumberOfZstdIsChecked(t *testing.T) {
+	for content, want := range map[string]bool{"\x50\x2a\x4d\x18": true, "\x5f\x2a\x4d\x18": true, "\x60\x2a\x4d\x18": false, "\x50\x2a\x4d\x19": false, "\x28\xb5\x2f": false, "": false} {
+		equal(t, fmt.Sprintf("%q", content), CheckEncoding(2, []byte(content)) == nil, want)
 	}
 }

@@ -3,13 +3,16 @@ package api
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"encoding/json"
+	"net/http"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -208,4 +211,29 @@ func TestWebhookIsAlsoAName(t *testing.T) {
 	if p := post(t, f, "/v1/repos/acme/webhook/webhook", "x"); p.RepoID != "acme/webhook" {
 		t.Errorf("%+v", p)
 	}
+}
+
+func TestWebhookStoresEveryHeaderOfAForwardingRelay(t *testing.T) {
+	f := newFixture(t)
+	for _, name := range []string{"Repo", "Sequence", "Attempt", "Group", "Redrive-Of"} { // the lease token counts as a secret
+		p := post(t, f, "/v1/repos/a/webhook", "x", "Waystation-"+name, "1")
+		equal(t, name, p.Metadata["header:waystation-"+strings.ToLower(name)], "1")
+	}
+	for _, encoding := range []string{"gzip", "identity"} { // the content is not compressed
+		p := post(t, f, "/v1/repos/a/webhook", "x", "Content-Encoding", encoding)
+		equal(t, "encoding, header", []any{p.Encoding, p.Metadata["header:content-encoding"]}, []any{uint8(0), encoding})
+	}
+}
+
+func TestWebhookIsNotRetriedAfterItsSenderLeft(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		relay := &fakeRelay{limits: wire.DefaultLimits(), refuse: &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second}}
+		h := NewHTTP(NewCalls(relay, nil, nil, NewHealth(nil), wire.DefaultLimits()), HTTPConfig{})
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(1500*time.Millisecond, cancel)
+		begin := time.Now()
+		w := serveDirectly(ctx, h, http.MethodPost, "/v1/repos/a/webhook", "x")
+		equal(t, "status, offers, time, bytes in use", []any{w.Code, relay.count(), time.Since(begin), h.bodyBudget.used.Load()},
+			[]any{http.StatusServiceUnavailable, 2, 1500 * time.Millisecond, int64(0)})
+	})
 }

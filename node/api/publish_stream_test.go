@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -365,4 +367,60 @@ func TestPublishStreamTellsRoutes(t *testing.T) {
 	}
 	r.tell(t, "c")
 	expect("c")
+}
+
+func TestFrameAfterTheDrainIsFreedAndNotOffered(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		relay := &fakeRelay{limits: wire.DefaultLimits(), hold: true}
+		g := NewGRPC(NewCalls(relay, nil, nil, NewHealth(nil), wire.DefaultLimits()), 0)
+		s := startStream(t, g, g.publishStream)
+		for _, frame := range []string{`{}`, `{"packets":[{"repo_id":"a"}]}`} {
+			s.send(&waystationv1.PublishStreamRequest{}, frame)
+		}
+		g.calls.health.Drain()
+		synctest.Wait()
+		s.send(&waystationv1.PublishStreamRequest{}, `{"packets":[{"repo_id":"b"}]}`)
+		equal(t, "offers, bytes of the late frame, ended", []any{relay.count(), s.frames[2].Bytes(), s.ended}, []any{1, 0, false})
+		relay.release()
+		synctest.Wait()
+		equal(t, "answers, status", []any{len(s.sent), status.Code(s.err)}, []any{1, codes.Unavailable})
+	})
+}
+
+// A client that closes its side after the drain began must still learn that it has to move.
+func TestPublishStreamEndsWithItsFirstCause(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		relay := &fakeRelay{limits: wire.DefaultLimits(), hold: true}
+		g := NewGRPC(NewCalls(relay, nil, nil, NewHealth(nil), wire.DefaultLimits()), 0)
+		s := startStream(t, g, g.publishStream)
+		s.send(&waystationv1.PublishStreamRequest{}, `{"packets":[{"repo_id":"a"}]}`)
+		g.calls.health.Drain()
+		synctest.Wait()
+		s.closeSend()
+		relay.release()
+		synctest.Wait()
+		equal(t, "status", status.Code(s.err), codes.Unavailable)
+	})
+}
+
+func TestRoutesAreSentOnceTheyAreKnown(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		relay := &routedRelay{changed: make(chan struct{})}
+		g := NewGRPC(NewCalls(relay, nil, nil, NewHealth(nil), wire.DefaultLimits()), 0)
+		s := startStream(t, g, g.publishStream)
+		equal(t, "messages without routes", len(s.sent), 0)
+		relay.tell(t, "a")
+		synctest.Wait()
+		equal(t, "messages", s.sent, [][]byte{relay.message})
+	})
+}
+
+func TestPublishStreamStopsWaitingForRoom(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		p := newPublishStream(NewCalls(nil, nil, nil, nil, wire.DefaultLimits()), &scriptStream{ctx: ctx}, &sync.Pool{})
+		equal(t, "a long first frame fits", p.reserve(maxUnansweredPackets+1), true)
+		equal(t, "the next one fits before the client leaves", p.reserve(1), false)
+	})
 }

@@ -3,8 +3,13 @@ package api
 import (
 	"context"
 	"errors"
+	"io"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/internal/bubble"
 )
@@ -46,5 +51,22 @@ func TestTurns(t *testing.T) {
 		if n := len(permits.taken); n != 0 {
 			t.Errorf("%d turns are never over", n)
 		}
+	})
+}
+
+func TestCallThatEndsWithoutAPermitIsNotRead(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		permits := NewReadPermits(1)
+		permit, err := permits.Acquire(t.Context())
+		must(t, err)
+		defer permit.Release()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		receive := func(_ any, s grpc.ServerStream) error { return s.RecvMsg(nil) }
+		equal(t, "status", status.Code(permits.limitHandler(receive)(nil, &scriptStream{ctx: ctx})), codes.DeadlineExceeded)
+		equal(t, "without a limit", NewReadPermits(0).limitHandler(receive)(nil, &scriptStream{ctx: ctx}), io.EOF)
+
+		_, _, err = (&responseLimiter{reads: permits}).read(ctx, 1, nil)
+		equal(t, "read of packets", err, context.DeadlineExceeded)
 	})
 }

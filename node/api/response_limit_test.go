@@ -74,3 +74,40 @@ func TestLostAnswers(t *testing.T) {
 		return a.budget.used.Load() == 0
 	})
 }
+
+// Only a garbage collection frees the reservations of broken connections.
+func TestRefusalsCollectGarbageAtIntervals(t *testing.T) {
+	collections := func() uint32 {
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return m.NumForcedGC
+	}
+	l, before := &responseLimiter{budget: newByteBudget(1)}, collections()
+	equal(t, "code", errorOf(l.refuse(1)).Code, refuse.CodeResourceExhausted)
+	await(t, "a collection", func() bool { return collections() > before })
+	equal(t, "its time is kept", l.lastGC.Load() != 0, true)
+
+	bubble.Test(t, func(t *testing.T) {
+		last := time.Now().Add(-10 * time.Second).UnixNano()
+		l.lastGC.Store(last)
+		_ = l.refuse(1)
+		equal(t, "time of the last collection", l.lastGC.Load(), last)
+	})
+}
+
+// The budget frees 100 bytes a second.
+func TestRetryDelayFollowsTheMissingBytes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		delays := map[int64]time.Duration{}
+		for _, n := range []int64{200, 400} {
+			b := newByteBudget(1000)
+			b.reserve(1000)
+			time.Sleep(time.Second)
+			b.retryAfter(n)
+			time.Sleep(time.Second)
+			b.release(100)
+			delays[n] = b.retryAfter(n)
+		}
+		equal(t, "delays", delays, map[int64]time.Duration{200: time.Second, 400: 3 * time.Second})
+	})
+}

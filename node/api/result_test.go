@@ -2,7 +2,9 @@ package api
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -13,7 +15,9 @@ import (
 
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/bubble"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // TestCallOverHTTP checks the responses of a call and of a result, for each state of the packet.
@@ -184,4 +188,36 @@ func TestDrainEndsACall(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Error("the wait goes on")
 	}
+}
+
+func TestCallWaitsOnlyForTheTimeThatIsLeft(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		relay := &fakeRelay{limits: wire.DefaultLimits(), hold: true}
+		d := &fakeDelivery{result: &query.PacketResult{}}
+		c := NewCalls(relay, d, fakeCluster{}, NewHealth(nil), wire.DefaultLimits())
+		frame := wire.AppendFramePacket(nil, &wire.PacketFields{RepoID: "r"})
+		time.AfterFunc(time.Second, relay.release)
+		_, err := c.callFrame(t.Context(), frame, "ci", 3000, func() {})
+		must(t, err)
+		equal(t, "query", d.lastResult, query.ResultQuery{Repo: "r", Group: "ci", Seq: 1, WaitMs: 2000, AllowEmpty: true})
+	})
+}
+
+func TestDrainEndsTheWaitForAGroup(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, begin := NewCalls(nil, nil, fakeCluster{}, NewHealth(nil), wire.DefaultLimits()), time.Now()
+		time.AfterFunc(time.Millisecond, c.health.Drain)
+		equal(t, "error, wait", []any{c.awaitGroup(t.Context(), "absent", time.Minute), time.Since(begin)}, []any{errDraining, time.Millisecond})
+	})
+}
+
+func TestCallNeedsOneValidPacket(t *testing.T) {
+	c := NewCalls(nil, nil, fakeCluster{}, NewHealth(nil), wire.DefaultLimits())
+	one := wire.AppendFramePacket(nil, &wire.PacketFields{RepoID: "r"})
+	for _, frame := range [][]byte{nil, slices.Concat(one, one), one[:len(one)-1]} {
+		_, err := c.callFrame(t.Context(), frame, "ci", 0, func() {})
+		equal(t, fmt.Sprintf("%x", frame), errorOf(err).Code, refuse.CodeInvalidArgument)
+	}
+	_, err := c.call(t.Context(), &waystationv1.CallRequest{Group: "ci", Packet: code("\xff", nil)})
+	equal(t, "invalid UTF-8", []string{errorOf(err).Code, errorOf(err).Field}, []string{refuse.CodeInvalidArgument, "packet"})
 }

@@ -2,6 +2,8 @@ package api
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -158,4 +160,128 @@ func TestWorkIsNotReadyWhileAPacketIsWithheld(t *testing.T) {
 			t.Fatalf("%d deliveries, want %d; ready: %v; %v", len(resp.GetDeliveries()), want, resp.GetReady(), err)
 		}
 	}
+}
+
+// loggedProbe returns a probe that withholds b1 and b2, which is large, while its worker holds a1.
+func loggedProbe(cfg delivery.SessionConfig, lease time.Duration) (*sizeProbe, *loggedSession) {
+	s := &loggedSession{fakeSession: newFakeSession()}
+	p := newSizeProbe(s.asSession(), &cfg, func() {})
+	list := []delivery.Delivery{sizedDelivery("a", 1, 1, false), sizedDelivery("b", 1, defaultClientPacketBytes+1, false), sizedDelivery("b", 2, 1, false)}
+	for i := range list {
+		list[i].ExpiresMs = time.Now().Add(lease).UnixMilli()
+	}
+	s.put(list...)
+	p.Take(10, nil)
+	return p, s
+}
+
+func TestLargePacketWaitsHalfAMinuteAtMost(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, s := loggedProbe(delivery.SessionConfig{Credit: 8}, time.Hour)
+		for _, x := range []struct {
+			after       time.Duration
+			calls       string
+			taken       int
+			withholding bool
+		}{
+			{30*time.Second - 1, "credit 1", 0, true},
+			{1, "renew 1", 0, true},
+			{0, "", 2, false}, // also if the renewal is refused for another reason than a lost lease
+			{5*time.Second - 1, "", 0, false},
+			{1, "credit 8", 0, false},
+			{0, "", 0, false},
+		} {
+			time.Sleep(x.after)
+			if p.state == probeWaiting && x.after == 1 {
+				p.Session = refusingRenewals{p.Session}
+			}
+			taken := p.Take(10, nil)
+			equal(t, "calls, packets, withholding", []any{s.takeCalls(), len(taken), p.isWithholding()}, []any{x.calls, x.taken, x.withholding})
+			if len(taken) > 0 {
+				equal(t, "lease left", time.Until(timeOf(taken[0].ExpiresMs)), time.Hour-30*time.Second)
+			}
+		}
+	})
+}
+
+// refusingRenewals refuses renewals as a partition without a leader does.
+type refusingRenewals struct{ Session }
+
+func (s refusingRenewals) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
+	s.Session.Renew(list, func(replies []delivery.RenewReply) {
+		for i := range replies {
+			replies[i].Refusal = refuse.NotLeader
+		}
+		done(replies)
+	})
+}
+
+// lateRenewals answers renewals when the test calls answer.
+type lateRenewals struct {
+	Session
+	answer func()
+}
+
+func (s *lateRenewals) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
+	s.answer = func() { done([]delivery.RenewReply{{Repo: list[0].Repo, Token: list[0].Token, ExpiresMs: 7}}) }
+}
+
+// The large packet may break the stream, so the worker must have the answers to its settlements first.
+func TestLargePacketWaitsForAllAnswers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, s := loggedProbe(delivery.SessionConfig{}, time.Hour)
+		late := &lateRenewals{Session: p.Session}
+		p.Session = late
+		var answer func()
+		s.onSettle = func(list []delivery.Settlement, done func([]delivery.SettleReply)) {
+			answer = func() { done(settleAll(list)) }
+		}
+		answers := 0
+		p.Settle([]delivery.Settlement{{Repo: "a", Seq: 1, Token: 9}}, func(r []delivery.SettleReply) { answers += len(r) })
+		equal(t, "before the settlement's answer", []any{len(p.Take(10, nil)), late.answer != nil}, []any{0, false})
+		answer()
+		equal(t, "before the renewal's answer", []any{answers, len(p.Take(10, p.Take(10, nil))), late.answer != nil}, []any{1, 0, true})
+		late.answer()
+		equal(t, "packets", len(p.Take(10, nil)), 2)
+	})
+}
+
+func TestOtherLeasesDoNotAffectWithheldPackets(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, s := loggedProbe(delivery.SessionConfig{}, time.Hour)
+		before := slices.Clone(p.withheld)
+		p.Return([]delivery.LeaseRef{{Repo: "b", Token: 8}, {Repo: "a", Token: 9}})
+		p.Settle([]delivery.Settlement{{Repo: "b", Seq: 1, Token: 8}, {Repo: "a", Seq: 1, Token: 9}}, func([]delivery.SettleReply) {})
+		p.onRenewed([]delivery.RenewReply{{Repo: "b", Token: 8, ExpiresMs: 1}, {Repo: "a", Token: 9, Refusal: stale}})
+		equal(t, "unchanged", reflect.DeepEqual(p.withheld, before), true)
+		equal(t, "calls", s.takeCalls(), "credit 1, return 2, settle 2")
+
+		next := sizedDelivery("b", 1, defaultClientPacketBytes, false)
+		next.Token++
+		s.put(next)
+		equal(t, "packets at the size limit, under a new lease", len(p.Take(10, nil)), 1)
+	})
+}
+
+func TestCreditIsRestoredAfterAProbe(t *testing.T) {
+	for want, cfg := range map[uint32]delivery.SessionConfig{3: {Credit: 3, MaxBatch: 5}, 5: {MaxBatch: 5}, delivery.DefaultCredit: {}} {
+		bubble.Test(t, func(t *testing.T) {
+			p, s := loggedProbe(cfg, time.Hour)
+			p.SetCredit(0)
+			p.Return([]delivery.LeaseRef{{Repo: "b", Token: 9}})
+			p.Take(10, p.Take(10, nil))
+			p.SetCredit(4)
+			equal(t, "calls", s.takeCalls(), fmt.Sprint("credit 1, credit 0, return 1, credit ", want, ", credit 4"))
+		})
+	}
+}
+
+func TestWithheldPacketsOfAnAnonymousWorkerAreReleased(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, s := loggedProbe(delivery.SessionConfig{Worker: "random", Anonymous: true}, time.Hour)
+		p.Close()
+		equal(t, "calls", s.takeCalls(), "credit 1, drain, settle 2, close")
+		newSizeProbe(s.asSession(), &delivery.SessionConfig{}, nil).Close()
+		equal(t, "calls without withheld packets", s.takeCalls(), "close")
+	})
 }

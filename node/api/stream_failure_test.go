@@ -5,8 +5,12 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/waystation/waystation/actors/delivery"
@@ -112,4 +116,29 @@ func TestWorkStreamWaitsForRoom(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUndecodableFirstRequestIsRefused(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		g := NewGRPC(NewCalls(nil, nil, nil, NewHealth(nil), wire.DefaultLimits()), 0)
+		for name, handler := range map[string]grpc.StreamHandler{"Work": g.work, "ExportGroup": g.exportGroup} {
+			s := startStream(t, g, handler)
+			s.requests <- undecodable
+			synctest.Wait()
+			equal(t, name, []any{status.Code(s.err), field(t, s.err) == "open"}, []any{codes.InvalidArgument, false})
+		}
+	})
+}
+
+func TestFailedLastSendIsTheEndOfAWorkStream(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorkStream(NewCalls(nil, nil, nil, NewHealth(nil), wire.DefaultLimits()), newFailingStream(t.Context(), "Work", 2))
+		session := newFakeSession()
+		session.onHeld = func() { // the stream has sent Ready, and is about to wait
+			w.returned = 1
+			close(session.done)
+		}
+		w.session = session
+		equal(t, "error", w.sendLoop(), errSend)
+	})
 }

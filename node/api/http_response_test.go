@@ -1,0 +1,237 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/bubble"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// timedWriter records the deadlines that a handler sets, as the time left; 0 clears a deadline.
+type timedWriter struct {
+	*httptest.ResponseRecorder
+	reads, writes []time.Duration
+	broken        bool
+}
+
+func newTimedWriter() *timedWriter { return &timedWriter{ResponseRecorder: httptest.NewRecorder()} }
+
+func timeLeft(at time.Time) time.Duration {
+	if at.IsZero() {
+		return 0
+	}
+	return time.Until(at)
+}
+
+func (w *timedWriter) SetReadDeadline(at time.Time) error {
+	w.reads = append(w.reads, timeLeft(at))
+	return nil
+}
+
+func (w *timedWriter) SetWriteDeadline(at time.Time) error {
+	w.writes = append(w.writes, timeLeft(at))
+	return nil
+}
+
+func (w *timedWriter) Write(b []byte) (int, error) {
+	if w.broken {
+		return 1, errSend
+	}
+	return w.ResponseRecorder.Write(b)
+}
+
+// serveDirectly passes a request to h, without a connection.
+func serveDirectly(ctx context.Context, h *HTTP, method, path, body string, headers ...string) *timedWriter {
+	w, r := newTimedWriter(), httptest.NewRequestWithContext(ctx, method, "http://127.0.0.1"+path, strings.NewReader(body))
+	for pair := range slices.Chunk(headers, 2) {
+		r.Header.Add(pair[0], pair[1])
+	}
+	h.ServeHTTP(w, r)
+	return w
+}
+
+func TestResponseIsWrittenInChunksWithTheirOwnDeadlines(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h, w := NewHTTP(nil, HTTPConfig{}), newTimedWriter()
+		body := bytes.Repeat([]byte("abc"), 50_000)
+		h.writeBody(w, http.StatusAccepted, body)
+		equal(t, "status, whole body", []any{w.Code, bytes.Equal(w.Body.Bytes(), body)}, []any{http.StatusAccepted, true})
+		equal(t, "headers", w.Header(), http.Header{"Content-Length": {"150000"}, "Cache-Control": {"no-store"}, "X-Content-Type-Options": {"nosniff"}})
+		for i := range w.writes {
+			w.writes[i] = w.writes[i].Round(time.Second)
+		}
+		equal(t, "deadlines", w.writes, []time.Duration{60 * time.Second, 124 * time.Second, 188 * time.Second})
+
+		w = newTimedWriter()
+		w.broken = true
+		h.writeBody(w, http.StatusOK, body)
+		equal(t, "writes to a broken connection", len(w.writes), 1)
+
+		w = newTimedWriter()
+		h.writeBody(w, http.StatusAccepted, nil)
+		equal(t, "status without a body", w.Code, http.StatusAccepted)
+	})
+}
+
+func TestOnlyTheNodesOwnFailuresAreLogged(t *testing.T) {
+	var log strings.Builder
+	h := NewHTTP(nil, HTTPConfig{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	h.writeError(httptest.NewRecorder(), invalid("f", "the client's"))
+	w := httptest.NewRecorder()
+	h.writeJSON(w, http.StatusOK, "<&>")
+	equal(t, "body, log", []string{w.Body.String(), log.String()}, []string{`"<&>"` + "\n", ""})
+
+	h.writeError(httptest.NewRecorder(), errorOf(errSend))
+	equal(t, log.String(), strings.Contains(log.String(), `level=ERROR msg="call failed" error="send failed"`), true)
+	w = httptest.NewRecorder()
+	h.writeJSON(w, http.StatusOK, math.NaN())
+	equal(t, "status, logged", []any{w.Code, strings.Contains(log.String(), "NaN")}, []any{http.StatusInternalServerError, true})
+}
+
+func TestStartingOrCrowdedNodeServesProbesAndProfiles(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context()) // so that a profile ends at once
+	cancel()
+	health := NewHealth(func() error { return nil })
+	health.Ready()
+	h := NewHTTP(nil, HTTPConfig{Listen: "127.0.0.1:0", Health: health, Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "up 1") })})
+	for path, want := range map[string]string{
+		"/healthz": "ok", "/readyz": "ok", "/metrics": "up 1", "/debug/pprof/": "Types of profiles", "/debug/pprof/cmdline": os.Args[0],
+		"/debug/pprof/symbol": "num_symbols", "/debug/pprof/goroutine?debug=1": "goroutine profile",
+	} {
+		w := serveDirectly(WithOverLimit(ended), h, http.MethodGet, path, "")
+		equal(t, path, []any{w.Code, strings.Contains(w.Body.String(), want)}, []any{http.StatusOK, true})
+	}
+	w := serveDirectly(ended, h, http.MethodPost, "/debug/pprof/symbol", "")
+	equal(t, "POST: status, read deadlines", []any{w.Code, w.reads}, []any{http.StatusOK, []time.Duration{0}})
+	for _, name := range []string{"profile", "trace"} { // these fail if the test binary records one itself
+		w := serveDirectly(ended, h, http.MethodGet, "/debug/pprof/"+name, "")
+		equal(t, name, strings.Contains(w.Header().Get("Content-Disposition"), name) || strings.Contains(w.Body.String(), "Could not enable"), true)
+	}
+}
+
+func TestLongCallHasNoDeadlines(t *testing.T) {
+	w := newTimedWriter()
+	clearDeadlines(w)
+	equal(t, "deadlines", [][]time.Duration{w.reads, w.writes}, [][]time.Duration{{0}, {0}})
+}
+
+func TestRefusedBodyIsNotRequestedFromAClientThatWaits(t *testing.T) {
+	for expect, left := range map[string]int{"": 0, "100-continue": 4} {
+		body := strings.NewReader("body")
+		r := httptest.NewRequest(http.MethodPost, "/nowhere", body)
+		r.Header.Set("Expect", expect)
+		NewHTTP(nil, HTTPConfig{}).ServeHTTP(httptest.NewRecorder(), r)
+		equal(t, "bytes left with Expect: "+expect, body.Len(), left)
+	}
+}
+
+func TestBrokenBodyIsRefusedAndFreed(t *testing.T) {
+	h := NewHTTP(&Calls{}, HTTPConfig{BodyBytes: 100})
+	r := httptest.NewRequest(http.MethodPost, "/", io.MultiReader(strings.NewReader("half"), iotest.ErrReader(io.ErrUnexpectedEOF)))
+	_, _, err := h.readBody(httptest.NewRecorder(), r, 10, "content")
+	equal(t, "error", errorOf(err), invalid("content", "the body ended early: unexpected EOF"))
+	equal(t, "bytes reserved, freed", []int64{h.bodyBudget.used.Load(), h.bodyBudget.totalReleased.Load()}, []int64{0, 10})
+}
+
+func TestPullCanRequireAnExistingGroup(t *testing.T) {
+	for _, x := range []struct {
+		group, body string
+		status      int
+	}{
+		{"ci", `{"existing_group":true}`, http.StatusOK},
+		{"typo", `{"existing_group":true}`, http.StatusNotFound},
+		{"typo", `{"existing_group":false}`, http.StatusOK},
+	} {
+		f := newFixture(t)
+		w := serveDirectly(t.Context(), f.http, http.MethodPost, "/v1/groups/"+x.group+"/pull", x.body)
+		equal(t, x.group+x.body, []any{w.Code, f.delivery.lastPull.Group != ""}, []any{x.status, x.status == http.StatusOK})
+	}
+}
+
+// damagedDelivery returns packets that cannot be decoded.
+type damagedDelivery struct{ Delivery }
+
+var undecodable = []byte{0xff}
+
+func (damagedDelivery) Pull(context.Context, delivery.PullConfig) ([]delivery.Delivery, error) {
+	return []delivery.Delivery{{Packet: undecodable}}, nil
+}
+
+func (damagedDelivery) Lookup(context.Context, string, query.PacketName) (*query.PacketInfo, error) {
+	return &query.PacketInfo{Stored: &query.StoredPacket{Packet: undecodable}}, nil
+}
+
+func (damagedDelivery) ReadPackets(context.Context, string, repository.Seq, uint32) ([]query.StoredPacket, repository.Seq, error) {
+	return []query.StoredPacket{{Packet: undecodable}}, 1, nil
+}
+
+func (damagedDelivery) DeadLetters(context.Context, query.DeadLetterQuery) ([]query.DeadLetter, string, error) {
+	return []query.DeadLetter{{Packet: undecodable}}, "", nil
+}
+
+func TestUndecodablePacketIsAnInternalError(t *testing.T) {
+	f := newFixture(t)
+	f.calls.delivery = damagedDelivery{}
+	for path, method := range map[string]string{
+		"/v1/groups/g/pull": http.MethodPost, "/v1/groups/g/dead": http.MethodGet, "/v1/repos/r/packets": http.MethodGet, "/v1/repos/r/packets/1": http.MethodGet,
+	} {
+		equal(t, path, serveDirectly(t.Context(), f.http, method, path, "").Code, http.StatusInternalServerError)
+	}
+	_, err := appendRest(nil, &waystationv1.PacketState{LastError: "\xff"})
+	equal(t, "a response that cannot be encoded", errorOf(err).Code, refuse.CodeInternal)
+}
+
+func TestUnknownParameterNamesTheRightPlace(t *testing.T) {
+	f := newFixture(t)
+	for request, want := range map[string]string{
+		"GET /v1/cluster?x=1":             "it takes no URL parameters",
+		"GET /v1/workers?x=1":             "it takes the URL parameters limit, cursor",
+		"POST /v1/groups?x=1":             "its fields are in the JSON body",
+		"POST /v1/repos/r/call?x=1":       "it takes the URL parameters group, wait_ms; a packet's fields are in headers or in a JSON body",
+		"GET /v1/workers?limit=1&limit=1": "give it once",
+	} {
+		method, path, _ := strings.Cut(request, " ")
+		body := serveDirectly(t.Context(), f.http, method, path, "").Body.String()
+		equal(t, body, strings.Contains(body, ": "+want+`"`), true)
+	}
+}
+
+func TestCallWithoutABodyAcceptsOnlyASmallOne(t *testing.T) {
+	f := newFixture(t)
+	for size, want := range map[int]int{0: http.StatusOK, 4096: http.StatusOK, 4097: http.StatusRequestEntityTooLarge} {
+		w := httptest.NewRecorder()
+		body := io.MultiReader(strings.NewReader(strings.Repeat(" ", max(size-2, 0)) + "{}"[:min(size, 2)])) // of unknown length
+		f.http.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1/v1/cluster", body))
+		equal(t, fmt.Sprint(size, " bytes"), []any{w.Code, f.http.bodyBudget.used.Load()}, []any{want, int64(0)})
+	}
+}
+
+func TestOversizedListOfPacketsIsRefusedAndFreed(t *testing.T) {
+	limits := wire.DefaultLimits()
+	limits.Content, limits.Overhead, limits.FramePackets = 30, 10, 1
+	h := NewHTTP(NewCalls(nil, nil, nil, NewHealth(nil), limits), HTTPConfig{})
+	w := serveDirectly(t.Context(), h, http.MethodPost, "/v1/packets", strings.Repeat(" ", 81))
+	equal(t, w.Body.String(), []any{w.Code, strings.Contains(w.Body.String(), "more than 80 bytes, the most that are allowed here: split it")}, []any{http.StatusRequestEntityTooLarge, true})
+
+	released := 0
+	_, err := h.offer(t.Context(), []wire.PacketFields{{RepoID: "a"}, {RepoID: "b"}}, func() { released++ })
+	equal(t, "too many packets: field, releases", []any{errorOf(err).Field, released}, []any{"packets", 1})
+}

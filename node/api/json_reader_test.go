@@ -1,0 +1,82 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+func TestFirstErrorOfABodyIsExplained(t *testing.T) {
+	limits := wire.DefaultLimits()
+	limits.MetadataPairs = 2
+	for body, want := range map[string]string{
+		" \t\r\n{ \"kind\" : \"k\" , \"position\" : null } \n":                                    "",
+		`{"position":{},"content_crc32c":null,"priority":null,"time_to_live":"","created_at":""}`: "",
+		`{"metadata":{"a":"1","b":"2"}}`:                                                          "",
+		`{"metadata":{"a":"1","b":"2","c":"3"}}`:                                                  "metadata: has more than 2 pairs, the most that are allowed",
+		`{"metadata":{"a":"1" "b":"2"}}`:                                                          "metadata: is not valid JSON at byte 21: want a comma or }",
+		`{"metadata":{"a":null}}`:                                                                 "metadata.a: want a string",
+		`{"metadata":5}`:                                                                          "metadata: want an object of strings",
+		`{"kind":"k" "x":1}`:                                                                      "body: is not valid JSON at byte 12: want a comma or }",
+		`{"kind" "k"}`:                                                                            "body: is not valid JSON at byte 8: want a colon",
+		`{kind:"k"}`:                                                                              "body: is not valid JSON at byte 1: want a string",
+		`{"kind":"k",}`:                                                                           "body: is not valid JSON at byte 12: want a string",
+		`{"kind":nul}`:                                                                            "kind: want a string",
+		`{}{}`:                                                                                    "body: is not valid JSON at byte 2: want nothing more",
+		`{"position":5}`:                                                                          "position: want a JSON object",
+		`{"position":{"x":5}}`:                                                                    "position.x: is not a field that this call knows",
+		`{"position":{"epoch":1}}`:                                                                "position.producer: is missing: a position with an epoch or a sequence needs a producer",
+		`{"position":{"sequence":1}}`:                                                             "position.producer: is missing: a position with an epoch or a sequence needs a producer",
+		`{"position":{"producer":""}}`:                                                            "position.producer: is empty: 1 to 128 bytes of UTF-8 name the producer",
+		`{"position":{"epoch":1e3}}`:                                                              `position.epoch: "1e3": want a whole number from 0 to 18446744073709551615`,
+		`{"position":{"epoch":-1}}`:                                                               `position.epoch: "-1": want a whole number from 0 to 18446744073709551615`,
+		`{"position":{"epoch":[]}}`:                                                               "position.epoch: want a whole number",
+		`{"priority":true}`:                                                                       "priority: want a whole number",
+		`{"text":"a","content":"aGk="}`:                                                           "content: is given together with text: both are the same data, so leave one of them out",
+	} {
+		got := ""
+		if fault := readJSON([]byte(body), func(r *jsonReader) { r.packet(&wire.PacketFields{}, &limits) }); fault != nil {
+			got = fault.Error()
+		}
+		equal(t, body, got, want)
+	}
+}
+
+func TestObjectKeysAtTheirLimit(t *testing.T) {
+	body := `{"0":1`
+	for n := 2; n <= 257; n++ {
+		body += fmt.Sprintf(`,"%d":1`, n)
+		if n >= 256 {
+			equal(t, fmt.Sprint(n, " keys are read"), readJSON([]byte(body+"}"), func(r *jsonReader) { r.object(func(string) { r.uint32() }) }) == nil, n == 256)
+		}
+	}
+}
+
+func TestLongKeyIsCutBetweenCharacters(t *testing.T) {
+	key := strings.Repeat("k", 127)
+	equal(t, "at the limit", shortKey(key+"k"), key+"k")
+	equal(t, "beyond the limit", shortKey(key+"ä"), key+"…")
+}
+
+// Only an invalid value leaves the other elements readable.
+func TestSyntaxErrorFailsAWholeList(t *testing.T) {
+	for body, whole := range map[string]bool{
+		`{"settlements":[{"outcome":"x"},{}]}`:           false,
+		`{"settlements":[{"outcome":"x","error":a},{}]}`: true,
+		`{"settlements":[{"error" "e"},{}]}`:             true,
+		`{"settlements":[{} {}]}`:                        true,
+		`{"settlements":{}}`:                             true,
+	} {
+		faults := map[int]*callError{}
+		fault := readJSON([]byte(body), func(r *jsonReader) { r.settle(&waystationv1.SettleRequest{}, faults) })
+		equal(t, body, []bool{fault != nil, len(faults) == 0}, []bool{whole, whole})
+	}
+}
+
+func TestUnknownOutcomeListsTheValidOnes(t *testing.T) {
+	fault := readJSON([]byte(`{"outcome":"ok"}`), func(r *jsonReader) { r.settlement(&waystationv1.Settlement{}) })
+	equal(t, "error", fault.Error(), `outcome: "ok" is unknown: want done, retry, dead, release`)
+}

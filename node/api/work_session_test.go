@@ -1,0 +1,367 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/internal/bubble"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// loggedSession logs the calls that change a session, and the settings that it was opened with.
+type loggedSession struct {
+	*fakeSession
+	cfg   delivery.SessionConfig
+	calls []string
+	err   error
+	old   bool // a node does not support Return
+}
+
+// oneSession is a Delivery that opens the same session for every worker.
+type oneSession struct {
+	Delivery
+	session *loggedSession
+}
+
+func (d oneSession) Open(_ context.Context, cfg delivery.SessionConfig) (Session, error) {
+	d.session.cfg = cfg
+	return d.session.asSession(), nil
+}
+
+func (s *loggedSession) asSession() Session { return sessionCalls{s.fakeSession, s} }
+
+type sessionCalls struct {
+	*fakeSession
+	log *loggedSession
+}
+
+func (s sessionCalls) note(call ...any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.log.calls = append(s.log.calls, fmt.Sprint(call...))
+}
+
+func (s sessionCalls) Err() error                      { return s.log.err }
+func (s sessionCalls) Returnable() bool                { return !s.log.old }
+func (s sessionCalls) SetCredit(n uint32)              { s.note("credit ", n) }
+func (s sessionCalls) Return(list []delivery.LeaseRef) { s.note("return ", len(list)) }
+func (s sessionCalls) Drain()                          { s.note("drain") }
+func (s sessionCalls) Release()                        { s.note("release") }
+func (s sessionCalls) Close()                          { s.note("close") }
+
+func (s sessionCalls) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
+	s.note("settle ", len(list))
+	s.fakeSession.Settle(list, done)
+}
+
+func (s sessionCalls) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
+	s.note("renew ", len(list))
+	s.fakeSession.Renew(list, done)
+}
+
+// takeCalls returns the calls since the last time.
+func (s *loggedSession) takeCalls() string {
+	text := strings.Join(s.calls, ", ")
+	s.calls = nil
+	return text
+}
+
+// pipedWorker is a worker's stream in a bubble.
+type pipedWorker struct {
+	*pipedStream
+	*loggedSession
+	api *Calls
+	log strings.Builder
+}
+
+const largeOpen = `{"open":{"group":"g","worker":"w","large_messages":true}}`
+
+func newPipedWorker(t *testing.T, first string) *pipedWorker {
+	w := &pipedWorker{api: NewCalls(nil, nil, nil, NewHealth(nil), wire.DefaultLimits())}
+	w.api.SetLogger(slog.New(slog.NewTextHandler(&w.log, nil)))
+	w.connect(t, first)
+	return w
+}
+
+func (w *pipedWorker) connect(t *testing.T, first string) {
+	w.loggedSession = &loggedSession{fakeSession: newFakeSession()}
+	w.api.delivery = oneSession{session: w.loggedSession}
+	g := NewGRPC(w.api, 0)
+	w.pipedStream = startStream(t, g, g.work)
+	w.request(first)
+	w.sent = nil // Ready
+}
+
+func (w *pipedWorker) request(text string) { w.send(&waystationv1.WorkRequest{}, text) }
+
+// responses describes the messages since the last call.
+func (w *pipedWorker) responses() (list []string) {
+	synctest.Wait()
+	for _, data := range w.sent {
+		r := &waystationv1.WorkResponse{}
+		must(w.t, proto.Unmarshal(data, r))
+		var parts []string
+		r.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+			if f.IsList() {
+				v = protoreflect.ValueOf(int64(v.List().Len()))
+			}
+			parts = append(parts, fmt.Sprint(f.Name(), "=", v))
+			return true
+		})
+		slices.Sort(parts)
+		list = append(list, strings.Join(parts, " "))
+	}
+	w.sent = nil
+	return list
+}
+
+func deliveryWithContent(size int) delivery.Delivery {
+	d := aDelivery()
+	d.Packet = wire.AppendPacket(nil, &wire.PacketFields{RepoID: "r", Content: make([]byte, size)})
+	return d
+}
+
+func TestEveryFieldOfOpenReachesTheSession(t *testing.T) {
+	for open, want := range map[string]delivery.SessionConfig{
+		`"group":"g","worker":"w","name":"n","lease_ms":1,"max_batch":2,"credit":3,"variant":"v","weight":4,"version":"1.5","metadata":{"a":"b"},"heartbeat_ms":6`: {
+			Group: "g", Worker: "w", Name: "n", LeaseMs: 1, MaxBatch: 2, Credit: 3, Variant: "v", Weight: 4, Version: "1.5",
+			Description: &delivery.WorkerDescription{Name: "n", Version: "1.5", Weight: 4, Metadata: map[string]string{"a": "b"}, HeartbeatMs: 6},
+		},
+		`"existing_group":true`:                      {MustExist: true},
+		`"large_leases":true`:                        {LargeLeases: true},
+		`"extra_packets":true`:                       {},
+		`"large_messages":true`:                      {},
+		`"extra_packets":true,"large_messages":true`: {ExtraPackets: true},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			want.Description = cmp.Or(want.Description, &delivery.WorkerDescription{})
+			equal(t, open, newPipedWorker(t, `{"open":{`+open+`}}`).cfg, want)
+		})
+	}
+}
+
+// A credit of 0 is a heartbeat, which only a request without any other content causes.
+func TestWorkRequestsBecomeSessionCalls(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newPipedWorker(t, `{"open":{"large_messages":true},"credit":5,"renewals":[{}]}`)
+		equal(t, "first request", w.takeCalls(), "renew 1")
+		for _, x := range []struct {
+			request, calls string
+			responses      []string
+		}{
+			{`{}`, "credit 0", nil},
+			{`{"credit":1}`, "credit 1", nil},
+			{`{"settlements":[{},{}]}`, "settle 2", []string{"settlements=2"}},
+			{`{"renewals":[{}],"credit":7}`, "renew 1, credit 7", []string{"renewals=1"}},
+			{`{"renewals":[{}]}`, "renew 1", []string{"renewals=1"}},
+			{`{"returns":[{},{}]}`, "return 2", []string{"returned=2"}},
+			{`{"returns":[{}],"credit":2}`, "credit 2, return 1", []string{"returned=1"}},
+			{`{"drain":true}`, "drain", nil},
+		} {
+			w.request(x.request)
+			equal(t, x.request, w.takeCalls(), x.calls)
+			equal(t, x.request, w.responses(), x.responses)
+			equal(t, "unread answers", w.api.unread.count.Load(), 0)
+		}
+	})
+}
+
+// A worker that did not drain, or whose stream broke, may still be running its packets.
+func TestOnlyADrainedWorkerThatLeavesReleasesItsPackets(t *testing.T) {
+	for _, x := range []struct {
+		request string
+		end     func(*pipedWorker)
+		calls   string
+		fails   bool
+	}{
+		{`{"drain":true}`, (*pipedWorker).closeSend, "release, close", false},
+		{`{}`, (*pipedWorker).closeSend, "close", false},
+		{`{"drain":true}`, func(w *pipedWorker) { w.request(largeOpen) }, "close", true},
+		{`{"drain":true}`, func(w *pipedWorker) { w.cancel() }, "close", true},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newPipedWorker(t, largeOpen)
+			w.request(x.request)
+			w.takeCalls()
+			x.end(w)
+			synctest.Wait()
+			equal(t, x.request, []any{w.takeCalls(), w.ended, w.pipedStream.err != nil}, []any{x.calls, true, x.fails})
+		})
+	}
+}
+
+func TestDrainOfTheNodeDrainsTheSessionOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newPipedWorker(t, largeOpen)
+		w.put(aDelivery())
+		w.responses()
+		w.api.health.Drain()
+		equal(t, "responses", w.responses(), []string{"draining=true"})
+		equal(t, "calls, ended", []any{w.takeCalls(), w.ended}, []any{"drain", false})
+	})
+}
+
+func TestWorkerThatClosedItsSideGetsOnlyAnswers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newPipedWorker(t, largeOpen)
+		w.onSettle = func(list []delivery.Settlement, done func([]delivery.SettleReply)) {
+			time.AfterFunc(time.Second, func() { done(settleAll(list)) })
+		}
+		w.request(`{"settlements":[{}]}`)
+		w.closeSend()
+		w.put(aDelivery())
+		time.Sleep(time.Second)
+		equal(t, "responses", w.responses(), []string{"settlements=1"})
+		equal(t, "ended", w.ended, true)
+	})
+}
+
+func TestAnswerAfterTheEndOfAWorkStreamIsNotCounted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newPipedWorker(t, largeOpen)
+		var answer func()
+		w.onSettle = func(list []delivery.Settlement, done func([]delivery.SettleReply)) {
+			answer = func() { done(settleAll(list)) }
+		}
+		w.request(`{"settlements":[{}]}`)
+		w.cancel()
+		synctest.Wait()
+		answer()
+		equal(t, "unread answers", w.api.unread.count.Load(), 0)
+	})
+}
+
+func TestDeliveriesAreSplitIntoMessagesThatClientsReceive(t *testing.T) {
+	half, large := deliveryWithContent(maxMessageBytes/2), deliveryWithContent(maxMessageBytes)
+	for name, x := range map[string]struct {
+		waiting []delivery.Delivery
+		request string
+		old     bool
+		want    []string
+	}{
+		"two halves":            {[]delivery.Delivery{half, half, aDelivery()}, `{"renewals":[{}]}`, false, []string{"deliveries=1 renewals=1 returnable=true", "deliveries=2 returnable=true"}},
+		"large with a renewal":  {[]delivery.Delivery{large}, `{"renewals":[{}]}`, true, []string{"renewals=1", "deliveries=1"}},
+		"large with an outcome": {[]delivery.Delivery{large}, `{"settlements":[{}]}`, true, []string{"settlements=1", "deliveries=1"}},
+		"large with a return":   {[]delivery.Delivery{large}, `{"returns":[{}]}`, true, []string{"deliveries=1 returned=1"}},
+		"more than one take":    {slices.Repeat([]delivery.Delivery{aDelivery()}, 1025), `{"renewals":[{}]}`, true, []string{"deliveries=1024 renewals=1", "deliveries=1"}},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newPipedWorker(t, largeOpen)
+			w.waiting, w.old = x.waiting, x.old // without a signal, so that they leave with the answer
+			w.request(x.request)
+			equal(t, name, w.responses(), x.want)
+		})
+	}
+}
+
+func TestStreamThatBreaksAtALargeMessageIsLogged(t *testing.T) {
+	large := deliveryWithContent(maxMessageBytes)
+	for name, x := range map[string]struct {
+		sent   []delivery.Delivery
+		logged bool
+	}{
+		"large":             {[]delivery.Delivery{large}, true},
+		"small":             {[]delivery.Delivery{aDelivery()}, false},
+		"small after large": {[]delivery.Delivery{large, aDelivery()}, false},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newPipedWorker(t, largeOpen)
+			w.put(x.sent...)
+			synctest.Wait()
+			w.cancel()
+			synctest.Wait()
+			equal(t, name, strings.Contains(w.log.String(), `max_receive_message_length)" group=g worker=w`), x.logged)
+		})
+	}
+}
+
+func TestOnlyAWorkerWithoutLargeMessagesIsProbed(t *testing.T) {
+	for first, want := range map[string]int{largeOpen: 2, `{"open":{}}`: 1} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newPipedWorker(t, first)
+			large := deliveryWithContent(4 << 20)
+			large.ExpiresMs = time.Now().UnixMilli() + 2000
+			w.put(aDelivery(), large)
+			equal(t, "messages at once", len(w.responses()), want)
+			time.Sleep(1100 * time.Millisecond) // only the probe's timer wakes the stream
+			equal(t, "messages after half a lease", len(w.responses()), 2-want)
+		})
+	}
+}
+
+func TestWorkerWhoseStreamsReplaceEachOtherGetsItsOwnID(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newPipedWorker(t, largeOpen)
+		for range 2 {
+			equal(t, "worker", w.cfg.Worker, "w")
+			w.loggedSession.err = w.fakeSession.Err()
+			close(w.done)
+			synctest.Wait()
+			w.connect(t, largeOpen)
+		}
+		equal(t, "own id, name, anonymous", []any{w.cfg.Worker != "w", w.cfg.Name, w.cfg.Anonymous}, []any{true, "w", true})
+	})
+}
+
+func TestEndedSessionDeliversNothingMore(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newPipedWorker(t, largeOpen)
+		w.waiting, w.loggedSession.err = []delivery.Delivery{aDelivery()}, stale
+		close(w.done)
+		equal(t, "responses", w.responses(), nil)
+		equal(t, "status", status.Code(w.pipedStream.err), codes.FailedPrecondition)
+	})
+}
+
+func TestWaitOutlastsTheReadersOfStreams(t *testing.T) {
+	for _, method := range []string{"Work", "PublishStream"} {
+		bubble.Test(t, func(t *testing.T) {
+			c := NewCalls(nil, &fakeDelivery{session: newFakeSession()}, nil, NewHealth(nil), wire.DefaultLimits())
+			g := NewGRPC(c, 0)
+			s := startStream(t, g, map[string]grpc.StreamHandler{"Work": g.work, "PublishStream": g.publishStream}[method])
+			if method == "Work" {
+				s.send(&waystationv1.WorkRequest{}, largeOpen)
+			}
+			s.cancel()
+			synctest.Wait()
+			begin := time.Now()
+			g.Wait()
+			equal(t, method, []any{s.ended, s.err != nil, time.Since(begin)}, []any{true, true, time.Millisecond})
+		})
+	}
+}
+
+func TestLaggingWorkerIsLimitedOnAFullNode(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		w := newWorkStream(NewCalls(nil, nil, nil, nil, wire.DefaultLimits()), newFailingStream(ctx, "Work", 0))
+		equal(t, "a long first request fits", w.reserve(20_000), true)
+		w.onRenewed(make([]delivery.RenewReply, 20_000))
+		w.session = newFakeSession()
+		for range 4 { // leaves 3,616 answers
+			_, err := w.sendPending()
+			must(t, err)
+		}
+		equal(t, "fits below the threshold", w.reserve(1), true)
+		w.calls.unread.add(unreadThreshold)
+		equal(t, "fits above the threshold", w.reserve(1), false)
+		equal(t, "request that found no room", w.handleRequest(&waystationv1.WorkRequest{Settlements: done(11)}), io.EOF)
+	})
+}
