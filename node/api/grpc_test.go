@@ -3,9 +3,11 @@ package api
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -17,7 +19,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/codec"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -235,4 +239,55 @@ func TestCallsOverGRPC(t *testing.T) {
 	if err != nil || cluster.GetClusterId() != "c1" {
 		t.Errorf("cluster: %v, %v", cluster, err)
 	}
+}
+
+// serviceRecorder keeps the streams of the service that is registered with it.
+type serviceRecorder map[string]grpc.StreamDesc
+
+func (r serviceRecorder) RegisterService(desc *grpc.ServiceDesc, _ any) {
+	for _, s := range desc.Streams {
+		r[s.StreamName] = s
+	}
+}
+
+func TestEveryMethodIsRegisteredAndReadsUnderItsPermit(t *testing.T) {
+	methods := (&waystationv1.Error{}).ProtoReflect().Descriptor().ParentFile().Services().Get(0).Methods()
+	for i := range methods.Len() {
+		bubble.Test(t, func(t *testing.T) {
+			m, registered := methods.Get(i), serviceRecorder{}
+			g := NewGRPC(NewCalls(nil, nil, nil, NewHealth(nil), wire.DefaultLimits()), 1)
+			g.Register(registered)
+			name := string(m.Name())
+			desc := registered[name]
+			equal(t, name, []any{len(registered), desc.Handler != nil, desc.ClientStreams, desc.ServerStreams}, []any{methods.Len(), true, m.IsStreamingClient(), m.IsStreamingServer()})
+			want, ok := map[string][]int{"Publish": {1, 0}, "Call": {1, 0}, "PublishStream": {0, 0}, "Work": {0, 0}}[name]
+			if !ok {
+				want = []int{0, 1}
+			}
+			s := startStream(t, g, desc.Handler)
+			equal(t, name+": permits for packets and for other requests", []int{len(g.publishPermits.taken), len(g.otherPermits.taken)}, want)
+			s.requests <- undecodable
+			synctest.Wait()
+			equal(t, name+": status of an undecodable request", status.Code(s.err), codes.InvalidArgument)
+			equal(t, name+": it is taken for an empty request", strings.Contains(fmt.Sprint(s.err), "is missing"), false)
+		})
+	}
+}
+
+func TestAnswersThatOnlyGRPCHas(t *testing.T) {
+	f, _, c := grpcFixture(t)
+	groups, err := c.ListGroups(t.Context(), &waystationv1.ListGroupsRequest{})
+	must(t, err)
+	equal(t, "groups", GroupNames(groups.GetGroups()), []string{"ci"})
+	dead, err := c.ListDeadLetters(t.Context(), &waystationv1.ListDeadLettersRequest{Group: "ci"})
+	must(t, err)
+	equal(t, "packet of a dead letter that was listed without it", dead.GetDead()[0].GetPacket(), nil)
+	resolved, err := c.ResolveRepository(t.Context(), &waystationv1.ResolveRepositoryRequest{RepoId: "r"})
+	must(t, err)
+	equal(t, "name without a resolver", resolved.GetRepoId(), "r")
+
+	f.delivery.result = &query.PacketResult{}
+	called, err := c.Call(t.Context(), &waystationv1.CallRequest{Group: "ci", Packet: &waystationv1.CodePacket{RepoId: "r", PacketId: "own", Content: make([]byte, smallResponseBytes)}})
+	must(t, err)
+	equal(t, "id of a call's packet", called.GetReceipt().GetPacketId(), "own")
 }

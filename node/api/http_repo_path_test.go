@@ -42,7 +42,7 @@ func TestInvalidPartOfAPathIsNamed(t *testing.T) {
 
 func TestWordsOfRoutesAloneAreRepositories(t *testing.T) {
 	h := NewHTTP(nil, HTTPConfig{})
-	for _, repo := range []string{"packets", "call", "webhook", "unpark", "results/1", "packets/1"} {
+	for _, repo := range []string{"packets", "call", "webhook", "unpark", "results/1", "packets/1", "a/b/c"} {
 		m, p, err := h.match("/v1/repos/" + repo)
 		equal(t, repo, []any{p.repo, m.allowHeader(), err}, []any{repo, "GET, HEAD", nil})
 	}

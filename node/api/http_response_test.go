@@ -16,6 +16,9 @@ import (
 	"testing/iotest"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
@@ -30,6 +33,7 @@ type timedWriter struct {
 	*httptest.ResponseRecorder
 	reads, writes []time.Duration
 	broken        bool
+	statuses      int // calls of WriteHeader
 }
 
 func newTimedWriter() *timedWriter { return &timedWriter{ResponseRecorder: httptest.NewRecorder()} }
@@ -49,6 +53,11 @@ func (w *timedWriter) SetReadDeadline(at time.Time) error {
 func (w *timedWriter) SetWriteDeadline(at time.Time) error {
 	w.writes = append(w.writes, timeLeft(at))
 	return nil
+}
+
+func (w *timedWriter) WriteHeader(status int) {
+	w.statuses++
+	w.ResponseRecorder.WriteHeader(status)
 }
 
 func (w *timedWriter) Write(b []byte) (int, error) {
@@ -73,7 +82,7 @@ func TestResponseIsWrittenInChunksWithTheirOwnDeadlines(t *testing.T) {
 		h, w := NewHTTP(nil, HTTPConfig{}), newTimedWriter()
 		body := bytes.Repeat([]byte("abc"), 50_000)
 		h.writeBody(w, http.StatusAccepted, body)
-		equal(t, "status, whole body", []any{w.Code, bytes.Equal(w.Body.Bytes(), body)}, []any{http.StatusAccepted, true})
+		equal(t, "status, statuses, whole body", []any{w.Code, w.statuses, bytes.Equal(w.Body.Bytes(), body)}, []any{http.StatusAccepted, 1, true})
 		equal(t, "headers", w.Header(), http.Header{"Content-Length": {"150000"}, "Cache-Control": {"no-store"}, "X-Content-Type-Options": {"nosniff"}})
 		for i := range w.writes {
 			w.writes[i] = w.writes[i].Round(time.Second)
@@ -234,4 +243,49 @@ func TestOversizedListOfPacketsIsRefusedAndFreed(t *testing.T) {
 	released := 0
 	_, err := h.offer(t.Context(), []wire.PacketFields{{RepoID: "a"}, {RepoID: "b"}}, func() { released++ })
 	equal(t, "too many packets: field, releases", []any{errorOf(err).Field, released}, []any{"packets", 1})
+}
+
+func TestRefusalsNameTheirField(t *testing.T) {
+	f := newFixture(t)
+	for _, x := range []struct {
+		request, body string
+		headers       []string
+		want          string
+	}{
+		{"GET /v1/cluster?x=1", "{}", nil, `"field":"x"`},
+		{"POST /v1/packets", "{}", []string{"Content-Encoding", "br"}, `"field":"Content-Encoding"`},
+		{"POST /v1/repos/r/packets", "", []string{"Waystation-Content-Crc32c", "x"}, `"field":"content_crc32c","message":"\"x\": want a whole number from 0 to 4294967295"`},
+		{"POST /v1/repos/r/call?group=ci&wait_ms=x", "", nil, `"field":"wait_ms"`},
+		{"GET /v1/repos/r/results/1?group=ci&wait_ms=x", "", nil, `"field":"wait_ms"`},
+		{"GET /healthz", "", []string{"Origin", "http://%zz"}, `"field":"Origin","message":"\"http://%zz\" is another origin`},
+		{"GET /healthz", "", []string{"Sec-Fetch-Site", "cross-site"}, `"field":"Sec-Fetch-Site","message":"\"cross-site\": a node on loopback`},
+		{"POST /v1/groups/ci/renew", `{"leases":[{}]}`, nil, `"field":"lease_token"`},
+	} {
+		method, path, _ := strings.Cut(x.request, " ")
+		w := serveDirectly(t.Context(), f.http, method, path, x.body, x.headers...)
+		equal(t, x.request+": "+w.Body.String(), []any{w.Code / 100, strings.Contains(w.Body.String(), x.want), w.Header().Values("Retry-After")}, []any{4, true, []string(nil)})
+	}
+	equal(t, "a foreign host", errorOf(f.http.guard.check(&http.Request{Host: "relay.example"})).Field, "Host")
+	equal(t, "a slow body", errorOf(bodyError(errTooSlow, "", 0)).Code, refuse.CodeUnavailable)
+}
+
+func TestBodyThatIsAnnouncedAsTooLargeIsNotRead(t *testing.T) {
+	h, body := NewHTTP(&Calls{}, HTTPConfig{}), strings.NewReader("12345")
+	_, _, err := h.readBody(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", body), 4, "content")
+	equal(t, "status, bytes left", []int{errorOf(err).httpStatus(), body.Len()}, []int{http.StatusRequestEntityTooLarge, 5})
+}
+
+func TestChecksumInAHeaderIsKept(t *testing.T) {
+	var p wire.PacketFields
+	must(t, parsePacketHeaders(http.Header{"Waystation-Content-Crc32c": {"4294967295"}}, &p))
+	equal(t, "packet", p, wire.PacketFields{HasCRC: true, CRC: math.MaxUint32})
+}
+
+func TestUnsetValuesInResponses(t *testing.T) {
+	equal(t, "zero time and duration", []string{formatTime(&timestamppb.Timestamp{}), formatDuration(&durationpb.Duration{})}, []string{"", ""})
+	equal(t, "first nanosecond", formatTime(&timestamppb.Timestamp{Nanos: 1}), "1970-01-01T00:00:00.000000001Z")
+	workers := ListWorkersJSON(&waystationv1.ListWorkersResponse{Workers: []*waystationv1.Worker{{}}})
+	equal(t, "metadata of a worker", workers.Workers[0].Metadata, map[string]string{})
+	equal(t, "no result", ResultAsJSON(nil), ResultJSON{})
+	equal(t, "scope of one sequence", DeadScope(&waystationv1.RedriveDeadLettersRequest{Sequence: 1}), "")
 }

@@ -237,3 +237,8 @@ func TestWebhookIsNotRetriedAfterItsSenderLeft(t *testing.T) {
 			[]any{http.StatusServiceUnavailable, 2, 1500 * time.Millisecond, int64(0)})
 	})
 }
+
+func TestChallengeIsNeverServedAsAPage(t *testing.T) {
+	w := serveDirectly(t.Context(), newFixture(t).http, http.MethodPost, "/v1/repos/a/webhook?validationToken=%3Chtml%3E", "")
+	equal(t, "type, body", []string{w.Header().Get("Content-Type"), w.Body.String()}, []string{"text/plain; charset=utf-8", "<html>"})
+}

@@ -34,6 +34,9 @@ func TestFirstErrorOfABodyIsExplained(t *testing.T) {
 		`{"position":{"epoch":1e3}}`:                                                              `position.epoch: "1e3": want a whole number from 0 to 18446744073709551615`,
 		`{"position":{"epoch":-1}}`:                                                               `position.epoch: "-1": want a whole number from 0 to 18446744073709551615`,
 		`{"position":{"epoch":[]}}`:                                                               "position.epoch: want a whole number",
+		`{"position":{"epoch":.5}}`:                                                               "position.epoch: want a whole number",
+		`{"position":{"epoch":".0"}}`:                                                             `position.epoch: ".0": want a whole number from 0 to 18446744073709551615`,
+		`{"text":"a","content_encoding":"gzip"}`:                                                  "content_encoding: the content is not compressed with gzip: compress it before it is sent, or leave the encoding out",
 		`{"priority":true}`:                                                                       "priority: want a whole number",
 		`{"text":"a","content":"aGk="}`:                                                           "content: is given together with text: both are the same data, so leave one of them out",
 	} {
@@ -79,4 +82,31 @@ func TestSyntaxErrorFailsAWholeList(t *testing.T) {
 func TestUnknownOutcomeListsTheValidOnes(t *testing.T) {
 	fault := readJSON([]byte(`{"outcome":"ok"}`), func(r *jsonReader) { r.settlement(&waystationv1.Settlement{}) })
 	equal(t, "error", fault.Error(), `outcome: "ok" is unknown: want done, retry, dead, release`)
+}
+
+func TestErrorsInListsOfLeases(t *testing.T) {
+	for body, want := range map[string]string{
+		`{"lease":[]}`:   "lease: is not a field that this call knows",
+		`{"leases":{}}`:  "leases: want a JSON list",
+		`{"leases":[1]}`: "leases[0]: want a JSON object",
+	} {
+		equal(t, body, fmt.Sprint(readJSON([]byte(body), func(r *jsonReader) { r.renew(&waystationv1.RenewRequest{}) })), want)
+	}
+	for _, word := range []string{"tru", "trux", "falsy"} {
+		equal(t, word, fmt.Sprint(readJSON([]byte(word), func(r *jsonReader) { r.bool() })), "body: want true or false")
+	}
+}
+
+func TestEachInvalidElementHasItsOwnPath(t *testing.T) {
+	limits := wire.DefaultLimits()
+	var fields []string
+	equal(t, "error of the request", readJSON([]byte(`{"packets":[{"content_encoding":"gzip"},{"position":{"epoch":1}},5,{"kind":1}]}`), func(r *jsonReader) {
+		_, faults := r.packets(&limits)
+		for i := range len(faults) {
+			fields = append(fields, faults[i].Field+" "+elementError(faults[i]).GetField())
+		}
+	}), nil)
+	equal(t, "fields in the request and in the element", fields, []string{
+		"packets[0].content_encoding content_encoding", "packets[1].position.producer position.producer", "packets[2] packets[2]", "packets[3].kind kind",
+	})
 }

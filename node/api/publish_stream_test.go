@@ -421,6 +421,15 @@ func TestPublishStreamStopsWaitingForRoom(t *testing.T) {
 		defer cancel()
 		p := newPublishStream(NewCalls(nil, nil, nil, nil, wire.DefaultLimits()), &scriptStream{ctx: ctx}, &sync.Pool{})
 		equal(t, "a long first frame fits", p.reserve(maxUnansweredPackets+1), true)
-		equal(t, "the next one fits before the client leaves", p.reserve(1), false)
+		equal(t, "the next one fits before the client leaves", []any{p.reserve(1), p.unanswered}, []any{false, maxUnansweredPackets + 1})
+	})
+}
+
+func TestDrainingNodeSendsNoRoutes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		g := NewGRPC(NewCalls(&routedRelay{message: []byte{0}}, nil, nil, NewHealth(nil), wire.DefaultLimits()), 0)
+		g.calls.health.Drain()
+		s := startStream(t, g, g.publishStream)
+		equal(t, "messages, status", []any{len(s.sent), status.Code(s.err)}, []any{0, codes.Unavailable})
 	})
 }

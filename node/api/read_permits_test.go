@@ -68,5 +68,9 @@ func TestCallThatEndsWithoutAPermitIsNotRead(t *testing.T) {
 
 		_, _, err = (&responseLimiter{reads: permits}).read(ctx, 1, nil)
 		equal(t, "read of packets", err, context.DeadlineExceeded)
+
+		held := permit.Held()
+		time.Sleep(ReadPermitLimit)
+		equal(t, "held before and after the limit, and without a permit", []bool{held, permit.Held(), (*ReadPermit)(nil).Held()}, []bool{true, false, false})
 	})
 }

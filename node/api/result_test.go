@@ -2,7 +2,6 @@ package api
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -216,7 +215,7 @@ func TestCallNeedsOneValidPacket(t *testing.T) {
 	one := wire.AppendFramePacket(nil, &wire.PacketFields{RepoID: "r"})
 	for _, frame := range [][]byte{nil, slices.Concat(one, one), one[:len(one)-1]} {
 		_, err := c.callFrame(t.Context(), frame, "ci", 0, func() {})
-		equal(t, fmt.Sprintf("%x", frame), errorOf(err).Code, refuse.CodeInvalidArgument)
+		equal(t, err.Error(), []any{errorOf(err).Code, strings.Contains(err.Error(), "exactly one")}, []any{refuse.CodeInvalidArgument, len(frame)%len(one) == 0})
 	}
 	_, err := c.call(t.Context(), &waystationv1.CallRequest{Group: "ci", Packet: code("\xff", nil)})
 	equal(t, "invalid UTF-8", []string{errorOf(err).Code, errorOf(err).Field}, []string{refuse.CodeInvalidArgument, "packet"})

@@ -5,12 +5,8 @@ import (
 	"errors"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/waystation/waystation/actors/delivery"
@@ -116,18 +112,6 @@ func TestWorkStreamWaitsForRoom(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestUndecodableFirstRequestIsRefused(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		g := NewGRPC(NewCalls(nil, nil, nil, NewHealth(nil), wire.DefaultLimits()), 0)
-		for name, handler := range map[string]grpc.StreamHandler{"Work": g.work, "ExportGroup": g.exportGroup} {
-			s := startStream(t, g, handler)
-			s.requests <- undecodable
-			synctest.Wait()
-			equal(t, name, []any{status.Code(s.err), field(t, s.err) == "open"}, []any{codes.InvalidArgument, false})
-		}
-	})
 }
 
 func TestFailedLastSendIsTheEndOfAWorkStream(t *testing.T) {

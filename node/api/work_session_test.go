@@ -365,3 +365,23 @@ func TestLaggingWorkerIsLimitedOnAFullNode(t *testing.T) {
 		equal(t, "request that found no room", w.handleRequest(&waystationv1.WorkRequest{Settlements: done(11)}), io.EOF)
 	})
 }
+
+func TestIdleWorkStreamDoesNotPoll(t *testing.T) {
+	for _, draining := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			session, rounds := newFakeSession(), 0
+			session.pending.Store(draining) // a stream that drains never becomes ready
+			session.held, session.onHeld = 1, func() { rounds++ }
+			g := NewGRPC(NewCalls(nil, &fakeDelivery{session: session}, nil, NewHealth(nil), wire.DefaultLimits()), 0)
+			startStream(t, g, g.work).send(&waystationv1.WorkRequest{}, largeOpen)
+			if draining {
+				g.calls.health.Drain()
+				synctest.Wait()
+			}
+			before := rounds
+			time.Sleep(time.Second)
+			synctest.Wait()
+			equal(t, "rounds", rounds, before)
+		})
+	}
+}
