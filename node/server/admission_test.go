@@ -1,15 +1,20 @@
 package server
 
 import (
+	"fmt"
 	"log/slog"
+	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -113,4 +118,51 @@ func TestBallast(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, ballastFile)); err == nil {
 		t.Error("it was not given up")
 	}
+}
+
+func TestLowDiskRefusesPacketsUntilSpaceIsFree(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		must(t, errorOf(f.groups.create(f.ctx, "idle", nil)))
+		for _, free := range []int64{testReserve, testReserve - 1, testReserve, testReserve - 1} {
+			f.free.Store(free)
+			advance(diskPollInterval + admissionInterval)
+			w := f.post("/v1/repos/r/packets", "x")
+			if free == testReserve {
+				equal(t, "status at the reserve", w.Code, http.StatusOK)
+				continue
+			}
+			equal(t, w.Body.String(), []any{w.Code, w.Header().Get("Retry-After"), strings.Contains(w.Body.String(), `reserve: self; group \"idle\"`)}, []any{http.StatusTooManyRequests, "5", true})
+		}
+		other := 2 - storage.RaftGroupID(f.relay.PartitionOf([]byte("r")))
+		equal(t, "group of a partition without packets", f.admission.mostBackloggedGroup(other), "")
+		f.wantMetrics("waystation_disk_free_bytes 3999", "waystation_disk_reserve_bytes 4000", `waystation_server_events_total{event="disk_low"} 2`)
+		wantLines(t, &f.log, "publishing_stopped=true acknowledging_stopped=false", 2)
+		equal(t, "free bytes of the reclaimer", f.reclaimer.Load().free(), testReserve-1)
+	})
+}
+
+func TestRefusalNamesOnlyVotersThatReportedLowDisk(t *testing.T) {
+	a := admissionControl{
+		voters:   func(storage.RaftGroupID) []identity.NodeID { return []identity.NodeID{{0}, {1}, {2}, {3}} },
+		headroom: func(n identity.NodeID) (int64, bool) { return -int64(n[0]), n[0] != 2 },
+		nodeName: func(n identity.NodeID) string { return fmt.Sprint("n", n[0]) },
+	}
+	equal(t, "names", a.votersLowOnDisk(1), []string{"n1", "n3"})
+}
+
+func TestThrottledPartitionAcceptsInTheRestOfEachPeriod(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a := admissionControl{
+			voters:      func(storage.RaftGroupID) []identity.NodeID { return nil },
+			logPressure: func(storage.RaftGroupID) float64 { return 0.25 },
+		}
+		why := a.refusalFor(1)
+		for range 2 {
+			time.Sleep(20 * time.Millisecond)
+			equal(t, "refusal", why(), refuse.SnapshotThrottle(30*time.Millisecond))
+			time.Sleep(30 * time.Millisecond)
+			equal(t, "refusal after its delay", why(), nil)
+			time.Sleep(150 * time.Millisecond)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -56,4 +57,17 @@ func TestReadOnReady(t *testing.T) {
 	if b, n, err := g.ReadOnReady(64, pool); b != nil || n != 0 || !errors.Is(err, net.ErrClosed) || pool.out.Load() != 0 {
 		t.Errorf("closed: %d bytes, %v, %d buffers held", n, err, pool.out.Load())
 	}
+}
+
+func TestReadOnReadyKeepsToTheBudget(t *testing.T) {
+	var log strings.Builder
+	budget, pool := testArrivals(mib, 1), &countingPool{}
+	budget.hardLimit, budget.logger = 2*mib, textLog(&log)
+	client, conn := acceptedPair(t, budget)
+	conn.countRead(2 * mib)
+	must(t, errorOf(client.Write(make([]byte, controlFrameBytes))))
+	b, n, err := conn.ReadOnReady(kib, pool)
+	equal(t, "buffer, bytes, error, buffers held, has had a permit",
+		[]any{b != nil, n, err, pool.out.Load(), conn.permit.Load() != nil}, []any{false, 0, errReceiveBudget, int64(0), true})
+	wantLines(t, &log, `msg="closed a client's connection" why="incomplete large messages`, 1)
 }

@@ -178,3 +178,39 @@ func TestAnswersFitIntoClients(t *testing.T) {
 		}
 	}
 }
+
+// acceptedPair returns both ends of a connection over loopback.
+func acceptedPair(t *testing.T, budget *receiveBudget) (client net.Conn, server *countedConn) {
+	l, err := listenTCP("127.0.0.1:0")
+	must(t, err)
+	defer l.Close()
+	client, err = net.Dial("tcp", l.Addr().String())
+	must(t, err)
+	limited := newLimitListener(l, 1, 0)
+	limited.budget = budget
+	conn, err := limited.Accept()
+	must(t, err)
+	t.Cleanup(func() { client.Close(); conn.Close() })
+	return client, conn.(*countedConn)
+}
+
+func TestNoDeadlineExtendsAProbeConnection(t *testing.T) {
+	client, conn := acceptedPair(t, nil)
+	must(t, errorOf(client.Write([]byte("data"))))
+	conn.expiry = time.Unix(1, 0)
+	for name, set := range map[string]func(time.Time) error{"both": conn.SetDeadline, "read": conn.SetReadDeadline, "write": conn.SetWriteDeadline} {
+		must(t, errors.Join(conn.TCPConn.SetDeadline(time.Time{}), set(time.Time{})))
+		expired := []bool{isTimeout(errorOf(conn.Read(make([]byte, 1)))), isTimeout(errorOf(conn.Write([]byte{1})))}
+		equal(t, name, expired, []bool{name != "write", name != "read"})
+	}
+}
+
+func TestLargeMessageAboveTheSoftLimitIsReadWithAPermit(t *testing.T) {
+	client, conn := acceptedPair(t, testArrivals(mib, 1))
+	must(t, errorOf(client.Write([]byte("data"))))
+	for _, over := range []bool{false, true} {
+		conn.countRead(mib)
+		must(t, errorOf(conn.Read(make([]byte, 1))))
+		equal(t, "has had a permit", conn.permit.Load() != nil, over)
+	}
+}

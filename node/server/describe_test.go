@@ -167,3 +167,12 @@ func TestWorkerPageEndsAtTheFirstLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestReplicaOfAnUnknownNodeIsNoCopy(t *testing.T) {
+	v, reports := fourNodes()
+	leads := reports[identity.NodeID{1}].Groups[1]
+	leads.Voters = append(leads.Voters, 99)
+	got := (&clusterView{}).describeRaftGroup(0, 1, v, reports, nil)
+	equal(t, "voter, copies", []any{got.Voters[3], got.DurableCopies}, []any{"?", uint32(3)})
+	equal(t, "a node without a report serves", (&copyCounter{v, reports}).serves(identity.NodeID{9}), false)
+}

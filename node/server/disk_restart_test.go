@@ -7,11 +7,13 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/internal/bubble"
+	"github.com/waystation/waystation/node/config"
 )
 
 // A node that stopped on a full disk restarts once enough space is free, counting its ballast, and
@@ -51,4 +53,26 @@ func TestRoomIsAwaited(t *testing.T) {
 			t.Errorf("%v is taken for %v", err, got)
 		}
 	}
+}
+
+func TestWaitForSpaceIsLoggedEveryMinute(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		ctx, cancel := context.WithTimeout(t.Context(), 150500*time.Millisecond)
+		defer cancel()
+		awaitFreeBytes(ctx, t.TempDir(), 0, func(string) (int64, bool) { return 5, true }, textLog(&log))
+		wantLines(t, &log, "free_bytes=5 needed_bytes=16777216", 2)
+	})
+}
+
+func TestSignalEndsThePauseAfterAQuota(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		cfg, begin := config.Default(), time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		again := AwaitDiskSpace(ctx, wrapDiskFull("folder", syscall.EDQUOT), &cfg, textLog(&log))
+		equal(t, "starts again, wait", []any{again, time.Since(begin)}, []any{false, time.Second})
+		wantLines(t, &log, `once there is room" data_dir=folder`, 1)
+	})
 }

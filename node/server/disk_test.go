@@ -6,6 +6,8 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -111,4 +113,67 @@ func TestOnlyAFullDiskIsAwaited(t *testing.T) {
 func TestVoterExactlyAtItsReserveHasRoom(t *testing.T) {
 	b := admissionControl{headroom: func(n identity.NodeID) (int64, bool) { return -int64(n[0]), true }}
 	equal(t, "full", []bool{b.majorityLacksDisk([]identity.NodeID{{0}}), b.majorityLacksDisk([]identity.NodeID{{0}, {1}})}, []bool{false, true})
+}
+
+func TestBallastThatCannotBeMadeLeavesNoFile(t *testing.T) {
+	for _, obstacle := range []string{ballastFile + ".tmp", ballastFile} {
+		var free atomic.Int64
+		var log strings.Builder
+		d := testDisk(t, &free)
+		d.logger = textLog(&log)
+		must(t, os.MkdirAll(filepath.Join(d.dir, obstacle, "taken"), 0o700))
+		free.Store(1 << 30)
+		d.poll()
+		wantLines(t, &log, "cannot create the ballast file", 1)
+		files, err := os.ReadDir(d.dir)
+		must(t, err)
+		equal(t, "files beside "+obstacle, len(files), 1)
+	}
+
+	closed, err := os.Create(filepath.Join(t.TempDir(), "closed"))
+	must(t, err)
+	must(t, closed.Close())
+	equal(t, "failures", []bool{allocate(closed, 1) != nil, writeZeros(closed, 1) != nil, writeZeros(closed, 0) != nil}, []bool{true, true, true})
+}
+
+func TestBallastIsMadeOnceAndItsRemovalIsLogged(t *testing.T) {
+	var free atomic.Int64
+	var log strings.Builder
+	free.Store(1 << 30)
+	d := testDisk(t, &free)
+	path := filepath.Join(d.dir, ballastFile)
+	marked := strings.Repeat("x", 1000)
+	must(t, os.WriteFile(path, []byte(marked), 0o600))
+	d.poll()
+	data, err := os.ReadFile(path)
+	must(t, err)
+	equal(t, "kept", string(data) == marked, true)
+
+	free.Store(7)
+	for range 2 {
+		removeBallastIfFull(d.dir, d.reserve, d.measure, textLog(&log))
+	}
+	wantLines(t, &log, `free disk space" free_bytes=7`, 1)
+
+	d.reserve = 0
+	d.poll()
+	equal(t, "no ballast without a reserve", os.IsNotExist(errorOf(os.Stat(path))), true)
+}
+
+func TestOnlyChangesOfTheDiskAreLogged(t *testing.T) {
+	var free atomic.Int64
+	var log strings.Builder
+	free.Store(4000)
+	d := testDisk(t, &free)
+	d.logger = textLog(&log)
+	for _, n := range []int64{5000, 3000, 2000, 999, 0, 1000, 4000, 4000} {
+		free.Store(n)
+		d.poll()
+	}
+	var events []string
+	for _, m := range regexp.MustCompile(`event=(\w+)`).FindAllStringSubmatch(log.String(), -1) {
+		events = append(events, m[1])
+	}
+	equal(t, "events", events, []string{"disk_low", "disk_full", "disk_low", "disk_ok"})
+	wantLines(t, &log, "publishing_stopped=true acknowledging_stopped=true", 1)
 }

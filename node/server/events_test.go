@@ -17,6 +17,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/internal/event"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -116,4 +117,25 @@ func TestHTTPRefusalForMemoryIsCounted(t *testing.T) {
 	equal(t, refusal, strings.Contains(refusal, want), true)
 	equal(t, "for the log", f.relay.Overloads(), []actors.Overload{{Reason: "http_memory", Total: 1, Message: want}})
 	f.wantMetrics(`waystation_refusals_total{reason="http_memory"} 1`)
+}
+
+func TestOneIncidentLastsTenSeconds(t *testing.T) {
+	for apart, want := range map[time.Duration]int{10 * time.Second: 1, 10*time.Second + 1: 2} {
+		at := func(d time.Duration) *peerv1.ReportResponse {
+			return &peerv1.ReportResponse{Events: []*waystationv1.Event{{At: timestamppb.New(time.Unix(0, 0).Add(d))}}}
+		}
+		equal(t, apart.String(), len(mergeEvents(nodeReports{{1}: at(0), {2}: at(apart)})), want)
+	}
+}
+
+func TestIDsStayInTheLogUntilNamesAreKnown(t *testing.T) {
+	var log strings.Builder
+	var e eventRecorder
+	id := identity.NodeID{1}.String()
+	logger := e.logger(textLog(&log))
+	logger.Info("before", "node", id)
+	e.setNames(func(identity.NodeID) string { return "n1" })
+	logger.Info("after", "node", id)
+	wantLines(t, &log, "msg=before node="+id, 1)
+	wantLines(t, &log, "msg=after node=n1", 1)
 }

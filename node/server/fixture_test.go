@@ -88,6 +88,18 @@ func (f *fixture) Write(b []byte) (int, error) {
 
 func newFixture(t *testing.T, h Hooks) *fixture {
 	t.Helper()
+	return startFixture(t, h, func(*instance) {}).stopLoops()
+}
+
+func (f *fixture) stopLoops() *fixture {
+	f.stopTasks()
+	f.tasks.Wait()
+	return f
+}
+
+// startFixture returns a fixture whose maintenance loops run. change may adjust the node before it starts.
+func startFixture(t *testing.T, h Hooks, change func(*instance)) *fixture {
+	t.Helper()
 	cfg := config.Default()
 	cfg.Name, cfg.Zone, cfg.ClusterName, cfg.Join, cfg.Partitions = "self", "rack", "fixture", "none", 2
 	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
@@ -97,6 +109,7 @@ func newFixture(t *testing.T, h Hooks) *fixture {
 	f := &fixture{t: t, ctx: ctx, banner: make(chan struct{})}
 	r := &instance{cfg: cfg, stdout: f, logger: noLog(), registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: h}
 	r.bootstrap = &bootstrapper{cfg: &r.cfg}
+	change(r)
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
@@ -111,8 +124,6 @@ func newFixture(t *testing.T, h Hooks) *fixture {
 		t.Fatal("the node did not start")
 	}
 	f.node, f.view, f.run = r.node, r.view, r
-	f.stopTasks()
-	f.tasks.Wait()
 	return f
 }
 

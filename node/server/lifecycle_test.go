@@ -22,6 +22,8 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/node/backup"
 	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/node/member"
+	"github.com/waystation/waystation/storage"
 )
 
 // watchedInstance is a node that has not started yet. It counts the locks of its stores.
@@ -93,7 +95,7 @@ func (r failingRegistry) Register(c prometheus.Collector) (err error) {
 // Each part fails in turn, because its metrics cannot be registered. TestMain finds the goroutines that are left.
 func TestFailedPartClosesTheEarlierOnes(t *testing.T) {
 	t.Parallel()
-	for _, part := range []string{"disk", "lost", "storage", "transport", "gossip", "cluster", "actors", "delivery", "route"} {
+	for _, part := range []string{"disk", "lost", "storage", "transport", "gossip", "cluster", "actors", "delivery", "actors_results_total", "route", "cluster_led_partitions", "server_events"} {
 		w, s := newWatchedRun(t), resourcePlan{memory: 256 * mib, files: 1000}
 		open, err := openPorts(t.Context(), &w.cfg, s, w.bootstrap, nil)
 		must(t, err)
@@ -205,4 +207,79 @@ func TestFullDiskIsMarkedForARestart(t *testing.T) {
 	w.onBanner = func() error { return syscall.ENOSPC }
 	full, ok := errors.AsType[*diskFullError](RunWithHooks(t.Context(), w.cfg, w, noLog(), w.hooks))
 	equal(t, "marked, unlocked", []bool{ok && full.dir == w.cfg.DataDir, w.locks.Load() == 0}, []bool{true, true})
+}
+
+func TestDamagedRecordsFailTheStartAndCloseTheStores(t *testing.T) {
+	t.Parallel()
+	for want, damage := range map[string]func(*stores) error{
+		"start in ": func(s *stores) error {
+			b := s.log.NewBatch()
+			b.PutNodeRecord([]byte("identity"), []byte{0xff})
+			return b.Commit(true)
+		},
+		"open meta: ": func(s *stores) error {
+			b := s.state.NewBatch()
+			for kind := range byte(8) {
+				b.Set([]byte{0xff, 0xff, kind}, []byte{0xff})
+			}
+			return errors.Join(b.Commit(), s.state.Flush())
+		},
+	} {
+		w := newWatchedRun(t)
+		s, err := openStores(storesConfig{fs: w, dir: w.cfg.DataDir, logger: noLog(), reg: prometheus.NewRegistry(), fatal: func(error) {}}, resourcePlan{})
+		must(t, err)
+		must(t, errors.Join(damage(s), s.close()))
+		text := refusedField(w.finish(t.Context(), t))
+		equal(t, text, strings.HasPrefix(text, want), true)
+	}
+}
+
+func TestUnwritableEndpointsEndTheNode(t *testing.T) {
+	t.Parallel()
+	w := newWatchedRun(t)
+	must(t, os.Mkdir(filepath.Join(w.cfg.DataDir, config.EndpointsFile+".tmp"), 0o700))
+	text := refusedField(w.finish(t.Context(), t))
+	equal(t, text, strings.HasPrefix(text, "write endpoints: "), true)
+}
+
+func TestEmbeddedNodeReturnsItsFailure(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]func(*watchedInstance){
+		"disk": func(w *watchedInstance) { w.fail(errInjected) },
+		"port": func(w *watchedInstance) { w.servers.failed <- errInjected },
+	} {
+		w := newWatchedRun(t)
+		w.onBanner = func() error { return io.ErrClosedPipe }
+		w.hooks.OnEmbeddedReady = func() { fail(w) }
+		equal(t, name, []bool{errors.Is(w.finish(t.Context(), t), errInjected), w.refusesWork(), w.gcBallast == nil}, []bool{true, true, true})
+	}
+}
+
+func TestOnlyAFolderThatCannotBeWrittenGetsThatRemedy(t *testing.T) {
+	for cause, want := range map[error]bool{syscall.EROFS: true, syscall.ENOSPC: false, storage.ErrLocked: false} {
+		text := dataDirError(&os.PathError{Op: "open", Path: "data", Err: cause}).Error()
+		equal(t, text, strings.HasSuffix(text, "name a folder that this user can write to"), want)
+	}
+	equal(t, "another error", dataDirError(errInjected), errInjected)
+}
+
+func TestFolderOfAClusterWithAnotherNameIsLogged(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		wantLines(t, &f.log, "another name", 0)
+		f.createCluster(f.ctx, &member.Membership{Name: "old"})
+		wantLines(t, &f.log, `another name" cluster=old flag=fixture`, 1)
+	})
+}
+
+func TestUnsafeDiscoveryFolderFailsTheStart(t *testing.T) {
+	useTemporaryHome(t)
+	cache, err := os.UserCacheDir()
+	must(t, err)
+	folders, err := filepath.Glob(filepath.Join(escapeGlob(cache), "waystation", "*"))
+	must(t, err)
+	must(t, errors.Join(os.Remove(folders[0]), os.Symlink(t.TempDir(), folders[0])))
+	w := newWatchedRun(t)
+	w.cfg.Join = "auto"
+	text := refusedField(RunWithHooks(t.Context(), w.cfg, w, noLog(), w.hooks))
+	equal(t, text, strings.HasSuffix(text, "is not a folder"), true)
 }

@@ -1,7 +1,9 @@
 package server
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -78,5 +80,38 @@ func TestLostFileIsWholeOrAbsent(t *testing.T) {
 			must(t, err)
 			equal(t, "packets with different ids", len(slices.Compact(slices.Sorted(strings.Lines(string(text))))), 3)
 		}
+	}
+}
+
+func TestLostFileThatCannotBeWrittenIsReported(t *testing.T) {
+	writer := func() *lostPacketWriter {
+		return &lostPacketWriter{log: shortReads{publishing(t, 1, "a")}, group: 1, missing: &cluster.DivergenceError{From: 1, Commit: 1, Last: 1}}
+	}
+	equal(t, "write", writer().write(&watchedInstance{onBanner: func() error { return errInjected }}), errInjected)
+
+	dir, x := t.TempDir(), writer()
+	must(t, os.MkdirAll(filepath.Join(dir, "partition-0.entries-1-1.packets-1.jsonl", "taken"), 0o700))
+	failed := x.save(dir) != nil
+	files, err := os.ReadDir(dir)
+	must(t, err)
+	equal(t, "rename: failed, file, entries of the folder", []any{failed, x.file, len(files)}, []any{true, "", 1})
+	equal(t, "sync of a missing folder fails", syncDir(filepath.Join(dir, "absent")) != nil, true)
+}
+
+func TestUndecodableLostPacketCountsAsUnreadable(t *testing.T) {
+	e := publishing(t, 1, "marker")
+	copy(e.Data[bytes.LastIndex(e.Data, []byte("marker")):], "\xff") // the id is no longer UTF-8
+	x := &lostPacketWriter{log: shortReads{e}, group: 1, missing: &cluster.DivergenceError{From: 1, Commit: 1, Last: 1}}
+	must(t, x.write(io.Discard))
+	first := x.firstReadErr
+	x.markUnreadable(2, errInjected)
+	equal(t, "packets, entries, first error", []any{x.packets, x.unreadable, x.firstReadErr}, []any{0, []uint64{1, 2}, first})
+}
+
+func TestPatternCharactersInTheDataFolderAreLiteral(t *testing.T) {
+	for _, name := range []string{"a*", "a?", "a[b]"} {
+		itself, _ := filepath.Match(escapeGlob(name), name)
+		other, _ := filepath.Match(escapeGlob(name), "ab")
+		equal(t, name, []bool{itself, other}, []bool{true, false})
 	}
 }

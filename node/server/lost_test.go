@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/protobuf/proto"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/messages/envelope"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/memstore"
 )
@@ -148,4 +150,57 @@ func TestUnconfirmedPacketsAreMarked(t *testing.T) {
 			t.Errorf("committed up to %d: %s, want %s", commit, got, want)
 		}
 	}
+}
+
+// withLostEntries returns a node whose replica of partition 0 has entries from index 6 on that its raft group has lost.
+func (f *timedFixture) withLostEntries(earlier bool, entries ...storage.Entry) *node {
+	log, err := storage.NewLog(memstore.New(), noLog())
+	must(f.t, err)
+	b := log.NewBatch()
+	b.PutReplica(storage.ReplicaRecord{Group: 1, Replica: 2, State: storage.ReplicaLive, Truncated: storage.LogPosition{Index: 5, Term: 5}})
+	b.Append(1, entries)
+	must(f.t, b.Commit(true))
+	last := entries[len(entries)-1].Index
+	f.reportDamage(storage.Damage{Group: 1, Err: &cluster.DivergenceError{From: 6, Commit: last, Last: last, MayStartEarlier: earlier}})
+	synctest.Wait()
+	return &node{cfg: &config.Config{DataDir: f.t.TempDir()}, engine: f.engine, member: f.member, stores: &stores{log: log}}
+}
+
+func TestLostPacketsAreSavedOnce(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		n := f.withLostEntries(true, publishing(t, 6, "a", "b"), storage.Entry{Index: 7, Term: 6, Data: []byte{envelope.Version1}})
+		var log strings.Builder
+		n.logger = textLog(&log)
+		dir := filepath.Join(n.cfg.DataDir, lostDir)
+		must(t, os.WriteFile(dir, nil, 0o600))
+		equal(t, "without a folder", strings.HasPrefix(refusedField(n.saveLostPackets(1)), "save packets that the cluster has lost: "), true)
+		must(t, os.Remove(dir))
+
+		must(t, n.saveLostPackets(2)) // has lost nothing
+		must(t, n.saveLostPackets(1))
+		equal(t, "state", n.lossProblem(), "the cluster lost 2 acknowledged packets, and those in 1 entries that cannot be read: see "+dir+" on this node")
+		restarted := &node{cfg: n.cfg, logger: n.logger, engine: n.engine, member: n.member, stores: n.stores}
+		must(t, restarted.saveLostPackets(1))
+
+		must(t, os.RemoveAll(dir)) // the operator has sent them again
+		must(t, n.saveLostPackets(1))
+		equal(t, "state after the file is removed", n.lossProblem(), "")
+		for text, lines := range map[string]int{
+			`what="partition 0" from_entry=6 to_entry=7 packets=2`: 3, "before_entry=6": 1, "entries=[7]": 1, "event=packets_lost": 2, "2 acknowledged packets are kept in " + dir: 1,
+		} {
+			wantLines(t, &log, text, lines)
+		}
+	})
+}
+
+func TestLostEntriesWithoutPacketsAreOnlyLogged(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		n := f.withLostEntries(false, storage.Entry{Index: 6, Term: 6})
+		var log strings.Builder
+		n.logger = textLog(&log)
+		must(t, n.saveLostPackets(1))
+		wantLines(t, &log, "there are no packets among them", 1)
+		wantLines(t, &log, "level=", 1)
+		equal(t, "state", n.lossProblem(), "")
+	})
 }

@@ -2,9 +2,13 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"net"
+	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/internal/freeport"
 	"github.com/waystation/waystation/node/config"
@@ -57,4 +61,50 @@ func TestGossipNeedsBoth(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+func TestPortErrorSaysWhatToDo(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	must(t, config.WriteEndpoints(&config.Endpoints{PID: 77, DataDir: dir, Addresses: config.Addresses{GRPC: "a:1", HTTP: "a:2", Gossip: "a:3", Peer: "a:4"}}))
+	cfg := config.Default()
+	check := func(addr string, cause error, want string) {
+		t.Helper()
+		if err := portError(&cfg, "http", addr, fmt.Errorf("listen: %w", cause)); !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "--http") {
+			t.Errorf("%s: %v, want %q", addr, err, want)
+		}
+	}
+	for _, addr := range []string{"a:1", "a:2", "a:3", "a:4"} {
+		check(addr, syscall.EADDRINUSE, "is in use by the node with PID 77 on "+dir+"; stop")
+	}
+	check("a:5", syscall.EADDRINUSE, "is in use; stop")
+	check("a:1", syscall.EACCES, "not permitted; choose a port above 1023")
+	check("a:1", errInjected, "injected failure: name an address of this machine")
+}
+
+func TestEachPortCountsItsConnections(t *testing.T) {
+	port := func(n int64) *limitListener {
+		l := &limitListener{}
+		l.open.Store(n)
+		l.refused.Store(10 * n)
+		return l
+	}
+	p, reg := &ports{grpc: port(1), http: port(2), peer: port(3)}, prometheus.NewRegistry()
+	must(t, p.registerMetrics(reg))
+	families, err := reg.Gather()
+	must(t, err)
+	var got []string
+	for _, f := range families {
+		for _, m := range f.GetMetric() {
+			got = append(got, fmt.Sprint(m.GetLabel()[0].GetValue(), " ", m.GetGauge().GetValue(), m.GetCounter().GetValue()))
+		}
+	}
+	equal(t, "open and refused", got, []string{"grpc 1 0", "http 2 0", "peer 3 0", "grpc 0 10", "http 0 20", "peer 0 30"})
+	equal(t, "a second registration fails", p.registerMetrics(reg) != nil, true)
+
+	totals := map[string]uint64{}
+	for _, o := range p.overloads() {
+		totals[o.Reason] = o.Total
+	}
+	equal(t, "refusals", totals, map[string]uint64{"grpc_connections": 10, "http_connections": 20, "peer_connections": 30})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/logclock"
+	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -96,4 +98,32 @@ func TestNewLeaderRaisesTheClockAndWakesTheNode(t *testing.T) {
 	}
 	f.record("a", 0)
 	eventually(t, "a signal for a change of meta", func() bool { return len(f.changed) == 1 })
+}
+
+func TestStateNamesThreeQuarantinedReplicasAtMost(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		eventually(t, "the voters' reports", func() bool {
+			return !slices.ContainsFunc(f.relay.Partitions(), func(p *actors.Partition) bool {
+				at, _ := f.meta.View().Placement(p.Group())
+				return len(at.Voters) == 0
+			})
+		})
+		f.quarantine(meta.MetaGroup)
+		equal(t, "state", f.problem(), "quarantined: cluster state")
+		f.quarantine(1)
+		f.quarantine(2)
+		equal(t, "state", f.problem(), "quarantined: cluster state, partition 0, partition 1; no other copy: see recover")
+		f.quarantine(4)
+		equal(t, "state", f.problem(), "quarantined: cluster state, partition 0, partition 1, 1 more; no other copy: see recover")
+		advance(time.Second)
+		f.wantMetrics("waystation_cluster_led_partitions 1", "waystation_cluster_leaderless_partitions 3", "waystation_cluster_under_replicated_partitions 3")
+	}, func(in *instance) { in.cfg.Partitions = 4 })
+}
+
+// The stores call back from their start on, before the engine exists.
+func TestDamageBeforeTheEngineStartsQuarantinesNothing(t *testing.T) {
+	n := &node{stores: &stores{}}
+	n.reportDamage(storage.Damage{Group: 1})
+	n.reclaimInBackground(true)
+	equal(t, "ranges, quarantined", []any{len(n.keyRanges()), n.stores.quarantineIfReplaceable(1, storage.ErrCorrupt)}, []any{0, false})
 }

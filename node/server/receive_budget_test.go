@@ -201,3 +201,31 @@ func TestArrivalsEndWhoStops(t *testing.T) {
 		}
 	})
 }
+
+// A client considers a node dead that reads nothing for three seconds.
+func TestConnectionWithoutAPermitIsReadAfterASecond(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := testArrivals(mib, 1)
+		var waiting sync.WaitGroup
+		begin := time.Now()
+		for range 5 {
+			waiting.Go((&connBudget{budget: all}).awaitPermit)
+		}
+		waiting.Wait()
+		equal(t, "longest wait", time.Since(begin), time.Second)
+	})
+}
+
+func TestSmallMessageDoesNotEndThePermitOfALargeOne(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := &connBudget{budget: testArrivals(mib, 1)}
+		c.countRead(3 * mib)
+		c.awaitPermit()
+		c.messageComplete(uncountedBytes - 1)
+		equal(t, "held after a small message", c.permit.Load().Held(), true)
+		c.messageComplete(uncountedBytes)
+		equal(t, "held after a large message", c.permit.Load().Held(), false)
+		c.messageComplete(10 * mib)
+		equal(t, "bytes", c.partialBytes, 0)
+	})
+}

@@ -1,15 +1,20 @@
 package server
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"math"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/written"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -80,4 +85,96 @@ func TestSpaceOfDeadLettersIsEstimated(t *testing.T) {
 	t.Parallel()
 	d := deadLetterUsage{count: 10, bytes: 1000}
 	equal(t, "bytes", []int64{d.bytesOf(0), d.bytesOf(5), d.bytesOf(20), deadLetterUsage{bytes: 1000}.bytesOf(5)}, []int64{0, 500, 1000, 0})
+}
+
+// spilledState returns a state in which partition 0 has a spill of 2.5 MiB that no retained packet needs.
+func spilledState(t *testing.T) *storage.State {
+	c := storage.DefaultStateConfig("state")
+	c.FS, c.Logger = vfs.NewMem(), noLog()
+	state, err := storage.OpenState(c)
+	must(t, err)
+	t.Cleanup(func() { must(t, state.Close()) })
+	lower, _ := repository.SpillRange(0)
+	value, b := make([]byte, 5*mib/2), state.NewBatch()
+	must(t, errorOf(rand.Read(value)))
+	b.Set(append(lower, 1), value)
+	must(t, errors.Join(b.Commit(), state.Flush()))
+	return state
+}
+
+func TestCompactionGivesWayUnlessTheDiskIsFull(t *testing.T) {
+	t.Parallel()
+	state := spilledState(t)
+	p, _ := directPartition(t)
+	for name, x := range map[string]struct {
+		full  bool
+		pace  func(*spillReclaimer, context.CancelFunc) bool
+		steps int
+		err   error
+	}{
+		"paced":          {false, func(*spillReclaimer, context.CancelFunc) bool { return true }, 3, nil},
+		"full":           {true, nil, 0, nil},
+		"full meanwhile": {false, func(r *spillReclaimer, _ context.CancelFunc) bool { r.trigger(); return true }, 1, nil},
+		"engine stops":   {false, func(*spillReclaimer, context.CancelFunc) bool { return false }, 1, context.Canceled},
+		"node stops":     {false, func(_ *spillReclaimer, cancel context.CancelFunc) bool { cancel(); return true }, 1, context.Canceled},
+	} {
+		ctx, cancel := context.WithCancel(t.Context())
+		r, steps := newSpillReclaimer(state, []*actors.Partition{p}, func() int64 { return -1 }, noLog()), 0
+		r.quiet.Store(true)
+		r.pace = func(bytes int) bool {
+			steps++
+			equal(t, "size of a step is limited", bytes <= reclaimStepBytes, true)
+			return x.pace(r, cancel)
+		}
+		err := r.reclaim(ctx, x.full)
+		equal(t, name+": error, steps, paused, space left is remembered",
+			[]any{err, steps, len(r.pausedUntil), r.deadLetters[0].bytes > 2*mib}, []any{x.err, x.steps, 1, x.err == nil})
+		cancel()
+	}
+}
+
+func TestShrinkingBacklogIsCompactedLater(t *testing.T) {
+	t.Parallel()
+	state := spilledState(t)
+	empty, _ := directPartition(t)
+	retaining, d := directPartition(t)
+	e := publishing(t, 1, "a")
+	must(t, errorOf(d.machine.Apply(e)))
+	for name, x := range map[string]struct {
+		p         *actors.Partition
+		before    int64 // retained bytes at the previous check
+		full      bool
+		compacted bool
+	}{
+		"steady":               {retaining, mib, false, true},
+		"shrinking":            {retaining, 2 * mib, false, false},
+		"shrinking, disk full": {retaining, 2 * mib, true, true},
+		"gone":                 {empty, 2 * mib, false, true},
+	} {
+		r := newSpillReclaimer(state, []*actors.Partition{x.p}, func() int64 { return -1 }, noLog())
+		r.quiet.Store(true)
+		r.retained[0] = x.before
+		for _, want := range []bool{x.compacted, true} {
+			must(t, r.reclaim(t.Context(), x.full))
+			equal(t, name+": compacted", len(r.deadLetters) == 1, want)
+		}
+	}
+}
+
+func TestFailedReclaimIsLoggedAndTheLoopContinues(t *testing.T) {
+	t.Parallel()
+	var log written.Buffer
+	p, _ := directPartition(t)
+	r := newSpillReclaimer(spilledState(t), []*actors.Partition{p}, func() int64 { return -1 }, textLog(&log))
+	r.pace = func(int) bool { return false }
+	r.quiet.Store(true)
+	ctx, cancel := context.WithCancel(t.Context())
+	var loop sync.WaitGroup
+	loop.Go(func() { r.watch(ctx) })
+	defer loop.Wait()
+	defer cancel()
+	r.wake()
+	eventually(t, "a warning", func() bool { return strings.Contains(log.String(), "cannot reclaim disk space") })
+	r.trigger()
+	eventually(t, "the check for a full disk", func() bool { return !r.diskFull.Load() })
 }

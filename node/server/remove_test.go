@@ -128,3 +128,12 @@ func TestRemovalAsksBothEachTime(t *testing.T) {
 		})
 	}
 }
+
+func TestRemovalEndsWithItsCaller(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		r := nodeRemoval{wait: removeWait, blocker: func(context.Context) string { return "meta has no leader" }}
+		equal(t, "error", r.run(ctx), context.DeadlineExceeded)
+	})
+}

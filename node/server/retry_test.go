@@ -49,13 +49,19 @@ func (d *directProposer) Propose(_ storage.RaftGroupID, term uint64, data []byte
 
 // directPartition returns a partition that has neither a leader nor settings.
 func directPartition(t *testing.T) (*actors.Partition, *directProposer) {
+	relay, d := directRelay(t, 1)
+	return relay.Partitions()[0], d
+}
+
+// directRelay returns a relay whose partitions have neither a leader nor settings. Only the first can apply entries.
+func directRelay(t *testing.T, partitions int) (*actors.Relay, *directProposer) {
 	c, d := actors.DefaultConfig(), &directProposer{}
-	c.Partitions, c.NotProposed, c.Beat, c.SoleLeaderBeat, c.NoFollowerBeat = 1, notProposed, 0, 0, 0
+	c.Partitions, c.NotProposed, c.Beat, c.SoleLeaderBeat, c.NoFollowerBeat = partitions, notProposed, 0, 0, 0
 	relay, err := actors.NewRelay(c, d, storage.NewState(memstore.New(), noLog()), noLog(), prometheus.NewRegistry())
 	must(t, err)
 	t.Cleanup(func() { must(t, relay.Stop(context.Background())) })
 	d.machine = relay.Partitions()[0]
-	return relay.Partitions()[0], d
+	return relay, d
 }
 
 func settingsIn(t *testing.T, p *actors.Partition) (c repository.Config) {

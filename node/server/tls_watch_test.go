@@ -5,7 +5,9 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -47,5 +49,63 @@ func TestBrokenCertificateIsKeptOutAndLoggedOnce(t *testing.T) {
 			equal(t, fmt.Sprint("lines after check ", i), strings.Count(log.String(), "\n"), x.lines)
 			equal(t, "certificate", p.current.Load().Certificate[0], cert)
 		}
+	})
+}
+
+// writeCertificate writes a self-signed certificate for node.test and its key into one file.
+func writeCertificate(t *testing.T, file string, change func(*x509.Certificate)) []byte {
+	public, key, err := ed25519.GenerateKey(nil)
+	must(t, err)
+	template := &x509.Certificate{DNSNames: []string{"node.test"}, NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour)}
+	change(template)
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
+	must(t, err)
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	must(t, err)
+	must(t, os.WriteFile(file, append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...), 0o600))
+	return cert
+}
+
+func TestUnusableCertificateFilesNameTheirFlag(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		good, odd, absent := filepath.Join(dir, "good"), filepath.Join(dir, "odd"), filepath.Join(dir, "absent")
+		writeCertificate(t, good, func(*x509.Certificate) {})
+		writeCertificate(t, odd, func(c *x509.Certificate) {
+			c.ExtraExtensions = []pkix.Extension{{Id: []int{1, 2, 3}, Critical: true}}
+		})
+		for _, x := range []struct{ cert, key, ca, address, flag, cause string }{
+			{absent, good, good, "node.test:1", "peer-cert", "cannot be read"},
+			{good, absent, good, "node.test:1", "peer-key", "cannot be read"},
+			{good, good, absent, "node.test:1", "peer-ca", "cannot be read"},
+			{odd, odd, odd, "node.test:1", "peer-cert", "unhandled critical extension"},
+			{good, good, good, "node.test", "peer-cert", "missing port"},
+		} {
+			_, err := newPeerTLS(&config.Config{PeerCert: x.cert, PeerKey: x.key, PeerCA: x.ca}, x.address, time.Now, noLog())
+			if e, ok := errors.AsType[*config.SettingError](err); !ok || e.Flag != x.flag || !strings.Contains(e.Error(), x.cause) {
+				t.Errorf("got %v, want --%s: %s", err, x.flag, x.cause)
+			}
+		}
+	})
+}
+
+func TestNewCertificateIsUsedInBothDirections(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var log written.Buffer
+		file := filepath.Join(t.TempDir(), "all.pem")
+		next, err := x509.ParseCertificate(writeCertificate(t, file+".new", func(*x509.Certificate) {}))
+		must(t, err)
+		writeCertificate(t, file, func(*x509.Certificate) {})
+		p, err := newPeerTLS(&config.Config{PeerCert: file, PeerKey: file, PeerCA: file}, "node.test:1", time.Now, textLog(&log))
+		must(t, err)
+		p.roots.AddCert(next)
+		c := p.config()
+		go p.watch(t.Context())
+		must(t, os.Rename(file+".new", file))
+		advance(3 * certReloadInterval)
+		server, _ := c.GetCertificate(nil)
+		client, _ := c.GetClientCertificate(nil)
+		equal(t, "new as server, as client", []bool{server.Leaf.Equal(next), client.Leaf.Equal(next)}, []bool{true, true})
+		wantLines(t, &log, "peer certificate read again", 1)
 	})
 }

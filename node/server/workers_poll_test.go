@@ -3,11 +3,14 @@ package server
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/diagnosis"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 func TestCensusListsEveryWorkerOnce(t *testing.T) {
@@ -52,4 +55,84 @@ func TestOnlyARecentLateCensusIsReused(t *testing.T) {
 	equal(t, "recent", c.workers(f.ctx), old)
 	c.timedOut.Store(&timedOutPoll{old, time.Now().Add(-5 * time.Second)})
 	equal(t, "groups after 5 s", len(c.workers(f.ctx)), 0)
+}
+
+func TestWorkersOfTwoNodesAreListedOnce(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		f.servePeers(scriptedPeer{})
+		f.joinReachable("other")
+		s, err := f.delivery.Open(f.ctx, delivery.SessionConfig{Group: "g", Worker: "z", Description: &delivery.WorkerDescription{}})
+		must(t, err)
+		defer s.Close()
+		poller, held := &workerPoller{node: f.node}, 0
+		list := poller.workers(f.ctx)["g"]
+		for _, w := range list {
+			held += w.Held
+		}
+		equal(t, "workers, packets, reused", []any{len(list), held, poller.timedOut.Load() != nil}, []any{1502, 3002, false})
+
+		page, err := f.view.Workers(f.ctx, &waystationv1.ListWorkersRequest{})
+		must(t, err)
+		equal(t, "default page", []any{len(page.Workers), page.Workers[0].Node, page.Cursor}, []any{100, "other", workerKey{"g", "w0099"}.cursor()})
+	})
+}
+
+// silentPeer is another node that accepts calls and never answers them.
+type silentPeer struct {
+	peerv1.UnimplementedPeerServer
+}
+
+func (silentPeer) Workers(ctx context.Context, _ *peerv1.WorkersRequest) (*peerv1.WorkersResponse, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func (p silentPeer) Report(ctx context.Context, _ *peerv1.ReportRequest) (*peerv1.ReportResponse, error) {
+	return nil, errorOf(p.Workers(ctx, nil))
+}
+
+func TestSilentNodeDelaysCallsByASecond(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		f.servePeers(silentPeer{})
+		other, poller := f.joinReachable("other"), &workerPoller{node: f.node}
+		f.stopLoops()
+		f.cfg.UnusedGroups = time.Hour
+		for _, x := range []struct {
+			name string
+			call func()
+			want time.Duration
+		}{
+			{"poll", func() { poller.workers(f.ctx) }, time.Second},
+			{"next poll", func() { poller.workers(f.ctx) }, 0},
+			{"list", func() { must(t, errorOf(f.view.Workers(f.ctx, nil))) }, time.Second},
+			{"describe", func() { f.view.Describe(f.ctx) }, time.Second},
+			{"check before a removal", func() { f.view.newRemoval(other).blocker(f.ctx) }, time.Second},
+			{"check for unused groups", func() { f.deleteUnusedGroups(f.ctx) }, time.Second},
+		} {
+			begin := time.Now()
+			x.call()
+			equal(t, x.name, time.Since(begin), x.want)
+		}
+	})
+}
+
+func TestNodeReportsWhatItsWorkerHasDone(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		must(t, errorOf(f.groups.create(f.ctx, "g", settingsOf(t, `"backoff_base":"60s","worker_rate":500,"worker_rate_min":500`))))
+		for _, repo := range []string{"a", "b", "c", "d", "e", "f"} {
+			equal(t, "publish", f.post("/v1/repos/"+repo+"/packets", "x").Code, http.StatusOK)
+		}
+		s, err := f.delivery.Open(f.ctx, delivery.SessionConfig{Group: "g", Worker: "w", Credit: 10, Description: &delivery.WorkerDescription{}})
+		must(t, err)
+		defer s.Close()
+		advance(time.Second)
+		taken := s.Take(10, nil)
+		for i, outcome := range []delivery.Outcome{delivery.OutcomeDone, delivery.OutcomeDone, delivery.OutcomeRetry} {
+			s.Settle([]delivery.Settlement{{Repo: taken[i].Repo, Seq: taken[i].Seq, Token: taken[i].Token, Outcome: outcome}}, func([]delivery.SettleReply) {})
+		}
+		advance(2 * time.Second)
+		r := f.knownWorkers(&peerv1.WorkersRequest{})
+		w := r.GetWorkers()[0]
+		equal(t, "since, heard, held, done, failed, has a rate, idle groups", fmt.Sprint(w.SinceMs, w.HeardMs, w.Held, w.Done, w.Failed, w.Rate > 0, len(r.Idle)), "3000 2000 3 2 1 true 0")
+	})
 }
