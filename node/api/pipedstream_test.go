@@ -27,7 +27,7 @@ type pipedStream struct {
 	cancel   context.CancelFunc
 	codec    encoding.CodecV2
 	requests chan []byte
-	sent     [][]byte
+	sent     chan []byte
 	frames   []*codec.PublishFrame
 	ended    bool
 	err      error // of the handler
@@ -35,7 +35,7 @@ type pipedStream struct {
 
 // startStream runs a handler until it returns or the test ends.
 func startStream(t *testing.T, g *GRPC, handler grpc.StreamHandler) *pipedStream {
-	s := &pipedStream{t: t, codec: codec.NewServer(codec.NewPool(), wire.DefaultLimits()), requests: make(chan []byte, 10)}
+	s := &pipedStream{t: t, codec: codec.NewServer(codec.NewPool(), wire.DefaultLimits()), requests: make(chan []byte, 10), sent: make(chan []byte, 10)}
 	s.ctx, s.cancel = context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { s.err = handler(nil, s); s.ended = true })
@@ -64,7 +64,7 @@ func (s *pipedStream) RecvMsg(into any) error {
 
 func (s *pipedStream) SendMsg(m any) error {
 	data, err := s.codec.Marshal(m)
-	s.sent = append(s.sent, data.Materialize())
+	s.sent <- data.Materialize()
 	data.Free()
 	return err
 }
@@ -77,6 +77,15 @@ func (s *pipedStream) send(request proto.Message, text string) {
 	must(s.t, err)
 	s.requests <- data
 	synctest.Wait()
+}
+
+// takeSent waits until the node is idle, and returns the messages since the last call.
+func (s *pipedStream) takeSent() (list [][]byte) {
+	synctest.Wait()
+	for len(s.sent) > 0 {
+		list = append(list, <-s.sent)
+	}
+	return list
 }
 
 func (s *pipedStream) closeSend() {

@@ -411,7 +411,7 @@ func TestRoutesAreSentOnceTheyAreKnown(t *testing.T) {
 		equal(t, "messages without routes", len(s.sent), 0)
 		relay.tell(t, "a")
 		synctest.Wait()
-		equal(t, "messages", s.sent, [][]byte{relay.message})
+		equal(t, "messages", s.takeSent(), [][]byte{relay.message})
 	})
 }
 

@@ -56,7 +56,7 @@ func TestEveryFieldOfAnAnswerReachesTheSender(t *testing.T) {
 			s := startStream(t, g, g.publishStream)
 			s.send(&waystationv1.PublishStreamRequest{}, `{"packets":[{"repo_id":"r"}]}`)
 			var got, want waystationv1.PublishStreamResponse
-			must(t, errors.Join(proto.Unmarshal(s.sent[0], &got), prototext.Unmarshal([]byte("results{"+x.stream+"}"), &want)))
+			must(t, errors.Join(proto.Unmarshal(s.takeSent()[0], &got), prototext.Unmarshal([]byte("results{"+x.stream+"}"), &want)))
 			equal(t, got.String(), proto.Equal(&got, &want), true)
 			equal(t, "frame has a size, unread answers", []any{relay.bytes > 0, g.calls.unread.count.Load()}, []any{true, int64(0)})
 

@@ -77,6 +77,8 @@ func (s sessionCalls) Renew(list []delivery.LeaseRef, done func([]delivery.Renew
 
 // takeCalls returns the calls since the last time.
 func (s *loggedSession) takeCalls() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	text := strings.Join(s.calls, ", ")
 	s.calls = nil
 	return text
@@ -105,15 +107,14 @@ func (w *pipedWorker) connect(t *testing.T, first string) {
 	g := NewGRPC(w.api, 0)
 	w.pipedStream = startStream(t, g, g.work)
 	w.request(first)
-	w.sent = nil // Ready
+	w.takeSent() // Ready
 }
 
 func (w *pipedWorker) request(text string) { w.send(&waystationv1.WorkRequest{}, text) }
 
 // responses describes the messages since the last call.
 func (w *pipedWorker) responses() (list []string) {
-	synctest.Wait()
-	for _, data := range w.sent {
+	for _, data := range w.takeSent() {
 		r := &waystationv1.WorkResponse{}
 		must(w.t, proto.Unmarshal(data, r))
 		var parts []string
@@ -127,7 +128,6 @@ func (w *pipedWorker) responses() (list []string) {
 		slices.Sort(parts)
 		list = append(list, strings.Join(parts, " "))
 	}
-	w.sent = nil
 	return list
 }
 
