@@ -119,6 +119,7 @@ func TestAddedGroupSchedulesItsFirstWork(t *testing.T) {
 		r.equal("wake-ups for a log that is too long", len(r.truncator.wakeup), 1)
 		r.must(r.AddGroup(2, 1, &tracedMachine{r: r, id: 2}))
 		r.equal("a sole voter campaigns", r.group(2).inbox.in.campaign, true)
+		r.equal("its hard state", all(r.cfg.Log.HardState(2)), all(storage.HardState{Term: 5, Commit: 5}, nil))
 	})
 }
 

@@ -147,7 +147,8 @@ func TestFailedJobIsNeitherContinuedNorReported(t *testing.T) {
 			r.queueApply(g, first, storage.Entry{Index: 7, Term: 6})
 			r.running.Go(r.applier.loop)
 			r.equal("events, applied", fmt.Sprint(r.take(), g.applied.Load()), want)
-			r.equal("names the entry", strings.HasPrefix(fmt.Sprint(r.Status(0).Err), "apply entry 6: "), true)
+			cause := map[bool]string{true: "read change of configuration", false: "state machine panicked"}[IsConfChange(first)]
+			r.equal("names the entry and the cause", strings.HasPrefix(fmt.Sprint(r.Status(0).Err), "apply entry 6: "+cause), true)
 		})
 	}
 }
@@ -179,5 +180,15 @@ func TestSlowEntryShowsInStatusAndMetric(t *testing.T) {
 		})
 		r.must(r.applier.applyOne(g, storage.Entry{Index: 6, Term: 6}))
 		r.equal("after it", all(r.metric("apply_busy_seconds"), r.Status(0).SlowestApply, r.Status(1).SlowestApply), "[0 3s 0s]")
+	})
+}
+
+// Raft leaves a joint configuration with an entry that has no data either.
+func TestEmptyConfChangeStartsNoLeadership(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.add(0)
+		g.leaderTerm.Store(6)
+		r.must(r.applier.applyOne(g, storage.Entry{Index: 6, Term: 6, Type: uint8(pb.EntryConfChangeV2)}))
+		r.expect("conf 6")
 	})
 }

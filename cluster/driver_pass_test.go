@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"log/slog"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/messages/envelope"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/memstore"
 )
@@ -149,5 +151,58 @@ func TestUnreadableTermStopsATruncation(t *testing.T) {
 		g.driver.truncate(g, 7, 7)
 		r.is(r.Status(0).Err, errInjected)
 		r.equal("writes", len(g.driver.appends), 0)
+	})
+}
+
+func TestProposalsAreNumberedAndKeepTheirKind(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.leader()
+		for i := range byte(2) {
+			data := make([]byte, envelope.Size)
+			data[1] = 3 + i
+			r.Propose(0, 6, data, func(any, error) {})
+			r.take()
+			data, _ = g.cache.Data(7 + uint64(i))
+			env, _, err := envelope.Parse(data)
+			r.equal("envelope", all(env, err), all(envelope.Envelope{Version: envelope.Version1, Kind: 3 + i, Term: 6, Proposal: 1 + uint64(i), TimeMs: 77_000}, nil))
+		}
+	})
+}
+
+func TestEachTickIsCountedOnce(t *testing.T) {
+	for _, deferred := range []bool{false, true} {
+		withRig(t, func(r *engineRig) {
+			g := r.leader()
+			r.messages(pb.MsgHeartbeat)
+			for _, want := range []int{0, 0, 2, 0, 0, 2} {
+				g.deferTicks.Store(deferred)
+				g.post(func(in *groupInput) { in.ticks = 1 })
+				r.equal("heartbeats", len(r.messages(pb.MsgHeartbeat)), want)
+			}
+		})
+	}
+}
+
+func TestDriverHoldsTheFlushOnceForAllItsGroups(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.add(0)
+		r.add(1)
+		d := r.add(2).driver
+		r.equal("holds of two drivers", r.flushHolds.Load(), 2)
+		r.running.Go(d.loop)
+		d.call(func() {})
+		r.take()
+		d.call(func() {})
+		r.take()
+		r.equal("after a pass with groups and one without", all(r.flushHolds.Load(), r.flushes, d.flushSkipped), all(1, 0, false))
+	})
+}
+
+func TestPassKeepsNoReferenceToItsJobs(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		d := r.leader().driver
+		for _, kept := range all(d.in, d.appends[:1][0], d.applies[:1][0]) {
+			r.equal(fmt.Sprintf("%T is released", kept), reflect.ValueOf(kept).IsZero(), true)
+		}
 	})
 }

@@ -144,7 +144,9 @@ func TestInboxLimits(t *testing.T) {
 				r.propose(6, size)
 			}
 			r.expect("proposal dropped")
-			g.inbox.recycle(g.inbox.take())
+			in := g.inbox.take()
+			r.equal("queued proposals", len(in.proposals), len(sizes)-1)
+			g.inbox.recycle(in)
 		}
 		for range maxReads + 1 {
 			r.read()
@@ -161,6 +163,7 @@ func TestInboxLimits(t *testing.T) {
 			r.ReportUnreachable(0, i/2)
 		}
 		in := g.inbox.take()
+		r.equal("reads, changes", all(len(in.reads), len(in.confChanges)), all(maxReads, maxConfChanges))
 		r.equal("messages, unreachable replicas", all(len(in.messages), len(in.unreachable), in.unreachable[:3]), all(maxMessages, maxUnreachable, "[0 1 2]"))
 
 		r.propose(6, 100)

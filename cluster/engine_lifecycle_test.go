@@ -19,12 +19,12 @@ import (
 
 func TestSecondStartAddsNoLoops(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		r.cfg.ElectionTicks = 1000
-		r.add(0)
 		r.Start()
 		r.Start()
-		time.Sleep(10*r.cfg.Tick + 1)
-		r.equal("ticks", r.ticker.count.Load(), 10)
+		time.Sleep(100 * r.cfg.Tick)
+		if ticks := r.ticker.count.Load(); ticks < 90 || ticks > 110 { // an idle ticker counts several at once
+			r.t.Errorf("%d ticks, want about 100", ticks)
+		}
 	})
 }
 

@@ -86,3 +86,38 @@ func TestStoppedReplicaIsLoggedOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestStoppedReplicaAnswersItsQueueWithoutTheDriver(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.add(0)
+		r.propose(6, 100)
+		g.fail(errInjected)
+		r.read()
+		r.expect("proposal stopped", "read stopped")
+	})
+}
+
+func TestOnlyALeaderWithOtherReplicasKeepsTheirProgress(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.must(r.AddGroup(0, 1, &tracedMachine{r: r}))
+		follower := r.add(1)
+		r.Start()
+		r.take()
+		for _, g := range []*raftGroup{r.group(0), follower} {
+			publishProgress(g, 6, 6)
+			g.publishStatus(false)
+			r.equal("leads, progress", all(r.Status(g.id).Leads, r.Status(g.id).Progress), all(g != follower, "[]"))
+		}
+	})
+}
+
+func TestGroupThatDefersItsTicksLeavesTheTickerIdle(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.add(0)
+		g.alignedTerm = 5 // of an earlier leadership
+		r.ticker.idle.Store(true)
+		r.Receive(0, []*pb.Message{raftMessage(pb.MsgHeartbeat, 2, 6, 0)})
+		g.driver.runGuarded(g)
+		r.equal("deferred, idle", all(g.deferTicks.Load(), r.ticker.idle.Load()), all(true, true))
+	})
+}

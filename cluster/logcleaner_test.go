@@ -76,3 +76,27 @@ func TestCopiesNeedSpaceAndArePaced(t *testing.T) {
 		r.equal("removal after Stop", c.AfterRemoval(maxRemovalRate, 0), false)
 	})
 }
+
+func TestCleanupWaitsForFilesToBeReused(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		c := storage.DefaultLogConfig("log")
+		c.FS, c.Logger, c.SegmentBytes = vfs.NewMem(), r.cfg.Logger, 64<<10
+		log, err := storage.OpenLog(c)
+		r.must(err)
+		defer log.Close()
+		r.cfg.Log = log
+		for index := uint64(1); index <= 20; index++ {
+			r.writeLog(func(b *storage.LogBatch) {
+				b.Append(1, []storage.Entry{{Index: index, Term: 1, Data: make([]byte, 60_000)}})
+			})
+		}
+		r.writeLog(func(b *storage.LogBatch) { b.Truncate(1, storage.LogPosition{Index: 20, Term: 1}) })
+		before := log.DiskBytes()
+		r.running.Go(logCleaner{r.Engine}.loop)
+		time.Sleep(cleanupDelay - 1)
+		r.equal("bytes before the delay", log.DiskBytes(), before)
+		time.Sleep(4 * cleanupDelay)
+		r.equal("freed after it", log.DiskBytes() < before, true)
+		r.must(r.Stop(context.Background()))
+	})
+}

@@ -167,3 +167,20 @@ func TestLogWriterEndsAtAFailedWrite(t *testing.T) {
 		r.expect("stage", "sync", "fatal")
 	})
 }
+
+func TestOverwrittenTailIsGoneAfterARestart(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		store := memstore.New()
+		var err error
+		r.cfg.Log, err = storage.NewLog(store, r.cfg.Logger)
+		r.must(err)
+		g := r.add(0)
+		r.must(errorOf(r.writer.writeBatch([]logRequest{
+			{group: g, job: &replica.AppendJob{Entries: []storage.Entry{{Index: 6, Term: 5}, {Index: 7, Term: 5}, {Index: 8, Term: 5}}}},
+			{group: g, job: &replica.AppendJob{Entries: []storage.Entry{{Index: 7, Term: 6}}, StaleFrom: 7, StaleTo: 8, Sync: true}},
+		})))
+		restarted, err := storage.NewLog(store.Crash(1), r.cfg.Logger)
+		r.must(err)
+		r.equal("first, last", all(restarted.Bounds(0)), all(6, 7))
+	})
+}

@@ -27,6 +27,7 @@ func TestCallsNeedAGroupAndARunningEngine(t *testing.T) {
 		r.is(errorOf(r.ReadAt(1, 6, 0, 0, nil)), ErrNoGroup)
 		r.is(r.TransferLeader(1, 2), ErrNoGroup)
 		r.is(r.RemoveGroup(1), ErrNoGroup)
+		r.is(r.ReceiveSnapshot(1, raftMessage(pb.MsgSnap, 2, 6, 0), nil), ErrNoGroup)
 		r.is(r.register(g), errAlreadyRunning)
 		r.equal("an empty configuration is refused", errorOf(Open(Config{})) != nil, true)
 		r.must(r.Stop(context.Background()))
@@ -80,7 +81,8 @@ func TestOnlyDamageInASnapshotQuarantinesItsSender(t *testing.T) {
 		}
 		r.must(r.Stop(context.Background()))
 		r.is(x.checkStillNeeded(), ErrStopped)
-		noTransport{}.SendSnapshot(0, nil, nil, nil, func(err error) { r.is(err, errNoTransport) })
+		noTransport{}.SendSnapshot(0, nil, nil, nil, func(err error) { r.is(err, errNoTransport); r.note("refused") })
+		r.equal("answered", r.count("refused"), 1)
 	})
 }
 
@@ -98,5 +100,17 @@ func TestUnknownFreeSpaceRefusesNothing(t *testing.T) {
 		p, err := r.SpilledView(context.Background(), 0)
 		r.must(err)
 		p.Close()
+	})
+}
+
+func TestSpilledViewCopiesPayloadsIfTheFreeSpaceIsUnknown(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.FreeBytes = func() (int64, bool) { return 0, false }
+		m := r.planner(0)
+		index := m.publish(100, byteSpan{50, 52})
+		v, err := r.SpilledView(context.Background(), 0)
+		r.must(err)
+		v.Close()
+		r.equal("copied", m.copyOf(index), "[50 51]")
 	})
 }

@@ -265,6 +265,9 @@ func TestEntriesThatArriveWithASnapshotAreWrittenWithIt(t *testing.T) {
 		r.must(i.step(replica.InstallLog))
 		r.expect("sync")
 		r.equal("log", all(all(r.cfg.Log.Bounds(0)), all(r.cfg.Log.HardState(0))), all(all(10, 10), all(hard, nil)))
+		i.group = r.add(1)
+		r.must(i.step(replica.InstallMark))
+		r.equal("marker", all(installMarker(r.cfg.Log, 1, 1)), all(i.job.Install.To, nil))
 		r.equal("an unknown step", i.step(0), "step 0 is unknown")
 	})
 }

@@ -84,6 +84,7 @@ func TestOnlyASlowSnapshotIsLogged(t *testing.T) {
 		r.equal("after the interval", write(1), `level=INFO msg="sending snapshot" group=2 to=3 bytes=200 of_about=350`)
 		r.equal("within the next", write(time.Second), "")
 		r.equal("beyond the estimate", write(progressLogInterval), `level=INFO msg="sending snapshot" group=2 to=3 bytes=400 of_about=400`)
+		r.equal("progress", x.req.progress, replica.SnapshotProgress{To: 3, Sending: true, SentBytes: 400, TotalBytes: 350})
 		x.finish(true)
 		r.equal("at the end", log(), `level=INFO msg="snapshot sent" group=2 to=3 bytes=400 took=21s`)
 	})
@@ -116,7 +117,9 @@ func TestLogIsKeptOnlyForAnInstalledSnapshotWithLaterEntries(t *testing.T) {
 			x, g := r.transfer()
 			r.must(errorOf(x.open()))
 			grow(g, c.entries)
+			log := r.logAt(slog.LevelDebug)
 			x.finish(c.installed)
+			r.equal("logged as sent", strings.Contains(log(), "snapshot sent"), c.installed)
 			r.equal(fmt.Sprintf("%+v: pinned, counted", c), all(g.logPinned.Load(), g.snapshotSends.Load()), all(false, c.want))
 		})
 	}

@@ -172,3 +172,27 @@ func TestPauseAfterACheapSliceIsInProportion(t *testing.T) {
 		r.equal("pause", time.Until(r.applier.nextCheapSpill), "400µs")
 	})
 }
+
+func TestUrgentSpillNeitherPausesNorStopsEarly(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.GroupLogBytes = 1000
+		g := r.sized(0, 11)
+		r.tracePlans(g)
+		r.applier.nextCheapSpill = time.Now().Add(time.Hour)
+		r.must(r.runSpill(&spillRequest{group: g, upTo: 9}))
+		r.expect("plan 9", "spill 7", "plan 9", "spill 9")
+		r.equal("time", r.sinceOpen(), "0s")
+	})
+}
+
+func TestRoundOfAViewEndsOnlyAtItsIndex(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		g := r.sized(0, 9)
+		r.tracePlans(g)
+		s := &spillRequest{group: g, view: make(chan viewResult), rounds: 1, upTo: 9}
+		for _, want := range []string{"[1 9]", "[2 14]"} {
+			r.equal("done", all(r.applier.spillOnce(s)), all(false, nil))
+			r.equal("round, index", all(s.rounds, s.upTo), want)
+		}
+	})
+}

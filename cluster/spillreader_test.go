@@ -151,3 +151,16 @@ func TestStopEndsEachWaitOfTheSpillReader(t *testing.T) {
 		})
 	}
 }
+
+func TestSliceKeepsTheSpansOfEachEntryApart(t *testing.T) {
+	m := &plannerMachine{spilled: 5, needs: map[uint64][]byteSpan{6: {{4, 9}, {1, 2}}, 8: {{0, 3}}}}
+	s, err := planSlice(m, 9, 100)
+	expectPrinted(t, "slice", "{9 [{6 [{4 9} {1 2}] 6 9 [] false} {8 [{0 3}] 3 3 [] false}] 9 false} <nil>", *s, err)
+}
+
+func TestSliceDoesNotWaitForAStateThatNeverStalls(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.State = struct{ StateStore }{r.cfg.State}
+		r.equal("continues, after", all(r.spillReader.awaitCapacity(&spillRequest{group: r.add(0), slice: &spillSlice{}}), r.sinceOpen()), "[true 0s]")
+	})
+}

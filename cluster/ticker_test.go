@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"maps"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -146,4 +148,26 @@ func TestPassWithoutTicksAlignsNothing(t *testing.T) {
 	tk.count.Add(1)
 	g.leaderTerm.Store(0)
 	expectPrinted(t, "a deposed leader", "2 0", tk.alignTicks(&g, 2), g.alignedTerm)
+}
+
+func TestNodesGetDifferentPhasesWithinATick(t *testing.T) {
+	e := &Engine{cfg: Config{Tick: 3}}
+	seen := map[time.Duration]bool{}
+	for range 1000 {
+		seen[newTicker(e).phase] = true
+	}
+	expectPrinted(t, "phases", "[0s 1ns 2ns]", slices.Sorted(maps.Keys(seen)))
+}
+
+// Three ticks take 150 ms. A heartbeat moment in less than half of that would count them too early.
+func TestIdleTickerChoosesTheNearestHeartbeatMoment(t *testing.T) {
+	for passed, want := range map[time.Duration]string{75 * time.Millisecond: "3 75ms", 76 * time.Millisecond: "3 224ms"} {
+		bubble.Test(t, func(t *testing.T) {
+			time.Sleep(passed)
+			e, _ := idleEngine()
+			e.ticker.count.Store(2)
+			ticks, wait := e.ticker.untilHeartbeat()
+			expectPrinted(t, "ticks, wait", want, ticks, wait)
+		})
+	}
 }

@@ -163,3 +163,14 @@ func TestFurtherEntriesDoNotDelayATimedCheck(t *testing.T) {
 		r.equal("due, armed after the check", all(c.due.Load(), c.armed.Load()), all(false, false))
 	})
 }
+
+func TestCensusMarksOnlyLogsThatAreWorthARound(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.SettledLogBytes = 200
+		g := r.sized(0, 0)
+		for _, want := range []string{"[false []]", "[true [7]]"} {
+			g.sizes.add(g.applied.Add(1), 30)
+			r.equal("marked, marks", all(r.truncator.timed.takeCensus().marked, markedIndexes(&g.sizes)), want)
+		}
+	})
+}

@@ -176,10 +176,10 @@ func TestOnlySlightlyTooManyEntriesGiveWay(t *testing.T) {
 		limit int64
 		want  string
 	}{
-		"a quarter too many":  {8, 2, 10_000, "[0:10 givesWay]"},
-		"more":                {9, 2, 10_000, "[0:11]"},
-		"too large as well":   {8, 2, 700, "[0:8]"},
-		"only too large": {7, 0, 600, "[0:8]"},
+		"a quarter too many": {8, 2, 10_000, "[0:10 givesWay]"},
+		"more":               {9, 2, 10_000, "[0:11]"},
+		"too large as well":  {8, 2, 700, "[0:8]"},
+		"only too large":     {7, 0, 600, "[0:8]"},
 	} {
 		withRig(t, func(r *engineRig) {
 			r.cfg.LogEntries, r.cfg.GroupLogBytes = 8, c.limit
@@ -318,8 +318,56 @@ func TestOnlyWaitingTruncationsAreRetried(t *testing.T) {
 		r.truncator.unpinLog(done)
 		r.running.Go(r.applier.loop)
 		r.running.Go(r.truncator.loop)
+		r.truncator.wake()
+		r.take()
+		r.equal("asked while the disk has space", waiting.inbox.take().truncateTo, 0)
 		r.ReclaimSpace()
 		r.take()
 		r.equal("asked", all(done.inbox.take().truncateTo, waiting.inbox.take().truncateTo), all(0, 6))
+	})
+}
+
+func TestEachLimitCutsOnlyWhenItIsExceeded(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.GroupLogBytes, r.cfg.LogEntries = 2000, 24
+		r.sized(0, 11)
+		r.sized(1, 14)
+		r.equal("too many entries", describeTruncations(r.truncator.oversizeTruncations()), "[1:12 givesWay]")
+		r.cfg.GroupLogBytes, r.cfg.LogEntries = 1000, 25
+		r.group(1).sizes = logSizes{}
+		r.group(1).sizes.init(6, 19, 140, 10)
+		r.equal("too many bytes", describeTruncations(r.truncator.oversizeTruncations()), "[0:10]")
+	})
+}
+
+func TestMostUrgentRoundRunsFirst(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.GroupLogBytes, r.cfg.SettledLogBytes, r.truncator.nextSettledCheck = 1600, 1000, 0
+		g, timed := r.sized(0, 15), r.truncator.timed
+		timed.previous = logCensus{applied: map[*raftGroup]uint64{g: 6}, marked: true, written: 1500, live: 1500}
+		timed.due.Store(true)
+		settled := uint64(5)
+		g.sm.(*tracedMachine).settled = func() uint64 { settled++; return settled }
+		g.sm.(*tracedMachine).spill = func(uint64, int) (uint64, int, error) { return min(settled, 7), 0, storage.ErrNoRoom }
+		r.running.Go(r.applier.loop)
+		round := func() []any { return all(r.truncator.runRound(), r.take()) }
+		r.equal("timed", round(), "[true [settled 6 true spill 6 flush durable 6]]")
+		r.equal("settled", round(), "[true [settled 15 true spill 7 flush durable 7]]")
+		g.sm.(*tracedMachine).spill = nil
+		r.equal("early", round(), "[true [spill 8 flush durable 8]]")
+		r.equal("none", round(), "[false []]")
+	})
+}
+
+func TestRoundUpdatesThePressureEvenIfNothingCanBeSpilled(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.GroupLogBytes, r.cfg.HoldBytes = 1600, 100
+		g := r.sized(0, 16)
+		g.leaderTerm.Store(6)
+		g.bytesAtSnapshot.Store(1000) // of an earlier snapshot
+		r.equal("held without a snapshot, pressure", all(r.truncator.heldBytes(g), r.LogHoldPressure(0)), all(1600, 0))
+		r.truncator.updatePressure()
+		g.logPinned.Store(true)
+		r.equal("before, a round, after", all(r.SpillPressure(), r.truncator.runRound(), r.SpillPressure()), all(1, false, 0))
 	})
 }

@@ -66,3 +66,25 @@ func TestSpilledViewGivesWayAndNamesALackOfSpace(t *testing.T) {
 		r.equal("waited", r.sinceOpen(), "1s")
 	})
 }
+
+func TestViewOfTheAppliedIndexOpensAtOnce(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.follower()
+		s, err := r.ViewAt(0, 5)
+		r.must(err)
+		r.equal("open views", r.readers, 1)
+		s.Close()
+		r.equal("after Close", all(r.readers, all(s.Wait(context.Background()))), "[0 [<nil> <nil>]]")
+	})
+}
+
+func TestClosedViewMayBeSkippedByASnapshot(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.follower()
+		s, err := r.ViewAt(0, 8)
+		r.must(err)
+		s.Close()
+		r.must(r.snapshotAt9(6, 0, 9, withLearner(), ""))
+		r.is(errorOf(s.Wait(context.Background())), ErrIndexPassed)
+	})
+}
