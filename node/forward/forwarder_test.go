@@ -1,17 +1,22 @@
 package forward
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // service runs an HTTP service until the test ends.
@@ -245,4 +250,63 @@ func TestConfig(t *testing.T) {
 	if err := validateURL("url", "http://user:hidden@exa mple"); err == nil || strings.Contains(err.Error(), "hidden") {
 		t.Errorf("a password in an error: %v", err)
 	}
+}
+
+func TestInvalidConfigGivesNoForwarder(t *testing.T) {
+	for want, set := range map[string]func(*Config){
+		"forward: url: want http://… or https://…":                                                               func(c *Config) { c.URL = "http:///path" },
+		`forward: header: "A B" cannot be sent: want a name and a value, such as Content-Type: application/json`: func(c *Config) { c.Header = http.Header{"A B": {"x"}} },
+	} {
+		cfg := DefaultConfig()
+		cfg.URL = "http://localhost/"
+		set(&cfg)
+		if f, err := New(cfg); f != nil || err == nil || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
+func TestRequestThatCannotBeBuiltIsRetried(t *testing.T) {
+	f := forwarder(t, "http://localhost/", nil)
+	f.cfg.URL = "\n"
+	if err := f.Handle(within(t), delivery()); err == nil || client.IsDead(err) || !strings.HasPrefix(err.Error(), "make request") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestCloseEndsIdleConnectionsOfServiceAndFallback(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := forwarder(t, "http://service/", func(c *Config) { c.Fallback = "http://fallback/" })
+		var opened, closed atomic.Int32
+		for _, p := range []*connPool{f.service, f.fallback} {
+			p.tiers[0].transport.Proxy = nil
+			p.tiers[0].transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
+				opened.Add(1)
+				ours, theirs := net.Pipe()
+				go func() {
+					defer closed.Add(1)
+					for in := bufio.NewReader(theirs); ; {
+						r, err := http.ReadRequest(in)
+						if err != nil {
+							return
+						}
+						io.Copy(io.Discard, r.Body)
+						io.WriteString(theirs, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
+					}
+				}()
+				return ours, nil
+			}
+		}
+		for _, h := range []client.Handler{f.Handle, f.Fallback, f.Handle, f.Fallback} {
+			if err := h(t.Context(), delivery()); err != nil {
+				t.Error(err)
+			}
+			synctest.Wait()
+		}
+		f.Close()
+		synctest.Wait()
+		if opened.Load() != 2 || closed.Load() != 2 {
+			t.Errorf("%d connections opened and %d closed, want one for each address", opened.Load(), closed.Load())
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/waystation/waystation/client"
@@ -136,5 +137,22 @@ func TestHeadersOnTheWireStayWithinTheLimit(t *testing.T) {
 func TestIdentityIsStable(t *testing.T) {
 	if got := MessageID("ci", "acme/api", 7); got != "pkt_DaOUuq-sxVsSXn0B67nCR2ShjqhKUZRn" {
 		t.Error(got)
+	}
+}
+
+func TestKeysThatCannotBeReadAreAnError(t *testing.T) {
+	good := base64.StdEncoding.EncodeToString(make([]byte, 24)) + "\n"
+	if keys, err := ReadKeys(io.MultiReader(strings.NewReader(good), iotest.ErrReader(io.ErrClosedPipe))); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("a file that breaks off: %d keys, %v", len(keys), err)
+	}
+	for text, want := range map[string]string{
+		"\n" + good + "!":                   "read keys: line 3 is not base64",
+		"# a\nc2hvcnQ=":                     "read keys: line 2 is a key of 5 bytes, want 24 to 64",
+		strings.Repeat("#", 64<<10):         "read keys: bufio.Scanner: token too long",
+		strings.Repeat("\n", 64<<10) + good: "read keys: found 0, want 1 to 8",
+	} {
+		if _, err := ReadKeys(strings.NewReader(text)); err == nil || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -187,6 +189,40 @@ func TestReadKeys(t *testing.T) {
 	} {
 		if keys, err := ReadKeys(strings.NewReader(text)); err == nil || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%s: %d keys, %v", name, len(keys), err)
+		}
+	}
+}
+
+func TestPlainPacketHasNoOptionalHeaders(t *testing.T) {
+	cfg, d := DefaultConfig(), &client.Delivery{RepoID: "r", Sequence: 1}
+	cfg.Group = "größe"
+	r, err := cfg.newRequest(t.Context(), "http://localhost/", d, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := (http.Header{
+		"User-Agent": {"waystation"}, "Content-Type": {"application/octet-stream"}, "Idempotency-Key": {MessageID(cfg.Group, "r", 1)}, "Packet-Key": {"r#1"},
+		"Waystation-Repo": {"r"}, "Waystation-Sequence": {"1"}, "Waystation-Attempt": {"0"}, "Waystation-Lease-Token": {"0"},
+		"Waystation-Group": {"gr%C3%B6%C3%9Fe"}, "Waystation-Priority": {"normal"},
+	}); !reflect.DeepEqual(r.Header, want) {
+		t.Errorf("got %v\nwant %v", r.Header, want)
+	}
+	d.PacketID, d.Kind = "a\n", "b\n"
+	if r, err = cfg.newRequest(t.Context(), "http://localhost/", d, time.Now()); err != nil || r.Header.Get("Waystation-Packet-Id")+r.Header.Get("Waystation-Kind") != "a%0Ab%0A" {
+		t.Errorf("line breaks in the id and the kind: %v, %v", r.Header, err)
+	}
+}
+
+func TestEveryAttemptOmitsTheSameMetadata(t *testing.T) {
+	metadata := map[string]string{}
+	for _, name := range "abcdefgh" {
+		metadata[string(name)] = strings.Repeat("x", 500)
+	}
+	for range 20 {
+		r := httptest.NewRequest(http.MethodPost, "/", nil)
+		(&Config{MaxHeaders: 1024}).addMetadataHeaders(r, metadata)
+		if len(r.Header) != 2 || r.Header.Get("Waystation-Meta-A") == "" {
+			t.Fatalf("sent %v", slices.Collect(maps.Keys(r.Header)))
 		}
 	}
 }

@@ -2,6 +2,8 @@ package naming
 
 import (
 	"context"
+	"errors"
+	"io"
 	"slices"
 	"testing"
 
@@ -126,5 +128,30 @@ func TestLeasesAreRenamedAndAnsweredAsSent(t *testing.T) {
 		if answers != 4 {
 			t.Errorf("%d answers to 4 calls", answers)
 		}
+	}
+}
+
+// failingDelivery refuses every call that names a group.
+type failingDelivery struct{ api.Delivery }
+
+func (failingDelivery) Open(context.Context, delivery.SessionConfig) (api.Session, error) {
+	return nil, io.EOF
+}
+
+func (failingDelivery) Settle(context.Context, string, []delivery.Settlement) ([]delivery.SettleReply, error) {
+	return nil, io.EOF
+}
+
+func (failingDelivery) Renew(context.Context, string, []delivery.LeaseRef) ([]delivery.RenewReply, error) {
+	return nil, io.EOF
+}
+
+func TestErrorsOfTheDeliveryArePassedOn(t *testing.T) {
+	d := New((&fakePartitions{}).lookup, 512).Delivery(failingDelivery{})
+	s, opened := d.Open(t.Context(), delivery.SessionConfig{})
+	_, settled := d.Settle(t.Context(), "g", []delivery.Settlement{{Repo: decomposed}})
+	_, renewed := d.Renew(t.Context(), "g", []delivery.LeaseRef{{Repo: decomposed}})
+	if s != nil || !errors.Is(opened, io.EOF) || !errors.Is(settled, io.EOF) || !errors.Is(renewed, io.EOF) {
+		t.Errorf("session %v; errors %v, %v, %v", s, opened, settled, renewed)
 	}
 }

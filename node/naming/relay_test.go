@@ -9,6 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/bubble"
+	"github.com/waystation/waystation/messages/wire"
+	"github.com/waystation/waystation/node/api"
 )
 
 func TestRenamedFrameKeepsIndexesAndCountsBytes(t *testing.T) {
@@ -47,4 +49,34 @@ func TestNamesAreRememberedForAMinute(t *testing.T) {
 			time.Sleep(30 * time.Second)
 		}
 	})
+}
+
+func TestRelayResolvesNamesForClients(t *testing.T) {
+	r := New((&fakePartitions{}).lookup, 512).Relay(&acceptingRelay{}).(api.Resolver)
+	if name, err := r.Resolve(t.Context(), decomposed); name != composed || err != nil {
+		t.Errorf("got %q, %v", name, err)
+	}
+}
+
+func TestParkedWaitsOneSecondForItsName(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		begin := time.Now()
+		parked := New(func(ctx context.Context, _ string) (repository.Spelling, error) {
+			<-ctx.Done()
+			return repository.SpellingOpen, ctx.Err()
+		}, 512).Relay(&spyDelivery{}).Parked(decomposed)
+		if parked || time.Since(begin) != time.Second {
+			t.Errorf("parked %v after %v", parked, time.Since(begin))
+		}
+	})
+}
+
+func TestMalformedPacketIsLeftToTheRelay(t *testing.T) {
+	p, inner, got := &fakePartitions{}, &acceptingRelay{}, recordingSink{}
+	f := frame(t, "bad\n", decomposed)
+	f.Packets[0].Bad = &wire.FieldError{}
+	New(p.lookup, 512).Relay(inner).Offer(f, &got)
+	if len(got) > 0 || len(inner.frames[0].Packets) != 2 || !slices.Equal(p.asked, []string{decomposed}) {
+		t.Errorf("refused %+v, asked for %q", got, p.asked)
+	}
 }

@@ -27,3 +27,15 @@ func TestEventsAreNoChallenges(t *testing.T) {
 		}
 	}
 }
+
+func TestMalformedChallengeIsAnEvent(t *testing.T) {
+	if text, asJSON := Challenge("", []byte(`{"type":"url_verification","challenge":7}`)); text != "" || asJSON {
+		t.Errorf("got %q, JSON %v", text, asJSON)
+	}
+}
+
+func TestTimestampAloneDoesNotHideAnIdempotencyKey(t *testing.T) {
+	if got := ID(http.Header{"Webhook-Timestamp": {"1"}, "Idempotency-Key": {"k"}}, nil); got != "k" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -107,3 +107,40 @@ func TestQueryOfSecretsLeavesNothing(t *testing.T) {
 		t.Errorf("kept %v", kept)
 	}
 }
+
+func TestEveryKindOfCredentialIsASecret(t *testing.T) {
+	s := NewSecrets(nil)
+	names := strings.Fields("Cookie2 X-Credential X-Credentials X-Password-Hash X-Apikey-1 X-Passwd X-Pwd X-Jwt Key")
+	for _, kind := range strings.Fields("Access Account Admin Api App Auth Functions Master Private Service Shared Subscription") {
+		names = append(names, "My-"+kind+"-Key")
+	}
+	for _, name := range names {
+		if !s.isSecretHeader(name) {
+			t.Errorf("%s is stored", name)
+		}
+	}
+	for _, name := range []string{"-", "X-Api-Version", "Api-Key-Id", "X"} {
+		if s.isSecretHeader(name) {
+			t.Errorf("%s is dropped", name)
+		}
+	}
+}
+
+func TestConnectionHeadersAreNeitherStoredNorRestored(t *testing.T) {
+	for name := range strings.FieldsSeq("Accept-Encoding Connection Content-Length Expect Host Keep-Alive Proxy-Connection Te Trailer Transfer-Encoding Upgrade") {
+		stored, restored := map[string]string{}, http.Header{}
+		NewSecrets(nil).StoreRequest(stored, http.Header{name: {"x"}}, "")
+		Restore(restored, map[string]string{"header:" + strings.ToLower(name): "x"})
+		if len(stored)+len(restored) > 0 {
+			t.Errorf("%s: stored %v, restored %v", name, stored, restored)
+		}
+	}
+}
+
+func TestStoredTextIsUTF8(t *testing.T) {
+	stored := map[string]string{}
+	NewSecrets(nil).StoreRequest(stored, http.Header{"X-Name": {"Müller"}}, "name=M\xfcller")
+	if want := (map[string]string{"header:x-name": "Müller", "url:query": "name=Müller"}); !maps.Equal(stored, want) {
+		t.Errorf("got %q, want %q", stored, want)
+	}
+}

@@ -1,0 +1,42 @@
+package forward
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestFailureQuotesTheResponse(t *testing.T) {
+	const redirect = "answered 302 Found, and redirects are not followed"
+	for _, x := range []struct {
+		status         int
+		location, body string
+		want           string
+	}{
+		{400, "/ignored", " \n", "answered 400 Bad Request"},
+		{400, "", " why\xff\n", "answered 400 Bad Request: why\uFFFD"},
+		{400, "", strings.Repeat("x", 513), "answered 400 Bad Request: " + strings.Repeat("x", 512)},
+		{410, "", "why", "answered 410 Gone: why (the service is gone for good)"},
+		{302, "", "", redirect},
+		{302, "/\xff", "why", redirect + ": it points to /\uFFFD: why"},
+		{302, strings.Repeat("x", 257), "", redirect + ": it points to " + strings.Repeat("x", 256)},
+	} {
+		r := serviceResponse{status: x.status, header: http.Header{"Location": {x.location}}, body: []byte(x.body)}
+		if got := r.failure().Error(); got != x.want {
+			t.Errorf("got %q, want %q", got, x.want)
+		}
+	}
+}
+
+func TestWhichClientErrorsAreRetriedByDefault(t *testing.T) {
+	var retried []int
+	for status := 400; status < 500; status++ {
+		if r := (serviceResponse{status: status}); r.retriable(DefaultConfig().Retry) {
+			retried = append(retried, status)
+		}
+	}
+	if want := []int{401, 403, 404, 405, 407, 408, 410, 415, 421, 425, 426, 429}; !slices.Equal(retried, want) {
+		t.Errorf("got %v, want %v", retried, want)
+	}
+}
