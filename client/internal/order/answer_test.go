@@ -1,0 +1,186 @@
+package order
+
+import (
+	"reflect"
+	"testing"
+)
+
+// sentLane returns a lane with the packets 0 to n-1 in flight. Each packet's key is its payload.
+func sentLane(positioned, resendable bool, n int) *Lane[int] {
+	l := NewLane[int](positioned, 1)
+	for i := range n {
+		l.Push(i, resendable)
+	}
+	takeAll(l)
+	return l
+}
+
+func equal[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s:\n got %+v\nwant %+v", what, got, want)
+	}
+}
+
+func values(v ...any) []any { return v }
+
+func TestOnlyATryInFlightIsAnswered(t *testing.T) {
+	l := sentLane(true, true, 4)
+	l.Answer(0, Answer{})
+	l.Answer(2, Answer{})
+	l.Answer(3, Answer{Verdict: Unavailable})
+	for _, key := range []uint64{0, 2, 3, 4, 5} { // 5 has the same place in the ring as 1
+		equal(t, "answer", values(l.Answer(key, Answer{})), values(0, false))
+	}
+	equal(t, "ended packets are withdrawn", []bool{l.Withdraw(0), l.Withdraw(2)}, []bool{false, false})
+	l.Push(4, true) // it has the place of 0
+	equal(t, "withdrawn by an old key", l.Withdraw(0), false)
+	equal(t, "in flight", l.InFlight(), 1)
+}
+
+func TestUnknownOutcomeEndsAPacketThatCannotBeResent(t *testing.T) {
+	l := sentLane(false, false, 2)
+	equal(t, "answer", values(l.Answer(1, Answer{Verdict: Unknown})), values(1, true))
+	l.Lost()
+	equal(t, "lost", l.Ended(), []Ended[int]{{0, true}})
+	equal(t, "step, and idle", values(l.Step(), l.Idle()), values(Step{}, true))
+
+	l = sentLane(false, false, 1)
+	l.Answer(0, Answer{Verdict: Unknown})
+	equal(t, "idle after its only packet", l.Idle(), true)
+
+	l = sentLane(true, false, 1)
+	equal(t, "a position allows a resend", values(l.Answer(0, Answer{Verdict: Unknown})), values(0, false))
+}
+
+func TestLaneWithoutPositionsNeedsNoEpoch(t *testing.T) {
+	l := sentLane(false, true, 2)
+	l.Answer(0, Answer{Verdict: Refused})
+	l.Answer(1, Answer{Verdict: Fenced, DelayMs: 5})
+	equal(t, "step", l.Step().Kind, StepWait)
+	l.Resume()
+	equal(t, "resent", l.Take(), Try[int]{Payload: 1, Key: 1})
+}
+
+func TestWhichAnswersResolveAnUnknownOutcome(t *testing.T) {
+	for name, x := range map[string]struct {
+		answer Answer
+		maybe  bool
+	}{
+		"busy":                       {Answer{Verdict: Busy}, true},
+		"unknown producer":           {Answer{Verdict: UnknownProducer}, false},
+		"its own number is expected": {Answer{Verdict: Gap, Expected: 1}, false},
+		"a later number is expected": {Answer{Verdict: Gap, Expected: 2}, true},
+	} {
+		l := sentLane(true, true, 1)
+		l.Lost()
+		l.Step()
+		takeAll(l)
+		l.Answer(0, x.answer)
+		l.GiveUp(func(int) bool { return true })
+		equal(t, name, l.Ended(), []Ended[int]{{0, x.maybe}})
+	}
+}
+
+func TestGiveUpSkipsTriesInFlightAndStopsAtAYoungPacket(t *testing.T) {
+	l := sentLane(true, true, 2)
+	for i := 2; i < 5; i++ {
+		l.Push(i, true)
+	}
+	l.Answer(1, Answer{})
+	var asked []int
+	l.GiveUp(func(packet int) bool {
+		asked = append(asked, packet)
+		return packet != 3
+	})
+	equal(t, "asked and ended", values(asked, l.Ended()), values([]int{0, 2, 3}, []Ended[int]{{2, false}}))
+	equal(t, "a packet without a number leaves no gap", values(l.Step(), l.Take()), values(Step{}, Try[int]{3, 3, 1, 3}))
+}
+
+func TestStoppedLaneStaysStopped(t *testing.T) {
+	l := sentLane(true, true, 3)
+	l.Answer(0, Answer{Verdict: Unknown})
+	l.Answer(1, Answer{})
+	l.Push(3, true)
+	l.Stop()
+	equal(t, "ended", l.Ended(), []Ended[int]{{0, true}, {2, true}, {3, false}})
+	l.Resume()
+	l.SetEpoch(2)
+	l.startResolving()
+	equal(t, "stopped, idle, in flight, epoch", values(l.Stopped(), l.Idle(), l.InFlight(), l.Epoch()), values(true, false, 0, uint64(1)))
+}
+
+func TestOnlyPacketsWithAnUnknownOutcomeAreProbed(t *testing.T) {
+	l := sentLane(true, true, 3)
+	l.Answer(0, Answer{Verdict: Unknown})
+	l.Answer(1, Answer{Verdict: Refused})
+	l.Answer(2, Answer{Verdict: Gap, Expected: 2})
+	equal(t, "step", l.Step().Kind, StepWait)
+	l.Resume()
+	equal(t, "before the probe is sent", l.Step(), Step{})
+	equal(t, "probed", takeAll(l), []uint64{0})
+	equal(t, "while the probe is in flight", l.Step(), Step{})
+	l.Answer(0, Answer{})
+	equal(t, "after its receipt", l.Step().Kind, StepEpoch)
+}
+
+func TestEmptyLaneForgetsItsFailures(t *testing.T) {
+	l := NewLane[int](false, 1)
+	for range 3 {
+		key := l.Push(0, true)
+		takeAll(l)
+		l.Withdraw(key)
+		l.Answer(key, Answer{Verdict: Unavailable})
+		equal(t, "step, and idle", values(l.Step(), l.Idle()), values(Step{}, true))
+	}
+	key := l.Push(0, true)
+	takeAll(l)
+	l.Answer(key, Answer{Verdict: Unavailable})
+	equal(t, "step", l.Step(), Step{Kind: StepWait, Failures: 1})
+}
+
+func TestFirstRoundOfGapsIsResentAtOnce(t *testing.T) {
+	l := sentLane(true, true, 1)
+	for _, want := range []Step{{}, {Kind: StepWait, Failures: 2}} {
+		l.Answer(0, Answer{Verdict: Gap, Expected: 1})
+		equal(t, "step", l.Step(), want)
+		takeAll(l)
+	}
+	l = sentLane(true, true, 1)
+	l.Answer(0, Answer{Verdict: UnknownProducer})
+	equal(t, "an unknown producer is a refusal", l.Step().Kind, StepWait)
+}
+
+func TestLimitGrowsWithReceiptsSinceItWasHalved(t *testing.T) {
+	l := sentLane(true, true, 40)
+	for key := range uint64(40) {
+		l.Answer(key, Answer{Verdict: []Verdict{Accepted, Busy}[key/20]})
+	}
+	l.Step()
+	l.Resume()
+	for range 40 {
+		l.Push(0, true)
+	}
+	l.Answer(takeAll(l)[0], Answer{})
+	takeAll(l)
+	equal(t, "in flight after one receipt", l.InFlight(), 20)
+
+	l = NewLane[int](false, 1)
+	l.limit = 1000
+	for range 3000 {
+		l.Push(0, true)
+	}
+	for _, key := range takeAll(l) {
+		l.Answer(key, Answer{})
+	}
+	equal(t, "in flight at most", len(takeAll(l)), MaxInFlight)
+}
+
+func TestEndedPacketsKeepNoMemory(t *testing.T) {
+	l := sentLane(true, true, maxIdleCapacity+1)
+	l.Answer(5, Answer{})
+	equal(t, "payload behind an unanswered packet", l.packets.at(5).payload, 0)
+	l.Stop()
+	equal(t, "capacity", len(l.packets.buf), 0)
+	l.Prefetch(5) // an answer may arrive after that
+}
