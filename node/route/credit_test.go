@@ -1,7 +1,10 @@
 package route
 
 import (
+	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/actors/delivery"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
@@ -133,4 +136,98 @@ func TestFreshBesideOld(t *testing.T) {
 			t.Errorf("old packets at node %d: a fresh one of another waits %d s", old, longest)
 		}
 	}
+}
+
+// lendingSession returns a session with a sub-session for each waiting time. The first is local.
+func lendingSession(credit int, waitsMs ...float64) *routedSession {
+	s := &routedSession{local: &askCountingSession{}, credit: credit}
+	s.ledger.init()
+	for i, wait := range waitsMs {
+		x := &subSession{s: s, streamOpen: true, mayHavePackets: true, meanWaitMs: wait}
+		if i > 0 {
+			x.wake, x.request = make(chan struct{}, 1), &peerv1.DeliverRequest{}
+		}
+		s.subSessions = append(s.subSessions, x)
+	}
+	return s
+}
+
+func (s *routedSession) lentToEach() (lent []int) {
+	for _, x := range s.subSessions {
+		lent = append(lent, x.lent)
+	}
+	return lent
+}
+
+func TestRemoteShareGrowsWithTheWait(t *testing.T) {
+	for waits, want := range map[[2]float64]float64{
+		{80, 10}: 1, {80, 130}: 1.5 * 1.5 * 1.5 * 1.5, {80, 180}: 16, {80, 900}: 16, {1000, 1000}: 1, {1001, 0}: 16,
+	} {
+		equal(t, fmt.Sprint(waits), lendingSession(0, waits[:]...).remoteShare(), want)
+	}
+}
+
+func TestNodeThatCannotDeliverAffectsNoShare(t *testing.T) {
+	for name, change := range map[string]func(*subSession){
+		"no stream":  func(x *subSession) { x.streamOpen, x.offered, x.request = false, true, nil },
+		"no packets": func(x *subSession) { x.mayHavePackets = false },
+	} {
+		s := lendingSession(18, 0, 0, 5000)
+		s.subSessions[2].owed = 5
+		change(s.subSessions[2])
+		s.lendCredit()
+		equal(t, name, s.lentToEach(), []int{17, 1, 0})
+	}
+}
+
+func TestRemaindersGoToEachNodeInTurn(t *testing.T) {
+	s := lendingSession(0, 0, 0, 0, 0)
+	s.equalShares = true
+	for _, want := range [][]int{{1, 0, 0, 0}, {0, 1, 0, 0}, {0, 0, 1, 0}} {
+		s.credit++
+		s.lendCredit()
+		equal(t, "lent", s.lentToEach(), want)
+		for _, x := range s.subSessions {
+			x.lent, x.owed = 0, 0 // a tie again
+		}
+	}
+}
+
+func TestNoMoreIsLentThanIsFree(t *testing.T) {
+	s := lendingSession(2, 0, 0, 0)
+	s.equalShares = true
+	s.subSessions[0].owed, s.subSessions[1].owed = -3, 3
+	s.lendCredit()
+	equal(t, "lent", s.lentToEach(), []int{0, 2, 0})
+	s.credit, s.ended = 9, true
+	s.lendCredit()
+	equal(t, "lent by an ended session", s.lent, 2)
+}
+
+func TestPullsStartAtDifferentNodes(t *testing.T) {
+	first := map[int]bool{}
+	for range 200 {
+		s := lendingSession(1, 0, 0, 0)
+		s.useEqualShares()
+		s.lendCredit()
+		first[slices.Index(s.lentToEach(), 1)] = true
+	}
+	equal(t, "nodes that were asked first", first, map[int]bool{0: true, 1: true, 2: true})
+}
+
+func TestDeliveryCountsItsWaitAndNoCreditThatWasNotLent(t *testing.T) {
+	s := lendingSession(0, 0)
+	x := s.subSessions[0]
+	s.admitDelivery(x, &delivery.Delivery{Seq: 1, Attempt: 1, AcceptedMs: 1000}, time.UnixMilli(1000+64*waitSamples))
+	equal(t, "lent, and mean wait", values(s.lent, x.lent, x.meanWaitMs), values(0, 0, 64.0))
+	s.admitDelivery(x, &delivery.Delivery{Seq: 2, Attempt: 1, AcceptedMs: 9000}, time.UnixMilli(1000))
+	equal(t, "mean wait when the leader's clock is ahead", x.meanWaitMs, 63)
+}
+
+func TestRemainderGoesToTheNodeFurthestBelowItsShare(t *testing.T) {
+	s := lendingSession(2, 0, 0, 0, 0)
+	s.equalShares = true
+	s.subSessions[1].owed, s.subSessions[2].owed, s.subSessions[3].owed = 0.1, 0.3, 0.2
+	s.lendCredit()
+	equal(t, "lent", s.lentToEach(), []int{0, 0, 1, 1})
 }

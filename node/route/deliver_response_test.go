@@ -54,3 +54,16 @@ func TestExtraDeliveriesUseNoCredit(t *testing.T) {
 	s.ledger.beginSettlement(deliveryKey{leaseKey{"r", 7}, 1}, time.Now())
 	equal(t, "held after an extra packet is settled", s.ledger.held, 1)
 }
+
+func TestResponseKeepsItsBytesAndSkipsOtherWireTypes(t *testing.T) {
+	text := "\x18\x03" + nested(1, "first") + "\x08\x01" + "\x20\x01" // field 1 as a number is unknown
+	message := []byte(text)
+	var got peerv1.DeliverResponse
+	equal(t, "error", parseResponse(message, &got), nil)
+	equal(t, "response", values(got.GetDeliveries(), got.GetReturned(), got.GetReady(), string(message)), values([][]byte{[]byte("first")}, uint32(3), true, text))
+}
+
+func TestDeliveriesOfOneResponseKeepTheirRepositories(t *testing.T) {
+	list, err := parseDeliveries([][]byte{[]byte(nested(1, nested(1, "x"))), []byte(nested(1, nested(1, "y")))})
+	equal(t, "parsed", values(list[0].Repo, list[1].Repo, err), values("x", "y", nil))
+}

@@ -2,16 +2,24 @@ package route
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/wire"
+	"github.com/waystation/waystation/node/peers"
 )
 
 func refusalIn(err error) *refuse.Refusal {
@@ -251,4 +259,114 @@ func (c *threeNodes) endDead(t *testing.T, n *testNode, action repository.DeadAc
 	if count != most {
 		t.Errorf("%d dead letters, want %d", count, most)
 	}
+}
+
+// remoteCalls returns calls about repo that its leader must answer.
+func remoteCalls(ctx context.Context, c *stubCluster, repo string) map[string]func() []any {
+	return map[string]func() []any{
+		"lookup": func() []any { return values(c.r.Delivery().Lookup(ctx, repo, query.PacketName{Seq: 1})) },
+		"read":   func() []any { return values(c.r.Delivery().ReadPackets(ctx, repo, 1, 1)) },
+		"spelling": func() []any {
+			c.a.replies.add(repository.SpellingOpen)
+			return values(c.r.Spelling(ctx, repo))
+		},
+	}
+}
+
+func TestCallToASilentLeaderTimesOut(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		l := bufconn.Listen(1 << 16)
+		server := grpc.NewServer(append(ServerOptions(c.r.cfg.Limits), grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error {
+			<-t.Context().Done()
+			return nil
+		}))...)
+		go server.Serve(l)
+		t.Cleanup(server.Stop)
+		c.r.conns = peers.NewPoolWithDialer(nil, func(ctx context.Context, _, _ string) (net.Conn, error) { return l.DialContext(ctx) })
+		defer c.r.conns.Close()
+		for name, call := range remoteCalls(t.Context(), c, c.repos[1]) {
+			out := errorFrom(call)
+			elapse(c.r.cfg.CallTimeout - 1)
+			out.expect(t, name+" returned early")
+			elapse(1)
+			out.expect(t, name, refusedNoAnswer)
+		}
+		c.suspects.expect(t, "suspected", "b1", "b1")
+	})
+}
+
+func TestNothingIsSentThroughAClosedPool(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.r.conns.Close()
+		for name, call := range remoteCalls(t.Context(), c, c.repos[1]) {
+			errorFrom(call).expect(t, name, refusedUnsent)
+		}
+		equal(t, "a packet", *c.offer(1).one(t).Refusal, refuse.Refusal{
+			Code: refuse.CodeUnavailable, Message: refusedUnsent.Message, RetryAfter: refusedUnsent.RetryAfter, Leader: "b:2",
+		})
+		s, err := c.r.Delivery().Open(t.Context(), delivery.SessionConfig{})
+		equal(t, "a session", err, nil)
+		defer s.Close()
+		c.a.sessions.one(t).answer(1000, false)
+		equal(t, "pending", s.Pending(), true)
+		c.b.sessions.expect(t, "sub-sessions")
+	})
+}
+
+func TestCanceledCallSuspectsNobody(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		d, repo := c.r.Delivery(), c.repos[1]
+		for _, call := range []func() []any{
+			func() []any { return values(d.Repository(ctx, repo)) },
+			func() []any { return values(d.Result(ctx, query.ResultQuery{Repo: repo, WaitMs: 1000})) },
+			func() []any { return values(d.Settle(ctx, "g", []delivery.Settlement{{Repo: repo}})) },
+			func() []any { return values(d.Renew(ctx, "g", []delivery.LeaseRef{{Repo: repo}})) },
+		} {
+			errorFrom(call).expect(t, "error", context.Canceled)
+		}
+		c.suspects.expect(t, "suspected")
+
+		c.lead("a", "", "c")
+		errorFrom(func() []any { return values(d.Result(ctx, query.ResultQuery{Repo: repo, WaitMs: 1000})) }).expect(t, "between two tries", context.Canceled)
+		errorFrom(func() []any { return values(d.Settle(ctx, "g", []delivery.Settlement{{Repo: repo}})) }).expect(t, "nothing to send", context.Canceled)
+		errorFrom(func() []any { return values(d.Renew(ctx, "g", []delivery.LeaseRef{{Repo: repo}})) }).expect(t, "nothing to send", context.Canceled)
+	})
+}
+
+func TestBatchesRunTogetherAndTheFirstErrorCounts(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		errs := []error{nil, io.EOF, io.ErrClosedPipe, nil}
+		var batches []*leaderBatch[int]
+		for i := range errs {
+			batches = append(batches, &leaderBatch[int]{list: []int{i}})
+		}
+		begin := time.Now()
+		err := forEachBatch(batches, func(b *leaderBatch[int]) error {
+			time.Sleep(time.Duration(b.list[0]) * time.Second)
+			return errs[b.list[0]]
+		})
+		equal(t, "error, after", values(err, time.Since(begin)), values(io.EOF, 3*time.Second))
+	})
+}
+
+func TestLeaderThatRefusesAListIsSuspectedForItsPartition(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		missing := &refuse.Refusal{Code: refuse.CodeNotFound}
+		c.c.replies.add(refusalWith(refuse.CodeUnavailable), missing)
+		list := []delivery.Settlement{{Repo: c.repos[2], Seq: 1, Token: 1, Outcome: delivery.OutcomeDone}}
+		c.r.Delivery().Settle(t.Context(), "g", list)
+		c.suspects.expect(t, "suspected", "c2")
+		equal(t, "a final refusal", values(c.r.Delivery().Settle(t.Context(), "g", list)), values([]delivery.SettleReply(nil), missing))
+	})
+}
+
+func TestAnswersBeyondTheListAreIgnored(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		repo := c.repos[0]
+		c.a.replies.add(make([]delivery.SettleReply, 2), make([]delivery.RenewReply, 2))
+		equal(t, "settled", values(c.r.Delivery().Settle(t.Context(), "g", []delivery.Settlement{{Repo: repo}})), values([]delivery.SettleReply{{Repo: repo}}, nil))
+		equal(t, "renewed", values(c.r.Delivery().Renew(t.Context(), "g", []delivery.LeaseRef{{Repo: repo}})), values([]delivery.RenewReply{{Repo: repo}}, nil))
+	})
 }

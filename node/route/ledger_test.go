@@ -1,6 +1,7 @@
 package route
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -169,4 +170,97 @@ func TestLedgerHoldsExtraPacketsWithoutCredit(t *testing.T) {
 	check("settlement undecided", 1)
 	l.endExpired(now.Add(time.Hour))
 	check("expired", 0)
+}
+
+// ledgerWith returns a ledger in which the worker holds the packets 1 to n of a lease of one second.
+func ledgerWith(n int) (*leaseLedger, leaseKey) {
+	l := &leaseLedger{}
+	l.init()
+	for i := range n {
+		l.addDelivery(&delivery.Delivery{Repo: "r", Token: 7, Seq: repository.Seq(i + 1), LeaseMs: 1000}, time.Now())
+	}
+	return l, leaseKey{"r", 7}
+}
+
+func TestLeaseIsFinishedOnceNothingIsHeldOrUnanswered(t *testing.T) {
+	for name, last := range map[string]func(*leaseLedger, deliveryKey){
+		"answered": func(l *leaseLedger, k deliveryKey) { l.finishSettlement(k, false) },
+		"undecided after the lease ended": func(l *leaseLedger, k deliveryKey) {
+			l.endLease(k.leaseKey)
+			equal(t, "finished with an unanswered settlement", len(l.finished), 0)
+			l.abortSettlement(k)
+		},
+		"undecided after another answer": func(l *leaseLedger, k deliveryKey) {
+			l.beginSettlement(k, time.Now())
+			l.finishSettlement(k, false)
+			l.abortSettlement(k)
+		},
+	} {
+		l, lease := ledgerWith(2)
+		l.beginSettlement(deliveryKey{lease, 1}, time.Now())
+		l.finishSettlement(deliveryKey{lease, 1}, false)
+		equal(t, "finished with a held packet", len(l.finished), 0)
+		l.beginSettlement(deliveryKey{lease, 2}, time.Now())
+		last(l, deliveryKey{lease, 2})
+		equal(t, name+": held, finished, their packets", []int{l.held, len(l.finished), l.finishedWeight}, []int{0, 1, 2})
+		l.endLease(lease)
+		l.endLease(leaseKey{"unknown", 1})
+		equal(t, "each lease is listed once, and counts at least one", []int{len(l.finished), l.finishedWeight}, []int{2, 3})
+	}
+}
+
+func TestLargeLeaseIsRememberedUntilTheNextIsFinished(t *testing.T) {
+	for _, settling := range []bool{false, true} {
+		l, lease := ledgerWith(maxFinishedPackets + 1)
+		l.endLease(lease)
+		equal(t, "remembered", l.lookup(lease) != nil, true)
+		if settling {
+			l.beginSettlement(deliveryKey{lease, 1}, time.Now())
+		}
+		l.endLease(leaseKey{"next", 1})
+		equal(t, "remembered after the next", l.lookup(lease) != nil, settling)
+		equal(t, "a new lease is delivered", l.addDelivery(&delivery.Delivery{Repo: "new", Seq: 1}, time.Now()), true)
+	}
+}
+
+func TestPacketsAreRecognizedInAnyOrder(t *testing.T) {
+	l, lease := ledgerWith(0)
+	l.beginSettlement(deliveryKey{lease, 5}, time.Now()) // the worker got it through another node
+	var added []bool
+	for _, seq := range []repository.Seq{5, 6, 3, 4, 3, 4, 5, 6} {
+		added = append(added, l.addDelivery(&delivery.Delivery{Repo: "r", Token: 7, Seq: seq}, time.Now()))
+	}
+	equal(t, "added", added, []bool{false, true, true, true, false, false, false, false})
+}
+
+func TestLeaseEndsTwoDurationsAndASecondAfterItsLastUse(t *testing.T) {
+	for name, use := range map[string]func(*leaseLedger, deliveryKey){
+		"a settlement": func(l *leaseLedger, k deliveryKey) { l.beginSettlement(k, time.Now()) },
+		"an undecided settlement": func(l *leaseLedger, k deliveryKey) {
+			l.beginSettlement(k, time.Now())
+			elapse(time.Minute)
+			l.abortSettlement(k)
+		},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			l, lease := ledgerWith(2)
+			elapse(time.Minute)
+			use(l, deliveryKey{lease, 1})
+			for _, x := range []struct {
+				after time.Duration
+				ended bool
+			}{{3 * time.Second, false}, {4*time.Second - 1, false}, {4 * time.Second, true}} { // checked once a second
+				l.endExpired(time.Now().Add(x.after))
+				equal(t, fmt.Sprint("ended ", x.after, " after ", name), l.held == 0, x.ended)
+			}
+		})
+	}
+}
+
+func TestLeaseWithoutHeldPacketsDoesNotExpire(t *testing.T) {
+	l, lease := ledgerWith(1)
+	l.beginSettlement(deliveryKey{lease, 1}, time.Now())
+	l.finishSettlement(deliveryKey{lease, 1}, false)
+	l.endExpired(time.Now().Add(time.Hour))
+	equal(t, "its next packet is delivered", l.addDelivery(&delivery.Delivery{Repo: "r", Token: 7, Seq: 2}, time.Now()), true)
 }

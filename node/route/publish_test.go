@@ -348,3 +348,57 @@ func TestSilentNodeIsGivenUp(t *testing.T) {
 		return a.code() == "OK" && a.seq == 1
 	})
 }
+
+func TestFrameIsSplitAndReleasedAfterItsRefusals(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.r.cfg.CreditPackets = 1
+		c.lead("a", "b", "")
+		offer := func(repos ...string) (*actors.Frame, *resultRecorder, *recorder[int]) {
+			f, out, released := &actors.Frame{First: 5, Packets: make([]wire.Packet, len(repos))}, &resultRecorder{}, new(recorder[int])
+			f.Release = func() { released.add(len(out.list)) }
+			for i, repo := range repos {
+				f.Packets[i].Parse(wire.AppendPacket(nil, &wire.PacketFields{RepoID: repo, PacketID: "id"}))
+				if repo == "" {
+					f.Packets[i].Repo, f.Packets[i].Bad = []byte(c.repos[2]), &wire.FieldError{}
+				}
+			}
+			c.r.Relay().Offer(f, out)
+			return f, out, released
+		}
+		f, out, released := offer(c.repos[0], c.repos[1], c.repos[1], "")
+		out.expect(t, "beyond the credit", actors.PublishResult{Index: 7, Repo: []byte(c.repos[1]), ID: []byte("id"), Refusal: withLeader(refusedCredit, "b:2")})
+		equal(t, "the local and the invalid packet stay", values(f.Indexes, f.Packets[1].Bad != nil), values([]uint64{5, 8}, true))
+		released.expect(t, "refusals at the release", 1)
+		equal(t, "forwarded", len(c.b.offered.take()), 1)
+		families, _ := c.metrics.Gather()
+		equal(t, "counted as forwarded", families[0].GetMetric()[0].GetCounter().GetValue(), 1)
+
+		_, _, released = offer(c.repos[2], c.repos[1])
+		released.expect(t, "refusals at the release of a frame without local packets", 2)
+	})
+}
+
+func TestPacketWithoutARepositoryNeedsNoLeader(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.lead("", "", "")
+		out := &resultRecorder{}
+		c.r.Relay().Offer(&actors.Frame{Packets: make([]wire.Packet, 1)}, out)
+		equal(t, "refused here, and passed to the local relay", []int{len(out.take()), len(c.a.offered.take())}, []int{0, 1})
+		equal(t, "parked without a leader", c.r.Relay().Parked(c.repos[0]), false)
+		c.lead("a", "a", "a")
+		c.r.relay = &silentRelay{}
+		equal(t, "parked at a leader that has not parked it", c.r.Relay().Parked(c.repos[0]), false)
+	})
+}
+
+func TestPacketsAreGroupedByLinkAndNotKeptAfterwards(t *testing.T) {
+	var pool packetsByLinkPool
+	x, b, c := pool.get(), &forwardLink{}, &forwardLink{}
+	for i, l := range []*forwardLink{b, c, b} {
+		x.add(l, routedPacket{index: uint64(i + 1)})
+	}
+	equal(t, "lists", x.lists, [][]routedPacket{{{index: 1}, {index: 3}}, {{index: 2}}})
+	links, first := x.links, x.lists[0]
+	pool.put(x)
+	equal(t, "what a pooled list refers to", values(links, first), values(make([]*forwardLink, 2), make([]routedPacket, 2)))
+}

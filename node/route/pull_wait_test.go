@@ -84,3 +84,50 @@ func TestPullReleasesWhatDoesNotFit(t *testing.T) {
 		})
 	}
 }
+
+func TestPullDoesNotWaitLongForANodeThatDoesNotOpen(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.rawPeers()
+		pull := func(ctx context.Context) (*recorder[error], *stubSession) {
+			return errorFrom(func() []any { return values(c.r.Delivery().Pull(ctx, delivery.PullConfig{})) }), c.a.sessions.one(t)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		out, local := pull(ctx)
+		cancel()
+		out.expect(t, "canceled", context.Canceled)
+		local.asks.expect(t, "asked by a canceled pull")
+
+		out, local = pull(t.Context())
+		elapse(remoteWait - 1)
+		local.asks.expect(t, "asked early")
+		elapse(1)
+		local.asks.expect(t, "asked", defaultPullPackets)
+		out.expect(t, "returned", nil)
+	})
+}
+
+func TestPullWaitsForPacketsThatAreAlreadyQueued(t *testing.T) {
+	p := &routedPull{s: &routedSession{queue: make([]delivery.Delivery, 1)}}
+	equal(t, "expects more", p.expectsMore(1), true)
+	equal(t, "taken", len(p.s.takeQueued()), 1)
+	equal(t, "expects more afterwards", p.expectsMore(2), false)
+}
+
+func TestPullDoesNotLendTheCreditOfWhatItReleases(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.lead("a", "b", "a")
+		out := errorFrom(func() []any { return values(c.r.Delivery().Pull(t.Context(), delivery.PullConfig{Max: 2})) })
+		local, remote := c.a.sessions.one(t), c.b.sessions.one(t)
+		local.answer(1, false)
+		local.asks.take()
+		remote.asks.take()
+		list := []delivery.Delivery{deliveryOf(c.repos[1], 1), deliveryOf(c.repos[1], 2)}
+		for i := range list {
+			list[i].Packet = wire.AppendPacket(nil, &wire.PacketFields{RepoID: c.repos[1], Content: make([]byte, 1600<<10)})
+		}
+		remote.answer(0, false, list...)
+		out.expect(t, "pulled", nil)
+		remote.asks.expect(t, "asked again")
+		remote.answers.one(t)(nil)
+	})
+}

@@ -4,8 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc/codes"
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/query"
@@ -205,5 +208,48 @@ func TestLeaderDecidesAnOpenSpelling(t *testing.T) {
 			_, err := c.r.Spelling(t.Context(), c.repos[p])
 			equal(t, "nobody knows", err, want)
 		}
+	})
+}
+
+func TestMalformedAnswerOfALeaderIsAnInternalError(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		calls, start := c.rawPeers(), remoteCalls(t.Context(), c, c.repos[1])
+		for _, x := range [][2]string{{"lookup", nested(2, "\xff") + nested(3, "\xff")}, {"lookup", nested(1, "\xff")}, {"read", nested(1, "\xff")}, {"read", "\xff"}} {
+			out := errorFrom(start[x[0]])
+			calls.one(t).send(x[1]).end(codes.OK)
+			if r := refusalIn(out.one(t)); r.Code != refuse.CodeInternal || !strings.HasPrefix(r.Message, "invalid response from another node: ") {
+				t.Errorf("%q: %+v", x, r)
+			}
+		}
+	})
+}
+
+func TestWhatALeaderLeavesOutStaysEmpty(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.b.replies.add(&query.PacketInfo{Seq: 3})
+		equal(t, "a packet that is no longer stored", values(c.r.Delivery().Lookup(t.Context(), c.repos[1], query.PacketName{Seq: 3})), values(&query.PacketInfo{Seq: 3}, nil))
+		equal(t, "a time that is not set", timestampOf(0), nil)
+
+		calls := c.rawPeers()
+		out := errorFrom(func() []any { return values(c.r.Delivery().Result(t.Context(), query.ResultQuery{Repo: c.repos[1]})) })
+		calls.one(t).send("").end(codes.OK)
+		out.expect(t, "an answer without a result", nil)
+	})
+}
+
+func TestLeaderIsAskedForTheSameSpelling(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.a.replies.add(repository.SpellingOpen)
+		c.r.Spelling(t.Context(), c.repos[1])
+		c.b.calls.expect(t, "name", c.repos[1])
+	})
+}
+
+func TestResultStopsAtARefusalThatNoOtherLeaderLifts(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.a.replies.add(refusalWith(refuse.CodeResourceExhausted))
+		errorFrom(func() []any {
+			return values(c.r.Delivery().Result(t.Context(), query.ResultQuery{Repo: c.repos[0], WaitMs: 1000}))
+		}).expect(t, "error", refusalWith(refuse.CodeResourceExhausted))
 	})
 }

@@ -3,9 +3,12 @@ package route
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
 )
 
@@ -21,5 +24,24 @@ func TestStopAnswersPacketsAndWaitsForItsTasks(t *testing.T) {
 		equal(t, "a later task runs", c.r.spawn(func() {}), false)
 		equal(t, "second Stop", c.r.Stop(t.Context()), nil)
 		equal(t, "waited", time.Since(begin), 5*time.Second)
+	})
+}
+
+func TestRouterIsNotOpenedWithFaults(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		for want, cfg := range map[string]Config{"open router: partitions: 0": {}, "register metrics: duplicate": c.r.cfg} {
+			if r, err := New(cfg, c.a, c.a, c, nil, c.r.log, c.metrics); r != nil || !strings.HasPrefix(fmt.Sprint(err), want) {
+				t.Errorf("got %v, want %s", err, want)
+			}
+		}
+	})
+}
+
+func TestStopEndsTheStreamsOfOpenSessions(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		s, subs := c.session(delivery.SessionConfig{})
+		defer s.Close()
+		equal(t, "Stop", c.r.Stop(t.Context()), nil)
+		subs[1].calls.expect(t, "at another node", "close")
 	})
 }

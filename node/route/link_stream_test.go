@@ -1,0 +1,121 @@
+package route
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/bubble"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+func TestLinkBacksOffUntilItGetsAnAnswer(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		calls := c.rawPeers()
+		for i, ms := range []time.Duration{20, 40, 80, 160, 320, 500, 500, 20, 40} {
+			c.offer(1)
+			call := calls.one(t)
+			if i == 7 {
+				call.send(string(wire.AppendResult(nil, 0, &wire.ResultView{Sequence: 1})))
+			}
+			call.end(codes.Unavailable)
+			elapse(ms*time.Millisecond - 1)
+			equal(t, "refusal while it backs off", c.offer(1).one(t).Refusal.Message, refusedUnsent.Message)
+			elapse(1)
+		}
+	})
+}
+
+func TestEndOfAForwardingStreamIsLoggedWithItsCause(t *testing.T) {
+	for want, x := range map[string]struct {
+		response string
+		after    time.Duration
+	}{
+		"no answer within the answer timeout":              {"", 10 * time.Second},
+		"received an answer to a packet that was not sent": {string(wire.AppendResult(wire.AppendResult(nil, 1, &wire.ResultView{}), 0, &wire.ResultView{})), 0},
+		"protobuf": {"\xff", 0},
+	} {
+		withStubs(t, func(t *testing.T, c *stubCluster) {
+			var log lineLog
+			c.r.log = slog.New(slog.NewTextHandler(&log, nil))
+			calls, out := c.rawPeers(), c.offer(1)
+			call := calls.one(t).send(x.response)
+			elapse(x.after)
+			equal(t, "ended, and the packet's outcome", values(call.ended(), out.one(t).Refusal), values(true, refusedUnknown))
+			if line := log.one(t); !strings.HasPrefix(line, `"forwarding stream ended" node=b error=`) || !strings.Contains(line, want) {
+				t.Errorf("logged %s, want %s", line, want)
+			}
+			elapse(time.Second)
+			c.offer(1)
+			c.r.Stop(t.Context())
+			log.expect(t, "logged by a link that is closed")
+		})
+	}
+}
+
+func TestIdleForwardingStreamStaysOpen(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		calls := c.rawPeers()
+		c.offer(1)
+		call := calls.one(t).send(string(wire.AppendResult(nil, 0, &wire.ResultView{Sequence: 1})))
+		elapse(time.Minute)
+		equal(t, "ended", call.ended(), false)
+	})
+}
+
+// Answers may have arrived during a pause of the process and not been read yet.
+func TestLateTimerRestartsTheSilence(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		l := idleLink(func(c *Config) { c.AnswerTimeout = -time.Second }) // the timer fires a second after it was due
+		l.watchSilence(func(error) {})
+		synctest.Wait()
+		equal(t, "silent since", l.silentSince, time.Now())
+	})
+}
+
+func TestEachRefusingPartitionIsSuspectedOnce(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.lead("a", "b", "b")
+		calls := c.rawPeers()
+		c.offer(1, 1, 2)
+		var response []byte
+		for i := range uint64(3) {
+			response = wire.AppendResult(response, i, &wire.ResultView{Code: refuse.CodeUnavailable})
+		}
+		calls.one(t).send(string(response))
+		c.suspects.expect(t, "suspected", "b1", "b2")
+	})
+}
+
+func TestClosedLinkHasAnsweredItsPackets(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		l, out := c.r.links["b"], &resultRecorder{}
+		l.mu.Lock()
+		l.unanswered.Put(forwardedPacket{sink: out, index: 7}) // the sender has not noticed it yet
+		l.mu.Unlock()
+		l.close()
+		equal(t, "answers", out.list, []actors.PublishResult{{Index: 7, Refusal: l.refusedUnsent}})
+	})
+}
+
+func TestSmallFrameIsNotHeldBeforeAnother(t *testing.T) {
+	l := idleLink(func(c *Config) { c.FrameBytes = 1 })
+	l.framesSinceAnswer = maxFramesAhead
+	l.enqueue([]routedPacket{{}, {}}, &resultRecorder{}, nil)
+	for _, want := range []bool{false, true} {
+		_, held := l.nextFrame(false)
+		equal(t, "held", held, want)
+	}
+}
+
+func TestLinkThatBacksOffRefusesWithoutOpeningAStream(t *testing.T) {
+	l := idleLink(func(c *Config) { c.LinkPackets = 0 })
+	l.retryAt = time.Now().Add(time.Hour)
+	equal(t, "refusal, and woken", values(l.enqueue([]routedPacket{{}}, nil, nil)[0].Refusal, len(l.wake)), values(refusedUnsent, 0))
+}
