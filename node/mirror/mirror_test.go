@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/client/clienttest"
 	"github.com/waystation/waystation/internal/bubble"
 )
 
@@ -106,4 +107,40 @@ func TestBatches(t *testing.T) {
 	cancel()
 	_, err := m.targetPacket(ctx, &client.Delivery{RepoID: "acme/the\u0301"}, "")
 	equal(t, "an id is made without the target's answer", err == nil, false)
+}
+
+func TestRunForwardsInOrderAndStopsAtARefusal(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx, source, target := t.Context(), clienttest.New(t).Client(t), clienttest.New(t).Client(t)
+		_, err := source.CreateGroup(ctx, "mirror", client.GroupSettings{OrderPolicy: new("block")})
+		noError(t, err)
+		full := map[string]string{Route: strings.Repeat("x", 16<<10-len(Route))} // no room for another cluster
+		_, err = source.PublishBatch(ctx, []*client.Packet{{RepoID: "r"}, {RepoID: "r", PacketID: "own"}, {RepoID: "r", Metadata: full}, {RepoID: "r"}})
+		noError(t, err)
+
+		var log strings.Builder
+		m, err := New(Config{
+			Source: source, Target: target, SourceID: "src", TargetID: "dst", Group: "mirror",
+			Options: []client.WorkOption{client.WithExitWhenEmpty(5 * time.Second)}, Logger: slog.New(slog.NewTextHandler(&log, nil)),
+		})
+		noError(t, err)
+		noError(t, m.Run(ctx))
+		var stored []string
+		for p, err := range target.AllPackets(ctx, "r", 0) {
+			noError(t, err)
+			stored = append(stored, p.PacketID+" from "+p.Metadata[Route])
+		}
+		equal(t, "stored", stored, []string{"mirror/src/1 from src", "own from src"})
+		equal(t, "stats", m.Stats(), Stats{Forwarded: 2, Refused: 1})
+		equal(t, log.String(), strings.Contains(log.String(), "level=ERROR") && strings.Contains(log.String(), "repository=r sequence=3 error="), true)
+	})
+}
+
+func TestWarningsNameThePacket(t *testing.T) {
+	var log strings.Builder
+	m := &Mirror{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
+	m.countReceipt(&client.Delivery{RepoID: "r", Sequence: 5}, &client.Receipt{Sequence: 1, PacketID: "id", ContentDiffers: true})
+	for _, want := range []string{"repository=r first_forwarded=5\n", "repository=r sequence=5 packet_id=id\n"} {
+		equal(t, want, strings.Contains(log.String(), want), true)
+	}
 }
