@@ -2,9 +2,17 @@ package clienttest_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"log/slog"
 	"os"
+	"path/filepath"
 	"reflect"
+	"runtime"
 	"runtime/debug"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -77,4 +85,73 @@ func TestDelayedCallOfTheLargestSize(t *testing.T) {
 		equal(t, "result", len(answer.Value), 1<<20)
 		equal(t, "delay", time.Since(start).Round(time.Minute), time.Minute)
 	})
+}
+
+// failureLog records a test's failures and clean-ups instead of acting on them.
+type failureLog struct {
+	testing.TB
+	failures []string
+	cleanups []func()
+}
+
+func (l *failureLog) Cleanup(f func()) { l.cleanups = append(l.cleanups, f) }
+
+func (l *failureLog) Errorf(format string, args ...any) {
+	l.failures = append(l.failures, fmt.Sprintf(format, args...))
+}
+
+func (l *failureLog) Fatal(args ...any) {
+	l.Errorf("%s", fmt.Sprint(args...))
+	runtime.Goexit()
+}
+
+// fatalOf returns the failures of a call that may end its goroutine.
+func fatalOf(t *testing.T, call func(testing.TB)) string {
+	l := &failureLog{TB: t}
+	var ended sync.WaitGroup
+	ended.Go(func() { call(l) })
+	ended.Wait()
+	for _, f := range l.cleanups {
+		f()
+	}
+	return strings.Join(l.failures, "; ")
+}
+
+func TestRelayThatCannotStartFailsTheTest(t *testing.T) {
+	t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "missing"))
+	got := fatalOf(t, func(tb testing.TB) { clienttest.New(tb) })
+	equal(t, got, strings.HasPrefix(got, "start a test relay: make a temporary folder"), true)
+}
+
+// messageCount is a log that counts its messages.
+type messageCount struct{ atomic.Int32 }
+
+func (c *messageCount) Write(b []byte) (int, error) {
+	c.Add(1)
+	return len(b), nil
+}
+
+func TestRelayHasItsLoggerAndAShortBackOff(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var log messageCount
+		relay := clienttest.New(t, clienttest.WithLogger(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
+		equal(t, "address", relay.Addr(), "127.0.0.1:0")
+		group := must(relay.Client(t).CreateGroup(t.Context(), "g", client.GroupSettings{}))
+		equal(t, "back-off", *group.Settings.BackoffBase, 10*time.Millisecond)
+
+		got := fatalOf(t, func(tb testing.TB) { relay.Client(tb, client.WithWindow(0)) })
+		equal(t, got, strings.Contains(got, "window: 0 packets"), true)
+		var c *client.Client
+		fatalOf(t, func(tb testing.TB) { c = relay.Client(tb) })
+		_, err := c.Groups(t.Context())
+		equal(t, "closed with its test", errors.Is(err, client.ErrClosed), true)
+		equal(t, "close", relay.Close(), nil)
+		equal(t, "logged", log.Load() > 0, true)
+	})
+}
+
+func TestDialOptionReachesALoopbackRelayUnderAnyName(t *testing.T) {
+	c := must(client.Dial(t.Context(), "any name", clienttest.New(t, clienttest.WithLoopback()).DialOption()))
+	defer c.Close()
+	equal(t, "groups", len(must(c.Groups(t.Context()))), 0)
 }
