@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"testing"
@@ -100,4 +101,36 @@ func TestBreakerAndFallbackIgnoreLostAndDamagedPackets(t *testing.T) {
 		h.finish(io.EOF)
 		told.expect(t, "breaker and fallback", BreakerOpen, "failed", 0)
 	}, WithObserver(Observer{OnBreaker: func(_ string, to BreakerState, _ error, _ time.Time) { told.add(to) }}))
+}
+
+// One signal ends a block. Each goroutine that starts a call then wakes the next.
+func TestAllHandlersResumeAfterABlock(t *testing.T) {
+	for name, option := range map[string]WorkOption{
+		"breaker":    WithCircuitBreaker(CircuitBreaker{}),
+		"rate limit": WithRateLimit(100, 100),
+		"adaptive":   WithAdaptiveConcurrency(8, 8),
+		"slow start": WithSlowStart(),
+		"suspect":    WithConcurrency(8),
+	} {
+		withWorker(t, func(t *testing.T, w *offlineWorker) {
+			w.slowStart.alreadyHeld, w.readAhead.holdsSuspect, w.releasing = 8, name == "suspect", true
+			w.gets(grantOf("x", 1), grantOf("y", 1), grantOf("z", 1))
+			w.started.expect(t, "started while the relay reclaims the packets")
+			w.releasing = false
+			w.onTokensReady()
+			equal(t, name, len(w.started.take()), 3)
+		}, option)
+	}
+}
+
+func TestRejectedCallTakesOnePacketAndOneToken(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.openBreaker()
+		w.calm()
+		var c handlerCall
+		equal(t, "packets, and tokens left", []int{w.admit(&c, 5), w.rateLimiter.reserved}, []int{1, 4})
+		equal(t, "rejected", errors.Is(c.breakerErr, errBreakerOpen), true)
+		equal(t, "the sender is woken to raise the credit", signalled(w.wakeup), true)
+		equal(t, "a larger batch gets the reserved tokens", w.rateLimiter.allow(time.Now(), 9), 4)
+	}, WithRateLimit(1, 10), WithCircuitBreaker(CircuitBreaker{}), WithFallback(succeed))
 }

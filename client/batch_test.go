@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -173,4 +174,48 @@ func TestCheckBatchAnswer(t *testing.T) {
 			t.Errorf("%d of 3 done: %d, %v", x.done, done, err)
 		}
 	}
+}
+
+func TestAllOrNothingHalvesOnlyARejectedBatch(t *testing.T) {
+	rejected := Dead(io.EOF)
+	for name, x := range map[string]struct {
+		err      error
+		canceled bool
+		sizes    []int
+		want     error
+	}{
+		"failed":     {io.EOF, false, []int{5}, io.EOF},
+		"rejected":   {rejected, false, []int{5, 2, 1}, rejected},
+		"lease lost": {rejected, true, []int{5}, ErrLeaseLost},
+	} {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		if x.canceled {
+			cancel(ErrLeaseLost)
+		}
+		var sizes []int
+		batch := []*Delivery{{}, {}, {}, {}, {}}
+		done, err := AllOrNothing(func(_ context.Context, part []*Delivery) error {
+			sizes = append(sizes, len(part))
+			for _, d := range part {
+				d.SetResult([]byte("rolled back"))
+			}
+			clear(part) // the handler may change the slice
+			return x.err
+		})(ctx, batch)
+		cancel(nil)
+		equal(t, name, values(done, err, sizes, batch), values(0, x.want, x.sizes, []*Delivery{{}, {}, {}, {}, {}}))
+	}
+}
+
+func TestImpossibleCountKeepsTheHandlersError(t *testing.T) {
+	done, err := checkBatchResult(3, 4, io.EOF)
+	equal(t, "result", values(done, errors.Is(err, io.EOF), err.Error()), values(0, true, "the batch handler returned 4 of 3 packets: EOF"))
+}
+
+func TestWorkBatchDoesNotWriteToTheCallersOptions(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		opts := make([]WorkOption, 1)
+		equal(t, "refused", offlineClient(t, "a:1").WorkBatch(t.Context(), "", nil, opts[:0]...) != nil, true)
+		equal(t, "spare capacity is untouched", opts[0] == nil, true)
+	})
 }

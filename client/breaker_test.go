@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -345,4 +347,91 @@ func TestCircuitBreakerCounts(t *testing.T) {
 			t.Errorf("%s: taken", name)
 		}
 	}
+}
+
+// openBreaker fails calls until the breaker opens.
+func (w *offlineWorker) openBreaker() {
+	w.t.Helper()
+	for range w.breaker.Failures {
+		w.try(io.EOF)
+	}
+}
+
+// try reports a call that ended with err to the breaker.
+func (w *offlineWorker) try(err error) {
+	w.t.Helper()
+	w.mu.Lock()
+	report, refusal := w.breaker.allow()
+	w.mu.Unlock()
+	equal(w.t, "the breaker's refusal", refusal, nil)
+	w.recordHandlerResult(w.t.Context(), &handlerCall{reportToBreaker: report}, err)
+}
+
+func TestBreakerUsesTheCallersDefinitionOfFailure(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.try(io.EOF)
+		w.recordFallbackResult(t.Context(), io.EOF)
+		equal(t, "after other errors", values(w.breaker.openFor(), w.breaker.lacksFallback()), values(time.Duration(0), false))
+		w.try(Dead(nil))
+		w.recordFallbackResult(t.Context(), Dead(nil))
+		equal(t, "after failures", values(w.breaker.openFor() > 0, w.breaker.lacksFallback()), values(true, true))
+	}, WithCircuitBreaker(CircuitBreaker{Failures: 1, IsFailure: IsDead}), WithFallback(succeed))
+}
+
+func TestFallbackFailuresInARowPauseTheWorker(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		lost, lose := context.WithCancel(t.Context())
+		lose()
+		w.ledger.laneFor([]byte("r")).queue = []*Delivery{{}, {}}
+		w.ledger.lanes["r"].lost = true // so that the sender leaves it alone
+		w.openBreaker()
+		mentions(t, w.log.one(t), `msg="circuit breaker" group=g worker=`+w.cfg.id+` state=open error=EOF`)
+		equal(t, "the fallback works at full speed", w.slowStart, slowStart{})
+		w.calm()
+		for i, x := range []struct {
+			ctx context.Context
+			err error
+		}{{t.Context(), io.EOF}, {lost, nil}, {t.Context(), io.EOF}, {lost, io.EOF}} {
+			w.recordFallbackResult(x.ctx, x.err)
+			equal(t, fmt.Sprint("paused or woken after result ", i), w.pausedFor() > 0 || signalled(w.wakeup), false)
+		}
+		w.recordFallbackResult(t.Context(), io.EOF)
+		equal(t, "paused, woken, slow start", values(w.pausedFor() > 0, signalled(w.wakeup), w.slowStart), values(true, true, slowStart{credit: 1, alreadyHeld: 2}))
+		w.recordFallbackResult(t.Context(), io.EOF)
+		mentions(t, w.log.one(t), `msg="the fallback is failing too" group=g worker=`+w.cfg.id+` error=EOF`)
+
+		elapse(2 * time.Minute)
+		w.slowStart = slowStart{}
+		w.try(nil)
+		equal(t, "after the trial", values(w.breaker.fallbackFailures, w.slowStart), values(0, slowStart{credit: 1, alreadyHeld: 2}))
+		w.log.take()
+		w.slowStart = slowStart{}
+		for range 2 {
+			w.recordFallbackResult(t.Context(), io.EOF)
+		}
+		equal(t, "with a closed breaker", values(w.slowStart, w.log.take()), values(slowStart{}, []string(nil)))
+	}, WithCircuitBreaker(CircuitBreaker{Failures: 2}), WithFallback(succeed))
+}
+
+func TestOpeningBreakerWakesTheSenderUntilItsRestEnds(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.calm()
+		w.openBreaker()
+		equal(t, "woken", signalled(w.wakeup), true)
+		q, wait := w.flush()
+		equal(t, "drain, and sleep", values(q.GetDrain(), wait), values(true, 501*time.Millisecond))
+		_, drain := w.onStreamOpened()
+		equal(t, "a new stream only redelivers", drain, true)
+	}, WithCircuitBreaker(CircuitBreaker{Rest: 500 * time.Millisecond}))
+}
+
+func TestHandlerThatEndsItsGoroutineCountsForTheBreaker(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.handler = func(context.Context, []*Delivery) (int, error) {
+			runtime.Goexit()
+			return 0, nil
+		}
+		w.gets(grantOf("r", 1))
+		equal(t, "open", values(w.breaker.openFor() > 0, w.breaker.lastErr), values(true, errGoexit))
+	}, WithCircuitBreaker(CircuitBreaker{Failures: 1}))
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // warningLog records the log from level Warn on.
@@ -134,4 +137,82 @@ func TestErrorWithAWholeBatchDoneIsLogged(t *testing.T) {
 		s.next("a:1", 0).send(grantOf("r", 1), grantOf("r", 2))
 		mentions(t, strings.Join(log.take(), ""), "AllOrNothing", "from=1 to=2")
 	}, log.option())
+}
+
+func TestOnlyTransportFailuresGetARemedy(t *testing.T) {
+	for _, x := range []struct {
+		code, message string
+		explained     bool
+	}{
+		{CodeUnavailable, "connection error: refused", true},
+		{CodeUnavailable, "write tcp: broken pipe", true},
+		{CodeUnavailable, "error reading server preface: EOF", true},
+		{CodeUnavailable, "the partition has no leader", false},
+		{CodeInternal, "connection error: in the node", false},
+	} {
+		given, want := &Error{Code: x.code, Message: x.message}, x.message
+		if x.explained {
+			want = "cannot reach a:1: " + want + "; check that a node runs there, and that this is its gRPC port (--listen)"
+		}
+		equal[error](t, "error", explainUnreachable("a:1", given), &Error{Code: x.code, Message: want})
+		equal(t, "the given error", given.Message, x.message)
+	}
+}
+
+func TestUnansweredPacketNamesTheLatestCause(t *testing.T) {
+	withPublisher(t, "a:1,b:1", func(t *testing.T, p *offlinePublisher) {
+		pkt := &pendingPacket{lane: p.publish("r")}
+		check := func(cause string) {
+			t.Helper()
+			equal[error](t, "sent", pkt.unansweredError(true), &Error{Code: CodeUnknown, Message: "no answer, the packet may have been accepted" + cause})
+			if pkt.lastRefusal == nil {
+				equal[error](t, "not sent", pkt.unansweredError(false), &Error{Code: CodeUnavailable, Message: "not sent" + cause})
+			}
+		}
+		check(": no connection to a:1,b:1 yet")
+		p.open("a:1").onEnded(false, &Error{Code: CodeUnavailable, Message: "reset"})
+		check(": reset")
+		s := p.open("b:1")
+		check("")
+		for i, code := range []string{CodeUnavailable, CodeResourceExhausted} {
+			p.frame(s)
+			p.gets(s, refusalFor(i, code, 0))
+			check(": an earlier packet was refused: " + code)
+			equal(t, "cause of the delay", p.c.delayCause(), `the last refusal was for "r": `+code)
+			p.resumeDelayed(time.Now().Add(time.Hour), nil)
+		}
+		pkt.lastRefusal = &Error{Code: CodeGap}
+		check(": GAP")
+		pkt = &pendingPacket{lane: p.publish("other")}
+		check("")
+
+		equal(t, "frame", p.frame(s), []string{"r 1.1", "other 1.1"})
+		p.gets(s, receiptFor(3))
+		mentions(t, p.c.delayCause(), `the last refusal was for "r"`)
+		p.publish("other")
+		p.gets(s, receiptFor(2))
+		equal(t, "after the refused lane's receipt", p.c.delayCause(), "the relay has not answered them yet")
+	})
+}
+
+func TestPublisherWithoutPacketsIsNotBlamedForADelay(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) { equal(t, "cause", p.delayCause(), "") })
+}
+
+func TestFullWindowErrorHasItsFigures(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		equal(t, "room", p.c.window.acquire(t.Context(), 30), nil)
+		mentions(t, p.c.windowError(io.EOF).Error(), "1 packets of 30 bytes wait for receipts (WithWindow is 5, WithWindowBytes 100)")
+		equal(t, "a closed client", p.c.windowError(ErrClosed), ErrClosed)
+	}, WithWindow(5), WithWindowBytes(100))
+}
+
+func TestOnlyDurationsWithoutAUnitAreLogged(t *testing.T) {
+	for d, want := range map[time.Duration]int{time.Millisecond - 1: 1, time.Millisecond: 0} {
+		var log warningLog
+		bubble.Test(t, func(t *testing.T) {
+			offlineClient(t, "a:1", log.option(), WithRetry(RetryPolicy{Max: d}))
+			equal(t, "warnings", strings.Count(strings.Join(log.take(), ""), "setting=RetryPolicy.Max value="+d.String()), want)
+		})
+	}
 }

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"compress/gzip"
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -119,4 +121,23 @@ func BenchmarkCompression(b *testing.B) {
 			b.ReportMetric(100*float64(sent)/float64(n*size), "%")
 		})
 	}
+}
+
+func TestCompressionMustSaveAnEighth(t *testing.T) {
+	c := &Client{cfg: config{compressFrom: 1}}
+	for zeros, want := range map[int]ContentEncoding{800: EncodingIdentity, 1400: EncodingZstd} {
+		content := make([]byte, 8000)
+		rand.Read(content[zeros:])
+		p, err := c.compressed(&Packet{Content: content})
+		equal(t, fmt.Sprint(zeros, " zeros in 8000 bytes"), values(p.ContentEncoding, err), values(want, nil))
+	}
+}
+
+func TestTruncatedGzipIsAnError(t *testing.T) {
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	w.Write([]byte("content"))
+	w.Close()
+	content, err := Decode(b.Bytes()[:b.Len()-1], EncodingGzip)
+	equal(t, "content, and error", values(content, errors.Is(err, io.ErrUnexpectedEOF)), values([]byte(nil), true))
 }

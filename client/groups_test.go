@@ -1,8 +1,13 @@
 package client
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -40,4 +45,36 @@ func TestExistingGroupIsCheckedForOlderNodes(t *testing.T) {
 			s.calls.expect(t, "streams")
 		})
 	}
+}
+
+func TestOnlyATakenNameIsErrGroupExists(t *testing.T) {
+	const taken = "there is one of this name"
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		for x, want := range map[[2]string]bool{{"group", taken}: true, {"group", "is too long"}: false, {"variant", taken}: false} {
+			out := background(func() []any { return values(s.CreateGroup(t.Context(), "g", GroupSettings{})) })
+			st, _ := status.New(codes.InvalidArgument, "").WithDetails(&waystationv1.Error{Code: CodeInvalidArgument, Field: x[0], Message: x[1]})
+			s.next("a:1", 0).status <- st.Err()
+			err := lastError(out)
+			equal(t, fmt.Sprint(x), values(errors.Is(err, ErrGroupExists), ErrorCode(err)), values(want, CodeInvalidArgument))
+		}
+	})
+}
+
+func TestGroupIsFoundByNameAndKeepsUnsetSettings(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		out := background(func() []any { return values(s.Group(t.Context(), "g")) })
+		s.next("a:1", 0).send(`groups{name:"a"} groups{name:"g" version:2 settings{}}`)
+		out.expect(t, "group", &GroupInfo{Name: "g", Version: 2, Settings: GroupSettings{KindResultTTL: map[string]time.Duration{}}}, nil)
+	})
+}
+
+func TestFailedGroupCheckIsRetried(t *testing.T) {
+	withScript(t, "a:1,b:1", func(t *testing.T, s *scriptedClient) {
+		out := background(func() []any { return values(s.Work(t.Context(), "g", succeed, WithExistingGroup())) })
+		s.next("a:1", 0) // it never answers
+		r := s.next("b:1", groupCheckTimeout+100*time.Millisecond)
+		equal(t, "method", r.method.Name(), "ListGroups")
+		r.end(codes.PermissionDenied)
+		equal(t, "code", ErrorCode(lastError(out)), CodePermissionDenied)
+	})
 }

@@ -3,8 +3,11 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"log/slog"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -255,4 +258,98 @@ func TestWorkerSaysWhoItIs(t *testing.T) {
 			t.Errorf("%s: taken", name)
 		}
 	}
+}
+
+func TestTimeoutKeepsWhatAPromptHandlerReturns(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		batch := []*Delivery{{result: []byte("earlier")}, {}}
+		var handlerCtx context.Context
+		done, err := w.callWithTimeout(t.Context(), func(ctx context.Context, batch []*Delivery) (int, error) {
+			handlerCtx = ctx
+			batch[0].SetResult(append(batch[0].Result(), 'x'))
+			return 1, io.EOF
+		}, batch)
+		equal(t, "returned", values(done, err, string(batch[0].Result()), handlerCtx.Err()), values(1, io.EOF, "x", context.Canceled))
+
+		done, err = w.callWithTimeout(t.Context(), func(context.Context, []*Delivery) (int, error) {
+			runtime.Goexit()
+			return 2, nil
+		}, batch)
+		equal(t, "goroutine ended", values(done, err), values(0, errGoexit))
+		w.log.expect(t, "log")
+	}, WithPacketTimeout(time.Second))
+}
+
+func TestShortTimeoutHasAGracePeriodOf100ms(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		batch := []*Delivery{{RepoID: "r", Sequence: 3}}
+		takes := func(d time.Duration, err error) BatchHandler {
+			return asBatchHandler(func(_ context.Context, packet *Delivery) error {
+				time.Sleep(d)
+				packet.SetResult([]byte(d.String()))
+				return err
+			})
+		}
+		_, err := w.callWithTimeout(t.Context(), takes(109*time.Millisecond, nil), batch)
+		equal(t, "a late success", err, nil)
+		_, err = w.callWithTimeout(t.Context(), takes(109*time.Millisecond, Dead(nil)), batch)
+		equal(t, "a late rejection", []bool{IsDead(err), errors.Is(err, ErrPacketTimeout)}, []bool{true, true})
+		done, err := w.callWithTimeout(t.Context(), takes(111*time.Millisecond, nil), batch)
+		elapse(time.Second)
+		equal(t, "abandoned", values(done, fmt.Sprint(err), string(batch[0].Result())), values(0, "packet timed out: 10ms", "109ms"))
+		mentions(t, w.log.one(t), `level=ERROR msg="handler does not return" group=g repo=r sequence=3 timeout=10ms`)
+	}, WithPacketTimeout(10*time.Millisecond))
+}
+
+func TestFallbackHasItsOwnTimeout(t *testing.T) {
+	hang := func(ctx context.Context, _ *Delivery) error {
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Hour):
+		}
+		return io.EOF
+	}
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.handler = asBatchHandler(hang)
+		begin := time.Now()
+		_, err := w.callWithFallback(t.Context(), &handlerCall{}, []*Delivery{{}})
+		equal(t, "error, after", values(fmt.Sprint(err), time.Since(begin)), values("packet timed out: 1s: EOF; fallback: packet timed out: 1s: EOF", 2*time.Second))
+	}, WithPacketTimeout(time.Second), WithFallback(hang))
+}
+
+func TestInterruptedPacketSkipsTheFallback(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		w.ctx, w.handler = ended, asBatchHandler(func(context.Context, *Delivery) error { return ended.Err() })
+		equal(t, "returned", values(w.callWithFallback(t.Context(), &handlerCall{}, []*Delivery{{}})), values(0, context.Canceled))
+	}, WithFallback(succeed))
+}
+
+func TestPanicIsLoggedOnceWithItsStack(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.handler = func(context.Context, []*Delivery) (int, error) { panic("boom") }
+		w.gets(grantOf("r", 3))
+		mentions(t, w.log.one(t), `level=ERROR msg="handler panicked" group=g repo=r sequence=3 panic=boom stack=`, "TestPanicIsLoggedOnceWithItsStack")
+	})
+}
+
+func TestOrdinaryBatchResultsAreNotLogged(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		for _, x := range []struct {
+			size, done int
+			err        error
+		}{{1, 1, io.EOF}, {3, 2, io.EOF}, {3, 3, nil}} {
+			w.callWithRecover(t.Context(), func(context.Context, []*Delivery) (int, error) { return x.done, x.err }, slices.Repeat([]*Delivery{{}}, x.size))
+			w.log.expect(t, fmt.Sprint(x))
+		}
+	})
+}
+
+func TestSlowStartEndsAtTheFullCredit(t *testing.T) {
+	s := slowStart{credit: 1, alreadyHeld: 2}
+	for i, want := range [][]any{{true, 4}, {false, 4}, {true, 100}, {false, 100}} {
+		equal(t, fmt.Sprint("grown and limit after success ", i), values(s.recordSuccess(4), s.limit(100)), want)
+	}
+	equal(t, "limit of few handlers", (&slowStart{credit: 4}).limit(3), 3)
 }

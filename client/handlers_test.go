@@ -146,3 +146,89 @@ func TestSuspectPacketWithALostLeaseBlocksNothing(t *testing.T) {
 		w.starts("y")
 	})
 }
+
+func TestEndOfAHandlerWakesTheSenderOnlyWithNews(t *testing.T) {
+	for name, x := range map[string]struct {
+		option  WorkOption
+		prepare func(*offlineWorker)
+		err     error
+		woken   bool
+	}{
+		"one of many settlements":    {WithConcurrency(1), func(*offlineWorker) {}, nil, false},
+		"draining":                   {WithConcurrency(1), func(w *offlineWorker) { w.draining = true }, nil, true},
+		"success in a slow start":    {WithSlowStart(), func(*offlineWorker) {}, nil, true},
+		"failure in a slow start":    {WithSlowStart(), func(*offlineWorker) {}, io.EOF, false},
+		"the adaptive limit changes": {WithAdaptiveConcurrency(1, 4), func(w *offlineWorker) { w.adaptive.calls = minSamples - 1 }, nil, true},
+	} {
+		withWorker(t, func(t *testing.T, w *offlineWorker) {
+			w.gets(grantOf("r", 1))
+			w.calm()
+			x.prepare(w)
+			w.started.one(t).finish(x.err)
+			equal(t, name, signalled(w.wakeup), x.woken)
+		}, x.option)
+	}
+}
+
+func TestOversizedResultIsNoSuccessOfASlowStart(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("r", 1))
+		h := w.started.one(t)
+		h.SetResult(make([]byte, maxResult+1))
+		h.finish(nil)
+		equal(t, "handlers", w.handlerLimit(), 1)
+	}, WithSlowStart())
+}
+
+func TestStartOfAHandlerWakesTheSenderIfItRaisesTheCredit(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.readAhead.nextReturnCheck = time.Hour
+		w.flush()
+		w.gets(grantOf("r", 1), grantOf("r", 2))
+		equal(t, "woken", signalled(w.wakeup), true)
+	})
+}
+
+func TestIdleHandlerGoroutinesAreReused(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		for i := range 3 {
+			w.gets(grantOf(fmt.Sprint(i), 1))
+			w.started.one(t).finish(nil)
+		}
+		equal(t, "goroutines for one lane at a time", w.goroutines, 1)
+		w.gets(grantOf("x", 1), grantOf("y", 1), grantOf("z", 1))
+		equal(t, "goroutines for three lanes", w.goroutines, 2)
+	}, WithConcurrency(2))
+}
+
+func TestNoHandlerStartsOnceWorkIsEnding(t *testing.T) {
+	for _, draining := range []bool{false, true} {
+		withWorker(t, func(t *testing.T, w *offlineWorker) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			w.ctx = ctx
+			w.gets(grantOf("r", 1), grantOf("r", 2))
+			if draining {
+				w.drain()
+			} else {
+				cancel()
+			}
+			w.started.one(t).finish(nil)
+			w.started.expect(t, "started")
+		})
+	}
+}
+
+func TestHandlerGetsTheValuesOfWorksContext(t *testing.T) {
+	type tenant struct{}
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		var got recorder[any]
+		note := func(ctx context.Context) error {
+			got.add(ctx.Value(tenant{}))
+			return nil
+		}
+		go s.Work(context.WithValue(t.Context(), tenant{}, "acme"), "g", func(ctx context.Context, _ *Delivery) error { return note(ctx) }, WithWarmUp(note))
+		s.next("a:1", 0).send(grantOf("r", 1))
+		got.expect(t, "in the warm-up and the handler", "acme", "acme")
+	})
+}

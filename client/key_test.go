@@ -12,3 +12,10 @@ func TestKeyIsTheFirstNumber(t *testing.T) {
 		})
 	}
 }
+
+func TestKeyWithoutAFirstSequence(t *testing.T) {
+	for redriveOf, want := range map[uint64]string{0: "r#9", 5: "r#5"} {
+		d, dead := Delivery{RepoID: "r", Sequence: 9, RedriveOf: redriveOf}, DeadLetter{RepoID: "r", Sequence: 9, RedriveOf: redriveOf}
+		equal(t, "keys", []string{d.Key(), dead.Key()}, []string{want, want})
+	}
+}

@@ -47,3 +47,42 @@ func TestSlowHandlerReleasesALargeLease(t *testing.T) {
 		settled.expect(t, "reported as settled", 1, 2, 3, 4)
 	}, observer)
 }
+
+func TestOnlyASlowLargeLeaseIsReleased(t *testing.T) {
+	for name, x := range map[string]struct {
+		option   WorkOption
+		each     time.Duration
+		released bool
+	}{
+		"slow":              {WithConcurrency(1), 251 * time.Millisecond, true},
+		"a second in total": {WithConcurrency(1), 250 * time.Millisecond, false},
+		"an explicit batch": {WithMaxBatch(4), time.Second, false},
+	} {
+		withWorker(t, func(t *testing.T, w *offlineWorker) {
+			for i := range 5 {
+				w.gets(grantOf("r", i+1))
+			}
+			for range 4 {
+				w.flush()
+				w.unansweredFrames = maxUnansweredFrames
+				w.readAhead.creditLimited = false
+				elapse(x.each)
+				w.started.one(t).finish(nil)
+			}
+			equal(t, name+": released, woken", []bool{len(w.started.take()) == 0, signalled(w.wakeup)}, []bool{x.released, x.released})
+		}, x.option)
+	}
+}
+
+func TestHandlerTimeCountsForItsOwnGrant(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("r", 1), grantOf("r", 2))
+		elapse(time.Second)
+		w.started.one(t).finish(nil)
+		w.gets(`deliveries{packet{repo_id:"r"} sequence:2 lease_token:8 lease_ms:60000}`)
+		elapse(time.Second)
+		w.started.one(t).finish(nil)
+		l := w.ledger.lanes["r"]
+		equal(t, "handled under the new grant", values(l.handled, l.handlerTime), values(0, time.Duration(0)))
+	})
+}

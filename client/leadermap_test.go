@@ -1,6 +1,7 @@
 package client
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -52,4 +53,12 @@ func TestLaneIsHashedAgainUnderAnotherSeed(t *testing.T) {
 		a := &leaderMap{seed: seed, leaders: make([]partitionLeader, 1000)}
 		equal(t, "partition", a.partitionOf(l), partition.ForHash(partition.HashString(seed, "r"), 1000))
 	}
+}
+
+func TestLeaderMapKeepsAtMost64Addresses(t *testing.T) {
+	r := &waystationv1.Routes{}
+	for i := range 70 {
+		r.Nodes = append(r.Nodes, &waystationv1.RouteNode{Id: fmt.Sprint(i), Grpc: fmt.Sprint("n:", i+1)})
+	}
+	equal(t, "addresses", len((*leaderMap)(nil).merge(r).addrs), 64)
 }

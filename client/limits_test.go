@@ -4,11 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc/credentials"
+
+	"github.com/waystation/waystation/messages/wire"
 )
 
 func letters(n int) string { return strings.Repeat("x", n) }
@@ -133,5 +136,30 @@ func TestWorkDefaults(t *testing.T) {
 		c.batches, c.credit, c.maxBatch, c.name = x.batches, x.credit, x.batch, strings.Repeat("ö", 64)
 		c.applyDefaults()
 		equal(t, fmt.Sprint(x), []int{c.credit, c.maxBatch, len(c.id)}, []int{x.wantCredit, x.wantBatch, 127})
+	}
+}
+
+func TestMirrorsRouteIsExemptFromTheMetadataLimits(t *testing.T) {
+	for name, x := range map[string]struct {
+		metadata map[string]string
+		route    string
+		valid    bool
+	}{
+		"most pairs":       {pairs(64), "a,b", true},
+		"a pair more":      {pairs(65), "a,b", false},
+		"most bytes":       {map[string]string{"k": letters(16383)}, "a,b", true},
+		"a byte more":      {map[string]string{"k": letters(16384)}, "a,b", false},
+		"an endless route": {pairs(0), letters(16384), false},
+	} {
+		x.metadata[wire.RouteKey] = x.route
+		equal(t, name, checkMetadata(x.metadata) == nil, x.valid)
+	}
+}
+
+func TestNumbersAreClampedInsteadOfWrapping(t *testing.T) {
+	equal(t, "counts", []uint32{clampU32(-1), clampU32(math.MaxUint32 + 1)}, []uint32{0, math.MaxUint32})
+	equal(t, "delays", []time.Duration{millis(-1), millis(math.MaxInt64)}, []time.Duration{0, time.Duration(math.MaxInt64).Truncate(time.Millisecond)})
+	for perSecond, want := range map[float64]int{0.1: 1, 2.5: 3, 1e30: math.MaxInt32} {
+		equal(t, "packets of one second", newRateLimiter(&rateLimit{perSecond, 1}, func() {}).packetsPerSecond(), want)
 	}
 }

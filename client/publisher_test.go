@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/encoding/prototext"
 
+	"github.com/waystation/waystation/client/internal/order"
+	"github.com/waystation/waystation/internal/hashtable"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -376,5 +379,24 @@ func TestAbandonedPacketIsResentAsItWas(t *testing.T) {
 		r := s.next("a:1", 0)
 		r.end(codes.Unavailable)
 		s.next("a:1", 100*time.Millisecond).expect(prototext.Format(r.received()))
+	})
+}
+
+func TestIdleLanesAreEvictedAtTheLimit(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		add := func(i int) *publishLane { return p.newLane(hashtable.HashString(strconv.Itoa(i)), strconv.Itoa(i)) }
+		ready, delayed := add(0), add(1)
+		ready.inReadyList, delayed.delayed = true, true
+		for i := 2; i < maxLanes; i++ {
+			if l := add(i); i%100 == 0 {
+				l.Lane = *order.NewLane[*pendingPacket](true, 9)
+			}
+		}
+		equal(t, "lanes at the limit", p.lanes.Len(), maxLanes)
+		equal(t, "epoch of the next lane", add(maxLanes).Epoch(), 10)
+		equal(t, "evicted", p.lanes.Len() < maxLanes/2, true) // an iteration that deletes may skip a few
+		for _, l := range []*publishLane{ready, delayed} {
+			equal(t, "a listed lane is kept", p.findLane(l.tableHash, l.repo) == l, true)
+		}
 	})
 }

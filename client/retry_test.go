@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 )
@@ -22,5 +23,19 @@ func TestRetryPolicyFillsInDefaults(t *testing.T) {
 		{Min: ms, Max: ms}:         {ms, ms, 0, 0},
 	} {
 		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) { equal(t, "policy", s.cfg.retry, want) }, WithRetry(given))
+	}
+}
+
+func TestJitterSpreadsDelays(t *testing.T) {
+	p := RetryPolicy{Min: time.Second, Max: time.Minute, Jitter: 0.5}
+	var own, asked []time.Duration
+	for range 1000 {
+		own, asked = append(own, p.delay(1, 0)), append(asked, p.delay(1, 10*time.Second))
+	}
+	if slices.Min(own) > 700*time.Millisecond || slices.Max(own) < 1300*time.Millisecond {
+		t.Errorf("delays of 1s ± half are between %v and %v", slices.Min(own), slices.Max(own))
+	}
+	if slices.Min(asked) > 11*time.Second || slices.Max(asked) < 14*time.Second {
+		t.Errorf("delays of 10s and up to half more are between %v and %v", slices.Min(asked), slices.Max(asked))
 	}
 }

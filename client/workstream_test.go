@@ -380,3 +380,62 @@ func TestIdleTimeCountsFromTheLastWork(t *testing.T) {
 		w.says(`drain:true`)
 	})
 }
+
+func TestDefaultWorkerAsksForLargeLeases(t *testing.T) {
+	for extra, option := range map[bool]WorkOption{true: WithConcurrency(8), false: WithCredit(32)} {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+			open := s.worker(option).received().(*waystationv1.WorkRequest).GetOpen()
+			equal(t, "large leases, extra packets, id", values(open.GetLargeLeases(), open.GetExtraPackets(), len(open.GetWorker())), values(true, extra, 32))
+		})
+	}
+}
+
+func TestNewStreamSendsSettlementsAndRenewalsAtOnce(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("r", 1))
+		w.started.one(t).finish(nil)
+		w.calm()
+		w.onStreamOpened()
+		w.says(doneOf("r", 1), renewalOf("r"))
+	})
+}
+
+func TestRequestsCountAsHeartbeats(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		request := []byte("settlements")
+		for now := time.Duration(0); now < time.Minute; now += 5 * time.Second {
+			equal(t, "request", w.appendCreditAndDrain(request, &w.sentCredit, &w.drainSent, now), request)
+		}
+	})
+}
+
+func TestSettlementOfOneLaneDoesNotWaitForAnothers(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("x", 1))
+		w.started.one(t).finish(nil)
+		w.says(doneOf("x", 1))
+		w.gets(answerOf("x", 1, `error{code:"UNAVAILABLE" retry_after_ms:700}`), grantOf("y", 1))
+		for range 2 * maxUnansweredFrames { // a request that has nothing to send is not unanswered
+			w.says()
+		}
+		w.started.one(t).finish(nil)
+		w.says(doneOf("y", 1))
+	})
+}
+
+func TestCreditNeverDropsToZeroForTheLastPacket(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("r", 1))
+		w.started.one(t).finish(nil)
+		equal(t, "credit", w.credit(), 1)
+	}, WithMaxPackets(1))
+}
+
+func TestEndedWorkStreamIsLoggedWithItsCause(t *testing.T) {
+	var log warningLog
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		s.worker(WithWorkerName("n")).end(codes.OK)
+		s.next("a:1", 100*time.Millisecond).end(codes.OK)
+		mentions(t, log.one(t), `msg="work stream ended" group=g worker=n-`, `error="UNAVAILABLE: the node ended the stream" failures=2`)
+	}, log.option())
+}

@@ -1,0 +1,51 @@
+package client
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+)
+
+func TestCallReportsWhetherItsPacketMayBeStored(t *testing.T) {
+	var events recorder[PublishEvent]
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		call := func() *scriptedRPC {
+			go s.Call(t.Context(), &Packet{RepoID: "r", PacketID: "id", DeliverAfter: time.Microsecond}, "g")
+			return s.next("a:1", 0).expect(`packet{repo_id:"r" packet_id:"id" content_crc32c:0} group:"g" wait_ms:20000`)
+		}
+		for code, want := range map[codes.Code]PublishOutcome{
+			codes.InvalidArgument: PublishFailed, codes.NotFound: PublishFailed, codes.PermissionDenied: PublishFailed, codes.Internal: PublishUnknown,
+		} {
+			call().end(code)
+			e := events.one(t)
+			equal(t, code.String(), e.Outcome, want)
+			mentions(t, e.Err.Error(), codeOf(code)+": m")
+		}
+		call().send(`receipt{sequence:3 duplicate:true} result{state:"pending"}`)
+		s.next("a:1", 0).end(codes.Internal)
+		equal(t, "only the receipt is reported", events.one(t).Outcome, PublishDuplicate)
+	}, WithObserver(Observer{OnPublished: func(e PublishEvent) { events.add(e) }}))
+}
+
+func TestCallSendsCompressedContent(t *testing.T) {
+	r := relay(t, nil)
+	if _, err := dial(t, r, WithCompression(1000)).Call(t.Context(), &Packet{RepoID: "r", Content: make([]byte, 1000)}, "g"); err != nil {
+		t.Fatal(err)
+	}
+	p := r.Packets("r")[0].Packet()
+	equal(t, "compressed", values(ContentEncoding(p.GetContentEncoding()), len(p.GetContent()) < 1000), values(EncodingZstd, true))
+}
+
+// A wait of 0 would make the client ask in a tight loop.
+func TestNodeWaitsAtLeastAMillisecond(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), -time.Second)
+	defer cancel()
+	equal(t, "wait", waitMs(ctx), 1)
+}
+
+func TestDeadErrorWithoutAFailure(t *testing.T) {
+	e := &DeadError{PacketResult{RepoID: "r", Sequence: 4, Group: "g", Reason: "expired"}}
+	equal(t, "text", e.Error(), "packet 4 of r is a dead letter of g: expired")
+}

@@ -1,0 +1,123 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/waystation/waystation/internal/bubble"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+func TestErrorsNameTheFailedCall(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, ctx, p, q := offlineClient(t, "a:1"), t.Context(), &Packet{RepoID: "r"}, DeadLetterQuery{Group: "g"}
+		c.Close()
+		for _, x := range []struct {
+			results []any
+			want    string
+		}{
+			{values(c.Publish(ctx, p)), `publish to "r"`},
+			{values(c.PublishAsync(ctx, p, nil)), `publish to "r"`},
+			{values(c.PublishBatch(ctx, []*Packet{p})), `publish to "r"`},
+			{values(c.Publish(ctx, &Packet{RepoID: "o\u0308"})), "publish to \"o\u0308\""},
+			{values(c.Call(ctx, p, "g")), "call r"},
+			{values(c.Result(ctx, "r", 1, "g")), "result of a packet in r"},
+			{values(c.Lookup(ctx, "r", 1)), "lookup packet in r"},
+			{values(c.ReadPackets(ctx, "r", 1, 1)), "read packets of r"},
+			{values(c.Repository(ctx, "r")), "get repository r"},
+			{values(c.Unpark(ctx, "r")), "unpark repository r"},
+			{values(c.Cluster(ctx)), "describe cluster"},
+			{values(c.DrainNode(ctx, "n")), "drain node n"},
+			{values(c.RemoveNode(ctx, "n")), "remove node n"},
+			{values(c.Workers(ctx, "g")), "list workers"},
+			{values(c.Groups(ctx)), "list groups"},
+			{values(c.Group(ctx, "g")), "list groups"},
+			{values(c.CreateGroup(ctx, "g", GroupSettings{})), `create group "g"`},
+			{values(c.UpdateGroup(ctx, "g", GroupSettings{})), `update group "g"`},
+			{values(c.DeleteGroup(ctx, "g")), `delete group "g"`},
+			{values(c.DeadLetters(ctx, q)), "list dead letters of g"},
+			{values(c.RedriveDeadLetter(ctx, "g", "r", 1)), "redrive dead letters of g"},
+			{values(c.DiscardDeadLetter(ctx, "g", "r", 1)), "discard dead letters of g"},
+		} {
+			err, _ := x.results[len(x.results)-1].(error)
+			equal(t, x.want, values(fmt.Sprint(err), errors.Is(err, ErrClosed)), values(x.want+": client is closed", true))
+		}
+	})
+}
+
+// The code of a refusal could claim that nothing was done, which may be false for an earlier try.
+func TestTimedOutCallQuotesItsLastFailure(t *testing.T) {
+	for name, x := range map[string]struct {
+		timeout time.Duration
+		tries   []int64 // the delay before each, in ms
+	}{
+		"during a delay":      {50 * time.Millisecond, []int64{0}},
+		"during a try":        {time.Second, []int64{0}},
+		"between three tries": {350 * time.Millisecond, []int64{0, 100, 200}},
+	} {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(x.timeout, cancel)
+			out := background(func() []any { return values(s.ResolveRepository(ctx, "o\u0308")) })
+			for _, ms := range x.tries {
+				s.next("a:1", millis(ms)).end(codes.ResourceExhausted)
+			}
+			elapse(time.Second)
+			err := lastError(out)
+			equal(t, name, values(fmt.Sprint(err), errors.Is(err, context.Canceled), ErrorCode(err)), values("context canceled; last failure: RESOURCE_EXHAUSTED: m", true, ""))
+		})
+	}
+}
+
+func TestRepeatedCallBacksOffBetweenItsRounds(t *testing.T) {
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
+		go s.ResolveRepository(s.t.Context(), "o\u0308")
+		for _, ms := range []int64{0, 100, 200, 100, 100, 200, 200, 100} {
+			s.next("a:1", millis(ms)).end(codes.Unavailable)
+		}
+		s.next("a:1", 200*time.Millisecond).refuse(5 * time.Second)
+		s.next("a:1", 5*time.Second)
+	})
+}
+
+func TestRepeatedCallEndsWithItsContext(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		calls := 0
+		err := offlineClient(t, "a:1").invokeUntil(ctx, func(context.Context, waystationv1.WaystationClient) error {
+			calls++
+			cancel(io.EOF)
+			return nil
+		}, func() bool { return calls > 1 })
+		equal(t, "error and calls", values(err, calls), values(io.EOF, 1))
+	})
+}
+
+func TestTargetsShareOnePublisher(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		for connections, want := range map[int]int{0: 1, 1: 1, 3: 1, 4: 2} {
+			c := offlineClient(t, "a:1,b:1,c:1", WithConnections(connections))
+			equal(t, "publishers", len(c.publishers), min(want, maxPublishers(runtime.GOMAXPROCS(0))))
+		}
+		c := offlineClient(t, "a:1,b:1,c:1")
+		equal(t, "first target of a second publisher", newPublisher(c, c.connSets[0], 4).nextTarget(time.Now()).addr, "b:1")
+	})
+}
+
+func TestCloseWakesCallersThatWaitForTheWindow(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := offlineClient(t, "a:1", WithWindow(1))
+		equal(t, "room", c.window.acquire(t.Context(), 1), nil)
+		out := background(func() []any { return values(c.Publish(t.Context(), &Packet{RepoID: "r"})) })
+		c.Close()
+		err := lastError(out)
+		equal(t, "closed, and full", []bool{errors.Is(err, ErrClosed), errors.Is(err, ErrWindowFull)}, []bool{true, false})
+	})
+}

@@ -1,0 +1,94 @@
+package client
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestCallbackMayPublishIntoTheSpaceOfItsPacket(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		ended, cancel := context.WithCancel(t.Context())
+		cancel() // makes a full window an error
+		equal(t, "publish", p.c.PublishAsync(ended, &Packet{RepoID: "r"}, func(Receipt, error) {
+			p.outcomes.add(p.c.PublishAsync(ended, &Packet{RepoID: "r"}, nil))
+		}), nil)
+		p.frame(s)
+		p.gets(s, receiptFor(0))
+		p.outcomes.expect(t, "publish in the callback", nil)
+	}, WithWindow(1))
+}
+
+func TestReceiptWinsOverAContextThatEndsMeanwhile(t *testing.T) {
+	for name, publish := range map[string]func(context.Context, *Client) []any{
+		"one": func(ctx context.Context, c *Client) []any {
+			r, err := c.Publish(ctx, &Packet{RepoID: "r"})
+			return values([]Receipt{r}, err)
+		},
+		"batch": func(ctx context.Context, c *Client) []any {
+			return values(c.PublishBatch(ctx, []*Packet{{RepoID: "r"}}))
+		},
+	} {
+		withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+			s := p.open("a:1")
+			ctx, cancel := context.WithCancel(t.Context())
+			out := background(func() []any { return publish(ctx, p.c) })
+			p.frame(s)
+			done := s.handleResults([]streamResult{{sequence: 5}}, nil)
+			cancel()
+			out.expect(t, "returned before the callback")
+			p.complete(done)
+			out.expect(t, name, []Receipt{{RepoID: "r", Sequence: 5}}, nil)
+		})
+	}
+}
+
+func TestPacketsBehindAWithdrawnOneGetANewEpoch(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		ctx, cancel := context.WithCancel(t.Context())
+		background(func() []any { return values(p.c.Publish(ctx, &Packet{RepoID: "r"})) })
+		p.publish("r")
+		p.frame(s)
+		p.gets(s, refusalFor(0, CodeUnavailable, 0), refusalFor(1, CodeGap, 0))
+		p.resumeDelayed(time.Now().Add(time.Hour), nil)
+		cancel()
+		synctest.Wait()
+		equal(t, "frame", p.frame(s), []string{"r 2.1"})
+	})
+}
+
+func TestOnlyOldPacketsAreGivenUp(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		p.open("a:1")
+		p.publish("r")
+		elapse(time.Second)
+		p.publish("r")
+		for _, want := range []int{0, 1, 1} {
+			elapse(3 * time.Second / 4)
+			equal(t, "time until the next check", p.runDueTasks(time.Now()), 500*time.Millisecond)
+			equal(t, "given up", len(p.outcomes.take()), want)
+		}
+	}, WithRetry(RetryPolicy{GiveUpAfter: 2 * time.Second}))
+}
+
+func TestBatchEndsWithAPacketThatIsGivenUp(t *testing.T) {
+	var events recorder[PublishEvent]
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		background(func() []any { return values(p.c.PublishBatch(t.Context(), batchOf("r", 1, 2))) })
+		p.publish("r")
+		p.frame(s)
+		p.gets(s, refusalFor(0, CodeUnavailable, 0), refusalFor(1, CodeGap, 0), refusalFor(2, CodeGap, 0))
+		p.giveUp(func(pkt *pendingPacket) bool { return pkt.key == 0 })
+		var errs []error
+		for _, e := range events.take() {
+			errs = append(errs, e.Err)
+		}
+		equal(t, "errors", errs, []error{&Error{Code: CodeUnavailable}, errEarlierPacketFailed})
+		p.resumeDelayed(time.Now().Add(time.Hour), nil)
+		equal(t, "the packet after the batch", p.frame(s), []string{"r 2.1"})
+	}, WithObserver(Observer{OnPublished: func(e PublishEvent) { events.add(e) }}))
+}

@@ -1,0 +1,49 @@
+package client
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+func TestFirstUseStartsDiscovery(t *testing.T) {
+	for name, use := range map[string]func(*scriptedClient){
+		"publish":     func(s *scriptedClient) { s.publish("r") },
+		"call":        func(s *scriptedClient) { go s.Call(s.t.Context(), &Packet{RepoID: "r"}, "g") },
+		"work":        func(s *scriptedClient) { go s.Work(s.t.Context(), "g", succeed) },
+		"failed node": func(s *scriptedClient) { s.failOver(s.connSets[0], 0, &Error{Code: CodeUnavailable}) },
+	} {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+			s.describe.Store(true)
+			use(s)
+			equal(t, name, slices.ContainsFunc(s.calls.take(), func(r *scriptedRPC) bool { return r.method.Name() == "DescribeCluster" }), true)
+		})
+	}
+}
+
+func TestDiscoveryLeavesOnlyANodeThatFails(t *testing.T) {
+	withScript(t, "a:1,b:1", func(t *testing.T, s *scriptedClient) {
+		s.describe.Store(true)
+		s.startDiscovery()
+		s.next("a:1", 0) // it never answers
+		s.next("b:1", 6*time.Second).end(codes.Unimplemented)
+		go s.Groups(t.Context())
+		s.next("b:1", 0)
+	})
+}
+
+func TestEveryConnectionSetLearnsOfNewNodes(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		s.describe.Store(true)
+		s.startDiscovery()
+		s.next("a:1", 0).send(`nodes{addresses{grpc:"c:1"}} nodes{addresses{grpc:"d:"}}`)
+		s.mergeRoutes(&waystationv1.Routes{Nodes: []*waystationv1.RouteNode{{Id: "b", Grpc: "b:1"}}}, true)
+		for _, cs := range s.connSets {
+			equal(t, "targets", cs.knownTargets(), []string{"a:1", "c:1", "b:1"})
+		}
+	}, WithConnections(3))
+}

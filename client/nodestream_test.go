@@ -1,0 +1,202 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/waystation/waystation/client/internal/order"
+)
+
+func TestWhichStreamsMayCarryPackets(t *testing.T) {
+	known := &leaderMap{cluster: "x"}
+	for name, x := range map[string]struct {
+		leaders  *leaderMap
+		up, seed bool
+		cluster  string
+		usable   bool
+	}{
+		"closed":                    {nil, false, true, "", false},
+		"no cluster is known":       {nil, true, false, "", true},
+		"a member":                  {known, true, false, "x", true},
+		"an unidentified seed":      {known, true, true, "", true},
+		"an unidentified address":   {known, true, false, "", false},
+		"a seed of another cluster": {known, true, true, "y", false},
+	} {
+		s := &nodeStream{p: &publisher{leaderMap: x.leaders}, up: x.up, isSeed: x.seed, cluster: x.cluster}
+		equal(t, name, s.usable(), x.usable)
+	}
+}
+
+func TestNothingIsSentOnceTheSeedsBelongToAnotherCluster(t *testing.T) {
+	withPublisher(t, "a:1,b:1", func(t *testing.T, p *offlinePublisher) {
+		a := p.open("a:1", routesOf("x", "a", 1, 1))
+		p.publish("r")
+		b := p.open("b:1", routesOf("y", "b", 1, 1))
+		equal(t, "frames", values(p.frame(a), p.frame(b)), values([]string(nil), []string{"r 1.1"}))
+	})
+}
+
+func TestOnlyAnAddressWithoutAKnownNodeRestsLong(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		seed, other := p.streamTo("a:1"), p.streamTo("b:1")
+		seed.failures, other.failures = 9, 9
+		equal(t, "before any routes", other.reconnectDelay(io.EOF), maxReconnectDelay)
+		p.leaderMap = &leaderMap{}
+		equal(t, "seed and other", []time.Duration{seed.reconnectDelay(io.EOF), other.reconnectDelay(io.EOF)}, []time.Duration{maxReconnectDelay, maxUnreachableBackoff})
+	})
+}
+
+func TestFirstDelayIsCappedUnlessTheCauseIsLoad(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		first := order.Step{Failures: 1}
+		equal(t, "reconnect, no leader, load",
+			[]time.Duration{p.c.cfg.retry.reconnectDelay(1, io.EOF), p.retryDelay(&publishLane{}, first), p.retryDelay(&publishLane{overloaded: true}, first)},
+			[]time.Duration{maxReconnectDelay, maxReconnectDelay, time.Minute})
+	}, WithRetry(RetryPolicy{Min: time.Minute, Max: time.Hour}))
+}
+
+func TestRefusedStreamAcceptedNothingUnlessItAnswered(t *testing.T) {
+	for answered, want := range map[bool]string{false: CodePermissionDenied, true: CodeUnknown} {
+		withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+			s := p.open("a:1")
+			p.publish("r")
+			p.frame(s)
+			s.onEnded(answered, &Error{Code: CodePermissionDenied})
+			equal(t, "code", ErrorCode(p.outcomes.one(t)), want)
+		})
+	}
+}
+
+func TestEndedStreamIsNoWarningWhileAnotherIsOpen(t *testing.T) {
+	var log warningLog
+	withPublisher(t, "a:1,b:1", func(t *testing.T, p *offlinePublisher) {
+		b := p.open("b:1")
+		for range 3 {
+			p.open("a:1").onEnded(false, io.EOF)
+		}
+		b.onEnded(true, io.EOF)
+		log.expect(t, "warnings")
+		p.open("a:1").onEnded(false, io.EOF)
+		mentions(t, log.one(t), `msg="publish stream ended" address=a:1 error=EOF`)
+	}, log.option())
+}
+
+func TestReopenedStreamStartsAfresh(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1", routesOf("x", "a", 1, 1))
+		s.unansweredFrames = maxUnansweredFrames
+		s.sent.Store(9)
+		s.onEnded(true, io.EOF)
+		equal(t, "streams to leaders, and a leader is missing", values(len(p.streamsByNode), p.missesLeader), values(0, true))
+		p.open("a:1")
+		equal(t, "frames, tries and identity", values(s.unansweredFrames, s.sent.Load(), s.cluster, s.node), values(0, uint64(0), "", ""))
+	})
+}
+
+func TestInvalidPacketIsIsolatedAcrossStreams(t *testing.T) {
+	invalid := &Error{Code: CodeInvalidArgument}
+	withPublisher(t, "a:1,b:1", func(t *testing.T, p *offlinePublisher) {
+		p.open("a:1").onEnded(false, invalid)
+		equal(t, "isolates after a stream without packets", p.isolate, false)
+		a, b := p.open("a:1"), p.open("b:1")
+		p.publish("x")
+		p.publish("x")
+		p.pin(p.publish("y"), b)
+		p.isolate = true
+		equal(t, "frames", values(p.frame(a), p.frame(b)), values([]string{"x 1.1"}, []string(nil)))
+		signalled(b.wakeup)
+		p.gets(a, receiptFor(0))
+		equal(t, "the other sender is woken", signalled(b.wakeup), true)
+		p.outcomes.expect(t, "outcomes", nil)
+		b.onEnded(false, invalid)
+		equal(t, "still isolates after a stream without packets", p.isolate, true)
+	})
+}
+
+func TestIsolatedPacketEndsItsBatch(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		out := background(func() []any { return values(p.c.PublishBatch(t.Context(), batchOf("r", 1, 2))) })
+		p.publish("r")
+		p.isolate = true
+		p.frame(s)
+		done := p.isolateInvalid(s, io.EOF, nil)
+		equal(t, "packets that end, and the next frame", values(len(done), p.frame(s)), values(2, []string{"r 2.1"}))
+		p.complete(done)
+		equal(t, "error", errors.Is(lastError(out), io.EOF), true)
+	})
+}
+
+func TestLoadStaysTheCauseUntilAReceipt(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		p.publish("r")
+		l := p.publish("r")
+		p.frame(s)
+		p.gets(s, refusalFor(0, CodeResourceExhausted, 0), refusalFor(1, CodeGap, 0))
+		equal(t, "overloaded after a gap", l.overloaded, true)
+	})
+}
+
+func TestWhichFramesLinger(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		for range 2 {
+			p.publish("r")
+			equal(t, "one packet of two", values(s.tryGather(&publishFrame{}, false)), values(time.Second, true, false))
+			p.publish("r")
+			equal(t, "a full frame", values(s.tryGather(&publishFrame{}, false)), values(time.Duration(0), false, true))
+		}
+	}, WithLinger(time.Second), WithMaxFrame(2, 1<<20))
+}
+
+func TestLingerCountsFromTheFirstPacket(t *testing.T) {
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
+		s.publish("r")
+		elapse(600 * time.Millisecond)
+		s.publish("r")
+		s.next("a:1", 0).packetsAfter(400, "r 1.1", "r 1.2")
+	}, WithLinger(time.Second))
+}
+
+func TestEncodedFrameStaysWithinItsEstimate(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		p.c.producer, p.firstEpoch = letters(maxProducer), math.MaxUint64
+		equal(t, "publish", p.c.PublishAsync(t.Context(), fullPacket(), nil), nil)
+		var f publishFrame
+		s.tryGather(&f, true)
+		f.tries[0].Sequence = math.MaxUint64
+		if n := len(p.encodeFrame(&f).Bytes); n > f.maxBytes {
+			t.Errorf("%d bytes, estimated as at most %d", n, f.maxBytes)
+		}
+	})
+}
+
+func TestSilentStreamIsNamedAsTheCause(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		s.publish("r")
+		err := timesOut(t, answerTimeout+time.Millisecond, func(ctx context.Context) []any { return values(s.Flush(ctx)) })
+		mentions(t, err.Error(), "the node did not answer in time")
+	})
+}
+
+func TestRoutesAloneAreNoAnswer(t *testing.T) {
+	for response, want := range map[string]string{routesOf("x", "a", 1, 1): "y PERMISSION_DENIED", receiptFor(0): "y UNKNOWN"} {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+			s.publish("x", "y")
+			r := s.next("a:1", 0)
+			r.send(response)
+			r.send(routesOf("x", "a", 1, 1))
+			r.end(codes.PermissionDenied)
+			equal(t, want, slices.Contains(s.outcomes.take(), want), true)
+		})
+	}
+}

@@ -1,0 +1,46 @@
+package client
+
+import (
+	"io"
+	"strconv"
+	"testing"
+
+	"github.com/waystation/waystation/internal/bubble"
+)
+
+func TestFullNameCacheStillResolves(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		s.repoNames.resolved = make(map[string]string, maxCachedNames)
+		for i := range maxCachedNames {
+			s.repoNames.resolved[strconv.Itoa(i)] = ""
+		}
+		for range 2 {
+			out := background(func() []any { return values(s.ResolveRepository(t.Context(), "o\u0308")) })
+			s.next("a:1", 0).send(`repo_id:"x"`)
+			out.expect(t, "name", "x", nil)
+		}
+	})
+}
+
+func TestBatchComparesResolvedNames(t *testing.T) {
+	const sent, kept = "o\u0308", "\u00f6"
+	bubble.Test(t, func(t *testing.T) {
+		c := offlineClient(t, "a:1")
+		c.Close()
+		for _, names := range [][2]string{{sent, kept}, {kept, sent}} {
+			c.repoNames.resolved = nil
+			equal(t, "without the relay", c.checkSameRepository(t.Context(), names[0], names[1]), ErrClosed)
+			c.repoNames.resolved = map[string]string{sent: kept}
+			equal(t, "two spellings", c.checkSameRepository(t.Context(), names[0], names[1]), nil)
+		}
+	})
+}
+
+func TestResolvedNameChangesNeitherThePacketNorAFailure(t *testing.T) {
+	c, p := &Client{repoNames: repoNameCache{resolved: map[string]string{"o\u0308": "x"}}}, &Packet{RepoID: "o\u0308"}
+	var got []any
+	sent, done, err := c.resolveName(t.Context(), p, func(r Receipt, err error) { got = values(r, err) })
+	equal(t, "names", values(sent.RepoID, p.RepoID, err), values("x", "o\u0308", nil))
+	done(Receipt{}, io.EOF)
+	equal(t, "callback", got, values(Receipt{}, io.EOF))
+}

@@ -1,0 +1,66 @@
+package client
+
+import (
+	"testing"
+	"time"
+)
+
+func TestSeedsAreTriedOnlyWhenALeadersAddressFails(t *testing.T) {
+	for name, x := range map[string]struct {
+		leader, addr string
+		failures     int
+		want         []string
+	}{
+		"no leader":        {"", "", 0, nil},
+		"connected":        {"connected", "b:1", 0, nil},
+		"a new address":    {"b", "b:1", 0, []string{"b:1"}},
+		"a failed address": {"b", "b:1", 1, []string{"b:1", "a:1"}},
+		"no address":       {"b", "", 0, []string{"a:1"}},
+	} {
+		withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+			p.conns.addTarget("discovered:1")
+			p.leaderMap = &leaderMap{leaders: []partitionLeader{{x.leader, 1}, {"c", 1}}, addrs: map[string]string{x.leader: x.addr, "c": "c:1"}}
+			p.streamsByNode["connected"] = &nodeStream{}
+			p.streamTo("b:1").failures = x.failures
+			p.streamTo("c:1").startedAt = time.Now() // tried once, which is enough without packets
+			var tried []string
+			p.connectLeaders(func(s *nodeStream) { tried = append(tried, s.addr) })
+			equal(t, name, tried, x.want)
+		})
+	}
+}
+
+func TestSupervisorSleepsUntilTheFirstStreamMayOpen(t *testing.T) {
+	const ms = time.Millisecond
+	for _, x := range []struct{ b, c, want time.Duration }{{100 * ms, 200 * ms, 100 * ms}, {200 * ms, 100 * ms, 100 * ms}, {400 * ms, 500 * ms, 250 * ms}} {
+		withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+			now := time.Now()
+			for addr, age := range map[string]time.Duration{"a:1": 50 * ms, "older:1": time.Second} {
+				p.streamTo(addr).running, p.streamTo(addr).startedAt = true, now.Add(-age)
+			}
+			for addr, wait := range map[string]time.Duration{"b:1": x.b, "c:1": x.c} {
+				p.streamTo(addr).retryAt = now.Add(wait)
+				p.pin(p.publish(addr), p.streamTo(addr))
+			}
+			equal(t, "sleep", p.runDueTasks(now), x.want)
+		})
+	}
+}
+
+func TestIdlePublisherOpensNoStream(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		equal(t, "sleep, and streams", values(p.runDueTasks(time.Now()), len(p.streams)), values(time.Hour, 0))
+	})
+}
+
+func TestStaleRoutesMakeOneAttempt(t *testing.T) {
+	withPublisher(t, "a:1,b:1", func(t *testing.T, p *offlinePublisher) {
+		p.open("a:1")
+		p.publish("r")
+		b := p.streamTo("b:1")
+		b.retryAt, p.routesStale = time.Now().Add(time.Second), true
+		equal(t, "sleep while the other node backs off", p.runDueTasks(time.Now()), time.Hour)
+		p.runDueTasks(time.Now().Add(time.Minute))
+		equal(t, "tried without a new reason", b.running, false)
+	})
+}

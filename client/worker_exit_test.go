@@ -1,0 +1,91 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
+)
+
+func TestWhenWorkReturnsAfterAStream(t *testing.T) {
+	away := &Error{Code: CodeUnavailable}
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		check := func(what string, err error, done bool, want string) {
+			t.Helper()
+			got, exitErr := w.shouldExit(true, err)
+			equal(t, what, values(got, fmt.Sprint(exitErr)), values(done, want))
+		}
+		check("a lost node", away, false, "<nil>")
+		w.draining, w.ledger.unanswered = true, 2
+		check("answers are missing", away, false, "<nil>")
+		check("the sender gave up", errDrained, true, "drain: 2 settlements without an answer")
+		begin := time.Now()
+		time.AfterFunc(settleTimeout+1, func() { w.wakeup <- struct{}{} })
+		w.waitToReconnect(time.Hour)
+		equal(t, "wait for the next stream", time.Since(begin), settleTimeout+1)
+		check("no answers in time", away, true, "drain: 2 settlements without an answer")
+	})
+}
+
+func TestWorkFailsOnlyIfItEndsWithoutEverBeingServed(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	err := (&worker{ctx: ended}).neverServedError(io.EOF)
+	equal(t, "wraps both", []bool{errors.Is(err, context.Canceled), errors.Is(err, io.EOF)}, []bool{true, true})
+	equal(t, "served, no failure, not ended", []error{
+		(&worker{ctx: ended, everServed: true}).neverServedError(io.EOF),
+		(&worker{ctx: ended}).neverServedError(nil),
+		(&worker{ctx: t.Context()}).neverServedError(io.EOF),
+	}, make([]error, 3))
+}
+
+func TestDrainTimesOutOnceFromItsStart(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.drain()
+		timer := w.drainTimer
+		elapse(25*time.Second - 1)
+		w.drain()
+		equal(t, "canceled early, and one timer", values(w.handlerCtx.Err(), w.drainTimer == timer), values(nil, true))
+		elapse(1)
+		equal(t, "cause", context.Cause(w.handlerCtx), ErrDrainTimeout)
+	})
+}
+
+func TestStoppedWorkerLeavesNoTimer(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("r", 1), grantOf("r", 2))
+		w.started.one(t).finish(nil)
+		w.drain()
+		w.stop()
+		equal(t, "drain, rate and expiry timers are armed", []bool{w.drainTimer.Stop(), w.rateLimiter.timer.Stop(), w.expiryTimer.Stop()}, make([]bool, 3))
+	}, WithRateLimit(1, 1))
+}
+
+func TestWorkErrorsNameTheGroup(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := offlineClient(t, "a:1")
+		equal(t, "option", fmt.Sprint(c.Work(t.Context(), "g", succeed, WithCredit(-1))), "work g: credit: -1 is negative")
+		equal(t, "warm-up", fmt.Sprint(c.Work(t.Context(), "g", succeed, WithWarmUp(func(context.Context) error { return io.EOF }))), "work g: warm up: EOF")
+	})
+}
+
+func TestWorkerWithLeasesIsNotIdle(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(`ready:true`, grantOf("r", 1))
+		w.started.one(t).finish(nil)
+		elapse(2 * time.Second)
+		w.says(doneOf("r", 1))
+		w.gets(answerOf("r", 1))
+		w.onStreamOpened()
+		w.says() // the new stream's relay is not ready
+		w.gets(`ready:true`)
+		elapse(time.Second)
+		w.drainSent = true // as by an open breaker, which keeps packets away
+		w.says()
+		equal(t, "draining", w.draining, false)
+	}, WithExitWhenEmpty(time.Second))
+}

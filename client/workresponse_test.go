@@ -1,0 +1,94 @@
+package client
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+func TestWhichResponsesWakeTheSender(t *testing.T) {
+	nothing := func(*offlineWorker) {}
+	for name, x := range map[string]struct {
+		prepare  func(*offlineWorker)
+		response string
+		woken    bool
+	}{
+		"a delivery":                    {nothing, grantOf("y", 1), false},
+		"an answer":                     {nothing, answerOf("x", 1), false},
+		"an answer to nothing":          {nothing, answerOf("x", 2), false},
+		"a settlement to resend":        {nothing, answerOf("x", 1, `error{code:"UNAVAILABLE"}`), true},
+		"a shorter lease":               {nothing, `deliveries{packet{repo_id:"y"} sequence:1 lease_token:7 lease_ms:1200}`, true},
+		"a late delivery":               {nothing, grantOf("y", 1, `lease_expires_at{seconds:1}`), true},
+		"an answer during a drain":      {func(w *offlineWorker) { w.draining = true }, answerOf("x", 1), true},
+		"an answer during an isolation": {func(w *offlineWorker) { w.readAhead.isolatedLane = &leasedLane{} }, answerOf("x", 1), true},
+		"a lane when a check is due":    {func(w *offlineWorker) { w.readAhead.nextReturnCheck = 0 }, grantOf("y", 1), true},
+		"no lane when a check is due":   {func(w *offlineWorker) { w.readAhead.nextReturnCheck = 0 }, answerOf("x", 1), false},
+		"an answer after a late delivery": {func(w *offlineWorker) {
+			w.gets(grantOf("y", 1, `lease_expires_at{seconds:1}`))
+			w.flush()
+		}, answerOf("x", 1), false},
+	} {
+		withWorker(t, func(t *testing.T, w *offlineWorker) {
+			w.gets(grantOf("x", 1))
+			w.started.one(t).finish(nil)
+			w.calm()
+			x.prepare(w)
+			w.gets(x.response)
+			equal(t, name, signalled(w.wakeup), x.woken)
+		})
+	}
+}
+
+func TestAnswersForUnknownLanesHideNoOthers(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("x", 1), grantOf("late", 1, `lease_expires_at{seconds:1}`))
+		w.started.one(t).finish(nil)
+		w.says(doneOf("x", 1), renewalOf("late"))
+		w.gets(answerOf("unknown", 1), answerOf("x", 1), renewalOf("unknown"), renewalOf("late"))
+		equal(t, "unanswered, and started", values(w.ledger.unanswered, w.started.one(t).RepoID), values(0, "late"))
+		equal(t, "clock offset after a renewal without a time", w.clock.behind, 0)
+	})
+}
+
+// The relay may have read its clock at any time after the renewal was sent.
+func TestClockIsComparedAtTheSendingOfARenewal(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("r", 1, `redelivered:true`))
+		w.says(renewalOf("r"))
+		expires := time.Now().Add(time.Minute - time.Hour)
+		elapse(5 * time.Second)
+		w.gets(fmt.Sprintf(`renewals{repo_id:"r" lease_token:7 lease_expires_at{seconds:%d nanos:%d}}`, expires.Unix(), expires.Nanosecond()))
+		equal(t, "offset", w.clock.behind, time.Hour)
+	})
+}
+
+func TestOnlyReadinessAndDeliveriesEndIdleness(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(`ready:true`)
+		elapse(time.Second)
+		w.ledger.endedGrants["r"] = 7
+		w.gets(grantOf("r", 1)) // too late to run, but the group has packets
+		elapse(900 * time.Millisecond)
+		w.gets(``)
+		q, wait := w.flush()
+		equal(t, "drains, and sleep", values(q.GetDrain(), wait), values(false, 250*time.Millisecond))
+		elapse(100 * time.Millisecond)
+		w.says(`drain:true`)
+	}, WithExitWhenEmpty(time.Second))
+}
+
+func TestDeliveryHasNoTimesThatWereNotSent(t *testing.T) {
+	for _, fields := range []string{`packet{repo_id:"r"} accepted_at{seconds:4}`, `packet{repo_id:"r" time_to_live{seconds:9}}`} {
+		var r workResponse
+		equal(t, "parse", r.parse(encoded(t, &waystationv1.WorkResponse{}, `deliveries{`, fields, `}`)), nil)
+		d := &r.parsed[0]
+		equal(t, fields, values(d.CreatedAt, d.ExpiresAt, d.Metadata), values(time.Time{}, time.Time{}, map[string]string(nil)))
+	}
+}
+
+func TestDeliveryWithAMalformedPacketIsAnError(t *testing.T) {
+	equal(t, "parsed", new(workResponse).parse(wire.AppendDelivery(nil, &wire.DeliveryView{Sequence: 1, Packet: []byte{0xff}})) == nil, false)
+}
