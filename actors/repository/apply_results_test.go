@@ -107,6 +107,18 @@ func TestMaintenanceReportsItsWork(t *testing.T) {
 			failMany(c, 4, 2)
 			c.reorder(OrderSkip)
 		}, parkOf(3), ready, [][2]int{{3, 3}, {2, 4}, {0, 4}}},
+		"park for a deleted group": {parks, func(c *testCluster) {
+			c.do(settings(nil, nil, parks))
+			failMany(c, 1, 20)
+			c.fail(2, "0")
+			c.do(dropOf(1))
+		}, parkOf(2), dead, [][2]int{{2, 18}, {2, 20}, {0, 20}}},
+		"unblock before parking": {ordered(OrderBlock), func(c *testCluster) {
+			c.do(settings(nil, nil, parks))
+			failMany(c, 1, 20)
+			c.fail(2, "0")
+			c.reorder(OrderSkip)
+		}, parkOf(3), dead, [][2]int{{3, 19}, {2, 21}, {0, 21}}},
 		"backfill": {nil, func(c *testCluster) { c.do(publishToMany(5, packet("x"))) }, backfillOf(1, 2), ready, [][2]int{{2, 2}, {2, 4}, {1, 5}, {0, 5}}},
 		"both kinds of time to live": {groupTTL, func(c *testCluster) {
 			c.do(backfillOf(1, 9))

@@ -261,6 +261,14 @@ func TestNewerRecordsAreRefused(t *testing.T) {
 		rest := count
 		equal(t, "counting dead letters", isCorrupt(c.first().Count(&rest, 9)), true)
 	}
+	for table, query := range map[byte]string{tableID: "FindID", tableLease: "Leases", tableResult: "ResultOf"} {
+		for k, v := range state.all() {
+			if k[2] == table {
+				state.set([]byte(k), v[:2])
+			}
+		}
+		equal(t, "a short record in "+query, isCorrupt(everyQuery([]byte("a"), 1, 2)[query](c.first())), true)
+	}
 	stats := c.first().appendStats(nil)
 	equal(t, "short statistics", new(Machine).decodeStats(stats[:len(stats)-1]) != nil, true)
 	stats[0]++
@@ -292,7 +300,7 @@ func TestImpossibleValuesDoNotDecode(t *testing.T) {
 		refused(what, new(group).decode(g.append(nil)))
 	}
 	timed := (&GroupConfig{Start: StartTime}).Append(nil)
-	timed[len(timed)-2]++
+	timed[len(timed)-2] = startSection + 2
 	refused("section of the start", new(GroupConfig).Decode(timed))
 	for what, packets := range map[string][]runPacket{"empty run": nil, "run out of order": {{seq: 2}, {seq: 2}}} {
 		refused(what, new(run).decode((&run{packets: packets}).append(nil)))
@@ -342,10 +350,20 @@ func TestMalformedCommandsStopTheReplica(t *testing.T) {
 func TestEachPacketReportsEmptyAndMissingPackets(t *testing.T) {
 	visited := 0
 	visit := func(int, []byte) error { visited++; return nil }
+	equal(t, "an intact entry", answer(EachPacket(entry(1, publishOf("a")), visit)), answer(0, nil))
 	_, err := EachPacket(entry(1, publishOf("a", packet(""), packet("x"))), visit)
 	equal(t, "an empty packet", answer(visited, errors.Is(err, storage.ErrCorrupt)), answer(1, true))
 	data := entry(1, publishOf("a", packet("x")))
 	data[envelope.Size+commandHeader+2]++ // the number of packets
 	_, err = EachPacket(data, visit)
 	equal(t, "a missing packet", answer(visited, errors.Is(err, errShort)), answer(2, true))
+}
+
+func TestDamagedRecordsOfThePartitionStopItsStart(t *testing.T) {
+	c := newCluster(t)
+	c.do(together(settings(nil, nil), func(e *EntryBuilder) { e.AddFence([]byte("p"), 2) }))
+	c.spillAll(c.replicas[0])
+	start := everyQuery(nil, 0, 0)["New"]
+	failEachRead(t, "New", c.replicas[0], start)
+	damageEachRecord(t, "New", c.replicas[0], nil, func(m *Machine, _ *Effects) error { return start(m) })
 }

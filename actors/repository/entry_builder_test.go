@@ -20,3 +20,9 @@ func TestEntryBuilderReusesAndHandsOverItsBuffer(t *testing.T) {
 		equal(t, "reused", size > 0 && &got[0] == &buf[0], size == 999)
 	}
 }
+
+func TestDelayAndUnchargedApplyOnlyToRetries(t *testing.T) {
+	for _, kind := range []SettleKind{SettleDone, SettleDead, SettleRelease, SettleExpire} {
+		equal(t, "entry", entry(1, settleOf(Settle{Kind: kind, Uncharged: true, RetryAfterMs: 9})), entry(1, settleOf(Settle{Kind: kind})))
+	}
+}

@@ -1,7 +1,9 @@
 package repository
 
 import (
+	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 )
 
@@ -295,4 +297,82 @@ func TestNewBucketExpectsAsManyIDsAsTheLast(t *testing.T) {
 	c.now += 10 * minute
 	c.publishOne("a", withID("2"))
 	equal(t, "bytes", c.first().buckets[1].bytes(), 4*minSegmentKeys)
+}
+
+// numberedKeys is a state in which each scan finds n keys.
+type numberedKeys struct {
+	Reader
+	n uint64
+}
+
+func (r numberedKeys) Scan(lower, _ []byte, visit func(k, v []byte) bool) error {
+	prefix := slices.Grow(bytes.Clone(lower), 8)
+	for i := range r.n {
+		if !visit(appendU64(prefix, i), nil) {
+			break
+		}
+	}
+	return nil
+}
+
+// restartedWithIDs returns a replica that has still to load the filters of two buckets.
+func restartedWithIDs(t *testing.T, filterBytes int) *testReplica {
+	c := newCluster(t)
+	for _, id := range []string{"old", "new"} {
+		c.now += 10 * minute
+		c.publishOne("a", withID(id))
+	}
+	r := c.replicas[0]
+	r.opt.FilterBytes = filterBytes
+	r.restart()
+	r.loadRepoFilter()
+	return r
+}
+
+func TestLoaderBuffersAtMostOneSegment(t *testing.T) {
+	l := restartedWithIDs(t, 0).m.NextFilterLoader()
+	must(l.Read(numberedKeys{n: loaderSegmentKeys + 5}, 2*loaderSegmentKeys))
+	equal(t, "ids, segments, buffered", answer(l.LoadedIDs(), len(l.filter.segments), cap(l.hashes)), answer(loaderSegmentKeys+5, 2, 0))
+}
+
+// Beside the repository filter of 64 bytes, there is room for 512 ids.
+func TestLoadersShareTheMemoryLimit(t *testing.T) {
+	for older, want := range map[uint64]int{128: 128, 129: 0} {
+		m := restartedWithIDs(t, 64+1024).m
+		for _, x := range [][2]int{{384, 384}, {int(older), want}} {
+			l := m.NextFilterLoader()
+			must(l.Read(numberedKeys{n: uint64(x[0])}, 999))
+			equal(t, "loaded", l.LoadedIDs(), x[1])
+			m.InstallFilter(l)
+		}
+	}
+}
+
+// New ids may use up the memory while a loader reads.
+func TestInstalledFilterStaysWithinTheMemoryLimit(t *testing.T) {
+	const segment = minSegmentKeys * bloomBitsPerKey / 8
+	for _, limit := range []int{64 + segment, segment} { // the filter is dropped at the installation, or before
+		r := restartedWithIDs(t, limit)
+		l := r.m.NextFilterLoader()
+		must(l.Read(r.state, 9))
+		r.eff.Reset()
+		equal(t, "error", r.m.Apply(3, 1, entry(r.m.LogTime(), publishOf("a", withID("more"))), &r.eff), nil)
+		r.state.write(&r.eff)
+		r.m.InstallFilter(l)
+		equal(t, "bytes", r.m.buckets[1].bytes(), 0)
+		res := r.apply(4, entry(r.m.LogTime()+10*minute, publishOf("a", withID("new"), withID("in a new bucket"))))
+		equal(t, "results", res.Publish, []PublishResult{{Seq: 2, Code: Duplicate}, {Seq: 4}})
+	}
+}
+
+// The loader of an earlier Machine lacks the ids that were written since it read.
+func TestFinishedLoaderOfAnotherMachineIsIgnored(t *testing.T) {
+	r := restartedWithIDs(t, 0)
+	l := r.m.NextFilterLoader()
+	must(l.Read(r.state, 9))
+	data := entry(r.m.LogTime(), publishOf("a", withID("since")))
+	r.apply(3, data)
+	r.restart()
+	r.m.InstallFilter(l)
+	equal(t, "resend", r.apply(4, data).Publish[0].Code, Duplicate)
 }

@@ -18,6 +18,7 @@ func TestLaneIsGrantedOncePerEntry(t *testing.T) {
 		grantOf(1, "a", 1)(e)
 	})
 	equal(t, "grants", []Code{res.Grants[0].Code, res.Grants[1].Code}, []Code{OK, NotReady})
+	equal(t, "ready again", res.Grants[1].ReadyMs, c.now)
 	equal(t, "in the next entry", c.mustGrant(1, "a", 1).Packets[0].Seq, 2)
 }
 

@@ -143,3 +143,28 @@ func TestCorrectedRulesFreeHeldLanes(t *testing.T) {
 	c.compare()
 	checkState(t, c.replicas[0])
 }
+
+// Other builds write the task only in these cases, and the replicas must agree.
+func TestUnblockingIsScheduledOnlyWhereNeeded(t *testing.T) {
+	c := newCluster(t)
+	configure := func(version, level uint64) func(*EntryBuilder) {
+		return settings(func(c *Config) { c.Version, c.FeatureLevel = version, level })
+	}
+	tasks := func(what string, want int) {
+		t.Helper()
+		equal(t, what, c.records(tableParking), []int{want})
+		c.do(parkOf(9))
+	}
+	c.do(settings(func(c *Config) { c.FeatureLevel = 1 }, nil, ordered(OrderBlock), nil))
+	c.publish("a", 1)
+	c.fail(1, "a")
+	c.fail(2, "a")
+	c.do(configure(2, LevelCorrected-1))
+	tasks("below the level", 0)
+	c.do(configure(3, LevelCorrected))
+	tasks("at the level", 1)
+	c.do(configure(4, Level7))
+	tasks("above the level", 0)
+	c.reorder(OrderPark)
+	tasks("from skip to park", 0)
+}

@@ -30,3 +30,28 @@ func TestCountTakesBoundedSteps(t *testing.T) {
 		t.Errorf("%d packets in %d steps, %v; want 170 in 7", x.Count.Waiting, steps, err)
 	}
 }
+
+func TestCountStopsAtFaultsAndDamage(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil, nil))
+	for range 6 {
+		c.publishOne("a", prioritized(RankNormal))
+		c.publishOne("a", prioritized(RankLow))
+	}
+	c.fail(1, "a")
+	begun := must(c.first().LaneDetail(1, []byte("a"), c.now)).Count
+	finish := func(m *Machine) (err error) {
+		count := begun
+		for i := 0; i < 9 && err == nil; i++ { // also after it is done
+			err = m.Count(&count, 2)
+		}
+		if err == nil {
+			equal(t, "waiting, dead, done", answer(count.Waiting, count.Dead, count.Done()), answer(uint64(11), uint64(1), true))
+		}
+		return err
+	}
+	failEachRead(t, "Count", c.replicas[0], finish)
+	damageEachRecord(t, "Count", c.replicas[0], nil, func(m *Machine, _ *Effects) error { return finish(m) })
+	c.first().cached("a").inline.n++
+	equal(t, "damaged inline runs", isCorrupt(finish(c.first())), true)
+}

@@ -184,3 +184,34 @@ func TestReadyLanesOfOnePriorityOnwards(t *testing.T) {
 		equal(t, "page", answer(got, next != nil, err), answer([]LaneEvent{{Repo: "kept"}, want[rank]}, rank != RankLow, nil))
 	}
 }
+
+func TestLaneNamesThePacketThatComesNext(t *testing.T) {
+	delayed := func(rank Rank, ms uint64) *PublishPacket {
+		return prioritized(rank, func(p *PublishPacket) { p.DeliverAfterMs = ms })
+	}
+	c := newCluster(t)
+	c.do(together(settings(nil, func(g *GroupConfig) { g.JitterPercent = 0 }), backfillOf(1, 1)))
+	c.do(publishOf("a", delayed(RankHigh, 3*hour), delayed(RankNormal, hour), delayed(RankLow, 2*hour)))
+	start := c.now
+	next := func(what string, seq Seq, attempts uint32, readyMs int64) {
+		t.Helper()
+		x := must(c.first().LaneDetail(1, []byte("a"), c.now))
+		equal(t, what, answer(x.Next.Seq, x.Next.Attempts, x.Attempts, x.ReadyMs), answer(seq, attempts, attempts, readyMs))
+	}
+	retry := func(seq Seq) {
+		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: c.lane(1, "a").Token, Kind: SettleRetry, Failed: seq, RetryAfterMs: 3 * hour})
+	}
+	next("all are delayed", 2, 0, start+hour)
+	_, _, soonest, _ := c.first().ReadyLanes(1, nil, c.now, 9, nil)
+	equal(t, "the grant and the index agree", answer(c.grant(1, "a", 1).ReadyMs, soonest), answer(start+hour, start+hour))
+	c.now += hour
+	c.mustGrant(1, "a", 1)
+	next("leased", 2, 1, 0)
+	retry(2)
+	next("its back-off holds all priorities", 2, 1, start+4*hour)
+	c.now += 3 * hour
+	c.mustGrant(1, "a", 1)
+	next("overtaken", 1, 1, 0)
+	retry(1)
+	next("the later back-off", 1, 1, start+7*hour)
+}

@@ -102,3 +102,23 @@ func TestReadAheadFillsAQuarterOfTheCache(t *testing.T) {
 		equal(t, "cached "+x.what, answer(m.repos.byName.Len(), r.n >= 0), answer(0, true))
 	}
 }
+
+func TestReadAheadLoadsTheRunsOfGrantableLanes(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, ordered(OrderBlock)))
+	var lanes []LaneEvent
+	for _, repo := range []string{"blocked", "leased", "ready"} {
+		c.publishRun(repo, 3)
+		lanes = append(lanes, LaneEvent{Repo: repo})
+	}
+	c.fail(1, "blocked")
+	c.mustGrant(1, "leased", 1)
+	r := c.replicas[0]
+	r.restart()
+	r.loadFilters()
+	r.state.gets, r.state.scans = 0, 0
+	r.m.ReadAhead(1, lanes)
+	equal(t, "reads of three repositories, three lanes and one run", []int{r.state.gets, r.state.scans}, []int{7, 0})
+	c.mustGrant(1, "ready", 9)
+	equal(t, "reads after the grant", []int{r.state.gets, r.state.scans}, []int{7, 0})
+}

@@ -248,3 +248,38 @@ func TestQueryIsRightAfterAFailedRead(t *testing.T) {
 		}
 	}
 }
+
+// These commands read only when a lane has delayed or redriven packets, or a run is rewritten.
+func TestFailedReadsAndDamageStopCommandsOnUnusualLanes(t *testing.T) {
+	c := newCluster(t)
+	delayed := prioritized(RankLow, func(p *PublishPacket) { p.DeliverAfterMs = hour })
+	c.do(together(settings(nil, nil, nil, func(g *GroupConfig) { g.TimeToLiveMs = day }), backfillOf(1, 1)))
+	c.publishRun("a", 4)
+	c.do(publishOf("b", delayed, delayed))
+	c.do(together(publishOf("b", packet("x")), backfillOf(2, 9), backfillOf(3, 9)))
+	for _, command := range []func(*EntryBuilder){expireOf(9), dropOf(3), removeOf(1)} {
+		c.do(together(publishOf("b", packet("x")), command))
+	}
+	c.fail(1, "a")
+	c.do(dropOf(2))
+	c.finish(1, "", "") // the deleted group's packet stays below it in the run
+	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+	c.got(1, "b")
+	c.finish(1, "", "")
+	c.finish(1, "", "")
+	c.reorder(OrderBlock)
+	c.fail(1, "a")
+	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+	c.finish(1, "id", "result")
+	c.do(together(dropOf(1), publishOf("c", livingFor(1), livingFor(1)), publishOf("c", packet("x"), livingFor(2))))
+	c.now += second
+	c.do(expireOf(9))
+	c.removeAll(99)
+	rep := newReplica(t, Options{})
+	for i, data := range c.log {
+		apply := func(m *Machine, eff *Effects) error { return m.Apply(uint64(i+1), 1, data, eff) }
+		failEachRead(t, fmt.Sprint("entry ", i+1), rep, func(m *Machine) error { return apply(m, &Effects{}) })
+		damageEachRecord(t, fmt.Sprint("entry ", i+1), rep, []byte{tableRepo, tableLane, tableResult}, apply)
+		rep.apply(uint64(i+1), data)
+	}
+}

@@ -1,6 +1,7 @@
 package repository
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 )
@@ -259,5 +260,81 @@ func TestFirstNumberOutlivesRedrives(t *testing.T) {
 			t.Fatalf("after %d redrives: delivery %+v, dead letter %+v, %v", round, item, x, err)
 		}
 		c.do(func(e *EntryBuilder) { e.AddDeadLetters(DeadRedrive, &DeadFilter{Group: 1}, 1) })
+	}
+}
+
+// A reader checks the payload against its reference, so no field may be lost on the way.
+func TestReferenceSurvivesDeadLettersAndRedrives(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	p := packet("second")
+	c.do(publishOf("a", packet("first"), p))
+	at := func(s string) uint32 { return uint32(bytes.Index(c.log[1], []byte(s))) }
+	ref := Ref{Index: 2, Base: at("first"), Offset: at("second"), Length: 6, CRC: p.RawCRC}
+	c.finish(1, "", "")
+	want := GrantedPacket{Seq: 2, Ref: ref, AcceptedMs: c.now}
+	for range 3 {
+		c.now += second
+		x := c.mustGrant(1, "a", 9)
+		equal(t, "granted", x.Packets, []GrantedPacket{want})
+		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Kind: SettleDead, Failed: want.Seq, Error: []byte("no")})
+		equal(t, "dead letter", answer(c.first().DeadLetter(1, []byte("a"), want.Seq)), answer(DeadLetter{
+			Repo: "a", Seq: want.Seq, Reason: ReasonRejected, Attempts: 1, Failures: []Failure{{AtMs: c.now, Error: "no", Worker: Worker{Name: "w"}}},
+			AtMs: c.now, RedriveOf: want.RedriveOf, FirstSeq: want.FirstSeq, Ref: ref, AcceptedMs: want.AcceptedMs,
+		}, true, nil))
+		for seq := Seq(2); seq <= want.Seq; seq++ {
+			equal(t, "found by an earlier sequence", answer(c.first().FindDeadLetter([]byte("a"), seq)), answer("g1", want.Seq, nil))
+		}
+		equal(t, "a page of none", answer(c.first().DeadLetters(1, nil, nil, 0)), answer([]DeadLetter(nil), []byte(nil), nil))
+		equal(t, "redrive", c.endDead(DeadRedrive, DeadFilter{Group: 1, Tag: 7}, 9), DeadOutcome{Tag: 7, Examined: 1, Count: 1})
+		want = GrantedPacket{Seq: want.Seq + 1, Ref: ref, AcceptedMs: c.now, RedriveOf: want.Seq, FirstSeq: 2}
+	}
+}
+
+func TestGrantOfRedrivenPacketsKeepsItsLimits(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, parks))
+	c.do(publishOf("a", packet("1"), packet("2"), packet("3"), prioritized(RankNormal, func(p *PublishPacket) { p.DeliverAfterMs = hour })))
+	c.fail(1, "a")
+	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+	for maxBytes, want := range map[uint32]int{0: 1, 2: 2, 99: 3} {
+		x := c.do(func(e *EntryBuilder) {
+			e.AddGrant(&Grant{Group: 1, Repo: []byte("a"), MaxPackets: 9, MaxBytes: maxBytes})
+		}).Grants[0]
+		equal(t, "packets, more", answer(len(x.Packets), x.More), answer(want, true))
+		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Kind: SettleRelease})
+	}
+}
+
+func TestRedriveInPlaceMovesTheDeadline(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publish("a", 1)
+	c.fail(1, "a")
+	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+	c.reorder(OrderBlock)
+	c.fail(1, "a")
+	c.now += day
+	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+	due := func(ms int64) bool { return must(c.first().MaintenanceDue(c.now + ms)).Expire }
+	equal(t, "due before and at the new deadline", []bool{due(7*day - 1), due(7 * day)}, []bool{false, true})
+}
+
+// In a rolling update, this build must keep the rules of the older one until the level rises.
+func TestOlderLevelKeepsItsRulesForRedrives(t *testing.T) {
+	const last = maxEarlierSeqs + 3
+	for level, want := range map[uint64][]Seq{LevelCorrected - 1: {2, last}, LevelCorrected: {1, 1}} {
+		c := newCluster(t)
+		c.do(settings(func(c *Config) { c.FeatureLevel = level }, nil))
+		c.publishOne("a", withID("x"))
+		for range last - 1 {
+			c.fail(1, "a")
+			c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+		}
+		x := c.mustGrant(1, "a", 1)
+		first := x.Packets[0].FirstSeq
+		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Kind: SettleRelease})
+		c.finish(1, "x", "ok")
+		equal(t, "first sequence, and that of the id", []Seq{first, c.publishOne("a", withID("x")).Seq}, want)
 	}
 }

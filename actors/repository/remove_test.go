@@ -279,3 +279,29 @@ func TestGroupsAreRemovedInTheOrderOfTheirDeletion(t *testing.T) {
 	c.removeAll(9)
 	equal(t, "left", answer(len(c.keysOf(1)), len(c.keysOf(2)), c.backlogs("a")), answer(0, 0, []uint64{20}))
 }
+
+// The removal deletes what the other group has settled, a run at a time, and continues after a restart.
+func TestRemovalStopsAtTheOtherGroupsCursor(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil))
+	c.publishRun("a", 2) // no group receives them
+	latest := func(g *GroupConfig) { g.Start = StartLatest }
+	c.do(settings(nil, latest, latest))
+	for _, repo := range []string{"a", "b"} {
+		for range 3 {
+			c.publishRun(repo, 3)
+		}
+		x := c.mustGrant(1, repo, 9)
+		c.settle(Settle{Group: 1, Repo: []byte(repo), Token: x.Token, Through: x.Packets[6].Seq, Kind: SettleRelease})
+	}
+	c.do(dropOf(2))
+	for _, want := range [][]uint64{{8, 9}, {5, 9}, {4, 6}, {4, 3}, {4, 2}} {
+		c.replicas[1].restart()
+		c.do(removeOf(3))
+		equal(t, "backlogs", c.backlogs("a", "b"), want)
+		checkState(t, c.replicas[0])
+	}
+	c.removeAll(9)
+	equal(t, "the other group's packets", [][]Seq{c.got(1, "a"), c.got(1, "b")}, [][]Seq{{10, 11}, {8, 9}})
+	equal(t, "backlogs at the end", c.backlogs("a", "b"), []uint64{2, 0})
+}

@@ -191,7 +191,7 @@ func TestQueriesKeepTheCacheWithinItsLimit(t *testing.T) {
 	m := c.replicas[1].m
 	c.do(publishToMany(9, packet("x")))
 	equal(t, "cached after an entry", m.repos.byName.Len(), 1)
-	equal(t, "count", m.Count(&LaneCount{group: 1, repo: []byte("a"), to: [Ranks]Seq{RankNormal: 2}}, 9), nil)
+	equal(t, "count", m.Count(&LaneCount{group: 1, repo: []byte("never published"), to: [Ranks]Seq{RankNormal: 2}}, 9), nil)
 	equal(t, "cached after a count", m.repos.byName.Len(), 1)
 }
 

@@ -351,3 +351,22 @@ func TestSurveyToleratesFewLiveRuns(t *testing.T) {
 		equal(t, "after the spill", must(m.SpillableIndex(c.index(), false)), c.index())
 	}
 }
+
+// Settled runs cost the spill no search, and a survey by packets does not inherit a survey by runs.
+func TestSurveyAndSpillOfPartlySettledRepositories(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	for range 7 {
+		c.publishRun("a", 2)
+	}
+	c.publishRun("a", 200)
+	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: c.mustGrant(1, "a", 14).Token, Through: 14})
+	m, state := c.first(), c.replicas[0].state
+	equal(t, "by runs, by packets", []uint64{must(m.SpillableIndex(9, false)), must(m.SpillableIndex(9, true))}, []uint64{9, 8})
+	c.replicas[0].restart()
+	m = c.first()
+	must(m.Lane(1, []byte("a")))
+	state.gets = 0
+	must(m.PlanSpill(8, 99, func(uint64, int, int) { t.Error("a settled run is planned") }))
+	equal(t, "reads, one for each manifest", state.gets, 8)
+}

@@ -74,3 +74,34 @@ func TestStandaloneInParts(t *testing.T) {
 		}
 	}
 }
+
+// openEnded lets a scan without an upper bound run to the end of the state.
+type openEnded struct{ Reader }
+
+func (r openEnded) Scan(lower, upper []byte, visit func(k, v []byte) bool) error {
+	if upper == nil {
+		upper = []byte{0xff}
+	}
+	return r.Reader.Scan(lower, upper, visit)
+}
+
+func TestViewEqualsTheSpilledStateAndStopsAnywhere(t *testing.T) {
+	c := newCluster(t)
+	c.do(together(settings(nil, nil), publishToMany(3, packet("x"))))
+	c.fail(1, "r0000") // its payload is spilled after the runs, and sorts before them
+	rep := c.replicas[0]
+	all := rep.standalone(c.log)
+	view := SpilledView{Partition: 3, State: openEnded{rep.state}, Read: func(index uint64) ([]byte, error) { return c.log[index-1], nil }}
+	for range 2 { // before and after the spill
+		for n := 1; n <= len(all)+1; n++ {
+			var got []keyValue
+			err := view.Scan(nil, nil, func(k, v []byte) bool {
+				got = append(got, keyValue{bytes.Clone(k), bytes.Clone(v)})
+				return len(got) < n
+			})
+			equal(t, "records", answer(got, err), answer(all[:min(n, len(all))], nil))
+		}
+		c.spillAll(rep)
+		rep.compareStandalone(all)
+	}
+}

@@ -252,3 +252,27 @@ func TestStartTimeSurvivesARestore(t *testing.T) {
 	}
 	checkState(t, r)
 }
+
+func TestStartTimeCountsPacketsOfItsOwnEntryOnce(t *testing.T) {
+	c := newCluster(t)
+	timed := settings(nil, func(g *GroupConfig) { g.Start, g.StartMs = StartTime, c.now })
+	c.do(together(publishOf("a", packet("x")), timed, publishOf("a", packet("x")), publishOf("b", packet("x"))))
+	c.do(backfillOf(1, 9))
+	equal(t, "waiting and dead", answer(c.depth(1)), answer([Ranks]uint64{RankNormal: 3}, uint64(0)))
+}
+
+// The search for a lane's start is stored by the first entry that needs it, and never by a query.
+func TestStartOfALaneIsStoredOnce(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.do(publishOf("a", prioritized(RankLow)))
+	c.now++
+	c.publish("a", 1)
+	c.publishOne("a", prioritized(RankHigh))
+	g := c.startingAt(c.now)
+	equal(t, "cursors", c.lane(g, "a").Cursors, [Ranks]Seq{2, 1, 1})
+	c.do(sweepOf(1))
+	equal(t, "records after a query", c.keysOf(g)[tableLane], 0)
+	c.finish(1, "", "")
+	equal(t, "records after another group's settlement", c.keysOf(g)[tableLane], 1)
+}

@@ -226,3 +226,34 @@ func TestEmptyResultIsNotStored(t *testing.T) {
 	out := c.settle(Settle{Group: 1, Repo: []byte("a"), Token: c.mustGrant(1, "a", 1).Token, Through: 1, Results: []SettleResult{{Seq: 1}}})
 	equal(t, "outcome and records", answer(out, c.records(tableResult)), answer(SettleOutcome{Ended: true}, []int{0}))
 }
+
+// Two packets have the same id. The newer one takes the id over, for as long as the older one's result is kept.
+func TestNewerPacketKeepsTheIDAsLongAsAnyResult(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, func(g *GroupConfig) { g.ResultTTLMs = minute; g.SetKindTTL("long", 6*hour) }))
+	for range 2 {
+		c.publishOne("a", withID("x"))
+		c.now += hour
+	}
+	until := c.now + 6*hour
+	c.settleWith(&WorkerResult{Kind: []byte("long"), ID: []byte("x")})
+	c.now += hour // another bucket
+	c.settleWith(&WorkerResult{ID: []byte("x")})
+	c.replicas[0].restart()
+	c.now = until - 1
+	equal(t, "before the end", c.publishOne("a", withID("x")).Seq, 2)
+	c.now++
+	equal(t, "at the end", c.publishOne("a", withID("x")).Seq, 3)
+}
+
+func TestRepeatedSettlementKeepsTheFirstResult(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publish("a", 2)
+	token := c.mustGrant(1, "a", 2).Token
+	for _, text := range []string{"first", "second"} {
+		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: token, Through: 1, Results: []SettleResult{leftWith(1, text)}})
+	}
+	c.resultOf(1, "first")
+	equal(t, "ids of a packet without one", c.records(tableID), []int{0})
+}
