@@ -219,3 +219,12 @@ func TestWorkBatchDoesNotWriteToTheCallersOptions(t *testing.T) {
 		equal(t, "spare capacity is untouched", opts[0] == nil, true)
 	})
 }
+
+func TestAllOrNothingKeepsTheResultsOfASuccess(t *testing.T) {
+	batch := []*Delivery{{}, {}}
+	done, err := AllOrNothing(func(_ context.Context, batch []*Delivery) error {
+		batch[1].SetResult([]byte("x"))
+		return nil
+	})(t.Context(), batch)
+	equal(t, "returned", values(done, err, string(batch[1].Result())), values(2, nil, "x"))
+}

@@ -417,7 +417,7 @@ func TestOpeningBreakerWakesTheSenderUntilItsRestEnds(t *testing.T) {
 	withWorker(t, func(t *testing.T, w *offlineWorker) {
 		w.calm()
 		w.openBreaker()
-		equal(t, "woken", signalled(w.wakeup), true)
+		equal(t, "woken, and credit", values(signalled(w.wakeup), w.credit()), values(true, uint32(1)))
 		q, wait := w.flush()
 		equal(t, "drain, and sleep", values(q.GetDrain(), wait), values(true, 501*time.Millisecond))
 		_, drain := w.onStreamOpened()
@@ -434,4 +434,15 @@ func TestHandlerThatEndsItsGoroutineCountsForTheBreaker(t *testing.T) {
 		w.gets(grantOf("r", 1))
 		equal(t, "open", values(w.breaker.openFor() > 0, w.breaker.lastErr), values(true, errGoexit))
 	}, WithCircuitBreaker(CircuitBreaker{Failures: 1}))
+}
+
+func TestSuccessUnderALostLeaseClosesTheBreaker(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.openBreaker()
+		elapse(2 * time.Minute)
+		w.gets(grantOf("r", 1))
+		elapse(time.Minute)
+		w.started.one(t).finish(nil)
+		equal(t, "state", BreakerState(w.breaker.cb.State()), BreakerClosed)
+	}, WithCircuitBreaker(CircuitBreaker{}))
 }

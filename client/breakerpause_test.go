@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"io"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -75,4 +76,24 @@ func TestRestedWorkerReopensItsStreamWithoutReleasing(t *testing.T) {
 		next := s.next("a:1", 1001*time.Millisecond)
 		equal(t, "closed gracefully, drains again", []bool{w.closed.Load(), next.received().(*waystationv1.WorkRequest).GetDrain()}, []bool{false, false})
 	})
+}
+
+func TestPauseIsNoFailureOfTheStream(t *testing.T) {
+	var log warningLog
+	withScript(t, "a:1,b:1", func(t *testing.T, s *scriptedClient) {
+		w := s.worker(WithCircuitBreaker(CircuitBreaker{Failures: 1}))
+		w.send(grantOf("r", 1))
+		w.starts("r").finish(io.EOF)
+		w.reconnect()
+		equal(t, "the first request drains", w.requests.take()[0].(*waystationv1.WorkRequest).GetDrain(), true)
+		log.take()
+		w.send(answerOf("r", 1))
+		elapse(5 * time.Second)
+		equal(t, "closed gracefully", w.closed.Load(), true)
+		w.stop()
+		w.result.expect(t, "result", nil)
+		s.calls.expect(t, "streams")
+		log.expect(t, "log")
+		equal(t, "the next call stays at the node", s.connSets[0].current, 1)
+	}, WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,6 +23,7 @@ func TestCallReportsWhetherItsPacketMayBeStored(t *testing.T) {
 			e := events.one(t)
 			equal(t, code.String(), e.Outcome, want)
 			mentions(t, e.Err.Error(), codeOf(code)+": m")
+			equal(t, "says so", strings.Contains(e.Err.Error(), "may have been accepted"), want == PublishUnknown)
 		}
 		call().send(`receipt{sequence:3 duplicate:true} result{state:"pending"}`)
 		s.next("a:1", 0).end(codes.Internal)
@@ -48,4 +50,8 @@ func TestNodeWaitsAtLeastAMillisecond(t *testing.T) {
 func TestDeadErrorWithoutAFailure(t *testing.T) {
 	e := &DeadError{PacketResult{RepoID: "r", Sequence: 4, Group: "g", Reason: "expired"}}
 	equal(t, "text", e.Error(), "packet 4 of r is a dead letter of g: expired")
+}
+
+func TestAnswerWithoutAResultHasNone(t *testing.T) {
+	equal(t, "result", resultFrom(nil), &PacketResult{})
 }

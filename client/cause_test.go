@@ -181,6 +181,9 @@ func TestUnansweredPacketNamesTheLatestCause(t *testing.T) {
 			equal(t, "cause of the delay", p.c.delayCause(), `the last refusal was for "r": `+code)
 			p.resumeDelayed(time.Now().Add(time.Hour), nil)
 		}
+		s.up = false
+		equal(t, "an outage hides the refusal", p.c.delayCause(), "UNAVAILABLE: reset")
+		s.up = true
 		pkt.lastRefusal = &Error{Code: CodeGap}
 		check(": GAP")
 		pkt = &pendingPacket{lane: p.publish("other")}
@@ -215,4 +218,9 @@ func TestOnlyDurationsWithoutAUnitAreLogged(t *testing.T) {
 			equal(t, "warnings", strings.Count(strings.Join(log.take(), ""), "setting=RetryPolicy.Max value="+d.String()), want)
 		})
 	}
+}
+
+func TestErrorWithoutAnEarlierFailureIsUnchanged(t *testing.T) {
+	equal(t, "error", withLastFailure(io.EOF, nil), io.EOF)
+	equal(t, "a closed client", fromStatus(t.Context(), ErrClosed), ErrClosed)
 }

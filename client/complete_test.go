@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,7 +53,7 @@ func TestPacketsBehindAWithdrawnOneGetANewEpoch(t *testing.T) {
 		background(func() []any { return values(p.c.Publish(ctx, &Packet{RepoID: "r"})) })
 		p.publish("r")
 		p.frame(s)
-		p.gets(s, refusalFor(0, CodeUnavailable, 0), refusalFor(1, CodeGap, 0))
+		p.gets(s, refusalFor(0, CodeUnavailable, 0), gapFor(1))
 		p.resumeDelayed(time.Now().Add(time.Hour), nil)
 		cancel()
 		synctest.Wait()
@@ -81,7 +82,7 @@ func TestBatchEndsWithAPacketThatIsGivenUp(t *testing.T) {
 		background(func() []any { return values(p.c.PublishBatch(t.Context(), batchOf("r", 1, 2))) })
 		p.publish("r")
 		p.frame(s)
-		p.gets(s, refusalFor(0, CodeUnavailable, 0), refusalFor(1, CodeGap, 0), refusalFor(2, CodeGap, 0))
+		p.gets(s, refusalFor(0, CodeUnavailable, 0), gapFor(1), gapFor(2))
 		p.giveUp(func(pkt *pendingPacket) bool { return pkt.key == 0 })
 		var errs []error
 		for _, e := range events.take() {
@@ -91,4 +92,26 @@ func TestBatchEndsWithAPacketThatIsGivenUp(t *testing.T) {
 		p.resumeDelayed(time.Now().Add(time.Hour), nil)
 		equal(t, "the packet after the batch", p.frame(s), []string{"r 2.1"})
 	}, WithObserver(Observer{OnPublished: func(e PublishEvent) { events.add(e) }}))
+}
+
+func TestReusedPacketKeepsNothingOfItsLastUse(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		pkt, _ := p.publish("r").Peek()
+		p.frame(s)
+		p.gets(s, receiptFor(0))
+		p.outcomes.expect(t, "the callback runs beside the observer", nil)
+		equal(t, "packet", *pkt, pendingPacket{})
+	}, WithObserver(Observer{OnPublished: func(PublishEvent) {}}))
+}
+
+func TestBatchReturnsAtItsFirstRefusal(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		out := background(func() []any { return values(p.c.PublishBatch(t.Context(), batchOf("r", 1, 2))) })
+		p.frame(s)
+		p.gets(s, `results{error{code:"INVALID_ARGUMENT" field:"f" message:"m" retry_after_ms:1 expected_sequence:2 leader:"l"}}`)
+		e, _ := errors.AsType[*Error](lastError(out))
+		equal(t, "error", e, &Error{CodeInvalidArgument, "f", "m", time.Millisecond, 2, "l"})
+	})
 }

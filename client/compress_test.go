@@ -141,3 +141,10 @@ func TestTruncatedGzipIsAnError(t *testing.T) {
 	content, err := Decode(b.Bytes()[:b.Len()-1], EncodingGzip)
 	equal(t, "content, and error", values(content, errors.Is(err, io.ErrUnexpectedEOF)), values([]byte(nil), true))
 }
+
+func TestDecodeSaysWhatIsWrong(t *testing.T) {
+	for encoding, want := range map[ContentEncoding]string{EncodingGzip: "decode content: gzip: invalid header", 7: "decode content: unknown encoding 7"} {
+		_, err := Decode([]byte("not compressed"), encoding)
+		mentions(t, fmt.Sprint(err), want)
+	}
+}

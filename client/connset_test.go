@@ -105,3 +105,12 @@ func TestSetsLearnTargetsSeparatelyAndKeepTheirSeeds(t *testing.T) {
 		equal(t, "seeds", []bool{sets[0].isSeed("c:1"), sets[0].isSeed("x:1")}, []bool{true, false})
 	})
 }
+
+func TestTwoFailuresOfOneTargetSkipNoOther(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		cs := offlineClient(t, " a:1 , b:1,c:1").connSets[0]
+		cs.markFailed(0)
+		cs.markFailed(0)
+		equal(t, "target", cs.address(cs.current), "b:1")
+	})
+}

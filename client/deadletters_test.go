@@ -16,6 +16,9 @@ func TestCallForOneDeadLetterNamesWhatIsWrong(t *testing.T) {
 		mentions(t, s.DiscardDeadLetter(within(t), "g", "r", 0).Error(), `discard dead letter 0 of "r" in group "g": INVALID_ARGUMENT: sequence`)
 		out := background(func() []any { return values(s.RedriveDeadLetter(t.Context(), "g", "r", 2)) })
 		s.next("a:1", 0).expect(`group:"g" repo_id:"r" sequence:2`).send(``)
-		mentions(t, lastError(out).Error(), "NOT_FOUND: sequence")
+		mentions(t, lastError(out).Error(), "NOT_FOUND: sequence: there is no such dead letter")
+		out = background(func() []any { return values(s.DiscardDeadLetter(t.Context(), "g", "r", 2)) })
+		s.next("a:1", 0).send(`discarded:1`)
+		out.expect(t, "discarded", nil)
 	})
 }

@@ -47,3 +47,11 @@ func TestEveryConnectionSetLearnsOfNewNodes(t *testing.T) {
 		}
 	}, WithConnections(3))
 }
+
+func TestWhichAddressesAreDialable(t *testing.T) {
+	for addr, want := range map[string]bool{
+		"host:1": true, "10.0.0.1:1": true, "[::1]:1": true, "0.0.0.0:1": false, "[::]:1": false, ":1": false, "host:0": false, "host:": false, "host": false,
+	} {
+		equal(t, addr, isDialable(addr), want)
+	}
+}

@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"math"
 	"testing"
 	"time"
 
@@ -77,4 +78,19 @@ func TestFailedGroupCheckIsRetried(t *testing.T) {
 		r.end(codes.PermissionDenied)
 		equal(t, "code", ErrorCode(lastError(out)), CodePermissionDenied)
 	})
+}
+
+func TestMissingGroupIsNamed(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		out := background(func() []any { return values(s.DeleteGroup(t.Context(), "g")) })
+		s.next("a:1", 0).expect(`name:"g"`).send(``)
+		out.expect(t, "deleted", nil)
+		out = background(func() []any { return values(s.Group(t.Context(), "g")) })
+		s.next("a:1", 0).send(`groups{name:"other"}`)
+		mentions(t, fmt.Sprint(lastError(out)), `NOT_FOUND: group: there is no group "g"`)
+	})
+}
+
+func TestNegativeSettingDoesNotRemoveALimit(t *testing.T) {
+	equal(t, "sent", (&GroupSettings{RateLimit: new(-1)}).proto().GetRateLimit(), math.MaxUint32)
 }

@@ -232,3 +232,26 @@ func TestHandlerGetsTheValuesOfWorksContext(t *testing.T) {
 		got.expect(t, "in the warm-up and the handler", "acme", "acme")
 	})
 }
+
+func TestSlowStartDoublesTheHandlers(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		for i := range 9 {
+			w.gets(grantOf(fmt.Sprint(i), 1))
+		}
+		running := w.started.take()
+		for _, want := range []int{1, 2, 2, 4} {
+			equal(t, "handlers", len(running), want)
+			running[0].finish(nil)
+			running = append(running[1:], w.started.take()...)
+		}
+	}, WithSlowStart())
+}
+
+func TestLaneThatLostItsLeaseWhileWaitingIsDropped(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("x", 1), grantOf("y", 1))
+		elapse(time.Minute)
+		w.started.one(t).finish(io.EOF)
+		equal(t, "lanes, and suspects", []int{len(w.ledger.lanes), w.readAhead.runningSuspects}, []int{0, 0})
+	}, WithConcurrency(1))
+}

@@ -50,3 +50,25 @@ func TestIteratorsStopEarlyAndStartOver(t *testing.T) {
 		}
 	})
 }
+
+func TestDeadLettersAreFilteredBySequenceUntilTheLastPageOrAnError(t *testing.T) {
+	for want, last := range map[string]func(*scriptedRPC){
+		"": func(r *scriptedRPC) { r.send(`dead{sequence:6}`) }, CodeInternal: func(r *scriptedRPC) { r.end(codes.Internal) },
+	} {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+			out := background(func() []any {
+				var found []uint64
+				for d, err := range s.AllDeadLetters(t.Context(), DeadLetterQuery{Sequence: 5}) {
+					if err != nil {
+						return values(found, ErrorCode(err))
+					}
+					found = append(found, d.Sequence)
+				}
+				return values(found, "")
+			})
+			s.next("a:1", 0).send(`dead{sequence:4} dead{sequence:5} cursor:"next"`)
+			last(s.next("a:1", 0))
+			out.expect(t, "found, and error", []uint64{5}, want)
+		})
+	}
+}

@@ -150,3 +150,18 @@ func TestSettlementIsResentAfterItsLongestDelay(t *testing.T) {
 		equal(t, "resent at, and lanes to send", values(l.resendAt, len(ld.dirty)), values(x[1], 1))
 	}
 }
+
+func TestAnswersInAnotherOrderFindTheirSettlements(t *testing.T) {
+	ld, l := leaseOf(2)
+	l.take(2)
+	ld.finish(l, settlement{outcome: outcomeDone, sent: true}, settlement{outcome: outcomeDone, sent: true})
+	ld.onSettlementResult(0, l, 2, nil)
+	equal(t, "unanswered", l.settlements[0].sequence, 1)
+}
+
+func TestEndedGrantsOfAllRepositoriesAreRemembered(t *testing.T) {
+	ld, l := leaseOf(1)
+	ld.returnLease(l)
+	ld.returnLease(ld.laneFor([]byte("other")))
+	equal(t, "queued", ld.deliver(0, ld.laneFor([]byte("r")), &Delivery{Sequence: 2, LeaseToken: 7}), false)
+}

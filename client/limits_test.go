@@ -163,3 +163,22 @@ func TestNumbersAreClampedInsteadOfWrapping(t *testing.T) {
 		equal(t, "packets of one second", newRateLimiter(&rateLimit{perSecond, 1}, func() {}).packetsPerSecond(), want)
 	}
 }
+
+func TestRefusalOfAPacketSaysWhy(t *testing.T) {
+	for want, p := range map[string]Packet{
+		"repo_id: is empty":                 {},
+		"repo_id: 513 bytes, at most 512":   {RepoID: letters(513)},
+		"kind: is not UTF-8":                {RepoID: "r", Kind: "\xff"},
+		"metadata: 65 pairs, at most 64":    {RepoID: "r", Metadata: pairs(65)},
+		"time_to_live: 30ns is below 1ms; ": {RepoID: "r", TimeToLive: 30},
+	} {
+		mentions(t, fmt.Sprint(p.check()), "INVALID_ARGUMENT: "+want)
+	}
+}
+
+func TestMaxBatchDoesNotRaiseTheCreditOfWork(t *testing.T) {
+	cfg := defaultWorkConfig("g")
+	cfg.maxBatch = 100
+	cfg.applyDefaults()
+	equal(t, "credit", cfg.credit, 4*cfg.concurrency)
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/waystation/waystation/client/internal/order"
 )
@@ -140,7 +141,7 @@ func TestLoadStaysTheCauseUntilAReceipt(t *testing.T) {
 		p.publish("r")
 		l := p.publish("r")
 		p.frame(s)
-		p.gets(s, refusalFor(0, CodeResourceExhausted, 0), refusalFor(1, CodeGap, 0))
+		p.gets(s, refusalFor(0, CodeResourceExhausted, 0), gapFor(1))
 		equal(t, "overloaded after a gap", l.overloaded, true)
 	})
 }
@@ -199,4 +200,47 @@ func TestRoutesAloneAreNoAnswer(t *testing.T) {
 			equal(t, want, slices.Contains(s.outcomes.take(), want), true)
 		})
 	}
+}
+
+func TestStreamOfAnUnidentifiedNodeSendsNothing(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		p.leaderMap = &leaderMap{cluster: "x", leaders: make([]partitionLeader, 1)}
+		b := p.open("b:1")
+		p.pin(p.publish("r"), b)
+		equal(t, "frame", p.frame(b), nil)
+	})
+}
+
+func TestSilenceCountsFromTheOldestUnansweredFrame(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		for _, want := range []time.Duration{0, time.Second} {
+			elapse(time.Second)
+			p.publish("r")
+			p.frame(s)
+			equal(t, "waiting for", time.Since(s.waitingSince), want)
+		}
+	})
+}
+
+func TestMalformedResultsEndTheirStream(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		broken := &emptypb.Empty{}
+		broken.ProtoReflect().SetUnknown([]byte("\x0a\x01\xff"))
+		s.publish("r")
+		r := s.next("a:1", 0)
+		equal(t, "send", r.stream.SendMsg(broken), nil)
+		equal(t, "ended", r.over(), true)
+	})
+}
+
+func TestLanesTakeTurnsInFullFrames(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		for _, repo := range []string{"long", "long", "long", "short"} {
+			p.publish(repo)
+		}
+		equal(t, "frames", [][]string{p.frame(s), p.frame(s), p.frame(s)}, [][]string{{"long 1.1", "long 1.2"}, {"short 1.1", "long 1.3"}, nil})
+		equal(t, "unanswered frames", s.unansweredFrames, 2)
+	}, WithMaxFrame(2, 1<<20))
 }

@@ -202,3 +202,8 @@ func (p *offlinePublisher) gets(s *nodeStream, text ...string) {
 		equal(p.t, "routes", s.handleRoutes(routes), nil)
 	}
 }
+
+// gapFor refuses a try because the relay still expects the lane's first packet.
+func gapFor(index int) string {
+	return fmt.Sprintf(`results{index:%d error{code:"GAP" expected_sequence:1}}`, index)
+}

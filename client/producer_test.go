@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/wire"
@@ -69,5 +70,33 @@ func TestLateNoticeOfAnEpochStrandsNoLane(t *testing.T) {
 		s.publishers[0].onEpoch()
 		ask.send(`epoch:2`)
 		r.packets("r 2.1")
+	})
+}
+
+func TestFencedLaneFailsItsPacketsByWhatIsKnown(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		p.c.cfg.producer, p.c.producer = "p", "p"
+		s := p.open("a:1")
+		p.publish("r")
+		p.publish("r")
+		p.frame(s)
+		p.publish("r")
+		p.gets(s, refusalFor(0, CodeUnknown, 0), refusalFor(1, CodeFenced, 0))
+		fenced := &Error{Code: CodeFenced, Field: "position.producer", Message: `another process opened the producer name "p": give each process its own name`}
+		errs := p.outcomes.take()
+		equal(t, "errors", values(ErrorCode(errs[0]), errs[1:]), values(CodeUnknown, []error{fenced, fenced}))
+	})
+}
+
+func TestClosedClientStartsNothing(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := offlineClient(t, "a:1")
+		c.Close()
+		c.fetchEpoch()
+		s := c.publishers[0].streamTo("a:1")
+		s.start(time.Now())
+		equal(t, "fetches an epoch, opens a stream", []bool{c.epochs.isFetching(), s.running}, []bool{false, false})
+		equal(t, "a packet that had room before", c.publishers[0].push(&pendingPacket{}, 0), ErrClosed)
+		equal(t, "work", c.Work(t.Context(), "g", succeed), ErrClosed)
 	})
 }

@@ -187,3 +187,59 @@ func TestSuspectPacketEndsTheWaitOfOtherLeasesAtOnce(t *testing.T) {
 		equal(t, "started", w.started.one(t).RepoID, "x")
 	}, WithConcurrency(1))
 }
+
+func TestDrainReturnsWaitingLeasesAtOnce(t *testing.T) {
+	withWorker(t, func(_ *testing.T, w *offlineWorker) {
+		w.gets(grantOf("x", 1), grantOf("y", 1), grantOf("late", 1, `lease_expires_at{seconds:1}`), `returnable:true`)
+		w.says(renewalOf("late")) // a lease that waits for its renewal does not wait for a handler
+		w.drain()
+		w.says(returnOf("y"), returnOf("late"), `drain:true`)
+	}, WithConcurrency(1))
+}
+
+func TestWaitForAHandlerStartsOverAfterOneWasFree(t *testing.T) {
+	withWorker(t, func(_ *testing.T, w *offlineWorker) {
+		w.goroutines = 1 // so that no goroutine takes the lane
+		w.gets(grantOf("r", 1), `returnable:true`)
+		for _, w.running = range []int{1, 0, 1, 1} {
+			w.says()
+			elapse(750 * time.Millisecond)
+		}
+		w.says(returnOf("r"))
+	}, WithConcurrency(1))
+}
+
+func TestOnlyTheIsolatedLaneStartsAndThenTheOthers(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("x", 1, `suspect:true`), `returnable:true`)
+		w.started.one(t).finish(nil)
+		w.gets(grantOf("y", 1, `suspect:true`))
+		elapse(maxHandlerWait)
+		equal(t, "another lane starts", w.passesIsolation(&leasedLane{}), false)
+		w.flush()
+		equal(t, "started", w.started.one(t).RepoID, "y")
+		w.gets(grantOf("z", 1))
+		equal(t, "started afterwards", w.started.one(t).RepoID, "z")
+	})
+}
+
+func TestIsolationEndsWithTheLeaseOfItsLane(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("x", 1), `returnable:true`)
+		w.started.one(t).finish(nil)
+		w.gets(grantOf("suspect", 1, `suspect:true`))
+		w.flush()
+		w.ledger.loseLease(w.ledger.lanes["suspect"])
+		w.gets(grantOf("y", 1))
+		w.readAhead.nextReturnCheck = time.Hour
+		w.flush()
+		equal(t, "started", w.started.one(t).RepoID, "y")
+	})
+}
+
+func TestSuspectPacketIsNotIsolatedAtAnOlderRelay(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("x", 1, `suspect:true`), grantOf("y", 1))
+		equal(t, "started", len(w.started.take()), 2)
+	})
+}

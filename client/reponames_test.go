@@ -1,9 +1,12 @@
 package client
 
 import (
+	"fmt"
 	"io"
 	"strconv"
 	"testing"
+
+	"google.golang.org/grpc/codes"
 
 	"github.com/waystation/waystation/internal/bubble"
 )
@@ -43,4 +46,14 @@ func TestResolvedNameChangesNeitherThePacketNorAFailure(t *testing.T) {
 	equal(t, "names", values(sent.RepoID, p.RepoID, err), values("x", "o\u0308", nil))
 	done(Receipt{}, io.EOF)
 	equal(t, "callback", got, values(Receipt{}, io.EOF))
+}
+
+func TestNameThatTheRelayRefusesIsNotQueued(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		out := background(func() []any { return values(s.PublishAsync(t.Context(), &Packet{RepoID: "r\n"}, nil)) })
+		s.next("a:1", 0).end(codes.InvalidArgument)
+		equal(t, "code", ErrorCode(lastError(out)), CodeInvalidArgument)
+		mentions(t, fmt.Sprint(s.checkSameRepository(t.Context(), "x", "y")), `INVALID_ARGUMENT: repo_id: "x" differs`)
+		s.calls.expect(t, "calls")
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/internal/bubble"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 func TestNextTargetIsTheOneThatIsReadyFirst(t *testing.T) {
@@ -36,13 +37,15 @@ func TestLanesStayWithTheirEntryNode(t *testing.T) {
 			equal(t, what, p.publish(repo).stream.addr, want)
 		}
 		check("the first target", "x", "c:1")
-		p.streamTo("c:1").running = true
-		check("the target that is being dialed", "y", "c:1")
+		check("the next target, as the first is not being dialed", "w", "b:1")
+		p.streamTo("b:1").running = true
+		check("the target that is being dialed", "y", "b:1")
 		p.open("b:1")
 		check("the first open stream", "x", "b:1")
 		a := p.open("a:1")
 		check("the entry node stays", "z", "b:1")
 		p.entryStream = a
+		p.routeAll()
 		check("a lane keeps a usable stream", "x", "b:1")
 		p.open("c:1")
 		equal(t, "the first usable stream", p.firstUsableStream().addr, "a:1")
@@ -118,5 +121,58 @@ func TestLaneThatMovesWakesTheSenderOfItsNewStream(t *testing.T) {
 		p.frame(b)
 		p.gets(a, routesOf("x", "a", 2, 2))
 		equal(t, "woken, and frames", values(signalled(b.wakeup), p.frame(a), p.frame(b)), values(true, []string(nil), []string{"r 1.1"}))
+	})
+}
+
+func TestPublisherFollowsRoutesThatAnotherReceived(t *testing.T) {
+	withPublisher(t, "a:1,b:1", func(t *testing.T, p *offlinePublisher) {
+		p.open("a:1", routesOf("x", "a", 0, 0))
+		equal(t, "a leader is missing while none is known", p.missesLeader, false)
+		p.open("b:1", routesOf("x", "b", 1, 0))
+		l := p.publish("r")
+		equal(t, "stream, and a leader is missing", values(l.stream.addr, p.missesLeader, p.leaderMap.leaders[0].node), values("a:1", false, "a"))
+		var resp waystationv1.PublishStreamResponse
+		encoded(t, &resp, routesOf("x", "c", 2, 1))
+		p.c.mergeRoutes(resp.GetRoutes(), false)
+		equal(t, "stream after the change", l.stream.addr, "b:1")
+	})
+}
+
+func TestDelayIsKeptOnAStreamThatIsNotOpen(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		l := p.publish("r")
+		p.delay(l, time.Second)
+		p.pin(l, p.streamTo("b:1"))
+		equal(t, "delay", time.Until(l.resumeAt), time.Second)
+	})
+}
+
+func TestSwitchIsCalledOffWhenTheLeaderReturns(t *testing.T) {
+	withPublisher(t, "a:1,b:1", func(t *testing.T, p *offlinePublisher) {
+		a := p.open("a:1", routesOf("x", "a", 1, 1))
+		p.open("b:1", routesOf("x", "b", 1, 1))
+		p.publish("r")
+		p.frame(a)
+		p.gets(a, routesOf("x", "a", 2, 2))
+		p.publish("r")
+		p.frame(a)
+		signalled(a.wakeup)
+		p.gets(a, routesOf("x", "a", 1, 3))
+		p.forceOverdueSwitches(time.Now().Add(time.Hour))
+		equal(t, "woken, and frame", values(signalled(a.wakeup), p.frame(a)), values(true, []string{"r 1.2"}))
+	})
+}
+
+func TestOnlyAnswersOfTheNewStreamCountAfterAForcedSwitch(t *testing.T) {
+	withPublisher(t, "a:1,b:1", func(t *testing.T, p *offlinePublisher) {
+		a, b := p.open("a:1", routesOf("x", "a", 1, 1)), p.open("b:1", routesOf("x", "b", 1, 1))
+		p.publish("r")
+		p.frame(a)
+		p.gets(a, routesOf("x", "a", 2, 2))
+		p.forceOverdueSwitches(time.Now().Add(switchTimeout))
+		p.frame(b)
+		p.gets(a, refusalFor(0, CodeInvalidArgument, 0))
+		p.gets(b, receiptFor(0))
+		p.outcomes.expect(t, "outcomes", nil)
 	})
 }

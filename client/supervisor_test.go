@@ -64,3 +64,60 @@ func TestStaleRoutesMakeOneAttempt(t *testing.T) {
 		equal(t, "tried without a new reason", b.running, false)
 	})
 }
+
+func TestSupervisorIsWokenWhenAStreamMustBeOpened(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		check := func(what string, want bool) {
+			t.Helper()
+			equal(t, what, signalled(p.wakeup), want)
+		}
+		l := p.publish("r")
+		check("the first packet", true)
+		p.publish("r")
+		check("another packet", true)
+		p.advance(l, nil)
+		check("a lane that is ready again", true)
+		p.open("a:1")
+		p.publish("r")
+		p.advance(l, nil)
+		check("with an open stream", false)
+	})
+}
+
+func TestSupervisorSleepsUntilASwitchIsDue(t *testing.T) {
+	withPublisher(t, "a:1,b:1", func(t *testing.T, p *offlinePublisher) {
+		a := p.open("a:1", routesOf("x", "a", 1, 1))
+		p.open("b:1", routesOf("x", "b", 1, 1))
+		p.publish("r")
+		p.frame(a)
+		p.gets(a, routesOf("x", "a", 2, 2))
+		equal(t, "sleep", p.runDueTasks(time.Now()), switchTimeout)
+	})
+}
+
+func TestFailedTargetDoesNotDelayTheNextDial(t *testing.T) {
+	withPublisher(t, "a:1,b:1", func(t *testing.T, p *offlinePublisher) {
+		a := p.publish("r").stream
+		a.startedAt, a.retryAt = time.Now(), time.Now().Add(time.Second)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.openStreams(time.Now())
+		equal(t, "being dialed", []bool{a.running, p.streamTo("b:1").running}, []bool{false, true})
+	})
+}
+
+func TestStaleRoutesWakeTheSupervisorBeforeItsNextTask(t *testing.T) {
+	withPublisher(t, "a:1", func(t *testing.T, p *offlinePublisher) {
+		s := p.open("a:1")
+		l := p.publish("r")
+		p.delay(&publishLane{}, time.Nanosecond) // the supervisor's timer is already set for this lane
+		for i := range staleRoutesThreshold {
+			l.Resume()
+			p.markReady(l)
+			p.frame(s)
+			signalled(p.wakeup)
+			p.gets(s, refusalFor(i, CodeUnavailable, 0))
+			equal(t, "woken", signalled(p.wakeup), i == staleRoutesThreshold-1)
+		}
+	})
+}

@@ -89,3 +89,20 @@ func TestWorkerWithLeasesIsNotIdle(t *testing.T) {
 		equal(t, "draining", w.draining, false)
 	}, WithExitWhenEmpty(time.Second))
 }
+
+func TestDrainEndsTheWaitForTheNextStream(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		begin := time.Now()
+		time.AfterFunc(time.Second, w.drain)
+		w.waitToReconnect(time.Hour)
+		equal(t, "waited", time.Since(begin), time.Second)
+	})
+}
+
+func TestWorkerWithoutExitWhenEmptyKeepsWaiting(t *testing.T) {
+	withWorker(t, func(_ *testing.T, w *offlineWorker) {
+		w.gets(`ready:true`)
+		elapse(time.Hour)
+		w.says()
+	})
+}

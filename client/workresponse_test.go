@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -91,4 +92,34 @@ func TestDeliveryHasNoTimesThatWereNotSent(t *testing.T) {
 
 func TestDeliveryWithAMalformedPacketIsAnError(t *testing.T) {
 	equal(t, "parsed", new(workResponse).parse(wire.AppendDelivery(nil, &wire.DeliveryView{Sequence: 1, Packet: []byte{0xff}})) == nil, false)
+}
+
+func TestDrainingNodeIsNamedAsTheCause(t *testing.T) {
+	var log warningLog
+	withScript(t, "a:1,b:1", func(t *testing.T, s *scriptedClient) {
+		s.worker().send(`draining:true`)
+		mentions(t, log.one(t), `error="UNAVAILABLE: the node is draining"`)
+	}, WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+}
+
+func TestRefusedRenewalSaysNothingOfTheRelaysClock(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.gets(grantOf("r", 1, `redelivered:true`))
+		w.says(renewalOf("r"))
+		w.gets(`renewals{repo_id:"r" lease_token:7 lease_expires_at{seconds:1} error{code:"UNAVAILABLE"}}`)
+		equal(t, "offset", w.clock.behind, 0)
+	})
+}
+
+func TestDeliveriesDoNotReleaseGatheredSettlements(t *testing.T) {
+	withWorker(t, func(t *testing.T, w *offlineWorker) {
+		w.calm()
+		w.gets(grantOf("x", 1))
+		equal(t, "credit beside a harmless packet", w.credit(), 32)
+		w.started.one(t).finish(nil)
+		for range 2 {
+			q, wait := w.flush()
+			equal(t, "settlements, and sleep", values(len(q.GetSettlements()), wait), values(0, maxCoalesceDelay))
+		}
+	})
 }

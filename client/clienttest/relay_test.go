@@ -153,5 +153,7 @@ func TestRelayHasItsLoggerAndAShortBackOff(t *testing.T) {
 func TestDialOptionReachesALoopbackRelayUnderAnyName(t *testing.T) {
 	c := must(client.Dial(t.Context(), "any name", clienttest.New(t, clienttest.WithLoopback()).DialOption()))
 	defer c.Close()
-	equal(t, "groups", len(must(c.Groups(t.Context()))), 0)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	equal(t, "ready", c.WaitReady(ctx), nil)
 }

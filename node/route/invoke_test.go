@@ -6,12 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"testing"
 	"time"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/query"
@@ -19,7 +15,6 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/wire"
-	"github.com/waystation/waystation/node/peers"
 )
 
 func refusalIn(err error) *refuse.Refusal {
@@ -275,15 +270,7 @@ func remoteCalls(ctx context.Context, c *stubCluster, repo string) map[string]fu
 
 func TestCallToASilentLeaderTimesOut(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
-		l := bufconn.Listen(1 << 16)
-		server := grpc.NewServer(append(ServerOptions(c.r.cfg.Limits), grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error {
-			<-t.Context().Done()
-			return nil
-		}))...)
-		go server.Serve(l)
-		t.Cleanup(server.Stop)
-		c.r.conns = peers.NewPoolWithDialer(nil, func(ctx context.Context, _, _ string) (net.Conn, error) { return l.DialContext(ctx) })
-		defer c.r.conns.Close()
+		c.rawPeers()
 		for name, call := range remoteCalls(t.Context(), c, c.repos[1]) {
 			out := errorFrom(call)
 			elapse(c.r.cfg.CallTimeout - 1)
