@@ -58,11 +58,17 @@ func TestSealOfAnotherVersionOrWithAFlippedBitIsRefused(t *testing.T) {
 	isError(t, "another version", err, errSeal)
 }
 
-func TestShortHeadersDescriptorsAndChunksAreRefused(t *testing.T) {
+func TestMalformedHeadersDescriptorsAndChunksAreRefused(t *testing.T) {
 	header := (&segmentHeader{number: 1}).encode()
 	for n := range len(header) + 1 {
 		_, ok := parseSegmentHeader(header[:n:n])
 		equal(t, fmt.Sprint("a header of ", n, " bytes"), ok, n == len(header))
+	}
+	for i := range header {
+		header[i]++
+		_, ok := parseSegmentHeader(header)
+		equal(t, fmt.Sprint("a header with another byte ", i), ok, false)
+		header[i]--
 	}
 	descriptor := (&segmentFrame{ops: []frameOp{{kind: opDelete, key: []byte("k")}}}).appendDescriptor(nil, 7)
 	for n := range len(descriptor) + 1 {

@@ -150,3 +150,11 @@ func TestUnusedCompactionGrantIsReturned(t *testing.T) {
 		equal(t, "will try again", c.mayBeWaiting.Load(), waiting)
 	}
 }
+
+func TestFailedFlushIsAFaultAndNoDamage(t *testing.T) {
+	for _, watcher := range []*damageWatcher{nil, {}} {
+		f := &faultLatch{log: quiet, watcher: watcher}
+		f.onBackgroundError(syscall.EIO)
+		equal(t, "fault, damage", []bool{errors.Is(f.get(), ErrSync), errors.Is(f.get(), ErrCorrupt)}, []bool{true, false})
+	}
+}

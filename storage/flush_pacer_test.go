@@ -95,3 +95,12 @@ func (f *flushCountingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File
 	}
 	return f.FS.Create(name, c)
 }
+
+func TestDisabledPacerNeverPauses(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, begin := newFlushPacer(vfs.NewMem()), time.Now()
+		p.countCommit()
+		p.pauseIfBusy()
+		equal(t, "pause", time.Since(begin), 0)
+	})
+}

@@ -286,6 +286,7 @@ func TestLockErrors(t *testing.T) {
 		{syscall.ENOSYS, false, "no file locks"},
 		{syscall.EOPNOTSUPP, false, "no file locks"},
 		{opening(syscall.EROFS), false, "read-only"},
+		{opening(syscall.EROFS), false, "mount it writable"},
 		{opening(syscall.ENOSPC), false, "make room"},
 		{opening(syscall.EDQUOT), false, "quota"},
 		{opening(syscall.EMFILE), false, "too many open files"},

@@ -169,6 +169,13 @@ func TestMissingShortOrDamagedChunkIsNamed(t *testing.T) {
 	}
 }
 
+func TestEntryWithoutItsFirstChunkCannotBeSalvaged(t *testing.T) {
+	kv := memstore.New()
+	l := filledLog(t, kv)
+	overwrite(t, kv, keyOfChunk(3, 0), nil)
+	wantDamage(t, "Salvage", errorOf(l.Salvage(1, 3)), "record missing")
+}
+
 func TestDamagedEndOfAGroupAffectsOnlyThatGroupAtTheStart(t *testing.T) {
 	for says, spoil := range map[string]func(*memstore.Store){
 		"group 1 index 2 chunk 0": func(kv *memstore.Store) { kv.Damage(keyOfChunk(2, 0)) },
@@ -236,5 +243,7 @@ func TestStoresWithoutFilesNeedNoCleanupOrCompaction(t *testing.T) {
 	if n, err := s.EstimateDiskUsage([]byte("a"), []byte("b")); n != 0 || err != nil {
 		t.Errorf("disk usage: %d, %v", n, err)
 	}
-	must(t, s.Compact(t.Context(), []byte("a"), []byte("b")))
+	stage, err := s.NewStage(1)
+	must(t, err)
+	must(t, errors.Join(stage.DiscardInSteps(nil), s.Compact(t.Context(), []byte("a"), []byte("b"))))
 }

@@ -135,3 +135,27 @@ func TestUnreadableChunkIsLoggedOnceAndNamedAsSuch(t *testing.T) {
 			`store=log file=1.seg at=4096 blocks=1 error="`+syscall.EIO.Error()+`"`)
 	})
 }
+
+func TestDamageNamesItsStoreAndPlace(t *testing.T) {
+	disk := vfs.NewMem()
+	write(t, disk, "1.blob", nil)
+	fs := &failStopFS{FS: disk, faults: &faultLatch{store: "state", log: quiet}}
+	_, short := fs.Open("1.blob")
+	_, absent := fs.Open("2.blob")
+	fs.faults.onBackgroundError(pebble.ErrCorruption)
+	w := newDamageWatcher(&StateConfig{Groups: func() []RaftGroupRange { return nil }}, "", &faultLatch{store: "state", log: quiet})
+	w.fs = disk
+	w.investigate(t.Context(), nil, w.readerOptions, suspectTable{path: "1.blob", background: true, err: io.EOF})
+	for want, err := range map[string]error{
+		"read state 1.blob: ":                     short,
+		"read state 2.blob: ":                     absent,
+		"read state a table: ":                    fs.faults.get(),
+		"read state a table: record damaged: EOF": w.faults.get(),
+		"read state database: ":                   (&syncWitness{seq: 2}).check("state", 1),
+		"read log database: ":                     (&segmentLog{}).corrupt(io.EOF),
+		"read range stream chunk 3: ":             (&RangeReader{chunkNumber: 3}).corrupt(io.EOF),
+		"read state key 6b: ":                     (&pebbleKV{name: "state"}).readErr([]byte("k"), absent),
+	} {
+		wantCorruptError(t, err, want)
+	}
+}

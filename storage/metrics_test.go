@@ -89,6 +89,9 @@ func TestMetricsShowTheLogsSizeAndSyncTime(t *testing.T) {
 		for _, f := range families {
 			got[f.GetName()] = f.GetMetric()[0].GetGauge().GetValue() + f.GetMetric()[0].GetHistogram().GetSampleSum()
 		}
+		if buckets := families[0].GetMetric()[0].GetHistogram().GetBucket(); buckets[0].GetUpperBound() != 50e-6 || len(buckets) != 18 {
+			t.Errorf("buckets %v, want 18 from 50 µs", buckets)
+		}
 		want := map[string]float64{"waystation_fsync_duration_seconds": 0.25, "waystation_storage_log_bytes": float64(l.DiskBytes())}
 		if !maps.Equal(got, want) {
 			t.Errorf("metrics %v, want %v", got, want)

@@ -208,3 +208,33 @@ func TestTableOfUnknownSizeIsClosedAgain(t *testing.T) {
 	_, err := openTable(failingKind(disk, errorfs.OpFileStat), "1.sst")
 	isError(t, "open", err, syscall.EIO)
 }
+
+func TestNeighbourThatIsKnownToBeDamagedNeedsNoRead(t *testing.T) {
+	cfg := (&damageCollector{}).config(nil)
+	w := newDamageWatcher(&cfg, "", &faultLatch{log: quiet})
+	w.fs, w.reportedGroups = vfs.NewMem(), map[RaftGroupID]bool{0: true, 3: true}
+	var got []string
+	for g := range RaftGroupID(hurtGroups) {
+		for _, left := range []bool{true, false} {
+			if n, ok := w.damagedNeighbour(t.Context(), suspectTable{path: "absent"}, groupKeyRange(g).Lower, groupKeyRange(g).Upper, left); ok {
+				got = append(got, fmt.Sprint(g, left, n.Group))
+			}
+		}
+	}
+	equal(t, "group, on its left, neighbour", got, []string{"1 true 0", "2 false 3"})
+}
+
+func TestUnnamedDamageIsFoundAmongHealthyTables(t *testing.T) {
+	base := writtenState(t, 100)
+	damaged := findFile(t, base, ".sst")
+	s := openHurt(t, &damageCollector{}, base)
+	noError(t, errors.Join(setKey(s, "zzz", 1), s.Flush(), s.Close()))
+	p := newProbed(t, base)
+	var told []error
+	p.w.onDamage = func(d Damage) { told = append(told, d.Err) }
+	flip(t, p.disk.MemFS, damaged, 8*(fileSize(t, base, damaged)*5/8))
+	p.w.investigate(t.Context(), p.db, p.readerOptions, suspectTable{background: true, err: syscall.EBADMSG})
+	noError(t, p.faults.get())
+	equal(t, "reports", len(told), 1)
+	isError(t, "the cause", told[0], syscall.EBADMSG)
+}

@@ -63,3 +63,22 @@ func TestLargeStateSplitsTablesAtBoundaries(t *testing.T) {
 		t.Errorf("keys %q, %v; want %q", left, err, want)
 	}
 }
+
+type sizedKV struct {
+	KV
+	size int64
+}
+
+func (k sizedKV) DiskBytes() int64 { return k.size }
+
+func TestSplittingLastsWhileTheStateCanHoldALargePayload(t *testing.T) {
+	equal(t, "admitted without a splitter", NewState(nil, nil).AdmitPayloads(largePayloadBytes), true)
+	for size, want := range map[int64]bool{largePayloadBytes - 1: false, largePayloadBytes: true} {
+		s := &tableSplitter{minBytes: minSplitStateBytes, nextBoundary: func([]byte) []byte { return []byte("m") }}
+		s.expect(largePayloadBytes)
+		s.update(sizedKV{size: size})
+		_, end, err := s.spanPolicy(nil)
+		noError(t, err)
+		equal(t, fmt.Sprint("split at ", size, " bytes"), end != nil, want)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
 // stateOn opens a state whose stages have small tables.
@@ -193,4 +194,22 @@ func TestStageWithLongKeysSurvivesARestart(t *testing.T) {
 	noError(t, errors.Join(st.Add([]byte(strings.Repeat("g", 5000)), nil), st.Seal(), s.Close()))
 	s, _ = openSpiedState(t, fs)
 	noError(t, s.Install(5, []byte("g"), []byte("h")))
+}
+
+func TestStagesThatCannotBeListedStopTheStart(t *testing.T) {
+	isError(t, "load", new(pebbleStages).load(failingKind(vfs.NewMem(), errorfs.OpList), "state"), syscall.EIO)
+}
+
+func TestSealedStageIsNotWrittenAgain(t *testing.T) {
+	fs := newSpyFS(t)
+	s, _ := openSpiedState(t, fs)
+	st := fill(t, s, 5, 1)
+	noError(t, st.Seal())
+	fs.on(func(op, name string) error {
+		if strings.HasPrefix(name, "state/stage") {
+			t.Errorf("%s %s", op, name)
+		}
+		return nil
+	})
+	isError(t, "a second Seal", st.Seal(), ErrClosed)
 }

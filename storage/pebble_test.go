@@ -1,7 +1,11 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
+	"io"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -112,4 +116,107 @@ func TestRangeSnapshotCopiesItsBounds(t *testing.T) {
 	lower[0], upper[0] = 'z', 0
 	_, err := snap.Get([]byte("aa1"))
 	noError(t, errors.Join(err, snap.Close()))
+}
+
+func keysOf(t *testing.T, r Reader, lower, upper []byte) string {
+	t.Helper()
+	var keys []string
+	noError(t, r.Scan(lower, upper, func(k, _ []byte) bool { keys = append(keys, string(k)); return true }))
+	return strings.Join(keys, " ")
+}
+
+func TestViewsShowOnlyTheirRangeOrWhatIsDurable(t *testing.T) {
+	s, _ := openSpiedState(t, vfs.NewMem())
+	noError(t, errors.Join(setKey(s, "aa1", 1), setKey(s, "bb1", 1), setKey(s, "cc1", 1), s.Flush(), setKey(s, "bb2", 1)))
+	snap := s.SnapshotRange([]byte("bb"), []byte("bc")) // it drains bb2 to the memtable
+	defer func() { noError(t, snap.Close()) }()
+	durable, done := s.Durable()
+	defer done()
+	equal(t, "durable", keysOf(t, durable, nil, nil), "aa1 bb1 cc1")
+	equal(t, "the whole range", keysOf(t, snap, nil, nil), "bb1 bb2")
+	equal(t, "its upper part", keysOf(t, snap, []byte("bb2"), nil), "bb2")
+	equal(t, "its lower part", keysOf(t, snap, nil, []byte("bb2")), "bb1")
+	isError(t, "below the range", snap.Scan([]byte("b"), nil, nil), ErrRange)
+	isError(t, "above the range", snap.Scan(nil, []byte("bc0"), nil), ErrRange)
+}
+
+func TestStateOfAnotherFormatOrWithDamagedOptionsIsRefused(t *testing.T) {
+	for prefix, c := range map[string]struct {
+		from, to string
+		want     error
+	}{
+		formatFile: {"state 6", "state 5", ErrFormat},
+		"OPTIONS-": {"comparer=leveldb", "comparer=levelDb", ErrCorrupt},
+	} {
+		fs := vfs.NewMem()
+		s, _ := openSpiedState(t, fs)
+		noError(t, s.Close())
+		names, err := fs.List("state")
+		noError(t, err)
+		path := "state/" + names[slices.IndexFunc(names, func(name string) bool { return strings.HasPrefix(name, prefix) })]
+		text, err := readLimited(fs, path, 1<<20)
+		noError(t, err)
+		write(t, fs, path, []byte(strings.Replace(text, c.from, c.to, 1)))
+		cfg := DefaultStateConfig("state")
+		cfg.FS, cfg.Logger = fs, quiet
+		_, err = OpenState(cfg)
+		isError(t, path, err, c.want)
+	}
+}
+
+func TestFaultNamesItsStoreAndFile(t *testing.T) {
+	fs := newSpyFS(t)
+	l := openSpiedLog(t, fs)
+	s, kv := openSpiedState(t, fs)
+	equal(t, "where disks are probed", []*retryFS{l.kv.(*segmentLog).fs.(*retryFS), kv.readFS.Unwrap().Unwrap().(*retryFS)}, []*retryFS{
+		{FS: fs, dir: "log", store: "log", log: quiet}, {FS: fs, dir: "state", store: "state", log: quiet},
+	})
+	fs.fail("sync", io.ErrClosedPipe)
+	b := l.NewBatch()
+	b.PutNodeRecord([]byte("id"), nil)
+	equal(t, "the log", fmt.Sprint(b.Commit(true)), "commit log batch: write not durable: log: commit: sync log/0000000001.seg: "+io.ErrClosedPipe.Error())
+	_, err := s.NewStage(1)
+	equal(t, "the state", fmt.Sprint(err), "stage group 1: write not durable: state: sync state/stage: "+io.ErrClosedPipe.Error())
+}
+
+func TestInstallEndsTheDamageAndIsSeenByOpenReaders(t *testing.T) {
+	s := openHurt(t, &damageCollector{}, writtenState(t, 10))
+	w, near, key := s.kv.(*pebbleKV).faults.watcher, s.NewSeekReader(), groupRecordKey(1, 9)
+	defer func() { noError(t, near.Close()) }()
+	equal(t, "the watcher's folder", w.dir, "log")
+	_, err := near.Get(key)
+	noError(t, err)
+	w.report(1, suspectTable{})
+	installFreshSnapshot(t, s, 1)
+	_, err = near.Get(key)
+	isError(t, "a record that the snapshot lacks", err, ErrNotFound)
+	equal(t, "groups known to be damaged", len(w.reportedGroups), 0)
+}
+
+// A damaged block has the end of group 1 and the start of group 2. No read has found it yet.
+func TestInstallBesideUnreadDamageKeepsTheHealthyGroups(t *testing.T) {
+	base := writtenState(t, 100)
+	table := findFile(t, base, ".sst")
+	data, err := base.UnsafeGetFileDataBuffer(table)
+	noError(t, err)
+	data[bytes.Index(data, groupRecordValue(2, 0)[40:60])]++
+	for g, other := range map[RaftGroupID]RaftGroupID{1: 2, 2: 1} {
+		s := openHurt(t, &damageCollector{}, base.CrashClone(killed()))
+		installFreshSnapshot(t, s, g)
+		for g, want := range map[RaftGroupID]int{0: 100, g: 7, other: 0, 3: 100} {
+			n, err := readGroup(t, s, g)
+			noError(t, err)
+			equal(t, fmt.Sprint("records of group ", g), n, want)
+		}
+	}
+	c := (&damageCollector{}).config(base)
+	c.Groups = func() []RaftGroupRange { return []RaftGroupRange{groupKeyRange(0), groupKeyRange(1)} }
+	s, err := OpenState(c)
+	noError(t, err)
+	defer func() { _ = s.Close() }()
+	noError(t, fill(t, s, 1, 0).Seal())
+	wantCorruptError(t, s.Install(1, groupKeyRange(1).Lower, groupKeyRange(1).Upper), "read state table "+table+" next to the range to be replaced")
+	n, err := readGroup(t, s, 3)
+	noError(t, err)
+	equal(t, "records behind the range of no known group", n, 100)
 }

@@ -139,6 +139,7 @@ func TestReadThatSucceedsInARetryLosesNothing(t *testing.T) {
 			equal(t, "text, milliseconds, lines", []any{string(p[:n]), time.Since(begin).Milliseconds(), logged()}, []any{"content", ms, ""})
 			_, err = f.Read(p)
 			isError(t, "the next read", err, io.EOF)
+			equal(t, "milliseconds, as the end is not retried", time.Since(begin).Milliseconds(), ms)
 			noError(t, f.Close())
 		})
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // testPacer never waits. It calls the functions that are set.
@@ -239,4 +241,28 @@ func TestShrunkFileKeepsItsHeader(t *testing.T) {
 	info, err := os.Stat(path)
 	noError(t, err)
 	equal(t, "size on disk", info.Size(), firstFrameOffset+1)
+}
+
+// The first segment is small, the second has a reader, and the third can be reused.
+func TestFilesThatCannotBeReusedAreRemovedAndTimed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		fs := newSpyFS(t)
+		l := openSpiedLog(t, fs)
+		kv := l.kv.(*segmentLog)
+		appendSized(t, l, 1, 1, 10_000)
+		appendSized(t, l, 1, 3, 60_000)
+		_, s, err := kv.locate(1, 2)
+		noError(t, err)
+		defer kv.unpin(s)
+		commitLog(t, l, func(b *LogBatch) { b.Truncate(1, LogPosition{3, 1}) })
+		<-l.CleanupWanted()
+		appendSized(t, l, 1, 1, 1)
+		equal(t, "to remove, spares, requests", []int{len(kv.removing), len(kv.recycled), len(l.CleanupWanted())}, []int{2, 1, 1})
+		equal(t, "a file in memory can shrink", kv.removing[0].canShrink, false)
+		size := kv.removing[0].size
+		fs.on(func(string, string) error { time.Sleep(time.Second); return nil })
+		freed, took, _ := kv.removeStep(false)
+		fs.hook.Store(nil)
+		equal(t, "bytes, time", []any{freed, took}, []any{size, time.Second})
+	})
 }

@@ -57,3 +57,14 @@ func TestMakeRoom(t *testing.T) {
 		t.Errorf("after a crash: replicas %v, %v", all, err)
 	}
 }
+
+// On a full disk, nothing can be written until files are removed.
+func TestReclaimSpaceRemovesFilesBeforeItWrites(t *testing.T) {
+	fs := newSpyFS(t)
+	l := sparseLog(t, fs)
+	noError(t, l.CleanUp(testPacer{}))
+	appendSized(t, l, 1, 2, 40_000)
+	truncateUnsynced(t, l, 1, 8)
+	changes := fs.changes(func() { noError(t, l.ReclaimSpace()) })
+	equal(t, changes, strings.HasPrefix(changes, "remove") && strings.Contains(changes, "sync"), true)
+}

@@ -114,6 +114,10 @@ func TestEntryLostInARelocationIsDamageForEveryRead(t *testing.T) {
 		wantCorruptError(t, err, "group 2 index 1 chunk 0")
 	}
 	auditLog(t, l, fs)
+	size, _ := l.kv.(*segmentLog).entrySize(2, 1)
+	equal(t, "size", size, 10_000)
+	noError(t, l.Close())
+	wantCorruptError(t, openSpiedLog(t, fs).Damaged(2), "group 2 index 1 chunk 1")
 }
 
 // Each segment has 1,000 bytes, and the last one is active.
@@ -142,4 +146,27 @@ func TestWhenFewEntriesKeepMuch(t *testing.T) {
 
 func TestDamageRecordIsShortAndValidText(t *testing.T) {
 	equal(t, "text", string(damageText(errors.New("x"+strings.Repeat("é", 200)))), "x"+strings.Repeat("é", 149))
+}
+
+func TestCommitsAloneFreeASegmentThatHoldsOnlySmallRecords(t *testing.T) {
+	l := openSpiedLog(t, newSpyFS(t))
+	kv := l.kv.(*segmentLog)
+	commitLog(t, l, func(b *LogBatch) { b.SetHardState(2, HardState{Term: 5}) })
+	appendSized(t, l, 1, 2, 40_000)
+	commitLog(t, l, func(b *LogBatch) { b.SetHardState(3, HardState{Term: 6}) })
+	appendSized(t, l, 1, 1, 40_000)
+	truncateUnsynced(t, l, 1, 1)
+	appendSized(t, l, 1, 1, 1)
+	segmentOf := func(g RaftGroupID) uint32 { return kv.index.smallRecords[string(groupKey(g, fieldHardState))].segment }
+	equal(t, "oldest segment, those of the records", []uint32{kv.oldestNeeded(), segmentOf(2), segmentOf(3)}, []uint32{2, 3, 2})
+}
+
+func TestEntriesOfTheActiveSegmentAreNeverRelocated(t *testing.T) {
+	l := openSpiedLog(t, newSpyFS(t))
+	commitLog(t, l, func(b *LogBatch) {
+		b.Append(1, []Entry{{Index: 1, Data: make([]byte, 200_000)}, {Index: 2}})
+		b.Truncate(1, LogPosition{1, 0})
+	})
+	equal(t, "too sparse", l.kv.(*segmentLog).tooSparseLocked(), true)
+	noError(t, l.CleanUp(testPacer{copying: func(int) bool { t.Error("an entry is copied"); return false }}))
 }

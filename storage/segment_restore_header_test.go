@@ -90,3 +90,19 @@ func TestUnreadableSegmentIsNotTakenForAnUnfinishedOne(t *testing.T) {
 		equal(t, "header", got, want)
 	})
 }
+
+// Frame 2 is lost. Frame 3 belongs to the segment only if the next segment is known to start later.
+func TestEndOfASegmentWithALostFrame(t *testing.T) {
+	fs := vfs.NewMem()
+	l := openSpiedLog(t, fs)
+	appendSized(t, l, 1, 3, 100)
+	kv := l.kv.(*segmentLog)
+	s := kv.active()
+	second, _, _ := frameOf(t, fs, 2)
+	loseDescriptors(t, fs, 2)
+	for limit, want := range map[uint64][2]int64{3: {second, 2}, 4: {s.end.Load(), 4}, ^uint64(0): {second, 2}} {
+		end, next, err := kv.endOfFramesBefore(&segmentFile{path: s.path, header: s.header}, limit)
+		noError(t, err)
+		equal(t, fmt.Sprint("end and next number below ", limit), [2]int64{end, int64(next)}, want)
+	}
+}

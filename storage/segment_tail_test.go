@@ -20,11 +20,14 @@ func TestDefectiveFrameIsTornUnlessItWasSynced(t *testing.T) {
 	for name, c := range map[string]struct {
 		synced  uint64 // one further frame that is synced
 		witness bool   // the witness survives
-		defects string // of the frames 3 to 5: t torn data, b one flipped bit, d both descriptors
+		defects string // of the frames 3 to 5: t torn data, d both descriptors, b and B one and two bits of the data, e and E of a descriptor
 		want    string // of the groups 3 to 5: + intact, ! damaged, - no entry
 	}{
 		"not synced":                           {0, true, "t..", "---"},
 		"one bit, not synced":                  {0, true, "b..", "!++"},
+		"two bits, not synced":                 {0, true, "B..", "---"},
+		"one bit of a descriptor, not synced":  {0, true, "e..", "+++"},
+		"two bits of a descriptor, not synced": {0, true, "E..", "---"},
 		"a later frame says that it is synced": {3, false, "t..", "!++"},
 		"torn behind a synced one":             {3, false, "tt.", "!--"},
 		"the witness says that it is synced":   {5, true, "t.t", "!+!"},
@@ -55,6 +58,12 @@ func TestDefectiveFrameIsTornUnlessItWasSynced(t *testing.T) {
 				clear(bytesOfSegment(t, fs, 1)[front+1000:][:2*sectorSize])
 			case 'b':
 				flip(t, fs, path, int(8*(front+1000)))
+			case 'B':
+				bytesOfSegment(t, fs, 1)[front+1000] ^= 3
+			case 'e':
+				flip(t, fs, path, int(8*(front+20)))
+			case 'E':
+				bytesOfSegment(t, fs, 1)[front+20] ^= 3
 			case 'd':
 				loseDescriptors(t, fs, uint64(3+i))
 			}

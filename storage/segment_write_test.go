@@ -225,3 +225,17 @@ func TestLongFramesOnDisk(t *testing.T) {
 	}
 	noError(t, l.Close())
 }
+
+func TestFailedPartFailsAFrameThatIsWrittenInSequence(t *testing.T) {
+	for failing := range 3 {
+		w := newBlockWriter(1)
+		f := &gatedFile{gate: make(chan error, 3), data: make([]byte, 3*len(w.buf))}
+		for n := range 3 {
+			f.gate <- map[bool]error{true: syscall.EIO}[n == failing]
+		}
+		w.begin(f, nil, 0)
+		w.append(make([]byte, len(f.data)-100))
+		isError(t, "finish", w.finish(), syscall.EIO)
+		equal(t, "writes that did not follow", len(f.gate), 2-failing)
+	}
+}

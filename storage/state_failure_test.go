@@ -94,6 +94,9 @@ func TestDrainThatFailsForASnapshotIsLoggedAndReturnedLater(t *testing.T) {
 	if want := `level=ERROR msg="state could not be written" error="the store fails"`; !strings.Contains(logged.String(), want) {
 		t.Errorf("logged %q, want %q", logged.String(), want)
 	}
+	if _, err := s.Get([]byte("aa9")); err != storage.ErrNotFound { //nolint:errorlint // it must not be wrapped
+		t.Errorf("an absent key: %v", err)
+	}
 	if err := s.Flush(); !errors.Is(err, errKV) {
 		t.Errorf("the next flush: %v", err)
 	}

@@ -1,0 +1,145 @@
+package storage
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// entriesOf returns the entries from first to last. Each has another term, type and size, and every
+// fourth has two chunks.
+func entriesOf(first, last, termBase uint64) (all []Entry) {
+	for i := first; i <= last; i++ {
+		all = append(all, Entry{i, termBase + i, uint8(i % 3), noiseOf(termBase+i, int(i+(i%4/3)*chunkDataSize))})
+	}
+	return all
+}
+
+// onBothStores runs a test on segment files, and on a store that knows nothing of entries.
+func onBothStores(t *testing.T, test func(t *testing.T, l *Log)) {
+	t.Run("segments", func(t *testing.T) { test(t, openSpiedLog(t, vfs.NewMem())) })
+	t.Run("plain store", func(t *testing.T) {
+		_, kv := openSpiedState(t, vfs.NewMem())
+		l, err := NewLog(kv, quiet)
+		noError(t, err)
+		test(t, l)
+	})
+}
+
+// Each batch changes a group with the entries 1 to 5, a hard state and an install marker.
+func TestLaterCallsOfABatchSeeTheEarlierOnes(t *testing.T) {
+	cases := map[string]func(*LogBatch, *modelGroup){
+		"delete an appended entry": func(b *LogBatch, m *modelGroup) {
+			b.Append(m.id, entriesOf(6, 9, 0))
+			b.DeleteFrom(m.id, 8, 9)
+			m.entries = entriesOf(1, 7, 0)
+		},
+		"replace appended entries": func(b *LogBatch, m *modelGroup) {
+			b.Append(m.id, entriesOf(6, 9, 0))
+			b.Append(m.id, entriesOf(8, 10, 20))
+			b.DeleteFrom(m.id, 10, 10)
+			m.entries = slices.Concat(entriesOf(1, 7, 0), entriesOf(8, 9, 20))
+		},
+		"replace stored and appended entries": func(b *LogBatch, m *modelGroup) {
+			b.Append(m.id, entriesOf(6, 9, 0))
+			b.Append(m.id, entriesOf(4, 8, 20))
+			b.DeleteFrom(m.id, 7, 8)
+			m.entries = slices.Concat(entriesOf(1, 3, 0), entriesOf(4, 6, 20))
+		},
+		"delete more than is named": func(b *LogBatch, m *modelGroup) {
+			b.DeleteFrom(m.id, 3, 3)
+			m.entries = m.entries[:2]
+		},
+		"delete behind the end": func(b *LogBatch, m *modelGroup) { b.DeleteFrom(m.id, 8, 9) },
+		"truncate appended entries": func(b *LogBatch, m *modelGroup) {
+			b.Append(m.id, entriesOf(6, 9, 0))
+			b.Truncate(m.id, LogPosition{7, 7})
+			m.truncated, m.entries = LogPosition{7, 7}, entriesOf(8, 9, 0)
+		},
+		"truncate beyond the end and append": func(b *LogBatch, m *modelGroup) {
+			b.Append(m.id, entriesOf(6, 7, 0))
+			b.Truncate(m.id, LogPosition{9, 9})
+			b.Append(m.id, entriesOf(10, 12, 0))
+			b.DeleteFrom(m.id, 12, 12)
+			m.truncated, m.entries = LogPosition{9, 9}, entriesOf(10, 11, 0)
+		},
+		"reset": func(b *LogBatch, m *modelGroup) {
+			*m = modelGroup{id: m.id, truncated: LogPosition{3, 30}, hard: HardState{30, 1, 3}}
+			b.Reset(m.id, m.truncated, m.hard)
+		},
+		"reset and append": func(b *LogBatch, m *modelGroup) {
+			b.Append(m.id, entriesOf(6, 7, 0))
+			*m = modelGroup{id: m.id, truncated: LogPosition{8, 30}, hard: HardState{30, 1, 8}, entries: entriesOf(9, 10, 30)}
+			b.Reset(m.id, m.truncated, m.hard)
+			b.Append(m.id, entriesOf(9, 11, 30))
+			b.DeleteFrom(m.id, 11, 11)
+		},
+		"drop": func(b *LogBatch, m *modelGroup) {
+			*m = modelGroup{id: m.id}
+			b.DropGroup(m.id)
+		},
+	}
+	onBothStores(t, func(t *testing.T, l *Log) {
+		r := rand.New(rand.NewPCG(1, 1))
+		var groups []*modelGroup
+		for _, name := range slices.Sorted(maps.Keys(cases)) {
+			g := RaftGroupID(len(groups))
+			m := &modelGroup{id: g, entries: entriesOf(1, 5, 0), hard: HardState{5, 1, 2}, install: &InstallMarker{g, 9, LogPosition{7, 8}}}
+			commitLog(t, l, func(b *LogBatch) { b.Append(g, m.entries); b.SetHardState(g, m.hard); b.PutInstallMarker(*m.install) })
+			commitLog(t, l, func(b *LogBatch) { cases[name](b, m) })
+			t.Run(name, func(t *testing.T) { m.compare(t, r, l) })
+			groups = append(groups, m)
+		}
+		loaded, err := NewLog(l.kv, quiet)
+		noError(t, err)
+		compareLog(t, r, loaded, groups)
+	})
+}
+
+func TestCallsOutsideTheLogAreRefused(t *testing.T) {
+	onBothStores(t, func(t *testing.T, l *Log) {
+		commitLog(t, l, func(b *LogBatch) { b.Append(1, entriesOf(1, 5, 0)); b.Truncate(1, LogPosition{2, 2}) })
+		for want, change := range map[error]func(*LogBatch){
+			ErrGap:       func(b *LogBatch) { b.Append(1, entriesOf(7, 7, 0)) },
+			ErrCompacted: func(b *LogBatch) { b.DeleteFrom(1, 2, 5) },
+		} {
+			b := l.NewBatch()
+			change(b)
+			isError(t, "commit", b.Commit(true), want)
+			equal(t, "what the released batch keeps", []any{b.kv, b.err, len(b.drafts)}, []any{nil, nil, 0})
+		}
+		for index, want := range map[uint64]error{1: ErrCompacted, 6: ErrUnavailable} {
+			_, term := l.Term(1, index)
+			_, read := l.ReadAt(1, index, -1, 1, nil)
+			_, entries := l.Entries(1, min(index, 3), max(index+1, 5), 0)
+			for _, err := range []error{term, read, entries} {
+				isError(t, fmt.Sprint("index ", index), err, want)
+			}
+		}
+		for _, r := range [][2]int{{-1, 2}, {1, -1}, {3 * chunkDataSize, 1}, {chunkDataSize + 4, 0}, {math.MaxInt, 1}} {
+			_, err := l.ReadAt(1, 3, r[0], r[1], nil)
+			isError(t, fmt.Sprint("offset and length ", r), err, ErrRange)
+		}
+		for maxBytes, want := range map[uint64]int{0: 1, chunkDataSize + 6: 1, chunkDataSize + 7: 2, chunkDataSize + 12: 3} {
+			got, err := l.Entries(1, 3, 6, maxBytes)
+			noError(t, err)
+			equal(t, fmt.Sprint("entries in ", maxBytes, " bytes"), len(got), want)
+		}
+	})
+}
+
+func TestDiscardedLogBatchIsReleased(t *testing.T) {
+	l := openSpiedLog(t, vfs.NewMem())
+	b := l.NewBatch()
+	b.Append(1, entriesOf(1, 1, 0))
+	kv := b.kv.(*segmentBatch)
+	b.Discard()
+	equal(t, "what the batch keeps", []any{b.kv, len(b.drafts)}, []any{nil, 0})
+	equal(t, "the caller's data is kept", kv.entries[:1][0].data != nil, false)
+	equal(t, "the store's batch is reused", l.NewBatch().kv == kv, true)
+}

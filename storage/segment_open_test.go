@@ -1,0 +1,170 @@
+package storage
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+func TestEachSegmentHasItsOwnNonceAndAnIntactHeader(t *testing.T) {
+	fs := vfs.NewMem()
+	l := openSpiedLog(t, fs)
+	appendSized(t, l, 1, 3, 40_000)
+	before := l.DiskBytes()
+	noError(t, l.Close())
+	l = openSpiedLog(t, fs)
+	equal(t, "disk bytes with one more header", l.DiskBytes(), before+firstFrameOffset)
+	nonces := map[uint64]bool{0: true}
+	for _, s := range l.kv.(*segmentLog).segments {
+		nonces[s.header.nonce] = true
+		equal(t, "the first block is only the header", bytes.HasPrefix(bytesOfSegment(t, fs, s.header.number), s.header.encodeBlock()), true)
+	}
+	equal(t, "nonces other than zero", len(nonces)-1, 4)
+}
+
+// The process ended after it had renamed a recycled file, before or while it wrote the new header.
+func TestRecycledFileWithoutItsNewHeaderIsNoSegment(t *testing.T) {
+	for _, torn := range []bool{false, true} {
+		fs := vfs.NewMem()
+		l := openSpiedLog(t, fs)
+		appendSized(t, l, 1, 2, 40_000)
+		noError(t, l.Close())
+		old := bytes.Clone(bytesOfSegment(t, fs, 1))
+		if torn {
+			clear(old[:firstFrameOffset])
+		}
+		write(t, fs, "log/"+segmentName(3), old)
+		l = openSpiedLog(t, fs)
+		kv := l.kv.(*segmentLog)
+		equal(t, "active segment, last frame, spares", []int{int(kv.active().header.number), int(kv.lastSeq), len(kv.recycled)}, []int{3, 2, 0})
+		equal(t, "size of the new file", fileSize(t, fs, kv.active().path), firstFrameOffset)
+		wantEntry(t, l, 1, 2, 40_000)
+	}
+}
+
+func TestStartKeepsOnlyLargeRetiredFilesForReuse(t *testing.T) {
+	fs := newSpyFS(t)
+	l := newSegmentLog(segmentConfig{fs: fs, segmentBytes: 1000})
+	files := []segmentFile{{number: 1, path: "small", size: 499}}
+	for i, path := range []string{"large", "needed", "unfinished"} {
+		files = append(files, segmentFile{number: uint32(i + 2), path: path, size: 500})
+	}
+	equal(t, "changes, of files that are already gone", fs.changes(func() {
+		noError(t, l.removeUnneeded(files, segmentHeader{oldestNeeded: 3, number: 4}))
+	}), "remove small, remove unfinished")
+	equal(t, "spares, their bytes", []any{l.recycled, l.retiredBytes}, []any{[]retiredFile{{path: "large", size: 500}}, int64(500)})
+}
+
+// The frame after a small one lists its group, even after a restart.
+func TestLostSmallFrameDamagesOnlyItsGroup(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		fs := vfs.NewMem()
+		l := openSpiedLog(t, fs)
+		appendSized(t, l, 2, 1, 6000)
+		appendSized(t, l, 1, 1, 10)
+		if restart {
+			noError(t, l.Close())
+			l = openSpiedLog(t, fs)
+		}
+		appendSized(t, l, 3, 1, 6000)
+		noError(t, l.Close())
+		loseDescriptors(t, fs, 2)
+		l = openSpiedLog(t, fs)
+		wantCorruptError(t, l.Damaged(1), "read log group 1: record damaged: record missing: log/0000000001.seg: frames 2 to 2 are lost")
+		wantEntry(t, l, 2, 1, 6000)
+		wantEntry(t, l, 3, 1, 6000)
+	}
+}
+
+func TestOtherRecordsAreNotTakenForAListOfGroups(t *testing.T) {
+	list, _ := (&sectorFrames{firstSeq: 1, nextSeq: 2}).groupsOp(2)
+	for _, o := range []frameOp{
+		{kind: opSet, key: []byte{prefixNode}, value: list.value},
+		{kind: opSet, key: []byte{prefixSectorGroups, 0}, value: list.value},
+		{kind: opDeleteRange, key: list.key, value: list.value},
+		{kind: opSet, key: list.key, value: list.value[:15]},
+	} {
+		_, ok := (&segmentFrame{seq: 2, ops: []frameOp{o}}).sectorGroups(1)
+		equal(t, fmt.Sprintf("%+v", o), ok, false)
+	}
+}
+
+func TestGapAcrossSegmentsMarksEachKnownGroup(t *testing.T) {
+	l := &segmentLog{index: newSegmentIndex(), log: quiet}
+	noError(t, l.index.apply(1, 100, &segmentFrame{seq: 1, ops: []frameOp{
+		{kind: opEntry, group: 1, index: 1},
+		{kind: opSet, key: groupKey(2, fieldHardState)},
+		{kind: opSet, key: nodeKey([]byte("12345"))}, // as long as a group's key
+	}}))
+	l.openGap(&segment{path: "first", header: segmentHeader{number: 1}}, 2)
+	l.openGap(&segment{path: "second", header: segmentHeader{number: 2}}, 4)
+	l.closeGap(6, nil)
+	maps.DeleteFunc(l.index.smallRecords, func(_ string, r smallRecord) bool { return string(r.value) != "first: frames 2 to 5 are lost" })
+	equal(t, "damage records", slices.Sorted(maps.Keys(l.index.smallRecords)),
+		[]string{string(groupKey(1, fieldDamage)), string(groupKey(2, fieldDamage)), string([]byte{prefixLostFrames})})
+}
+
+func TestSealedSegmentThatIsTooShortHasLostFrames(t *testing.T) {
+	fs := writtenLog(t, true, killed())
+	front, _, path := frameOf(t, fs, 6)
+	write(t, fs, path, bytesOfSegment(t, fs, 1)[:front+10])
+	l := openSpiedLog(t, fs)
+	wantCorruptError(t, l.Damaged(99), "read log frames: record damaged: "+path+": frames 6 to 12 are lost")
+	_, last := l.Bounds(3)
+	equal(t, "last entry", last, 5)
+}
+
+// The next segment's header says where a sealed segment ends. A frame that crosses that end, or that
+// has another number than the header expects, is not replayed as if nothing had happened.
+func TestSealedSegmentIsCheckedAgainstTheHeaders(t *testing.T) {
+	for name, c := range map[string]struct {
+		segment uint32
+		change  func(*segmentHeader)
+	}{
+		"an earlier end":       {2, func(h *segmentHeader) { h.prevEnd-- }},
+		"a later first number": {1, func(h *segmentHeader) { h.firstSeq++ }},
+	} {
+		fs := writtenLog(t, true, killed())
+		data := bytesOfSegment(t, fs, c.segment)
+		h, _ := parseSegmentHeader(data)
+		c.change(&h)
+		copy(data, h.encodeBlock())
+		isError(t, name, openSpiedLog(t, fs).Damaged(3), ErrCorrupt)
+	}
+}
+
+func TestSmallFramesOfASealedSegmentShareOneRead(t *testing.T) {
+	fs := newSpyFS(t)
+	l := openSpiedLog(t, fs)
+	appendSized(t, l, 1, 20, 100)
+	s := l.kv.(*segmentLog).active()
+	replay := &segmentLog{index: newSegmentIndex(), log: quiet}
+	equal(t, "reads", fs.reads(func() { noError(t, replay.replaySealed(s, 21)) }), 1)
+	equal(t, "entries", replay.index.entries, l.kv.(*segmentLog).index.entries)
+}
+
+// Zeros in place of an unreadable block must not be written back: they would look like a torn write.
+func TestStartRewritesOnlyReadableFramesThatMayBeUnsynced(t *testing.T) {
+	fs := newSpyFS(t)
+	l := openSpiedLog(t, fs)
+	for seq := uint64(1); seq <= 4; seq++ {
+		b := l.NewBatch()
+		b.Append(1, []Entry{{Index: seq, Data: make([]byte, 10_000)}})
+		noError(t, b.Commit(seq == 1))
+	}
+	kv := l.kv.(*segmentLog)
+	s := kv.active()
+	tail, err := kv.readTail(&segmentFile{path: s.path, header: s.header})
+	noError(t, err)
+	writes := func() int {
+		return strings.Count(fs.changes(func() { noError(t, kv.rewriteUnsynced(s, tail)) }), "write")
+	}
+	equal(t, "the header and three frames", writes(), 4)
+	tail.image.file = &retryFile{lostBlocks: map[int64]bool{7 * blockSize: true}} // within frame 3
+	equal(t, "the header and two frames", writes(), 3)
+}

@@ -1,0 +1,74 @@
+package storage
+
+import (
+	"fmt"
+	"hash/maphash"
+	"slices"
+	"testing"
+)
+
+// A deletion may be dropped only if the store is known not to have the key.
+func TestWhatADrainWritesForAKey(t *testing.T) {
+	kinds := map[rune]writeKind{'s': writeSet, 'n': writeNew, 'd': writeDelete}
+	for writes, want := range map[string]recordState{
+		"s": recordSet, "n": recordNew, "d": recordDeleted, "sd": recordDeleted, "dn": recordSet, "dnd": recordDeleted,
+		"nd": recordCancelled, "ndd": recordCancelled, "nsd": recordCancelled, "nds": recordNew, "ndn": recordNew, "ndsd": recordCancelled,
+	} {
+		var x bufferTable
+		for _, w := range writes {
+			x.write(kinds[w], []byte("aaa"), nil, 1)
+		}
+		equal(t, writes, x.records[0].state, want)
+		equal(t, writes+": nothing to write", x.liveRecords() == 0, want == recordCancelled)
+	}
+}
+
+func TestBufferedRangeIsSortedAndBounded(t *testing.T) {
+	keys := []string{"aa0", "aa1", "aa1\x00", "aa1 long prefix 1", "aa1 long prefix 2", "aa1a", "aa1b", "aa2x1", "aa2x2", "aa2y", "aa\xff"}
+	var x bufferTable
+	seed := maphash.MakeSeed()
+	for i := range keys {
+		key := keys[i*7%len(keys)]
+		x.write(writeSet, []byte(key), nil, maphash.String(seed, key))
+	}
+	bounds := slices.Concat(keys, []string{"", "aa2", "aa3", "ab", "ab2", "ab1x"})
+	for _, lower := range bounds {
+		for _, upper := range bounds {
+			var got, want []string
+			for _, key := range keys {
+				if key >= lower && (key < upper || upper == "") {
+					want = append(want, key)
+				}
+			}
+			for _, r := range x.copyRange([]byte(lower), append([]byte(nil), upper...)) { // "" becomes nil
+				got = append(got, string(r.key))
+			}
+			equal(t, fmt.Sprintf("[%q, %q)", lower, upper), got, want)
+		}
+	}
+}
+
+func TestBatchOfSeveralFamiliesIsRecognized(t *testing.T) {
+	for name, c := range map[string]struct {
+		fill func(*StateBatch)
+		want bool
+	}{
+		"two keys":                  {func(b *StateBatch) { b.Delete([]byte("aa1")); b.Delete([]byte("aa2")) }, true},
+		"two families":              {func(b *StateBatch) { b.Delete([]byte("ab1")); b.Delete([]byte("aa2")) }, false},
+		"a short key":               {func(b *StateBatch) { b.Delete([]byte("aa")) }, false},
+		"a range":                   {func(b *StateBatch) { b.DeleteRange([]byte("aa1"), []byte("aa2")) }, true},
+		"a range to another family": {func(b *StateBatch) { b.DeleteRange([]byte("aa1"), []byte("ac2")) }, false},
+		"a range to a short key":    {func(b *StateBatch) { b.DeleteRange([]byte("aa1"), []byte("b")) }, false},
+	} {
+		b := &StateBatch{}
+		c.fill(b)
+		_, one := b.family()
+		equal(t, name, one, c.want)
+	}
+}
+
+func TestEndOfAPrefix(t *testing.T) {
+	for prefix, want := range map[string][]byte{"aa": []byte("ab"), "a\xff": []byte("b"), "\xff\xff": nil} {
+		equal(t, prefix, prefixEnd([]byte(prefix)), want)
+	}
+}
