@@ -34,9 +34,10 @@ func onBothStores(t *testing.T, test func(t *testing.T, l *Log)) {
 // Each batch changes a group with the entries 1 to 5, a hard state and an install marker.
 func TestLaterCallsOfABatchSeeTheEarlierOnes(t *testing.T) {
 	cases := map[string]func(*LogBatch, *modelGroup){
-		"delete an appended entry": func(b *LogBatch, m *modelGroup) {
+		"delete appended entries": func(b *LogBatch, m *modelGroup) {
 			b.Append(m.id, entriesOf(6, 9, 0))
-			b.DeleteFrom(m.id, 8, 9)
+			b.DeleteFrom(m.id, 9, 9)
+			b.DeleteFrom(m.id, 8, 8)
 			m.entries = entriesOf(1, 7, 0)
 		},
 		"replace appended entries": func(b *LogBatch, m *modelGroup) {

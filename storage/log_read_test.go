@@ -206,3 +206,16 @@ func TestIteratorReadsAnEntryOnceAndAgainAfterAFailure(t *testing.T) {
 	}), 2)
 	equal(t, "data matches", bytes.Equal(data, append(noiseOf(1, 9000), noiseOf(2, 9000)...)), true)
 }
+
+// Some of these keys are as long as those of a group's records or of entries.
+func TestNodeRecordsOfAnyLengthAreNotTakenForOthers(t *testing.T) {
+	l := openSpiedLog(t, newSpyFS(t))
+	for n := 1; n <= entryKeySize; n++ {
+		name := bytes.Repeat([]byte("n"), n)
+		commitLog(t, l, func(b *LogBatch) { b.PutNodeRecord(name, name) })
+		got, err := l.NodeRecord(name)
+		noError(t, err)
+		equal(t, "value", got, name)
+		equal(t, "description", describeLogKey(nodeKey(name)), fmt.Sprintf("node record %q", name))
+	}
+}

@@ -159,3 +159,14 @@ func TestDamageNamesItsStoreAndPlace(t *testing.T) {
 		wantCorruptError(t, err, want)
 	}
 }
+
+func TestPebbleWritesToTheStatesLogger(t *testing.T) {
+	c := DefaultStateConfig("state")
+	var logged func() string
+	c.FS = vfs.NewMem()
+	c.Logger, logged = recordingLogger()
+	s, err := OpenState(c)
+	noError(t, err)
+	noError(t, s.Close())
+	equal(t, "a line of Pebble's start", strings.Contains(logged(), "level=DEBUG msg=pebble store=state"), true)
+}

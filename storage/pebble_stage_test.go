@@ -213,3 +213,44 @@ func TestSealedStageIsNotWrittenAgain(t *testing.T) {
 	})
 	isError(t, "a second Seal", st.Seal(), ErrClosed)
 }
+
+// The stage writes past the layer that turns errors into faults, so it must return each one itself.
+func TestEachFailureOfAStageIsReturned(t *testing.T) {
+	s, kv := openSpiedState(t, vfs.NewMem())
+	kv.maxStageFileBytes = 0 // a table for each record
+	for n := 1; ; n++ {
+		fs := newSpyFS(t)
+		kv.stages.fs = fs
+		st := fill(t, s, 5, 0)
+		failed := fs.failNth(n)
+		err := st.Add([]byte("a"), nil)
+		if err == nil {
+			err = st.Add([]byte("b"), nil)
+		}
+		if err == nil {
+			err = st.Seal()
+		}
+		fs.hook.Store(nil)
+		equal(t, *failed+": staged", s.Staged(5), *failed == "")
+		noError(t, st.Discard())
+		if *failed == "" {
+			noError(t, err)
+			return
+		}
+		isError(t, *failed, err, syscall.ENOMEM)
+	}
+}
+
+func TestStageThatIsDroppedDuringItsSealIsNotStaged(t *testing.T) {
+	fs := newSpyFS(t)
+	s, kv := openSpiedState(t, fs)
+	st := fill(t, s, 5, 1)
+	fs.on(func(op, name string) error {
+		if op == "rename" && strings.Contains(name, sealFile) {
+			delete(kv.stages.open, 5) // DropStage has come this far, and waits for the stage's lock
+		}
+		return nil
+	})
+	isError(t, "Seal", st.Seal(), ErrClosed)
+	equal(t, "staged", s.Staged(5), false)
+}

@@ -69,3 +69,14 @@ func TestEmptyFirstKeyAndRecordOfSeveralReadsArrive(t *testing.T) {
 	_, _, err = d.Next()
 	equal(t, "the end", err, io.EOF)
 }
+
+func TestImportStagesAWholeStream(t *testing.T) {
+	s, _ := openSpiedState(t, vfs.NewMem())
+	st, stream := fill(t, s, 1, 0), rangeStream(t, 3)
+	size, err := ImportRange(bytes.NewReader(stream), st)
+	noError(t, err)
+	equal(t, "size, staged bytes", []any{size, st.Bytes()}, []any{RangeSize{3, 30_030}, uint64(30_030)})
+	stream[len(rangeMagic)]++
+	_, err = ImportRange(bytes.NewReader(stream), fill(t, s, 1, 0))
+	isError(t, "another version", err, ErrFormat)
+}

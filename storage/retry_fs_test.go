@@ -86,7 +86,7 @@ func TestUnreadableBlock(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			disk := newSpyFS(t)
 			disk.fail(c.op, c.trial)
-			f := &retryFile{File: badBlockFile{err: c.read}, fs: &retryFS{FS: disk, log: quiet}, name: c.name}
+			f := &retryFile{File: badBlockFile{err: c.read}, fs: &retryFS{FS: disk, store: "state", log: quiet}, name: c.name}
 			begin, p := time.Now(), make([]byte, 20_000)
 			for range 2 { // a block that is known to be lost is not waited for again
 				n, err := f.ReadAt(p, 100)
@@ -94,6 +94,9 @@ func TestUnreadableBlock(t *testing.T) {
 				equal(t, "time for retries", time.Since(begin), 105*time.Millisecond)
 				_, stat := disk.Stat("TRIAL")
 				isError(t, "the trial's file", stat, os.ErrNotExist)
+				if errors.Is(err, ErrCorrupt) {
+					wantCorruptError(t, err, "read state MANIFEST-1: ")
+				}
 				if !errors.Is(err, io.EOF) {
 					equal(t, "lost blocks", len(f.lostBlocks), 0)
 					return

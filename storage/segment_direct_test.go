@@ -126,3 +126,19 @@ func TestWriteBufferIsAlignedAndBounded(t *testing.T) {
 		equal(t, "fits", []bool{w.fitsOneWrite(want - 10), w.fitsOneWrite(want - 9)}, []bool{true, false})
 	}
 }
+
+func TestDirectIOIsUsedOnlyForFilesOnTheRealDisk(t *testing.T) {
+	c := DefaultLogConfig(t.TempDir())
+	c.Logger = quiet
+	l, err := OpenLog(c)
+	noError(t, err)
+	defer func() { noError(t, l.Close()) }()
+	s := l.kv.(*segmentLog).active()
+	supported := openDirect(s.path, s.file)
+	if supported != nil {
+		noError(t, supported.Close())
+	}
+	equal(t, "the log uses it where it is supported", s.direct != nil, supported != nil)
+	inMemory := openSpiedLog(t, vfs.NewMem()).kv.(*segmentLog).active()
+	equal(t, "a file in memory with the path of a real one", openDirect(s.path, inMemory.file), nil)
+}

@@ -116,6 +116,7 @@ func TestCarryIsBounded(t *testing.T) {
 	equal(t, "after a small commit", left(), 7)
 	appendSized(t, l, 2, 1, 100_000)
 	equal(t, "after a large commit", left(), 2)
+	equal(t, "what is left for the cleanup to catch up", kv.relocationDebt, maxDebtSegments*kv.segmentBytes)
 }
 
 // Whichever operation fails during a start, the start fails, closes its files and loses nothing.

@@ -68,3 +68,17 @@ func TestReclaimSpaceRemovesFilesBeforeItWrites(t *testing.T) {
 	changes := fs.changes(func() { noError(t, l.ReclaimSpace()) })
 	equal(t, changes, strings.HasPrefix(changes, "remove") && strings.Contains(changes, "sync"), true)
 }
+
+// Copies need space. A cleanup would make them here, because one entry keeps four dead segments.
+func TestReclaimSpaceCopiesNoEntriesOfADenseLog(t *testing.T) {
+	l := openSpiedLog(t, newSpyFS(t))
+	appendSized(t, l, 2, 1, 100)
+	appendSized(t, l, 1, 12, 40_000)
+	truncateUnsynced(t, l, 1, 4)
+	kv := l.kv.(*segmentLog)
+	equal(t, "a cleanup would copy", kv.wantsRelocationLocked(), true)
+	before, _ := kv.index.find(2, 1)
+	noError(t, l.ReclaimSpace())
+	after, _ := kv.index.find(2, 1)
+	equal(t, "the entry's location", after, before)
+}

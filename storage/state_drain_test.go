@@ -142,6 +142,9 @@ func TestBufferLimits(t *testing.T) {
 	b := s.buffers.get(familyOf([]byte("aa")))
 	b.releaseMemory()
 	equal(t, "records after free", len(b.active.records), 1)
+	b.active.reset()
+	b.releaseMemory()
+	equal(t, "memory of an empty table", cap(b.active.arena), 0)
 }
 
 func TestFreeList(t *testing.T) {
