@@ -338,3 +338,30 @@ func TestOlderLevelKeepsItsRulesForRedrives(t *testing.T) {
 		equal(t, "first sequence, and that of the id", []Seq{first, c.publishOne("a", withID("x")).Seq}, want)
 	}
 }
+
+func TestRedrivenPacketEndsBehindALeasedOne(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publish("a", 2)
+	c.fail(1, "a")
+	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+	x := c.mustGrant(1, "a", 1)
+	c.now += 7 * day
+	c.do(expireOf(9))
+	c.replicas[0].restart()
+	checkState(t, c.replicas[0])
+	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Through: 2})
+	equal(t, "waits, dead letters", answer(c.lane(1, "a").Waiting, c.first().DeadLetterTotal()), answer(false, uint64(1)))
+}
+
+func TestRedriveInPlaceCancelsTheTimeToLiveBesideOtherRedrives(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.do(publishOf("a", packet("x"), expiringPacket()))
+	c.fail(1, "a")
+	c.reorder(OrderBlock)
+	c.fail(1, "a")
+	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+	c.now += hour
+	equal(t, "delivered", c.got(1, "a"), []Seq{2, 3})
+}

@@ -305,3 +305,14 @@ func TestRemovalStopsAtTheOtherGroupsCursor(t *testing.T) {
 	equal(t, "the other group's packets", [][]Seq{c.got(1, "a"), c.got(1, "b")}, [][]Seq{{10, 11}, {8, 9}})
 	equal(t, "backlogs at the end", c.backlogs("a", "b"), []uint64{2, 0})
 }
+
+func TestRemovalEndsAtItsLimitBetweenRepositories(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publishRun("a", 2)
+	c.publishRun("b", 1)
+	c.got(1, "b")
+	c.publishRun("c", 2)
+	c.do(dropOf(1))
+	equal(t, "work and backlogs", answer(c.do(removeOf(3)).WorkDone, c.backlogs("a", "c")), answer(3, []uint64{0, 2}))
+}

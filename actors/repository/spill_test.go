@@ -370,3 +370,15 @@ func TestSurveyAndSpillOfPartlySettledRepositories(t *testing.T) {
 	must(m.PlanSpill(8, 99, func(uint64, int, int) { t.Error("a settled run is planned") }))
 	equal(t, "reads, one for each manifest", state.gets, 8)
 }
+
+// The survey's list of settled entries must not make the spill skip a live entry between them.
+func TestLiveEntryBetweenSettledOnesIsSpilled(t *testing.T) {
+	c := newCluster(t)
+	c.do(publishToMany(8, expiringPacket()))
+	c.publishOne("a", packet("live"))
+	c.now += second
+	c.do(expireOf(9))
+	equal(t, "reached", must(c.first().SpillableIndex(3, false)), 3)
+	c.spillAll(c.replicas[0])
+	equal(t, "payload", c.payload(c.replicas[0], must(c.first().Packets([]byte("a"), 1, 1, nil))[0].Ref), "live")
+}
