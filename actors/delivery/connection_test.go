@@ -148,3 +148,108 @@ func TestBadGroupNameGetsARemedy(t *testing.T) {
 		actorstest.Equal(t, want, strings.HasSuffix(fmt.Sprint(CheckNewGroup(name)), want), true)
 	}
 }
+
+func TestDeliveryHasTheFieldsOfItsPacketAndLease(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{LeaseMs: 2000})
+		m.lease(h, "r", 1)
+		x := h.dequeue(1, 1, nil)[0]
+		x.l = newLease(h.s, m.leader, "r", 2000, &repository.GrantResult{Token: 7, Suspect: true})
+		x.item.RedriveOf, x.item.FirstSeq, x.payload = 5, 4, []byte("packet")
+		actorstest.Equal(t, "delivery", h.appendDeliveries(nil, []handout{x}), []Delivery{{
+			Repo: "r", Seq: 1, Token: 7, Attempt: 1, LeaseMs: 2000, ExpiresMs: time.Now().UnixMilli() + 2000, AcceptedMs: m.nowMs,
+			RedriveOf: 5, FirstSeq: 4, Suspect: true, Packet: []byte("packet"),
+		}})
+		actorstest.Equal(t, "timed", actorstest.Gather(t, m.registry)["waystation_delivery_duration_seconds group=g"], 1)
+	})
+}
+
+func TestLeaseWhoseTimeHasPassedWaitsForABarrier(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{LeaseMs: 1000})
+		l := m.lease(h, "r", 1)
+		m.now += time.Second
+		step := func(what string, deliveries, barriers int) {
+			t.Helper()
+			actorstest.Pass(refuse.RetrySoon)
+			actorstest.Equal(t, what, []any{received(h.Ready()), len(h.Take(1, nil)), len(m.p.barriers), h.unconfirmedRefusal(false) == nil}, []any{deliveries > 0, deliveries, barriers, true})
+		}
+		received(h.Ready())
+		step("held back", 0, 1)
+		m.p.barriers[0](refuse.Unknown)
+		m.pump(h)
+		step("after a failed barrier", 0, 2)
+		m.p.barriers[1](nil)
+		m.pump(h)
+		step("confirmed, but still past its time", 0, 3)
+		m.leader.extendLease(l)
+		m.p.barriers[2](nil)
+		m.pump(h)
+		step("extended", 1, 3)
+	})
+}
+
+func TestWorkerThatLeavesKeepsOnlyWhatItMayHaveSeen(t *testing.T) {
+	for name, c := range map[string]struct {
+		released bool
+		leave    func(*manualService, *Connection) *Connection
+	}{
+		"named":         {false, func(_ *manualService, h *Connection) *Connection { h.Close(); return h }},
+		"drain":         {true, func(_ *manualService, h *Connection) *Connection { h.Drain(); return h }},
+		"end of a pull": {true, func(_ *manualService, h *Connection) *Connection { h.finishPull(); return h }},
+		"end of a replaced one": {false, func(m *manualService, h *Connection) *Connection {
+			h.s.conn = &Connection{s: h.s, done: make(chan struct{})}
+			h.finishPull()
+			return h
+		}},
+		"drain after reconnect": {false, func(m *manualService, _ *Connection) *Connection {
+			h := m.open(SessionConfig{Worker: "w"})
+			h.Drain()
+			return h
+		}},
+		"release after reconnect": {true, func(m *manualService, _ *Connection) *Connection {
+			h := m.open(SessionConfig{Worker: "w"})
+			h.Release()
+			return h
+		}},
+		"anonymous after reconnect": {true, func(m *manualService, _ *Connection) *Connection {
+			h := m.open(SessionConfig{Worker: "w"})
+			h.s.named = false
+			h.Close()
+			return h
+		}},
+	} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			h := m.open(SessionConfig{Worker: "w"})
+			m.lease(h, "r", 1)
+			h = c.leave(m, h)
+			actorstest.Equal(t, name+": releases, held back, deliveries", []int{len(m.p.settles), h.s.heldBack, len(h.Take(1, nil))}, []int{oneIf(c.released), 0, 0})
+		})
+	}
+}
+
+func TestBatchOfAWorkerIsBoundedByItsGroup(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{MaxBatch: 33, Credit: 99, Version: "7"})
+		m.send(40, "r")
+		m.pump(h)
+		actorstest.Equal(t, "packets, worker", []any{m.p.grants[0].MaxPackets, m.p.grants[0].Worker}, []any{uint32(32), &repository.Worker{Version: "7"}})
+	})
+}
+
+func TestGroupIsInUseWhileAWorkerHoldsALease(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		m.now += time.Hour
+		m.open(SessionConfig{}).Close()
+		m.now += time.Second
+		actorstest.Equal(t, "since the last connection", fmt.Sprint(m.UnusedFor(1)), "1s true")
+		h := m.open(SessionConfig{Worker: "w"})
+		m.lease(h, "r", 1)
+		m.now += time.Hour
+		m.leader.RefreshWindows()
+		actorstest.Equal(t, "the window of a connected worker is closed", m.w.closed, false)
+		h.Close()
+		m.now += time.Second
+		actorstest.Equal(t, "with a lease", fmt.Sprint(m.UnusedFor(1)), "0s true")
+	})
+}

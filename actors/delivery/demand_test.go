@@ -11,6 +11,7 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // Demand is reported before any worker connects, includes leased repositories, and ends when they
@@ -87,4 +88,18 @@ func TestFailedRegistrationLeavesNoMetrics(t *testing.T) {
 	reg := &actorstest.FailingRegistry{Registry: prometheus.NewRegistry(), N: 10}
 	_, err := newDeliveryMetrics(reg, newWorkerRegistry(nil))
 	actorstest.Equal(t, "fails, metrics left", []any{errors.Is(err, errors.ErrUnsupported), len(actorstest.Must(reg.Gather()))}, []any{true, 0})
+}
+
+func TestNextReadyTimeIsTheEarliestOfAllPartitions(t *testing.T) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+		d.group("since", func(c *repository.GroupConfig) { c.Start, c.StartMs = repository.StartTime, 1 })
+		sum, _, _ := d.service.countDemand()
+		actorstest.Equal(t, "demand without packets", sum, map[string]int{"g": 0, "since": 0})
+		d.open(SessionConfig{})
+		began := time.Now().UnixMilli()
+		d.publish(actorstest.Packet(wire.PacketFields{RepoID: "r", DeliverAfter: time.Hour}), actorstest.Packet(wire.PacketFields{RepoID: "日本/コード", DeliverAfter: time.Minute}))
+		actorstest.Pass(0)
+		_, _, next := d.service.countDemand()
+		actorstest.Equal(t, "next", next["g"], began+60_000)
+	})
 }

@@ -216,3 +216,25 @@ func TestStickyLanesWakeTheirOwners(t *testing.T) {
 		actorstest.Equal(t, "lane that b picks", string(m.p.grants[0].Repo), owned["b"])
 	})
 }
+
+func TestStickyOwnersFollowTheConnections(t *testing.T) {
+	withManualService(t, func(c *repository.GroupConfig) { c.Strategy = repository.Sticky }, func(t *testing.T, m *manualService) {
+		owners := func() int { return len(m.g.stickySessions().sessions) }
+		got := []int{owners()}
+		h := m.open(SessionConfig{})
+		got = append(got, owners())
+		h.Close()
+		actorstest.Equal(t, "owners", append(got, owners()), []int{0, 1, 0})
+	})
+}
+
+func TestRoundRobinTakesTheLongestWaitingOfMany(t *testing.T) {
+	withManualService(t, func(c *repository.GroupConfig) { c.Strategy = repository.RoundRobin }, func(t *testing.T, m *manualService) {
+		for range 9 {
+			m.waiter(SessionConfig{})
+		}
+		for range 20 {
+			actorstest.Equal(t, "chosen", m.g.chooseWaiting(), 0)
+		}
+	})
+}

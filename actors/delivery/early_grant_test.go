@@ -250,3 +250,29 @@ func TestEarlyGrantsSkipWhatHasChanged(t *testing.T) {
 		})
 	}
 }
+
+func TestEarlyGrantsAreMadeOnlyInTheServedTerm(t *testing.T) {
+	for _, c := range []struct {
+		term    uint64
+		serving bool
+		want    int
+	}{{1, true, 1}, {2, true, 0}, {1, false, 0}} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			m.waiter(SessionConfig{})
+			m.leader.serving = c.serving
+			got := 0
+			m.OfferEarlyGrants(&actors.Partition{State: m.p.State}, c.term, []actors.Arrival{{Repo: []byte("r"), Packets: 1}}, func(*repository.Grant, func(*repository.GrantResult, error)) { got++ })
+			actorstest.Equal(t, fmt.Sprintf("early and regular grants with %+v", c), []int{got, len(m.p.grants)}, []int{c.want, 0})
+		})
+	}
+}
+
+func TestSessionThatGetsNoEarlyGrantIsNotCharged(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		full, closed := m.waiter(SessionConfig{Credit: 1}), m.waiter(SessionConfig{})
+		full.s.credit.Hold(1)
+		closed.s.conn = nil // before it leaves the waiting list
+		actorstest.Equal(t, "grants", m.earlyGrants(), "")
+		actorstest.Equal(t, "grants in flight", full.s.grantsInFlight+closed.s.grantsInFlight, 0)
+	})
+}

@@ -199,3 +199,19 @@ func TestLimiterTimerIsNeverPostponed(t *testing.T) {
 		actorstest.Equal(t, "share of a node that leads nothing", m.ledFraction(), 0.5)
 	})
 }
+
+func TestReconnectedWorkerIsThrottledAgain(t *testing.T) {
+	withManualService(t, func(c *repository.GroupConfig) { c.RateLimit = 2 }, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{Worker: "w"})
+		m.lease(h, "r", 1) // uses the only token, and keeps the session
+		h.Close()
+		actorstest.Equal(t, "throttled sessions", len(m.g.limiter.throttled), 0)
+		h = m.open(SessionConfig{Worker: "w"})
+		m.pump(h)
+		m.ledPartitions.Store(2)
+		m.leader.loadLeases(1, nil)
+		woken(h)
+		actorstest.Pass(501 * time.Millisecond)
+		actorstest.Equal(t, "woken early, because the node's share has doubled", woken(h), "w")
+	})
+}

@@ -166,3 +166,73 @@ func TestLoadedWindowWakesAllSessionsOnce(t *testing.T) {
 		actorstest.Equal(t, "loaded now", woken(a, b), "ab")
 	})
 }
+
+// A pull waits until the window is loaded, so that must be neither before it can have lanes nor much later.
+func TestWindowOfANewGroupIsLoadedWithItsFirstLanes(t *testing.T) {
+	for _, c := range []struct {
+		lanes, window      int
+		backfilled, loaded bool
+	}{{0, 9, true, false}, {1, 9, false, false}, {1, 9, true, true}, {1, 4, false, true}} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			m.cfg.WindowLanes = c.window
+			m.send(1, "a", "b", "c")
+			w := m.lateWindow()
+			if w.backfilled = c.backfilled; c.lanes > 0 {
+				m.apply(func(e *repository.EntryBuilder) { e.AddBackfill(2, uint32(c.lanes)) })
+			}
+			m.leader.readPages(w)
+			actorstest.Equal(t, fmt.Sprintf("%+v", c), w.loaded.Load(), c.loaded)
+		})
+	}
+}
+
+func TestSmallBackfillLoadsTheWindowAndKeepsTheLimit(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		m.send(1, "a")
+		w := m.lateWindow()
+		before := m.leader.itemLimit.Current(1000)
+		m.leader.refillWindows(0)
+		m.commit()
+		actorstest.Equal(t, "backfilled, limit", []any{w.backfilled, m.leader.itemLimit.Current(1000)}, []any{true, before})
+	})
+}
+
+func TestPageWakesSessionsForItsLanes(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.waiter(SessionConfig{Worker: "w"})
+		m.publish(1, wire.PacketFields{DeliverAfter: time.Second}, "r")
+		m.leaderWoken()
+		m.leader.addLanes([]repository.LaneEvent{{Group: 1, Repo: "r", ReadyMs: m.nowMs + 1000}, {Group: 1, Repo: "ready"}})
+		actorstest.Equal(t, "leader and session woken", []any{m.leaderWoken(), woken(h)}, []any{true, "w"})
+		h.s.addWaiting()
+		m.leader.addLanes(nil)
+		m.nowMs += 1000
+		actorstest.Equal(t, "woken without a new lane", woken(h), "")
+		m.leader.refillWindows(0)
+		actorstest.Equal(t, "woken", woken(h), "w")
+
+		cb := m.newBatch()
+		m.leader.takeLanes(m.g, repository.RankNormal, 9, cb)
+		actorstest.Equal(t, "picked", len(cb.picked), 1)
+		m.leader.closeWindowLocked(m.w)
+		m.w.Put(cb.picked[0].lane)
+		m.leader.readPages(m.w)
+		actorstest.Equal(t, "lanes of a closed window", []int64{m.g.readyLanes.Load(), m.g.readyByRank[repository.RankHigh].Load()}, []int64{0, 0})
+	})
+}
+
+func TestNewLeaderOpensNoWindowForAGroupWithoutWorkers(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{Worker: "w"})
+		m.lease(h, "r", 1)
+		h.Close()
+		m.leader.endTerm(1)
+		clear(m.leader.leases)
+		actorstest.Equal(t, "loaded for an ended term", m.leader.loadLeases(1, nil), false)
+		adopted := m.leader.leases[laneKey{1, "r"}]
+		m.leader.term = 2
+		m.leader.loadLeases(2, nil)
+		l, _ := m.leader.findLease(1, "r")
+		actorstest.Equal(t, "adopted once, windows", []any{l == adopted, len(m.leader.windows)}, []any{true, 0})
+	})
+}

@@ -232,3 +232,24 @@ func TestFailedHoldGivesItsReasonToAReconnectedWorker(t *testing.T) {
 		})
 	}
 }
+
+func TestHoldEndsWhenNothingIsLeftToDeliver(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		old := m.open(SessionConfig{Worker: "w"})
+		m.lease(old, "r", 1)
+		x := done(&old.Take(1, nil)[0])
+		old = m.open(SessionConfig{Worker: "w"})
+		h := m.open(SessionConfig{Worker: "w"})
+		actorstest.Equal(t, "refusal of a replaced pull", old.unconfirmedRefusal(true), nil)
+		settle(h, x)
+		m.p.barriers[1](refuse.Unknown)
+		m.pump(h)
+		actorstest.Pass(time.Second)
+		actorstest.Equal(t, "held back, barriers", []int{h.s.heldBack, len(m.p.barriers)}, []int{0, 2})
+		h.s.heldBack++
+		actorstest.Equal(t, "refusal at the end of the pull", h.unconfirmedRefusal(true), refuse.Unknown)
+		h.s.heldBack--
+		m.open(SessionConfig{Worker: "w"})
+		actorstest.Equal(t, "barriers for a lease that is settled", len(m.p.barriers), 2)
+	})
+}

@@ -181,8 +181,7 @@ func (m *manualService) pump(h *Connection) {
 func (m *manualService) lease(h *Connection, repo string, n int) *openLease {
 	m.send(n, repo)
 	m.pump(h)
-	m.commit()
-	m.pump(h)
+	m.finish(h)
 	l, _ := m.leader.findLease(1, repo)
 	return l
 }
@@ -255,4 +254,21 @@ func failingCore(db *storage.State, n int) (*repository.Machine, *failingReader)
 func (m *manualService) failRead(n int) (r *failingReader) {
 	m.p.machine, r = failingCore(m.p.db, n)
 	return r
+}
+
+// settle returns a map that receives the replies' codes by sequence.
+func settle(h *Connection, list ...Settlement) map[repository.Seq]string {
+	codes := map[repository.Seq]string{}
+	h.Settle(list, func(part []SettleReply) {
+		for _, x := range part {
+			codes[x.Seq] = actorstest.CodeOf(x.Refusal)
+		}
+	})
+	return codes
+}
+
+// finish commits the queued commands, and lets h's session process their results.
+func (m *manualService) finish(h *Connection) {
+	m.commit()
+	m.pump(h)
 }

@@ -178,3 +178,8 @@ func TestReadersOfANodeAreBounded(t *testing.T) {
 		actorstest.Equal(t, "readers", d.service.payloadReaders.Load(), maxReaders-2)
 	})
 }
+
+func TestRecyclerSkipsPacketsThatAreNotPooled(t *testing.T) {
+	a, b := &packetBuffer{}, &packetBuffer{}
+	actorstest.Equal(t, "shares", NewRecycler([]Delivery{{}, {buffer: a}, {buffer: a}, {}, {buffer: b}}), Recycler{{a, 2}, {b, 1}})
+}

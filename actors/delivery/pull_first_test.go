@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -114,5 +115,33 @@ func TestPullDoesNotLinger(t *testing.T) {
 				t.Errorf("a pull of what is there took %v", waited)
 			}
 		}
+	})
+}
+
+// The session's pump seems to run all the time here, so more packets are always pending.
+func TestFullPullDoesNotWaitForPendingPackets(t *testing.T) {
+	size := len(actorstest.PlainPacket("r", ""))
+	for _, c := range []struct {
+		packets, limit, bytes, want int
+		waits                       time.Duration
+	}{{3, 2, 999, 2, 0}, {3, 9, 2 * size, 2, 0}, {3, 9, 999, 3, windowLoadWait}, {0, 9, 999, 0, time.Second + windowLoadWait}} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			m.cfg.TakeBytes = c.bytes
+			h, began := m.open(SessionConfig{}), time.Now()
+			if c.packets > 0 {
+				m.lease(h, "r", c.packets)
+				h.holdRefusal = refuse.NotLeader // of another partition
+			}
+			got, err := h.collect(t.Context(), c.limit, time.Second)
+			actorstest.Equal(t, fmt.Sprintf("%+v", c), []any{len(got), err, time.Since(began)}, []any{c.want, nil, c.waits})
+		})
+	}
+}
+
+func TestPullThatOutlivesItsContextReturnsThatError(t *testing.T) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		actorstest.Equal(t, "error", actorstest.ErrOf(d.service.Pull(ctx, PullConfig{Group: "nobody makes it"})), context.DeadlineExceeded)
 	})
 }

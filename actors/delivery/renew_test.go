@@ -215,3 +215,35 @@ func TestRenewalNeverShortensThePromise(t *testing.T) {
 		actorstest.Equal(t, "after the term", why, refusedStale)
 	})
 }
+
+func TestOneRoundOfRenewalsIsInFlight(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{})
+		l := m.lease(h, "r", 1)
+		var got []RenewReply
+		renew := func(token repository.Token) {
+			h.Renew([]LeaseRef{{"r", token}}, func(part []RenewReply) {
+				actorstest.Equal(t, "replies in a call", len(part), 1)
+				got = append(got, part...)
+			})
+			m.now += time.Second
+			m.leader.runRenewals(time.Hour)
+		}
+		renew(1)
+		actorstest.Equal(t, "refusal", got, []RenewReply{{Repo: "r", Token: 1, Refusal: refusedStale}})
+		renew(l.token)
+		renew(l.token)
+		actorstest.Equal(t, "barriers", len(m.p.barriers), 1)
+		for range 2 { // a repeated callback confirms no later round
+			m.p.barriers[0](nil)
+			m.leader.runRenewals(time.Hour)
+		}
+		actorstest.Equal(t, "barriers, replies", []int{len(m.p.barriers), len(got)}, []int{2, 2})
+		m.leader.suspendAll()
+		m.leader.serving = true
+		renew(l.token)
+		m.p.barriers[1](nil)
+		m.leader.runRenewals(time.Hour)
+		actorstest.Equal(t, "replies after a barrier of the previous term", len(got), 3)
+	})
+}

@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
+	"github.com/waystation/waystation/storage"
 )
 
 func TestDeletedGroupIsForgotten(t *testing.T) {
@@ -218,6 +220,26 @@ func TestNamelessSeriesEndWithTheFirstGroup(t *testing.T) {
 				actorstest.Equal(t, name, there, want)
 			}
 			d.open(SessionConfig{})
+		}
+	})
+}
+
+func TestLeaderFollowsStoredSettingsAndLogsFailedReads(t *testing.T) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+		w := d.open(SessionConfig{})
+		d.group("g", func(c *repository.GroupConfig) { c.Strategy = repository.Sticky })
+		actorstest.Pass(time.Second)
+		actorstest.Equal(t, "sticky", w.Sticky(), true)
+		p := d.tap("r")
+		p.failViews(storage.ErrUnavailable)
+		actorstest.Pass(time.Second)
+		w.settle(Settlement{Repo: "r", Seq: 1, Token: 1, Outcome: OutcomeDone}).want(refuse.CodeInternal)
+		d.proposer.Lead(p.Group())
+		actorstest.Pass(0)
+		p.failViews(nil)
+		actorstest.Pass(time.Second)
+		for _, line := range []string{"check for due maintenance", "look up lease", "load leases"} {
+			actorstest.Equal(t, line, strings.Count(d.log.String(), line), 1)
 		}
 	})
 }

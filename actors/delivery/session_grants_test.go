@@ -116,3 +116,91 @@ func TestSessionWithoutCreditPassesItsWakeupOn(t *testing.T) {
 		actorstest.Equal(t, "woken instead", woken(other), "other")
 	})
 }
+
+func TestGrantFollowsItsWorker(t *testing.T) {
+	for name, c := range map[string]struct {
+		anonymous          bool
+		releases, barriers int
+		event              func(*manualService, *Connection)
+	}{
+		"anonymous and closed": {true, 1, 0, func(_ *manualService, h *Connection) { h.Close() }},
+		"named and closed":     {false, 0, 0, func(_ *manualService, h *Connection) { h.Close() }},
+		"pull has ended":       {false, 1, 0, func(_ *manualService, h *Connection) { h.finishPull() }},
+		"reconnected":          {false, 0, 1, func(m *manualService, _ *Connection) { m.open(SessionConfig{Worker: "w"}) }},
+	} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			h := m.open(SessionConfig{Worker: "w", Anonymous: c.anonymous})
+			m.send(1, "r")
+			m.pump(h)
+			c.event(m, h)
+			m.finish(h)
+			actorstest.Equal(t, name+": releases, barriers", []int{len(m.p.settles), len(m.p.barriers)}, []int{c.releases, c.barriers})
+		})
+	}
+}
+
+func TestFastWorkerGetsExtraPackets(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{MaxBatch: 2, Credit: 2, LargeLeases: true, ExtraPackets: true})
+		m.lease(h, "first", 2)
+		settle(h, dones(h.Take(2, nil))...)
+		m.finish(h)
+		m.lease(h, "r", 5)
+		var extra []bool
+		for _, x := range h.Take(9, nil) {
+			extra = append(extra, x.Extra)
+		}
+		actorstest.Equal(t, "extra packets, credit in use", []any{extra, h.Held()}, []any{[]bool{true, true, true, false, false}, 2})
+	})
+}
+
+func TestOnDemandSessionContinuesItsLaneWithinItsAskAndTokens(t *testing.T) {
+	for tokens, want := range map[int][]int{0: {0, 3}, 9: {1, 0}} {
+		withManualService(t, func(c *repository.GroupConfig) { c.RateLimit = 200 }, func(t *testing.T, m *manualService) {
+			h, cb := m.open(SessionConfig{OnDemand: true}), m.newBatch()
+			h.Ask(1)
+			l := m.lease(h, "r", 9)
+			m.g.limiter.take(h.s, 10-tokens)
+			h.Ask(3)
+			h.s.continueLane(cb, l)
+			returned, _ := h.TakeDemandStatus()
+			actorstest.Equal(t, fmt.Sprint("grants and returned credit with tokens: ", tokens), []int{len(cb.grants), returned}, want)
+		})
+	}
+}
+
+func TestLaneThatIsLeasedOrReroutedKeepsItsPrioritysTurn(t *testing.T) {
+	for _, variant := range []bool{false, true} {
+		withManualService(t, withMatch, func(t *testing.T, m *manualService) {
+			h, cb := m.open(SessionConfig{}), m.newBatch()
+			m.publish(1, wire.PacketFields{Priority: 2}, "low")
+			m.open(SessionConfig{Variant: "canary"})
+			for i := range 9 {
+				repo := fmt.Sprint(i)
+				if variant {
+					m.send(1, repo)
+				} else {
+					m.leader.addLanes([]repository.LaneEvent{{Group: 1, Repo: repo, Rank: repository.RankNormal}})
+				}
+				m.g.pickLanes(cb, 0, 1)
+				actorstest.Equal(t, "lane", cb.picked[0].lane.Repo, repo)
+				if variant {
+					m.g.variants.addMatched(repo)
+				}
+				h.s.grantPicked(cb, cb.picked, h, 1, lease.Sizes{Batch: 1}, 1000, 0)
+			}
+		})
+	}
+}
+
+func TestEveryFailedReadOfALaneIsReported(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		m.send(1, "r")
+		for n, failed := 1, true; failed; n++ {
+			core, r := failingCore(m.p.db, n)
+			x := previewLane(core, 1, &lease.ReadyLane{Repo: "r"}, m.nowMs)
+			failed = r.failed
+			actorstest.Equal(t, fmt.Sprint("error and packets at read ", n), []any{x.err != nil, x.waiting}, []any{failed, oneIf(!failed)})
+		}
+	})
+}

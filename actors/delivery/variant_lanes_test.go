@@ -1,7 +1,11 @@
 package delivery
 
 import (
+	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -144,4 +148,105 @@ func TestVariantStopsBeforeAPacketsLastAttempt(t *testing.T) {
 			actorstest.Equal(t, "counted under the new name", actorstest.Gather(t, m.registry)["waystation_actors_variant_settlements_total group=g outcome=done variant=blue"], 2)
 		})
 	}
+}
+
+func TestWorkerChangesItsVariantWhenItReconnects(t *testing.T) {
+	withManualService(t, withVariant, func(t *testing.T, m *manualService) {
+		for _, variant := range []string{"", "blue", "canary", "", "canary"} {
+			h := m.waiter(SessionConfig{Worker: "w", Variant: variant})
+			got := []any{h.s.inVariant(), h.s.inActiveVariant(), len(m.g.waiting), len(m.g.variants.waiting), int(m.g.variants.waitingCount.Load())}
+			actorstest.Equal(t, variant, got, []any{variant != "", variant == "canary", oneIf(variant == ""), oneIf(variant != ""), oneIf(variant != "")})
+		}
+		h := m.g.sessions["w"].conn
+		h.Close()
+		h.s.addWaiting()
+		actorstest.Equal(t, "waiting and connected after Close", []int{len(m.g.variants.waiting), int(m.g.variants.waitingCount.Load()), m.g.variants.presence["canary"].connected}, []int{0, 0, 0})
+	})
+}
+
+func TestLanesMoveBetweenTheWindowAndTheVariant(t *testing.T) {
+	withManualService(t, withVariant, func(t *testing.T, m *manualService) {
+		stable, cb := m.open(SessionConfig{}), m.newBatch()
+		m.send(1, "a", "b", "c")
+		lanes := func(what string, want ...int64) {
+			t.Helper()
+			actorstest.Equal(t, "lanes of stable workers and the variant "+what, []int64{m.g.readyLanes.Load(), m.g.variants.readyLanes.Load()}, want)
+		}
+		stable.s.pickLanes(cb, 0, 1)
+		picked := cb.picked[0]
+		canary := m.waiter(SessionConfig{Worker: "canary", Variant: "canary"})
+		stable.s.pickLanes(cb, 0, 1)
+		lanes("after a pick", 1, 1)
+		actorstest.Equal(t, "picked, woken", []any{len(cb.picked), woken(canary), canary.s.readyLanes()}, []any{0, "canary", int64(1)})
+		m.leader.finishLane(m.w, picked.lane, keepLane, 0)
+		lanes("after a lane is put back", 1, 2)
+		m.leader.readPages(m.w)
+		lanes("after a page", 1, 3)
+		canary.s.pickLanes(cb, 0, 3)
+		canary.s.pickLanes(cb, 0, 3)
+		lanes("after the variant's pick", 0, 0)
+		actorstest.Equal(t, "picked the second time, next page", []int{len(cb.picked), int(m.w.NextMs())}, []int{0, 0})
+
+		m.send(1, "d")
+		m.update(func(c *repository.GroupConfig) { c.Variant.Run++ })
+		lanes("after a new route", 0, 0)
+		m.send(1, "e")
+		lanes("after a packet", 0, 1)
+		m.leader.endTerm(1)
+		lanes("after the term", 0, 0)
+		m.leader.takeVariantLanes(m.g, 0, 1, cb)
+	})
+}
+
+func TestVariantsHaveDifferentShares(t *testing.T) {
+	share := func(seed uint64) (in []bool) {
+		r := &variantRoute{repository.Variant{Share: repository.HundredPercent / 2}, seed}
+		for i := range 40 {
+			in = append(in, r.inShare(fmt.Sprint(i)))
+		}
+		return in
+	}
+	actorstest.Equal(t, "the same repositories", slices.Equal(share(1), share(2)), false)
+}
+
+func TestCacheOfMatchesIsBounded(t *testing.T) {
+	v := newVariantRouter(nil)
+	for i := range maxMatchedRepos + 1 {
+		v.addMatched(strconv.Itoa(i))
+	}
+	v.addMatched(strconv.Itoa(maxMatchedRepos))
+	actorstest.Equal(t, "size", len(v.matched), maxMatchedRepos)
+}
+
+func TestSeveralDeadLettersStopAVariantEarly(t *testing.T) {
+	for _, c := range []struct {
+		kind    repository.SettleKind
+		n       int
+		stopped bool
+	}{{repository.SettleDead, minSettlementsForDead, true}, {repository.SettleDead, minSettlementsForDead - 1, false}, {repository.SettleRetry, minSettlementsForDead, false}} {
+		withManualService(t, func(g *repository.GroupConfig) { g.Variant = all; g.Variant.MaxFailures = 5000 }, func(t *testing.T, m *manualService) {
+			m.cfg.StopVariant = func(context.Context, string, uint64, string) error { return actorstest.ErrLeadershipLost }
+			s := m.open(SessionConfig{Variant: "canary"}).s
+			for range c.n {
+				s.countForVariant(1, c.kind, 1, &metric.Tally{})
+			}
+			actorstest.Pass(0)
+			actorstest.Equal(t, fmt.Sprintf("stopped and failure logged with %+v", c), []bool{!s.inActiveVariant(), strings.Contains(m.logged.String(), "stop variant everywhere")}, []bool{c.stopped, c.stopped})
+		})
+	}
+}
+
+func TestCountersFollowTheVariantsName(t *testing.T) {
+	withManualService(t, withVariant, func(t *testing.T, m *manualService) {
+		for _, name := range []string{"canary", "blue", "canary", ""} {
+			m.update(func(c *repository.GroupConfig) { c.Variant.Name = name })
+			if c := m.g.variants.countersOf(true); c != nil {
+				c.done.Inc()
+			}
+		}
+		got := actorstest.Gather(t, m.registry)
+		maps.DeleteFunc(got, func(name string, n float64) bool { return n == 0 || !strings.Contains(name, "variant") })
+		const done = "waystation_actors_variant_settlements_total group=g outcome=done variant="
+		actorstest.Equal(t, "counters", got, map[string]float64{done + "canary": 2, done + "blue": 1})
+	})
 }

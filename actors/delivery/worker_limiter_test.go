@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
 )
@@ -258,5 +259,22 @@ func TestWorkerRatesAsMetrics(t *testing.T) {
 			a.adaptRate(10*time.Second, 10*time.Second, 0, true)
 		}
 		metrics(map[string]float64{rate: (55*0.75 + 10) / 2, slow: 1, failures: 1})
+	})
+}
+
+func TestLimitDelaysPacketsOnlyWhileLanesAreReady(t *testing.T) {
+	withManualService(t, func(c *repository.GroupConfig) { c.WorkerRate = 20 }, func(t *testing.T, m *manualService) {
+		h, other := m.open(SessionConfig{}), m.waiter(SessionConfig{})
+		h.s.takeTokens(9)
+		before := h.s.worker.limiter.AdaptiveRate
+		h.s.takeTokens(9)
+		actorstest.Equal(t, "rate, woken in its place", []any{h.s.worker.limiter.AdaptiveRate, woken(other)}, []any{before, ""})
+		h.s.refundTokens(1)
+		f := diagnosis.Facts{}
+		for range 20 { // the sessions are visited in any order
+			f.WorkerLimited = false
+			m.g.describeSessions(&f)
+			actorstest.Equal(t, "a worker waits for its limit", f.WorkerLimited, true)
+		}
 	})
 }

@@ -127,3 +127,27 @@ func TestOnlyFreshDonePacketsMeasureTheSpeed(t *testing.T) {
 		})
 	}
 }
+
+func TestEachSettlementIsOneSampleOfTheWorkersRate(t *testing.T) {
+	withManualService(t, func(c *repository.GroupConfig) { c.WorkerRate, c.WorkerRateMin = 1000, 1000 }, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{LeaseMs: 1000})
+		m.lease(h, "r", 3)
+		held, want := h.Take(3, nil), h.s.worker.limiter.AdaptiveRate
+		for i, x := range []Settlement{done(&held[0]), done(&held[1]), retry(&held[2], "")} {
+			speed := h.s.worker.speed.SpeedEstimator
+			m.now += time.Millisecond
+			settle(h, x)
+			m.finish(h)
+			want.AddSample(m.now-time.Millisecond, m.now, oneIf(i < 2), i == 2)
+			actorstest.Equal(t, "the speed has a new sample", h.s.worker.speed.SpeedEstimator != speed, i < 2)
+		}
+		settle(h, Settlement{Repo: "unseen", Seq: 1, Token: m.lease(h, "unseen", 1).token, Outcome: OutcomeDone})
+		m.lease(h, "expires", 1)
+		h.Take(1, nil)
+		m.now += time.Second
+		m.leader.expireLeases(0)
+		m.finish(h)
+		want.AddSample(m.now, m.now, 0, true)
+		actorstest.Equal(t, "samples", h.s.worker.limiter.AdaptiveRate, want)
+	})
+}

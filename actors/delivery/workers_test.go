@@ -237,3 +237,20 @@ func TestGoodbyeOfAReplacedConnectionKeepsTheDescription(t *testing.T) {
 	r.disconnect(m, true)
 	actorstest.Equal(t, "description", m.description, &WorkerDescription{Version: "2"})
 }
+
+func TestStreamThatBreaksIsNoMessage(t *testing.T) {
+	now := time.Hour
+	r := newWorkerRegistry(func() time.Duration { return now })
+	m := r.acquire(workerKey{1, "w"}, "g", false)
+	r.acquire(workerKey{1, "w"}, "g", false) // the next session, before this one is released
+	r.connect(m, &WorkerDescription{}, "")
+	now += time.Hour
+	r.disconnect(m, false)
+	actorstest.Equal(t, "last message", time.Duration(m.lastMessageAt.Load()), time.Hour)
+	for range 2 {
+		r.release(m)
+		now += workerRetention - 1
+		actorstest.Equal(t, "listed", len(r.listAfter(&WorkerQuery{})), 1)
+	}
+	actorstest.Equal(t, "listed as gone", r.withoutSession.Len(), 1)
+}

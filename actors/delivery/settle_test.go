@@ -1,0 +1,130 @@
+package delivery
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+func TestSettlementBecomesItsCommand(t *testing.T) {
+	for _, c := range []struct {
+		x          Settlement
+		open, late repository.Settle
+	}{
+		{Settlement{Outcome: OutcomeDone}, repository.Settle{Through: 1}, repository.Settle{Through: 1}},
+		{Settlement{Outcome: OutcomeRelease}, repository.Settle{Kind: repository.SettleRelease}, repository.Settle{Kind: repository.SettleRelease}},
+		{
+			Settlement{Outcome: OutcomeRetry, Error: "why", RetryAfterMs: 7},
+			repository.Settle{Kind: repository.SettleRetry, Failed: 1, Error: []byte("why"), RetryAfterMs: 7}, repository.Settle{Kind: repository.SettleRetry, Failed: 1},
+		},
+		{
+			Settlement{Outcome: OutcomeRetry, Uncharged: true},
+			repository.Settle{Kind: repository.SettleRetry, Failed: 1, Uncharged: true}, repository.Settle{Kind: repository.SettleRetry, Failed: 1},
+		},
+		{Settlement{Outcome: OutcomeDead}, repository.Settle{Kind: repository.SettleDead, Failed: 1}, repository.Settle{Kind: repository.SettleDead, Failed: 1}},
+	} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			h := m.open(SessionConfig{})
+			token := m.lease(h, "r", 1).token
+			c.x.Repo, c.x.Seq, c.x.Token = "r", 1, token
+			late := c.x
+			late.Token--
+			settle(h, c.x, late)
+			for i, want := range []repository.Settle{c.late, c.open} {
+				want.Group, want.Repo, want.Token = 1, []byte("r"), token-1+repository.Token(i)
+				actorstest.Equal(t, "command", fmt.Sprintf("%+v", *m.p.settles[i]), fmt.Sprintf("%+v", want))
+			}
+			actorstest.Equal(t, "without a sequence", settle(h, Settlement{Repo: "r", Token: token, Outcome: OutcomeDone})[0], "INVALID_ARGUMENT sequence")
+		})
+	}
+}
+
+func TestFreedCreditOfEachSessionIsUsedInTheSameEntry(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		a, b := m.open(SessionConfig{Worker: "a", Credit: 1}), m.open(SessionConfig{Worker: "b", Credit: 1})
+		m.lease(a, "a", 1)
+		m.lease(b, "b", 1)
+		m.send(1, "c", "d")
+		m.g.settle(nil, dones(b.Take(1, a.Take(1, nil))), func([]SettleReply) {})
+		actorstest.Equal(t, "settlements, grants", []int{len(m.p.settles), len(m.p.grants)}, []int{2, 2})
+	})
+}
+
+func TestSettlementsBehindACommandFollowIt(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{})
+		m.lease(h, "r", 2)
+		held := h.Take(2, nil)
+		first, second := settle(h, done(&held[0])), settle(h, done(&held[1]))
+		actorstest.Equal(t, "commands", len(m.p.settles), 1)
+		m.finish(h)
+		actorstest.Equal(t, "replies, commands", []any{first[1], second[2], len(m.p.settles), len(m.p.grants)}, []any{"OK", "", 1, 0})
+		m.finish(h)
+		actorstest.Equal(t, "second reply", second[2], "OK")
+	})
+}
+
+func TestWaitingSettlementIsRefusedWhenItsLeaseEnds(t *testing.T) {
+	for want, end := range map[string]func(*Connection, *openLease, *Delivery){
+		"STALE_LEASE sequence":    func(h *Connection, _ *openLease, x *Delivery) { settle(h, retry(x, "")) },
+		"STALE_LEASE lease_token": func(_ *Connection, l *openLease, _ *Delivery) { l.endExpired() },
+	} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			h := m.open(SessionConfig{})
+			l := m.lease(h, "r", 2)
+			held := h.Take(2, nil)
+			codes := settle(h, done(&held[1]))
+			end(h, l, &held[0])
+			actorstest.Equal(t, "reply", codes[2], want)
+		})
+	}
+}
+
+func TestOutcomeOfACommandDecidesOverItsLease(t *testing.T) {
+	for code, want := range map[repository.Code]string{
+		repository.Void:         "UNAVAILABLE, open true, releases 0, logged 0",
+		repository.Stale:        "STALE_LEASE lease_token, open false, releases 0, logged 0",
+		repository.UnknownGroup: "STALE_LEASE lease_token, open false, releases 0, logged 0",
+		repository.Gap:          "INTERNAL, open false, releases 1, logged 1",
+	} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			h := m.open(SessionConfig{})
+			m.lease(h, "r", 1)
+			codes := settle(h, done(&h.Take(1, nil)[0]))
+			m.p.settles = nil
+			m.p.answers[0](&repository.Results{Settles: []repository.SettleOutcome{{Code: code}}}, nil)
+			m.pump(h)
+			l, _ := m.leader.findLease(1, "r")
+			actorstest.Equal(t, "outcome", fmt.Sprintf("%s, open %v, releases %d, logged %d", codes[1], l != nil, len(m.p.settles), strings.Count(m.logged.String(), "settle lease")), want)
+		})
+	}
+}
+
+// The lease's references are dropped once, whichever of its ends is processed first.
+func TestLeaseThatEndsTwiceKeepsItsSession(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{Worker: "w"})
+		l := m.lease(h, "r", 1)
+		codes := settle(h, done(&h.Take(1, nil)[0]))
+		l.end(nil)
+		l.end(nil)
+		l.endExpired()
+		m.finish(h)
+		actorstest.Equal(t, "reply, references, done, session", []any{codes[1], h.s.refs.Load(), h.s.worker.done.Load(), m.g.sessions["w"] == h.s}, []any{"STALE_LEASE sequence", int32(1), uint64(0), true})
+	})
+}
+
+func TestTimeoutExplainsOnlyUnansweredSettlements(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{})
+		m.lease(h, "r", 2)
+		x := done(&h.Take(2, nil)[1])
+		foreign := x
+		foreign.Seq = 9
+		got := actorstest.Must(m.Settle(t.Context(), "g", []Settlement{x, foreign}))
+		actorstest.Equal(t, "replies", []any{actorstest.CodeOf(got[0].Refusal), got[0].Refusal.Expected, got[1].Refusal}, []any{"UNAVAILABLE sequence", uint64(1), refusedNotInLease})
+	})
+}
