@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/storage"
 )
 
 func TestConnectionNotifiesItsOwner(t *testing.T) {
@@ -251,5 +252,15 @@ func TestGroupIsInUseWhileAWorkerHoldsALease(t *testing.T) {
 		h.Close()
 		m.now += time.Second
 		actorstest.Equal(t, "with a lease", fmt.Sprint(m.UnusedFor(1)), "0s true")
+	})
+}
+
+func TestCreditOfAnUnreadablePacketGoesToTheNextLane(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{Credit: 1})
+		m.lease(h, "r", 1)
+		m.send(1, "next")
+		h.s.settleUnreadable(&h.dequeue(1, 1, nil)[0], storage.ErrUnavailable)
+		actorstest.Equal(t, "settlement, grants", []any{m.p.settles[0].Kind, len(m.p.grants)}, []any{repository.SettleRetry, 1})
 	})
 }

@@ -154,3 +154,13 @@ func TestLeaderIsWokenForAnEarlierDeadline(t *testing.T) {
 		actorstest.Equal(t, "expiries after the term", len(m.p.settles), 0)
 	})
 }
+
+// The session that was woken for a lane may have left without taking it.
+func TestEachPassOfTheLeaderWakesASessionForWaitingLanes(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		m.send(1, "r")
+		h := m.waiter(SessionConfig{Worker: "w"})
+		m.leader.beginTerm(2)
+		actorstest.Equal(t, "woken", woken(h), "w")
+	})
+}

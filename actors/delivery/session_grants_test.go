@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -37,12 +38,14 @@ func TestLaneIsContinuedOnlyIfNothingElseIsDue(t *testing.T) {
 		"draining":    func(_ *manualService, s *session) { s.draining = true },
 		"variant":     func(_ *manualService, s *session) { s.variant.Store(new(string)) },
 		"picked":      func(m *manualService, _ *session) { m.w.Claim("r", repository.RankNormal) },
+		"closed":      func(_ *manualService, s *session) { s.conn.Close() },
 		"no term":     func(m *manualService, _ *session) { m.leader.endTerm(1) },
 		"no tokens":   func(m *manualService, s *session) { m.g.limiter.take(s, 999) },
 	} {
 		withManualService(t, func(c *repository.GroupConfig) { c.RateLimit = 200 }, func(t *testing.T, m *manualService) {
 			h, cb := m.open(SessionConfig{Worker: "w", MaxBatch: 2, Credit: 4}), m.newBatch()
 			l := m.lease(h, "r", 4)
+			h.Take(2, nil)
 			change(m, h.s)
 			woken(h)
 			tokens, n := m.g.limiter.tokens(time.Now()), oneIf(name == "")
@@ -202,5 +205,37 @@ func TestEveryFailedReadOfALaneIsReported(t *testing.T) {
 			failed = r.failed
 			actorstest.Equal(t, fmt.Sprint("error and packets at read ", n), []any{x.err != nil, x.waiting}, []any{failed, oneIf(!failed)})
 		}
+	})
+}
+
+// The partition reuses a result's memory before the pump runs.
+func TestGrantKeepsItsOwnCopyOfTheResult(t *testing.T) {
+	for _, err := range []error{nil, refuse.Unknown} {
+		withManualService(t, nil, func(t *testing.T, m *manualService) {
+			h := m.open(SessionConfig{})
+			m.send(1, "r")
+			m.pump(h)
+			packets := make([]repository.GrantedPacket, 1)
+			packets[0].Seq = 1
+			m.p.answers[0](&repository.Results{Grants: []repository.GrantResult{{Code: repository.OK, Token: 9, Packets: packets}}}, err)
+			packets[0].Seq = 2
+			m.pump(h)
+			l, _ := m.leader.findLease(1, "r")
+			if actorstest.Equal(t, "leased", l != nil, err == nil); l != nil {
+				actorstest.Equal(t, "sequence", h.dequeue(1, 1, nil)[0].item.Seq, 1)
+			}
+		})
+	}
+}
+
+func TestContinuedLaneLeavesTheReadyCounts(t *testing.T) {
+	withManualService(t, nil, func(t *testing.T, m *manualService) {
+		h := m.open(SessionConfig{MaxBatch: 1, Credit: 2})
+		l := m.lease(h, "r", 2)
+		m.w.Add("r", repository.RankNormal, 0, 0)
+		m.w.updateCounts()
+		m.g.readyLanes.Add(-1) // as if the event arrived just after the check
+		h.s.continueLane(m.newBatch(), l)
+		actorstest.Equal(t, "ready lanes", m.w.total, 0)
 	})
 }

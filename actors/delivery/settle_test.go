@@ -37,7 +37,7 @@ func TestSettlementBecomesItsCommand(t *testing.T) {
 				want.Group, want.Repo, want.Token = 1, []byte("r"), token-1+repository.Token(i)
 				actorstest.Equal(t, "command", fmt.Sprintf("%+v", *m.p.settles[i]), fmt.Sprintf("%+v", want))
 			}
-			actorstest.Equal(t, "without a sequence", settle(h, Settlement{Repo: "r", Token: token, Outcome: OutcomeDone})[0], "INVALID_ARGUMENT sequence")
+			actorstest.Equal(t, "without a sequence", settle(h, Settlement{Repo: "other", Token: token, Outcome: OutcomeDone})[0], "INVALID_ARGUMENT sequence")
 		})
 	}
 }

@@ -250,3 +250,34 @@ func TestCountersFollowTheVariantsName(t *testing.T) {
 		actorstest.Equal(t, "counters", got, map[string]float64{done + "canary": 2, done + "blue": 1})
 	})
 }
+
+func TestMatchesAreReadFromTheState(t *testing.T) {
+	withManualService(t, withMatch, func(t *testing.T, m *manualService) {
+		m.publish(1, wire.PacketFields{Metadata: map[string]string{"tag": "x"}}, "a", "b")
+		m.send(1, "other")
+		list := []*Connection{m.open(SessionConfig{Worker: "1", Variant: "canary"}), m.open(SessionConfig{Worker: "2", Variant: "canary"})}
+		_ = m.p.View(func(core *repository.Machine) error {
+			actorstest.Equal(t, "the preview has the match", previewLane(core, 1, &lease.ReadyLane{Repo: "a"}, m.nowMs).matched, true)
+			return nil
+		})
+		m.leader.readPages(m.w)
+		actorstest.Equal(t, "lanes of the variant", m.g.variants.readyLanes.Load(), 2)
+		for _, h := range list {
+			h.s.addWaiting()
+		}
+		m.g.wake(0)
+		actorstest.Equal(t, "woken, one for each lane", woken(list...), "12")
+	})
+}
+
+func TestVariantWorkerIsSilentOnlyIfItSawTheExpiredPackets(t *testing.T) {
+	for taken := range 2 {
+		withManualService(t, withVariant, func(t *testing.T, m *manualService) {
+			h := m.open(SessionConfig{Variant: "canary"})
+			l := m.lease(h, "r", 1)
+			h.Take(taken, nil)
+			l.endExpired()
+			actorstest.Equal(t, "silent workers", m.g.variants.presence["canary"].silent, taken)
+		})
+	}
+}
