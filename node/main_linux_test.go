@@ -43,3 +43,15 @@ func TestOnlyANodeStartsTwice(t *testing.T) {
 		}
 	}
 }
+
+// The flag library would print its own help to the process's standard error.
+func TestHelpIsPrintedOnlyToStandardOutput(t *testing.T) {
+	for _, args := range [][]string{{"--help"}, {"status", "--help"}} {
+		var errs strings.Builder
+		cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
+		cmd.Env, cmd.Stderr = []string{asProgram + "=1"}, &errs
+		if out, err := cmd.Output(); err != nil || !strings.Contains(string(out), "Usage: node") || strings.Contains(errs.String(), "Usage") {
+			t.Errorf("%q: %v: %s", args, err, errs.String())
+		}
+	}
+}

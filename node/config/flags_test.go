@@ -59,3 +59,9 @@ func changedFields(a, b reflect.Value) (names []string) {
 	}
 	return names
 }
+
+func TestUsageBeginsWithTheMostImportantFlags(t *testing.T) {
+	if got := strings.Fields(Usage()); got[0] != "Node:" || got[1] != "--listen" {
+		t.Errorf("begins with %q", got[:2])
+	}
+}

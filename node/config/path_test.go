@@ -84,3 +84,11 @@ func TestExistingPathIsTakenAsWritten(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownHomeIsAnError(t *testing.T) {
+	t.Setenv("HOME", "")
+	t.Setenv("USERPROFILE", "")
+	if got, err := ExpandPath("~/ws"); !strings.Contains(fmt.Sprint(err), "~ is not known here") {
+		t.Errorf("%q, %v", got, err)
+	}
+}

@@ -114,3 +114,10 @@ func TestReadFile(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestErrorAtTheStartNamesSourceAndValue(t *testing.T) {
+	c, err := Load(nil, env("WAYSTATION_ZONE", "z"))
+	if got := c.SettingError("zone", "z", errors.New("why")); err != nil || got.Error() != "WAYSTATION_ZONE: --zone z: why" {
+		t.Errorf("%v, %v", got, err)
+	}
+}

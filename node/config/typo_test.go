@@ -1,10 +1,13 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 )
 
 // A variable that resembles a setting's is reported; other variables that begin with WAYSTATION_
@@ -76,8 +79,18 @@ func TestEditDistance(t *testing.T) {
 		a, b string
 		want int
 	}{
-		{"", "abc", 3}, {"abc", "abc", 0}, {"A_b-c", "abc", 0}, {"abc", "axc", 1}, {"abc", "bc", 1}, {"abc", "ab", 1}, {"xyabc", "abc", 2},
-		{"abc", "bac", 1}, {"abc", "acb", 1}, {"abcd", "badc", 2}, {"ab", "bx", 2}, {"abc", "xyz", 3},
+		{"", "abc", 3},
+		{"abc", "abc", 0},
+		{"A_b-c", "abc", 0},
+		{"abc", "axc", 1},
+		{"abc", "bc", 1},
+		{"abc", "ab", 1},
+		{"xyabc", "abc", 2},
+		{"abc", "bac", 1},
+		{"abc", "acb", 1},
+		{"abcd", "badc", 2},
+		{"ab", "bx", 2},
+		{"abc", "xyz", 3},
 	} {
 		if got, back := editDistance(x.a, x.b), editDistance(x.b, x.a); got != x.want || back != x.want {
 			t.Errorf("%q and %q: %d, and back %d", x.a, x.b, got, back)
@@ -125,6 +138,13 @@ func TestOnlyAFollowingFlagIsAMissingValue(t *testing.T) {
 		if _, err := Load(strings.Fields(line), env()); (err != nil) != missing {
 			t.Errorf("%s: %v", line, err)
 		}
+	}
+}
+
+// What follows -- belongs to another program, so its flags are not blamed.
+func TestArgumentsAfterTwoDashesAreNotBlamed(t *testing.T) {
+	if err := FlagError(newFlagSet(), []string{"--", "-http"}, pflag.ErrHelp); !errors.Is(err, pflag.ErrHelp) {
+		t.Errorf("got %v", err)
 	}
 }
 
