@@ -155,7 +155,9 @@ func TestOldDataIsAnnouncedBeforeItExpires(t *testing.T) {
 	if !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	cli(t, "", "restore", saved, "--data-dir", second, "--name", "n").says(t, exitOK,
+	t.Setenv("HOME", second)
+	t.Setenv("USERPROFILE", second)
+	cli(t, "", "restore", saved, "--data-dir=~", "--name", "n").says(t, exitOK,
 		second+" holds node n, the only one of the new cluster embedded (", "): start it with --data-dir "+second+"\n",
 		"restore: WARNING: 2 packets", "restore: WARNING: 1 dead letters", "restore again into another folder")
 	cli(t, "", "recover", "--data-dir", data, "--accept-loss").says(t, exitOK,

@@ -160,3 +160,10 @@ func TestCallTellsItsCallersDeadlineFromItsOwn(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+func TestCallWithoutAResultSaysWhy(t *testing.T) {
+	n := startScripted(t)
+	n.script(0, `Call result{state:"pending"}`, `GetResult result{state:"pending"}`, `GetRepository groups{group:"g" waiting:1}`)
+	cli(t, "x", "call", "--repo", "r", "--group", "g", "--wait", "1ns", "--addr", n.addr).
+		says(t, exitFailure, "call: no result within 1ns: no worker of group g has taken the packet")
+}

@@ -183,6 +183,8 @@ func TestEditedDeadLetters(t *testing.T) {
 		`{"repo_id":"r","content":"eA=="` + where:                              "",
 		`{"repo_id":"r","content":null` + where:                                "",
 		`{"repo_id":"r","text":"x","content_encoding":"identity"` + where:      "",
+		`{"repo_id":"r","kind":"text","text":"r"` + where:                      "",
+		`{"repo_id":"r","contnet":"x"` + where + "{}":                          "contnet",
 		`{"repo_id":"r"` + where:                                               "neither content nor text",
 		`{"repo_id":"r","text":"x","content_encoding":"gzip"` + where:          "remove content_encoding",
 		`{"repo_id":"r","text":"x","repo_id":"s"` + where:                      "field repo_id twice",

@@ -102,7 +102,7 @@ func TestExportErrors(t *testing.T) {
 // Only a node that has answered once is waited for, and for a minute if it refuses.
 func TestFailoverBeginsWithTheFirstAnswer(t *testing.T) {
 	n := startScripted(t)
-	if p := persistAt(t, n, io.Discard); !p.reached || p.maxUnavailable != time.Minute {
+	if p := persistAt(t, n, io.Discard); !p.reached || p.maxUnavailable != time.Minute || p.command != "test" {
 		t.Errorf("after an answer: %+v", p)
 	}
 	n.script(1)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -304,13 +306,17 @@ func TestMirrorOpensItsWorker(t *testing.T) {
 
 func TestStoppedMirrorPrintsItsStatistics(t *testing.T) {
 	source, target := startScripted(t), startScripted(t)
-	source.script(0, `DescribeCluster cluster_id:"a"`)
+	metrics := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintln(w, `waystation_queue_depth{group="mirror-b"} 7`)
+	}))
+	defer metrics.Close()
+	source.script(0, fmt.Sprintf(`DescribeCluster cluster_id:"a" nodes{addresses{http:%q}}`, metrics.Listener.Addr()))
 	source.deliver()
 	target.script(0, `DescribeCluster cluster_id:"b"`)
 	args := []string{"mirror", "--addr", source.addr, "--to", target.addr, "--output", "json"}
 	const progress = "waystation: mirror: 0 forwarded, "
 	var out strings.Builder
-	cliUntil(t, progress, "", &out, args...).says(t, exitOK, progress)
+	cliUntil(t, progress, "", &out, args...).says(t, exitOK, progress+"7 wait")
 	if !strings.HasPrefix(out.String(), `{"forwarded":"0"`) {
 		t.Errorf("got %q", out.String())
 	}
@@ -348,4 +354,11 @@ func TestMirrorAcceptsOnlyAGroupThatBlocks(t *testing.T) {
 	if err := ensureMirrorGroup(t.Context(), Streams{}, unusedAddr(t), "m"); !isUnreachable(err) {
 		t.Errorf("without a node: %v", err)
 	}
+}
+
+func TestMirrorNeedsAnotherCluster(t *testing.T) {
+	n := startScripted(t)
+	n.script(0, `DescribeCluster cluster_id:"a"`, "Work !INVALID_ARGUMENT refused")
+	cli(t, "", "mirror", "--addr", n.addr, "--to", n.addr).says(t, exitFailure, "the same cluster, a")
+	cli(t, "", "mirror", "--addr", unusedAddr(t)).says(t, exitUsage, "--to is required")
 }

@@ -75,6 +75,7 @@ func TestProbeOverHTTP(t *testing.T) {
 	}{
 		"a cluster":        {ok + `{"nodes":[{"addresses":{"grpc":"a:1","http":"a:2"}},{"addresses":{"grpc":"b:1"}}]}`, []string{"a:1", "b:1"}, true},
 		"another service":  {ok + "<html>", nil, true},
+		"another format":   {ok + `{"nodes":[{"addresses":{"grpc":"a:1"}},7]}`, nil, true},
 		"another protocol": {"\x00\x00\x06\x04\n", nil, true},
 		"a starting node":  {"HTTP/1.1 503 Service Unavailable\r\n\r\n", nil, false},
 		"no answer":        {"", nil, false},

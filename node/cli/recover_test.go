@@ -83,10 +83,10 @@ func TestRecoverForLonger(t *testing.T) {
 }
 
 func TestFinishedPlanSaysHowToContinue(t *testing.T) {
-	plan := &backup.Plan{Cluster: "c", ClusterID: "id", Node: "n", Folder: "dir", Done: true, Before: "old"}
+	plan := &backup.Plan{Cluster: "c", ClusterID: "id", Node: "n", Folder: "dir", Done: true, Before: "old", Groups: []backup.GroupPlan{{}}}
 	var out strings.Builder
-	if err := printPlan(&out, plan); err != nil {
-		t.Fatal(err)
+	if err := printPlan(&out, plan); err != nil || strings.Contains(out.String(), "quarantined") {
+		t.Fatal(out.String(), err)
 	}
 	commandResult{out: strings.Join(strings.Fields(out.String()), " ")}.says(t, 0, "cluster c (id) goes on n, on dir given up for good nobody",
 		"n is the only node of the cluster now: start it with --data-dir dir the old databases are in old:")

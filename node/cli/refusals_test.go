@@ -93,6 +93,9 @@ func TestSendAndImportReportRefusals(t *testing.T) {
 	n.answerPackets(&waystationv1.Error{Code: client.CodeResourceExhausted, Message: "r: full", RetryAfterMs: 2000})
 	for command, args := range map[string]string{"send": "--repo r", "dead import": "--same-ids -"} {
 		want := "waystation: " + command + ": r refuses packets for now, retrying: full\n"
-		cliUntil(t, want, `{"repo_id":"r","text":"x"}`, io.Discard, strings.Fields(command+" "+args+" --addr "+n.addr)...).says(t, exitFailure, want)
+		r := cliUntil(t, want, `{"repo_id":"r","text":"x"}`, io.Discard, strings.Fields(command+" "+args+" --addr "+n.addr)...)
+		if r.code == exitOK || !strings.Contains(r.err, want) {
+			t.Errorf("%s: %+v", command, r)
+		}
 	}
 }

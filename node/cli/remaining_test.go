@@ -164,3 +164,9 @@ func TestSideChecksDoNotWaitForAHungNode(t *testing.T) {
 		})
 	}
 }
+
+func TestMetricsOfAnAbsentNodeAreAnError(t *testing.T) {
+	if got, err := remainingOnNode(t.Context(), unusedAddr(t), "g"); err == nil {
+		t.Errorf("got %+v", got)
+	}
+}

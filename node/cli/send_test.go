@@ -20,6 +20,7 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/bubble"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // A refused packet does not suppress the receipts of the packets in flight with it.
@@ -172,4 +173,27 @@ func TestSenderKeepsSeveralPacketsInFlight(t *testing.T) {
 			t.Errorf("%d packets without a receipt: %v", loaded.Load(), err)
 		}
 	})
+}
+
+func TestInputBecomesThePacketsContent(t *testing.T) {
+	var notes strings.Builder
+	got := ""
+	for it := range fileInputs(client.Packet{RepoID: "r"}, Streams{In: strings.NewReader("a"), Err: &notes}, []string{"-", file(t, "b", "b"), filepath.Join(t.TempDir(), "absent")}) {
+		p, err := it.load()
+		got += fmt.Sprintf("%s %q %v;", p.RepoID, p.Content, errors.Is(err, os.ErrNotExist))
+	}
+	if got != `r "a" false;r "b" false;r "" true;` || notes.Len() > 0 {
+		t.Errorf("%s, notes %q", got, notes.String())
+	}
+}
+
+func TestSendPrintsAReceiptOrNamesTheRefusedInput(t *testing.T) {
+	n := startScripted(t)
+	n.answerPackets(nil)
+	if r := cli(t, "x", "send", "--repo", "r", "--addr", n.addr); r != (commandResult{out: "r 1\n"}) {
+		t.Errorf("accepted: %+v", r)
+	}
+	n.answerPackets(&waystationv1.Error{Code: client.CodeInvalidArgument, Message: "too large"})
+	cli(t, "x", "send", "--repo", "r", "--addr", n.addr).says(t, exitFailure, "waystation: send -: ", "too large")
+	cli(t, `{"text":"no repository"}`, "dead", "import", "--same-ids", "-", "--addr", n.addr).says(t, exitFailure, "waystation: send line 1: ")
 }

@@ -96,3 +96,7 @@ func TestCanceledStatusReturnsTheLastAnswer(t *testing.T) {
 		t.Errorf("%v, %v", r, err)
 	}
 }
+
+func TestFailedStatusStillReportsLostOutput(t *testing.T) {
+	failsWithItsOutput(t, "status", "--copies", "1", "--addr", startScripted(t).addr)
+}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -82,4 +83,14 @@ func TestEveryCommandWithoutANode(t *testing.T) {
 		})
 	}
 	cli(t, "", "mirror", "--addr", startScripted(t).addr, "--to", gone).says(t, 3, "--to: could not reach "+gone)
+}
+
+func TestInterruptedDialBlamesNoNode(t *testing.T) {
+	waiting, addr := silentNode(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	defer context.AfterFunc(waiting, cancel)()
+	if _, err := dialClient(ctx, Streams{}, addr); !strings.Contains(fmt.Sprint(err), context.Canceled.Error()) {
+		t.Errorf("got %v", err)
+	}
 }

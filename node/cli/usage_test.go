@@ -64,6 +64,9 @@ func TestUsageListsEachCommandUnderItsHeading(t *testing.T) {
 		section, _, _ = strings.Cut(section, "\n\n")
 		before, _, found := strings.Cut(section, c.summary)
 		column := len([]rune(before[strings.LastIndexByte(before, '\n')+1:]))
+		if short := "  " + strings.TrimSpace(c.name+" "+c.args); c.subs == nil && len([]rune(short)) <= 30 && strings.Contains(c.usageLine(), short+"\n") {
+			t.Errorf("%s takes two lines", c.name)
+		}
 		if !found || column != 31 || strings.Count(text, c.summary) != 1 || !strings.Contains(before, strings.TrimSpace(c.name+" "+c.args)) {
 			t.Errorf("%s: summary in column %d of\n%s", c.name, column, section)
 		}
@@ -87,5 +90,24 @@ func TestVersionNamesTheBuild(t *testing.T) {
 func TestProcessStreamsAreTheStandardOnes(t *testing.T) {
 	if s := OSStreams(); s.In != os.Stdin || s.Out != os.Stdout || s.Err != os.Stderr || s.Getenv == nil || s.Environ == nil {
 		t.Errorf("%+v", s)
+	}
+}
+
+// A list of commands shows the same first argument as each command's own help.
+func TestListsAgreeWithTheHelpOfEachCommand(t *testing.T) {
+	check := func(c command, words ...string) {
+		line, _, _ := strings.Cut(cli(t, "", append(words, "--help")...).out, "\n")
+		own := strings.Fields(strings.Replace(line, "[flags]", "", 1))[2+len(words):]
+		if listed := strings.Fields(c.args); !slices.Equal(listed[:min(len(listed), 1)], own[:min(len(own), 1)]) {
+			t.Errorf("%q is listed with %q", line, c.args)
+		}
+	}
+	for _, c := range commands() {
+		if c.subs == nil {
+			check(c, c.name)
+		}
+		for _, sub := range c.subs {
+			check(sub, c.name, sub.name)
+		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/written"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // runnerOf returns a runner of a worker that is not stopping.
@@ -80,5 +81,40 @@ func TestWorkerWithoutANodeIsUnreachable(t *testing.T) {
 	r := cli(t, "", "work", "--group", "g", "--variant", "v", "--addr", unusedAddr(t), "--", "sh")
 	if r.says(t, exitUnreachable, "could not reach"); strings.Count(r.err, "\n") != 1 {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestWorkerRunsItsCommand(t *testing.T) {
+	t.Setenv("INHERITED", "inherited")
+	const printed = "r g inherited"
+	for flag, want := range map[string][2]string{"--keep-output": {"", printed}, "--keep-output=false": {printed, ""}} {
+		n := startScripted(t)
+		n.script(0, `ListGroups groups{name:"g"}`)
+		sent := n.deliver("r")
+		r := cli(t, "", "work", "--group", "g", "--max", "1", "--variant", "v", flag, "--addr", n.addr, "--", "sh", "-c", `cat; printf ' %s' $WAYSTATION_GROUP $INHERITED`)
+		if r.says(t, exitOK, "until group g has the variant v"); r.out != want[0] || strings.Count(r.err, "\n") != 1 {
+			t.Errorf("%s: %+v", flag, r)
+		}
+		open, got := sent.read()
+		if open.GetGroup() != "g" || len(got) != 1 || got[0].GetOutcome() != waystationv1.Outcome_DONE || string(got[0].GetResult()) != want[1] {
+			t.Errorf("%s: opened %v, settled with %v", flag, open, got)
+		}
+	}
+}
+
+// A command that is stopped gets SIGTERM, so that it can clean up.
+func TestKillAsksTheCommandToEnd(t *testing.T) {
+	kill, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	r := runnerOf(t, "sh", "-c", `trap 'echo terminated >&2; exit 3' TERM; sleep 60 >/dev/null 2>&1 & echo $WAYSTATION_META_A; wait`)
+	r.kill, r.streams.Out = kill, writerFunc(func(p []byte) (int, error) {
+		if cancel(); string(p) != "b\n" {
+			t.Errorf("the command's metadata is %q", p)
+		}
+		return len(p), nil
+	})
+	err := r.handle(t.Context(), &client.Delivery{Metadata: map[string]string{"a": "b"}})
+	if got := fmt.Sprint(err); !strings.HasPrefix(got, "exit status 3: ") || !strings.HasSuffix(got, "terminated") {
+		t.Errorf("got %v", err)
 	}
 }

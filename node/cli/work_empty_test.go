@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -124,5 +125,21 @@ func TestInterruptedPollReportsNoOutage(t *testing.T) {
 func TestBlockedPacketsFailOnlyAWorkerThatExitedByItself(t *testing.T) {
 	if err := (&emptyWatcher{blockedPackets: 1}).exitError(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestIdleWorkerExitsOnlyIfAsked(t *testing.T) {
+	for _, asked := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			n, c, _ := scriptedInMemory(t)
+			n.deliver()
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			o, begun := workOptions{group: "g", concurrency: 1, exitWhenEmpty: asked}, time.Now()
+			err := o.work(ctx, io.Discard, c, func(context.Context, *client.Delivery) error { return nil })
+			if err != nil || (ctx.Err() == nil) != asked || time.Since(begun) < time.Second {
+				t.Errorf("--exit-when-empty=%v: %v after %v", asked, err, time.Since(begun))
+			}
+		})
 	}
 }

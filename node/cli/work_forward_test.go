@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"sync/atomic"
@@ -282,5 +283,22 @@ func TestKillEndsRequestsToServiceAndFallback(t *testing.T) {
 			t.Errorf("fallback %v: the request was not canceled", fallback)
 		}
 		kill()
+	}
+}
+
+func TestMissingFilesOfTheForwarderAreNamedAsMissing(t *testing.T) {
+	absent := filepath.Join(t.TempDir(), "absent")
+	o := forwardOptions{secretFile: absent, headers: []string{"@" + absent}}
+	if keys, headers := o.readKeys(), o.readHeaders(); !errors.Is(keys, os.ErrNotExist) || !errors.Is(headers, os.ErrNotExist) {
+		t.Errorf("keys: %v; headers: %v", keys, headers)
+	}
+}
+
+func TestServiceThatIsDownFailsThePacketWithoutAFallback(t *testing.T) {
+	n := startScripted(t)
+	sent := n.deliver("503")
+	cli(t, "", "work", "--group", "g", "--max", "1", "--addr", n.addr, "--forward", statusService(t)).says(t, exitOK, "503 #1 failed at attempt 1")
+	if _, got := sent.read(); len(got) != 1 || got[0].GetOutcome() != waystationv1.Outcome_RETRY || strings.Contains(got[0].GetError(), "fallback") {
+		t.Errorf("settled with %v", got)
 	}
 }

@@ -73,6 +73,8 @@ func TestVariantWarningNeedsAnAnswer(t *testing.T) {
 	n := startScripted(t)
 	for _, x := range []struct{ variant, groups, want string }{
 		{"v", `groups{name:"g"}`, "waystation: work: this worker gets no packets until group g has the variant v (it has: none): `group set g --variant v=5%`\n"},
+		{"v", `groups{name:"g" settings{variant:"w"}}`, "waystation: work: this worker gets no packets until group g has the variant v (it has: w): `group set g --variant v=5%`\n"},
+		{"v", `groups{name:"g" settings{variant:"v"}}`, ""},
 		{"v", "!INTERNAL broken", ""},
 		{"", `groups{name:"g" settings{variant:"v"}}`, ""},
 	} {

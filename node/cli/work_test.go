@@ -249,3 +249,16 @@ func TestStopEndsDrainAndKill(t *testing.T) {
 		t.Errorf("drain %v, kill %v", drain.Err(), kill.Err())
 	}
 }
+
+func TestWorkerThatIsStoppedDuringAnOutageEndsWell(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n, c, _ := scriptedInMemory(t)
+		n.script(0, "Work !UNAVAILABLE away")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		o := workOptions{group: "g", concurrency: 1}
+		if err := o.work(ctx, io.Discard, c, func(context.Context, *client.Delivery) error { return nil }); err != nil {
+			t.Error(err)
+		}
+	})
+}
