@@ -262,3 +262,32 @@ func TestEntryIsFilledToItsLimit(t *testing.T) {
 	p.fill(t, 500, 99)
 	equal(t, "left", p.packets(), 4)
 }
+
+func TestDrainedFlowStartsANewTurn(t *testing.T) {
+	const limit = 4 * minQuantum
+	p := newPile(2)
+	p.push(0, 2*minQuantum-1)
+	p.push(0, 1)
+	p.push(1, 1)
+	p.fill(t, limit, 1) // the first flow is in its turn, with one byte left
+	p.b.DrainAll(func([]FlowItem[flowItem]) {})
+	clear(p.want)
+	p.push(0, minQuantum)
+	p.push(1, minQuantum)
+	equal(t, "flows in the entry", fmt.Sprint(p.fill(t, limit, 9)), "[0 1]")
+}
+
+// A turn that began with few flows is shortened once, however many entries it spans.
+func TestInterruptedTurnIsShortenedOnce(t *testing.T) {
+	const limit = 8 * minQuantum
+	p := newPile(2)
+	for range 9 {
+		p.push(0, minQuantum)
+	}
+	got := fmt.Sprint(p.fill(t, limit, 1))
+	p.push(1, minQuantum)
+	for range 4 {
+		got += fmt.Sprint(p.fill(t, limit, 1))
+	}
+	equal(t, "entries", got, "[0][0][0][0][1]")
+}

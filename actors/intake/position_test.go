@@ -177,3 +177,50 @@ func TestProducersKeepTheirChainsApart(t *testing.T) {
 		}
 	}
 }
+
+// The state returns a fence's epoch even for a producer that it does not know.
+func TestEpochOfAnUnknownProducerDecidesNothing(t *testing.T) {
+	for _, c := range []struct {
+		state stubState
+		p     *Packet
+		want  string
+	}{
+		{stubState{epoch: 3}, at(2, 3), "gap 2"},
+		{stubState{epoch: 3}, at(1, 1), "propose"},
+		{stubState{epoch: 1, last: 9, known: true}, at(2, 3), "gap 2"}, // an older epoch is not ahead
+	} {
+		f := NewFilter[int](9, false)
+		first, _ := f.Offer(at(2, 1), &c.state)
+		v, _ := f.Offer(c.p, &c.state)
+		equal(t, fmt.Sprint(c.state), first.String()+", "+v.String(), "propose, "+c.want)
+	}
+}
+
+func TestWrongGuessIsNotContinued(t *testing.T) {
+	f, st := NewFilter[int](9, false), &stubState{epoch: 1, last: 4, known: true}
+	p := at(1, 5)
+	p.AssumeNext = true
+	v, _ := f.Offer(p, st)
+	v.Flight.Outcome.Result.Code = repository.BacklogFull
+	f.Resolve(v.Flight, nil)
+	v, _ = f.Offer(p, st)
+	equal(t, "the resend of a refused packet", v.String(), "propose")
+}
+
+func TestEvictedProducerIsTrackedAgain(t *testing.T) {
+	f, st := NewFilter[int](9, false), &stubState{}
+	offer := func(producer int) Verdict[int] {
+		v, _ := f.Offer(&Packet{Producer: fmt.Append(nil, producer), Epoch: 1, Sequence: 1}, st)
+		return v
+	}
+	for n := range maxProducers - 1 {
+		offer(n)
+	}
+	f.Resolve(offer(99).Flight, nil)
+	st.err = errors.New("disk")
+	offer(100) // evicts the last one, and fails
+	st.err = nil
+	first := offer(99)
+	offer(0)
+	equal(t, "resend", offer(99), Verdict[int]{Action: Attach, Flight: first.Flight})
+}

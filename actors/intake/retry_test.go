@@ -57,3 +57,13 @@ func TestTurnsWhileNothingDrains(t *testing.T) {
 		}
 	}
 }
+
+// Neither a sample that is too short nor a long stall may pass for the rate.
+func TestRateStaysUnknownWithoutAUsefulSample(t *testing.T) {
+	var x RetrySchedule
+	x.DrainDelay(1, time.Second, 0)
+	equal(t, "after 10 ms", x.DrainDelay(1, time.Second+10*time.Millisecond, 1000), minRetryUnknownRate)
+	x = RetrySchedule{}
+	x.DrainDelay(1, time.Second, 0)
+	equal(t, "after a stall of 2 s", x.DrainDelay(1, 3*time.Second, 0), 2*time.Second)
+}
