@@ -79,3 +79,34 @@ func TestWhatTheElementLimitCovers(t *testing.T) {
 		}
 	}
 }
+
+func TestDecodedRequestKeepsNoBuffer(t *testing.T) {
+	c, released := NewServer(NewPool(), wire.DefaultLimits()), false
+	data, err := c.Marshal(&Raw{Bytes: protowire.AppendString([]byte{0x0a}, strings.Repeat("g", 2000)), Release: func() { released = true }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Unmarshal(data, &waystationv1.SettleRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	if data.Free(); !released {
+		t.Error("the codec still holds the transport's buffer")
+	}
+}
+
+// The bytes of a string or a number are not a message, whatever they look like.
+func TestOnlyMessagesAreSearchedForElements(t *testing.T) {
+	left := 1
+	const data = "\x0a\x02\x12\x00" + "\x15\x03\x12\x00\x00" // a group's name, and one settlement of the wrong wire type
+	if err := countElements((&waystationv1.SettleRequest{}).ProtoReflect().Descriptor(), []byte(data), "", &left); err != nil || left != 0 {
+		t.Errorf("%v, %d left", err, left)
+	}
+}
+
+func TestElementLimitNamesTheFieldAndTheRemedy(t *testing.T) {
+	left := 1
+	err := countElements((&waystationv1.PublishStreamRequest{}).ProtoReflect().Descriptor(), []byte("\x0a\x02\x1a\x00"), "", &left)
+	if got, want := fmt.Sprint(err), "packets.metadata: has too many elements: at most 65536 are allowed in one request: split it"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
