@@ -3,8 +3,10 @@ package transport
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"slices"
 	"strings"
@@ -201,7 +203,12 @@ func TestMalformedFramesAreRefused(t *testing.T) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
-	_, err := decode(messages(one + group + two + "\x3a\x00"))
+	early := messages(one + group + two + "\x08\x01")
+	body := early[headerSize:]
+	binary.BigEndian.PutUint32(early[8:], crc32.Update(putHeader(early, frameMessages, len(body)+1), castagnoli, body))
+	_, err := decode(append(early, 0))
+	equal(t, "a byte that the checksum omits", "true", errors.Is(err, errFrame))
+	_, err = decode(messages(one + group + two + "\x3a\x00"))
 	equal(t, "an empty entry", "<nil>", err)
 	_, err = decode(messages(one + group + "\x00\x00\x00\x03\x3a\x01\x08"))
 	equal(t, "half an entry", "true", errors.Is(err, errFrame))

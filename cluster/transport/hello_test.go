@@ -162,6 +162,7 @@ func TestHelloFieldsAtTheirLimits(t *testing.T) {
 		"the highest kind": {appendNumber(nil, helloKind, 255), true},
 		"no version":       {appendNumber(nil, helloVersion, 0), false},
 		"a long cluster":   {appendBytes(nil, helloCluster, make([]byte, 17)), false},
+		"an empty cluster": {appendBytes(nil, helloCluster, nil), false},
 		"a short node":     {appendBytes(nil, helloNode, []byte{1}), false},
 		"a short dialled":  {appendBytes(nil, helloDialled, []byte{1}), false},
 		"half a tag":       {[]byte{0x80}, false},
@@ -193,10 +194,27 @@ func TestHelloIsCheckedAgainstThisNode(t *testing.T) {
 		restarted.Boot++
 		equal(t, "an older build", "true", errors.Is(n.checkHello(old), ErrIncompatible))
 		equal(t, "this node with another boot counter", "true", errors.Is(n.checkHello(restarted), ErrCopied))
+		twin := n.helloFrom(2)
+		twin.Life = n.cfg.Life
+		equal(t, "another node with the same counters", "<nil>", n.checkHello(twin))
 		n.cfg.Admit = func(Hello) error { return errInjected }
 		n.incarnations.record(Hello{Node: nodeID(2), Boot: 5})
 		equal(t, "a rolled-back peer", "true", errors.Is(n.checkHello(n.helloFrom(2)), ErrCopied))
 		n.cluster.Store(&meta.ClusterID{})
 		equal(t, "before this node has joined", "not in a cluster yet: node "+nodeID(1).String(), n.checkHello(n.helloFrom(3)))
+	})
+}
+
+func TestFirstHelloOfANodeIsNoRestart(t *testing.T) {
+	l, h := incarnationTable{limit: 1, byNode: map[identity.NodeID]incarnation{}}, Hello{Node: nodeID(2), Life: 7}
+	err := l.check(h)
+	fresh, ok := l.record(h)
+	equal(t, "checked, fresh, recorded", "<nil> false true", err, fresh, ok)
+}
+
+func TestOmittedListOfAcknowledgementsIsLogged(t *testing.T) {
+	withIdleNode(t, func(c *Config) { c.Acked = func(identity.NodeID) string { return strings.Repeat("a", MaxAcked+1) } }, func(t *testing.T, n *idleNode) {
+		n.ownHello(ConnRaft, nodeID(2), true)
+		equal(t, "log", `ERROR msg="list of acknowledged indexes not sent to a peer: it is too long" node=2 bytes=49153 most=49152`, n.logged())
 	})
 }

@@ -3,8 +3,10 @@ package transport
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -95,6 +97,56 @@ func TestOnlyAClearAnswerConfirmsASnapshot(t *testing.T) {
 				t.Errorf("answer %x: %v, want %v", c.frame, err, c.want)
 			}
 			elapse(time.Second)
+		}
+	})
+}
+
+func TestConnectionIsUsableUntilItBreaks(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		exits := 0
+		n.cfg.OnExit = func(identity.NodeID) { exits++ }
+		p := n.peer(nodeID(2))
+		p.markFailed(io.EOF)
+		p.markConnected("there")
+		n.Send(7, []*pb.Message{appendMessage(1, 2, 1, 1)})
+		equal(t, "queued after a new connection", "1", p.status().Queued)
+		p.markFailed(io.EOF)
+		p.markFailed(syscall.ECONNREFUSED)
+		equal(t, "queued, exits", "0 1", p.status().Queued, exits)
+	})
+}
+
+func TestForgottenPeerStopsDiallingQuietly(t *testing.T) {
+	hang := func(ctx context.Context, _, _ string) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }
+	withIdleNode(t, func(c *Config) { c.Dial = hang }, func(t *testing.T, n *idleNode) {
+		p := n.peer(nodeID(2))
+		time.AfterFunc(time.Millisecond, func() { n.Forget(nodeID(2)); n.Forget(nodeID(3)) })
+		p.loop()
+		synctest.Wait()
+		equal(t, "time, error, log, forgotten", "1ms <nil> true 2", n.now(), p.status().Err, n.logged() == "", len(n.forgotten))
+	})
+}
+
+func TestStopClosesTheGRPCListener(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		waiting := connWith()
+		n.grpc.offer(waiting)
+		n.stop()
+		n.Start()
+		equal(t, "closed, takes more, started", "true false false", waiting.closed.Load(), n.grpc.offer(connWith()), n.started)
+	})
+}
+
+func TestOldestSilentConnectionsAreClosed(t *testing.T) {
+	withIdleNode(t, func(c *Config) { c.PendingConns = 2 }, func(t *testing.T, n *idleNode) {
+		conns := []*scriptedConn{connWith(), connWith(), connWith(), connWith()}
+		for _, c := range conns {
+			n.addPending(c)
+		}
+		for i, c := range conns {
+			equal(t, "closed", fmt.Sprint(i < 2), c.closed.Load())
+			n.removePending(c)
+			n.untrack(c)
 		}
 	})
 }

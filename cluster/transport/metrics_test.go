@@ -54,6 +54,13 @@ func TestMetricsAreExportedFromNewUntilStop(t *testing.T) {
 			return count
 		}
 		equal(t, "one for each field, and six reasons for drops", fmt.Sprint(reflect.TypeFor[metrics]().NumField()+5), series())
+		families, _ := n.registry.Gather()
+		for _, f := range families {
+			equal(t, f.GetName()+" has the prefix and a description", "true true", strings.HasPrefix(f.GetName(), "waystation_transport_"), f.GetHelp() != "")
+			if buckets := f.GetMetric()[0].GetHistogram().GetBucket(); len(buckets) > 0 {
+				equal(t, "covers 0.1 ms to 1 s", "true true", buckets[0].GetUpperBound() <= 0.0001, buckets[len(buckets)-1].GetUpperBound() >= 1)
+			}
+		}
 		n.stop()
 		equal(t, "after Stop", "0", series())
 

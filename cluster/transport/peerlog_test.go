@@ -75,6 +75,7 @@ DEBUG msg="no connection to peer" node=2 address="" err="injected error"
 WARN msg="no connection to peer" node=2 address="" err="refused: no"
 INFO msg="connected to peer" node=2 address=there
 WARN msg="no connection to peer" node=2 address=there err=EOF`, n.logged())
+		equal(t, "offset without a measurement", "false 0s", p.status().Measured, p.status().Offset)
 		equal(t, "down since", "1s", time.Since(p.status().Since))
 		p.markFailed(syscall.ECONNREFUSED) // without Config.OnExit
 	})

@@ -239,6 +239,7 @@ func TestQueueKeepsNoMessageThatHasLeft(t *testing.T) {
 		held := slices.DeleteFunc(slices.Clone(f.items[:cap(f.items)]), func(it queuedMessage) bool { return it.m == nil })
 		equal(t, "messages held", fmt.Sprint(f.len()), len(held))
 	}
+	equal(t, "slots of an empty queue", "0", len(f.items))
 	f.push(itemOf(heartbeat(1, 2), 1))
 	f.push(itemOf(heartbeat(1, 2), 1))
 	f.pop()
@@ -250,6 +251,16 @@ func TestWaitForTheRateEndsWithItsContext(t *testing.T) {
 		p := rateLimiter{rate: 1}
 		time.AfterFunc(time.Second, n.cancel)
 		equal(t, "results, time", "<nil> context canceled 1s", p.wait(n.ctx, 100), p.wait(n.ctx, 1), n.now())
-		equal(t, "without a limit", "context canceled", new(rateLimiter).wait(n.ctx, 1))
+		var free rateLimiter
+		equal(t, "without a limit", "context canceled 0s", free.wait(n.ctx, 1), free.reserve(1, time.Now()))
+		equal(t, "the configured rate", "0s 900ms", n.snapshotRate.reserve(int(n.cfg.SnapshotBytesPerSecond), time.Now()), n.snapshotRate.reserve(1, time.Now()))
 	})
+}
+
+func TestHeartbeatStillWaitsForAFlushAfterOtherMessages(t *testing.T) {
+	o := smallOutbox()
+	o.push(itemOf(heartbeat(1, 2), 1))
+	o.push(itemOf(message(pb.MsgVote, 1, 2, 1), 1000)) // dropped, so it wakes nobody
+	o.flush()
+	equal(t, "wake-ups", "1", len(o.wakeup))
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/storage"
 )
@@ -47,4 +48,22 @@ func TestBatchEnclosesItsMessages(t *testing.T) {
 		n.deliver(nodeID(2), []groupMessages{{7, []*pb.Message{own, foreign, own}}, {8, []*pb.Message{foreign}}, {9, []*pb.Message{own}}})
 		equal(t, "calls, received", "[begin 7 2 9 1 end] 3", calls, n.metric("messages_received_total"))
 	})
+}
+
+func TestEachFrameDeliversOnlyItsOwnMessages(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		first, second := appendMessage(2, 1, 1, 10), appendMessage(2, 1, 2, 10)
+		n.serveRaft(connWith(encode(t, []*pb.Message{first, first, first}), encode(t, []*pb.Message{second})), n.helloFrom(2))
+		equal(t, "messages, intact", "4 true true", len(n.got), proto.Equal(n.got[2].m, first), proto.Equal(n.got[3].m, second))
+	})
+}
+
+func TestFrameReaderForgetsEarlierFrames(t *testing.T) {
+	m := heartbeat(2, 1)
+	f := &frameReader{r: readerOf(connWith(encode(t, slices.Repeat([]*pb.Message{m}, 4)), encode(t, nil))), limit: 100}
+	for _, want := range []string{"2 true <nil>", "0 false <nil>"} {
+		h, crc, _ := f.readHeader(100)
+		batches, err := f.readMessages(h, crc)
+		equal(t, "batches, messages held", want, len(batches), f.batches[:2][1].messages != nil, err)
+	}
 }

@@ -67,6 +67,9 @@ func TestPingSharesAWriteOnceItIsDue(t *testing.T) {
 			equal(t, "the message is released", "true", s.messages[0].m == nil)
 		}
 		equal(t, "a ping alone", "<nil> [2] 900ms", s.wait(), conn.frameKinds(), n.now())
+		s.readErr <- io.EOF
+		equal(t, "the reader's error, which is kept for run", "EOF 1", s.wait(), len(s.readErr))
+		s.readErr = nil
 		n.Forget(nodeID(2))
 		equal(t, "after Forget", "context canceled", s.wait())
 	})

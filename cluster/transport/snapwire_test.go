@@ -9,9 +9,12 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/cluster/replica"
 )
 
 func TestSenderPrefersTheReasonThatExplainsMost(t *testing.T) {
@@ -31,6 +34,8 @@ func TestSenderPrefersTheReasonThatExplainsMost(t *testing.T) {
 			time.AfterFunc(time.Minute, func() { w.result <- c.answer })
 			equal(t, fmt.Sprint(c, " result, gave up waiting"), fmt.Sprint(c.want, c.sent != nil), w.finalError(c.sent), w.ctx.Err() != nil)
 		}
+		busy := connWith(appendFrame(nil, frameSnapAbort, []byte(replica.ErrBusy.Error())...))
+		equal(t, "only a result says that the receiver is busy", "true", errors.Is(n.snapshotWriterOn(busy).awaitResult(), errFrame))
 		w := n.snapshotWriterOn(connWith())
 		w.result <- nil
 		equal(t, "accepted before it was sent", "true", errors.Is(w.awaitTurn(), errFrame))
@@ -89,6 +94,7 @@ func TestSnapshotReaderSkipsEmptyFramesAndNamesAStop(t *testing.T) {
 		equal(t, "an empty read", "0 <nil> []", got, err, conn.calls)
 		got, err = r.Read(b)
 		equal(t, "a read", "1 <nil> [7 0]", got, err, b)
+		equal(t, "while running", "EOF", n.wrapIfStopped(io.EOF))
 		n.cancel()
 		_, err = r.Read(b)
 		equal(t, "during Stop", "transport stopped: unexpected EOF", err)
@@ -127,5 +133,38 @@ func TestQueuedSnapshotsFailAtStop(t *testing.T) {
 		equal(t, "answers", "transport stopped 0", <-queued, len(queued))
 		p.sendSnapshot(snapshotJob{done: func(err error) { queued <- err }})
 		equal(t, "one that is being sent", "true", errors.Is(<-queued, ErrStopped))
+	})
+}
+
+func TestKeepalivesEndWithTheConnection(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		sender, receiver := connWith(), connWith()
+		sender.failAt, receiver.failAt = 5, 5
+		time.AfterFunc(time.Minute, n.cancel)
+		n.snapshotWriterOn(sender).keepAlive()
+		(&snapshotReader{t: n.Transport, conn: receiver}).keepAlive(n.ctx.Done())
+		equal(t, "frames, time", "[9 9] [9 9] 2.4s", sender.frameKinds(), receiver.frameKinds(), n.now())
+	})
+}
+
+func TestSentSnapshotLeavesNoConnection(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		a := w.piped(1, nil)
+		w.piped(2, nil)
+		a.connected(2)
+		equal(t, "result", "<nil>", <-sendSnap(a, 2, bytesOf(nil)))
+		synctest.Wait()
+		a.Transport.mu.Lock()
+		defer a.Transport.mu.Unlock()
+		equal(t, "one raft connection in each direction", "2", len(a.conns))
+	})
+}
+
+func TestSnapshotWriterWaitsForItsGoroutines(t *testing.T) {
+	withIdleNode(t, nil, func(t *testing.T, n *idleNode) {
+		w := n.snapshotWriterOn(connWith())
+		w.helpers.Go(func() { <-w.ctx.Done(); time.Sleep(time.Second) })
+		w.close()
+		equal(t, "time", "1s", n.now())
 	})
 }
