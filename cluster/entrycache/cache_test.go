@@ -103,6 +103,9 @@ func TestCacheLimitShrinks(t *testing.T) {
 
 func TestCacheKnowsTheTermsOfItsEntriesOnly(t *testing.T) {
 	c := New(2)
+	if _, ok := c.Term(6); ok || c.First() != 0 {
+		t.Errorf("an empty cache starts at %d", c.First())
+	}
 	c.Put([]*pb.Entry{entry(6, 1, "a"), entry(7, 2, "b"), entry(8, 3, "c")})
 	c.Put(nil)
 	for index, want := range map[uint64]uint64{6: 0, 7: 2, 8: 3, 9: 0} {
@@ -110,7 +113,11 @@ func TestCacheKnowsTheTermsOfItsEntriesOnly(t *testing.T) {
 			t.Errorf("entry %d: term %d, %v", index, term, ok)
 		}
 	}
-	c.Slice(7, 9, 1<<20)[0] = nil
+	ents := c.Slice(7, 9, 2*entryBytes(entry(7, 2, "b")))
+	if len(ents) != 2 || ents[0].GetIndex() != 7 || ents[1].GetIndex() != 8 {
+		t.Fatalf("two entries that just fit: %v", ents)
+	}
+	ents[0] = nil
 	if data, _ := c.Data(7); string(data) != "b" {
 		t.Errorf("a change of the caller's slice left %q in the cache", data)
 	}

@@ -74,9 +74,17 @@ func TestNextConf(t *testing.T) {
 	if _, refused := three.Next(&pb.ConfChangeV2{Transition: pb.ConfChangeTransition(9).Enum()}); !errors.Is(refused, ErrConf) {
 		t.Errorf("an unknown transition: %v", refused)
 	}
+	if _, refused := three.Next(&pb.ConfChangeV2{Transition: pb.ConfChangeTransition(-1).Enum()}); !errors.Is(refused, ErrConf) {
+		t.Errorf("a negative transition: %v", refused)
+	}
 }
 
 func (c Conf) with(voters, next []storage.ReplicaID) Conf {
 	c.Voters, c.LearnersNext = voters, next
 	return c
+}
+
+func TestParsedConfIsSorted(t *testing.T) {
+	c, err := ParseConf(Conf{Voters: []storage.ReplicaID{3, 1}, Outgoing: []storage.ReplicaID{5, 1}, Learners: []storage.ReplicaID{7}, LearnersNext: []storage.ReplicaID{5}}.Marshal())
+	equal(t, "configuration", "voters [1 3] & [1 5] learners [7] learners next [5] <nil>", c, err)
 }

@@ -115,6 +115,7 @@ func TestOutgoingLeaderChoosesTheBestRemainingVoter(t *testing.T) {
 		"the first is silent":  {joint, 2, 2, "3"},
 		"the second is silent": {joint, 3, 3, "2"},
 		"the other one leaves": {Conf{Voters: all[2:], Outgoing: all, AutoLeave: true}, 2, 3, "3"},
+		"the only one is new":  {Conf{Voters: []storage.ReplicaID{4}, Outgoing: all, AutoLeave: true}, 0, 0, "0"},
 		"the leader stays":     {Conf{Voters: all[:2], Outgoing: all, AutoLeave: true}, 0, 0, "0"},
 		"left explicitly":      {Conf{Voters: all[1:], Outgoing: all}, 0, 0, "0"},
 	} {
@@ -140,4 +141,52 @@ func TestRemovalBarrierIsProposedOnlyIfNothingFollows(t *testing.T) {
 		}
 		equal(t, "established", fmt.Sprint(removal < 6), r.Status().Established)
 	}
+}
+
+func TestExplicitJointConfigurationIsLeftOnRequest(t *testing.T) {
+	s := three(t)
+	r, cc := s.nodes[1].core, changeOf(t, "r3")
+	cc.Transition = pb.ConfChangeTransitionJointExplicit.Enum()
+	equal(t, "entered", "<nil>", r.ProposeConf(6, cc))
+	s.stabilize(s.ids, false)
+	r.Applied(&ApplyJob{})
+	equal(t, "left", "<nil>", r.ProposeConf(6, changeOf(t, "")))
+	s.stabilize(s.ids, false)
+	equal(t, "configuration, removal awaited by a follower", "voters [1 2] 0", r.Conf(), s.nodes[2].core.removalIndex)
+}
+
+func TestRaftMayLeaveAJointConfigurationUntilTheNextReady(t *testing.T) {
+	r := restarted(t, func(c *Config) { c.Start.Conf.Outgoing, c.Start.Conf.AutoLeave = []storage.ReplicaID{1}, true })
+	r.Applied(&ApplyJob{})
+	equal(t, "after an apply job", "true", r.leavingJoint)
+	r.Ready()
+	equal(t, "after Ready", "false", r.leavingJoint)
+}
+
+func TestOutgoingLeaderChoosesAmongSilentVotersByTheirLogs(t *testing.T) {
+	for _, ahead := range []uint64{0, 2} {
+		r := three(t).nodes[1].core
+		equal(t, "proposed", "<nil>", r.Propose(6, []byte("a")))
+		_ = r.Step(messageTo(r, pb.MsgAppResp, ahead, 6, 7, 0)) // fails for replica 0
+		clear(r.lastHeard)
+		r.conf = &Conf{Voters: []storage.ReplicaID{2, 3}, Outgoing: []storage.ReplicaID{1, 2, 3}, AutoLeave: true}
+		r.transferIfOutgoing()
+		equal(t, "successor", "2", r.transferee())
+	}
+}
+
+func TestCommitIndexThatIsWrittenIsNotWrittenAgain(t *testing.T) {
+	r := restarted(t, nil)
+	jobs := Jobs{Apply: &ApplyJob{Entries: []storage.Entry{{Type: 2}}}}
+	r.syncCommitOfConfChange(&jobs)
+	equal(t, "a job of its own", "<nil>", jobs.Append)
+	jobs.Append = &AppendJob{}
+	r.syncCommitOfConfChange(&jobs)
+	equal(t, "synced, hard state", "true <nil>", jobs.Append.Sync, jobs.Append.HardState)
+}
+
+func TestRemovedLeaderStepsDown(t *testing.T) {
+	r := three(t).nodes[1].core
+	r.Applied(&ApplyJob{Entries: []storage.Entry{changeEntryOf(t, 7, "r1")}})
+	equal(t, "state", "StateFollower", r.rn.BasicStatus().RaftState)
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -134,5 +135,34 @@ func TestGoneByMistake(t *testing.T) {
 		if st := s.nodes[id].core.Status(); st.Leader != 1 || st.Term != term {
 			t.Errorf("replica %d follows %d in term %d, not 1 in %d", id, st.Leader, st.Term, term)
 		}
+	}
+}
+
+func TestOnlyAVoterWhoseLeaderHasEndedCampaignsEarly(t *testing.T) {
+	leader, leaderless := three(t).nodes[1].core, restarted(t, nil)
+	leader.ReportExit(1)
+	leaderless.ReportExit(0)
+	learner := restarted(t, func(c *Config) {
+		c.Start.Conf = Conf{Voters: []storage.ReplicaID{2, 3}, Learners: []storage.ReplicaID{1}}
+	})
+	equal(t, "heartbeat", "<nil>", learner.Step(messageTo(learner, pb.MsgHeartbeat, 2, 9, 0, 0)))
+	learner.Ready()
+	learner.ReportExit(2)
+	equal(t, "elections, the learner's leader", "<nil> <nil> <nil> 0", leader.fastElection, leaderless.fastElection, learner.fastElection, learner.rn.BasicStatus().Lead)
+}
+
+func TestFastElectionEndsWithALeaderThatCanBeBelieved(t *testing.T) {
+	for _, c := range []struct {
+		after      int
+		from, term uint64
+		want       string // the leader, and whether the election goes on
+	}{{lateMessageTicks - 1, 2, 9, "0 true"}, {lateMessageTicks, 2, 9, "2 false"}, {0, 3, 10, "3 false"}} {
+		r := restarted(t, func(c *Config) { c.Group = 1 }) // its turn is the second
+		r.leadership.Leader = 2
+		r.ReportExit(2)
+		r.tick(c.after)
+		equal(t, "heartbeat", "<nil>", r.Step(messageTo(r, pb.MsgHeartbeat, c.from, c.term, 0, 0)))
+		r.tick(1)
+		equal(t, fmt.Sprint(c), c.want, r.rn.BasicStatus().Lead, r.fastElection != nil)
 	}
 }

@@ -77,3 +77,18 @@ func TestRaftsAssertionsPanicWithoutALogger(t *testing.T) {
 	equal(t, "panics", "a1 b2 c3 d4", panicOf(func() { l.Fatal("a", 1) }), panicOf(func() { l.Fatalf("b%d", 2) }),
 		panicOf(func() { l.Panic("c", 3) }), panicOf(func() { l.Panicf("d%d", 4) }))
 }
+
+func TestTruncatedEntriesAreNeverServed(t *testing.T) {
+	r := restarted(t, nil)
+	r.cfg.Cache.Put(toRaft(entriesOf(6, 6, 6, 7, 7, 8)))
+	_, ok, err := r.Truncate(8, 8)
+	_, term := r.log.Term(7)
+	_, entries := r.log.Entries(8, 10, 1<<20)
+	equal(t, "truncated; term and entries are refused", "true <nil> true true", ok, err, errors.Is(term, raft.ErrCompacted), errors.Is(entries, raft.ErrCompacted))
+	own, known := r.termAt(7)
+	equal(t, "the term is kept for comparisons", "6 true", own, known)
+}
+
+func TestUnknownTermsAreNoDivergence(t *testing.T) {
+	equal(t, "error", "<nil>", unreadable(t).CompareCommitted(CommittedLog{To: 9, Terms: Terms{{7, 8}}}))
+}

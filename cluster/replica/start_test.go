@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/waystation/waystation/storage"
@@ -22,4 +23,38 @@ func TestAReplicaThatWasFollowed(t *testing.T) {
 	if s, err := Reconcile(12, f); err != nil || s.Fresh || s.Applied != at.Index {
 		t.Errorf("the one that is there: %+v, %v", s, err)
 	}
+}
+
+func TestHowAReplicaStarts(t *testing.T) {
+	first := InitialPosition()
+	created := Start{
+		Truncated: first, Last: first, Applied: 5, HardState: storage.HardState{Term: 5, Commit: 5}, Conf: SoleVoter(7), Terms: Terms{{5, 5}},
+	}
+	fresh, empty := created, Start{Terms: Terms{{0, 0}}}
+	joining := empty
+	fresh.Fresh, joining.Fresh = true, true
+	for name, c := range map[string]struct {
+		stored StoredState
+		want   Start
+		err    error
+	}{
+		"a new group":                     {StoredState{}, fresh, nil},
+		"again, before an entry":          {StoredState{Recorded: true, Replica: 7, Truncated: first, Last: first, HardState: created.HardState}, created, nil},
+		"a new replica":                   {StoredState{Join: true}, joining, nil},
+		"again, before its snapshot":      {StoredState{Recorded: true, Replica: 7}, empty, nil},
+		"after a removed replica":         {StoredState{Recorded: true, Replica: 6, Tombstone: true, Applied: 9, Join: true}, joining, nil},
+		"the removed replica":             {StoredState{Recorded: true, Replica: 7, Tombstone: true, Join: true}, Start{}, ErrTombstone},
+		"a new group after a removed one": {StoredState{Recorded: true, Replica: 6, Tombstone: true}, Start{}, ErrTombstone},
+	} {
+		got, err := Reconcile(7, c.stored)
+		equal(t, name, fmt.Sprintf("%+v true", c.want), fmt.Sprintf("%+v", got), errors.Is(err, c.err))
+	}
+}
+
+// The old log's commit index says nothing about the log after the snapshot.
+func TestRedoneInstallCommitsExactlyTheSnapshot(t *testing.T) {
+	s, err := Reconcile(1, StoredState{
+		Recorded: true, Replica: 1, Applied: 20, InstallMarker: storage.LogPosition{Index: 20, Term: 7}, HardState: storage.HardState{Term: 7, Commit: 21},
+	})
+	equal(t, "commit index", "20 <nil>", s.HardState.Commit, err)
 }

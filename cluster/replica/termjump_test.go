@@ -32,3 +32,18 @@ func TestTermJumpsOnceAndOnlyUpwards(t *testing.T) {
 		equal(t, name, fmt.Sprint(c.want, " false"), r.rn.BasicStatus().GetTerm(), r.termUntrusted)
 	}
 }
+
+// Unapplied entries add another replica to one that started alone.
+func TestTermJumpWaitsForALeaderFirst(t *testing.T) {
+	for _, campaigned := range []bool{false, true} {
+		r := restarted(t, func(c *Config) { c.HoldAtStart, c.Start.Conf = true, SoleVoter(1) })
+		if campaigned {
+			equal(t, "campaign", "<nil>", r.Campaign())
+		}
+		r.Applied(&ApplyJob{Entries: []storage.Entry{changeEntryOf(t, 10, "v2")}})
+		r.TickDeferred(7)
+		equal(t, "at first", "9", r.rn.BasicStatus().GetTerm())
+		r.Tick(1)
+		equal(t, "before the election timeout", fmt.Sprint(termJump), r.rn.BasicStatus().GetTerm())
+	}
+}
