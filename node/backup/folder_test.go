@@ -187,7 +187,7 @@ func TestFolders(t *testing.T) {
 	t.Run("foreign folder", func(t *testing.T) { testForeignFolder(t, old, dir) })
 	t.Run("refused recovery", func(t *testing.T) { testRefusedRecovery(t, old, dir) })
 	t.Run("unknown node", func(t *testing.T) { testUnknownNode(t, old, clone(t, dir)) })
-	t.Run("damaged payload", func(t *testing.T) { testDamagedPayload(t, clone(t, dir)) })
+	t.Run("recovered records", func(t *testing.T) { testRecoveredRecords(t, clone(t, dir), e) })
 	t.Run("failing stores", func(t *testing.T) { testFailingStores(t, old, clone(t, dir), e) })
 	t.Run("refused restore", func(t *testing.T) { testRefusedRestore(t, e) })
 	t.Run("restored records", func(t *testing.T) { testRestoredRecords(t, e) })

@@ -118,11 +118,20 @@ func testUnknownNode(t *testing.T, old folderContents, dir string) {
 	equal(t, "operation", f.view.Operations[len(f.view.Operations)-1].Text, "recovered on node two, loss accepted; given up: one")
 }
 
-func testDamagedPayload(t *testing.T, dir string) {
+// The old voters do not come back. A second recovery refuses payloads that were damaged meanwhile.
+func testRecoveredRecords(t *testing.T, dir string, e groupExports) {
+	_, voters := repository.RaftStateKeys(0)
+	withState(t, dir, func(state *storage.State) {
+		b := state.NewBatch()
+		b.Set(voters, e[1][0].GetHead().GetConf())
+		noError(t, b.Commit())
+	})
 	p, err := backup.Recover([]string{dir}, nil, 0, quiet) // spills all payloads
 	noError(t, err)
 	noError(t, os.RemoveAll(p.Before))
 	withState(t, dir, func(state *storage.State) {
+		_, err := state.Get(voters)
+		isError(t, "the old voters", err, storage.ErrNotFound)
 		b := state.NewBatch()
 		noError(t, state.Scan(tableKey(tableOfSpills), tableKey(tableOfSpills+1), func(k, v []byte) bool {
 			v = slices.Clone(v)
