@@ -310,3 +310,11 @@ func TestCloseEndsIdleConnectionsOfServiceAndFallback(t *testing.T) {
 		}
 	})
 }
+
+func TestOwnHeadersAreAllowedBesideKeys(t *testing.T) {
+	cfg := DefaultConfig()
+	cfg.URL, cfg.Keys, cfg.Header = "http://localhost/", []Key{nil}, http.Header{"Authorization": {"Bearer x"}}
+	if err := cfg.Validate(); err != nil {
+		t.Error(err)
+	}
+}

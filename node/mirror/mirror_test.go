@@ -144,3 +144,12 @@ func TestWarningsNameThePacket(t *testing.T) {
 		equal(t, want, strings.Contains(log.String(), want), true)
 	}
 }
+
+func TestForwardedBatchIsDoneAsAWhole(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := &Mirror{cfg: Config{Target: clienttest.New(t).Client(t), SourceID: "src", TargetID: "dst", Logger: quiet}}
+		done, err := m.handle(t.Context(), []*client.Delivery{{RepoID: "r", Sequence: 1}, {RepoID: "r", Sequence: 2}})
+		noError(t, err)
+		equal(t, "done, and stats", []any{done, m.Stats()}, []any{2, Stats{Forwarded: 2}})
+	})
+}

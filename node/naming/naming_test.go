@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/reponame"
 	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/api"
 )
@@ -181,5 +182,12 @@ func TestSettlementsAreRenamedAndAnsweredAsSent(t *testing.T) {
 	}
 	if list[1].Repo != decomposed {
 		t.Error("the caller's list was changed")
+	}
+}
+
+func TestRefusalOfANameSaysWhy(t *testing.T) {
+	_, why := reponame.Canonical("bad\n")
+	if _, err := New((&fakePartitions{}).lookup, 512).Resolve(t.Context(), "bad\n"); refusalOf(err).Message != why.Error() {
+		t.Errorf("got %v, want %v", err, why)
 	}
 }

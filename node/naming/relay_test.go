@@ -80,3 +80,15 @@ func TestMalformedPacketIsLeftToTheRelay(t *testing.T) {
 		t.Errorf("refused %+v, asked for %q", got, p.asked)
 	}
 }
+
+// parkingRelay has one parked repository.
+type parkingRelay struct{ api.RoutedRelay }
+
+func (parkingRelay) Parked(repo string) bool { return repo == composed }
+
+func TestOnlyTheParkedRepositoryIsParked(t *testing.T) {
+	r := New((&fakePartitions{}).lookup, 512).Relay(parkingRelay{})
+	if !r.Parked(decomposed) || r.Parked("other") {
+		t.Errorf("parked: %v, and another: %v", r.Parked(decomposed), r.Parked("other"))
+	}
+}

@@ -184,3 +184,65 @@ func TestEndedPacketsKeepNoMemory(t *testing.T) {
 	equal(t, "capacity", len(l.packets.buf), 0)
 	l.Prefetch(5) // an answer may arrive after that
 }
+
+func TestPacketWithAnIDIsResentWithoutAPosition(t *testing.T) {
+	l := sentLane(false, true, 1)
+	l.Lost()
+	l.Step()
+	equal(t, "ended, and resent", values(len(l.Ended()), takeAll(l)), values(0, []uint64{0}))
+}
+
+func TestLaneIsIdleOnceItsPacketsAreGivenUp(t *testing.T) {
+	l := NewLane[int](true, 1)
+	l.Push(0, true)
+	l.GiveUp(func(int) bool { return true })
+	equal(t, "idle", l.Idle(), true)
+}
+
+func TestWithdrawnNumberNeedsAnEpochBeforeAnyResend(t *testing.T) {
+	for _, duringTheWait := range []bool{false, true} {
+		l := sentLane(true, true, 2)
+		l.Answer(0, Answer{Verdict: Busy})
+		l.Answer(1, Answer{Verdict: Gap, Expected: 1})
+		l.Step()
+		if !duringTheWait {
+			l.Resume()
+		}
+		l.Withdraw(0)
+		l.Resume()
+		equal(t, "sent, and step", values(len(takeAll(l)), l.Step().Kind), values(0, StepEpoch))
+	}
+}
+
+func TestRefusedProbeEndsTheProbing(t *testing.T) {
+	l := sentLane(true, true, 3)
+	l.Answer(0, Answer{Verdict: Refused})
+	l.Lost()
+	l.Step()
+	l.Answer(l.Take().Key, Answer{Verdict: Busy})
+	equal(t, "sent, and step", values(len(takeAll(l)), l.Step().Kind), values(0, StepWait))
+}
+
+func TestReceiptResetsTheFailures(t *testing.T) {
+	l := sentLane(true, true, 2)
+	for _, x := range []struct {
+		first    Verdict
+		failures int
+	}{{Unavailable, 1}, {Unavailable, 2}, {Accepted, 1}} {
+		l.Answer(0, Answer{Verdict: x.first})
+		l.Answer(1, Answer{Verdict: Unavailable})
+		equal(t, "failures", l.Step().Failures, x.failures)
+		l.Resume()
+		takeAll(l)
+	}
+}
+
+func TestFencedLaneIsIdleUnderItsNextEpoch(t *testing.T) {
+	l := sentLane(true, true, 1)
+	l.Lost()
+	l.Step()
+	l.Answer(l.Take().Key, Answer{Verdict: Fenced})
+	l.Step()
+	l.SetEpoch(2)
+	equal(t, "ended, and idle", values(l.Ended(), l.Idle()), values([]Ended[int]{{0, true}}, true))
+}
