@@ -6,7 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // The retry delay for a full backlog follows the rate at which the backlog drains.
@@ -48,4 +51,28 @@ func TestDrainRateNeedsALongEnoughSample(t *testing.T) {
 		x := backlogDrain{fullAt: time.Second, accepted: 5}
 		actorstest.Equal(t, fmt.Sprint("delay after ", passed), x.retryAfter(time.Second+passed, 200), want)
 	}
+}
+
+// The delay is computed once for a repository's packets in an entry, from all that were accepted before.
+func TestRefusedPacketsOfAnEntryShareOneDelay(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r, sink := newManualRelay(t, func(c *Config) { c.MaxActors = 1 }), newSink(t)
+		x := r.addActor("r")
+		x.backlogDrain = backlogDrain{fullAt: time.Second, accepted: 3}
+		actorstest.Pass(2 * time.Second)
+		e := &entry{repos: []repoSpan{{repo: x, to: 5}}}
+		var decided []repository.PublishResult
+		for i, code := range []repository.Code{repository.OK, repository.Duplicate, repository.BacklogFull, repository.BacklogFull, repository.OK} {
+			e.packets, decided = append(e.packets, proposedPacket{sink: sink, index: uint64(i)}), append(decided, repository.PublishResult{Code: code})
+		}
+		x.packetsInFlight.Store(5)
+		r.p.answerPackets(e, intake.Decided, decided)
+		why := sink.got[2].refusal
+		actorstest.Equal(t, "delay for three packets at four a second", why.RetryAfter, 750*time.Millisecond)
+		actorstest.Equal(t, "shared, names the repository", []bool{sink.got[3].refusal == why, strings.HasPrefix(why.Message, "r: ")}, []bool{true, true})
+		actorstest.Equal(t, "the actor keeps the rate", r.activeActors.Load(), 1)
+		r.p.answerPackets(&entry{repos: []repoSpan{{repo: x, to: 1}}, packets: []proposedPacket{{sink: newSink(t)}}}, intake.Unknown, nil)
+		actorstest.Equal(t, "accepted since", x.backlogDrain.accepted, 1)
+		actorstest.Equal(t, "timed receipts", actorstest.Gather(t, r.reg)["waystation_publish_duration_seconds"], 3)
+	})
 }

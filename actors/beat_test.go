@@ -156,3 +156,10 @@ func TestBeatDependsOnFollowersAndLeadership(t *testing.T) {
 	r.beatTimer.wakeAt(p, time.Hour)
 	actorstest.Equal(t, "wake-ups of a partition that lingers after the stop", len(p.wake), 1)
 }
+
+func TestFlowIsCountedInTheLastTwoBeats(t *testing.T) {
+	b := &beatClock{period: 10}
+	actorstest.Equal(t, "beat of an entry", b.recordEntry(35, steadyFlowPackets), 3)
+	actorstest.Equal(t, "in the next beat", b.nextProposal(45, 3), 50)
+	actorstest.Equal(t, "after a pause", b.nextProposal(95, 3), 0)
+}

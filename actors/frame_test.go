@@ -1,13 +1,16 @@
 package actors
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/messages/wire"
 )
 
@@ -95,4 +98,44 @@ func TestOfferOutlivesItsActor(t *testing.T) {
 			actorstest.Equal(t, "actors that went", h.relay.removedActors.Load(), 1)
 		})
 	}
+}
+
+func TestBatchWaitsForTheSuccessorOfAStoppingActor(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newManualRelay(t, nil)
+		old, next := r.addActor("r"), r.addActor("spare")
+		r.p.registry.makeSpare(r.p.registry.shard(next.hash), next)
+		old.mailbox.Close()
+		packet := actorstest.PlainPacket("r", "x")
+		go r.offer(newSink(t), packet)
+		synctest.Wait()
+		actorstest.Equal(t, "lookups while it stops", old.lookups, 2)
+		r.p.registry.remove(old)
+		synctest.Wait()
+		actorstest.Equal(t, "the successor's mailbox", fmt.Sprint(next.mailbox.Held()), fmt.Sprint(1, len(packet)+packetOverhead))
+		actorstest.Equal(t, "budget of the old actor", old.budgetShare, intake.Reservation{})
+	})
+}
+
+func TestRefusedFrameLeavesNothingBehind(t *testing.T) {
+	for reason, change := range map[string]func(*manualRelay){
+		refuse.ReasonStopping: func(r *manualRelay) { r.draining.Store(true) },
+		refuse.ReasonBudget:   func(r *manualRelay) { r.intake.init(1) },
+	} {
+		r, sink := newManualRelay(t, nil), newSink(t)
+		x := r.addActor("r")
+		change(r)
+		released := r.offer(sink, actorstest.PlainPacket("r", "x"))
+		actorstest.Equal(t, "reason, released, open lookups", []any{sink.got[0].refusal.Reason, released(), x.lookups - x.mailbox.finishedLookups}, []any{reason, true, 0})
+	}
+}
+
+func TestBatchCountsAsAUseOfItsActor(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newManualRelay(t, nil)
+		x := r.addActor("r")
+		actorstest.Pass(time.Second)
+		r.offer(newSink(t), actorstest.PlainPacket("r", "x"))
+		actorstest.Equal(t, "last use", time.Duration(x.usedAt.Load()), time.Second)
+	})
 }

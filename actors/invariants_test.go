@@ -21,6 +21,7 @@ func TestEachViolatedInvariantIsNamed(t *testing.T) {
 		{"active actors: counted 2", true, func(r *manualRelay, _ *activeRepo) { r.activeActors.Add(1) }},
 		{"passivating actors: counted 0", true, func(_ *manualRelay, x *activeRepo) { x.passivating.Store(true) }},
 		{"intake bytes: counted 0, there are 9", false, func(_ *manualRelay, x *activeRepo) { x.mailbox.packets, x.mailbox.bytes = 1, 9 }},
+		{"intake bytes", false, func(r *manualRelay, x *activeRepo) { r.intake.budget.Reserve(&x.budgetShare, 1) }},
 		{"bytes only with packets", true, func(_ *manualRelay, x *activeRepo) { x.mailbox.packets = 1 }},
 		{"its partition and hash", true, func(_ *manualRelay, x *activeRepo) { x.partition = nil }},
 		{"its partition and hash", true, func(_ *manualRelay, x *activeRepo) { x.hash++ }},

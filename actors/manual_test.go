@@ -19,6 +19,7 @@ import (
 // partition loop and of the actors itself.
 type manualRelay struct {
 	*Relay
+	t     *testing.T
 	p     *Partition
 	db    *storage.State
 	store *actorstest.FaultyStore
@@ -28,7 +29,7 @@ type manualRelay struct {
 
 func newManualRelay(t *testing.T, change func(*Config)) *manualRelay {
 	t.Helper()
-	r := &manualRelay{log: &written.Buffer{}, reg: prometheus.NewRegistry()}
+	r := &manualRelay{t: t, log: &written.Buffer{}, reg: prometheus.NewRegistry()}
 	r.Relay = &Relay{
 		cfg: testConfig(), metrics: newRelayMetrics(), logger: slog.New(slog.NewTextHandler(r.log, nil)),
 		started: time.Now(), tooManyActors: make(chan struct{}, 1),
@@ -65,4 +66,26 @@ func (r *manualRelay) addActor(repo string) *activeRepo {
 func (r *manualRelay) queue(x *activeRepo, n int) {
 	in := r.newInboundFrame(&Frame{Packets: []wire.Packet{{Raw: make([]byte, 100-packetOverhead)}}}, nil)
 	_ = r.p.queuePackets(slices.Repeat([]queuedPacket{{in: in, repo: x}}, n))
+}
+
+// heldProposer keeps the entries that are proposed, and answers none.
+type heldProposer struct {
+	Proposer
+	entries [][]byte
+}
+
+func (p *heldProposer) Propose(_ storage.RaftGroupID, _ uint64, data []byte, _ func(any, error)) {
+	p.entries = append(p.entries, data)
+}
+
+// offer offers packets as one frame. Their repositories must have actors.
+func (r *manualRelay) offer(sink Sink, raws ...[]byte) (released func() bool) {
+	return (&relayHarness{t: r.t, relay: r.Relay}).offer(sink, 0, raws...)
+}
+
+// handle lets the actor handle the next batch in its mailbox.
+func (r *manualRelay) handle(x *activeRepo) {
+	m := x.mailbox.work.pop()
+	x.mailbox.packets, x.mailbox.bytes = x.mailbox.packets-m.packets, x.mailbox.bytes-m.bytes
+	x.mailbox.memory.actor.handleBatch(m.message.(*repoBatch))
 }

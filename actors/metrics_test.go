@@ -2,6 +2,8 @@ package actors
 
 import (
 	"fmt"
+	"maps"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -116,5 +118,23 @@ func TestDepthComesFromLeadersAndStandIns(t *testing.T) {
 		_, known := got["waystation_queue_depth group=elsewhere priority=low"]
 		actorstest.Equal(t, "a group that no partition knows has a series", known, true)
 		actorstest.Equal(t, "packets with a kind", []float64{h.counter("waystation_actors_packets_total"), got["waystation_actors_packets_total kind=push"]}, []float64{1, 1})
+	})
+}
+
+func TestDeadLettersAreCountedByGroupAndReason(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		later := repository.DefaultGroupConfig("later")
+		later.ID = 2
+		h.command(h.partition("r"), func(e *repository.EntryBuilder) { e.AddSetGroup(&later) })
+		h.publish(actorstest.PlainPacket("r", "x"))
+		h.leaseAndSettle(repository.Settle{Kind: repository.SettleDead, Failed: 1})
+		actorstest.Pass(0)
+		got, want := actorstest.Gather(t, h.registry), map[string]float64{}
+		maps.DeleteFunc(got, func(name string, _ float64) bool { return !strings.Contains(name, "dead_letters") })
+		for _, reason := range strings.Fields("attempts expired rejected retention poison parked") {
+			want["waystation_dead_letters_total group=g reason="+reason], want["waystation_dead_letters_total group=later reason="+reason] = 0, 0
+		}
+		want["waystation_dead_letters_total group=g reason=rejected"] = 1
+		actorstest.Equal(t, "series", got, want)
 	})
 }

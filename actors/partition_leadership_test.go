@@ -1,10 +1,12 @@
 package actors
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -71,4 +73,32 @@ func TestDrainEndsWhenNothingIsLeft(t *testing.T) {
 			actorstest.Equal(t, "busy", name != "", true)
 		}
 	}
+}
+
+// commandAnswers queues one command of each kind, and collects their answers.
+func commandAnswers(p *Partition) *[]error {
+	got := new([]error)
+	p.Settle(&repository.Settle{}, func(_ repository.SettleOutcome, err error) { *got = append(*got, err) })
+	p.Grant(&repository.Grant{}, func(_ *repository.GrantResult, err error) { *got = append(*got, err) })
+	p.Command(func(*repository.EntryBuilder) {}, func(_ *repository.Results, err error) { *got = append(*got, err) })
+	return got
+}
+
+func TestLoopThatQuitsAnswersEveryCaller(t *testing.T) {
+	r, sink := newManualRelay(t, nil), newSink(t)
+	r.proposer = &heldProposer{}
+	inFlight := commandAnswers(r.p)
+	r.p.propose()
+	queued, x := commandAnswers(r.p), r.addActor("r")
+	released := r.offer(sink, actorstest.PlainPacket("r", "x"))
+	r.handle(x)
+	r.p.registry.remove(x)
+	r.p.loop.finished = &entry{err: actorstest.ErrDropped, repos: []repoSpan{{repo: x, to: 1}}, packets: []proposedPacket{{sink: sink, index: 1}}}
+	r.p.quitLoop()
+	for want, got := range map[error]*[]error{refuse.Unknown: inFlight, refuse.Stopping: queued, refuse.NotLeader: commandAnswers(r.p)} {
+		actorstest.Equal(t, "answers", *got, slices.Repeat([]error{want}, 3))
+	}
+	actorstest.Equal(t, "queued packet, finished packet, released", []any{sink.got[0].refusal, sink.got[1].refusal, released()}, []any{refuse.Stopping, refuse.NotLeader, true})
+	_, why := r.p.registry.find(x.hash, x.name)
+	actorstest.Equal(t, "a new actor", why, refuse.NotLeader)
 }

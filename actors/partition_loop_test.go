@@ -2,6 +2,7 @@ package actors
 
 import (
 	"fmt"
+	"hash/crc32"
 	"math"
 	"reflect"
 	"slices"
@@ -13,6 +14,8 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/bubble"
+	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -232,4 +235,75 @@ func TestResetEntryKeepsNothingAlive(t *testing.T) {
 		actorstest.Equal(t, fmt.Sprintf("%T is cleared", v), reflect.ValueOf(v).IsZero(), true)
 	}
 	actorstest.Equal(t, "ids, bytes, error", []any{len(e.ids), e.bytes, e.err}, []any{0, 0, nil})
+}
+
+// Only a packet without a checksum gets one appended, and early grants follow the packets.
+func TestEntryHoldsItsPacketsAndEarlyGrants(t *testing.T) {
+	r, proposer := newManualRelay(t, nil), &heldProposer{}
+	r.proposer = proposer
+	r.Listen(&countingListener{})
+	sum := func(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
+	content := []byte("x")
+	var want repository.EntryBuilder
+	want.Reset(nil)
+	want.BeginPublish()
+	for _, repo := range []string{"checked", "unchecked"} {
+		fields := wire.PacketFields{RepoID: repo, Content: content, CRC: sum(content), HasCRC: repo == "checked", TimeToLive: 9 * time.Second, DeliverAfter: time.Second}
+		x := r.addActor(repo)
+		r.offer(newSink(t), actorstest.Packet(fields))
+		r.handle(x)
+		fields.HasCRC = true
+		raw := actorstest.Packet(fields)
+		want.BeginRepo(x.name)
+		want.AddPacket(&repository.PublishPacket{Raw: raw, RawCRC: sum(raw), ContentCRC: sum(content), Rank: repository.RankNormal, TTLMs: 9000, DeliverAfterMs: 1000})
+		want.EndRepo()
+	}
+	want.EndPublish()
+	want.AddGrant(&repository.Grant{})
+	r.p.propose()
+	actorstest.Equal(t, "entries", proposer.entries, [][]byte{want.Bytes()})
+}
+
+func TestSmallEntryWaitsForTheNextBeat(t *testing.T) {
+	for name, c := range map[string]struct {
+		lingers bool
+		change  func(*Partition)
+	}{
+		"packet":   {true, func(*Partition) {}},
+		"command":  {false, func(p *Partition) { p.Grant(&repository.Grant{}, nil) }},
+		"draining": {false, (*Partition).beginDrain},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			r, proposer := newManualRelay(t, func(s *Config) { s.HasNoFollowers = func(storage.RaftGroupID) bool { return false } }), &heldProposer{}
+			r.proposer, r.soleLeaderBeat.period, r.beatTimer = proposer, time.Second, &beatTimer{ringsAt: 1}
+			x := r.addActor("r")
+			send := func(n int) {
+				r.offer(newSink(t), slices.Repeat([][]byte{actorstest.PlainPacket("r", "x")}, n)...)
+				r.handle(x)
+			}
+			send(steadyFlowPackets)
+			r.p.propose()
+			r.p.loop.inFlight, r.p.loop.finished = nil, r.p.loop.inFlight
+			send(1)
+			c.change(r.p)
+			r.p.propose()
+			actorstest.Equal(t, name+": waits, for the timer", []bool{len(proposer.entries) == 1, len(r.beatTimer.lingering) == 1}, []bool{c.lingers, c.lingers})
+			actorstest.Pass(time.Second)
+			r.p.propose()
+			actorstest.Equal(t, name+": entries at the beat, lingering", []any{len(proposer.entries), r.p.lingering, r.p.loop.lingerUntil}, []any{2, false, time.Duration(0)})
+		})
+	}
+}
+
+func TestPausedPacketsStayOutOfAnEntryForCommands(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r, e := newManualRelay(t, func(s *Config) { s.SpillPressure, s.EntryPackets = func() float64 { return 1 }, 1 }), &entry{}
+		r.queue(r.addActor("r"), 2)
+		r.p.fillEntry(&entry{})
+		r.p.Command(nil, nil)
+		actorstest.Equal(t, "filled, commands, packets", []any{r.p.fillEntry(e), len(e.commands), len(e.queued)}, []any{true, 1, 0})
+		r.p.Command(nil, nil)
+		r.p.LeaderStop(1)
+		actorstest.Equal(t, "filled after the term", r.p.fillEntry(&entry{}), false)
+	})
 }

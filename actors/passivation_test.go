@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -170,4 +171,27 @@ func TestPassivationTickUnblocksTheDispatcher(t *testing.T) {
 		}
 		actorstest.Equal(t, "answer", h.publish(actorstest.PlainPacket("r", "x"))[0].code(), "OK")
 	})
+}
+
+func TestActorWithAnOpenFlightIsNotPassivated(t *testing.T) {
+	r := newManualRelay(t, func(c *Config) { c.MaxActors = 1 })
+	x := r.addActor("r")
+	a := &x.mailbox.memory.actor
+	flight := actorstest.Must(a.filter.Offer(&intake.Packet{ID: []byte("id")}, x)).Flight
+	a.filter.Attach(flight, 0, waitingResend{sink: newSink(t)})
+	x.waitingResends.Store(1)
+	a.passivate()
+	actorstest.Equal(t, "closed", x.mailbox.closed, false)
+	flight.Outcome = intake.Outcome{Failure: intake.NotProposed}
+	a.resolveFlights(flight)
+	a.passivate()
+	actorstest.Equal(t, "resends, spare", []any{x.waitingResends.Load(), r.spareActors.take() == x}, []any{int32(0), true})
+}
+
+func TestSecondRequestToStopIsNotPosted(t *testing.T) {
+	r := newManualRelay(t, nil)
+	x := r.addActor("r")
+	x.requestPassivation()
+	x.requestPassivation()
+	actorstest.Equal(t, "messages, pending", []int{x.mailbox.UserMessageCount(), int(r.passivatingActors.Load())}, []int{1, 1})
 }

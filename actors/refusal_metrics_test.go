@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
@@ -67,4 +68,12 @@ func TestRefusalsAtTheEndOfATermAreCounted(t *testing.T) {
 		actorstest.Equal(t, "unknown, not proposed", []float64{got["waystation_refusals_total reason=unknown"], got["waystation_refusals_total reason=not_leader"]}, []float64{2, 2})
 		actorstest.Equal(t, "resend", sink.await(2), publishAnswer{repo: "r", id: "b", refusal: refuse.Unknown})
 	})
+}
+
+func TestRefusedWatchIsAnOverload(t *testing.T) {
+	r := newManualRelay(t, nil)
+	for range applied.MaxWatches + 1 {
+		_, _ = r.p.Watch(1, "r", 0, 1)
+	}
+	actorstest.Equal(t, "refusals", actorstest.Gather(t, r.reg)["waystation_refusals_total reason=callers"], 1)
 }

@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/storage"
 )
 
 func TestOutcomesAsRefusals(t *testing.T) {
@@ -87,4 +89,17 @@ func TestBacklogMessagesAreBounded(t *testing.T) {
 		_ = p.backlogRefusal(fmt.Append(nil, i), 1, 1)
 	}
 	actorstest.Equal(t, "memory is bounded", len(p.loop.backlogMessages) <= 1024, true)
+}
+
+func TestRefusalsSayWhatToDo(t *testing.T) {
+	actorstest.Equal(t, "gap", gapRefusal(7).Error(), "position.sequence: leaves a gap: 7 is expected; send again from there")
+	actorstest.Equal(t, "an error without a field", invalidPacketRefusal(errors.New("truncated")).Error(), "truncated")
+	r := newManualRelay(t, func(c *Config) { c.NotProposed = nil })
+	actorstest.Equal(t, "an error that nothing classifies", r.proposerRefusal(actorstest.ErrDropped), refuse.Unknown)
+	const week = 7 * 24 * 3600 * 1000
+	actorstest.Equal(t, "a delay while the retention is unknown", r.p.checkDelay(week), nil)
+	actorstest.Must(r.p.Apply(storage.Entry{Index: 1}))
+	actorstest.Equal(t, "a delay within the retention", r.p.checkDelay(week-1), nil)
+	actorstest.Equal(t, "a delay at the retention", actorstest.CodeOf(r.p.checkDelay(week)), "INVALID_ARGUMENT deliver_after")
+	actorstest.Equal(t, "message", strings.HasPrefix(r.p.checkDelay(2*week).Message, "is 336h0m0s, and packets are retained for 168h0m0s"), true)
 }

@@ -36,3 +36,18 @@ func TestStopCancelsRestarts(t *testing.T) {
 		time.Sleep(time.Minute)
 	})
 }
+
+func TestStopLeavesNoSpareActor(t *testing.T) {
+	withRelay(t, func(c *Config) { c.MaxActors = 1 }, func(t *testing.T, h *relayHarness) {
+		p := h.partition("r")
+		x := p.registry.spawn("r", 1, false)
+		h.relay.spareActors.put(x)
+		h.close()
+		select {
+		case <-x.done:
+		default:
+			t.Error("the spare actor has not stopped")
+		}
+		actorstest.Equal(t, "the actor system has stopped", h.relay.system.IsStopped(), true)
+	})
+}

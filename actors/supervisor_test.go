@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/asynkron/protoactor-go/actor"
+
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/bubble"
@@ -216,5 +218,16 @@ func TestFinishedRestartIsForgotten(t *testing.T) {
 		s.restartAfter(time.Second, func() { restarts++ })
 		actorstest.Pass(time.Second)
 		actorstest.Equal(t, "restarts, timers", []int{restarts, len(s.timers)}, []int{1, 0})
+	})
+}
+
+// A panic of the actor system names no repository that could be parked.
+func TestForeignPanicOnlyRestarts(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := newSupervisor(newManualRelay(t, func(c *Config) { c.ParkAfter = 1 }).Relay)
+		s.HandleFailure(nil, nil, nil, actor.NewRestartStatistics(), "panic", nil)
+		actorstest.Equal(t, "pending restarts", len(s.timers), 1)
+		s.close()
+		actorstest.Pass(time.Minute)
 	})
 }
