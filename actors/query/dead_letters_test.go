@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -59,4 +60,27 @@ func TestIDsOfDeadLettersHaveAReadBudget(t *testing.T) {
 	p.payload = func() ([]byte, error) { return nil, applied.ErrDamaged }
 	actorstest.Equal(t, "damaged", ids(true), []string{"", "", ""})
 	actorstest.Equal(t, "log lines", strings.Count(log.String(), "read dead letter"), 3)
+}
+
+func TestDeadLettersOfAnUnknownGroupAreRefused(t *testing.T) {
+	h, _, _ := newStubHandler(1)
+	q := DeadLetterQuery{Group: "missing"}
+	_, _, err := h.DeadLetters(t.Context(), q)
+	actorstest.Equal(t, "list", actorstest.CodeOf(err), "INVALID_ARGUMENT group")
+	actorstest.Equal(t, "command", actorstest.CodeOf(actorstest.ErrOf(h.RedriveOrDiscard(t.Context(), DeadLetterCommand{DeadLetterQuery: q}))), "INVALID_ARGUMENT group")
+	actorstest.Equal(t, "a sequence alone", actorstest.CodeOf(actorstest.ErrOf(h.RedriveOrDiscard(t.Context(), DeadLetterCommand{Seq: 1}))), "INVALID_ARGUMENT repo_id")
+}
+
+// Only a later partition that is led elsewhere ends a page quietly.
+func TestFaultOfALaterPartitionFailsThePage(t *testing.T) {
+	for why, want := range map[*refuse.Refusal][]any{refuse.NotLeader: {1, "1.", "OK"}, refuse.Unknown: {0, "", refuse.CodeUnknown}} {
+		h, p, _ := newStubHandler(2)
+		p.addDeadLetters(1)
+		p.barrier = func(done func(error)) {
+			p.barrier = func(done func(error)) { done(why) }
+			done(nil)
+		}
+		list, next, err := h.DeadLetters(t.Context(), DeadLetterQuery{Group: "g"})
+		actorstest.Equal(t, "dead letters, cursor, error", []any{len(list), next, actorstest.CodeOf(err)}, want)
+	}
 }

@@ -47,3 +47,27 @@ func TestIDOfADeadLetterMakesANumberAmbiguous(t *testing.T) {
 		actorstest.Equal(t, id, actorstest.CodeOf(actorstest.ErrOf(h.Lookup(t.Context(), "r", PacketName{ID: "1", OrSequence: true}))), want)
 	}
 }
+
+func TestLookupShowsEachStateWithItsContent(t *testing.T) {
+	h, p, _ := newStubHandler(1)
+	p.addEveryState()
+	for i, state := range []PacketState{
+		{State: "done", Result: []byte("result")},
+		{State: "done"},
+		{State: "dead", Attempts: 1, Reason: "rejected", LastError: "no"},
+		{State: "leased", Attempts: 2, LastError: "later"},
+		{State: "waiting"},
+	} {
+		state.Group = "g"
+		want := PacketInfo{Seq: repository.Seq(i + 1), Groups: []PacketState{state}}
+		if state.State != "done" {
+			want.Stored = &StoredPacket{Seq: want.Seq, AcceptedMs: 2000, Packet: actorstest.Must(p.payload())}
+		}
+		actorstest.Equal(t, "packet", *actorstest.Must(h.Lookup(t.Context(), "r", PacketName{Seq: want.Seq})), want)
+	}
+	for want, name := range map[string]PacketName{"NOT_FOUND sequence": {Seq: 6}, "NOT_FOUND packet_id": {ID: "5"}, "INVALID_ARGUMENT sequence": {}} {
+		actorstest.Equal(t, "lookup", actorstest.CodeOf(actorstest.ErrOf(h.Lookup(t.Context(), "r", name))), want)
+		actorstest.Equal(t, "result", actorstest.CodeOf(actorstest.ErrOf(h.Result(t.Context(), ResultQuery{Repo: "r", Seq: name.Seq, ID: name.ID}))), want)
+	}
+	actorstest.Equal(t, "a sequence comes before an id", actorstest.Must(h.Lookup(t.Context(), "r", PacketName{Seq: 4, ID: "5", OrSequence: true})).Seq, 4)
+}

@@ -56,3 +56,29 @@ func TestLongCountEndsWithAnErrorItsContextOrItsTime(t *testing.T) {
 	c = actorstest.Must(h.Repository(t.Context(), "r")).Groups[0]
 	actorstest.Equal(t, "out of time", []any{p.views, c.DeadCapped, c.DeadLetters < 3*recordsPerView}, []any{2, true, true})
 }
+
+func TestStatusNamesTheFirstOfTheSlowestGroups(t *testing.T) {
+	lanes := make([]diagnosis.Facts, 4)
+	for i, waiting := range []uint64{1, 3, 3, 2} {
+		lanes[i].Group.Name, lanes[i].Lane.Count.Waiting = fmt.Sprint(i), waiting
+	}
+	info := &RepositoryInfo{Full: true, Groups: make([]GroupCursor, 4)}
+	info.diagnose(lanes, true)
+	for i := range lanes {
+		f := &lanes[i]
+		actorstest.Equal(t, "slowest, parked, full, status", []any{f.Slowest, f.RepoParked, f.BacklogAtLimit, info.Groups[i].Status}, []any{"1", true, true, diagnosis.Of(f)})
+	}
+}
+
+func TestEndOfABackoffFollowsTheLaterClock(t *testing.T) {
+	h, p, _ := newStubHandler(1)
+	p.publish(1, 10, 0)
+	p.settle(repository.Settle{Kind: repository.SettleRetry, Failed: 1})
+	waits := func() bool { return actorstest.Must(h.Repository(t.Context(), "r")).Groups[0].ReadyMs != 0 }
+	actorstest.Equal(t, "waits", waits(), true)
+	h.cfg.NowMs = func() int64 { return 1e6 }
+	actorstest.Equal(t, "waits by a later clock", waits(), false)
+	h.cfg.NowMs, p.laterMs = func() int64 { return 1 }, 1e6
+	p.publish(1, 10, 0)
+	actorstest.Equal(t, "waits after a later entry", waits(), false)
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/written"
 	"github.com/waystation/waystation/messages/envelope"
@@ -24,10 +25,14 @@ type stubPartition struct {
 	state   *applied.State
 	index   uint64
 	views   int
+	laterMs int64 // added to the log time
+	follows bool
 	onView  func(n int) error
 	barrier func(done func(error))
 	payload func() ([]byte, error)
 	command func(data []byte) (*repository.Results, error)
+
+	beforeWatch func()
 }
 
 func (p *stubPartition) ID() repository.PartitionID { return 3 }
@@ -60,7 +65,7 @@ func encode(add func(*repository.EntryBuilder)) []byte {
 
 func (p *stubPartition) applyData(data []byte) (*repository.Results, error) {
 	p.index++
-	envelope.Envelope{Version: envelope.Version1, Term: 1, Proposal: p.index, TimeMs: 1000 * int64(p.index)}.Put(data)
+	envelope.Envelope{Version: envelope.Version1, Term: 1, Proposal: p.index, TimeMs: 1000*int64(p.index) + p.laterMs}.Put(data)
 	return &actorstest.Must(p.state.Apply(storage.Entry{Index: p.index, Term: 1, Data: data})).(*applied.Result).Effects.Results, nil
 }
 
@@ -87,10 +92,17 @@ func (p *stubPartition) addDeadLetters(n int) {
 	p.apply(func(e *repository.EntryBuilder) { e.AddExpire(uint32(2 * n)) })
 }
 
-// stubDelivery knows every group as the group 1, and a lease on every lane.
+// stubDelivery knows every group but "missing" as the group 1, and a lease on every lane.
 type stubDelivery struct{ Delivery }
 
-func (stubDelivery) GroupID(string) (repository.GroupID, error) { return 1, nil }
+func (stubDelivery) GroupID(name string) (repository.GroupID, error) {
+	if name == "missing" {
+		return 0, refuse.Invalid("group", "is missing")
+	}
+	return 1, nil
+}
+
+func (stubDelivery) Stopping() <-chan struct{} { return nil }
 
 func (stubDelivery) DescribeLease(f *diagnosis.Facts) float64 {
 	f.LeasedUntilMs, f.Lane.Holder.Name = 77, "holder"
@@ -101,7 +113,8 @@ func (stubDelivery) DescribeWorkers(context.Context, []diagnosis.Facts) {}
 
 // newStubHandler returns a Handler whose partitions are n times the same one.
 func newStubHandler(n int) (*Handler, *stubPartition, *written.Buffer) {
-	p, log := &stubPartition{state: actorstest.Must(applied.Open(3, actorstest.NewState(), applied.Config{}))}, &written.Buffer{}
+	p, log := &stubPartition{}, &written.Buffer{}
+	p.state = actorstest.Must(applied.Open(3, actorstest.NewState(), applied.Config{Leading: func() bool { return !p.follows }}))
 	p.barrier, p.command = func(done func(error)) { done(nil) }, p.applyData
 	p.payload = func() ([]byte, error) { return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id"}), nil }
 	cluster, group, cfg := repository.DefaultConfig(), repository.DefaultGroupConfig("g"), DefaultConfig()
@@ -114,4 +127,41 @@ func newStubHandler(n int) (*Handler, *stubPartition, *written.Buffer) {
 	cfg.NowMs, cfg.Mono = func() int64 { return 1000 }, func() time.Duration { return 0 }
 	hash := func([]byte) repository.PartitionID { return 0 }
 	return actorstest.Must(New(cfg, slices.Repeat([]Partition{p}, n), hash, stubDelivery{}, slog.New(slog.NewTextHandler(log, nil)), prometheus.NewRegistry())), p, log
+}
+
+func (p *stubPartition) Leading() (uint64, bool) { return 1, !p.follows }
+
+func (p *stubPartition) Watch(g repository.GroupID, repo string, rank repository.Rank, seq repository.Seq) (*applied.Watch, error) {
+	if p.beforeWatch != nil {
+		p.beforeWatch()
+	}
+	return p.state.Watch(g, repo, rank, seq)
+}
+
+func (p *stubPartition) Unwatch(w *applied.Watch) { p.state.Unwatch(w) }
+
+// grant leases the next packet, a minute after the last entry so that no back-off is left.
+func (p *stubPartition) grant() repository.Token {
+	p.laterMs += 60_000
+	p.apply(func(e *repository.EntryBuilder) {
+		e.AddGrant(&repository.Grant{Group: 1, Repo: []byte("r"), Session: []byte("w"), MaxPackets: 1, MaxBytes: 99})
+	})
+	return repository.Token(p.index)
+}
+
+// settle leases the next packet, and settles it with s.
+func (p *stubPartition) settle(s repository.Settle) {
+	s.Group, s.Repo, s.Token = 1, []byte("r"), p.grant()
+	p.apply(func(e *repository.EntryBuilder) { e.AddSettle(&s) })
+}
+
+// addEveryState adds five packets: done with a result, done, dead, leased after a failure, and waiting.
+func (p *stubPartition) addEveryState() {
+	p.publish(5, 10, 0)
+	result := repository.WorkerResult{Data: []byte("result")}
+	p.settle(repository.Settle{Through: 1, Results: []repository.SettleResult{{Seq: 1, Result: result.Append(nil)}}})
+	p.settle(repository.Settle{Through: 2})
+	p.settle(repository.Settle{Kind: repository.SettleDead, Failed: 3, Error: []byte("no")})
+	p.settle(repository.Settle{Kind: repository.SettleRetry, Failed: 4, Error: []byte("later")})
+	p.grant()
 }
