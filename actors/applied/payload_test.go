@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"strings"
 	"testing"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
@@ -119,4 +120,15 @@ func TestMissingPayloadIsLookedUpAgainUnderTheLock(t *testing.T) {
 	actorstest.Equal(t, "check of the snapshot", c.checkInSnapshot(ref), nil)
 	ref.CRC++
 	actorstest.Equal(t, "with a wrong checksum", errors.Is(c.checkInSnapshot(ref), ErrDamaged), true)
+}
+
+func TestCheckReportsDamageWithItsPartition(t *testing.T) {
+	s := actorstest.Must(Open(2, actorstest.NewState(), Config{Log: fixedLog{err: storage.ErrCompacted}}))
+	storePayloads(t, s)
+	pass := func(int) error { return nil }
+	actorstest.Equal(t, "payloads", actorstest.Must(s.Check(s.db, pass)), 2)
+	s.cfg.Log = fixedLog{data: "bad"} // the intact copy in the spill must not hide this
+	_, err := s.Check(s.db, pass)
+	actorstest.Equal(t, "damage", errors.Is(err, ErrDamaged) && strings.HasPrefix(err.Error(), "partition 2: "), true)
+	actorstest.Equal(t, "bytes in a snapshot", s.SpilledView(s.db, nil).(spilledViewReader).EstimateBytes(), 6)
 }

@@ -91,3 +91,13 @@ func TestDurableNeedsBothIndexes(t *testing.T) {
 		actorstest.Equal(t, fmt.Sprintf("%+v", c), []bool{durable, err != nil}, []bool{c.durable, c.fails})
 	}
 }
+
+func TestFailedSpillCommitsNothing(t *testing.T) {
+	p := newTestPartition()
+	for range 2 {
+		p.publish(repository.PublishPacket{Raw: make([]byte, 5000)})
+	}
+	s := NewSpiller(p)
+	_, _, err := s.Spill(3, 1<<30, func(uint64) ([]byte, error) { return nil, storage.ErrUnavailable })
+	actorstest.Equal(t, "fails, durable, live bytes", []any{errors.Is(err, storage.ErrUnavailable), actorstest.Must(s.Durable(p.db, 1)), s.LiveBytes()}, []any{true, false, int64(10_000)})
+}

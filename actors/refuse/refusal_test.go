@@ -47,3 +47,15 @@ func TestFullDiskNamesNodesAndGroup(t *testing.T) {
 		actorstest.Equal(t, "refusal", []any{r.Code, r.RetryAfter, rest}, []any{"RESOURCE_EXHAUSTED", time.Duration(7), want})
 	}
 }
+
+func TestRepositoryNamesAreChecked(t *testing.T) {
+	for name, valid := range map[string]bool{strings.Repeat("x", 512): true, strings.Repeat("x", 513): false, "\xff": false} {
+		actorstest.Equal(t, fmt.Sprint("valid with bytes: ", len(name)), refuse.CheckRepository(name) == nil, valid)
+	}
+}
+
+func TestThrottlesAreOverloadsWithTheirReasons(t *testing.T) {
+	for reason, r := range map[string]*refuse.Refusal{"disk": refuse.DiskFull(7, ""), "snapshot": refuse.SnapshotThrottle(7)} {
+		actorstest.Equal(t, reason, []any{r.Code, r.RetryAfter, r.Reason, r.Message != ""}, []any{"RESOURCE_EXHAUSTED", time.Duration(7), reason, true})
+	}
+}
