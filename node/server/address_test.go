@@ -53,3 +53,8 @@ func TestAdvertised(t *testing.T) {
 		}
 	}
 }
+
+func TestHostNameAndForeignAddressAreKept(t *testing.T) {
+	equal(t, "host name", reachableAddress("relay:0", &net.TCPAddr{Port: 7}, "10.0.0.1", ""), "relay:7")
+	equal(t, "address without a port", reachableAddress(":0", &net.UnixAddr{Name: "memory"}, "10.0.0.1", "other"), "memory")
+}

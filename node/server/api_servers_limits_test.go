@@ -152,3 +152,25 @@ func TestOnlyPanicsAndInternalErrorsOfCallsAreLogged(t *testing.T) {
 		equal(t, log.String(), []bool{err != nil, strings.Contains(log.String(), want), strings.Count(log.String(), "\n") == min(len(want), 1)}, []bool{true, true, true})
 	}
 }
+
+func TestIdleConnectionMayPing(t *testing.T) {
+	const ping, goAway = "\x00\x00\x08\x06\x00\x00\x00\x00\x00idleping", "too_many_pings"
+	bubble.Test(t, func(t *testing.T) {
+		_, clients, _ := serveInMemory(t, io.Discard, nil)
+		s, peers := grpc.NewServer(peerOptions(wire.DefaultLimits(), mib)...), listenInMemory("127.0.0.1:4")
+		defer s.Stop()
+		go s.Serve(peers)
+		for port, every := range map[*memoryListener]time.Duration{clients: 5 * time.Second, peers: time.Second} {
+			conn, err := port.Dial()
+			must(t, err)
+			must(t, errorOf(io.WriteString(conn, http2Preface)))
+			for range 6 {
+				_, _ = io.WriteString(conn, ping) // a refusal shows below
+				advance(every)
+			}
+			time.AfterFunc(time.Second, func() { conn.Close() })
+			received, _ := io.ReadAll(conn)
+			equal(t, "answers, refused", []any{bytes.Count(received, []byte("idleping")), bytes.Contains(received, []byte(goAway))}, []any{6, false})
+		}
+	})
+}

@@ -115,7 +115,7 @@ func TestRepeatedBroadcastProposesNothing(t *testing.T) {
 		p, d := directPartition(t)
 		p.LeaderStart(1)
 		synctest.Wait()
-		b := &partitionBroadcaster{partitions: []*actors.Partition{p}, deleted: func(uint32) bool { return false }}
+		b := &partitionBroadcaster{partitions: []*actors.Partition{p}, deleted: func(id uint32) bool { return id == 9 }}
 		settings := repository.DefaultGroupConfig("a")
 		group := func(id, version uint32) *peerv1.SpreadRequest {
 			return groupRequest(meta.ConsumerGroup{ID: id, Name: "a", Version: version, Settings: settings.Append(nil)})
@@ -123,7 +123,7 @@ func TestRepeatedBroadcastProposesNothing(t *testing.T) {
 		for i, x := range []struct {
 			q       *peerv1.SpreadRequest
 			entries uint64
-		}{{group(1, 2), 1}, {group(1, 2), 0}, {group(1, 1), 0}, {group(1, 3), 1}, {dropRequest(2), 0}, {dropRequest(1), 1}, {dropRequest(1), 0}, {group(2, 5), 1}, {group(3, 1), 1}} {
+		}{{group(1, 2), 1}, {group(1, 2), 0}, {group(1, 1), 0}, {group(1, 3), 1}, {dropRequest(2), 0}, {dropRequest(1), 1}, {dropRequest(1), 0}, {group(2, 5), 1}, {group(3, 1), 1}, {group(9, 1), 0}} {
 			before := d.index
 			must(t, errorOf(b.applyLocal(t.Context(), x.q)))
 			equal(t, fmt.Sprint("entries of request ", i), d.index-before, x.entries)

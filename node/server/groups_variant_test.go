@@ -51,3 +51,11 @@ func TestVariantSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestUnsetPartsOfAVariantAreNotListed(t *testing.T) {
+	for name, want := range map[string]string{"": "", "v": `"variant":"v","variant_share":0,"variant_max_failures":0`} {
+		got := &waystationv1.GroupSettings{}
+		variantToProto(&repository.Variant{Name: name}, got)
+		equal(t, name, got, settingsOf(t, want))
+	}
+}

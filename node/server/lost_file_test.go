@@ -14,10 +14,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/messages/envelope"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -114,4 +116,25 @@ func TestPatternCharactersInTheDataFolderAreLiteral(t *testing.T) {
 		other, _ := filepath.Match(escapeGlob(name), "ab")
 		equal(t, name, []bool{itself, other}, []bool{true, false})
 	}
+}
+
+func TestOnlyFilesOfLostPacketsAreCounted(t *testing.T) {
+	n := &node{cfg: &config.Config{DataDir: t.TempDir()}}
+	dir := filepath.Join(n.cfg.DataDir, lostDir)
+	must(t, os.Mkdir(dir, 0o700))
+	for _, x := range [][2]string{{"a.packets-notes", ""}, {"b.packets-2.jsonl", "the cluster lost 2 acknowledged packets: see " + dir + " on this node"}} {
+		must(t, os.WriteFile(filepath.Join(dir, x[0]), nil, 0o600))
+		equal(t, x[0], n.lossProblem(), x[1])
+	}
+}
+
+func TestOtherLostCommandsAreCounted(t *testing.T) {
+	var b repository.EntryBuilder
+	b.Reset(nil)
+	b.AddFence([]byte("p"), 1)
+	data := b.Bytes()
+	(&envelope.Envelope{Version: envelope.Version1}).Put(data)
+	x := &lostPacketWriter{log: shortReads{{Index: 1, Data: data}}, group: 1, missing: &cluster.DivergenceError{From: 1, Commit: 1, Last: 1}}
+	must(t, x.write(io.Discard))
+	equal(t, "packets, other commands", []int{x.packets, x.otherCommands}, []int{0, 1})
 }

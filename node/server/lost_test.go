@@ -179,6 +179,9 @@ func TestLostPacketsAreSavedOnce(t *testing.T) {
 		must(t, n.saveLostPackets(2)) // has lost nothing
 		must(t, n.saveLostPackets(1))
 		equal(t, "state", n.lossProblem(), "the cluster lost 2 acknowledged packets, and those in 1 entries that cannot be read: see "+dir+" on this node")
+		text, err := os.ReadFile(filepath.Join(dir, "partition-0.entries-6-7.packets-2.unreadable-1.jsonl"))
+		must(t, err)
+		equal(t, "lines with the cluster's id", strings.Count(string(text), f.meta.View().Cluster.ID.String()), 2)
 		restarted := &node{cfg: n.cfg, logger: n.logger, engine: n.engine, member: n.member, stores: n.stores}
 		must(t, restarted.saveLostPackets(1))
 

@@ -108,3 +108,11 @@ func TestEachPortCountsItsConnections(t *testing.T) {
 	}
 	equal(t, "refusals", totals, map[string]uint64{"grpc_connections": 10, "http_connections": 20, "peer_connections": 30})
 }
+
+func TestGossipPortThatCannotBeOpenedFailsTheStart(t *testing.T) {
+	w := newWatchedRun(t)
+	w.cfg.Gossip = "no port"
+	memory := &Network{Listen: func(address string) (net.Listener, error) { return listenInMemory(address), nil }}
+	e, ok := errors.AsType[*config.SettingError](errorOf(openPorts(t.Context(), &w.cfg, resourcePlan{}, w.bootstrap, memory)))
+	equal(t, "names the flag", ok && e.Flag == "gossip", true)
+}

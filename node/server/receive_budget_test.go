@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -227,5 +228,19 @@ func TestSmallMessageDoesNotEndThePermitOfALargeOne(t *testing.T) {
 		equal(t, "held after a large message", c.permit.Load().Held(), false)
 		c.messageComplete(10 * mib)
 		equal(t, "bytes", c.partialBytes, 0)
+	})
+}
+
+func TestStalledConnectionIsClosedAndLogged(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		c := &connBudget{budget: testArrivals(mib, 1)}
+		c.budget.logger = textLog(&log)
+		c.countRead(uncountedBytes)
+		time.Sleep(partialStallLimit)
+		equal(t, "continues at the limit", c.countRead(1), true)
+		time.Sleep(1)
+		equal(t, "continues after the limit", c.countRead(1), false)
+		wantLines(t, &log, `why="the client stalled in the middle of a large message" bytes=65536`, 1)
 	})
 }

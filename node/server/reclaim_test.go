@@ -178,3 +178,16 @@ func TestFailedReclaimIsLoggedAndTheLoopContinues(t *testing.T) {
 	r.trigger()
 	eventually(t, "the check for a full disk", func() bool { return !r.diskFull.Load() })
 }
+
+func TestRetainedPacketsCountAsNeeded(t *testing.T) {
+	t.Parallel()
+	relay, d := directRelay(t, 2)
+	must(t, errorOf(d.machine.Apply(publishing(t, 1, "a"))))
+	r := newSpillReclaimer(spilledState(t), relay.Partitions(), nil, noLog())
+	first, err := r.measure(relay.Partitions()[0])
+	must(t, err)
+	equal(t, "used, retained, needed", []bool{first.used > 2*mib, first.retained > 6*kib, first.needed == first.retained}, []bool{true, true, true})
+	second, err := r.measure(relay.Partitions()[1])
+	must(t, err)
+	equal(t, "a partition without a spill", second, spillUsage{partition: 1})
+}

@@ -129,11 +129,14 @@ func TestRemovalAsksBothEachTime(t *testing.T) {
 	}
 }
 
-func TestRemovalEndsWithItsCaller(t *testing.T) {
+func TestRemovalEndsWithItsCallerOrItsWait(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		r := nodeRemoval{wait: removeWait, blocker: func(context.Context) string { return "meta has no leader" }}
 		equal(t, "error", r.run(ctx), context.DeadlineExceeded)
+
+		r.blocker, r.commit = func(context.Context) string { return "" }, func(context.Context) error { return meta.ErrNeededForMajority }
+		wantRefusal(t, r.run(t.Context()), refuse.CodeUnavailable, "node", "has replicas that a majority depends on: ")
 	})
 }

@@ -70,6 +70,8 @@ func TestUnusableCertificateFilesNameTheirFlag(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		good, odd, absent := filepath.Join(dir, "good"), filepath.Join(dir, "odd"), filepath.Join(dir, "absent")
+		empty := filepath.Join(dir, "empty")
+		must(t, os.WriteFile(empty, nil, 0o600))
 		writeCertificate(t, good, func(*x509.Certificate) {})
 		writeCertificate(t, odd, func(c *x509.Certificate) {
 			c.ExtraExtensions = []pkix.Extension{{Id: []int{1, 2, 3}, Critical: true}}
@@ -78,6 +80,7 @@ func TestUnusableCertificateFilesNameTheirFlag(t *testing.T) {
 			{absent, good, good, "node.test:1", "peer-cert", "cannot be read"},
 			{good, absent, good, "node.test:1", "peer-key", "cannot be read"},
 			{good, good, absent, "node.test:1", "peer-ca", "cannot be read"},
+			{good, good, empty, "node.test:1", "peer-ca", "no certificate in it"},
 			{odd, odd, odd, "node.test:1", "peer-cert", "unhandled critical extension"},
 			{good, good, good, "node.test", "peer-cert", "missing port"},
 		} {

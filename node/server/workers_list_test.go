@@ -95,3 +95,14 @@ func TestRollPages(t *testing.T) {
 		t.Error("took a cursor that is none")
 	}
 }
+
+func TestPageHasItsLimitOfWorkersFromTheirNewestReports(t *testing.T) {
+	worker := func(name string, sinceMs int64) *peerv1.KnownWorker {
+		return &peerv1.KnownWorker{Name: name, SinceMs: sinceMs, Self: &peerv1.WorkerSelf{}}
+	}
+	l := newWorkerList(time.Now())
+	l.add("new", answer(false, worker("a", 1), worker("b", 1)))
+	l.add("old", answer(false, worker("a", 2), worker("c", 2)))
+	list, cursor := l.page(2)
+	equal(t, "workers, node, cursor", []any{len(list), list[0].GetNode(), cursor}, []any{2, "new", workerKey{name: "b"}.cursor()})
+}
