@@ -206,3 +206,22 @@ func TestLostDiscoveryFolderFailsTheStart(t *testing.T) {
 		equal(t, "other nodes", bs.localGossipAddresses(identity.NodeID{1})(f.ctx), nil)
 	})
 }
+
+func TestFailedStartReleasesItsPortsOnTheMachine(t *testing.T) {
+	t.Parallel()
+	for _, part := range []string{"disk", "lost", "storage", "route"} {
+		home, err := discovery.OpenHome(filepath.Join(t.TempDir(), "home"))
+		must(t, err)
+		w, plan := newWatchedRun(t), resourcePlan{memory: 256 * mib, files: 1000}
+		w.bootstrap.home = home
+		open, err := openPorts(t.Context(), &w.cfg, plan, w.bootstrap, nil)
+		must(t, err)
+		equal(t, "gossip may take another port", w.bootstrap.gossipPortFlexible, true)
+		x, err := w.nodeDeps(open, plan)
+		must(t, err)
+		x.reg = failingRegistry{w.registry, part}
+		failed := errors.Is(errorOf(openNode(t.Context(), x)), errInjected)
+		open.close()
+		equal(t, part+": fails, port is claimed", []bool{failed, home.AddressInUse(open.grpc.Addr().String())}, []bool{true, false})
+	}
+}

@@ -197,6 +197,7 @@ func acceptedPair(t *testing.T, budget *receiveBudget) (client net.Conn, server 
 func TestNoDeadlineExtendsAProbeConnection(t *testing.T) {
 	client, conn := acceptedPair(t, nil)
 	must(t, errorOf(client.Write([]byte("data"))))
+	equal(t, "address without a budget", conn.RemoteAddr(), conn.TCPConn.RemoteAddr())
 	conn.expiry = time.Unix(1, 0)
 	for name, set := range map[string]func(time.Time) error{"both": conn.SetDeadline, "read": conn.SetReadDeadline, "write": conn.SetWriteDeadline} {
 		must(t, errors.Join(conn.TCPConn.SetDeadline(time.Time{}), set(time.Time{})))

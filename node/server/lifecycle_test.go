@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc"
 
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/node/backup"
@@ -68,6 +70,9 @@ func (w *watchedInstance) finish(ctx context.Context, t *testing.T) error {
 	err := w.run(ctx)
 	equal(t, "timed out", errors.Is(ctx.Err(), context.DeadlineExceeded), false)
 	equal(t, "open stores", w.locks.Load(), 0)
+	closed := listenInMemory("127.0.0.1:1")
+	must(t, closed.Close())
+	equal(t, "servers stopped", []error{w.servers.grpc.Serve(closed), w.servers.http.Serve(closed)}, []error{grpc.ErrServerStopped, http.ErrServerClosed})
 	for _, l := range []net.Listener{w.ports.grpc, w.ports.http, w.ports.peer} {
 		equal(t, "port closed", errors.Is(l.Close(), net.ErrClosed), true)
 	}

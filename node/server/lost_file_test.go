@@ -1,8 +1,8 @@
 package server
 
 import (
-	"bytes"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
 	"path/filepath"
@@ -101,8 +101,16 @@ func TestLostFileThatCannotBeWrittenIsReported(t *testing.T) {
 }
 
 func TestUndecodableLostPacketCountsAsUnreadable(t *testing.T) {
-	e := publishing(t, 1, "marker")
-	copy(e.Data[bytes.LastIndex(e.Data, []byte("marker")):], "\xff") // the id is no longer UTF-8
+	var b repository.EntryBuilder
+	raw := []byte{0xff}
+	b.Reset(nil)
+	b.BeginPublish()
+	b.BeginRepo([]byte("r"))
+	b.AddPacket(&repository.PublishPacket{Raw: raw, RawCRC: crc32.Checksum(raw, crc32.MakeTable(crc32.Castagnoli)), Rank: repository.RankNormal})
+	b.EndRepo()
+	b.EndPublish()
+	e := storage.Entry{Index: 1, Data: b.Bytes()}
+	(&envelope.Envelope{Version: envelope.Version1}).Put(e.Data)
 	x := &lostPacketWriter{log: shortReads{e}, group: 1, missing: &cluster.DivergenceError{From: 1, Commit: 1, Last: 1}}
 	must(t, x.write(io.Discard))
 	first := x.firstReadErr
@@ -137,4 +145,38 @@ func TestOtherLostCommandsAreCounted(t *testing.T) {
 	x := &lostPacketWriter{log: shortReads{{Index: 1, Data: data}}, group: 1, missing: &cluster.DivergenceError{From: 1, Commit: 1, Last: 1}}
 	must(t, x.write(io.Discard))
 	equal(t, "packets, other commands", []int{x.packets, x.otherCommands}, []int{0, 1})
+}
+
+// corruptLog has no readable entry.
+type corruptLog struct{ shortReads }
+
+func (corruptLog) Entries(storage.RaftGroupID, uint64, uint64, uint64) ([]storage.Entry, error) {
+	return nil, storage.ErrCorrupt
+}
+
+func TestWhichLostEntriesCountAsUnreadable(t *testing.T) {
+	confChange := publishingAt(t, 1, 5000, "a")
+	confChange.Type = 2
+	metaEntry := func(data []byte) shortReads {
+		data[0] = envelope.Version1
+		return shortReads{{Index: 1, Data: data}}
+	}
+	opened := meta.EncodeEntry(&meta.OpenProducer{Name: "p"})
+	for name, x := range map[string]struct {
+		group      storage.RaftGroupID
+		log        entryReader
+		unreadable int
+	}{
+		"nothing to salvage":        {1, corruptLog{}, 1},
+		"change of configuration":   {1, shortReads{confChange}, 0},
+		"routine command of meta":   {meta.MetaGroup, metaEntry(meta.EncodeEntry(&meta.RaiseFeature{Level: 2})), 0},
+		"truncated command of meta": {meta.MetaGroup, metaEntry(opened[:len(opened)-1]), 1},
+	} {
+		var file strings.Builder
+		w := &lostPacketWriter{log: x.log, group: x.group, missing: &cluster.DivergenceError{From: 1, Commit: 1, Last: 1}}
+		must(t, w.write(&file))
+		equal(t, name, []any{len(w.unreadable), file.String(), w.otherCommands}, []any{x.unreadable, "", 0})
+	}
+	w := &lostPacketWriter{log: shortReads{confChange}, missing: &cluster.DivergenceError{From: 1, Last: 1}}
+	equal(t, "time of a change of configuration", w.unconfirmedFrom(), 0)
 }

@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -16,6 +18,8 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/bubble"
 	"github.com/waystation/waystation/internal/written"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -110,9 +114,11 @@ func TestNodeOnAFullDiskStartsWithoutItsBallastAndRefusesAtOnce(t *testing.T) {
 		report := f.member.Reports(f.ctx)[f.stores.id.Node]
 		equal(t, "report", []any{report.GetState(), report.GetDiskFreeBytes()}, []any{"disk full", int64(7)})
 
-		f.stopLoops()
 		r := f.reclaimer.Load()
-		r.diskFull.Store(false)
+		r.trigger()
+		synctest.Wait()
+		equal(t, "the reclaimer runs", r.diskFull.Load(), false)
+		f.stopLoops()
 		f.disk.reclaimSpace()
 		equal(t, "the reclaimer is told, and woken", []any{r.diskFull.Load(), len(r.wakeup)}, []any{true, 1})
 	}, func(in *instance) {
@@ -167,4 +173,44 @@ func TestStopIsLoggedWithItsCause(t *testing.T) {
 				[]any{len(w.servers.failed), w.locks.Load(), w.refusesWork(), errorOf(config.ReadEndpoints(w.cfg.DataDir)) != nil}, []any{0, int32(0), true, true})
 		})
 	}
+}
+
+func TestRelativeDataFolderIsRecordedAsAbsolute(t *testing.T) {
+	t.Chdir(t.TempDir())
+	want, err := filepath.Abs("data")
+	must(t, err)
+	must(t, os.Mkdir(want, 0o700))
+	w := newWatchedRun(t)
+	w.cfg.DataDir = "data"
+	useMemoryNetwork(w.instance)
+	w.onBanner = func() error {
+		e, err := config.ReadEndpoints(want)
+		must(t, err)
+		equal(t, "folder", e.DataDir, want)
+		return errInjected
+	}
+	equal(t, "ends at its banner", errors.Is(RunWithHooks(t.Context(), w.cfg, w, noLog(), w.hooks), errInjected), true)
+}
+
+func TestRunningNodeReadsItsCertificateAgain(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "all.pem")
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		must(t, os.Remove(file))
+		advance(2 * certReloadInterval)
+		wantLines(t, &f.log, "keeping the previous peer certificate", 1)
+	}, func(in *instance) {
+		writeCertificate(t, file, func(c *x509.Certificate) { c.IPAddresses = []net.IP{net.IPv4(127, 0, 0, 1)} })
+		in.cfg.PeerCert, in.cfg.PeerKey, in.cfg.PeerCA = file, file, file
+	})
+}
+
+func TestSilentNodesAreListedByName(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		for i, name := range []string{"b", "a"} {
+			must(t, errorOf(f.calls.JoinNode(f.ctx, meta.Node{ID: identity.NodeID{byte(i + 1)}, Name: name, Boot: 1, Features: meta.Supported()})))
+		}
+		page, err := f.view.Workers(f.ctx, nil)
+		must(t, err)
+		equal(t, "unanswered", page.GetUnanswered(), []string{"a", "b"})
+	})
 }
