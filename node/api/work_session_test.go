@@ -310,7 +310,7 @@ func TestWorkerWhoseStreamsReplaceEachOtherGetsItsOwnID(t *testing.T) {
 		w := newPipedWorker(t, largeOpen)
 		for range 2 {
 			equal(t, "worker", w.cfg.Worker, "w")
-			w.loggedSession.err = w.fakeSession.Err()
+			w.loggedSession.err = w.Err()
 			close(w.done)
 			synctest.Wait()
 			w.connect(t, largeOpen)

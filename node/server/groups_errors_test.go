@@ -92,16 +92,16 @@ func TestGroupThatAWorkerCreatesIsLogged(t *testing.T) {
 	g.logger = textLog(&log)
 	settings := repository.DefaultGroupConfig("known")
 	must(t, errorOf(g.calls.SetGroup(t.Context(), "known", 0, settings.Append(nil))))
-	for _, name := range []string{"review", "review", "reveiw", "known"} {
+	for _, name := range []string{"review", "review", "reviewx", "known"} {
 		must(t, errorOf(g.EnsureGroup(t.Context(), name)))
 	}
 	must(t, g.remove(t.Context(), "known"))
 	for text, n := range map[string]int{
-		`msg="a worker creates`: 2, `a new group" group=review`: 1, `all packets" group=reveiw like=review`: 1, `msg="group is active"`: 3, `msg="group is deleted" group=known`: 1,
+		`msg="a worker creates`: 2, `a new group" group=review`: 1, `all packets" group=reviewx like=review`: 1, `msg="group is active"`: 3, `msg="group is deleted" group=known`: 1,
 	} {
 		wantLines(t, &log, text, n)
 	}
-	equal(t, "suggestion", strings.Contains(g.Missing("reviev").Message, `did you mean "review"?`), true)
+	equal(t, "suggestion", strings.Contains(g.Missing("xreview").Message, `did you mean "review"?`), true)
 }
 
 func TestLateActivationOfAnEarlierGroupOfTheSameNameIsIgnored(t *testing.T) {

@@ -239,7 +239,7 @@ func TestStalledConnectionIsClosedAndLogged(t *testing.T) {
 		c.countRead(uncountedBytes)
 		time.Sleep(partialStallLimit)
 		equal(t, "continues at the limit", c.countRead(1), true)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		equal(t, "continues after the limit", c.countRead(1), false)
 		wantLines(t, &log, `why="the client stalled in the middle of a large message" bytes=65536`, 1)
 	})
