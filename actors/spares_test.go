@@ -307,7 +307,8 @@ func TestOnlyAFinishedActorIsRecycled(t *testing.T) {
 			r := newManualRelay(t, func(s *Config) { s.MaxActors = 1 })
 			x := r.addActor("r")
 			c.change(x)
-			got, want := false, c.byActor
+			var got bool
+			want := c.byActor
 			if loop {
 				x.packetsInFlight.Add(2)
 				got, want = r.p.registry.recycleAfterEntry(x, 2, nil), c.byLoop

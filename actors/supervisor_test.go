@@ -207,8 +207,8 @@ func (h *relayHarness) publishHeld(repo string, n, size int) *testSink {
 }
 
 func TestBackoffVariesByAFifth(t *testing.T) {
-	for jitter, want := range map[float64]time.Duration{0: 4000, 0.5: 5000, 1: 6000} {
-		actorstest.Equal(t, "at a limit that is no power of two", backoff(100, time.Second, 5*time.Second, jitter).Round(time.Millisecond), want*time.Millisecond)
+	for jitter, want := range map[float64]time.Duration{0: 4 * time.Second, 0.5: 5 * time.Second, 1: 6 * time.Second} {
+		actorstest.Equal(t, "at a limit that is no power of two", backoff(100, time.Second, 5*time.Second, jitter).Round(time.Millisecond), want)
 	}
 }
 

@@ -113,10 +113,10 @@ func TestRateGrowsWhileItDelaysAndStartsAgainAfterIdling(t *testing.T) {
 	p := newBackgroundPacer(func() time.Duration { return now }, nil)
 	p.reserve(10 * startBackgroundRate)
 	for _, c := range []struct {
-		at      time.Duration
+		at      int
 		wantMiB float64
 	}{{2, 128}, {4, 256}, {9, 1024}, {10, 1024}, {11, 1024}, {13, 64}} {
-		now = c.at * time.Second
+		now = time.Duration(c.at) * time.Second
 		if p.reserve(0); p.rate != c.wantMiB*(1<<20) {
 			t.Errorf("after %v: %v MiB/s, want %v", now, p.rate/(1<<20), c.wantMiB)
 		}

@@ -264,7 +264,7 @@ func TestSnapshotFailuresExpire(t *testing.T) {
 		r.equal("remembered", all(req.notBefore, req.progress.LastErr), "[1.5s EOF]")
 		s.recordFailure(snapshotReceiver{0, 2}, io.EOF)
 		r.equal("receivers", len(s.failures), 2)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		req = r.requestSnapshot(g, 3, 6)
 		r.equal("expired", all(req.notBefore, req.progress.LastErr), "[0s <nil>]")
 		s.recordFailure(snapshotReceiver{0, 2}, io.EOF)

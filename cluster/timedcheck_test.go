@@ -156,7 +156,7 @@ func TestFurtherEntriesDoNotDelayATimedCheck(t *testing.T) {
 		time.Sleep(timedCheckInterval - 1)
 		c.arm()
 		r.equal("due before the interval", c.due.Load(), false)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		r.take()
 		r.equal("due, wake-ups", all(c.due.Load(), len(r.truncator.wakeup)), all(true, 1))
 		c.run()

@@ -191,8 +191,8 @@ func TestThrottledSessionsAreWokenInTurn(t *testing.T) {
 func TestLimiterTimerIsNeverPostponed(t *testing.T) {
 	withManualService(t, func(c *repository.GroupConfig) { c.RateLimit = 2 }, func(t *testing.T, m *manualService) {
 		p, now := &m.g.limiter, time.Now()
-		for _, wait := range []time.Duration{2, 1, 3} {
-			p.armAt(now.Add(wait * time.Hour))
+		for _, wait := range []time.Duration{2 * time.Hour, time.Hour, 3 * time.Hour} {
+			p.armAt(now.Add(wait))
 		}
 		actorstest.Equal(t, "fires after", p.timerAt.Sub(now), time.Hour)
 		m.ledPartitions.Store(0)

@@ -32,7 +32,7 @@ func TestPingIsAnsweredAndRecorded(t *testing.T) {
 		time.Sleep(staleAfterTimeouts * n.cfg.Timeout)
 		headroom, ok := n.Headroom(nodeID(2))
 		equal(t, "headroom", "3 true", headroom, ok)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		_, ok = n.Headroom(nodeID(2))
 		equal(t, "known any longer", "false", ok)
 		equal(t, "a long ping is refused unread", "bad frame: ping of 25 bytes", n.answerPing(conn, nodeID(2), nil, frameHeader{size: pingBodySize + 1}, 0))

@@ -18,14 +18,14 @@ import (
 func TestLinkBacksOffUntilItGetsAnAnswer(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
 		calls := c.rawPeers()
-		for i, ms := range []time.Duration{20, 40, 80, 160, 320, 500, 500, 20, 40} {
+		for i, ms := range []int{20, 40, 80, 160, 320, 500, 500, 20, 40} {
 			c.offer(1)
 			call := calls.one(t)
 			if i == 7 {
 				call.send(string(wire.AppendResult(nil, 0, &wire.ResultView{Sequence: 1})))
 			}
 			call.end(codes.Unavailable)
-			elapse(ms*time.Millisecond - 1)
+			elapse(time.Duration(ms)*time.Millisecond - 1)
 			equal(t, "refusal while it backs off", c.offer(1).one(t).Refusal.Message, refusedUnsent.Message)
 			elapse(1)
 		}

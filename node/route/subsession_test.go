@@ -19,13 +19,13 @@ func TestSubSessionBacksOffUntilItOpens(t *testing.T) {
 		calls := c.rawPeers()
 		s, _ := c.r.Delivery().Open(t.Context(), delivery.SessionConfig{})
 		defer s.Close()
-		for i, ms := range []time.Duration{20, 40, 80, 160, 320, 500, 500, 20, 40} {
+		for i, ms := range []int{20, 40, 80, 160, 320, 500, 500, 20, 40} {
 			call := calls.one(t)
 			if i == 7 {
 				call.send("")
 			}
 			call.end(codes.Unavailable)
-			elapse(ms*time.Millisecond - 1)
+			elapse(time.Duration(ms)*time.Millisecond - 1)
 			calls.expect(t, "streams while it backs off")
 			elapse(1)
 		}
