@@ -92,6 +92,8 @@ type fixture struct {
 	fatal chan error
 	lines written.Buffer // the log
 
+	engineState *storage.State
+
 	applying sync.Mutex
 	failures int   // the next proposals that fail
 	asideErr error // the result of Callbacks.SaveLostEntries
@@ -221,7 +223,7 @@ func (f *fixture) removeNode(n byte) {
 	f.apply(&meta.SetNodeState{Node: nodeID(n), State: meta.NodeRemoved})
 }
 
-// open gives the member ports on loopback, and an engine without groups that reaches no other node.
+// open gives the member its ports, and an engine without groups. The engine reaches other nodes only on a memoryNetwork.
 func (f *fixture) open() *fixture {
 	f.t.Helper()
 	cfg := f.cfg
@@ -233,8 +235,12 @@ func (f *fixture) open() *fixture {
 	f.Member, err = Open(cfg)
 	must(f.t, err)
 	c := cluster.DefaultConfig()
-	c.Log, c.State, c.Logger, c.Registerer = cfg.Log, storage.NewState(memstore.New(), f.log), f.log, cfg.Registerer
+	f.engineState = storage.NewState(memstore.New(), f.log)
+	c.Log, c.State, c.Logger, c.Registerer = cfg.Log, f.engineState, f.log, cfg.Registerer
 	c.Clock, c.Fatal = func() int64 { return 1 }, func(error) {}
+	if cfg.Dial != nil {
+		c.Transport = f.Transport()
+	}
 	f.p.Engine, err = cluster.Open(c)
 	must(f.t, err)
 	f.p.Engine.Start()

@@ -1,10 +1,16 @@
 package member
 
 import (
+	"context"
+	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/cadence"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	"github.com/waystation/waystation/storage"
 )
@@ -56,4 +62,36 @@ func TestNewestLeaderCounts(t *testing.T) {
 			t.Fatalf("%v leads, want %v", got, want)
 		}
 	}
+}
+
+func TestLeaderTableAsksOtherNodesOnlyForRemoteGroups(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		var asked atomic.Int32
+		peer := n.peer(func(context.Context, any) (any, error) {
+			asked.Add(1)
+			return &peerv1.ReportResponse{Groups: []*peerv1.GroupReport{{Group: 2, Leader: 99, Term: 9}, {Group: 2, Leader: 3, Term: 8}}}, nil
+		})
+		other := testNode(2, peer)
+		other.Addresses.GRPC = "first"
+		f := n.node(1).in(testNode(1, ""), other, testNode(3, n.silent())).open().lead()
+		f.tasks.Go(f.leaderTableLoop)
+		pass(2*time.Second + cadence.Until(time.Now(), time.Second) + time.Millisecond)
+		equal(t, "questions while all groups are local", asked.Load(), 0)
+		changed := f.LeadersChanged()
+		other.Addresses.GRPC = "second"
+		f.apply(&meta.StartNode{Node: other})
+		pass(time.Second)
+		equal(t, "an address is noticed within a second", rung(changed), true)
+		changed = f.LeadersChanged()
+		must(t, f.p.Engine.RemoveGroup(2))
+		for range 5 {
+			f.NotifyLeaderChanged(2)
+			synctest.Wait()
+		}
+		equal(t, "a notification is noticed at once", []any{rung(changed), asked.Load()}, []any{true, int32(1)})
+		pass(400 * time.Millisecond) // the silent node is given up
+		equal(t, "leader, questions", []any{fmt.Sprint(f.LeaderIn(1)), asked.Load()}, []any{fmt.Sprint(nodeID(1), 8, true), int32(1)})
+		pass(600 * time.Millisecond)
+		equal(t, "questions", asked.Load(), 2)
+	})
 }

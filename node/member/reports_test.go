@@ -1,9 +1,14 @@
 package member
 
 import (
+	"context"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/replica"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
@@ -39,4 +44,30 @@ func TestLeavingVoterIsReportedAsALackingCopy(t *testing.T) {
 		Progress: []replica.Progress{{Replica: 1, Match: 10, Active: true}, {Replica: 2}},
 	}
 	equal(t, "lacks a copy", lacksCopy(&st, 10, []meta.Replica{{Role: meta.Voter}}), true)
+}
+
+func TestEveryMemberIsAskedTheCallersQuestion(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		asked := make(chan proto.Message, 9)
+		peer := n.peer(func(_ context.Context, q any) (any, error) {
+			asked <- q.(proto.Message)
+			return &peerv1.ReportResponse{}, nil
+		})
+		f, ctx := n.node(1).in(testNode(1, peer), testNode(2, peer), testNode(3, n.silent()), testNode(4, "")).open(), t.Context()
+		own, question := &peerv1.WorkersResponse{}, &peerv1.WorkersRequest{}
+		question.ProtoReflect().SetUnknown([]byte{0x78, 1})
+		f.p.Workers = func(*peerv1.WorkersRequest) *peerv1.WorkersResponse { return own }
+		workers := f.Workers(within(t, time.Second), question)
+		equal(t, "answers, own answer, question", []any{len(workers), workers[nodeID(1)] == own, proto.Equal(<-asked, question)}, []any{2, true, true})
+		equal(t, "reports", []any{len(f.Reports(within(t, time.Second))), proto.Equal(<-asked, &peerv1.ReportRequest{})}, []any{2, true})
+		equal(t, "events", []any{len(f.ReportsWithEvents(within(t, time.Second))), proto.Equal(<-asked, &peerv1.ReportRequest{Events: true})}, []any{2, true})
+		equal(t, "further questions", len(asked), 0)
+		f.SetState(gossip.Serving)
+		equal(t, "state without a source of problems", f.localReport().GetState(), "serving")
+		f.p.Problem = func() string { return "" }
+		must(t, f.startReplica(f.p, 1, 2))
+		pass(time.Second)
+		r, err := (&peerService{m: f.Member}).Report(ctx, &peerv1.ReportRequest{})
+		equal(t, "state without a problem, terms", []any{r.GetState(), r.Groups[0].GetTermsTo(), err}, []any{"serving", uint64(0), nil})
+	})
 }

@@ -1,0 +1,156 @@
+package member
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/logclock"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/cadence"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	"github.com/waystation/waystation/storage"
+)
+
+// threeVoters returns nodes 1 to 3 with the raft group of meta running on all of them, led by node 1.
+// The group is real but empty: each fixture has its own copy of the map. Each node is passed to prepare first.
+func threeVoters(n *memoryNetwork, prepare func(*fixture)) (all []*fixture) {
+	var nodes []meta.Node
+	for id := range byte(3) {
+		f := n.node(id + 1)
+		all, nodes = append(all, f), append(nodes, testNode(id+1, f.cfg.Listener.Addr().String()))
+	}
+	for _, f := range all {
+		prepare(f)
+		f.in(nodes...).open().wish(0, meta.Voter, 2, 3)
+		store, err := meta.Open(f.engineState)
+		must(n.t, err)
+		f.p.Machine = func(storage.RaftGroupID) cluster.StateMachine { return store }
+		must(n.t, f.startReplica(f.p, 0, f.Membership().Replica))
+		f.gate.Open(f.p.Engine)
+	}
+	for _, f := range all {
+		for _, other := range nodes {
+			if other.ID != f.self().ID {
+				f.transport.Connect(other.ID)
+			}
+		}
+	}
+	all[0].tasks.Go(all[0].moverLoop)
+	for try := 0; all[0].current().Placements[0].Moving(); try++ {
+		if pass(100 * time.Millisecond); try == 200 {
+			n.t.Fatal("the group does not grow: ", all[0].moveStatus(0))
+		}
+	}
+	pass(time.Second)
+	return all
+}
+
+// each returns what get returns on each node.
+func each[T any](all []*fixture, get func(*fixture) T) (out []T) {
+	for _, f := range all {
+		out = append(out, get(f))
+	}
+	return out
+}
+
+func leadsMeta(f *fixture) bool { return f.p.Engine.Status(0).Leads }
+
+func TestResigningLeaderHandsOverAtOnce(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		var resigns atomic.Bool
+		all := threeVoters(n, func(f *fixture) {
+			f.p.ShouldResign = func() bool { return f.self().ID == nodeID(1) && resigns.Load() }
+			if f.self().ID == nodeID(2) {
+				f.cfg.Headroom = func() int64 { return DiskFull }
+			}
+		})
+		f := all[0]
+		equal(t, "successors", each(all, (*fixture).HasSuccessor), []bool{true, false, false})
+		all[2].metaLeaderSeen.Store(true)
+		for range 2 {
+			leader, err := all[2].metaLeader(all[2].p)
+			equal(t, "commands go to", []any{leader, err}, []any{nodeID(1), nil})
+		}
+		st := f.p.Engine.Status(0)
+		equal(t, "progress", f.localReport().Groups[0].Progress, []*peerv1.ReplicaProgress{{Replica: 4, Match: st.Last, Active: true}, {Replica: 5, Match: st.Last, Active: true}})
+		pass(cadence.Until(time.Now(), moveInterval) + time.Millisecond)
+		resigns.Store(true)
+		f.NotifyResigned()
+		pass(50 * time.Millisecond)
+		equal(t, "the node with room on its disk leads", each(all, leadsMeta), []bool{false, false, true})
+		must(t, all[2].p.Engine.TransferLeader(0, 1))
+		pass(50 * time.Millisecond)
+		equal(t, "a leadership that returns is passed on", each(all, leadsMeta), []bool{false, false, true})
+	})
+}
+
+func TestMissingCopyIsReportedByOneNode(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		all := threeVoters(n, func(*fixture) {})
+		lacks := func(f *fixture) bool { return f.LacksCopy(0) }
+		equal(t, "all run", each(all, lacks), []bool{false, false, false})
+		all[2].Stop(t.Context())
+		pass(2 * time.Second)
+		equal(t, "one has stopped", each(all[:2], lacks), []bool{true, false})
+		equal(t, "a successor is left", all[0].HasSuccessor(), true)
+		all[1].Stop(t.Context())
+		pass(50 * time.Millisecond)
+		equal(t, "no successor is left", all[0].HasSuccessor(), false)
+		pass(3 * time.Second)
+		equal(t, "without a leader", []bool{leadsMeta(all[0]), lacks(all[0])}, []bool{false, true})
+		l, here := all[0].leaderOf(all[0].p, all[0].current(), 0)
+		equal(t, "leader", []any{l, here}, []any{leadership{}, true})
+	})
+}
+
+func TestLowestReachableVoterReportsForALeaderlessGroup(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		all := threeVoters(n, func(*fixture) {})
+		reports := func(f *fixture) bool { return f.ReportsForLeaderless(0) }
+		equal(t, "with a leader", each(all[1:], reports), []bool{false, false})
+		for _, f := range all[1:] {
+			f.gate.Open(nil) // no election succeeds
+		}
+		all[0].Stop(t.Context())
+		pass(50 * time.Millisecond)
+		equal(t, "after its stop", each(all[1:], reports), []bool{true, false})
+	})
+}
+
+func TestNodeWithASkewedClockShouldNotLead(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		all := threeVoters(n, func(f *fixture) {
+			if f.self().ID == nodeID(2) {
+				f.cfg.WallClock = func() int64 { return time.Now().Add(time.Hour).UnixNano() }
+			}
+		})
+		equal(t, "unhealthy", each(all, func(f *fixture) []identity.NodeID { return f.unhealthyNodes(f.current()) }), [][]identity.NodeID{{{2}}, nil, {{2}}})
+		f, now := all[0], time.Now()
+		equal(t, "clocks", f.Clocks(), logclock.Voters{Count: 3, Others: []int64{now.Add(time.Hour).UnixNano(), now.UnixNano()}})
+		for g := range storage.RaftGroupID(2) {
+			f.wish(g+1, meta.Voter, 2, 3)
+			f.settle(g + 1)
+		}
+		leaders := func(load cpuLoad) map[byte]int {
+			f.updatePlacement(f.p, silenceTracker{}, &load)
+			count := map[byte]int{}
+			for _, r := range f.current().Replicas {
+				if r.Leader {
+					count[r.Node[0]]++
+				}
+				f.settle(r.Group)
+			}
+			return count
+		}
+		equal(t, "spread", leaders(cpuLoad{spread: true, sampledAt: now}), map[byte]int{1: 2, 3: 1})
+		p := *f.p
+		p.ShouldResign = func() bool { return true }
+		f.p = &p // only for this test's calls
+		equal(t, "this node resigns", leaders(cpuLoad{sampledAt: now}), map[byte]int{3: 3})
+		p.ShouldResign = func() bool { return false }
+		equal(t, "this node leads all groups", leaders(cpuLoad{sampledAt: now}), map[byte]int{1: 3})
+	})
+}
