@@ -83,6 +83,7 @@ func TestLookupWithoutAResultDoesNotStopTheStart(t *testing.T) {
 			a := advertiser{"node-0.example", resolver, f.log}
 			at, known, err := a.initialAddress(within(t, time.Hour), own)
 			equal(t, "address, time", []any{at, known, err, time.Since(begin)}, []any{own, false, nil, took})
+			equal(t, "the lookup's own error is logged", f.logged(slog.LevelWarn, "context deadline exceeded") == 1, took > 0)
 			begin = time.Now()
 			a.retryLookup(within(t, 12*time.Second), at)
 			equal(t, "retries end with their context", []any{time.Since(begin), f.logged(slog.LevelError, "")}, []any{12 * time.Second, 0})

@@ -82,7 +82,7 @@ func TestEarlierPromiseBindsTheNextStart(t *testing.T) {
 		_, _, err := f.open().bootstrapWithPeers(within(t, time.Second))
 		wantText(t, "alone", err, "--bootstrap-expect 2: context deadline exceeded: waiting until node "+nodeID(1).String())
 		n.announce(f, memberAt(3, ""))
-		_, _, err = f.bootstrapWithPeers(within(t, time.Second))
+		_, err = f.JoinOrCreate(within(t, time.Second), nil, false)
 		wantError(t, "beside another cluster", err, expect.ErrConflictingPromises)
 		f.cfg.Log = closedLog(t)
 		_, _, err = f.bootstrapWithPeers(within(t, time.Second))

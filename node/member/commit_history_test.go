@@ -36,3 +36,13 @@ func TestWhatEveryVoterShouldHave(t *testing.T) {
 		t.Errorf("of another group: %d", got)
 	}
 }
+
+func TestNewTermStartsANewHistory(t *testing.T) {
+	var a commitHistory
+	a.observe(1, 5, 10, 0)
+	for i, after := range []time.Duration{0, ackGracePeriod - 1, 2*ackGracePeriod - 1} {
+		a.observe(1, 6, uint64(100+i), time.Hour+after)
+		equal(t, "expected index", a.expectedIndex(1, 6, 999), 100)
+	}
+	equal(t, "never above the commit index", a.expectedIndex(1, 6, 99), 99)
+}

@@ -74,3 +74,15 @@ func TestStrainBeginsWithTheMap(t *testing.T) {
 		t.Error("gathered, though nobody knows what it takes")
 	}
 }
+
+func TestLoadIsMeasuredBetweenSamplesThatAreFarEnoughApart(t *testing.T) {
+	start, s := time.Now(), &cpuLoad{}
+	sample := func(at, used time.Duration) bool {
+		return s.wantsSingleLeader(led(1), start.Add(at), time.Hour+used, 1)
+	}
+	sample(0, 0)
+	equal(t, "an hour of work before the first sample", sample(busyFor, 0), true)
+	sample(busyFor+time.Second, time.Second)
+	sample(busyFor+time.Second+time.Millisecond, time.Second)
+	equal(t, "two busy seconds with an idle millisecond", sample(2*busyFor, busyFor), false)
+}

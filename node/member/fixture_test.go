@@ -234,16 +234,8 @@ func (f *fixture) open() *fixture {
 	var err error
 	f.Member, err = Open(cfg)
 	must(f.t, err)
-	c := cluster.DefaultConfig()
 	f.engineState = storage.NewState(memstore.New(), f.log)
-	c.Log, c.State, c.Logger, c.Registerer = cfg.Log, f.engineState, f.log, cfg.Registerer
-	c.Clock, c.Fatal = func() int64 { return 1 }, func(error) {}
-	if cfg.Dial != nil {
-		c.Transport = f.Transport()
-	}
-	f.p.Engine, err = cluster.Open(c)
-	must(f.t, err)
-	f.p.Engine.Start()
+	f.startEngine(false)
 	f.components.Store(f.p)
 	f.t.Cleanup(func() {
 		_ = f.gossip.Stop() // leaving would take a round of gossip
@@ -251,6 +243,21 @@ func (f *fixture) open() *fixture {
 		_ = f.p.Engine.Stop(context.Background()) // its log may have been made to fail
 	})
 	return f
+}
+
+func (f *fixture) startEngine(hold bool) {
+	f.t.Helper()
+	c := cluster.DefaultConfig()
+	c.HoldAtStart = hold
+	c.Log, c.State, c.Logger, c.Registerer = f.cfg.Log, f.engineState, f.log, prometheus.NewRegistry()
+	c.Clock, c.Fatal = func() int64 { return 1 }, func(error) {}
+	if f.cfg.Dial != nil {
+		c.Transport = f.Transport()
+	}
+	var err error
+	f.p.Engine, err = cluster.Open(c)
+	must(f.t, err)
+	f.p.Engine.Start()
 }
 
 // lead starts the founder's replicas, and waits until they lead.

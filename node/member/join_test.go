@@ -194,6 +194,7 @@ func TestLoneNodeSaysWhyItStillWaits(t *testing.T) {
 		f, seed := n.node(1).open(), n.newAddress().String()
 		_, err := f.JoinOrCreate(within(t, 11*time.Second), []string{seed}, false)
 		wantText(t, "error", err, "context deadline exceeded", "no node that is part of a cluster was seen", "join "+seed+": connection refused")
+		equal(t, "seeds that gossip keeps trying", f.seeds.Load(), &[]string{seed})
 		equal(t, "lines", f.logged(slog.LevelInfo, `msg="waiting to join a cluster" join=[`+seed+`] last="join `+seed+": connection refused"), 2)
 	})
 }

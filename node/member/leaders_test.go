@@ -95,3 +95,17 @@ func TestLeaderTableAsksOtherNodesOnlyForRemoteGroups(t *testing.T) {
 		equal(t, "questions", asked.Load(), 2)
 	})
 }
+
+func TestRemoteLeadersAreAskedForSeveralTimesASecond(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		var asked atomic.Int32
+		peer := n.peer(func(context.Context, any) (any, error) { asked.Add(1); return &peerv1.ReportResponse{}, nil })
+		f := n.node(1).in(testNode(1, ""), testNode(2, peer)).open().lead()
+		f.quarantine(2)
+		f.tasks.Go(f.leaderTableLoop)
+		pass(3 * time.Second)
+		if got := asked.Load(); got < 5 || got > 10 {
+			t.Errorf("%d questions in three seconds", got)
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,7 +13,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/waystation/waystation/cluster/gossip"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	"github.com/waystation/waystation/storage"
 )
 
 func TestTakenGossipPort(t *testing.T) {
@@ -91,4 +94,46 @@ func TestNodesOfTheSameMachineAreSeeds(t *testing.T) {
 	f.cfg.LocalSeeds = func(context.Context) []string { return other.seed() }
 	f.open().keepJoining(nil)
 	eventually(t, "gossip", func() bool { _, ok := f.transportAddress(nodeID(1)); return ok })
+}
+
+func TestOpenUsesTheFormatOfThisBuild(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1)
+		f.cfg.Format = 0
+		equal(t, "format", f.open().nodeProto().GetFormat(), storage.StateFormat)
+	})
+}
+
+func TestOpenWithoutATransportClosesThePeerPort(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		cfg := n.node(1).cfg
+		cfg.Identity.Node = nodeID(0)
+		_, err := Open(cfg)
+		equal(t, "failed, open ports", []any{err != nil, len(n.ports)}, []any{true, 0})
+	})
+}
+
+func TestFallbackIsOnlyForATakenGossipPort(t *testing.T) {
+	for _, c := range []struct {
+		at    string
+		taken bool
+		want  []uint16
+	}{{"127.0.0.1:7", false, []uint16{7}}, {"127.0.0.1:7", true, []uint16{7, 0}}, {"127.0.0.1:0", true, []uint16{0}}} {
+		inMemory(t, func(t *testing.T, n *memoryNetwork) {
+			cfg := n.node(1).cfg
+			var tried []uint16
+			cfg.Settings.Gossip, cfg.GossipPortFallback = c.at, true
+			cfg.ListenGossip = func(at netip.AddrPort) (gossip.Port, error) {
+				if tried = append(tried, at.Port()); c.taken {
+					return nil, errInjected
+				}
+				return gossip.Isolated(at)
+			}
+			m, err := Open(cfg)
+			if err == nil {
+				m.Stop(t.Context())
+			}
+			equal(t, "failed, ports", []any{errors.Is(err, errInjected), tried}, []any{c.taken, c.want})
+		})
+	}
 }

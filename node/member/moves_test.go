@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -182,4 +183,28 @@ func TestStatusOfAMoveShowsItsStepAndWhyItWaits(t *testing.T) {
 		st.Snapshots = []replica.SnapshotProgress{{To: 6}}
 		step("partition 0: replica 6 on node n2 waits for its turn to take a snapshot; partition 0: replica 7 on node n3 is not responding")
 	})
+}
+
+func TestMoverLoopHurriesOnlyDuringAHandover(t *testing.T) {
+	for name, c := range map[string]struct {
+		resigns, leads bool
+		rounds         int32
+	}{"a follower": {false, false, 4}, "a resigning follower": {true, false, 91}, "a resigning leader without a successor": {true, true, 4}} {
+		inMemory(t, func(t *testing.T, n *memoryNetwork) {
+			f := n.node(1).among(1).open()
+			var calls atomic.Int32
+			f.p.ShouldResign = func() bool { calls.Add(1); return c.resigns }
+			if c.leads {
+				f.lead()
+			} else {
+				must(t, f.startReplica(f.p, 1, 9))
+			}
+			f.tasks.Go(f.moverLoop)
+			pass(3 * moveInterval)
+			equal(t, name+": rounds", calls.Load()/2, c.rounds) // each round asks twice
+			f.cancel()
+			synctest.Wait()
+			equal(t, name+": plans, samples commits", []bool{len(f.movers.groups) > 0, len(f.commits.groups) > 0}, []bool{c.leads, c.leads})
+		})
+	}
 }

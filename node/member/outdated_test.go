@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/replica"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	"github.com/waystation/waystation/storage"
 )
@@ -173,5 +175,68 @@ func TestComparisonWaitsTwoSecondsAndAsksForTerms(t *testing.T) {
 		begin := time.Now()
 		wantError(t, "a silent node", f.compareWithGroup(f.p, 1), errNotCompared)
 		equal(t, "time", time.Since(begin), 2*time.Second)
+	})
+}
+
+func TestNewestReportWinsInAnyOrder(t *testing.T) {
+	reports := []*peerv1.GroupReport{{Term: 7, TermsTo: 100, Terms: []byte{1}}, {Term: 8, TermsTo: 49, Terms: []byte{1}}, {Replica: 3, Term: 8, TermsTo: 50, Terms: []byte{1}}}
+	for i := range reports {
+		best, _ := newestReport(0, map[identity.NodeID]*peerv1.ReportResponse{{1}: {Groups: slices.Concat(reports[i:], reports[:i])}})
+		equal(t, "replica", best.GetReplica(), 3)
+	}
+}
+
+func TestComparisonFindsEntriesThatTheGroupHasLost(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		var report atomic.Pointer[peerv1.ReportResponse]
+		peer := n.peer(func(context.Context, any) (any, error) { return report.Load(), nil })
+		report.Store(&peerv1.ReportResponse{})
+		f := n.node(1).in(testNode(1, ""), testNode(2, peer)).open().lead()
+		f.wish(1, meta.Learner, 2)
+		f.apply(&meta.ReplaceReplica{Group: 1, Replica: 5})
+		f.wish(1, meta.Learner)
+		f.settle(1)
+		wantError(t, "the other replicas are retired", f.compareWithGroup(f.p, 1), nil)
+		own := f.p.Engine.Status(1)
+		terms := replica.Terms{{Term: own.Term + 1, First: 1}}
+		report.Store(&peerv1.ReportResponse{Groups: []*peerv1.GroupReport{{Group: 1, Replica: 5, Term: own.Term + 2, Terms: terms.Marshal(), TermsTo: own.Commit - 1}}})
+		must(t, f.compareWithGroup(f.p, 1))
+		lost, err := f.p.Engine.LostEntries(1)
+		if err != nil || lost == nil || lost.Leader != 5 || lost.Term != own.Term+2 {
+			t.Errorf("lost entries: %+v, %v", lost, err)
+		}
+	})
+}
+
+func TestStaleReplicaIsKeptWhileTheViewShowsTheCopys(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f, leader := n.node(2).among(2).open(), newFixture(t, 1).among(2)
+		for _, x := range []*fixture{f, leader} {
+			x.wish(1, meta.Learner, 2)
+		}
+		f.p.Calls = leader.p.Calls
+		must(t, f.startReplica(f.p, 1, 2))
+		f.quarantine(1)
+		time.AfterFunc(time.Second, func() { f.apply(&meta.ReplaceReplica{Group: 1, Replica: 5}) })
+		begin := time.Now()
+		must(t, f.deleteStaleReplica(f.p, storage.ReplicaRecord{Group: 1, Replica: 2}))
+		equal(t, "time, groups", []any{time.Since(begin), len(f.p.Engine.Groups())}, []any{time.Second, 0})
+	})
+}
+
+func TestReplacedMetaReplicaIsNoError(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(2).among(2).open()
+		n.announce(f, memberAt(1, n.peer(func(_ context.Context, q any) (any, error) {
+			if _, ok := q.(*peerv1.JoinRequest); ok {
+				return &peerv1.JoinResponse{MetaReplica: 5}, nil
+			}
+			return &peerv1.ReportResponse{Groups: []*peerv1.GroupReport{{}}}, nil
+		})))
+		must(t, f.startReplica(f.p, 0, 4))
+		f.apply(&meta.ReplaceReplica{Replica: 4})
+		pass(metaLeaderWait)
+		f.replaceStaleMetaReplica(f.p)
+		equal(t, "replica, errors", []any{f.running(0), f.logged(slog.LevelError, "")}, []any{storage.ReplicaID(6), 0})
 	})
 }

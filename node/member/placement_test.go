@@ -2,6 +2,7 @@ package member
 
 import (
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -55,6 +56,20 @@ func TestPlacementUpdatesAreLogged(t *testing.T) {
 		f.p.ShouldResign = sync.OnceValue(func() bool { f.apply(&meta.JoinNode{Node: testNode(3, "")}); return false })
 		update("the map has changed meanwhile", 1, 0, 1)
 		update("success", 1, 1, 2)
+		ops := f.current().Operations
+		equal(t, "operation", strings.HasSuffix(ops[len(ops)-1].Text, ": partition 0 +n2; partition 1 +n2"), true)
 		equal(t, "line", f.logged(slog.LevelInfo, `groups=2 why="partition 0 +n2; partition 1 +n2" moving=3`), 1)
+	})
+}
+
+func TestOnlyASilentNodeIsLost(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		other := n.node(2).among(3).open()
+		f := n.node(1).in(testNode(1, ""), testNode(2, other.Addresses().Peer), testNode(3, n.newAddress().String())).open()
+		f.cfg.Settings.ReplaceAfter = 0
+		f.reconcile()
+		pass(time.Second)
+		lost, unfit := f.lostAndUnfitNodes(f.current(), silenceTracker{}, time.Now())
+		equal(t, "connections, lost, unfit", []any{len(f.transport.Peers()), lost, len(unfit)}, []any{2, []identity.NodeID{{3}}, 0})
 	})
 }

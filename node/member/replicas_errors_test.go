@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/storage"
@@ -96,6 +99,9 @@ func TestDeletionIsReportedUntilMetaKnowsIt(t *testing.T) {
 			f.deleteAndReport(f.p, f.current(), meta.Replica{Group: 1, ID: 5, State: state})
 		}
 		equal(t, "failures left, warnings, groups", []int{f.failures, f.logged(slog.LevelWarn, "cannot report a deleted replica"), len(f.p.Engine.Groups())}, []int{1, 1, 0})
+		f.failures = 0
+		f.deleteAndReport(f.p, f.current(), meta.Replica{Group: 1, ID: 5, State: meta.ReplicaRetired})
+		equal(t, "warnings after a success", f.logged(slog.LevelWarn, "cannot report a deleted replica"), 1)
 		must(t, f.startReplica(f.p, 0, 4))
 		must(t, f.deleteReplica(f.p, &meta.View{}, meta.Replica{ID: 4}))
 		equal(t, "a meta replica without a successor is kept", []storage.ReplicaID{f.running(0), f.Membership().Replica}, []storage.ReplicaID{4, 4})
@@ -110,6 +116,12 @@ func TestRefusalByAPeerStopsTheNode(t *testing.T) {
 		"nothing": {func(_, _ *fixture, _ *memoryNetwork) {}, nil},
 		"removed": {func(_, other *fixture, _ *memoryNetwork) { other.removeNode(2) }, errRemoved},
 		"a copy":  {connectCopyOfNode2, meta.ErrCopy},
+		"the peer is the copy": {func(f, _ *fixture, n *memoryNetwork) {
+			original := n.node(1).in(testNode(1, ""), testNode(2, f.Addresses().Peer))
+			original.cfg.Identity.Life++
+			original.open().transport.Connect(nodeID(2))
+			pass(100 * time.Millisecond)
+		}, nil},
 		"a copy, after meta recorded this start": {func(f, other *fixture, n *memoryNetwork) {
 			f.startRecorded.Store(true)
 			connectCopyOfNode2(f, other, n)
@@ -132,4 +144,80 @@ func connectCopyOfNode2(_, other *fixture, n *memoryNetwork) {
 	copied.cfg.Identity.Life++
 	copied.open().transport.Connect(nodeID(1))
 	pass(100 * time.Millisecond)
+}
+
+func TestReconcileStopsOnlyASupersededNode(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).among(1).open()
+		f.tasks.Go(f.reconcileLoop)
+		pass(1500 * time.Millisecond)
+		equal(t, "the only node: ended, connections", []any{f.ended(), len(f.transport.Peers())}, []any{nil, 0})
+		later := testNode(1, "")
+		later.Boot, later.Life = 6, 1
+		f.startRecorded.Store(true)
+		f.apply(&meta.StartNode{Node: later})
+		pass(time.Second)
+		wantError(t, "without a notification", f.ended(), meta.ErrCopy)
+	})
+}
+
+func TestNodeWithoutAMapAsksForItsMetaReplica(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(2).among(2).open()
+		must(t, f.startReplica(f.p, 0, 4))
+		f.p.Meta = f.newStore()
+		n.announce(f, memberAt(1, n.answering(nil, status.Error(codes.FailedPrecondition, "removed"))))
+		pass(metaLeaderWait)
+		f.reconcile()
+		wantError(t, "ended", f.ended(), ErrRefused)
+	})
+}
+
+func TestOnlyTheFounderCreatesGroups(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(2).among(2).open()
+		must(t, f.startReplica(f.p, 1, 2))
+		pass(time.Second)
+		equal(t, "voters", len(f.p.Engine.Status(1).Conf.Voters), 0)
+	})
+}
+
+func TestMetaReplicaIsSwitchedOnlyToItsOwnSuccessor(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(2).among(2).open()
+		f.wish(1, meta.Learner, 2)
+		f.wish(0, meta.Learner) // replica 4 leaves, and needs no successor
+		must(t, f.startReplica(f.p, 0, 4))
+		f.quarantine(0)
+		for _, r := range []meta.Replica{{Group: 1, ID: 5}, {ID: 4}} {
+			f.replaceQuarantined(f.p, r, errInjected)
+			equal(t, "state, meta replica", []any{f.stateOf(r.Group, r.ID), f.Membership().Replica}, []any{meta.ReplicaBroken, storage.ReplicaID(4)})
+		}
+		must(t, f.p.Engine.Stop(t.Context()))
+		wantError(t, "a replica that cannot be removed", f.switchMetaReplica(f.p, 9), cluster.ErrStopped)
+	})
+}
+
+// A replica that is quarantined when it starts must still be deleted.
+func TestInconsistentReplicaIsDeleted(t *testing.T) {
+	stored, mapped := storage.ReplicaRecord{Group: 1, Replica: 5, State: storage.ReplicaLive}, meta.Replica{Group: 1, ID: 5}
+	for name, step := range map[string]func(*fixture) error{
+		"retired":  func(f *fixture) error { return f.deleteReplica(f.p, f.current(), mapped) },
+		"stale":    func(f *fixture) error { return f.deleteStaleReplica(f.p, stored) },
+		"starting": func(f *fixture) error { f.ensureReplica(f.p, mapped); return f.removeFromEngine(f.p, 1) },
+	} {
+		inMemory(t, func(t *testing.T, n *memoryNetwork) {
+			f := n.node(2).among(2).open()
+			b := f.cfg.Log.NewBatch()
+			b.PutReplica(stored)
+			must(t, b.Commit(true))
+			ahead := f.newStore() // of its log
+			_, err := ahead.Apply(storage.Entry{Index: 1000})
+			must(t, err)
+			f.p.Machine = func(g storage.RaftGroupID) cluster.StateMachine { return testMachine{ahead, g} }
+			must(t, step(f))
+			live, err := f.isLiveInLog(mapped)
+			equal(t, name+": live, errors of the member", []any{live, err, f.logged(slog.LevelError, "replica does not start")}, []any{false, nil, 0})
+		})
+	}
 }

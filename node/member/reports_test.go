@@ -57,6 +57,7 @@ func TestEveryMemberIsAskedTheCallersQuestion(t *testing.T) {
 		own, question := &peerv1.WorkersResponse{}, &peerv1.WorkersRequest{}
 		question.ProtoReflect().SetUnknown([]byte{0x78, 1})
 		f.p.Workers = func(*peerv1.WorkersRequest) *peerv1.WorkersResponse { return own }
+		f.serve(f.p)
 		workers := f.Workers(within(t, time.Second), question)
 		equal(t, "answers, own answer, question", []any{len(workers), workers[nodeID(1)] == own, proto.Equal(<-asked, question)}, []any{2, true, true})
 		equal(t, "reports", []any{len(f.Reports(within(t, time.Second))), proto.Equal(<-asked, &peerv1.ReportRequest{})}, []any{2, true})
@@ -69,5 +70,35 @@ func TestEveryMemberIsAskedTheCallersQuestion(t *testing.T) {
 		pass(time.Second)
 		r, err := (&peerService{m: f.Member}).Report(ctx, &peerv1.ReportRequest{})
 		equal(t, "state without a problem, terms", []any{r.GetState(), r.Groups[0].GetTermsTo(), err}, []any{"serving", uint64(0), nil})
+	})
+}
+
+// slowMachine applies no entry until resume is closed.
+type slowMachine struct {
+	cluster.StateMachine
+	resume chan struct{}
+}
+
+func (m slowMachine) Apply(e storage.Entry) (any, error) {
+	<-m.resume
+	return m.StateMachine.Apply(e)
+}
+
+func TestLeaderThatHasNotAppliedItsEntries(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).among(1).open()
+		slow := slowMachine{f.p.Machine(0), make(chan struct{})}
+		must(t, f.p.Engine.AddGroup(0, 1, slow))
+		pass(time.Second)
+		f.Attach(f.p.Engine, f.p.Meta, f.p.Calls)
+		pass(time.Second)
+		equal(t, "the startup hold ends before the members are known", f.startupHoldEnded.Load(), false)
+		st := f.p.Engine.Status(0)
+		f.commits.observe(0, st.Term, 1, 0)
+		r := f.localReport().Groups[0]
+		equal(t, "commit, behind", []any{r.GetCommit(), r.GetApplied() < st.Last}, []any{st.Last, true})
+		close(slow.resume)
+		pass(100 * time.Millisecond)
+		equal(t, "busy for a second, hold ended", []bool{f.localReport().Groups[0].GetBusyMs() >= 1000, f.startupHoldEnded.Load()}, []bool{true, true})
 	})
 }

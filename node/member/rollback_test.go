@@ -2,6 +2,7 @@ package member
 
 import (
 	"encoding/binary"
+	"fmt"
 	"log/slog"
 	"testing"
 	"time"
@@ -93,4 +94,11 @@ func TestStartupHoldEndsWithTheLastHelloOrAfterTwoSeconds(t *testing.T) {
 			equal(t, name, []any{early, f.startupHoldEnded.Load(), f.logged(slog.LevelWarn, "n2")}, c.want)
 		})
 	}
+}
+
+func TestNodesWithoutAHelloAreSortedByName(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).in(testNode(1, ""), testNode(9, ""), testNode(10, "")).open()
+		equal(t, "names", fmt.Sprint(f.nodesWithoutHello(f.p.Engine, f.p.Meta, map[identity.NodeID]bool{})), "[n10 n9] true")
+	})
 }

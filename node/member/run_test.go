@@ -136,7 +136,7 @@ func TestRunStartsEveryLoop(t *testing.T) {
 		equal(t, "learners of meta", f.p.Engine.Status(0).Conf.Learners, []storage.ReplicaID{4})
 		for text, level := range map[string]slog.Level{
 			`msg=partitions led_here=2 voters_here=2 learners_here=0 without_leader=0 of=2`: slog.LevelInfo,
-			`msg="node is unreachable" node=n2`:                                             slog.LevelWarn,
+			`n1 has heard nothing from it for 5s`:                                           slog.LevelWarn,
 		} {
 			equal(t, text, f.logged(level, text), 1)
 		}
@@ -146,6 +146,7 @@ func TestRunStartsEveryLoop(t *testing.T) {
 		wantError(t, "calls after Stop", err, peers.ErrClosed)
 		equal(t, "ports after Stop", []bool{n.port(f.Addresses().Peer) == nil, n.port(f.Addresses().Gossip) == nil}, []bool{true, true})
 		wantError(t, "the closed peer port", f.ended(), nil)
+		wantError(t, "the server", f.server.Serve(n.listen(n.newAddress())), grpc.ErrServerStopped)
 	})
 }
 
@@ -178,5 +179,55 @@ func TestMetaCommandsAreLimitedAndRepeated(t *testing.T) {
 		f.failures, begin = 3, time.Now()
 		f.recordStart()
 		equal(t, "three failures", time.Since(begin), 600*time.Millisecond)
+	})
+}
+
+func TestRunSeeksTheMembersAtOnce(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f, other := n.node(1).open(), testNode(2, "")
+		f.keepJoining(nil)
+		synctest.Wait()
+		other.Addresses.Gossip = n.announce(nil, memberAt(2, ""))
+		f.in(testNode(1, ""), other).Run(f.p.Callbacks)
+		synctest.Wait()
+		equal(t, "members in gossip", len(f.gossip.Members()), 2)
+	})
+}
+
+func TestNodeActivatesItselfBeforeItsViewShowsIt(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, 2).among(2)
+		f.components.Store(&Components{Meta: f.newStore(), Calls: f.p.Calls})
+		f.activate()
+		equal(t, "state", f.current().Nodes[1].State, meta.NodeActive)
+	})
+}
+
+func TestAttachPassesOnEarlierHellos(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(2).among(2).open()
+		f.onHello(transport.Hello{Node: nodeID(1), Acked: string(cluster.AppendAcked(nil, []replica.Acked{{Replica: 5, Term: 7, Index: 100}}))})
+		f.components.Store(nil)
+		f.Attach(f.p.Engine, f.p.Meta, f.p.Calls)
+		p := f.components.Load()
+		equal(t, "attached", p != nil && p.Engine == f.p.Engine && p.Meta == f.p.Meta && p.Calls == f.p.Calls, true)
+		_ = f.startReplica(f.p, 1, 5) // the status has the error
+		pass(time.Second)
+		wantError(t, "a replica that has lost entries", f.p.Engine.Status(1).Err, cluster.ErrQuarantined)
+	})
+}
+
+func TestFailuresAfterStopAreNotLogged(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).among(2).open()
+		f.apply(&meta.SetNodeState{Node: nodeID(2), State: meta.NodeActive})
+		must(t, f.startReplica(f.p, 1, 4))
+		f.startRecorded.Store(true)
+		f.failures, f.asideErr = math.MaxInt, errInjected
+		f.cancel()
+		f.updatePlacement(f.p, silenceTracker{}, &cpuLoad{})
+		f.deleteAndReport(f.p, f.current(), meta.Replica{Group: 2, ID: 9})
+		f.deleteStaleReplicas(f.p, f.current())
+		equal(t, "failed commands, warnings, errors", []int{math.MaxInt - f.failures, f.logged(slog.LevelWarn, ""), f.logged(slog.LevelError, "")}, []int{2, 0, 0})
 	})
 }

@@ -221,3 +221,17 @@ func TestNodeBeforeAttachKnowsNoOtherNode(t *testing.T) {
 	equal(t, "replica, address, seeds, voters, view", []any{hosted, reachable, len(f.knownGossipAddresses()), f.Clocks().Count, f.view()}, []any{false, false, 0, 0, &meta.View{}})
 	wantError(t, "hello", f.admitPeer(transport.Hello{Node: nodeID(2), Format: storageFormat}), nil)
 }
+
+func TestAddressOfANodeThatOnlyOneSourceKnows(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		f := n.node(1).in(testNode(1, ""), testNode(2, "recorded:1")).open()
+		n.announce(f, memberAt(2, ""))
+		n.announce(f, memberAt(3, "announced:1"))
+		f.cfg.TLS = &tls.Config{}
+		for id, want := range map[byte]string{2: "recorded:1", 3: "announced:1", 4: ""} {
+			at, ok := f.PeerAddress(nodeID(id))
+			raft, _ := f.transportAddress(nodeID(id))
+			equal(t, "for calls, known, for raft", []any{at, ok, raft}, []any{want, want != "", want})
+		}
+	})
+}

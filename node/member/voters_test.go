@@ -1,14 +1,18 @@
 package member
 
 import (
+	"log/slog"
+	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/logclock"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/cadence"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	"github.com/waystation/waystation/storage"
@@ -24,19 +28,16 @@ func threeVoters(n *memoryNetwork, prepare func(*fixture)) (all []*fixture) {
 	}
 	for _, f := range all {
 		prepare(f)
+		f.cfg.View = f.current
 		f.in(nodes...).open().wish(0, meta.Voter, 2, 3)
 		store, err := meta.Open(f.engineState)
 		must(n.t, err)
 		f.p.Machine = func(storage.RaftGroupID) cluster.StateMachine { return store }
 		must(n.t, f.startReplica(f.p, 0, f.Membership().Replica))
-		f.gate.Open(f.p.Engine)
 	}
 	for _, f := range all {
-		for _, other := range nodes {
-			if other.ID != f.self().ID {
-				f.transport.Connect(other.ID)
-			}
-		}
+		f.Attach(f.p.Engine, f.p.Meta, f.p.Calls)
+		f.components.Store(f.p) // with its callbacks
 	}
 	all[0].tasks.Go(all[0].moverLoop)
 	for try := 0; all[0].current().Placements[0].Moving(); try++ {
@@ -69,11 +70,12 @@ func TestResigningLeaderHandsOverAtOnce(t *testing.T) {
 		})
 		f := all[0]
 		equal(t, "successors", each(all, (*fixture).HasSuccessor), []bool{true, false, false})
-		all[2].metaLeaderSeen.Store(true)
 		for range 2 {
 			leader, err := all[2].metaLeader(all[2].p)
 			equal(t, "commands go to", []any{leader, err}, []any{nodeID(1), nil})
 		}
+		_, err := all[2].metaLeader(&Components{Engine: all[2].p.Engine, Meta: all[2].newStore()})
+		wantError(t, "a leader that is not in the map", err, errNoLeader)
 		st := f.p.Engine.Status(0)
 		equal(t, "progress", f.localReport().Groups[0].Progress, []*peerv1.ReplicaProgress{{Replica: 4, Match: st.Last, Active: true}, {Replica: 5, Match: st.Last, Active: true}})
 		pass(cadence.Until(time.Now(), moveInterval) + time.Millisecond)
@@ -152,5 +154,45 @@ func TestNodeWithASkewedClockShouldNotLead(t *testing.T) {
 		equal(t, "this node resigns", leaders(cpuLoad{sampledAt: now}), map[byte]int{3: 3})
 		p.ShouldResign = func() bool { return false }
 		equal(t, "this node leads all groups", leaders(cpuLoad{sampledAt: now}), map[byte]int{1: 3})
+		all[2].Stop(t.Context())
+		pass(50 * time.Millisecond)
+		p.ShouldResign = func() bool { return true }
+		equal(t, "it resigns without a successor", leaders(cpuLoad{sampledAt: now}), map[byte]int{1: 3})
+	})
+}
+
+func TestExitOfTheLeaderStartsAnElectionAtOnce(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		all := threeVoters(n, func(*fixture) {})
+		for _, f := range all[1:] {
+			f.onPeerExit(nodeID(9))
+		}
+		synctest.Wait()
+		equal(t, "after the exit of another node", each(all, func(f *fixture) storage.ReplicaID { return f.p.Engine.Status(0).Leader }), []storage.ReplicaID{1, 1, 1})
+		all[0].Stop(t.Context())
+		pass(300 * time.Millisecond) // less than an election timeout
+		equal(t, "a new leader", slices.Contains(each(all[1:], leadsMeta), true), true)
+	})
+}
+
+func TestRestartedReplicaWaitsForTheHellos(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		all := threeVoters(n, func(*fixture) {})
+		acked, err := cluster.ParseAcked([]byte(all[0].ackedForHello(nodeID(3))))
+		st := all[0].p.Engine.Status(0)
+		equal(t, "the leader's hello", []any{acked, err}, []any{[]replica.Acked{{Replica: 5, Term: st.Term, Index: st.Last}}, nil})
+		equal(t, "warnings about hellos", each(all, func(f *fixture) int {
+			return f.logged(slog.LevelWarn, "rolled back") + f.logged(slog.LevelWarn, "hello")
+		}), []int{0, 0, 0})
+		f := all[2]
+		must(t, f.p.Engine.Stop(t.Context()))
+		f.startEngine(true)
+		must(t, f.startReplica(f.p, 0, 5))
+		f.gate.Open(f.p.Engine)
+		pass(300 * time.Millisecond)
+		equal(t, "leader while it is held", f.p.Engine.Status(0).Leader, 0)
+		f.Attach(f.p.Engine, f.p.Meta, f.p.Calls)
+		pass(300 * time.Millisecond)
+		equal(t, "leader afterwards", f.p.Engine.Status(0).Leader, 1)
 	})
 }
