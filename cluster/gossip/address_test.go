@@ -112,7 +112,11 @@ func TestDialEndsAtItsTimeoutOrAtShutdown(t *testing.T) {
 		c := validConfig()
 		c.Listen = Isolated
 		here, there := net.Pipe()
-		c.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) { <-ctx.Done(); return here, nil }
+		c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			equal(t, "dialled", "tcp pipe", network, address)
+			<-ctx.Done()
+			return here, nil
+		}
 		tr, err := newTransport(c, nil, nil)
 		if err != nil {
 			t.Fatal(err)

@@ -63,6 +63,9 @@ func TestConflictsAreLoggedAndFewAreRemembered(t *testing.T) {
 		reportedAt := map[[2]netip.AddrPort]time.Time{}
 		for port := range uint16(maxFailedMembers + 1) {
 			g.checkConflict(addressConflict{memberAt(1, 100+port), memberAt(1, 11)}, reportedAt)
+			if port == 1 {
+				g.checkConflict(addressConflict{memberAt(1, 100), memberAt(1, 11)}, reportedAt) // is not logged again
+			}
 		}
 		equal(t, "remembered, logged", "1 65", len(reportedAt), strings.Count(log.String(), `level=ERROR msg="two processes run with one node id`))
 	})

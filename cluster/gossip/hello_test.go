@@ -79,3 +79,8 @@ func TestProcessRecognisesItselfAtAnotherAddress(t *testing.T) {
 	equal(t, "itself", "true", errors.Is(checkCompatible(here, here), ErrSelf))
 	equal(t, "the same id under another cluster name", "true", errors.Is(checkCompatible(here, helloResponse{node: node(1), label: "x"}), ErrClusterName))
 }
+
+// Nodes of different builds compare these bytes.
+func TestFingerprintOfAKeyNeverChanges(t *testing.T) {
+	equal(t, "fingerprint", "0dae02f990965d442f1a6ec45980ebb7", fmt.Sprintf("%x", fingerprints([][]byte{[]byte("key")}, nonce{1})[0]))
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
@@ -14,7 +15,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/waystation/waystation/internal/bubble"
+	"github.com/waystation/waystation/internal/written"
 )
 
 func TestJoinSaysWhatIsWrong(t *testing.T) {
@@ -246,11 +250,12 @@ func TestJoinThatStopEndsIsNotLogged(t *testing.T) {
 
 func TestJoinCountsTheNodesThatItReached(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		all := startInMemory(t, 3)
-		g := all[0]
+		var log written.Buffer
+		g := startInMemory(t, 3, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })[0]
 		n, err := g.Join(t.Context(), []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:9", "127.0.0.1:3"})
 		equal(t, "reached, members, successful joins", "2 <nil> [1 2 3] 2", n, err, ids(g), count(t, g, "joins_total", "ok"))
 		equal(t, "a success forgets the last failure", "", g.tryJoin(func(context.Context) []string { return []string{"127.0.0.1:2"} }, "earlier"))
+		equal(t, "it is logged", "1", strings.Count(log.String(), `level=INFO msg="joined gossip" addresses=[127.0.0.1:2] reached=1`))
 	})
 }
 
@@ -271,5 +276,53 @@ func TestJoinEndsWithItsContextAfterTheHello(t *testing.T) {
 		begin := time.Now()
 		_, err := g.Join(ctx, []string{"127.0.0.1:2"})
 		equal(t, "time, timed out", "1s true", time.Since(begin), errors.Is(err, context.DeadlineExceeded))
+	})
+}
+
+func TestLoneNodeKeepsItsBackOff(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		g, dialled := offline(t, nil)
+		g.tasks.Go(g.joinLoop)
+		time.Sleep(time.Minute)
+		equal(t, "dials without seeds and failed members", "0", len(dialled))
+		g.reannouncesLeft.Store(reannounceCount)
+		g.KeepJoining([]string{"[::1]:9"})
+		synctest.Wait()
+		equal(t, "dials, although announcements are pending", "1", len(dialled))
+		time.Sleep(time.Minute)
+		for len(dialled) > 0 {
+			<-dialled
+		}
+		<-dialled // the next attempt is at least a second away
+		synctest.Wait()
+		own := memberAt(1, 1)
+		own.State = Serving
+		g.members.put(own)
+		time.Sleep(900 * time.Millisecond)
+		equal(t, "dials after a change of its own record", "0", len(dialled))
+	})
+}
+
+func TestStoppedNodeStartsNoExchange(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		g, _ := offline(t, map[uint16]*Gossip{2: {config: Config{Meta: Meta{Node: node(2)}}}})
+		g.stopped = true // between the hello and the exchange
+		equal(t, "stopped", "true", errors.Is(g.joinOne(t.Context(), memberAt(2, 2).Address), ErrStopped))
+		_, err := g.Join(t.Context(), []string{"[::1]:0"})
+		equal(t, "an invalid port", `join [::1]:0: port "0": want 1 to 65535`, err)
+	})
+}
+
+func TestMemberlistsRefusalsAreCounted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := startInMemory(t, 2)
+		c, err := all[1].transport.DialTimeout("127.0.0.1:1", time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		equal(t, "another cluster name", "<nil>", memberlist.AddLabelHeaderToStream(c, "other"))
+		synctest.Wait()
+		equal(t, "refusals", "1", count(t, all[0], "refused_total", "label"))
 	})
 }

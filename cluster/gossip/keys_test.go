@@ -3,6 +3,7 @@ package gossip
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -241,6 +242,9 @@ func TestReloadWarnsIfOthersCannotReadThisNode(t *testing.T) {
 	g, _ := offline(t, nil)
 	g.config.KeyFile = keyFile(t, 1)
 	g.keyring, _ = memberlist.NewKeyring(nil, bytes.Repeat([]byte{1}, 32))
+	putFile(t, g.config.KeyFile, "")
+	equal(t, "an empty file", "read gossip keys: "+g.config.KeyFile+": the file has no key", g.ReloadKeys())
+	equal(t, "a node without keys", "true", strings.Contains(fmt.Sprint(new(Gossip).ReloadKeys()), "started without a key file"))
 	for _, c := range []struct {
 		ring []byte
 		want string

@@ -164,6 +164,7 @@ func TestFailedStartReleasesThePortAndTheMetrics(t *testing.T) {
 		}
 		tr, err := newTransport(c, nil, nil)
 		equal(t, "shutdown without a reader", "<nil> true true", err, errors.Is(tr.Shutdown(), os.ErrClosed), here.SetDeadline(time.Time{}) != nil)
+		equal(t, "a second shutdown", "<nil>", tr.Shutdown())
 		c.tuneMemberlist = func(m *memberlist.Config) { m.ProtocolVersion = 0 }
 		_, err = Start(c)
 		equal(t, "the port was shut down, metrics", "true []", errors.Is(err, os.ErrClosed), series(t, c))
@@ -177,6 +178,9 @@ func series(t *testing.T, c Config) (out []string) {
 		t.Fatal(err)
 	}
 	for _, f := range families {
+		if f.GetHelp() == "" {
+			t.Errorf("%s has no help text", f.GetName())
+		}
 		for _, m := range f.GetMetric() {
 			name := strings.TrimPrefix(f.GetName(), "waystation_gossip_")
 			for _, l := range m.GetLabel() {
@@ -196,7 +200,7 @@ func TestEveryMetricIsExportedFromStartToStop(t *testing.T) {
 		equal(t, "after Stop, log closed", "<nil> [] true", g.Stop(), series(t, g.config), g.logAdapter.closed)
 		c := g.config
 		c.Registerer = prometheus.NewRegistry()
-		c.Registerer.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "waystation_gossip_conflicts_total"}))
+		c.Registerer.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "waystation_gossip_conflicts_total", Help: "Another."}))
 		_, err := Start(c)
 		equal(t, "a name that is taken", "true false", err != nil, slices.Contains(series(t, c), "members=0"))
 	})
