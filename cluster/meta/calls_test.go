@@ -215,3 +215,22 @@ func TestEveryWatcherSeesEveryView(t *testing.T) {
 	s.Apply(entryOf(initCommand(), 6, 6))
 	equal(t, "calls", "[first false true second false true first true true second true true]", seen)
 }
+
+func TestFormerLeaderForwardsAndRefusesAnUnreadableResult(t *testing.T) {
+	s := memoryStore(t)
+	s.LeaderStart(6)
+	_, changed := s.Leading()
+	s.LeaderStop(6)
+	select {
+	case <-changed:
+	default:
+		t.Fatal("the end of the term is not signalled")
+	}
+	c := NewCalls(s, nil, forwardFunc(func(context.Context, uint8, []byte) ([]byte, error) { return []byte{version1, 0}, nil }))
+	equal(t, "result", "raise feature level: read forwarded result: broken encoding", c.RaiseFeature(t.Context(), 2))
+}
+
+func TestEntryWithoutAnEnvelopeStopsApply(t *testing.T) {
+	_, err := memoryStore(t).Apply(storage.Entry{Index: 6, Term: 6, Data: []byte{1}})
+	equal(t, "failed", "true", err != nil)
+}

@@ -3,6 +3,7 @@ package meta
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"testing"
@@ -100,4 +101,20 @@ func TestStateDoesNotShareTheCallersSlices(t *testing.T) {
 	clear(voters)
 	clear(body)
 	equal(t, "groups, voters, command", "[{1 a 1 [1]} {2 b 2 [1]}] [2] &{c [1]} <nil>", r.view.Groups, r.view.Placements[1].Voters, decoded, errors.Join(reported, err))
+}
+
+func TestJointReportAndResultKeepTheirFields(t *testing.T) {
+	report, result := &ReportGroup{1, 2, 3, true, ids(4), ids(5)}, Result{Epoch: 1, Replica: 2, Group: ConsumerGroup{3, "g", 4, []byte{5}}}
+	gotReport, reportErr := decodeCommand(report.kind(), report.append(nil))
+	gotResult, resultErr := parseResult(result.append(nil))
+	equal(t, "decoded", fmt.Sprint(report, result, nil), gotReport, gotResult, errors.Join(reportErr, resultErr))
+}
+
+func TestDamagedRecordIsNotHiddenByTheNextOne(t *testing.T) {
+	s := memoryStore(t)
+	putRecords(t, s, clusterRecord(Cluster{ID: ClusterID{1}}), Record{operationKey(1), []byte{1}}, operationRecord(Operation{Seq: 2}))
+	corrupt, ok := errors.AsType[*storage.CorruptError](s.Installed())
+	if !ok || corrupt.Store != "state" || corrupt.What != "meta operation" {
+		t.Errorf("got %+v", corrupt)
+	}
 }

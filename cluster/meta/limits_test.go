@@ -85,6 +85,9 @@ func TestInvalidCommandsHaveTheirSentinel(t *testing.T) {
 	}
 	beyond, stranger := voters(1, 1), voters(1, 1)
 	beyond.Groups[0].Group, stranger.Groups[0].Replicas[0].Node = 2, identity.NodeID{99}
+	twice := voters(3, 1)
+	twice.Groups[0].Replicas[2].Node = identity.NodeID{2}
+	refuses(ErrMap, twice)
 	refuses(nil, voters(1, 0), voters(5, 1))
 	refuses(ErrMap, voters(7, 1), voters(4, 1), voters(3, 2), beyond, stranger)
 }
@@ -104,7 +107,9 @@ func TestOldestRemovedNodeWithoutReplicasIsForgotten(t *testing.T) {
 		v.Nodes = append(v.Nodes, n)
 	}
 	v.Nodes[MaxRemoved].State = NodeActive
-	after := applyNodeState(v, &SetNodeState{numbered(MaxRemoved).ID, NodeRemoved}, ApplyContext{}).View
+	out := applyNodeState(v, &SetNodeState{numbered(MaxRemoved).ID, NodeRemoved}, ApplyContext{})
+	after := out.View
+	equal(t, "last record", fmt.Sprint(Record{Key: nodeRecord(numbered(MaxRemoved - 2)).Key}), out.Records[len(out.Records)-1])
 	known := func(i int) bool { _, ok := after.Node(numbered(i).ID); return ok }
 	equal(t, "just removed, has a replica, oldest, nodes", "true true false 1024", known(MaxRemoved), known(MaxRemoved-1), known(MaxRemoved-2), len(after.Nodes))
 }

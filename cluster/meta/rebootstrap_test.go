@@ -145,3 +145,10 @@ func TestRebootstrapGivesEveryGroupToOneActiveNode(t *testing.T) {
 		}
 	}
 }
+
+func TestRebootstrapKeepsTheRecordOfAKnownGroupID(t *testing.T) {
+	r := grown(t)
+	r.must(&EnsureGroup{"known", nil})
+	next, _ := refounded(t, r, RebootstrapOptions{Node: node(1, 1, 1), Groups: []ConsumerGroup{{ID: 1, Name: "other"}}})
+	equal(t, "groups", "[{1 known 1 []}]", next.view.Groups)
+}

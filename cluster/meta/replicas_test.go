@@ -208,3 +208,31 @@ func TestInitRecordsTheFounderAndItsSettings(t *testing.T) {
 	r.must(&EnsureGroup{"g", nil})
 	equal(t, "the deleted group", "g", r.must(&DropGroup{1}).Group.Name)
 }
+
+func TestOnlyVotersCountForAReplacement(t *testing.T) {
+	for replicas, want := range map[string]error{"1Ll 2Vw 3Lw 4Lw": ErrNeededForMajority, "1Vl 2Vw 3Vl": ErrNeededForMajority, "1Vb 2Lw": nil} {
+		v := viewOf(replicas, 1)
+		equal(t, replicas, "true", errors.Is(checkReplaceable(v, v.Replicas[1]), want))
+	}
+}
+
+func TestLearnerOfAMovingGroupIsRemovedAndRemembered(t *testing.T) {
+	v := viewOf("1Vw 2Lw", 1)
+	v.Placements[0].MatchesMap = false
+	out, _ := Apply(v, &SetNodeState{identity.NodeID{2}, NodeRemoved}, ApplyContext{}, nil)
+	equal(t, "refusal, removed nodes", "<nil> 2", out.Result.Err, len(out.View.NodesIn(NodeRemoved)))
+}
+
+func TestOnlyAChangeRaisesAVersion(t *testing.T) {
+	r := grown(t)
+	before := r.view
+	r.must(&StartNode{node(2, 1, 2)})
+	equal(t, "the same start", "true", r.view == before)
+	changed := DesiredGroup{2, []DesiredReplica{{3, identity.NodeID{1}, Voter, false}}}
+	r.must(&SetMap{r.view.Cluster.Generation, []DesiredGroup{r.wish(), changed}, ""})
+	equal(t, "versions of the same and the changed group", "4 5", r.view.Placements[1].Version, r.view.Placements[2].Version)
+	for version := range uint32(3) {
+		equal(t, "the same settings at the current version", fmt.Sprint(version+1), r.must(&SetGroup{"g", version, nil}).Group.Version)
+	}
+	equal(t, "the same settings at an old version", "true", errors.Is(r.apply(&SetGroup{"g", 1, nil}).Err, ErrGroupChanged))
+}
