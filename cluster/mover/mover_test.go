@@ -275,3 +275,13 @@ func TestUnwantedLearnerIsRemovedBeforeTheLeadershipMoves(t *testing.T) {
 	next, err := in.Conf.Next(s.Change)
 	equal(t, "voters, learners", "[1 2 3] [4] <nil>", next.Voters, next.Learners, err)
 }
+
+func TestStepsNameUnknownNodesAndTheJointConfiguration(t *testing.T) {
+	m, in := afterASecond(replicas(1, 2, 3), 1, 2, 3)
+	in.View.Nodes, in.Conf.Outgoing = in.View.Nodes[:1], replicas(2, 4)
+	g := m.newPlanner(in)
+	equal(t, "voters of both halves, a node without a record", "[1 2 3 4] replica 2 on an unknown node", g.voters, g.describeReplica(2))
+	m.Plan(*in)
+	in.Now += m.cfg.TransferInterval
+	equal(t, "step", "meta: leave the joint configuration", m.Plan(*in).Text)
+}

@@ -39,3 +39,9 @@ func TestLeadershipStaysWhileASnapshotIsSent(t *testing.T) {
 	in.Avoid = append(in.Avoid, self)
 	equal(t, "on a node that should not lead", "true", transfers())
 }
+
+func TestRunningSnapshotHidesTheErrorOfTheLastAttempt(t *testing.T) {
+	m, in := afterASecond(replicas(1, 2, 3), 1, 2, 3)
+	in.Snapshots = []replica.SnapshotProgress{{To: 2, Sending: true, LastErr: errors.New("earlier")}}
+	equal(t, "text", "takes a snapshot: 0 KiB sent", m.newPlanner(in).describeSnapshot(2))
+}
