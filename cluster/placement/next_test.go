@@ -2,6 +2,8 @@ package placement
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -179,4 +181,53 @@ func TestPlacementIsTheSameInEveryBuild(t *testing.T) {
 		got = append(got, strings.TrimSuffix(w.on(meta.PartitionGroup(g)), "*"))
 	}
 	equal(t, "nodes of the partitions", "[3 1 3 3 2 2 2 1 3 1 4 1]", got)
+}
+
+func TestTargetsKeepTheLeaderAndHaveAnUrgency(t *testing.T) {
+	w := newWorld(t, 1, "")
+	w.join(2, "")
+	w.run()
+	w.join(3, "")
+	for _, x := range newPlanner(Input{View: w.view, Replication: 3}).targets() {
+		equal(t, "urgency, leaders", fmt.Sprint(urgencyGrow, true, false, false), x.urgency, x.desired[0].Leader, x.desired[1].Leader, x.desired[2].Leader)
+	}
+}
+
+func TestBlockedGroupKeepsItsReplicas(t *testing.T) {
+	w := newWorld(t, 1, "")
+	w.join(2, "")
+	w.settle()
+	w.view.Replicas = append(w.view.Replicas, meta.Replica{ID: 9, Group: 1, Node: id(2), State: meta.ReplicaRetired})
+	r := w.next()
+	equal(t, "changes, blocked", "[] 1", r.Groups, len(r.Blocked))
+}
+
+func TestNoNodeGetsMuchMoreThanItsShare(t *testing.T) {
+	w := newWorld(t, 64, "")
+	for n := 2; n <= 8; n++ {
+		w.join(n, "")
+	}
+	count := map[identity.NodeID]int{}
+	for _, x := range newPlanner(Input{View: w.view, Replication: 1}).targets()[1:] {
+		count[x.desired[0].Node]++
+	}
+	equal(t, "most replicas on one node", "9", slices.Max(slices.Collect(maps.Values(count))))
+}
+
+func TestSoleVoterStaysUnlessItLeaves(t *testing.T) {
+	for voter := range 2 {
+		for state, stays := range map[meta.NodeState]bool{meta.NodeActive: true, meta.NodeDraining: false} {
+			picks := []*memberNode{{Node: meta.Node{ID: id(0), State: meta.NodeActive}}, {Node: meta.Node{ID: id(1), State: meta.NodeActive}}}
+			picks[voter].State, picks[voter].unfitToLead = state, true
+			roles := new(planner).assignRoles([]meta.Replica{{Node: id(voter), Role: meta.Voter}}, picks, 1)
+			equal(t, fmt.Sprint("unfit node ", voter, ", ", state), fmt.Sprint(stays), roles[voter].role == meta.Voter)
+		}
+	}
+}
+
+func TestNodesAreOrderedByAgeAndNamedWithoutARecord(t *testing.T) {
+	v := &meta.View{Nodes: []meta.Node{{ID: id(1), JoinedMs: 2, State: meta.NodeDraining}, {ID: id(2), JoinedMs: 1}}}
+	p := newPlanner(Input{View: v, Lost: []identity.NodeID{id(1)}})
+	equal(t, "oldest, name", fmt.Sprint(id(2), id(9)), p.nodes[0].ID, p.node(id(9)).Name)
+	equal(t, "a lost node that drains keeps no learner", "1", len(p.fillWithCurrentNodes(1, []meta.Replica{{Node: id(1)}}, p.nodes[:1], 2, 1)))
 }
