@@ -1,6 +1,8 @@
 package discovery
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -66,4 +68,13 @@ func TestClaimIsWithdrawnOnlyOnce(t *testing.T) {
 	equal(t, "a claim whose file was deleted", "<nil>", c.Close())
 	putJSON(t, c.path, nil)
 	equal(t, "a later file of that name is kept", "<nil> true", c.Close(), Exists(c.path))
+}
+
+func TestNoClaimInAFolderThatOthersMayWrite(t *testing.T) {
+	h := &Home{dir: t.TempDir()}
+	if err := errors.Join(os.Mkdir(h.claimsDir(), 0o700), os.Chmod(h.claimsDir(), 0o777)); err != nil {
+		t.Fatal(err)
+	}
+	_, err := h.ClaimPorts(nil)
+	equal(t, "refused", "true", strings.Contains(fmt.Sprint(err), "chmod 700"))
 }

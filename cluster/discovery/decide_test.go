@@ -322,3 +322,24 @@ func TestDecideNamesItsLatestReasonToWait(t *testing.T) {
 	_, err = p.home.Decide(ctx, "c", self)
 	equal(t, "silent, busy", "false true", errors.Is(err, errUnresponsive), strings.Contains(fmt.Sprint(err), "is creating the cluster"))
 }
+
+func TestRunningNodesDecideWithoutTheBootstrapLock(t *testing.T) {
+	p := newPlace(t)
+	if _, err := p.decides(Self{Node: nodeID(2)}); err != nil { // holds the lock
+		t.Fatal(err)
+	}
+	p.runs(1, meta.ClusterID{1})
+	d, err := p.decides(self)
+	if err != nil || d.Choice != Join {
+		t.Errorf("another node: %+v, %v", d, err)
+	}
+	_, err = p.decides(Self{Node: nodeID(1)})
+	equal(t, "a copy", "true", errors.Is(err, ErrCopied))
+}
+
+func TestCopyThatStartsBeforeTheLockIsTakenIsRefused(t *testing.T) {
+	p := newPlace(t)
+	p.home.beforeLock = func() { p.runs(9, meta.ClusterID{}) }
+	_, err := p.decides(self)
+	equal(t, "refused, lock kept", "true false", errors.Is(err, ErrCopied), isDataDirLocked(p.home.bootstrapLockDir("c")))
+}

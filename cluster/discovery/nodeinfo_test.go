@@ -95,3 +95,16 @@ func TestLockCheckLeavesTheDataFolderAsItIs(t *testing.T) {
 	}
 	equal(t, "locked, and twice after the release", "true <nil> false false", isDataDirLocked(dir), lock.Close(), isDataDirLocked(dir), isDataDirLocked(dir))
 }
+
+func TestFileOfAnEndedProcessIsStaleWhoeverHoldsItsFolder(t *testing.T) {
+	h, e := &Home{dir: t.TempDir()}, NodeInfo{Cluster: "c", DataDir: t.TempDir()}
+	lock, err := storage.LockDir(nil, e.DataDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	path := filepath.Join(h.nodesDir("c"), "a.json")
+	putJSON(t, path, e)
+	answering, silent, err := h.scan(t.Context(), "c")
+	equal(t, "answering, silent, kept", "[] [] <nil> false", answering, silent, err, Exists(path))
+}

@@ -122,7 +122,7 @@ func TestPickPort(t *testing.T) {
 var errAny = errors.New("any")
 
 func TestDataFoldersThatAreTried(t *testing.T) {
-	for _, c := range []struct{ failing, want string }{{"d-3", "3 d-3 true"}, {"", "64 d-64 false"}} {
+	for _, c := range []struct{ failing, want string }{{"d/", "1 d/ true"}, {"d-3", "3 d-3 true"}, {"", "64 d-64 false"}} {
 		var tried []string
 		_, _, err := PickDataDir("d/", false, func(string) bool { return false }, func(dir string) (int, error) {
 			if tried = append(tried, dir); dir == c.failing {
