@@ -175,3 +175,15 @@ func TestUnreachableNodeIsDialledEverySecond(t *testing.T) {
 		}
 	})
 }
+
+func TestPoolWithTLSNeverCallsWithoutIt(t *testing.T) {
+	p := NewPool(selfSigned(t, "node", time.Hour))
+	defer p.Close()
+	addr := serve(t, "a")
+	if got, err := info(t, p, addr); status.Code(err) != codes.Unavailable {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if err := NewPool(nil).Diagnose(t.Context(), addr); err != nil {
+		t.Errorf("two nodes without TLS: %v", err)
+	}
+}
