@@ -6,8 +6,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -17,6 +19,8 @@ import (
 	"github.com/waystation/waystation/internal/bubble"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
 )
 
 func TestJudge(t *testing.T) {
@@ -183,4 +187,57 @@ func TestReplicaThatFailsAfterArmingIsReported(t *testing.T) {
 	armed := 0
 	_, err := c.requestPeerChecksum(t.Context(), 2, 1, identity.NodeID{1}, func() { armed++ })
 	equal(t, "armed, status", []any{armed, status.Code(err)}, []any{1, codes.Internal})
+}
+
+// countingKV counts the snapshots that are open.
+type countingKV struct {
+	storage.KV
+	open *atomic.Int32
+}
+
+type countedSnapshot struct {
+	storage.KVSnapshot
+	open *atomic.Int32
+}
+
+func (k countingKV) Snapshot() storage.KVSnapshot {
+	k.open.Add(1)
+	return countedSnapshot{k.KV.Snapshot(), k.open}
+}
+
+func (k countingKV) SnapshotRange(lower, upper []byte) storage.KVSnapshot {
+	k.open.Add(1)
+	return countedSnapshot{k.KV.SnapshotRange(lower, upper), k.open}
+}
+
+func (s countedSnapshot) Close() error {
+	s.open.Add(-1)
+	return s.KVSnapshot.Close()
+}
+
+func TestLeaderVerifiesAndExportsItsOwnReplica(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		kv, ctx := countingKV{memstore.New(), new(atomic.Int32)}, t.Context()
+		c := localCopiesOn(t, kv)
+		c.cfg.Self, c.cfg.Calls = identity.NodeID{9}, meta.NewCalls(c.cfg.Meta, c.cfg.Engine, nil) // node 9 has no address
+		_, err := c.cfg.Calls.Init(ctx, meta.Init{Cluster: meta.ClusterID{1}, Name: "c", Partitions: 1, Node: meta.Node{ID: c.cfg.Self, Name: "n", Boot: 1}})
+		noError(t, err)
+		applied := c.cfg.Engine.Status(0).Applied
+		c.cfg.Nodes = &fakePeer{reports: func() map[identity.NodeID]*peerv1.ReportResponse {
+			return map[identity.NodeID]*peerv1.ReportResponse{c.cfg.Self: {Groups: []*peerv1.GroupReport{{Term: 1, Applied: applied}}}}
+		}}
+		r, err := c.Verify(ctx, time.Minute)
+		noError(t, err)
+		g := r.GetGroups()[0]
+		equal(t, "error, index, replicas", []any{g.GetError(), g.GetIndex(), len(g.GetReplicas())}, []any{"", applied + 2, 1})
+		equal(t, "the replica's error, all was read", []any{g.Replicas[0].GetError(), g.Replicas[0].GetBytes() > 3<<20}, []any{"", true})
+		size := 0
+		noError(t, c.Export(ctx, 0, func(r *waystationv1.ExportGroupResponse) error { size += len(r.GetData()); return nil }))
+		synctest.Wait()
+		equal(t, "all was exported, open snapshots", []any{size > 3<<20, kv.open.Load()}, []any{true, int32(0)})
+		s := grpc.NewServer()
+		defer s.Stop()
+		c.Register(s)
+		equal(t, "calls of other nodes", len(s.GetServiceInfo()[peerv1.Copies_ServiceDesc.ServiceName].Methods), 3)
+	})
 }
