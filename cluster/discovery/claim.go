@@ -85,7 +85,7 @@ func (h *Home) claimsDir() string { return filepath.Join(h.dir, "starting") }
 // isClaimed reports whether a running process has claimed addr. It deletes the claims of processes
 // that have exited.
 func (h *Home) isClaimed(addr string) bool {
-	paths, _ := filepath.Glob(filepath.Join(h.claimsDir(), claimPrefix+"*"+nodeFileSuffix)) // the pattern is valid
+	paths := glob(h.claimsDir(), claimPrefix+"*"+nodeFileSuffix)
 	found := false
 	for _, path := range paths {
 		b, err := os.ReadFile(path)

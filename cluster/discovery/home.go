@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -89,4 +90,14 @@ func (h *Home) nodesDir(cluster string) string { return filepath.Join(h.clusterD
 
 func (h *Home) bootstrapLockDir(cluster string) string {
 	return filepath.Join(h.clusterDir(cluster), "first")
+}
+
+// glob returns the paths below dir that match pattern. filepath.Glob would also treat characters of
+// dir, such as brackets, as a pattern.
+func glob(dir, pattern string) []string {
+	paths, _ := fs.Glob(os.DirFS(dir), pattern) // fails only for an invalid pattern
+	for i, name := range paths {
+		paths[i] = filepath.Join(dir, name)
+	}
+	return paths
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+
+	"github.com/waystation/waystation/cluster/meta"
 )
 
 func TestHomeMustBeAFolderThatOnlyItsOwnerWrites(t *testing.T) {
@@ -68,4 +70,19 @@ func TestDefaultHomeIsForOneUserAndOneHost(t *testing.T) {
 		equal(t, "folder, host", filepath.Join(want, hostDirName(host))+" "+host, h.dir, h.host)
 	}
 	equal(t, "one path element", "on-a-b-c-d-e f", hostDirName("a/b\\c:d\x1fe f"))
+}
+
+func TestNodesAreFoundInAHomeWithBracketsInItsPath(t *testing.T) {
+	h, err := OpenHome(filepath.Join(t.TempDir(), "user [1]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := testHome{t, h}
+	e := p.runs(1, meta.ClusterID{1})
+	_, claimErr := h.ClaimPorts([]string{"localhost:4"})
+	d, err := p.decides(self)
+	if err := errors.Join(err, claimErr, h.AddRunning(e)); err != nil {
+		t.Fatal(err)
+	}
+	equal(t, "choice, served, claimed, listed", "join true true 1", d.Choice, h.AddressInUse(e.Gossip), h.AddressInUse("localhost:4"), len(h.Running()))
 }

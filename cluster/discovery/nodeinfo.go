@@ -111,10 +111,7 @@ func (h *Home) ClusterNodes(ctx context.Context, cluster string) ([]NodeInfo, er
 // scan returns the nodes that answer, and separately the nodes that hold their data folder but do
 // not answer. Those may be starting, stopping or stuck.
 func (h *Home) scan(ctx context.Context, cluster string) (answering, silent []NodeInfo, err error) {
-	paths, err := filepath.Glob(filepath.Join(h.nodesDir(cluster), "*"+nodeFileSuffix))
-	if err != nil {
-		return nil, nil, fmt.Errorf("list nodes: %w", err)
-	}
+	paths := glob(h.nodesDir(cluster), "*"+nodeFileSuffix)
 	for _, path := range paths {
 		e, err := readNodeFile(path)
 		if err != nil || e.Host != h.host || e.Cluster != cluster {
@@ -158,7 +155,7 @@ func (h *Home) AddressInUse(addr string) bool {
 	if h.isClaimed(addr) {
 		return true
 	}
-	paths, _ := filepath.Glob(filepath.Join(h.dir, "cluster-*", "nodes", "*"+nodeFileSuffix))
+	paths := glob(h.dir, "cluster-*/nodes/*"+nodeFileSuffix)
 	for _, path := range paths {
 		e, err := readNodeFile(path)
 		if err != nil || e.Host != h.host || !processAlive(e.PID) {

@@ -47,7 +47,7 @@ func (h *Home) RemoveRunning(node string) error {
 
 // Running returns the listed nodes whose process is running, and removes the others from the list.
 func (h *Home) Running() (list []NodeInfo) {
-	paths, _ := filepath.Glob(filepath.Join(h.runningDir(), "*"+nodeFileSuffix)) // the pattern is valid
+	paths := glob(h.runningDir(), "*"+nodeFileSuffix)
 	for _, path := range paths {
 		e, err := readNodeFile(path)
 		switch {
