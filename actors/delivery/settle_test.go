@@ -18,11 +18,13 @@ func TestSettlementBecomesItsCommand(t *testing.T) {
 		{Settlement{Outcome: OutcomeRelease}, repository.Settle{Kind: repository.SettleRelease}, repository.Settle{Kind: repository.SettleRelease}},
 		{
 			Settlement{Outcome: OutcomeRetry, Error: "why", RetryAfterMs: 7},
-			repository.Settle{Kind: repository.SettleRetry, Failed: 1, Error: []byte("why"), RetryAfterMs: 7}, repository.Settle{Kind: repository.SettleRetry, Failed: 1},
+			repository.Settle{Kind: repository.SettleRetry, Failed: 1, Error: []byte("why"), RetryAfterMs: 7},
+			repository.Settle{Kind: repository.SettleRetry, Failed: 1},
 		},
 		{
 			Settlement{Outcome: OutcomeRetry, Uncharged: true},
-			repository.Settle{Kind: repository.SettleRetry, Failed: 1, Uncharged: true}, repository.Settle{Kind: repository.SettleRetry, Failed: 1},
+			repository.Settle{Kind: repository.SettleRetry, Failed: 1, Uncharged: true},
+			repository.Settle{Kind: repository.SettleRetry, Failed: 1},
 		},
 		{Settlement{Outcome: OutcomeDead}, repository.Settle{Kind: repository.SettleDead, Failed: 1}, repository.Settle{Kind: repository.SettleDead, Failed: 1}},
 	} {
