@@ -31,6 +31,7 @@ type Client struct {
 	producer    string
 	epochs      epochSource
 	repoNames   repoNameCache
+	compressor  lazyEncoder
 	window      *publishWindow
 	publishers  []*publisher
 	leaderMapMu sync.Mutex // serialises updates of leaderMap

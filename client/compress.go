@@ -21,10 +21,20 @@ import (
 // with the same packet id therefore set Receipt.ContentDiffers.
 func WithCompression(minBytes int) Option { return func(c *config) { c.compressFrom = minBytes } }
 
-// compressor is shared by all clients of the process, because it takes several MiB.
-var compressor = sync.OnceValues(func() (*zstd.Encoder, error) {
-	return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithLowerEncoderMem(true))
-})
+// lazyEncoder is made at a client's first compression, because it takes several MiB. Clients do not
+// share one: it has a channel, and a channel from a synctest bubble must not be used outside.
+type lazyEncoder struct {
+	once    sync.Once
+	encoder *zstd.Encoder
+	err     error
+}
+
+func (x *lazyEncoder) get() (*zstd.Encoder, error) {
+	x.once.Do(func() {
+		x.encoder, x.err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithLowerEncoderMem(true))
+	})
+	return x.encoder, x.err
+}
 
 // prepare compresses and validates a packet.
 func (c *Client) prepare(p *Packet) (*Packet, error) {
@@ -40,7 +50,7 @@ func (c *Client) compressed(p *Packet) (*Packet, error) {
 	if c.cfg.compressFrom == 0 || len(p.Content) < c.cfg.compressFrom || p.ContentEncoding != EncodingIdentity {
 		return p, nil
 	}
-	enc, err := compressor()
+	enc, err := c.compressor.get()
 	if err != nil {
 		return nil, fmt.Errorf("open compressor: %w", err)
 	}
@@ -57,9 +67,8 @@ func (c *Client) compressed(p *Packet) (*Packet, error) {
 // could exhaust a worker's memory.
 const maxDecoded = 8 * maxContent
 
-var decompressor = sync.OnceValues(func() (*zstd.Decoder, error) {
-	return zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxDecoded), zstd.WithDecoderConcurrency(0))
-})
+// decompressor is small until it is used. It is made at the start, outside any synctest bubble.
+var decompressor, errDecompressor = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxDecoded), zstd.WithDecoderConcurrency(0))
 
 // Decode decompresses content. It fails if the result would exceed 64 MiB. With [EncodingIdentity]
 // it returns content itself, not a copy.
@@ -70,9 +79,8 @@ func Decode(content []byte, encoding ContentEncoding) (decoded []byte, err error
 	case EncodingGzip:
 		decoded, err = gunzip(content)
 	case EncodingZstd:
-		var dec *zstd.Decoder
-		if dec, err = decompressor(); err == nil {
-			decoded, err = dec.DecodeAll(content, nil)
+		if err = errDecompressor; err == nil {
+			decoded, err = decompressor.DecodeAll(content, nil)
 		}
 	default:
 		err = fmt.Errorf("unknown encoding %d: identity, gzip and zstd are supported", encoding)

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 // Long, compressible content is sent as zstd, and a worker decodes the original. Other content is
@@ -147,4 +149,21 @@ func TestDecodeSaysWhatIsWrong(t *testing.T) {
 		_, err := Decode([]byte("not compressed"), encoding)
 		mentions(t, fmt.Sprint(err), want)
 	}
+}
+
+// A channel that was made in a bubble kills the process when it is used outside.
+func TestCompressionWorksInAndOutsideBubbles(t *testing.T) {
+	roundTrip := func(t *testing.T) {
+		content := bytes.Repeat([]byte("package main\n"), 100)
+		p, err := (&Client{cfg: config{compressFrom: 1}}).compressed(&Packet{Content: content})
+		if err != nil || p.ContentEncoding != EncodingZstd {
+			t.Fatalf("compressed: %+v, %v", p, err)
+		}
+		if got, err := Decode(p.Content, p.ContentEncoding); err != nil || !bytes.Equal(got, content) {
+			t.Fatalf("decoded %d bytes, %v", len(got), err)
+		}
+	}
+	bubble.Test(t, roundTrip)
+	bubble.Test(t, roundTrip)
+	roundTrip(t)
 }
