@@ -70,14 +70,17 @@ func (p *publisher) runDueTasks(now time.Time) time.Duration {
 // openStreams opens the streams that are needed and not backing off. It returns the time until
 // another one may be opened, or 0 if none is waiting.
 func (p *publisher) openStreams(now time.Time) (next time.Duration) {
+	againIn := func(d time.Duration) {
+		if next == 0 || d < next {
+			next = d
+		}
+	}
 	try := func(s *nodeStream) {
 		if s == nil || s.running {
 			return
 		}
 		if d := s.retryAt.Sub(now); d > 0 {
-			if next == 0 || d < next {
-				next = d
-			}
+			againIn(d)
 			return
 		}
 		s.start(now)
@@ -99,11 +102,10 @@ func (p *publisher) openStreams(now time.Time) (next time.Duration) {
 			}
 		}
 		if d := newest.Add(parallelDialDelay).Sub(now); d > 0 {
-			if next == 0 || d < next {
-				next = d
-			}
-		} else {
-			try(p.nextTarget(now))
+			againIn(d)
+		} else if s := p.nextTarget(now); !s.running {
+			try(s)
+			againIn(parallelDialDelay) // for the target after this one
 		}
 	}
 	if p.routesStale {

@@ -1,8 +1,15 @@
 package client
 
 import (
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/waystation/waystation/internal/bubble"
 )
 
 func TestSeedsAreTriedOnlyWhenALeadersAddressFails(t *testing.T) {
@@ -120,4 +127,32 @@ func TestStaleRoutesWakeTheSupervisorBeforeItsNextTask(t *testing.T) {
 			equal(t, "woken", signalled(p.wakeup), i == staleRoutesThreshold-1)
 		}
 	})
+}
+
+func TestHangingSeedsAreTriedOneDelayApart(t *testing.T) {
+	var mu sync.Mutex
+	dialedAfter := map[string]time.Duration{}
+	bubble.Test(t, func(t *testing.T) {
+		start := time.Now()
+		hang := WithDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			mu.Lock()
+			if _, seen := dialedAfter[addr]; !seen {
+				dialedAfter[addr] = time.Since(start)
+			}
+			mu.Unlock()
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		c, err := Dial(t.Context(), "a:1,b:1,c:1", hang, WithConnections(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 3*parallelDialDelay)
+		defer cancel()
+		if _, err := c.Publish(ctx, &Packet{RepoID: "r"}); err == nil {
+			t.Error("published without a node")
+		}
+	})
+	equal(t, "first dials", slices.Sorted(maps.Values(dialedAfter)), []time.Duration{0, parallelDialDelay, 2 * parallelDialDelay})
 }
