@@ -63,13 +63,14 @@ func printable(s string) string {
 
 // preview returns the start of content as one printable line.
 func preview(content []byte, most int) string {
-	if len(content) > 4*most {
+	cut := len(content) > 4*most
+	if cut {
 		content = content[:4*most]
 	}
 	text := strings.Join(strings.Fields(strings.ToValidUTF8(string(content), "\uFFFD")), " ")
 	runes := []rune(printable(text))
-	if len(runes) > most {
-		runes = append(runes[:most-1], '…')
+	if cut || len(runes) > most {
+		runes = append(runes[:min(len(runes), most-1)], '…')
 	}
 	return string(runes)
 }

@@ -8,6 +8,7 @@ import (
 func TestPreviewIsOneShortLine(t *testing.T) {
 	for content, want := range map[string]string{
 		strings.Repeat("long ", 100): "long…", strings.Repeat("€", 100): "€€€€…", " a\n\t b ": "a b", "a\xff\xfeb": "a\ufffdb", "a\x1b": "a\ufffd",
+		"a" + strings.Repeat(" ", 100) + "b": "a…", strings.Repeat("😀", 6): "😀😀😀😀…", strings.Repeat("😀", 5): "😀😀😀😀😀",
 	} {
 		if got := preview([]byte(content), 5); got != want {
 			t.Errorf("%q: got %q, want %q", content, got, want)
