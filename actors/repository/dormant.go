@@ -22,7 +22,7 @@ func (m *Machine) applyDormant(body []byte) error {
 	d := decoder{b: body}
 	g := m.group(GroupID(d.uvarint()))
 	if d.err != nil {
-		return fmt.Errorf("decode rest: %w", d.err)
+		return fmt.Errorf("decode dormant command: %w", d.err)
 	}
 	if g != nil && g.canBeDormant() && g.backfill == nil {
 		g.backfill, g.dirty = []byte{}, true

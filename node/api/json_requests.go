@@ -20,7 +20,7 @@ const unspecified = "unspecified"
 
 // packet reads a CodePacket.
 func (r *jsonReader) packet(p *wire.PacketFields, l *wire.Limits) {
-	content := bytesField{base64Key: "content", textKey: "text"}
+	content := bytesField{textKey: "text"}
 	r.object(func(key string) {
 		switch key {
 		case "repo_id":
@@ -149,7 +149,7 @@ func (r *jsonReader) settle(req *waystationv1.SettleRequest, faults map[int]*cal
 }
 
 func (r *jsonReader) settlement(s *waystationv1.Settlement) {
-	result := bytesField{base64Key: "result", textKey: "result_text"}
+	result := bytesField{textKey: "result_text"}
 	r.object(func(key string) {
 		switch key {
 		case "repo_id":

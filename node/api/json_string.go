@@ -109,7 +109,7 @@ func hex4(s []byte) (rune, bool) {
 }
 
 // bytesField is a value with two alternative keys: one for base64 and one for text.
-type bytesField struct{ base64Key, textKey, seenKey string }
+type bytesField struct{ textKey, seenKey string }
 
 // bytesField reads the value of key, which is one of x's two keys, into dst. Text is stored as
 // UTF-8.
