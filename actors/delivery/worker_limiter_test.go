@@ -278,3 +278,15 @@ func TestLimitDelaysPacketsOnlyWhileLanesAreReady(t *testing.T) {
 		}
 	})
 }
+
+func TestWorkerIsReportedAsLimitedOnlyByARate(t *testing.T) {
+	for rate, want := range map[uint64]bool{0: false, 1: true} {
+		withManualService(t, func(c *repository.GroupConfig) { c.WorkerRate = rate }, func(t *testing.T, m *manualService) {
+			s := m.open(SessionConfig{Worker: "w"}).s
+			s.worker.limiter.take(s, 100)
+			var facts diagnosis.Facts
+			m.g.describeSessions(&facts)
+			actorstest.Equal(t, fmt.Sprint("limited with a rate of ", rate), facts.WorkerLimited, want)
+		})
+	}
+}

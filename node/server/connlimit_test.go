@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/api"
 )
 
@@ -90,13 +91,9 @@ func TestFullPortSaysHowTheNodeIs(t *testing.T) {
 	c := newLimitListener(l, 1, 2)
 	health := api.NewHealth(func() error { return nil })
 	health.Ready()
-	s := &http.Server{
-		Handler:     api.NewHTTP(nil, api.HTTPConfig{Listen: l.Addr().String(), Health: health, Logger: slog.New(slog.DiscardHandler)}),
-		ConnContext: markProbeConn,
-	}
-	var serving sync.WaitGroup
-	serving.Go(func() { _ = s.Serve(c) })
-	defer func() { _ = s.Close(); serving.Wait() }()
+	s := newAPIServers(wire.DefaultLimits(), mib, mib, noLog())
+	s.startHTTP(c, api.NewHTTP(nil, api.HTTPConfig{Listen: l.Addr().String(), Health: health, Logger: slog.New(slog.DiscardHandler)}))
+	defer func() { _ = s.http.Close(); s.grpc.Stop(); s.serving.Wait() }()
 
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
 	get := func(path string) (int, string) {
