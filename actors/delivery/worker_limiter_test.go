@@ -279,14 +279,18 @@ func TestLimitDelaysPacketsOnlyWhileLanesAreReady(t *testing.T) {
 	})
 }
 
-func TestWorkerIsReportedAsLimitedOnlyByARate(t *testing.T) {
-	for rate, want := range map[uint64]bool{0: false, 1: true} {
-		withManualService(t, func(c *repository.GroupConfig) { c.WorkerRate = rate }, func(t *testing.T, m *manualService) {
-			s := m.open(SessionConfig{Worker: "w"}).s
-			s.worker.limiter.take(s, 100)
+func TestWorkerIsReportedAsLimitedOnlyWhileItsGroupHasARate(t *testing.T) {
+	withManualService(t, func(c *repository.GroupConfig) { c.WorkerRate = 1 }, func(t *testing.T, m *manualService) {
+		limited := func() bool {
 			var facts diagnosis.Facts
 			m.g.describeSessions(&facts)
-			actorstest.Equal(t, fmt.Sprint("limited with a rate of ", rate), facts.WorkerLimited, want)
-		})
-	}
+			return facts.WorkerLimited
+		}
+		s := m.open(SessionConfig{Worker: "w"}).s
+		actorstest.Equal(t, "limited before its first packet", limited(), false)
+		s.worker.limiter.take(s, 100)
+		actorstest.Equal(t, "limited without tokens", limited(), true)
+		m.update(func(c *repository.GroupConfig) { c.WorkerRate = 0 })
+		actorstest.Equal(t, "limited after the rate was removed", limited(), false)
+	})
 }
