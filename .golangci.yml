@@ -1,7 +1,7 @@
 # Linters that find bugs, or keep the house style. Each exception has its reason.
 version: "2"
 run:
-  timeout: 20m
+  timeout: 45m # CI runs them at the lowest priority
 linters:
   default: none
   enable:

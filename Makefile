@@ -30,7 +30,7 @@ test: ## Run all tests, as the README does
 	go test ./...
 
 race: ## Test the concurrent packages with the race detector
-	go test -race -short -timeout 15m -skip '$(WHOLE)' $(CONCURRENT)
+	go test -race -vet=off -short -timeout 15m -skip '$(WHOLE)' $(CONCURRENT)
 
 model: ## Check the replicated core against its model; SEEDS=200, FIRST=0 is the first seed
 	go test ./actors/repository -count=1 -run '^TestMachineAgainstModel$$' -timeout 6h -model.seeds $(or $(SEEDS),200) -model.first $(or $(FIRST),0)

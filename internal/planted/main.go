@@ -119,7 +119,7 @@ func plant(ctx context.Context, tree string, b bug) (caught bool, output string,
 func runTest(ctx context.Context, tree string, b bug) (passed bool, output string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-failfast", "-timeout=240s", "-run", "^"+b.test+"$", "./"+b.pkg)
+	cmd := exec.CommandContext(ctx, "go", "test", "-vet=off", "-count=1", "-failfast", "-timeout=240s", "-run", "^"+b.test+"$", "./"+b.pkg)
 	cmd.Dir = tree
 	out, runErr := cmd.CombinedOutput()
 	output = string(out)
