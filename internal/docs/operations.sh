@@ -133,7 +133,8 @@ send() { # MACHINE: publishes a packet, which must get the next sequence
 	sent=$((sent + 1))
 	local out
 	out=$(at "$1" "echo packet $sent > packet && bin/waystation send --addr $everybody --repo acme/api packet" 2>&1) || fail "send number $sent: $out"
-	grep -q "^acme/api $sent\$" <<< "$out" || fail "send number $sent: $out"
+	# If a leader changes before the receipt, the client's own resend is answered as a duplicate.
+	grep -qE "^acme/api $sent( duplicate)?\$" <<< "$out" || fail "send number $sent: $out"
 }
 
 go build -o "$tree/waystation" ./node
