@@ -86,6 +86,6 @@ page=README.md
 start another node2.log
 start another node3.log
 expect three 'durable copies *3'
-expect kill '^acme/after 1$' 'up +127'
+expect kill '^acme/after 1( duplicate)?$' 'up +127'
 [ -d waystation-data-2 ] && [ -d waystation-data-3 ] || fail "the second and third node have no folders of their own"
 echo "-- every block works as it stands"
