@@ -48,7 +48,7 @@ func TestFailedReadLeavesNoBytes(t *testing.T) {
 	}
 }
 
-// A packet whose payload is gone becomes a dead letter, so a failed read must not look like that.
+// ErrGone makes a packet a dead letter, so a failed read must return a different error.
 func TestUnreadableSpillIsNotGone(t *testing.T) {
 	db, store := actorstest.NewFaultyState()
 	s := actorstest.Must(Open(0, db, Config{Log: fixedLog{err: storage.ErrCompacted}}))

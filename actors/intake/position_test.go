@@ -99,7 +99,7 @@ func TestPositionIsGuessedOnlyIfNothingMayBeInFlight(t *testing.T) {
 	equal(t, "beside a flight of a dropped chain", v.String(), "gap 5")
 }
 
-// A guessed chain goes on only if the state expects its first packet.
+// A guessed producer position is kept only if the state expects the chain's first packet.
 func TestGuessIsCheckedAgainstTheState(t *testing.T) {
 	for _, c := range []struct {
 		state stubState

@@ -260,7 +260,7 @@ func TestDeletedGroupsAmongOthers(t *testing.T) {
 	}
 }
 
-// A replica that restarts must remove the groups in the same order as one that does not.
+// All replicas must remove deleted groups in the same order, whether or not they restart.
 func TestGroupsAreRemovedInTheOrderOfTheirDeletion(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, parks, parks, nil))

@@ -10,7 +10,7 @@ import (
 )
 
 // leadersOf runs assignLeaders on groups such as "1* 2 3": the nodes of the voters, the leader with a star.
-// A group that begins with "~" is moving, and one that begins with "!" is changed again while it moves.
+// The prefix "~" marks a moving group. The prefix "!" marks a group that is changed again during its move.
 func leadersOf(in Input, groups ...string) []string {
 	in.View = &meta.View{}
 	for n := 1; n <= 3; n++ {

@@ -155,7 +155,7 @@ func TestFastElectionEndsWithALeaderThatCanBeBelieved(t *testing.T) {
 	for _, c := range []struct {
 		after      int
 		from, term uint64
-		want       string // the leader, and whether the election goes on
+		want       string // the leader, and whether the election continues
 	}{{lateMessageTicks - 1, 2, 9, "0 true"}, {lateMessageTicks, 2, 9, "2 false"}, {0, 3, 10, "3 false"}} {
 		r := restarted(t, func(c *Config) { c.Group = 1 }) // its turn is the second
 		r.leadership.Leader = 2

@@ -33,7 +33,7 @@ func TestTermJumpsOnceAndOnlyUpwards(t *testing.T) {
 	}
 }
 
-// Unapplied entries add another replica to one that started alone.
+// The group started with a single replica, and its unapplied entries add a second replica.
 func TestTermJumpWaitsForALeaderFirst(t *testing.T) {
 	for _, campaigned := range []bool{false, true} {
 		r := restarted(t, func(c *Config) { c.HoldAtStart, c.Start.Conf = true, SoleVoter(1) })

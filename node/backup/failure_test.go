@@ -101,7 +101,7 @@ func TestSwapWithoutAFolderForTheOldDatabasesMovesNothing(t *testing.T) {
 	}
 }
 
-// Whoever waits for the answer would block the recovery for good.
+// An unanswered proposal or read would block the recovery indefinitely.
 func TestProposalsAndLogReadsAreRefusedDuringARecovery(t *testing.T) {
 	var proposed, read error
 	offlineProposer{}.Propose(1, 1, nil, func(_ any, err error) { proposed = err })

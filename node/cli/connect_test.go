@@ -73,7 +73,7 @@ func TestAskAllWaitsFromTheFirstAnswer(t *testing.T) {
 	})
 }
 
-// A hung node must not hold a command for ever, so each call has a deadline.
+// Each call has a deadline, so that a hung node cannot block a command indefinitely.
 func TestEveryCallHasItsDeadline(t *testing.T) {
 	for _, x := range []struct {
 		line, method string

@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/internal/written"
 )
 
-// The first signal drains, one that comes half a second later kills, and the next ends the process. The test repeats
-// itself in a new process, which receives the signals.
+// The first signal drains the worker. A second signal, half a second later, kills its commands, and a third
+// ends the process. The test repeats itself in a new process, which receives the signals.
 func TestSignalsDrainThenKillThenEnd(t *testing.T) {
 	const variable = "WAYSTATION_TEST_SIGNALS"
 	if os.Getenv(variable) != "" {

@@ -50,7 +50,7 @@ func TestWorkerErrorIsKeptUnlessItsGroupIsMissing(t *testing.T) {
 	})
 }
 
-// Only a worker that would create its group announces it, and only one that would not is told that the group is missing.
+// With --existing-group, a missing group is an error. Without it, the worker reports that it creates the group.
 func TestMissingGroupIsEitherNewOrAnError(t *testing.T) {
 	for existing, want := range map[bool][2]string{
 		false: {"waystation: group g is new: packets are kept until it has settled them\n", "refused"},

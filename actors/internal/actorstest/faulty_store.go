@@ -49,7 +49,7 @@ func (s *FaultyStore) Iter(lower, upper []byte) (storage.KVIter, error) {
 	return s.Store.Iter(lower, upper)
 }
 
-// Fault implements storage.KV. The state calls it at each commit, even one that it only buffers.
+// Fault implements storage.KV. The state calls it at each commit, including buffered commits.
 func (s *FaultyStore) Fault() error {
 	if s.BeforeCommit != nil {
 		return s.BeforeCommit()
