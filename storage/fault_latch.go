@@ -22,6 +22,14 @@ type faultLatch struct {
 	armed   atomic.Bool    // set once the store is open; before that, fatal is not called
 }
 
+// faultRecorder is the part of a faultLatch that the log uses. It keeps Pebble's types out of Log: the
+// compiler would otherwise compile Pebble's generic types again in every package that uses a Log.
+type faultRecorder interface {
+	get() error
+	set(err error) error
+	faultOr(err error) error
+}
+
 func (f *faultLatch) get() error {
 	if err := f.first.Load(); err != nil {
 		return *err

@@ -28,7 +28,7 @@ type segmentLog struct {
 	dir          string
 	segmentBytes int64 // a frame that would exceed this size starts a new segment
 	log          *slog.Logger
-	faults       *faultLatch
+	faults       faultRecorder
 	observeSync  func(time.Duration)
 	// onDamage is called for each damaged entry that relocation finds.
 	onDamage      func(Damage)
@@ -73,7 +73,7 @@ type segmentConfig struct {
 	dir          string
 	segmentBytes int64
 	log          *slog.Logger
-	faults       *faultLatch
+	faults       faultRecorder
 	observeSync  func(time.Duration)
 	onDamage     func(Damage)
 	nonce        func() uint64 // nil: random

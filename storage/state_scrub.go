@@ -42,8 +42,7 @@ var errScrubUnfinished = errors.New("old tables have not reached the lowest leve
 // ReplacedFiles are the files that State.Scrub has replaced. They are deleted when their last
 // reader is closed.
 type ReplacedFiles struct {
-	kv    *pebbleKV
-	names []string
+	wait func(context.Context) error // nil if there are none. A *pebbleKV would expose Pebble's types: see faultRecorder
 }
 
 // Scrub rewrites the tables that may hold values in [lower, upper) which were deleted, overwritten
@@ -65,20 +64,24 @@ func (s *State) Scrub(ctx context.Context, lower, upper []byte, p ScrubPacer) (R
 	if err != nil {
 		return ReplacedFiles{}, fmt.Errorf("scrub state: %w", err)
 	}
-	return ReplacedFiles{kv, names}, nil
+	return ReplacedFiles{func(ctx context.Context) error { return kv.waitUntilDeleted(ctx, names) }}, nil
 }
 
 // Wait blocks until the files are durably deleted, or ctx ends.
 func (f ReplacedFiles) Wait(ctx context.Context) error {
-	if f.kv == nil {
+	if f.wait == nil {
 		return nil
 	}
+	return f.wait(ctx)
+}
+
+func (p *pebbleKV) waitUntilDeleted(ctx context.Context, tables []string) error {
 	err := pollUntil(ctx, func() (bool, error) {
-		left, err := f.kv.unlistedTables()
-		return !slices.ContainsFunc(left, func(name string) bool { return slices.Contains(f.names, name) }), err
+		left, err := p.unlistedTables()
+		return !slices.ContainsFunc(left, func(name string) bool { return slices.Contains(tables, name) }), err
 	})
 	if err == nil {
-		err = f.kv.faults.faultOr(syncDir(f.kv.readFS, f.kv.dir))
+		err = p.faults.faultOr(syncDir(p.readFS, p.dir))
 	}
 	if err != nil {
 		return fmt.Errorf("wait for replaced tables: %w", err)

@@ -118,7 +118,7 @@ func TestUnreadableStateFailsEveryQuery(t *testing.T) {
 			p.store.BeforeRead = nil
 			p.store.FailReads.Store(false)
 			actorstest.Equal(t, "empty the core's caches", p.state.Installed(), nil)
-			h.results.cache.InvalidateAll()
+			otterOf(h.results).InvalidateAll()
 			// Only the n-th read after a barrier fails. A read before the barrier is repeated after it.
 			reads := 0
 			failed, p.barrier = false, func(done func(error)) {

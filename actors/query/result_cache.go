@@ -14,8 +14,17 @@ import (
 // is therefore valid until it expires. The sequence of an id can change, so the caller reads that
 // in the applied state. The cache is safe for concurrent use.
 type resultCache struct {
-	cache   *otter.Cache[resultKey, *PacketResult]
+	cache   weightedCache
 	lookups *prometheus.CounterVec
+}
+
+// weightedCache is an otter.Cache. With that type in a field, the compiler would compile the cache again in
+// every package that uses this one.
+type weightedCache interface {
+	GetIfPresent(k resultKey) (*PacketResult, bool)
+	Set(k resultKey, x *PacketResult) (*PacketResult, bool)
+	Invalidate(k resultKey) (*PacketResult, bool)
+	WeightedSize() uint64
 }
 
 // resultKey identifies a packet by the sequence under which it was requested.

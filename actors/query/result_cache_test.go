@@ -3,6 +3,7 @@ package query
 import (
 	"testing"
 
+	"github.com/maypok86/otter/v2"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
@@ -13,7 +14,7 @@ func TestCachedResultIsKeptUntilItExpires(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	c, key, x := actorstest.Must(newResultCache(1<<20, reg)), resultKey{1, "repo", 1, 0}, &PacketResult{Result: make([]byte, 100), ExpiresMs: 50}
 	size := func() float64 {
-		c.cache.CleanUp()
+		otterOf(c).CleanUp()
 		return actorstest.Gather(t, reg)["waystation_actors_hot_results_bytes"]
 	}
 	c.put(key, x)
@@ -59,4 +60,8 @@ func TestResultCacheStaysWithinItsBytes(t *testing.T) {
 		c.put(resultKey{1, "repo", seq, 0}, &PacketResult{Result: make([]byte, 740), ExpiresMs: 50})
 	}
 	actorstest.Equal(t, "bytes", c.cache.WeightedSize(), 10_000)
+}
+
+func otterOf(c *resultCache) *otter.Cache[resultKey, *PacketResult] {
+	return c.cache.(*otter.Cache[resultKey, *PacketResult])
 }
