@@ -27,17 +27,26 @@ const (
 // minVotersToSpareOne is the fewest voters that keep a majority when one of them stops.
 const minVotersToSpareOne = 3
 
+const reasonAllStop = "all running nodes are stopping"
+
 // stopInput is what decides whether node self may stop.
 type stopInput struct {
 	copyCounter
 	self identity.NodeID
 	// heard holds the nodes that send raft messages. Such a node runs even if its report is missing.
 	heard map[identity.NodeID]bool
+	// hadSpareVoter is what hasSpareVoter returned when the node was asked to stop.
+	hadSpareVoter bool
 }
 
 // decide returns the verdict and its reason for the operator. It is a pure function of the input.
 func (in *stopInput) decide() (stopVerdict, string) {
-	if len(in.view.NodesIn(meta.NodeJoining, meta.NodeActive, meta.NodeDraining)) < minVotersToSpareOne {
+	switch shrunk := in.hadSpareVoter && !hasSpareVoter(in.view); {
+	case shrunk && in.allOthersStop():
+		return stopFutile, reasonAllStop
+	case shrunk: // to replace the missing node, an operator may remove it first
+		return stopBlocked, "waits for a new node (fewer than 3 are left)"
+	case len(memberNodes(in.view)) < minVotersToSpareOne:
 		return stopSafe, "the cluster has fewer than 3 nodes"
 	}
 	var blocked, lost []storage.RaftGroupID
@@ -56,7 +65,7 @@ func (in *stopInput) decide() (stopVerdict, string) {
 	case len(blocked)+len(lost) == 0:
 		return stopSafe, "the other nodes keep every majority"
 	case in.allOthersStop():
-		return stopFutile, "all running nodes are stopping"
+		return stopFutile, reasonAllStop
 	case len(blocked) == 0:
 		return stopFutile, "no majority even with this node: " + raftGroupNames(lost)
 	}
@@ -76,7 +85,7 @@ func (in *stopInput) decideGroup(g storage.RaftGroupID, own *peerv1.GroupReport)
 			continue
 		}
 		if len(set) < minVotersToSpareOne { // waiting helps only if the group is about to get more voters
-			if set = in.desiredVoters(g); len(set) < minVotersToSpareOne {
+			if set = desiredVoters(in.view, g); len(set) < minVotersToSpareOne {
 				continue
 			}
 		}
@@ -118,16 +127,6 @@ func (in *stopInput) nameOf(id identity.NodeID) string {
 	return "a removed node"
 }
 
-// desiredVoters returns a raft group's voters according to the placement map.
-func (in *stopInput) desiredVoters(g storage.RaftGroupID) (set []uint64) {
-	for _, r := range in.view.DesiredReplicas(g) {
-		if r.Role == meta.Voter {
-			set = append(set, uint64(r.ID))
-		}
-	}
-	return set
-}
-
 // runs reports whether another node is alive and has not begun its drain.
 func (in *stopInput) runs(n identity.NodeID) bool {
 	r := in.reports[n]
@@ -139,7 +138,28 @@ func (in *stopInput) runs(n identity.NodeID) bool {
 
 // allOthersStop reports whether every other running node has been asked to stop too.
 func (in *stopInput) allOthersStop() bool {
-	return !slices.ContainsFunc(in.view.NodesIn(meta.NodeJoining, meta.NodeActive, meta.NodeDraining), func(n meta.Node) bool {
+	return !slices.ContainsFunc(memberNodes(in.view), func(n meta.Node) bool {
 		return n.ID != in.self && in.runs(n.ID) && !in.reports[n.ID].GetStopRequested()
 	})
+}
+
+// hasSpareVoter reports whether the cluster is meant to continue while one node is down. The placement
+// map follows a change of the members a moment later, so both are checked.
+func hasSpareVoter(v *meta.View) bool {
+	return len(memberNodes(v)) >= minVotersToSpareOne && len(desiredVoters(v, meta.MetaGroup)) >= minVotersToSpareOne
+}
+
+// memberNodes returns the nodes that have not been removed.
+func memberNodes(v *meta.View) []meta.Node {
+	return v.NodesIn(meta.NodeJoining, meta.NodeActive, meta.NodeDraining)
+}
+
+// desiredVoters returns a raft group's voters according to the placement map.
+func desiredVoters(v *meta.View, g storage.RaftGroupID) (set []uint64) {
+	for _, r := range v.DesiredReplicas(g) {
+		if r.Role == meta.Voter {
+			set = append(set, uint64(r.ID))
+		}
+	}
+	return set
 }

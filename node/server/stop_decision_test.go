@@ -69,7 +69,10 @@ func TestStopDecision(t *testing.T) {
 		r.Voters, r.Incoming, r.Outgoing = []uint64{11, 12, 13, 14}, []uint64{11, 12, 13}, []uint64{11, 12, 14}
 	})
 	oneCopy := func(in *stopInput) { in.view.Replicas[3].Role, in.view.Replicas[5].Role = meta.Learner, meta.Learner }
+	removed := func(in *stopInput) { in.hadSpareVoter, in.view.Nodes[2].State = true, meta.NodeRemoved }
+	oneVoter := func(in *stopInput) { in.hadSpareVoter = true }
 	const (
+		forNew  = "waits for a new node (fewer than 3 are left)"
 		safe    = "the other nodes keep every majority"
 		forN3   = "waits for n3 (needed by cluster state, partition 0)"
 		partOf3 = "waits for n3 (needed by partition 0)"
@@ -85,6 +88,9 @@ func TestStopDecision(t *testing.T) {
 		"one node":                       {2, 1, []change{func(in *stopInput) { in.view.Nodes[0].State = meta.NodeRemoved }}, stopSafe, "the cluster has fewer than 3 nodes"},
 		"two nodes":                      {2, 2, nil, stopSafe, "the cluster has fewer than 3 nodes"},
 		"another is down":                {3, 3, []change{down(3)}, stopBlocked, forN3},
+		"another was removed meanwhile":  {3, 3, []change{down(3), removed}, stopBlocked, forNew},
+		"its successor has no vote yet":  {3, 1, []change{oneVoter}, stopBlocked, forNew},
+		"all stop after a removal":       {3, 3, []change{down(3), removed, waits(1)}, stopFutile, all},
 		"another starts":                 {3, 3, []change{state(3, "starting")}, stopBlocked, forN3},
 		"an older build drains":          {3, 3, []change{state(3, "draining")}, stopBlocked, forN3},
 		"another has a problem":          {3, 3, []change{state(3, "disk nearly full")}, stopSafe, safe},

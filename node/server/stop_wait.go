@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"time"
@@ -41,13 +42,16 @@ func (n *node) stopProblem() string {
 // waiting has been futile for outageAfter, or when ctx ends. The node serves and votes meanwhile. See ADR 0039.
 func (n *node) awaitSafeStop(ctx context.Context) {
 	n.stopRequest.Store(&stopRequest{})
+	hadSpareVoter := hasSpareVoter(n.meta.View())
 	var futile lasting
 	var logged string
 	var loggedAt time.Time
 	for begin := time.Now(); ; {
-		verdict, reason := n.claimStop(ctx)
+		verdict, reason := n.claimStop(ctx, hadSpareVoter)
 		waited := slog.Duration("waited", time.Since(begin).Round(time.Millisecond))
 		switch {
+		case errors.Is(ctx.Err(), context.Canceled): // the node has failed
+			return
 		case ctx.Err() != nil:
 			n.logger.Warn("--stop-wait has passed: stopping although partitions may lose their majority", slog.String("state", logged), waited)
 			return
@@ -69,18 +73,18 @@ func (n *node) awaitSafeStop(ctx context.Context) {
 // claimStop checks whether the node may stop. If so, it publishes a claim and checks again. No node
 // counts on a node with a claim, and of two nodes that claim together at least one sees the other's claim.
 // The caller withdraws the claim unless the verdict is stopSafe.
-func (n *node) claimStop(ctx context.Context) (stopVerdict, string) {
-	if verdict, reason := n.checkStop(ctx); verdict != stopSafe {
+func (n *node) claimStop(ctx context.Context, hadSpareVoter bool) (stopVerdict, string) {
+	if verdict, reason := n.checkStop(ctx, hadSpareVoter); verdict != stopSafe {
 		return verdict, reason
 	}
 	n.stopRequest.Store(&stopRequest{claimed: true})
-	return n.checkStop(ctx)
+	return n.checkStop(ctx, hadSpareVoter)
 }
 
-func (n *node) checkStop(ctx context.Context) (stopVerdict, string) {
+func (n *node) checkStop(ctx context.Context, hadSpareVoter bool) (stopVerdict, string) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	reports := n.member.Reports(ctx)
-	in := stopInput{copyCounter: copyCounter{n.meta.View(), reports}, self: n.stores.id.Node, heard: n.member.Contact().Heard}
+	in := stopInput{copyCounter: copyCounter{n.meta.View(), reports}, self: n.stores.id.Node, heard: n.member.Contact().Heard, hadSpareVoter: hadSpareVoter}
 	return in.decide()
 }

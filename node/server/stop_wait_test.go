@@ -9,8 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/written"
 	"github.com/waystation/waystation/node/api"
 )
@@ -53,6 +55,36 @@ func TestStopWaitsForTheNodeThatIsDown(t *testing.T) {
 		wantLines(t, &f.log, `msg="this node may stop" why="the other nodes keep every majority"`, 1)
 		advanceUntil(t, "a receipt", func() bool { return back.post("/v1/repos/r/packets", "x").Code == http.StatusOK })
 	}, stopWait(2*time.Minute))
+}
+
+// In Kubernetes a lost node is removed first, and its pod then starts with an empty volume.
+func TestStopWaitsWhileTheNodeThatIsDownIsReplaced(t *testing.T) {
+	withTimedCluster(t, func(t *testing.T, nodes []*timedFixture) {
+		f, down, other := nodes[0], nodes[1], nodes[2]
+		down.shutDown()
+		ended := signal(f)
+		advanceUntil(t, "the removal", func() bool { return other.view.Remove(other.ctx, down.cfg.Name) == nil })
+		holdsFor(t, 15*time.Second, isReady, f, other)
+		equal(t, "state", other.statesOf(nodes[:1]), []string{"stopping: waits for a new node (fewer than 3 are left)"})
+
+		down.startAgain(func(in *instance) {
+			in.cfg.DataDir, in.cfg.Join, in.hooks.Disk = t.TempDir(), other.cfg.Gossip, vfs.NewMem()
+		})
+		ended()
+		wantLines(t, &f.log, `msg="this node may stop" why="the other nodes keep every majority"`, 1)
+		for p := range repository.PartitionID(3) {
+			advanceUntil(t, "a receipt", func() bool { return other.post("/v1/repos/"+other.repoIn(p)+"/packets", "x").Code == http.StatusOK })
+		}
+	}, stopWait(2*time.Minute))
+}
+
+func TestFailureIsNotLoggedAsTheEndOfTheStopWait(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		failed, fail := context.WithCancel(f.ctx)
+		fail()
+		f.awaitSafeStop(failed)
+		wantLines(t, &f.log, "--stop-wait has passed", 0)
+	})
 }
 
 // delayedConn delays what it reads, so that the checks of two nodes overlap.
