@@ -44,9 +44,17 @@ func (g *groupRegistry) reconcile(ctx context.Context) error {
 	return errors.Join(dropped, g.spreadNamespaces(ctx, v), g.activateChanged(ctx, v), g.dropOrphanedProducers(ctx, v))
 }
 
+// namespaceBatchTimeout limits the broadcast of one batch of namespaces. A partition that does not
+// apply the batch must leave the rest of the pass to the groups.
+const namespaceBatchTimeout = reconcileTimeout / 4
+
+// spreadNamespaces applies the namespaces that are new or changed in v to the partitions.
 func (g *groupRegistry) spreadNamespaces(ctx context.Context, v *meta.View) error {
 	for batch := range slices.Chunk(v.NamespacesChangedSince(g.progress.namespaces.Load()), maxCatalogItems) {
-		if err := g.broadcaster.broadcast(ctx, catalogRequest(batch, nil)); err != nil {
+		limited, cancel := context.WithTimeout(ctx, namespaceBatchTimeout)
+		err := g.broadcaster.broadcast(limited, catalogRequest(batch, nil))
+		cancel()
+		if err != nil {
 			return fmt.Errorf("set up namespaces: %w", err)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/cadence"
 )
 
 // startDuringOutage lets a node start although some partitions have no leader. A start normally
@@ -17,33 +16,31 @@ import (
 // outageAfter, the confirmations of the other partitions are enough. It returns when the normal start
 // is complete.
 func (n *node) startDuringOutage(ctx context.Context) {
-	timer := time.NewTimer(cadence.Until(time.Now(), time.Second))
-	defer timer.Stop()
+	ctx, finish := context.WithCancel(ctx)
+	defer finish()
 	var outage lasting
-	for {
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return
-		}
+	eachSecond(ctx, func() {
 		contact := n.member.Contact()
+		switch {
 		// A new node knows no partition and no group at first, so the first two conditions hold too early.
-		if len(contact.Leaderless) == 0 && n.groups.progress.complete.Load() && n.startEnded.Load() {
-			return
+		case len(contact.Leaderless) == 0 && n.groups.progress.complete.Load() && n.startEnded.Load():
+			finish()
+		case outage.observe(len(contact.Leaderless) > 0 && !contact.CutOff(), time.Now(), outageAfter):
+			n.acceptOutage(ctx, contact.Leaderless)
 		}
-		if outage.observe(len(contact.Leaderless) > 0 && !contact.CutOff(), time.Now(), outageAfter) {
-			// The limit ends an attempt during which a further partition lost its leader.
-			limited, cancel := context.WithTimeout(ctx, 2*outageAfter)
-			err := n.groups.activateExcept(limited, contact.Leaderless)
-			cancel()
-			if err != nil {
-				n.logger.Debug("groups are not active yet", slog.Any("error", err))
-			} else {
-				n.outageAccepted.Store(true)
-			}
-		}
-		timer.Reset(cadence.Until(time.Now(), time.Second))
+	})
+}
+
+// acceptOutage makes one attempt to let the start continue without the leaderless partitions.
+func (n *node) acceptOutage(ctx context.Context, leaderless []uint16) {
+	// The limit ends an attempt during which a further partition lost its leader.
+	ctx, cancel := context.WithTimeout(ctx, 2*outageAfter)
+	defer cancel()
+	if err := n.groups.activateExcept(ctx, leaderless); err != nil {
+		n.logger.Debug("groups are not active yet", slog.Any("error", err))
+		return
 	}
+	n.outageAccepted.Store(true)
 }
 
 // activateExcept activates the groups that are not active yet, without waiting for the given

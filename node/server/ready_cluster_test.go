@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -13,11 +14,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/storage"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 )
 
 // networkCut separates one node of a timed cluster from the others.
@@ -214,6 +216,19 @@ func TestGroupThatStartsLatestWaitsForEveryPartition(t *testing.T) {
 	})
 }
 
+func TestStalledNamespaceDoesNotHoldUpTheGroups(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
+		f.stopLoops()
+		must(t, errorOf(f.calls.CreateNamespace(f.ctx, "team", nil)))
+		g := f.record("a", 0)
+		f.broadcaster.prepare = func(context.Context, *actors.Partition) error { return errInjected }
+		pass, cancel := context.WithTimeout(f.ctx, reconcileTimeout)
+		defer cancel()
+		equal(t, "the namespace fails", errors.Is(f.groups.reconcile(pass), errInjected), true)
+		equal(t, "the group is active", f.groups.isActive(g), true)
+	})
+}
+
 func TestOutageIsWatchedForUntilTheStartHasEnded(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *timedFixture) {
 		var returned atomic.Bool
@@ -250,11 +265,36 @@ func TestReplicasBehind(t *testing.T) {
 	} {
 		v, reports := settledNodes(3, 3)
 		x.change(v, reports)
-		got := (&copyCounter{v, reports}).replicasBehind(self, map[identity.NodeID]bool{leader: true}, applyTargets{})
+		got := new(catchUp).replicasBehind(&copyCounter{v, reports}, self, map[identity.NodeID]bool{leader: true}, time.Now())
 		equal(t, name, raftGroupNames(got), x.want)
 	}
+}
 
+// laggingNode is n2 of settledNodes, whose partition lacks ten entries. behind checks it after a time has passed.
+func laggingNode() (reports nodeReports, own *peerv1.GroupReport, behind func(after time.Duration) string) {
 	v, reports := settledNodes(3, 3)
-	reports[self].Groups[1].Applied = 95
-	equal(t, "the target stays under load", (&copyCounter{v, reports}).replicasBehind(self, nil, applyTargets{1: 95}), []storage.RaftGroupID(nil))
+	self, now, progress := identity.NodeID{2}, time.Now(), new(catchUp)
+	own = reports[self].Groups[1]
+	own.Applied -= 10
+	return reports, own, func(after time.Duration) string {
+		now = now.Add(after)
+		return raftGroupNames(progress.replicasBehind(&copyCounter{v, reports}, self, nil, now))
+	}
+}
+
+func TestCatchUpTargetStaysUnderLoad(t *testing.T) {
+	reports, own, behind := laggingNode()
+	equal(t, "at first", behind(0), "partition 0")
+	leads := reports[identity.NodeID{1}].Groups[1]
+	own.Applied, own.Commit, leads.Commit, leads.Progress[0].Match = 100, 200, 200, 200
+	equal(t, "at the first commit index", behind(time.Second), "")
+}
+
+func TestElectionDoesNotEndACatchUp(t *testing.T) {
+	reports, _, behind := laggingNode()
+	equal(t, "with a leader", behind(0), "partition 0")
+	delete(reports, identity.NodeID{1})
+	equal(t, "the leader has crashed", behind(time.Minute), "partition 0")
+	equal(t, "during the election", behind(outageAfter-time.Millisecond), "partition 0")
+	equal(t, "the partition stays without a leader", behind(time.Millisecond), "")
 }

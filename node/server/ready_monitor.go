@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -38,7 +39,7 @@ type readyMonitor struct {
 
 	// Only step uses these.
 	cutOff  lasting
-	targets applyTargets
+	catchUp catchUp
 }
 
 // lasting measures for how long a condition has been true without interruption.
@@ -57,7 +58,7 @@ func (l *lasting) observe(active bool, now time.Time, d time.Duration) bool {
 // startReadyMonitor starts the monitor of a node that is about to serve. A node without peers has
 // nothing to catch up with, and is ready at once.
 func (n *node) startReadyMonitor(ctx context.Context) {
-	m := &readyMonitor{node: n, targets: applyTargets{}}
+	m := &readyMonitor{node: n}
 	if n.member.Contact().Others > 0 {
 		m.unready.Store(&errReplicasBehind)
 	}
@@ -93,13 +94,13 @@ func (m *readyMonitor) step(ctx context.Context) {
 		if ready {
 			n.logger.Warn("this node is not ready", slog.Any("why", errCutOff))
 		}
-		clear(m.targets)
+		m.catchUp = catchUp{}
 		m.unready.Store(&errCutOff)
 	default:
 		limited, cancel := context.WithTimeout(ctx, reportTimeout)
 		defer cancel()
 		reports := n.member.Reports(limited)
-		if behind := (&copyCounter{n.meta.View(), reports}).replicasBehind(n.stores.id.Node, contact.Heard, m.targets); len(behind) > 0 {
+		if behind := m.catchUp.replicasBehind(&copyCounter{n.meta.View(), reports}, n.stores.id.Node, contact.Heard, time.Now()); len(behind) > 0 {
 			m.unready.Store(new(fmt.Errorf("%w: %s", errReplicasBehind, raftGroupNames(behind))))
 			return
 		}
@@ -116,32 +117,51 @@ func (m *readyMonitor) check() error {
 	return nil
 }
 
-// applyTargets holds each raft group's commit index at the start of a catch-up. A replica must apply
-// that much. The current index would be a moving target under load.
-type applyTargets map[storage.RaftGroupID]uint64
+// catchUp is the progress of a node from its start, or from the end of a cut, until it is ready.
+type catchUp struct {
+	// targets holds each raft group's commit index when the node first saw its leader. A replica must
+	// apply that much. The current index would be a moving target under load.
+	targets map[storage.RaftGroupID]uint64
+	// leaderless measures for how long replicas that are below their targets have had no leader.
+	leaderless lasting
+}
 
-// replicasBehind returns the raft groups whose replica on node self has not caught up, and adds the
-// missing targets. A group without a leader is not listed, because there is nothing to catch up with.
-// heard holds the nodes that run, even if their reports are missing.
-func (c *copyCounter) replicasBehind(self identity.NodeID, heard map[identity.NodeID]bool, targets applyTargets) (behind []storage.RaftGroupID) {
+// replicasBehind returns the raft groups whose replica on node self has not caught up. A group without
+// a leader is not listed, because there is nothing to catch up with. But a replica that was already
+// behind stays listed for the time of an election. heard holds the nodes that run, even if their reports
+// are missing.
+func (u *catchUp) replicasBehind(c *copyCounter, self identity.NodeID, heard map[identity.NodeID]bool, now time.Time) (behind []storage.RaftGroupID) {
+	var electing []storage.RaftGroupID
 	for _, r := range c.view.ReplicasOn(self) {
 		own, leads := groupReport(c.reports[self], r.Group), leaderReport(c.reports, r.Group)
+		leader, _ := c.view.NodeOf(r.Group, storage.ReplicaID(own.GetLeader()))
 		switch {
 		case r.State != meta.ReplicaWanted || leads.GetReplica() == uint64(r.ID):
-		case leads == nil:
-			if leader, _ := c.view.NodeOf(r.Group, storage.ReplicaID(own.GetLeader())); heard[leader] {
-				behind = append(behind, r.Group) // there is a leader, but its report is late
-			}
-		default:
-			if _, ok := targets[r.Group]; !ok {
-				targets[r.Group] = leads.GetCommit()
-			}
-			if !c.hasCommitted(self, r.Group, uint64(r.ID), leads) || own.GetApplied() < targets[r.Group] {
+		case leads != nil:
+			if own.GetApplied() < u.target(r.Group, leads) || !c.hasCommitted(self, r.Group, uint64(r.ID), leads) {
 				behind = append(behind, r.Group)
 			}
+		case heard[leader]: // there is a leader, but its report is late
+			behind = append(behind, r.Group)
+		case own.GetApplied() < u.targets[r.Group]:
+			electing = append(electing, r.Group)
 		}
 	}
-	return behind
+	if u.leaderless.observe(len(electing) > 0, now, outageAfter) {
+		return behind
+	}
+	return append(behind, electing...)
+}
+
+// target returns the index that a raft group's replica must apply. The first call for a group sets it.
+func (u *catchUp) target(g storage.RaftGroupID, leads *peerv1.GroupReport) uint64 {
+	if u.targets == nil {
+		u.targets = map[storage.RaftGroupID]uint64{}
+	}
+	if _, ok := u.targets[g]; !ok {
+		u.targets[g] = leads.GetCommit()
+	}
+	return u.targets[g]
 }
 
 // maxGroupsNamed bounds how many raft groups a message names.
