@@ -104,7 +104,8 @@ func (m *Meter) join(q delivery.DemandQuery) *round {
 // Run runs the rounds until ctx ends.
 func (m *Meter) Run(ctx context.Context) {
 	defer close(m.stopped)
-	for wasComplete := true; sleep(ctx, roundPause); {
+	for wasComplete := true; ctx.Err() == nil; {
+		time.Sleep(roundPause) // too short to delay a stop
 		select {
 		case <-m.wake:
 		case <-ctx.Done():
@@ -134,15 +135,5 @@ func (m *Meter) endRound(r *round, t *tally) {
 	if time.Since(m.sweptAt) >= maxAge {
 		maps.DeleteFunc(m.latest, func(_ delivery.DemandQuery, r *round) bool { return r.isStale() })
 		m.sweptAt = time.Now()
-	}
-}
-
-// sleep waits for d, and reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

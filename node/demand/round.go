@@ -47,10 +47,15 @@ func (m *Meter) count(ctx context.Context, queries []delivery.DemandQuery, retry
 		request.Queries[i] = &peerv1.DemandQuery{Group: uint32(q.Group), OnlyActive: q.OnlyActive}
 	}
 	t := m.askLeaders(ctx, request)
-	if retry && t.missing() > 0 && sleep(ctx, handoverWait) {
+	if !retry || t.missing() == 0 {
+		return t
+	}
+	select {
+	case <-time.After(handoverWait):
 		if again := m.askLeaders(ctx, request); again.missing() < t.missing() {
 			return again
 		}
+	case <-ctx.Done():
 	}
 	return t
 }
