@@ -134,33 +134,47 @@ func namespaceLabel(rest string) string {
 	return name
 }
 
-// remainingInCluster sums a group's remaining work over all nodes that are not down.
-func remainingInCluster(ctx context.Context, c *client.Client, group string) (sum remainingWork, err error) {
+// remainingInCluster returns a group's remaining work.
+func remainingInCluster(ctx context.Context, c *client.Client, group string) (remainingWork, error) {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	info, err := c.Cluster(limited)
 	if err != nil {
-		return sum, err
+		return remainingWork{}, err
 	}
-	for _, n := range info.Nodes {
+	sum, _, err := remainingOnNodes(ctx, c, info.Nodes, group)
+	return sum, err
+}
+
+// remainingOnNodes sums a group's remaining work over the nodes that are not down. With an error, it
+// returns the sum of the nodes that answered, and the name of the first one that did not.
+//
+// It has two sources, and neither can replace the other. Only the nodes' metrics tell blocked packets from
+// ready ones, and older nodes have no counts. Only the counts can be read through a load balancer.
+func remainingOnNodes(ctx context.Context, c *client.Client, nodes []client.NodeInfo, group string) (sum remainingWork, failedNode string, failure error) {
+	limited, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	for _, n := range nodes {
 		if n.State == "down" {
 			continue
 		}
-		onNode, err := remainingOnNode(limited, n.HTTP, c.Namespace(), group)
-		if err != nil {
-			if counted, err := remainingByCounts(ctx, c, group); err == nil {
-				return counted, nil
-			}
-			return sum, err
+		if onNode, err := remainingOnNode(limited, n.HTTP, c.Namespace(), group); err == nil {
+			sum.add(onNode)
+		} else if failure == nil {
+			failedNode, failure = n.Name, err
 		}
-		sum.add(onNode)
 	}
-	return sum, nil
+	if failure != nil {
+		if counted, err := remainingByCounts(ctx, c, group); err == nil {
+			return counted, "", nil
+		}
+	}
+	return sum, failedNode, failure
 }
 
-// remainingByCounts asks any one node, for commands that cannot reach every node's HTTP port. Counts do
-// not say which packets are blocked. Waiting packets are taken to be blocked if the group has dead
-// letters and nothing else is left, because the caller's worker is idle although they wait.
+// remainingByCounts asks any one node for the group's counts. They do not say which packets are blocked.
+// Waiting packets are taken to be blocked if the group has dead letters, the order policy block and
+// nothing else left, because the caller's worker is idle although they wait.
 func remainingByCounts(ctx context.Context, c *client.Client, group string) (remainingWork, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -169,8 +183,22 @@ func remainingByCounts(ctx context.Context, c *client.Client, group string) (rem
 		return remainingWork{}, err
 	}
 	left := remainingWork{packets: int(n.Waiting + n.InFlight + n.Delayed), paused: n.Paused}
-	if n.InFlight+n.Delayed > 0 || n.Waiting > 0 && n.Dead == 0 || n.Counting {
+	if n.Waiting > 0 && n.Dead > 0 && n.InFlight+n.Delayed == 0 && !n.Counting {
+		if blocks, err := deadLettersBlock(ctx, c, group); blocks || err != nil {
+			return left, err
+		}
+	}
+	if left.packets > 0 || n.Counting {
 		left.runnable = 1
 	}
 	return left, nil
+}
+
+// deadLettersBlock reports whether a group has the order policy block.
+func deadLettersBlock(ctx context.Context, c *client.Client, group string) (bool, error) {
+	g, err := c.Group(ctx, group)
+	if err != nil {
+		return false, err
+	}
+	return g.Settings.OrderPolicy != nil && *g.Settings.OrderPolicy == "block", nil
 }

@@ -122,6 +122,31 @@ func TestLeftKeepsTheEarliestTime(t *testing.T) {
 	}
 }
 
+// Packets also wait beside an idle worker if their group has a rate limit.
+func TestCountsAreBlockedOnlyUnderThePolicyBlock(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n, c, _ := scriptedInMemory(t)
+		for _, x := range []struct {
+			policy, counts string
+			want           remainingWork
+		}{
+			{"block", "waiting:2 dead:1", remainingWork{packets: 2}},
+			{"skip", "waiting:2 dead:1", remainingWork{packets: 2, runnable: 1}},
+			{"park", "waiting:2 dead:1", remainingWork{packets: 2, runnable: 1}},
+			{"block", "waiting:2", remainingWork{packets: 2, runnable: 1}},
+			{"block", "waiting:2 dead:1 delayed:1", remainingWork{packets: 3, runnable: 1}},
+			{"block", "waiting:2 dead:1 in_flight:1", remainingWork{packets: 3, runnable: 1}},
+			{"skip", "counting:true", remainingWork{runnable: 1}},
+			{"skip", "dead:1", remainingWork{}},
+		} {
+			n.script(0, fmt.Sprintf(`ListGroups groups{name:"g" settings{order_policy:%q} counts{%s}}`, x.policy, x.counts))
+			if got, err := remainingByCounts(t.Context(), c, "g"); err != nil || got != x.want {
+				t.Errorf("%s, %s: %+v, %v; want %+v", x.policy, x.counts, got, err, x.want)
+			}
+		}
+	})
+}
+
 func TestMetricsAreReadWholeOrNotAtAll(t *testing.T) {
 	const depth = `waystation_queue_depth{group="a\\\n"} `
 	for name, x := range map[string]struct {

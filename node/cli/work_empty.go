@@ -131,36 +131,18 @@ func (w *emptyWatcher) poll(ctx context.Context, asked bool) {
 	}
 }
 
-// remaining reads the group's remaining work from the nodes' metrics, or else from the group's counts.
-// If neither can be read, it leaves out the failing nodes after maxMetricsFailures attempts.
+// remaining reads the group's remaining work. After maxMetricsFailures attempts, it leaves out the
+// nodes that fail.
 func (w *emptyWatcher) remaining(ctx context.Context, nodes []client.NodeInfo) (sum remainingWork, known bool) {
-	limited, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	seen := true
-	for _, n := range nodes {
-		if n.State == "down" {
-			continue
-		}
-		onNode, err := remainingOnNode(limited, n.HTTP, w.client.Namespace(), w.group)
-		if err != nil {
-			if counted, err := remainingByCounts(ctx, w.client, w.group); err == nil {
-				w.metricsFailures = 0
-				return counted, true
-			}
-			seen = false
-			if w.metricsFailures++; w.metricsFailures < maxMetricsFailures {
-				return sum, false
-			}
-			if w.metricsFailures == maxMetricsFailures {
-				fmt.Fprintf(w.stderr, "waystation: --exit-when-empty cannot read the metrics of %s and does not wait for its delayed packets: %v\n", n.Name, err)
-			}
-		}
-		sum.add(onNode)
-	}
-	if seen {
+	sum, failedNode, err := remainingOnNodes(ctx, w.client, nodes, w.group)
+	if err == nil {
 		w.metricsFailures = 0
+		return sum, true
 	}
-	return sum, true
+	if w.metricsFailures++; w.metricsFailures == maxMetricsFailures {
+		fmt.Fprintf(w.stderr, "waystation: --exit-when-empty cannot read the metrics of %s and does not wait for its delayed packets: %v\n", failedNode, err)
+	}
+	return sum, w.metricsFailures >= maxMetricsFailures
 }
 
 // waitsForResume reports whether the group is paused and has packets left, and says so once.
