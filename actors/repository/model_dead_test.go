@@ -10,7 +10,7 @@ import (
 // applyOrderPolicy ends a permanently failed packet according to the group's policy.
 func (m *referenceModel) applyOrderPolicy(r *modelRepo, l *modelLane, p *modelPacket, reason Reason, policy OrderPolicy) {
 	if policy == OrderBlock {
-		m.mourn(l, p, reason)
+		m.recordDeadLetter(l, p, reason)
 		l.blocked = p.seq
 		return
 	}

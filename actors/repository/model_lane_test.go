@@ -1,0 +1,89 @@
+package repository
+
+import "slices"
+
+// This file models the creation of groups, and how a packet ends in a group's lane.
+
+func newModelLane() *modelLane {
+	return &modelLane{settled: map[Seq]string{}, dead: map[Seq]modelDead{}, results: map[Seq]modelResult{}, renewed: map[Seq]int64{}}
+}
+
+func (m *referenceModel) setGroup(cfg GroupConfig) {
+	if g := m.groups[cfg.ID]; g != nil {
+		if cfg.Version > g.cfg.Version {
+			if g.cfg.OrderPolicy == OrderBlock && cfg.OrderPolicy != OrderBlock && m.anyDead(cfg.ID) {
+				g.frees, g.freed = true, ""
+			}
+			g.cfg = cfg
+		}
+		return
+	}
+	if m.sel != nil && slices.Contains(m.sel.removing, cfg.ID) {
+		return
+	}
+	g := &modelGroup{cfg: cfg, modelWalk: modelWalk{filter: cfg.Filter}}
+	defer m.startFiltered(g)
+	switch cfg.Start {
+	case StartLatest:
+		g.startIndex = m.index()
+	case StartTime:
+		g.startMs = cfg.StartMs
+	}
+	m.groups[cfg.ID] = g
+	for _, r := range m.repos {
+		l := newModelLane()
+		r.lanes[cfg.ID] = l
+		for _, p := range r.packets {
+			if p.gone || p.only != 0 || !g.asked(p) {
+				l.settled[p.seq] = before
+			}
+		}
+	}
+}
+
+// next lists the unsettled packets of a rank in order.
+func (r *modelRepo) next(l *modelLane, rank Rank) (out []*modelPacket) {
+	for _, p := range r.packets {
+		if p.rank == rank && !p.gone && l.settled[p.seq] == "" {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// end settles a packet in a lane, and drops it if no group waits for it.
+func (r *modelRepo) end(l *modelLane, p *modelPacket, how string) {
+	l.settled[p.seq] = how
+	if l.heads[p.rank].seq == p.seq {
+		l.heads[p.rank] = modelHead{}
+	}
+	asked, waits := false, false
+	for _, other := range r.lanes {
+		asked = asked || other.settled[p.seq] != before
+		waits = waits || other.settled[p.seq] == ""
+	}
+	if r.release != nil && !p.gone && !waits {
+		r.release(p)
+		return
+	}
+	p.gone = p.gone || asked && !waits
+}
+
+// addDeadLetter makes a dead letter of a packet, which ends in the lane.
+func (m *referenceModel) addDeadLetter(r *modelRepo, l *modelLane, p *modelPacket, reason Reason) {
+	if !m.endsSilently(r, l, p, reason) {
+		m.recordDeadLetter(l, p, reason)
+	}
+	r.end(l, p, "dead")
+}
+
+func (m *referenceModel) recordDeadLetter(l *modelLane, p *modelPacket, reason Reason) {
+	x := modelDead{reason: reason, at: m.now}
+	if h := l.heads[p.rank]; h.seq == p.seq {
+		x.attempts, x.failures, x.worker = h.attempts, min(h.failures, 10), h.worker
+	}
+	if _, twice := l.dead[p.seq]; twice {
+		m.sel.seen["dead twice"]++
+	}
+	l.dead[p.seq] = x
+}

@@ -1,0 +1,218 @@
+package repository
+
+import (
+	"fmt"
+	"slices"
+)
+
+// This file models grants, settlements and results.
+
+func (l *modelLane) hold() (at int64) {
+	for _, h := range l.heads {
+		at = max(at, h.notBefore)
+	}
+	return at
+}
+
+// expectGrant returns the expected result of a grant.
+func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTurn bool) (want GrantResult, items []*modelPacket) {
+	l := r.lanes[g]
+	switch {
+	case l == nil:
+		return GrantResult{Code: UnknownGroup}, nil
+	case m.groups[g].cfg.Paused:
+		return GrantResult{Code: Paused}, nil
+	case l.lease != 0:
+		return GrantResult{Code: Leased}, nil
+	case l.blocked != 0 || l.parkTo != 0 || len(m.groups[g].marksFor(r.name)) > 0 && len(r.packets) > 0:
+		return GrantResult{Code: Halted}, nil
+	case len(l.over) > 0 && l.over[0].token == Token(m.index()):
+		return GrantResult{Code: NotReady, ReadyMs: m.now}, nil
+	case l.hold() > m.now:
+		return GrantResult{Code: NotReady, ReadyMs: l.hold()}, nil
+	}
+	want = GrantResult{Code: Empty}
+	order, waiting := []Rank{RankHigh, RankNormal, RankLow}, 0
+	for _, rank := range order {
+		waiting += min(1, len(r.next(l, rank)))
+	}
+	if inTurn = inTurn && waiting > 1; inTurn {
+		turn := "hhhhnhhhhnhhhhnhhhhnl"[l.turn%21]
+		order = map[byte][]Rank{
+			'h': order, 'n': {RankNormal, RankHigh, RankLow}, 'l': {RankLow, RankHigh, RankNormal},
+		}[turn]
+	}
+	for _, rank := range order {
+		next := r.next(l, rank)
+		ended := 0
+		for ; len(next) > 0 && m.ttlPassed(g, next[0]); ended++ {
+			if ended == maxExpiredPerGrant && m.groups[g].cfg.TimeToLiveMs > 0 {
+				break
+			}
+			if next[0].expireAt != 0 {
+				m.expirePacket(r, next[0])
+			} else {
+				m.addDeadLetter(r, l, next[0], ReasonExpired)
+			}
+			next = r.next(l, rank)
+		}
+		if len(next) == 0 {
+			continue
+		}
+		if m.ttlPassed(g, next[0]) { // too many at once
+			if want.Code == Empty || m.now < want.ReadyMs {
+				want = GrantResult{Code: NotReady, ReadyMs: m.now}
+			}
+			continue
+		}
+		if at := next[0].readyAt; at > m.now {
+			if want.Code == Empty || at < want.ReadyMs {
+				want = GrantResult{Code: NotReady, ReadyMs: at}
+			}
+			continue
+		}
+		most := min(n, int(m.groups[g].cfg.MaxBatch))
+		if l.heads[rank].notBefore != 0 {
+			most = 1
+		}
+		for _, p := range next {
+			size -= len(p.content)
+			if len(items) == most || p.readyAt > m.now || m.ttlPassed(g, p) || size < 0 && len(items) > 0 {
+				break
+			}
+			items = append(items, p)
+		}
+		if h := &l.heads[rank]; h.seq != next[0].seq {
+			*h = modelHead{seq: next[0].seq}
+		}
+		l.heads[rank].attempts++
+		if l.turn++; !inTurn {
+			l.turn = 0
+		}
+		l.lease, l.rank, l.held, l.last, l.done = Token(m.index()), rank, items, items[len(items)-1].seq, 0
+		return GrantResult{Code: OK, Token: l.lease, Rank: rank, Attempt: l.heads[rank].attempts}, items
+	}
+	return want, nil
+}
+
+// again decides a settlement of an ended lease. It is OK if it repeats how one of the last leases
+// ended.
+func (l *modelLane) again(s *Settle) Code {
+	for _, x := range l.over[:min(len(l.over), maxEndedLeases)] {
+		same := !s.Kind.isFailure() || s.Kind == x.kind && s.Failed == x.failed
+		if s.Token == x.token && s.Through <= x.through && same {
+			return OK
+		}
+	}
+	return Stale
+}
+
+// keepResult keeps a result for its time to live, and the packet's id for at least as long.
+func (m *referenceModel) keepResult(r *modelRepo, l *modelLane, g GroupID, x *SettleResult) {
+	p, cfg := r.packets[x.Seq-1], &m.groups[g].cfg
+	ttl := cfg.ResultTTLMs
+	for _, k := range cfg.KindTTLs {
+		if k.Kind == m.kindOf(x.Seq) {
+			ttl = k.TTLMs
+		}
+	}
+	if ttl == 0 {
+		ttl = DefaultConfig().ResultTTLMs
+	}
+	kept := modelResult{fmt.Sprintf("result of %d", x.Seq), m.now + int64(ttl)}
+	l.results[x.Seq] = kept
+	for of, n := p.of, 0; of != 0 && n <= maxEarlierSeqs; of, n = r.packets[of-1].of, n+1 {
+		l.results[of] = kept
+	}
+	if p.id == "" {
+		return
+	}
+	for p.of != 0 { // all groups know the original sequence
+		p = r.packets[p.of-1]
+	}
+	known := r.ids[p.id]
+	if m.knows(r, known, m.now) {
+		if known.seq > p.seq {
+			return // the id is another packet's now
+		}
+		kept.until = max(kept.until, known.until)
+	}
+	r.ids[p.id] = modelID{p.seq, kept.until}
+}
+
+// expectSettle returns the expected outcome of a settlement.
+func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
+	l := r.lanes[s.Group]
+	if l == nil {
+		return SettleOutcome{Code: UnknownGroup}
+	}
+	if s.Token == 0 || s.Token != l.lease {
+		return SettleOutcome{Code: l.again(s), Ended: true}
+	}
+	done, rest := 0, l.held
+	for len(rest) > 0 && rest[0].seq <= s.Through {
+		done, rest = done+1, rest[1:]
+	}
+	if s.Through > l.last || s.Kind.isFailure() && (len(rest) == 0 || rest[0].seq != s.Failed) {
+		return SettleOutcome{Code: BadSettlement}
+	}
+	for _, x := range s.Results {
+		// A result for a packet that an earlier settlement finished is ignored.
+		if slices.ContainsFunc(l.held[:done], func(p *modelPacket) bool { return p.seq == x.Seq }) {
+			m.keepResult(r, l, s.Group, &x)
+		}
+	}
+	for _, p := range l.held[:done] {
+		r.end(l, p, "done")
+		l.done = p.seq
+	}
+	if l.held = rest; s.Kind == SettleDone && len(rest) > 0 {
+		return SettleOutcome{}
+	}
+	out := SettleOutcome{Ended: true}
+	l.over = slices.Insert(l.over, 0, modelEnded{endedLease{token: l.lease, kind: s.Kind, through: l.done}, l.last})
+	l.lease, l.held = 0, nil
+	if len(rest) == 0 {
+		return out
+	}
+	p := rest[0]
+	h := &l.heads[p.rank]
+	if s.Kind == SettleRelease {
+		if h.seq == p.seq && h.attempts > 0 {
+			h.attempts--
+		}
+		return out
+	}
+	if h.seq != p.seq {
+		*h = modelHead{seq: p.seq, attempts: 1}
+	}
+	h.silent = (h.silent || h.failures == 0) && !s.Kind.isFailure()
+	h.failures++
+	h.worker = l.worker
+	if s.Kind.isFailure() {
+		l.over[0].failed = s.Failed
+	}
+	cfg := &m.groups[s.Group].cfg
+	reason := ReasonAttempts
+	if s.Uncharged {
+		h.attempts--
+		h.notBefore = m.now + max(cfg.backoff(uint32(min(h.failures, maxFailuresKept)), uint64(l.over[0].token)), min(int64(s.RetryAfterMs), 24*60*minute))
+		return out
+	}
+	switch {
+	case s.Kind == SettleDead:
+		reason = ReasonRejected
+	case uint64(h.attempts) < cfg.MaxAttempts:
+		delay := cfg.backoff(h.attempts, uint64(l.over[0].token))
+		if s.Kind == SettleRetry {
+			delay = max(delay, min(int64(s.RetryAfterMs), 24*60*minute))
+		}
+		h.notBefore = m.now + delay
+		return out
+	case h.silent:
+		reason = ReasonPoison
+	}
+	m.applyOrderPolicy(r, l, p, reason, cfg.OrderPolicy)
+	out.Dead = true
+	return out
+}
