@@ -18,11 +18,11 @@ import (
 type Caller struct {
 	gate      *Gate
 	rule      *Rule
-	conn      *edge.Conn // nil on a port without one
+	conn      *edge.Conn // nil if the port has no edge.Listener
 	addr      netip.Addr
 	forwarded bool
 
-	key  *Key // nil without one
+	key  *Key // nil if the call has no key
 	life *lifetime
 	ns   namespace.Ref
 
@@ -118,7 +118,7 @@ func (c *Caller) Enter(ctx context.Context, ns namespace.Ref) (context.Context, 
 	if c.conn != nil {
 		c.conn.Prove()
 	}
-	if c.rule.Is(Reads) && c.rule.Needs == Admin { // the others name a repository or a group
+	if c.rule.Is(Reads) && c.rule.Needs == Admin { // CheckRead or CheckGroup counts the other reads
 		c.countRead("")
 	}
 	return NewContext(c.watchLife(ctx), c), nil
@@ -155,11 +155,11 @@ func (c *Caller) otherNamespace() *denial {
 	return denied(reasonNamespace, "namespace", "the key %s belongs to the namespace %s: name no other, or use a key of that one", c.key.Name, c.key.Namespace.Name)
 }
 
-// stuckCallWait is how long a call may take to end after its key has. A call that is blocked, because its
-// client does not read, then loses its connection, unless that is a proxy's.
+// stuckCallWait is how long a call may continue after its key has become invalid. The call may be blocked by a
+// client that does not read, so its connection is then closed, unless the connection is a proxy's.
 const stuckCallWait = 500 * time.Millisecond
 
-// watchLife returns a context that ends with the caller's key, if the call lasts.
+// watchLife returns a context that ends with the caller's key, if the call has the trait Lasts.
 func (c *Caller) watchLife(ctx context.Context) context.Context {
 	if !c.rule.Is(Lasts) || c.life == nil {
 		return ctx

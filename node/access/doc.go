@@ -13,12 +13,12 @@
 // KEDA's scaler has its key in the request, so api reads that request first. The other steps are the same.
 //
 // A call without a key is admitted with all permissions until the cluster requires keys. It can never
-// manage keys: a key planted then would outlast that time.
+// manage keys, because anybody could otherwise create a key that stays valid after keys are required.
 //
 // # The table
 //
 // The table is an immutable index of meta's access records. A call that finds meta's view newer than the
 // table rebuilds the table first, so a node enforces a change as soon as it has applied it. Each valid
-// secret has a lifetime, which ends when the secret is revoked, expires or is replaced. That ends the calls
-// which it has admitted.
+// secret has a lifetime, which ends when the secret is revoked, expires or is replaced. The open calls that
+// were admitted with that secret end with it.
 package access

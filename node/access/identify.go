@@ -37,8 +37,8 @@ var (
 	}
 )
 
-// HasKey reports whether the values of an Authorization header are meant for this node. A cluster that
-// requires no keys ignores others: a proxy in front of it may use that header.
+// HasKey reports whether an Authorization header contains a Waystation key. A cluster that requires no keys
+// ignores other credentials, which may be meant for a proxy in front of it.
 func HasKey(authorization []string) bool {
 	return slices.ContainsFunc(authorization, func(value string) bool { return strings.Contains(value, apikey.Prefix) })
 }
@@ -79,8 +79,8 @@ func (c *Caller) Identify(ctx context.Context, authorization []string) error {
 	if err := c.accept(t, hash, v.Cluster.Name); err != nil {
 		return err
 	}
-	// The key may have been revoked while the node was down, and this node may itself lead the partition.
-	// Without a majority, monitoring still works and the operator still gets in.
+	// The key may have been revoked while the node was down, and no other node checks it if this one leads the
+	// partition. Monitoring and the key of --admin-key-file are exempt, so that they work without a majority.
 	if ofFile := t.fileKey != nil && *t.fileKey == hash; !caughtUp && !ofFile && c.rule.Needs&^Monitor != 0 {
 		return errStarting
 	}
@@ -119,7 +119,8 @@ func bearer(values []string) (string, *denial) {
 	return text, nil
 }
 
-// askAbout makes sure that the node's view is current, unless text cannot be a key.
+// askAbout brings the node's view up to date, because an unknown key may be new. It does not ask meta's leader
+// if text is malformed or the caller is flooding.
 func (c *Caller) askAbout(ctx context.Context, text string) error {
 	if err := apikey.Check(text); err != nil {
 		return c.deny(unauthenticated(reasonMalformed, "%v", err))
@@ -166,8 +167,8 @@ func WebhookRepository(g *waystationv1.Grant) string {
 	return strings.NewReplacer(`\\`, `\`, `\*`, "*", `\!`, "!").Replace(strings.Join(g.GetRepos(), ""))
 }
 
-// WebhookKeys returns the keys of which one must have signed a webhook to a repository. It returns none if
-// the webhook is treated like any other call.
+// WebhookKeys returns a repository's webhook keys. One of them must have signed the webhook. If the list is
+// empty, the webhook is treated like any other call.
 func (g *Gate) WebhookKeys(nsName, repo string) []*Key {
 	ns, ok := g.cfg.Cluster.View().Namespace(nsName)
 	if !ok || namespace.IsQualified(repo) {
@@ -217,7 +218,8 @@ func (c *Caller) IdentifyWebhook(keys []*Key, h http.Header, readBody func() ([]
 
 func providerOf(k *Key) webhook.Provider { return webhook.Provider(k.Stored.GetGrant().GetWebhook()) }
 
-// verify reports whether one of the key's secrets has signed a webhook, and why that is not enough.
+// verify reports whether one of the key's secrets has signed a webhook. fault is set if the webhook must be
+// refused anyway, for example because the key is revoked.
 func (k *Key) verify(h http.Header, body []byte) (signed bool, fault *denial) {
 	now := time.Now()
 	for i, secret := range [][]byte{k.Stored.GetSecret(), k.Stored.GetPrevious()} {

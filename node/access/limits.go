@@ -15,8 +15,8 @@ import (
 // maxChangeWait is how long a change waits for its turn.
 const maxChangeWait = 2 * time.Second
 
-// takeSlots counts the call and its connection. An administrator's calls have slots of their own, and keys of
-// the cluster only their own limits, so that they can still stop the key that has used everything up.
+// takeSlots counts the call and its connection. An administrator must be able to revoke a key that has exhausted
+// a namespace's limits. So administrative calls have separate slots, and those limits do not apply to a cluster's key.
 func (c *Caller) takeSlots(ctx context.Context) error {
 	if c.key != nil {
 		c.share[0] = c.gate.ledger.Account(quota.AccountID{Key: c.key.ID})
@@ -39,7 +39,7 @@ func (c *Caller) takeSlots(ctx context.Context) error {
 }
 
 // namespaceAccount returns the account of the caller's namespace. Managing a namespace without limits needs none:
-// an account takes 600 bytes for good, and a cluster may have thousands of idle namespaces.
+// an account takes 600 bytes until its namespace is deleted, and a cluster may have thousands of idle namespaces.
 func (c *Caller) namespaceAccount() *quota.Account {
 	if c.administers() && c.gate.NamespaceLimits(c.ns.ID) == (quota.Limits{}) {
 		return nil
@@ -47,8 +47,8 @@ func (c *Caller) namespaceAccount() *quota.Account {
 	return c.gate.ledger.Account(quota.AccountID{Namespace: c.ns.ID})
 }
 
-// holdRequest keeps the request's slots until the call ends. Under a namespace's limit it also returns them when the
-// key ends, because a call that waits for its client would keep them from the namespace's other keys.
+// holdRequest keeps the request's slots until the call ends. If the namespace limits requests, the slots are also
+// released when the key becomes invalid: a stalled call would otherwise withhold them from the namespace's other keys.
 func (c *Caller) holdRequest() {
 	c.heldSince = time.Now()
 	c.holdsRequest.Store(true)
@@ -63,7 +63,7 @@ func (c *Caller) releaseRequest() {
 	}
 }
 
-// administers reports whether the call needs admin, or only shows an administrator the state of things.
+// administers reports whether the call needs admin, or is a status or monitoring call by a key with admin.
 func (c *Caller) administers() bool {
 	needs := c.rule.Needs
 	return needs == Admin || c.key != nil && c.key.allow&Admin != 0 && (needs == 0 || needs&Monitor != 0)
@@ -157,8 +157,8 @@ func releaseSlots(accounts quota.Share, slot quota.Slot, held time.Duration) {
 	}
 }
 
-// awaitChange takes the key's turn first. A key that floods therefore queues in its own account, if it has
-// limits, and not before the namespace's other keys.
+// awaitChange waits for the key's rate of changes, and then for the namespace's. In this order, a limited key
+// that floods queues in its own account, and does not delay the namespace's other keys.
 func (c *Caller) awaitChange(ctx context.Context) error {
 	for i, a := range c.share {
 		if a == nil {
@@ -207,8 +207,8 @@ func (c *Caller) Share() quota.Share {
 	return c.share
 }
 
-// Limit returns the limit that the call's answer describes: the one that has refused the call, or else the rate
-// of which the smallest part remains. ok is false if there is none.
+// Limit returns the values for the response's RateLimit fields. If Enter has refused the call because of a limit,
+// they describe that limit. Otherwise they describe the caller's tightest rate; ok is false if it has no rate.
 func (c *Caller) Limit() (r quota.Rate, ok bool) {
 	if c != nil && c.refusedBy != nil {
 		return *c.refusedBy, true
@@ -222,8 +222,8 @@ func (c *Caller) LimitedNamespace() (namespace.ID, bool) {
 	return c.Namespace(), a != nil && a.Limits() != quota.Limits{}
 }
 
-// OverShare returns the refusal for a namespace that holds its share of something that all use. The caller
-// must have a LimitedNamespace.
+// OverShare returns the refusal for a namespace that already holds its quarter of the shared memory that what
+// names. LimitedNamespace must be true for the caller.
 func (c *Caller) OverShare(what string) *refuse.Refusal {
 	delay := c.share[1].Refuse(c.requestSlot()).Reset
 	return c.overLimit(false, "requests", delay, "a quarter of %s: send fewer large requests at a time", what)

@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// flagRetryDelay follows a failure to store what the node's flags ask for.
+	// flagRetryDelay is the wait before storeFlags is called again.
 	flagRetryDelay = time.Second
 	writeTimeout   = 10 * time.Second
-	// A key's last use is stored at most once in storedUsePrecision, and checked for that every
-	// useInterval. `key list` also asks the running nodes, so this matters only after a restart.
+	// Every useInterval, a key's last use is stored if the stored time is older by storedUsePrecision.
+	// `key list` also asks the running nodes, so the stored time matters only after a restart.
 	useInterval        = 10 * time.Second
 	storedUsePrecision = time.Hour
 	// maxFormerKeys is how many earlier keys of --admin-key-file are remembered. A node that starts with one
@@ -54,7 +54,8 @@ func (g *Gate) maintain(ctx context.Context, wake <-chan struct{}) {
 	}
 }
 
-// storeFlags reports whether the cluster has all that the flags ask for.
+// storeFlags stores the settings of --admin-key-file and --require-keys in meta. It returns false if it must be
+// called again.
 func (m *maintainer) storeFlags(ctx context.Context) (done bool) {
 	if m.fileKey.Load() == nil && !m.cfg.RequireKeys {
 		return true

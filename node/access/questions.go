@@ -8,7 +8,8 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// questionInterval is the time between two questions of the whole cluster.
+// questionInterval is the mean time between two questions to the leader. Each node multiplies it by the
+// number of nodes.
 const questionInterval = 100 * time.Millisecond
 
 // questions asks meta's leader whether this node's view is current. A key that the node does not know may

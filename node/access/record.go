@@ -19,7 +19,7 @@ import (
 
 const outcomeOK = "ok"
 
-// changeNote is what a call has told about its change.
+// changeNote collects the details of a change for its audit record.
 type changeNote struct {
 	request   proto.Message // nil until the request is parsed
 	outcome   string
@@ -43,7 +43,7 @@ func NoteOutcome(ctx context.Context, result proto.Message) {
 	}
 }
 
-// recordChange skips a call that has certainly changed nothing.
+// recordChange writes the call's audit record, unless the call has certainly changed nothing.
 func (c *Caller) recordChange(failure *Failure) {
 	if purge, ok := c.change.request.(*waystationv1.PurgeGroupRequest); c.change.request == nil || ok && purge.GetMark() == "" {
 		return // refused before its request was read, or only a count

@@ -4,7 +4,7 @@ package access
 type Rule struct {
 	// Action names the call in refusals and in the audit.
 	Action string
-	// Needs has the permissions of which a key needs one. If it is empty, any key will do.
+	// Needs lists permissions. A key must have at least one of them, unless the list is empty.
 	Needs Permissions
 	Traits
 }

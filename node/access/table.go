@@ -35,7 +35,7 @@ type table struct {
 	lives    map[lifeID]*lifetime // of the valid secrets and keys, and of NoKey while that is admitted
 }
 
-// secret is one of the texts by which a key is known.
+// secret is a key's current secret, or its previous secret after a rotation.
 type secret struct {
 	key      *Key
 	previous bool
@@ -146,8 +146,8 @@ func (b *builder) addSecret(hash []byte, s secret) {
 	}
 }
 
-// addFileKey admits a new key in --admin-key-file at once, and voids the old one. meta follows: see
-// storeFileKey. So an operator gets in while meta has no leader.
+// addFileKey accepts a new key in --admin-key-file and voids the old key, before storeFileKey has stored the
+// change. An operator can therefore use the new key while meta has no leader.
 func (b *builder) addFileKey(v *meta.View) {
 	if b.fileKey == nil {
 		return
@@ -210,7 +210,7 @@ func (t *table) whyEnded(id lifeID, now time.Time) *refuse.Refusal {
 	case id == lifeID{}:
 		return noKey().Refusal
 	case !known:
-		return errReplaced // twice in a row, or the key was deleted: the next call tells which
+		return errReplaced // the key was rotated twice, or deleted; the client's next call gets the exact refusal
 	}
 	if d := s.fault(now); d != nil && d.reason != reasonReplaced {
 		return d.Refusal

@@ -166,18 +166,18 @@ func (c *Calls) redriveOrDiscard(ctx context.Context, o query.DeadLetterCommand,
 	}
 }
 
-// maxPacedRedrive is how long a redrive with a limit goes on at its team's rate before it returns a cursor.
-// Such a caller works in chunks, and has chosen its timeout without knowing that rate.
+// maxPacedRedrive is the time after which a paced redrive returns a cursor, if its request has a limit. The
+// client has chosen its timeout for that number of dead letters, and a low rate would otherwise exceed it.
 const maxPacedRedrive = 10 * time.Second
 
-// isPaced reports whether o counts for the caller's rate of packets. Otherwise a team could get any number of
-// deliveries from a few packets, by failing and redriving them again and again.
+// isPaced reports whether o is a redrive by a caller with a rate limit. Redriven packets count for that limit,
+// or a team could get any number of deliveries by failing and redriving a few packets again and again.
 func isPaced(ctx context.Context, o query.DeadLetterCommand) bool {
 	return o.Action == repository.DeadRedrive && access.FromContext(ctx).Share().Rated()
 }
 
-// deadPage executes one page of o. The number of redriven packets is known only afterwards, so a paced page
-// waits until earlier ones are paid for.
+// deadPage executes one page of o. A paced page takes its tokens afterwards, when the number of redriven packets
+// is known. It first waits until the caller's buckets are out of debt.
 func (c *Calls) deadPage(ctx context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error) {
 	if !isPaced(ctx, o) {
 		return c.delivery.RedriveOrDiscard(ctx, o)

@@ -24,7 +24,7 @@ func (s *Service) ListKeys(ctx context.Context, q *waystationv1.ListKeysRequest)
 			return nil, err
 		}
 	}
-	_ = s.cluster.Confirm(ctx) // see above
+	_ = s.cluster.Confirm(ctx) // on failure, the local view is listed
 	list, err := s.keysIn(ctx, q.GetCluster())
 	if err != nil {
 		return nil, err
@@ -73,8 +73,8 @@ func revokedLongAgo(k *access.Key, now time.Time) bool {
 	return k.Stored.GetRevokedMs() != 0 && now.Sub(time.UnixMilli(k.Stored.GetRevokedMs())) > revokedKept
 }
 
-// dropRevoked makes room for a new key. It deletes the key that was revoked first, if that was long ago or
-// the keys take more than half of the room for them.
+// dropRevoked makes room for a new key by deleting the key that was revoked first. It does so only after
+// revokedKept, or if the namespace's keys have reached half of their limit in number or bytes.
 func (s *Service) dropRevoked(ctx context.Context, q keyName) error {
 	list, err := s.keysIn(ctx, q.GetCluster())
 	var oldest *access.Key

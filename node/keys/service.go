@@ -50,7 +50,7 @@ const (
 func (s *Service) CreateKey(ctx context.Context, q *waystationv1.CreateKeyRequest) (*waystationv1.CreateKeyResponse, error) {
 	caller := access.FromContext(ctx)
 	next := &peerv1.StoredKey{CreatedMs: time.Now().UnixMilli(), CreatedBy: caller.Key().Name}
-	if caller.Confined() { // what the request does not set is as for its own key
+	if caller.Confined() { // the defaults are the expiry and limits of the caller's key
 		next.ExpiresMs, next.Limits = caller.Key().Stored.GetExpiresMs(), caller.Key().Stored.GetLimits()
 	}
 	var err error
@@ -149,7 +149,8 @@ type keyName interface {
 	GetCluster() bool
 }
 
-// change stores what edit makes of a key, and waits for the nodes. old is nil only if creating is set.
+// change edits and stores a key, and waits until the nodes enforce the change. After a concurrent change it calls
+// edit again. old is nil only if creating is set.
 func (s *Service) change(ctx context.Context, q keyName, creating bool, edit func(old *access.Key) (*peerv1.StoredKey, error)) (_ *waystationv1.Key, unconfirmed []string, _ error) {
 	if err := checkName(ctx, q, creating); err != nil {
 		return nil, nil, err
@@ -222,7 +223,7 @@ func explain(err error) error {
 	return err
 }
 
-// confirm waits until the nodes enforce a revision, and names those that have not said so.
+// confirm waits until the nodes enforce a revision, and returns the nodes that have not answered.
 func (s *Service) confirm(ctx context.Context, revision uint64) (unconfirmed []string) {
 	for node, answer := range s.cluster.AskNodes(ctx, &peerv1.AwaitAccessRequest{Revision: revision}) {
 		if answer == nil {
@@ -275,7 +276,8 @@ func (s *Service) SetNamespaceLimits(ctx context.Context, id namespace.ID, chang
 	return err
 }
 
-// put stores what edit makes of a record's data, and returns a revision that has it.
+// put edits and stores a record's data, and returns a revision that includes the change. Empty data deletes the
+// record.
 func (s *Service) put(ctx context.Context, name string, edit func(old []byte) ([]byte, error)) (revision uint64, err error) {
 	for {
 		if err := s.cluster.Confirm(ctx); err != nil {

@@ -100,8 +100,8 @@ func setSecret(k *peerv1.StoredKey, given string) (text string, _ error) {
 	return text, nil
 }
 
-// applySettings changes a key's limits and expiry. It refuses a result that a namespace's admin does not
-// hold itself, also if that key had it before: a rotation would hand its secret over.
+// applySettings changes a key's limits and expiry. For a namespace's admin, the result must not exceed the
+// admin's own limits and expiry. That includes unchanged values, because a rotation gives the admin the secret.
 func applySettings(caller *access.Caller, k *peerv1.StoredKey, change *waystationv1.Limits, expires *durationpb.Duration) error {
 	limits, err := quota.FromProto(k.GetLimits()).Changed(change, true)
 	if err != nil {

@@ -17,7 +17,7 @@ type AccountID struct {
 	Namespace namespace.ID
 }
 
-// Slot is a kind of thing that an account holds for a while.
+// Slot is a kind of connection or request. An account counts how many of each kind are open.
 type Slot uint8
 
 // The kinds of slots.
@@ -62,7 +62,7 @@ type Account struct {
 	changes, adminChanges      bucket
 	unsentPackets, unsentBytes uint64
 	open                       [slotKinds]uint64 // on this node, by Slot
-	announced                  [2]uint64         // what the other nodes at least know of open
+	announced                  [2]uint64         // the part of open that the other nodes certainly know of
 	turnover                   [slotKinds]turnover
 	reports                    map[string]report
 	listed                     bool // the ledger will report the account
@@ -117,8 +117,8 @@ func (l *Limits) Slots(s Slot) uint64 {
 // shared reports whether the nodes count a kind of slot together.
 func (s Slot) shared() bool { return s <= Request }
 
-// Acquire takes a slot. It reports false if the account has none left, or if ctx ends first. If the slot may
-// last, Acquire may block until the other nodes know of it. Otherwise it trusts their last reports.
+// Acquire takes a slot. It reports false if the account has none left, or if ctx ends first. For a lasting slot,
+// such as a stream's, it may block until the other nodes know of the claim. Otherwise it trusts their last reports.
 func (a *Account) Acquire(ctx context.Context, s Slot, lasting bool) bool {
 	for attempt := 1; ; attempt++ {
 		taken, certain := a.claim(s, lasting)
@@ -136,7 +136,8 @@ func (a *Account) Acquire(ctx context.Context, s Slot, lasting bool) bool {
 	}
 }
 
-// claim takes a slot if one seems free. Unless that is certain, the other nodes must learn of it first.
+// claim takes a slot if one seems free. If certain is false, the caller must announce the claim to the other
+// nodes, and then call keepOrWithdraw.
 func (a *Account) claim(s Slot, lasting bool) (taken, certain bool) {
 	limit, nodes := a.limits.Load().Slots(s), 1
 	if limit != 0 && lasting && s.shared() {
@@ -154,7 +155,7 @@ func (a *Account) claim(s Slot, lasting bool) (taken, certain bool) {
 	return true, nodes <= 1 || a.open[s] <= a.announced[s]+limit/uint64(10*nodes)
 }
 
-// keepOrWithdraw returns a claimed slot, unless the claim was announced and is within the limit.
+// keepOrWithdraw keeps a claimed slot if the claim was announced and is within the limit, and else releases it.
 func (a *Account) keepOrWithdraw(s Slot, announced bool) (kept bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -166,7 +167,7 @@ func (a *Account) keepOrWithdraw(s Slot, announced bool) (kept bool) {
 	return false
 }
 
-// Release returns a slot that was held for some time, or 0 if it was not used.
+// Release frees a slot. held is how long the slot was in use, or 0 if it was never used.
 func (a *Account) Release(s Slot, held time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -177,7 +178,7 @@ func (a *Account) Release(s Slot, held time.Duration) {
 	a.noteSlots(s)
 }
 
-// noteSlots has a changed count reported, if the other nodes need it. The caller holds a.mu.
+// noteSlots schedules a report of a changed count, if the other nodes need it. The caller holds a.mu.
 func (a *Account) noteSlots(s Slot) {
 	if s.shared() && a.limits.Load().Slots(s) != 0 {
 		a.list()

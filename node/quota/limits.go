@@ -138,7 +138,7 @@ func (l *Limits) fields() []limitField {
 	}
 }
 
-// Above returns the name of a limit that allows more than that of most, or "".
+// Above returns the name of a field in which l allows more than most does, or "".
 func (l Limits) Above(most Limits) string {
 	upper := most.fields()
 	for i, f := range l.fields() {

@@ -66,7 +66,7 @@ func (a *Account) rateOf(b *bucket) Rate {
 	return r
 }
 
-// Reserve takes the tokens for packets with so many bytes together, unless that needs a wait of more
+// Reserve takes the tokens for a number of packets and their total bytes, unless that needs a wait of more
 // than maxWait. It returns the wait, and the limit that causes it.
 func (s Share) Reserve(packets, bytes int, maxWait time.Duration) (wait time.Duration, cause Rate, ok bool) {
 	now := time.Now()
@@ -110,7 +110,7 @@ func (s Share) Piece() (packets, bytes int) {
 	return packets, bytes
 }
 
-// Tightest returns the limit of which the smallest part remains. ok is false if there is none.
+// Tightest returns the rate whose bucket is emptiest, relative to its capacity. ok is false without any rate.
 func (s Share) Tightest() (r Rate, ok bool) {
 	least, now := math.Inf(1), time.Now()
 	s.eachBucket(func(a *Account, b *bucket) {

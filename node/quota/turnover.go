@@ -20,8 +20,9 @@ func (t *turnover) noteHeld(d time.Duration) {
 	t.meanHeld += (d - t.meanHeld) / 8
 }
 
-// refuse returns the delay for one more refused caller. Each is given the next slot that is expected to become
-// free, so the callers do not return together. If no slot becomes free, the delay doubles with each retry.
+// refuse returns the retry delay for a refused caller. A slot is expected to become free every meanHeld/open, so
+// each caller waits that much longer than the previous caller, and they do not retry together. The delay is at
+// least the time since refusedSince, which doubles it with each retry while no slot becomes free.
 func (t *turnover) refuse(open uint64, now time.Time) time.Duration {
 	if t.refusedSince.IsZero() {
 		t.refusedSince = now

@@ -88,8 +88,11 @@ func (c *connBudget) mustWait() bool {
 	return c.partialBytes >= uncountedBytes && !c.closed
 }
 
-// awaitAdmission blocks while a connection on which no call has been admitted is in the middle of a large
-// message, and returns false if that lasts. Otherwise health checks, which need no key, could use up the budget.
+// awaitAdmission keeps health checks, which need no key, from using up the budget. It blocks while a connection
+// without an admitted call is in the middle of a large message, and returns false after admissionWait.
+//
+// Package edge cannot do this, because it does not see where messages end. The loop polls because several
+// goroutines can end the wait: by admitting a call, completing the message, ending the call or closing the connection.
 func (c *connBudget) awaitAdmission() bool {
 	client := c.client.Load()
 	for waited := time.Duration(0); client != nil && !client.Proven(); waited += admissionPoll {
