@@ -29,7 +29,7 @@
 //   - pebble*.go implement KV with Pebble; state_buffer.go is the write buffer in front of it.
 //   - stage.go and range_*.go transfer and install snapshots.
 //   - segment_scrub.go and state_scrub.go remove deleted data from the files, for an erase.
-//   - damage.go, retry_fs.go and failstop_fs.go handle disk errors.
+//   - damage.go, retry_fs.go and failstop_fs.go handle disk errors; verify.go searches for damage.
 //
 // Package memstore implements both interfaces in memory, for the simulator. Package storagetest is
 // the conformance suite of all implementations. The byte layouts are in docs/storage-format.md.

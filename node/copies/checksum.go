@@ -77,7 +77,19 @@ func (c *Copies) checksumSnapshot(ctx context.Context, g storage.RaftGroupID, sn
 			return nil, fmt.Errorf("read payloads: %w", err)
 		}
 	}
-	return out, nil
+	return out, c.verifyFiles(ctx, g, snapshot, limiter)
+}
+
+// verifyFiles reads a replica's log and tables from the disk. The checksum and the payloads may have
+// come from caches, and they leave out the entries that a restart would apply again.
+func (c *Copies) verifyFiles(ctx context.Context, g storage.RaftGroupID, snapshot *cluster.StateView, limiter *rateLimiter) error {
+	if err := c.cfg.Log.VerifyFiles(g, snapshot.At.Index, limiter.wait); err != nil {
+		return fmt.Errorf("verify log: %w", err)
+	}
+	if err := c.cfg.State.VerifyFiles(ctx, snapshot.Lower, snapshot.Upper, limiter.wait); err != nil {
+		return fmt.Errorf("verify state: %w", err)
+	}
+	return nil
 }
 
 // rateLimitedReader limits the rate of a storage.Reader's scans.

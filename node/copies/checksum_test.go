@@ -39,9 +39,9 @@ func localCopiesIn(t *testing.T, state *storage.State) *Copies {
 	store, err := meta.Open(state)
 	noError(t, err)
 	cfg := cluster.DefaultConfig()
-	cfg.Log, err = storage.NewLog(memstore.New(), quiet)
+	log, err := storage.NewLog(memstore.New(), quiet)
 	noError(t, err)
-	cfg.State, cfg.Logger, cfg.Registerer = state, quiet, prometheus.NewRegistry()
+	cfg.Log, cfg.State, cfg.Logger, cfg.Registerer = log, state, quiet, prometheus.NewRegistry()
 	cfg.Clock, cfg.Fatal = func() int64 { return time.Now().UnixMilli() }, func(err error) { t.Error(err) }
 	e, err := cluster.Open(cfg)
 	noError(t, err)
@@ -55,7 +55,7 @@ func localCopiesIn(t *testing.T, state *storage.State) *Copies {
 		b.Set(slices.Concat(lower, []byte{200, i}), make([]byte, 1<<20))
 	}
 	noError(t, b.Commit())
-	return New(Config{Engine: e, Meta: store, BytesPerSecond: 1 << 20, Logger: quiet})
+	return New(Config{Engine: e, Log: log, State: state, Meta: store, BytesPerSecond: 1 << 20, Logger: quiet})
 }
 
 func TestSumOfALocalReplica(t *testing.T) {

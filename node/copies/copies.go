@@ -31,6 +31,8 @@ type Config struct {
 	Self       identity.NodeID
 	Nodes      Nodes
 	Engine     *cluster.Engine
+	Log        *storage.Log
+	State      *storage.State
 	Meta       *meta.Store
 	Calls      *meta.Calls
 	Partitions []*actors.Partition

@@ -61,7 +61,7 @@ func TestPartitionsChecksumIgnoresWhereItsPayloadsAre(t *testing.T) {
 		}
 		begin := time.Now()
 		inLog := sum(2)
-		equal(t, "error, payloads, paced", []any{inLog.GetError(), inLog.GetPayloads(), time.Since(begin).Round(time.Second)}, []any{"", uint64(2), 2 * time.Second})
+		equal(t, "error, payloads, paced for the payloads and the log", []any{inLog.GetError(), inLog.GetPayloads(), time.Since(begin).Round(time.Second)}, []any{"", uint64(2), 4 * time.Second})
 		equal(t, "payloads of the other partition", sum(1).GetPayloads(), 0)
 
 		var head *waystationv1.GroupHead

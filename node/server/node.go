@@ -179,7 +179,7 @@ func openNode(ctx context.Context, x nodeDeps) (_ *node, err error) {
 	}
 	n.copies = copies.New(copies.Config{
 		Self: n.stores.id.Node, Nodes: n.member, Engine: n.engine, Meta: n.meta, Calls: n.calls, Partitions: n.relay.Partitions(),
-		OnDamage: n.stores.quarantineIfReplaceable, BytesPerSecond: copies.DefaultBytesPerSecond, Logger: n.logger,
+		Log: n.stores.log, State: n.stores.state, OnDamage: n.stores.quarantineIfReplaceable, BytesPerSecond: copies.DefaultBytesPerSecond, Logger: n.logger,
 	})
 	if n.lastBackup, err = newLastBackup(n, x.hooks.wallClock(), x.reg); err != nil {
 		return nil, err
