@@ -43,6 +43,10 @@ func readLimited(fs FS, path string, limit int64) (string, error) {
 	return string(b), errors.Join(err, f.Close())
 }
 
+// SyncDir makes the names in a folder of the real disk durable. On Windows, which cannot sync a
+// folder, it only opens the folder.
+func SyncDir(dir string) error { return syncDir(vfs.Default, dir) }
+
 func syncDir(fs FS, dir string) error {
 	d, err := fs.OpenDir(dir)
 	if err != nil {

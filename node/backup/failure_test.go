@@ -96,7 +96,7 @@ func TestSwapWithoutAFolderForTheOldDatabasesMovesNothing(t *testing.T) {
 	if err := swapDatabases(dir, "before-recovery-1"); err == nil || !exists(filepath.Join(dir, "state", "old")) {
 		t.Errorf("swap: %v", err)
 	}
-	if err := syncDir(filepath.Join(dir, "absent")); !errors.Is(err, os.ErrNotExist) {
+	if err := storage.SyncDir(filepath.Join(dir, "absent")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("sync of an absent folder: %v", err)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/waystation/waystation/storage"
 )
 
 // lastFile in a data folder has the time of the last good backup, in RFC 3339. Older versions
@@ -43,5 +45,5 @@ func WriteLast(dataDir string, t time.Time) error {
 	if err = errors.Join(err, dirFile{f}.Commit()); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(f.Name(), path), syncDir(dataDir))
+	return errors.Join(os.Rename(f.Name(), path), storage.SyncDir(dataDir))
 }

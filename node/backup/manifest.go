@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"time"
 )
 
@@ -115,15 +114,4 @@ func ensureEmptyDir(dir string) error {
 		err = fmt.Errorf("%w: %s has %s in it: name a new folder", ErrNotEmpty, dir, list[0].Name())
 	}
 	return err
-}
-
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" { // which syncs only what is open for writing
-		return nil
-	}
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }

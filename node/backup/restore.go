@@ -77,7 +77,7 @@ func RestoreDir(ctx context.Context, dir string, o RestoreOptions) (Restored, er
 	}
 	c, err = restore(ctx, inDir(dir), m, temp, o)
 	if err == nil {
-		err = errors.Join(os.Remove(dataDir), os.Rename(temp, dataDir), syncDir(filepath.Dir(filepath.Clean(dataDir))))
+		err = errors.Join(os.Remove(dataDir), os.Rename(temp, dataDir), storage.SyncDir(filepath.Dir(filepath.Clean(dataDir))))
 	}
 	if err != nil {
 		return c, errors.Join(fmt.Errorf("restore: %w", err), os.RemoveAll(temp))

@@ -116,5 +116,5 @@ func moveUp(dataDir string) error {
 			return err
 		}
 	}
-	return errors.Join(os.Remove(from), syncDir(dataDir))
+	return errors.Join(os.Remove(from), storage.SyncDir(dataDir))
 }

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/waystation/waystation/storage"
 )
 
 // Store holds backups, each in a folder of its own: see [DirStore] and [BucketStore].
@@ -100,10 +102,10 @@ func (d DirStore) put(ctx context.Context, folder, file string, data []byte) err
 	_, err = f.Write(data)
 	// Sync the folders first: a manifest must not be durable before the files that it lists.
 	dir := d.Path(folder, "")
-	if err = errors.Join(err, f.Commit(), syncDir(dir), syncDir(string(d))); err != nil {
+	if err = errors.Join(err, f.Commit(), storage.SyncDir(dir), storage.SyncDir(string(d))); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(d.Path(folder, file+tempSuffix), d.Path(folder, file)), syncDir(dir))
+	return errors.Join(os.Rename(d.Path(folder, file+tempSuffix), d.Path(folder, file)), storage.SyncDir(dir))
 }
 
 func (d DirStore) open(_ context.Context, folder, file string) (io.ReadCloser, error) {
@@ -118,7 +120,7 @@ func (d DirStore) remove(_ context.Context, folder string, files []string) error
 	}
 	dir := d.Path(folder, "")
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		return nil //nolint:nilerr // the folder is gone already
+		return nil //nolint:nilerr // the folder does not exist, or has other files
 	}
 	return os.Remove(dir)
 }

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/waystation/waystation/storage"
 )
 
 const (
@@ -62,10 +64,10 @@ func markComplete(dataDir, before string) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	if err = errors.Join(err, f.Close(), syncDir(dir), syncDir(dataDir)); err != nil {
+	if err = errors.Join(err, f.Close(), storage.SyncDir(dir), storage.SyncDir(dataDir)); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(temp, filepath.Join(dir, completeFile)), syncDir(dir))
+	return errors.Join(os.Rename(temp, filepath.Join(dir, completeFile)), storage.SyncDir(dir))
 }
 
 // swapDatabases moves the old databases into the subfolder before, and the new ones into their
@@ -91,7 +93,7 @@ func swapDatabases(dataDir, before string) error {
 			return err
 		}
 	}
-	return errors.Join(os.Remove(filepath.Join(made, completeFile)), os.Remove(made), syncDir(dataDir))
+	return errors.Join(os.Remove(filepath.Join(made, completeFile)), os.Remove(made), storage.SyncDir(dataDir))
 }
 
 // renameDurably renames a file or folder, and syncs both parent folders.
@@ -99,7 +101,7 @@ func renameDurably(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
-	return errors.Join(syncDir(filepath.Dir(to)), syncDir(filepath.Dir(from)))
+	return errors.Join(storage.SyncDir(filepath.Dir(to)), storage.SyncDir(filepath.Dir(from)))
 }
 
 func exists(path string) bool {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/waystation/waystation/storage"
 )
 
 // On Linux the null device accepts writes and refuses fsync.
@@ -17,7 +19,7 @@ func TestRecoveryIsNotCompleteBeforeItsMarkIsSynced(t *testing.T) {
 	if err := markComplete(dir, beforeDir+"1"); err == nil || Interrupted(dir) != nil {
 		t.Errorf("complete: %v; afterwards: %v", err, Interrupted(dir))
 	}
-	if syncDir(os.DevNull) == nil {
-		t.Error("syncDir hides a failed fsync")
+	if storage.SyncDir(os.DevNull) == nil {
+		t.Error("SyncDir hides a failed fsync")
 	}
 }

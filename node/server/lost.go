@@ -1,13 +1,10 @@
 package server
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -44,7 +41,7 @@ func (n *node) saveLostPackets(g storage.RaftGroupID) error {
 		return err
 	}
 	if len(before) > 0 {
-		return syncDir(dir) // the file is complete, but its name may not be durable yet
+		return storage.SyncDir(dir) // the file is complete, but its name may not be durable yet
 	}
 	if err := x.save(dir); err != nil {
 		return fmt.Errorf("save packets that the cluster has lost: %w", err)
@@ -120,20 +117,4 @@ func registerLostMetric(dir string, reg prometheus.Registerer) error {
 		packets, files, _ := countLostPackets(dir)
 		return float64(max(packets, files)) // a file of meta's commands has no packets
 	}))
-}
-
-// syncDir makes a renamed file's name durable.
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" { // which syncs only what is open for writing
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	err = d.Sync()
-	if errors.Is(err, fs.ErrInvalid) || errors.Is(err, errors.ErrUnsupported) {
-		err = nil
-	}
-	return errors.Join(err, d.Close())
 }

@@ -110,7 +110,7 @@ func (lw *lostPacketWriter) save(dir string) (err error) {
 		return err
 	}
 	lw.file = file
-	return syncDir(dir)
+	return storage.SyncDir(dir)
 }
 
 // maxReceiptDelay is the time after which the sender of an accepted packet is assumed to have its

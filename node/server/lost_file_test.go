@@ -98,7 +98,6 @@ func TestLostFileThatCannotBeWrittenIsReported(t *testing.T) {
 	files, err := os.ReadDir(dir)
 	must(t, err)
 	equal(t, "rename: failed, file, entries of the folder", []any{failed, x.file, len(files)}, []any{true, "", 1})
-	equal(t, "sync of a missing folder fails", syncDir(filepath.Join(dir, "absent")) != nil, true)
 }
 
 func TestUndecodableLostPacketCountsAsUnreadable(t *testing.T) {
