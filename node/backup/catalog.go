@@ -13,6 +13,8 @@ import (
 // ErrNoBackup means that a store has no complete backup.
 var ErrNoBackup = errors.New("there is no complete backup")
 
+var errFutureBackup = errors.New("is dated in the future, so it may not be the newest backup")
+
 // A backup in a store is named after its start and its cluster, as in
 // 20261226T020000.000Z-1a2b3c4d. Names sort by time. The cluster's tag shows whose a folder is
 // even if the folder has no manifest.
@@ -95,10 +97,13 @@ func (e *Entry) load(ctx context.Context, s Store) (err error) {
 	return err
 }
 
+// clockTolerance is how far the clock of a backup's writer may be ahead of its reader's.
+const clockTolerance = time.Hour
+
 // Newest returns the name of the newest complete backup in a store, and whether the store also has
-// backups of other clusters. If that backup's manifest is unusable, Newest fails instead of choosing
-// older data.
-func Newest(ctx context.Context, s Store) (name string, mixed bool, err error) {
+// backups of other clusters. It fails instead of risking older data: if that backup's manifest is
+// unusable, or if its date is in the future and so says nothing about the order.
+func Newest(ctx context.Context, s Store, now time.Time) (name string, mixed bool, err error) {
 	list, err := listNames(ctx, s)
 	if err != nil {
 		return "", false, err
@@ -107,9 +112,13 @@ func Newest(ctx context.Context, s Store) (name string, mixed bool, err error) {
 		if err := e.load(ctx, s); err != nil {
 			return "", false, err
 		}
-		if !errors.Is(e.Problem, ErrIncomplete) {
-			return e.Name, slices.ContainsFunc(list, func(other Entry) bool { return other.tag != e.tag }), e.Problem
+		if errors.Is(e.Problem, ErrIncomplete) {
+			continue
 		}
+		if len(list) > 1 && e.Start.Sub(now) > clockTolerance {
+			return "", false, fmt.Errorf("%s %w: check the clocks, or name the backup to restore", s.Path(e.Name, ""), errFutureBackup)
+		}
+		return e.Name, slices.ContainsFunc(list, func(other Entry) bool { return other.tag != e.tag }), e.Problem
 	}
 	return "", false, fmt.Errorf("%w in %s: name the place that `backup --to` writes to", ErrNoBackup, s.Path("", ""))
 }

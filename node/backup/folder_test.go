@@ -189,6 +189,8 @@ func TestFolders(t *testing.T) {
 	old := inspect(t, dir)
 	t.Run("restore", func(t *testing.T) { testRestore(t, old, e) })
 	t.Run("restore in place", func(t *testing.T) { testRestoreInPlace(t, e) })
+	t.Run("restore through a link", func(t *testing.T) { testRestoreThroughALink(t, e) })
+	t.Run("unfinished restore", func(t *testing.T) { testUnfinishedRestoreStopsANode(t, e) })
 	t.Run("bad exports", func(t *testing.T) { testBadExports(t, e) })
 	t.Run("recover", func(t *testing.T) { testRecover(t, old, clone(t, dir)) })
 	t.Run("empty partition", func(t *testing.T) { testEmptyPartition(t, old, dir) })

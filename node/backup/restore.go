@@ -11,8 +11,6 @@ import (
 	"hash/crc32"
 	"io"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -51,38 +49,22 @@ type RestoreOptions struct {
 }
 
 // Restore creates the data folder of a new single-node cluster from the backup in dir. dataDir must
-// be absent or empty, and gets its content only when the restore is complete. retention is the new
-// cluster's packet retention; 0 keeps the old one.
+// be absent or empty. retention is the new cluster's packet retention; 0 keeps the old one.
 func Restore(dir, dataDir, name string, retention time.Duration, logger *slog.Logger) (Restored, error) {
 	return RestoreDir(context.Background(), dir, RestoreOptions{DataDir: dataDir, Node: name, Retention: retention, Logger: logger})
 }
 
-// RestoreDir is Restore with all options.
+// RestoreDir is Restore with all options. It checks every file before it touches the data folder, and
+// then works like RestoreFrom.
 func RestoreDir(ctx context.Context, dir string, o RestoreOptions) (Restored, error) {
-	var c Restored
-	dataDir := o.DataDir
 	m, err := Read(dir)
 	if err == nil {
 		err = inDir(dir).verify(ctx, m)
 	}
 	if err != nil {
-		return c, fmt.Errorf("restore: %w", err)
+		return Restored{}, fmt.Errorf("restore: %w", err)
 	}
-	if err = ensureEmptyDir(dataDir); err != nil {
-		return c, fmt.Errorf("restore: --data-dir: %w", err)
-	}
-	temp := filepath.Clean(dataDir) + ".restoring"
-	if err = ensureEmptyDir(temp); err != nil {
-		return c, fmt.Errorf("restore: %w: it is left over from an earlier attempt, remove it", err)
-	}
-	c, err = restore(ctx, inDir(dir), m, temp, o)
-	if err == nil {
-		err = errors.Join(os.Remove(dataDir), os.Rename(temp, dataDir), storage.SyncDir(filepath.Dir(filepath.Clean(dataDir))))
-	}
-	if err != nil {
-		return c, errors.Join(fmt.Errorf("restore: %w", err), os.RemoveAll(temp))
-	}
-	return c, nil
+	return restoreInPlace(ctx, inDir(dir), m, o)
 }
 
 // restore builds the node's databases in the folder temp.

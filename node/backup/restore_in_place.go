@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A data folder is often the root of a volume, which cannot be replaced by a rename. RestoreFrom
-// therefore builds the databases in partialDir, renames that to completeDir, and moves them up. After
-// an interruption it deletes a partialDir, and finishes moving a completeDir.
+// A data folder often cannot be replaced by a rename: it is the root of a volume, a link, or in a
+// folder that belongs to root. A restore therefore builds the databases in partialDir, renames that to
+// completeDir, and moves them up. Resume deletes a partialDir, and finishes moving a completeDir.
 const (
 	partialDir  = "restore.partial"
 	completeDir = "restore.complete"
@@ -29,7 +29,7 @@ func HoldsNode(dataDir string) bool {
 		exists(filepath.Join(dataDir, recoveringDir))
 }
 
-// Resume repairs a data folder after an interrupted RestoreFrom. It reports whether that restore had
+// Resume repairs a data folder after an interrupted restore. It reports whether that restore had
 // got far enough to be completed; otherwise its remains are deleted.
 func Resume(dataDir string) (completed bool, err error) {
 	if !exists(filepath.Join(dataDir, partialDir)) && !exists(filepath.Join(dataDir, completeDir)) {
@@ -50,12 +50,16 @@ func Resume(dataDir string) (completed bool, err error) {
 
 // RestoreFrom is Restore for a backup in a store. It reads each file once, and writes only inside
 // the data folder. After an interruption, no node starts on the folder until Resume has run.
-func RestoreFrom(ctx context.Context, s Store, name string, o RestoreOptions) (c Restored, err error) {
+func RestoreFrom(ctx context.Context, s Store, name string, o RestoreOptions) (Restored, error) {
 	from := location{s, name}
 	m, err := from.readManifest(ctx)
 	if err != nil {
-		return c, fmt.Errorf("restore: %w", err)
+		return Restored{}, fmt.Errorf("restore: %w", err)
 	}
+	return restoreInPlace(ctx, from, m, o)
+}
+
+func restoreInPlace(ctx context.Context, from location, m *Manifest, o RestoreOptions) (c Restored, err error) {
 	lock, err := lockUnused(o.DataDir)
 	if err != nil {
 		return c, fmt.Errorf("restore: --data-dir: %w", err)
@@ -80,6 +84,14 @@ func RestoreFrom(ctx context.Context, s Store, name string, o RestoreOptions) (c
 func lockUnused(dataDir string) (*storage.DirLock, error) {
 	if err := checkUnused(dataDir); err != nil {
 		return nil, err
+	}
+	if !exists(dataDir) { // LockDir would let all users read it
+		if err := os.MkdirAll(dataDir, 0o750); err != nil {
+			return nil, err
+		}
+		if err := storage.SyncDir(filepath.Dir(filepath.Clean(dataDir))); err != nil {
+			return nil, err
+		}
 	}
 	lock, err := storage.LockDir(nil, dataDir)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/waystation/waystation/node/backup"
@@ -48,4 +49,26 @@ func testRestoreInPlace(t *testing.T, e groupExports) {
 	resume(true)
 	f := inspect(t, data)
 	equal(t, "names", []string{f.of.Name, f.view.Cluster.Name, f.of.Node}, []string{"renamed", "renamed", "new"})
+}
+
+// A link often leads to a larger disk, and a service's user cannot write beside its data folder.
+func testRestoreThroughALink(t *testing.T, e groupExports) {
+	dir, _ := e.write(t)
+	volume, link := t.TempDir(), filepath.Join(t.TempDir(), "data")
+	if err := os.Symlink(volume, link); err != nil {
+		t.Skip(err)
+	}
+	_, err := backup.Restore(dir, link, "new", 0, quiet)
+	noError(t, err)
+	equal(t, "the volume has", filesLeft(t, volume), []string{"log", "state"})
+}
+
+// A node that starts on an empty folder would create an empty cluster.
+func testUnfinishedRestoreStopsANode(t *testing.T, e groupExports) {
+	dir, _ := e.write(t)
+	data := t.TempDir()
+	var start error
+	_, err := backup.Restore(dir, data, "new", 0, meddling(sync.OnceFunc(func() { start = backup.Interrupted(data) })))
+	noError(t, errors.Join(err, backup.Interrupted(data)))
+	isError(t, "a start during the restore", start, backup.ErrRestoreInterrupted)
 }

@@ -37,10 +37,10 @@ func testRestore(t *testing.T, old folderContents, e groupExports) {
 		equal(t, "head", []any{h.GetHashSeed(), h.GetTerm() > 0, h.GetIndex() > 0, len(h.GetConf()) > 0, h.GetLogTimeMs() > 0}, []any{old.of.HashSeed, true, true, true, g > 0})
 		from = append(from, storage.LogPosition{Index: h.GetIndex(), Term: h.GetTerm()})
 	}
-	noError(t, os.MkdirAll(data+".restoring/log", 0o750))
+	noError(t, os.MkdirAll(data+"/restore.partial/log", 0o750))
 	_, err = backup.Restore(dir, data, "new", 0, quiet)
 	isError(t, "leftovers of an earlier try", err, backup.ErrNotEmpty)
-	noError(t, os.RemoveAll(data+".restoring"))
+	noError(t, os.RemoveAll(data+"/restore.partial"))
 	r, err := backup.Restore(dir, data+"/", "new", time.Hour, quiet)
 	noError(t, err)
 	equal(t, "overdue", r.Overdue, backup.Overdue{Retention: time.Hour})
@@ -96,10 +96,21 @@ func testBadExports(t *testing.T, e groupExports) {
 		equal(t, name+": Write fails", err != nil, errors.Is(c.want, backup.ErrIncomplete))
 		_, err = backup.Restore(dir, data, "new", 0, quiet)
 		isError(t, name, err, c.want)
-		left, err := filepath.Glob(data + "*/*")
-		noError(t, err)
-		equal(t, name+": files left", left, nil)
+		equal(t, name+": files left", filesLeft(t, data), nil)
 	}
+}
+
+// filesLeft lists a data folder without the files of its lock.
+func filesLeft(t *testing.T, data string) (names []string) {
+	t.Helper()
+	entries, err := os.ReadDir(data)
+	noError(t, err)
+	for _, e := range entries {
+		if !storage.IsLockFile(e.Name()) {
+			names = append(names, e.Name())
+		}
+	}
+	return names
 }
 
 func TestWriteRetriesUntilCancelled(t *testing.T) {
@@ -137,22 +148,19 @@ func (e groupExports) changed(t *testing.T, g int, change func(*storage.StateBat
 }
 
 func testRefusedRestore(t *testing.T, e groupExports) {
-	refused := func(dir, says string, meddle func(data string)) {
+	refused := func(dir, says string, meddle func()) {
 		t.Helper()
 		data := t.TempDir()
-		_, err := backup.Restore(dir, data, "new", 0, meddling(func() { meddle(data) }))
+		_, err := backup.Restore(dir, data, "new", 0, meddling(meddle))
 		equal(t, fmt.Sprintf("%v says %q", err, says), strings.Contains(fmt.Sprint(err), says), true)
-		left, err := filepath.Glob(data + "*/[^x]*")
-		noError(t, err)
-		equal(t, says+": files left", left, nil)
+		equal(t, says+": files left", filesLeft(t, data), nil)
 	}
 	dir, _ := e.changed(t, 0, func(b *storage.StateBatch) { b.DeleteRange([]byte{0xff}, []byte{0xff, 0xff, 0xff}) }).write(t)
-	refused(dir, "there is no cluster among the records", func(string) {})
+	refused(dir, "there is no cluster among the records", func() {})
 	dir, _ = e.changed(t, 1, func(b *storage.StateBatch) { b.Set(tableKey(tableOfRepositories), nil) }).write(t)
-	refused(dir, "group-00001.wsb: ", func(string) {})
+	refused(dir, "group-00001.wsb: ", func() {})
 	dir, m := e.write(t)
-	refused(dir, "restore: remove ", func(data string) { _ = os.WriteFile(filepath.Join(data, "x"), nil, 0o600) })
-	refused(dir, "group-00001.wsb is missing", func(string) { _ = os.Remove(filepath.Join(dir, m.Files[1].Name)) })
+	refused(dir, "group-00001.wsb is missing", func() { _ = os.Remove(filepath.Join(dir, m.Files[1].Name)) })
 
 	dir = t.TempDir() // the files say that there are three partitions, and meta says two
 	_, err := backup.Write(t.Context(), dir, 3, func(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
@@ -162,7 +170,7 @@ func testRefusedRestore(t *testing.T, e groupExports) {
 		return groupExports{parts}.source(t.Context(), 0, each)
 	}, func(backup.File) {})
 	noError(t, err)
-	refused(dir, "backup is damaged: group-00003.wsb belongs to no partition", func(string) {})
+	refused(dir, "backup is damaged: group-00003.wsb belongs to no partition", func() {})
 }
 
 // The voters of the old cluster do not come back, and the packets are older than the new retention.

@@ -237,7 +237,7 @@ func TestNewestIsCompleteAndNeverOlderDataBySurprise(t *testing.T) {
 	eachStore(t, func(f storeFixture) {
 		check := func(want string, wantMixed bool, wantErr error) {
 			f.Helper()
-			if name, mixed, err := Newest(f.Context(), f.Store); name != want || mixed != wantMixed || !errors.Is(err, wantErr) {
+			if name, mixed, err := Newest(f.Context(), f.Store, f.job(ours, 6).Start); name != want || mixed != wantMixed || !errors.Is(err, wantErr) {
 				f.Errorf("got %q, %v, %v; want %q, %v, %v", name, mixed, err, want, wantMixed, wantErr)
 			}
 		}
@@ -251,6 +251,10 @@ func TestNewestIsCompleteAndNeverOlderDataBySurprise(t *testing.T) {
 		check(newest, true, nil)
 		f.must(f.put(f.Context(), newest, manifestName, []byte("{")))
 		check(newest, true, ErrDamaged)
+		ahead := f.save(ours, 7).Name()
+		check(ahead, true, nil)
+		f.save(ours, 24*365) // by a machine with a wrong clock
+		check("", false, errFutureBackup)
 	})
 }
 

@@ -31,7 +31,7 @@ var ErrInterrupted = errors.New("a recovery of this data folder was interrupted"
 // ErrRestoreInterrupted if it has an unfinished restore. No node may start on such a folder.
 func Interrupted(dataDir string) error {
 	if exists(filepath.Join(dataDir, partialDir)) || exists(filepath.Join(dataDir, completeDir)) {
-		return fmt.Errorf("%w: run `waystation restore --from` again, or empty %s", ErrRestoreInterrupted, dataDir)
+		return fmt.Errorf("%w: run `waystation restore` again, or empty %s", ErrRestoreInterrupted, dataDir)
 	}
 	if _, err := os.Stat(filepath.Join(dataDir, recoveringDir, completeFile)); err == nil {
 		return fmt.Errorf("%w: run `waystation recover --data-dir %s --accept-loss` again", ErrInterrupted, dataDir)

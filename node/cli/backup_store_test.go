@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -84,6 +85,22 @@ func TestOnlyAStoredBackupIsRecordedAndDisplacesOthers(t *testing.T) {
 	if last, _ := backup.ReadLast(e.DataDir); !last.After(first) {
 		t.Errorf("a good backup is not recorded: %v", last)
 	}
+}
+
+func TestRestoreAfterAnInterruption(t *testing.T) {
+	saved := oldBackup(t)
+	interrupted := func(remains string) string {
+		data := t.TempDir()
+		if err := os.MkdirAll(filepath.Join(data, remains, "log"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		return data
+	}
+	cli(t, "", "restore", saved, "--data-dir", interrupted("restore.partial")).says(t, exitOK, "the new cluster")
+	// The earlier restore may have used another backup, so the exit code must not confirm this one.
+	from := []string{"restore", "--from", filepath.Dir(saved), filepath.Base(saved), "--data-dir"}
+	cli(t, "", append(from, interrupted("restore.complete"))...).says(t, exitFailure, "an earlier restore", "start that node")
+	cli(t, "", append(from, interrupted("restore.complete"), "--if-empty")...).says(t, exitOK, "is now complete")
 }
 
 func TestBackupOfAnOlderNodeWarnsOfTheMetric(t *testing.T) {

@@ -37,6 +37,13 @@ func runRestore(ctx context.Context, s Streams, args []string) error {
 	if err != nil {
 		return err
 	}
+	why, err := c.reasonToSkip(ctx)
+	if err != nil {
+		return err
+	}
+	if why != "" {
+		return c.reportSkipped(why)
+	}
 	if c.from != "" {
 		return c.restoreFromStore(ctx)
 	}
@@ -100,13 +107,6 @@ func (c *restoreCommand) validate(set *pflag.FlagSet) error {
 }
 
 func (c *restoreCommand) restoreFromStore(ctx context.Context) error {
-	why, err := c.reasonToSkip(ctx)
-	if err != nil {
-		return err
-	}
-	if why != "" {
-		return c.reportSkipped(why)
-	}
 	store, done, err := c.store.open(c.s, c.from)
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func (c *restoreCommand) restoreFromStore(ctx context.Context) error {
 	defer done()
 	name, mixed := c.source, false
 	if name == "" {
-		if name, mixed, err = backup.Newest(ctx, store); err != nil {
+		if name, mixed, err = backup.Newest(ctx, store, time.Now()); err != nil {
 			return fmt.Errorf("restore: %w", err)
 		}
 	}
@@ -130,7 +130,7 @@ func (c *restoreCommand) restoreFromStore(ctx context.Context) error {
 }
 
 // reasonToSkip returns why there is nothing to restore, or "". It does not touch the store, so a
-// node can start again when the store or its credentials are gone.
+// node can start again after the store or its credentials were deleted.
 func (c *restoreCommand) reasonToSkip(ctx context.Context) (string, error) {
 	if c.onlyOn != "" && c.onlyOn != c.Node {
 		return fmt.Sprintf("this is node %s, and only %s restores", c.Node, c.onlyOn), nil
@@ -138,6 +138,9 @@ func (c *restoreCommand) reasonToSkip(ctx context.Context) (string, error) {
 	switch completed, err := backup.Resume(c.DataDir); {
 	case err != nil:
 		return "", err
+	case completed && !c.ifEmpty: // that restore may have used another backup, or other flags
+		return "", fmt.Errorf("restore: %s holds the node of an earlier restore, which was interrupted in its last step and is now complete: "+
+			"start that node, or name a new --data-dir", c.DataDir)
 	case completed:
 		return "an earlier restore into " + c.DataDir + " was interrupted in its last step, and is now complete", nil
 	case c.ifEmpty && backup.HoldsNode(c.DataDir):
