@@ -80,7 +80,7 @@ func TestVerifyFilesReadsNoReplacedBlock(t *testing.T) {
 	s := openHurt(t, &damageCollector{}, fs)
 	b := s.NewBatch()
 	for g := range RaftGroupID(hurtGroups) {
-		b.Set(groupRecordKey(g, 0), noiseOf(uint64(g), 64<<10))
+		b.Set(groupRecordKey(g, 0), noiseOf(uint64(g), 5<<10))
 	}
 	noError(t, errors.Join(b.Commit(), s.Flush()))
 	table := findFile(t, fs, ".sst")
