@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -67,6 +68,15 @@ func TestGracePeriodCoversTheWholeStop(t *testing.T) {
 			t.Error("the nodes stop without waiting")
 		}
 	})
+}
+
+// After a failed probe, the kubelet waits for the pod's grace period unless the probe has its own.
+func TestHungNodeIsKilledWithoutTheStopWait(t *testing.T) {
+	r := render(t, Options{Values: "shutdown: {stopWaitSeconds: 3600, drainDelaySeconds: 15, drainTimeoutSeconds: 20}"})
+	pod := one[*appsv1.StatefulSet](t, r).Spec.Template.Spec
+	for name, probe := range map[string]*corev1.Probe{"startup": pod.Containers[0].StartupProbe, "liveness": pod.Containers[0].LivenessProbe} {
+		equal(t, "grace period after the "+name+" probe", *cmp.Or(probe.TerminationGracePeriodSeconds, pod.TerminationGracePeriodSeconds), 45)
+	}
 }
 
 func TestOnlyReadinessAsksReadyz(t *testing.T) {

@@ -1,5 +1,6 @@
 {{- $name := include "waystation.fullname" . -}}
 {{- $secrets := include "waystation.node.secrets" . | fromYaml -}}
+{{- $drainSeconds := add .Values.shutdown.drainDelaySeconds .Values.shutdown.drainTimeoutSeconds 10 -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -30,9 +31,7 @@ spec:
     spec:
       {{- include "waystation.podDefaults" . | nindent 6 }}
       {{- include "waystation.node.placement" . | nindent 6 }}
-      {{- with .Values.shutdown }}
-      terminationGracePeriodSeconds: {{ add .stopWaitSeconds .drainDelaySeconds .drainTimeoutSeconds 10 }}
-      {{- end }}
+      terminationGracePeriodSeconds: {{ add .Values.shutdown.stopWaitSeconds $drainSeconds }}
       {{- if .Values.restore.enabled }}
       initContainers:
         {{- include "waystation.restore.container" . | nindent 8 }}
@@ -50,16 +49,19 @@ spec:
             - {name: gossip, containerPort: 7402}
             - {name: peer, containerPort: 7403}
           # The health checks need no TLS and no key. Only readiness asks /readyz: catching up can take long.
+          # A node that hangs ignores SIGTERM, so these two probes do not grant it the time of --stop-wait.
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 300
+            terminationGracePeriodSeconds: {{ $drainSeconds }}
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: {{ $drainSeconds }}
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 2
