@@ -54,7 +54,9 @@ external:
   port: 7400   # gRPC
   httpPort: 0  # HTTP, for webhooks and curl; 0: closed
   sourceRanges: []  # the networks that the load balancer admits; empty: all
-  trafficPolicy: Local  # keeps the clients' addresses, for the audit and the limits; or Cluster
+  # Local keeps the clients' addresses, for the audit and the limits, but a node port then answers
+  # only on machines with a ready pod. With Cluster, every machine answers.
+  trafficPolicy: Local
   loadBalancerClass: ""
   annotations: {}
 

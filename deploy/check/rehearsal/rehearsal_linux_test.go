@@ -13,7 +13,7 @@ import (
 var maxGap = flag.Duration("max-gap", 0, "fail if a rolling update leaves this long without a receipt; 0 only reports it")
 
 // folderVariable is set for the test's second process, which has its own network and mounts. The first process
-// owns the folder, and removes it once those mounts are gone.
+// owns the folder, and removes it after the second process has exited.
 const folderVariable = "REHEARSAL_FOLDER"
 
 func TestClusterInPods(t *testing.T) {

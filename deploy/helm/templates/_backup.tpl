@@ -15,7 +15,7 @@
 {{- end }}
 {{- end -}}
 
-{{/* The secrets are optional so that a restored node still starts once they are gone. The command names what it lacks. */}}
+{{/* The secrets are optional so that a restored node still starts after they are deleted. The command names a missing credential. */}}
 {{- define "waystation.store.env" -}}
 {{- with $secret := .s3.secretName }}
 {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" "AWS_SESSION_TOKEN" }}
