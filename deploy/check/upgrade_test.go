@@ -14,11 +14,19 @@ import (
 func TestUpgradeFirstAsksWhetherANodeMayStop(t *testing.T) {
 	job := one[*batchv1.Job](t, render(t, Options{Upgrade: true}))
 	equal(t, "hook", job.Annotations["helm.sh/hook"], "pre-upgrade")
-	equal(t, "arguments", job.Spec.Template.Spec.Containers[0].Args, []string{"status", "--safe-to-update", "--wait=60s"})
+	equal(t, "arguments", job.Spec.Template.Spec.Containers[0].Args, []string{"status", "--safe-to-update", "--wait=60s", "--copies=3"})
 	for _, v := range job.Spec.Template.Spec.Volumes {
 		if len(v.Secret.Items) != 1 || !slices.Contains([]string{"ca.crt", "admin.key"}, v.Secret.Items[0].Key) {
 			t.Errorf("the Job gets more of the secret %s than it needs", v.Secret.SecretName)
 		}
+	}
+}
+
+func TestUpgradeToOrFromFewerThanThreePodsWantsNoThirdCopy(t *testing.T) {
+	for before, after := range map[string]string{"replicas: 3": "replicas: 2", "replicas: 2": "replicas: 3"} {
+		running := one[*appsv1.StatefulSet](t, render(t, Options{Values: before}))
+		job := one[*batchv1.Job](t, render(t, Options{Upgrade: true, Values: after, Present: []runtime.Object{running}}))
+		equal(t, "arguments after "+before, job.Spec.Template.Spec.Containers[0].Args, []string{"status", "--safe-to-update", "--wait=60s"})
 	}
 }
 

@@ -79,7 +79,7 @@ resources:
 
 # What a node does after SIGTERM, in this order. The pod's grace period is the sum, plus 10 s.
 shutdown:
-  stopWaitSeconds: 3600    # --stop-wait: keep running while the others have no majority without this node
+  stopWaitSeconds: 86400   # --stop-wait: keep running while the others have no majority without this node
   drainDelaySeconds: 5     # --drain-delay: keep serving until load balancers have noticed
   drainTimeoutSeconds: 10  # --drain-timeout: finish the requests in flight
 

@@ -44,7 +44,13 @@ spec:
       containers:
         - name: status
           {{- include "waystation.containerDefaults" . | nindent 10 }}
-          args: [status, --safe-to-update, --wait={{ int .Values.updateCheck.waitSeconds }}s]
+          args:
+            - status
+            - --safe-to-update
+            - --wait={{ int .Values.updateCheck.waitSeconds }}s
+            {{- if ge (min $running .Values.replicas) 3 }}
+            - --copies=3  # two members count as safe, even if a third pod has yet to join
+            {{- end }}
           env:
             {{- include "waystation.client.env" . | nindent 12 }}
           resources:
