@@ -238,6 +238,21 @@ tests:
               summary: A packet has waited 22m 0s for group shop/ci in a.
               runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationgroupbehind
 
+  - name: all repositories of one group are in back-off, and another group has only delayed packets
+    interval: 1m
+    input_series:
+      - {series: 'waystation_oldest_packet_age_seconds{job="a", instance="n1", namespace="shop", group="retries"}', values: 0+60x30}
+      - {series: 'waystation_actors_demand_repositories{job="a", instance="n1", namespace="shop", group="retries"}', values: 0x30}
+      - {series: 'waystation_process_duration_seconds_count{job="a", instance="n2", namespace="shop", group="retries"}', values: 0+0.2x30}
+      - {series: 'waystation_oldest_packet_age_seconds{job="a", instance="n1", namespace="shop", group="later"}', values: 0+60x30}
+      - {series: 'waystation_actors_demand_repositories{job="a", instance="n1", namespace="shop", group="later"}', values: 0x30}
+      - {series: 'waystation_process_duration_seconds_count{job="a", instance="n2", namespace="shop", group="later"}', values: 7x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 22m
+        exp_samples:
+          - {labels: '{alertname="WaystationGroupBehind", job="a", namespace="shop", group="retries"}', value: 1}
+
   - name: dead letters are held, and redriven
     interval: 1m
     input_series:

@@ -277,15 +277,12 @@ fault_network() {
 fault_damage() {
 	local mark="a packet to damage $RANDOM" file offset
 	silent ReplicaDamaged
-	ws send --repo acme/damaged <<< "$mark" > /dev/null
+	# The padding keeps the mark out of the log's last block, which the next commit writes again.
+	printf '%s%8192s' "$mark" '' | ws send --repo acme/damaged > /dev/null
 	await 30 grep -rqaF "$mark" disk-n3/data/log
-	sleep 5 # so that the packet is not in the log's last write, where damage looks like a crash
-	stop KILL n3 # a running node may serve the packet from memory
 	while IFS=: read -r file offset _; do
 		printf X | dd of="$file" bs=1 seek="$offset" conv=notrunc status=none
 	done < <(grep -rabHoF "$mark" disk-n3/data)
-	start n3
-	whole
 	ws verify > verify.log 2>&1 || true
 	fires ReplicaDamaged n3
 }
