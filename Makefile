@@ -48,6 +48,8 @@ vet: ## Run go vet
 
 lint: ## Run golangci-lint and lint the .proto files
 	$(LINT) run ./...
+	for module in internal/release deploy/check; do \
+		(cd $$module && go tool -modfile=../../internal/tools/lint/go.mod golangci-lint run ./...) || exit 1; done
 	$(MAKE) lint-proto
 
 fuzz: ## Run each fuzz target for FUZZTIME=30s
