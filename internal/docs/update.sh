@@ -35,11 +35,17 @@ go build -o "$work/new" ./node
 [ -z "${SECURE:-}" ] || go build -o "$work/new-load" ./loadtest
 old=$work/old new=$work/new
 
-read -ra ports < <(python3 -c '
-import socket
-taken = [socket.socket() for _ in range(16)]
-for s in taken: s.bind(("127.0.0.1", 0))
-print(*[s.getsockname()[1] for s in taken])')
+# The ports are below the range from which the kernel numbers outgoing connections, so no connection takes one while
+# its node is down. $(…) waits until Python has ended, and so has released them.
+read -ra ports <<< "$(python3 -c '
+import contextlib, random, socket
+taken = []
+while len(taken) < 16:
+    with contextlib.suppress(OSError):
+        s = socket.socket()
+        s.bind(("127.0.0.1", random.randrange(10000, 32768)))
+        taken.append(s)
+print(*[s.getsockname()[1] for s in taken])')"
 addresses="127.0.0.1:${ports[0]},127.0.0.1:${ports[1]},127.0.0.1:${ports[2]}"
 http=http://127.0.0.1:${ports[3]}
 export WAYSTATION_ADDR=$addresses
