@@ -134,6 +134,8 @@ type pendingGrant struct {
 type pendingCommand struct {
 	add  func(*repository.EntryBuilder)
 	done func(*repository.Results, error)
+	// dropsGroups marks a command of DropCommand.
+	dropsGroups bool
 }
 
 // Settle queues a settlement for the next entry. done is called once, with the outcome or a
@@ -157,8 +159,19 @@ func (p *Partition) Grant(g *repository.Grant, done func(*repository.GrantResult
 // loop calls add to append them. done is called as in Settle, with the results of the whole entry,
 // which are valid only during that call.
 func (p *Partition) Command(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
-	if refusal := enqueue(p, &p.commands, pendingCommand{add, done}, true); refusal != nil {
-		done(nil, refusal)
+	p.queueCommand(pendingCommand{add: add, done: done})
+}
+
+// DropCommand is Command for the deletion of groups, which add must append by ascending id. An entry gets
+// only one such command. Below level 8, a replica removes the groups of an entry in the entry's order, but
+// by id after a restart, so the two orders must be the same.
+func (p *Partition) DropCommand(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
+	p.queueCommand(pendingCommand{add: add, done: done, dropsGroups: true})
+}
+
+func (p *Partition) queueCommand(c pendingCommand) {
+	if refusal := enqueue(p, &p.commands, c, true); refusal != nil {
+		c.done(nil, refusal)
 	}
 }
 

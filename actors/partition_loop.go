@@ -216,8 +216,12 @@ func (p *Partition) takeCommands(e *entry, limit int) (used int) {
 		e.grants = append(e.grants, g)
 	}
 	for p.settles.len() == 0 && p.grants.len() == 0 && p.commands.len() > 0 && used < limit {
-		e.commands = append(e.commands, p.commands.pop())
+		c := p.commands.pop()
+		e.commands = append(e.commands, c)
 		used += commandSize
+		if c.dropsGroups { // see DropCommand
+			break
+		}
 	}
 	return used
 }

@@ -36,6 +36,18 @@ func TestCommandsOfAnEntryAreBounded(t *testing.T) {
 	}
 }
 
+func TestEntryGetsOneDropCommand(t *testing.T) {
+	r := newManualRelay(t, nil)
+	r.p.Command(nil, nil)
+	r.p.DropCommand(nil, nil)
+	r.p.DropCommand(nil, nil)
+	for _, want := range []int{2, 1} {
+		e := &entry{}
+		r.p.takeCommands(e, 1000)
+		actorstest.Equal(t, "commands", len(e.commands), want)
+	}
+}
+
 func TestWaitingCommandsAreBounded(t *testing.T) {
 	p, q := &Partition{relay: &Relay{metrics: newRelayMetrics(nil)}}, queue[byte]{items: make([]byte, 65_535)}
 	actorstest.Equal(t, "without a leader", enqueue(p, &q, 0, false), refuse.NotLeader)

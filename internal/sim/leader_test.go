@@ -148,8 +148,9 @@ func (d *partitionLeader) proposeNext() bool {
 		c := d.g.w.partitionConfig()
 		b.AddConfigure(&c)
 	}
-	e.settles, e.grants, e.commands, e.groups = d.settles, d.grants, d.commands, d.groups
-	d.settles, d.grants, d.commands, d.groups = nil, nil, nil, nil
+	e.settles, e.grants, e.groups = d.settles, d.grants, d.groups
+	d.settles, d.grants, d.groups = nil, nil, nil
+	e.commands, d.commands = deferUnorderedDrops(d.commands)
 	for i := range e.settles {
 		b.AddSettle(&e.settles[i].cmd)
 	}

@@ -134,6 +134,10 @@ func (b *partitionBroadcaster) applyLocal(ctx context.Context, q *peerv1.SpreadR
 	if err != nil {
 		return nil, err
 	}
+	apply := applyCommand
+	if q.GetDroppedGroup() != 0 {
+		apply = applyDropCommand
+	}
 	var mu sync.Mutex
 	var done []uint32
 	var errs []error
@@ -148,7 +152,7 @@ func (b *partitionBroadcaster) applyLocal(ctx context.Context, q *peerv1.SpreadR
 				err = b.prepare(ctx, p)
 			}
 			if err == nil && !has(p) {
-				err = applyCommand(ctx, p, add)
+				err = apply(ctx, p, add)
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -18,12 +18,24 @@ var errVoided = errors.New("proposed in another term")
 // applyCommand proposes the command that add builds, and waits until the partition has applied it.
 // It retries until ctx ends, so the command must be idempotent.
 func applyCommand(ctx context.Context, p *actors.Partition, add func(*repository.EntryBuilder)) error {
+	return applyThrough(ctx, p, p.Command, add)
+}
+
+// applyDropCommand is applyCommand for [actors.Partition.DropCommand].
+func applyDropCommand(ctx context.Context, p *actors.Partition, add func(*repository.EntryBuilder)) error {
+	return applyThrough(ctx, p, p.DropCommand, add)
+}
+
+// commandQueue is a partition's Command or DropCommand.
+type commandQueue func(add func(*repository.EntryBuilder), done func(*repository.Results, error))
+
+func applyThrough(ctx context.Context, p *actors.Partition, queue commandQueue, add func(*repository.EntryBuilder)) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	<-timer.C
 	for {
 		done := make(chan error, 1)
-		p.Command(add, func(r *repository.Results, err error) {
+		queue(add, func(r *repository.Results, err error) {
 			if err == nil && r.Void {
 				err = errVoided
 			}

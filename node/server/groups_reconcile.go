@@ -172,7 +172,7 @@ func (g *groupRegistry) dropDeleted(ctx context.Context, v *meta.View, p *actors
 		}
 	}
 	for batch := range slices.Chunk(groups, maxCatalogItems) {
-		err := applyCommand(ctx, p, func(b *repository.EntryBuilder) {
+		err := applyDropCommand(ctx, p, func(b *repository.EntryBuilder) {
 			for _, id := range batch {
 				b.AddDropGroup(id)
 			}
