@@ -131,6 +131,30 @@ func TestRepeatedBroadcastProposesNothing(t *testing.T) {
 	})
 }
 
+func TestConcurrentDeletionsOfGroupsGetSeparateEntries(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p, d := directPartition(t)
+		p.LeaderStart(1)
+		synctest.Wait()
+		b := &partitionBroadcaster{partitions: []*actors.Partition{p}, deleted: func(uint32) bool { return false }}
+		for id, name := range []string{"a", "b"} {
+			settings := repository.DefaultGroupConfig(name)
+			group := meta.ConsumerGroup{ID: uint32(id + 1), Name: name, Version: 1, Settings: settings.Append(nil)}
+			must(t, errorOf(b.applyLocal(t.Context(), groupRequest(group))))
+		}
+		before, release, errs := d.index, make(chan struct{}), make(chan error)
+		p.Command(func(e *repository.EntryBuilder) { <-release; e.AddExpire(1) }, func(*repository.Results, error) {})
+		synctest.Wait() // the partition is busy, so both deletions queue up
+		for _, id := range []uint32{2, 1} {
+			go func() { errs <- errorOf(b.applyLocal(t.Context(), dropRequest(id))) }()
+			synctest.Wait()
+		}
+		close(release)
+		must(t, errors.Join(<-errs, <-errs))
+		equal(t, "entries, with the first command's", d.index-before, 3)
+	})
+}
+
 func TestFailedSetupOfAPartitionIsReported(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p, d := directPartition(t)
