@@ -128,11 +128,13 @@ start_prometheus() {
 	} > prometheus.yaml
 	prometheus --config.file prometheus.yaml --storage.tsdb.path tsdb --web.listen-address 127.0.0.1:9090 > prometheus.log 2>&1 &
 	pid[prometheus]=$!
-	await 60 api rules || { cat prometheus.log; exit 1; }
+	await 60 all_scraped || { cat prometheus.log; exit 1; } # a counter's increase shows only after a first sample
 	began=$(date +%s)
 }
 
 api() { curl -sS --fail-with-body -G "http://127.0.0.1:9090/api/v1/$1" "${@:2}"; }
+
+all_scraped() { api query --data-urlencode 'query=count(waystation_gossip_members)' | jq -e '.data.result[0].value[1] == "6"'; }
 
 firing() { # PATTERN: prints "alert: summary" for the firing alerts that match; fails if there is none
 	api alerts | jq -r '.data.alerts[] | select(.state == "firing") | "\(.labels.alertname): \(.annotations.summary)"' | grep -E "$1"
@@ -277,8 +279,8 @@ fault_network() {
 fault_damage() {
 	local mark="a packet to damage $RANDOM" file offset
 	silent ReplicaDamaged
-	# The padding keeps the mark out of the log's last block, which the next commit writes again.
-	printf '%s%8192s' "$mark" '' | ws send --repo acme/damaged > /dev/null
+	# The padding keeps the mark out of the log's last block, which the next commit writes again. It must not compress.
+	{ echo "$mark" && head -c 8192 /dev/urandom; } | ws send --repo acme/damaged > /dev/null
 	await 30 grep -rqaF "$mark" disk-n3/data/log
 	while IFS=: read -r file offset _; do
 		printf X | dd of="$file" bs=1 seek="$offset" conv=notrunc status=none
