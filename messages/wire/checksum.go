@@ -19,12 +19,7 @@ func (p *Packet) RawCRC() uint32 {
 	if len(p.Content) < minCombinedBytes {
 		return updateCRC(0, p.Raw)
 	}
-	end := 0
-	for s := scan(p.Raw); s.next(); {
-		if s.key == 2<<3|bytes { // the last occurrence counts, as in Parse
-			end = len(p.Raw) - len(s.rest)
-		}
-	}
+	_, end, _ := findContent(p.Raw)
 	head := updateCRC(0, p.Raw[:end-len(p.Content)])
 	return updateCRC(combineCRC(head, p.CRC, len(p.Content)), p.Raw[end:])
 }
