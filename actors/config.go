@@ -66,6 +66,9 @@ type Config struct {
 	// SpillPressure reports how far the spill is behind the log's growth: 0 if the log has space, 1 at
 	// its limit. Packets are proposed more slowly as it rises. It must not block. Nil means 0.
 	SpillPressure func() float64
+	// PackShare returns the share of the compressible bytes to compress, from 0 to 1. It is called once for each entry
+	// that has some, and must be fast. Nil means 1.
+	PackShare func() float64
 	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
 	Groups func() []string
 	// HasGroup reports whether a group exists that Groups may have omitted. It may be nil.

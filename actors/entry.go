@@ -77,6 +77,7 @@ func (e *entry) build(b *repository.EntryBuilder, relay *Relay) {
 			e.addRepo(b, &e.repos[i])
 		}
 		b.EndPublish()
+		e.partition.loop.packer.endEntry()
 		relay.intake.releaseRepos(e.repos)
 		e.releaseFrames()
 	}
@@ -122,7 +123,7 @@ func (e *entry) addRepo(b *repository.EntryBuilder, g *repoSpan) {
 		if tracer != nil {
 			traceparent = e.trace(tracer, g.repo.name, p)
 		}
-		addPacket(b, p, existing, traceparent)
+		addPacket(b, p, e.partition.loop.packer.pack(p), existing, traceparent)
 		from := len(e.ids)
 		e.ids = append(e.ids, p.ID...)
 		e.packets = append(e.packets, proposedPacket{
@@ -147,14 +148,19 @@ func (e *entry) prefetchPackets(i int) {
 // crcField is the key of CodePacket.content_crc32c, fixed32.
 const crcField = 13<<3 | 5
 
-// addPacket copies a packet into the entry unchanged. If the sender gave no checksum of the
-// content, it appends one, so that workers can verify the content. It also appends more,
-// which is encoded fields or nil.
-func addPacket(b *repository.EntryBuilder, p *wire.Packet, existing bool, more []byte) {
+// addPacket copies a packet into the entry: its packed form if that is not nil, or else the sender's
+// bytes. If the sender gave no checksum of the content, it appends one, so that workers can verify
+// the content. It also appends more, which is encoded fields or nil.
+func addPacket(b *repository.EntryBuilder, p *wire.Packet, packed []byte, existing bool, more []byte) {
 	item := repository.PublishPacket{
-		Raw: p.Raw, RawCRC: p.RawCRC(), ContentCRC: p.CRC, Rank: repository.RankOf(p.Priority), ID: p.ID,
+		Raw: packed, ContentCRC: p.CRC, Rank: repository.RankOf(p.Priority), ID: p.ID,
 		TTLMs: uint64(p.TTLMs), DeliverAfterMs: uint64(p.DeliverAfterMs),
 		RequireRepo: existing,
+	}
+	if packed == nil {
+		item.Raw, item.RawCRC = p.Raw, p.RawCRC()
+	} else {
+		item.RawCRC = wire.ContentCRC(packed)
 	}
 	if p.HasPosition {
 		item.Producer, item.Epoch, item.Sequence = producerOf(p), p.Epoch, p.Sequence

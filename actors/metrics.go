@@ -24,6 +24,7 @@ type relayMetrics struct {
 	byReason                   map[string]*reasonCounter
 	refusals                   atomic.Uint64 // of all reasons
 	deduplicated               prometheus.Counter
+	packingSaved               prometheus.Counter
 	cancelled                  prometheus.Counter
 	evicted                    prometheus.Counter
 	restarts                   prometheus.Counter
@@ -44,6 +45,7 @@ func newRelayMetrics(names namespace.Names) *relayMetrics {
 		stages:          newStageCounters(s),
 		byReason:        make(map[string]*reasonCounter),
 		kinds:           newKindCounters(s),
+		packingSaved:    s.Counter("waystation_compression_saved_bytes_total", "Bytes by which compression has shortened the entries that this node proposed."),
 		deduplicated:    s.Counter("waystation_deduplicated_total", "Packets that were sent again and got their first receipt."),
 		cancelled:       s.Counter("waystation_actors_packets_cancelled_total", "Packets that were cancelled or erased while they waited."),
 		evicted:         s.Counter("waystation_actors_packets_evicted_total", "Packets that no group waited for, and that were deleted to make room in a full backlog or under a disk limit."),

@@ -18,6 +18,7 @@ type partitionLoop struct {
 	finished        *entry // finished, but its packets are not answered yet
 	ledTerm         uint64 // the term that was reported to the listener, or 0
 	builder         repository.EntryBuilder
+	packer          packer
 	results         inflight.Gatherer[Sink, PublishResult]
 	arrivals        []Arrival
 	accepted        []census.Accepted
@@ -30,6 +31,7 @@ type partitionLoop struct {
 }
 
 func (l *partitionLoop) init(p *Partition) {
+	l.packer.partition = p
 	for i := range l.entries {
 		e := &l.entries[i]
 		e.partition = p
@@ -61,7 +63,7 @@ func (l *partitionLoop) init(p *Partition) {
 //     entry. The batcher fills the rest fairly from all repositories. A small
 //     entry may linger until the node's next beat, to share an fsync (beat.go).
 //     If workers are waiting, the listener adds grants for the entry's own
-//     packets. Encoding copies the packets, which frees their frames and budget.
+//     packets. Encoding packs or copies the packets, which frees their frames and budget.
 //  4. answerFinishedEntry: send the receipts of the finished entry. This is the
 //     slowest step, so it runs while the next entry is being replicated. That is
 //     why the partition has two entry structs.

@@ -14,7 +14,7 @@ const (
 
 	// newestStateFormat is the highest version that RaiseStateFormat may write. Records of version 6 are read
 	// unchanged.
-	newestStateFormat = 13
+	newestStateFormat = 14
 )
 
 const formatFile = "FORMAT"

@@ -32,7 +32,7 @@ type payloadChecker struct {
 
 func (c *payloadChecker) visit(ref repository.Ref) error {
 	c.payloads++
-	data, err := c.state.Payload(ref, c.buf[:0])
+	data, err := c.state.StoredPayload(ref, c.buf[:0])
 	if c.buf = data[:0]; errors.Is(err, ErrGone) {
 		err = c.checkInSnapshot(ref)
 	}

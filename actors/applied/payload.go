@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"sync"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -25,6 +27,32 @@ var (
 // reads the log, or the spill if the entry is truncated. The error wraps ErrGone, ErrDamaged,
 // ErrReplicaDamaged or an error of the storage.
 func (s *State) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
+	if ref.Saved == 0 {
+		return s.StoredPayload(ref, dst)
+	}
+	buf := packedBuffers.Get().(*[]byte)
+	defer packedBuffers.Put(buf)
+	var err error
+	if *buf, err = s.StoredPayload(ref, (*buf)[:0]); err != nil {
+		return dst, err
+	}
+	return Unpack(ref, dst, *buf)
+}
+
+var packedBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// Unpack appends the packet in a packed payload to dst. The payload has passed its checksum, so an
+// error is the same on all replicas. It wraps ErrDamaged.
+func Unpack(ref repository.Ref, dst, payload []byte) ([]byte, error) {
+	packet, err := wire.Unpack(dst, payload)
+	if err != nil {
+		return dst, fmt.Errorf("unpack payload of index %d offset %d: %w: %w", ref.Index, ref.Offset, ErrDamaged, err)
+	}
+	return packet, nil
+}
+
+// StoredPayload is like Payload, but does not unpack. The payload is packed if ref.Saved is not 0.
+func (s *State) StoredPayload(ref repository.Ref, dst []byte) ([]byte, error) {
 	dst, err := s.readPayload(ref, dst)
 	damaged := errors.Is(err, ErrDamaged) || errors.Is(err, storage.ErrCorrupt)
 	if report := s.cfg.Damaged; damaged && report != nil && report(s.Group(), err) {
@@ -33,7 +61,7 @@ func (s *State) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
 	return dst, err
 }
 
-// PayloadSpan reads several payloads of one run at once. refs are in ascending order. It appends the
+// PayloadSpan reads several payloads of one run at once, as they are stored. refs are in ascending order. It appends the
 // bytes from the first payload to the end of the last to dst, including those in between. It returns
 // false unless all payloads are read and pass their checksums; Payload then gives the reason.
 func (s *State) PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool) {

@@ -129,7 +129,7 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 				attempt = l.attempt
 			}
 			list = append(list, handout{l: l, at: at, item: *it, attempt: attempt, expiresMs: l.promisedMs, redelivered: l.redelivered})
-			size += int(it.Ref.Length)
+			size += int(it.Ref.Size())
 		}
 		empty := l.batch.Undelivered() == 0
 		l.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -139,8 +140,13 @@ func (r *payloadReader) readNext() bool {
 		x, from := &list[i], ref.Offset-refs[0].Offset
 		if whole {
 			x.payload = data[from : from+ref.Length]
-		} else if x.payload, x.err = p.Payload(ref, data[from:from:from+ref.Length]); x.err != nil {
+		} else if x.payload, x.err = p.StoredPayload(ref, data[from:from:from+ref.Length]); x.err != nil {
 			break // the lease ends at this packet
+		}
+		if ref.Saved != 0 {
+			if x.payload, x.err = applied.Unpack(ref, nil, x.payload); x.err != nil {
+				break
+			}
 		}
 	}
 	return true

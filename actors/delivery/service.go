@@ -40,6 +40,7 @@ type Partition interface {
 	Command(add func(*repository.EntryBuilder), done func(*repository.Results, error))
 	Barrier(done func(error))
 	Payload(ref repository.Ref, dst []byte) ([]byte, error)
+	StoredPayload(ref repository.Ref, dst []byte) ([]byte, error)
 	PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool)
 	PrepareNext(repo string, packets []*waystationv1.CodePacket, depth uint32, traceparent string) ([]repository.PublishPacket, *refuse.Refusal)
 	Committed(ref repository.Ref) (timing.Committed, bool)

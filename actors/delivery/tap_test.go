@@ -41,10 +41,10 @@ func (p *partitionTap) Barrier(done func(error)) {
 	p.Partition.Barrier(done)
 }
 
-// Payload is the partition's, spoiled if the test says so.
-func (p *partitionTap) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
+// StoredPayload is the partition's, spoiled if the test says so.
+func (p *partitionTap) StoredPayload(ref repository.Ref, dst []byte) ([]byte, error) {
 	p.beginRead(1)
-	data, err := p.Partition.Payload(ref, dst)
+	data, err := p.Partition.StoredPayload(ref, dst)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.spoil != nil {

@@ -116,7 +116,7 @@ func (b *Batch[T]) Unsettled() []LeasedPacket { return b.items[b.durableEnd:] }
 // DoneBytes returns the size of the durably done prefix.
 func (b *Batch[T]) DoneBytes() (n int) {
 	for i := range b.items[:b.durableEnd] {
-		n += int(b.items[i].Ref.Length)
+		n += int(b.items[i].Ref.Size())
 	}
 	return n
 }

@@ -56,7 +56,7 @@ type pageBudget struct {
 func (r *pageBudget) admit(x *repository.DeadLetter, packets bool) bool {
 	n := textSize(x)
 	if packets {
-		n += int(x.Ref.Length)
+		n += int(x.Ref.Size())
 	}
 	if r.nonEmpty && n > r.replyBytes {
 		return false
@@ -188,7 +188,7 @@ func (h *Handler) readDeadLetters(ctx context.Context, p Partition, g repository
 				return dead, append([]byte{}, before...), nil // a cursor that is not nil, because more follows
 			}
 			x := deadLetterProto(&list[i])
-			if room.readBytes -= int(list[i].Ref.Length); room.readBytes > 0 || q.Packets {
+			if room.readBytes -= int(list[i].Ref.Size()); room.readBytes > 0 || q.Packets {
 				if err := h.addDeadPacket(x, p, list[i].Ref, q.Packets); err != nil {
 					return nil, nil, err
 				}

@@ -114,7 +114,7 @@ func (r *laneReader) describe(p Partition, seq repository.Seq, x *repository.Lan
 		out.LastError = x.Failures[n-1].Error
 	}
 	if out.Stored = x.Ref != (repository.Ref{}); out.Stored {
-		out.Priority, out.Bytes, out.AcceptedAt = waystationv1.Priority(x.Rank.Priority()), x.Ref.Length, wire.TimestampOf(x.AcceptedMs)
+		out.Priority, out.Bytes, out.AcceptedAt = waystationv1.Priority(x.Rank.Priority()), x.Ref.Size(), wire.TimestampOf(x.AcceptedMs)
 	}
 	labeled := out.Stored && r.addLabels(p, x.Ref, out)
 	switch at := &x.Status; {
@@ -142,10 +142,10 @@ func (r *laneReader) describe(p Partition, seq repository.Seq, x *repository.Lan
 
 // addLabels adds the packet's id and kind, and reports whether it could. The page is useful without them.
 func (r *laneReader) addLabels(p Partition, ref repository.Ref, out *waystationv1.LanePacket) bool {
-	if int(ref.Length) > min(maxLabeledBytes, r.labelBytes) {
+	if int(ref.Size()) > min(maxLabeledBytes, r.labelBytes) {
 		return false
 	}
-	r.labelBytes -= int(ref.Length)
+	r.labelBytes -= int(ref.Size())
 	var packet wire.Packet
 	if b, _ := readPayload(p, ref); b == nil || packet.Parse(b) != nil {
 		return false

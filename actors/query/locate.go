@@ -85,7 +85,7 @@ func (h *Handler) locateID(ctx context.Context, p Partition, w *repository.Withd
 // it has seen, and refusedSearchTooLong.
 func searchID(ctx context.Context, p Partition, repo, id []byte, packets, bytes int) (list []repository.Withdraw, err error) {
 	err = walkPayloads(ctx, p, &repository.PayloadWalk{Repo: repo}, func(x *repository.StoredPayload) (bool, error) {
-		if packets, bytes = packets-1, bytes-int(x.Ref.Length); packets < 0 || bytes < 0 {
+		if packets, bytes = packets-1, bytes-int(x.Ref.Size()); packets < 0 || bytes < 0 {
 			return false, refusedSearchTooLong
 		}
 		var packet wire.Packet

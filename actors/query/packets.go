@@ -229,7 +229,7 @@ func (h *Handler) ReadPackets(ctx context.Context, repo string, from repository.
 	}
 	size := 0
 	for i := range items {
-		if size += int(items[i].Ref.Length); size > h.cfg.ReplyBytes && len(packets) > 0 {
+		if size += int(items[i].Ref.Size()); size > h.cfg.ReplyBytes && len(packets) > 0 {
 			break
 		}
 		b, err := readPayload(p, items[i].Ref)

@@ -127,7 +127,7 @@ type textSearch struct {
 
 func (s *textSearch) searchStored(p Partition, x *repository.StoredPayload) {
 	s.out.Searched++
-	s.bytes += int(x.Ref.Length)
+	s.bytes += int(x.Ref.Size())
 	var packet wire.Packet
 	switch b, err := readPayload(p, x.Ref); {
 	case err == nil && b == nil: // it was settled meanwhile

@@ -30,7 +30,7 @@ func findUntaken(p Partition, repo string, head repository.Seq, lanes []diagnosi
 	})
 	read := 0
 	for _, x := range slices.Backward(append(oldest, newest...)) {
-		if read += int(x.Ref.Length); read > untakenSearchBytes {
+		if read += int(x.Ref.Size()); read > untakenSearchBytes {
 			return
 		}
 		packet, _ := readPayload(p, x.Ref) // nil after an error

@@ -170,7 +170,7 @@ func (b *repoPublish) offerToFiltered(p *commandPacket) (takers int, err error) 
 	m, a, rank := b.m, b.audience, Rank(p.flags&record.PacketRankMask)
 	lists := [3][]*group{a.byRepo}
 	if a.kinds != nil || a.index.kinds != nil {
-		byKind := a.groupsOfKind(wire.KindOf(p.raw))
+		byKind := a.groupsOfKind(wire.KindOf(p.fields))
 		lists[1], lists[2] = byKind[0], byKind[1]
 	}
 	m.filteredTakers = max(m.filteredTakers, len(lists[0])+len(lists[1])+len(lists[2]))
@@ -179,7 +179,7 @@ func (b *repoPublish) offerToFiltered(p *commandPacket) (takers int, err error) 
 			if !g.receives(m.index, m.logTimeMs) {
 				continue
 			}
-			if g.Cfg.Variant.MatchName != "" && !slices.Contains(b.matched, g) && g.Cfg.Variant.MatchesPacket(p.raw) {
+			if g.Cfg.Variant.MatchName != "" && !slices.Contains(b.matched, g) && g.Cfg.Variant.MatchesPacket(p.fields) {
 				b.matched = append(b.matched, g)
 			}
 			if m.supersedes(g) {

@@ -60,7 +60,7 @@ const (
 
 // PublishPacket is one packet of a publish command. AddPacket copies its slices.
 type PublishPacket struct {
-	Raw            []byte // the packet's protobuf bytes, as sent
+	Raw            []byte // the packet's protobuf bytes, as sent; from LevelPacked on they may be packed
 	Tail           []byte // appended to Raw, so that adding a missing checksum needs no copy
 	RawCRC         uint32 // CRC-32C of Raw and Tail
 	ContentCRC     uint32

@@ -179,14 +179,14 @@ func (m *Machine) redriveDeadLetter(g *group, repo string, seq Seq) (done bool, 
 
 // addPayloadRef records a reference to a payload. owner is record.PayloadDead or record.PayloadRedriven.
 func (m *Machine) addPayloadRef(ref *Ref, owner byte, g GroupID, repo string, seq Seq) {
-	m.countDeadBytes(repo, int64(ref.Length))
+	m.countDeadBytes(repo, int64(ref.Size()))
 	m.vbuf = record.AppendU32(m.vbuf[:0], ref.Length)
 	m.eff.set(m.keys.Payload(ref, owner, g, repo, seq), m.vbuf)
 }
 
 // dropPayloadRef deletes a reference, and the spilled payload if it was the last one.
 func (m *Machine) dropPayloadRef(ref *Ref, owner byte, g GroupID, repo string, seq Seq) {
-	m.countDeadBytes(repo, -int64(ref.Length))
+	m.countDeadBytes(repo, -int64(ref.Size()))
 	m.eff.delete(m.keys.Payload(ref, owner, g, repo, seq))
 	if ref.Index <= m.spilled && !m.hasPayloadRef(ref) {
 		m.eff.delete(m.keys.Spill(ref.Index, ref.Offset, record.SpillSingle))

@@ -6,11 +6,12 @@ import (
 
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/messages/namespace"
+	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/storage"
 )
 
-// EachPacket visits the payloads of an entry's publish commands, including those that Apply refuses
-// or finds to be duplicates. A payload is valid only during the visit. EachPacket returns the
+// EachPacket visits the packets of an entry's publish commands, unpacked, including those that Apply refuses
+// or finds to be duplicates. A packet is valid only during the visit. EachPacket returns the
 // number of other commands in the entry. If the entry is damaged, it visits the intact packets and
 // returns an error.
 func EachPacket(entry []byte, visit func(ns namespace.ID, offset int, packet []byte) error) (others int, err error) {
@@ -34,11 +35,12 @@ func EachPacket(entry []byte, visit func(ns namespace.ID, offset int, packet []b
 				if p.decode(&d); d.Err() != nil {
 					break
 				}
-				if len(p.raw) == 0 || crc32.Checksum(p.raw, crc32.MakeTable(crc32.Castagnoli)) != p.rawCRC {
+				packet, ok := p.intactPacket()
+				if !ok {
 					damaged++
 					continue
 				}
-				if err := visit(ns, off+p.offset, p.raw); err != nil {
+				if err := visit(ns, off+p.offset, packet); err != nil {
 					return err
 				}
 			}
@@ -52,4 +54,13 @@ func EachPacket(entry []byte, visit func(ns namespace.ID, offset int, packet []b
 		err = fmt.Errorf("%d packets: %w", damaged, storage.ErrCorrupt)
 	}
 	return others, err
+}
+
+// intactPacket returns the packet as it was sent, unless its payload is damaged.
+func (p *commandPacket) intactPacket() ([]byte, bool) {
+	if len(p.payload) == 0 || crc32.Checksum(p.payload, crc32.MakeTable(crc32.Castagnoli)) != p.rawCRC {
+		return nil, false
+	}
+	packet, err := wire.Unpack(nil, p.payload)
+	return packet, err == nil
 }

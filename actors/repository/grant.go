@@ -188,10 +188,10 @@ func (m *Machine) pickPackets(g *group, r *repo, l *lane, rank Rank, maxItems in
 					return 0, it.ReadyMs, nil
 				}
 				return 0, 0, nil
-			case !head && size+uint64(it.Length) > maxBytes:
+			case !head && size+uint64(it.Size()) > maxBytes:
 				return 0, 0, nil
 			}
-			size += uint64(it.Length)
+			size += uint64(it.Size())
 			m.picked = append(m.picked, GrantedPacket{Seq: it.Seq, Ref: x.Ref(i), AcceptedMs: x.AcceptedMs})
 			if len(m.picked) == maxItems {
 				return 0, 0, nil
@@ -217,10 +217,10 @@ func (m *Machine) pickWithRedriven(g *group, r *repo, l *lane, rank Rank, maxIte
 			return x.Info.Seq, 0, nil
 		case i == 0 && x.Info.ReadyMs > m.logTimeMs:
 			return 0, x.Info.ReadyMs, nil
-		case i > 0 && (expires || x.Info.ReadyMs > m.logTimeMs || size+uint64(x.Info.Length) > maxBytes):
+		case i > 0 && (expires || x.Info.ReadyMs > m.logTimeMs || size+uint64(x.Info.Size()) > maxBytes):
 			return 0, 0, nil
 		}
-		size += uint64(x.Info.Length)
+		size += uint64(x.Info.Size())
 		m.picked = append(m.picked, granted(x))
 	}
 	return 0, 0, nil

@@ -210,7 +210,7 @@ func (d *keptDrop) addPacket(r *repo, rank Rank, x *record.Packet) (err error) {
 		err = d.flush()
 	}
 	d.add(r, rank, x.Info.Seq)
-	d.index, d.wanted = x.Ref.Index, d.wanted-min(d.wanted, uint64(x.Info.Length))
+	d.index, d.wanted = x.Ref.Index, d.wanted-min(d.wanted, uint64(x.Info.Size()))
 	return err
 }
 

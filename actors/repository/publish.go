@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/internal/prefetch"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // commandPacket is one packet of a publish command, decoded in place.
@@ -21,8 +22,9 @@ type commandPacket struct {
 	ttlMs      uint64
 	delayMs    uint64
 	offset     int // of the payload, within the command
-	length     int
-	raw        []byte
+	size       int // of the packet as it was sent
+	payload    []byte
+	fields     []byte // the CodePacket, without its content if the payload is packed
 }
 
 func (p *commandPacket) decode(d *decode.Decoder) {
@@ -49,8 +51,14 @@ func (p *commandPacket) decode(d *decode.Decoder) {
 	if p.flags&record.PacketHasDelay != 0 {
 		p.delayMs = d.Uvarint()
 	}
-	raw := d.Bytes()
-	p.offset, p.length, p.raw = d.Offset()-len(raw), len(raw), raw
+	p.payload = d.Bytes()
+	p.offset, p.size, p.fields = d.Offset()-len(p.payload), len(p.payload), p.payload
+	if !wire.IsPacked(p.payload) {
+		return
+	}
+	if v, err := wire.ParsePacked(p.payload); err == nil && v.Size() > p.size {
+		p.size, p.fields = v.Size(), v.Fields
+	}
 }
 
 // applyPublish accepts or refuses the packets of a publish command. off is the offset of the
@@ -180,12 +188,12 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 			return PublishResult{Seq: known.Seq, Code: Duplicate, ContentDiffers: known.CRC != p.contentCRC}, nil
 		}
 	}
-	if b.isFull(p.length) {
-		if fits, err := b.makeRoom(p.length); !fits && b.limited || err != nil {
+	if b.isFull(p.size) {
+		if fits, err := b.makeRoom(p.size); !fits && b.limited || err != nil {
 			return PublishResult{Code: BacklogFull}, err
 		}
 	}
-	if b.limited && !b.ns.hasRoomFor(p.length, b.freed().bytes) {
+	if b.limited && !b.ns.hasRoomFor(p.size, b.freed().bytes) {
 		return PublishResult{Code: NamespaceFull}, nil
 	}
 	if !b.anyAccepted {
@@ -202,7 +210,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	}
 	r.LastSeq = max(r.LastSeq, seqFloor(m.index)) + 1
 	m.addToRun(b.ns, r, p, b.off)
-	b.matchVariants(p.raw)
+	b.matchVariants(p.fields)
 	for _, g := range m.publishGroups.newestOnly {
 		m.noteArrival(g, r, p)
 	}
@@ -215,7 +223,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 		taken = taken || takers > 0
 	}
 	if !taken {
-		m.addSpare(b.ns, uint32(p.length))
+		m.addSpare(b.ns, uint32(p.size))
 	}
 	if len(p.id) > 0 {
 		if err := m.rememberPacketID(r, p); err != nil {
@@ -232,7 +240,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 func (m *Machine) addToRun(ns *namespaceState, r *repo, p *commandPacket, off int) {
 	rank := Rank(p.flags & record.PacketRankMask)
 	it := record.RunPacket{
-		Seq: r.LastSeq, Offset: uint32(off + p.offset), Length: uint32(p.length), CRC: p.rawCRC,
+		Seq: r.LastSeq, Offset: uint32(off + p.offset), Length: uint32(len(p.payload)), Saved: uint32(p.size - len(p.payload)), CRC: p.rawCRC,
 		Flags: p.flags &^ (record.PacketRankMask | record.PacketSameProducer | record.PacketNeedsRepo),
 	}
 	if p.ttlMs > 0 {
@@ -249,9 +257,9 @@ func (m *Machine) addToRun(ns *namespaceState, r *repo, p *commandPacket, off in
 	}
 	s.Count++
 	s.Last = it.Seq
-	r.Bytes += uint64(p.length)
+	r.Bytes += uint64(p.size)
 	ns.Counts.Retained[rank]++
-	ns.Counts.Bytes += uint64(p.length)
+	ns.Counts.Bytes += uint64(p.size)
 	ns.Counts.Accepted[rank]++
 	m.countsChanged(ns)
 	for _, g := range m.publishGroups.partlyCounted {

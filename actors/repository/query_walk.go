@@ -181,7 +181,7 @@ func (p *walkPlanner) planSpan(r *repo, rank Rank, high Seq) error {
 		}
 		for i := len(list) - 1; i >= 0 && p.hasRoom(); i-- {
 			packets, low = append(packets, list[i]), list[i].Info.Seq-1
-			p.packets, p.bytes = p.packets-1, p.bytes-int(list[i].Info.Length)
+			p.packets, p.bytes = p.packets-1, p.bytes-int(list[i].Info.Size())
 		}
 	}
 	if slices.Reverse(packets); len(packets) > 0 {
@@ -194,7 +194,7 @@ func (p *walkPlanner) planComparison(r *repo, l *lane, rank Rank) error {
 	list, err := p.m.listUncompared(p.g, r, l, rank, p.packets)
 	n := 0
 	for ; n < len(list) && p.hasRoom(); n++ {
-		p.packets, p.bytes = p.packets-1, p.bytes-int(list[n].Info.Length)
+		p.packets, p.bytes = p.packets-1, p.bytes-int(list[n].Info.Size())
 	}
 	if n > 0 {
 		p.addSpan(kindSpan{repo: r.id, rank: rank, low: list[0].Info.Seq - 1, high: list[n-1].Info.Seq}, list[:n])

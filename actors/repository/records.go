@@ -90,6 +90,7 @@ const (
 	LevelManaged       = record.LevelManaged
 	LevelInstantMarks  = record.LevelInstantMarks
 	LevelCostly        = record.LevelCostly
+	LevelPacked        = record.LevelPacked
 
 	second, minute, hour, day = record.Second, record.Minute, record.Hour, record.Day
 )

@@ -80,7 +80,7 @@ type packetTotals struct{ packets, bytes, delayed uint64 }
 
 func (t *packetTotals) add(it *record.RunPacket) {
 	t.packets++
-	t.bytes += uint64(it.Length)
+	t.bytes += uint64(it.Size())
 	if it.Flags&record.PacketHasDelay != 0 {
 		t.delayed++
 	}

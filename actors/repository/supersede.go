@@ -35,7 +35,7 @@ type supersession struct {
 
 // noteArrival is for the packet that was just accepted.
 func (m *Machine) noteArrival(g *group, r *repo, p *commandPacket) {
-	m.arrivals = append(m.arrivals, arrival{g, Rank(p.flags & record.PacketRankMask), r.LastSeq, p.raw})
+	m.arrivals = append(m.arrivals, arrival{g, Rank(p.flags & record.PacketRankMask), r.LastSeq, p.fields})
 }
 
 // compareArrivals lets the noted packets of a repository supersede earlier ones. Their runs must be stored.

@@ -66,7 +66,7 @@ func (m *Machine) releasePassed(g *group, r *repo, rank Rank, list []record.Pack
 		default:
 			adjacent := previous == i-1 && (!sparse || x.Info.Seq == kept.Last+1)
 			m.extendKept(r, &kept, x.Info.Seq, adjacent)
-			m.addSpare(g.ns, x.Info.Length)
+			m.addSpare(g.ns, x.Info.Size())
 			previous = i
 		}
 	}

@@ -26,7 +26,7 @@ const WebhookIDMs = 4 * day
 
 // rememberPacketID records the id of the packet that was just accepted.
 func (m *Machine) rememberPacketID(r *repo, p *commandPacket) error {
-	if m.levelInstantMarks() && wire.IsWebhook(p.raw) {
+	if m.levelInstantMarks() && wire.IsWebhook(p.fields) {
 		return m.storeWaitingID(r, p.id, record.ID{Seq: r.LastSeq, AtMs: m.logTimeMs + WebhookIDMs, CRC: p.contentCRC})
 	}
 	m.rememberID(r.id, p.id, r.LastSeq, p.contentCRC)

@@ -80,10 +80,12 @@ const (
 	// FeatureCostly is required by superseding, exact limits, holds, live output, next packets, unordered
 	// packets and a cancel in one group (actors/repository, LevelCostly).
 	FeatureCostly = 11
+	// FeaturePacked lets leaders compress packets (actors/repository, LevelPacked). Nothing requires it.
+	FeaturePacked = 12
 )
 
 // Supported returns the feature levels that this program supports.
-func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureCostly} }
+func Supported() Features { return Features{Min: FeatureFirst, Max: FeaturePacked} }
 
 // Has reports whether level is in the range.
 func (f Features) Has(level uint32) bool { return f.Min <= level && level <= f.Max }

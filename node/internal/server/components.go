@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/messages/codec"
 	"github.com/waystation/waystation/messages/namespace"
 	"github.com/waystation/waystation/node/internal/admin"
@@ -23,6 +24,7 @@ import (
 	"github.com/waystation/waystation/node/internal/route"
 	"github.com/waystation/waystation/node/internal/route/naming"
 	"github.com/waystation/waystation/node/internal/route/scope"
+	"github.com/waystation/waystation/node/internal/server/usage"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -97,6 +99,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.Groups, c.HasGroup, c.ReportsForLeaderless = n.collectedGroups, n.hasGroup, n.member.ReportsForLeaderless
 	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName)
 	c.SpillPressure = n.engine.SpillPressure
+	c.PackShare = usage.NewPackShare(usage.Config{System: host.ThisSystem(), CPUTime: host.CPUTime, Work: n.engine.Work}).Share
 	in.resources.configureRelay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, in.registry); err != nil {
 		return err

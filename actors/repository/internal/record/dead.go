@@ -124,7 +124,7 @@ func (x *Redriven) Decode(b []byte) error {
 // Packet returns x as a packet of its lane.
 func (x *Redriven) Packet() Packet {
 	return Packet{
-		Info:        RunPacket{Seq: x.Seq, Offset: x.Ref.Offset, Length: x.Ref.Length, CRC: x.Ref.CRC, ReadyMs: x.ReadyMs},
+		Info:        RunPacket{Seq: x.Seq, Offset: x.Ref.Offset, Length: x.Ref.Length, Saved: x.Ref.Saved, CRC: x.Ref.CRC, ReadyMs: x.ReadyMs},
 		Ref:         x.Ref,
 		AcceptedMs:  x.AcceptedMs,
 		RedriveOf:   x.RedriveOf,

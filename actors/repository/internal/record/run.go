@@ -28,20 +28,24 @@ type Run struct {
 	Packets    []RunPacket
 }
 
-// RunPacket is one packet of a Run.
+// RunPacket is one packet of a Run. Offset, Length, Saved and CRC are as in Ref.
 type RunPacket struct {
 	Seq      Seq
 	Offset   uint32
 	Length   uint32
+	Saved    uint32
 	CRC      uint32
 	Flags    byte
 	ExpireMs int64 // 0: never
 	ReadyMs  int64 // 0: at once
 }
 
+// Size is as in Ref.
+func (it *RunPacket) Size() uint32 { return it.Length + it.Saved }
+
 // appendFields encodes the fields that follow a packet's flags, sequence and offset.
 func (it *RunPacket) appendFields(b []byte, acceptedMs int64) []byte {
-	b = binary.AppendUvarint(b, uint64(it.Length))
+	b = appendLength(b, it.Length, it.Saved)
 	b = binary.LittleEndian.AppendUint32(b, it.CRC)
 	if it.Flags&PacketHasTTL != 0 {
 		b = binary.AppendUvarint(b, uint64(it.ExpireMs-acceptedMs))
@@ -53,7 +57,8 @@ func (it *RunPacket) appendFields(b []byte, acceptedMs int64) []byte {
 }
 
 func (it *RunPacket) decodeFields(d *decode.Decoder, acceptedMs int64) {
-	it.Length, it.CRC = uint32(d.Uvarint()), d.Little32()
+	it.Length, it.Saved = decodeLength(d)
+	it.CRC = d.Little32()
 	if it.Flags&PacketHasTTL != 0 {
 		it.ExpireMs = acceptedMs + int64(d.Uvarint())
 	}
@@ -79,7 +84,7 @@ func (r *Run) IndexAbove(seq Seq) int {
 // Ref locates the payload of the packet at index i.
 func (r *Run) Ref(i int) Ref {
 	it := &r.Packets[i]
-	return Ref{Index: r.Index, Base: r.Base, Offset: it.Offset, Length: it.Length, CRC: it.CRC}
+	return Ref{Index: r.Index, Base: r.Base, Offset: it.Offset, Length: it.Length, Saved: it.Saved, CRC: it.CRC}
 }
 
 // Append appends the encoding to b.

@@ -119,8 +119,23 @@ type Ref struct {
 	Index  uint64 // raft index of the entry
 	Base   uint32 // offset in the entry at which the packet's run starts
 	Offset uint32 // offset in the entry at which the payload starts
-	Length uint32 // of the payload
-	CRC    uint32 // CRC-32C of the payload
+	Length uint32 // of the payload, as it is stored
+	Saved  uint32 // the bytes that packing has saved; 0: the payload is not packed
+	CRC    uint32 // CRC-32C of the payload, as it is stored
+}
+
+// Size returns the length of the packet as it was sent. Limits and quotas count this.
+func (x *Ref) Size() uint32 { return x.Length + x.Saved }
+
+// appendLength encodes a payload's Length and Saved as one number. That of a payload which is not
+// packed is its length.
+func appendLength(b []byte, length, saved uint32) []byte {
+	return binary.AppendUvarint(b, uint64(saved)<<32|uint64(length))
+}
+
+func decodeLength(d *decode.Decoder) (length, saved uint32) {
+	n := d.Uvarint()
+	return uint32(n), uint32(n >> 32)
 }
 
 // Append appends the encoding to b.
@@ -128,13 +143,13 @@ func (x *Ref) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, x.Index)
 	b = binary.AppendUvarint(b, uint64(x.Base))
 	b = binary.AppendUvarint(b, uint64(x.Offset))
-	b = binary.AppendUvarint(b, uint64(x.Length))
-	return binary.LittleEndian.AppendUint32(b, x.CRC)
+	return binary.LittleEndian.AppendUint32(appendLength(b, x.Length, x.Saved), x.CRC)
 }
 
 // Decode reads what Append wrote.
 func (x *Ref) Decode(d *decode.Decoder) {
-	*x = Ref{Index: d.Uvarint(), Base: uint32(d.Uvarint()), Offset: uint32(d.Uvarint()), Length: uint32(d.Uvarint())}
+	*x = Ref{Index: d.Uvarint(), Base: uint32(d.Uvarint()), Offset: uint32(d.Uvarint())}
+	x.Length, x.Saved = decodeLength(d)
 	x.CRC = d.Little32()
 }
 

@@ -1,0 +1,68 @@
+package actors
+
+import (
+	"sync"
+
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// packer compresses the packets of a partition's entries (ADR 0050). Only the leader does this. From then on
+// the log, the followers, the spill, snapshots and backups carry the packed bytes.
+type packer struct {
+	partition *Partition
+	allowed   bool // the partition has reached repository.LevelPacked
+	// owed is the number of bytes by which packing is behind Config.PackShare. A packet is packed if it is positive.
+	owed float64
+
+	// These fields last for one entry. They are set at its first compressible packet.
+	buf   *[]byte
+	share float64
+	saved int
+}
+
+var packBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// pack returns the packed form of p, which is valid until the next call, or nil to store p as it is.
+func (k *packer) pack(p *wire.Packet) []byte {
+	if p.Encoding != 0 || !wire.MayPack(p.Content) {
+		return nil
+	}
+	if k.buf == nil {
+		k.buf, k.share = packBuffers.Get().(*[]byte), k.currentShare()
+	}
+	size := float64(len(p.Content))
+	if k.owed += k.share * size; k.owed <= 0 || k.share == 0 {
+		return nil
+	}
+	k.owed -= size
+	packed, ok := wire.Pack((*k.buf)[:0], p.Raw)
+	if *k.buf = packed; !ok {
+		return nil
+	}
+	k.saved += len(p.Raw) - len(packed)
+	return packed
+}
+
+func (k *packer) currentShare() float64 {
+	if !k.allowed { // a level never falls
+		k.partition.Read(func(m *repository.View) { k.allowed = m.Config().FeatureLevel >= repository.LevelPacked })
+	}
+	switch share := k.partition.relay.cfg.PackShare; {
+	case !k.allowed:
+		return 0
+	case share == nil:
+		return 1
+	default:
+		return share()
+	}
+}
+
+// endEntry releases the entry's buffer, and counts what was saved.
+func (k *packer) endEntry() {
+	if k.buf != nil {
+		packBuffers.Put(k.buf)
+		k.partition.relay.metrics.packingSaved.Add(float64(k.saved))
+		k.buf, k.saved = nil, 0
+	}
+}
