@@ -1686,7 +1686,10 @@ type WorkOpen struct {
 	// StallMs is for a worker whose handlers can block its whole process. While the stream is open and the worker
 	// sends nothing, the node renews its leases, for at most this long after the worker's last request or the
 	// lease's delivery. Older nodes ignore this field.
-	StallMs       uint32 `protobuf:"varint,38,opt,name=stall_ms,json=stallMs,proto3" json:"stall_ms,omitempty"`
+	StallMs uint32 `protobuf:"varint,38,opt,name=stall_ms,json=stallMs,proto3" json:"stall_ms,omitempty"`
+	// GrowingLeases, with large_leases, lets the node add a repository's next packets to a lease that the
+	// worker holds, under the same token and beyond the group's max_batch. Older nodes ignore this field.
+	GrowingLeases bool `protobuf:"varint,45,opt,name=growing_leases,json=growingLeases,proto3" json:"growing_leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1840,6 +1843,13 @@ func (x *WorkOpen) GetStallMs() uint32 {
 	return 0
 }
 
+func (x *WorkOpen) GetGrowingLeases() bool {
+	if x != nil {
+		return x.GrowingLeases
+	}
+	return false
+}
+
 type WorkResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Deliveries  []*Delivery            `protobuf:"bytes,1,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
@@ -1966,7 +1976,8 @@ type Delivery struct {
 	// every redrive. If it is 0, use redrive_of, and if that is 0 too, use sequence.
 	FirstSequence uint64 `protobuf:"varint,11,opt,name=first_sequence,json=firstSequence,proto3" json:"first_sequence,omitempty"`
 	// Extra is true if the packet does not use the worker's credit. Only a worker that has set
-	// WorkOpen.extra_packets gets such packets. They are the first ones of their lease.
+	// WorkOpen.extra_packets gets such packets. They are the first ones of their lease, or of an
+	// addition to it.
 	Extra bool `protobuf:"varint,12,opt,name=extra,proto3" json:"extra,omitempty"`
 	// Superseded counts the packets that this one replaces: see GroupSettings.newest_by.
 	Superseded uint64 `protobuf:"varint,13,opt,name=superseded,proto3" json:"superseded,omitempty"`
@@ -16063,7 +16074,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06credit\x18\x04 \x01(\rR\x06credit\x12\x14\n" +
 	"\x05drain\x18\x05 \x01(\bR\x05drain\x121\n" +
 	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\x12&\n" +
-	"\x0fbreaker_open_ms\x18\a \x01(\rR\rbreakerOpenMs\"\xde\x04\n" +
+	"\x0fbreaker_open_ms\x18\a \x01(\rR\rbreakerOpenMs\"\x85\x05\n" +
 	"\bWorkOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -16081,7 +16092,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\flarge_leases\x18# \x01(\bR\vlargeLeases\x12#\n" +
 	"\rextra_packets\x18$ \x01(\bR\fextraPackets\x12 \n" +
 	"\vconcurrency\x18% \x01(\rR\vconcurrency\x12\x19\n" +
-	"\bstall_ms\x18& \x01(\rR\astallMs\x1a;\n" +
+	"\bstall_ms\x18& \x01(\rR\astallMs\x12%\n" +
+	"\x0egrowing_leases\x18- \x01(\bR\rgrowingLeases\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x02\n" +

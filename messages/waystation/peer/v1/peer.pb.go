@@ -1810,7 +1810,9 @@ type DeliverOpen struct {
 	// LargeLeases is as in waystation.v1.WorkOpen.
 	LargeLeases bool `protobuf:"varint,35,opt,name=large_leases,json=largeLeases,proto3" json:"large_leases,omitempty"`
 	// ExtraPackets is as in waystation.v1.WorkOpen. Extra deliveries do not count against an ask.
-	ExtraPackets  bool `protobuf:"varint,36,opt,name=extra_packets,json=extraPackets,proto3" json:"extra_packets,omitempty"`
+	ExtraPackets bool `protobuf:"varint,36,opt,name=extra_packets,json=extraPackets,proto3" json:"extra_packets,omitempty"`
+	// GrowingLeases is as in waystation.v1.WorkOpen.
+	GrowingLeases bool `protobuf:"varint,45,opt,name=growing_leases,json=growingLeases,proto3" json:"growing_leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1918,6 +1920,13 @@ func (x *DeliverOpen) GetLargeLeases() bool {
 func (x *DeliverOpen) GetExtraPackets() bool {
 	if x != nil {
 		return x.ExtraPackets
+	}
+	return false
+}
+
+func (x *DeliverOpen) GetGrowingLeases() bool {
+	if x != nil {
+		return x.GrowingLeases
 	}
 	return false
 }
@@ -3175,7 +3184,7 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\brenewals\x18\x05 \x03(\v2\".waystation.peer.v1.DeliverRenewalR\brenewals\x12\x14\n" +
 	"\x05drain\x18\x06 \x01(\bR\x05drain\x12\x18\n" +
 	"\arelease\x18\a \x01(\bR\arelease\x121\n" +
-	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xb9\x02\n" +
+	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xe0\x02\n" +
 	"\vDeliverOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -3187,7 +3196,8 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\x04name\x18\x1f \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18  \x01(\tR\aversion\x12!\n" +
 	"\flarge_leases\x18# \x01(\bR\vlargeLeases\x12#\n" +
-	"\rextra_packets\x18$ \x01(\bR\fextraPackets\"^\n" +
+	"\rextra_packets\x18$ \x01(\bR\fextraPackets\x12%\n" +
+	"\x0egrowing_leases\x18- \x01(\bR\rgrowingLeases\"^\n" +
 	"\x11DeliverSettlement\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x129\n" +
 	"\n" +
