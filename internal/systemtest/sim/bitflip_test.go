@@ -145,12 +145,14 @@ func (o *oracle) probeForDamage(g *raftGroup, m *repository.Machine) {
 }
 
 // rememberDurable records which of a replica's entries are durable on a majority, before the
-// replica is lost. Such entries may still be acknowledged afterwards.
+// replica is lost. Such entries may still be acknowledged afterwards. So may the entries that it has
+// synced and that reach a majority later, because the leader still counts its answers.
 func (o *oracle) rememberDurable(n *node, g storage.RaftGroupID) {
 	m, t := n.logModels[g], o.groups[g]
 	if m == nil {
 		return
 	}
+	t.lostLogs = append(t.lostLogs, *m)
 	t.onceDurableTo = max(t.onceDurableTo, m.synced.truncated)
 	for i, term := range m.synced.list {
 		index := m.synced.truncated + uint64(i) + 1

@@ -41,7 +41,9 @@ type groupModel struct {
 	// replica was lost. The same is true of all entries up to onceDurableTo.
 	onceDurable   map[[2]uint64]bool
 	onceDurableTo uint64
-	managed       *managedModel
+	// lostLogs holds the logs of lost replicas, as they were synced before the loss.
+	lostLogs []logModel
+	managed  *managedModel
 }
 
 // appliedEntry is the fingerprint of an applied entry, with the state's checksum after it.

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/waystation/waystation/storage"
 )
 
@@ -26,15 +28,22 @@ func (o *oracle) onMajority(g storage.RaftGroupID, index, term uint64) bool {
 func (o *oracle) majority(g storage.RaftGroupID, voters []storage.ReplicaID, index, term uint64) bool {
 	have := 0
 	for _, id := range voters {
-		i := o.w.machineWith(id)
-		if i == 0 {
-			continue
-		}
-		if m := o.w.nodes[i].logModels[g]; m != nil && m.id == id && m.synced.has(index, term) {
+		if o.hasSynced(g, id, index, term) {
 			have++
 		}
 	}
 	return have > len(voters)/2 || len(voters) == 0
+}
+
+// hasSynced reports whether a replica has synced an entry, or had before it was lost.
+func (o *oracle) hasSynced(g storage.RaftGroupID, id storage.ReplicaID, index, term uint64) bool {
+	holds := func(m logModel) bool { return m.id == id && m.synced.has(index, term) }
+	if i := o.w.machineWith(id); i != 0 {
+		if m := o.w.nodes[i].logModels[g]; m != nil && holds(*m) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(o.groups[g].lostLogs, holds)
 }
 
 // recordLogReset updates the log model when a snapshot replaces the log.
