@@ -129,10 +129,11 @@ batches: ## Redraw docs/reference/batches.svg and batches-latency.svg: throughpu
 	bash internal/systemtest/docs/reference/batches.sh
 
 .PHONY: compare compare-clients versus engine compare-test
-compare: ## Compare Waystation with NATS JetStream at 1 KiB and 10 KiB; ARGS="--fastest --sizes 100KiB,1MiB" runs only the fastest variants, at other sizes
-	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
+compare: ## Compare Waystation with NATS JetStream at 1 KiB, 10 KiB and with source files; BASE=<commit> also measures that build; ARGS="--goals" runs the loads that have a goal
+	@set -o pipefail && dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	go build -pgo=$(PROFILE) -o "$$dir/loadtest" ./loadtest && (cd loadtest/compare && go build -o "$$dir/compare" .) && \
-	"$$dir/compare" --loadtest "$$dir/loadtest" --build "$(VERSION)" $(ARGS)
+	$(if $(BASE),git archive --prefix=base/ "$(BASE)" | tar -x -C "$$dir" && go build -C "$$dir/base" -pgo=$(PROFILE) -o "$$dir/before" ./loadtest &&) \
+	"$$dir/compare" --loadtest "$$dir/loadtest" $(if $(BASE),--before "$$dir/before") --build "$(VERSION)" $(ARGS)
 
 PEERS := loadtest/compare/clients
 compare-clients: $(PEERS)/.venv/installed $(PEERS)/typescript/node_modules/.installed ## Compare the Python and TypeScript clients with those of NATS JetStream and RabbitMQ; needs micromamba; ARGS="--only Python/"

@@ -7,7 +7,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -120,7 +119,7 @@ func openStream(ctx context.Context, o *options.Options) (workload.Stream, strin
 	}
 	dir := o.SourceDir
 	if dir == "" {
-		dir = defaultSource(ctx)
+		dir = workload.DefaultSource(ctx)
 	}
 	s, err := workload.OpenSource(dir, o.Seed)
 	if err != nil {
@@ -131,17 +130,6 @@ func openStream(ctx context.Context, o *options.Options) (workload.Stream, strin
 		about += fmt.Sprintf(" (%d skipped: unreadable, not a regular file, or too large for a packet)", s.Skipped)
 	}
 	return s, about, nil
-}
-
-// defaultSource returns Go's own source tree, or the current folder if that is not found.
-func defaultSource(ctx context.Context) string {
-	if out, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output(); err == nil {
-		src := filepath.Join(strings.TrimSpace(string(out)), "src")
-		if info, err := os.Stat(src); err == nil && info.IsDir() {
-			return src
-		}
-	}
-	return "."
 }
 
 // runTest starts the nodes, unless --target is given, and runs the test.

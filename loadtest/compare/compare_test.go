@@ -1,9 +1,12 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -40,7 +43,7 @@ func TestWorkIsDone(t *testing.T) {
 		t.Run(fmt.Sprint(c.method, " of ", c.size), func(t *testing.T) {
 			dir := t.TempDir()
 			t.Setenv("TMPDIR", dir)
-			r, err := measureJetStream(t.Context(), c.nodes, c.fsync, o.work(setting{workers: true, size: c.size}, c.method, 4))
+			r, err := measureJetStream(t.Context(), c.nodes, c.fsync, o.work(setting{workers: true, size: c.size}, load.Settings{Method: c.method, Streams: 4}))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -51,6 +54,58 @@ func TestWorkIsDone(t *testing.T) {
 				t.Errorf("left behind: %v, %v", left, err)
 			}
 		})
+	}
+}
+
+// With each setting, every file must reach its worker in order. One file is above JetStream's default
+// limit for a message, and there are fewer repositories than connections.
+func TestSourceFilesAreWorkedOff(t *testing.T) {
+	o := options{duration: 200 * time.Millisecond, sourceDir: t.TempDir()}
+	for name, lines := range map[string]int{"a/empty.go": 0, "a/small.go": 1, "b/c/d.go": 100, "large.go": 110_000} {
+		path := filepath.Join(o.sourceDir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, bytes.Repeat([]byte("package a\n"), lines), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := setting{workers: true, nodes: 1, size: sourceFiles}
+	if err := o.prepare(t.Context(), []*row{{setting: s}}); err != nil {
+		t.Fatal(err)
+	}
+	o.variants = []string{"method=fast,compress=sender,ack=4", "method=atomic,compress=stream,batch=1MiB", "method=async,compress=websocket,persist=async,pull=1MiB"}
+	for _, settings := range o.candidates(s, false) {
+		work := o.work(s, settings)
+		work.Window = 64
+		if r, err := measureJetStream(t.Context(), s.nodes, false, work); err != nil || r.Acked == 0 {
+			t.Errorf("%v: %d acknowledged: %v", settings, r.Acked, err)
+		}
+	}
+}
+
+func TestFixedRateIsNotExceeded(t *testing.T) {
+	o, s := options{duration: 200 * time.Millisecond}, setting{nodes: 1, size: kib, rate: 500}
+	r, err := measureJetStream(t.Context(), s.nodes, false, o.work(s, bestSettings(s, false)))
+	if err != nil || r.Acked == 0 || r.Acked > 110 {
+		t.Errorf("%d acknowledged, want up to about 100: %v", r.Acked, err)
+	}
+}
+
+func TestInvalidSettingsAreRefused(t *testing.T) {
+	for _, list := range []string{"", "method=slow", "compress=", "compress=nonestream", "streams=0", "ack=x", "pull=-1", "persist", "size=1"} {
+		if _, err := parse([]string{"--loadtest", "x", "--jetstream", list}, io.Discard); err == nil {
+			t.Errorf("%q was accepted", list)
+		}
+	}
+}
+
+func TestProgressLineShowsWhenTheLoadStarted(t *testing.T) {
+	var starts []time.Time
+	log := progressLog{onStart: func(at time.Time) { starts = append(starts, at) }}
+	before := time.Now()
+	for _, text := range []string{"started local nodes, data in /tmp/5s x\n  1", "20s warming up  5 acked/s\n", " 240s load  5 acked/s\n"} {
+		log.Write([]byte(text))
+	}
+	if len(starts) != 1 || starts[0].Before(before.Add(-2*time.Minute)) || time.Since(starts[0]) < 2*time.Minute {
+		t.Errorf("got %v, want two minutes before %v", starts, before)
 	}
 }
 
@@ -79,12 +134,12 @@ func TestTables(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	if err := writeReport(&out, &o, all, time.Millisecond); err != nil {
+	if err := writeReport(&out, &o, &measured{rows: all, disk: testDisk}); err != nil {
 		t.Fatal(err)
 	}
 	for _, line := range []string{
-		"| Waystation | producer positions | 1 | before each receipt | 98,765 | 1.0 | 2.0 | not known |\n",
-		"| Waystation | producer positions | 1 | before each receipt | 98,765 | 19,753 | 3.0 | 4.0 | not known |\n",
+		"| Waystation | producer positions | 1 | before each receipt | 98,765 | 1.0 | 2.0 | not known | not known |\n",
+		"| Waystation | producer positions | 1 | before each receipt | 98,765 | 19,753 | 3.0 | 4.0 | not known | not known |\n",
 		"a synced write of 4 KiB takes 1.00 ms",
 	} {
 		if !strings.Contains(out.String(), line) {
@@ -94,7 +149,7 @@ func TestTables(t *testing.T) {
 }
 
 func TestSummaryShowsSizesSideBySide(t *testing.T) {
-	o, err := parse([]string{"--loadtest", "x", "--fastest", "--only", "publish|work/1"}, io.Discard)
+	o, err := parse([]string{"--loadtest", "x", "--fastest", "--sizes", "1KiB,10KiB", "--only", "publish|work/1"}, io.Discard)
 	all := rows(&o)
 	if err != nil || len(all) != 3*2*2 {
 		t.Fatalf("%d rows, want three loads of two sizes for two systems: %v", len(all), err)
@@ -123,7 +178,7 @@ func TestWindowIsLimitedByBytes(t *testing.T) {
 		if err != nil || sizes[0].window() != want {
 			t.Fatalf("%s: %v, %v, want a window of %d", text, sizes, err, want)
 		}
-		if work := new(options).work(setting{size: sizes[0]}, load.Fast, 1); work.Validate() != nil {
+		if work := new(options).work(setting{size: sizes[0]}, load.Settings{Method: load.Fast, Streams: 1}); work.Validate() != nil {
 			t.Errorf("%s: %v", text, work.Validate())
 		}
 	}

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -10,11 +11,13 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
 	"github.com/waystation/waystation/loadtest/compare/broker"
 	"github.com/waystation/waystation/loadtest/compare/disk"
+	"github.com/waystation/waystation/loadtest/workload"
 )
 
 func main() {
@@ -44,35 +47,63 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if len(all) == 0 {
 		return errors.New("--only: nothing matches")
 	}
-	sync, _, err := disk.SyncTimes()
-	if err != nil {
+	if err := o.prepare(ctx, all); err != nil {
 		return err
 	}
-	err = measure(ctx, o.rounds, all, sync, stderr)
-	if err != nil && ctx.Err() == nil {
+	speeds, err := measure(ctx, o.rounds, all, stderr)
+	if !slices.ContainsFunc(all, func(r *row) bool { return len(r.results) > 0 }) {
 		return err
 	}
-	// After an interrupt, write the results so far.
-	return errors.Join(writeReport(stdout, &o, all, sync), err)
+	// After an interrupt or a failure, write the results so far.
+	return errors.Join(writeReport(stdout, &o, &measured{rows: all, disk: medianSpeed(speeds)}), err)
 }
 
-// measure measures each row once per round. Each measurement deletes its data. sync is the usual time
-// of a synced write.
-func measure(ctx context.Context, rounds int, all []*row, sync time.Duration, progress io.Writer) error {
-	for round := range rounds {
-		for i, r := range all {
-			if err := disk.AwaitQuiet(ctx, sync); err != nil {
-				return err
-			}
-			fmt.Fprintf(progress, "round %d of %d, %d of %d: %s: ", round+1, rounds, i+1, len(all), r.name())
-			result, err := r.measure(ctx)
-			if err != nil {
-				fmt.Fprintln(progress)
-				return fmt.Errorf("%s: %w", r.name(), err)
-			}
-			fmt.Fprintf(progress, "%.0f/s\n", r.speed(result))
-			r.results = append(r.results, result)
+// prepare selects the data folder, and reads the source files if a row needs them.
+func (o *options) prepare(ctx context.Context, all []*row) (err error) {
+	if o.data != "" {
+		if info, err := os.Stat(o.data); err != nil || !info.IsDir() {
+			return fmt.Errorf("--data %s: must be an existing folder", o.data)
+		}
+		// The load tests inherit the variable.
+		if err := os.Setenv("TMPDIR", o.data); err != nil {
+			return fmt.Errorf("--data: %w", err)
 		}
 	}
-	return nil
+	if slices.ContainsFunc(all, func(r *row) bool { return r.size == sourceFiles }) {
+		o.sourceDir = cmp.Or(o.sourceDir, workload.DefaultSource(ctx))
+		o.source, err = workload.OpenSource(o.sourceDir, seed)
+	}
+	return err
+}
+
+// measure measures the disk and each row once per round, and returns the disk's speeds. Every second
+// round runs backwards, so that no row always follows the same one.
+func measure(ctx context.Context, rounds int, all []*row, progress io.Writer) (speeds []disk.Speed, err error) {
+	order := slices.Clone(all)
+	for round := range rounds {
+		speed, err := disk.Measure()
+		if err != nil {
+			return speeds, err
+		}
+		speeds = append(speeds, speed)
+		if err := disk.AwaitQuiet(ctx, speed.Sync); err != nil {
+			return speeds, err
+		}
+		for i, r := range order {
+			fmt.Fprintf(progress, "round %d of %d, %d of %d: %s: ", round+1, rounds, i+1, len(all), r.name())
+			begin := time.Now()
+			result, err := r.measure(ctx) // deletes its data
+			if err != nil {
+				fmt.Fprintln(progress)
+				return speeds, fmt.Errorf("%s: %w", r.name(), err)
+			}
+			r.results = append(r.results, result)
+			if err := disk.AwaitQuiet(ctx, speed.Sync); err != nil {
+				return speeds, err
+			}
+			fmt.Fprintf(progress, "%s, took %.1f s\n", r.format(r.figureOf(result)), time.Since(begin).Seconds())
+		}
+		slices.Reverse(order)
+	}
+	return speeds, nil
 }

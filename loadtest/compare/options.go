@@ -9,45 +9,67 @@ import (
 
 	"github.com/waystation/waystation/internal/check"
 	"github.com/waystation/waystation/loadtest/compare/load"
+	"github.com/waystation/waystation/loadtest/workload"
 )
 
 // options holds the flags.
 type options struct {
 	// loadtest is the path of Waystation's load test binary. build is its version, for the report.
 	loadtest, build string
-	rounds          int
-	warmup          time.Duration
-	duration        time.Duration
-	sizes           []packetSize
+	// before is the load test of an earlier build, or empty.
+	before string
+	// data is the folder for both systems' files, or empty for the temporary folder.
+	data string
+	// sourceDir is the folder to replay. source has its files, if a row needs them.
+	sourceDir string
+	source    *workload.Source
+	// goals selects the loads of goals.go instead of sizes.
+	goals    bool
+	rounds   int
+	warmup   time.Duration
+	duration time.Duration
+	sizes    []packetSize
 	// fastest selects only Waystation's fastest variant, and JetStream's fastest without fsync.
 	fastest bool
 	// only selects the rows to measure; nil selects all.
 	only *regexp.Regexp
 	// streams is the number of JetStream streams; with 0, streamsFor chooses.
 	streams int
+	// variants lists changes of JetStream's best settings. Each is measured instead of them.
+	variants []string
 }
 
 // The load, which equals the load test's defaults.
 const (
 	repos       = 1000
 	connections = 8
+	// seed gives every run the same packets.
+	seed = 1
 )
 
 func parse(args []string, out io.Writer) (options, error) {
-	o := options{rounds: 3, warmup: time.Second, duration: 4 * time.Second, sizes: []packetSize{kib, 10 * kib}}
+	o := options{rounds: 3, warmup: time.Second, duration: 4 * time.Second, sizes: []packetSize{kib, 10 * kib, sourceFiles}}
 	fs := flag.NewFlagSet("compare", flag.ContinueOnError)
 	fs.SetOutput(out)
 	fs.StringVar(&o.loadtest, "loadtest", "", "`PATH` of Waystation's load test binary")
 	fs.StringVar(&o.build, "build", "", "`VERSION` of Waystation to show in the report")
+	fs.StringVar(&o.before, "before", "", "`PATH` of an earlier build's load test binary, to measure in turn")
+	fs.StringVar(&o.data, "data", "", "`FOLDER` for both systems' files, such as /dev/shm (default: the temporary folder)")
+	fs.StringVar(&o.sourceDir, "source", "", "`FOLDER` of the source files (default: Go's source tree)")
+	fs.BoolVar(&o.goals, "goals", false, "measure the loads that have a goal, against JetStream's best settings without fsync")
+	fs.Func("jetstream", "measure JetStream's best settings with this `LIST` of changes; may be repeated: "+load.SettingsHelp, func(s string) error {
+		o.variants = append(o.variants, s)
+		return new(load.Settings).Change(s)
+	})
 	fs.IntVar(&o.rounds, "rounds", o.rounds, "measure each row `N` times; the tables show medians")
 	fs.DurationVar(&o.warmup, "warmup", o.warmup, "`DURATION` of the load before measuring starts")
 	fs.DurationVar(&o.duration, "duration", o.duration, "`DURATION` of the measured load")
 	fs.IntVar(&o.streams, "streams", o.streams, "spread the repositories over `N` JetStream streams: 1, 2, 4 or 8 (default: the fastest choice on two cores)")
-	fs.Func("sizes", "`LIST` of packet sizes, such as 100KiB,1MiB (default 1KiB,10KiB)", func(s string) (err error) {
+	fs.Func("sizes", "`LIST` of packet sizes, such as 100KiB,1MiB; source is the files of --source (default 1KiB,10KiB,source)", func(s string) (err error) {
 		o.sizes, err = parseSizes(s)
 		return err
 	})
-	fs.BoolVar(&o.fastest, "fastest", false, "measure only Waystation with producer positions, and JetStream's fast ingest without fsync (above 10 KiB also async)")
+	fs.BoolVar(&o.fastest, "fastest", false, "measure only Waystation with producer positions, and JetStream's best settings without fsync")
 	fs.Func("only", "measure only the rows that match `REGEXP`, such as 'publish/3' or 'work/1/NATS'", func(s string) (err error) {
 		o.only, err = regexp.Compile(s)
 		return err
@@ -55,6 +77,7 @@ func parse(args []string, out io.Writer) (options, error) {
 	if err := fs.Parse(args); err != nil {
 		return o, err
 	}
+	o.fastest = o.fastest || o.goals
 	return o, o.validate(fs.NArg())
 }
 
@@ -68,26 +91,17 @@ func (o *options) validate(rest int) error {
 	return errors.Join(errs...)
 }
 
-// streamsFor returns --streams, or else the number of streams that was fastest on two cores. Each
-// stream is a separately synced log with its own worker, and a raft group if there are several
-// nodes.
-func (o *options) streamsFor(nodes int, fsync, workers bool) int {
+// work returns JetStream's side of a load.
+func (o *options) work(s setting, settings load.Settings) load.Work {
+	w := load.Work{
+		Settings: settings, Workers: s.workers, Repos: s.repos(), Size: int(s.size), Window: s.size.window(), Connections: connections,
+		Rate: s.rate, Warmup: o.warmup, Duration: o.duration,
+	}
 	switch {
-	case o.streams > 0:
-		return o.streams
-	case nodes == 1 && workers:
-		return 4
-	case nodes == 1 && fsync:
-		return 8
-	case nodes > 1 && (fsync || !workers):
-		return 1
+	case s.size == sourceFiles:
+		w.Packets, w.Repos, w.Size = o.source, len(o.source.Repos()), max(1, int(o.source.Bytes)/o.source.Files)
+	case s.rate > 0 || settings.Compression == load.InSender:
+		w.Packets = workload.NewSynthetic(w.Repos, w.Size, 0, seed)
 	}
-	return 2
-}
-
-func (o *options) work(s setting, method load.Method, streams int) load.Work {
-	return load.Work{
-		Method: method, Workers: s.workers, Repos: repos, Size: int(s.size), Window: s.size.window(), Connections: connections,
-		Streams: streams, Warmup: o.warmup, Duration: o.duration,
-	}
+	return w
 }

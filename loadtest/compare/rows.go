@@ -2,12 +2,9 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 
-	"github.com/waystation/waystation/loadtest/compare/broker"
 	"github.com/waystation/waystation/loadtest/compare/load"
 )
 
@@ -16,6 +13,28 @@ type setting struct {
 	workers bool
 	nodes   int
 	size    packetSize
+	// oneRepo sends all packets to one repository.
+	oneRepo bool
+	// rate is in packets per second; 0 is a closed loop.
+	rate int
+}
+
+func (s setting) repos() int {
+	if s.oneRepo {
+		return 1
+	}
+	return repos
+}
+
+// packets describes what is sent.
+func (s setting) packets() string {
+	switch {
+	case s.oneRepo:
+		return fmt.Sprintf("%v, one repository", s.size)
+	case s.rate > 0:
+		return fmt.Sprintf("%v, %d a second", s.size, s.rate)
+	}
+	return s.size.String()
 }
 
 // nodeCounts lists the cluster sizes.
@@ -38,11 +57,12 @@ func (r *row) name() string {
 	if r.workers {
 		phase = "work"
 	}
-	return fmt.Sprintf("%s/%d/%s/%s/%s/%v", phase, r.nodes, r.system, r.method, r.fsync, r.size)
+	return fmt.Sprintf("%s/%d/%s/%s/%s/%v", phase, r.nodes, r.system, r.method, r.fsync, r.packets())
 }
 
 const (
 	systemWaystation = "Waystation"
+	systemBefore     = "Waystation before"
 	systemNATS       = "NATS JetStream"
 	fsyncAlways      = "before each receipt"
 	fsyncPeriodic    = "every 2 min"
@@ -50,7 +70,14 @@ const (
 
 // rows returns the selected rows in table order.
 func rows(o *options) []*row {
-	var all []*row
+	all := sizeRows
+	if o.goals {
+		all = goalRows
+	}
+	return slices.DeleteFunc(all(o), func(r *row) bool { return o.only != nil && !o.only.MatchString(r.name()) })
+}
+
+func sizeRows(o *options) (all []*row) {
 	for _, workers := range []bool{false, true} {
 		for _, nodes := range nodeCounts {
 			for _, size := range o.sizes {
@@ -59,44 +86,28 @@ func rows(o *options) []*row {
 			}
 		}
 	}
-	if o.only == nil {
-		return all
-	}
-	var some []*row
-	for _, r := range all {
-		if o.only.MatchString(r.name()) {
-			some = append(some, r)
-		}
-	}
-	return some
+	return all
 }
 
-func waystationRows(o *options, s setting) (all []*row) {
-	for _, way := range []struct{ ids, how string }{{"position", "producer positions"}, {"id", "packet ids"}} {
-		if (s.workers || o.fastest) && way.ids == "id" {
-			continue
+func goalRows(o *options) (all []*row) {
+	for _, g := range goals {
+		if all = append(all, waystationRows(o, g.setting)...); g.rival {
+			all = append(all, jetStreamRows(o, g.setting)...)
 		}
-		all = append(all, &row{
-			setting: s, system: systemWaystation, method: way.how, fsync: fsyncAlways,
-			measure: func(ctx context.Context) (load.Result, error) {
-				return measureWaystation(ctx, o, s, way.ids)
-			},
-		})
 	}
 	return all
 }
 
-func jetStreamRows(o *options, s setting) (all []*row) {
-	for _, fsync := range []string{fsyncAlways, fsyncPeriodic} {
-		if o.fastest && fsync == fsyncAlways {
-			continue
-		}
-		streams := o.streamsFor(s.nodes, fsync == fsyncAlways, s.workers)
-		for _, method := range methods(s.size, s.workers || o.fastest, fsync == fsyncAlways) {
+func waystationRows(o *options, s setting) (all []*row) {
+	for _, way := range []struct{ ids, how string }{{"position", "producer positions"}, {"id", "packet ids"}} {
+		for _, build := range []struct{ system, program string }{{systemBefore, o.before}, {systemWaystation, o.loadtest}} {
+			if build.program == "" || (s.workers || o.fastest) && way.ids == "id" {
+				continue
+			}
 			all = append(all, &row{
-				setting: s, system: systemNATS, method: fmt.Sprintf("%s, %s", method, plural(streams, "stream")), fsync: fsync,
+				setting: s, system: build.system, method: way.how, fsync: fsyncAlways,
 				measure: func(ctx context.Context) (load.Result, error) {
-					return measureJetStream(ctx, s.nodes, fsync == fsyncAlways, o.work(s, method, streams))
+					return measureWaystation(ctx, o, build.program, s, way.ids)
 				},
 			})
 		}
@@ -109,33 +120,4 @@ func plural(n int, noun string) string {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-// methods returns all publish methods, or only the fastest.
-func methods(size packetSize, onlyFastest, fsync bool) []load.Method {
-	switch {
-	case !onlyFastest:
-		return []load.Method{load.Async, load.Atomic, load.Fast}
-	case fsync:
-		return []load.Method{load.Atomic}
-	case size > 10*kib:
-		// With large packets a receipt for each costs little, and either method can be faster.
-		return []load.Method{load.Async, load.Fast}
-	}
-	return []load.Method{load.Fast}
-}
-
-// measureJetStream starts servers, applies the load, and removes the servers' files.
-func measureJetStream(ctx context.Context, nodes int, fsync bool, work load.Work) (result load.Result, err error) {
-	dir, err := os.MkdirTemp("", "waystation-compare-")
-	if err != nil {
-		return result, fmt.Errorf("make folder: %w", err)
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	cluster, err := broker.Start(broker.Config{Dir: dir, Nodes: nodes, Fsync: fsync, MessageBytes: work.Size})
-	if err != nil {
-		return result, err
-	}
-	defer func() { err = errors.Join(err, cluster.Stop()) }()
-	return load.Run(ctx, cluster, nodes, work)
 }

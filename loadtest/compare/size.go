@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -14,6 +15,8 @@ type packetSize int
 const (
 	kib packetSize = 1 << 10
 	mib packetSize = 1 << 20
+	// sourceFiles stands for the files of a source tree, which have all sizes.
+	sourceFiles packetSize = math.MaxInt32
 )
 
 const (
@@ -30,12 +33,16 @@ const (
 	maxSize            = maxWindowBytes / windowStep
 )
 
-// parseSizes reads a list such as "100,10KiB,1MiB".
+// parseSizes reads a list such as "100,10KiB,1MiB,source".
 func parseSizes(list string) (sizes []packetSize, err error) {
 	for text := range strings.SplitSeq(list, ",") {
+		if text == "source" {
+			sizes = append(sizes, sourceFiles)
+			continue
+		}
 		n, err := size.Parse(text)
 		if err != nil || packetSize(n) < minSize || packetSize(n) > maxSize {
-			return nil, fmt.Errorf("%q: must be %v to %v, written as 100, 10KiB or 1MiB", text, minSize, maxSize)
+			return nil, fmt.Errorf("%q: must be %v to %v, written as 100, 10KiB or 1MiB, or the word source", text, minSize, maxSize)
 		}
 		sizes = append(sizes, packetSize(n))
 	}
@@ -46,6 +53,8 @@ func parseSizes(list string) (sizes []packetSize, err error) {
 // String formats the size in the largest unit that gives a whole number.
 func (s packetSize) String() string {
 	switch {
+	case s == sourceFiles:
+		return "source files"
 	case s%mib == 0:
 		return fmt.Sprintf("%d MiB", s/mib)
 	case s%kib == 0:
@@ -56,5 +65,8 @@ func (s packetSize) String() string {
 
 // window returns how many packets of this size may wait for a receipt.
 func (s packetSize) window() int {
+	if s == sourceFiles {
+		return maxWindow
+	}
 	return min(maxWindow, int(maxWindowBytes/s)/windowStep*windowStep)
 }

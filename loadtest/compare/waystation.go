@@ -1,44 +1,87 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/waystation/waystation/loadtest/compare/load"
+	"github.com/waystation/waystation/loadtest/compare/machine"
 	"github.com/waystation/waystation/loadtest/report"
 )
 
 // interruptTimeout is how long the load test may take to exit after an interrupt.
 const interruptTimeout = 20 * time.Second
 
-// measureWaystation runs the load test, which starts and checks its own nodes.
-func measureWaystation(ctx context.Context, o *options, s setting, ids string) (load.Result, error) {
+// measureWaystation runs a load test, which starts and checks its own nodes.
+func measureWaystation(ctx context.Context, o *options, program string, s setting, ids string) (load.Result, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, program, loadTestArgs(o, s, ids)...)
+	// After an interrupt, the load test stops its nodes and removes their files.
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = interruptTimeout
+	var use machine.Use
+	var watcher sync.WaitGroup
+	stderr := &progressLog{onStart: func(start time.Time) {
+		watcher.Go(func() { use = machine.Watch(ctx, start.Add(o.warmup), start.Add(o.warmup+o.duration)) })
+	}}
+	cmd.Stderr = stderr
+	out, err := cmd.Output()
+	cancel()
+	watcher.Wait()
+	if err != nil {
+		return load.Result{}, fmt.Errorf("run %v: %w\n%s%s", cmd.Args, err, out, stderr.text)
+	}
+	result, err := readReport(out)
+	result.Machine = use
+	return result, err
+}
+
+// loadTestArgs uses only flags that earlier builds have too.
+func loadTestArgs(o *options, s setting, ids string) []string {
 	phases := "publish"
 	if s.workers {
 		phases = "publish,work"
 	}
-	cmd := exec.CommandContext(ctx, o.loadtest,
-		"--nodes", strconv.Itoa(s.nodes), "--phases", phases, "--ids", ids, "--workload", "synthetic",
-		"--repos", strconv.Itoa(repos), "--size", strconv.Itoa(int(s.size)), "--window", strconv.Itoa(s.size.window()),
-		"--connections", strconv.Itoa(connections), "--resend", "0",
-		"--warmup", o.warmup.String(), "--duration", o.duration.String(), "--json", "-")
-	// After an interrupt, the load test stops its nodes and removes their files.
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = interruptTimeout
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return load.Result{}, fmt.Errorf("run %v: %w\n%s%s", cmd.Args, err, out, stderr.Bytes())
+	args := []string{
+		"--nodes", strconv.Itoa(s.nodes), "--phases", phases, "--ids", ids, "--window", strconv.Itoa(s.size.window()),
+		"--connections", strconv.Itoa(connections), "--resend", "0", "--rate", strconv.Itoa(s.rate), "--seed", strconv.Itoa(seed),
+		"--warmup", o.warmup.String(), "--duration", o.duration.String(), "--json", "-",
 	}
-	return readReport(out)
+	if s.size == sourceFiles {
+		return append(args, "--workload", "source", "--source", o.sourceDir)
+	}
+	return append(args, "--workload", "synthetic", "--repos", strconv.Itoa(s.repos()), "--size", strconv.Itoa(int(s.size)))
+}
+
+// progressLog keeps a load test's standard error. The first progress line, such as "   1s load",
+// shows when the load started, and causes the one call of onStart.
+type progressLog struct {
+	text    []byte
+	onStart func(time.Time)
+}
+
+var progressLine = regexp.MustCompile(`(?m)^ *(\d+s) `)
+
+func (l *progressLog) Write(p []byte) (int, error) {
+	l.text = append(l.text, p...)
+	if l.onStart == nil {
+		return len(p), nil
+	}
+	if match := progressLine.FindSubmatch(l.text); match != nil {
+		elapsed, _ := time.ParseDuration(string(match[1]))
+		l.onStart(time.Now().Add(-elapsed))
+		l.onStart = nil
+	}
+	return len(p), nil
 }
 
 func readReport(text []byte) (load.Result, error) {

@@ -1,10 +1,12 @@
 package workload
 
 import (
+	"context"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 
@@ -36,6 +38,17 @@ type sourceFile struct {
 	content []byte // nil: not cached
 	sum     uint32 // of the cached content
 	size    int64
+}
+
+// DefaultSource returns Go's own source tree, or the current folder if that is not found.
+func DefaultSource(ctx context.Context) string {
+	if out, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output(); err == nil {
+		src := filepath.Join(strings.TrimSpace(string(out)), "src")
+		if info, err := os.Stat(src); err == nil && info.IsDir() {
+			return src
+		}
+	}
+	return "."
 }
 
 // OpenSource lists the files of a folder and caches up to cacheBytes of them. It returns an error

@@ -1,4 +1,4 @@
-// Package disk keeps one measurement from slowing the next through the disk that they share.
+// Package disk measures the disk that all rows share (speed.go), and keeps one row from slowing the next.
 package disk
 
 import (
@@ -39,7 +39,7 @@ const (
 	// The disk is quiet after quietProbes probes in a row, probePause apart, in which no synced
 	// write took quietSlack longer than twice the usual time.
 	quietProbes = 2
-	probePause  = 250 * time.Millisecond
+	probePause  = 100 * time.Millisecond
 	quietSlack  = 20 * time.Millisecond
 	// quietTimeout limits the wait on a disk that other programs keep busy.
 	quietTimeout = 15 * time.Second

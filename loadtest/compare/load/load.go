@@ -1,11 +1,12 @@
-// Package load runs the equivalent of the load test's --workload synthetic against NATS JetStream:
-// incompressible packets in a closed loop, with one subject per repository. Start with load.go.
+// Package load runs the equivalent of the load test against NATS JetStream, with one subject per
+// repository. Start with load.go.
 package load
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -13,7 +14,9 @@ import (
 
 	"github.com/waystation/waystation/internal/check"
 	"github.com/waystation/waystation/loadtest/compare/broker"
+	"github.com/waystation/waystation/loadtest/compare/machine"
 	"github.com/waystation/waystation/loadtest/report"
+	"github.com/waystation/waystation/loadtest/workload"
 )
 
 // Method is a way to publish with receipts.
@@ -31,27 +34,29 @@ const (
 
 // Work describes the load.
 type Work struct {
-	Method Method
+	Settings
+	// Packets is the workload. If it is nil, each connection generates incompressible packets.
+	Packets workload.Stream
+	// Rate is in packets per second, and needs Packets. 0 is a closed loop.
+	Rate int
 	// Workers is set if workers consume the packets during the load.
 	Workers bool
 	Repos   int
-	Size    int
+	// Size is the bytes of a packet, or their mean in Packets.
+	Size int
 	// Window limits the packets that wait for a receipt, over all connections.
-	Window      int
-	Connections int
-	// Streams is the number of streams that share the repositories. It must divide Connections, so
-	// that each connection uses one stream and connects to its leader.
-	Streams          int
+	Window           int
+	Connections      int
 	Warmup, Duration time.Duration
 }
 
 // Validate returns all errors in w, joined.
 func (w *Work) Validate() error {
 	var errs check.Faults
-	errs.Need(w.Size >= markSize, "%d bytes per packet: must be %d or more", w.Size, markSize)
+	errs.Need(w.Packets != nil || w.Size >= markSize, "%d bytes per packet: must be %d or more", w.Size, markSize)
 	errs.Need(w.Connections > 0 && w.Streams > 0 && w.Connections%w.Streams == 0, "%d streams: must divide the %d connections", w.Streams, w.Connections)
 	errs.Need(w.Connections > 0 && w.Window/w.Connections >= fastAcks, "a window of %d: must be %d or more for each of %d connections", w.Window, fastAcks, w.Connections)
-	errs.Need(w.Repos >= w.Connections, "%d repositories: must be %d or more", w.Repos, w.Connections)
+	errs.Need(w.Packets != nil || w.Repos >= w.Connections, "%d repositories: must be %d or more", w.Repos, w.Connections)
 	return errors.Join(errs...)
 }
 
@@ -64,6 +69,8 @@ type Result struct {
 	Ack, Delivery report.Quantiles
 	// CPUMicros is the servers' CPU time per acknowledged packet, in µs; 0 if unknown.
 	CPUMicros float64
+	// Machine is the use of the whole machine in the measured period.
+	Machine machine.Use
 }
 
 // testRun is the state of one measurement.
@@ -71,6 +78,7 @@ type testRun struct {
 	Work
 	cluster *broker.Cluster
 	clock   clock
+	dealer  *dealer // nil without Packets
 	// conns holds the publishers' connections, then one per stream for its worker. Each connects to
 	// its stream's leader.
 	conns   []*nats.Conn
@@ -98,17 +106,22 @@ func Run(ctx context.Context, cluster *broker.Cluster, nodes int, w Work) (Resul
 	if err != nil {
 		return Result{}, err
 	}
-	cpu := make(chan time.Duration, 1)
-	go func() { cpu <- r.measureCPU(ctx) }()
+	var result Result
+	var took time.Duration
+	var watchers sync.WaitGroup
+	watchers.Go(func() { took = r.measureCPU(ctx) })
+	watchers.Go(func() {
+		result.Machine = machine.Watch(ctx, r.clock.start.Add(r.clock.begin), r.clock.start.Add(r.clock.end))
+	})
 	acks, err := r.publish(ctx)
-	took := <-cpu
+	watchers.Wait()
 	if err == nil {
 		err = r.finish(ctx)
 	}
 	if err = errors.Join(err, stopWorkers()); err != nil {
 		return Result{}, err
 	}
-	result := Result{Acked: r.acked.Load(), Ack: acks.quantiles(), AckedPerS: acks.perSecond()}
+	result.Acked, result.Ack, result.AckedPerS = r.acked.Load(), acks.quantiles(), acks.perSecond()
 	if acks.count > 0 {
 		result.CPUMicros = float64(took.Microseconds()) / float64(acks.count)
 	}
@@ -134,10 +147,7 @@ func (r *testRun) prepare(ctx context.Context, nodes int) error {
 	}
 	leaders := make([]string, r.Streams)
 	for i := range leaders {
-		if leaders[i], err = r.cluster.CreateStream(ctx, js, jetstream.StreamConfig{
-			Name: streamName(i), Subjects: []string{fmt.Sprintf("packets.%d.>", i)}, Storage: jetstream.FileStorage, Replicas: nodes,
-			AllowAtomicPublish: r.Method == Atomic, AllowBatchPublish: r.Method == Fast,
-		}); err != nil {
+		if leaders[i], err = r.cluster.CreateStream(ctx, js, r.streamConfig(i, nodes)); err != nil {
 			return err
 		}
 	}
@@ -148,7 +158,26 @@ func (r *testRun) prepare(ctx context.Context, nodes int) error {
 		}
 		r.conns = append(r.conns, conn)
 	}
+	if r.Packets != nil {
+		if r.dealer, err = r.newDealer(); err != nil {
+			return err
+		}
+	}
 	return r.openStreams(ctx)
+}
+
+func (r *testRun) streamConfig(i, nodes int) jetstream.StreamConfig {
+	cfg := jetstream.StreamConfig{
+		Name: streamName(i), Subjects: []string{fmt.Sprintf("packets.%d.>", i)}, Storage: jetstream.FileStorage, Replicas: nodes,
+		AllowAtomicPublish: r.Method == Atomic, AllowBatchPublish: r.Method == Fast,
+	}
+	if r.Compression == InStream {
+		cfg.Compression = jetstream.S2Compression
+	}
+	if r.AsyncPersist {
+		cfg.PersistMode = jetstream.AsyncPersistMode
+	}
+	return cfg
 }
 
 func (r *testRun) openStreams(ctx context.Context) error {

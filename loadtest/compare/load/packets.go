@@ -1,7 +1,10 @@
 package load
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/rand"
+	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -9,11 +12,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats.go"
 )
 
 // markSize is the size of a packet's header: its send time, its repository, and its number in that
-// repository.
+// repository. It is the start of generated content. A workload's content stays unchanged, and its
+// header is the message id.
 const markSize = 8 + 4 + 4
 
 // mark is a packet's decoded header.
@@ -23,7 +28,16 @@ type mark struct {
 	number uint32
 }
 
-func readMark(data []byte) (mark, error) {
+func (m mark) put(data []byte) {
+	binary.BigEndian.PutUint64(data, uint64(m.sent))
+	binary.BigEndian.PutUint32(data[8:], uint32(m.repo))
+	binary.BigEndian.PutUint32(data[12:], m.number)
+}
+
+func (r *testRun) readMark(header nats.Header, data []byte) (mark, error) {
+	if r.dealer != nil {
+		data, _ = base64.RawURLEncoding.DecodeString(header.Get(nats.MsgIdHdr)) // an invalid id is too short
+	}
 	if len(data) < markSize {
 		return mark{}, errors.New("packet is too short for its header")
 	}
@@ -35,7 +49,11 @@ func readMark(data []byte) (mark, error) {
 
 // packetSource generates the packets of some repositories. It is not safe for concurrent use.
 type packetSource struct {
-	clock *clock
+	run *testRun
+	// queue has the packets of a workload. It is nil if the source generates them.
+	queue <-chan dealt
+	// packed is the buffer for compressing a packet.
+	packed []byte
 	// repos, subjects and numbers hold each repository's index, subject and packet count.
 	repos    []int
 	subjects []string
@@ -49,11 +67,15 @@ type packetSource struct {
 // its packets stay in order.
 func (r *testRun) newPacketSource(conn int) *packetSource {
 	p := &packetSource{
-		clock: &r.clock, random: mathrand.New(mathrand.NewPCG(uint64(conn), 0)), idPrefix: fmt.Sprintf("%d-", conn),
+		run: r, random: mathrand.New(mathrand.NewPCG(uint64(conn), 0)), idPrefix: fmt.Sprintf("%d-", conn),
 	}
-	for repo := conn; repo < r.Repos; repo += r.Connections {
+	first, step := conn, r.Connections
+	if r.dealer != nil {
+		p.queue, first, step = r.dealer.queues[conn], 0, 1
+	}
+	for repo := first; repo < r.Repos; repo += step {
 		p.repos = append(p.repos, repo)
-		p.subjects = append(p.subjects, fmt.Sprintf("packets.%d.repo-%06d", repo%r.Streams, repo))
+		p.subjects = append(p.subjects, fmt.Sprintf("packets.%d.repo-%06d", conn%r.Streams, repo))
 	}
 	p.numbers = make([]uint32, len(p.repos))
 	return p
@@ -65,21 +87,45 @@ func (r *testRun) newPacketSource(conn int) *packetSource {
 func (r *testRun) newMessages(n int) []*nats.Msg {
 	all := make([]*nats.Msg, n)
 	for i := range all {
-		data := make([]byte, r.Size)
-		_, _ = rand.Read(data) // never fails
-		all[i] = &nats.Msg{Data: data, Header: nats.Header{nats.MsgIdHdr: {""}}}
+		all[i] = &nats.Msg{Header: nats.Header{nats.MsgIdHdr: {""}}}
+		if r.dealer == nil {
+			all[i].Data = make([]byte, r.Size)
+			_, _ = rand.Read(all[i].Data) // never fails
+		}
 	}
 	return all
 }
 
-// fill turns m into the next packet.
-func (p *packetSource) fill(m *nats.Msg) {
+// fill turns m into the next packet. It returns false if the workload has ended.
+func (p *packetSource) fill(m *nats.Msg) bool {
+	if p.queue != nil {
+		return p.fillFromQueue(m)
+	}
 	i := p.random.IntN(len(p.repos))
 	p.numbers[i]++
 	p.id++
 	m.Subject = p.subjects[i]
 	m.Header[nats.MsgIdHdr][0] = p.idPrefix + strconv.FormatUint(p.id, 36)
-	binary.BigEndian.PutUint64(m.Data, uint64(p.clock.now()))
-	binary.BigEndian.PutUint32(m.Data[8:], uint32(p.repos[i]))
-	binary.BigEndian.PutUint32(m.Data[12:], p.numbers[i])
+	mark{sent: p.run.clock.now(), repo: p.repos[i], number: p.numbers[i]}.put(m.Data)
+	return true
+}
+
+func (p *packetSource) fillFromQueue(m *nats.Msg) bool {
+	next, ok := <-p.queue
+	if !ok {
+		return false
+	}
+	p.numbers[next.Repo]++
+	var id [markSize]byte
+	mark{sent: cmp.Or(next.due, p.run.clock.now()), repo: next.Repo, number: p.numbers[next.Repo]}.put(id[:])
+	m.Subject, m.Data = p.subjects[next.Repo], next.Content
+	m.Header[nats.MsgIdHdr][0] = base64.RawURLEncoding.EncodeToString(id[:])
+	if p.run.Compression == InSender {
+		p.packed = s2.Encode(p.packed[:cap(p.packed)], next.Content)
+		// Fast ingest copies a message at once. The other methods keep it until its receipt.
+		if m.Data = p.packed; p.run.Method != Fast {
+			m.Data = bytes.Clone(p.packed)
+		}
+	}
+	return true
 }

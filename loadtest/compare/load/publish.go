@@ -18,6 +18,11 @@ func (r *testRun) publish(ctx context.Context) (*meter, error) {
 		Async: r.publishAsync, Atomic: r.publishAtomic, Fast: r.publishFast,
 	}[r.Method]
 	group, ctx := errgroup.WithContext(ctx)
+	if r.dealer != nil {
+		dealing, stop := context.WithDeadline(ctx, r.clock.start.Add(r.clock.end))
+		defer stop()
+		group.Go(func() error { return r.dealer.deal(dealing) })
+	}
 	meters := make([]*meter, r.Connections)
 	for i := range meters {
 		meters[i] = newMeter(&r.clock)
@@ -58,7 +63,7 @@ func (r *testRun) publishAsync(ctx context.Context, js jetstream.JetStream, p *p
 	}
 	js, err := jetstream.New(js.Conn(), jetstream.WithPublishAsyncMaxPending(window+1),
 		jetstream.WithPublishAsyncAckHandler(func(_ jetstream.JetStream, msg *nats.Msg, ack *jetstream.PubAck) {
-			if sent, err := readMark(msg.Data); err == nil && !ack.Duplicate {
+			if sent, err := r.readMark(msg.Header, msg.Data); err == nil && !ack.Duplicate {
 				m.record(sent.sent)
 				r.acked.Add(1)
 			}
@@ -88,7 +93,10 @@ func (r *testRun) publishAsync(ctx context.Context, js jetstream.JetStream, p *p
 		if err != nil {
 			return err
 		}
-		p.fill(msg)
+		if !p.fill(msg) {
+			free <- msg
+			break
+		}
 		if _, err := js.PublishMsgAsync(msg); err != nil {
 			return fmt.Errorf("publish: %w", err)
 		}
@@ -101,13 +109,23 @@ func (r *testRun) publishAsync(ctx context.Context, js jetstream.JetStream, p *p
 	return nil
 }
 
+// batchOf returns the number of packets for one receipt, up to most.
+func (r *testRun) batchOf(most int) int {
+	if r.BatchBytes == 0 {
+		return most
+	}
+	return min(most, max(1, r.BatchBytes/r.Size))
+}
+
 // publishAtomic publishes one batch at a time. Several smaller concurrent batches per connection
 // are slower, because each batch has a fixed cost.
 func (r *testRun) publishAtomic(ctx context.Context, js jetstream.JetStream, p *packetSource, m *meter) error {
-	batch := r.newMessages(r.Window / r.Connections)
+	batch := r.newMessages(r.batchOf(r.Window / r.Connections))
 	for more := true; more; more = r.waitForRoom(ctx) {
 		for _, msg := range batch {
-			p.fill(msg)
+			if !p.fill(msg) {
+				return nil
+			}
 		}
 		// Ask for no receipt for the first message: the server accepts this many concurrent
 		// batches.
@@ -116,7 +134,7 @@ func (r *testRun) publishAtomic(ctx context.Context, js jetstream.JetStream, p *
 		}
 		r.acked.Add(int64(len(batch)))
 		for _, msg := range batch {
-			sent, err := readMark(msg.Data)
+			sent, err := r.readMark(msg.Header, msg.Data)
 			if err != nil {
 				return err
 			}
@@ -134,7 +152,7 @@ func (r *testRun) publishFast(ctx context.Context, js jetstream.JetStream, p *pa
 	window := r.Window / r.Connections
 	failed := make(chan error, 1)
 	publisher, err := jetstreamext.NewFastPublisher(js,
-		jetstreamext.FastPublishFlowControl{Flow: uint16(window / fastAcks), MaxOutstandingAcks: fastAcks},
+		jetstreamext.FastPublishFlowControl{Flow: uint16(r.batchOf(window / fastAcks)), MaxOutstandingAcks: fastAcks},
 		jetstreamext.WithFastPublisherErrorHandler(func(err error) {
 			select {
 			case failed <- err:
@@ -148,7 +166,8 @@ func (r *testRun) publishFast(ctx context.Context, js jetstream.JetStream, p *pa
 	var sent, acked uint64
 	ack := func(upTo uint64) {
 		for ; acked < upTo; acked++ {
-			if was, err := readMark(ring[acked%uint64(len(ring))].Data); err == nil {
+			msg := ring[acked%uint64(len(ring))]
+			if was, err := r.readMark(msg.Header, msg.Data); err == nil {
 				m.record(was.sent)
 				r.acked.Add(1)
 			}
@@ -159,13 +178,18 @@ func (r *testRun) publishFast(ctx context.Context, js jetstream.JetStream, p *pa
 			return errors.New("publish: the server acknowledges less often than it was asked to")
 		}
 		msg := ring[sent%uint64(len(ring))]
-		p.fill(msg)
+		if !p.fill(msg) {
+			break
+		}
 		got, err := publisher.AddMsg(msg)
 		if err != nil {
 			return errors.Join(fmt.Errorf("publish: %w", err), pollError(failed))
 		}
 		sent++
 		ack(got.AckSequence)
+	}
+	if sent == 0 {
+		return nil
 	}
 	if _, err := publisher.Close(ctx); err != nil {
 		return errors.Join(fmt.Errorf("end batch: %w", err), pollError(failed))

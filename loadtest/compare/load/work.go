@@ -1,12 +1,14 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -27,7 +29,11 @@ type worker struct {
 	meter    *meter
 	// lastNumber is the latest number seen in each repository.
 	lastNumber []uint32
-	firstErr   atomic.Pointer[error]
+	// One acknowledgement covers ackEvery messages. handled counts the messages.
+	ackEvery, handled int
+	// unpacked is the buffer for decompressing a packet.
+	unpacked []byte
+	firstErr atomic.Pointer[error]
 }
 
 // startWorkers starts one worker per stream. The returned function stops them and returns their
@@ -56,10 +62,12 @@ func (r *testRun) startWorkers(ctx context.Context) (stop func() error, err erro
 func (w *worker) start(ctx context.Context, stream int) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	credit := min(maxCredit, maxCreditBytes/w.run.Size)
-	w.consumer, err = w.run.streams[stream].CreateConsumer(ctx, jetstream.ConsumerConfig{
-		Durable: "workers", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: credit,
-	})
+	credit := min(maxCredit, max(1, cmp.Or(w.run.PullBytes, maxCreditBytes)/w.run.Size))
+	cfg := jetstream.ConsumerConfig{Durable: "workers", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: credit}
+	if w.ackEvery = max(1, min(w.run.AckEvery, credit/4)); w.ackEvery > 1 {
+		cfg.AckPolicy = jetstream.AckAllPolicy
+	}
+	w.consumer, err = w.run.streams[stream].CreateConsumer(ctx, cfg)
 	if err != nil {
 		return fmt.Errorf("create consumer: %w", err)
 	}
@@ -72,14 +80,19 @@ func (w *worker) start(ctx context.Context, stream int) (err error) {
 
 // handle checks a message's order and acknowledges it.
 func (w *worker) handle(msg jetstream.Msg) {
-	m, err := readMark(msg.Data())
+	m, err := w.run.readMark(msg.Headers(), msg.Data())
 	if err == nil && (m.repo >= len(w.lastNumber) || m.number != w.lastNumber[m.repo]+1) {
 		err = fmt.Errorf("repository %d: number %d came out of order", m.repo, m.number)
+	}
+	if err == nil && w.run.Compression == InSender {
+		w.unpacked, err = s2.Decode(w.unpacked[:cap(w.unpacked)], msg.Data())
 	}
 	if err == nil {
 		w.lastNumber[m.repo] = m.number
 		w.meter.record(m.sent)
-		err = msg.Ack()
+		if w.handled++; w.handled%w.ackEvery == 0 {
+			err = msg.Ack()
+		}
 	}
 	if err != nil {
 		w.firstErr.CompareAndSwap(nil, &err)
@@ -88,14 +101,14 @@ func (w *worker) handle(msg jetstream.Msg) {
 	w.run.settled.Add(1)
 }
 
-// finish waits until the server has all acknowledgements.
+// finish waits until all packets are handled, and the server has the acknowledgements.
 func (w *worker) finish(ctx context.Context) error {
 	for w.firstErr.Load() == nil {
 		info, err := w.consumer.Info(ctx)
 		if err != nil {
 			return fmt.Errorf("wait for workers: %w", err)
 		}
-		if info.NumPending == 0 && info.NumAckPending == 0 {
+		if info.NumPending == 0 && info.NumAckPending < w.ackEvery && w.run.settled.Load() >= w.run.acked.Load() {
 			return nil
 		}
 		w.run.clock.wait(ctx, w.run.clock.now()+20*time.Millisecond)

@@ -1,0 +1,173 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waystation/waystation/loadtest/compare/disk"
+	"github.com/waystation/waystation/loadtest/compare/load"
+	"github.com/waystation/waystation/loadtest/report"
+)
+
+// goal is one line of the table that --goals prints. Each goal is a ratio within one run, so any
+// machine can show it.
+type goal struct {
+	setting
+	title string
+	// target is the least ratio. For a latency it is the allowance above a synced write, in ms.
+	target float64
+	judge  func(g goal, ours *row, m *measured) verdict
+	// rival is set if JetStream runs the load too.
+	rival bool
+}
+
+// verdict holds the cells that judge a row. ratio is empty if the other figure was not measured.
+type verdict struct {
+	beside, ratio, goal string
+	met                 bool
+}
+
+// manyRepos is the load with which one busy repository is compared.
+var manyRepos = setting{workers: true, nodes: 1, size: kib}
+
+var goals = []goal{
+	{setting{nodes: 1, size: sourceFiles}, "source tree, publish", 1.4, againstJetStream, true},
+	{setting{workers: true, nodes: 1, size: sourceFiles}, "source tree, publish and work", 1.3, againstJetStream, true},
+	{setting{workers: true, nodes: 3, size: sourceFiles}, "the same, three nodes", 2.5, againstJetStream, true},
+	{setting{workers: true, nodes: 1, size: 10 * kib}, "incompressible 10 KiB, publish and work", 0.9, againstDisk, false},
+	{setting{workers: true, nodes: 1, size: kib, oneRepo: true}, "one repository, 1 KiB, publish and work", 0.75, againstManyRepos, false},
+	{manyRepos, "1 KiB, publish and work", 2.5, againstJetStream, true},
+	{setting{nodes: 1, size: kib, rate: 8000}, "8,000/s, receipt p50", 0.4, againstSyncedWrite, true},
+}
+
+func againstJetStream(g goal, ours *row, m *measured) verdict {
+	v := verdict{goal: fmt.Sprintf("%v ×", g.target)}
+	if theirs := m.best(g.setting, systemNATS); theirs != nil {
+		ratio := ours.figure() / theirs.figure()
+		v.beside, v.ratio, v.met = "JetStream: "+theirs.figureText(), fmt.Sprintf("%.2f ×", ratio), ratio >= g.target
+	}
+	return v
+}
+
+// coresFull is the share of busy cores that meets the goal for incompressible packets.
+const coresFull = 0.95
+
+func againstDisk(g goal, ours *row, m *measured) verdict {
+	ratio := ours.figure() * float64(g.size) / m.disk.Write
+	return verdict{
+		beside: fmt.Sprintf("the disk: %s MB/s", report.Count(m.disk.Write/1e6)), ratio: percent(ratio),
+		goal: fmt.Sprintf("%s, or cores %s", percent(g.target), percent(coresFull)), met: ratio >= g.target || ours.busy() >= coresFull,
+	}
+}
+
+func againstManyRepos(g goal, ours *row, m *measured) verdict {
+	v := verdict{goal: percent(g.target)}
+	if many := m.best(manyRepos, ours.system); many != nil {
+		ratio := ours.figure() / many.figure()
+		v.beside, v.ratio, v.met = report.Count(repos)+" repositories: "+many.figureText(), percent(ratio), ratio >= g.target
+	}
+	return v
+}
+
+func againstSyncedWrite(g goal, ours *row, m *measured) verdict {
+	sync := m.disk.Sync.Seconds() * 1000
+	v := verdict{
+		beside: fmt.Sprintf("a synced write: %.2f ms", sync), ratio: fmt.Sprintf("%+.2f ms", ours.figure()-sync),
+		goal: fmt.Sprintf("%+.2f ms", g.target), met: ours.figure() <= sync+g.target,
+	}
+	if theirs := m.best(g.setting, systemNATS); theirs != nil {
+		v.beside += "; JetStream: " + theirs.figureText()
+	}
+	return v
+}
+
+// measured holds the results of all rounds.
+type measured struct {
+	rows []*row
+	disk disk.Speed
+}
+
+// best returns a system's fastest row under a load, or nil if none was measured.
+func (m *measured) best(s setting, system string) (best *row) {
+	for _, r := range m.rows {
+		if r.setting == s && r.system == system && len(r.results) > 0 && (best == nil || r.gainOver(best) > 0) {
+			best = r
+		}
+	}
+	return best
+}
+
+// figure returns the median of what the row's load measures: the p50 of the receipts in ms at a
+// fixed rate, and otherwise packets per second.
+func (r *row) figure() float64 { return median(r.results, r.figureOf) }
+
+func (r *row) figureOf(result load.Result) float64 {
+	if r.rate > 0 {
+		return result.Ack.P50
+	}
+	return r.speed(result)
+}
+
+func (r *row) figureText() string { return r.format(r.figure()) }
+
+func (r *row) format(figure float64) string {
+	if r.rate > 0 {
+		return fmt.Sprintf("%.2f ms", figure)
+	}
+	return report.Count(figure) + "/s"
+}
+
+// gainOver returns the share by which r is faster than other. It is negative if r is slower.
+func (r *row) gainOver(other *row) float64 {
+	if r.rate > 0 {
+		return 1 - r.figure()/other.figure()
+	}
+	return r.figure()/other.figure() - 1
+}
+
+// writeGoals writes a line for each goal whose load was measured.
+func writeGoals(b *strings.Builder, m *measured) {
+	line := func(cells ...string) {
+		if !slices.ContainsFunc(m.rows, func(r *row) bool { return r.system == systemBefore }) {
+			cells = slices.Delete(cells, 1, 2)
+		}
+		for i := range cells {
+			if cells[i] == "" {
+				cells[i] = "–"
+			}
+		}
+		fmt.Fprintf(b, "| %s |\n", strings.Join(cells, " | "))
+	}
+	b.WriteString("\nThe goals. JetStream does not sync, and a rate with workers counts settled packets:\n\n")
+	line("one node, unless stated", "before", "Waystation", "beside", "ratio", "goal", "result", "bounded by")
+	line(slices.Repeat([]string{"---"}, 8)...)
+	for _, g := range goals {
+		if ours := m.best(g.setting, systemWaystation); ours != nil {
+			v := g.judge(g, ours, m)
+			line(g.title, change(m.best(g.setting, systemBefore), ours), ours.figureText(), v.beside, v.ratio, v.goal, v.result(), ours.bound(m.disk))
+		}
+	}
+}
+
+func (v verdict) result() string {
+	switch {
+	case v.ratio == "":
+		return ""
+	case v.met:
+		return "met"
+	}
+	return "**missed**"
+}
+
+// change returns the earlier build's figure, and how this build differs.
+func change(before, now *row) string {
+	if before == nil {
+		return ""
+	}
+	gain := now.gainOver(before)
+	if gain < 0 {
+		return fmt.Sprintf("%s; now %s worse", before.figureText(), percent(-gain))
+	}
+	return fmt.Sprintf("%s; now %s better", before.figureText(), percent(gain))
+}
