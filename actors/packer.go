@@ -24,12 +24,17 @@ type packer struct {
 var packBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // pack returns the packed form of p, which is valid until the next call, or nil to store p as it is.
+// If the sender has packed p, its work is reused whatever the share.
 func (k *packer) pack(p *wire.Packet) []byte {
-	if p.Encoding != 0 || !wire.MayPack(p.Content) {
+	if p.Packed == nil && (p.Encoding != 0 || !wire.MayPack(p.Content)) {
 		return nil
 	}
 	if k.buf == nil {
 		k.buf, k.share = packBuffers.Get().(*[]byte), k.currentShare()
+	}
+	if p.Packed != nil && k.allowed {
+		k.saved += len(p.Raw) - len(p.Packed)
+		return p.Packed
 	}
 	size := float64(len(p.Content))
 	if k.owed += k.share * size; k.owed <= 0 || k.share == 0 {

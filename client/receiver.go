@@ -14,7 +14,7 @@ import (
 )
 
 // receive processes responses until the stream ends.
-func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer) (answered bool, err error) {
+func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer, packing *packingSupport) (answered bool, err error) {
 	var raw codec.Raw
 	var results []streamResult
 	var routes []byte
@@ -24,6 +24,7 @@ func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer) (an
 			return answered, err
 		}
 		watchdog.Reset(s.silenceLimit())
+		packing.learn(stream)
 		if results, routes, err = parseResults(results[:0], raw.Bytes); err != nil {
 			return answered, err
 		}

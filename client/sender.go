@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/waystation/waystation/client/internal/order"
 	"github.com/waystation/waystation/internal/prefetch"
 	"github.com/waystation/waystation/messages/codec"
@@ -42,8 +40,8 @@ var (
 // stream indexes.
 type publishFrame struct {
 	tries    []order.Try[*pendingPacket]
-	maxBytes int // upper bound of the encoded size
-	raw      *codec.Raw
+	maxBytes int     // upper bound of the encoded size
+	encoded  *[]byte // from the client's pool
 }
 
 // run is the sender goroutine. It lives as long as one gRPC stream.
@@ -70,13 +68,13 @@ func (s *nodeStream) serve() (answered bool, err error) {
 	watchdog := s.startWatchdog(cancel)
 	defer watchdog.Stop()
 	var recvErr error
-	broken := make(chan struct{})
+	broken, packing := make(chan struct{}), newPackingSupport()
 	go func() {
 		defer close(broken)
-		answered, recvErr = s.receive(stream, watchdog)
+		answered, recvErr = s.receive(stream, watchdog, packing)
 		cancel(recvErr) // close the stream if the receiver stopped for its own reasons
 	}()
-	s.send(stream, broken)
+	s.send(codec.NewFrameSender(stream, c.pool), packing, broken)
 	<-broken
 	if errors.Is(context.Cause(ctx), errStreamSilent) {
 		recvErr = errStreamSilent
@@ -88,7 +86,7 @@ func (s *nodeStream) serve() (answered bool, err error) {
 }
 
 // send sends frames until the stream breaks or the client is closed.
-func (s *nodeStream) send(stream grpc.ClientStream, broken <-chan struct{}) {
+func (s *nodeStream) send(frames *codec.FrameSender, packing *packingSupport, broken <-chan struct{}) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	var f publishFrame
@@ -96,11 +94,11 @@ func (s *nodeStream) send(stream grpc.ClientStream, broken <-chan struct{}) {
 	for s.nextFrame(&f, timer, broken) {
 		sent += uint64(len(f.tries))
 		s.sent.Store(sent)
-		if stream.SendMsg(f.raw) != nil {
+		if frames.Send(f.encoded, frames.Remote() && packing.accepted(len(*f.encoded), broken)) != nil {
 			return // the stream has ended; only the receiver gets the reason
 		}
 		clear(f.tries)
-		f.tries, f.maxBytes, f.raw = f.tries[:0], 0, nil
+		f.tries, f.maxBytes, f.encoded = f.tries[:0], 0, nil
 	}
 }
 
@@ -138,7 +136,7 @@ func (s *nodeStream) tryBuildFrame(f *publishFrame, waited bool) (wait time.Dura
 	s.p.encodeMu.RLock()
 	defer s.p.encodeMu.RUnlock()
 	if wait, lingers, gathered = s.tryGather(f, waited); gathered {
-		f.raw = s.p.encodeFrame(f)
+		f.encoded = s.p.encodeFrame(f)
 	}
 	return wait, lingers, gathered
 }
@@ -215,9 +213,8 @@ func (s *nodeStream) gatherLane(f *publishFrame, l *publishLane, maxPackets, ove
 	return true
 }
 
-// encodeFrame encodes f into a pooled buffer, which gRPC releases after sending. The caller holds
-// p.encodeMu.
-func (p *publisher) encodeFrame(f *publishFrame) *codec.Raw {
+// encodeFrame encodes f into a pooled buffer. The caller holds p.encodeMu.
+func (p *publisher) encodeFrame(f *publishFrame) *[]byte {
 	buf := p.c.pool.Get(f.maxBytes)
 	b := (*buf)[:0]
 	for i := range f.tries {
@@ -228,7 +225,7 @@ func (p *publisher) encodeFrame(f *publishFrame) *codec.Raw {
 		b = wire.AppendFramePacket(b, fields)
 	}
 	*buf = b
-	return &codec.Raw{Bytes: b, Release: func() { p.c.pool.Put(buf) }}
+	return buf
 }
 
 // prefetch loads the packets after index i into the CPU cache: first their structs, then their

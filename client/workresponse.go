@@ -34,15 +34,16 @@ func (r *workResponse) parse(message []byte) error {
 	}
 	// One new array per response, because handlers may keep their deliveries.
 	r.parsed = make([]parsedDelivery, len(r.Deliveries))
+	unpacker := wire.Unpacker{Room: maxMessageBytes}
 	for i, raw := range r.Deliveries {
-		if err := r.parsed[i].parse(raw); err != nil {
+		if err := r.parsed[i].parse(raw, &unpacker); err != nil {
 			return fmt.Errorf("parse work response: %w", err)
 		}
 	}
 	return nil
 }
 
-func (d *parsedDelivery) parse(message []byte) (err error) {
+func (d *parsedDelivery) parse(message []byte, unpacker *wire.Unpacker) (err error) {
 	var v wire.DeliveryView
 	if d.LeaseExpiresAt, d.AcceptedAt, err = v.ParseWithTimes(message); err != nil {
 		return err
@@ -56,6 +57,9 @@ func (d *parsedDelivery) parse(message []byte) (err error) {
 			d.SupersededMetadata[string(k)] = string(v)
 			return true
 		})
+	}
+	if v.Packet, err = unpacker.Unpack(v.Packet); err != nil {
+		return err
 	}
 	return d.parsePacket(v.Packet)
 }

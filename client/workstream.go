@@ -36,7 +36,7 @@ func (w *worker) runStream() (ready bool, err error) {
 	if err := w.checkGroup(ctx, node); err != nil {
 		return false, err
 	}
-	s, err := node.Work(ctx)
+	s, err := node.Work(codec.AcceptPacked(ctx))
 	if err != nil {
 		return false, fromStatus(ctx, err)
 	}

@@ -16,6 +16,7 @@ type Connection struct {
 	done        chan struct{}
 	err         *refuse.Refusal // why it ended; set before done is closed
 	pull        bool
+	packed      bool            // see SessionConfig.Packed
 	redelivered int             // packets that the worker held before, and gets again
 	holdRefusal *refuse.Refusal // why the redelivered packets are held back; guarded by s.mu
 	direct      bool            // the worker is connected to this node

@@ -56,6 +56,9 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 		pool = nil // the packets of a pull are not recycled
 	}
 	r.read(d, pool)
+	if !h.packed {
+		r.unpack(pool)
+	}
 	if d.cfg.Tracer != nil {
 		traceHandouts(d.cfg.Tracer, r.list)
 	}

@@ -66,7 +66,7 @@ func traceHandouts(tracer timing.Tracer, list []handout) {
 	var p wire.Packet
 	for i := range list {
 		x, l := &list[i], list[i].l
-		if x.err != nil || p.Parse(x.payload) != nil {
+		if x.err != nil || p.Parse(wire.OtherFields(x.payload)) != nil {
 			continue
 		}
 		traced := tracer.Follow(&p)

@@ -31,6 +31,13 @@ func newPacketBuffer(pool BufferPool, size, packets int) (bytes []byte, b *packe
 	return *b.bytes, b
 }
 
+// release recycles the buffer if these were its last packets.
+func (b *packetBuffer) release(packets int64) {
+	if b.packets.Add(-packets) == 0 {
+		b.pool.Put(b.bytes)
+	}
+}
+
 // Recycler remembers the memory of deliveries that are being sent.
 type Recycler []bufferShare
 
@@ -58,8 +65,6 @@ func NewRecycler(list []Delivery) (r Recycler) {
 // packets any more.
 func (r Recycler) Recycle() {
 	for _, x := range r {
-		if x.buffer.packets.Add(-x.packets) == 0 {
-			x.buffer.pool.Put(x.buffer.bytes)
-		}
+		x.buffer.release(x.packets)
 	}
 }

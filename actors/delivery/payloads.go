@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // The payloads of one Take are read in spans. A span is one read, for packets that follow each other
@@ -42,7 +43,7 @@ type payloadReader struct {
 	next  atomic.Int64 // the first span that no goroutine has begun
 }
 
-// read sets the payload or the error of each handout. pool may be nil.
+// read sets the stored payload or the error of each handout. pool may be nil.
 func (r *payloadReader) read(d *Service, pool BufferPool) {
 	r.findSpans()
 	r.allocate(pool)
@@ -143,13 +144,25 @@ func (r *payloadReader) readNext() bool {
 		} else if x.payload, x.err = p.StoredPayload(ref, data[from:from:from+ref.Length]); x.err != nil {
 			break // the lease ends at this packet
 		}
-		if ref.Saved != 0 {
-			if x.payload, x.err = applied.Unpack(ref, nil, x.payload); x.err != nil {
-				break
-			}
-		}
 	}
 	return true
+}
+
+// unpack replaces each packed payload by its packet, for a receiver that does not accept packed ones. pool may be nil.
+func (r *payloadReader) unpack(pool BufferPool) {
+	for i := range r.list {
+		x := &r.list[i]
+		if x.err != nil || !wire.IsPacked(x.payload) {
+			continue
+		}
+		stored := x.buffer
+		var dst []byte
+		dst, x.buffer = newPacketBuffer(pool, int(x.item.Ref.Size()), 1)
+		x.payload, x.err = applied.Unpack(x.item.Ref, dst[:0], x.payload)
+		if stored != nil {
+			stored.release(1)
+		}
+	}
 }
 
 func (r *payloadReader) reset() {

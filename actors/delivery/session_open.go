@@ -31,6 +31,8 @@ type SessionConfig struct {
 	// Concurrency, unless 0, caps Credit while the group has limits. Otherwise a packet would use a limit
 	// while it waits in the worker.
 	Concurrency uint32
+	// Packed means that the receiver accepts packed packets (see wire.Pack), so the leader decodes none.
+	Packed bool
 	// Weight is the worker's share under the weighted strategy. 0 means 1.
 	Weight uint32
 	// OnDemand opens an on-demand session, which has no credit except through Connection.Ask. It is
@@ -122,7 +124,7 @@ func (d *Service) connect(ctx context.Context, cfg SessionConfig, pull bool) (*C
 		cfg.Credit = 0
 	}
 	h := &Connection{notify: cfg.Notify, onRevoked: cfg.OnRevoked, ready: make(chan struct{}, 1), done: make(chan struct{}), pull: pull, direct: cfg.Description != nil}
-	h.concurrency = int(cfg.Concurrency)
+	h.concurrency, h.packed = int(cfg.Concurrency), cfg.Packed
 	s := g.acquireSession(cfg.Worker, !cfg.Anonymous)
 	if s == nil {
 		return nil, refuse.Stopping

@@ -39,7 +39,7 @@ type Delivery struct {
 	// oldest of them, encoded as in wire.DeliveryView.
 	Superseded         uint64
 	SupersededMetadata []byte
-	// Packet is the packet's protobuf bytes as sent. The receiver owns them.
+	// Packet is the packet's protobuf bytes as sent, or with SessionConfig.Packed as stored. The receiver owns them.
 	Packet []byte
 
 	buffer *packetBuffer // holds Packet; nil if that is not pooled
@@ -159,9 +159,12 @@ const DefaultCredit = 32
 // OverheadBytes bounds the size of an encoded delivery without its packet and what it supersedes.
 const OverheadBytes = 96
 
-// Size bounds the size of the encoded delivery.
-func (d *Delivery) Size() int {
-	n := OverheadBytes + len(d.Packet)
+// Size bounds the size of the encoded delivery, with its packet unpacked.
+func (d *Delivery) Size() int { return d.HeadSize() + wire.UnpackedSize(d.Packet) }
+
+// HeadSize is Size without the packet.
+func (d *Delivery) HeadSize() int {
+	n := OverheadBytes
 	if d.Superseded > 0 {
 		n += 1 + binary.MaxVarintLen64 + len(d.SupersededMetadata)
 	}

@@ -5,6 +5,7 @@
 //     pooled buffer, which Free recycles.
 //   - A *Raw sends or receives the encoded bytes of any message.
 //   - Any other value must be a proto.Message.
+//   - A FrameSender compresses the packets of a frame, if the receiver accepts that: see packing.go.
 //
 // grpc-go answers a request that does not decode with INTERNAL, before any handler runs. Waystation
 // promises INVALID_ARGUMENT with the field's name, above all for invalid UTF-8. So the server's

@@ -25,9 +25,10 @@ type PublishFrame struct {
 
 // frameBuffers is the pooled memory of a frame.
 type frameBuffers struct {
-	pool    *Pool
-	buf     *[]byte
-	packets *[]wire.Packet
+	pool     *Pool
+	buf      *[]byte
+	packets  *[]wire.Packet
+	unpacked *[]byte // nil unless the frame has packed packets
 }
 
 // Bytes returns how much memory the frame holds, for charging to a budget. It includes the packet
@@ -37,7 +38,21 @@ func (f *PublishFrame) Bytes() int {
 	if h == nil {
 		return 0
 	}
-	return cap(*h.buf) + len(*h.packets)*int(unsafe.Sizeof(wire.Packet{}))
+	n := cap(*h.buf) + len(*h.packets)*int(unsafe.Sizeof(wire.Packet{}))
+	if h.unpacked != nil {
+		n += cap(*h.unpacked)
+	}
+	return n
+}
+
+// Unpack expands the frame's packed packets, as wire.Limits.UnpackFrame does. Call it at most once, before the frame
+// is passed on. Without it, they count as malformed.
+func (f *PublishFrame) Unpack(limits *wire.Limits) {
+	h := f.buffers.Load()
+	limits.UnpackFrame(f.Packets, func(size int) []byte {
+		h.unpacked = h.pool.Get(size)
+		return *h.unpacked
+	})
 }
 
 // Raw returns the encoded frame. It must not be used after Free.
@@ -58,6 +73,9 @@ func (f *PublishFrame) Free() {
 	f.Packets = nil
 	h.pool.putPackets(h.packets)
 	h.pool.Put(h.buf)
+	if h.unpacked != nil {
+		h.pool.Put(h.unpacked)
+	}
 }
 
 // unmarshalFrame copies the frame into one buffer. gRPC delivers a frame in pieces of 16 KiB, and

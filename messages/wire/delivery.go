@@ -2,7 +2,7 @@ package wire
 
 // DeliveryView is a Delivery whose packet stays encoded.
 type DeliveryView struct {
-	// Packet is the CodePacket as it was sent.
+	// Packet is the CodePacket as it was sent. It may be packed if the receiver accepts that.
 	Packet []byte
 	// Sequence, LeaseToken and Attempt are as in Delivery.
 	Sequence, LeaseToken uint64

@@ -25,10 +25,13 @@ func (l *Limits) WalkFrame(frame []byte, packets []Packet) ([]Packet, error) {
 	case s.malformed:
 		return packets[:first], notProtobuf("packets")
 	case len(packets)-first > 1 && len(frame) > l.FrameBytes:
-		return packets[:first], fieldErrorf("packets", "has %d bytes, at most %d are allowed in a frame of more than one packet: split it",
-			len(frame), l.FrameBytes)
+		return packets[:first], l.frameTooLarge(len(frame))
 	}
 	return packets, nil
+}
+
+func (l *Limits) frameTooLarge(size int) *FieldError {
+	return fieldErrorf("packets", "has %d bytes, at most %d are allowed in a frame of more than one packet: split it", size, l.FrameBytes)
 }
 
 // grow adds one element without zeroing it, because parse does that.

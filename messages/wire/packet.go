@@ -25,6 +25,9 @@ const (
 type Packet struct {
 	// Raw is the whole CodePacket, as it was sent.
 	Raw []byte
+	// Packed is the packed form of Raw, if the packet arrived in that form; otherwise nil. It may be stored or
+	// forwarded instead of Raw.
+	Packed []byte
 	// Repo is repo_id, ID packet_id, Producer position.producer.
 	Repo, Content, ID, Producer, Kind, Traceparent []byte
 	// SentAs is the sender's spelling of Repo, if the relay stored the packet under another name.

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -41,7 +42,8 @@ type Calls struct {
 	overloads       overloadCounter
 	streams         *Streams
 	buffers         *codec.Pool
-	codec           *codec.Codec // of buffers
+	codec           *codec.Codec  // of buffers
+	unpacking       chan struct{} // a semaphore: see publishStream.unpack
 
 	// Buffers that work streams reuse: *[]delivery.Delivery, and *[]byte for the encoded messages.
 	deliveryPool, messagePool sync.Pool
@@ -52,7 +54,7 @@ func NewCalls(relay Relay, delivery Delivery, cluster Cluster, health *Health, l
 	c := &Calls{
 		relay: relay, delivery: delivery, cluster: cluster, namespaces: OnlyDefault{}, rules: access.NewRules(), health: health, limits: limits,
 		unread: unreadAnswers{threshold: unreadThreshold}, log: slog.New(slog.DiscardHandler), handlers: generatedHandlers(),
-		streams: NewStreams("", nil), buffers: codec.NewPool(),
+		streams: NewStreams("", nil), buffers: codec.NewPool(), unpacking: make(chan struct{}, runtime.GOMAXPROCS(0)),
 	}
 	c.codec = codec.NewServer(c.buffers, limits)
 	c.service = service{c, clusterCalls{Cluster: cluster}}

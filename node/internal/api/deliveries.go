@@ -26,9 +26,9 @@ const minZeroCopyBytes = 4 << 10
 // copied.
 func CopiedSize(list []delivery.Delivery) (size int) {
 	for i := range list {
-		size += list[i].Size()
-		if n := len(list[i].Packet); n >= minZeroCopyBytes {
-			size -= n
+		size += list[i].HeadSize()
+		if n := len(list[i].Packet); n < minZeroCopyBytes {
+			size += n
 		}
 	}
 	return size

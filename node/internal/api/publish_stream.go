@@ -53,6 +53,9 @@ func newPublishStream(c *Calls, stream grpc.ServerStream, buffer *sync.Pool) *pu
 // run serves the stream. wg counts the goroutine of readLoop, which ends soon after run returns,
 // because gRPC then cancels the stream.
 func (p *publishStream) run(wg *sync.WaitGroup) error {
+	if err := codec.AnnouncePacked(p.stream); err != nil {
+		return err
+	}
 	wg.Go(func() { p.EndReading(p.readLoop()) })
 	defer p.close()
 	draining, deleted := p.calls.health.Draining(), p.calls.namespaceDeleted(p.stream.Context())
@@ -153,6 +156,7 @@ func (p *publishStream) readLoop() error {
 			}
 			continue
 		}
+		p.unpack(f)
 		if runs != nil {
 			p.offerRuns(f, runs, next)
 		} else {
@@ -162,6 +166,17 @@ func (p *publishStream) readLoop() error {
 			return p.caller.Err()
 		}
 	}
+}
+
+// unpack expands the packed packets of a frame. A few bytes can expand to the largest packet, and the intake budget
+// counts them only afterwards. So the node expands no more frames at a time than it has cores.
+func (p *publishStream) unpack(f *codec.PublishFrame) {
+	if !wire.HasPacked(f.Packets) {
+		return
+	}
+	p.calls.unpacking <- struct{}{}
+	defer func() { <-p.calls.unpacking }()
+	f.Unpack(&p.calls.limits)
 }
 
 // offer offers the packets that their key may publish. It blocks while the caller is above its rate.

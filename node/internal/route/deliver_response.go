@@ -45,8 +45,12 @@ func parseResponse(message []byte, resp *peerv1.DeliverResponse) error {
 	return nil
 }
 
-// parseDeliveries decodes deliveries. Their packets alias raw.
-func parseDeliveries(raw [][]byte) ([]delivery.Delivery, error) {
+// maxUnpackedBytes limits what the packets of one response expand to. A leader sends far less.
+const maxUnpackedBytes = 256 << 20
+
+// parseDeliveries decodes deliveries, and unpacks their packets unless keepPacked is set. The packets may alias raw.
+func parseDeliveries(raw [][]byte, keepPacked bool) ([]delivery.Delivery, error) {
+	unpacker := wire.Unpacker{Room: maxUnpackedBytes}
 	list := make([]delivery.Delivery, len(raw))
 	repo := ""
 	for i := range raw {
@@ -54,7 +58,10 @@ func parseDeliveries(raw [][]byte) ([]delivery.Delivery, error) {
 		if err := v.Parse(raw[i]); err != nil {
 			return nil, err
 		}
-		name, err := wire.RepoOf(v.Packet)
+		name, err := wire.RepoOf(wire.OtherFields(v.Packet))
+		if err == nil && !keepPacked {
+			v.Packet, err = unpacker.Unpack(v.Packet)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/inflight"
+	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/internal/api"
 )
 
@@ -59,6 +60,7 @@ type partitionLoad struct{ packets, bytes int }
 type publishFrame struct {
 	buf     *[]byte
 	packets int
+	saved   int          // how much longer buf would be with its packets unpacked
 	origin  packetOrigin // of the last packet
 }
 
@@ -88,7 +90,7 @@ func (l *forwardLink) enqueue(list []routedPacket, sink actors.Sink, refused []a
 	}
 	for i := range list {
 		p := &list[i]
-		n := len(p.raw) + packetOverhead
+		n := wire.UnpackedSize(p.raw) + packetOverhead
 		f := &l.loads[p.partition]
 		refusal := linkRefusal
 		if refusal == nil && (l.unanswered.Len() >= l.r.cfg.LinkPackets ||
@@ -122,6 +124,7 @@ const packetsFieldTag = 1<<3 | byte(protowire.BytesType)
 // appendToFrame appends a packet to the frame that is being filled. The caller holds l.mu.
 func (l *forwardLink) appendToFrame(origin packetOrigin, raw []byte) {
 	size := 1 + protowire.SizeBytes(len(raw))
+	saved := wire.UnpackedSize(raw) - len(raw)
 	var f *publishFrame
 	if n := len(l.frames); n > 0 {
 		f = l.frames[n-1]
@@ -129,7 +132,7 @@ func (l *forwardLink) appendToFrame(origin packetOrigin, raw []byte) {
 	if origin != (packetOrigin{}) || f != nil && f.origin != origin {
 		size += api.MaxNamespaceMarkBytes
 	}
-	if f == nil || f.packets >= l.r.cfg.Limits.FramePackets || len(*f.buf)+size > l.r.cfg.FrameBytes ||
+	if f == nil || f.packets >= l.r.cfg.Limits.FramePackets || len(*f.buf)+f.saved+size+saved > l.r.cfg.FrameBytes ||
 		origin != f.origin && !api.HasNamespaceMarks(*f.buf) {
 		f = &publishFrame{buf: l.r.buffers.Get(max(size, initialFrameBytes))}
 		*f.buf = (*f.buf)[:0]
@@ -146,6 +149,7 @@ func (l *forwardLink) appendToFrame(origin packetOrigin, raw []byte) {
 	}
 	*f.buf = protowire.AppendBytes(append(*f.buf, packetsFieldTag), raw)
 	f.packets++
+	f.saved += saved
 }
 
 // initialFrameBytes is the capacity of a new frame's buffer.

@@ -81,6 +81,7 @@ func (l *forwardLink) runStream() (answered bool, err error) {
 func (l *forwardLink) sendLoop(s grpc.ClientStream, broken <-chan struct{}) {
 	holdTimer := time.NewTimer(maxFrameDelay)
 	defer holdTimer.Stop()
+	frames := codec.NewFrameSender(s, l.r.buffers)
 	holding, waited := false, false
 	for {
 		f, held := l.nextFrame(waited)
@@ -103,8 +104,7 @@ func (l *forwardLink) sendLoop(s grpc.ClientStream, broken <-chan struct{}) {
 			continue
 		}
 		holding, waited = false, false
-		buf := f.buf
-		if err := s.SendMsg(&codec.Raw{Bytes: *buf, Release: func() { l.r.buffers.Put(buf) }}); err != nil {
+		if err := frames.Send(f.buf, l.r.peersAcceptPacked()); err != nil {
 			return // receiveLoop gets the error
 		}
 	}

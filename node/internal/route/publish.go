@@ -44,6 +44,7 @@ func (r *Router) routeFrame(t *leaderTable, f *actors.Frame, sink actors.Sink) {
 	allLocal := true // of the packets so far
 	var indexes []uint64
 	origin := packetOrigin{f.Namespace, f.Key}
+	packed := r.peersAcceptPacked()
 	for i := range f.Packets {
 		p := &f.Packets[i]
 		index := f.Index(i)
@@ -66,7 +67,11 @@ func (r *Router) routeFrame(t *leaderTable, f *actors.Frame, sink actors.Sink) {
 		if remote == nil {
 			remote = r.packetLists.get()
 		}
-		remote.add(link, routedPacket{raw: p.Raw, repo: p.Repo, id: p.ID, origin: origin, partition: partition, index: index})
+		raw := p.Raw
+		if packed && p.Packed != nil {
+			raw = p.Packed
+		}
+		remote.add(link, routedPacket{raw: raw, repo: p.Repo, id: p.ID, origin: origin, partition: partition, index: index})
 	}
 	if allLocal {
 		r.relay.Offer(f, sink)
@@ -78,6 +83,10 @@ func (r *Router) routeFrame(t *leaderTable, f *actors.Frame, sink actors.Sink) {
 	}
 	r.finishFrame(f, sink, kept, indexes, refused)
 }
+
+// peersAcceptPacked reports whether every node accepts packed packets. A link cannot ask its node, because it fills
+// frames before it has a stream.
+func (r *Router) peersAcceptPacked() bool { return r.cluster.FeatureLevel() >= repository.LevelPacked }
 
 // routePacket returns either the link to forward a packet over, or a refusal. Both are nil if the
 // packet is for the local relay.

@@ -173,7 +173,7 @@ func (x *subSession) runStream() (opened bool, err error) {
 	}
 	ctx, cancel := context.WithCancel(x.ctx)
 	defer cancel()
-	st, err := conn.NewStream(ctx, deliverDesc, peerv1.Peer_Deliver_FullMethodName, x.s.r.callOption)
+	st, err := conn.NewStream(codec.AcceptPacked(ctx), deliverDesc, peerv1.Peer_Deliver_FullMethodName, x.s.r.callOption)
 	if err != nil {
 		return false, err
 	}
@@ -301,7 +301,7 @@ func (x *subSession) receiveLoop(st grpc.ClientStream) error {
 
 func (x *subSession) handleResponse(resp *peerv1.DeliverResponse) error {
 	s := x.s
-	list, err := parseDeliveries(resp.GetDeliveries())
+	list, err := parseDeliveries(resp.GetDeliveries(), s.cfg.Packed)
 	if err != nil {
 		return err
 	}

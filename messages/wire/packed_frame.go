@@ -1,0 +1,150 @@
+package wire
+
+import "slices"
+
+// Between programs that have agreed on it, a packed packet may take the place of a CodePacket in a frame or
+// in a delivery. Package codec has the agreement.
+
+const packetsKey = 1<<3 | bytes
+
+// paddedLength is the size of a packed packet's length in a frame. The length is known only after packing,
+// and protobuf allows a varint to be longer than necessary.
+const paddedLength = 4
+
+// PackFrame appends frame, a valid PublishStreamRequest, to dst, with each packet packed for which that pays.
+// Packets that are packed already and other fields stay as they are. If it packs none, it returns dst and false.
+func PackFrame(dst, frame []byte) ([]byte, bool) {
+	b, copied, packed := dst, 0, false
+	for s, at := scan(frame), 0; s.next(); at = len(frame) - len(s.rest) {
+		if s.key != packetsKey || !mayPackPacket(s.bytes) {
+			continue
+		}
+		b, copied = append(b, frame[copied:at]...), at
+		start := len(b) + 1 + paddedLength
+		with, ok := Pack(append(b, byte(packetsKey), 0, 0, 0, 0), s.bytes)
+		if !ok {
+			continue
+		}
+		n := len(with) - start
+		copy(with[start-paddedLength:], []byte{byte(n) | 0x80, byte(n>>7) | 0x80, byte(n>>14) | 0x80, byte(n >> 21)})
+		b, copied, packed = with, len(frame)-len(s.rest), true
+	}
+	if !packed {
+		return dst, false
+	}
+	return append(b, frame[copied:]...), true
+}
+
+// mayPackPacket is MayPack for a packet, which may be packed already.
+func mayPackPacket(packet []byte) bool {
+	if len(packet) < minPackedContent || IsPacked(packet) {
+		return false
+	}
+	_, _, content := findContent(packet)
+	return MayPack(content) && !hasEncoding(packet)
+}
+
+func hasEncoding(packet []byte) bool { return lastVarint(packet, 7<<3|varint) != 0 }
+
+// HasPacked reports whether a packet from WalkFrame is packed. Such a packet counts as malformed until
+// UnpackFrame has expanded it.
+func HasPacked(packets []Packet) bool {
+	return slices.ContainsFunc(packets, func(p Packet) bool { return IsPacked(p.Raw) })
+}
+
+// UnpackFrame expands and parses the packed ones among packets, which are from WalkFrame. It checks the
+// sizes that they state against l, and then calls allocate at most once, for the memory of the expanded
+// packets. A packet that is too large or does not expand to its stated size has Bad set.
+func (l *Limits) UnpackFrame(packets []Packet, allocate func(size int) []byte) {
+	plain, expanded := 0, 0
+	for i := range packets {
+		if p := &packets[i]; IsPacked(p.Raw) {
+			expanded += p.admitPacked(l)
+		} else {
+			plain += len(p.Raw)
+		}
+	}
+	var tooLarge *FieldError
+	var free []byte
+	if len(packets) > 1 && plain+expanded > l.FrameBytes {
+		tooLarge = l.frameTooLarge(plain + expanded)
+	} else if expanded > 0 {
+		free = allocate(expanded)[:0]
+	}
+	for i := range packets {
+		switch p := &packets[i]; {
+		case p.Packed == nil:
+		case tooLarge != nil:
+			p.Packed, p.Bad = nil, tooLarge
+		default:
+			free = p.unpack(free)
+		}
+	}
+}
+
+// admitPacked checks the size that Raw states. It sets Packed and returns that size, or sets Bad and returns 0.
+func (p *Packet) admitPacked(l *Limits) int {
+	v, err := ParsePacked(p.Raw)
+	switch {
+	case err != nil:
+		return 0 // WalkFrame has set Bad
+	case v.ContentSize > l.Content:
+		_ = p.parse(v.Fields) // so that the refusal names the repository and the id
+		p.Bad = tooLong("content", v.ContentSize, l.Content)
+		return 0
+	}
+	p.Packed = p.Raw
+	return v.Size()
+}
+
+// unpack expands Packed into the capacity of free, parses the result, and returns the remaining capacity.
+func (p *Packet) unpack(free []byte) []byte {
+	packed := p.Packed
+	v, _ := ParsePacked(packed) // admitPacked has checked it
+	raw, err := v.Unpack(free)
+	if err != nil {
+		p.Packed, p.Bad = nil, fieldErrorf("content", "is packed, and does not expand to the %d bytes that it states: it was damaged on its way; send it again", v.ContentSize)
+		return free
+	}
+	_ = p.parse(slices.Clip(raw)) // an error is also stored in Bad
+	// Readers of a stored packet trust PackedView.Fields. They are the fields that Validate sees only if the block
+	// is the packet's content, and not a part of some other field.
+	if from, _, _ := findContent(raw); p.Bad == nil && from == v.contentAt && len(p.Content) == v.ContentSize && len(packed) < len(raw) {
+		p.Packed = packed
+	}
+	return raw[len(raw):]
+}
+
+// UnpackedSize returns the length of the CodePacket in b, whether b is packed or not.
+func UnpackedSize(b []byte) int {
+	if v, err := ParsePacked(b); err == nil {
+		return v.Size()
+	}
+	return len(b)
+}
+
+// OtherFields returns a CodePacket that has the fields of b, but may lack the content. It aliases b, and
+// decodes nothing.
+func OtherFields(b []byte) []byte {
+	if v, err := ParsePacked(b); err == nil {
+		return v.Fields
+	}
+	return b
+}
+
+// Unpacker expands the packets of one received message into new memory.
+type Unpacker struct {
+	// Room is how many bytes the remaining packed packets may expand to.
+	Room int
+}
+
+// Unpack returns the CodePacket in b, which is b itself unless b is packed.
+func (u *Unpacker) Unpack(b []byte) ([]byte, error) {
+	if !IsPacked(b) {
+		return b, nil
+	}
+	if u.Room -= UnpackedSize(b); u.Room < 0 {
+		return nil, fieldErrorf("deliveries", "expand to more bytes than a message may have")
+	}
+	return Unpack(nil, b)
+}
