@@ -14,6 +14,9 @@ import (
 // applies after compression. Workers receive the compressed content and call [Delivery.Decoded], which
 // refuses to produce more than 64 MiB. So do not publish larger contents unless your workers decode them.
 //
+// Without this option, the client and the nodes compress with S2, which no worker notices. zstd saves
+// more, at about three times the cost. A content is never compressed twice.
+//
 // Compression runs in the publishing goroutine. For Go source it takes 5 to 6 µs per KiB on one
 // core, and shrinks 4 KiB to 46 % and 256 KiB to 33 % (BenchmarkCompression).
 //

@@ -73,6 +73,9 @@ func traceHandouts(tracer timing.Tracer, list []handout) {
 		if traced == nil {
 			continue
 		}
+		if v, err := wire.ParsePacked(x.payload); err == nil {
+			traced.Bytes = v.ContentSize
+		}
 		l.mu.Lock()
 		if l.timing.traced == nil {
 			l.timing.traced = map[repository.Seq]*timing.Packet{}

@@ -67,13 +67,18 @@ func TestFramesArePackedOnlyForAnotherMachineThatAcceptsIt(t *testing.T) {
 func TestPackingStepsBackUntilTheNetworkHoldsTheSenderUp(t *testing.T) {
 	s := &pretendedStream{to: tcpAddr("192.0.2.2:2")}
 	send := s.sender()
-	testkit.Until(t, time.Minute, 0, "a frame that leaves unpacked", func() bool { return !send(true) })
-	s.delay = 60 * time.Millisecond // too short to repay the largest debt by the passing of time alone
+	untilUnpacked := func() {
+		for began := time.Now(); send(true); {
+			if time.Since(began) > time.Minute {
+				t.Fatal("a sender that never waits for its network packs every frame")
+			}
+		}
+	}
+	untilUnpacked()
+	s.delay = 100 * time.Millisecond
+	began := time.Now()
 	send(true)
 	s.delay = 0
-	packed := 0
-	for send(true) {
-		packed++
-	}
-	testkit.Equal(t, "packed after a wait", packed > 0, true)
+	untilUnpacked()
+	testkit.Equal(t, "packs for as long as it has waited", time.Since(began) >= 200*time.Millisecond, true)
 }

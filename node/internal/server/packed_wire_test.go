@@ -59,7 +59,7 @@ func TestContentIsCompressedOnEveryHopThatCan(t *testing.T) {
 			if target != f.cfg.Listen {
 				return nil, net.ErrClosed
 			}
-			conn, err := f.ports.grpc.(*memoryListener).DialContext(ctx)
+			conn, err := f.run.ports.grpc.(*memoryListener).DialContext(ctx)
 			return meteredConn{conn, &ofClient}, err
 		})))
 		defer c.Close()
