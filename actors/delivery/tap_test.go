@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // partitionTap is a partition whose barriers, commands, grants and payloads a test can hold
@@ -51,6 +52,15 @@ func (p *partitionTap) StoredPayload(ref repository.Ref, dst []byte) ([]byte, er
 		return p.spoil(data, err)
 	}
 	return data, err
+}
+
+// Payload is like StoredPayload, and unpacks.
+func (p *partitionTap) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
+	data, err := p.StoredPayload(ref, nil)
+	if err != nil {
+		return dst, err
+	}
+	return wire.Unpack(dst, data)
 }
 
 // PayloadSpan is the partition's. It fails while the test spoils payloads.

@@ -28,9 +28,9 @@ func CallerAcceptsPacked(ctx context.Context) bool {
 	return slices.Contains(metadata.ValueFromIncomingContext(ctx, acceptKey), acceptValue)
 }
 
-// AnnouncePacked tells the caller, with the first response, that the server accepts packed frames.
-func AnnouncePacked(stream grpc.ServerStream) error {
-	return stream.SetHeader(metadata.Pairs(acceptKey, acceptValue))
+// AnnouncePacked tells the caller of a stream, with the first response, that the server accepts packed frames.
+func AnnouncePacked(ctx context.Context) {
+	_ = grpc.SetHeader(ctx, metadata.Pairs(acceptKey, acceptValue)) // without the header, the caller packs nothing
 }
 
 // ServerAcceptsPacked reports whether the server has used AnnouncePacked. It blocks until the first response.

@@ -53,9 +53,7 @@ func newPublishStream(c *Calls, stream grpc.ServerStream, buffer *sync.Pool) *pu
 // run serves the stream. wg counts the goroutine of readLoop, which ends soon after run returns,
 // because gRPC then cancels the stream.
 func (p *publishStream) run(wg *sync.WaitGroup) error {
-	if err := codec.AnnouncePacked(p.stream); err != nil {
-		return err
-	}
+	codec.AnnouncePacked(p.stream.Context())
 	wg.Go(func() { p.EndReading(p.readLoop()) })
 	defer p.close()
 	draining, deleted := p.calls.health.Draining(), p.calls.namespaceDeleted(p.stream.Context())

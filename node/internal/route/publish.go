@@ -44,7 +44,6 @@ func (r *Router) routeFrame(t *leaderTable, f *actors.Frame, sink actors.Sink) {
 	allLocal := true // of the packets so far
 	var indexes []uint64
 	origin := packetOrigin{f.Namespace, f.Key}
-	packed := r.peersAcceptPacked()
 	for i := range f.Packets {
 		p := &f.Packets[i]
 		index := f.Index(i)
@@ -68,7 +67,7 @@ func (r *Router) routeFrame(t *leaderTable, f *actors.Frame, sink actors.Sink) {
 			remote = r.packetLists.get()
 		}
 		raw := p.Raw
-		if packed && p.Packed != nil {
+		if p.Packed != nil && r.peersAcceptPacked() {
 			raw = p.Packed
 		}
 		remote.add(link, routedPacket{raw: raw, repo: p.Repo, id: p.ID, origin: origin, partition: partition, index: index})

@@ -30,7 +30,7 @@ func TestHowLongAPullWaits(t *testing.T) {
 		withStubs(t, func(t *testing.T, c *stubCluster) {
 			cfg := delivery.PullConfig{Group: "g", Worker: "w", Variant: "v", LeaseMs: 9, Max: 30, WaitMs: 1000}
 			out, subs := c.pull(t.Context(), cfg)
-			testkit.Equal(t, "config", withoutOnRevoked(t, subs[1].cfg), delivery.SessionConfig{Group: "g", Worker: "w", Variant: "v", LeaseMs: 9, OnDemand: true, KnownGroup: true})
+			testkit.Equal(t, "config", withoutOnRevoked(t, subs[1].cfg), delivery.SessionConfig{Group: "g", Worker: "w", Variant: "v", LeaseMs: 9, OnDemand: true, KnownGroup: true, Packed: true})
 			testkit.Equal(t, "worker", subs[0].cfg.Description, cfg.Description())
 			for _, s := range subs {
 				s.asks.expect(t, "an even share", 10)
