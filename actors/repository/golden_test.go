@@ -73,6 +73,8 @@ func goldenRecords() []goldenRecord {
 	named, namedDead := l, d
 	named.Worker, named.LeasedMs = &Worker{Name: "ci", Version: "v7"}, 1_700_000_003_000
 	namedDead.Failures = record.FailureHistory{{AtMs: 1_700_000_000_500, Silent: true, Error: "lease expired", Worker: *named.Worker}}
+	packedDead, packedRun := d, record.Run{Index: 77, Base: 40, End: 1040, Packets: []record.RunPacket{{Seq: 5, Offset: 40, Length: 1000, Saved: 1500, CRC: 9}}}
+	packedDead.Ref.Saved = 1500
 	cfg := DefaultConfig()
 	cfg.FeatureLevel = 1 // as the released build wrote it
 	clone := func(b []byte) []byte { return append([]byte(nil), b...) }
@@ -85,6 +87,8 @@ func goldenRecords() []goldenRecord {
 		{"value/lane", l.Append(nil)},
 		{"value/lane-worker", named.Append(nil)},
 		{"value/dead-worker", namedDead.Append(nil)},
+		{"value/run-packed", packedRun.Append(nil)},
+		{"value/dead-packed", packedDead.Append(nil)},
 		{"value/lane-rare", rare.Append(nil)},
 		{"value/lane-matched", matched.Append(nil)},
 		{"value/group-settings-variant", varied.Append(nil)},

@@ -68,7 +68,7 @@ func (c *stateRecount) namespaceAge(table byte, k, v []byte) {
 
 // checkNamespaces compares the counts of each namespace, and their totals, with the repositories.
 func (c *stateRecount) checkNamespaces() {
-	recounted, deadBytes := map[namespace.ID]record.PacketCounts{}, map[namespace.ID]uint64{}
+	recounted, deadBytes := map[namespace.ID]record.PacketCounts{}, c.deadBytes
 	var packets, size, dead uint64
 	for name, r := range c.repos {
 		c.isDropped(name)
@@ -78,12 +78,6 @@ func (c *stateRecount) checkNamespaces() {
 		}
 		x.Bytes += r.Bytes
 		recounted[namespace.Of(name)], packets, size = x, packets+r.RetainedPackets(), size+r.Bytes
-	}
-	for k, v := range c.rep.state.all() {
-		if k[2] == record.TablePayload {
-			name, _, _ := record.SplitRepo([]byte(k[3+8+4+1+4:]))
-			deadBytes[namespace.Of(name)] += uint64(binary.BigEndian.Uint32(v))
-		}
 	}
 	for _, ns := range append(slices.Collect(c.m.otherNamespaces()), &c.m.defaultNamespace) {
 		id := ns.Cfg.ID

@@ -26,6 +26,8 @@ type stateRecount struct {
 	later   map[indexTarget]int64        // delivery times of redriven packets
 	keys    map[byte]map[indexTarget]int // for each index table: its targets, and how often each occurs
 	costly  map[indexTarget]*laneRecords
+	// deadBytes is the original size of the dead letters and redriven packets.
+	deadBytes map[namespace.ID]uint64
 }
 
 // indexTarget is what an index record points to. Unused fields are zero.
@@ -44,7 +46,7 @@ func checkState(t testing.TB, rep *testReplica) {
 		t: t, rep: rep, m: rep.m, repos: map[string]*repo{}, items: map[string][Ranks][]record.RunPacket{}, indexes: map[string]map[Seq]uint64{},
 		lanes: map[GroupID]map[string]*lane{}, places: map[GroupID]map[string]*[Ranks]int64{},
 		leases: map[indexTarget]Token{}, dead: map[GroupID]int{}, again: map[GroupID]map[string]*[Ranks][]Seq{}, later: map[indexTarget]int64{}, keys: map[byte]map[indexTarget]int{},
-		costly: map[indexTarget]*laneRecords{},
+		costly: map[indexTarget]*laneRecords{}, deadBytes: map[namespace.ID]uint64{},
 	}
 	for k, v := range rep.state.all() {
 		if k[2] == record.TableRepo {
@@ -240,6 +242,7 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 // refers notes a separate reference to a payload.
 func (c *stateRecount) refers(ref *Ref, of byte, g GroupID, repo string, seq []byte) {
 	k := c.m.keys.Payload(ref, of, g, repo, Seq(binary.BigEndian.Uint64(seq)))
+	c.deadBytes[namespace.Of(repo)] += uint64(ref.Size())
 	c.note(record.TablePayload|0x80, indexTarget{rest: string(k[3:])})
 	c.note(record.TableSpill|0x80, spilled(ref.Index, ref.Offset, record.SpillSingle))
 }
@@ -282,7 +285,7 @@ func (c *stateRecount) checkRepos() {
 			s, items := &r.Ranks[rank], c.items[name][rank]
 			delayed := uint64(0)
 			for i := range items {
-				size += uint64(items[i].Length)
+				size += uint64(items[i].Size())
 				if items[i].Flags&record.PacketHasDelay != 0 {
 					delayed++
 				}

@@ -225,7 +225,7 @@ func (x *mixedRun) check(rep *testReplica) {
 	testkit.Equal(x.t, "error", rep.m.References(func(ref Ref) error { refs = append(refs, ref); return nil }), nil)
 	for _, ref := range refs {
 		testkit.Equal(x.t, "an erased packet is stored", slices.Contains(x.erased, ref), false)
-		testkit.Equal(x.t, "payload", x.payload(rep, ref), string(x.log[ref.Index-1][ref.Offset:][:ref.Length]))
+		testkit.Equal(x.t, "payload", x.payload(rep, ref), x.unpacked(ref, x.log[ref.Index-1][ref.Offset:][:ref.Length]))
 	}
 	x.checkCensus(rep)
 	switch x.rng.IntN(4) {

@@ -1,8 +1,10 @@
 package repository
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/testkit"
@@ -134,7 +136,7 @@ func (m *referenceModel) publish() modelCommand {
 		}
 		res.Publish = res.Publish[len(items):]
 	}
-	return modelCommand{publishOf(r.name, items...), check}
+	return modelCommand{publishOf(r.name, packed(items)...), check}
 }
 
 // packet returns a random packet, sometimes with a wrong position.
@@ -147,6 +149,13 @@ func (m *referenceModel) packet(r *modelRepo) *PublishPacket {
 	}
 	if m.costly {
 		content = valued(string(wire.KindOf(content.Raw)), []string{"", "x", "y", "z"}[m.rng.IntN(4)], fmt.Sprint(m.n))
+	}
+	if m.n%3 == 0 { // long enough to be packed; the last content of a packet counts
+		long := wire.AppendPacket(nil, &wire.PacketFields{Content: bytes.Repeat(fmt.Append(nil, m.n, " "), 30)})
+		if m.sel != nil || m.costly {
+			long = slices.Concat(content.Raw, long)
+		}
+		content = packet(string(long))
 	}
 	it.Raw, it.RawCRC, it.ContentCRC = content.Raw, content.RawCRC, content.ContentCRC
 	if m.rng.IntN(6) == 0 {

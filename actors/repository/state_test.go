@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/messages/envelope"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // testReplica is a machine with its state and the log that it applied.
@@ -78,6 +79,18 @@ func packet(content string) *PublishPacket {
 	return &PublishPacket{Raw: []byte(content), RawCRC: c, ContentCRC: c, Rank: RankNormal}
 }
 
+// packed returns the packets as a leader proposes them: packed if that saves enough.
+func packed(items []*PublishPacket) (all []*PublishPacket) {
+	for _, it := range items {
+		x := *it
+		if b, ok := wire.Pack(nil, it.Raw); ok {
+			x.Raw, x.RawCRC = b, crc32.Checksum(b, castagnoli)
+		}
+		all = append(all, &x)
+	}
+	return all
+}
+
 func publishOf(repo string, items ...*PublishPacket) func(*EntryBuilder) {
 	return func(e *EntryBuilder) {
 		e.BeginPublish()
@@ -124,11 +137,23 @@ func (c *testCluster) first() *Machine { return c.replicas[0].m }
 func (c *testCluster) payload(r *testReplica, ref Ref) string {
 	c.t.Helper()
 	if ref.Index > r.m.Spilled() {
-		return string(c.log[ref.Index-1][ref.Offset : ref.Offset+ref.Length])
+		return c.unpacked(ref, c.log[ref.Index-1][ref.Offset:ref.Offset+ref.Length])
 	}
 	b, ok, err := r.m.ReadSpill(ref)
 	if err != nil || !ok {
 		c.t.Fatalf("payload %+v: found %v, %v", ref, ok, err)
+	}
+	return c.unpacked(ref, b)
+}
+
+func (c *testCluster) unpacked(ref Ref, stored []byte) string {
+	c.t.Helper()
+	if ref.Saved == 0 {
+		return string(stored)
+	}
+	b, err := wire.Unpack(nil, stored)
+	if err != nil || len(b) != int(ref.Size()) {
+		c.t.Fatalf("payload %+v has %d bytes: %v", ref, len(b), err)
 	}
 	return string(b)
 }
