@@ -16,6 +16,8 @@ FUZZTIME ?= 30s
 # Releases and measurements are compiled with a CPU profile, unless PGO=off. Other builds have none, so they share their packages with the tests.
 PROFILE  := $(if $(filter off,$(PGO)),off,internal/release/cpu.pgo)
 LOADTEST := go run -pgo=$(PROFILE) ./loadtest
+# At full speed the nodes would compress little, because the CPU is full.
+COMPRESSING := WAYSTATION_COMPRESSION=always
 # Packages that start goroutines. `make race` tests these, except for actors/repository, which starts none and would take minutes.
 CONCURRENT := ./actors/... ./cluster/... ./storage/... ./client/... ./node/... ./messages/codec/... ./loadtest/... ./internal/testkit
 
@@ -103,10 +105,10 @@ loadtest: ## Replay real code through one local node; HTML=page.html writes a re
 	$(LOADTEST) $(if $(HTML),--html $(HTML))
 
 chaos: ## Kill, pause and cut off three nodes in turn under load, and verify every packet; HTML=FILE writes a report
-	go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault kill:every=10s,pause:every=7s,partition:every=13s $(if $(HTML),--html $(HTML))
+	$(COMPRESSING) go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault kill:every=10s,pause:every=7s,partition:every=13s $(if $(HTML),--html $(HTML))
 
 powerloss: ## Cut the power of three nodes under load, and verify every packet
-	go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault powerloss:every=15s
+	$(COMPRESSING) go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault powerloss:every=15s
 
 .PHONY: workers-die isolation backlog weekend batches burst
 workers-die: ## Kill half of the workers every 3 s; leases must not overlap, and throughput must recover within one lease

@@ -46,16 +46,21 @@ func (t *truncator) fill() (fill float64, step int64) {
 	return max(float64(longest)/float64(share), float64(total)/float64(limit)), step
 }
 
-// updatePressure computes the value that Engine.SpillPressure returns.
+// updatePressure updates what Engine.LogFill and Engine.SpillPressure return.
 func (t *truncator) updatePressure() {
 	fill, _ := t.fill()
-	t.pressure.Store(math.Float64bits(min(max(fill-pressureFill, 0)/(1-pressureFill), maxSpillPressure)))
+	t.lastFill.Store(math.Float64bits(fill))
 }
+
+// LogFill returns the logs' fill. It does not block.
+func (e *Engine) LogFill() float64 { return math.Float64frombits(e.truncator.lastFill.Load()) }
 
 // SpillPressure returns how far the spill is behind the logs' growth: 0 while the logs have space,
 // 1 at their limit, and at most 2. Proposers of packets should slow down as it rises. It changes in
 // small steps, and does not block.
-func (e *Engine) SpillPressure() float64 { return math.Float64frombits(e.truncator.pressure.Load()) }
+func (e *Engine) SpillPressure() float64 {
+	return min(max(e.LogFill()-pressureFill, 0)/(1-pressureFill), maxSpillPressure)
+}
 
 // earlyTruncations plans a short truncation of the node's oldest entries, if the logs are fuller
 // than earlySpillFill. It cuts all logs at the same age, however small they are: the groups share

@@ -27,7 +27,7 @@ type truncator struct {
 	nextSettledCheck int64 // the totalBytes at which to look for settled entries again
 	nextFlush        int64 // the totalBytes at which to flush the state even if nothing can be truncated
 	diskFull         atomic.Bool
-	pressure         atomic.Uint64 // the bits of Engine.SpillPressure
+	lastFill         atomic.Uint64 // the bits of Engine.LogFill
 	timed            *timedCheck
 }
 

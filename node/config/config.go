@@ -49,7 +49,8 @@ type Config struct {
 	DrainDelay   time.Duration // how long a stopping node serves after it has reported that it is not ready
 	StopWait     time.Duration // how long a stop may wait while it would take a majority away
 
-	MemoryLimit Bytes // 0: derived from GOMEMLIMIT, the cgroup or the machine
+	Compression string // auto, always or never; "" is auto
+	MemoryLimit Bytes  // 0: derived from GOMEMLIMIT, the cgroup or the machine
 	Security    Security
 	Limits      Limits
 	Seed        Seed
@@ -101,7 +102,7 @@ func Default() Config {
 		Listen: "127.0.0.1:7400", HTTP: "127.0.0.1:7401", Gossip: "127.0.0.1:7402", Peer: "127.0.0.1:7403",
 		DataDir: "./waystation-data", ClusterName: "waystation", Join: "auto", Console: true,
 		Partitions: 6, Replication: 3, BootstrapExpect: 1, ReplaceAfter: 10 * time.Minute, PeerTLS: PeerTLSRequire,
-		LogLevel: "info", LogFormat: "text", DrainTimeout: 10 * time.Second,
+		LogLevel: "info", LogFormat: "text", Compression: "auto", DrainTimeout: 10 * time.Second,
 		Limits: Limits{
 			ContentBytes: 8 * MiB, RepoIDBytes: 512, PacketIDBytes: 256, MetadataPairs: 64, MetadataBytes: 16 * KiB,
 			FrameBytes: 4 * MiB, FramePackets: 1024,

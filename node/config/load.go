@@ -31,6 +31,7 @@ func Load(args []string, getenv func(string) (string, bool)) (Config, error) {
 	}
 	l.expandPaths("data-dir", "gossip-key-file", "peer-cert", "peer-key", "peer-ca", "tls-cert", "tls-key", "tls-client-ca", "admin-key-file", "audit-file")
 	c.LogLevel, c.LogFormat = strings.ToLower(c.LogLevel), strings.ToLower(c.LogFormat) // accept INFO too
+	c.Compression = strings.ToLower(c.Compression)
 	for _, addr := range []*string{&c.Listen, &c.HTTP, &c.Gossip, &c.Peer} {
 		*addr = StripLoopbackZone(*addr)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -121,6 +122,9 @@ func (v *validator) node(c *Config) {
 	case "debug", "info", "warn", "error":
 	default:
 		v.fail("log-level", "%q: want debug, info, warn or error", c.LogLevel)
+	}
+	if !slices.Contains([]string{"", "auto", "always", "never"}, c.Compression) {
+		v.fail("compression", "%q: want auto, always or never", c.Compression)
 	}
 	if c.LogFormat != "text" && c.LogFormat != "json" {
 		v.fail("log-format", "%q: want text or json", c.LogFormat)

@@ -13,6 +13,7 @@
   flags: [partitions, replication, max-repo-id-bytes, max-packet-id-bytes, max-metadata-pairs, max-frame-packets,
     mailbox-packets, max-actors, backlog-packets, max-attempts, max-batch]
 - {want: "debug, info, warn or error", pattern: "(?i)^(debug|info|warn|error)$", flags: [log-level]}
+- {want: "auto, always or never", pattern: "(?i)^(auto|always|never)$", flags: [compression]}
 - {want: text or json, pattern: "(?i)^(text|json)$", flags: [log-format]}
 - {want: "accept, connect or require", pattern: "^(accept|connect|require)$", flags: [peer-tls]}
 - {want: true or false, pattern: "(?i)^(true|false|[tf01])$", flags: [tls-optional, console]}

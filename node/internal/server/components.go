@@ -92,6 +92,17 @@ func (n *node) createCluster(ctx context.Context, b *member.Membership) {
 	}
 }
 
+// packShare returns actors.Config.PackShare for --compression.
+func (n *node) packShare() func() float64 {
+	switch n.cfg.Compression {
+	case "always":
+		return func() float64 { return 1 }
+	case "never":
+		return func() float64 { return 0 }
+	}
+	return usage.NewPackShare(usage.Config{System: host.ThisSystem(), CPUTime: host.CPUTime, Work: n.engine.Work}, n.engine.LogFill).Share
+}
+
 func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c := actors.DefaultConfig()
 	c.Partitions, c.HashSeed = int(b.Partitions), b.HashSeed
@@ -99,7 +110,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.Groups, c.HasGroup, c.ReportsForLeaderless = n.collectedGroups, n.hasGroup, n.member.ReportsForLeaderless
 	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName)
 	c.SpillPressure = n.engine.SpillPressure
-	c.PackShare = usage.NewPackShare(usage.Config{System: host.ThisSystem(), CPUTime: host.CPUTime, Work: n.engine.Work}).Share
+	c.PackShare = n.packShare()
 	in.resources.configureRelay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, in.registry); err != nil {
 		return err

@@ -23,6 +23,9 @@ import (
 // newSecret returns text that no compression can shorten by matching.
 func newSecret() string { return rand.Text() + rand.Text() + rand.Text() }
 
+// inCode returns content with a secret that is stored compressed.
+func inCode(secret string) string { return sourceFile(0) + secret + sourceFile(1) }
+
 // filesWith lists the files of a data folder that hold any sixth of a secret. A chunk's header or a
 // compressor's tag may interrupt the secret, but not each of its parts.
 func filesWith(dir, secret string) (paths []string) {
@@ -149,7 +152,7 @@ func TestEraseLeavesNoByteOnAnyNode(t *testing.T) {
 
 	t.Log("in the log, with a failure")
 	content, text := newSecret(), newSecret()
-	c.nodes[0].publish("acme/caf\u00e9", content, id, "oops")
+	c.nodes[0].publish("acme/caf\u00e9", inCode(content), id, "oops")
 	c.settle(&waystationv1.Settlement{Outcome: waystationv1.Outcome_RETRY, Error: text, RetryAfterMs: 600_000})
 	c.awaitSecrets("log", content, text)
 	c.erase(1, "acme/cafe\u0301", "oops", content, text)
@@ -165,7 +168,7 @@ func TestEraseLeavesNoByteOnAnyNode(t *testing.T) {
 
 	t.Log("a dead letter")
 	content, text = newSecret(), newSecret()
-	c.nodes[0].publish("acme/dead", content, id, "oops")
+	c.nodes[0].publish("acme/dead", inCode(content), id, "oops")
 	c.settle(&waystationv1.Settlement{Outcome: waystationv1.Outcome_DEAD, Error: text})
 	c.spill("acme/dead")
 	c.awaitSecrets("state", content, text)
@@ -176,7 +179,7 @@ func TestEraseLeavesNoByteOnAnyNode(t *testing.T) {
 	for i := range 8 {
 		c.nodes[0].publish(fmt.Sprint("bystander/", i), fmt.Sprint("kept ", i))
 	}
-	c.publishRun("acme/run", "one", content, "three", text, "five", "six")
+	c.publishRun("acme/run", "one", content, inCode("three"), inCode(text), "five", "six")
 	c.awaitSecrets("log", content, text)
 	c.erase(1, "acme/run", "p2", content)
 	c.awaitSecrets("state", text)
@@ -209,7 +212,7 @@ func TestEraseLeavesNoByteOnAnyNode(t *testing.T) {
 	await(t, "the returning node to scrub without a request", func() bool { return len(filesWith(c.nodes[2].dir, content)) == 0 })
 	c.erase(2, "acme/run", sequence, content)
 
-	c.wantPackets("acme/run", "one", "three", "five", "six")
+	c.wantPackets("acme/run", "one", inCode("three"), "five", "six")
 	for i := range 8 {
 		c.wantPackets(fmt.Sprint("bystander/", i), fmt.Sprint("kept ", i))
 	}

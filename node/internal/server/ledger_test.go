@@ -75,13 +75,13 @@ func (b *packetLedger) note(repo string, change func(*repoLedger)) {
 }
 
 // contentOf returns the k-th packet of a repository. It is random, so that no other packet's bytes
-// can pass for it.
+// can pass for it. Every other packet repeats itself, so that it is stored compressed.
 func contentOf(repo string, k int) string {
 	seed := [32]byte{byte(k), byte(k >> 8)}
 	copy(seed[2:], repo)
 	b := make([]byte, 300+k%7*200)
 	_, _ = rand.NewChaCha8(seed).Read(b) // it never fails
-	return string(b)
+	return strings.Repeat(string(b), 1+k%2*2)
 }
 
 // publish sends the k-th packet of a repository.

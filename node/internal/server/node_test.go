@@ -69,7 +69,7 @@ func testConfig(dir string) config.Config {
 	cfg.Name, cfg.DataDir, cfg.Listen, cfg.HTTP = "test", dir, "127.0.0.1:0", "127.0.0.1:0"
 	cfg.Gossip, cfg.Peer, cfg.Join = "127.0.0.1:0", "127.0.0.1:0", "none"
 	cfg.MemoryLimit = 256 * config.MiB
-	cfg.Partitions = 4
+	cfg.Partitions, cfg.Compression = 4, "always" // not by the load of the machine
 	cfg.Limits.DiskReserve = 0
 	return cfg
 }

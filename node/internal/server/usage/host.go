@@ -1,7 +1,8 @@
 // Package usage exports a node's use of CPU, memory, disk and network with their limits (host.go), and
-// its headroom (headroom.go). It omits what Prometheus's process and Go collectors already export.
+// its headroom (headroom.go). It omits what Prometheus's process and Go collectors already export. The same
+// measurements decide how much the node compresses (pack_share.go).
 //
-// Everything is read during a scrape: the package has no goroutine, and no other code counts for it.
+// Everything is read on demand: the package has no goroutine, and no other code counts for it.
 package usage
 
 import (

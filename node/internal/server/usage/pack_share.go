@@ -15,22 +15,26 @@ const (
 	packInterval = 100 * time.Millisecond
 	packStep     = 1.0 / 8
 	busyCPU      = 0.7
+	// fullLog is the logs' fill from which the disk's space counts for more than the CPU: a backlog is growing,
+	// and copying it to the state would soon cost more than compressing it.
+	fullLog = 0.5
 )
 
 // PackShare decides how much a node compresses. It measures when it is asked, so it costs nothing
 // without compressible packets. It is safe for concurrent use.
 type PackShare struct {
 	meter   *Collector
+	logFill func() float64
 	skipped atomic.Uint64 // 1 minus the share, as math.Float64bits
 
 	mu   sync.Mutex // held during a measurement; others do not wait for it
 	last sample
 }
 
-// NewPackShare returns a PackShare that starts at 1.
-func NewPackShare(cfg Config) *PackShare {
+// NewPackShare returns a PackShare that starts at 1. logFill is cluster.Engine.LogFill.
+func NewPackShare(cfg Config, logFill func() float64) *PackShare {
 	meter := NewCollector(cfg)
-	return &PackShare{meter: meter, last: meter.window.newer}
+	return &PackShare{meter: meter, logFill: logFill, last: meter.window.newer}
 }
 
 // Share returns the share of the compressible bytes to compress, from 0 to 1.
@@ -49,7 +53,7 @@ func (s *PackShare) adjust() {
 	limit, _, _ := s.meter.readCPULimit()
 	log, _, cpu := utilizations(s.last, now, limit)
 	skipped := math.Float64frombits(s.skipped.Load())
-	if cpu > max(log, busyCPU) {
+	if cpu > max(log, busyCPU) && s.logFill() < fullLog {
 		skipped += packStep
 	} else {
 		skipped -= packStep * float64(now.at.Sub(s.last.at)/packInterval) // a pause restores the share

@@ -1,0 +1,145 @@
+package server_test
+
+import (
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/testkit"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/node/internal/backup"
+	"github.com/waystation/waystation/node/internal/server"
+)
+
+// sourceFile returns about 12 KB of code, which differ with n.
+func sourceFile(n int) string {
+	var b strings.Builder
+	for i := range 150 {
+		fmt.Fprintf(&b, "func step%d_%d(ctx context.Context) error {\n\treturn run(ctx, %d, limit*%d)\n}\n\n", n, i, i*n, i%7)
+	}
+	return b.String()
+}
+
+func (n *node) publishSource(repo string, files int) (bytes int) {
+	n.t.Helper()
+	for i := range files {
+		n.publish(repo, sourceFile(i))
+		bytes += len(sourceFile(i))
+	}
+	return bytes
+}
+
+func (n *node) number(series string) int {
+	n.t.Helper()
+	return int(testkit.Must(strconv.ParseFloat(n.metric(series), 64)))
+}
+
+const savedBytes = "waystation_compression_saved_bytes_total"
+
+// wantSource takes and settles the first files that publishSource has sent, as a generated gRPC client does.
+func (n *node) wantSource(group string, files int) {
+	n.t.Helper()
+	next := 0
+	await(n.t, "all files", func() bool {
+		for _, d := range n.pullNow(group) {
+			content := d.GetPacket().GetContent()
+			testkit.Equal(n.t, "content", string(content), sourceFile(next))
+			testkit.Equal(n.t, "checksum", d.GetPacket().GetContentCrc32C(), crc32.Checksum(content, crc32.MakeTable(crc32.Castagnoli)))
+			testkit.Must(n.rpc.Settle(n.t.Context(), &waystationv1.SettleRequest{Group: group, Settlements: []*waystationv1.Settlement{done(d)}}))
+			next++
+		}
+		return next >= files
+	})
+}
+
+func folderBytes(t *testing.T, dir string) (bytes int) {
+	t.Helper()
+	testkit.NoError(t, fs.WalkDir(os.DirFS(dir), ".", func(_ string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() {
+			bytes += int(testkit.Must(e.Info()).Size())
+		}
+		return err
+	}))
+	return bytes
+}
+
+func TestCodeTakesLessThanHalfAndComesBackUnchanged(t *testing.T) {
+	t.Parallel()
+	const files = 40
+	dir := dataDir(t)
+	n := start(t, dir)
+	sent := n.publishSource("acme/api", files)
+	if log := n.number("waystation_storage_log_bytes"); log > sent/2 {
+		t.Errorf("the log has %d bytes for %d", log, sent)
+	}
+	n.wantSource("log", files)
+	n.stop()
+
+	n = start(t, dir)
+	n.publishSource("acme/api", files)
+	saved := filepath.Join(t.TempDir(), "backup")
+	n.backup(saved)
+	if size := folderBytes(t, saved); size > sent/2 {
+		t.Errorf("the backup has %d bytes for %d", size, sent)
+	}
+	n.stop()
+
+	dir = dataDir(t)
+	testkit.Must(backup.Restore(t.Context(), saved, backup.RestoreOptions{DataDir: dir, Node: "test", Logger: slog.New(slog.DiscardHandler)}))
+	n = start(t, dir)
+	n.wantSource("log", files)
+	n.agree(t, 1)
+}
+
+func TestCompressedPacketIsReadAndRedrivenAsSent(t *testing.T) {
+	t.Parallel()
+	n := start(t, dataDir(t))
+	n.publishSource("acme/api", 1)
+	var page struct{ Packets []struct{ Content []byte } }
+	n.read("/v1/repos/acme/api/packets?from=1", &page)
+	testkit.Equal(t, "read", string(page.Packets[0].Content), sourceFile(0))
+	d := n.take("ci", 1, "")[0]
+	testkit.Equal(t, "pulled", string(d.Content), sourceFile(0))
+	testkit.Equal(t, "settled", d.settle(n, "ci", "dead", nil), http.StatusOK)
+	n.must("POST /v1/groups/ci/dead/redrive", `{}`, nil)
+	n.wantSource("ci", 1)
+	testkit.Equal(t, "compressed", n.number(savedBytes) > 0, true)
+}
+
+func TestBacklogLimitCountsTheOriginalBytes(t *testing.T) {
+	t.Parallel()
+	n := start(t, dataDir(t), func(c *config.Config) { c.Limits.ContentBytes, c.Seed.BacklogBytes = 64*config.KiB, config.MiB })
+	file := strings.Repeat(sourceFile(1), 5)
+	for range int(config.MiB) / (len(file) + 64) {
+		n.publish("acme/api", file)
+	}
+	testkit.Equal(t, "status", n.http("POST", "/v1/repos/acme/api/packets", file, nil), http.StatusTooManyRequests)
+}
+
+// An earlier version could not read a compressed packet.
+func TestNothingIsCompressedBeforeTheUpgradeOrIfTurnedOff(t *testing.T) {
+	t.Parallel()
+	dir := dataDir(t)
+	startWith(t, dir, server.Hooks{FeatureLevel: meta.FeaturePacked - 1}).stop()
+	n := start(t, dir)
+	n.publishSource("acme/api", 1)
+	testkit.Equal(t, "saved before the upgrade", n.number(savedBytes), 0)
+	testkit.Must(n.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{}))
+	n.publish("acme/api", sourceFile(1))
+	testkit.Equal(t, "compressed after the upgrade", n.number(savedBytes) > 0, true)
+	n.stop()
+
+	n = start(t, dir, func(c *config.Config) { c.Compression = "never" })
+	n.publish("acme/api", sourceFile(2))
+	testkit.Equal(t, "saved with never", n.number(savedBytes), 0)
+	n.wantSource("ci", 3)
+}
