@@ -134,7 +134,7 @@ func TestTables(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	if err := writeReport(&out, &o, &measured{rows: all, disk: testDisk}); err != nil {
+	if err := writeReport(&out, &o, &measured{rows: all, speeds: testDisk}); err != nil {
 		t.Fatal(err)
 	}
 	for _, line := range []string{

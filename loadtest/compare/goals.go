@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waystation/waystation/loadtest/compare/disk"
-	"github.com/waystation/waystation/loadtest/compare/load"
 	"github.com/waystation/waystation/loadtest/report"
 )
 
@@ -46,6 +44,11 @@ func againstJetStream(g goal, ours *row, m *measured) verdict {
 	if theirs := m.best(g.setting, systemNATS); theirs != nil {
 		ratio := ours.figure() / theirs.figure()
 		v.beside, v.ratio, v.met = "JetStream: "+theirs.figureText(), fmt.Sprintf("%.2f ×", ratio), ratio >= g.target
+		for _, other := range m.of(g.setting, systemNATS) {
+			if other != theirs {
+				v.beside += fmt.Sprintf(" (other settings: %s, %.2f ×)", other.figureText(), ours.figure()/other.figure())
+			}
+		}
 	}
 	return v
 }
@@ -54,9 +57,9 @@ func againstJetStream(g goal, ours *row, m *measured) verdict {
 const coresFull = 0.95
 
 func againstDisk(g goal, ours *row, m *measured) verdict {
-	ratio := ours.figure() * float64(g.size) / m.disk.Write
+	ratio := ours.figure() * float64(g.size) / m.disk().Write
 	return verdict{
-		beside: fmt.Sprintf("the disk: %s MB/s", report.Count(m.disk.Write/1e6)), ratio: percent(ratio),
+		beside: fmt.Sprintf("the disk: %s MB/s", report.Count(m.disk().Write/1e6)), ratio: percent(ratio),
 		goal: fmt.Sprintf("%s, or cores %s", percent(g.target), percent(coresFull)), met: ratio >= g.target || ours.busy() >= coresFull,
 	}
 }
@@ -71,7 +74,7 @@ func againstManyRepos(g goal, ours *row, m *measured) verdict {
 }
 
 func againstSyncedWrite(g goal, ours *row, m *measured) verdict {
-	sync := m.disk.Sync.Seconds() * 1000
+	sync := m.disk().Sync.Seconds() * 1000
 	v := verdict{
 		beside: fmt.Sprintf("a synced write: %.2f ms", sync), ratio: fmt.Sprintf("%+.2f ms", ours.figure()-sync),
 		goal: fmt.Sprintf("%+.2f ms", g.target), met: ours.figure() <= sync+g.target,
@@ -80,50 +83,6 @@ func againstSyncedWrite(g goal, ours *row, m *measured) verdict {
 		v.beside += "; JetStream: " + theirs.figureText()
 	}
 	return v
-}
-
-// measured holds the results of all rounds.
-type measured struct {
-	rows []*row
-	disk disk.Speed
-}
-
-// best returns a system's fastest row under a load, or nil if none was measured.
-func (m *measured) best(s setting, system string) (best *row) {
-	for _, r := range m.rows {
-		if r.setting == s && r.system == system && len(r.results) > 0 && (best == nil || r.gainOver(best) > 0) {
-			best = r
-		}
-	}
-	return best
-}
-
-// figure returns the median of what the row's load measures: the p50 of the receipts in ms at a
-// fixed rate, and otherwise packets per second.
-func (r *row) figure() float64 { return median(r.results, r.figureOf) }
-
-func (r *row) figureOf(result load.Result) float64 {
-	if r.rate > 0 {
-		return result.Ack.P50
-	}
-	return r.speed(result)
-}
-
-func (r *row) figureText() string { return r.format(r.figure()) }
-
-func (r *row) format(figure float64) string {
-	if r.rate > 0 {
-		return fmt.Sprintf("%.2f ms", figure)
-	}
-	return report.Count(figure) + "/s"
-}
-
-// gainOver returns the share by which r is faster than other. It is negative if r is slower.
-func (r *row) gainOver(other *row) float64 {
-	if r.rate > 0 {
-		return 1 - r.figure()/other.figure()
-	}
-	return r.figure()/other.figure() - 1
 }
 
 // writeGoals writes a line for each goal whose load was measured.
@@ -145,7 +104,7 @@ func writeGoals(b *strings.Builder, m *measured) {
 	for _, g := range goals {
 		if ours := m.best(g.setting, systemWaystation); ours != nil {
 			v := g.judge(g, ours, m)
-			line(g.title, change(m.best(g.setting, systemBefore), ours), ours.figureText(), v.beside, v.ratio, v.goal, v.result(), ours.bound(m.disk))
+			line(g.title, change(m.best(g.setting, systemBefore), ours), ours.figureText(), v.beside, v.ratio, v.goal, v.result(), ours.bound(m.disk()))
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-var testDisk = disk.Speed{Write: 200e6, Read: 1000e6, Sync: time.Millisecond}
+var testDisk = []disk.Speed{{Write: 200e6, Read: 1000e6, Sync: time.Millisecond}}
 
 // goalsTable returns the table for these flags. In the nth load, Waystation handles n × 5,000 packets
 // a second.
@@ -28,12 +28,15 @@ func goalsTable(t *testing.T, flags ...string) string {
 		for i, g := range goals {
 			if g.setting == r.setting {
 				speed := float64(i+1) * map[string]float64{systemWaystation: 5000, systemBefore: 6250, systemNATS: 2500}[r.system]
+				if r.system == systemNATS && r.nodes == 3 && strings.Contains(r.method, "sender") {
+					speed /= 2 // the other settings win
+				}
 				r.results = []load.Result{{AckedPerS: speed, SettledPerS: speed, Ack: report.Quantiles{P50: 52500 / speed}, Machine: uses[i]}}
 			}
 		}
 	}
 	var out strings.Builder
-	writeGoals(&out, &measured{rows: all, disk: testDisk})
+	writeGoals(&out, &measured{rows: all, speeds: testDisk})
 	return out.String()
 }
 
@@ -41,10 +44,10 @@ func TestGoalsAreJudgedByTheMeasurements(t *testing.T) {
 	want := `
 | source tree, publish | 6,250/s; now 20 % worse | 5,000/s | JetStream: 2,500/s | 2.00 × | 1.4 × | met | disk: cores 50 %, disk 95 % (190 MB/s written, 0 read) |
 | source tree, publish and work | 12,500/s; now 20 % worse | 10,000/s | JetStream: 5,000/s | 2.00 × | 1.3 × | met | CPU: cores 93 %, disk 0 % (0 MB/s written, 0 read) |
-| the same, three nodes | 18,750/s; now 20 % worse | 15,000/s | JetStream: 7,500/s | 2.00 × | 2.5 × | **missed** | CPU and disk: cores 100 %, disk 95 % (100 MB/s written, 450 read) |
+| the same, three nodes | 18,750/s; now 20 % worse | 15,000/s | JetStream: 7,500/s (other settings: 3,750/s, 4.00 ×) | 2.00 × | 2.5 × | **missed** | CPU and disk: cores 100 %, disk 95 % (100 MB/s written, 450 read) |
 | incompressible 10 KiB, publish and work | 25,000/s; now 20 % worse | 20,000/s | the disk: 200 MB/s | 102 % | 90 %, or cores 95 % | met | waiting: cores 60 %, disk 50 % (100 MB/s written, 0 read) |
 | one repository, 1 KiB, publish and work | 31,250/s; now 20 % worse | 25,000/s | 1,000 repositories: 30,000/s | 83 % | 75 % | met | not known |
-| 1 KiB, publish and work | 37,500/s; now 20 % worse | 30,000/s | JetStream: 15,000/s | 2.00 × | 2.5 × | **missed** | not known |
+| 1 KiB, publish and work | 37,500/s; now 20 % worse | 30,000/s | JetStream: 15,000/s (other settings: 15,000/s, 2.00 ×) | 2.00 × | 2.5 × | **missed** | not known |
 | 8,000/s, receipt p50 | 1.20 ms; now 25 % worse | 1.50 ms | a synced write: 1.00 ms; JetStream: 3.00 ms | +0.50 ms | +0.40 ms | **missed** | not known |
 `
 	if got := goalsTable(t, "--before", "y"); !strings.HasSuffix(got, want) {

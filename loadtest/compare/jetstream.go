@@ -34,6 +34,11 @@ func (o *options) candidates(s setting, fsync bool) (all []load.Settings) {
 	changes := o.variants
 	switch {
 	case len(changes) > 0:
+	case o.goals && s.nodes > 1:
+		// In these two loads the best settings gain most, and ask more of the application.
+		changes = []string{"", "compress=none"}
+	case o.goals && s == manyRepos:
+		changes = []string{"", "ack=1"}
 	case !s.workers && !o.fastest:
 		changes = []string{"method=async", "method=atomic", "method=fast"}
 	case !fsync && s.size > 10*kib && s.size != sourceFiles:
@@ -45,7 +50,9 @@ func (o *options) candidates(s setting, fsync bool) (all []load.Settings) {
 	for _, change := range changes {
 		c := bestSettings(s, fsync)
 		c.Streams = cmp.Or(o.streams, c.Streams)
-		_ = c.Change(change) // parse has checked the variants
+		if change != "" {
+			_ = c.Change(change) // parse has checked the variants
+		}
 		// The server refuses async persist with replicas or atomic batches, and it would turn fsync off.
 		c.AsyncPersist = c.AsyncPersist && s.nodes == 1 && c.Method != load.Atomic && !fsync
 		all = append(all, c)
@@ -56,7 +63,13 @@ func (o *options) candidates(s setting, fsync bool) (all []load.Settings) {
 // bestSettings returns the settings that were fastest on two cores. docs/internals/measuring.md has
 // the figures.
 func bestSettings(s setting, fsync bool) load.Settings {
-	best := load.Settings{Method: load.Fast, Streams: streamsFor(s, fsync)}
+	best := load.Settings{Method: load.Fast, Streams: streamsFor(s, fsync), AsyncPersist: true}
+	if s.workers {
+		best.AckEvery = 64
+	}
+	if s.nodes > 1 && s.size == sourceFiles {
+		best.Compression = load.InSender
+	}
 	switch {
 	case fsync:
 		best.Method = load.Atomic
@@ -72,7 +85,7 @@ func streamsFor(s setting, fsync bool) int {
 	switch {
 	case s.nodes == 1 && s.workers:
 		return 4
-	case s.nodes == 1 && fsync:
+	case s.nodes == 1 && s.rate == 0:
 		return 8
 	case s.nodes > 1 && (fsync || !s.workers):
 		return 1

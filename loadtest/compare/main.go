@@ -55,7 +55,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	// After an interrupt or a failure, write the results so far.
-	return errors.Join(writeReport(stdout, &o, &measured{rows: all, disk: medianSpeed(speeds)}), err)
+	return errors.Join(writeReport(stdout, &o, &measured{rows: all, speeds: speeds}), err)
 }
 
 // prepare selects the data folder, and reads the source files if a row needs them.

@@ -29,7 +29,7 @@ func writeReport(w io.Writer, o *options, m *measured) error {
 	for _, workers := range []bool{false, true} {
 		some := slices.DeleteFunc(slices.Clone(m.rows), func(r *row) bool { return r.workers != workers || len(r.results) == 0 })
 		if len(some) > 0 {
-			writeTable(&b, some, workers, m.disk)
+			writeTable(&b, some, workers, m.disk())
 		}
 	}
 	b.WriteString(notes)
@@ -43,8 +43,13 @@ func writeConditions(b *strings.Builder, o *options, m *measured) {
 	fmt.Fprintf(b, "Waystation %s and NATS JetStream (nats-server %s, nats.go %s) on %s: %d cores, %s/%s, %s.\n",
 		cmp.Or(o.build, "(unnamed build)"), broker.Version, moduleVersion("github.com/nats-io/nats.go"), time.Now().UTC().Format(time.DateOnly),
 		runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version())
-	fmt.Fprintf(b, "The disk of %s writes %s MB/s and reads %s MB/s; a synced write of 4 KiB takes %.2f ms.\n",
-		os.TempDir(), report.Count(m.disk.Write/1e6), report.Count(m.disk.Read/1e6), m.disk.Sync.Seconds()*1000)
+	var rates []string
+	for _, speed := range m.speeds {
+		rates = append(rates, report.Count(speed.Write/1e6))
+	}
+	d := m.disk()
+	fmt.Fprintf(b, "The disk of %s writes %s MB/s (by round: %s) and reads %s MB/s; a synced write of 4 KiB takes %.2f ms.\n",
+		os.TempDir(), report.Count(d.Write/1e6), strings.Join(rates, "; "), report.Count(d.Read/1e6), d.Sync.Seconds()*1000)
 	if s := o.source; s != nil {
 		fmt.Fprintf(b, "Source files: %s in %d repositories, %.1f KB on average. ", report.Count(float64(s.Files)), len(s.Repos()), float64(s.Bytes)/float64(s.Files)/1000)
 	}
@@ -59,9 +64,12 @@ const notes = `
 Differences between the systems:
 - JetStream has no lease for a subject: a stream's packets keep their order only with one worker per stream, as here, and a packet
   that fails is redelivered after later packets of its repository. Waystation's workers share all repositories.
-- A JetStream worker is not told whether its acknowledgement arrived; Waystation's settlements are replicated and answered.
+- A JetStream worker is not told whether its acknowledgement arrived, and one acknowledgement may cover many messages.
+  Waystation's settlements are replicated and answered.
 - JetStream keeps consumed messages and remembers their ids for 2 minutes; Waystation deletes them and remembers ids for an hour.
 - Without fsync, JetStream writes to the page cache. A short run can end before its data reaches the disk.
+- With async persist, JetStream acknowledges before it writes to its file, so a crash of the server alone can lose messages.
+- Sender compression is not part of JetStream: the application compresses each packet, and every worker must know of it.
 - An atomic batch is refused entirely if one of its messages was sent before.
 - Waystation's load test also verifies each packet, on the same cores.
 `

@@ -1,0 +1,99 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/waystation/waystation/loadtest/compare/disk"
+	"github.com/waystation/waystation/loadtest/compare/load"
+	"github.com/waystation/waystation/loadtest/report"
+)
+
+// measured holds the results of all rounds.
+type measured struct {
+	rows []*row
+	// speeds has the disk's speed in each round.
+	speeds []disk.Speed
+}
+
+// disk returns the medians of the disk's speeds.
+func (m *measured) disk() disk.Speed {
+	return disk.Speed{
+		Write: median(m.speeds, func(s disk.Speed) float64 { return s.Write }),
+		Read:  median(m.speeds, func(s disk.Speed) float64 { return s.Read }),
+		Sync:  time.Duration(median(m.speeds, func(s disk.Speed) float64 { return float64(s.Sync) })),
+	}
+}
+
+// of returns a system's measured rows under a load.
+func (m *measured) of(s setting, system string) []*row {
+	return slices.DeleteFunc(slices.Clone(m.rows), func(r *row) bool { return r.setting != s || r.system != system || len(r.results) == 0 })
+}
+
+// best returns a system's fastest row under a load, or nil if none was measured.
+func (m *measured) best(s setting, system string) (best *row) {
+	for _, r := range m.of(s, system) {
+		if best == nil || r.gainOver(best) > 0 {
+			best = r
+		}
+	}
+	return best
+}
+
+// figure returns the median of what the row's load measures: the p50 of the receipts in ms at a
+// fixed rate, and otherwise packets per second.
+func (r *row) figure() float64 { return median(r.results, r.figureOf) }
+
+func (r *row) figureOf(result load.Result) float64 {
+	if r.rate > 0 {
+		return result.Ack.P50
+	}
+	return r.speed(result)
+}
+
+func (r *row) figureText() string { return r.format(r.figure()) }
+
+func (r *row) format(figure float64) string {
+	if r.rate > 0 {
+		return fmt.Sprintf("%.2f ms", figure)
+	}
+	return report.Count(figure) + "/s"
+}
+
+// gainOver returns the share by which r is faster than other. It is negative if r is slower.
+func (r *row) gainOver(other *row) float64 {
+	if r.rate > 0 {
+		return 1 - r.figure()/other.figure()
+	}
+	return r.figure()/other.figure() - 1
+}
+
+// saturated is the share of the cores, or of the disk's rate, from which that resource bounds a row.
+const saturated = 0.9
+
+// busy returns the median share of all cores that were busy, or 0 if it is unknown.
+func (r *row) busy() float64 {
+	return median(r.results, func(r load.Result) float64 { return r.Machine.Busy })
+}
+
+// bound names what limited the row, with the measurements that show it.
+func (r *row) bound(d disk.Speed) string {
+	written := median(r.results, func(r load.Result) float64 { return r.Machine.Written })
+	read := median(r.results, func(r load.Result) float64 { return r.Machine.Read })
+	cores, share := r.busy(), written/d.Write+read/d.Read
+	name := "waiting"
+	switch {
+	case cores == 0:
+		return "not known"
+	case cores >= saturated && share >= saturated:
+		name = "CPU and disk"
+	case cores >= saturated:
+		name = "CPU"
+	case share >= saturated:
+		name = "disk"
+	}
+	return fmt.Sprintf("%s: cores %s, disk %s (%.0f MB/s written, %.0f read)", name, percent(cores), percent(share), written/1e6, read/1e6)
+}
+
+func percent(share float64) string { return fmt.Sprintf("%.0f %%", 100*share) }
