@@ -24,9 +24,11 @@ func (l *leasedLane) isReleasing(sequence uint64) bool {
 }
 
 // creditUsed counts the deliveries that use credit at the relay.
-func creditUsed(list []*Delivery) int {
-	for len(list) > 0 && list[0].extra { // the extra packets of a lease are its first ones
-		list = list[1:]
+func creditUsed(list []*Delivery) (n int) {
+	for _, d := range list {
+		if !d.extra {
+			n++
+		}
 	}
-	return len(list)
+	return n
 }

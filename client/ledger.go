@@ -42,6 +42,7 @@ type leaseLedger struct {
 type leasedLane struct {
 	repo          string
 	token         uint64 // lease token of the newest grant
+	highest       uint64 // no delivery with a higher sequence was queued
 	queue         []*Delivery
 	running       []*Delivery // in the handler; they precede queue
 	failed        bool        // a packet of the grant failed
@@ -78,6 +79,9 @@ func (l *leasedLane) canBeReturned() bool {
 // contains reports whether the newest grant's delivery with this sequence is queued, running or
 // being settled.
 func (l *leasedLane) contains(sequence uint64) bool {
+	if sequence > l.highest {
+		return false // the usual case, and a lease may have thousands of packets
+	}
 	for _, d := range l.running {
 		if d.Sequence == sequence && d.LeaseToken == l.token {
 			return true
@@ -121,6 +125,17 @@ func (l *leasedLane) take(n int) []*Delivery {
 // sentSettlement returns the index of the oldest sent settlement with this sequence, or -1.
 func (l *leasedLane) sentSettlement(sequence uint64) int {
 	return slices.IndexFunc(l.settlements, func(s settlement) bool { return s.sequence == sequence && s.sent })
+}
+
+// removeSettlement removes l.settlements[at]. Answers mostly arrive in order, so it does not move a long
+// list for its first item.
+func (l *leasedLane) removeSettlement(at int) {
+	if at == 0 && len(l.settlements) > defaultBatch {
+		l.settlements[0] = settlement{}
+		l.settlements = l.settlements[1:]
+		return
+	}
+	l.settlements = slices.Delete(l.settlements, at, at+1)
 }
 
 // isStale reports whether d's lease was lost or replaced.
@@ -170,7 +185,7 @@ func (ld *leaseLedger) deliver(now time.Duration, l *leasedLane, d *Delivery) bo
 		ld.dropIfUnused(l)
 		return false
 	}
-	l.queue = append(l.queue, d)
+	l.queue, l.highest = append(l.queue, d), max(l.highest, d.Sequence)
 	return true
 }
 
@@ -302,7 +317,7 @@ func (ld *leaseLedger) onSettlementResult(now time.Duration, l *leasedLane, sequ
 		l.cancelIfRevoked(err)
 		ld.loseLease(l)
 	}
-	l.settlements = slices.Delete(l.settlements, at, at+1)
+	l.removeSettlement(at)
 	ld.unanswered--
 	ld.dropIfUnused(l)
 	return token, event, true

@@ -8,6 +8,7 @@
 //	leader.go         the goroutine of a led partition
 //	leader_leases.go  deadlines, expiry, and loading leases after an election
 //	settle.go         settlements
+//	session_growth.go adding a busy lane's next packets to its lease
 //	payloads.go       reading the packets that are handed out
 //	lease_timing.go   spans, and slow packets
 //	renew.go          renewals

@@ -89,8 +89,8 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 }
 
 // adoptLease attaches a stored lease to its worker's session. It resumes the lease object of an
-// earlier term if the token is the same. Otherwise it creates one, whose unsettled packets are all
-// delivered again.
+// earlier term if the token is the same and the lease has not grown since. Otherwise it creates one,
+// whose unsettled packets are all delivered again.
 func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository.GroupID]repository.GroupConfig, former map[laneKey]*openLease, holds *leaseHolds) *openLease {
 	var res repository.GrantResult
 	err := pl.partition.View(func(m *repository.View) error {
@@ -109,7 +109,7 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 	if err != nil {
 		return nil
 	}
-	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token {
+	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token && l.endsAt(res.Packets[len(res.Packets)-1].Seq) {
 		l.restart(pl.service.mono())
 		l.resume(res.Packets[0].Seq, holds)
 		return l

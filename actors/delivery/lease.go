@@ -21,7 +21,6 @@ type openLease struct {
 	firstSeq      repository.Seq
 	attempt       uint32 // of the first packet
 	leaseMs       uint32
-	laneHasMore   bool // the lane had more packets than were granted
 	hasOtherRanks bool // the lane had packets of other priorities
 	suspect       bool // the first packet may have crashed its workers
 
@@ -36,6 +35,8 @@ type openLease struct {
 
 	mu          sync.Mutex
 	batch       lease.Batch[settleTicket]
+	laneHasMore bool // the lane had more packets than were granted
+	growth      growthState
 	redelivered bool
 	promisedMs  int64         // wall-clock time until which the worker may rely on the lease
 	settledAt   time.Duration // when packets were last settled
@@ -55,6 +56,13 @@ func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res 
 }
 
 func (l *openLease) key() laneKey { return laneKey{l.s.g.id, l.repo} }
+
+// endsAt reports whether last is the last of the lease's packets that this leader knows.
+func (l *openLease) endsAt(last repository.Seq) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.batch.Last() == last
+}
 
 func (l *openLease) length() time.Duration { return time.Duration(l.leaseMs) * time.Millisecond }
 

@@ -27,7 +27,7 @@ import (
 //  3. Grant. Each picked lane becomes a grant command. Only Apply creates a lease,
 //     so a stale window can waste a command but cannot lease a lane twice. The
 //     grant's size follows the lane's backlog and the worker's speed
-//     (worker_speed.go).
+//     (worker_speed.go). A busy lane's lease then grows (session_growth.go).
 //  4. Hand out. The partition loop posts the result to the session's inbox. The
 //     pump registers the lease, queues it and signals the connection. Take reads
 //     the payloads on the caller's goroutine, so a slow disk or worker delays
@@ -70,6 +70,7 @@ type session struct {
 	maxBatch       uint32
 	largeLeases    bool
 	extraPackets   bool
+	growingLeases  bool
 	weight         uint32
 	draining       bool
 	grantsInFlight int
@@ -77,6 +78,7 @@ type session struct {
 	onDemand       onDemandCredit
 	leases         *openLease
 	queue          fifo.Queue[*openLease] // leases with packets to hand out
+	growable       []*openLease           // see offerGrowth
 	heldBack       int                    // leases in a leaseHold
 	inbox          []appliedOp
 	spareInbox     []appliedOp
@@ -108,7 +110,7 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) {
 	}
 	s.conn, s.draining = h, false
 	s.leaseMs, s.maxBatch, s.weight = cfg.LeaseMs, cfg.MaxBatch, cfg.Weight
-	s.largeLeases, s.extraPackets = cfg.LargeLeases, cfg.ExtraPackets
+	s.largeLeases, s.extraPackets, s.growingLeases = cfg.LargeLeases, cfg.ExtraPackets, cfg.GrowingLeases
 	s.credit, s.onDemand = lease.Credit{}, onDemandCredit{enabled: cfg.OnDemand}
 	s.credit.SetLimit(min(int(cfg.Credit), s.g.service.cfg.MaxCredit))
 	s.queue.Clear()
@@ -223,6 +225,7 @@ func (s *session) unlinkLease(l *openLease) bool {
 	}
 	l.linked = false
 	l.clearHold()
+	s.withdrawGrowth(l)
 	if l.prev != nil {
 		l.prev.next = l.next
 	} else if s.leases == l {

@@ -61,6 +61,7 @@ func (s *session) requestGrants(cb *commandBatch) {
 		}
 		s.addWaiting()
 		if s.readyLanes() <= 0 { // checked after joining the waiting list, so that no event is missed
+			s.growLeases(cb)
 			s.returnOpenAsk()
 			return
 		}
@@ -68,13 +69,16 @@ func (s *session) requestGrants(cb *commandBatch) {
 }
 
 // passOnWakeup is called by a session without credit. An on-demand session is signalled that lanes
-// are ready. Otherwise another session is woken for them.
+// are ready or leases can grow. Otherwise another session is woken for them.
 func (s *session) passOnWakeup() {
 	if s.wantsReadySignal() {
 		if _, ok := s.takeTokens(0); !ok {
 			return // the limiter wakes the session later
 		}
 		s.addWaiting() // first, so that a lane that becomes ready now wakes this session
+		if s.readyLanes() <= 0 && s.hasGrowthOffers() {
+			s.signalReady()
+		}
 	}
 	if s.readyLanes() > 0 && !s.signalReady() {
 		s.g.wake(1)
@@ -167,7 +171,10 @@ func previewLane(m *repository.View, g repository.GroupID, l *lease.ReadyLane, n
 // continueLane requests the next grant of a lane whose lease ends with a settlement in cb, so that
 // both share an entry. It does nothing while other lanes are ready, because those go first.
 func (s *session) continueLane(cb *commandBatch, l *openLease) {
-	if s.readyLanes() > 0 || s.g.isPaused() || s.laneChangedVariant(l) {
+	l.mu.Lock()
+	requested := l.growth == growthInFlight
+	l.mu.Unlock()
+	if requested || s.readyLanes() > 0 || s.g.isPaused() || s.laneChangedVariant(l) {
 		return
 	}
 	pl := l.leader
@@ -239,6 +246,7 @@ type grantOp struct {
 	leader    *partitionLeader
 	w         *readyWindow
 	lane      *lease.ReadyLane
+	grows     *openLease // of a grant ahead, whose lane is not in w
 	term      uint64
 	reserved  int
 	admission admission
@@ -272,7 +280,9 @@ func (op *grantOp) done(res *repository.GrantResult, err error) {
 		}
 	}
 	op.admission.release()
-	op.leader.finishLane(op.w, op.lane, action, readyMs)
+	if op.grows == nil {
+		op.leader.finishLane(op.w, op.lane, action, readyMs)
+	}
 	op.s.post(op)
 }
 
@@ -281,6 +291,13 @@ func (op *grantOp) finish(cb *commandBatch) {
 	s, pl := op.s, op.leader
 	defer s.unref()
 	defer op.recycle()
+	if op.grows != nil {
+		if op.err == nil && op.res.Code == repository.OK && op.res.Token == op.cmd.Grows {
+			op.finishGrowth(cb)
+			return
+		}
+		op.grows.setGrowth(growthRefused)
+	}
 	var l *openLease
 	unused := max(op.reserved-len(op.res.Packets), 0)
 	if op.err == nil && op.res.Code == repository.OK {
@@ -321,6 +338,7 @@ func (op *grantOp) finish(cb *commandBatch) {
 		holds.add(l, nil)
 	default:
 		s.queue.Push(l)
+		s.offerGrowth(l)
 	}
 	s.mu.Unlock()
 	s.refundTokens(unused)

@@ -26,6 +26,9 @@ type SessionConfig struct {
 	LargeLeases bool
 	// ExtraPackets, with LargeLeases, lets them do so without credit too.
 	ExtraPackets bool
+	// GrowingLeases, with LargeLeases, lets a busy lane's next packets be added to its open lease, beyond the
+	// group's setting.
+	GrowingLeases bool
 	// Credit is how many packets the worker holds at once. 0 means one batch.
 	Credit uint32
 	// Concurrency, unless 0, caps Credit while the group has limits. Otherwise a packet would use a limit

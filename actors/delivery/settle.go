@@ -112,7 +112,6 @@ func (g *consumerGroup) settle(s *session, list []Settlement, done func([]Settle
 		}
 		g.settleOne(cb, s, x, t)
 	}
-	var filled *session
 	now := g.service.mono()
 	for i, l := range cb.touched {
 		if i > 0 && l == cb.touched[i-1] {
@@ -124,11 +123,19 @@ func (g *consumerGroup) settle(s *session, list []Settlement, done func([]Settle
 			l.batch.Overtake()
 		}
 		l.advance(cb)
-		again := l.laneHasMore && l.batch.StepCompletesLease()
+		more, completes := l.laneHasMore, l.batch.StepCompletesLease()
 		l.mu.Unlock()
-		if again {
+		if more {
+			l.s.mu.Lock()
+			l.s.offerGrowth(l)
+			l.s.mu.Unlock()
+		}
+		if more && completes {
 			cb.continued = append(cb.continued, l)
 		}
+	}
+	var filled *session
+	for _, l := range cb.touched {
 		if l.s != filled {
 			filled = l.s
 			filled.requestGrants(cb)

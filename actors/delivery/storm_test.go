@@ -90,11 +90,16 @@ type recklessWorker struct {
 	name string
 	rng  *rand.Rand
 	old  []Settlement // earlier settlements, to be repeated
+	grow bool
 }
 
 func (w *recklessWorker) run(stop <-chan struct{}, calm <-chan struct{}) {
 	for {
-		s := w.d.open(SessionConfig{Worker: w.name, Credit: uint32(1 + w.rng.IntN(20)), LeaseMs: 1000})
+		cfg := SessionConfig{Worker: w.name, Credit: uint32(1 + w.rng.IntN(20)), LeaseMs: 1000}
+		if w.grow {
+			cfg.MaxBatch, cfg.LargeLeases, cfg.GrowingLeases, cfg.ExtraPackets = 1, true, true, w.rng.IntN(2) == 0
+		}
+		s := w.d.open(cfg)
 		for again := true; again; {
 			select {
 			case <-stop:
@@ -168,7 +173,7 @@ func (w *recklessWorker) work(s *testWorker, list []Delivery, calm <-chan struct
 // never under a token that falls; and everything gets done.
 func TestDeliveryStorm(t *testing.T) {
 	counts := map[string]int{}
-	for seed := range uint64(4) {
+	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) { deliveryStorm(t, seed, counts) })
 		})
@@ -183,8 +188,14 @@ func TestDeliveryStorm(t *testing.T) {
 func deliveryStorm(t *testing.T, seed uint64, counts map[string]int) {
 	const repos, each, workers = 12, 60, 5
 	d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 4 })
+	grow := seed >= 4
+	if grow {
+		d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelPacked })
+	}
 	d.group("g", func(c *repository.GroupConfig) {
-		c.MaxBatch, c.BackoffBaseMs, c.MaxAttempts = 5, 20, 1000
+		if c.BackoffBaseMs, c.MaxAttempts = 20, 1000; !grow {
+			c.MaxBatch = 5
+		}
 	})
 	l := &stormLedger{
 		t: t, settled: map[string]bool{}, tokens: map[string]repository.Token{},
@@ -193,7 +204,7 @@ func deliveryStorm(t *testing.T, seed uint64, counts map[string]int) {
 	stop, calm := make(chan struct{}), make(chan struct{})
 	var crew sync.WaitGroup
 	for i := range workers {
-		w := &recklessWorker{d: d, l: l, name: fmt.Sprint("worker-", i), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
+		w := &recklessWorker{d: d, l: l, name: fmt.Sprint("worker-", i), rng: rand.New(rand.NewPCG(seed, uint64(i))), grow: grow}
 		crew.Go(func() { w.run(stop, calm) })
 	}
 	rng := rand.New(rand.NewPCG(seed, 99))

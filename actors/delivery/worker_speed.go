@@ -39,7 +39,11 @@ func (s *session) grantSizes() lease.Sizes {
 	extra := s.extraPackets && c.RateLimit == 0 && c.WorkerRate == 0 // rate limits take their tokens with the credit
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.large.Sizes(batch, int(c.MaxBatch), extra)
+	sizes := v.large.Sizes(batch, int(c.MaxBatch), extra)
+	if s.growingLeases && growthAllowed(c) {
+		sizes.Grown = v.large.Grown()
+	}
+	return sizes
 }
 
 // recordSpeed records the processing time of packets that were just settled. A redelivered lease

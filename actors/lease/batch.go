@@ -26,8 +26,8 @@ type LeasedPacket struct {
 // accepts only a done prefix and at most one failure. So the Batch holds settlements back until
 // they extend that prefix.
 //
-// This file covers the batch's delivery and its end, batch_settle.go the worker's settlements, and
-// batch_step.go the commands to propose.
+// This file covers the batch's delivery and its end, batch_settle.go the worker's settlements,
+// batch_step.go the commands to propose, and batch_grow.go the packets that are added later.
 //
 // T is the caller's ticket for one settlement. Call Reset before use.
 type Batch[T any] struct {
@@ -73,7 +73,7 @@ func (b *Batch[T]) MarkInherited() { b.inherited = true }
 func (b *Batch[T]) Ended() bool { return b.ended }
 
 // NextDelivery returns the next packet to deliver, with its index, and marks it as delivered at now. The
-// item is read-only and valid until Reset.
+// item is read-only and valid until Reset or Grow.
 func (b *Batch[T]) NextDelivery(now time.Duration) (it *LeasedPacket, at int, ok bool) {
 	for b.delivered < b.stopIndex && b.canDeliver() {
 		at, it = b.delivered, &b.items[b.delivered]
@@ -123,8 +123,8 @@ func (b *Batch[T]) DoneBytes() (n int) {
 
 // HeldExtra returns the number of extra packets that the worker has still to settle.
 func (b *Batch[T]) HeldExtra() (n int) {
-	for i := b.durableEnd; i < b.stopIndex && b.items[i].Extra && b.canDeliver(); i++ {
-		if !b.items[i].done {
+	for i := b.durableEnd; i < b.stopIndex && b.canDeliver(); i++ {
+		if b.items[i].Extra && !b.items[i].done {
 			n++
 		}
 	}

@@ -17,7 +17,7 @@
 //     packets it may get.
 //   - [SpeedEstimator] (speed.go) takes settlement times, and returns a worker's batch size.
 //   - [LargeLeaseLimit] (large_lease.go) takes the same times, and returns how far a grant for a lane
-//     with a backlog may exceed that size.
+//     with a backlog may exceed that size, and how far a lease may grow.
 //   - [AdaptiveRate] (adaptive_rate.go) takes settlement times and failures, and returns a worker's
 //     rate limit.
 //   - [Batch] (batch*.go) takes one lease's settlements in any order, and returns each [Step] to

@@ -13,6 +13,8 @@ const (
 	// bytesPerCredit is the expected size of one packet that uses credit together with its extra
 	// packets. It bounds the worker's memory.
 	bytesPerCredit = 256 << 10
+	// maxGrownLease bounds a lease that grows, because the leader and the entry node remember all of its packets.
+	maxGrownLease = 2048
 )
 
 // LargeLeaseLimit decides how far one worker's leases may exceed its batch size. A lane has one lease
@@ -51,10 +53,15 @@ func (x *LargeLeaseLimit) Sizes(batch, most int, extra bool) Sizes {
 	return z
 }
 
+// Grown returns the limit of a lease with all that is added to it. It is a large lease too, so the worker
+// must be able to settle it within largeLeaseTime.
+func (x *LargeLeaseLimit) Grown() int { return min(x.packets, maxGrownLease) }
+
 // Sizes are the limits of a worker's grants, in packets.
 type Sizes struct {
 	Batch     int // of an ordinary lease
 	Large     int // of a large lease; not above Batch: the worker gets none
+	Grown     int // of a lease with all that is added to it; 0: leases do not grow
 	perCredit int // packets for each unit of credit; 0 or 1: no extra packets
 }
 
@@ -75,4 +82,15 @@ func (z Sizes) Credit(waiting, free, otherLanes int) int {
 // its credit were one large lease, however the credit is divided.
 func (z Sizes) Packets(credit int) int {
 	return max(credit, min(credit*z.Large/max(z.Batch, 1), credit*z.perCredit, z.Large))
+}
+
+// Growth returns the credit and the packets to add to a lease of size packets, which uses held credit. It adds at
+// least a batch, or nothing. The lease never uses more credit than stays free, so that a handler which hangs
+// leaves credit for other lanes.
+func (z Sizes) Growth(size, held, free int) (credit, packets int) {
+	if z.Large = z.Grown - size; min(z.Large, (free-held)/2) < z.Batch {
+		return 0, 0
+	}
+	credit = z.Credit(z.Large, free-held, 0)
+	return credit, z.Packets(credit)
 }

@@ -67,7 +67,7 @@ func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
 	switch kind {
 	case cmdPublish:
 		return m.applyPublish(body, off, true)
-	case cmdGrant, cmdGrantInTurn, cmdGrantCosted:
+	case cmdGrant, cmdGrantInTurn, cmdGrantCosted, cmdGrantAhead:
 		return m.applyGrant(kind, body)
 	case cmdSettle, cmdSettleCosted:
 		return m.applySettle(kind, body)

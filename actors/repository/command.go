@@ -55,6 +55,9 @@ const (
 	cmdCancelInGroup = 47 // a group, followed by the body of a cancel
 	cmdCompare       = 48 // a step of a walk, with values instead of kinds
 
+	// From LevelPacked on:
+	cmdGrantAhead = 50 // a token and a sequence, followed by the body of a grant in turn
+
 	commandHeader = 6
 )
 
@@ -94,6 +97,11 @@ type Grant struct {
 	// require LevelCostly.
 	Cost   uint32
 	CostOf Seq
+	// Grows, unless 0, asks to add the packets to the open lease with this token, whose last packet must be After.
+	// If the lane has no lease any more, they start a new one. Either way MaxPackets may exceed the group's MaxBatch.
+	// It implies InTurn, excludes a cost, and requires [View.AllowsGrowth].
+	Grows Token
+	After Seq
 }
 
 // Settle settles all or part of a lease. The packets up to Through are done, and Kind says what

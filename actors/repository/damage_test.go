@@ -145,6 +145,7 @@ func TestTruncatedCommandsStopTheReplica(t *testing.T) {
 		func(e *EntryBuilder) { e.AddDeadLetters(DeadDiscard, &DeadFilter{Group: 1}, 9) },
 		settleOf(Settle{Group: 1, Repo: []byte("a"), Cost: new(uint32(300))}),
 		func(e *EntryBuilder) { e.AddGrant(&Grant{Group: 1, Cost: 300, CostOf: 1}) },
+		func(e *EntryBuilder) { e.AddGrant(&Grant{Group: 1, Grows: 300, After: 1}) },
 		lendOf(Lend{Group: 1}),
 		borrowOf(Borrow{Group: 1}),
 		func(e *EntryBuilder) { e.AddRecharge(1, []byte("a"), 1) },

@@ -36,6 +36,7 @@
 //	publish packets            publish.go       applyPublish, applyPacket
 //	publish for a schedule     schedule.go      applyScheduled, applySyncSchedules
 //	grant a lease              grant.go         applyGrant, grantLane
+//	add packets to a lease     grow.go          growLease, mayGrow
 //	settle or expire a lease   settle.go        applySettle, settleLane, endLease
 //	expire by time to live     expire.go        applyExpire
 //	sweep by retention         sweep.go         applySweep

@@ -123,9 +123,13 @@ func (e *EntryBuilder) AddGrant(g *Grant) {
 	if g.InTurn {
 		kind = cmdGrantInTurn
 	}
-	if g.CostOf == 0 {
+	switch {
+	case g.Grows != 0:
+		e.beginCommand(cmdGrantAhead)
+		e.b = record.AppendUvarints(e.b, uint64(g.Grows), uint64(g.After))
+	case g.CostOf == 0:
 		e.beginCommand(kind)
-	} else {
+	default:
 		e.beginCommand(cmdGrantCosted)
 		e.b = record.AppendUvarints(e.b, uint64(kind), uint64(g.Cost), uint64(g.CostOf))
 	}

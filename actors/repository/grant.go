@@ -3,6 +3,7 @@ package repository
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/decode"
@@ -19,14 +20,20 @@ type grantRequest struct {
 	inTurn        bool
 	cost          uint64
 	costOf        Seq
+	grows         Token
+	after         Seq
+	maxAhead      int // maxItems before the group's settings lower it
 }
 
 // applyGrant leases a lane's next packets to a session.
 func (m *Machine) applyGrant(kind byte, body []byte) error {
 	d := decode.New(body)
 	var q grantRequest
-	if kind == cmdGrantCosted {
+	switch kind {
+	case cmdGrantCosted:
 		kind, q.cost, q.costOf = byte(d.Uvarint()), d.Uvarint(), Seq(d.Uvarint())
+	case cmdGrantAhead:
+		kind, q.grows, q.after = cmdGrantInTurn, Token(d.Uvarint()), Seq(d.Uvarint())
 	}
 	gid := GroupID(d.Uvarint())
 	q.repo, q.session, q.maxItems, q.maxBytes, q.leaseMs = d.Bytes(), d.Bytes(), readLimit(&d), d.Uvarint(), d.Uvarint()
@@ -53,6 +60,7 @@ func (m *Machine) grantInGroup(g *group, q *grantRequest) (GrantResult, error) {
 	if q.leaseMs == 0 {
 		q.leaseMs = g.Cfg.LeaseMs
 	}
+	q.maxAhead = max(q.maxItems, 1)
 	q.maxItems = max(int(min(uint64(q.maxItems), g.Cfg.MaxBatch)), 1)
 	if m.mayBeLimited(g) {
 		if err := m.openAccount(g); err != nil {
@@ -76,6 +84,8 @@ func (m *Machine) grantLane(g *group, q *grantRequest) (GrantResult, error) {
 		return GrantResult{}, err
 	}
 	switch backoffEnd := l.backoffEndMs(); {
+	case l.Token != 0 && q.grows != 0:
+		return m.growLease(g, r, l, q)
 	case l.Token != 0:
 		return GrantResult{Code: Leased}, nil
 	case l.isHalted():
@@ -87,6 +97,9 @@ func (m *Machine) grantLane(g *group, q *grantRequest) (GrantResult, error) {
 		return GrantResult{Code: NotReady, ReadyMs: m.logTimeMs}, nil
 	case backoffEnd > m.logTimeMs:
 		return GrantResult{Code: NotReady, ReadyMs: backoffEnd}, nil
+	}
+	if q.grows != 0 && m.mayGrow(g, r, l) {
+		q.maxItems = q.maxAhead
 	}
 	l.cachesRuns = true
 	res := GrantResult{Code: Empty}
@@ -143,11 +156,7 @@ func (m *Machine) selectUnexpired(g *group, r *repo, l *lane, rank Rank, maxItem
 		if l.Heads[rank].NotBeforeMs != 0 {
 			limit = 1 // a packet that failed is delivered alone
 		}
-		pick := m.pickPackets
-		if l.Redriven[rank] > 0 || l.isSparse(rank) {
-			pick = m.pickWithRedriven
-		}
-		expired, readyMs, err := pick(g, r, l, rank, limit, maxBytes)
+		expired, readyMs, err := m.pickAfter(g, r, l, rank, l.Cursors[rank], limit, maxBytes)
 		if err != nil || expired == 0 {
 			return readyMs, err
 		}
@@ -164,11 +173,14 @@ func (m *Machine) selectUnexpired(g *group, r *repo, l *lane, rank Rank, maxItem
 	}
 }
 
-// pickPackets fills m.picked. If the head's time to live has passed, it returns the head's sequence
-// instead.
-func (m *Machine) pickPackets(g *group, r *repo, l *lane, rank Rank, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
+// pickAfter fills m.picked with the packets above cursor. If the time to live of the first has passed, it
+// returns that packet's sequence instead.
+func (m *Machine) pickAfter(g *group, r *repo, l *lane, rank Rank, cursor Seq, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
 	m.picked = m.picked[:0]
-	cursor, size := l.Cursors[rank], uint64(0)
+	if l.Redriven[rank] > 0 || l.isSparse(rank) {
+		return m.pickWithRedriven(g, r, l, rank, cursor, maxItems, maxBytes)
+	}
+	size := uint64(0)
 	for w := m.iterateRuns(r, l, rank, cursor+1); ; {
 		x, err := w.next()
 		if err != nil || x == nil {
@@ -200,10 +212,9 @@ func (m *Machine) pickPackets(g *group, r *repo, l *lane, rank Rank, maxItems in
 	}
 }
 
-// pickWithRedriven is pickPackets for a lane that also has redriven packets, or is sparse.
-func (m *Machine) pickWithRedriven(g *group, r *repo, l *lane, rank Rank, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
-	m.picked = m.picked[:0]
-	list, err := m.listWaiting(g, r, l, rank, l.Cursors[rank], math.MaxUint64-1, maxItems)
+// pickWithRedriven is pickAfter for a lane that also has redriven packets, or is sparse.
+func (m *Machine) pickWithRedriven(g *group, r *repo, l *lane, rank Rank, cursor Seq, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
+	list, err := m.listWaiting(g, r, l, rank, cursor, math.MaxUint64-1, maxItems)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -238,12 +249,9 @@ func (m *Machine) startLease(g *group, r *repo, l *lane, rank Rank, session []by
 	if l.Session != string(session) { // a lane often keeps its worker: avoid the allocation
 		l.Session = string(session)
 	}
-	items := m.eff.Results.items
-	m.eff.Results.items = append(items, m.picked...)
-	items = m.eff.Results.items[len(items):]
 	*res = GrantResult{
 		Code: OK, Token: l.Token, Rank: rank, Attempt: h.Attempts,
-		Packets: items[:len(items):len(items)], More: r.Ranks[rank].Last > l.LeaseLast || l.Redriven[rank] > 0,
+		Packets: m.keepPicked(), More: r.Ranks[rank].Last > l.LeaseLast || l.Redriven[rank] > 0,
 		Suspect: h.Failures.AllSilent(),
 	}
 	if l.byKind {
@@ -253,6 +261,13 @@ func (m *Machine) startLease(g *group, r *repo, l *lane, rank Rank, session []by
 		res.OtherPriorities = res.OtherPriorities || other != rank && hasWaiting(r, l, other)
 	}
 	m.touchLane(g, r, l)
+}
+
+// keepPicked returns a copy of m.picked that lasts as long as the entry's results.
+func (m *Machine) keepPicked() []GrantedPacket {
+	from := len(m.eff.Results.items)
+	m.eff.Results.items = append(m.eff.Results.items, m.picked...)
+	return slices.Clip(m.eff.Results.items[from:])
 }
 
 // decodeGrantWorker reads the worker at the end of a grant. Below [LevelWorkerRecords] it returns nil, because

@@ -74,6 +74,10 @@ func (m *referenceModel) adoptSwept() {
 
 func (m *referenceModel) checkGrant(r *modelRepo, g GroupID, n, size int, inTurn bool, cost modelCost, got *GrantResult) {
 	want, items := m.expectGrant(r, g, n, size, inTurn, cost)
+	m.compareGrant(r, g, got, want, items)
+}
+
+func (m *referenceModel) compareGrant(r *modelRepo, g GroupID, got *GrantResult, want GrantResult, items []*modelPacket) {
 	if got.Code != want.Code || got.Token != want.Token || got.Rank != want.Rank || got.Attempt != want.Attempt ||
 		got.ReadyMs != want.ReadyMs || len(got.Packets) != len(items) {
 		m.t.Fatalf("entry %d grants %q to %d: got %+v, want %+v with %d items", m.index(), r.name, g, got, want, len(items))

@@ -73,9 +73,10 @@ func (m *referenceModel) group(g GroupID) modelCommand {
 	if m.sel != nil {
 		cfg.Filter = m.anyFilter()
 	}
-	if m.costly {
+	if m.costly && (!m.grows || m.rng.IntN(5) == 0) {
 		m.addCostlySettings(&cfg)
 	}
+	m.full = m.full || m.costly
 	if known := m.groups[g]; known != nil {
 		cfg.Version = known.cfg.Version + uint64(m.rng.IntN(2))
 		cfg.Paused = m.index()%5 == 0
@@ -143,6 +144,9 @@ func (m *referenceModel) publish() modelCommand {
 func (m *referenceModel) packet(r *modelRepo) *PublishPacket {
 	m.n++
 	it := prioritized(Rank(m.rng.IntN(Ranks)))
+	if m.grows && m.rng.IntN(100) > 0 {
+		it.Rank = RankNormal
+	}
 	content := packet(fmt.Sprintf("content-%d", m.n))
 	if m.sel != nil {
 		content = kinded([]string{"", "a", "ab", "b"}[m.rng.IntN(4)], fmt.Sprint("c-", m.n))

@@ -79,6 +79,9 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 			continue
 		}
 		most := min(n, int(m.groups[g].cfg.MaxBatch))
+		if m.ahead {
+			most = n
+		}
 		if l.heads[rank].notBefore != 0 || l.group.onePerLease() {
 			most = 1
 		}

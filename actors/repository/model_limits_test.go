@@ -204,7 +204,7 @@ func (m *referenceModel) writeOutput(r *modelRepo, g GroupID, token Token, p *mo
 // restartOutputs is for a new lease.
 func (l *modelLane) restartOutputs() {
 	for _, p := range l.held {
-		if o := l.outputs[cmp.Or(p.first, p.seq)]; o != nil {
+		if o := l.outputs[cmp.Or(p.first, p.seq)]; o != nil && o.run != l.lease {
 			o.run, o.data = l.lease, ""
 		}
 	}

@@ -36,7 +36,7 @@ type modelLoss struct {
 }
 
 func TestCostlyWorkAgainstModel(t *testing.T) {
-	seeds, seen := uint64(cmp.Or(*modelSeeds, 8)), map[string]int{}
+	seeds, seen := uint64(cmp.Or(*modelSeeds, 12)), map[string]int{}
 	for seed := *modelFirst; seed < *modelFirst+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := newCostlyModel(t, seed)
@@ -54,8 +54,8 @@ func TestCostlyWorkAgainstModel(t *testing.T) {
 			testkit.Equal(t, "records left", m.records(record.TableGap, record.TableNewest, record.TableOutput, record.TableOutputPage, record.TableExpiry), make([]int, 5))
 		})
 	}
-	for _, event := range []string{"superseded", "superseded in a comparison", "stopped", "debounced", "cancelled in a group", "limited", "too costly", "held", "output", "next"} {
-		if seen[event] == 0 && seeds >= 8 && !t.Failed() {
+	for _, event := range []string{"superseded", "superseded in a comparison", "stopped", "debounced", "cancelled in a group", "limited", "too costly", "held", "output", "next", "grown", "beyond the batch"} {
+		if seen[event] == 0 && seeds >= 12 && !t.Failed() {
 			t.Errorf("no seed had the event %q", event)
 		}
 	}
@@ -66,6 +66,9 @@ func newCostlyModel(t testing.TB, seed uint64) *referenceModel {
 	m := newSelectionModel(t, seed)
 	cfg := m.first().Config()
 	cfg.Version, cfg.FeatureLevel, m.withdraws, m.costly = cfg.Version+1, LevelCostly, true, true
+	if m.grows = seed%3 == 2; m.grows {
+		cfg.FeatureLevel = LevelPacked
+	}
 	m.sel.seen = map[string]int{}
 	m.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })
 	return m
@@ -77,7 +80,7 @@ func (m *referenceModel) addCostlySettings(c *GroupConfig) {
 		c.StopSuperseded = m.rng.IntN(3) == 0
 	}
 	c.RateLimit, c.Budget, c.MaxInFlight = uint64(m.anyOf(0, 0, 0, 3)), uint64(m.anyOf(0, 0, 0, 10)), uint64(m.anyOf(0, 0, 0, 2))
-	c.RatePeriodMs, c.BudgetPeriodMs, m.full = minute, minute, true
+	c.RatePeriodMs, c.BudgetPeriodMs = minute, minute
 }
 
 // anyCostlyCommand returns one of the commands from LevelCostly on, or false for one of the others.
@@ -92,6 +95,8 @@ func (m *referenceModel) anyCostlyCommand() (modelCommand, bool) {
 	case l == nil:
 	case k < 4 && len(r.packets) > 0:
 		return m.cancelInGroup(r, g, r.packets[max(len(r.packets)-1-m.rng.IntN(10), 0)]), true
+	case m.grows && k >= 30 && k < 50:
+		return m.grantAhead(r, g), true
 	case k < 10:
 		return m.fund(g), true
 	case k < 25 && l.lease == 0:

@@ -155,6 +155,8 @@ type referenceModel struct {
 	withdraws bool            // packets are cancelled and erased; it requires LevelManaged
 	sel       *modelSelection // nil: the rules of model_select_test.go are not used
 	costly    bool            // the rules of model_newest_test.go are used too
+	grows     bool            // and those of model_grow_test.go; most groups and packets are then plain
+	ahead     bool            // the grant that is being checked may exceed the group's MaxBatch
 }
 
 // modelDue is the time at which to check a packet's time to live.

@@ -64,6 +64,8 @@ const (
 	nextPublished
 	nextRefused
 	repoForgotten
+	leaseGrown
+	grantedAhead
 	actionCount
 )
 
@@ -120,6 +122,8 @@ var actionNames = [actionCount]string{
 	nextPublished:      "next packets published",
 	nextRefused:        "next packets of settlements without effect",
 	repoForgotten:      "unordered packets forgotten",
+	leaseGrown:         "additions to an open lease",
+	grantedAhead:       "grants ahead that found their lease ended, and started the next",
 }
 
 // actions counts each action.

@@ -59,6 +59,7 @@ func (s settings) costly() settings {
 	if r.IntN(4) == 0 {
 		s.Nodes, s.Members, s.Replication = 1, 1, 1
 	}
+	s.Growing = r.IntN(2)
 	return s
 }
 
@@ -73,6 +74,9 @@ func (w *world) isCostly(id repository.GroupID) bool {
 // completeCostly chooses a group's settings of level 11. The limits are low, because a run lasts only for seconds.
 func (w *world) completeCostly(c *repository.GroupConfig) {
 	r := newRand(w.settings.Seed ^ uint64(c.ID)<<48)
+	if w.settings.Growing > 0 && (w.settings.Seed+uint64(c.ID))%3 > 0 {
+		return // these settings keep leases from growing
+	}
 	if c.NewestBy = oneOf(r, "", "", "", "repo", "kind", "meta:branch", "meta:branch"); c.NewestBy != "" {
 		c.StopSuperseded = r.IntN(2) == 0
 		c.DebounceMs = oneOf[uint64](r, 0, 0, 100, 500)

@@ -136,6 +136,7 @@ func (d *partitionLeader) pull(x *worker, as string, again bool, give func(h *he
 			done: func(*repository.Results, bool) { d.groupBusy[id] = false },
 		})
 	}
+	d.growLeases(x, give)
 	lanes, _, ready, err := m.ReadyLanes(x.consumerGroup, nil, w.logNow(d.g), 5, nil)
 	w.trace("%s finds %d lanes at %d, next at %d, log time %d", x.name, len(lanes), w.logNow(d.g), ready, m.LogTime())
 	w.must(err)
@@ -167,6 +168,7 @@ func (d *partitionLeader) grant(x *worker, key laneKey, give func(h *heldLease))
 	d.granting[key] = true
 	name := x.name // the worker may be replaced before the grant is applied
 	cost, costOf := d.nextCost(key)
+	open := d.leases[key] // not nil: see growLeases
 	d.grants = append(d.grants, grantCommand{
 		cmd: repository.Grant{
 			Group: key.group, Repo: []byte(key.repo), Session: []byte(name),
@@ -178,6 +180,10 @@ func (d *partitionLeader) grant(x *worker, key laneKey, give func(h *heldLease))
 				d.askHome(key.group, 1+d.g.w.hash%4, uint64(cost))
 			}
 			if res == nil || res.Code != repository.OK {
+				return
+			}
+			if open != nil && res.Token == open.token {
+				d.onGrown(key, res, give)
 				return
 			}
 			if d.g.leader == d {

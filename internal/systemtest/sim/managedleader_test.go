@@ -122,6 +122,9 @@ func (d *partitionLeader) syncCatalog() {
 		if w.settings.Costly > 0 {
 			c.FeatureLevel = repository.LevelCostly
 		}
+		if w.settings.Growing > 0 {
+			c.FeatureLevel = repository.LevelPacked
+		}
 		submit(func(b *repository.EntryBuilder) { b.AddConfigure(&c) }, (*entryCheck).raiseLevel)
 	}
 	for _, c := range w.catalog.namespaces {

@@ -276,6 +276,11 @@ func (e *entryCheck) grant(c *repository.Grant, r *repository.GrantResult) {
 	case len(l.marks) > 0:
 		w.violate("lane %q of group %d: granted before a seek or purge has reached it", repo, c.Group)
 	}
+	if r.Token == c.Grows {
+		e.grow(c, r)
+		return
+	}
+	w.count(grantedAhead, c.Grows != 0)
 	e.checkGrant(w, e.index, c, r)
 	if w.settings.Costly > 0 {
 		e.charge(g, l, repo)

@@ -185,7 +185,7 @@ func (p *producer) send(r *rand.Rand) bool {
 func (p *producer) newPacket(l *repoOutbox, r *rand.Rand) *sentPacket {
 	p.w.serial++
 	s := &sentPacket{serial: p.w.serial, repo: l.repo, group: p.group, producer: p.name, epoch: p.epoch, rank: repository.RankNormal}
-	if r.IntN(4) == 0 {
+	if r.IntN(4) == 0 && (p.w.settings.Growing == 0 || s.serial%8 == 0) { // only a lane with one priority grows
 		s.rank = repository.Rank(r.IntN(repository.Ranks))
 	}
 	if most := p.w.settings.TTLMs; most > 0 && r.IntN(3) == 0 {

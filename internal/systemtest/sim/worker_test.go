@@ -142,7 +142,8 @@ func (x *worker) pull(as string) bool {
 func (x *worker) onGrant(h *heldLease) {
 	for _, old := range x.held {
 		if old.group == h.group && old.repo == h.repo && old.token == h.token {
-			return // a redelivery of a lease that it already holds
+			old.add(h.items) // a redelivery, or the lease has grown
+			return
 		}
 	}
 	if f, ended := h.lane.endedLeases[h.token]; ended && f.kind != repository.SettleExpire {

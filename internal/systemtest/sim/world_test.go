@@ -49,6 +49,7 @@ type settings struct {
 	Managed           int // managedFromStart or managedMidRun; 0: the run stays at level 7
 	LevelInstantMarks int // 1: a managed run goes to level 10 instead of 8
 	Costly            int // 1: it goes to level 11, and uses its features
+	Growing           int // 1: a costly run goes to level 12, and leases grow
 }
 
 func newSettings(seed uint64) settings {

@@ -1,0 +1,171 @@
+package delivery
+
+import (
+	"slices"
+
+	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// A lease grows while its worker handles it, so that a busy lane does not wait for the log between two batches
+// (ADR 0051). A lease whose lane has more packets is offered when it is granted or has grown, and whenever
+// settlements arrive for it. Once no lane is ready, requestGrants gives spare credit to the offered leases, and
+// proposes one grant ahead at a time for each. Apply adds the packets to the lease or, if that has ended meanwhile,
+// starts the next one. Results reach the pump in log order, so the batch has its new packets before it learns that
+// settling the old ones did not end the lease.
+
+// growthState is a lease's part in this. openLease.mu guards it.
+type growthState uint8
+
+const (
+	growthIdle growthState = iota
+	growthOffered
+	growthInFlight
+	growthRefused // for the rest of the lease
+)
+
+// growthAllowed reports whether a group's settings allow leases beyond its MaxBatch. A group that has lowered
+// that setting wants small leases. Apply checks the rest.
+func growthAllowed(c *repository.GroupConfig) bool {
+	return c.MaxBatch >= defaultMaxBatch && !hasLimits(c) && c.WorkerRate == 0 && c.NewestBy == ""
+}
+
+var defaultMaxBatch = repository.DefaultGroupConfig("").MaxBatch
+
+// offerGrowth queues l for the session's spare credit, if it can grow. The caller holds s.mu, and makes sure that
+// requestGrants runs afterwards.
+func (s *session) offerGrowth(l *openLease) {
+	if !s.growingLeases || len(s.growable) == maxLanesPerRound || !growthAllowed(s.g.cfg.Load()) {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.growth == growthIdle && l.canGrow() {
+		l.growth = growthOffered
+		s.growable = append(s.growable, l)
+	}
+}
+
+// withdrawGrowth removes l from the offered leases. The caller holds s.mu.
+func (s *session) withdrawGrowth(l *openLease) {
+	if at := slices.Index(s.growable, l); at >= 0 {
+		s.growable = slices.Delete(s.growable, at, at+1)
+	}
+}
+
+// canGrow is false for a redelivered lease, whose packets no Ask pays for. The caller holds l.mu.
+func (l *openLease) canGrow() bool {
+	return l.laneHasMore && !l.hasOtherRanks && !l.redelivered && l.batch.CanGrow()
+}
+
+func (l *openLease) setGrowth(state growthState) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.growth = state
+}
+
+func (s *session) hasGrowthOffers() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.growable) > 0
+}
+
+// growLeases adds a grant ahead to cb for each offered lease for which there is spare credit.
+func (s *session) growLeases(cb *commandBatch) {
+	for {
+		s.mu.Lock()
+		if len(s.growable) == 0 || s.conn == nil || s.draining || s.freeCredit() == 0 {
+			s.mu.Unlock()
+			return
+		}
+		l, requester, leaseMs := s.growable[0], s.conn, s.leaseMs
+		n, after := s.reserveGrowth(l)
+		s.mu.Unlock()
+		if n.credit == 0 {
+			continue
+		}
+		p := s.pickAhead(l)
+		if p == nil {
+			l.setGrowth(growthRefused)
+			s.unreserve(requester, n.credit)
+			continue
+		}
+		s.addGrant(cb, p, requester, n, leaseMs, true)
+		op := cb.grants[len(cb.grants)-1]
+		op.grows, op.cmd.Grows, op.cmd.After = l, l.token, after
+	}
+}
+
+// reserveGrowth ends l's offer, and reserves the credit for its next packets, if there is enough. after is its last
+// packet so far. The caller holds s.mu.
+func (s *session) reserveGrowth(l *openLease) (n grantSize, after repository.Seq) {
+	s.withdrawGrowth(l)
+	sizes := s.grantSizes()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.growth = growthIdle
+	if !l.canGrow() {
+		return grantSize{}, 0
+	}
+	size := l.batch.Len()
+	if l.batch.StepCompletesLease() { // the grant follows that settlement, so it starts the next lease
+		size = 0
+	}
+	if n.credit, n.packets = sizes.Growth(size, l.batch.Held(), s.freeCredit()); n.credit > 0 {
+		s.reserved += s.reserve(n.credit)
+		l.growth = growthInFlight
+	}
+	return n, l.batch.Last()
+}
+
+// pickAhead returns l's lane for a grant ahead, or nil if the partition or the group allows none now. The lane is
+// leased, so it is not in the window.
+func (s *session) pickAhead(l *openLease) *pickedLane {
+	pl, allowed := l.leader, false
+	err := pl.partition.View(func(m *repository.View) error {
+		allowed = m.AllowsGrowth()
+		return nil
+	})
+	if err != nil || !allowed || s.g.isPaused() || s.laneChangedVariant(l) {
+		return nil
+	}
+	pl.mu.Lock()
+	defer pl.mu.Unlock()
+	w := pl.windows[s.g.id]
+	if w == nil || !pl.serving || l.expiring || w.isLimited() {
+		return nil
+	}
+	return &pickedLane{pl, w, &lease.ReadyLane{Repo: l.repo}, pl.term}
+}
+
+// finishGrowth adds the granted packets to their lease, and queues them for delivery. If the connection that asked
+// for them is gone or drains, they return to the lane once the earlier ones are settled.
+func (op *grantOp) finishGrowth(cb *commandBatch) {
+	s, l := op.s, op.grows
+	s.mu.Lock()
+	h, used := s.conn, 0
+	l.mu.Lock()
+	deliver := h == op.requester && !s.draining && l.batch.CanGrow()
+	if deliver {
+		used = min(op.reserved, len(op.res.Packets))
+		l.batch.Grow(op.res.Packets, len(op.res.Packets)-used)
+	} else {
+		l.batch.GrowUnwanted(op.res.Packets)
+		l.advance(cb)
+	}
+	l.growth, l.laneHasMore = growthIdle, op.res.More
+	l.mu.Unlock()
+	s.grantsInFlight--
+	s.reserved -= op.reserved
+	s.credit.Release(op.reserved - used)
+	s.refundAsk(op.requester, op.reserved-used)
+	if deliver {
+		l.requester = h
+		s.queue.Push(l)
+		s.offerGrowth(l)
+	}
+	s.mu.Unlock()
+	if deliver {
+		h.signal()
+	}
+}

@@ -1,0 +1,193 @@
+package delivery
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+var growing = SessionConfig{Worker: "w", Credit: 200, LeaseMs: 5000, LargeLeases: true, GrowingLeases: true}
+
+// withBusyLane runs f with a backlog in the repository "r", at the level from which leases grow.
+func withBusyLane(t *testing.T, f func(t *testing.T, d *deliveryHarness)) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+		d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelPacked })
+		d.send("r", 1000)
+		f(t, d)
+	})
+}
+
+// fastWorker returns a worker whose speed is known. It has settled packets 1 to 32, and holds 33 to 64 under a
+// lease whose grant ahead is held back until release.
+func (d *deliveryHarness) fastWorker() (w *testWorker, held []Delivery, release func()) {
+	cfg := growing
+	cfg.Credit = 32
+	w = d.open(cfg)
+	w.allDone(w.take(32))
+	held = w.take(32)
+	release = d.tap("r").holdGrants()
+	w.SetCredit(growing.Credit)
+	actorstest.Pass(0)
+	w.settle(done(&held[0])).want("OK")
+	actorstest.Pass(0)
+	return w, held[1:], release
+}
+
+// spanOf describes deliveries that must be consecutive, and under one token.
+func spanOf(t *testing.T, list []Delivery) string {
+	t.Helper()
+	if len(list) == 0 {
+		return "nothing"
+	}
+	for i := range list {
+		if list[i].Token != list[0].Token || list[i].Seq != list[0].Seq+repository.Seq(i) {
+			t.Fatalf("not one lease in order: %s", seqs(list))
+		}
+	}
+	return fmt.Sprint(list[0].Seq, "-", list[len(list)-1].Seq)
+}
+
+func TestNextPacketsArriveBeforeTheLeaseIsSettled(t *testing.T) {
+	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
+		w, held, release := d.fastWorker()
+		other := d.open(SessionConfig{Credit: 100})
+		release()
+		held = append(held, w.atOnce()...)
+		testkit.Equal(t, "half of the credit", spanOf(t, held), "34-132")
+		other.nothing()
+		other.Close()
+		for last := held[len(held)-1].Seq; last < 1000; last = held[len(held)-1].Seq {
+			w.allDone(held)
+			held = w.atOnce()
+			testkit.Equal(t, "the next packet, and its attempt", []uint64{uint64(held[0].Seq), uint64(held[0].Attempt)}, []uint64{uint64(last + 1), 1})
+			spanOf(t, held)
+		}
+	})
+}
+
+func TestWhichLeasesExceedTheGroupsBatch(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(d *deliveryHarness, cfg *SessionConfig)
+		each   time.Duration
+		grows  bool
+	}{
+		"a fast worker":      {grows: true},
+		"with extra packets": {grows: true, change: func(_ *deliveryHarness, cfg *SessionConfig) { cfg.Credit, cfg.MaxBatch, cfg.ExtraPackets = 32, 4, true }},
+		"a slow worker":      {each: 20 * time.Millisecond},
+		"not announced":      {change: func(_ *deliveryHarness, cfg *SessionConfig) { cfg.GrowingLeases = false }},
+		"no spare credit":    {change: func(_ *deliveryHarness, cfg *SessionConfig) { cfg.Credit = 50 }},
+		"a lowered max batch": {change: func(d *deliveryHarness, _ *SessionConfig) {
+			d.update(func(c *repository.GroupConfig) { c.MaxBatch = 31 })
+		}},
+		"a worker rate": {change: func(d *deliveryHarness, _ *SessionConfig) {
+			d.update(func(c *repository.GroupConfig) { c.WorkerRate, c.WorkerRateMin = 100_000, 100_000 })
+		}},
+		"an older level": {change: func(d *deliveryHarness, _ *SessionConfig) {
+			d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelCostly })
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
+				cfg := growing
+				if c.change != nil {
+					c.change(d, &cfg)
+				}
+				if sizes := d.open(cfg).leaseSizes(3, c.each); sizes[2] > 32 != c.grows || sizes[2] == 0 {
+					t.Errorf("leases of %v packets", sizes)
+				}
+			})
+		})
+	}
+}
+
+// Whatever happens while a grant ahead is under way, the lane continues at once with its first unsettled packet,
+// and the added packets are not charged.
+func TestGrantAheadIsOvertaken(t *testing.T) {
+	for name, c := range map[string]struct {
+		overtake func(d *deliveryHarness, w *testWorker, held []Delivery, release func())
+		next     repository.Seq
+	}{
+		"by a dead letter": {next: 35, overtake: func(d *deliveryHarness, w *testWorker, held []Delivery, release func()) {
+			late := d.tap("r").holdNextSettle()
+			reply := w.settle(dead(&held[0], "no"))
+			w.Drain()
+			release()
+			w.nothing()
+			late()
+			reply.want("OK")
+		}},
+		"by a drain": {next: 65, overtake: func(_ *deliveryHarness, w *testWorker, held []Delivery, release func()) {
+			w.Drain()
+			release()
+			w.nothing()
+			w.allDone(held)
+		}},
+		"by the last settlement and a drain": {next: 65, overtake: func(_ *deliveryHarness, w *testWorker, held []Delivery, release func()) {
+			w.allDone(held)
+			w.Drain()
+			release()
+		}},
+		"by a reconnect": {next: 65, overtake: func(d *deliveryHarness, _ *testWorker, _ []Delivery, release func()) {
+			w := d.open(growing)
+			release()
+			held := w.atOnce()
+			testkit.Equal(d.t, "delivered again", fmt.Sprint(held[0].Seq, len(held)), "34 31")
+			w.Drain()
+			w.allDone(held)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
+				w, held, release := d.fastWorker()
+				c.overtake(d, w, held, release)
+				next := d.open(SessionConfig{Credit: 1}).atOnce()
+				if len(next) != 1 || next[0].Seq != c.next || next[0].Attempt != 1 {
+					t.Errorf("the next worker gets %+v, want the first attempt at %d", next, c.next)
+				}
+			})
+		})
+	}
+}
+
+// A leader that is elected again may not know that its lease has grown.
+func TestLeaseGrewWhileTheLeaderWasAway(t *testing.T) {
+	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
+		w, held, release := d.fastWorker()
+		p := d.partition("r")
+		p.Grant(&repository.Grant{Group: w.s.g.id, Repo: []byte("r"), MaxPackets: 6, MaxBytes: 1 << 20, Grows: held[0].Token, After: 64}, func(*repository.GrantResult, error) {})
+		actorstest.Pass(0)
+		d.proposer.Resign(p.Group())
+		actorstest.Pass(time.Second)
+		release()
+		d.proposer.Lead(p.Group())
+		d.awaitLeading()
+		again := w.atOnce()
+		testkit.Equal(t, "delivered again", spanOf(t, again), "34-70")
+		testkit.Equal(t, "token", again[0].Token, held[0].Token)
+		w.allDone(again)
+		testkit.Equal(t, "next", w.atOnce()[0].Seq, 71)
+	})
+}
+
+// A session without credit of its own tells its entry node when a lease can grow, and returns what it does not use.
+func TestLeaseGrowsOnDemand(t *testing.T) {
+	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
+		cfg := growing
+		cfg.OnDemand = true
+		w := &onDemandWorker{testWorker: d.open(cfg)}
+		w.ask(32)
+		w.allDone(w.take(32))
+		w.lent = 0
+		w.look()
+		w.ask(32)
+		w.look()
+		testkit.Equal(t, "the lease, and ready for more", fmt.Sprint(spanOf(t, w.got), " ", w.ready), "33-64 true")
+		w.ask(168)
+		w.look()
+		testkit.Equal(t, "the lease, and the credit not returned", fmt.Sprint(spanOf(t, w.got), " ", w.lent), "33-132 0")
+	})
+}

@@ -1,0 +1,46 @@
+package repository
+
+// A grant ahead (Grant.Grows) is proposed while the lane's lease is open, so that the next packets are under way
+// while the worker handles the current ones (ADR 0051). It adds them to that lease. The token and the holder stay
+// the same, so the lane still has one lease, which settles a prefix. If the lease has ended meanwhile, the command
+// is an ordinary grant. In both cases the group's MaxBatch does not bound a lane that mayGrow.
+
+// AllowsGrowth reports whether the feature level allows [Grant.Grows].
+func (m *View) AllowsGrowth() bool { return m.cfg.FeatureLevel >= LevelPacked }
+
+// mayGrow reports whether nothing depends on the lane's packets being granted batch by batch. Priorities take
+// turns by lease, limits are charged by lease, and only a packet without a lease can be superseded.
+func (m *View) mayGrow(g *group, r *repo, l *lane) bool {
+	if _, mixed := l.rankOrder(r, false); mixed || g.Cfg.NewestBy != "" || len(g.marksFor(r.id)) > 0 {
+		return false
+	}
+	if !m.mayBeLimited(g) {
+		return true
+	}
+	a := g.allowance(m.logTimeMs)
+	return a.Limit == Amount{} && !a.Held
+}
+
+// growLease adds the lane's next packets to its lease. It returns Leased if it adds none. They are not charged an
+// attempt, like all packets behind the first of a lease.
+func (m *Machine) growLease(g *group, r *repo, l *lane, q *grantRequest) (GrantResult, error) {
+	rank, refused := l.LeaseRank, GrantResult{Code: Leased}
+	// If the lease does not end at q.after, the leader has missed some of its packets, and would skip them.
+	if l.Token != q.grows || l.LeaseLast != q.after || l.Heads[rank].NotBeforeMs != 0 || !m.mayGrow(g, r, l) {
+		return refused, nil
+	}
+	// An expired or delayed packet ends the list. The next ordinary grant deals with it.
+	if _, _, err := m.pickAfter(g, r, l, rank, l.LeaseLast, q.maxAhead, q.maxBytes); err != nil || len(m.picked) == 0 {
+		return refused, err
+	}
+	l.LeaseLast, l.dirty = m.picked[len(m.picked)-1].Seq, true
+	m.touchLane(g, r, l)
+	res := GrantResult{
+		Code: OK, Token: l.Token, Rank: rank, Attempt: 1, Packets: m.keepPicked(),
+		More: r.Ranks[rank].Last > l.LeaseLast || l.Redriven[rank] > 0,
+	}
+	if l.OutputThrough == 0 {
+		return res, nil
+	}
+	return res, m.renewLeasedOutputs(g, r, l)
+}

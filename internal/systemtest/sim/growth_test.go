@@ -1,0 +1,72 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// growLeases proposes a grant ahead for each lease of a worker that pulls, as a session does with spare credit.
+// The leader leaves every further check to Apply.
+func (d *partitionLeader) growLeases(x *worker, give func(h *heldLease)) {
+	if !d.g.part.machine.AllowsGrowth() {
+		return
+	}
+	for _, repo := range d.g.w.repos(int(d.g.id)) {
+		key := laneKey{x.consumerGroup, repo}
+		if l := d.leases[key]; l != nil && l.session == x.name && !d.granting[key] && l.batch.CanGrow() {
+			d.grant(x, key, give)
+			c := &d.grants[len(d.grants)-1].cmd
+			c.Grows, c.After, c.MaxPackets, c.Cost, c.CostOf = l.token, l.batch.Last(), 2, 0, 0
+		}
+	}
+}
+
+// onGrown adds packets to a tracked lease, and delivers them unless the lease is ending. They do not extend the
+// time for which the worker may rely on it.
+func (d *partitionLeader) onGrown(key laneKey, res *repository.GrantResult, give func(h *heldLease)) {
+	l := d.leases[key]
+	switch {
+	case d.g.leader != d || l == nil || l.token != res.Token:
+	case l.batch.CanGrow():
+		l.batch.Grow(res.Packets, 0)
+		give(d.readGrant(key, res))
+	default:
+		l.batch.GrowUnwanted(res.Packets)
+		d.advance(l)
+	}
+}
+
+// add appends the packets of another delivery under the same token that follow the ones it has.
+func (h *heldLease) add(seqs []repository.Seq) {
+	for _, seq := range seqs {
+		if seq > h.items[len(h.items)-1] {
+			h.items = append(slices.Clip(h.items), seq)
+		}
+	}
+}
+
+// grow checks that the added packets are the ones right behind the live lease's (P2, P4), and that no rule
+// which counts by lease applies to the lane.
+func (e *entryCheck) grow(c *repository.Grant, r *repository.GrantResult) {
+	w, repo, cfg := e.w, string(c.Repo), e.consumers[c.Group]
+	l := e.lane(c.Group, repo)
+	var seqs []repository.Seq
+	for _, p := range r.Packets {
+		seqs = append(seqs, p.Seq)
+		l.restartOutput(e.repos[repo].origin(p.Seq))
+	}
+	e.checkDelays(w, repo, seqs)
+	held, want := slices.Concat(l.openItems(), seqs), e.undelivered(repo, l, r.Rank)
+	switch {
+	case l.token != r.Token:
+		w.violate("lane %q of group %d: lease %d grew, while lease %d is live", repo, c.Group, r.Token, l.token)
+	case len(seqs) == 0 || len(held) > len(want) || !slices.Equal(held, want[:len(held)]):
+		w.violate("lane %q of group %d: lease %d grew to %v, %v is next", repo, c.Group, r.Token, held, want)
+	case cfg.RateLimit|cfg.Budget|cfg.MaxInFlight != 0 || cfg.NewestBy != "" || e.timeMs < e.managed.groups[c.Group].heldUntilMs:
+		w.violate("lane %q of group %d: lease %d grew despite a limit, a hold or newest only", repo, c.Group, r.Token)
+	}
+	w.trace("%s of %d grew by %v as %d", repo, c.Group, seqs, r.Token)
+	l.items = slices.Concat(l.items, seqs)
+	w.acted[leaseGrown]++
+}
