@@ -2,12 +2,16 @@ package whole
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -47,4 +51,45 @@ func TestBacklogArrivesInLargeLeases(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The leases of a busy repository outgrow the group's batch size, also through another node. A failure in the
+// middle of one charges only its own packet, and no later packet overtakes it.
+func TestLeasesOfABusyRepositoryGrow(t *testing.T) {
+	withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) {
+		const depth, failing = 600, 400
+		sender := c.dial(c.net.card(clientHost), 0)
+		defer sender.Close()
+		for node := range 3 { // the leader is one of them
+			for range depth {
+				testkit.Equal(t, "publish", sender.PublishAsync(t.Context(), &client.Packet{RepoID: "acme/busy", Content: []byte("x")}, func(client.Receipt, error) {}), nil)
+			}
+			testkit.Equal(t, "flush", sender.Flush(t.Context()), nil)
+			var mu sync.Mutex
+			next, attempt, leases := uint64(node*depth+1), uint32(1), map[uint64]int{}
+			w := c.startWorker(node, "ci", func(_ context.Context, d *client.Delivery) error {
+				mu.Lock()
+				defer mu.Unlock()
+				if d.Sequence != next || d.Attempt != attempt {
+					t.Errorf("node %d: packet %d, attempt %d, want packet %d, attempt %d", node, d.Sequence, d.Attempt, next, attempt)
+				}
+				leases[d.LeaseToken]++
+				if d.Sequence%depth == failing && d.Attempt == 1 {
+					attempt = 2
+					return errors.New("not now")
+				}
+				next, attempt = next+1, 1
+				return nil
+			})
+			await(t, "all packets are done", func() bool {
+				mu.Lock()
+				defer mu.Unlock()
+				return next > uint64(node+1)*depth
+			})
+			w.end()
+			if sizes := slices.Sorted(maps.Values(leases)); sizes[len(sizes)-1] <= 32 {
+				t.Errorf("node %d: leases of %v packets", node, sizes)
+			}
+		}
+	})
 }
