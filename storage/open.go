@@ -84,7 +84,7 @@ func OpenState(cfg StateConfig) (*State, error) {
 		o.Experimental.SpanPolicyFunc = splitter.spanPolicy
 	}
 	pacer := newFlushPacer(cfg.FS)
-	o.FS = &pacedFS{FS: &retryFS{FS: o.FS, dir: cfg.Dir, store: "state", log: cfg.Logger}, pacer: pacer}
+	o.FS = &pacedFS{FS: &retryFS{FS: &readAheadFS{FS: o.FS}, dir: cfg.Dir, store: "state", log: cfg.Logger}, pacer: pacer}
 	kv, err := openPebble("state", cfg.Dir, o, f)
 	if err != nil {
 		return nil, err

@@ -29,6 +29,7 @@ type segment struct {
 	file   vfs.File
 	end    atomic.Int64 // end of the last frame; later bytes are meaningless
 	refs   atomic.Int32
+	pieces filePieces
 
 	// Only the writer uses these fields.
 	direct     *directFile // the same file, for direct IO; nil if unsupported

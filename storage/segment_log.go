@@ -63,6 +63,7 @@ type segmentLog struct {
 	scrubBelow     uint32 // segments below this number must be removed (segment_scrub.go)
 
 	chunkCache chunkCache
+	readAhead  readAhead
 }
 
 // newSegmentLog returns a log that is not open yet. The caller must set observeSync and onDamage.
