@@ -30,6 +30,7 @@ type Engine struct {
 	truncator        *truncator
 	scrubber         *scrubber
 	spillReader      *spillReader
+	cacheSizer       *cacheSizer
 	snapshotSender   *snapshotSender
 	urgentFetcher    *fetcher
 	pacedFetcher     *fetcher
@@ -92,6 +93,7 @@ func Open(cfg Config) (*Engine, error) {
 	e.snapshotSender, e.ticker = newSnapshotSender(e), newTicker(e)
 	e.urgentFetcher, e.pacedFetcher = newFetcher(e), newFetcher(e)
 	e.spillReader, e.scrubber = newSpillReader(e), newScrubber(e)
+	e.cacheSizer = &cacheSizer{engine: e, wakeup: make(chan struct{}, 1)}
 	for range cfg.Drivers {
 		e.drivers = append(e.drivers, newRaftDriver(e))
 	}
@@ -108,7 +110,7 @@ func (e *Engine) Start() {
 	e.started = true
 	loops := []func(){e.writer.loop, logCleaner{e}.loop, e.applier.loop, e.truncator.loop, e.snapshotSender.loop, e.ticker.loop}
 	loops = append(loops, e.urgentFetcher.loop, e.pacedFetcher.loop)
-	loops = append(loops, e.spillReader.loop, e.scrubber.loop)
+	loops = append(loops, e.spillReader.loop, e.scrubber.loop, e.cacheSizer.loop)
 	for _, w := range e.drivers {
 		loops = append(loops, w.loop)
 	}
@@ -232,12 +234,23 @@ func (e *Engine) ReadAt(g storage.RaftGroupID, index uint64, off, n int, dst []b
 	}
 	data, ok := gr.cache.Data(index)
 	if !ok {
-		return e.cfg.Log.ReadAt(g, index, off, n, dst)
+		return e.readUncached(gr, index, off, n, dst)
 	}
 	if off < 0 || n < 0 || off+n > len(data) {
 		return dst, fmt.Errorf("read entry %d of group %d: %w", index, g, storage.ErrRange)
 	}
+	e.cacheSizer.observeRead(gr, index, n)
 	return append(dst, data[off:off+n]...), nil
+}
+
+func (e *Engine) readUncached(g *raftGroup, index uint64, off, n int, dst []byte) ([]byte, error) {
+	e.cfg.Log.ReadAhead(g.id, index, off, n)
+	dst, err := e.cfg.Log.ReadAt(g.id, index, off, n, dst)
+	if err == nil {
+		e.cacheSizer.observeRead(g, index, n)
+		e.metrics.uncachedBytes.Add(float64(n))
+	}
+	return dst, err
 }
 
 // Receive queues messages from other replicas of group g and takes ownership of them. Messages that

@@ -46,6 +46,7 @@ type raftGroup struct {
 	waiters        proposalWaiters
 	confirmedReads confirmedReads
 	sizes          logSizes
+	cacheDemand    cacheDemand
 
 	leaderTerm      atomic.Uint64 // the term in which this replica leads, or 0
 	deferTicks      atomic.Bool   // ticks need not wake the driver; see tick

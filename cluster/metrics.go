@@ -14,6 +14,7 @@ type metrics struct {
 	logSync        prometheus.Histogram
 	logBatchBytes  prometheus.Histogram
 	fetchedBytes   prometheus.Counter
+	uncachedBytes  prometheus.Counter
 	truncations    prometheus.Counter
 	replicasFailed prometheus.Counter
 
@@ -30,6 +31,7 @@ func newMetrics(r prometheus.Registerer, quarantined, strain, busy func() float6
 		applied:           s.Counter("waystation_cluster_entries_applied_total", "Entries applied, of all groups."),
 		logEntries:        s.Counter("waystation_cluster_log_entries_total", "Entries written to the raft log."),
 		fetchedBytes:      s.Counter("waystation_cluster_log_fetched_bytes_total", "Bytes of entries read from the raft log to apply them, or for replicas that are behind."),
+		uncachedBytes:     s.Counter("waystation_cluster_log_payload_read_bytes_total", "Bytes of payloads read from the raft log's files, because they were no longer in memory."),
 		truncations:       s.Counter("waystation_cluster_log_truncations_total", "Truncations of a group's log."),
 		replicasFailed:    s.Counter("waystation_cluster_replicas_stopped_total", "Replicas that stopped because of an error."),
 		snapshotsSent:     s.Counter("waystation_cluster_snapshots_sent_total", "Snapshots that another replica has installed."),

@@ -12,6 +12,7 @@ const timedCheckInterval = 5 * time.Second
 // The thresholds of a timed check, as fractions of Config.SettledLogBytes.
 const (
 	quietGrowthDivisor = 1024 // logs that grow less between two checks are quiet
+	minDrainDivisor    = 8    // a smaller fall of the live bytes shows no backlog being worked off
 	minTimedLogDivisor = 4    // smaller logs are not worth a flush of the state
 )
 
@@ -23,7 +24,11 @@ type timedCheck struct {
 	timer     *time.Timer
 	armed     atomic.Bool // the timer runs, or the check is due
 	due       atomic.Bool
-	previous  logCensus // owned by the truncator's loop
+
+	// Owned by the truncator's loop.
+	previous logCensus
+	// draining is set while a backlog is worked off: the live bytes fall by more than is written.
+	draining bool
 }
 
 // logCensus describes the logs of all running replicas at one check.
@@ -63,6 +68,7 @@ func (c *timedCheck) run() (truncations []truncation, budget *int64) {
 	t, cfg := c.truncator, &c.truncator.engine.cfg
 	before, now := c.previous, c.takeCensus()
 	c.previous = now
+	c.draining = before.live-now.live > max(now.written-before.written, cfg.SettledLogBytes/minDrainDivisor)
 	if now.held {
 		t.retryTruncations()
 	}
@@ -123,7 +129,7 @@ func (n *logCensus) differsFrom(before *logCensus) bool {
 func (c *timedCheck) plan(before, now *logCensus) (truncations []truncation, budget *int64) {
 	t := c.truncator
 	budget = t.cheapSpillBudget(false)
-	steady := now.live >= before.live-before.live/8
+	steady := !c.draining && now.live >= before.live-before.live/8
 	if steady {
 		*budget = min(*t.cheapSpillBudget(true), max(*budget, now.retained/4))
 	}

@@ -340,8 +340,12 @@ func (t *truncator) oversizeTruncations() []truncation {
 
 // cheapSpillBudget returns how many bytes the cheap spills of one round may copy. The limit is
 // needed because a few unsettled packets can be large. On a full disk it is Config.SpareBytes.
-// Otherwise it is also kept small compared with the bytes that are truncated.
+// Otherwise it is also kept small compared with the bytes that are truncated. While a backlog is
+// worked off it is 0: the oldest packets are about to be settled, and copying them delays receipts.
 func (t *truncator) cheapSpillBudget(diskFull bool) *int64 {
+	if t.timed.draining && !diskFull {
+		return new(int64)
+	}
 	limit := int64(math.MaxInt64)
 	if spare := t.engine.cfg.SpareBytes; spare != nil {
 		limit = spare()

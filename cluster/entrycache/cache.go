@@ -23,6 +23,7 @@ import (
 type Cache struct {
 	mu    sync.RWMutex
 	limit int64
+	extra int64                 // added to limit
 	ents  fifo.Queue[*pb.Entry] // with contiguous indexes
 	bytes int64
 }
@@ -35,6 +36,14 @@ func (c *Cache) SetLimit(limit int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.limit = limit
+	c.trim()
+}
+
+// SetExtra lets the cache hold that many bytes beyond its limit.
+func (c *Cache) SetExtra(extra int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.extra = extra
 	c.trim()
 }
 
@@ -94,7 +103,7 @@ func (c *Cache) push(ents []*pb.Entry) {
 
 // trim drops the oldest entries until the cache is within its limit.
 func (c *Cache) trim() {
-	for c.bytes > c.limit && c.ents.Len() > 1 {
+	for c.bytes > c.limit+c.extra && c.ents.Len() > 1 {
 		c.bytes -= int64(len(c.ents.Pop().GetData()))
 	}
 }

@@ -102,6 +102,7 @@ func (p resourcePlan) configureState(c *storage.StateConfig) {
 func (p resourcePlan) configureEngine(c *cluster.Config, groups int) {
 	c.CacheBytes = min(max(p.memory/8/int64(groups), 512*kib), 4*mib)
 	c.FollowerCacheBytes = min(c.CacheBytes, 2*mib)
+	c.ExtraCacheBytes = max(p.memory/8-int64(groups)*c.CacheBytes, 0)
 }
 
 func (p resourcePlan) configureDelivery(c *delivery.Config) {
