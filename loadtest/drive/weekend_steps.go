@@ -24,6 +24,7 @@ type stepResult struct {
 	longestWait   time.Duration
 	late          int
 	leaderChanges int
+	receipts      *report.Latency
 	// These are bytes of the node that has the most. disk is its data folder after the step.
 	peakMemory, peakDisk, disk int64
 }
@@ -37,7 +38,7 @@ type stepRecorder struct {
 func (c *stepRecorder) begin(s weekendStep, at time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.steps = append(c.steps, stepResult{weekendStep: s, begin: at})
+	c.steps = append(c.steps, stepResult{weekendStep: s, begin: at, receipts: report.NewLatency()})
 }
 
 // update changes the current step, if there is one.
@@ -56,6 +57,7 @@ func (c *stepRecorder) recordReceipt(due, wait time.Duration) {
 	for i := len(c.steps) - 1; i >= 0; i-- {
 		if s := &c.steps[i]; s.begin <= due {
 			s.longestWait = max(s.longestWait, wait)
+			s.receipts.Record(0, wait)
 			if wait > receiptGoal {
 				s.late++
 			}
@@ -122,27 +124,43 @@ func (w *weekendScenario) evaluate(result *report.Scenario, t *verify.Totals) {
 	result.Lines = []string{
 		fmt.Sprintf("a backlog of %.3g GB, of which one node missed %.3g GB; then %.0f new packets/s", float64(w.params.Backlog)/1e9, float64(w.params.Missed)/1e9, w.r.o.Rate),
 		fmt.Sprintf("memory and disk are MiB of the largest node; its disk is free at %.0f MiB; late receipts took over %v", inMiB(w.params.Allowance), receiptGoal),
-		fmt.Sprintf(stepRow, "step", "seconds", "longest receipt", "late", "new leaders", "acked/s", "settled/s", "peak memory", "peak disk", "disk after"),
+		fmt.Sprintf(stepRow, "step", "seconds", "receipt p99", "longest receipt", "late", "new leaders", "acked/s", "settled/s", "peak memory", "peak disk", "disk after"),
 	}
 	for _, s := range w.steps.results() {
 		s.addTo(result)
 		result.Missed = append(result.Missed, s.missedGoals(w.r.o.Scenario.Memory)...)
 	}
+	compareReceipts(result)
 	failed := t.Rejected + t.Unknown
 	result.Goalf(failed == 0, "%d packets got no receipt", failed)
 }
 
-const stepRow = "%-7s %7s %15s %6s %11s %7s %9s %11s %9s %10s"
+// maxReceiptRatio is how many times the receipts' p99 of the step work may be that of the step steady.
+const maxReceiptRatio = 3
+
+// compareReceipts checks maxReceiptRatio, if both steps have had receipts.
+func compareReceipts(result *report.Scenario) {
+	steady, work := result.Figures["steady_receipt_p99_ms"], result.Figures["work_receipt_p99_ms"]
+	if steady == 0 || work == 0 {
+		return
+	}
+	ratio := work / steady
+	result.Set("receipt_p99_ratio", ratio)
+	result.Lines = append(result.Lines, fmt.Sprintf("the receipts' p99 in work is %.1f times that in steady; the goal is at most %d", ratio, maxReceiptRatio))
+	result.Goalf(ratio <= maxReceiptRatio, "work: the receipts' p99 was %.1f times that in steady", ratio)
+}
+
+const stepRow = "%-7s %7s %11s %15s %6s %11s %7s %9s %11s %9s %10s"
 
 func inMiB(bytes int64) float64 { return float64(bytes) / (1 << 20) }
 
 // addTo adds the step's figures and its row.
 func (s *stepResult) addTo(result *report.Scenario) {
-	seconds := s.took.Seconds()
+	seconds, p99 := s.took.Seconds(), s.receipts.Quantiles().P99
 	// A step that ends at once has no meaningful rate.
 	perSecond := func(n int64) float64 { return float64(n) / max(seconds, weekendPoll.Seconds()) }
 	for name, value := range map[string]float64{
-		"s": seconds, "longest_receipt_ms": inMs(s.longestWait), "late_receipts": float64(s.late), "leader_changes": float64(s.leaderChanges),
+		"s": seconds, "receipt_p99_ms": p99, "longest_receipt_ms": inMs(s.longestWait), "late_receipts": float64(s.late), "leader_changes": float64(s.leaderChanges),
 		"acked_per_s": perSecond(s.acked), "settled_per_s": perSecond(s.settled), "peak_disk_mib": inMiB(s.peakDisk), "disk_mib": inMiB(s.disk),
 	} {
 		result.Set(s.name+"_"+name, value)
@@ -156,7 +174,7 @@ func (s *stepResult) addTo(result *report.Scenario) {
 	if !s.finished {
 		took = ">" + took
 	}
-	result.Lines = append(result.Lines, fmt.Sprintf(stepRow, s.name, took, report.Millis(inMs(s.longestWait))+" ms", report.Count(float64(s.late)),
+	result.Lines = append(result.Lines, fmt.Sprintf(stepRow, s.name, took, report.Millis(p99)+" ms", report.Millis(inMs(s.longestWait))+" ms", report.Count(float64(s.late)),
 		report.Count(float64(s.leaderChanges)), report.Count(perSecond(s.acked)), report.Count(perSecond(s.settled)),
 		memory, report.Count(inMiB(s.peakDisk)), report.Count(inMiB(s.disk))))
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/waystation/waystation/loadtest/report"
 )
 
 func TestReceiptCountsForTheStepInWhichItWasDue(t *testing.T) {
@@ -34,6 +36,27 @@ func TestGoalsOfAStep(t *testing.T) {
 	} {
 		if got := strings.Join(tc.step.missedGoals(1024), ", "); got != tc.want {
 			t.Errorf("got %q, want %q", got, tc.want)
+		}
+	}
+}
+
+func TestReceiptsBesideTheBacklogAreComparedWithSteady(t *testing.T) {
+	for slowest, want := range map[time.Duration]string{6 * ms: "", 8 * ms: "work: the receipts' p99 was 4.0 times that in steady"} {
+		var c stepRecorder
+		c.begin(weekendStep{name: "steady"}, 0)
+		c.begin(weekendStep{name: "work"}, time.Second)
+		for range 99 {
+			c.recordReceipt(0, 2*ms+20*time.Microsecond)
+			c.recordReceipt(time.Second, slowest)
+		}
+		c.recordReceipt(time.Second, time.Second) // above the p99
+		var result report.Scenario
+		for _, s := range c.results() {
+			s.addTo(&result)
+		}
+		compareReceipts(&result)
+		if got := strings.Join(result.Missed, ", "); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
