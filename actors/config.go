@@ -66,6 +66,9 @@ type Config struct {
 	// SpillPressure reports how far the spill is behind the log's growth: 0 if the log has space, 1 at
 	// its limit. Packets are proposed more slowly as it rises. It must not block. Nil means 0.
 	SpillPressure func() float64
+	// ObserveReceipts, if not nil, is told the packets and bytes of each answered entry, and how long
+	// its first packet has waited. It must not block.
+	ObserveReceipts func(packets, bytes int, took time.Duration)
 	// PackShare returns the share of the compressible bytes to compress, from 0 to 1. It is called once for each entry
 	// that has some, and must be fast. Nil means 1.
 	PackShare func() float64

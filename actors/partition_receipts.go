@@ -149,6 +149,9 @@ func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []re
 	p.relay.metrics.stages.add(&e.times, now, &t)
 	if failure == intake.Decided {
 		p.rememberCommit(e, now, &t)
+		if observe := p.relay.cfg.ObserveReceipts; observe != nil && len(e.packets) > 0 {
+			observe(len(e.packets), e.bytes, now-e.packets[0].arrived)
+		}
 	}
 	e.tracePackets(failure, decided)
 }

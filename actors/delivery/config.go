@@ -24,6 +24,8 @@ type Config struct {
 	TakeBytes int
 	// Buffers, if not nil, provides the memory for the packets of Take.
 	Buffers BufferPool
+	// Backlog, if not nil, makes the delivery of old packets give way to new ones.
+	Backlog *BacklogPacer
 	// MaxCredit bounds the packets that one session holds.
 	MaxCredit int
 	// MaintainEvery is the time between a leader's checks for due maintenance.

@@ -33,8 +33,9 @@ func (x *handout) credit() int {
 	return 1
 }
 
-// Take appends up to limit deliveries to dst. It may read from the disk, but does not wait for
-// packets to arrive. The caller owns the packets' bytes, and may recycle them: see NewRecycler.
+// Take appends up to limit deliveries to dst. It may read from the disk, and delay a backlog for up
+// to maxBacklogWait, but does not wait for packets to arrive. The caller owns
+// the packets' bytes, and may recycle them: see NewRecycler.
 func (h *Connection) Take(limit int, dst []Delivery) []Delivery {
 	return h.takeUpTo(limit, h.s.g.service.cfg.TakeBytes, dst)
 }
@@ -48,9 +49,11 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 	}
 	defer d.readerPool.Put(r)
 	defer r.reset()
-	if r.list = h.dequeue(limit, maxBytes, r.list); len(r.list) == 0 {
+	step := h.newBacklogStep()
+	if r.list = h.dequeue(limit, maxBytes, &step, r.list); len(r.list) == 0 {
 		return dst
 	}
+	step.wait(h.s.g)
 	pool := d.cfg.Buffers
 	if h.pull {
 		pool = nil // the packets of a pull are not recycled
@@ -103,7 +106,7 @@ func (h *Connection) appendDeliveries(dst []Delivery, list []handout) []Delivery
 }
 
 // dequeue removes packets from the session's queue, up to the limits.
-func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
+func (h *Connection) dequeue(limit, maxBytes int, step *backlogStep, list []handout) []handout {
 	s, size := h.s, 0
 	now := s.g.service.mono()
 	s.mu.Lock()
@@ -112,7 +115,7 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 		return list
 	}
 	var late leaseHolds
-	for len(list) < limit && s.queue.Len() > 0 && (size < maxBytes) {
+	for len(list) < limit && s.queue.Len() > 0 && size < maxBytes && !step.isFull() {
 		l := s.queue.Peek(0)
 		if l.hold == nil && l.isExpired(now) && l.pending() > 0 { // a new leader may have granted the lane to another worker
 			late.add(l, nil)
@@ -122,11 +125,12 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 			continue
 		}
 		l.mu.Lock()
-		for len(list) < limit && size < maxBytes {
+		for len(list) < limit && size < maxBytes && !step.isFull() {
 			it, at, ok := l.batch.NextDelivery(now)
 			if !ok {
 				break
 			}
+			step.add(l, it, now)
 			attempt := uint32(1)
 			if at == 0 {
 				attempt = l.attempt

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -35,6 +36,8 @@ type consumerGroup struct {
 	processTimes  *metric.Durations // from hand-out to settlement
 
 	stableWork, variantWork workCounters
+
+	nextBacklogStep time.Duration // see BacklogPacer.reserve
 
 	slowest  timing.Slowest
 	variants *variantRouter

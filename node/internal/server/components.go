@@ -109,8 +109,9 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.HasNoOtherReplica, n.clock.NowMs
 	c.Groups, c.HasGroup, c.ReportsForLeaderless = n.collectedGroups, n.hasGroup, n.member.ReportsForLeaderless
 	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName)
-	c.SpillPressure = n.engine.SpillPressure
 	c.PackShare = n.packShare()
+	backlog := delivery.NewBacklogPacer(n.engine.UnpausedTime)
+	c.SpillPressure, c.ObserveReceipts = n.engine.SpillPressure, backlog.ObserveReceipts
 	in.resources.configureRelay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, in.registry); err != nil {
 		return err
@@ -127,7 +128,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	d.Namespaces, d.Tracer = n.namespaceName, c.Tracer
 	d.Workers = n.admin.PollWorkers
 	d.CallLeader = n.callLeader
-	d.Buffers = codec.NewPool()
+	d.Buffers, d.Backlog = codec.NewPool(), backlog
 	in.resources.configureDelivery(&d)
 	if n.delivery, err = delivery.New(d, n.relay.Partitions(), n.relay.PartitionOf, n.admin.ConsumerGroups, n.logger, in.registry); err != nil {
 		return err
