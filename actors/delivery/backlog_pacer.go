@@ -25,7 +25,7 @@ const (
 
 const (
 	// A receipt is slow if it takes slowReceiptFactor times the usual peak, plus slowReceiptMargin.
-	slowReceiptFactor = 2
+	slowReceiptFactor = 3
 	slowReceiptMargin = time.Millisecond
 	// A peak is the longest receipt of a period, which ends after peakEntries entries or peakPeriod.
 	peakEntries = 64
@@ -78,20 +78,23 @@ func (p *BacklogPacer) ObserveReceipts(packets, bytes int, took time.Duration) {
 	}
 	x := &p.period
 	if x.peak, x.entries = max(x.peak, took), x.entries+1; x.entries >= peakEntries || now-x.began >= peakPeriod {
-		p.learnPeak(float64(x.peak), delivering && p.rate > minBacklogRate)
+		p.learnPeak(float64(x.peak), delivering && p.rate > minBacklogRate/backlogRateCut)
 		*x = receiptPeriod{began: now}
 	}
 }
 
 // learnPeak moves the usual peak towards a new one. It ignores a rise that the backlog may have
-// caused. A rise at the lowest rate has another cause, such as a slower disk.
-func (p *BacklogPacer) learnPeak(peak float64, suspect bool) {
-	switch {
-	case p.usualPeak == 0:
+// caused; a rise near the lowest rate has another cause, such as a slower disk. It then also ignores
+// a small fall, or the average would sink to the lowest peak.
+func (p *BacklogPacer) learnPeak(peak float64, besideBacklog bool) {
+	if p.usualPeak == 0 {
 		p.usualPeak = peak
-	case peak < p.usualPeak || !suspect:
-		p.usualPeak *= math.Cbrt(max(peak, 1) / p.usualPeak)
+		return
 	}
+	if besideBacklog {
+		peak = min(2*peak, p.usualPeak)
+	}
+	p.usualPeak *= math.Cbrt(max(peak, 1) / p.usualPeak)
 }
 
 func backlogCost(packets, bytes int) int { return bytes + packets*packetCostBytes }

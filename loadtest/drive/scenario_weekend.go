@@ -95,8 +95,8 @@ func (w *weekendScenario) runSteps(ctx context.Context) error {
 	has, limit, linger := w.params.Has, w.r.o.Drain, w.r.o.Warmup
 	for _, s := range []weekendStep{
 		{name: "fill", chosen: true, do: w.fill, limit: limit},
-		// The latency of the fixed rate alone, for comparison.
-		{name: "steady", chosen: true, limit: limit, linger: linger, do: func(context.Context) error { w.startLoad(ctx); return nil }},
+		// The latency of the fixed rate alone, for comparison. A p99 needs thousands of receipts.
+		{name: "steady", chosen: true, limit: limit, linger: 3 * linger, do: func(context.Context) error { w.startLoad(ctx); return nil }},
 		{name: "return", chosen: has(options.Return), do: w.restartNode, limit: limit, linger: linger, hasReceiptGoal: true},
 		// The partitions that the lost node led wait for an election, whatever the backlog.
 		{name: "lose", chosen: has(options.Replace), do: w.loseNode, limit: limit, linger: linger},
