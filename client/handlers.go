@@ -89,8 +89,8 @@ const maxCallsPerTurn = 32
 // runLane calls the handler for l's packets. The caller holds w.mu, which is released during each
 // call.
 func (w *worker) runLane(l *leasedLane) {
+	now := w.now()
 	for range maxCallsPerTurn {
-		now := w.now()
 		w.ledger.expireIfDue(now) // the expiry timer may be late, as after a pause of the process
 		n := l.available()
 		if n == 0 || !w.mayStart() {
@@ -132,6 +132,7 @@ func (w *worker) runLane(l *leasedLane) {
 			w.handlerCond.Signal() // unblockHandlers wakes one goroutine, and each wakes the next
 		}
 		w.runHandler(l.ctx, l, &c)
+		now = w.lastActive // when the call ended; reading the clock again would cost more than most checks above
 	}
 }
 
@@ -164,9 +165,10 @@ func (w *worker) runHandler(ctx context.Context, l *leasedLane, c *handlerCall) 
 			w.mu.Lock()
 		}
 		w.running--
+		now := w.now()
 		if !l.isStale(c.batch[0]) {
 			l.handled += n
-			l.handlerTime += w.now() - c.startedAt
+			l.handlerTime += now - c.startedAt
 		}
 		w.packetsEnded += n
 		w.unsentSettlements += w.ledger.finish(l, list...)
@@ -174,14 +176,14 @@ func (w *worker) runHandler(ctx context.Context, l *leasedLane, c *handlerCall) 
 			w.packetsStarted -= left
 			w.scheduleOthers(l)
 		}
-		if w.adaptive != nil && c.breakerErr == nil && w.adaptive.record(c.startedAt, w.now(), !good && !IsDead(err) && ctx.Err() == nil) {
+		if w.adaptive != nil && c.breakerErr == nil && w.adaptive.record(c.startedAt, now, !good && !IsDead(err) && ctx.Err() == nil) {
 			w.wakeSender() // the credit changed
 		}
 		w.unblockHandlers()
 		if w.cfg.maxPackets > 0 && w.packetsEnded >= w.cfg.maxPackets {
 			w.startDrain()
 		}
-		w.lastActive = w.now()
+		w.lastActive = now
 		w.readAhead.record(w.lastActive-c.startedAt, n, c.suspect)
 		grown := good && w.slowStart.recordSuccess(w.cfg.credit)
 		first := w.coalescingSince == 0 // the sender has yet to start maxCoalesceDelay

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -18,7 +19,8 @@ import (
 // response, and may be reused for the next one.
 type workResponse struct {
 	wire.WorkResponseView
-	parsed []parsedDelivery
+	parsed  []parsedDelivery
+	notices []settledNotice // memory for handleResponse
 }
 
 // parsedDelivery is a delivery whose RepoID is not set yet. It gets its lane's string, which saves
@@ -64,6 +66,15 @@ func (d *parsedDelivery) parse(message []byte, unpacker *wire.Unpacker) (err err
 	return d.parsePacket(v.Packet)
 }
 
+// endOfRepo returns the index after the adjacent deliveries that share the repository of delivery i.
+func (r *workResponse) endOfRepo(i int) int {
+	end := i + 1
+	for end < len(r.parsed) && bytes.Equal(r.parsed[end].repo, r.parsed[i].repo) {
+		end++
+	}
+	return end
+}
+
 // receive processes responses until the stream ends.
 func (w *worker) receive(s grpc.ClientStream, cancel context.CancelCauseFunc) error {
 	var raw codec.Raw
@@ -101,7 +112,7 @@ type settledNotice struct {
 // handleResponse records a response in the ledger: first settlement and renewal results, then
 // deliveries.
 func (w *worker) handleResponse(resp *workResponse) {
-	var notices []settledNotice
+	notices := resp.notices[:0]
 	var events []*WorkEvent
 	observed := w.c.cfg.observer.OnSettled != nil
 	w.mu.Lock()
@@ -153,9 +164,13 @@ func (w *worker) handleResponse(resp *workResponse) {
 			w.ledger.dropIfUnused(l)
 		}
 	}
+	queues := make([]*Delivery, len(resp.parsed)) // one allocation for the queues of all new lanes
 	for i := range resp.parsed {
 		d := &resp.parsed[i]
 		l := w.ledger.laneFor(d.repo)
+		if l.queue == nil {
+			l.queue = queues[i:i:resp.endOfRepo(i)]
+		}
 		d.RepoID, d.worker = l.repo, w
 		d.age = w.clock.age(wallClock, &d.Delivery)
 		w.readAhead.canReturn = w.readAhead.canReturn || resp.Returnable
@@ -189,6 +204,7 @@ func (w *worker) handleResponse(resp *workResponse) {
 		w.report(e)
 	}
 	for _, a := range notices {
-		w.c.cfg.observer.OnSettled(a.repo, a.sequence, a.token, a.err, time.Now())
+		w.c.cfg.observer.OnSettled(a.repo, a.sequence, a.token, a.err, wallClock)
 	}
+	resp.notices = notices
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -212,9 +213,13 @@ func (w *worker) appendCreditAndDrain(b []byte, credit *uint32, drainSent *bool,
 // hasNoWork reports whether the relay is ready and the worker holds no packets.
 func (w *worker) hasNoWork() bool { return w.ready && len(w.ledger.lanes) == 0 && w.running == 0 }
 
+// usualSettlementBytes is the encoded size of a settlement without a result or an error.
+const usualSettlementBytes = 64
+
 // appendSettlements encodes unsent settlements, up to maxRequestBytes. It also returns the time
 // until the remaining ones can be sent.
 func (w *worker) appendSettlements(b []byte, now time.Duration) ([]byte, time.Duration) {
+	b = slices.Grow(b, min(w.unsentSettlements*usualSettlementBytes, maxRequestBytes))
 	dirty := w.ledger.dirty
 	w.ledger.dirty = w.spareDirty[:0]
 	resendIn := maxScanInterval

@@ -121,6 +121,9 @@ func (b *Batch[T]) addTicket(at int, ticket T) Verdict {
 	if b.ended {
 		return LeaseEnded
 	}
+	if b.tickets == nil {
+		b.tickets = make([]pendingTicket[T], 0, len(b.items))
+	}
 	b.tickets = append(b.tickets, pendingTicket[T]{ticket, at})
 	return Accepted
 }

@@ -121,6 +121,8 @@ func (p *publisher) sendAll(ctx context.Context, free []*sendSlot, begin time.Du
 	if p.rate > 0 {
 		ahead = 0 // the next packet may be due much later
 	}
+	// A packet that is counted as sent must not be canceled by the end of the load.
+	sending := context.WithoutCancel(ctx)
 	for drawn := 0; sent < len(free); sent++ {
 		due := p.waitUntilDue(ctx, begin, n+sent)
 		for ; ctx.Err() == nil && drawn < len(free) && drawn <= sent+ahead; drawn++ {
@@ -132,7 +134,7 @@ func (p *publisher) sendAll(ctx context.Context, free []*sendSlot, begin time.Du
 			return sent, nil // ctx has ended, and all loaded packets are sent
 		}
 		p.prefetchNext(free, sent, drawn)
-		if err := p.send(ctx, free[sent], due); err != nil {
+		if err := p.send(sending, free[sent], due); err != nil {
 			return sent, err
 		}
 	}
@@ -205,9 +207,8 @@ func (p *publisher) send(ctx context.Context, s *sendSlot, due time.Duration) er
 	p.names.fillPacket(&s.packet, packet, s.index, p.withID)
 	p.history.Send(packet.Repo, s.index, p.clock.now())
 	p.planResend(s, p.random.Float64(), safe || p.withID)
-	// The packet now counts as sent, so the end of the load must not cancel it. The call does not
-	// block: the client's window has room for all slots.
-	if err := p.sender.PublishAsync(context.WithoutCancel(ctx), &s.packet, s.onResult); err != nil {
+	// The call does not block: the client's window has room for all slots.
+	if err := p.sender.PublishAsync(ctx, &s.packet, s.onResult); err != nil {
 		p.verifier.Reject(s.repo, s.index)
 		return fmt.Errorf("publish: %w", err)
 	}

@@ -108,7 +108,7 @@ func (c *Codec) unmarshalProto(data mem.BufferSlice, m proto.Message) error {
 			return nil
 		}
 	}
-	err := proto.Unmarshal(buf.ReadOnlyData(), m)
+	err := unmarshal(buf.ReadOnlyData(), m)
 	switch {
 	case err == nil:
 		return nil

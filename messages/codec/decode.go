@@ -42,7 +42,7 @@ func Decode(data []byte, m proto.Message) error {
 	if fault := tooManyElements(m, data); fault != nil {
 		return fault
 	}
-	if proto.Unmarshal(data, m) != nil {
+	if unmarshal(data, m) != nil {
 		return locateError(m, data)
 	}
 	return nil
