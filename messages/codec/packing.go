@@ -40,14 +40,16 @@ func ServerAcceptsPacked(stream grpc.ClientStream) bool {
 }
 
 // A sender cannot see how fast its network is, or how busy its processors are. It does see how long it packs,
-// and how long gRPC makes it wait because the previous frame has not left. So it has an allowance of time for
-// packing. On a fast network the allowance is a fixed share of one core, and the frames beyond it leave as they
-// are. Once the network holds the sender up, the allowance grows until nearly all frames are packed.
+// how much it sends, and how long gRPC makes it wait because the previous frame has not left. So it has an allowance
+// of time for packing, and frames beyond it leave as they are. A moderate load is packed completely. A load that a
+// fast network takes without a wait is not. Once the network holds the sender up, nearly all frames are packed again.
 const (
 	// allowanceDivisor: the allowance grows by 1/n of the time that passes.
 	allowanceDivisor = 4
 	// allowancePerWait is how much it also grows for each unit of time that the sender waits for the network.
 	allowancePerWait = 2
+	// allowancePerByte is how much it shrinks for each byte sent. Without waits, it is used up from 250 MB/s on.
+	allowancePerByte = time.Nanosecond
 	// maxAllowance bounds the allowance and the debt. It is enough for a burst of some tens of MB.
 	maxAllowance = 100 * time.Millisecond
 )
@@ -91,6 +93,7 @@ func (s *FrameSender) Send(frame *[]byte, acceptsPacked bool) error {
 		frame = s.pack(frame)
 		s.account(-1)
 	}
+	s.allowance -= time.Duration(len(*frame)) * allowancePerByte
 	defer s.account(allowancePerWait)
 	return s.send(frame)
 }

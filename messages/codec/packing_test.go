@@ -80,5 +80,5 @@ func TestPackingStepsBackUntilTheNetworkHoldsTheSenderUp(t *testing.T) {
 	send(true)
 	s.delay = 0
 	untilUnpacked()
-	testkit.Equal(t, "packs for as long as it has waited", time.Since(began) >= 200*time.Millisecond, true)
+	testkit.Equal(t, "packs for half as long as it has waited", time.Since(began) >= 150*time.Millisecond, true)
 }
