@@ -46,10 +46,15 @@ func mayPackPacket(packet []byte) bool {
 
 func hasEncoding(packet []byte) bool { return lastVarint(packet, 7<<3|varint) != 0 }
 
-// HasPacked reports whether a packet from WalkFrame is packed. Such a packet counts as malformed until
-// UnpackFrame has expanded it.
-func HasPacked(packets []Packet) bool {
-	return slices.ContainsFunc(packets, func(p Packet) bool { return IsPacked(p.Raw) })
+// StatedSize returns the size that the packed ones among packets state, which is 0 if there are none. packets are
+// from WalkFrame, for which a packed packet is malformed.
+func StatedSize(packets []Packet) (size int) {
+	for i := range packets {
+		if IsPacked(packets[i].Raw) {
+			size += UnpackedSize(packets[i].Raw)
+		}
+	}
+	return size
 }
 
 // UnpackFrame expands and parses the packed ones among packets, which are from WalkFrame. It checks the

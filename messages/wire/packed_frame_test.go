@@ -24,7 +24,7 @@ func frameOfPackets(packets ...[]byte) (frame []byte) {
 
 // receiveFrame parses and unpacks a frame as a node does. It also returns how many bytes that allocated.
 func receiveFrame(l wire.Limits, frame []byte) (packets []wire.Packet, allocated int, err error) {
-	if packets, err = l.WalkFrame(frame, nil); err == nil && wire.HasPacked(packets) {
+	if packets, err = l.WalkFrame(frame, nil); err == nil && wire.StatedSize(packets) > 0 {
 		l.UnpackFrame(packets, func(size int) []byte {
 			allocated += size
 			return make([]byte, size)

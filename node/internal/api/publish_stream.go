@@ -27,6 +27,8 @@ const (
 	// resultMessageBytes is the approximate size of one message of answers. gRPC clients accept 4
 	// MiB by default.
 	resultMessageBytes = 64 << 10
+	// largeFrameBytes is the size to which clients and nodes fill a frame at most, by default.
+	largeFrameBytes = 1 << 20
 )
 
 // publishStream serves one PublishStream call. readLoop offers the frames to the relay, the relay
@@ -167,14 +169,17 @@ func (p *publishStream) readLoop() error {
 }
 
 // unpack expands the packed packets of a frame. A few bytes can expand to the largest packet, and the intake budget
-// counts them only afterwards. So the node expands no more frames at a time than it has cores.
+// counts them only afterwards. So the node expands no more large frames at a time than it has cores. Ordinary frames
+// do not wait behind them.
 func (p *publishStream) unpack(f *codec.PublishFrame) {
-	if !wire.HasPacked(f.Packets) {
-		return
+	size := wire.StatedSize(f.Packets)
+	if size > largeFrameBytes {
+		p.calls.unpacking <- struct{}{}
+		defer func() { <-p.calls.unpacking }()
 	}
-	p.calls.unpacking <- struct{}{}
-	defer func() { <-p.calls.unpacking }()
-	f.Unpack(&p.calls.limits)
+	if size > 0 {
+		f.Unpack(&p.calls.limits)
+	}
 }
 
 // offer offers the packets that their key may publish. It blocks while the caller is above its rate.

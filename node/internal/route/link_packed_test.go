@@ -1,0 +1,38 @@
+package route
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/messages/codec"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// Two of the packets fit into a frame only by their packed size.
+func TestPackedPacketsAreForwardedAsTheyAreOnceEveryNodeAcceptsThem(t *testing.T) {
+	for _, level := range []uint32{repository.LevelPacked - 1, repository.LevelPacked} {
+		withStubs(t, func(t *testing.T, c *stubCluster) {
+			c.level = level
+			calls := c.rawPeers()
+			var p wire.Packet
+			testkit.NoError(t, p.Parse(wire.AppendPacket(nil, &wire.PacketFields{RepoID: c.repos[1], Content: make([]byte, c.r.cfg.FrameBytes/2)})))
+			p.Packed, _ = wire.Pack(nil, p.Raw)
+			c.r.Offer(&actors.Frame{Packets: []wire.Packet{p, p}}, &resultRecorder{})
+			elapse(time.Millisecond)
+			want := p.Raw
+			if level == repository.LevelPacked {
+				want = p.Packed
+			}
+			var frame codec.PublishFrame
+			testkit.NoError(t, calls.one(t).stream.RecvMsg(&frame))
+			defer frame.Free()
+			testkit.Equal(t, fmt.Sprint("packets in the frame, and their form at level ", level),
+				testkit.Values(len(frame.Packets), bytes.Equal(frame.Packets[0].Raw, want)), testkit.Values(1, true))
+		})
+	}
+}
