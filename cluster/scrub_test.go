@@ -126,6 +126,9 @@ func TestScrubDoesNotWaitForAnAbsentReplica(t *testing.T) {
 	index := c.proposeText(eraseStamp)
 	c.awaitScrub(1, index)
 	c.awaitScrub(2, index)
+	if cached := c.nodes[1].engine.Status(0).CacheBytes; cached > int64(envelope.Size+len(eraseStamp)) {
+		t.Errorf("%d bytes are cached, so the secret is still in memory", cached)
+	}
 	c.awaitPending(1, index+1000, "has not applied")
 
 	n := c.openErasing(3, away)

@@ -123,7 +123,7 @@ func (n *logCensus) differsFrom(before *logCensus) bool {
 
 // plan returns the truncations of a check, and the budget of their spills.
 //
-// While workers are reducing the live bytes, little is copied: they will soon settle the rest. Once
+// While workers are reducing the live bytes, little or nothing is copied: they will soon settle the rest. Once
 // they have stopped and at most an eighth is live, all of it is copied, wherever it is. The groups
 // share the log's files, so even a small log that stays would keep the space of all others.
 func (c *timedCheck) plan(before, now *logCensus) (truncations []truncation, budget *int64) {

@@ -84,3 +84,29 @@ func TestFollowerFreesSpaceByTime(t *testing.T) {
 		r.equal("truncated", heartbeats(6), 6)
 	})
 }
+
+// tolerantPlanner calls every entry cheap to spill.
+type tolerantPlanner struct{ *plannerMachine }
+
+func (tolerantPlanner) SpillableIndex(upTo uint64, _ bool) (uint64, error) { return upTo, nil }
+
+func TestNothingIsCopiedWhileABacklogIsWorkedOff(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.SettledLogBytes = 1 << 20
+		m := &plannerMachine{tracedMachine: &tracedMachine{r: r}, needs: map[uint64][]byteSpan{}, copies: map[uint64][]byte{}}
+		r.must(r.AddGroup(0, 1, tolerantPlanner{m}))
+		r.Start()
+		r.take()
+		m.live.Store(600_000)
+		settled := m.publish(100)
+		waiting := m.publish(600_000, byteSpan{100, 600_000})
+		for range 3 {
+			time.Sleep(timedCheckInterval + time.Millisecond)
+			m.live.Add(-150_000)
+			m.publish(100)
+		}
+		r.equal("truncated, bytes copied", all(m.truncated(), len(m.copyOf(waiting))), all(settled, 0))
+		time.Sleep(time.Minute)
+		r.equal("truncated after the workers have stopped", m.truncated() >= waiting, true)
+	})
+}
