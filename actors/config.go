@@ -72,6 +72,8 @@ type Config struct {
 	// PackShare returns the share of the compressible bytes to compress, from 0 to 1. It is called once for each entry
 	// that has some, and must be fast. Nil means 1.
 	PackShare func() float64
+	// NeverPack stores all packets uncompressed, including those that arrive packed.
+	NeverPack bool
 	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
 	Groups func() []string
 	// HasGroup reports whether a group exists that Groups may have omitted. It may be nil.

@@ -11,7 +11,7 @@ import (
 // the log, the followers, the spill, snapshots and backups carry the packed bytes.
 type packer struct {
 	partition *Partition
-	allowed   bool // the partition has reached repository.LevelPacked
+	allowed   bool // the partition has reached repository.LevelPacked, and Config.NeverPack is not set
 	// owed is the number of bytes by which packing is behind Config.PackShare. A packet is packed if it is positive.
 	owed float64
 
@@ -50,7 +50,7 @@ func (k *packer) pack(p *wire.Packet) []byte {
 }
 
 func (k *packer) currentShare() float64 {
-	if !k.allowed { // a level never falls
+	if !k.allowed && !k.partition.relay.cfg.NeverPack { // a level never falls
 		k.partition.Read(func(m *repository.View) { k.allowed = m.Config().FeatureLevel >= repository.LevelPacked })
 	}
 	switch share := k.partition.relay.cfg.PackShare; {

@@ -94,11 +94,8 @@ func (n *node) createCluster(ctx context.Context, b *member.Membership) {
 
 // packShare returns actors.Config.PackShare for --compression.
 func (n *node) packShare() func() float64 {
-	switch n.cfg.Compression {
-	case "always":
-		return func() float64 { return 1 }
-	case "never":
-		return func() float64 { return 0 }
+	if n.cfg.Compression == "always" {
+		return nil
 	}
 	return usage.NewPackShare(usage.Config{System: host.ThisSystem(), CPUTime: host.CPUTime, Work: n.engine.Work}, n.engine.LogFill).Share
 }
@@ -109,7 +106,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.HasNoOtherReplica, n.clock.NowMs
 	c.Groups, c.HasGroup, c.ReportsForLeaderless = n.collectedGroups, n.hasGroup, n.member.ReportsForLeaderless
 	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName)
-	c.PackShare = n.packShare()
+	c.PackShare, c.NeverPack = n.packShare(), n.cfg.Compression == "never"
 	backlog := delivery.NewBacklogPacer(n.engine.UnpausedTime)
 	c.SpillPressure, c.ObserveReceipts = n.engine.SpillPressure, backlog.ObserveReceipts
 	in.resources.configureRelay(&c, &n.cfg.Limits)

@@ -97,6 +97,20 @@ func TestContentIsCompressedOnEveryHopThatCan(t *testing.T) {
 	}, withOneCopy, func(in *instance) { in.hooks.Network.Dial = metered(in.hooks.Network.Dial, &betweenNodes) })
 }
 
+func TestNodeThatNeverCompressesStoresTheOriginalOfAPackedPacket(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		var sent atomic.Int64
+		dial := metered(f.run.hooks.Network.Dial, &sent)
+		c := testkit.Must(client.Dial(f.ctx, f.cfg.Listen, client.WithDialer(func(ctx context.Context, target string) (net.Conn, error) {
+			return dial(ctx, "tcp", target)
+		})))
+		defer c.Close()
+		testkit.Must(c.Publish(f.ctx, &client.Packet{RepoID: "r", Content: make([]byte, mib)}))
+		testkit.Equal(t, "sent packed", sent.Load() < mib/4, true)
+		f.wantMetrics("waystation_compression_saved_bytes_total 0")
+	}, func(in *instance) { in.cfg.Compression = "never" })
+}
+
 // firstDelivery works with generated code, which knows nothing of packing.
 func firstDelivery(f *fixture, group string) *waystationv1.Delivery {
 	ctx, cancel := context.WithCancel(f.ctx)
