@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -88,6 +89,7 @@ func nodeConfig(spec *fleet.Spec) config.Config {
 	cfg.Listen, cfg.HTTP = spec.Addresses.GRPC, spec.Addresses.HTTP
 	cfg.Gossip, cfg.Peer = spec.Addresses.Gossip, spec.Addresses.Peer
 	cfg.Replication = spec.Replication
+	cfg.Compression = cmp.Or(os.Getenv("WAYSTATION_COMPRESSION"), cfg.Compression)
 	// Insecure is safe here: a node that is not on loopback is in the load test's private network.
 	cfg.GossipKeyFile, cfg.Insecure = spec.GossipKeyFile, !spec.Loopback()
 	s := spec.Security
