@@ -390,6 +390,7 @@ func TestDefaultWorkerAsksForLargeLeases(t *testing.T) {
 	for extra, option := range map[bool]WorkOption{true: WithConcurrency(8), false: WithCredit(32)} {
 		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			open := s.worker(option).received().(*waystationv1.WorkRequest).GetOpen()
+			testkit.Equal(t, "growing leases", open.GetGrowingLeases(), true)
 			testkit.Equal(t, "large leases, extra packets, id", testkit.Values(open.GetLargeLeases(), open.GetExtraPackets(), len(open.GetWorker())), testkit.Values(true, extra, 32))
 		})
 	}

@@ -37,6 +37,7 @@ type openLease struct {
 	batch       lease.Batch[settleTicket]
 	laneHasMore bool // the lane had more packets than were granted
 	growth      growthState
+	growsFrom   time.Duration // when the lease is as old as its grant took
 	redelivered bool
 	promisedMs  int64         // wall-clock time until which the worker may rely on the lease
 	settledAt   time.Duration // when packets were last settled

@@ -231,7 +231,7 @@ func (s *session) addCountedGrant(cb *commandBatch, p *pickedLane, requester *Co
 	op := s.g.service.newGrantOp()
 	op.requester = requester
 	op.s, op.leader, op.w, op.lane, op.term, op.reserved = s, p.leader, p.w, p.lane, p.term, n.credit
-	op.atMs = time.Now().UnixMilli()
+	op.at = time.Now()
 	op.cmd = repository.Grant{
 		Group: s.g.id, Repo: nocopy.Bytes(p.lane.Repo), Session: nocopy.Bytes(s.name), Worker: s.label.Load(),
 		MaxPackets: uint32(n.packets), MaxBytes: s.g.service.cfg.GrantBytes, LeaseMs: leaseMs, InTurn: inTurn,
@@ -250,7 +250,7 @@ type grantOp struct {
 	term      uint64
 	reserved  int
 	admission admission
-	atMs      int64 // wall clock before the proposal; the promised time counts from here
+	at        time.Time // wall clock before the proposal; the promised time counts from here
 	cmd       repository.Grant
 	res       repository.GrantResult
 	err       error
@@ -303,7 +303,10 @@ func (op *grantOp) finish(cb *commandBatch) {
 	if op.err == nil && op.res.Code == repository.OK {
 		l = newLease(s, pl, op.lane.Repo, op.cmd.LeaseMs, &op.res)
 		l.batch.MarkExtra(max(len(op.res.Packets)-op.reserved, 0))
-		l.promisedMs = op.atMs + int64(op.cmd.LeaseMs)
+		l.promisedMs = op.at.UnixMilli() + int64(op.cmd.LeaseMs)
+		if l.laneHasMore {
+			l.growsFrom = pl.service.mono() + time.Since(op.at)
+		}
 		if !pl.registerLease(l, op.term) {
 			l = nil // the term has ended, and the next leader loads the lease
 		}

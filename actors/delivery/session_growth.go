@@ -40,7 +40,10 @@ func (s *session) offerGrowth(l *openLease) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.growth == growthIdle && l.canGrow() {
+	// A worker that settles a lease faster than the log grants one is served best by one large grant with its last
+	// settlement. An on-demand session has no credit at that moment.
+	due := s.onDemand.enabled || l.batch.StepCompletesLease() || s.g.service.mono() >= l.growsFrom
+	if due && l.growth == growthIdle && l.canGrow() {
 		l.growth = growthOffered
 		s.growable = append(s.growable, l)
 	}

@@ -69,6 +69,26 @@ func TestNextPacketsArriveBeforeTheLeaseIsSettled(t *testing.T) {
 	})
 }
 
+// A lease grows once the worker has had it for as long as a grant takes. Until then the next one is simply larger.
+func TestLeaseGrowsOnlyIfTheWorkerIsSlowerThanTheLog(t *testing.T) {
+	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
+		w := d.open(growing)
+		first := w.take(32)
+		release := d.tap("r").holdGrants()
+		w.allDone(first) // the next lease has 32 packets too, because the worker's speed was unknown
+		actorstest.Pass(10 * time.Millisecond)
+		release()
+		held := w.atOnce()
+		w.allDone(held[:10])
+		testkit.Equal(t, "at once", spanOf(t, w.atOnce()), "nothing")
+		actorstest.Pass(10 * time.Millisecond)
+		w.allDone(held[10:11])
+		if more := w.atOnce(); len(more) == 0 || more[0].Token != held[0].Token {
+			t.Errorf("after a grant's time: %s", seqs(more))
+		}
+	})
+}
+
 func TestWhichLeasesExceedTheGroupsBatch(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(d *deliveryHarness, cfg *SessionConfig)
