@@ -5,19 +5,25 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// withBacklog runs f with old packets, which cost about 16 MiB, and a pacer that gets only the
-// receipts that the test reports.
-func withBacklog(t *testing.T, f func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer)) {
+// withPacer runs f with a pacer that gets only the receipts that the test reports.
+func withPacer(t *testing.T, f func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer)) {
 	t.Helper()
 	var pacer *BacklogPacer
 	withDelivery(t, func(s *harnessSettings) {
 		start := time.Now()
 		pacer = NewBacklogPacer(func() time.Duration { return time.Since(start) })
 		s.delivery.Backlog = pacer
-	}, func(t *testing.T, d *deliveryHarness) {
+	}, func(t *testing.T, d *deliveryHarness) { f(t, d, pacer) })
+}
+
+// withBacklog is withPacer with packets that cost about 16 MiB.
+func withBacklog(t *testing.T, f func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer)) {
+	t.Helper()
+	withPacer(t, func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer) {
 		d.fill(200, backlogTestPackets/200)
 		f(t, d, pacer)
 	})
@@ -105,4 +111,41 @@ func TestBacklogRateFindsTheSpareCapacity(t *testing.T) {
 		t.Log(c, used, slow, receipts)
 		testkit.Equal(t, "over half of the capacity is used, under 1 % of the receipts are slow", []bool{used > 0.5, slow < receipts/100}, []bool{true, true})
 	}
+}
+
+// Packets are not handed out before their wait is over, so a worker that leaves meanwhile does not hold them.
+func TestWorkerLeavesWhileItsBacklogWaits(t *testing.T) {
+	withBacklog(t, func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer) {
+		actorstest.Pass(time.Minute)
+		pacer.ObserveReceipts(1, 1, time.Millisecond)
+		w := d.open(SessionConfig{Credit: 100})
+		w.allDone(w.atOnce())
+		late := make(chan []Delivery)
+		go func() { late <- w.Take(100, nil) }()
+		actorstest.Pass(0)
+		w.Close()
+		testkit.Equal(t, "taken after the connection has ended", seqs(<-late), "[]")
+	})
+}
+
+// Settlements extend a long lease, but not the leases that wait behind it.
+func TestLongLeaseOfABacklogLetsNoOtherExpire(t *testing.T) {
+	withPacer(t, func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer) {
+		d.update(func(c *repository.GroupConfig) { c.MaxBatch = 1024 })
+		d.send("long", 1000)
+		actorstest.Pass(time.Minute)
+		w := d.open(SessionConfig{Credit: 2000, MaxBatch: 1024, LeaseMs: 1000})
+		actorstest.Pass(0)
+		d.send("new", 1)
+		for began := time.Now(); time.Since(began) < time.Second; {
+			pacer.ObserveReceipts(1, 1, time.Millisecond)
+			list := w.atOnce()
+			if len(list) > 0 && list[len(list)-1].Repo == "new" {
+				testkit.Equal(t, "soon after a quarter of its lease", time.Since(began) < 300*time.Millisecond, true)
+				return
+			}
+			w.allDone(list)
+		}
+		t.Error("the second lease has expired in the queue")
+	})
 }

@@ -4,51 +4,84 @@ import (
 	"math"
 	"time"
 
-	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/internal/cadence"
 )
 
 // backlogAge is the age from which a packet counts as part of a backlog.
 const backlogAge = 2 * time.Second
 
-// backlogStep counts the old packets of one Take, which the BacklogPacer limits and delays.
-type backlogStep struct {
-	pacer     *BacklogPacer // nil: no packet counts
-	oldMs     int64         // packets that were accepted before this log time are old
-	cost      int
-	costLimit int // 0 until the first old packet
-}
-
-func (h *Connection) newBacklogStep() backlogStep {
-	cfg := &h.s.g.service.cfg
-	step := backlogStep{pacer: cfg.Backlog, oldMs: cfg.NowMs() - backlogAge.Milliseconds()}
+// awaitBacklogStep blocks until the BacklogPacer allows the next old packets, and returns how many
+// packets to take. They stay in the queue meanwhile, so that a drain, a revocation or the end of the
+// connection finds them undelivered, and the wait does not count as the worker's time.
+func (h *Connection) awaitBacklogStep(limit, maxBytes int) int {
+	g := h.s.g
+	pacer := g.service.cfg.Backlog
+	if pacer == nil {
+		return limit
+	}
+	step := backlogStep{pacer: pacer, oldMs: g.service.cfg.NowMs() - backlogAge.Milliseconds(), maxPackets: limit, maxBytes: maxBytes}
 	if h.pull { // a pull takes its packets at once, and would release the rest
-		step.costLimit = math.MaxInt
+		step.maxCost = math.MaxInt
 	}
-	return step
-}
-
-// add counts a packet if it is old. A lease that has used a quarter of its time is not held back
-// further, because its worker cannot renew it before the first packet arrives.
-func (b *backlogStep) add(l *openLease, x *lease.LeasedPacket, now time.Duration) {
-	if b.pacer == nil || x.AcceptedMs >= b.oldMs || l.isExpired(now+l.length()*3/4) {
-		return
+	step.measure(h.s)
+	if step.cost == 0 {
+		return limit
 	}
-	if b.costLimit == 0 {
-		b.costLimit = b.pacer.stepCost()
-	}
-	b.cost += backlogCost(1, int(x.Ref.Length))
-}
-
-func (b *backlogStep) isFull() bool { return b.cost > 0 && b.cost >= b.costLimit }
-
-// wait blocks until the step's packets may be read.
-func (b *backlogStep) wait(g *consumerGroup) {
-	if b.cost == 0 {
-		return
-	}
-	if delay := b.pacer.reserve(&g.nextBacklogStep, b.cost); delay > 0 {
+	if delay := pacer.reserve(&g.nextBacklogStep, step.cost); delay > 0 {
 		g.service.metrics.backlogWait.Add(delay.Seconds())
 		cadence.Sleep(g.service.ctx, delay)
 	}
+	if h.pull {
+		return limit
+	}
+	return step.packets
+}
+
+// backlogStep is the front of a session's queue that one Take hands out. Only old packets have a cost.
+type backlogStep struct {
+	pacer *BacklogPacer
+	oldMs int64 // packets that were accepted before this log time are old
+
+	packets, maxPackets int
+	bytes, maxBytes     int
+	cost, maxCost       int // maxCost is 0 until the first old packet
+}
+
+// measure adds the session's queued packets until the step is full.
+func (b *backlogStep) measure(s *session) {
+	now := s.g.service.mono()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range s.queue.Items() {
+		if b.isFull() {
+			return
+		}
+		if l.hold == nil {
+			b.add(l, now)
+		}
+	}
+}
+
+// add counts a lease's queued packets. After a quarter of the lease's length they cost nothing, even if
+// it was extended: a worker cannot renew the leases that wait behind it.
+func (b *backlogStep) add(l *openLease, now time.Duration) {
+	paced := now-l.createdAt < l.length()/4
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	queued := l.batch.Queued()
+	for i := 0; i < len(queued) && !b.isFull(); i++ {
+		x := &queued[i]
+		b.packets, b.bytes = b.packets+1, b.bytes+int(x.Ref.Size())
+		if !paced || x.AcceptedMs >= b.oldMs {
+			continue
+		}
+		if b.maxCost == 0 {
+			b.maxCost = b.pacer.stepCost()
+		}
+		b.cost += backlogCost(1, int(x.Ref.Length))
+	}
+}
+
+func (b *backlogStep) isFull() bool {
+	return b.packets >= b.maxPackets || b.bytes >= b.maxBytes || b.cost > 0 && b.cost >= b.maxCost
 }

@@ -151,12 +151,12 @@ func (h *Connection) returnLease(l *openLease, cb *commandBatch) {
 		return
 	}
 	l.mu.Lock()
-	unseen := l.batch.Undelivered()
+	unseen := l.batch.QueuedCredit()
 	freed := l.batch.ReleaseUnsettled()
-	unseen -= l.batch.Undelivered()
+	unseen -= l.batch.QueuedCredit()
 	l.advance(cb)
 	l.mu.Unlock()
-	s.releaseCredit(l, freed, min(unseen, freed)) // no Ask has paid for extra packets
+	s.releaseCredit(l, freed, unseen)
 }
 
 // Returnable reports that this node supports Return.

@@ -49,11 +49,9 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 	}
 	defer d.readerPool.Put(r)
 	defer r.reset()
-	step := h.newBacklogStep()
-	if r.list = h.dequeue(limit, maxBytes, &step, r.list); len(r.list) == 0 {
+	if r.list = h.dequeue(h.awaitBacklogStep(limit, maxBytes), maxBytes, r.list); len(r.list) == 0 {
 		return dst
 	}
-	step.wait(h.s.g)
 	pool := d.cfg.Buffers
 	if h.pull {
 		pool = nil // the packets of a pull are not recycled
@@ -106,7 +104,7 @@ func (h *Connection) appendDeliveries(dst []Delivery, list []handout) []Delivery
 }
 
 // dequeue removes packets from the session's queue, up to the limits.
-func (h *Connection) dequeue(limit, maxBytes int, step *backlogStep, list []handout) []handout {
+func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 	s, size := h.s, 0
 	now := s.g.service.mono()
 	s.mu.Lock()
@@ -115,7 +113,7 @@ func (h *Connection) dequeue(limit, maxBytes int, step *backlogStep, list []hand
 		return list
 	}
 	var late leaseHolds
-	for len(list) < limit && s.queue.Len() > 0 && size < maxBytes && !step.isFull() {
+	for len(list) < limit && s.queue.Len() > 0 && size < maxBytes {
 		l := s.queue.Peek(0)
 		if l.hold == nil && l.isExpired(now) && l.pending() > 0 { // a new leader may have granted the lane to another worker
 			late.add(l, nil)
@@ -125,12 +123,11 @@ func (h *Connection) dequeue(limit, maxBytes int, step *backlogStep, list []hand
 			continue
 		}
 		l.mu.Lock()
-		for len(list) < limit && size < maxBytes && !step.isFull() {
+		for len(list) < limit && size < maxBytes {
 			it, at, ok := l.batch.NextDelivery(now)
 			if !ok {
 				break
 			}
-			step.add(l, it, now)
 			attempt := uint32(1)
 			if at == 0 {
 				attempt = l.attempt
@@ -175,14 +172,14 @@ func (s *session) settleUnreadable(x *handout, err error) {
 	why := lease.FailureDetail{Text: []byte(err.Error()), Uncharged: outcome == lease.Retry && l.leader.supportsUncharged()}
 	cb := s.g.service.newBatch()
 	l.mu.Lock()
-	unseen := l.batch.Undelivered()
+	unseen := l.batch.QueuedCredit()
 	freed := l.batch.FailUndeliverable(x.at, outcome, why)
-	unseen -= l.batch.Undelivered()
+	unseen -= l.batch.QueuedCredit()
 	l.advance(cb)
 	l.mu.Unlock()
 	s.mu.Lock()
 	s.credit.Release(freed)
-	s.refundAsk(l.requester, min(unseen, freed))
+	s.refundAsk(l.requester, unseen)
 	s.mu.Unlock()
 	s.requestGrants(cb)
 	cb.submit()

@@ -21,6 +21,7 @@ type openLease struct {
 	firstSeq      repository.Seq
 	attempt       uint32 // of the first packet
 	leaseMs       uint32
+	createdAt     time.Duration
 	hasOtherRanks bool // the lane had packets of other priorities
 	suspect       bool // the first packet may have crashed its workers
 
@@ -48,7 +49,7 @@ func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res 
 	l := &openLease{
 		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherRanks: res.OtherPriorities, suspect: res.Suspect,
 	}
-	l.deadline.Value = l
+	l.deadline.Value, l.createdAt = l, pl.service.mono()
 	l.batch.Reset(res.Packets)
 	if len(res.Packets) > 0 {
 		l.firstSeq = res.Packets[0].Seq
@@ -159,8 +160,8 @@ func (l *openLease) resume(first repository.Seq, holds *leaseHolds) {
 	s.mu.Unlock()
 }
 
-// expiryKind returns how an expired lease is settled. It counts no attempt if no packet was ever
-// handed out.
+// expiryKind returns how an expired lease is settled. It counts no attempt if none of its unsettled
+// packets was ever handed out.
 func (l *openLease) expiryKind() repository.SettleKind {
 	l.mu.Lock()
 	defer l.mu.Unlock()

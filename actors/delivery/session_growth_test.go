@@ -211,3 +211,40 @@ func TestLeaseGrowsOnDemand(t *testing.T) {
 		testkit.Equal(t, "the lease, and the credit not returned", fmt.Sprint(spanOf(t, w.got), " ", w.lent), "33-132 0")
 	})
 }
+
+// An addition may wait in the queue until the lease expires. No worker has seen it, so it is not charged.
+func TestAdditionThatWasNeverHandedOutIsNotCharged(t *testing.T) {
+	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
+		w, held, release := d.fastWorker()
+		release()
+		actorstest.Pass(0)
+		w.allDone(held)
+		w.Close()
+		actorstest.Pass(time.Minute)
+		next := d.open(SessionConfig{Credit: 1}).take(1)[0]
+		testkit.Equal(t, "the next packet, and its attempt", fmt.Sprint(next.Seq, next.Attempt), "65 1")
+	})
+}
+
+// A failure returns the lent credit of the packets that were not handed out. Extra packets had none.
+func TestFailureReturnsOnlyTheCreditThatWasLent(t *testing.T) {
+	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
+		cfg := growing
+		cfg.OnDemand, cfg.ExtraPackets, cfg.MaxBatch = true, true, 4
+		w := d.open(cfg)
+		var held []Delivery
+		for range 3 { // until the worker is known to be fast
+			w.allDone(held)
+			w.Ask(4)
+			held = w.atOnce()
+		}
+		w.Ask(12)
+		actorstest.Pass(0)
+		unused, _ := w.TakeDemandStatus()
+		testkit.Equal(t, "the lease has grown", unused < 12, true)
+		w.settle(retry(&held[0], "no")).want("OK")
+		actorstest.Pass(0)
+		returned, _ := w.TakeDemandStatus()
+		testkit.Equal(t, "returned", unused+returned, 12)
+	})
+}

@@ -184,13 +184,13 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	}
 	why := lease.FailureDetail{Text: []byte(excerpt.Of(x.Error, maxStoredError)), AfterMs: uint64(x.RetryAfterMs), Uncharged: (x.Uncharged || x.HoldGroup) && pl.supportsUncharged()}
 	l.mu.Lock()
-	unseen := 0 // packets that this failure keeps from being handed out
+	unseen := 0 // the credit of the packets that this failure keeps from being handed out
 	if x.Outcome != OutcomeDone {
-		unseen = l.batch.Undelivered()
+		unseen = l.batch.QueuedCredit()
 	}
 	verdict, freed := l.batch.SettleWith(x.Seq, lease.SettleOutcome(x.Outcome), why, result, extras, t)
 	if unseen > 0 {
-		unseen -= l.batch.Undelivered()
+		unseen -= l.batch.QueuedCredit()
 	}
 	l.mu.Unlock()
 	if freed > 0 || verdict == lease.Accepted { // an extra packet frees no credit
@@ -200,7 +200,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 		l.s.mu.Lock()
 		l.s.credit.ReleaseExpired()
 		l.s.credit.Release(freed)
-		l.s.refundAsk(l.requester, min(unseen, freed))
+		l.s.refundAsk(l.requester, unseen)
 		l.s.mu.Unlock()
 	}
 	switch verdict {

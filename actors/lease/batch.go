@@ -88,8 +88,27 @@ func (b *Batch[T]) NextDelivery(now time.Duration) (it *LeasedPacket, at int, ok
 
 func (b *Batch[T]) canDeliver() bool { return !b.ended && !b.suspended }
 
-// NoneDelivered reports whether no packet was delivered yet.
-func (b *Batch[T]) NoneDelivered() bool { return b.delivered == 0 }
+// NoneDelivered reports whether none of the unsettled packets was delivered yet.
+func (b *Batch[T]) NoneDelivered() bool { return b.delivered <= b.durableEnd }
+
+// Queued returns the items that NextDelivery has still to pass. They are read-only.
+func (b *Batch[T]) Queued() []LeasedPacket {
+	if !b.canDeliver() {
+		return nil
+	}
+	return b.items[min(b.delivered, b.stopIndex):b.stopIndex]
+}
+
+// QueuedCredit returns how many of the undelivered packets use credit.
+func (b *Batch[T]) QueuedCredit() (n int) {
+	queued := b.Queued()
+	for i := range queued {
+		if !queued[i].creditFreed {
+			n++
+		}
+	}
+	return n
+}
 
 // Undelivered returns the number of packets that NextDelivery has still to return.
 func (b *Batch[T]) Undelivered() (n int) {

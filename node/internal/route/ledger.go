@@ -220,12 +220,15 @@ func (l *leaseLedger) releasePackets(rec *leaseRecord) {
 // retireIfIdle moves a lease without held packets or unanswered settlements to the finished list,
 // and forgets the oldest finished leases beyond maxFinishedPackets.
 func (l *leaseLedger) retireIfIdle(rec *leaseRecord) {
-	if rec.finishedWeight > 0 || rec.held > 0 || rec.settling > 0 {
+	if rec.held > 0 || rec.settling > 0 {
 		return
 	}
-	rec.finishedWeight = max(1, len(rec.packets))
-	l.finishedWeight += rec.finishedWeight
-	l.finished = append(l.finished, rec)
+	if rec.finishedWeight == 0 {
+		l.finished = append(l.finished, rec)
+	}
+	weight := max(1, len(rec.packets)) // the lease may have grown since it was last idle
+	l.finishedWeight += weight - rec.finishedWeight
+	rec.finishedWeight = weight
 	for l.finishedWeight > maxFinishedPackets && len(l.finished) > 1 {
 		oldest := l.finished[0]
 		l.finished[0] = nil

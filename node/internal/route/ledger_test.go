@@ -170,3 +170,21 @@ func TestLedgerHoldsExtraPacketsWithoutCredit(t *testing.T) {
 	l.endExpired(now.Add(time.Hour))
 	check("expired", 0)
 }
+
+// A lease may be idle before it grows. All of its packets count towards what the ledger remembers.
+func TestLedgerForgetsLeasesThatGrew(t *testing.T) {
+	var b leaseLedger
+	b.init()
+	now := time.Now()
+	for token := range repository.Token(20) {
+		for seq := range repository.Seq(maxFinishedPackets / 2) {
+			k := deliveryKey{leaseKey{"r", token + 1}, seq + 1}
+			b.addDelivery(&delivery.Delivery{Repo: k.repo, Token: k.token, Seq: k.seq}, now)
+			b.beginSettlement(k, now)
+			b.finishSettlement(k, false)
+		}
+	}
+	if !b.addDelivery(&delivery.Delivery{Repo: "r", Token: 10, Seq: 1}, now) {
+		t.Error("a packet is remembered after five times as many as the limit")
+	}
+}
