@@ -17,10 +17,10 @@ const (
 	arrivalFactor = 2
 	// A slow receipt multiplies the rate by backlogRateCut. The slow receipts of the next
 	// backlogCutGap have the same cause.
-	backlogRateCut = 0.8
+	backlogRateCut = 0.7
 	backlogCutGap  = 50 * time.Millisecond
 	// backlogDoublingTime is the time in which the rate doubles while it holds packets back.
-	backlogDoublingTime = 3 * time.Second
+	backlogDoublingTime = 4 * time.Second
 )
 
 const (
