@@ -18,6 +18,7 @@ import (
 type beatClock struct {
 	period     time.Duration // 0: never linger
 	wallOffset time.Duration // wall clock minus the relay's clock
+	minPackets int           // per beat, for partitions to linger; at least steadyFlowPackets
 
 	mu              sync.Mutex
 	index           int64 // the current beat
@@ -31,6 +32,9 @@ const (
 	noLingerPackets = 64
 	// steadyFlowPackets is the number of packets per beat below which lingering does not pay.
 	steadyFlowPackets = 8
+	// noFollowerFlowPackets replaces it for partitions without followers. Their entries are so cheap
+	// that they linger only when the CPU is likely to be full.
+	noFollowerFlowPackets = 48
 	// beatGraceDivisor: during the first 1/n of a beat, a partition may still propose in that beat.
 	beatGraceDivisor = 2
 )
@@ -58,7 +62,7 @@ func (b *beatClock) nextProposal(now time.Duration, last int64) time.Duration {
 	defer b.mu.Unlock()
 	b.advance(now)
 	begun := now + b.wallOffset - time.Duration(b.index)*b.period
-	if max(b.packets, b.previousPackets) < steadyFlowPackets || b.index != last && begun < b.period/beatGraceDivisor {
+	if max(b.packets, b.previousPackets) < max(b.minPackets, steadyFlowPackets) || b.index != last && begun < b.period/beatGraceDivisor {
 		return 0
 	}
 	return time.Duration(b.index+1)*b.period - b.wallOffset

@@ -92,6 +92,10 @@ func testBeatGathers(t *testing.T, alone, sole bool) {
 			return p.batcher.Packets() == n && p.lingering
 		})
 	}
+	if alone { // this flow is too small, so a packet is proposed at once
+		answered(send(1))
+		b.recordEntry(h.relay.now(), noFollowerFlowPackets)
+	}
 	answered(send(noLingerPackets))
 	before, from := send(3)
 	resting(3)

@@ -99,6 +99,7 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 	r.sharedBeat.period, r.sharedBeat.wallOffset = cfg.Beat, time.Duration(r.started.UnixNano())
 	r.soleLeaderBeat.period, r.soleLeaderBeat.wallOffset = cfg.SoleLeaderBeat, r.sharedBeat.wallOffset
 	r.noFollowerBeat.period, r.noFollowerBeat.wallOffset = cfg.NoFollowerBeat, r.sharedBeat.wallOffset
+	r.noFollowerBeat.minPackets = noFollowerFlowPackets
 	for id := range cfg.Partitions {
 		p, err := newPartition(r, repository.PartitionID(id), state)
 		if err != nil {

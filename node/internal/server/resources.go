@@ -128,10 +128,7 @@ func (p resourcePlan) configureRelay(c *actors.Config, l *config.Limits) {
 	c.Limits = wireLimits(l)
 	c.MailboxPackets, c.MailboxBytes = l.MailboxPackets, int(l.MailboxBytes)
 	c.IntakeBytes, c.MaxActors = p.intakeBytes(l), p.maxActors(l)
-	c.Beat, c.SoleLeaderBeat = l.Linger, localBeatsPerSoleLeaderBeat*l.Linger/localBeatsPerBeat
-	if l.Linger > config.Default().Limits.Linger { // otherwise the local beat would save no CPU (ADR 0025)
-		c.NoFollowerBeat = l.Linger / localBeatsPerBeat
-	}
+	c.Beat, c.SoleLeaderBeat, c.NoFollowerBeat = l.Linger, localBeatsPerSoleLeaderBeat*l.Linger/localBeatsPerBeat, l.Linger/localBeatsPerBeat
 	c.Machine.FilterBytes = int(p.share(16, 8*mib, 1<<40)) / c.Partitions // two bytes an id
 	// A decoded repository takes about half a KiB.
 	c.Machine.CachedRepositories = max(int(min(p.memory/64/512, cachedRepositories))/c.Partitions, 512)
