@@ -57,7 +57,7 @@ func TestNextPacketsArriveBeforeTheLeaseIsSettled(t *testing.T) {
 		other := d.open(SessionConfig{Credit: 100})
 		release()
 		held = append(held, w.atOnce()...)
-		testkit.Equal(t, "half of the credit", spanOf(t, held), "34-132")
+		testkit.Equal(t, "three quarters of the credit", spanOf(t, held), "34-182")
 		other.nothing()
 		other.Close()
 		for last := held[len(held)-1].Seq; last < 1000; last = held[len(held)-1].Seq {
@@ -99,7 +99,7 @@ func TestWhichLeasesExceedTheGroupsBatch(t *testing.T) {
 		"with extra packets": {grows: true, change: func(_ *deliveryHarness, cfg *SessionConfig) { cfg.Credit, cfg.MaxBatch, cfg.ExtraPackets = 32, 4, true }},
 		"a slow worker":      {each: 20 * time.Millisecond},
 		"not announced":      {change: func(_ *deliveryHarness, cfg *SessionConfig) { cfg.GrowingLeases = false }},
-		"no spare credit":    {change: func(_ *deliveryHarness, cfg *SessionConfig) { cfg.Credit = 50 }},
+		"no spare credit":    {change: func(_ *deliveryHarness, cfg *SessionConfig) { cfg.Credit = 40 }},
 		"a lowered max batch": {change: func(d *deliveryHarness, _ *SessionConfig) {
 			d.update(func(c *repository.GroupConfig) { c.MaxBatch = 31 })
 		}},
@@ -208,7 +208,7 @@ func TestLeaseGrowsOnDemand(t *testing.T) {
 		testkit.Equal(t, "the lease, and ready for more", fmt.Sprint(spanOf(t, w.got), " ", w.ready), "33-64 true")
 		w.ask(168)
 		w.look()
-		testkit.Equal(t, "the lease, and the credit not returned", fmt.Sprint(spanOf(t, w.got), " ", w.lent), "33-132 0")
+		testkit.Equal(t, "the lease, and the credit not returned", fmt.Sprint(spanOf(t, w.got), " ", w.lent), "33-182 0")
 	})
 }
 

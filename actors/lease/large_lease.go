@@ -85,12 +85,15 @@ func (z Sizes) Packets(credit int) int {
 }
 
 // Growth returns the credit and the packets to add to a lease of size packets, which uses held credit. It adds at
-// least a batch, or nothing. The lease never uses more credit than stays free, so that a handler which hangs
-// leaves credit for other lanes.
+// least a batch, or nothing. A quarter of the credit that other leases do not use stays free, so that a handler
+// which hangs leaves credit for other lanes.
 func (z Sizes) Growth(size, held, free int) (credit, packets int) {
-	if z.Large = z.Grown - size; min(z.Large, (free-held)/2) < z.Batch {
+	z.Large, credit = z.Grown-size, (3*free-held)/4
+	if credit = min(credit, z.Large); credit < z.Batch {
 		return 0, 0
 	}
-	credit = z.Credit(z.Large, free-held, 0)
+	if z.perCredit > 1 { // extra packets need no credit
+		credit = max(min(credit, (z.Large+z.perCredit-1)/z.perCredit), z.Batch)
+	}
 	return credit, z.Packets(credit)
 }
