@@ -20,7 +20,7 @@ func (d *Service) WalkStarted(p *actors.Partition) {
 // payloadForWalk reads a payload as [repository.WalkStep.ReadKinds] needs it. Damage that only this
 // replica has is an error: another leader will read the packet.
 func (pl *partitionLeader) payloadForWalk(ref repository.Ref) ([]byte, error) {
-	raw, err := pl.partition.Payload(ref, nil)
+	raw, err := pl.readFields(ref)
 	switch {
 	case errors.Is(err, applied.ErrGone):
 		return nil, nil

@@ -170,3 +170,9 @@ func (r *payloadReader) reset() {
 	clear(r.spans)
 	r.list, r.refs, r.spans = r.list[:0], r.refs[:0], r.spans[:0]
 }
+
+// readFields reads a packet without unpacking it, so the result may lack the content.
+func (pl *partitionLeader) readFields(ref repository.Ref) ([]byte, error) {
+	payload, err := pl.partition.StoredPayload(ref, nil)
+	return wire.OtherFields(payload), err
+}

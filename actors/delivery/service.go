@@ -39,7 +39,6 @@ type Partition interface {
 	Grant(g *repository.Grant, done func(*repository.GrantResult, error))
 	Command(add func(*repository.EntryBuilder), done func(*repository.Results, error))
 	Barrier(done func(error))
-	Payload(ref repository.Ref, dst []byte) ([]byte, error)
 	StoredPayload(ref repository.Ref, dst []byte) ([]byte, error)
 	PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool)
 	PrepareNext(repo string, packets []*waystationv1.CodePacket, depth uint32, traceparent string) ([]repository.PublishPacket, *refuse.Refusal)

@@ -45,7 +45,7 @@ func (pl *partitionLeader) readHead(id repository.GroupID, repo string, inTurn b
 		return head, err
 	}
 	head.cost = 1
-	if raw, unreadable := pl.partition.Payload(ref, nil); unreadable == nil {
+	if raw, unreadable := pl.readFields(ref); unreadable == nil {
 		head.cost = wire.CostOf(raw)
 	}
 	head.overBudget = uint64(head.cost) > budget

@@ -223,7 +223,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 func (pl *partitionLeader) encodeResult(ref repository.Ref, result []byte) []byte {
 	var x repository.WorkerResult
 	var packet wire.Packet
-	raw, err := pl.partition.Payload(ref, nil)
+	raw, err := pl.readFields(ref)
 	if err == nil {
 		err = packet.Parse(raw)
 	}

@@ -85,10 +85,10 @@ func noRoomForNext(m *repository.View, repo string) (*refuse.Refusal, error) {
 	return refusedNextBacklog, nil
 }
 
-// readSettled reads a leased packet. A packet that is gone was settled or withdrawn, so its
+// readSettled reads a leased packet's fields. A packet that is gone was settled or withdrawn, so its
 // settlement publishes nothing at any depth.
 func (pl *partitionLeader) readSettled(ref repository.Ref) ([]byte, *refuse.Refusal) {
-	raw, err := pl.partition.Payload(ref, nil)
+	raw, err := pl.readFields(ref)
 	if err != nil && !errors.Is(err, applied.ErrGone) {
 		pl.service.log.Error("read settled packet", "partition", pl.partition.ID(), "error", err)
 		return nil, refuse.StateUnreadable
