@@ -143,3 +143,30 @@ func TestNothingIsCompressedBeforeTheUpgradeOrIfTurnedOff(t *testing.T) {
 	testkit.Equal(t, "saved with never", n.number(savedBytes), 0)
 	n.wantSource("ci", 3)
 }
+
+// The leader reads a stored packet's fields for a group that starts late, and for a budget.
+func TestGroupsSeeTheFieldsOfCompressedPackets(t *testing.T) {
+	t.Parallel()
+	n := start(t, dataDir(t), func(c *config.Config) { c.Compression = "always" })
+	n.must("POST /v1/groups", `{"name":"budget","budget":100}`, nil)
+	n.must("POST /v1/groups", `{"name":"early","kinds":["push"],"newest_by":"meta:branch"}`, nil)
+	for i, x := range []struct{ kind, branch string }{{"push", "main"}, {"push", "main"}, {"tag", "v1"}, {"push", "fix"}} {
+		testkit.Must(n.rpc.Publish(t.Context(), &waystationv1.PublishRequest{Packet: &waystationv1.CodePacket{
+			RepoId: "acme/api", PacketId: fmt.Sprint("p", i+1), Kind: x.kind, Metadata: map[string]string{"branch": x.branch},
+			Cost: uint32(1 + i%2*1000), Content: []byte(sourceFile(i + 1)),
+		}}))
+	}
+	testkit.Equal(t, "compressed", n.number(savedBytes) > 0, true)
+	n.must("POST /v1/groups", `{"name":"late","kinds":["tag"]}`, nil)
+	for group, want := range map[string][]string{"early": {"p2", "p4"}, "late": {"p3"}, "budget": {"p1", "p3"}} {
+		var got []string
+		await(t, "the packets of "+group, func() bool {
+			for _, d := range n.pullNow(group) {
+				got = append(got, d.GetPacket().GetPacketId())
+				testkit.Must(n.rpc.Settle(t.Context(), &waystationv1.SettleRequest{Group: group, Settlements: []*waystationv1.Settlement{done(d)}}))
+			}
+			return len(got) >= len(want)
+		})
+		testkit.Equal(t, group, got, want)
+	}
+}
