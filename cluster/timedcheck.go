@@ -12,7 +12,7 @@ const timedCheckInterval = 5 * time.Second
 // The thresholds of a timed check, as fractions of Config.SettledLogBytes.
 const (
 	quietGrowthDivisor = 1024 // logs that grow less between two checks are quiet
-	minDrainDivisor    = 8    // a smaller fall of the live bytes shows no backlog being worked off
+	minDrainDivisor    = 8    // a backlog that falls by less is not being worked off
 	minTimedLogDivisor = 4    // smaller logs are not worth a flush of the state
 )
 
@@ -27,7 +27,7 @@ type timedCheck struct {
 
 	// Owned by the truncator's loop.
 	previous logCensus
-	// draining is set while a backlog is worked off: the live bytes fall by more than is written.
+	// draining is set while a backlog is worked off: it falls by more than is written.
 	draining bool
 }
 
@@ -40,6 +40,8 @@ type logCensus struct {
 	written, retained int64 // bytes
 	// live estimates how many of the retained bytes are still needed.
 	live int64
+	// backlog is the sum of SpillPlanner.LiveBytes. Unlike live, it also falls while it exceeds the logs.
+	backlog int64
 	// held is set if a truncation waits for a lagging replica or a snapshot.
 	held bool
 }
@@ -68,7 +70,7 @@ func (c *timedCheck) run() (truncations []truncation, budget *int64) {
 	t, cfg := c.truncator, &c.truncator.engine.cfg
 	before, now := c.previous, c.takeCensus()
 	c.previous = now
-	c.draining = before.live-now.live > max(now.written-before.written, cfg.SettledLogBytes/minDrainDivisor)
+	c.draining = before.backlog-now.backlog > max(now.written-before.written, cfg.SettledLogBytes/minDrainDivisor)
 	if now.held {
 		t.retryTruncations()
 	}
@@ -99,7 +101,8 @@ func (c *timedCheck) takeCensus() logCensus {
 		n.written, n.retained = n.written+g.sizes.totalBytes(), n.retained+retained
 		n.held = n.held || g.truncateTo.Load() >= max(g.status.Load().First, 1)
 		if p, ok := g.sm.(SpillPlanner); ok {
-			retained = min(retained, p.LiveBytes())
+			live := p.LiveBytes()
+			retained, n.backlog = min(retained, live), n.backlog+live
 		}
 		n.live += retained
 	}

@@ -90,6 +90,7 @@ type tolerantPlanner struct{ *plannerMachine }
 
 func (tolerantPlanner) SpillableIndex(upTo uint64, _ bool) (uint64, error) { return upTo, nil }
 
+// The live bytes are original sizes, so with compression they exceed the log.
 func TestNothingIsCopiedWhileABacklogIsWorkedOff(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		r.cfg.SettledLogBytes = 1 << 20
@@ -97,7 +98,7 @@ func TestNothingIsCopiedWhileABacklogIsWorkedOff(t *testing.T) {
 		r.must(r.AddGroup(0, 1, tolerantPlanner{m}))
 		r.Start()
 		r.take()
-		m.live.Store(600_000)
+		m.live.Store(1_500_000)
 		settled := m.publish(100)
 		waiting := m.publish(600_000, byteSpan{100, 600_000})
 		for range 3 {

@@ -63,7 +63,7 @@ func (s *Spiller) PlanSpill(upTo uint64, budget int, need func(index uint64, fro
 	return reached, s.state.WrapError(err)
 }
 
-// LiveBytes returns the size of the retained packets, in the log or in the spill. It omits dead
+// LiveBytes returns the original size of the retained packets, in the log or in the spill. It omits dead
 // letters.
 func (s *Spiller) LiveBytes() int64 {
 	return repository.Read(s.state, func(m *repository.View) int64 {
