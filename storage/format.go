@@ -10,11 +10,14 @@ import (
 // misread the new layout of keys or values.
 const (
 	logFormat   = 2
-	StateFormat = 6 // also the format of entries, exports and backups
+	StateFormat = 6 // also the format of entries, and of exports without packed payloads
+
+	// PackedStateFormat is that of a state, an export or a backup that may hold packed payloads.
+	PackedStateFormat = 14
 
 	// newestStateFormat is the highest version that RaiseStateFormat may write. Records of version 6 are read
 	// unchanged.
-	newestStateFormat = 14
+	newestStateFormat = PackedStateFormat
 )
 
 const formatFile = "FORMAT"

@@ -117,8 +117,9 @@ func (t *restoreTarget) openFile(ctx context.Context, f File) (io.Closer, *wayst
 	if err == nil && (head.GetGroup() != f.Group || head.GetIndex() != f.Index) {
 		err = fmt.Errorf("%w: it is of group %d at %d", ErrDamaged, head.GetGroup(), head.GetIndex())
 	}
-	if err == nil && head.GetFormat() != storage.StateFormat {
-		err = fmt.Errorf("%w: its records are of format %d, this program knows %d: restore with the version that wrote it", ErrFormat, head.GetFormat(), storage.StateFormat)
+	if format := head.GetFormat(); err == nil && format != storage.StateFormat && format != storage.PackedStateFormat {
+		err = fmt.Errorf("%w: its records are of format %d, this program knows %d and %d: restore with the version that wrote it",
+			ErrFormat, format, storage.StateFormat, storage.PackedStateFormat)
 	}
 	if err != nil {
 		return nil, nil, nil, errors.Join(fmt.Errorf("%s: %w", path, err), r.Close())

@@ -18,6 +18,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/backup"
 	"github.com/waystation/waystation/node/internal/server"
+	"github.com/waystation/waystation/storage"
 )
 
 // sourceFile returns about 12 KB of code, which differ with n.
@@ -142,6 +143,28 @@ func TestNothingIsCompressedBeforeTheUpgradeOrIfTurnedOff(t *testing.T) {
 	n.publish("acme/api", sourceFile(2))
 	testkit.Equal(t, "saved with never", n.number(savedBytes), 0)
 	n.wantSource("ci", 3)
+}
+
+// An earlier version's restore accepts only storage.StateFormat.
+func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) {
+	t.Parallel()
+	dir := dataDir(t)
+	startWith(t, dir, server.Hooks{FeatureLevel: meta.FeaturePacked - 1}).stop()
+	n := start(t, dir)
+	formats := func() (list []uint32) {
+		for group := range uint32(2) { // meta and a partition
+			testkit.NoError(t, n.export(t.Context(), group, func(r *waystationv1.ExportGroupResponse) error {
+				if head := r.GetHead(); head != nil {
+					list = append(list, head.GetFormat())
+				}
+				return nil
+			}))
+		}
+		return list
+	}
+	testkit.Equal(t, "before", formats(), []uint32{storage.StateFormat, storage.StateFormat})
+	testkit.Must(n.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{}))
+	testkit.Equal(t, "after", formats(), []uint32{storage.PackedStateFormat, storage.PackedStateFormat})
 }
 
 // The leader reads a stored packet's fields for a group that starts late, and for a budget.

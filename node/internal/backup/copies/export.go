@@ -107,8 +107,13 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send fu
 		HashSeed: view.Cluster.HashSeed, Group: uint32(g), Index: snapshot.At.Index, Term: snapshot.At.Term, Conf: snapshot.Conf.Marshal(),
 		Format: storage.StateFormat,
 	}
+	level := uint64(view.Cluster.FeatureLevel)
 	if p := c.partition(g); p != nil {
 		head.LogTimeMs = repository.Read(p, (*repository.View).LogTime)
+		level = repository.Read(p, func(m *repository.View) uint64 { return m.Config().FeatureLevel })
+	}
+	if level >= repository.LevelPacked { // an earlier version must refuse records that it would misread
+		head.Format = storage.PackedStateFormat
 	}
 	if err := send(&waystationv1.ExportGroupResponse{Head: head}); err != nil {
 		return err
