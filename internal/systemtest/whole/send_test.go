@@ -19,6 +19,9 @@ func (u *randomUser) randomPacket(rng *rand.Rand, repo string) *sentPacket {
 	p := &sentPacket{key: fmt.Sprintf("%012x", rng.Uint64()>>16)}
 	s := &p.send
 	s.RepoID, s.Priority = repo, pick(rng, client.PriorityNormal, client.PriorityNormal, client.PriorityHigh, client.PriorityLow)
+	if u.brisk && !chance(rng, 30) {
+		s.Priority = client.PriorityNormal
+	}
 	s.Content = contentFor(p.key, rng.IntN(300))
 	if chance(rng, 100) {
 		s.Content = contentFor(p.key, pick(rng, largeSizes...))
@@ -129,8 +132,8 @@ func (u *randomUser) publishAsync(rng *rand.Rand, c *client.Client, sender strin
 // bulkSize is a packet size at which three packets fill a message to a worker.
 const bulkSize = 200 << 10
 
-// bulkPublishLoop publishes more to one repository than fits into one message to a worker.
-func (u *randomUser) bulkPublishLoop(rng *rand.Rand) {
+// bulkPublishLoop repeatedly publishes n packets of one size and priority to one repository.
+func (u *randomUser) bulkPublishLoop(rng *rand.Rand, n, size int) {
 	c, _, err := u.dial()
 	if err != nil {
 		u.checkError("dial", err)
@@ -139,14 +142,14 @@ func (u *randomUser) bulkPublishLoop(rng *rand.Rand) {
 	defer c.Close()
 	for u.pause(rng, 2*time.Minute) {
 		repo := pick(rng, u.repos...)
-		for range 10 {
+		for range n {
 			p := &sentPacket{key: fmt.Sprintf("%012x", rng.Uint64()>>16)}
-			p.send.RepoID, p.send.Content = repo, contentFor(p.key, bulkSize)
-			u.ledger.recordSend(p, "bulk")
-			err := u.withTimeout("hand a large packet over", func(ctx context.Context) error {
+			p.send.RepoID, p.send.Content = repo, contentFor(p.key, size)
+			u.ledger.recordSend(p, fmt.Sprint("bulk-", size))
+			err := u.withTimeout("hand a packet over", func(ctx context.Context) error {
 				return c.PublishAsync(ctx, &p.send, func(r client.Receipt, err error) { u.onPublished(p, r, err) })
 			})
-			u.checkError("hand a large packet over", err)
+			u.checkError("hand a packet over", err)
 		}
 		_ = u.withTimeout("flush", c.Flush)
 	}

@@ -23,6 +23,7 @@ type randomUser struct {
 	logger  *slog.Logger
 	repos   []string
 	groups  []*groupLedger
+	brisk   bool // mostly fast handlers, one priority and bursts, so that leases grow
 
 	ctx   context.Context // canceled when the faults end
 	stop  context.CancelFunc
@@ -44,10 +45,14 @@ const (
 // requires all work to finish.
 func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog.Logger) {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	u := &randomUser{t: t, logger: logger, random: rng}
+	u := &randomUser{t: t, logger: logger, random: rng, brisk: *heavy && seed%4 == 0}
 	u.ledger = newLedger(u.violate)
 	nodes := pick(rng, 1, 3, 3)
-	u.cluster = newCluster(t, nodes, rng, logger, randomClusterSettings(rng))
+	settings := randomClusterSettings(rng)
+	if u.brisk {
+		settings.MaxBatch = config.Default().Seed.MaxBatch
+	}
+	u.cluster = newCluster(t, nodes, rng, logger, settings)
 	for i := range 2 + rng.IntN(6) {
 		u.repos = append(u.repos, fmt.Sprintf("acme/r%d", i))
 	}
@@ -57,7 +62,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	u.startTask(u.publishLoop)
 	u.startTask(u.httpPublishLoop)
 	if *heavy {
-		u.startTask(u.bulkPublishLoop)
+		u.startTask(func(rng *rand.Rand) { u.bulkPublishLoop(rng, 10, bulkSize) }) // more than fits into one message to a worker
 	}
 	u.startTask(u.callLoop)
 	u.startTask(u.adminLoop)
@@ -68,6 +73,9 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 		u.startTask(func(rng *rand.Rand) { u.workerLoop(rng, g) })
 		u.startTask(func(rng *rand.Rand) { u.workerLoop(rng, g) })
 		u.startTask(func(rng *rand.Rand) { u.httpWorkerLoop(rng, g) })
+	}
+	if u.brisk {
+		u.startTask(func(rng *rand.Rand) { u.bulkPublishLoop(rng, 1000, 50) })
 	}
 	for end := time.Now().Add(unrest); time.Now().Before(end) && u.noViolations(); {
 		sleep(time.Second)

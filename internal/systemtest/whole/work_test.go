@@ -155,6 +155,10 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 		choice = 99
 	}
 	switch {
+	case w.u.brisk && w.intN(50) > 0:
+		sleep(time.Duration(w.intN(2000)) * time.Microsecond)
+	case w.card != nil && w.u.brisk && choice >= 80:
+		w.card.eachConn((*conn).reset)
 	case w.card != nil && (choice < 1 || len(d.Content) == bulkSize && choice < 4):
 		w.suspendHost(ctx)
 		w.g.end(r, "retry", nil)
