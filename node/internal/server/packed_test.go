@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"context"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
@@ -12,9 +13,12 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/backup"
 	"github.com/waystation/waystation/node/internal/server"
@@ -124,6 +128,46 @@ func TestBacklogLimitCountsTheOriginalBytes(t *testing.T) {
 		n.publish("acme/api", file)
 	}
 	testkit.Equal(t, "status", n.http("POST", "/v1/repos/acme/api/packets", file, nil), http.StatusTooManyRequests)
+}
+
+// The node must not store a sender's packed bytes in place of a packet that it has changed.
+func TestPacketsThatASenderPackedAreRenamedAndErased(t *testing.T) {
+	t.Parallel()
+	n := start(t, dataDir(t))
+	secret := newSecret()
+	content := []byte(inCode(secret))
+	sent := []*waystationv1.CodePacket{
+		{RepoId: "acme/api", Content: content},
+		{RepoId: "acme/cafe\u0301", Content: content},
+		{RepoId: "acme/jobs", Content: content, Unordered: true, IdByContent: true},
+	}
+	frame, packed := wire.PackFrame(nil, testkit.Must(proto.Marshal(&waystationv1.PublishStreamRequest{Packets: sent})))
+	testkit.Equal(t, "packed", packed, true)
+	request := new(waystationv1.PublishStreamRequest)
+	request.ProtoReflect().SetUnknown(frame)
+	ctx, endStream := context.WithCancel(t.Context())
+	defer endStream()
+	stream := testkit.Must(n.rpc.PublishStream(ctx))
+	testkit.NoError(t, stream.Send(request))
+	for answered := 0; answered < len(sent); {
+		for _, r := range testkit.Must(stream.Recv()).GetResults() {
+			testkit.Equal(t, "refusal", r.GetError().GetMessage(), "")
+			answered++
+		}
+	}
+	stored := map[string]string{}
+	for _, d := range n.take("ci", len(sent), "") {
+		testkit.Equal(t, "content", d.Content, content)
+		stored[d.RepoID] = d.Sequence
+	}
+	testkit.Equal(t, "renamed", stored["acme/caf\u00e9"], "1")
+	testkit.Equal(t, "the secret is stored", len(filesWith(n.dir, secret)) > 0, true)
+	for repo, sequence := range stored {
+		if code, out := n.eraseCommand(repo, sequence, "--sequence", "--wait", "2m"); code != 0 {
+			t.Fatal(out)
+		}
+	}
+	testkit.Equal(t, "files with the secret", len(filesWith(n.dir, secret)), 0)
 }
 
 // An earlier version could not read a compressed packet.
