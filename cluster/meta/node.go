@@ -80,7 +80,7 @@ const (
 	// FeatureCostly is required by superseding, exact limits, holds, live output, next packets, unordered
 	// packets and a cancel in one group (actors/repository, LevelCostly).
 	FeatureCostly = 11
-	// FeaturePacked lets leaders compress packets (actors/repository, LevelPacked). Nothing requires it.
+	// FeaturePacked lets leaders compress packets and add to open leases (actors/repository, LevelPacked). Nothing requires it.
 	FeaturePacked = 12
 )
 

@@ -19,6 +19,6 @@ const (
 	// LevelCostly allows superseding, exact limits, holds, live output, next packets, unordered packets and a
 	// cancel in one group.
 	LevelCostly = 11
-	// LevelPacked allows packed packets in entries.
+	// LevelPacked allows packed packets in entries, and leases that grow.
 	LevelPacked = 12
 )
