@@ -110,7 +110,7 @@ func (c *Config) groupFlags() *pflag.FlagSet {
 	fs.DurationVar(&s.BackoffBase, "backoff-base", s.BackoffBase, "wait for `DURATION` after the first failure; each further failure doubles the wait")
 	fs.DurationVar(&s.BackoffMax, "backoff-max", s.BackoffMax, "wait for at most `DURATION` after a failure")
 	fs.DurationVar(&s.Lease, "lease", s.Lease, "`DURATION` of a lease, unless the worker asks for another")
-	fs.IntVar(&s.MaxBatch, "max-batch", s.MaxBatch, "grant up to `N` packets of one repository at a time")
+	fs.IntVar(&s.MaxBatch, "max-batch", s.MaxBatch, "grant up to `N` packets of one repository at a time; from 32 on, a fast worker's lease may grow beyond that")
 	return fs
 }
 

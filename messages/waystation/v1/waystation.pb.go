@@ -6956,7 +6956,7 @@ type GroupSettings struct {
 	BackoffMax  *durationpb.Duration `protobuf:"bytes,4,opt,name=backoff_max,json=backoffMax,proto3" json:"backoff_max,omitempty"`
 	// Lease is how long a worker may hold a repository without a renewal.
 	Lease *durationpb.Duration `protobuf:"bytes,5,opt,name=lease,proto3" json:"lease,omitempty"`
-	// MaxBatch is how many packets of one repository a worker gets at once.
+	// MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow beyond it.
 	MaxBatch *uint32 `protobuf:"varint,6,opt,name=max_batch,json=maxBatch,proto3,oneof" json:"max_batch,omitempty"`
 	// OrderPolicy is the effect of a dead letter on the later packets of its repository.
 	OrderPolicy *string `protobuf:"bytes,7,opt,name=order_policy,json=orderPolicy,proto3,oneof" json:"order_policy,omitempty"`
@@ -16563,7 +16563,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tdiscarded\x18\x01 \x01(\x04R\tdiscarded\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1e\n" +
 	"\x06looked\x18\x03 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x06looked:z\xd2\xf3\x18v\n" +
-	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\xcf-\n" +
+	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\x8a.\n" +
 	"\rGroupSettings\x12\xbe\x01\n" +
 	"\x05start\x18\x01 \x01(\tB\xa2\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x97\x01\n" +
 	"\x8b\x01where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d\x1a\x05startX\x01H\x00R\x05start\x88\x01\x01\x12\x80\x01\n" +
@@ -16575,9 +16575,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"+wait for at most `DURATION` after a failure*\x031ms2\a24h0m0sR\n" +
 	"backoffMax\x12\x98\x01\n" +
 	"\x05lease\x18\x05 \x01(\v2\x19.google.protobuf.DurationBg\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18]\n" +
-	"Ha worker may hold a repository for `DURATION` without renewing its lease\x1a\x05lease*\x021s2\x061h0m0sR\x05lease\x12}\n" +
-	"\tmax_batch\x18\x06 \x01(\rB[\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18Q\n" +
-	";give a worker up to `N` packets of one repository at a time\x1a\tmax batch*\x0112\x041024H\x02R\bmaxBatch\x88\x01\x01\x12\x98\x01\n" +
+	"Ha worker may hold a repository for `DURATION` without renewing its lease\x1a\x05lease*\x021s2\x061h0m0sR\x05lease\x12\xb7\x01\n" +
+	"\tmax_batch\x18\x06 \x01(\rB\x94\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x89\x01\n" +
+	"sgive a worker up to `N` packets of one repository at a time; from 32 on, a fast worker's lease may grow beyond that\x1a\tmax batch*\x0112\x041024H\x02R\bmaxBatch\x88\x01\x01\x12\x98\x01\n" +
 	"\forder_policy\x18\a \x01(\tBp\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18f\n" +
 	"C`NAME` of the policy for a repository's packets after a dead letter\x1a\forder policyJ\x04skipJ\x05blockJ\x04parkH\x03R\vorderPolicy\x88\x01\x01\x12\xcd\x01\n" +
 	"\ftime_to_live\x18\b \x01(\v2\x19.google.protobuf.DurationB\x8f\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x84\x01\n" +

@@ -440,7 +440,8 @@ class CreateGroupResponse(TypedDict):
     lease: float
     """Lease is how long a worker may hold a repository without a renewal."""
     max_batch: int
-    """MaxBatch is how many packets of one repository a worker gets at once."""
+    """MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow beyond
+    it."""
     order_policy: str
     """OrderPolicy is the effect of a dead letter on the later packets of its repository."""
     strategy: str
@@ -612,7 +613,8 @@ class UpdateGroupResponse(TypedDict):
     lease: float
     """Lease is how long a worker may hold a repository without a renewal."""
     max_batch: int
-    """MaxBatch is how many packets of one repository a worker gets at once."""
+    """MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow beyond
+    it."""
     order_policy: str
     """OrderPolicy is the effect of a dead letter on the later packets of its repository."""
     strategy: str
@@ -712,7 +714,8 @@ class Group(TypedDict):
     lease: float
     """Lease is how long a worker may hold a repository without a renewal."""
     max_batch: int
-    """MaxBatch is how many packets of one repository a worker gets at once."""
+    """MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow beyond
+    it."""
     order_policy: str
     """OrderPolicy is the effect of a dead letter on the later packets of its repository."""
     strategy: str
@@ -1991,7 +1994,8 @@ class Admin:
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
-        max_batch: MaxBatch is how many packets of one repository a worker gets at once.
+        max_batch: MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a
+            lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
         time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
             from when a packet may first be delivered. Expired packets become dead letters of this group.
@@ -2081,7 +2085,8 @@ class Admin:
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
-        max_batch: MaxBatch is how many packets of one repository a worker gets at once.
+        max_batch: MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a
+            lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
         time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
             from when a packet may first be delivered. Expired packets become dead letters of this group.
@@ -2962,7 +2967,8 @@ class AsyncAdmin:
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
-        max_batch: MaxBatch is how many packets of one repository a worker gets at once.
+        max_batch: MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a
+            lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
         time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
             from when a packet may first be delivered. Expired packets become dead letters of this group.
@@ -3052,7 +3058,8 @@ class AsyncAdmin:
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
-        max_batch: MaxBatch is how many packets of one repository a worker gets at once.
+        max_batch: MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a
+            lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
         time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
             from when a packet may first be delivered. Expired packets become dead letters of this group.

@@ -477,7 +477,10 @@ export interface CreateGroupResponse {
   backoffMaxMs: number;
   /** Lease is how long a worker may hold a repository without a renewal. */
   leaseMs: number;
-  /** MaxBatch is how many packets of one repository a worker gets at once. */
+  /**
+   * MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow
+   * beyond it.
+   */
   maxBatch: number;
   /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
   orderPolicy: string;
@@ -697,7 +700,10 @@ export interface UpdateGroupResponse {
   backoffMaxMs: number;
   /** Lease is how long a worker may hold a repository without a renewal. */
   leaseMs: number;
-  /** MaxBatch is how many packets of one repository a worker gets at once. */
+  /**
+   * MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow
+   * beyond it.
+   */
   maxBatch: number;
   /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
   orderPolicy: string;
@@ -824,7 +830,10 @@ export interface Group {
   backoffMaxMs: number;
   /** Lease is how long a worker may hold a repository without a renewal. */
   leaseMs: number;
-  /** MaxBatch is how many packets of one repository a worker gets at once. */
+  /**
+   * MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow
+   * beyond it.
+   */
   maxBatch: number;
   /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
   orderPolicy: string;
@@ -2093,7 +2102,10 @@ export interface CreateGroupRequest {
   backoffMaxMs?: number | undefined;
   /** Lease is how long a worker may hold a repository without a renewal. */
   leaseMs?: number | undefined;
-  /** MaxBatch is how many packets of one repository a worker gets at once. */
+  /**
+   * MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow
+   * beyond it.
+   */
   maxBatch?: number | undefined;
   /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
   orderPolicy?: string | undefined;
@@ -2195,7 +2207,10 @@ export interface UpdateGroupRequest {
   backoffMaxMs?: number | undefined;
   /** Lease is how long a worker may hold a repository without a renewal. */
   leaseMs?: number | undefined;
-  /** MaxBatch is how many packets of one repository a worker gets at once. */
+  /**
+   * MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow
+   * beyond it.
+   */
   maxBatch?: number | undefined;
   /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
   orderPolicy?: string | undefined;
