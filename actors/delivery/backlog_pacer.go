@@ -34,6 +34,17 @@ const (
 	pacerIdleTime = time.Second
 )
 
+// The usual peak must not include the delay that the backlog causes, or the rate would follow that delay upwards.
+// So at the start of each probeInterval a backlog gets only the lowest rate, for probeTime. Beside a backlog,
+// only the receipts of such a probe count, from probeSettleTime on.
+const (
+	probeInterval   = 5 * time.Second
+	probeTime       = 700 * time.Millisecond
+	probeSettleTime = 200 * time.Millisecond
+)
+
+func isProbing(now time.Duration) bool { return now%probeInterval < probeTime }
+
 // BacklogPacer makes the delivery of a backlog give way to new packets (ADR 0052). Workers that are
 // fast enough would otherwise fill the node's CPU and disk, and each receipt would queue behind them.
 //
@@ -58,7 +69,8 @@ type receiptPeriod struct {
 	entries     int
 }
 
-// NewBacklogPacer returns a pacer that uses the monotonic clock now.
+// NewBacklogPacer returns a pacer that uses the monotonic clock now. Nodes whose clocks show the same time probe
+// together, so that none sees the delay from another node's backlog.
 func NewBacklogPacer(now func() time.Duration) *BacklogPacer {
 	never := now() - 2*pacerIdleTime
 	return &BacklogPacer{now: now, rate: startBacklogRate, receiptAt: never, backlogAt: never}
@@ -71,30 +83,32 @@ func (p *BacklogPacer) ObserveReceipts(packets, bytes int, took time.Duration) {
 	now := p.now()
 	p.arrivalRate = p.arrivalRate*math.Exp(-(now-p.receiptAt).Seconds()) + float64(backlogCost(packets, bytes))
 	p.receiptAt = now
-	delivering := now-p.backlogAt < pacerIdleTime
-	slow := p.usualPeak > 0 && took > time.Duration(slowReceiptFactor*p.usualPeak)+slowReceiptMargin
-	if delivering && slow && now-p.cutAt >= backlogCutGap {
-		p.rate, p.cutAt = max(p.rate*backlogRateCut, minBacklogRate), now
+	if now-p.backlogAt >= pacerIdleTime || isProbing(now) && now%probeInterval >= probeSettleTime {
+		p.learnUsual(now, took)
+		return
 	}
-	x := &p.period
-	if x.peak, x.entries = max(x.peak, took), x.entries+1; x.entries >= peakEntries || now-x.began >= peakPeriod {
-		p.learnPeak(float64(x.peak), delivering && p.rate > minBacklogRate/backlogRateCut)
-		*x = receiptPeriod{began: now}
+	slow := p.usualPeak > 0 && took > time.Duration(slowReceiptFactor*p.usualPeak)+slowReceiptMargin
+	if slow && now-p.cutAt >= backlogCutGap {
+		p.rate, p.cutAt = max(p.rate*backlogRateCut, minBacklogRate), now
 	}
 }
 
-// learnPeak moves the usual peak towards a new one. It ignores a rise that the backlog may have
-// caused; a rise near the lowest rate has another cause, such as a slower disk. It then also ignores
-// a small fall, or the average would sink to the lowest peak.
-func (p *BacklogPacer) learnPeak(peak float64, besideBacklog bool) {
-	if p.usualPeak == 0 {
-		p.usualPeak = peak
+// learnUsual records a receipt that no backlog has delayed. At the end of a period it moves the usual peak
+// towards that period's. It falls faster than it rises, so that a stall does not raise it for long.
+func (p *BacklogPacer) learnUsual(now, took time.Duration) {
+	x := &p.period
+	if x.peak, x.entries = max(x.peak, took, 1), x.entries+1; x.entries < peakEntries && now-x.began < peakPeriod {
 		return
 	}
-	if besideBacklog {
-		peak = min(2*peak, p.usualPeak)
+	switch peak := float64(x.peak); {
+	case p.usualPeak == 0:
+		p.usualPeak = peak
+	case peak < p.usualPeak:
+		p.usualPeak *= math.Sqrt(peak / p.usualPeak)
+	default:
+		p.usualPeak *= math.Pow(peak/p.usualPeak, 1.0/4)
 	}
-	p.usualPeak *= math.Cbrt(max(peak, 1) / p.usualPeak)
+	*x = receiptPeriod{began: now}
 }
 
 func backlogCost(packets, bytes int) int { return bytes + packets*packetCostBytes }
@@ -110,13 +124,19 @@ const (
 func (p *BacklogPacer) stepCost() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.now()-p.receiptAt > pacerIdleTime {
+	now := p.now()
+	if now-p.receiptAt > pacerIdleTime {
 		return math.MaxInt
 	}
-	return int(min(max(p.allowedRate()*backlogStepTime.Seconds(), minStepCost), math.MaxInt32))
+	return int(min(max(p.allowedRate(now)*backlogStepTime.Seconds(), minStepCost), math.MaxInt32))
 }
 
-func (p *BacklogPacer) allowedRate() float64 { return p.rate + arrivalFactor*p.arrivalRate }
+func (p *BacklogPacer) allowedRate(now time.Duration) float64 {
+	if isProbing(now) {
+		return minBacklogRate + arrivalFactor*p.arrivalRate
+	}
+	return p.rate + arrivalFactor*p.arrivalRate
+}
 
 // maxBacklogWait bounds the wait of one Take, which also delays the answers to the worker.
 const maxBacklogWait = 100 * time.Millisecond
@@ -135,10 +155,10 @@ func (p *BacklogPacer) reserve(nextStep *time.Duration, cost int) time.Duration 
 	switch {
 	case sinceStep > pacerIdleTime:
 		p.rate = startBacklogRate
-	case *nextStep > now: // a rate that delays nobody must not grow, or a cut would have no effect
+	case *nextStep > now && !isProbing(now): // a rate that delays nobody must not grow, or a cut would have no effect
 		p.rate *= math.Exp2(float64(sinceStep) / float64(backlogDoublingTime))
 	}
 	start := min(max(*nextStep, now), now+maxBacklogWait)
-	*nextStep = start + time.Duration(float64(cost)/p.allowedRate()*float64(time.Second))
+	*nextStep = start + time.Duration(float64(cost)/p.allowedRate(now)*float64(time.Second))
 	return start - now
 }

@@ -81,7 +81,7 @@ func TestBacklogRateFindsTheSpareCapacity(t *testing.T) {
 	for _, c := range []struct {
 		before, usual time.Duration // receipts before the backlog, and beside it
 		capacity      float64
-	}{{ms, ms, 20 << 20}, {ms, ms, 400 << 20}, {40 * ms, 40 * ms, 50 << 20}, {ms, 40 * ms, 50 << 20}} {
+	}{{ms, ms, 20 << 20}, {ms, ms, 400 << 20}, {40 * ms, 40 * ms, 50 << 20}, {ms, 40 * ms, 50 << 20}, {40 * ms, ms, 50 << 20}} {
 		var now, nextStep, readyAt time.Duration
 		pacer := NewBacklogPacer(func() time.Duration { return now })
 		var rate, delivered float64

@@ -107,7 +107,8 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.Groups, c.HasGroup, c.ReportsForLeaderless = n.collectedGroups, n.hasGroup, n.member.ReportsForLeaderless
 	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName)
 	c.PackShare, c.NeverPack = n.packShare(), n.cfg.Compression == "never"
-	backlog := delivery.NewBacklogPacer(n.engine.UnpausedTime)
+	wallOffset := time.Duration(time.Now().UnixNano()) - n.engine.UnpausedTime()
+	backlog := delivery.NewBacklogPacer(func() time.Duration { return wallOffset + n.engine.UnpausedTime() })
 	c.SpillPressure, c.ObserveReceipts = n.engine.SpillPressure, backlog.ObserveReceipts
 	in.resources.configureRelay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, in.registry); err != nil {
