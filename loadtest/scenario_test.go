@@ -80,7 +80,7 @@ func TestOverload(t *testing.T) {
 func TestWeekend(t *testing.T) {
 	skipClusterIfShort(t)
 	s := scenario(t, "--scenario weekend:backlog=2MB --repos 20 --rate 20 --drain 3m")
-	for _, step := range []string{"fill", "steady", "return", "lose", "replace", "work", "free"} {
+	for _, step := range []string{"empty", "fill", "steady", "return", "lose", "replace", "work", "free"} {
 		if s.Figures[step+"_disk_mib"] <= 0 {
 			t.Errorf("step %s was not measured: %v", step, s.Missed)
 		}

@@ -94,9 +94,13 @@ type weekendStep struct {
 func (w *weekendScenario) runSteps(ctx context.Context) error {
 	has, limit, linger := w.params.Has, w.r.o.Drain, w.r.o.Warmup
 	for _, s := range []weekendStep{
+		// The receipts of work are compared with those of empty. A p99 needs thousands of them, and
+		// none from the first seconds of a cluster, in which leaders move.
+		{name: "start", chosen: has(options.Work), do: w.publishFor(2 * linger), limit: limit},
+		{name: "empty", chosen: has(options.Work), do: w.publishFor(5 * linger), limit: limit},
 		{name: "fill", chosen: true, do: w.fill, limit: limit},
-		// The latency of the fixed rate alone, for comparison. A p99 needs thousands of receipts.
-		{name: "steady", chosen: true, limit: limit, linger: 3 * linger, do: func(context.Context) error { w.startLoad(ctx); return nil }},
+		// The latency of the fixed rate alone, beside the backlog.
+		{name: "steady", chosen: true, limit: limit, linger: linger, do: func(context.Context) error { w.startLoad(ctx); return nil }},
 		{name: "return", chosen: has(options.Return), do: w.restartNode, limit: limit, linger: linger, hasReceiptGoal: true},
 		// The partitions that the lost node led wait for an election, whatever the backlog.
 		{name: "lose", chosen: has(options.Replace), do: w.loseNode, limit: limit, linger: linger},
@@ -138,6 +142,15 @@ func (w *weekendScenario) runStep(ctx context.Context, s weekendStep) error {
 		m.peakMemory, m.peakDisk, m.disk = max(m.peakMemory, memory), max(m.peakDisk, disk), disk
 	})
 	return cmp.Or(ctx.Err(), err)
+}
+
+// publishFor returns a step that publishes at the fixed rate for d, and waits for the receipts.
+func (w *weekendScenario) publishFor(d time.Duration) func(context.Context) error {
+	return func(ctx context.Context) error {
+		r := w.r
+		r.publisher.rate, r.publisher.precise = r.o.Rate, true
+		return r.publishCount(ctx, r.cfg.Stream, max(int64(r.o.Rate*d.Seconds()), 1))
+	}
 }
 
 // fill publishes the backlog. One node is down for the last part, if it is to return.

@@ -135,19 +135,19 @@ func (w *weekendScenario) evaluate(result *report.Scenario, t *verify.Totals) {
 	result.Goalf(failed == 0, "%d packets got no receipt", failed)
 }
 
-// maxReceiptRatio is how many times the receipts' p99 of the step work may be that of the step steady.
+// maxReceiptRatio is how many times the receipts' p99 of the step work may be that of the step empty.
 const maxReceiptRatio = 3
 
 // compareReceipts checks maxReceiptRatio, if both steps have had receipts.
 func compareReceipts(result *report.Scenario) {
-	steady, work := result.Figures["steady_receipt_p99_ms"], result.Figures["work_receipt_p99_ms"]
-	if steady == 0 || work == 0 {
+	empty, work := result.Figures["empty_receipt_p99_ms"], result.Figures["work_receipt_p99_ms"]
+	if empty == 0 || work == 0 {
 		return
 	}
-	ratio := work / steady
+	ratio := work / empty
 	result.Set("receipt_p99_ratio", ratio)
-	result.Lines = append(result.Lines, fmt.Sprintf("the receipts' p99 in work is %.1f times that in steady; the goal is at most %d", ratio, maxReceiptRatio))
-	result.Goalf(ratio <= maxReceiptRatio, "work: the receipts' p99 was %.1f times that in steady", ratio)
+	result.Lines = append(result.Lines, fmt.Sprintf("the receipts' p99 in work is %.1f times that without a backlog; the goal is at most %d", ratio, maxReceiptRatio))
+	result.Goalf(ratio <= maxReceiptRatio, "work: the receipts' p99 was %.1f times that without a backlog", ratio)
 }
 
 const stepRow = "%-7s %7s %11s %15s %6s %11s %7s %9s %11s %9s %10s"

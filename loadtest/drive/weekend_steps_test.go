@@ -40,10 +40,10 @@ func TestGoalsOfAStep(t *testing.T) {
 	}
 }
 
-func TestReceiptsBesideTheBacklogAreComparedWithSteady(t *testing.T) {
-	for slowest, want := range map[time.Duration]string{6 * ms: "", 8 * ms: "work: the receipts' p99 was 4.0 times that in steady"} {
+func TestReceiptsBesideTheBacklogAreComparedWithThoseWithoutOne(t *testing.T) {
+	for slowest, want := range map[time.Duration]string{6 * ms: "", 8 * ms: "work: the receipts' p99 was 4.0 times that without a backlog"} {
 		var c stepRecorder
-		c.begin(weekendStep{name: "steady"}, 0)
+		c.begin(weekendStep{name: "empty"}, 0)
 		c.begin(weekendStep{name: "work"}, time.Second)
 		for range 99 {
 			c.recordReceipt(0, 2*ms+20*time.Microsecond)
