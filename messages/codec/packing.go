@@ -99,10 +99,10 @@ func (s *FrameSender) Send(frame *[]byte, acceptsPacked bool) error {
 }
 
 // account updates the allowance for the time since the last call, which also counts weight times.
-func (s *FrameSender) account(weight time.Duration) {
+func (s *FrameSender) account(weight int) {
 	now := time.Now()
 	passed := now.Sub(s.updated)
-	s.allowance = min(max(s.allowance+passed/allowanceDivisor+weight*passed, -maxAllowance), maxAllowance)
+	s.allowance = min(max(s.allowance+passed/allowanceDivisor+time.Duration(weight)*passed, -maxAllowance), maxAllowance)
 	s.updated = now
 }
 
