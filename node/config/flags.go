@@ -86,7 +86,7 @@ func (c *Config) limitFlags() *pflag.FlagSet {
 	fs.Var(&l.IntakeBytes, "intake-bytes", "maximum `SIZE` of all packets that are received but not yet durable; 0: an eighth of the memory limit")
 	fs.IntVar(&l.Actors, "max-actors", l.Actors, "keep up to `N` repository actors in memory")
 	fs.DurationVar(&l.Linger, "linger", l.Linger, "under load, delay a packet by up to `DURATION` to batch it with others (a fifth of that on a single node); 0: no delay")
-	fs.StringVar(&c.Compression, "compression", c.Compression, "`WHEN` to compress the packets that this node accepts as leader: always, never, or auto, which compresses fewer while the CPU is full and the disk has room")
+	fs.StringVar(&c.Compression, "compression", c.Compression, "`MODE` of compressing the packets that this node accepts as leader: always, never, or auto, which compresses fewer while the CPU is full and the disk has room")
 	fs.Var(&l.DiskReserve, "disk-reserve", "a partition accepts packets only while a majority of its voters has more than `SIZE` free on disk")
 	return fs
 }

@@ -64,6 +64,7 @@ var placeholders = map[string][]string{
 	"REPO":          {"string"},
 	"CURSOR":        {"string"},
 	"FORMAT":        {"string"},
+	"MODE":          {"string"},
 	"LEVEL":         {"string"},
 	"VERSION":       {"string"},
 	"LIST":          {"string", "stringArray", "stringSlice", "statuses"},

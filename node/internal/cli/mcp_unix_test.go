@@ -17,6 +17,10 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
+// underNohup is read before any test has caught SIGHUP. From then on signal.Ignored is false, although child
+// processes ignore the signal again.
+var underNohup = signal.Ignored(syscall.SIGHUP)
+
 // mcpProcess is `waystation mcp` with its client.
 type mcpProcess struct {
 	*mcp.ClientSession
@@ -59,7 +63,7 @@ func TestMCPAgentThatVanishesLosesItsRepository(t *testing.T) {
 	mustRun(t, "work", "send", "--repo", "acme/api")
 	observer := startMCP(t, "--addr", addr)
 	signals := []syscall.Signal{0, syscall.SIGTERM, syscall.SIGINT}
-	if !signal.Ignored(syscall.SIGHUP) { // nohup
+	if !underNohup {
 		signals = append(signals, syscall.SIGHUP)
 	}
 	for i, s := range signals {

@@ -19,6 +19,9 @@ import (
 	"github.com/waystation/waystation/node/internal/server"
 )
 
+// uncompressed is for tests that fill a disk with repetitive content.
+func uncompressed(c *config.Config) { c.Compression = "never" }
+
 // refused says whether a packet of a repository is refused for now, and what for.
 func (n *node) refused(repo string) string {
 	n.t.Helper()
@@ -144,7 +147,7 @@ func TestFullDiskIsWorkedFree(t *testing.T) {
 		})
 		return max(free, 0) // to the node, a negative number means unknown
 	}
-	n := startWith(t, dir, server.Hooks{DiskFree: left}, func(c *config.Config) { c.Limits.DiskReserve = reserve })
+	n := startWith(t, dir, server.Hooks{DiskFree: left}, uncompressed, func(c *config.Config) { c.Limits.DiskReserve = reserve })
 	content, sent := strings.Repeat("x", 2<<20), 0
 	await(t, "a refusal", func() bool {
 		for range 2 {
@@ -186,7 +189,7 @@ func TestSettledSpillIsGivenBack(t *testing.T) {
 	var free atomic.Int64
 	free.Store(1 << 40)
 	dir := dataDir(t)
-	n := startWith(t, dir, server.Hooks{DiskFree: free.Load}, func(c *config.Config) { c.Limits.DiskReserve = reserve })
+	n := startWith(t, dir, server.Hooks{DiskFree: free.Load}, uncompressed, func(c *config.Config) { c.Limits.DiskReserve = reserve })
 	for i := range packets {
 		n.publish(fmt.Sprintf("acme/r%d", i), strings.Repeat("x", size))
 	}
@@ -213,7 +216,7 @@ func TestSettledSpillIsGivenBack(t *testing.T) {
 func TestBackupWithoutRoom(t *testing.T) {
 	t.Parallel()
 	const reserve = 4 << 20
-	n := startWith(t, dataDir(t), server.Hooks{DiskFree: func() int64 { return reserve + 1<<20 }}, func(c *config.Config) {
+	n := startWith(t, dataDir(t), server.Hooks{DiskFree: func() int64 { return reserve + 1<<20 }}, uncompressed, func(c *config.Config) {
 		c.Limits.DiskReserve = reserve
 	})
 	for i := range 8 {
