@@ -168,7 +168,8 @@ agree "$new" "after the update"
 "$new" namespace create acme > /dev/null || fail "the first new feature was refused"
 ! "$new" status | grep -q '^feature level *[0-7] of' || fail "a namespace did not raise the feature level"
 # A namespace closes the way back only to the builds that have none.
-released_format=$(find "$work/tree/docs" -name storage-format.md -exec sed -n 's/^| state \([0-9]*\) |.*/\1/p' {} + | tail -n 1)
+newest_format() { find "$1" -name storage-format.md -exec sed -n 's/^| state \([0-9]*\) |.*/\1/p' {} + | tail -n 1; } # DOCS
+released_format=$(newest_format "$work/tree/docs")
 if [ "${released_format:-6}" -ge 10 ]; then
 	"$new" upgrade --yes > /dev/null || fail "the upgrade was refused"
 	way_back closed
@@ -195,7 +196,7 @@ agree "$new" "after the corrected rules are in force"
 for n in 0 1 2; do end "$n"; done
 unset WAYSTATION_KEY_FILE WAYSTATION_TLS_CA
 # A released build must refuse the folder only if this build has a newer state format.
-if [ "$released_format" != "$(sed -n 's/^\tnewestStateFormat = //p' storage/format.go)" ]; then
+if [ "$released_format" != "$(newest_format docs)" ]; then
 	! timeout 30 "$old" --data-dir "$work/data-0" --join none > "$work/refused.txt" 2>&1 && grep -q 'state format 1[0-9], this program knows up to' "$work/refused.txt" ||
 		fail "the released build took a folder of a newer format: $(cat "$work/refused.txt")"
 fi
