@@ -152,19 +152,13 @@ func (p *publisher) prefetchNext(free []*sendSlot, sent, drawn int) {
 	}
 }
 
-// sendInterval groups the packets of a fixed rate: all packets of an interval are due at its start.
-// Waking for each packet would cost more than sending it. The interval is not exactly 1 ms, because
-// all packets of a test would then arrive at the same offset from the nodes' proposal ticks, and
-// latency would differ by 0.5 ms between tests.
-const sendInterval = 1037 * time.Microsecond
-
 // waitUntilDue waits until packet n is due or ctx ends, and returns the due time.
 func (p *publisher) waitUntilDue(ctx context.Context, begin time.Duration, n int) time.Duration {
 	now := p.clock.now()
 	if p.rate > 0 {
 		due := begin + p.burst.due(n-n%max(p.together, 1), p.rate)
-		if p.rate*sendInterval.Seconds() > 1 {
-			due = due.Truncate(sendInterval)
+		if p.rate*workload.SendInterval.Seconds() > 1 {
+			due = due.Truncate(workload.SendInterval)
 		}
 		if !p.precise {
 			sleep(ctx, due-now)

@@ -55,9 +55,6 @@ func (r *testRun) newDealer() (*dealer, error) {
 	return d, nil
 }
 
-// sendInterval groups the packets of a fixed rate, as the load test does.
-const sendInterval = 1037 * time.Microsecond
-
 // deal fills the queues until ctx ends, and then closes them.
 func (d *dealer) deal(ctx context.Context) error {
 	defer func() {
@@ -76,7 +73,7 @@ func (d *dealer) deal(ctx context.Context) error {
 			return err
 		}
 		if d.run.Rate > 0 {
-			next.due = (time.Duration(n) * time.Second / time.Duration(d.run.Rate)).Truncate(sendInterval)
+			next.due = (time.Duration(n) * time.Second / time.Duration(d.run.Rate)).Truncate(workload.SendInterval)
 			if wait := next.due - d.run.clock.now(); wait > 0 && timer.Set(wait) == nil {
 				_ = timer.Wait() // fails only when the alarm is closed
 			}
