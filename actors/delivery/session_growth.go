@@ -142,7 +142,7 @@ func (s *session) pickAhead(l *openLease) *pickedLane {
 }
 
 // finishGrowth adds the granted packets to their lease, and queues them for delivery. If the connection that asked
-// for them is gone or drains, they return to the lane once the earlier ones are settled.
+// for the packets has closed or is draining, they are released once the lease's earlier packets are settled.
 func (op *grantOp) finishGrowth(cb *commandBatch) {
 	s, l := op.s, op.grows
 	s.mu.Lock()

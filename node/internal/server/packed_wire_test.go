@@ -45,8 +45,8 @@ func metered(dial func(context.Context, string, string) (net.Conn, error), bytes
 	}
 }
 
-// The partition has one copy, on another node than the one that the clients reach. So the nodes exchange a content
-// only to forward it and to deliver it.
+// The partition has one replica, and the clients connect to a different node. Without replication, contents travel
+// between the nodes only as forwarded packets and as deliveries.
 func TestContentIsCompressedOnEveryHopThatCan(t *testing.T) {
 	var betweenNodes, ofClient atomic.Int64
 	var content []byte
