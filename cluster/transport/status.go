@@ -20,9 +20,11 @@ type PeerStatus struct {
 	Connected bool
 	// Err is why there is no connection. It wraps a Refusal if a hello was rejected.
 	Err error
-	// Offset is how far the peer's clock is ahead of this node's. It is valid only if Measured is set.
-	Measured bool
-	Offset   time.Duration
+	// Offset is how far the peer's clock is ahead of this node's. RoundTrip is the shortest of the recent
+	// round trips to the peer. Both are valid only if Measured is set.
+	Measured  bool
+	Offset    time.Duration
+	RoundTrip time.Duration
 	// SinceHeard is the time since the last frame from the peer, on either raft connection. It is
 	// negative if there was none.
 	SinceHeard time.Duration
@@ -72,7 +74,7 @@ func (p *peer) status() PeerStatus {
 		s.SinceHeard = max(0, now-time.Duration(at))
 	}
 	var wall int64
-	if wall, _, s.Measured = p.clock.read(now, staleAfterTimeouts*p.t.cfg.Timeout, p.t.wallOffset(now)); s.Measured {
+	if wall, s.RoundTrip, s.Measured = p.clock.read(now, staleAfterTimeouts*p.t.cfg.Timeout, p.t.wallOffset(now)); s.Measured {
 		s.Offset = time.Duration(wall - p.t.cfg.Wall())
 	}
 	return s

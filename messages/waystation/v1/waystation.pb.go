@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 1}
 }
 
 // Shown says when a response has a key.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 0}
 }
 
 // Format is another way to write a value.
@@ -571,7 +571,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The relay uses it to keep
@@ -11579,7 +11579,13 @@ type DescribeClusterResponse struct {
 	// KeysRequired is true if calls without a key are refused.
 	KeysRequired bool `protobuf:"varint,11,opt,name=keys_required,json=keysRequired,proto3" json:"keys_required,omitempty"`
 	// Namespace is the name of the call's namespace, which its key may have chosen.
-	Namespace     string `protobuf:"bytes,12,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Namespace string `protobuf:"bytes,12,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Zones are sorted by name. The list is empty if no node has a zone.
+	Zones []*Zone `protobuf:"bytes,13,rep,name=zones,proto3" json:"zones,omitempty"`
+	// PreferredZones are as in PreferZonesRequest.
+	PreferredZones []string `protobuf:"bytes,14,rep,name=preferred_zones,json=preferredZones,proto3" json:"preferred_zones,omitempty"`
+	// ZoneSurvival is absent if no node has a zone.
+	ZoneSurvival  *ZoneSurvival `protobuf:"bytes,15,opt,name=zone_survival,json=zoneSurvival,proto3" json:"zone_survival,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11698,6 +11704,422 @@ func (x *DescribeClusterResponse) GetNamespace() string {
 	return ""
 }
 
+func (x *DescribeClusterResponse) GetZones() []*Zone {
+	if x != nil {
+		return x.Zones
+	}
+	return nil
+}
+
+func (x *DescribeClusterResponse) GetPreferredZones() []string {
+	if x != nil {
+		return x.PreferredZones
+	}
+	return nil
+}
+
+func (x *DescribeClusterResponse) GetZoneSurvival() *ZoneSurvival {
+	if x != nil {
+		return x.ZoneSurvival
+	}
+	return nil
+}
+
+// Zone is the nodes that were started with one --zone, such as those of a data centre.
+type Zone struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name is empty for the nodes without a zone.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Nodes are the names of its nodes.
+	Nodes []string `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// Voters and leaders count the partitions' voters and leaders on its nodes.
+	Voters  uint32 `protobuf:"varint,3,opt,name=voters,proto3" json:"voters,omitempty"`
+	Leaders uint32 `protobuf:"varint,4,opt,name=leaders,proto3" json:"leaders,omitempty"`
+	// Drained is true from DrainZone until its undo.
+	Drained bool `protobuf:"varint,5,opt,name=drained,proto3" json:"drained,omitempty"`
+	// RoundTrips has an entry for each zone that its nodes reach, and for this zone if it has several nodes.
+	RoundTrips []*RoundTrip `protobuf:"bytes,6,rep,name=round_trips,json=roundTrips,proto3" json:"round_trips,omitempty"`
+	// LossSurvived is true if all partitions and the meta group would keep a majority without the zone.
+	LossSurvived bool `protobuf:"varint,7,opt,name=loss_survived,json=lossSurvived,proto3" json:"loss_survived,omitempty"`
+	// LossEffect is text for the operator: what the zone's loss would do.
+	LossEffect    string `protobuf:"bytes,8,opt,name=loss_effect,json=lossEffect,proto3" json:"loss_effect,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Zone) Reset() {
+	*x = Zone{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Zone) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Zone) ProtoMessage() {}
+
+func (x *Zone) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Zone.ProtoReflect.Descriptor instead.
+func (*Zone) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+}
+
+func (x *Zone) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Zone) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *Zone) GetVoters() uint32 {
+	if x != nil {
+		return x.Voters
+	}
+	return 0
+}
+
+func (x *Zone) GetLeaders() uint32 {
+	if x != nil {
+		return x.Leaders
+	}
+	return 0
+}
+
+func (x *Zone) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
+}
+
+func (x *Zone) GetRoundTrips() []*RoundTrip {
+	if x != nil {
+		return x.RoundTrips
+	}
+	return nil
+}
+
+func (x *Zone) GetLossSurvived() bool {
+	if x != nil {
+		return x.LossSurvived
+	}
+	return false
+}
+
+func (x *Zone) GetLossEffect() string {
+	if x != nil {
+		return x.LossEffect
+	}
+	return ""
+}
+
+// RoundTrip is the median of the times that a zone's nodes measure to the nodes of a zone.
+type RoundTrip struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Zone          string                 `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
+	Ms            float64                `protobuf:"fixed64,2,opt,name=ms,proto3" json:"ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoundTrip) Reset() {
+	*x = RoundTrip{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoundTrip) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoundTrip) ProtoMessage() {}
+
+func (x *RoundTrip) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoundTrip.ProtoReflect.Descriptor instead.
+func (*RoundTrip) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+}
+
+func (x *RoundTrip) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *RoundTrip) GetMs() float64 {
+	if x != nil {
+		return x.Ms
+	}
+	return 0
+}
+
+// ZoneSurvival says whether the cluster, as it is now, survives the loss of any one zone.
+type ZoneSurvival struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Survives bool                   `protobuf:"varint,1,opt,name=survives,proto3" json:"survives,omitempty"`
+	// Reason is text for the operator. It names the zones whose loss would stop the cluster, and the remedy.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ZoneSurvival) Reset() {
+	*x = ZoneSurvival{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ZoneSurvival) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ZoneSurvival) ProtoMessage() {}
+
+func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ZoneSurvival.ProtoReflect.Descriptor instead.
+func (*ZoneSurvival) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+}
+
+func (x *ZoneSurvival) GetSurvives() bool {
+	if x != nil {
+		return x.Survives
+	}
+	return false
+}
+
+func (x *ZoneSurvival) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+type PreferZonesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Zones are in the order of preference. A partition is led in the first of them that has a current
+	// replica of it. An empty list removes the preference.
+	Zones         []string `protobuf:"bytes,1,rep,name=zones,proto3" json:"zones,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreferZonesRequest) Reset() {
+	*x = PreferZonesRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreferZonesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreferZonesRequest) ProtoMessage() {}
+
+func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreferZonesRequest.ProtoReflect.Descriptor instead.
+func (*PreferZonesRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+}
+
+func (x *PreferZonesRequest) GetZones() []string {
+	if x != nil {
+		return x.Zones
+	}
+	return nil
+}
+
+type PreferZonesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Warning is text for the operator, for example about a zone that no node is in.
+	Warning       string `protobuf:"bytes,1,opt,name=warning,proto3" json:"warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreferZonesResponse) Reset() {
+	*x = PreferZonesResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreferZonesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreferZonesResponse) ProtoMessage() {}
+
+func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreferZonesResponse.ProtoReflect.Descriptor instead.
+func (*PreferZonesResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+}
+
+func (x *PreferZonesResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+type DrainZoneRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Zone  string                 `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Undo cancels an earlier drain.
+	Undo          bool `protobuf:"varint,2,opt,name=undo,proto3" json:"undo,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainZoneRequest) Reset() {
+	*x = DrainZoneRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainZoneRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainZoneRequest) ProtoMessage() {}
+
+func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainZoneRequest.ProtoReflect.Descriptor instead.
+func (*DrainZoneRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+}
+
+func (x *DrainZoneRequest) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *DrainZoneRequest) GetUndo() bool {
+	if x != nil {
+		return x.Undo
+	}
+	return false
+}
+
+type DrainZoneResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainZoneResponse) Reset() {
+	*x = DrainZoneResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainZoneResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainZoneResponse) ProtoMessage() {}
+
+func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainZoneResponse.ProtoReflect.Descriptor instead.
+func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+}
+
 // UpdateSafety says whether any single node can be stopped now without interrupting a partition. It is
 // derived from DescribeClusterResponse, and only part of the JSON form.
 type UpdateSafety struct {
@@ -11711,7 +12133,7 @@ type UpdateSafety struct {
 
 func (x *UpdateSafety) Reset() {
 	*x = UpdateSafety{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11723,7 +12145,7 @@ func (x *UpdateSafety) String() string {
 func (*UpdateSafety) ProtoMessage() {}
 
 func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11736,7 +12158,7 @@ func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSafety.ProtoReflect.Descriptor instead.
 func (*UpdateSafety) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *UpdateSafety) GetSafe() bool {
@@ -11771,7 +12193,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11783,7 +12205,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11796,7 +12218,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -11845,7 +12267,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11857,7 +12279,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11870,7 +12292,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -11899,7 +12321,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11911,7 +12333,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11924,7 +12346,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -11942,14 +12364,16 @@ func (x *DrainNodeRequest) GetUndo() bool {
 }
 
 type DrainNodeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Warning is text for the operator. It is set if the cluster will no longer survive the loss of a zone.
+	Warning       string `protobuf:"bytes,1,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11961,7 +12385,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11974,7 +12398,14 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
+}
+
+func (x *DrainNodeResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type RemoveNodeRequest struct {
@@ -11987,7 +12418,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11999,7 +12430,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12012,7 +12443,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -12023,14 +12454,16 @@ func (x *RemoveNodeRequest) GetNode() string {
 }
 
 type RemoveNodeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Warning is text for the operator. It is set if the cluster will no longer survive the loss of a zone.
+	Warning       string `protobuf:"bytes,1,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12042,7 +12475,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12055,7 +12488,14 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
+}
+
+func (x *RemoveNodeResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type Node struct {
@@ -12085,7 +12525,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12097,7 +12537,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12110,7 +12550,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Node) GetId() string {
@@ -12211,7 +12651,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12223,7 +12663,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12236,7 +12676,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -12272,7 +12712,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12284,7 +12724,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12297,7 +12737,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -12349,7 +12789,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12361,7 +12801,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12374,7 +12814,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -12443,7 +12883,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12455,7 +12895,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12468,7 +12908,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -12488,7 +12928,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12500,7 +12940,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12513,7 +12953,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -12540,7 +12980,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12552,7 +12992,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12565,7 +13005,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -12625,7 +13065,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12637,7 +13077,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12650,7 +13090,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -12733,7 +13173,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12745,7 +13185,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12758,7 +13198,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -12779,7 +13219,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12791,7 +13231,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12804,7 +13244,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -12831,7 +13271,7 @@ type RecordBackupRequest struct {
 
 func (x *RecordBackupRequest) Reset() {
 	*x = RecordBackupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12843,7 +13283,7 @@ func (x *RecordBackupRequest) String() string {
 func (*RecordBackupRequest) ProtoMessage() {}
 
 func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12856,7 +13296,7 @@ func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
 func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *RecordBackupRequest) GetStartedAt() *timestamppb.Timestamp {
@@ -12874,7 +13314,7 @@ type RecordBackupResponse struct {
 
 func (x *RecordBackupResponse) Reset() {
 	*x = RecordBackupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12886,7 +13326,7 @@ func (x *RecordBackupResponse) String() string {
 func (*RecordBackupResponse) ProtoMessage() {}
 
 func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12899,7 +13339,7 @@ func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
 func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
 }
 
 // GroupHead describes an exported raft group.
@@ -12925,7 +13365,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12937,7 +13377,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12950,7 +13390,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -13037,7 +13477,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13049,7 +13489,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13062,7 +13502,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -13101,7 +13541,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13113,7 +13553,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13126,7 +13566,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -13187,7 +13627,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13199,7 +13639,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13212,7 +13652,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Worker) GetGroup() string {
@@ -13341,7 +13781,7 @@ type ListSlowPacketsRequest struct {
 
 func (x *ListSlowPacketsRequest) Reset() {
 	*x = ListSlowPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13353,7 +13793,7 @@ func (x *ListSlowPacketsRequest) String() string {
 func (*ListSlowPacketsRequest) ProtoMessage() {}
 
 func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13366,7 +13806,7 @@ func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ListSlowPacketsRequest) GetGroup() string {
@@ -13402,7 +13842,7 @@ type ListSlowPacketsResponse struct {
 
 func (x *ListSlowPacketsResponse) Reset() {
 	*x = ListSlowPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13414,7 +13854,7 @@ func (x *ListSlowPacketsResponse) String() string {
 func (*ListSlowPacketsResponse) ProtoMessage() {}
 
 func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13427,7 +13867,7 @@ func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ListSlowPacketsResponse) GetPackets() []*SlowPacket {
@@ -13474,7 +13914,7 @@ type SlowPacket struct {
 
 func (x *SlowPacket) Reset() {
 	*x = SlowPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13486,7 +13926,7 @@ func (x *SlowPacket) String() string {
 func (*SlowPacket) ProtoMessage() {}
 
 func (x *SlowPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13499,7 +13939,7 @@ func (x *SlowPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowPacket.ProtoReflect.Descriptor instead.
 func (*SlowPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *SlowPacket) GetNamespace() string {
@@ -13615,7 +14055,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13627,7 +14067,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13640,7 +14080,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Limits) GetTier() string {
@@ -13709,7 +14149,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13721,7 +14161,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13734,7 +14174,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *RateLimit) GetResource() string {
@@ -13783,7 +14223,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13795,7 +14235,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13808,7 +14248,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Grant) GetAllow() []string {
@@ -13863,7 +14303,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13875,7 +14315,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13888,7 +14328,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *Key) GetName() string {
@@ -13986,7 +14426,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13998,7 +14438,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14011,7 +14451,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *CreateKeyRequest) GetName() string {
@@ -14069,7 +14509,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14081,7 +14521,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14094,7 +14534,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -14131,7 +14571,7 @@ type UpdateKeyRequest struct {
 
 func (x *UpdateKeyRequest) Reset() {
 	*x = UpdateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14143,7 +14583,7 @@ func (x *UpdateKeyRequest) String() string {
 func (*UpdateKeyRequest) ProtoMessage() {}
 
 func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14156,7 +14596,7 @@ func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *UpdateKeyRequest) GetName() string {
@@ -14197,7 +14637,7 @@ type UpdateKeyResponse struct {
 
 func (x *UpdateKeyResponse) Reset() {
 	*x = UpdateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14209,7 +14649,7 @@ func (x *UpdateKeyResponse) String() string {
 func (*UpdateKeyResponse) ProtoMessage() {}
 
 func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14222,7 +14662,7 @@ func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *UpdateKeyResponse) GetKey() *Key {
@@ -14254,7 +14694,7 @@ type RotateKeyRequest struct {
 
 func (x *RotateKeyRequest) Reset() {
 	*x = RotateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14266,7 +14706,7 @@ func (x *RotateKeyRequest) String() string {
 func (*RotateKeyRequest) ProtoMessage() {}
 
 func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14279,7 +14719,7 @@ func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *RotateKeyRequest) GetName() string {
@@ -14328,7 +14768,7 @@ type RotateKeyResponse struct {
 
 func (x *RotateKeyResponse) Reset() {
 	*x = RotateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14340,7 +14780,7 @@ func (x *RotateKeyResponse) String() string {
 func (*RotateKeyResponse) ProtoMessage() {}
 
 func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14353,7 +14793,7 @@ func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RotateKeyResponse) GetKey() *Key {
@@ -14387,7 +14827,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14399,7 +14839,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14412,7 +14852,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RevokeKeyRequest) GetName() string {
@@ -14440,7 +14880,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14452,7 +14892,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14465,7 +14905,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -14497,7 +14937,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14509,7 +14949,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14522,7 +14962,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -14564,7 +15004,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14576,7 +15016,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14589,7 +15029,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -14640,7 +15080,7 @@ type ConsoleSession struct {
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14652,7 +15092,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14665,7 +15105,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -14762,7 +15202,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14774,7 +15214,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14787,7 +15227,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -14807,7 +15247,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14819,7 +15259,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14832,7 +15272,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -14869,7 +15309,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14881,7 +15321,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14894,7 +15334,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -14957,7 +15397,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14969,7 +15409,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14982,7 +15422,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -15028,7 +15468,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15040,7 +15480,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15053,7 +15493,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -15152,7 +15592,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15164,7 +15604,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15177,7 +15617,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *CallSpec) GetName() string {
@@ -15255,7 +15695,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15267,7 +15707,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15280,7 +15720,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -15408,7 +15848,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15420,7 +15860,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15433,7 +15873,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -15541,7 +15981,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15553,7 +15993,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15566,7 +16006,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *JsonKey) GetName() string {
@@ -15655,7 +16095,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15667,7 +16107,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15680,7 +16120,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *Setting) GetHelp() string {
@@ -15785,7 +16225,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15797,7 +16237,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15810,7 +16250,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -15840,7 +16280,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15852,7 +16292,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15865,7 +16305,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -17011,7 +17451,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\vPercentiles\x12\x10\n" +
 	"\x03p50\x18\x01 \x01(\x01R\x03p50\x12\x10\n" +
 	"\x03p99\x18\x02 \x01(\x01R\x03p99\"\x18\n" +
-	"\x16DescribeClusterRequest\"\x8e\x05\n" +
+	"\x16DescribeClusterRequest\"\xb4\x06\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -17031,8 +17471,36 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x17supported_feature_level\x18\n" +
 	" \x01(\rB\x06\xe2\xf3\x18\x02\b\x03R\x15supportedFeatureLevel\x12+\n" +
 	"\rkeys_required\x18\v \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\fkeysRequired\x12$\n" +
-	"\tnamespace\x18\f \x01(\tB\x06\xe2\xf3\x18\x02\b\x05R\tnamespace:R\xd2\xf3\x18N\n" +
-	"\x06update\x12.Update says whether a node may be stopped now.\x1a\fUpdateSafety:\x06events\":\n" +
+	"\tnamespace\x18\f \x01(\tB\x06\xe2\xf3\x18\x02\b\x05R\tnamespace\x121\n" +
+	"\x05zones\x18\r \x03(\v2\x13.waystation.v1.ZoneB\x06\xe2\xf3\x18\x02\b\x03R\x05zones\x12/\n" +
+	"\x0fpreferred_zones\x18\x0e \x03(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0epreferredZones\x12@\n" +
+	"\rzone_survival\x18\x0f \x01(\v2\x1b.waystation.v1.ZoneSurvivalR\fzoneSurvival:R\xd2\xf3\x18N\n" +
+	"\x06update\x12.Update says whether a node may be stopped now.\x1a\fUpdateSafety:\x06events\"\x8d\x02\n" +
+	"\x04Zone\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x12\x16\n" +
+	"\x06voters\x18\x03 \x01(\rR\x06voters\x12\x18\n" +
+	"\aleaders\x18\x04 \x01(\rR\aleaders\x12 \n" +
+	"\adrained\x18\x05 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\adrained\x12A\n" +
+	"\vround_trips\x18\x06 \x03(\v2\x18.waystation.v1.RoundTripB\x06\xe2\xf3\x18\x02\b\x03R\n" +
+	"roundTrips\x12#\n" +
+	"\rloss_survived\x18\a \x01(\bR\flossSurvived\x12\x1f\n" +
+	"\vloss_effect\x18\b \x01(\tR\n" +
+	"lossEffect\"/\n" +
+	"\tRoundTrip\x12\x12\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x0e\n" +
+	"\x02ms\x18\x02 \x01(\x01R\x02ms\"B\n" +
+	"\fZoneSurvival\x12\x1a\n" +
+	"\bsurvives\x18\x01 \x01(\bR\bsurvives\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"*\n" +
+	"\x12PreferZonesRequest\x12\x14\n" +
+	"\x05zones\x18\x01 \x03(\tR\x05zones\"7\n" +
+	"\x13PreferZonesResponse\x12 \n" +
+	"\awarning\x18\x01 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\awarning\":\n" +
+	"\x10DrainZoneRequest\x12\x12\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x12\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x13\n" +
+	"\x11DrainZoneResponse\":\n" +
 	"\fUpdateSafety\x12\x12\n" +
 	"\x04safe\x18\x01 \x01(\bR\x04safe\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x8f\x01\n" +
@@ -17047,11 +17515,13 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04text\x18\x02 \x01(\tR\x04text\":\n" +
 	"\x10DrainNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x13\n" +
-	"\x11DrainNodeResponse\"'\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"5\n" +
+	"\x11DrainNodeResponse\x12 \n" +
+	"\awarning\x18\x01 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\awarning\"'\n" +
 	"\x11RemoveNodeRequest\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\"\x14\n" +
-	"\x12RemoveNodeResponse\"\xaf\x03\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\"6\n" +
+	"\x12RemoveNodeResponse\x12 \n" +
+	"\awarning\x18\x01 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\awarning\"\xaf\x03\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -17472,7 +17942,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042\x8bh\n" +
+	"\aRELEASE\x10\x042\xa2j\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -17608,7 +18078,13 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"RemoveNode\x12 .waystation.v1.RemoveNodeRequest\x1a!.waystation.v1.RemoveNodeResponse\"/\xca\xf3\x18+\x12\x06remove\x1a\x01\x05\"\x03\x01\x03\n" +
 	"2\x19\n" +
-	"\x17DELETE /v1/nodes/{node}\x12p\n" +
+	"\x17DELETE /v1/nodes/{node}\x12\x89\x01\n" +
+	"\vPreferZones\x12!.waystation.v1.PreferZonesRequest\x1a\".waystation.v1.PreferZonesResponse\"3\xca\xf3\x18/\x12\fzones prefer\x1a\x01\x05\"\x03\x01\x03\n" +
+	"2\x17\n" +
+	"\x15POST /v1/zones/prefer\x12\x88\x01\n" +
+	"\tDrainZone\x12\x1f.waystation.v1.DrainZoneRequest\x1a .waystation.v1.DrainZoneResponse\"8\xca\xf3\x184\x12\vzones drain\x1a\x01\x05\"\x03\x01\x03\n" +
+	"2\x1d\n" +
+	"\x1bPOST /v1/zones/{zone}/drain\x12p\n" +
 	"\rVerifyCluster\x12#.waystation.v1.VerifyClusterRequest\x1a$.waystation.v1.VerifyClusterResponse\"\x14\xca\xf3\x18\x10\x12\x06verify\x1a\x01\x05\"\x03\x01\x06\n" +
 	"\x12m\n" +
 	"\vExportGroup\x12!.waystation.v1.ExportGroupRequest\x1a\".waystation.v1.ExportGroupResponse\"\x15\xca\xf3\x18\x11\x12\x06backup\x1a\x01\x03\"\x04\x01\x04\x06\n" +
@@ -17692,7 +18168,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 202)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 209)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -17847,85 +18323,92 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*Percentiles)(nil),                   // 150: waystation.v1.Percentiles
 	(*DescribeClusterRequest)(nil),        // 151: waystation.v1.DescribeClusterRequest
 	(*DescribeClusterResponse)(nil),       // 152: waystation.v1.DescribeClusterResponse
-	(*UpdateSafety)(nil),                  // 153: waystation.v1.UpdateSafety
-	(*Event)(nil),                         // 154: waystation.v1.Event
-	(*Operation)(nil),                     // 155: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),              // 156: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),             // 157: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),             // 158: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 159: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                          // 160: waystation.v1.Node
-	(*NodeDisk)(nil),                      // 161: waystation.v1.NodeDisk
-	(*Addresses)(nil),                     // 162: waystation.v1.Addresses
-	(*Partition)(nil),                     // 163: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),          // 164: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),         // 165: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),                 // 166: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),               // 167: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),            // 168: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),           // 169: waystation.v1.ExportGroupResponse
-	(*RecordBackupRequest)(nil),           // 170: waystation.v1.RecordBackupRequest
-	(*RecordBackupResponse)(nil),          // 171: waystation.v1.RecordBackupResponse
-	(*GroupHead)(nil),                     // 172: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),            // 173: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),           // 174: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                        // 175: waystation.v1.Worker
-	(*ListSlowPacketsRequest)(nil),        // 176: waystation.v1.ListSlowPacketsRequest
-	(*ListSlowPacketsResponse)(nil),       // 177: waystation.v1.ListSlowPacketsResponse
-	(*SlowPacket)(nil),                    // 178: waystation.v1.SlowPacket
-	(*Limits)(nil),                        // 179: waystation.v1.Limits
-	(*RateLimit)(nil),                     // 180: waystation.v1.RateLimit
-	(*Grant)(nil),                         // 181: waystation.v1.Grant
-	(*Key)(nil),                           // 182: waystation.v1.Key
-	(*CreateKeyRequest)(nil),              // 183: waystation.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),             // 184: waystation.v1.CreateKeyResponse
-	(*UpdateKeyRequest)(nil),              // 185: waystation.v1.UpdateKeyRequest
-	(*UpdateKeyResponse)(nil),             // 186: waystation.v1.UpdateKeyResponse
-	(*RotateKeyRequest)(nil),              // 187: waystation.v1.RotateKeyRequest
-	(*RotateKeyResponse)(nil),             // 188: waystation.v1.RotateKeyResponse
-	(*RevokeKeyRequest)(nil),              // 189: waystation.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),             // 190: waystation.v1.RevokeKeyResponse
-	(*ListKeysRequest)(nil),               // 191: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 192: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 193: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 194: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 195: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 196: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 197: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 198: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 199: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 200: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 201: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 202: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 203: waystation.v1.Setting
-	nil,                                   // 204: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 205: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 206: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 207: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 208: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 209: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 210: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 211: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 212: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 213: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 214: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 215: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 216: google.protobuf.FieldOptions
+	(*Zone)(nil),                          // 153: waystation.v1.Zone
+	(*RoundTrip)(nil),                     // 154: waystation.v1.RoundTrip
+	(*ZoneSurvival)(nil),                  // 155: waystation.v1.ZoneSurvival
+	(*PreferZonesRequest)(nil),            // 156: waystation.v1.PreferZonesRequest
+	(*PreferZonesResponse)(nil),           // 157: waystation.v1.PreferZonesResponse
+	(*DrainZoneRequest)(nil),              // 158: waystation.v1.DrainZoneRequest
+	(*DrainZoneResponse)(nil),             // 159: waystation.v1.DrainZoneResponse
+	(*UpdateSafety)(nil),                  // 160: waystation.v1.UpdateSafety
+	(*Event)(nil),                         // 161: waystation.v1.Event
+	(*Operation)(nil),                     // 162: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),              // 163: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),             // 164: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),             // 165: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 166: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                          // 167: waystation.v1.Node
+	(*NodeDisk)(nil),                      // 168: waystation.v1.NodeDisk
+	(*Addresses)(nil),                     // 169: waystation.v1.Addresses
+	(*Partition)(nil),                     // 170: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),          // 171: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),         // 172: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),                 // 173: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),               // 174: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),            // 175: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),           // 176: waystation.v1.ExportGroupResponse
+	(*RecordBackupRequest)(nil),           // 177: waystation.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil),          // 178: waystation.v1.RecordBackupResponse
+	(*GroupHead)(nil),                     // 179: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),            // 180: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),           // 181: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                        // 182: waystation.v1.Worker
+	(*ListSlowPacketsRequest)(nil),        // 183: waystation.v1.ListSlowPacketsRequest
+	(*ListSlowPacketsResponse)(nil),       // 184: waystation.v1.ListSlowPacketsResponse
+	(*SlowPacket)(nil),                    // 185: waystation.v1.SlowPacket
+	(*Limits)(nil),                        // 186: waystation.v1.Limits
+	(*RateLimit)(nil),                     // 187: waystation.v1.RateLimit
+	(*Grant)(nil),                         // 188: waystation.v1.Grant
+	(*Key)(nil),                           // 189: waystation.v1.Key
+	(*CreateKeyRequest)(nil),              // 190: waystation.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),             // 191: waystation.v1.CreateKeyResponse
+	(*UpdateKeyRequest)(nil),              // 192: waystation.v1.UpdateKeyRequest
+	(*UpdateKeyResponse)(nil),             // 193: waystation.v1.UpdateKeyResponse
+	(*RotateKeyRequest)(nil),              // 194: waystation.v1.RotateKeyRequest
+	(*RotateKeyResponse)(nil),             // 195: waystation.v1.RotateKeyResponse
+	(*RevokeKeyRequest)(nil),              // 196: waystation.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),             // 197: waystation.v1.RevokeKeyResponse
+	(*ListKeysRequest)(nil),               // 198: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 199: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 200: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 201: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 202: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 203: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 204: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 205: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 206: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 207: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 208: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 209: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 210: waystation.v1.Setting
+	nil,                                   // 211: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 212: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 213: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 214: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 215: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 216: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 217: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 218: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 219: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 220: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 221: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 222: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 223: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	204, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	211, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	211, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	211, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	212, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	218, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	218, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	219, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
 	10,  // 7: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	11,  // 8: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	10,  // 9: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
 	20,  // 10: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
 	17,  // 11: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
-	180, // 12: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
+	187, // 12: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
 	18,  // 13: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
 	19,  // 14: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
 	11,  // 15: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
@@ -17934,18 +18417,18 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	25,  // 18: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
 	27,  // 19: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
 	27,  // 20: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	205, // 21: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	212, // 21: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
 	24,  // 22: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
 	26,  // 23: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
 	28,  // 24: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
 	10,  // 25: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	212, // 26: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	212, // 27: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	206, // 28: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	219, // 26: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	219, // 27: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	213, // 28: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
 	2,   // 29: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
 	10,  // 30: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
 	12,  // 31: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	212, // 32: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	219, // 32: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
 	12,  // 33: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
 	24,  // 34: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
 	25,  // 35: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
@@ -17956,91 +18439,91 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	11,  // 40: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
 	39,  // 41: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
 	39,  // 42: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	212, // 43: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	219, // 43: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
 	39,  // 44: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
 	50,  // 45: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
 	51,  // 46: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
 	49,  // 47: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
 	10,  // 48: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	212, // 49: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	219, // 49: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
 	81,  // 50: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
 	54,  // 51: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	212, // 52: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	219, // 52: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
 	0,   // 53: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	212, // 54: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	212, // 55: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	219, // 54: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	219, // 55: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
 	57,  // 56: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
 	60,  // 57: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	212, // 58: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	219, // 58: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
 	50,  // 59: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
 	71,  // 60: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
 	73,  // 61: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	212, // 62: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	212, // 63: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	219, // 62: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	219, // 63: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
 	72,  // 64: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
-	212, // 65: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	212, // 66: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	212, // 67: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	212, // 68: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	219, // 65: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	219, // 66: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	219, // 67: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	219, // 68: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	80,  // 69: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	212, // 70: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	212, // 71: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	219, // 70: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	219, // 71: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	78,  // 72: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	212, // 73: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	212, // 74: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	212, // 75: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	212, // 76: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	219, // 73: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	219, // 74: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	219, // 75: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	219, // 76: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
 	81,  // 77: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
 	10,  // 78: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	212, // 79: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	212, // 80: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	212, // 81: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	219, // 79: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	219, // 80: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	219, // 81: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	79,  // 82: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	212, // 83: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	212, // 84: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	219, // 83: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	219, // 84: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	79,  // 85: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	211, // 86: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	211, // 87: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	211, // 88: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	211, // 89: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	211, // 90: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	207, // 91: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	211, // 92: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	211, // 93: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	211, // 94: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	211, // 95: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	218, // 86: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	218, // 87: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	218, // 88: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	218, // 89: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	218, // 90: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	214, // 91: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	218, // 92: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	218, // 93: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	218, // 94: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	218, // 95: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
 	86,  // 96: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
 	88,  // 97: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
 	89,  // 98: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	212, // 99: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	212, // 100: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	211, // 101: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	219, // 99: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	219, // 100: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	218, // 101: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
 	90,  // 102: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
 	91,  // 103: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
 	90,  // 104: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
 	87,  // 105: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
 	94,  // 106: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
 	95,  // 107: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	212, // 108: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	212, // 109: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	219, // 108: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	219, // 109: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
 	86,  // 110: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	87,  // 111: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
 	86,  // 112: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	87,  // 113: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
 	87,  // 114: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
-	212, // 115: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	211, // 116: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	212, // 117: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	211, // 118: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	219, // 115: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	218, // 116: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	219, // 117: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	218, // 118: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
 	110, // 119: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	212, // 120: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	219, // 120: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
 	113, // 121: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	212, // 122: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	219, // 122: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
 	72,  // 123: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	211, // 124: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	211, // 125: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	211, // 126: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
-	179, // 127: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
+	218, // 124: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	218, // 125: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	218, // 126: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	186, // 127: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
 	118, // 128: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
 	118, // 129: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
 	119, // 130: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
@@ -18051,8 +18534,8 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	119, // 135: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
 	10,  // 136: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
 	130, // 137: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	212, // 138: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	212, // 139: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	219, // 138: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	219, // 139: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
 	130, // 140: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
 	131, // 141: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
 	130, // 142: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
@@ -18065,211 +18548,218 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	118, // 149: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
 	130, // 150: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
 	146, // 151: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	212, // 152: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	212, // 153: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	212, // 154: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	219, // 152: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	219, // 153: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	219, // 154: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
 	149, // 155: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	212, // 156: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	212, // 157: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	212, // 158: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	219, // 156: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	219, // 157: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	219, // 158: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
 	150, // 159: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
 	150, // 160: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
-	160, // 161: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	163, // 162: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	155, // 163: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	154, // 164: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
-	212, // 165: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	212, // 166: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	162, // 167: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	161, // 168: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
-	166, // 169: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	167, // 170: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	172, // 171: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	212, // 172: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
-	175, // 173: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	208, // 174: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	212, // 175: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	212, // 176: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	178, // 177: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	212, // 178: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	211, // 179: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
-	181, // 180: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
-	179, // 181: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	212, // 182: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	212, // 183: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	212, // 184: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	212, // 185: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	212, // 186: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
-	181, // 187: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
-	179, // 188: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	211, // 189: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
-	182, // 190: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
-	179, // 191: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	211, // 192: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
-	182, // 193: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	211, // 194: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	211, // 195: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
-	182, // 196: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
-	182, // 197: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	182, // 198: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	212, // 199: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	212, // 200: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	212, // 201: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	212, // 202: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	198, // 203: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	212, // 204: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	212, // 205: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 206: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 207: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	200, // 208: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 209: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	210, // 210: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 211: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	209, // 212: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 213: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 214: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 215: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	211, // 216: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	213, // 217: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	214, // 218: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	215, // 219: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	215, // 220: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	216, // 221: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	216, // 222: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	199, // 223: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	199, // 224: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	202, // 225: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	201, // 226: waystation.v1.json:type_name -> waystation.v1.JsonField
-	203, // 227: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 228: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 229: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 230: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	29,  // 231: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	31,  // 232: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	33,  // 233: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	35,  // 234: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	37,  // 235: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	40,  // 236: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	42,  // 237: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	47,  // 238: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	61,  // 239: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	52,  // 240: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	55,  // 241: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	58,  // 242: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	63,  // 243: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	65,  // 244: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	67,  // 245: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	69,  // 246: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	74,  // 247: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	76,  // 248: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	82,  // 249: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	84,  // 250: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	96,  // 251: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	98,  // 252: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	100, // 253: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	102, // 254: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	92,  // 255: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	104, // 256: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	106, // 257: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	108, // 258: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	111, // 259: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	114, // 260: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	116, // 261: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	120, // 262: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	122, // 263: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	124, // 264: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	126, // 265: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	128, // 266: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	132, // 267: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	134, // 268: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	136, // 269: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	138, // 270: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	140, // 271: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	142, // 272: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	173, // 273: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	176, // 274: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	144, // 275: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	147, // 276: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	151, // 277: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	156, // 278: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	158, // 279: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	164, // 280: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	168, // 281: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	170, // 282: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	183, // 283: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	185, // 284: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	187, // 285: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	189, // 286: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	191, // 287: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	194, // 288: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	196, // 289: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 290: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 291: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	23,  // 292: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	30,  // 293: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	32,  // 294: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	34,  // 295: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	36,  // 296: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	38,  // 297: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	41,  // 298: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	43,  // 299: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	48,  // 300: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	62,  // 301: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	53,  // 302: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	56,  // 303: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	59,  // 304: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	64,  // 305: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	66,  // 306: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	68,  // 307: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	70,  // 308: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	75,  // 309: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	77,  // 310: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	83,  // 311: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	85,  // 312: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	97,  // 313: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	99,  // 314: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	101, // 315: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	103, // 316: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	93,  // 317: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	105, // 318: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	107, // 319: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	109, // 320: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	112, // 321: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	115, // 322: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	117, // 323: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	121, // 324: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	123, // 325: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	125, // 326: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	127, // 327: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	129, // 328: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	133, // 329: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	135, // 330: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	137, // 331: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	139, // 332: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	141, // 333: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	143, // 334: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	174, // 335: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	177, // 336: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	145, // 337: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	148, // 338: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	152, // 339: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	157, // 340: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	159, // 341: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	165, // 342: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	169, // 343: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	171, // 344: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	184, // 345: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	186, // 346: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	188, // 347: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	190, // 348: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	192, // 349: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	195, // 350: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	197, // 351: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	290, // [290:352] is the sub-list for method output_type
-	228, // [228:290] is the sub-list for method input_type
-	223, // [223:228] is the sub-list for extension type_name
-	217, // [217:223] is the sub-list for extension extendee
-	0,   // [0:217] is the sub-list for field type_name
+	167, // 161: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	170, // 162: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	162, // 163: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	161, // 164: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	153, // 165: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
+	155, // 166: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
+	154, // 167: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
+	219, // 168: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	219, // 169: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	169, // 170: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	168, // 171: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
+	173, // 172: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	174, // 173: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	179, // 174: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	219, // 175: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	182, // 176: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	215, // 177: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	219, // 178: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	219, // 179: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	185, // 180: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
+	219, // 181: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	218, // 182: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	188, // 183: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
+	186, // 184: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
+	219, // 185: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	219, // 186: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	219, // 187: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	219, // 188: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	219, // 189: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	188, // 190: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
+	186, // 191: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
+	218, // 192: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	189, // 193: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
+	186, // 194: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
+	218, // 195: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	189, // 196: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
+	218, // 197: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	218, // 198: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	189, // 199: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
+	189, // 200: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
+	189, // 201: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	219, // 202: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	219, // 203: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	219, // 204: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	219, // 205: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	205, // 206: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	219, // 207: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	219, // 208: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 209: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 210: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	207, // 211: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 212: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	217, // 213: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 214: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	216, // 215: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 216: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 217: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 218: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	218, // 219: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	220, // 220: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	221, // 221: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	222, // 222: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	222, // 223: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	223, // 224: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	223, // 225: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	206, // 226: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	206, // 227: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	209, // 228: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	208, // 229: waystation.v1.json:type_name -> waystation.v1.JsonField
+	210, // 230: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 231: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 232: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 233: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	29,  // 234: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	31,  // 235: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	33,  // 236: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	35,  // 237: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	37,  // 238: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	40,  // 239: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	42,  // 240: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	47,  // 241: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	61,  // 242: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	52,  // 243: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	55,  // 244: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	58,  // 245: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	63,  // 246: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	65,  // 247: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	67,  // 248: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	69,  // 249: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	74,  // 250: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	76,  // 251: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	82,  // 252: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	84,  // 253: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	96,  // 254: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	98,  // 255: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	100, // 256: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	102, // 257: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	92,  // 258: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	104, // 259: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	106, // 260: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	108, // 261: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	111, // 262: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	114, // 263: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	116, // 264: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	120, // 265: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	122, // 266: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	124, // 267: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	126, // 268: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	128, // 269: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	132, // 270: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	134, // 271: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	136, // 272: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	138, // 273: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	140, // 274: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	142, // 275: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	180, // 276: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	183, // 277: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	144, // 278: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	147, // 279: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	151, // 280: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	163, // 281: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	165, // 282: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	156, // 283: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	158, // 284: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	171, // 285: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	175, // 286: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	177, // 287: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	190, // 288: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	192, // 289: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	194, // 290: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	196, // 291: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	198, // 292: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	201, // 293: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	203, // 294: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 295: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 296: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	23,  // 297: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	30,  // 298: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	32,  // 299: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	34,  // 300: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	36,  // 301: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	38,  // 302: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	41,  // 303: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	43,  // 304: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	48,  // 305: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	62,  // 306: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	53,  // 307: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	56,  // 308: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	59,  // 309: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	64,  // 310: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	66,  // 311: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	68,  // 312: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	70,  // 313: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	75,  // 314: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	77,  // 315: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	83,  // 316: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	85,  // 317: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	97,  // 318: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	99,  // 319: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	101, // 320: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	103, // 321: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	93,  // 322: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	105, // 323: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	107, // 324: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	109, // 325: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	112, // 326: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	115, // 327: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	117, // 328: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	121, // 329: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	123, // 330: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	125, // 331: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	127, // 332: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	129, // 333: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	133, // 334: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	135, // 335: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	137, // 336: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	139, // 337: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	141, // 338: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	143, // 339: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	181, // 340: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	184, // 341: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	145, // 342: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	148, // 343: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	152, // 344: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	164, // 345: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	166, // 346: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	157, // 347: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	159, // 348: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	172, // 349: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	176, // 350: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	178, // 351: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	191, // 352: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	193, // 353: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	195, // 354: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	197, // 355: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	199, // 356: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	202, // 357: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	204, // 358: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	295, // [295:359] is the sub-list for method output_type
+	231, // [231:295] is the sub-list for method input_type
+	226, // [226:231] is the sub-list for extension type_name
+	220, // [220:226] is the sub-list for extension extendee
+	0,   // [0:220] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -18291,17 +18781,17 @@ func file_waystation_v1_waystation_proto_init() {
 		(*CheckSettingsRequest_Schedule)(nil),
 	}
 	file_waystation_v1_waystation_proto_msgTypes[140].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[151].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[169].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[170].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[194].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[158].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[176].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[177].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[201].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   202,
+			NumMessages:   209,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

@@ -74,6 +74,8 @@ const (
 	Waystation_DescribeCluster_FullMethodName       = "/waystation.v1.Waystation/DescribeCluster"
 	Waystation_DrainNode_FullMethodName             = "/waystation.v1.Waystation/DrainNode"
 	Waystation_RemoveNode_FullMethodName            = "/waystation.v1.Waystation/RemoveNode"
+	Waystation_PreferZones_FullMethodName           = "/waystation.v1.Waystation/PreferZones"
+	Waystation_DrainZone_FullMethodName             = "/waystation.v1.Waystation/DrainZone"
 	Waystation_VerifyCluster_FullMethodName         = "/waystation.v1.Waystation/VerifyCluster"
 	Waystation_ExportGroup_FullMethodName           = "/waystation.v1.Waystation/ExportGroup"
 	Waystation_RecordBackup_FullMethodName          = "/waystation.v1.Waystation/RecordBackup"
@@ -240,6 +242,12 @@ type WaystationClient interface {
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
 	// RemoveNode permanently removes a node from the cluster.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
+	// PreferZones sets the zones in which the leaders should stand. It returns once the setting is
+	// recorded, before the leaders have moved. DescribeCluster shows the setting.
+	PreferZones(ctx context.Context, in *PreferZonesRequest, opts ...grpc.CallOption) (*PreferZonesResponse, error)
+	// DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It
+	// returns once the request is recorded, before the leaders have moved.
+	DrainZone(ctx context.Context, in *DrainZoneRequest, opts ...grpc.CallOption) (*DrainZoneResponse, error)
 	// VerifyCluster compares the replicas of each raft group at one applied index, and makes each
 	// replica read back all its payloads.
 	VerifyCluster(ctx context.Context, in *VerifyClusterRequest, opts ...grpc.CallOption) (*VerifyClusterResponse, error)
@@ -800,6 +808,26 @@ func (c *waystationClient) RemoveNode(ctx context.Context, in *RemoveNodeRequest
 	return out, nil
 }
 
+func (c *waystationClient) PreferZones(ctx context.Context, in *PreferZonesRequest, opts ...grpc.CallOption) (*PreferZonesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PreferZonesResponse)
+	err := c.cc.Invoke(ctx, Waystation_PreferZones_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) DrainZone(ctx context.Context, in *DrainZoneRequest, opts ...grpc.CallOption) (*DrainZoneResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DrainZoneResponse)
+	err := c.cc.Invoke(ctx, Waystation_DrainZone_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *waystationClient) VerifyCluster(ctx context.Context, in *VerifyClusterRequest, opts ...grpc.CallOption) (*VerifyClusterResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(VerifyClusterResponse)
@@ -1063,6 +1091,12 @@ type WaystationServer interface {
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
 	// RemoveNode permanently removes a node from the cluster.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
+	// PreferZones sets the zones in which the leaders should stand. It returns once the setting is
+	// recorded, before the leaders have moved. DescribeCluster shows the setting.
+	PreferZones(context.Context, *PreferZonesRequest) (*PreferZonesResponse, error)
+	// DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It
+	// returns once the request is recorded, before the leaders have moved.
+	DrainZone(context.Context, *DrainZoneRequest) (*DrainZoneResponse, error)
 	// VerifyCluster compares the replicas of each raft group at one applied index, and makes each
 	// replica read back all its payloads.
 	VerifyCluster(context.Context, *VerifyClusterRequest) (*VerifyClusterResponse, error)
@@ -1252,6 +1286,12 @@ func (UnimplementedWaystationServer) DrainNode(context.Context, *DrainNodeReques
 }
 func (UnimplementedWaystationServer) RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveNode not implemented")
+}
+func (UnimplementedWaystationServer) PreferZones(context.Context, *PreferZonesRequest) (*PreferZonesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PreferZones not implemented")
+}
+func (UnimplementedWaystationServer) DrainZone(context.Context, *DrainZoneRequest) (*DrainZoneResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DrainZone not implemented")
 }
 func (UnimplementedWaystationServer) VerifyCluster(context.Context, *VerifyClusterRequest) (*VerifyClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method VerifyCluster not implemented")
@@ -2218,6 +2258,42 @@ func _Waystation_RemoveNode_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waystation_PreferZones_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PreferZonesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).PreferZones(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_PreferZones_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).PreferZones(ctx, req.(*PreferZonesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_DrainZone_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DrainZoneRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).DrainZone(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_DrainZone_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).DrainZone(ctx, req.(*DrainZoneRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Waystation_VerifyCluster_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(VerifyClusterRequest)
 	if err := dec(in); err != nil {
@@ -2597,6 +2673,14 @@ var Waystation_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveNode",
 			Handler:    _Waystation_RemoveNode_Handler,
+		},
+		{
+			MethodName: "PreferZones",
+			Handler:    _Waystation_PreferZones_Handler,
+		},
+		{
+			MethodName: "DrainZone",
+			Handler:    _Waystation_DrainZone_Handler,
 		},
 		{
 			MethodName: "VerifyCluster",

@@ -1428,6 +1428,12 @@ class DescribeClusterResponse(TypedDict):
     supported_feature_level: NotRequired[int]
     keys_required: NotRequired[bool]
     """KeysRequired is true if calls without a key are refused."""
+    zones: NotRequired[list[Zone]]
+    """Zones are sorted by name. The list is empty if no node has a zone."""
+    preferred_zones: NotRequired[list[str]]
+    """PreferredZones are as in PreferZonesRequest."""
+    zone_survival: NotRequired[ZoneSurvival]
+    """ZoneSurvival is absent if no node has a zone."""
 
 
 class Node(TypedDict):
@@ -1514,11 +1520,58 @@ class UpdateSafety(TypedDict):
     """Reason is text for the operator."""
 
 
+class Zone(TypedDict):
+    """Zone is the nodes that were started with one --zone, such as those of a data centre."""
+    name: str
+    """Name is empty for the nodes without a zone."""
+    nodes: list[str]
+    """Nodes are the names of its nodes."""
+    voters: int
+    """Voters and leaders count the partitions' voters and leaders on its nodes."""
+    leaders: int
+    """Voters and leaders count the partitions' voters and leaders on its nodes."""
+    drained: NotRequired[bool]
+    """Drained is true from DrainZone until its undo."""
+    round_trips: NotRequired[list[RoundTrip]]
+    """RoundTrips has an entry for each zone that its nodes reach, and for this zone if it has several nodes."""
+    loss_survived: bool
+    """LossSurvived is true if all partitions and the meta group would keep a majority without the zone."""
+    loss_effect: str
+    """LossEffect is text for the operator: what the zone's loss would do."""
+
+
+class RoundTrip(TypedDict):
+    """RoundTrip is the median of the times that a zone's nodes measure to the nodes of a zone."""
+    zone: str
+    ms: float
+
+
+class ZoneSurvival(TypedDict):
+    """ZoneSurvival says whether the cluster, as it is now, survives the loss of any one zone."""
+    survives: bool
+    reason: str
+    """Reason is text for the operator. It names the zones whose loss would stop the cluster, and the remedy."""
+
+
 class DrainNodeResponse(TypedDict):
     """An object of the API."""
+    warning: NotRequired[str]
+    """Warning is text for the operator. It is set if the cluster will no longer survive the loss of a zone."""
 
 
 class RemoveNodeResponse(TypedDict):
+    """An object of the API."""
+    warning: NotRequired[str]
+    """Warning is text for the operator. It is set if the cluster will no longer survive the loss of a zone."""
+
+
+class PreferZonesResponse(TypedDict):
+    """An object of the API."""
+    warning: NotRequired[str]
+    """Warning is text for the operator, for example about a zone that no node is in."""
+
+
+class DrainZoneResponse(TypedDict):
     """An object of the API."""
 
 
@@ -2563,6 +2616,34 @@ class Admin:
         request = Request("DELETE", "/v1/nodes/{}", (node,), {}, None, "RemoveNodeRequest", "RemoveNodeResponse", False, False)
         return cast(RemoveNodeResponse, self._send(request))
 
+    def prefer_zones(
+        self,
+        *,
+        zones: Sequence[str] | None = None,
+    ) -> PreferZonesResponse:
+        """PreferZones sets the zones in which the leaders should stand. It returns once the setting is
+        recorded, before the leaders have moved. DescribeCluster shows the setting.
+
+        zones: Zones are in the order of preference. A partition is led in the first of them that has a
+            current replica of it. An empty list removes the preference.
+        """
+        request = Request("POST", "/v1/zones/prefer", (), {}, {"zones": zones}, "PreferZonesRequest", "PreferZonesResponse", False, False)
+        return cast(PreferZonesResponse, self._send(request))
+
+    def drain_zone(
+        self,
+        zone: str,
+        *,
+        undo: bool | None = None,
+    ) -> DrainZoneResponse:
+        """DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It
+        returns once the request is recorded, before the leaders have moved.
+
+        undo: Undo cancels an earlier drain.
+        """
+        request = Request("POST", "/v1/zones/{}/drain", (zone,), {}, {"undo": undo}, "DrainZoneRequest", "DrainZoneResponse", False, False)
+        return cast(DrainZoneResponse, self._send(request))
+
     def create_key(
         self,
         name: str,
@@ -3536,6 +3617,34 @@ class AsyncAdmin:
         request = Request("DELETE", "/v1/nodes/{}", (node,), {}, None, "RemoveNodeRequest", "RemoveNodeResponse", False, False)
         return cast(RemoveNodeResponse, await self._send(request))
 
+    async def prefer_zones(
+        self,
+        *,
+        zones: Sequence[str] | None = None,
+    ) -> PreferZonesResponse:
+        """PreferZones sets the zones in which the leaders should stand. It returns once the setting is
+        recorded, before the leaders have moved. DescribeCluster shows the setting.
+
+        zones: Zones are in the order of preference. A partition is led in the first of them that has a
+            current replica of it. An empty list removes the preference.
+        """
+        request = Request("POST", "/v1/zones/prefer", (), {}, {"zones": zones}, "PreferZonesRequest", "PreferZonesResponse", False, False)
+        return cast(PreferZonesResponse, await self._send(request))
+
+    async def drain_zone(
+        self,
+        zone: str,
+        *,
+        undo: bool | None = None,
+    ) -> DrainZoneResponse:
+        """DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It
+        returns once the request is recorded, before the leaders have moved.
+
+        undo: Undo cancels an earlier drain.
+        """
+        request = Request("POST", "/v1/zones/{}/drain", (zone,), {}, {"undo": undo}, "DrainZoneRequest", "DrainZoneResponse", False, False)
+        return cast(DrainZoneResponse, await self._send(request))
+
     async def create_key(
         self,
         name: str,
@@ -3716,12 +3825,13 @@ _SHAPES: Shapes = {
     "Finding": {"since": "time"},
     "GetFiguresResponse": {"points": "FigurePoint", "now": "time", "next_since": "time"},
     "FigurePoint": {"at": "time", "receipt_ms": "Percentiles", "wait_ms": "Percentiles"},
-    "DescribeClusterResponse": {"nodes": "Node", "partitions": "Partition", "operations": "Operation", "events": "NodeEvent", "update": "UpdateSafety"},
+    "DescribeClusterResponse": {"nodes": "Node", "partitions": "Partition", "operations": "Operation", "events": "NodeEvent", "update": "UpdateSafety", "zones": "Zone", "zone_survival": "ZoneSurvival"},
     "Node": {"addresses": "Addresses", "disk": "NodeDisk"},
     "NodeDisk": {"free_bytes": "int64", "size_bytes": "int64", "reserve_bytes": "int64"},
     "Partition": {"applied": "int64"},
     "Operation": {"at": "time"},
     "NodeEvent": {"at": "time"},
+    "Zone": {"round_trips": "RoundTrip"},
     "CreateKeyResponse": {"limits": "Limits", "created_at": "time", "expires_at": "time", "revoked_at": "time", "last_used_at": "time", "previous_until": "time"},
     "UpdateKeyResponse": {"limits": "Limits", "created_at": "time", "expires_at": "time", "revoked_at": "time", "last_used_at": "time", "previous_until": "time"},
     "RotateKeyResponse": {"limits": "Limits", "created_at": "time", "expires_at": "time", "revoked_at": "time", "last_used_at": "time", "previous_until": "time"},

@@ -1646,6 +1646,12 @@ export interface DescribeClusterResponse {
   supportedFeatureLevel?: number;
   /** KeysRequired is true if calls without a key are refused. */
   keysRequired?: boolean;
+  /** Zones are sorted by name. The list is empty if no node has a zone. */
+  zones?: Zone[];
+  /** PreferredZones are as in PreferZonesRequest. */
+  preferredZones?: string[];
+  /** ZoneSurvival is absent if no node has a zone. */
+  zoneSurvival?: ZoneSurvival;
 }
 
 export interface Node {
@@ -1737,9 +1743,55 @@ export interface UpdateSafety {
   reason: string;
 }
 
-export type DrainNodeResponse = Record<string, never>;
+/** Zone is the nodes that were started with one --zone, such as those of a data centre. */
+export interface Zone {
+  /** Name is empty for the nodes without a zone. */
+  name: string;
+  /** Nodes are the names of its nodes. */
+  nodes: string[];
+  /** Voters and leaders count the partitions' voters and leaders on its nodes. */
+  voters: number;
+  /** Voters and leaders count the partitions' voters and leaders on its nodes. */
+  leaders: number;
+  /** Drained is true from DrainZone until its undo. */
+  drained?: boolean;
+  /** RoundTrips has an entry for each zone that its nodes reach, and for this zone if it has several nodes. */
+  roundTrips?: RoundTrip[];
+  /** LossSurvived is true if all partitions and the meta group would keep a majority without the zone. */
+  lossSurvived: boolean;
+  /** LossEffect is text for the operator: what the zone's loss would do. */
+  lossEffect: string;
+}
 
-export type RemoveNodeResponse = Record<string, never>;
+/** RoundTrip is the median of the times that a zone's nodes measure to the nodes of a zone. */
+export interface RoundTrip {
+  zone: string;
+  ms: number;
+}
+
+/** ZoneSurvival says whether the cluster, as it is now, survives the loss of any one zone. */
+export interface ZoneSurvival {
+  survives: boolean;
+  /** Reason is text for the operator. It names the zones whose loss would stop the cluster, and the remedy. */
+  reason: string;
+}
+
+export interface DrainNodeResponse {
+  /** Warning is text for the operator. It is set if the cluster will no longer survive the loss of a zone. */
+  warning?: string;
+}
+
+export interface RemoveNodeResponse {
+  /** Warning is text for the operator. It is set if the cluster will no longer survive the loss of a zone. */
+  warning?: string;
+}
+
+export interface PreferZonesResponse {
+  /** Warning is text for the operator, for example about a zone that no node is in. */
+  warning?: string;
+}
+
+export type DrainZoneResponse = Record<string, never>;
 
 export interface CreateKeyResponse {
   name: string;
@@ -2470,6 +2522,19 @@ export interface DrainNodeRequest {
   undo?: boolean | undefined;
 }
 
+export interface PreferZonesRequest {
+  /**
+   * Zones are in the order of preference. A partition is led in the first of them that has a current replica
+   * of it. An empty list removes the preference.
+   */
+  zones?: readonly string[] | undefined;
+}
+
+export interface DrainZoneRequest {
+  /** Undo cancels an earlier drain. */
+  undo?: boolean | undefined;
+}
+
 export interface CreateKeyRequest {
   name: string;
   /** Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others. */
@@ -2616,7 +2681,7 @@ const shapes: Shapes = {
   GetFiguresResponse: [["points", "points", "FigurePoint"], ["stepMs", "step_ms", ""], ["now", "now", "time"], ["nextSince", "next_since", "time"], ["namespace", "namespace", ""], ["unanswered", "unanswered", ""]],
   FigurePoint: [["at", "at", "time"], ["partial", "partial", ""], ["accepted", "accepted", ""], ["settled", "settled", ""], ["refused", "refused", ""], ["oldestSeconds", "oldest_seconds", ""], ["receiptMs", "receipt_ms", "Percentiles"], ["waitMs", "wait_ms", "Percentiles"], ["nodes", "nodes", ""], ["nodesUp", "nodes_up", ""], ["leaderless", "leaderless", ""], ["lackingCopies", "lacking_copies", ""]],
   Percentiles: [["p50", "p50", ""], ["p99", "p99", ""]],
-  DescribeClusterResponse: [["clusterId", "cluster_id", ""], ["name", "name", ""], ["nodes", "nodes", "Node"], ["partitions", "partitions", "Partition"], ["moving", "moving", ""], ["operations", "operations", "Operation"], ["events", "events", "NodeEvent"], ["update", "update", "UpdateSafety"], ["featureLevel", "feature_level", ""], ["supportedFeatureLevel", "supported_feature_level", ""], ["keysRequired", "keys_required", ""]],
+  DescribeClusterResponse: [["clusterId", "cluster_id", ""], ["name", "name", ""], ["nodes", "nodes", "Node"], ["partitions", "partitions", "Partition"], ["moving", "moving", ""], ["operations", "operations", "Operation"], ["events", "events", "NodeEvent"], ["update", "update", "UpdateSafety"], ["featureLevel", "feature_level", ""], ["supportedFeatureLevel", "supported_feature_level", ""], ["keysRequired", "keys_required", ""], ["zones", "zones", "Zone"], ["preferredZones", "preferred_zones", ""], ["zoneSurvival", "zone_survival", "ZoneSurvival"]],
   Node: [["id", "id", ""], ["name", "name", ""], ["state", "state", ""], ["addresses", "addresses", "Addresses"], ["version", "version", ""], ["zone", "zone", ""], ["leaders", "leaders", ""], ["replicas", "replicas", ""], ["insecure", "insecure", ""], ["disk", "disk", "NodeDisk"], ["clockOffsetMs", "clock_offset_ms", ""], ["drainRequested", "drain_requested", ""]],
   Addresses: [["grpc", "grpc", ""], ["http", "http", ""], ["gossip", "gossip", ""], ["peer", "peer", ""]],
   NodeDisk: [["freeBytes", "free_bytes", "int64"], ["sizeBytes", "size_bytes", "int64"], ["reserveBytes", "reserve_bytes", "int64"]],
@@ -2624,8 +2689,13 @@ const shapes: Shapes = {
   Operation: [["at", "at", "time"], ["text", "text", ""]],
   NodeEvent: [["at", "at", "time"], ["name", "name", ""], ["node", "node", ""], ["cause", "cause", ""], ["count", "count", ""]],
   UpdateSafety: [["safe", "safe", ""], ["reason", "reason", ""]],
-  DrainNodeResponse: [],
-  RemoveNodeResponse: [],
+  Zone: [["name", "name", ""], ["nodes", "nodes", ""], ["voters", "voters", ""], ["leaders", "leaders", ""], ["drained", "drained", ""], ["roundTrips", "round_trips", "RoundTrip"], ["lossSurvived", "loss_survived", ""], ["lossEffect", "loss_effect", ""]],
+  RoundTrip: [["zone", "zone", ""], ["ms", "ms", ""]],
+  ZoneSurvival: [["survives", "survives", ""], ["reason", "reason", ""]],
+  DrainNodeResponse: [["warning", "warning", ""]],
+  RemoveNodeResponse: [["warning", "warning", ""]],
+  PreferZonesResponse: [["warning", "warning", ""]],
+  DrainZoneResponse: [],
   CreateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["secret", "secret", ""], ["unconfirmed", "unconfirmed", ""]],
   UpdateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["unconfirmed", "unconfirmed", ""]],
   RotateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["secret", "secret", ""], ["unconfirmed", "unconfirmed", ""]],
@@ -2666,6 +2736,8 @@ const shapes: Shapes = {
   ListFindingsRequest: [["limit", "limit", ""]],
   GetFiguresRequest: [["since", "since", "time"]],
   DrainNodeRequest: [["undo", "undo", ""]],
+  PreferZonesRequest: [["zones", "zones", ""]],
+  DrainZoneRequest: [["undo", "undo", ""]],
   CreateKeyRequest: [["name", "name", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "LimitsInput"], ["expiresMs", "expires", "duration"], ["webhookSecret", "webhook_secret", ""], ["cluster", "cluster", ""]],
   UpdateKeyRequest: [["limits", "limits", "LimitsInput"], ["expiresMs", "expires", "duration"], ["cluster", "cluster", ""]],
   RotateKeyRequest: [["overlapMs", "overlap", "duration"], ["expiresMs", "expires", "duration"], ["webhookSecret", "webhook_secret", ""], ["cluster", "cluster", ""]],
@@ -3012,6 +3084,24 @@ export class Admin {
   removeNode(node: string, options?: AdminOptions): Promise<RemoveNodeResponse> {
     const route = { method: "DELETE", path: "/v1/nodes/{node}", fixed: "", query: [], request: "RemoveNodeRequest", answer: "RemoveNodeResponse", idempotent: false, lasts: false };
     return invoke(this.#send, shapes, route, [node], {}, options) as Promise<RemoveNodeResponse>;
+  }
+
+  /**
+   * PreferZones sets the zones in which the leaders should stand. It returns once the setting is recorded,
+   * before the leaders have moved. DescribeCluster shows the setting.
+   */
+  preferZones(request: PreferZonesRequest = {}, options?: AdminOptions): Promise<PreferZonesResponse> {
+    const route = { method: "POST", path: "/v1/zones/prefer", fixed: "", query: [], request: "PreferZonesRequest", answer: "PreferZonesResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [], request, options) as Promise<PreferZonesResponse>;
+  }
+
+  /**
+   * DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It returns
+   * once the request is recorded, before the leaders have moved.
+   */
+  drainZone(zone: string, request: DrainZoneRequest = {}, options?: AdminOptions): Promise<DrainZoneResponse> {
+    const route = { method: "POST", path: "/v1/zones/{zone}/drain", fixed: "", query: [], request: "DrainZoneRequest", answer: "DrainZoneResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [zone], request, options) as Promise<DrainZoneResponse>;
   }
 
   /**

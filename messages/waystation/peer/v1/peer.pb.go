@@ -1245,8 +1245,10 @@ type ReportResponse struct {
 	// DiskSizeBytes and disk_reserve_bytes are as in waystation.v1.NodeDisk.
 	DiskSizeBytes    uint64 `protobuf:"varint,8,opt,name=disk_size_bytes,json=diskSizeBytes,proto3" json:"disk_size_bytes,omitempty"`
 	DiskReserveBytes uint64 `protobuf:"varint,9,opt,name=disk_reserve_bytes,json=diskReserveBytes,proto3" json:"disk_reserve_bytes,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// RoundTrips are the callee's measured round trips to the nodes that it reaches. They are sent with events.
+	RoundTrips    []*NodeRoundTrip `protobuf:"bytes,10,rep,name=round_trips,json=roundTrips,proto3" json:"round_trips,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportResponse) Reset() {
@@ -1342,6 +1344,65 @@ func (x *ReportResponse) GetDiskReserveBytes() uint64 {
 	return 0
 }
 
+func (x *ReportResponse) GetRoundTrips() []*NodeRoundTrip {
+	if x != nil {
+		return x.RoundTrips
+	}
+	return nil
+}
+
+type NodeRoundTrip struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          []byte                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Micros        uint32                 `protobuf:"varint,2,opt,name=micros,proto3" json:"micros,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeRoundTrip) Reset() {
+	*x = NodeRoundTrip{}
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeRoundTrip) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeRoundTrip) ProtoMessage() {}
+
+func (x *NodeRoundTrip) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeRoundTrip.ProtoReflect.Descriptor instead.
+func (*NodeRoundTrip) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *NodeRoundTrip) GetNode() []byte {
+	if x != nil {
+		return x.Node
+	}
+	return nil
+}
+
+func (x *NodeRoundTrip) GetMicros() uint32 {
+	if x != nil {
+		return x.Micros
+	}
+	return 0
+}
+
 // GroupReport is one raft group as one node sees it.
 type GroupReport struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1374,7 +1435,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1447,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1460,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GroupReport) GetGroup() uint32 {
@@ -1527,7 +1588,7 @@ type ReplicaProgress struct {
 
 func (x *ReplicaProgress) Reset() {
 	*x = ReplicaProgress{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1600,7 @@ func (x *ReplicaProgress) String() string {
 func (*ReplicaProgress) ProtoMessage() {}
 
 func (x *ReplicaProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1613,7 @@ func (x *ReplicaProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaProgress.ProtoReflect.Descriptor instead.
 func (*ReplicaProgress) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReplicaProgress) GetReplica() uint64 {
@@ -1592,7 +1653,7 @@ type SpellingRequest struct {
 
 func (x *SpellingRequest) Reset() {
 	*x = SpellingRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1665,7 @@ func (x *SpellingRequest) String() string {
 func (*SpellingRequest) ProtoMessage() {}
 
 func (x *SpellingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1678,7 @@ func (x *SpellingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpellingRequest.ProtoReflect.Descriptor instead.
 func (*SpellingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SpellingRequest) GetRepoId() string {
@@ -1641,7 +1702,7 @@ type SpellingResponse struct {
 
 func (x *SpellingResponse) Reset() {
 	*x = SpellingResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +1714,7 @@ func (x *SpellingResponse) String() string {
 func (*SpellingResponse) ProtoMessage() {}
 
 func (x *SpellingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +1727,7 @@ func (x *SpellingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpellingResponse.ProtoReflect.Descriptor instead.
 func (*SpellingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SpellingResponse) GetTaken() bool {
@@ -1706,7 +1767,7 @@ type DeliverRequest struct {
 
 func (x *DeliverRequest) Reset() {
 	*x = DeliverRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1779,7 @@ func (x *DeliverRequest) String() string {
 func (*DeliverRequest) ProtoMessage() {}
 
 func (x *DeliverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1792,7 @@ func (x *DeliverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverRequest.ProtoReflect.Descriptor instead.
 func (*DeliverRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeliverRequest) GetOpen() *DeliverOpen {
@@ -1819,7 +1880,7 @@ type DeliverOpen struct {
 
 func (x *DeliverOpen) Reset() {
 	*x = DeliverOpen{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1892,7 @@ func (x *DeliverOpen) String() string {
 func (*DeliverOpen) ProtoMessage() {}
 
 func (x *DeliverOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1905,7 @@ func (x *DeliverOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverOpen.ProtoReflect.Descriptor instead.
 func (*DeliverOpen) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeliverOpen) GetGroup() string {
@@ -1942,7 +2003,7 @@ type DeliverSettlement struct {
 
 func (x *DeliverSettlement) Reset() {
 	*x = DeliverSettlement{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2015,7 @@ func (x *DeliverSettlement) String() string {
 func (*DeliverSettlement) ProtoMessage() {}
 
 func (x *DeliverSettlement) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2028,7 @@ func (x *DeliverSettlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverSettlement.ProtoReflect.Descriptor instead.
 func (*DeliverSettlement) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeliverSettlement) GetId() uint64 {
@@ -1995,7 +2056,7 @@ type DeliverRenewal struct {
 
 func (x *DeliverRenewal) Reset() {
 	*x = DeliverRenewal{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2007,7 +2068,7 @@ func (x *DeliverRenewal) String() string {
 func (*DeliverRenewal) ProtoMessage() {}
 
 func (x *DeliverRenewal) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2020,7 +2081,7 @@ func (x *DeliverRenewal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverRenewal.ProtoReflect.Descriptor instead.
 func (*DeliverRenewal) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeliverRenewal) GetId() uint64 {
@@ -2058,7 +2119,7 @@ type DeliverResponse struct {
 
 func (x *DeliverResponse) Reset() {
 	*x = DeliverResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2131,7 @@ func (x *DeliverResponse) String() string {
 func (*DeliverResponse) ProtoMessage() {}
 
 func (x *DeliverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2144,7 @@ func (x *DeliverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverResponse.ProtoReflect.Descriptor instead.
 func (*DeliverResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeliverResponse) GetDeliveries() [][]byte {
@@ -2145,7 +2206,7 @@ type DeliverOpened struct {
 
 func (x *DeliverOpened) Reset() {
 	*x = DeliverOpened{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2218,7 @@ func (x *DeliverOpened) String() string {
 func (*DeliverOpened) ProtoMessage() {}
 
 func (x *DeliverOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2231,7 @@ func (x *DeliverOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverOpened.ProtoReflect.Descriptor instead.
 func (*DeliverOpened) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeliverOpened) GetRedelivered() uint32 {
@@ -2194,7 +2255,7 @@ type DeliverOutcome struct {
 
 func (x *DeliverOutcome) Reset() {
 	*x = DeliverOutcome{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2267,7 @@ func (x *DeliverOutcome) String() string {
 func (*DeliverOutcome) ProtoMessage() {}
 
 func (x *DeliverOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2280,7 @@ func (x *DeliverOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverOutcome.ProtoReflect.Descriptor instead.
 func (*DeliverOutcome) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeliverOutcome) GetId() uint64 {
@@ -2260,7 +2321,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2333,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2346,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *VerifyRequest) GetGroup() uint32 {
@@ -2321,7 +2382,7 @@ type VerifyResponse struct {
 
 func (x *VerifyResponse) Reset() {
 	*x = VerifyResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2394,7 @@ func (x *VerifyResponse) String() string {
 func (*VerifyResponse) ProtoMessage() {}
 
 func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2407,7 @@ func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyResponse.ProtoReflect.Descriptor instead.
 func (*VerifyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *VerifyResponse) GetPassed() bool {
@@ -2415,7 +2476,7 @@ type AdvanceRequest struct {
 
 func (x *AdvanceRequest) Reset() {
 	*x = AdvanceRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2488,7 @@ func (x *AdvanceRequest) String() string {
 func (*AdvanceRequest) ProtoMessage() {}
 
 func (x *AdvanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2501,7 @@ func (x *AdvanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceRequest.ProtoReflect.Descriptor instead.
 func (*AdvanceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AdvanceRequest) GetGroup() uint32 {
@@ -2466,7 +2527,7 @@ type AdvanceResponse struct {
 
 func (x *AdvanceResponse) Reset() {
 	*x = AdvanceResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2478,7 +2539,7 @@ func (x *AdvanceResponse) String() string {
 func (*AdvanceResponse) ProtoMessage() {}
 
 func (x *AdvanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2491,7 +2552,7 @@ func (x *AdvanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceResponse.ProtoReflect.Descriptor instead.
 func (*AdvanceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{33}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AdvanceResponse) GetApplied() uint64 {
@@ -2510,7 +2571,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2583,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2596,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{34}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExportRequest) GetGroup() uint32 {
@@ -2555,7 +2616,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2567,7 +2628,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2580,7 +2641,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{35}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExportResponse) GetHead() *v1.GroupHead {
@@ -2618,7 +2679,7 @@ type WorkersRequest struct {
 
 func (x *WorkersRequest) Reset() {
 	*x = WorkersRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2691,7 @@ func (x *WorkersRequest) String() string {
 func (*WorkersRequest) ProtoMessage() {}
 
 func (x *WorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +2704,7 @@ func (x *WorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkersRequest.ProtoReflect.Descriptor instead.
 func (*WorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{36}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WorkersRequest) GetGroup() string {
@@ -2708,7 +2769,7 @@ type WorkersResponse struct {
 
 func (x *WorkersResponse) Reset() {
 	*x = WorkersResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2720,7 +2781,7 @@ func (x *WorkersResponse) String() string {
 func (*WorkersResponse) ProtoMessage() {}
 
 func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2733,7 +2794,7 @@ func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkersResponse.ProtoReflect.Descriptor instead.
 func (*WorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{37}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WorkersResponse) GetWorkers() []*KnownWorker {
@@ -2769,7 +2830,7 @@ type IdleGroup struct {
 
 func (x *IdleGroup) Reset() {
 	*x = IdleGroup{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +2842,7 @@ func (x *IdleGroup) String() string {
 func (*IdleGroup) ProtoMessage() {}
 
 func (x *IdleGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +2855,7 @@ func (x *IdleGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdleGroup.ProtoReflect.Descriptor instead.
 func (*IdleGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{38}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *IdleGroup) GetId() uint32 {
@@ -2835,7 +2896,7 @@ type KnownWorker struct {
 
 func (x *KnownWorker) Reset() {
 	*x = KnownWorker{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2847,7 +2908,7 @@ func (x *KnownWorker) String() string {
 func (*KnownWorker) ProtoMessage() {}
 
 func (x *KnownWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2860,7 +2921,7 @@ func (x *KnownWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownWorker.ProtoReflect.Descriptor instead.
 func (*KnownWorker) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{39}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *KnownWorker) GetGroup() string {
@@ -2960,7 +3021,7 @@ type WorkerSelf struct {
 
 func (x *WorkerSelf) Reset() {
 	*x = WorkerSelf{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2972,7 +3033,7 @@ func (x *WorkerSelf) String() string {
 func (*WorkerSelf) ProtoMessage() {}
 
 func (x *WorkerSelf) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2985,7 +3046,7 @@ func (x *WorkerSelf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerSelf.ProtoReflect.Descriptor instead.
 func (*WorkerSelf) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{40}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WorkerSelf) GetVersion() string {
@@ -3137,7 +3198,7 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\x12MarkFolderResponse\"=\n" +
 	"\rReportRequest\x12\x14\n" +
 	"\x05terms\x18\x01 \x01(\bR\x05terms\x12\x16\n" +
-	"\x06events\x18\x02 \x01(\bR\x06events\"\xf1\x02\n" +
+	"\x06events\x18\x02 \x01(\bR\x06events\"\xb5\x03\n" +
 	"\x0eReportResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x127\n" +
 	"\x06groups\x18\x02 \x03(\v2\x1f.waystation.peer.v1.GroupReportR\x06groups\x12&\n" +
@@ -3147,7 +3208,13 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\x0estop_requested\x18\x06 \x01(\bR\rstopRequested\x12!\n" +
 	"\fstop_claimed\x18\a \x01(\bR\vstopClaimed\x12&\n" +
 	"\x0fdisk_size_bytes\x18\b \x01(\x04R\rdiskSizeBytes\x12,\n" +
-	"\x12disk_reserve_bytes\x18\t \x01(\x04R\x10diskReserveBytes\"\xbe\x03\n" +
+	"\x12disk_reserve_bytes\x18\t \x01(\x04R\x10diskReserveBytes\x12B\n" +
+	"\vround_trips\x18\n" +
+	" \x03(\v2!.waystation.peer.v1.NodeRoundTripR\n" +
+	"roundTrips\";\n" +
+	"\rNodeRoundTrip\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\fR\x04node\x12\x16\n" +
+	"\x06micros\x18\x02 \x01(\rR\x06micros\"\xbe\x03\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x16\n" +
@@ -3304,7 +3371,7 @@ func file_waystation_peer_v1_peer_proto_rawDescGZIP() []byte {
 	return file_waystation_peer_v1_peer_proto_rawDescData
 }
 
-var file_waystation_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_waystation_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_waystation_peer_v1_peer_proto_goTypes = []any{
 	(*PromiseRequest)(nil),     // 0: waystation.peer.v1.PromiseRequest
 	(*PromiseResponse)(nil),    // 1: waystation.peer.v1.PromiseResponse
@@ -3325,35 +3392,36 @@ var file_waystation_peer_v1_peer_proto_goTypes = []any{
 	(*MarkFolderResponse)(nil), // 16: waystation.peer.v1.MarkFolderResponse
 	(*ReportRequest)(nil),      // 17: waystation.peer.v1.ReportRequest
 	(*ReportResponse)(nil),     // 18: waystation.peer.v1.ReportResponse
-	(*GroupReport)(nil),        // 19: waystation.peer.v1.GroupReport
-	(*ReplicaProgress)(nil),    // 20: waystation.peer.v1.ReplicaProgress
-	(*SpellingRequest)(nil),    // 21: waystation.peer.v1.SpellingRequest
-	(*SpellingResponse)(nil),   // 22: waystation.peer.v1.SpellingResponse
-	(*DeliverRequest)(nil),     // 23: waystation.peer.v1.DeliverRequest
-	(*DeliverOpen)(nil),        // 24: waystation.peer.v1.DeliverOpen
-	(*DeliverSettlement)(nil),  // 25: waystation.peer.v1.DeliverSettlement
-	(*DeliverRenewal)(nil),     // 26: waystation.peer.v1.DeliverRenewal
-	(*DeliverResponse)(nil),    // 27: waystation.peer.v1.DeliverResponse
-	(*DeliverOpened)(nil),      // 28: waystation.peer.v1.DeliverOpened
-	(*DeliverOutcome)(nil),     // 29: waystation.peer.v1.DeliverOutcome
-	(*VerifyRequest)(nil),      // 30: waystation.peer.v1.VerifyRequest
-	(*VerifyResponse)(nil),     // 31: waystation.peer.v1.VerifyResponse
-	(*AdvanceRequest)(nil),     // 32: waystation.peer.v1.AdvanceRequest
-	(*AdvanceResponse)(nil),    // 33: waystation.peer.v1.AdvanceResponse
-	(*ExportRequest)(nil),      // 34: waystation.peer.v1.ExportRequest
-	(*ExportResponse)(nil),     // 35: waystation.peer.v1.ExportResponse
-	(*WorkersRequest)(nil),     // 36: waystation.peer.v1.WorkersRequest
-	(*WorkersResponse)(nil),    // 37: waystation.peer.v1.WorkersResponse
-	(*IdleGroup)(nil),          // 38: waystation.peer.v1.IdleGroup
-	(*KnownWorker)(nil),        // 39: waystation.peer.v1.KnownWorker
-	(*WorkerSelf)(nil),         // 40: waystation.peer.v1.WorkerSelf
-	nil,                        // 41: waystation.peer.v1.WorkerSelf.MetadataEntry
-	(*v1.Event)(nil),           // 42: waystation.v1.Event
-	(*v1.LeaseRef)(nil),        // 43: waystation.v1.LeaseRef
-	(*v1.Settlement)(nil),      // 44: waystation.v1.Settlement
-	(*v1.RenewResult)(nil),     // 45: waystation.v1.RenewResult
-	(*v1.Error)(nil),           // 46: waystation.v1.Error
-	(*v1.GroupHead)(nil),       // 47: waystation.v1.GroupHead
+	(*NodeRoundTrip)(nil),      // 19: waystation.peer.v1.NodeRoundTrip
+	(*GroupReport)(nil),        // 20: waystation.peer.v1.GroupReport
+	(*ReplicaProgress)(nil),    // 21: waystation.peer.v1.ReplicaProgress
+	(*SpellingRequest)(nil),    // 22: waystation.peer.v1.SpellingRequest
+	(*SpellingResponse)(nil),   // 23: waystation.peer.v1.SpellingResponse
+	(*DeliverRequest)(nil),     // 24: waystation.peer.v1.DeliverRequest
+	(*DeliverOpen)(nil),        // 25: waystation.peer.v1.DeliverOpen
+	(*DeliverSettlement)(nil),  // 26: waystation.peer.v1.DeliverSettlement
+	(*DeliverRenewal)(nil),     // 27: waystation.peer.v1.DeliverRenewal
+	(*DeliverResponse)(nil),    // 28: waystation.peer.v1.DeliverResponse
+	(*DeliverOpened)(nil),      // 29: waystation.peer.v1.DeliverOpened
+	(*DeliverOutcome)(nil),     // 30: waystation.peer.v1.DeliverOutcome
+	(*VerifyRequest)(nil),      // 31: waystation.peer.v1.VerifyRequest
+	(*VerifyResponse)(nil),     // 32: waystation.peer.v1.VerifyResponse
+	(*AdvanceRequest)(nil),     // 33: waystation.peer.v1.AdvanceRequest
+	(*AdvanceResponse)(nil),    // 34: waystation.peer.v1.AdvanceResponse
+	(*ExportRequest)(nil),      // 35: waystation.peer.v1.ExportRequest
+	(*ExportResponse)(nil),     // 36: waystation.peer.v1.ExportResponse
+	(*WorkersRequest)(nil),     // 37: waystation.peer.v1.WorkersRequest
+	(*WorkersResponse)(nil),    // 38: waystation.peer.v1.WorkersResponse
+	(*IdleGroup)(nil),          // 39: waystation.peer.v1.IdleGroup
+	(*KnownWorker)(nil),        // 40: waystation.peer.v1.KnownWorker
+	(*WorkerSelf)(nil),         // 41: waystation.peer.v1.WorkerSelf
+	nil,                        // 42: waystation.peer.v1.WorkerSelf.MetadataEntry
+	(*v1.Event)(nil),           // 43: waystation.v1.Event
+	(*v1.LeaseRef)(nil),        // 44: waystation.v1.LeaseRef
+	(*v1.Settlement)(nil),      // 45: waystation.v1.Settlement
+	(*v1.RenewResult)(nil),     // 46: waystation.v1.RenewResult
+	(*v1.Error)(nil),           // 47: waystation.v1.Error
+	(*v1.GroupHead)(nil),       // 48: waystation.v1.GroupHead
 }
 var file_waystation_peer_v1_peer_proto_depIdxs = []int32{
 	4,  // 0: waystation.peer.v1.JoinRequest.node:type_name -> waystation.peer.v1.Node
@@ -3363,30 +3431,31 @@ var file_waystation_peer_v1_peer_proto_depIdxs = []int32{
 	13, // 4: waystation.peer.v1.SpreadRequest.catalog:type_name -> waystation.peer.v1.Catalog
 	12, // 5: waystation.peer.v1.Catalog.namespaces:type_name -> waystation.peer.v1.Namespace
 	11, // 6: waystation.peer.v1.Catalog.groups:type_name -> waystation.peer.v1.Group
-	19, // 7: waystation.peer.v1.ReportResponse.groups:type_name -> waystation.peer.v1.GroupReport
-	42, // 8: waystation.peer.v1.ReportResponse.events:type_name -> waystation.v1.Event
-	20, // 9: waystation.peer.v1.GroupReport.progress:type_name -> waystation.peer.v1.ReplicaProgress
-	24, // 10: waystation.peer.v1.DeliverRequest.open:type_name -> waystation.peer.v1.DeliverOpen
-	25, // 11: waystation.peer.v1.DeliverRequest.settlements:type_name -> waystation.peer.v1.DeliverSettlement
-	26, // 12: waystation.peer.v1.DeliverRequest.renewals:type_name -> waystation.peer.v1.DeliverRenewal
-	43, // 13: waystation.peer.v1.DeliverRequest.returns:type_name -> waystation.v1.LeaseRef
-	44, // 14: waystation.peer.v1.DeliverSettlement.settlement:type_name -> waystation.v1.Settlement
-	43, // 15: waystation.peer.v1.DeliverRenewal.lease:type_name -> waystation.v1.LeaseRef
-	28, // 16: waystation.peer.v1.DeliverResponse.opened:type_name -> waystation.peer.v1.DeliverOpened
-	29, // 17: waystation.peer.v1.DeliverResponse.settlements:type_name -> waystation.peer.v1.DeliverOutcome
-	29, // 18: waystation.peer.v1.DeliverResponse.renewals:type_name -> waystation.peer.v1.DeliverOutcome
-	45, // 19: waystation.peer.v1.DeliverResponse.revoked:type_name -> waystation.v1.RenewResult
-	46, // 20: waystation.peer.v1.DeliverOutcome.error:type_name -> waystation.v1.Error
-	47, // 21: waystation.peer.v1.ExportResponse.head:type_name -> waystation.v1.GroupHead
-	39, // 22: waystation.peer.v1.WorkersResponse.workers:type_name -> waystation.peer.v1.KnownWorker
-	38, // 23: waystation.peer.v1.WorkersResponse.idle:type_name -> waystation.peer.v1.IdleGroup
-	40, // 24: waystation.peer.v1.KnownWorker.self:type_name -> waystation.peer.v1.WorkerSelf
-	41, // 25: waystation.peer.v1.WorkerSelf.metadata:type_name -> waystation.peer.v1.WorkerSelf.MetadataEntry
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	20, // 7: waystation.peer.v1.ReportResponse.groups:type_name -> waystation.peer.v1.GroupReport
+	43, // 8: waystation.peer.v1.ReportResponse.events:type_name -> waystation.v1.Event
+	19, // 9: waystation.peer.v1.ReportResponse.round_trips:type_name -> waystation.peer.v1.NodeRoundTrip
+	21, // 10: waystation.peer.v1.GroupReport.progress:type_name -> waystation.peer.v1.ReplicaProgress
+	25, // 11: waystation.peer.v1.DeliverRequest.open:type_name -> waystation.peer.v1.DeliverOpen
+	26, // 12: waystation.peer.v1.DeliverRequest.settlements:type_name -> waystation.peer.v1.DeliverSettlement
+	27, // 13: waystation.peer.v1.DeliverRequest.renewals:type_name -> waystation.peer.v1.DeliverRenewal
+	44, // 14: waystation.peer.v1.DeliverRequest.returns:type_name -> waystation.v1.LeaseRef
+	45, // 15: waystation.peer.v1.DeliverSettlement.settlement:type_name -> waystation.v1.Settlement
+	44, // 16: waystation.peer.v1.DeliverRenewal.lease:type_name -> waystation.v1.LeaseRef
+	29, // 17: waystation.peer.v1.DeliverResponse.opened:type_name -> waystation.peer.v1.DeliverOpened
+	30, // 18: waystation.peer.v1.DeliverResponse.settlements:type_name -> waystation.peer.v1.DeliverOutcome
+	30, // 19: waystation.peer.v1.DeliverResponse.renewals:type_name -> waystation.peer.v1.DeliverOutcome
+	46, // 20: waystation.peer.v1.DeliverResponse.revoked:type_name -> waystation.v1.RenewResult
+	47, // 21: waystation.peer.v1.DeliverOutcome.error:type_name -> waystation.v1.Error
+	48, // 22: waystation.peer.v1.ExportResponse.head:type_name -> waystation.v1.GroupHead
+	40, // 23: waystation.peer.v1.WorkersResponse.workers:type_name -> waystation.peer.v1.KnownWorker
+	39, // 24: waystation.peer.v1.WorkersResponse.idle:type_name -> waystation.peer.v1.IdleGroup
+	41, // 25: waystation.peer.v1.KnownWorker.self:type_name -> waystation.peer.v1.WorkerSelf
+	42, // 26: waystation.peer.v1.WorkerSelf.metadata:type_name -> waystation.peer.v1.WorkerSelf.MetadataEntry
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_waystation_peer_v1_peer_proto_init() }
@@ -3403,14 +3472,14 @@ func file_waystation_peer_v1_peer_proto_init() {
 		(*SpreadRequest_Catalog)(nil),
 		(*SpreadRequest_DroppedNamespace)(nil),
 	}
-	file_waystation_peer_v1_peer_proto_msgTypes[36].OneofWrappers = []any{}
+	file_waystation_peer_v1_peer_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_peer_v1_peer_proto_rawDesc), len(file_waystation_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   42,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
