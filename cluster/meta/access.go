@@ -10,8 +10,8 @@ const (
 	tableAccessRevision = 14
 )
 
-// AccessRecord is a key, a namespace's limits, or the cluster's rule about keys. Package node/internal/access
-// defines the names and the data. Only share.go interprets some of them here.
+// AccessRecord is a key, a namespace's limits, or a setting of the cluster. Package node/internal/access
+// defines the names and the data, except for the ZoneSettings. In Apply, only share.go interprets some of them.
 type AccessRecord struct {
 	// Name is a stored name, so the record is deleted with its namespace.
 	Name string

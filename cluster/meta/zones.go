@@ -1,0 +1,124 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+)
+
+const (
+	// ZonesAccessName is the name of the access record that holds the ZoneSettings. Apply does not read it.
+	ZonesAccessName = ClusterAccessPrefix + "setting zones"
+	// MaxListedZones limits each list of the ZoneSettings.
+	MaxListedZones = 64
+)
+
+// ZoneSettings says in which zones the leaders should stand. A listed zone need not have a node.
+type ZoneSettings struct {
+	// Preferred is in the order of preference.
+	Preferred []string
+	// Drained zones lead only the groups that no other zone can lead, even if they are preferred.
+	Drained []string
+}
+
+// IsZero reports whether no zone is preferred or drained.
+func (z ZoneSettings) IsZero() bool { return len(z.Preferred)+len(z.Drained) == 0 }
+
+// Rank orders the zones for leading, the lowest first: the preferred zones, then those that are not
+// listed, which share a rank, then the drained zones.
+func (z ZoneSettings) Rank(zone string) int {
+	rank := slices.Index(z.Preferred, zone)
+	if rank < 0 {
+		rank = len(z.Preferred)
+	}
+	if slices.Contains(z.Drained, zone) {
+		rank += len(z.Preferred) + 1
+	}
+	return rank
+}
+
+// Validate returns an error that wraps ErrInvalid if a list is too long, or has a bad or repeated name.
+func (z ZoneSettings) Validate() error {
+	return errors.Join(validateZones("preferred", z.Preferred), validateZones("drained", z.Drained))
+}
+
+func validateZones(what string, zones []string) error {
+	if len(zones) > MaxListedZones {
+		return fmt.Errorf("%w: %d %s zones: want at most %d", ErrInvalid, len(zones), what, MaxListedZones)
+	}
+	for i, zone := range zones {
+		switch {
+		case zone == "" || len(zone) > maxZone || !utf8.ValidString(zone):
+			return fmt.Errorf("%w: name of a %s zone: want 1 to %d bytes of UTF-8, as in --zone", ErrInvalid, what, maxZone)
+		case slices.Contains(zones[:i], zone):
+			return fmt.Errorf("%w: zone %q is %s twice: name each zone once", ErrInvalid, zone, what)
+		}
+	}
+	return nil
+}
+
+// encode returns the data of the access record. It is empty, which deletes the record, if z is zero.
+func (z ZoneSettings) encode() []byte {
+	if z.IsZero() {
+		return nil
+	}
+	b := []byte{version1}
+	for _, zones := range [][]string{z.Preferred, z.Drained} {
+		b = append(b, byte(len(zones)))
+		for _, zone := range zones {
+			b = appendName(b, zone)
+		}
+	}
+	return b
+}
+
+// Zones returns the zones' settings, in new slices. A record that cannot be read counts as none. Bytes
+// after the lists are ignored, so that a later build can add to the record.
+func (v *View) Zones() (z ZoneSettings) {
+	r := v.Access.Named(ZonesAccessName)
+	if r == nil {
+		return z
+	}
+	d := newDecoder(r.Data)
+	for _, zones := range []*[]string{&z.Preferred, &z.Drained} {
+		for n := d.Byte(); n > 0 && d.Err() == nil; n-- {
+			*zones = append(*zones, d.name())
+		}
+	}
+	if d.Err() != nil || z.Validate() != nil {
+		return ZoneSettings{}
+	}
+	return z
+}
+
+// PutZones returns the command that replaces the zones' settings of v with z.
+func (v *View) PutZones(z ZoneSettings) PutAccess {
+	p := PutAccess{Name: ZonesAccessName, Data: z.encode()}
+	if r := v.Access.Named(ZonesAccessName); r != nil {
+		p.ID, p.Version = r.ID, r.Version
+	}
+	return p
+}
+
+// ChangeZones stores the zones' settings as edit leaves them. If they have changed meanwhile, it calls edit
+// again with the new ones. It refuses with ErrInvalid, and with ErrFeature below FeatureKeys.
+func (c *Calls) ChangeZones(ctx context.Context, edit func(*ZoneSettings)) error {
+	for {
+		v := c.store.View()
+		z := v.Zones()
+		edit(&z)
+		if err := z.Validate(); err != nil {
+			return err
+		}
+		// An edit that changes nothing is proposed too, because this node's view may be old.
+		if _, err := c.PutAccess(ctx, v.PutZones(z)); !errors.Is(err, ErrAccessChanged) {
+			return err
+		}
+		c.store.Await(ctx, func(now *View) bool { return now.Access.Revision != v.Access.Revision })
+		if ctx.Err() != nil {
+			return fmt.Errorf("change the zones' settings: %w", ctx.Err())
+		}
+	}
+}
