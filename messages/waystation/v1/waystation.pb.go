@@ -12519,8 +12519,11 @@ type Node struct {
 	// DrainRequested is true from DrainNode until its undo, also while the node is down. A node that is only
 	// stopping has the state draining without it.
 	DrainRequested bool `protobuf:"varint,12,opt,name=drain_requested,json=drainRequested,proto3" json:"drain_requested,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// ZoneWarning is text for the operator. It is set if the cluster needs this node to survive the loss of
+	// a zone, so that its drain or removal would give that up.
+	ZoneWarning   string `protobuf:"bytes,13,opt,name=zone_warning,json=zoneWarning,proto3" json:"zone_warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -12635,6 +12638,13 @@ func (x *Node) GetDrainRequested() bool {
 		return x.DrainRequested
 	}
 	return false
+}
+
+func (x *Node) GetZoneWarning() string {
+	if x != nil {
+		return x.ZoneWarning
+	}
+	return ""
 }
 
 // NodeDisk describes the file system of a node's data folder.
@@ -17521,7 +17531,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x11RemoveNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\"6\n" +
 	"\x12RemoveNodeResponse\x12 \n" +
-	"\awarning\x18\x01 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\awarning\"\xaf\x03\n" +
+	"\awarning\x18\x01 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\awarning\"\xda\x03\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -17535,7 +17545,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04disk\x18\n" +
 	" \x01(\v2\x17.waystation.v1.NodeDiskR\x04disk\x123\n" +
 	"\x0fclock_offset_ms\x18\v \x01(\x01B\x06\xe2\xf3\x18\x02\b\x02H\x00R\rclockOffsetMs\x88\x01\x01\x12/\n" +
-	"\x0fdrain_requested\x18\f \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\x0edrainRequestedB\x12\n" +
+	"\x0fdrain_requested\x18\f \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\x0edrainRequested\x12)\n" +
+	"\fzone_warning\x18\r \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\vzoneWarningB\x12\n" +
 	"\x10_clock_offset_ms\"m\n" +
 	"\bNodeDisk\x12\x1d\n" +
 	"\n" +

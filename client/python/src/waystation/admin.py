@@ -1457,6 +1457,9 @@ class Node(TypedDict):
     drain_requested: NotRequired[bool]
     """DrainRequested is true from DrainNode until its undo, also while the node is down. A node that is only
     stopping has the state draining without it."""
+    zone_warning: NotRequired[str]
+    """ZoneWarning is text for the operator. It is set if the cluster needs this node to survive the loss of a
+    zone, so that its drain or removal would give that up."""
 
 
 class Addresses(TypedDict):

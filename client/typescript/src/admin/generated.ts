@@ -1678,6 +1678,11 @@ export interface Node {
    * stopping has the state draining without it.
    */
   drainRequested?: boolean;
+  /**
+   * ZoneWarning is text for the operator. It is set if the cluster needs this node to survive the loss of a
+   * zone, so that its drain or removal would give that up.
+   */
+  zoneWarning?: string;
 }
 
 export interface Addresses {
@@ -2682,7 +2687,7 @@ const shapes: Shapes = {
   FigurePoint: [["at", "at", "time"], ["partial", "partial", ""], ["accepted", "accepted", ""], ["settled", "settled", ""], ["refused", "refused", ""], ["oldestSeconds", "oldest_seconds", ""], ["receiptMs", "receipt_ms", "Percentiles"], ["waitMs", "wait_ms", "Percentiles"], ["nodes", "nodes", ""], ["nodesUp", "nodes_up", ""], ["leaderless", "leaderless", ""], ["lackingCopies", "lacking_copies", ""]],
   Percentiles: [["p50", "p50", ""], ["p99", "p99", ""]],
   DescribeClusterResponse: [["clusterId", "cluster_id", ""], ["name", "name", ""], ["nodes", "nodes", "Node"], ["partitions", "partitions", "Partition"], ["moving", "moving", ""], ["operations", "operations", "Operation"], ["events", "events", "NodeEvent"], ["update", "update", "UpdateSafety"], ["featureLevel", "feature_level", ""], ["supportedFeatureLevel", "supported_feature_level", ""], ["keysRequired", "keys_required", ""], ["zones", "zones", "Zone"], ["preferredZones", "preferred_zones", ""], ["zoneSurvival", "zone_survival", "ZoneSurvival"]],
-  Node: [["id", "id", ""], ["name", "name", ""], ["state", "state", ""], ["addresses", "addresses", "Addresses"], ["version", "version", ""], ["zone", "zone", ""], ["leaders", "leaders", ""], ["replicas", "replicas", ""], ["insecure", "insecure", ""], ["disk", "disk", "NodeDisk"], ["clockOffsetMs", "clock_offset_ms", ""], ["drainRequested", "drain_requested", ""]],
+  Node: [["id", "id", ""], ["name", "name", ""], ["state", "state", ""], ["addresses", "addresses", "Addresses"], ["version", "version", ""], ["zone", "zone", ""], ["leaders", "leaders", ""], ["replicas", "replicas", ""], ["insecure", "insecure", ""], ["disk", "disk", "NodeDisk"], ["clockOffsetMs", "clock_offset_ms", ""], ["drainRequested", "drain_requested", ""], ["zoneWarning", "zone_warning", ""]],
   Addresses: [["grpc", "grpc", ""], ["http", "http", ""], ["gossip", "gossip", ""], ["peer", "peer", ""]],
   NodeDisk: [["freeBytes", "free_bytes", "int64"], ["sizeBytes", "size_bytes", "int64"], ["reserveBytes", "reserve_bytes", "int64"]],
   Partition: [["id", "id", ""], ["leader", "leader", ""], ["voters", "voters", ""], ["learners", "learners", ""], ["applied", "applied", "int64"], ["durableCopies", "durable_copies", ""], ["busyMs", "busy_ms", ""], ["moving", "moving", ""]],
