@@ -68,6 +68,16 @@ func (b *beatClock) nextProposal(now time.Duration, last int64) time.Duration {
 	return time.Duration(b.index+1)*b.period - b.wallOffset
 }
 
+// beatAfter returns the first beat after t that is a multiple of gap, rounded up to whole beats. All partitions
+// with one gap therefore share their beats.
+func (b *beatClock) beatAfter(t, gap time.Duration) time.Duration {
+	if b.period == 0 {
+		return t
+	}
+	step := (gap/b.period + 1) * b.period
+	return ((t+b.wallOffset)/step+1)*step - b.wallOffset
+}
+
 func (b *beatClock) advance(now time.Duration) {
 	at := int64((now + b.wallOffset) / b.period)
 	switch at {

@@ -27,7 +27,8 @@ type Config struct {
 	// MailboxPackets and MailboxBytes bound the mailbox of one repository's actor.
 	MailboxPackets int
 	MailboxBytes   int
-	// IntakeBytes bounds the packets that the node has received and not proposed yet.
+	// IntakeBytes bounds the packets that the node has received and not proposed yet. A partition proposes
+	// a second entry only while the node's entries in flight have less than half as many bytes.
 	IntakeBytes int
 	// InFlight bounds a producer's unanswered packets of one repository.
 	InFlight int
@@ -43,6 +44,8 @@ type Config struct {
 	SoleLeaderBeat time.Duration
 	// NoFollowerBeat replaces Beat for partitions without followers.
 	NoFollowerBeat time.Duration
+	// FarBeat replaces Beat for partitions whose majority is far, and spaces their entries in flight.
+	FarBeat time.Duration
 
 	// MaxActors bounds the active repositories. Above it, the least recently used actors are
 	// passivated. Above three quarters of it, an actor that got only one batch is recycled at once.
@@ -63,6 +66,9 @@ type Config struct {
 	// HasNoFollowers reports whether a raft group has no other replica, which makes its entries cheap. It
 	// must not block. Nil means always.
 	HasNoFollowers func(g storage.RaftGroupID) bool
+	// QuorumRoundTrip returns the network's round trip from this node to a majority of a raft group. It must not
+	// block. Nil means 0.
+	QuorumRoundTrip func(g storage.RaftGroupID) time.Duration
 	// SpillPressure reports how far the spill is behind the log's growth: 0 if the log has space, 1 at
 	// its limit. Packets are proposed more slowly as it rises. It must not block. Nil means 0.
 	SpillPressure func() float64
@@ -136,7 +142,7 @@ func (c *Config) Validate() error {
 	for _, b := range []struct {
 		name  string
 		every time.Duration
-	}{{"beat", c.Beat}, {"sole beat", c.SoleLeaderBeat}, {"own beat", c.NoFollowerBeat}} {
+	}{{"beat", c.Beat}, {"sole beat", c.SoleLeaderBeat}, {"own beat", c.NoFollowerBeat}, {"far beat", c.FarBeat}} {
 		errs.AddIf(b.every < 0 || b.every > 100*time.Millisecond, "%s: %v, must be between 0 and 100ms", b.name, b.every)
 	}
 	largest := c.Limits.MessageBytes()

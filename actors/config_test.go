@@ -51,7 +51,7 @@ func TestSettingsRefuseZero(t *testing.T) {
 	need := int64(cfg.Limits.MessageBytes())
 	actorstest.CheckSettings(t, &cfg, map[string]map[int64]bool{
 		"HashSeed": nil,
-		"Beat":     beat, "SoleLeaderBeat": beat, "NoFollowerBeat": beat,
+		"Beat":     beat, "SoleLeaderBeat": beat, "NoFollowerBeat": beat, "FarBeat": beat,
 		"Partitions":  {0: false, 65_536: true, 65_537: false},
 		"RestartMax":  {0: false, int64(cfg.RestartMin): true},
 		"IntakeBytes": {0: false, need: true, need - 1: false},

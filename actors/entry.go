@@ -14,8 +14,7 @@ import (
 )
 
 // entry holds the content of a raft entry and the callers that wait for it, from when it is filled
-// until its last answer is sent. A partition has two, so that one can be in flight while the
-// packets of the other are answered.
+// until its last answer is sent. It is then reused.
 type entry struct {
 	partition       *Partition
 	term            uint64
@@ -32,10 +31,11 @@ type entry struct {
 	bytes           int            // chargedBytes of its packets
 	times           entryTimes
 
-	result  any
-	err     error
-	applied *applied.Result
-	onDone  func(any, error)
+	result   any
+	err      error
+	reported bool // the loop has received the result
+	applied  *applied.Result
+	onDone   func(any, error)
 }
 
 // repoSpan locates the packets of one repository: entry.packets[from:to].
@@ -197,7 +197,7 @@ func (e *entry) releaseFrames() {
 // proposalDone is called by the Proposer, once for each proposal.
 func (e *entry) proposalDone(result any, err error) {
 	e.result, e.err, e.times.done = result, err, e.partition.relay.now()
-	e.partition.finished <- e // never blocks: only one entry is in flight
+	e.partition.reported <- e // never blocks: it has room for all entries in flight
 }
 
 // answerCommands answers all commands with err or, if that is nil, with the results of Apply.
@@ -239,5 +239,5 @@ func (e *entry) reset() {
 	clear(e.traced)
 	e.settles, e.grants, e.commands = e.settles[:0], e.grants[:0], e.commands[:0]
 	e.repos, e.packets, e.traced, e.ids = e.repos[:0], e.packets[:0], e.traced[:0], e.ids[:0]
-	e.applied, e.err, e.bytes = nil, nil, 0
+	e.applied, e.err, e.bytes, e.reported = nil, nil, 0, false
 }

@@ -81,7 +81,7 @@ type Partition struct {
 	draining bool
 
 	wake     chan struct{}
-	finished chan *entry
+	reported chan *entry
 	drained  chan struct{} // closed when draining and nothing is queued or in flight
 	quit     chan struct{}
 	loop     partitionLoop
@@ -90,7 +90,7 @@ type Partition struct {
 func newPartition(r *Relay, id repository.PartitionID, state *storage.State) (*Partition, error) {
 	p := &Partition{
 		id: id, relay: r,
-		wake: make(chan struct{}, 1), finished: make(chan *entry, 1),
+		wake: make(chan struct{}, 1), reported: make(chan *entry, maxEntriesInFlight),
 		drained: make(chan struct{}), quit: make(chan struct{}),
 	}
 	var err error
@@ -104,7 +104,7 @@ func newPartition(r *Relay, id repository.PartitionID, state *storage.State) (*P
 	}
 	p.group, p.Spiller = p.Group(), maintenance.NewSpiller(p.State)
 	p.registry.partition, p.recent.Partitions, p.commits.Partitions = p, r.cfg.Partitions, r.cfg.Partitions
-	p.loop.init(p)
+	p.loop.packer.partition = p
 	return p, nil
 }
 
@@ -239,8 +239,8 @@ func (p *Partition) queuedPackets(r *activeRepo) int {
 	return r.flow.Len()
 }
 
-// notifyLocked releases p.mu, and wakes the loop if it is idle or should stop lingering. While an
-// entry is in flight, its completion wakes the loop.
+// notifyLocked releases p.mu, and wakes the loop if it is idle or should stop lingering. While the
+// loop may not propose, a finished entry or the next beat wakes it.
 func (p *Partition) notifyLocked(urgent bool) {
 	notify := p.idle || p.lingering && (urgent || p.pendingLocked() >= noLingerPackets)
 	if notify {

@@ -15,8 +15,8 @@ type leadershipChange struct {
 // LeaderStart opens the intake, after the requests of the previous term are answered.
 func (p *Partition) LeaderStart(term uint64) { p.queueLeadershipChange(leadershipChange{term, true}) }
 
-// LeaderStop closes the intake at once. Queued requests are refused, and the entry in flight is
-// answered when the Proposer reports on it.
+// LeaderStop closes the intake at once. Queued requests are refused, and the entries in flight are
+// answered when the Proposer reports on them.
 func (p *Partition) LeaderStop(term uint64) { p.queueLeadershipChange(leadershipChange{term, false}) }
 
 func (p *Partition) queueLeadershipChange(c leadershipChange) {
@@ -133,7 +133,7 @@ func (p *Partition) beginDrain() {
 // signalDrained closes p.drained once the drain is complete.
 func (p *Partition) signalDrained() {
 	p.mu.Lock()
-	empty := p.draining && p.loop.inFlight == nil && p.pendingLocked() == 0
+	empty := p.draining && p.loop.pipeline.entries.Len() == 0 && p.pendingLocked() == 0
 	p.mu.Unlock()
 	if !empty {
 		return
@@ -145,13 +145,13 @@ func (p *Partition) signalDrained() {
 	}
 }
 
-// quitLoop answers all waiting callers. The outcome of the entry in flight is reported as unknown,
+// quitLoop answers all waiting callers. The outcome of the entries in flight is reported as unknown,
 // and a later report of the Proposer is ignored.
 func (p *Partition) quitLoop() {
 	p.endTerm(refuse.Stopping)
 	p.answerFinishedEntry()
-	if e := p.loop.inFlight; e != nil {
-		p.loop.inFlight = nil
+	for p.loop.pipeline.entries.Len() > 0 {
+		e := p.removeOldest()
 		e.answerCommands(refuse.Unknown)
 		p.answerPackets(e, intake.Unknown, nil)
 	}

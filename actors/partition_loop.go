@@ -13,8 +13,7 @@ import (
 
 // partitionLoop is the state that only the partition's goroutine uses.
 type partitionLoop struct {
-	entries         [2]entry
-	inFlight        *entry // proposed, not finished
+	pipeline        pipeline
 	finished        *entry // finished, but its packets are not answered yet
 	ledTerm         uint64 // the term that was reported to the listener, or 0
 	builder         repository.EntryBuilder
@@ -30,15 +29,6 @@ type partitionLoop struct {
 	backlogMessages map[string]cachedMessage
 }
 
-func (l *partitionLoop) init(p *Partition) {
-	l.packer.partition = p
-	for i := range l.entries {
-		e := &l.entries[i]
-		e.partition = p
-		e.onDone = e.proposalDone // once, so that a proposal does not allocate it
-	}
-}
-
 // run is the partition loop. It turns the queued packets and commands of a partition into raft
 // entries, and the entries' results into answers.
 //
@@ -46,14 +36,13 @@ func (l *partitionLoop) init(p *Partition) {
 // maintenance (Settle, Grant, Command). These callers only append under p.mu. One goroutine does
 // the rest, so entries need no further locking and all callbacks run in log order.
 //
-// Exactly one entry is in flight. Whatever is queued during its round trip becomes the next entry,
-// so entries grow with the load and no timer sets their size. It also means that an entry is built
-// on the state that it will be applied to, and that an entry which fails has no successor in flight
-// that could overtake it.
+// On a local network one entry is in flight. Whatever is queued during its round trip becomes the next
+// entry, so entries grow with the load and no timer sets their size. If the majority is far, several are
+// in flight (pipeline.go). They are finished in the order in which they were proposed.
 //
 // Each pass of the loop takes these steps:
 //
-//  1. finishEntry: when the Proposer reports on the entry in flight, answer its
+//  1. finishEntry: when the Proposer has reported on the oldest entry, answer its
 //     settlements and grants, and report the lanes that became ready. This comes
 //     first so that the grants which follow can join the very next entry.
 //  2. applyLeadershipChanges: at the end of a term, refuse what is queued and
@@ -65,8 +54,7 @@ func (l *partitionLoop) init(p *Partition) {
 //     If workers are waiting, the listener adds grants for the entry's own
 //     packets. Encoding packs or copies the packets, which frees their frames and budget.
 //  4. answerFinishedEntry: send the receipts of the finished entry. This is the
-//     slowest step, so it runs while the next entry is being replicated. That is
-//     why the partition has two entry structs.
+//     slowest step, so it runs while the next entry is being replicated.
 //
 // The loop decides nothing about a packet: Apply assigns sequences and detects duplicates,
 // identically on every replica. The loop sends receipts straight to the sinks, not through the
@@ -79,42 +67,42 @@ func (l *partitionLoop) init(p *Partition) {
 // same id or position, so that Apply recognises a duplicate.
 func (p *Partition) run() {
 	for {
-		select {
-		case <-p.wake:
-		case e := <-p.finished:
-			p.finishEntry(e)
-		case <-p.quit:
-			p.quitLoop()
-			return
+		if !p.loop.pipeline.oldestIsReported() {
+			select {
+			case <-p.wake:
+			case e := <-p.reported:
+				e.reported = true
+			case <-p.quit:
+				p.quitLoop()
+				return
+			}
+		}
+		if p.loop.pipeline.oldestIsReported() {
+			p.finishEntry(p.removeOldest())
 		}
 		p.applyLeadershipChanges()
-		p.propose()
+		for p.mayPropose() && p.propose() { //nolint:revive // the second mayPropose sets the timer for the next entry
+		}
 		p.answerFinishedEntry()
 		p.signalDrained()
 	}
 }
 
-// propose fills an entry and proposes it, if none is in flight.
-func (p *Partition) propose() {
-	l := &p.loop
-	if l.inFlight != nil {
-		return
-	}
-	e := &l.entries[0]
-	if e == l.finished {
-		e = &l.entries[1]
-	}
+// propose fills an entry and proposes it. It returns false if there is nothing to propose yet.
+func (p *Partition) propose() bool {
+	l, e := &p.loop, p.emptyEntry()
 	if !p.fillEntry(e) {
-		return
+		return false
 	}
 	e.times.filled = p.relay.now()
 	p.offerEarlyGrants(e)
 	e.build(&l.builder, p.relay)
 	p.relay.metrics.batchPackets.Observe(float64(len(e.packets)))
-	l.inFlight = e
 	e.times.proposed = p.relay.now()
 	l.lastBeat = p.currentBeat().recordEntry(e.times.proposed, len(e.packets))
+	p.addInFlight(e)
 	p.relay.proposer.Propose(p.group, e.term, *e.data, e.onDone)
+	return true
 }
 
 // fillEntry moves queued commands and packets into e, up to its limits. It returns false if there
@@ -189,6 +177,8 @@ func (p *Partition) currentBeat() *beatClock {
 	switch r := p.relay; {
 	case r.hasNoFollowers(p.group):
 		return &r.noFollowerBeat
+	case p.loop.pipeline.isFar():
+		return &r.farBeat
 	case int(r.ledPartitions.Load()) == len(r.partitions):
 		return &r.soleLeaderBeat
 	default:
@@ -254,7 +244,7 @@ func (p *Partition) offerEarlyGrants(e *entry) {
 // finishEntry answers the commands of the finished entry, and reports its ready lanes.
 // answerFinishedEntry answers its packets later.
 func (p *Partition) finishEntry(e *entry) {
-	p.loop.inFlight, p.loop.finished = nil, e
+	p.loop.finished = e
 	p.loop.lingerUntil = 0
 	e.applied, _ = e.result.(*applied.Result)
 	e.result = nil

@@ -33,6 +33,7 @@ func (p *Partition) answerFinishedEntry() {
 	}
 	p.relay.intake.drainedBytes.Add(int64(e.bytes))
 	e.reset()
+	p.loop.pipeline.spare = append(p.loop.pipeline.spare, e)
 }
 
 // reposPrefetchDistance is how many repositories ahead answerPackets prefetches.

@@ -46,6 +46,8 @@ type Relay struct {
 	sharedBeat     beatClock
 	soleLeaderBeat beatClock // while this node leads all partitions
 	noFollowerBeat beatClock
+	farBeat        beatClock    // for partitions whose majority is far
+	bytesInFlight  atomic.Int64 // of the entries of all partitions
 	ledPartitions  atomic.Int32
 	beatTimer      *beatTimer // nil if there are no beats
 
@@ -99,6 +101,7 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 	r.sharedBeat.period, r.sharedBeat.wallOffset = cfg.Beat, time.Duration(r.started.UnixNano())
 	r.soleLeaderBeat.period, r.soleLeaderBeat.wallOffset = cfg.SoleLeaderBeat, r.sharedBeat.wallOffset
 	r.noFollowerBeat.period, r.noFollowerBeat.wallOffset = cfg.NoFollowerBeat, r.sharedBeat.wallOffset
+	r.farBeat.period, r.farBeat.wallOffset = cfg.FarBeat, r.sharedBeat.wallOffset
 	r.noFollowerBeat.minPackets = noFollowerFlowPackets
 	for id := range cfg.Partitions {
 		p, err := newPartition(r, repository.PartitionID(id), state)
@@ -110,7 +113,7 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 	if err := r.registerMetrics(reg); err != nil {
 		return nil, err
 	}
-	if max(cfg.Beat, cfg.SoleLeaderBeat, cfg.NoFollowerBeat) > 0 {
+	if max(cfg.Beat, cfg.SoleLeaderBeat, cfg.NoFollowerBeat, cfg.FarBeat) > 0 {
 		m, err := newBeatTimer(r)
 		if err != nil {
 			return nil, fmt.Errorf("open relay: %w", err)

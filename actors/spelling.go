@@ -19,8 +19,8 @@ func (r *Relay) Spelling(repo string) (spelling repository.Spelling, err error) 
 }
 
 // mustExist reports whether Apply may accept packets under this name only if the repository exists.
-// No entry is in flight while one is built, so the settings that it reads are those under which the
-// entry is applied.
+// It does not see settings that are still in flight, so a packet that overlaps the call which raises
+// the feature level may be accepted by the earlier rule.
 func (p *Partition) mustExist(repo []byte) (must bool) {
 	if reponame.IsCanonical(namespace.Plain(repo)) {
 		return false

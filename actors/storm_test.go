@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
@@ -75,7 +76,13 @@ func (s *stormSender) take(t *testing.T, position, low uint64, a publishAnswer) 
 // load, all at once: every packet is answered once, in the end each has one number,
 // in the order sent, and nothing is stored twice.
 func TestStorm(t *testing.T) {
+	t.Run("near", func(t *testing.T) { runStorm(t, 0) })
+	t.Run("far", func(t *testing.T) { runStorm(t, 20*time.Millisecond) })
+}
+
+func runStorm(t *testing.T, roundTrip time.Duration) {
 	h := newHarness(t, func(c *Config) {
+		majorityAt(roundTrip)(c)
 		c.MaxActors, c.MailboxPackets, c.InFlight, c.ParkAfter = 4, 8, 8, 1<<30
 	})
 	var calm atomic.Bool

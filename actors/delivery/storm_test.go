@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/storage"
 )
 
 // stormLedger checks the workers' deliveries against the replies that they got.
@@ -173,7 +174,7 @@ func (w *recklessWorker) work(s *testWorker, list []Delivery, calm <-chan struct
 // never under a token that falls; and everything gets done.
 func TestDeliveryStorm(t *testing.T) {
 	counts := map[string]int{}
-	for seed := range uint64(6) {
+	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) { deliveryStorm(t, seed, counts) })
 		})
@@ -187,8 +188,12 @@ func TestDeliveryStorm(t *testing.T) {
 
 func deliveryStorm(t *testing.T, seed uint64, counts map[string]int) {
 	const repos, each, workers = 12, 60, 5
-	d := newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 4 })
-	grow := seed >= 4
+	grow, far := seed%6 >= 4, seed >= 6
+	d := newDeliveryHarness(t, func(s *harnessSettings) {
+		if s.delivery.WindowLanes = 4; far {
+			s.relay.QuorumRoundTrip = func(storage.RaftGroupID) time.Duration { return 20 * time.Millisecond }
+		}
+	})
 	if grow {
 		d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelPacked })
 	}
@@ -206,6 +211,9 @@ func deliveryStorm(t *testing.T, seed uint64, counts map[string]int) {
 	for i := range workers {
 		w := &recklessWorker{d: d, l: l, name: fmt.Sprint("worker-", i), rng: rand.New(rand.NewPCG(seed, uint64(i))), grow: grow}
 		crew.Go(func() { w.run(stop, calm) })
+	}
+	if far {
+		crew.Go(func() { d.commitInBursts(stop) })
 	}
 	rng := rand.New(rand.NewPCG(seed, 99))
 	for n := range each {
@@ -237,6 +245,27 @@ func deliveryStorm(t *testing.T, seed uint64, counts map[string]int) {
 	}
 	for what, n := range l.counts {
 		counts[what] += n
+	}
+}
+
+// commitInBursts lets entries in flight pile up, and then applies them all at once. The state is then
+// several entries ahead of the leader's events.
+func (d *deliveryHarness) commitInBursts(stop <-chan struct{}) {
+	for hold := true; ; hold = !hold {
+		for _, p := range d.relay.Partitions() {
+			d.proposer.Hold(p.Group(), hold)
+		}
+		wait := time.Microsecond
+		if hold {
+			wait = 20 * time.Millisecond
+		}
+		select {
+		case <-time.After(wait):
+		case <-stop:
+			if !hold {
+				return
+			}
+		}
 	}
 }
 

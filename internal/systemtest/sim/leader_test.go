@@ -2,6 +2,7 @@ package sim
 
 import (
 	"hash/crc32"
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/actors/intake"
@@ -15,7 +16,7 @@ type partitionLeader struct {
 	term           uint64
 	repos          map[string]*repoActor
 	batcher        intake.Batcher[queuedPacket]
-	inFlight       *proposedEntry
+	inFlight       []*proposedEntry
 	settles        []settleCommand
 	grants         []grantCommand
 	commands       []leaderCommand
@@ -126,13 +127,13 @@ func (d *partitionLeader) offer(packets []*sentPacket, take func(publishReply)) 
 	}
 }
 
-// canPropose reports whether there is something to propose and no entry is in flight.
+// canPropose reports whether there is something to propose and room for another entry in flight.
 func (d *partitionLeader) canPropose() bool {
-	return d.inFlight == nil && (!d.configured || d.batcher.Packets()+len(d.settles)+len(d.grants)+len(d.commands)+len(d.filterCommands) > 0)
+	return len(d.inFlight) <= d.g.w.settings.Pipelined && (!d.configured || d.batcher.Packets()+len(d.settles)+len(d.grants)+len(d.commands)+len(d.filterCommands) > 0)
 }
 
-// proposeNext builds an entry from the queued packets and commands and proposes it, unless an entry
-// is in flight.
+// proposeNext builds an entry from the queued packets and commands and proposes it, unless too many
+// are in flight.
 func (d *partitionLeader) proposeNext() bool {
 	if !d.canPropose() {
 		return false
@@ -193,7 +194,7 @@ func (d *partitionLeader) propose(e *proposedEntry, b *repository.EntryBuilder) 
 	if err := d.g.propose(x, b.Bytes(), e); err != nil {
 		e.fail(intake.NotProposed)
 	} else {
-		d.inFlight = e
+		d.inFlight = append(d.inFlight, e)
 	}
 	d.g.drain()
 }
@@ -293,9 +294,7 @@ func (e *proposedEntry) fail(f intake.Failure) {
 }
 
 func (e *proposedEntry) end() {
-	if e.leader.inFlight == e {
-		e.leader.inFlight = nil
-	}
+	e.leader.inFlight = slices.DeleteFunc(e.leader.inFlight, func(x *proposedEntry) bool { return x == e })
 }
 
 // decided answers everything in the entry with the results of Apply.

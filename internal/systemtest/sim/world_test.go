@@ -25,6 +25,7 @@ type settings struct {
 	Producers int
 	Window    int // packets in flight per producer and repository
 	Entry     int // maximum packets per entry
+	Pipelined int // entries that may be in flight behind the first
 	Cache     int // bytes of the entry cache
 	WindowMs  int // dedup window
 	Workers   int
@@ -82,6 +83,7 @@ func newSettings(seed uint64) settings {
 	if rand.New(rand.NewPCG(seed, 10)).IntN(4) > 0 {
 		s.Fetches = 1
 	}
+	s.Pipelined = []int{0, 0, 1, 15}[rand.New(rand.NewPCG(seed, 49)).IntN(4)]
 	if *policyFlag {
 		s.Policies = 1
 	}

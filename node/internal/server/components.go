@@ -109,6 +109,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.PackShare, c.NeverPack = n.packShare(), n.cfg.Compression == "never"
 	wallOffset := time.Duration(time.Now().UnixNano()) - n.engine.UnpausedTime()
 	backlog := delivery.NewBacklogPacer(func() time.Duration { return wallOffset + n.engine.UnpausedTime() })
+	c.QuorumRoundTrip = n.member.QuorumRoundTrip
 	c.SpillPressure, c.ObserveReceipts = n.engine.SpillPressure, backlog.ObserveReceipts
 	in.resources.configureRelay(&c, &n.cfg.Limits)
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, in.registry); err != nil {

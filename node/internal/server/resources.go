@@ -1,6 +1,8 @@
 package server
 
 import (
+	"time"
+
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/query"
@@ -40,6 +42,10 @@ const localBeatsPerBeat = 5
 // local beat. The result is shorter than --linger, because simultaneous proposals from one node
 // cost the followers less than proposals from each of three nodes.
 const localBeatsPerSoleLeaderBeat = 3
+
+// farBeat spaces the entries of a partition whose majority is far. It does not follow --linger: without a gap,
+// a burst would use up all entries that may be in flight, and the next packets would wait for a round trip.
+const farBeat = 3 * time.Millisecond
 
 // heap returns the memory for Go's heap. With cgo the stores allocate outside of it, so their share
 // is subtracted.
@@ -129,6 +135,7 @@ func (p resourcePlan) configureRelay(c *actors.Config, l *config.Limits) {
 	c.MailboxPackets, c.MailboxBytes = l.MailboxPackets, int(l.MailboxBytes)
 	c.IntakeBytes, c.MaxActors = p.intakeBytes(l), p.maxActors(l)
 	c.Beat, c.SoleLeaderBeat, c.NoFollowerBeat = l.Linger, localBeatsPerSoleLeaderBeat*l.Linger/localBeatsPerBeat, l.Linger/localBeatsPerBeat
+	c.FarBeat = farBeat
 	c.Machine.FilterBytes = int(p.share(16, 8*mib, 1<<40)) / c.Partitions // two bytes an id
 	// A decoded repository takes about half a KiB.
 	c.Machine.CachedRepositories = max(int(min(p.memory/64/512, cachedRepositories))/c.Partitions, 512)

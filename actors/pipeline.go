@@ -1,0 +1,87 @@
+package actors
+
+import (
+	"time"
+
+	"github.com/waystation/waystation/internal/fifo"
+)
+
+const (
+	// farRoundTrip is the round trip to a majority from which a partition has several entries in flight.
+	farRoundTrip = 4 * time.Millisecond
+	// maxEntriesInFlight limits them. They are spaced so that entriesPerRoundTrip cover the round trip,
+	// and the others cover the fsyncs.
+	maxEntriesInFlight  = 16
+	entriesPerRoundTrip = 12
+	// roundTripRefresh is how long a partition uses one value of Config.QuorumRoundTrip.
+	roundTripRefresh = 500 * time.Millisecond
+)
+
+// pipeline holds a partition's entries in flight, oldest first.
+//
+// On a local network it has one, because a commit takes CPU and disk rather than time on the wire, and
+// more entries would only be smaller. If the majority is far, a packet would then wait half a round trip
+// for the entry before its own. So the partition proposes on every beat instead (ADR 0053).
+type pipeline struct {
+	entries    fifo.Queue[*entry]
+	spare      []*entry
+	roundTrip  time.Duration
+	refreshAt  time.Duration
+	proposedAt time.Duration // of the newest entry
+}
+
+func (q *pipeline) isFar() bool { return q.roundTrip >= farRoundTrip }
+
+// oldestIsReported reports whether the oldest entry can be finished. Entries are finished in order, although
+// the Proposer may report a dropped entry before the earlier ones.
+func (q *pipeline) oldestIsReported() bool { return q.entries.Len() > 0 && q.entries.Peek(0).reported }
+
+// emptyEntry returns an entry to fill. It stays spare until addInFlight.
+func (p *Partition) emptyEntry() *entry {
+	q := &p.loop.pipeline
+	if len(q.spare) == 0 {
+		e := &entry{partition: p}
+		e.onDone = e.proposalDone // once, so that a proposal does not allocate it
+		q.spare = append(q.spare, e)
+	}
+	return q.spare[len(q.spare)-1]
+}
+
+// addInFlight adds the entry that emptyEntry has returned.
+func (p *Partition) addInFlight(e *entry) {
+	q := &p.loop.pipeline
+	q.spare = q.spare[:len(q.spare)-1]
+	q.entries.Push(e)
+	q.proposedAt = e.times.proposed
+	p.relay.bytesInFlight.Add(int64(len(*e.data)))
+	if measure := p.relay.cfg.QuorumRoundTrip; measure != nil && q.proposedAt >= q.refreshAt {
+		q.roundTrip, q.refreshAt = measure(p.group), q.proposedAt+roundTripRefresh
+	}
+}
+
+// removeOldest removes the oldest entry in flight and returns it.
+func (p *Partition) removeOldest() *entry {
+	e := p.loop.pipeline.entries.Pop()
+	p.relay.bytesInFlight.Add(-int64(len(*e.data)))
+	return e
+}
+
+// mayPropose reports whether the next entry may be proposed now. If only its beat is missing, it sets the
+// timer. In the other cases the next finished entry wakes the loop.
+func (p *Partition) mayPropose() bool {
+	q, r := &p.loop.pipeline, p.relay
+	switch n := q.entries.Len(); {
+	case n == 0:
+		return true
+	case !q.isFar() || n >= maxEntriesInFlight || r.bytesInFlight.Load() >= int64(r.cfg.IntakeBytes/2):
+		return false
+	case q.entries.Peek(0).term != p.term.Load():
+		return false // an earlier term's entries are answered before a new term proposes
+	}
+	next := r.farBeat.beatAfter(q.proposedAt, q.roundTrip/entriesPerRoundTrip)
+	if r.now() >= next {
+		return true
+	}
+	r.beatTimer.wakeAt(p, next)
+	return false
+}
