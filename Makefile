@@ -221,6 +221,10 @@ guides: ## Run the commands of the guides for Git, CI and coding agents; GUIDES=
 operations: ## Run the commands of docs/operate on four network namespaces, if permitted
 	bash internal/systemtest/docs/operations.sh
 
+.PHONY: data-centres
+data-centres: ## Run the commands of the guides for several data centres: zones, a takeover and a hand-back
+	bash internal/systemtest/docs/data-centres.sh
+
 .PHONY: bucket-test
 bucket-test: build ## Back up, list, prune and restore against SeaweedFS and MinIO, also with Object Lock; needs micromamba; SERVERS=minio selects one
 	bash node/internal/backup/s3/s3test/servers.sh bin/waystation $(SERVERS)

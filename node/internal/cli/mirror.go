@@ -24,6 +24,7 @@ type mirrorOptions struct {
 	toNamespace   string
 	concurrency   int
 	exitWhenEmpty bool
+	skipMirrored  bool
 }
 
 func mirrorFlags(fs *pflag.FlagSet) *mirrorOptions {
@@ -31,7 +32,8 @@ func mirrorFlags(fs *pflag.FlagSet) *mirrorOptions {
 	fs.StringVar(&o.to, "to", "", "`ADDR` of a node of the target cluster, or several separated by commas (required)")
 	fs.StringVar(&o.toNamespace, "to-namespace", "", "`NAME` of the namespace in the target cluster, which may then be the same cluster (default: that of the target's key, else as --namespace)")
 	fs.StringVar(&o.group, "group", "", "`GROUP` that stores the mirror's progress; created if missing (default: one for each target)")
-	fs.IntVar(&o.concurrency, "concurrency", 64, "forward up to `N` repositories at a time")
+	fs.IntVar(&o.concurrency, "concurrency", 64, "forward up to `N` repositories at a time, and hold up to 16 times as many packets; raise it for a distant target")
+	fs.BoolVar(&o.skipMirrored, "skip-mirrored", false, "skip all packets that a mirror has brought to the source, not only those from the target; for clusters that mirror each other")
 	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "exit once nothing is left to forward; exit code 1 if dead letters block packets")
 	credentialFlags(fs, "to-", " for the target")
 	return o
@@ -40,9 +42,16 @@ func mirrorFlags(fs *pflag.FlagSet) *mirrorOptions {
 // mirrorPrefix starts the default name of a mirror's group.
 const mirrorPrefix = "mirror-"
 
-// mirrorBatch is how many packets of one repository are in flight at a time. They share one round
-// trip to the target cluster, which may be far away.
-const mirrorBatch = 128
+// A batch is the packets of one repository that are in flight at a time. They share one round trip to the
+// target cluster, which may be far away. The upper bound is the most that a group allows.
+const minMirrorBatch, maxMirrorBatch = 128, 1024
+
+// credit returns how many packets the mirror holds at most.
+func (o *mirrorOptions) credit() int { return max(16*o.concurrency, minMirrorBatch) }
+
+// batch returns the size of a batch. It is a small part of the credit, because a repository whose backlog
+// is full on the target keeps its batch while it waits.
+func (o *mirrorOptions) batch() int { return min(max(o.credit()/8, minMirrorBatch), maxMirrorBatch) }
 
 // runMirror forwards one cluster's packets to another until it is stopped.
 func runMirror(ctx context.Context, cmd *invocation) error {
@@ -75,7 +84,8 @@ func runMirror(ctx context.Context, cmd *invocation) error {
 	if credentialsOf(toTarget).Key == nil {
 		o.toNamespace = cmp.Or(o.toNamespace, namespaceOf(ctx))
 	}
-	target, err := dialWithNamespace(withNamespace(toTarget, o.toNamespace), cmd.Streams, o.to, client.WithRetry(retryForever()), (&refusalNotifier{stderr: cmd.Err, command: "mirror: the target"}).option())
+	target, err := dialWithNamespace(withNamespace(toTarget, o.toNamespace), cmd.Streams, o.to,
+		client.WithRetry(retryForever()), client.WithWindow(o.credit()), (&refusalNotifier{stderr: cmd.Err, command: "mirror: the target"}).option())
 	if err != nil {
 		return targetError(err)
 	}
@@ -94,7 +104,7 @@ func runMirror(ctx context.Context, cmd *invocation) error {
 	if err != nil && drain.Err() == nil {
 		return fmt.Errorf("mirror: %w", err)
 	}
-	if err := printMirrorStats(cmd, m.Stats()); err != nil {
+	if err := o.printStats(cmd, m.Stats()); err != nil {
 		return err
 	}
 	return mirrorExitError(r, m.Stats())
@@ -145,7 +155,7 @@ func (o *mirrorOptions) newMirror(ctx context.Context, cmd *invocation, source, 
 	r.group = group
 	logger := slog.New(slog.NewTextHandler(cmd.Err, nil))
 	options := []client.WorkOption{
-		client.WithConcurrency(o.concurrency), client.WithMaxBatch(mirrorBatch), client.WithCredit(max(16*o.concurrency, mirrorBatch)),
+		client.WithConcurrency(o.concurrency), client.WithMaxBatch(o.batch()), client.WithCredit(o.credit()),
 		client.WithExistingGroup(), // or it would run on in a namespace that was made anew, and repeat the ids of the old one
 	}
 	if o.exitWhenEmpty {
@@ -153,7 +163,7 @@ func (o *mirrorOptions) newMirror(ctx context.Context, cmd *invocation, source, 
 	}
 	m, err := mirror.New(mirror.Config{
 		Source: source, Target: target, SourceID: from, TargetID: to,
-		Group: group, Options: options, Logger: logger,
+		Group: group, SkipMirrored: o.skipMirrored, Options: options, Logger: logger,
 	})
 	if err != nil {
 		return nil, err
@@ -176,25 +186,29 @@ func ensureMirrorGroup(ctx context.Context, cmd *invocation, group string) error
 		}
 		return nil
 	}
-	attempts, policy := uint32(1000), "block"
+	attempts, batch, policy := uint32(1000), uint32(maxMirrorBatch), "block"
 	_, err = cmd.node.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: group, Settings: &waystationv1.GroupSettings{
-		OrderPolicy: &policy, MaxAttempts: &attempts,
+		OrderPolicy: &policy, MaxAttempts: &attempts, MaxBatch: &batch,
 		BackoffBase: durationpb.New(100 * time.Millisecond), BackoffMax: durationpb.New(10 * time.Second),
 	}})
 	if err == nil {
 		warnNewMirrorGroup(ctx, cmd.Err, group, groups.GetGroups())
 	} else if credentialsOf(ctx).Key != nil {
-		err = fmt.Errorf("mirror: %w; with an admin's key, run `group create %s --order-policy block --max-attempts %d --backoff-base 100ms --backoff-max 10s`", err, shellWord(group), attempts)
+		err = fmt.Errorf("mirror: %w; with an admin's key, run `group create %s --order-policy block --max-attempts %d --backoff-base 100ms --backoff-max 10s --max-batch %d`", err, shellWord(group), attempts, batch)
 	}
 	return err
 }
 
-func printMirrorStats(cmd *invocation, x mirror.Stats) error {
+func (o *mirrorOptions) printStats(cmd *invocation, x mirror.Stats) error {
 	if cmd.json() {
 		return printJSON(cmd.Out, x)
 	}
-	fmt.Fprintf(cmd.Out, "forwarded: %d, of which the target had %d; from the target itself: %d; refused by it: %d\n",
-		x.Forwarded, x.Duplicates, x.Skipped, x.Refused)
+	skipped := "from the target itself"
+	if o.skipMirrored {
+		skipped = "from it or another cluster"
+	}
+	fmt.Fprintf(cmd.Out, "forwarded: %d, of which the target had %d; %s: %d; refused by it: %d\n",
+		x.Forwarded, x.Duplicates, skipped, x.Skipped, x.Refused)
 	if x.Incomplete > 0 {
 		fmt.Fprintf(cmd.Out, "repositories whose earlier packets the target has not got: %d\n", x.Incomplete)
 	}

@@ -234,7 +234,7 @@ func until(t *testing.T, what string, ok func() bool) {
 
 // A mirror never gives a packet up: its group blocks, and its client retries for ever.
 func TestMirrorGroupSettings(t *testing.T) {
-	const want = `CreateGroup {"name":"m","settings":{"max_attempts":1000,"backoff_base":"0.100s","backoff_max":"10s","order_policy":"block"}}`
+	const want = `CreateGroup {"name":"m","settings":{"max_attempts":1000,"backoff_base":"0.100s","backoff_max":"10s","max_batch":1024,"order_policy":"block"}}`
 	n := startScripted(t)
 	for fail := range 3 {
 		n.script(fail)
@@ -254,9 +254,14 @@ const mirrorGroups = `ListGroups groups{name:"mirror-b" settings{order_policy:"b
 
 func TestMirrorOpensItsWorker(t *testing.T) {
 	for _, x := range []struct {
-		flags, group string
-		credit       uint32
-	}{{"", "mirror-b", 1024}, {"--group m --concurrency 1", "m", 128}, {"--concurrency 9", "mirror-b", 144}} {
+		flags, group  string
+		batch, credit uint32
+	}{
+		{"", "mirror-b", 128, 1024},
+		{"--group m --concurrency 1", "m", 128, 128},
+		{"--concurrency 9", "mirror-b", 128, 144},
+		{"--concurrency 1024", "mirror-b", 1024, 16384},
+	} {
 		source, target := startScripted(t), startScripted(t)
 		source.script(0, "ListGroups", mirrorGroups, `DescribeCluster cluster_id:"a"`, "Work !INVALID_ARGUMENT refused")
 		target.script(0, `DescribeCluster cluster_id:"b"`)
@@ -265,7 +270,7 @@ func TestMirrorOpensItsWorker(t *testing.T) {
 			t.Errorf("statistics of a failed mirror: %s", r.out)
 		}
 		commandResult{out: strings.Join(source.requests(), "\n")}.says(t, 0,
-			fmt.Sprintf(`CreateGroup {"name":%q`, x.group), fmt.Sprintf(`Work {"open":{"group":%q`, x.group), fmt.Sprintf(`"max_batch":128,"credit":%d`, x.credit),
+			fmt.Sprintf(`CreateGroup {"name":%q`, x.group), fmt.Sprintf(`Work {"open":{"group":%q`, x.group), fmt.Sprintf(`"max_batch":%d,"credit":%d`, x.batch, x.credit),
 			`"existing_group":true`) // a group that is gone means that the namespace may have been made anew
 	}
 }

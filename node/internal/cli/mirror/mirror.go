@@ -37,6 +37,9 @@ type Config struct {
 	// Group is the consumer group on the source. Its order policy must stop a lane at a dead
 	// letter.
 	Group string
+	// SkipMirrored skips every packet that has a route. Otherwise only a route with TargetID is skipped,
+	// which no longer matches once the target has been restored or recreated.
+	SkipMirrored bool
 	// Options configure the worker on the source.
 	Options []client.WorkOption
 	Logger  *slog.Logger
@@ -50,7 +53,8 @@ type Mirror struct {
 }
 
 // Stats counts packets. Forwarded were accepted by the target, and include Duplicates, which it
-// already had. Skipped came from the target. Refused were refused by the target permanently.
+// already had. Skipped came from the target, or with Config.SkipMirrored from any mirror. Refused were
+// refused by the target permanently.
 type Stats struct {
 	Forwarded  uint64 `json:"forwarded,string"`
 	Duplicates uint64 `json:"duplicates,string"`
@@ -117,7 +121,7 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 	var stop error
 	for i, d := range batch {
 		route := d.Metadata[Route]
-		if routeContains(route, m.cfg.TargetID) {
+		if m.cfg.SkipMirrored && route != "" || routeContains(route, m.cfg.TargetID) {
 			done = i + 1
 			continue
 		}

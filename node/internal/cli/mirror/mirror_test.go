@@ -136,6 +136,48 @@ func TestRunForwardsInOrderAndStopsAtARefusal(t *testing.T) {
 	})
 }
 
+// Each cluster gets one packet from a sender, and must end with one copy of each packet that reaches it.
+func TestNoPacketReturns(t *testing.T) {
+	for name, c := range map[string]struct {
+		mirrors      string // run one after the other; "A" is the cluster a under the id that a restore gave it
+		skipMirrored bool
+		want         map[byte]string
+	}{
+		"pair":     {"ab ba ab", false, map[byte]string{'a': "ab", 'b': "ba"}},
+		"ring":     {"ab bc ca ab bc ca", false, map[byte]string{'a': "acb", 'b': "bac", 'c': "cba"}},
+		"mesh":     {"ab bc ca ba cb ac", true, map[byte]string{'a': "acb", 'b': "bac", 'c': "cba"}},
+		"restored": {"ab bA Ab", true, map[byte]string{'a': "ab", 'b': "ba"}},
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			ctx, clusters := t.Context(), map[byte]*client.Client{}
+			for id := range c.want {
+				clusters[id] = clienttest.New(t).Client(t)
+				_, err := clusters[id].CreateGroup(ctx, "keeps-all", client.GroupSettings{})
+				testkit.NoError(t, err)
+				_, err = clusters[id].PublishBatch(ctx, []*client.Packet{{RepoID: "r", Content: []byte{id}}})
+				testkit.NoError(t, err)
+			}
+			for ids := range strings.FieldsSeq(c.mirrors) {
+				pair := strings.ToLower(ids)
+				m, err := New(Config{
+					Source: clusters[pair[0]], Target: clusters[pair[1]], SourceID: ids[:1], TargetID: ids[1:], Group: pair,
+					SkipMirrored: c.skipMirrored, Options: []client.WorkOption{client.WithExitWhenEmpty(5 * time.Second)}, Logger: quiet,
+				})
+				testkit.NoError(t, err)
+				testkit.NoError(t, m.Run(ctx))
+			}
+			for id, want := range c.want {
+				var stored []byte
+				for p, err := range clusters[id].AllPackets(ctx, "r", 0) {
+					testkit.NoError(t, err)
+					stored = append(stored, p.Content...)
+				}
+				testkit.Equal(t, name+": packets in "+string(id), string(stored), want)
+			}
+		})
+	}
+}
+
 func TestWarningsNameThePacket(t *testing.T) {
 	var log strings.Builder
 	m := &Mirror{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
