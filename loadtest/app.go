@@ -15,6 +15,7 @@ import (
 	"github.com/waystation/waystation/loadtest/drive"
 	"github.com/waystation/waystation/loadtest/driver"
 	"github.com/waystation/waystation/loadtest/fleet"
+	"github.com/waystation/waystation/loadtest/link"
 	"github.com/waystation/waystation/loadtest/options"
 	"github.com/waystation/waystation/loadtest/report"
 	"github.com/waystation/waystation/loadtest/workload"
@@ -51,17 +52,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			return printError(stderr, err, "", exitFailed)
 		}
 	}
-	if o.Has(options.Partition) && o.Between != options.BetweenProxies && !fleet.InNamespace() {
-		code, err := fleet.RunInNamespace(ctx, args, stdout, stderr)
-		switch {
-		case err == nil:
+	if o.NeedsNetwork() && o.Between != options.BetweenProxies && !fleet.InNamespace() {
+		if code, ran := runInNamespace(ctx, &o, args, stdout, stderr); ran {
 			return code
-		case !errors.Is(err, fleet.ErrNoNamespace):
-			return printError(stderr, err, "", exitFailed)
-		case o.Between == options.BetweenNamespaces:
-			return printError(stderr, err, "run it on Linux with the ip command, as root or with user namespaces, or with --between proxies", exitFailed)
 		}
-		fmt.Fprintf(stderr, "loadtest: %v; using proxies between the nodes instead\n", err)
 	}
 	var credentials drive.Credentials
 	if o.Targets != "" {
@@ -78,7 +72,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return printError(stderr, err, "see --source in --help", exitUsage)
 	}
 	fmt.Fprintf(stderr, "%s; seed %d\n", about, o.Seed)
-	r, err := runTest(ctx, drive.Config{Options: o, Stream: stream, Credentials: credentials, Driver: program}, stderr)
+	test := runTest
+	if o.Sites.Baseline {
+		test = runWithBaseline
+	}
+	r, err := test(ctx, drive.Config{Options: o, Stream: stream, Credentials: credentials, Driver: program}, stderr)
 	if err != nil {
 		return printError(stderr, err, "", exitFailed)
 	}
@@ -142,11 +140,16 @@ func runTest(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.Re
 	if err := checkSpace(&o); err != nil {
 		return report.Report{}, err
 	}
+	mesh, err := link.NewMesh(o.Sites.Links(), o.Seed)
+	if err != nil {
+		return report.Report{}, err
+	}
+	defer mesh.Close()
 	dir, err := makeFolder(&o)
 	if err != nil {
 		return report.Report{}, fmt.Errorf("make folder: %w", err)
 	}
-	nodes, err := startFleet(ctx, &o, dir, &cfg.Credentials, stderr)
+	nodes, err := startFleet(ctx, &o, fleet.Geography{Sites: o.Sites, Mesh: mesh}, dir, &cfg.Credentials, stderr)
 	if err != nil {
 		removeUnless(o.Data != "", dir, stderr)
 		return report.Report{}, err
@@ -192,21 +195,21 @@ func makeFolder(o *options.Options) (string, error) {
 }
 
 // startFleet starts the local nodes, and sets admin to the credentials of their administrator.
-func startFleet(ctx context.Context, o *options.Options, dir string, admin *drive.Credentials, stderr io.Writer) (_ *fleet.Fleet, err error) {
+func startFleet(ctx context.Context, o *options.Options, g fleet.Geography, dir string, admin *drive.Credentials, stderr io.Writer) (_ *fleet.Fleet, err error) {
 	spec := fleet.Spec{Cluster: filepath.Base(dir), Replication: o.Replication, Lossy: o.Has(options.PowerLoss), Seed: o.Seed, MemoryLimit: o.Scenario.MemoryLimit()}
 	if spec.Security, *admin, err = secureNodes(o.Secure, dir); err != nil {
 		return nil, err
 	}
 	network, about := fleet.Loopback(), ""
-	if o.Has(options.Partition) {
-		if network, about, err = fleet.NewNetwork(dir); err != nil {
-			return nil, fmt.Errorf("--fault partition: %w", err)
+	if o.NeedsNetwork() {
+		if network, about, err = fleet.NewNetwork(dir, g); err != nil {
+			return nil, err
 		}
 		about = " (" + about + ")"
 	}
 	var nodes *fleet.Fleet
 	nodes, err = fleet.Start(ctx, fleet.Config{
-		Dir: dir, Nodes: o.Nodes, Spec: spec, Network: network, Admin: admin.Config,
+		Dir: dir, Nodes: o.Nodes, Spec: spec, Network: network, Geography: g, Admin: admin.Config,
 		RemoveNodes: func(ctx context.Context, going []*fleet.Node, stay int) error {
 			return removeNodes(ctx, admin, nodes.Targets(), going, stay)
 		},
@@ -215,6 +218,9 @@ func startFleet(ctx context.Context, o *options.Options, dir string, admin *driv
 		return nil, err
 	}
 	fmt.Fprintf(stderr, "started local nodes at %s%s, data in %s\n", nodes.Targets(), about, dir)
+	if g.Given() {
+		describeSites(&o.Sites, nodes, stderr)
+	}
 	if o.PrefillIDs > 0 {
 		if err := prefill(ctx, nodes, o, stderr); err != nil {
 			nodes.Stop()

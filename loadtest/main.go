@@ -3,7 +3,8 @@
 //
 // Start with app.go. It parses the flags (package options), opens the packet stream (workload),
 // starts the nodes (fleet), runs the test (drive, which feeds verify and history) and writes the
-// result (report). Package driver runs the Python or TypeScript client for --client.
+// result (report). Package driver runs the Python or TypeScript client for --client, and package
+// link imitates the links for --sites.
 package main
 
 import (

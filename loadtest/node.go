@@ -46,7 +46,11 @@ func runNode(arg string, stdin io.Reader, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "node: %v\n", err)
 		return exitUsage
 	}
-	if err := trial.Run(ctx, nodeConfig(&spec), disk, network, 0, stdout, slog.New(slog.NewTextHandler(stderr, nil))); err != nil {
+	var log slog.Handler = slog.NewTextHandler(stderr, nil)
+	if spec.Zone != "" {
+		log = fleet.LogElections(log)
+	}
+	if err := trial.Run(ctx, nodeConfig(&spec), disk, network, 0, stdout, slog.New(log)); err != nil {
 		fmt.Fprintf(stderr, "node: %v\n", err)
 		return exitFailed
 	}
@@ -88,7 +92,7 @@ func nodeConfig(spec *fleet.Spec) config.Config {
 	cfg.Name, cfg.ClusterName, cfg.DataDir, cfg.Join = spec.Name, spec.Cluster, spec.DataDir, spec.Join
 	cfg.Listen, cfg.HTTP = spec.Addresses.GRPC, spec.Addresses.HTTP
 	cfg.Gossip, cfg.Peer = spec.Addresses.Gossip, spec.Addresses.Peer
-	cfg.Replication = spec.Replication
+	cfg.Replication, cfg.Zone = spec.Replication, spec.Zone
 	cfg.Compression = cmp.Or(os.Getenv("WAYSTATION_COMPRESSION"), cfg.Compression)
 	// Insecure is safe here: a node that is not on loopback is in the load test's private network.
 	cfg.GossipKeyFile, cfg.Insecure = spec.GossipKeyFile, !spec.Loopback()

@@ -131,6 +131,19 @@ func (o *outageTracker) countsByKind() string {
 	return strings.Join(parts, ", ")
 }
 
+// longest returns the longest recovery time of a kind of fault, and whether all have recovered.
+func (o *outageTracker) longest(kind string) (longest time.Duration, recovered bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, x := range o.byKind[kind] {
+		if len(x.missing) > 0 {
+			return 0, false
+		}
+		longest = max(longest, x.recovery)
+	}
+	return longest, true
+}
+
 // events returns the faults for the timeline.
 func (o *outageTracker) events() (events []report.Event) {
 	o.mu.Lock()

@@ -35,6 +35,7 @@ func (r *testRun) execute(ctx context.Context) error {
 	stopWorkers := r.startWorkers(ctx)
 	r.applyLoad(ctx)
 	r.flush(ctx)
+	r.sites.finish(ctx)
 	return r.verifyRest(ctx, stopWorkers)
 }
 
@@ -72,19 +73,27 @@ func (r *testRun) applyLoad(ctx context.Context) {
 	}
 	var stages sync.WaitGroup
 	for _, fault := range r.o.Faults {
-		r.spawn(&load, func() error { return r.faults.repeat(loading, ctx, fault) })
+		repeat, group := r.faults.repeat, &load
+		if fault.HitsSites() {
+			repeat = r.sites.repeat
+		}
+		if fault.Times > 0 {
+			group = &stages
+		}
+		r.spawn(group, func() error { return repeat(loading, ctx, fault) })
 	}
 	r.startNodeChanges(ctx, &stages)
 	r.setPhase("warming up")
 	sleep(ctx, r.o.Warmup-r.clock.now())
 	r.setPhase("load")
 	r.gap.Begin(r.clock.now())
-	before := r.usage()
+	before, stopMeasuring := r.usage(), r.sites.measure(ctx)
 	begin, from := r.verifier.Live(), r.clock.now()
 	sleep(ctx, r.o.Warmup+r.o.Duration-r.clock.now())
 	r.awaitNodeChanges(&stages)
 	end, to := r.verifier.Live(), r.clock.now()
 	r.recordUsage(before)
+	stopMeasuring()
 	r.gap.End(to)
 	r.figures.Measured = to - from
 	r.measured = [2]time.Duration{from, to}

@@ -54,6 +54,7 @@ type publisher struct {
 	ackLatency *latencyMeter
 	gap        *report.Gap
 	outages    *outageTracker
+	sites      *sitesScenario
 	// onReceipt, if set, is called for each receipt.
 	onReceipt func(due, latency time.Duration)
 	history   *history.Recorder

@@ -105,6 +105,7 @@ type testRun struct {
 	// own workers.
 	scenario   scenario
 	workersDie *workersDieScenario
+	sites      *sitesScenario // nil without --sites
 
 	// background counts the goroutines that end with the test's context.
 	background sync.WaitGroup

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
-// scenario is a special test with its own goals, chosen with --scenario.
+// scenario is a special test with its own goals, chosen with --scenario or --sites.
 type scenario interface {
 	// evaluate fills in the scenario's result, and adds the violations that it found to t.
 	evaluate(result *report.Scenario, t *verify.Totals)
@@ -26,6 +26,9 @@ type loadReplacer interface {
 
 // newScenario prepares the chosen scenario, before the test's clock starts. It returns nil if there is none.
 func newScenario(ctx context.Context, r *testRun) (scenario, error) {
+	if r.o.Sites.Given() {
+		return prepareSites(ctx, r)
+	}
 	switch r.o.Scenario.Name {
 	case options.WorkersDie:
 		return newWorkersDieScenario(r), nil

@@ -27,6 +27,8 @@ type workerHandler struct {
 	wasFailure func(repo int, number, token uint64) bool
 	// foreign counts the packets of other senders that the test's consumer group received.
 	foreign atomic.Int64
+	// redelivered counts the deliveries after a packet's first, and charged those after a charged attempt.
+	redelivered, charged atomic.Int64
 	// refused counts the settlements that were not accepted. lastRefusal is the latest reason.
 	refused     atomic.Int64
 	lastRefusal atomic.Pointer[string]
@@ -52,6 +54,11 @@ func (w *workerHandler) handle(ctx context.Context, d *client.Delivery) error {
 		if w.onFirstDelivery != nil {
 			w.onFirstDelivery(repo, now-seen.Took, seen.Took)
 		}
+	} else {
+		w.redelivered.Add(1)
+	}
+	if d.Attempt > 1 {
+		w.charged.Add(1)
 	}
 	if seen.OldToken != 0 && w.probe.due(now) && w.probe.settleWithOldToken(ctx, d, seen.OldToken) {
 		w.verifier.StaleAccepted(repo)

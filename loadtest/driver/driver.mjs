@@ -39,10 +39,10 @@ function work({ group, name, concurrency, credit, lease_ms: leaseMs, max_batch: 
   const stop = new AbortController();
   const running = new Map();
   let ref = 0;
-  const handle = ({ repo, sequence, leaseToken: token, content, metadata }) =>
+  const handle = ({ repo, sequence, leaseToken: token, attempt, content, metadata }) =>
     new Promise((handled) => {
       running.set(++ref, handled);
-      report({ op: "delivery", ref, repo, sequence, token, content: Buffer.from(content).toString("base64"), metadata });
+      report({ op: "delivery", ref, repo, sequence, token, attempt, content: Buffer.from(content).toString("base64"), metadata });
     });
   const onSettled = ({ repo, sequence, leaseToken: token, error }) =>
     report({ op: "settled", repo, sequence, token, error: describe(error) });

@@ -90,6 +90,7 @@ def work(options: Message, inbox: Iterator[Message]) -> None:
                 "repo": packet.repo,
                 "sequence": packet.sequence,
                 "token": packet.lease_token,
+                "attempt": packet.attempt,
                 "content": base64.b64encode(packet.content).decode(),
                 "metadata": dict(packet.metadata),
             }

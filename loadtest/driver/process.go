@@ -74,6 +74,7 @@ type message struct {
 
 	Sequence  uint64        `json:"sequence,omitempty"`
 	Token     uint64        `json:"token,omitempty"`
+	Attempt   uint32        `json:"attempt,omitempty"`
 	Duplicate bool          `json:"duplicate,omitempty"`
 	Error     *client.Error `json:"error,omitempty"`
 }

@@ -59,7 +59,7 @@ func (w *Worker) Run(ctx context.Context, work WorkOptions, o Observer) error {
 			return nil
 		}
 		handlers.Go(func() {
-			d := &client.Delivery{LeaseToken: m.Token}
+			d := &client.Delivery{LeaseToken: m.Token, Attempt: m.Attempt}
 			d.RepoID, d.Content, d.Metadata, d.Sequence = m.Repo, m.Content, m.Metadata, m.Sequence
 			o.OnDelivery(d)
 			outbox <- &message{Op: "handled", Ref: m.Ref}

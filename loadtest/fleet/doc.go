@@ -3,5 +3,6 @@
 // all nodes at once.
 //
 // Start with fleet.go, then faults.go. node.go controls one node. network.go defines the networks,
-// which namespace_linux.go and proxy_network.go implement.
+// which namespace_linux.go and proxy_network.go implement. sites.go spreads the nodes over sites,
+// and has the faults of whole sites and their links.
 package fleet

@@ -115,18 +115,15 @@ func (f *Fleet) partition(ctx context.Context, n *Node, d time.Duration, began f
 
 // powerLoss waits for the other faults to end, then kills and restarts all nodes.
 func (f *Fleet) powerLoss(ctx context.Context, began func(string)) error {
-	nodes := f.list()
-	if !f.reserveAll(ctx, nodes...) {
-		return nil
-	}
-	defer f.release(nodes...)
-	began("power loss of " + joinNames(nodes))
-	return restartAll(ctx, nodes)
+	return f.Alone(ctx, func() error {
+		nodes := f.list()
+		return restartAll(ctx, nodes, 0, func() { began("power loss of " + joinNames(nodes)) })
+	})
 }
 
-// restartAll kills all nodes and then restarts them concurrently, because a single node has no
-// majority and would never become ready.
-func restartAll(ctx context.Context, nodes []*Node) error {
+// restartAll kills the nodes, calls killed, and waits for away. It then restarts them concurrently,
+// because a single node may have no majority and would never become ready.
+func restartAll(ctx context.Context, nodes []*Node, away time.Duration, killed func()) error {
 	var hit []*Node
 	for _, n := range nodes {
 		n.mu.Lock()
@@ -135,7 +132,13 @@ func restartAll(ctx context.Context, nodes []*Node) error {
 			hit = append(hit, n)
 		}
 	}
+	for _, n := range hit {
+		n.recordUsage()
+		_ = n.process.cmd.Process.Kill() // n.kill waits for the exit
+	}
+	killed()
 	parallel.Each(hit, func(n *Node) error { n.kill(); return nil })
+	cadence.Sleep(ctx, away)
 	return cmp.Or(parallel.Each(hit, func(n *Node) error { return n.start(ctx) })...)
 }
 

@@ -26,6 +26,8 @@ type Config struct {
 	Spec Spec
 	// Network connects the nodes. Stop closes it.
 	Network Network
+	// Geography is the one that Network was made with. It gives the nodes their zones.
+	Geography Geography
 	// Admin has the credentials that satisfy Spec.Security.
 	Admin credential.Config
 	// RemoveNodes removes the going nodes from the cluster; stay is the number of remaining nodes.
@@ -103,6 +105,9 @@ func (f *Fleet) add(ctx context.Context, i int) error {
 	}
 	spec := f.cfg.Spec
 	spec.Site, spec.Name, spec.Join, spec.Seed = at, f.nextName(i), "none", spec.Seed+uint64(i)
+	if g := &f.cfg.Geography; g.Given() {
+		spec.Zone = g.Names[g.Of(i)]
+	}
 	if i > 0 {
 		spec.Join = f.first().spec.gossipAddress()
 	}

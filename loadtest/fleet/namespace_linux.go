@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,41 +14,53 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/waystation/waystation/loadtest/link"
 )
 
-// namespaceNetwork gives each node its own network namespace. A bridge in this process's private
-// namespace (see RunInNamespace) connects them. The namespaces have no names, so they end with the
+// namespaceNetwork gives each node its own network namespace. Bridges in this process's private
+// namespace (see RunInNamespace) connect them. The namespaces have no names, so they end with the
 // processes.
 //
 // A cut changes the nodes' neighbour tables, so that Ethernet frames go to a MAC address that does
 // not exist. The traffic is lost silently, in one direction only if needed, and no system call
-// fails.
+// fails. Between sites the gate drops the frames instead, which takes effect at once.
 type namespaceNetwork struct {
-	keyFile string
+	keyFile    string
+	geography  Geography
+	gate       *trafficGate
+	taps       []*link.Tap // by site
+	forwarding sync.WaitGroup
 
 	mu    sync.Mutex
 	files map[int]*os.File // namespaces by node
+	// devices are those that Close removes from this process's namespace, so that another network can follow.
+	devices []string
 }
 
 const (
-	bridge       = "ws0"
 	subnet       = "10.77.0."
-	bridgeIP     = subnet + "254"
 	blackholeMAC = "02:77:00:00:00:ff"
 )
 
 func ipOf(node int) string  { return fmt.Sprintf("%s%d", subnet, node+1) }
 func macOf(node int) string { return fmt.Sprintf("02:77:00:00:00:%02x", node+1) }
 
-// newNamespaces creates the bridge and the gossip key.
-func newNamespaces(dir string) (Network, error) {
+// newNamespaces creates the bridges and the gossip key.
+func newNamespaces(dir string, g Geography) (Network, error) {
 	var key [32]byte
 	_, _ = rand.Read(key[:]) // never fails
-	n := &namespaceNetwork{keyFile: filepath.Join(dir, "gossip.key"), files: map[int]*os.File{}}
+	n := &namespaceNetwork{keyFile: filepath.Join(dir, "gossip.key"), geography: g, gate: newTrafficGate(), files: map[int]*os.File{}}
 	if err := os.WriteFile(n.keyFile, []byte(base64.StdEncoding.EncodeToString(key[:])+"\n"), 0o600); err != nil {
 		return nil, fmt.Errorf("write gossip key: %w", err)
 	}
-	return n, runIP(nil, "link set lo up", "link add "+bridge+" type bridge", "addr add "+bridgeIP+"/24 dev "+bridge, "link set "+bridge+" up")
+	if err := n.makeBridges(); err != nil {
+		return nil, err
+	}
+	if err := n.connectSites(); err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
+	return n, nil
 }
 
 // Allocate implements Network.
@@ -73,51 +86,70 @@ func (n *namespaceNetwork) Allocate(node int) (Site, error) {
 	}, nil
 }
 
-// connectToBridge connects a node's namespace to the bridge. It installs permanent neighbour
-// entries, so the node never depends on an ARP reply that a cut could drop.
+// connectToBridge connects a node's namespace to the bridge of its site.
 func (n *namespaceNetwork) connectToBridge(node int, file *os.File) error {
 	port := fmt.Sprintf("ws%d", node+1)
 	err := runIP(nil,
-		fmt.Sprintf("link add %s type veth peer name eth0 address %s netns /proc/%d/fd/%d", port, macOf(node), os.Getpid(), file.Fd()),
-		fmt.Sprintf("link set %s master %s up", port, bridge))
+		fmt.Sprintf("link add %s type veth peer name eth0 address %s netns %s", port, macOf(node), namespacePath(file)),
+		fmt.Sprintf("link set %s master %s up", port, bridgeOf(n.geography.Of(node))))
 	if err != nil {
 		return err
 	}
-	lines := []string{"link set lo up", "addr add " + ipOf(node) + "/24 dev eth0", "link set eth0 up"}
-	for other := range maxNamespaceNodes {
-		if other != node {
-			lines = append(lines, neighbour(other, macOf(other)))
-		}
-	}
-	return runIP(file, lines...)
+	n.devices = append(n.devices, port)
+	lines := []string{"link set lo up", "addr add " + ipOf(node) + "/24 dev eth0", "link set eth0 up", n.neighbour(node, senders, macOf(senders))}
+	return runIP(file, append(lines, n.allNeighbours(node)...)...)
 }
 
 // maxNamespaceNodes is the number of nodes in each neighbour table.
 const maxNamespaceNodes = 16
 
-func neighbour(node int, link string) string {
-	return "neigh replace " + ipOf(node) + " lladdr " + link + " nud permanent dev eth0"
+// allNeighbours returns the commands that install permanent neighbour entries, so that a node never
+// depends on an ARP reply that a cut could drop.
+func (n *namespaceNetwork) allNeighbours(node int) (lines []string) {
+	for other := range maxNamespaceNodes {
+		if other != node {
+			lines = append(lines, n.neighbour(node, other, macOf(other)))
+		}
+	}
+	return lines
+}
+
+// neighbour returns the command that makes a node use a MAC address for another one.
+func (n *namespaceNetwork) neighbour(node, other int, mac string) string {
+	return "neigh replace " + ipOf(other) + " lladdr " + mac + " nud permanent dev " + n.deviceOf(node)
+}
+
+func (n *namespaceNetwork) deviceOf(node int) string {
+	if node == senders {
+		return bridgeOf(n.geography.OfSenders())
+	}
+	return "eth0"
 }
 
 // Cut implements Network.
 func (n *namespaceNetwork) Cut(node int, others []int, way CutDirection) error {
+	n.gate.setBlocked(true, directionsOf(node, others, way)...)
 	return n.setNeighbours(node, others, way, func(int) string { return blackholeMAC })
 }
 
 // Heal implements Network.
 func (n *namespaceNetwork) Heal(node int, others []int) error {
+	n.gate.setBlocked(false, directionsOf(node, others, BothWays)...)
 	return n.setNeighbours(node, others, BothWays, macOf)
 }
 
-// setNeighbours sets the MAC addresses that a node and the others use for each other.
-func (n *namespaceNetwork) setNeighbours(node int, others []int, way CutDirection, link func(int) string) error {
+// setNeighbours sets the MAC addresses that a node and the others in its site use for each other.
+func (n *namespaceNetwork) setNeighbours(node int, others []int, way CutDirection, mac func(int) string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var out []string
 	for _, other := range others {
-		out = append(out, neighbour(other, link(other)))
-		if file := n.files[other]; file != nil && way != Outbound {
-			if err := runIP(file, neighbour(node, link(node))); err != nil {
+		if n.geography.siteOf(other) != n.geography.siteOf(node) {
+			continue
+		}
+		out = append(out, n.neighbour(node, other, mac(other)))
+		if file := n.files[other]; (file != nil || other == senders) && way != Outbound {
+			if err := runIP(file, n.neighbour(other, node, mac(node))); err != nil {
 				return err
 			}
 		}
@@ -129,14 +161,22 @@ func (n *namespaceNetwork) setNeighbours(node int, others []int, way CutDirectio
 }
 
 // Close implements Network.
-func (n *namespaceNetwork) Close() error {
+func (n *namespaceNetwork) Close() (err error) {
+	for _, tap := range n.taps {
+		_ = tap.Close() // may be closed already
+	}
+	n.forwarding.Wait()
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	for _, device := range n.devices {
+		err = errors.Join(err, runIP(nil, "link del "+device))
+	}
+	n.devices = nil
 	for node, file := range n.files {
 		_ = file.Close() // the namespace ends with its last process
 		delete(n.files, node)
 	}
-	return nil
+	return err
 }
 
 // newNamespace returns a network namespace that lives as long as the file is open

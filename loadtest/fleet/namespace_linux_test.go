@@ -39,7 +39,7 @@ func cutAndLook(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	network, _, err := NewNetwork(dir)
+	network, _, err := NewNetwork(dir, Geography{})
 	if err != nil {
 		return err
 	}

@@ -46,15 +46,25 @@ type Site struct {
 
 // NewNetwork returns a network that can cut nodes off, and a description of it. It uses network
 // namespaces in a process that RunInNamespace started, and proxies otherwise. It keeps its files in dir.
-func NewNetwork(dir string) (Network, string, error) {
+func NewNetwork(dir string, g Geography) (Network, string, error) {
 	if !InNamespace() {
-		return newProxyNetwork(), "with proxies between them", nil
+		n := newProxyNetwork()
+		n.geography = g
+		return n, "with proxies between them", nil
 	}
-	n, err := newNamespaces(dir)
+	n, err := newNamespaces(dir, g)
 	if err != nil {
 		return nil, "", fmt.Errorf("make network namespaces: %w", err)
 	}
 	return n, "in separate network namespaces", nil
+}
+
+// namespacePath returns the name by which other processes can open a namespace, or "" for nil.
+func namespacePath(file *os.File) string {
+	if file == nil {
+		return ""
+	}
+	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), file.Fd())
 }
 
 // loopbackNetwork is a network that cannot be cut.

@@ -25,7 +25,7 @@ const NodeArgument = "node-process"
 // Spec configures a node process.
 type Spec struct {
 	Site
-	Name, Cluster, DataDir string
+	Name, Cluster, DataDir, Zone string
 	// Join is the value of --join: "none", or gossip addresses.
 	Join string
 	// Replication is the number of replicas per partition.

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"errors"
 	"io"
@@ -126,6 +127,15 @@ func (p *proxy) waitReachable(c net.Conn, in *bufio.Reader, from int) bool {
 // copyStream copies from in to out, and stalls while the direction is blocked. back is the
 // connection that in reads from.
 func (p *proxy) copyStream(w direction, out net.Conn, in io.Reader, back net.Conn) {
+	if line := p.network.geography.line(w); line != nil {
+		far, err := line.Carry(p.network.ctx, in)
+		if err != nil {
+			_ = back.Close() // the node dials again
+			return
+		}
+		defer far.Close()
+		in = far
+	}
 	b := make([]byte, bufferSize)
 	for {
 		n, err := in.Read(b)
@@ -168,11 +178,25 @@ func eachDatagram(u *net.UDPConn, do func(data []byte, at netip.AddrPort)) {
 // forwardDatagram forwards another node's UDP datagram to the node.
 func (p *proxy) forwardDatagram(data []byte, at netip.AddrPort) {
 	from, known := p.network.nodeAt(at)
-	if open, _ := p.network.gate.isOpen(direction{from, p.node}); !known || !open {
+	if !known {
 		return
 	}
 	if u := p.senderSocket(from, at); u != nil {
-		_, _ = u.WriteToUDPAddrPort(data, p.nodeGossip) // UDP may lose datagrams
+		p.network.sendDatagram(direction{from, p.node}, u, data, p.nodeGossip)
+	}
+}
+
+// sendDatagram drops the datagram if its direction is blocked. It does not keep data.
+func (n *proxyNetwork) sendDatagram(w direction, u *net.UDPConn, data []byte, to netip.AddrPort) {
+	if open, _ := n.gate.isOpen(w); !open {
+		return
+	}
+	data = bytes.Clone(data)
+	deliver := func() { _, _ = u.WriteToUDPAddrPort(data, to) } // UDP may lose datagrams
+	if line := n.geography.line(w); line != nil {
+		line.Send(len(data), deliver)
+	} else {
+		deliver()
 	}
 }
 
@@ -202,9 +226,5 @@ func (p *proxy) senderSocket(from int, back netip.AddrPort) *net.UDPConn {
 
 // forwardReplies forwards the node's UDP replies to another node.
 func (p *proxy) forwardReplies(u *net.UDPConn, to int, at netip.AddrPort) {
-	eachDatagram(u, func(data []byte, _ netip.AddrPort) {
-		if open, _ := p.network.gate.isOpen(direction{p.node, to}); open {
-			_, _ = p.udp.WriteToUDPAddrPort(data, at) // UDP may lose datagrams
-		}
-	})
+	eachDatagram(u, func(data []byte, _ netip.AddrPort) { p.network.sendDatagram(direction{p.node, to}, p.udp, data, at) })
 }

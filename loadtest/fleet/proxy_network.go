@@ -19,6 +19,8 @@ type proxyNetwork struct {
 	cancel context.CancelFunc
 	gate   *trafficGate
 	wg     sync.WaitGroup
+	// geography slows the traffic between nodes. The senders reach each node directly.
+	geography Geography
 
 	mu               sync.Mutex
 	byNode           map[int]*proxy

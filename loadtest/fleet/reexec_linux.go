@@ -61,7 +61,7 @@ const probeTimeout = 5 * time.Second
 func probeNamespace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "ip", "link", "add", bridge, "type", "bridge")
+	cmd := exec.CommandContext(ctx, "ip", "link", "add", bridgeOf(0), "type", "bridge")
 	cmd.SysProcAttr = newNamespaceAttr()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)

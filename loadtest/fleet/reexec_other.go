@@ -21,6 +21,9 @@ func RunInNamespace(context.Context, []string, io.Writer, io.Writer) (int, error
 	return 0, ErrNoNamespace
 }
 
-func newNamespaces(string) (Network, error) { return nil, ErrNoNamespace }
+// CheckTaps always returns ErrNoNamespace on this system.
+func CheckTaps() error { return ErrNoNamespace }
+
+func newNamespaces(string, Geography) (Network, error) { return nil, ErrNoNamespace }
 
 func startIn(_ *os.File, cmd *exec.Cmd) error { return cmd.Start() }

@@ -18,8 +18,8 @@ func (o *Options) validateClient(need rule) {
 	need(o.Scenario.Name == "", "--scenario with --client %s: the scenarios need the Go client; leave one of them out", o.Client)
 	need(!o.ConnectionsGiven, "--connections with --client %s: that client opens connections as it needs them; leave --connections out", o.Client)
 	need(o.Workers <= maxWorkerProcesses, "--workers %d with --client %s: each worker is a process; use at most %d", o.Workers, o.Client, maxWorkerProcesses)
-	need(o.Secure != TLS || !o.Has(Partition) || o.Between == BetweenProxies,
-		"--secure tls with --client %s and --fault partition: the nodes' certificate is valid only on loopback; add --between proxies", o.Client)
+	need(o.Secure != TLS || !o.NeedsNetwork() || o.Between == BetweenProxies,
+		"--secure tls with --client %s and --fault partition or --sites: the nodes' certificate is valid only on loopback; add --between proxies", o.Client)
 }
 
 const maxWorkerProcesses = 64

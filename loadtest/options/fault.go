@@ -3,6 +3,7 @@ package options
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -22,6 +23,10 @@ const (
 	PowerLoss FaultKind = "powerloss"
 	// SlowDisk delays each fsync of a node.
 	SlowDisk FaultKind = "slowdisk"
+	// SiteLoss kills or cuts off all nodes of a site, of each site in turn.
+	SiteLoss FaultKind = "site"
+	// LinkCut cuts the link between two sites, each link in turn.
+	LinkCut FaultKind = "link"
 )
 
 // Fault is injected periodically during the load.
@@ -33,12 +38,28 @@ type Fault struct {
 	For time.Duration
 	// Delay is what a slow disk adds to each sync.
 	Delay time.Duration
+
+	// By is how a site is lost: kill or cut. Empty means both in turn.
+	By string
+	// OneWay cuts one direction of a link, each in turn.
+	OneWay bool
+	// Flap, if set, is how long a link is down and up in turn, until For has passed.
+	Flap time.Duration
+	// Only names the one site or link that is hit. Empty means all.
+	Only string
+	// Times, if set, is how often each site or link is hit in each way. The load lasts until then.
+	Times int
 }
+
+// HitsSites reports whether the fault is about sites rather than single nodes.
+func (f *Fault) HitsSites() bool { return f.Kind == SiteLoss || f.Kind == LinkCut }
 
 const defaultDelay = 20 * time.Millisecond
 
 // defaultLengths has every kind of fault, with its length unless for= is given.
-var defaultLengths = map[FaultKind]time.Duration{Kill: 0, Pause: time.Second, Partition: 3 * time.Second, PowerLoss: 0, SlowDisk: 2 * time.Second}
+var defaultLengths = map[FaultKind]time.Duration{
+	Kill: 0, Pause: time.Second, Partition: 3 * time.Second, PowerLoss: 0, SlowDisk: 2 * time.Second, SiteLoss: 5 * time.Second, LinkCut: 5 * time.Second,
+}
 
 // ParseFaults parses "kill:every=5s,pause:every=7s,for=2s". A parameter without a fault name
 // belongs to the preceding fault.
@@ -57,7 +78,7 @@ func ParseFaults(s string) ([]Fault, error) {
 		} else {
 			kind := FaultKind(name)
 			if _, known := defaultLengths[kind]; !known {
-				return nil, fmt.Errorf("fault %q: must be kill, pause, partition, powerloss or slowdisk", name)
+				return nil, fmt.Errorf("fault %q: must be kill, pause, partition, powerloss, slowdisk, site or link", name)
 			}
 			faults = append(faults, Fault{Kind: kind})
 		}
@@ -75,6 +96,31 @@ func ParseFaults(s string) ([]Fault, error) {
 
 func (f *Fault) set(param string) error {
 	key, value, _ := strings.Cut(param, "=")
+	var valid bool
+	var want string
+	switch {
+	case key == "by" && f.Kind == SiteLoss:
+		f.By, valid, want = value, value == "kill" || value == "cut", "kill or cut"
+	case key == "way" && f.Kind == LinkCut:
+		f.OneWay, valid, want = value == "one", value == "one" || value == "both", "one or both"
+	case key == "only" && f.HitsSites():
+		f.Only, valid, want = value, value != "", "a site such as a, or a link such as a-b"
+	case key == "times" && f.HitsSites():
+		f.Times, _ = strconv.Atoi(value) // 0 after a syntax error
+		valid, want = f.Times >= 1 && f.Times <= maxTimes, fmt.Sprintf("1 to %d", maxTimes)
+	default:
+		return f.setDuration(key, value)
+	}
+	if !valid {
+		return fmt.Errorf("fault %s: %s=%q must be %s", f.Kind, key, value, want)
+	}
+	return nil
+}
+
+// maxTimes keeps a test within maxRunDuration, at the usual length of a fault.
+const maxTimes = 100
+
+func (f *Fault) setDuration(key, value string) error {
 	d, err := time.ParseDuration(value)
 	if err != nil {
 		return fmt.Errorf("fault %s: %s=%q is not a duration such as 5s", f.Kind, key, value)
@@ -86,6 +132,8 @@ func (f *Fault) set(param string) error {
 		f.For = d
 	case key == "delay" && f.Kind == SlowDisk:
 		f.Delay = d
+	case key == "flap" && f.Kind == LinkCut:
+		f.Flap = d
 	default:
 		return fmt.Errorf("fault %s: unknown parameter %q", f.Kind, key)
 	}
@@ -107,6 +155,9 @@ func (f *Fault) applyDefaults() error {
 	}
 	if f.For >= f.Every {
 		return fmt.Errorf("fault %s: for= must be shorter than every=", f.Kind)
+	}
+	if f.Flap > 0 && f.Flap >= f.For {
+		return fmt.Errorf("fault %s: flap= must be shorter than for=, which is %v", f.Kind, f.For)
 	}
 	if f.Delay > time.Second {
 		return fmt.Errorf("fault %s: delay=%v must be at most 1s", f.Kind, f.Delay)

@@ -63,6 +63,19 @@ Scenarios, with the defaults of their parameters:
       N MiB. The temporary folder needs at least 3.3 times the backlog and
       1.6 GB.
 
+Several sites, with the leaders and the senders in the first:
+  go run ./loadtest --sites a,b,c --rtt 20ms,80ms,80ms --prefer a --rate 2000
+  Without faults, an election is a missed goal. After each of these two faults
+  the test waits, for at most --drain, until all replicas have caught up and the
+  leaders are back in the preferred site:
+  --fault site:every=10s[,for=5s,by=kill|cut,only=SITE,times=N]
+      Kills a site's nodes or cuts them off silently; by default both in turn.
+      The senders stay with the surviving sites.
+  --fault link:every=10s[,for=5s,way=both|one,flap=DURATION,only=a-b,times=N]
+      Cuts a link. With flap, it is down and up in turn for that long.
+  Each site or link is hit in turn. With times, the load lasts until each was
+  hit N times.
+
 Exit codes:
   0  all checks passed
   1  a promise was violated, or a scenario missed its goal

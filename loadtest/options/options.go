@@ -5,6 +5,7 @@ package options
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/internal/check"
@@ -120,8 +121,9 @@ type Options struct {
 	// Work is set if workers run. Without workers, every repository is read back.
 	Work   bool
 	Faults []Fault
-	// Between is the mechanism that cuts nodes off: auto, namespaces or proxies.
+	// Between is the mechanism that slows or cuts the traffic between nodes: auto, namespaces or proxies.
 	Between string
+	Sites   Sites
 
 	Seed uint64
 	// SeedGiven is set if --seed was given. Otherwise the caller picks a random seed.
@@ -159,9 +161,11 @@ func Default() Options {
 	}
 }
 
-// ChangesNodes reports whether the test restarts or resizes the cluster. The load then lasts until
-// those changes are complete, even beyond Duration.
-func (o *Options) ChangesNodes() bool { return o.RollingRestart || len(o.Grow) > 0 }
+// ChangesNodes reports whether the test restarts or resizes the cluster, or has a fault with times=.
+// The load then lasts until those changes are complete, even beyond Duration.
+func (o *Options) ChangesNodes() bool {
+	return o.RollingRestart || len(o.Grow) > 0 || slices.ContainsFunc(o.Faults, func(f Fault) bool { return f.Times > 0 })
+}
 
 // maxContent is the relay's limit for one packet's content, in bytes.
 const maxContent = 8 << 20
@@ -180,6 +184,7 @@ func (o *Options) Validate() error {
 	need := rule(errs.Need)
 	o.validateNodes(need)
 	o.validateGrow(need)
+	o.validateSites(need)
 	o.validateData(need)
 	o.validateSecure(need)
 	o.validateClient(need)

@@ -40,6 +40,9 @@ func Parse(args []string, out io.Writer) (Options, error) {
 	if len(o.Grow) > 0 && !o.NodesGiven {
 		o.Nodes = o.Grow[0]
 	}
+	if o.Sites.Given() && !o.NodesGiven {
+		o.Nodes = len(o.Sites.Names)
+	}
 	if !given["workload"] && hasSyntheticFlag(given) {
 		o.Workload = Synthetic
 	}
@@ -100,11 +103,12 @@ func newFlagSet(o *Options, phases *string) *flag.FlagSet {
 	fs.IntVar(&o.PrefillIDs, "prefill-ids", o.PrefillIDs, "`N` Store N packet ids in the node before the load, as if they had arrived in the last 50 minutes.")
 	fs.StringVar(&o.Data, "data", o.Data, "`FOLDER` Keep the local node's data in FOLDER for the next test. Default: a temporary folder.")
 	fs.StringVar(phases, "phases", *phases, "`LIST` publish,work runs workers. publish runs none, and reads every repository back at the end.")
-	fs.Func("fault", "`SPEC,...` Inject faults during the load, such as kill:every=5s,pause:every=7s,for=1s. The faults are kill, pause, partition, powerloss and slowdisk. Each needs every=DURATION. All but powerloss take for=DURATION, and slowdisk takes delay=DURATION.", func(s string) (err error) {
+	fs.Func("fault", "`SPEC,...` Inject faults during the load, such as kill:every=5s,pause:every=7s,for=1s. The faults are kill, pause, partition, powerloss, slowdisk, site and link. Each needs every=DURATION. All but powerloss take for=DURATION, and slowdisk takes delay=DURATION. See above for site and link.", func(s string) (err error) {
 		o.Faults, err = ParseFaults(s)
 		return err
 	})
-	fs.StringVar(&o.Between, "between", o.Between, "`KIND` How --fault partition cuts nodes off: namespaces, proxies or auto. auto uses network namespaces if permitted.")
+	fs.StringVar(&o.Between, "between", o.Between, "`KIND` What connects the nodes for --sites and --fault partition: namespaces, proxies or auto. auto uses network namespaces if permitted.")
+	o.Sites.addFlags(fs)
 	fs.Uint64Var(&o.Seed, "seed", o.Seed, "`N` Seed of the workload. Default: a random seed, which is printed.")
 	fs.StringVar(&o.JSON, "json", o.JSON, "`FILE` Write the result as JSON to FILE, or to standard output with -. Unknown figures are null, such as rss_mb, cpu_s_per_million and disk_bytes_per_packet with --target.")
 	fs.StringVar(&o.HTML, "html", o.HTML, "`FILE` Write the result to FILE as an HTML page with charts.")

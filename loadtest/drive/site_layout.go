@@ -1,0 +1,105 @@
+package drive
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+const (
+	layoutPoll      = 200 * time.Millisecond
+	describeTimeout = 3 * time.Second
+)
+
+// recovery is the result of a wait for the cluster.
+type recovery struct {
+	// caughtUp is the time until all replicas were current. leadersBack is the time since which the
+	// leaders have been in their places, if led is set.
+	caughtUp, leadersBack time.Duration
+	led                   bool
+	// problem is what was still wrong at the time limit, or "".
+	problem string
+}
+
+// awaitLayout waits until each partition has current replicas in as many sites as possible, and is
+// led in the first preferred site that has one of them.
+func (s *sitesScenario) awaitLayout(ctx context.Context, limit time.Duration) (rest recovery) {
+	begin, whole, current := time.Now(), map[uint32]bool{}, false
+	for {
+		asked := time.Since(begin)
+		cluster, err := s.r.admin.describe(ctx)
+		if err != nil {
+			rest.problem = err.Error()
+		} else {
+			leaders, replicas := s.checkLayout(cluster, whole)
+			if !rest.led {
+				rest.leadersBack = asked
+			}
+			if !current {
+				rest.caughtUp = asked
+			}
+			rest.led, current, rest.problem = leaders == "", replicas == "", cmp.Or(leaders, replicas)
+		}
+		if rest.problem == "" || time.Since(begin) > limit || !sleep(ctx, layoutPoll) {
+			return rest
+		}
+	}
+}
+
+// checkLayout returns a problem of the leaders and one of the replicas, or "". Under load some copy is
+// almost always slightly behind, so it is enough that a partition had all copies once. whole
+// remembers those partitions between calls.
+func (s *sitesScenario) checkLayout(cluster *waystationv1.DescribeClusterResponse, whole map[uint32]bool) (leaders, replicas string) {
+	zoneOf := map[string]string{}
+	for _, n := range cluster.GetNodes() {
+		if zoneOf[n.GetId()] = n.GetZone(); n.GetState() != "up" {
+			replicas = fmt.Sprintf("%s is %s", n.GetName(), n.GetState())
+		}
+	}
+	for _, p := range cluster.GetPartitions() {
+		zones := map[string]bool{}
+		for _, voter := range p.GetVoters() {
+			zones[zoneOf[voter]] = true
+		}
+		whole[p.GetId()] = whole[p.GetId()] || int(p.GetDurableCopies()) >= len(p.GetVoters())
+		switch {
+		case len(zones) < min(len(p.GetVoters()), len(s.sites.Names)) || len(p.GetLearners()) > 0 || p.GetMoving() != "":
+			replicas = fmt.Sprintf("partition %d has voters in %d sites and %d learners; moving: %q", p.GetId(), len(zones), len(p.GetLearners()), p.GetMoving())
+		case !whole[p.GetId()]:
+			replicas = fmt.Sprintf("partition %d has %d durable copies of %d", p.GetId(), p.GetDurableCopies(), len(p.GetVoters()))
+		}
+		switch in, want := zoneOf[p.GetLeader()], firstIn(s.sites.Prefer, zones); {
+		case p.GetLeader() == "":
+			leaders = fmt.Sprintf("partition %d has no leader", p.GetId())
+		case want != "" && in != want:
+			leaders = fmt.Sprintf("partition %d is led in %s instead of %s", p.GetId(), in, want)
+		}
+	}
+	return leaders, replicas
+}
+
+// firstIn returns the first name that is in the set, or "".
+func firstIn(names []string, set map[string]bool) string {
+	for _, name := range names {
+		if set[name] {
+			return name
+		}
+	}
+	return ""
+}
+
+// describe asks one node. After an error the next call asks another.
+func (d *rawClient) describe(ctx context.Context) (*waystationv1.DescribeClusterResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	defer cancel()
+	api, at := d.api()
+	cluster, err := api.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
+	if err != nil {
+		d.failOver(at)
+		return nil, fmt.Errorf("describe cluster: %w", err)
+	}
+	return cluster, nil
+}

@@ -1,0 +1,90 @@
+package fleet
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// Only raft's debug messages tell an election from a transfer of the leadership, since both raise
+// the term. The nodes' logs also survive a kill, and show when each election began.
+const (
+	candidateMessage = "became candidate at term "
+	transferMessage  = "received MsgTimeoutNow"
+)
+
+var (
+	candidateLine = regexp.MustCompile(`group=(\S+) .*` + candidateMessage + `(\d+)`)
+	transferLine  = regexp.MustCompile(`group=(\S+) .*\[term (\d+)\] ` + transferMessage)
+)
+
+// LogElections returns a handler that passes on what Fleet.Elections reads, besides the records
+// that h is enabled for.
+func LogElections(h slog.Handler) slog.Handler { return electionLog{h} }
+
+type electionLog struct{ slog.Handler }
+
+func (electionLog) Enabled(context.Context, slog.Level) bool { return true }
+
+func (h electionLog) Handle(ctx context.Context, r slog.Record) error {
+	if h.Handler.Enabled(ctx, r.Level) || isAboutElection(&r) {
+		return h.Handler.Handle(ctx, r)
+	}
+	return nil
+}
+
+func isAboutElection(r *slog.Record) (is bool) {
+	r.Attrs(func(a slog.Attr) bool {
+		if a.Value.Kind() == slog.KindString {
+			is = strings.Contains(a.Value.String(), candidateMessage) || strings.Contains(a.Value.String(), transferMessage)
+		}
+		return !is
+	})
+	return is
+}
+
+func (h electionLog) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return electionLog{h.Handler.WithAttrs(attrs)}
+}
+
+func (h electionLog) WithGroup(name string) slog.Handler {
+	return electionLog{h.Handler.WithGroup(name)}
+}
+
+// Elections counts the rises of the raft groups' terms so far: those that a leader asked for are
+// transfers. It needs nodes that log through LogElections.
+func (f *Fleet) Elections() (elections, transfers int, err error) {
+	type rise struct {
+		group string
+		term  int
+	}
+	var logs []byte
+	for _, n := range f.list() {
+		log, err := os.ReadFile(n.log.Name())
+		if err != nil {
+			return 0, 0, fmt.Errorf("count elections: %w", err)
+		}
+		logs = append(logs, log...)
+	}
+	find := func(line *regexp.Regexp, ahead int) map[rise]bool {
+		found := map[rise]bool{}
+		for _, m := range line.FindAllSubmatch(logs, -1) {
+			term, _ := strconv.Atoi(string(m[2])) // digits
+			found[rise{string(m[1]), term + ahead}] = true
+		}
+		return found
+	}
+	asked := find(transferLine, 1)
+	for r := range find(candidateLine, 0) {
+		if asked[r] {
+			transfers++
+		} else {
+			elections++
+		}
+	}
+	return elections, transfers, nil
+}

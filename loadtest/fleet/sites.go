@@ -1,0 +1,136 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/loadtest/link"
+	"github.com/waystation/waystation/loadtest/options"
+)
+
+// senders stands for this process in a Network. It is above any node's index.
+const senders = 253
+
+// Geography says in which site each node stands, and has the lines between the sites. The zero
+// value is one site.
+type Geography struct {
+	options.Sites
+	Mesh *link.Mesh
+}
+
+func (g *Geography) siteOf(node int) int {
+	if node == senders {
+		return g.OfSenders()
+	}
+	return g.Of(node)
+}
+
+// line returns the line that carries the traffic of a direction, or nil within a site.
+func (g *Geography) line(w direction) *link.Line {
+	if g.Mesh == nil {
+		return nil
+	}
+	return g.Mesh.Line(g.siteOf(w.from), g.siteOf(w.to))
+}
+
+// Mesh returns the lines between the sites.
+func (f *Fleet) Mesh() *link.Mesh { return f.cfg.Geography.Mesh }
+
+// Alone calls do when no other fault is running, and holds new ones back until it returns. Only
+// do may call KillSite, CutSite and CutLink. Each of them calls began as soon as the fault is in
+// effect, and undoes the fault after d.
+func (f *Fleet) Alone(ctx context.Context, do func() error) error {
+	nodes := f.list()
+	if !f.reserveAll(ctx, nodes...) {
+		return nil
+	}
+	defer f.release(nodes...)
+	return do()
+}
+
+// KillSite kills all nodes of a site. It returns when they serve again.
+func (f *Fleet) KillSite(ctx context.Context, site int, d time.Duration, began func()) error {
+	return restartAll(ctx, f.nodesOf(site), d, began)
+}
+
+// CutSite cuts a site's nodes off from all other nodes, and from the senders. So if it is the
+// senders' site, they stay with the surviving sites, at the same distance as before.
+func (f *Fleet) CutSite(ctx context.Context, site int, d time.Duration, began func()) error {
+	inside, outside := f.split(site)
+	err := f.cut(inside, outside, BothWays)
+	began() // cutting off the senders takes a few milliseconds in their own site
+	if err = errors.Join(err, f.cut([]int{senders}, inside, BothWays)); err == nil {
+		cadence.Sleep(ctx, d)
+	}
+	return errors.Join(err, f.heal(inside, append(outside, senders)))
+}
+
+// CutLink drops the traffic between two sites, that of the senders included. Outbound drops only
+// the traffic from the first site to the second.
+func (f *Fleet) CutLink(ctx context.Context, from, to int, way CutDirection, d time.Duration, began func()) error {
+	near, far := f.endsIn(from), f.endsIn(to)
+	err := f.cut(near, far, way)
+	if err == nil {
+		began()
+		cadence.Sleep(ctx, d)
+	}
+	return errors.Join(err, f.heal(near, far))
+}
+
+func (f *Fleet) cut(nodes, others []int, way CutDirection) (err error) {
+	for _, node := range nodes {
+		err = errors.Join(err, f.cfg.Network.Cut(node, others, way))
+	}
+	return err
+}
+
+func (f *Fleet) heal(nodes, others []int) (err error) {
+	for _, node := range nodes {
+		err = errors.Join(err, f.cfg.Network.Heal(node, others))
+	}
+	return err
+}
+
+// split returns the indexes of a site's nodes, and of all other nodes.
+func (f *Fleet) split(site int) (inside, outside []int) {
+	for node := range f.len() {
+		if f.cfg.Geography.Of(node) == site {
+			inside = append(inside, node)
+		} else {
+			outside = append(outside, node)
+		}
+	}
+	return inside, outside
+}
+
+// endsIn returns the indexes of a site's nodes, and senders if they stand there.
+func (f *Fleet) endsIn(site int) []int {
+	inside, _ := f.split(site)
+	if f.cfg.Geography.OfSenders() == site {
+		return append(inside, senders)
+	}
+	return inside
+}
+
+func (f *Fleet) nodesOf(site int) (nodes []*Node) {
+	all := f.list()
+	inside, _ := f.split(site)
+	for _, i := range inside {
+		nodes = append(nodes, all[i])
+	}
+	return nodes
+}
+
+// PeakMemory returns the most resident bytes that a node of the site has had, or 0 if unknown.
+func (f *Fleet) PeakMemory(site int) (most int64) {
+	for _, n := range f.nodesOf(site) {
+		most = max(most, n.Usage().RSSBytes)
+	}
+	return most
+}
+
+// Entrance returns the file that nsenter --net takes to run a command in a site, beside its first
+// node. It returns "" if the nodes have no network namespaces.
+func (f *Fleet) Entrance(site int) string { return namespacePath(f.nodesOf(site)[0].spec.namespace) }

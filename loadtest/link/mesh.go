@@ -1,0 +1,55 @@
+package link
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/waystation/waystation/internal/alarm"
+	"github.com/waystation/waystation/loadtest/options"
+)
+
+// Mesh has a line from each site to each other one. Sites are numbered from 0.
+type Mesh struct {
+	lines   map[[2]int]*Line
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+// NewMesh starts two lines for each link. The seed decides which packets are lost.
+func NewMesh(links []options.Link, seed uint64) (*Mesh, error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	m := &Mesh{lines: map[[2]int]*Line{}, cancel: cancel}
+	for _, shape := range links {
+		for _, way := range [][2]int{{shape.A, shape.B}, {shape.B, shape.A}} {
+			a, err := alarm.New()
+			if err != nil {
+				m.Close()
+				return nil, err
+			}
+			l := &Line{shape: shape, inFlight: make(chan packet, maxInFlight), random: rand.New(rand.NewPCG(seed, uint64(len(m.lines))))}
+			m.lines[way] = l
+			m.running.Go(func() { l.run(ctx, a) })
+		}
+	}
+	return m, nil
+}
+
+// Line returns the line from one site to another, or nil within a site.
+func (m *Mesh) Line(from, to int) *Line { return m.lines[[2]int{from, to}] }
+
+// Ping sends an empty packet from one site to another and back, in line with the traffic. Unless
+// the packet is lost, it calls answered with the round trip. answered must not block.
+func (m *Mesh) Ping(from, to int, answered func(time.Duration)) {
+	begin := time.Now()
+	m.Line(from, to).Send(0, func() {
+		m.Line(to, from).Send(0, func() { answered(time.Since(begin)) })
+	})
+}
+
+// Close stops the lines. It may be called twice.
+func (m *Mesh) Close() {
+	m.cancel()
+	m.running.Wait()
+}

@@ -1,0 +1,88 @@
+package link
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"time"
+
+	"github.com/waystation/waystation/internal/alarm"
+	"github.com/waystation/waystation/internal/cadence"
+)
+
+const (
+	chunkSize = 64 << 10
+	// maxChunks is a stream's window.
+	maxChunks = 1024
+)
+
+// chunk is the result of one read.
+type chunk struct {
+	data    []byte
+	err     error
+	arrival time.Time
+}
+
+// stream is a byte stream at the far end of a line.
+type stream struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+	alarm  *alarm.Alarm
+	chunks chan chunk // closed when fill has returned
+	rest   chunk
+}
+
+// Carry returns a reader of in's bytes, with the line's delay and bandwidth, but without its loss.
+// Close waits for a running read of in.
+func (l *Line) Carry(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
+	a, err := alarm.New()
+	if err != nil {
+		return nil, err
+	}
+	s := &stream{alarm: a, chunks: make(chan chunk, maxChunks)}
+	s.ctx, s.cancel = context.WithCancel(ctx)
+	go s.fill(l, in)
+	return s, nil
+}
+
+// fill reads until an error. It pauses where a router would drop packets.
+func (s *stream) fill(l *Line, in io.Reader) {
+	defer close(s.chunks)
+	b := make([]byte, chunkSize)
+	for {
+		n, err := in.Read(b)
+		l.mu.Lock()
+		c, queued := chunk{bytes.Clone(b[:n]), err, l.transmit(n)}, time.Until(l.idleAt)
+		l.mu.Unlock()
+		select {
+		case s.chunks <- c:
+		case <-s.ctx.Done():
+			return
+		}
+		if err != nil || !cadence.Sleep(s.ctx, queued-routerBuffer) {
+			return
+		}
+	}
+}
+
+func (s *stream) Read(b []byte) (int, error) {
+	if len(s.rest.data) == 0 && s.rest.err == nil {
+		var open bool
+		if s.rest, open = <-s.chunks; !open {
+			return 0, io.ErrClosedPipe
+		}
+		waitUntil(s.alarm, s.rest.arrival)
+	}
+	n := copy(b, s.rest.data)
+	if s.rest.data = s.rest.data[n:]; len(s.rest.data) > 0 {
+		return n, nil
+	}
+	return n, s.rest.err
+}
+
+func (s *stream) Close() error {
+	s.cancel()
+	for range s.chunks { //nolint:revive // until it is closed
+	}
+	return s.alarm.Close()
+}
