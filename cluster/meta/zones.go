@@ -122,3 +122,15 @@ func (c *Calls) ChangeZones(ctx context.Context, edit func(*ZoneSettings)) error
 		}
 	}
 }
+
+// CriticalZone returns a zone whose loss would leave a group without a majority, given the zone of each
+// voter. ok is false if the group survives the loss of any one zone.
+func CriticalZone(zones []string) (zone string, ok bool) {
+	voters := map[string]int{}
+	for _, z := range zones {
+		if voters[z]++; 2*voters[z] >= len(zones) {
+			return z, true
+		}
+	}
+	return "", false
+}

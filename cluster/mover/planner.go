@@ -18,9 +18,10 @@ import (
 type groupPlanner struct {
 	m  *Mover
 	in *Input
-	// desired and placement come from meta's view.
+	// desired, placement and zones come from meta's view.
 	desired   []meta.Replica
 	placement meta.Placement
+	zones     meta.ZoneSettings
 	// voters and learners come from the configuration, ascending. In a joint configuration voters
 	// has both halves, and the planner only works on leaving that configuration.
 	voters, learners []storage.ReplicaID
@@ -28,7 +29,7 @@ type groupPlanner struct {
 }
 
 func (m *Mover) newPlanner(in *Input) *groupPlanner {
-	g := &groupPlanner{m: m, in: in, desired: in.View.DesiredReplicas(in.Group)}
+	g := &groupPlanner{m: m, in: in, desired: in.View.DesiredReplicas(in.Group), zones: in.View.Zones()}
 	g.placement, _ = in.View.Placement(in.Group)
 	g.voters = slices.Concat(in.Conf.Voters, in.Conf.Outgoing)
 	slices.Sort(g.voters)

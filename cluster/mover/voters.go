@@ -30,7 +30,7 @@ func (g *groupPlanner) planVoterChange() (Step, bool) {
 			return Step{}, false // wait until one of them can take over
 		}
 		// None of the next voters can lead yet, so this replica stays a voter until one can.
-		target = insertSorted(target, g.in.Self)
+		target = g.withSelf(target)
 		if slices.Equal(target, g.voters) {
 			return Step{}, false
 		}
@@ -45,6 +45,15 @@ func (g *groupPlanner) planVoterChange() (Step, bool) {
 		return Step{}, false
 	}
 	return g.voterChangeStep(target), true
+}
+
+// withSelf adds this replica to the voters. One zone could hold two of four voters, so the replica takes
+// the place of another if the group must survive the loss of a zone.
+func (g *groupPlanner) withSelf(voters []storage.ReplicaID) []storage.ReplicaID {
+	if spread, ok := g.spreadVoters(slices.Insert(slices.Clone(voters), 0, g.in.Self), len(voters)); ok {
+		return spread
+	}
+	return insertSorted(voters, g.in.Self)
 }
 
 func insertSorted(s []storage.ReplicaID, id storage.ReplicaID) []storage.ReplicaID {
@@ -82,23 +91,23 @@ func (g *groupPlanner) nextVoters() []storage.ReplicaID {
 }
 
 // resizeVoters truncates the list able to n replicas, or fills it up with current voters: this
-// replica first, then live ones, then any.
+// replica first, then live ones, then any. It skips replicas that would give one zone a majority.
 func (g *groupPlanner) resizeVoters(able []storage.ReplicaID, n int) []storage.ReplicaID {
-	if len(able) >= n {
-		return able[:n]
-	}
 	for _, fits := range []func(storage.ReplicaID) bool{
 		func(id storage.ReplicaID) bool { return id == g.in.Self },
 		func(id storage.ReplicaID) bool { return g.m.isAlive(g.in, id) },
 		func(storage.ReplicaID) bool { return true },
 	} {
 		for _, id := range g.voters {
-			if len(able) < n && !slices.Contains(able, id) && fits(id) {
+			if !slices.Contains(able, id) && fits(id) {
 				able = append(able, id)
 			}
 		}
 	}
-	return able
+	if spread, ok := g.spreadVoters(able, n); ok {
+		return spread
+	}
+	return able[:n]
 }
 
 // keepsMajority reports whether a majority of the current voters is alive to commit the change, and
@@ -142,33 +151,53 @@ func (g *groupPlanner) voterChangeStep(target []storage.ReplicaID) Step {
 	return g.changeStep(strings.Join(text, ", "), changes...)
 }
 
-// planLeader transfers the leadership to the preferred leader. If that is not possible and this
-// node should not lead, it transfers to any suitable voter. A node that may lead first finishes the
-// snapshot that it is sending, because the next leader would have to start it again.
+// planLeader transfers the leadership to the preferred leader. If that is not possible, it transfers to
+// a voter in a better zone or, if this node should not lead, to any suitable voter.
 func (g *groupPlanner) planLeader() (Step, bool) {
-	sending := slices.IndexFunc(g.in.Snapshots, func(s replica.SnapshotProgress) bool { return s.Sending })
-	for _, r := range g.desired {
-		if r.Leader && r.ID != g.in.Self && slices.Contains(g.voters, r.ID) && !g.avoided(r.ID) {
-			if sending >= 0 && !g.avoided(g.in.Self) {
-				to := g.in.Snapshots[sending].To
-				g.addWaitReason("%s %s", g.describeReplica(to), g.describeSnapshot(to))
-				return Step{}, false
-			}
-			if p, _ := g.progress(r.ID); p.CatchingUp && g.ready(r.ID) {
-				g.addWaitReason("%s is still catching up", g.describeReplica(r.ID))
-			} else if s, ok := g.planTransfer(r.ID); ok {
-				return s, true
-			}
-		}
+	s, ok := g.planPreferredLeader()
+	switch {
+	case ok:
+	case g.avoided(g.in.Self):
+		s, ok = g.planTransferToBest(g.voters, false)
+	default:
+		s, ok = g.planBetterZone()
 	}
-	if g.avoided(g.in.Self) {
-		return g.planTransferToBest(g.voters, false)
+	return s, ok
+}
+
+// planPreferredLeader transfers the leadership to the preferred leader. A node that may lead first
+// finishes the snapshot that it is sending, because the next leader would have to start it again.
+func (g *groupPlanner) planPreferredLeader() (Step, bool) {
+	i := slices.IndexFunc(g.desired, func(r meta.Replica) bool { return r.Leader })
+	if i < 0 {
+		return Step{}, false
+	}
+	id := g.desired[i].ID
+	switch p, _ := g.progress(id); {
+	case id == g.in.Self || !slices.Contains(g.voters, id) || g.avoided(id):
+	case !g.avoided(g.in.Self) && g.waitsForSnapshot():
+	case g.unsteady(id):
+		g.addWaitReason("%s is to lead once it has been reachable for %v", g.describeReplica(id), SteadyAfter)
+	case p.CatchingUp && g.ready(id):
+		g.addWaitReason("%s is still catching up", g.describeReplica(id))
+	default:
+		return g.planTransfer(id)
 	}
 	return Step{}, false
 }
 
-// planTransferToBest transfers the leadership to a ready voter from the list to: the preferred
-// leader, or else the one with the longest log. A voter that is still catching up comes last. It
+// waitsForSnapshot reports whether this replica is sending a snapshot, and records that as a reason to wait.
+func (g *groupPlanner) waitsForSnapshot() bool {
+	i := slices.IndexFunc(g.in.Snapshots, func(s replica.SnapshotProgress) bool { return s.Sending })
+	if i >= 0 {
+		to := g.in.Snapshots[i].To
+		g.addWaitReason("%s %s", g.describeReplica(to), g.describeSnapshot(to))
+	}
+	return i >= 0
+}
+
+// planTransferToBest transfers the leadership to a ready voter from the list to, in the best zone: the
+// preferred leader, or else the one with the longest log. A voter that is still catching up comes last. It
 // skips avoided nodes unless anyNode is true.
 func (g *groupPlanner) planTransferToBest(to []storage.ReplicaID, anyNode bool) (Step, bool) {
 	var able []storage.ReplicaID
@@ -187,7 +216,9 @@ func (g *groupPlanner) planTransferToBest(to []storage.ReplicaID, anyNode bool) 
 	return g.planTransfer(slices.MaxFunc(able, func(a, b storage.ReplicaID) int {
 		x, _ := g.progress(a)
 		y, _ := g.progress(b)
-		return cmp.Or(enum.CompareBool(y.CatchingUp, x.CatchingUp), enum.CompareBool(g.shouldLead(a), g.shouldLead(b)), cmp.Compare(x.Match, y.Match))
+		return cmp.Or(
+			enum.CompareBool(y.CatchingUp, x.CatchingUp), g.byZone(b, a), enum.CompareBool(g.shouldLead(a), g.shouldLead(b)), cmp.Compare(x.Match, y.Match),
+		)
 	}))
 }
 

@@ -10,24 +10,11 @@ import (
 // assignLeaders chooses the preferred leader of each group. If a single leader is requested and one
 // node can lead every group, that node gets them all. Otherwise the leaderships are spread so that
 // the counts of the candidates differ by at most one, where possible. Current leaders are kept
-// where possible. A moving group counts towards the balance but is not changed.
+// where possible. A moving group counts towards the balance, and is changed only for a better zone.
 func (p *planner) assignLeaders(targets []groupTarget) {
 	b := leaderBalancer{leaderCount: map[*memberNode]int{}}
 	for i := range targets {
-		t := &targets[i]
-		l := groupLeadership{target: t, fixed: t.moving && !t.change}
-		for j, w := range t.desired {
-			n := p.node(w.Node)
-			fit := w.Role == meta.Voter && n.eligible() && !n.unfitToLead
-			if w.Leader && (fit || l.fixed) && l.leader == nil {
-				l.leader = n
-			} else {
-				t.desired[j].Leader = t.desired[j].Leader && l.fixed
-			}
-			if fit {
-				l.candidates = append(l.candidates, n)
-			}
-		}
+		l := p.leadershipOf(&targets[i])
 		if l.leader != nil {
 			b.leaderCount[l.leader]++
 		}
@@ -39,6 +26,29 @@ func (p *planner) assignLeaders(targets []groupTarget) {
 	for _, l := range b.groups {
 		l.writeToTarget()
 	}
+}
+
+// leadershipOf returns a group's candidates, which are its fit voters in the best zones, and its current
+// leader if that may stay.
+func (p *planner) leadershipOf(t *groupTarget) groupLeadership {
+	l := groupLeadership{target: t, fixed: t.moving && !t.change}
+	for _, w := range t.desired {
+		n := p.node(w.Node)
+		if w.Leader && !slices.Contains(l.candidates, l.leader) {
+			l.leader = n
+		}
+		if w.Role == meta.Voter && n.eligible() && !n.unfitToLead {
+			l.candidates = append(l.candidates, n)
+		}
+	}
+	l.candidates = bestZonesOnly(l.candidates)
+	if l.leader != nil && len(l.candidates) > 0 && l.candidates[0].zone.rank < l.leader.zone.rank {
+		l.fixed = false // a move may take long, or be stuck
+	}
+	if !l.fixed && !slices.Contains(l.candidates, l.leader) {
+		l.leader = nil
+	}
+	return l
 }
 
 // groupLeadership is one group's preferred leader and the nodes that could lead it.
@@ -63,6 +73,8 @@ func (l *groupLeadership) writeToTarget() {
 type leaderBalancer struct {
 	groups      []groupLeadership
 	leaderCount map[*memberNode]int
+	// shiftable has, for each node, the groups that it could lead besides another candidate, in their order.
+	shiftable map[*memberNode][]*groupLeadership
 }
 
 // assignAllToOneNode assigns all groups to one node that can lead them all. It prefers self, then the node
@@ -87,13 +99,24 @@ func (b *leaderBalancer) assignAllToOneNode(nodes []*memberNode, self identity.N
 }
 
 func (b *leaderBalancer) spread(nodes []*memberNode) {
+	b.shiftable = map[*memberNode][]*groupLeadership{}
 	for i := range b.groups {
-		b.assign(&b.groups[i])
+		l := &b.groups[i]
+		if b.assign(l); l.fixed || len(l.candidates) < 2 {
+			continue
+		}
+		for _, n := range l.candidates {
+			b.shiftable[n] = append(b.shiftable[n], l)
+		}
 	}
 	for again := true; again; {
 		again = false
+		fewest := len(b.groups) // a lower bound for the whole round, because no shift lowers it
+		for n := range b.shiftable {
+			fewest = min(fewest, b.leaderCount[n])
+		}
 		for _, n := range nodes {
-			again = b.shiftOneLeadership(n) || again
+			again = b.leaderCount[n] >= fewest+2 && b.shiftOneLeadership(n) || again
 		}
 	}
 }
@@ -127,9 +150,8 @@ func (b *leaderBalancer) shiftOneLeadership(from *memberNode) bool {
 			}
 			return true
 		}
-		for i := range b.groups {
-			l := &b.groups[i]
-			if l.leader != n || l.fixed {
+		for _, l := range b.shiftable[n] {
+			if l.leader != n {
 				continue
 			}
 			for _, next := range l.candidates {

@@ -69,6 +69,24 @@ func Next(in Input) Result {
 	return p.result(targets)
 }
 
+// Voters returns the nodes on which each group, meta first, will have its voters once all moves are done.
+func Voters(in Input) [][]identity.NodeID {
+	if !in.View.Created() {
+		return nil
+	}
+	p := newPlanner(in)
+	out := make([][]identity.NodeID, int(in.View.Cluster.Partitions)+1)
+	for i := range out {
+		g := storage.RaftGroupID(i)
+		for _, a := range p.place(g, in.View.DesiredReplicas(g)) {
+			if a.role == meta.Voter {
+				out[i] = append(out[i], a.node.ID)
+			}
+		}
+	}
+	return out
+}
+
 // groupTarget is the current and the desired replicas of one group.
 type groupTarget struct {
 	group   storage.RaftGroupID
@@ -96,14 +114,8 @@ func (p *planner) targets() []groupTarget {
 		if place, ok := p.view.Placement(g); ok {
 			t.moving = place.Moving()
 		}
-		var nodes []assignment
-		if g == meta.MetaGroup {
-			nodes = p.placeMeta(t.current)
-		} else {
-			nodes = p.placePartition(g, t.current)
-		}
 		t.desired = unchangedReplicas(t.current)
-		if wish, ok := p.desiredReplicas(g, nodes); ok {
+		if wish, ok := p.desiredReplicas(g, p.place(g, t.current)); ok {
 			t.desired = wish
 		}
 		t.urgency = p.urgency(&t)
@@ -183,8 +195,8 @@ func (p *planner) urgency(t *groupTarget) int {
 			leaves = true
 		}
 	}
-	switch {
-	case len(t.desired) > len(t.current) || desiredVoters(t.desired) > currentVoters(t.current):
+	switch survival, _ := p.survivalChange(t); {
+	case survival > 0 || len(t.desired) > len(t.current) || desiredVoters(t.desired) > currentVoters(t.current):
 		return urgencyGrow
 	case leaves:
 		return urgencyLeave
@@ -238,7 +250,7 @@ func (p *planner) result(targets []groupTarget) Result {
 		}
 	}
 	if leaders > 0 {
-		why = append(why, fmt.Sprintf("leaders to be changed: %d", leaders))
+		why = append(why, fmt.Sprintf("leaders to be changed: %d%s", leaders, p.describeSettings()))
 	}
 	r.Why = joinReasons(why)
 	return r

@@ -45,6 +45,14 @@ func currentVoters(current []meta.Replica) (n int) {
 	return n
 }
 
+// place returns the nodes that should host a group. Call it for the groups in ascending order.
+func (p *planner) place(g storage.RaftGroupID, current []meta.Replica) []assignment {
+	if g == meta.MetaGroup {
+		return p.placeMeta(current)
+	}
+	return p.placePartition(g, current)
+}
+
 // placePartition returns the nodes that should host a partition.
 func (p *planner) placePartition(g storage.RaftGroupID, current []meta.Replica) []assignment {
 	if len(p.eligibleNodes) == 0 {
@@ -66,7 +74,7 @@ func (p *planner) placeMeta(current []meta.Replica) []assignment {
 	if len(p.eligibleNodes) == 0 {
 		out = p.keepInPlace(meta.MetaGroup, current)
 	} else {
-		copies := min(meta.MaxVoters, p.activeCount)
+		copies := p.metaVoterCount()
 		want := voterCount(copies)
 		picks := p.fillWithCurrentNodes(meta.MetaGroup, current, slices.Clone(p.eligibleNodes), copies, want)
 		out = p.assignRoles(current, picks, want)
@@ -89,28 +97,15 @@ func (p *planner) keepInPlace(g storage.RaftGroupID, current []meta.Replica) []a
 	return out
 }
 
-// pickNodes returns the best n eligible nodes for a group. It prefers zones with fewer picks, then
-// nodes within their capacity, then the highest rendezvous score.
+// pickNodes returns the best n eligible nodes for a group. It spreads them over the zones, and then
+// prefers nodes within their capacity, then the highest rendezvous score.
 func (p *planner) pickNodes(g storage.RaftGroupID, n int) []*memberNode {
-	rank := make(map[*memberNode]uint64, len(p.eligibleNodes))
 	for _, x := range p.eligibleNodes {
-		rank[x] = rendezvousScore(x, g)
+		x.score = rendezvousScore(x, g)
 	}
-	left, zones := slices.Clone(p.eligibleNodes), map[string]int{}
-	var picks []*memberNode
-	for len(picks) < n && len(left) > 0 {
-		best := slices.MinFunc(left, func(a, b *memberNode) int {
-			return cmp.Or(
-				cmp.Compare(zones[a.Zone], zones[b.Zone]),
-				cmp.Compare(p.overload(a), p.overload(b)),
-				-cmp.Compare(rank[a], rank[b]),
-			)
-		})
-		picks = append(picks, best)
-		zones[best.Zone]++
-		left = slices.DeleteFunc(left, func(x *memberNode) bool { return x == best })
-	}
-	return picks
+	return choose(p.eligibleNodes, n, func(a, b *memberNode) int {
+		return cmp.Or(byZoneShare(a, b), cmp.Compare(p.overload(a), p.overload(b)), cmp.Compare(b.score, a.score))
+	})
 }
 
 // overload returns by how much one more replica would exceed the node's capacity.
@@ -164,34 +159,23 @@ func (p *planner) assignRoles(current []meta.Replica, picks []*memberNode, want 
 		return slices.ContainsFunc(current, func(r meta.Replica) bool { return r.Node == n.ID && r.Role == meta.Voter })
 	}
 	slices.SortFunc(picks, byAge)
-	left, zones := slices.Clone(picks), map[string]int{}
-	chosen := map[*memberNode]bool{}
-	for len(chosen) < want {
-		best := slices.MinFunc(left, func(a, b *memberNode) int {
-			if want == 1 {
-				// A sole voter must take part in its own replacement, so prefer to keep it. When
-				// several voters shrink to one, prefer one that is healthy now.
-				keeps := func(n *memberNode) bool { return votes(n) && n.State == meta.NodeActive }
-				several := currentVoters(current) > 1
-				if c := cmp.Or(enum.CompareBool(several && a.unfitToLead, several && b.unfitToLead), enum.CompareBool(keeps(b), keeps(a))); c != 0 {
-					return c
-				}
+	// A sole voter must take part in its own replacement, so prefer to keep it. When several voters
+	// shrink to one, prefer one that is healthy now.
+	keeps := func(n *memberNode) bool { return votes(n) && n.State == meta.NodeActive }
+	several := currentVoters(current) > 1
+	voters := choose(picks, want, func(a, b *memberNode) int {
+		if want == 1 {
+			health := enum.CompareBool(several && a.unfitToLead, several && b.unfitToLead)
+			if c := cmp.Or(health, p.bySoleVoterZone(a, b, votes), enum.CompareBool(keeps(b), keeps(a))); c != 0 {
+				return c
 			}
-			return cmp.Or(
-				enum.CompareBool(!a.eligible(), !b.eligible()),
-				cmp.Compare(zones[a.Zone], zones[b.Zone]),
-				enum.CompareBool(votes(b), votes(a)),
-				byAge(a, b),
-			)
-		})
-		chosen[best] = true
-		zones[best.Zone]++
-		left = slices.DeleteFunc(left, func(x *memberNode) bool { return x == best })
-	}
+		}
+		return cmp.Or(enum.CompareBool(!a.eligible(), !b.eligible()), byZoneShare(a, b), enum.CompareBool(votes(b), votes(a)), byAge(a, b))
+	})
 	out := make([]assignment, len(picks))
 	for i, n := range picks {
 		out[i] = assignment{n, meta.Learner}
-		if chosen[n] {
+		if slices.Contains(voters, n) {
 			out[i].role = meta.Voter
 		}
 	}

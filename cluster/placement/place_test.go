@@ -27,18 +27,18 @@ type fatalReporter interface {
 	Fatalf(format string, args ...any)
 }
 
-func id(n int) identity.NodeID { return identity.NodeID{byte(n), 1} }
+func id(n int) identity.NodeID { return identity.NodeID{byte(n), 1, byte(n >> 8)} }
 
 func newWorld(t fatalReporter, partitions uint16, zone string) *testCluster {
 	w := &testCluster{t: t, view: &meta.View{}, in: Input{Replication: 3, MaxMoves: 1000}}
 	w.apply(&meta.Init{
-		Cluster: meta.ClusterID{1}, Name: "test", Partitions: partitions, FeatureLevel: 1, Node: w.member(1, zone),
+		Cluster: meta.ClusterID{1}, Name: "test", Partitions: partitions, FeatureLevel: meta.FeatureKeys, Node: w.member(1, zone),
 	})
 	return w
 }
 
 func (w *testCluster) member(n int, zone string) meta.Node {
-	return meta.Node{ID: id(n), Name: fmt.Sprintf("n%d", n), Boot: 1, Zone: zone, Features: meta.Features{Min: 1, Max: 1}}
+	return meta.Node{ID: id(n), Name: fmt.Sprintf("n%d", n), Boot: 1, Zone: zone, Features: meta.Supported()}
 }
 
 func (w *testCluster) apply(c meta.Command) {
@@ -82,21 +82,25 @@ func (w *testCluster) settle() {
 	w.t.Helper()
 	w.term++
 	for _, p := range w.view.Placements {
-		report := &meta.ReportGroup{Group: p.Group, Version: p.Version, Term: w.term}
-		for _, r := range w.view.DesiredReplicas(p.Group) {
-			if r.Role == meta.Voter {
-				report.Voters = append(report.Voters, r.ID)
-			} else {
-				report.Learners = append(report.Learners, r.ID)
-			}
-		}
-		w.apply(report)
+		w.report(p)
 	}
 	for _, r := range w.view.Replicas {
 		if !r.State.Runs() {
 			w.apply(&meta.ReplicaGone{Group: r.Group, Replica: r.ID})
 		}
 	}
+}
+
+func (w *testCluster) report(p meta.Placement) {
+	report := &meta.ReportGroup{Group: p.Group, Version: p.Version, Term: w.term}
+	for _, r := range w.view.DesiredReplicas(p.Group) {
+		if r.Role == meta.Voter {
+			report.Voters = append(report.Voters, r.ID)
+		} else {
+			report.Learners = append(report.Learners, r.ID)
+		}
+	}
+	w.apply(report)
 }
 
 // run steps until nothing changes, and returns the number of steps.

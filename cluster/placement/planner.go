@@ -15,7 +15,10 @@ import (
 // memberNode is a node's record together with the health that the caller reported.
 type memberNode struct {
 	meta.Node
+	zone              *zoneOfNodes
 	lost, unfitToLead bool
+	// score is the node's rendezvous score for the partition that is being placed.
+	score uint64
 	// replicaCount is the number of partition replicas assigned to the node so far.
 	replicaCount int
 }
@@ -27,6 +30,9 @@ func (n *memberNode) eligible() bool { return n.State == meta.NodeActive && !n.l
 type planner struct {
 	view         *meta.View
 	nodes        []*memberNode // oldest first
+	byID         map[identity.NodeID]*memberNode
+	settings     meta.ZoneSettings
+	zones        map[string]*zoneOfNodes
 	replication  int
 	maxMoves     int
 	singleLeader bool
@@ -43,15 +49,22 @@ type planner struct {
 
 func newPlanner(in Input) *planner {
 	p := &planner{view: in.View, replication: max(1, in.Replication), maxMoves: max(1, in.MaxMoves), singleLeader: in.SingleLeader, self: in.Self}
+	p.settings, p.zones, p.byID = in.View.Zones(), map[string]*zoneOfNodes{}, map[identity.NodeID]*memberNode{}
 	for _, n := range in.View.Nodes {
-		p.nodes = append(p.nodes, &memberNode{
-			Node: n, lost: slices.Contains(in.Lost, n.ID), unfitToLead: slices.Contains(in.UnfitToLead, n.ID),
-		})
+		p.byID[n.ID] = &memberNode{Node: n, zone: p.zoneNamed(n.Zone)}
+		p.nodes = append(p.nodes, p.byID[n.ID])
+	}
+	for _, id := range in.Lost {
+		p.node(id).lost = true
+	}
+	for _, id := range in.UnfitToLead {
+		p.node(id).unfitToLead = true
 	}
 	slices.SortFunc(p.nodes, byAge)
 	for _, n := range p.nodes {
 		if n.State == meta.NodeActive {
 			p.activeCount++
+			n.zone.active++
 		}
 		if n.eligible() {
 			p.eligibleNodes = append(p.eligibleNodes, n)
@@ -70,13 +83,12 @@ func byAge(a, b *memberNode) int {
 }
 
 func (p *planner) node(id identity.NodeID) *memberNode {
-	i := slices.IndexFunc(p.nodes, func(n *memberNode) bool { return n.ID == id })
-	if i < 0 {
-		// Meta places replicas only on known nodes, so this is a removed node whose record was
-		// dropped.
-		return &memberNode{Node: meta.Node{ID: id, Name: id.String(), State: meta.NodeRemoved}}
+	if n := p.byID[id]; n != nil {
+		return n
 	}
-	return p.nodes[i]
+	// Meta places replicas only on known nodes, so this is a removed node whose record was
+	// dropped.
+	return &memberNode{Node: meta.Node{ID: id, Name: id.String(), State: meta.NodeRemoved}, zone: p.zoneNamed("")}
 }
 
 func (p *planner) addBlocked(g storage.RaftGroupID, n *memberNode, why string) {
@@ -101,7 +113,7 @@ func (p *planner) describe(t *groupTarget) string {
 			fmt.Fprintf(&b, " -%s", p.node(r.Node).Name)
 		}
 	}
-	return b.String()
+	return b.String() + p.survivalWarning(t)
 }
 
 // maxReasonBytes limits Result.Why, leaving room for the suffix "; and N more".

@@ -41,7 +41,7 @@ func TestRandomClusters(t *testing.T) {
 		w.in.SingleLeader = rapid.Bool().Draw(rt, "gather")
 		joined := 1
 		for range rapid.IntRange(1, 25).Draw(rt, "events") {
-			switch n := rapid.IntRange(1, joined).Draw(rt, "node"); rapid.IntRange(0, 8).Draw(rt, "event") {
+			switch n := rapid.IntRange(1, joined).Draw(rt, "node"); rapid.IntRange(0, 9).Draw(rt, "event") {
 			case 0, 1:
 				if joined < 9 {
 					w.join(joined+1, zones[joined])
@@ -63,6 +63,9 @@ func TestRandomClusters(t *testing.T) {
 				w.settle()
 			case 8:
 				w.in.SingleLeader = !w.in.SingleLeader
+			case 9:
+				lists := rapid.SampledFrom([]string{"", "x", "z y", "y x z"})
+				w.setZones(lists.Draw(rt, "preferred"), lists.Draw(rt, "drained"))
 			}
 			w.checkedStep(rt)
 		}
@@ -121,7 +124,8 @@ func (w *testCluster) checkedStep(rt *rapid.T) int {
 		if g == meta.MetaGroup {
 			most = meta.MaxVoters
 		}
-		if now < was && (asked >= was && most >= was) {
+		forZones := g == meta.MetaGroup && now == 3 && w.in.Replication < 5 && w.activeZones() >= 3
+		if now < was && asked >= was && most >= was && !forZones {
 			rt.Fatalf("group %d went from %d to %d voters with %d nodes that nobody asked to go", g, was, now, asked)
 		}
 		for _, x := range w.view.DesiredReplicas(g) {
@@ -133,6 +137,14 @@ func (w *testCluster) checkedStep(rt *rapid.T) int {
 		}
 	}
 	return len(r.Groups)
+}
+
+func (w *testCluster) activeZones() int {
+	zones := map[string]bool{}
+	for _, n := range w.view.NodesIn(meta.NodeActive) {
+		zones[n.Zone] = true
+	}
+	return len(zones)
 }
 
 // checkPlaces checks the final map against the rules in the package comment.
@@ -160,6 +172,9 @@ func (w *testCluster) checkPlaces(rt *rapid.T) {
 			used[zoneOf(r.Node)]++
 		}
 		for zone, n := range used {
+			if len(w.lost) == 0 && w.activeZones() >= 3 && voterCount(w.in.Replication) == 3 && n > len(vs)/2 {
+				rt.Fatalf("group %d does not survive the loss of zone %q", g, zone)
+			}
 			for _, other := range standing {
 				if n > 1 && used[other.Zone] == 0 {
 					rt.Fatalf("group %d has %d voters in zone %q, none in %q, where %s stands", g, n, zone, other.Zone, other.Name)
@@ -173,9 +188,13 @@ func (w *testCluster) checkPlaces(rt *rapid.T) {
 // otherwise that no transfer could improve the balance.
 func (w *testCluster) checkLeaders(rt *rapid.T) {
 	led := map[identity.NodeID]int{}
-	able := func(r meta.Replica) bool {
+	fit := func(r meta.Replica) bool {
 		n, _ := w.view.Node(r.Node)
 		return r.Role == meta.Voter && n.State == meta.NodeActive && !slices.Contains(w.lost, r.Node) && !slices.Contains(w.unfit, r.Node)
+	}
+	rank := func(r meta.Replica) int { return w.view.Zones().Rank(w.zoneOf(r.Node)) }
+	able := func(r meta.Replica) bool {
+		return fit(r) && !slices.ContainsFunc(votersOf(w.view, r.Group), func(o meta.Replica) bool { return fit(o) && rank(o) < rank(r) })
 	}
 	for _, r := range w.view.Replicas {
 		if r.Leader {

@@ -6,7 +6,9 @@ import (
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/mover"
 	"github.com/waystation/waystation/cluster/transport"
+	"github.com/waystation/waystation/internal/distance"
 )
 
 // silentAfter is how long a node may be silent and still receive a leadership. Heartbeats are sent
@@ -21,6 +23,18 @@ func (m *Member) nodesToAvoid(p *Components) []identity.NodeID {
 		out = append(out, m.cfg.Identity.Node)
 	}
 	return out
+}
+
+// unsteadyNodes returns the nodes that have been unreachable lately, while a zone is preferred or drained.
+// Only moverLoop calls it.
+func (m *Member) unsteadyNodes(v *meta.View) []identity.NodeID {
+	var contacts []mover.Contact
+	if !v.Zones().IsZero() {
+		for _, p := range m.transport.Peers() {
+			contacts = append(contacts, mover.Contact{Node: p.Node, SinceHeard: p.SinceHeard, RoundTrip: p.RoundTrip})
+		}
+	}
+	return m.movers.lapses.Observe(contacts, time.Since(m.startedAt))
 }
 
 // unhealthyNodes returns the other nodes whose clock is skewed or whose disk is full. They would
@@ -52,7 +66,7 @@ func unavailableNodes(members []gossip.Member, peers []transport.PeerStatus) (ou
 	for i := range peers {
 		p := &peers[i]
 		state, known := states[p.Node]
-		there := p.Connected && p.SinceHeard >= 0 && p.SinceHeard <= silentAfter
+		there := p.Connected && p.SinceHeard >= 0 && p.SinceHeard <= distance.Allow(silentAfter, p.RoundTrip)
 		if !there || known && state != gossip.Serving {
 			out = append(out, p.Node)
 		}

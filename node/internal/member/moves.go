@@ -31,6 +31,10 @@ const idleMoveInterval = time.Second
 type moverTable struct {
 	mu     sync.Mutex
 	groups map[storage.RaftGroupID]*groupMover
+
+	// Only moverLoop uses these. unsteady is the result of lapses in the current round.
+	lapses   mover.Lapses
+	unsteady []identity.NodeID
 }
 
 // groupMover is the mover of one group. Only moverLoop uses mover.
@@ -73,6 +77,7 @@ func (m *Member) moverLoop() {
 	p := m.components.Load()
 	for {
 		v, avoid, resigns := p.Meta.View(), m.nodesToAvoid(p), p.ShouldResign()
+		m.movers.unsteady = m.unsteadyNodes(v)
 		handingOver := resigns // use the short interval, unless some group has no successor
 		for _, g := range p.Engine.Groups() {
 			st := p.Engine.Status(g)
@@ -146,7 +151,7 @@ func (m *Member) handOver(p *Components, v *meta.View, st *cluster.Status, avoid
 func (m *Member) moverInput(v *meta.View, st *cluster.Status, avoid []identity.NodeID) mover.Input {
 	return mover.Input{
 		Group: st.Group, View: v, Self: st.Replica, Term: st.Term, Conf: st.Conf, Commit: st.Commit,
-		Progress: st.Progress, Snapshots: st.Snapshots, Avoid: avoid, Now: time.Since(m.startedAt),
+		Progress: st.Progress, Snapshots: st.Snapshots, Avoid: avoid, Unsteady: m.movers.unsteady, Now: time.Since(m.startedAt),
 	}
 }
 

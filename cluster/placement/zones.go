@@ -1,0 +1,124 @@
+package placement
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/enum"
+)
+
+// zoneOfNodes is what the nodes of one zone share.
+type zoneOfNodes struct {
+	// rank is the zone's meta.ZoneSettings.Rank. preference is the same without drains, because a drained
+	// zone keeps its replicas.
+	rank, preference int
+	// active counts its active nodes, including lost ones.
+	active int
+	// chosen counts its nodes in the current selection: see choose.
+	chosen int
+}
+
+func (p *planner) zoneNamed(name string) *zoneOfNodes {
+	if p.zones[name] == nil {
+		p.zones[name] = &zoneOfNodes{rank: p.settings.Rank(name), preference: meta.ZoneSettings{Preferred: p.settings.Preferred}.Rank(name)}
+	}
+	return p.zones[name]
+}
+
+// choose returns n of the nodes, or all. Each is the first by compare of those that are left.
+func choose(nodes []*memberNode, n int, compare func(a, b *memberNode) int) (chosen []*memberNode) {
+	for left := slices.Clone(nodes); len(chosen) < n && len(left) > 0; {
+		best := slices.MinFunc(left, compare)
+		best.zone.chosen++
+		chosen, left = append(chosen, best), slices.DeleteFunc(left, func(x *memberNode) bool { return x == best })
+	}
+	for _, x := range chosen {
+		x.zone.chosen = 0
+	}
+	return chosen
+}
+
+// byZoneShare orders nodes for choose: first the zones with the fewest chosen nodes. The preference
+// decides only between zones that have none, so it moves no replica while every zone has one.
+func byZoneShare(a, b *memberNode) int {
+	if a.zone.chosen+b.zone.chosen == 0 {
+		return cmp.Compare(a.zone.preference, b.zone.preference)
+	}
+	return cmp.Compare(a.zone.chosen, b.zone.chosen)
+}
+
+// bySoleVoterZone orders the nodes for a group's only voter, which is also its leader.
+func (p *planner) bySoleVoterZone(a, b *memberNode, votes func(*memberNode) bool) int {
+	if p.settings.IsZero() {
+		return 0
+	}
+	able := func(n *memberNode) bool { return n.eligible() && (votes(n) || !n.unfitToLead) }
+	return cmp.Or(enum.CompareBool(able(b), able(a)), cmp.Compare(a.zone.rank, b.zone.rank))
+}
+
+// metaVoterCount returns the number of voters that meta should have. Among zones of 3, 1 and 1 nodes, five
+// voters would not survive the loss of the first zone, and three do. Meta then has three, if the
+// partitions have three too.
+func (p *planner) metaVoterCount() int {
+	zones, seats := 0, 0
+	for _, z := range p.zones {
+		zones, seats = zones+min(z.active, 1), seats+min(z.active, meta.MaxVoters/2)
+	}
+	if zones >= 3 && seats < meta.MaxVoters && voterCount(p.replication) == 3 {
+		return 3
+	}
+	return min(meta.MaxVoters, p.activeCount)
+}
+
+// criticalZone is meta.CriticalZone for a group's replicas.
+func (p *planner) criticalZone(replicas []meta.DesiredReplica) (zone string, ok bool) {
+	var zones []string
+	for _, r := range replicas {
+		if r.Role == meta.Voter {
+			zones = append(zones, p.node(r.Node).Zone)
+		}
+	}
+	return meta.CriticalZone(zones)
+}
+
+// survivalChange compares a group's target with its current replicas. It returns a positive number if only
+// the target survives the loss of any one zone, and a negative one, with the zone, if only the target does not.
+func (p *planner) survivalChange(t *groupTarget) (change int, zone string) {
+	_, before := p.criticalZone(unchangedReplicas(t.current))
+	zone, after := p.criticalZone(t.desired)
+	return enum.CompareBool(before, after), zone
+}
+
+// survivalWarning returns the text for the operations log if a group gives up surviving the loss of a zone.
+func (p *planner) survivalWarning(t *groupTarget) string {
+	switch change, zone := p.survivalChange(t); {
+	case change >= 0:
+		return ""
+	case zone == "":
+		return " (no longer survives the loss of the nodes without a zone)"
+	default:
+		return fmt.Sprintf(" (no longer survives the loss of zone %q)", zone)
+	}
+}
+
+// bestZonesOnly removes the nodes whose zones do not have the best rank among them.
+func bestZonesOnly(nodes []*memberNode) []*memberNode {
+	if len(nodes) == 0 {
+		return nil
+	}
+	best := slices.MinFunc(nodes, func(a, b *memberNode) int { return cmp.Compare(a.zone.rank, b.zone.rank) }).zone.rank
+	return slices.DeleteFunc(nodes, func(n *memberNode) bool { return n.zone.rank != best })
+}
+
+// describeSettings returns the zones' settings for the operations log, or "".
+func (p *planner) describeSettings() (text string) {
+	if len(p.settings.Preferred) > 0 {
+		text = fmt.Sprintf(", preferring the zones %q", p.settings.Preferred)
+	}
+	if len(p.settings.Drained) > 0 {
+		text += fmt.Sprintf(", draining the zones %q", p.settings.Drained)
+	}
+	return text
+}
