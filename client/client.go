@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waystation/waystation/messages/codec"
+	"github.com/waystation/waystation/messages/nearby"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -22,6 +23,7 @@ import (
 type Client struct {
 	cfg         config
 	connSets    []*connSet
+	nodes       *nearby.Monitor
 	pool        *codec.Pool
 	nextConnSet atomic.Uint32 // round-robin counter for unary calls and workers
 	discovering atomic.Bool
@@ -49,7 +51,7 @@ type Client struct {
 
 // Dial returns a client for the relay at targets, a comma-separated list of "host:port" addresses.
 // One address is enough, because the client discovers the other nodes. With several, the client can
-// start while one of them is down.
+// start while one of them is down. Their order does not matter: the client prefers the near ones.
 //
 // Dial does not block, and does not fail if the relay is down: connections are opened on demand.
 // Use [Client.WaitReady] to wait for one. The exception is [WithProducer]: Dial then blocks until
@@ -81,7 +83,7 @@ func Dial(ctx context.Context, targets string, opts ...Option) (*Client, error) 
 }
 
 func newClient(cfg config, connSets []*connSet, pool *codec.Pool) *Client {
-	c := &Client{cfg: cfg, connSets: connSets, pool: pool, producer: cfg.producer, window: newPublishWindow(cfg.windowPackets, cfg.windowBytes)}
+	c := &Client{cfg: cfg, connSets: connSets, nodes: connSets[0].nodes, pool: pool, producer: cfg.producer, window: newPublishWindow(cfg.windowPackets, cfg.windowBytes)}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.nodeLost, c.compressor = make(chan struct{}, 1), sync.OnceValues(newEncoder)
 	c.packetPool.New = func() any { return new(pendingPacket) }
@@ -131,6 +133,7 @@ func (c *Client) Close() error {
 		p.close()
 	}
 	c.epochs.stop()
+	c.nodes.Close()
 	c.workers.Wait()
 	for _, cs := range c.connSets {
 		cs.close()
@@ -160,7 +163,7 @@ func (c *Client) invoke(ctx context.Context, do func(context.Context, waystation
 	cs := c.connSets[int(c.nextConnSet.Add(1))%len(c.connSets)]
 	var last error
 	for try := 1; ; try++ {
-		conn, target, err := cs.conn()
+		conn, target, err := cs.conn(ctx)
 		if err != nil {
 			return err
 		}

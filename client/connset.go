@@ -17,19 +17,22 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/waystation/waystation/messages/codec"
+	"github.com/waystation/waystation/messages/nearby"
 	"github.com/waystation/waystation/messages/noreplay"
 	"github.com/waystation/waystation/messages/nsmeta"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // connSet holds at most one gRPC connection per target. Unary calls and workers use the current
-// target and move to the next one after a failure. A publisher uses any of the connections.
+// target, or a near one in its place, and move to the next one after a failure. A publisher uses any
+// of the connections.
 //
 // Sets share no connections, because all streams of one TCP connection contend for its lock and its
 // writer.
 type connSet struct {
 	seeds []string // the addresses that were passed to Dial
 	opts  []grpc.DialOption
+	nodes *nearby.Monitor // shared by all sets
 
 	namespace string
 	transport func(addr string) grpc.DialOption
@@ -37,6 +40,7 @@ type connSet struct {
 	mu      sync.Mutex
 	targets []string // seeds, followed by discovered addresses
 	current int      // index into targets
+	picked  int      // the target that conn has last returned
 	conns   map[string]*grpc.ClientConn
 	closed  bool
 }
@@ -60,21 +64,31 @@ func newConnSets(list string, cfg *config, pool *codec.Pool) ([]*connSet, error)
 	if n == 0 {
 		n = len(targets)
 	}
-	connSets := make([]*connSet, n)
+	connSets, nodes := make([]*connSet, n), nearby.New(targets, cfg.probeOptions)
 	for i := range connSets {
 		connSets[i] = &connSet{
-			seeds: targets, targets: slices.Clone(targets), current: i % len(targets),
+			seeds: targets, targets: slices.Clone(targets), current: i % len(targets), nodes: nodes,
 			conns: make(map[string]*grpc.ClientConn), opts: dialOptions(cfg, pool), namespace: cfg.namespace, transport: cfg.transportOption,
 		}
 	}
 	return connSets, nil
 }
 
-// dialOptions returns the options of every connection. Buffers of 128 KiB and flow-control windows
-// of 4 MiB make publishing 8 to 10 % faster. gRPC's default back-off, up to 2 min, would hide a
-// restarted node, so it is shortened and RetryPolicy paces the retries instead.
+// probeOptions returns the options of a connection on which the node at addr is probed.
+func (c *config) probeOptions(addr string) []grpc.DialOption {
+	opts := []grpc.DialOption{c.transportOption(addr)}
+	if c.dialer != nil {
+		opts = append(opts, grpc.WithContextDialer(c.dialer))
+	}
+	return opts
+}
+
+// dialOptions returns the options of every other connection. Buffers of 128 KiB and large flow-control
+// windows make publishing 8 to 10 % faster. A window of 16 MiB lets deliveries fill 1 Gbit/s at a round
+// trip of 130 ms. gRPC's default back-off, up to 2 min, would hide a restarted node, so it is shortened
+// and RetryPolicy paces the retries instead.
 func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
-	const buffer, window = 128 << 10, 4 << 20
+	const buffer, window = 128 << 10, 16 << 20
 	opts := []grpc.DialOption{
 		grpc.WithReadBufferSize(buffer),
 		grpc.WithWriteBufferSize(buffer),
@@ -89,7 +103,7 @@ func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
 			MinConnectTimeout: 2 * time.Second,
 		}),
 		// A node behind a network partition sends no TCP reset. The keepalive timeout closes the
-		// connection when sent data stays unacknowledged.
+		// connection when sent data stays unacknowledged. Package nearby is faster, but needs a second node.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(codec.NewClient(pool)),
@@ -106,12 +120,20 @@ func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
 // maxMessageBytes is above any frame or delivery, so that only the relay's limits apply.
 const maxMessageBytes = 64 << 20
 
-// conn returns the connection to the current target, and that target's index.
-func (cs *connSet) conn() (*grpc.ClientConn, int, error) {
+// conn returns the connection to the current target, or to a near one if that is far or has failed.
+// It also returns the target's index. The first calls wait for the nodes' round trips, until ctx ends.
+func (cs *connSet) conn(ctx context.Context) (*grpc.ClientConn, int, error) {
+	cs.mu.Lock()
+	usual := cs.targets[cs.current]
+	cs.mu.Unlock()
+	cs.nodes.Await(ctx, usual)
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	c, err := cs.connect(cs.targets[cs.current])
-	return c, cs.current, err
+	if cs.picked = slices.Index(cs.targets, cs.nodes.Pick(cs.targets[cs.current])); cs.picked < 0 {
+		cs.picked = cs.current // only another set knows that address yet
+	}
+	c, err := cs.connect(cs.targets[cs.picked])
+	return c, cs.picked, err
 }
 
 // connTo returns the connection to an address.
@@ -131,7 +153,8 @@ func (cs *connSet) connect(addr string) (*grpc.ClientConn, error) {
 	}
 	// With passthrough, the dialer resolves the name on each connect. The target is a URL, so the %
 	// in fe80::1%eth0 must be escaped.
-	c, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(addr, "%", "%25"), slices.Concat(nsmeta.DialOptions(cs.namespace), cs.opts, []grpc.DialOption{cs.transport(addr)})...)
+	c, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(addr, "%", "%25"),
+		slices.Concat(cs.nodes.DialOptions(addr), nsmeta.DialOptions(cs.namespace), cs.opts, []grpc.DialOption{cs.transport(addr)})...)
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", addr, err)
 	}
@@ -153,8 +176,9 @@ func (cs *connSet) isSeed(addr string) bool { return slices.Contains(cs.seeds, a
 func (cs *connSet) markFailed(target int) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if cs.current == target {
+	if cs.current == target || cs.picked == target {
 		cs.current = cs.nextTarget()
+		cs.picked = cs.current
 	}
 }
 
@@ -188,6 +212,7 @@ func (cs *connSet) addTarget(addr string) {
 		return
 	}
 	cs.targets = append(cs.targets, addr)
+	cs.nodes.Add(addr)
 }
 
 // knownTargets returns a copy of the targets.
@@ -217,7 +242,7 @@ func (cs *connSet) close() {
 func (cs *connSet) waitReady(ctx context.Context, retry RetryPolicy) error {
 	var last error
 	for try := 1; ; try++ {
-		conn, target, err := cs.conn()
+		conn, target, err := cs.conn(ctx)
 		if err != nil {
 			return err
 		}
@@ -236,6 +261,7 @@ func (cs *connSet) waitReady(ctx context.Context, retry RetryPolicy) error {
 		if err := connectError(ctx, conn); err != nil && ctx.Err() == nil {
 			last = explainUnreachable(cs.address(target), err)
 		}
+		cs.nodes.Avoid(cs.address(target))
 		cs.markFailed(target)
 		if err := sleep(ctx, retry.delay(try, 0)); err != nil {
 			return fmt.Errorf("connect %s: %w", strings.Join(cs.knownTargets(), ","), withLastFailure(err, last))

@@ -95,9 +95,9 @@ func TestWorkerLeavesAConnectionThatIsCutOff(t *testing.T) {
 	}))
 }
 
-func TestWaitReadyBacksOffFromTargetToTarget(t *testing.T) {
+func TestWaitReadySkipsTargetsThatRefuse(t *testing.T) {
 	withScript(t, "gone:1,lost:1,b:1", func(t *testing.T, s *scriptedClient) {
 		begin := time.Now()
-		testkit.Equal(t, "error, after", testkit.Values(s.WaitReady(within(t)), time.Since(begin)), testkit.Values(nil, 300*time.Millisecond))
+		testkit.Equal(t, "error, after", testkit.Values(s.WaitReady(within(t)), time.Since(begin)), testkit.Values(nil, time.Duration(0)))
 	})
 }

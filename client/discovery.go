@@ -72,10 +72,13 @@ func (c *Client) waitForDiscovery(wait *time.Duration) bool {
 }
 
 // failOver moves a connection set to its next target after an error. If the error indicates a
-// failed node, it also triggers discovery.
+// failed node, it also triggers discovery. Only a refusal for load keeps the set among the near nodes.
 func (c *Client) failOver(cs *connSet, target int, err error) {
 	cs.markFailed(target)
 	e, ok := errors.AsType[*Error](err)
+	if ok && e.Code != CodeResourceExhausted && e.Retriable() {
+		c.nodes.Avoid(cs.address(target))
+	}
 	if !ok || e.Code != CodeUnavailable || e.RetryAfter > 0 {
 		return // the node is alive: its refusals carry a delay
 	}
@@ -86,7 +89,7 @@ func (c *Client) failOver(cs *connSet, target int, err error) {
 // fetchNodes asks one node for the cluster's nodes and adds their addresses to the targets.
 func (c *Client) fetchNodes() error {
 	cs := c.connSets[int(c.nextConnSet.Add(1))%len(c.connSets)]
-	conn, target, err := cs.conn()
+	conn, target, err := cs.conn(c.ctx)
 	if err != nil {
 		return err
 	}
@@ -108,7 +111,23 @@ func (c *Client) fetchNodes() error {
 			cs.addTarget(addr)
 		}
 	}
+	c.trustNearerNodes(ctx, cs, a.GetClusterId())
 	return nil
+}
+
+// trustNearerNodes lets the client prefer the discovered nodes that are nearer than the given ones.
+// Seen from here, an advertised address may belong to another cluster, so each is asked first.
+func (c *Client) trustNearerNodes(ctx context.Context, cs *connSet, cluster string) {
+	for _, addr := range c.nodes.Candidates() {
+		conn, err := cs.connTo(addr)
+		if err != nil {
+			return
+		}
+		a, err := waystationv1.NewWaystationClient(conn).DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
+		if err == nil && a.GetClusterId() == cluster {
+			c.nodes.Trust(addr)
+		}
+	}
 }
 
 // isDialable reports whether addr has a specific host and port. A listen address such as ":7400" is

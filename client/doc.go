@@ -93,11 +93,15 @@
 // while one node is down. The client discovers the other nodes by itself. Behind a NAT, list all
 // nodes, because the addresses that they advertise are not reachable.
 //
+// The client measures the round trip to each node. Calls and workers use the near nodes, whatever the
+// order of the addresses. If those fail or fall silent, the client goes on at the others within about
+// 1.5 s, and returns when they are back. Workers keep their leases through such a move.
+//
 // The client sends each packet directly to the leader of its partition. That saves a hop, and the
 // failure of another node does not delay the packet. When the leader changes, the client waits up
-// to 150 ms for outstanding answers and then switches. It uses a discovered node only after that
-// node has identified itself as a member of the cluster. If a leader is unreachable, or the nodes
-// are too old to report leaders, any reachable node forwards the packets.
+// to 150 ms and two round trips for outstanding answers, and then switches. It uses a discovered
+// node only after that node has identified itself as a member of the cluster. If a leader is
+// unreachable, or the nodes are too old to report leaders, a near node forwards the packets.
 //
 // # Inspection and administration
 //

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -59,6 +60,7 @@ type leasedLane struct {
 	expiresAt     time.Duration   // just before the earliest time at which the relay may expire the lease
 	renewAt       time.Duration   // when to send the next renewal
 	renewalsSent  []time.Duration // send times of the unanswered renewals
+	renewingSince time.Duration   // since when this stream has tried to renew the lease; 0 if it is not trying
 
 	settlements  []settlement // unanswered, in the order in which the packets finished
 	resendAt     time.Duration
@@ -206,7 +208,7 @@ func (ld *leaseLedger) beginGrant(now time.Duration, l *leasedLane, d *Delivery)
 	if l.awaitsRenewal = d.age >= l.leaseDuration/3; l.awaitsRenewal {
 		granted, ld.renewalNeeded = now, true
 	}
-	l.expiresAt, l.renewalsSent = granted+l.leaseDuration-leaseMargin, nil
+	l.expiresAt, l.renewalsSent, l.renewingSince = granted+l.leaseDuration-leaseMargin, nil, 0
 	ld.noteExpiry(l.expiresAt)
 	l.renewAt = granted + l.leaseDuration/3
 	if d.Redelivered || l.awaitsRenewal {
@@ -283,7 +285,7 @@ func (ld *leaseLedger) markGrantEnded(l *leasedLane) {
 		clear(ld.endedGrants) // bound the memory; the relay still refuses stale tokens
 	}
 	ld.endedGrants[l.repo] = l.token
-	l.renewalsSent = nil // their answers no longer matter
+	l.renewalsSent, l.renewingSince = nil, 0 // their answers no longer matter
 }
 
 func (ld *leaseLedger) markDirty(l *leasedLane) {
@@ -333,7 +335,7 @@ func (ld *leaseLedger) onRenewalResult(l *leasedLane, token uint64, err *Error) 
 	l.renewalsSent = l.renewalsSent[1:]
 	switch {
 	case err == nil:
-		l.expiresAt, l.awaitsRenewal = max(l.expiresAt, sent+l.leaseDuration-leaseMargin), false
+		l.expiresAt, l.awaitsRenewal, l.renewingSince = max(l.expiresAt, sent+l.leaseDuration-leaseMargin), false, 0
 		return sent, true
 	case !err.Retriable():
 		ld.loseLease(l)
@@ -351,10 +353,21 @@ func (ld *leaseLedger) forEachDueRenewal(now time.Duration, visit func(l *leased
 		if l.lost || now < l.renewAt || l.failed && len(l.settlements) == 0 {
 			continue
 		}
-		l.renewalsSent = append(l.renewalsSent, now)
+		l.renewalsSent, l.renewingSince = append(l.renewalsSent, now), cmp.Or(l.renewingSince, now)
 		l.renewAt = now + l.leaseDuration/3
 		visit(l)
 	}
+}
+
+// renewalOverdue reports whether the renewals of a lease have been refused or unanswered for patience. For a
+// short lease the limit is a quarter of it, so that another node can still renew it in time.
+func (ld *leaseLedger) renewalOverdue(now, patience time.Duration) bool {
+	for _, l := range ld.lanes {
+		if l.renewingSince > 0 && now-l.renewingSince >= max(min(patience, l.leaseDuration/4), patience/2) {
+			return true
+		}
+	}
+	return false
 }
 
 // expire ends the leases that may have expired at the relay.
@@ -391,7 +404,7 @@ func (ld *leaseLedger) onReconnect(now time.Duration) {
 	clear(ld.endedGrants) // the relay redelivers each open grant completely
 	for _, l := range ld.lanes {
 		l.mayRegain = l.lost
-		l.renewalsSent, l.renewAt, l.resendAt = nil, now, 0
+		l.renewalsSent, l.renewingSince, l.renewAt, l.resendAt = nil, 0, now, 0
 		for i := range l.settlements {
 			l.settlements[i].sent = false
 			ld.markDirty(l)

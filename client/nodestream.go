@@ -33,6 +33,7 @@ type nodeStream struct {
 	retryAt   time.Time // do not reopen before this time
 	failures  int       // consecutive streams that ended without an answer
 	outage    outageLog
+	shunned   bool // another node is nearer, or this one is not ready; it gets only the packets that it leads
 	// cluster and node are the ids that the other end reported. They are "" until it has, and
 	// always with older nodes. everIdentified stays set after the stream ends.
 	cluster, node  string
@@ -42,7 +43,8 @@ type nodeStream struct {
 	inFlight         inflight.Table[sentTry]
 	newPackets       int       // packets pushed since the last gather
 	unansweredFrames int       // frames sent since the last answer
-	waitingSince     time.Time // when inFlight last became non-empty
+	waitingSince     time.Time // the last answer, or when inFlight last became non-empty
+	largestFrame     int       // bytes, since inFlight last became non-empty
 	senderIdle       bool      // the sender goroutine is asleep
 
 	refusals []repoRefusal // collected for Observer.OnRefused by handleResults

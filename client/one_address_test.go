@@ -2,6 +2,7 @@ package client
 
 import (
 	"net"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -9,7 +10,7 @@ import (
 )
 
 // Behind a load balancer, the addresses that the nodes report are unreachable.
-func TestFailoverReturnsToTheOnlyReachableAddress(t *testing.T) {
+func TestFailoverStaysAtTheOnlyReachableAddress(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		cs := s.connSets[0]
 		for _, addr := range []string{"pod-0:1", "pod-1:1", "pod-2:1"} {
@@ -17,14 +18,14 @@ func TestFailoverReturnsToTheOnlyReachableAddress(t *testing.T) {
 		}
 		var tried recorder[string]
 		for range 9 {
-			conn, target, err := cs.conn()
+			conn, target, err := cs.conn(t.Context())
 			testkit.Equal(t, "connection", err, nil)
 			conn.Connect()
 			synctest.Wait()
 			tried.add(cs.address(target))
 			cs.markFailed(target)
 		}
-		tried.expect(t, "tried", "a:1", "pod-0:1", "a:1", "pod-1:1", "a:1", "pod-2:1", "a:1", "a:1", "a:1")
+		tried.expect(t, "tried", slices.Repeat([]string{"a:1"}, 9)...)
 	}, redirect(func(addr string, connect func() (net.Conn, error)) (net.Conn, error) {
 		if addr != "a:1" {
 			return nil, net.ErrClosed

@@ -123,7 +123,7 @@ func (c *Client) sendOutput(ctx context.Context, o *outputWriter, req *waystatio
 	write := func(ctx context.Context, s waystationv1.WaystationClient) error {
 		if c.connSets[0].hasAlternatives() { // a frozen node must not hold the output back
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, c.cfg.failoverTimeout)
+			ctx, cancel = context.WithTimeout(ctx, c.patience(c.nodes.Pick(c.connSets[0].seeds[0]), len(req.GetData())))
 			defer cancel()
 		}
 		_, err := s.WriteOutput(ctx, req)

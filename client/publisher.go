@@ -29,7 +29,7 @@ import (
 //
 //  3. Routing (routing.go). Each lane is pinned to one nodeStream, normally to its partition's
 //     leader. Nodes report the leaders on the stream itself, so the client never polls for them.
-//     Until it knows the leader, the client uses any node, which forwards.
+//     Until it knows the leader, the client uses a near node, which forwards.
 //
 //  4. Sending (sender.go, one goroutine per stream). The sender gathers packets from the ready
 //     lanes, in turn, into a frame. Batching needs no timer: the packets that arrive while one
@@ -55,7 +55,8 @@ import (
 // When a partition's leader changes, its lanes wait until nothing is in flight on the old stream
 // and then switch, so that packets do not race on two paths. A dead leader never answers, so the
 // wait ends after switchTimeout, and the lane resends. A broken stream is handled like that at
-// once. A stream that stays silent is closed by its watchdog.
+// once. Package nearby breaks the streams of a node that falls silent. A stream whose node answers
+// probes but no packets is closed by its watchdog.
 //
 // One supervisor goroutine per publisher (supervisor.go) does everything that depends on time: it
 // opens streams, and ends back-offs and overdue switches. A waiting lane thus costs a heap entry,
@@ -100,7 +101,7 @@ type publisher struct {
 	mu                sync.Mutex
 	lanes             hashtable.Large[publishLane]
 	delayed           delayQueue
-	switching         []*publishLane // ordered by switchDeadline; may include lanes that have already switched
+	switching         []*publishLane // roughly ordered by switchDeadline; may include lanes that have already switched
 	pending           int            // packets that have not finished
 	firstEpoch        uint64
 	flushGroup        *flushGroup

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/messages/nearby"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -278,7 +279,7 @@ func TestAnotherNodeIsAskedAfterThreeRefusals(t *testing.T) {
 func TestSecondAddressIsTriedWhileTheFirstHangs(t *testing.T) {
 	withScript(t, "c:1,b:1", func(_ *testing.T, s *scriptedClient) {
 		s.publish("r")
-		s.next("b:1", 300*time.Millisecond).packets("r 1.1")
+		s.next("b:1", nearby.Grace).packets("r 1.1")
 	}, func(c *config) {
 		connect := c.dialer
 		c.dialer = func(ctx context.Context, addr string) (net.Conn, error) {

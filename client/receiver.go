@@ -14,7 +14,7 @@ import (
 )
 
 // receive processes responses until the stream ends.
-func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer, packing *packingSupport) (answered bool, err error) {
+func (s *nodeStream) receive(stream grpc.ClientStream, packing *packingSupport) (answered bool, err error) {
 	var raw codec.Raw
 	var results []streamResult
 	var routes []byte
@@ -23,7 +23,6 @@ func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer, pac
 		if err := stream.RecvMsg(&raw); err != nil {
 			return answered, err
 		}
-		watchdog.Reset(s.silenceLimit())
 		packing.learn(stream)
 		if results, routes, err = parseResults(results[:0], raw.Bytes); err != nil {
 			return answered, err
@@ -52,7 +51,7 @@ func (s *nodeStream) receive(stream grpc.ClientStream, watchdog *time.Timer, pac
 func (s *nodeStream) handleResults(results []streamResult, done []completion) []completion {
 	p := s.p
 	p.mu.Lock()
-	s.unansweredFrames = 0
+	s.unansweredFrames, s.waitingSince = 0, time.Now()
 	for i := range results {
 		s.prefetch(results, i)
 		done = s.handleResult(&results[i], done)
@@ -145,6 +144,7 @@ func (s *nodeStream) handleRoutes(routes []byte) error {
 }
 
 // startWatchdog returns a timer that cancels the stream if tries stay unanswered for silenceLimit.
+// After half that time it has another node asked for the leaders, because this one may be cut off from them.
 func (s *nodeStream) startWatchdog(cancel context.CancelCauseFunc) *time.Timer {
 	var t *time.Timer
 	t = time.AfterFunc(time.Hour, func() {
@@ -152,24 +152,30 @@ func (s *nodeStream) startWatchdog(cancel context.CancelCauseFunc) *time.Timer {
 		silent := s.inFlight.Len() > 0
 		limit := s.silenceLimit()
 		left := limit - time.Since(s.waitingSince)
+		if silent && left <= limit/2 {
+			s.p.routesStale = true
+			s.p.wakeSupervisor()
+		}
 		s.p.mu.Unlock()
 		switch {
 		case silent && left <= 0:
 			cancel(errStreamSilent)
-		case silent:
+		case silent && left <= limit/2:
 			t.Reset(left)
+		case silent:
+			t.Reset(left - limit/2)
 		default:
-			t.Reset(limit)
+			t.Reset(s.p.c.cfg.failoverTimeout / 2)
 		}
 	})
-	t.Reset(s.silenceLimit())
+	t.Reset(s.p.c.cfg.failoverTimeout / 2)
 	return t
 }
 
-// silenceLimit returns how long the stream may go without an answer.
+// silenceLimit returns how long the stream may go without an answer. The caller holds p.mu.
 func (s *nodeStream) silenceLimit() time.Duration {
 	if s.p.conns.hasAlternatives() {
-		return s.p.c.cfg.failoverTimeout
+		return s.p.c.patience(s.addr, s.largestFrame)
 	}
 	return answerTimeout
 }

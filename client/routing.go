@@ -15,7 +15,8 @@ import (
 // disconnected node never answers. After that it resends, and the positions let the relay recognise
 // the packets that it already accepted.
 
-// switchTimeout is far longer than a healthy node takes to accept or refuse a packet.
+// switchTimeout is far longer than a healthy node takes to accept or refuse a packet. A lane waits
+// two round trips to its node longer.
 const switchTimeout = 150 * time.Millisecond
 
 // updateLeaderMap adopts the client's current leader map and reroutes the lanes.
@@ -31,6 +32,19 @@ func (p *publisher) updateLeaderMap() {
 	p.refreshRouting()
 	p.expediteOnLeaderChange(old)
 	p.wakeSupervisor()
+}
+
+// updateShunned reroutes the forwarded lanes if a probe has changed which nodes should forward.
+func (p *publisher) updateShunned() {
+	changed := false
+	for _, s := range p.streams {
+		was := s.shunned
+		s.shunned = p.c.nodes.ShouldLeave(s.addr)
+		changed = changed || s.shunned != was
+	}
+	if changed {
+		p.routeAll()
+	}
 }
 
 // refreshRouting recomputes the stream of each node, and then of each lane.
@@ -76,7 +90,7 @@ func (p *publisher) route(l *publishLane) {
 		p.pin(l, want)
 	case !l.switching:
 		l.switching = true
-		l.switchDeadline = time.Now().Add(p.c.cfg.switchTimeout)
+		l.switchDeadline = time.Now().Add(p.c.cfg.switchTimeout + 2*p.c.nodes.RoundTrip(l.stream.addr))
 		p.unmarkReady(l)
 		if p.c.cfg.usePositions || isUnorderedLane(l.repo) { // without positions or ids, a forced resend could store a packet twice
 			p.switching = append(p.switching, l)
@@ -106,7 +120,7 @@ func (p *publisher) preferredStream(l *publishLane) *nodeStream {
 		}
 	}
 	// There is no stream to the leader. Stay on the current one, whose node forwards.
-	if l.stream != nil && l.stream.usable() {
+	if l.stream != nil && l.stream.usable() && !l.stream.shunned {
 		return l.stream
 	}
 	return p.chooseEntryStream(time.Now())
@@ -114,7 +128,7 @@ func (p *publisher) preferredStream(l *publishLane) *nodeStream {
 
 // chooseEntryStream returns the stream for lanes that have no stream to their leader.
 func (p *publisher) chooseEntryStream(now time.Time) *nodeStream {
-	if p.entryStream != nil && p.entryStream.usable() {
+	if p.entryStream != nil && p.entryStream.usable() && !p.entryStream.shunned {
 		return p.entryStream
 	}
 	if s := p.firstUsableStream(); s != nil {
@@ -127,10 +141,11 @@ func (p *publisher) chooseEntryStream(now time.Time) *nodeStream {
 	return p.entryStream
 }
 
+// firstUsableStream returns a usable stream, if possible one that is not shunned, or nil.
 func (p *publisher) firstUsableStream() *nodeStream {
 	var best *nodeStream
 	for _, s := range p.streams {
-		if s.usable() && (best == nil || s.addr < best.addr) {
+		if s.usable() && (best == nil || best.shunned && !s.shunned || best.shunned == s.shunned && s.addr < best.addr) {
 			best = s
 		}
 	}

@@ -192,7 +192,7 @@ func TestLaneIsDrainedBeforeItSwitches(t *testing.T) {
 			t.Error("the new leader got a packet while one was in flight to the former")
 		}
 	}
-	c := dialCluster(t, "b:1,a:1,c:1", r, nil, func(c *config) { c.switchTimeout, c.failoverTimeout = time.Hour, time.Hour })
+	c := dialCluster(t, "b:1", r, nil, func(c *config) { c.switchTimeout, c.failoverTimeout = time.Hour, time.Hour })
 	other := 0
 	for fakerelay.PartitionOf(fmt.Sprint("other-", other)) != 1 {
 		other++

@@ -84,7 +84,7 @@ func withScript(t *testing.T, targets string, test func(*testing.T, *scriptedCli
 func (s *scriptedClient) serve(addr string, stream grpc.ServerStream) error {
 	name, _ := grpc.MethodFromServerStream(stream)
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.ReplaceAll(name[1:], "/", ".")))
-	if err != nil || d.Name() == "DescribeCluster" && !s.describe.Load() {
+	if err != nil || d.Name() == "Check" || d.Name() == "DescribeCluster" && !s.describe.Load() {
 		return status.Error(codes.Unimplemented, name)
 	}
 	r := &scriptedRPC{t: s.t, addr: addr, method: d.(protoreflect.MethodDescriptor), stream: stream, status: make(chan error, 1)}

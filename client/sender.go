@@ -29,7 +29,15 @@ const (
 	// node refuses at once what it cannot accept, and a node that has lost its majority or its
 	// leader reports that within about a second.
 	failoverTimeout = 2 * time.Second
+	// lossyBytesPerRoundTrip is about what TCP carries on a link that loses 1 % of its segments.
+	lossyBytesPerRoundTrip = 16 << 10
 )
+
+// patience returns failoverTimeout plus the time that a request of the given size may need for the way
+// to addr and back.
+func (c *Client) patience(addr string, bytes int) time.Duration {
+	return c.cfg.failoverTimeout + time.Duration(4+bytes/lossyBytesPerRoundTrip)*c.nodes.RoundTrip(addr)
+}
 
 var (
 	errStreamSilent   = errors.New("the node did not answer in time")
@@ -71,7 +79,7 @@ func (s *nodeStream) serve() (answered bool, err error) {
 	broken, packing := make(chan struct{}), newPackingSupport()
 	go func() {
 		defer close(broken)
-		answered, recvErr = s.receive(stream, watchdog, packing)
+		answered, recvErr = s.receive(stream, packing)
 		cancel(recvErr) // close the stream if the receiver stopped for its own reasons
 	}()
 	s.send(codec.NewFrameSender(stream, c.pool), packing, broken)
@@ -156,9 +164,10 @@ func (s *nodeStream) tryGather(f *publishFrame, waited bool) (wait time.Duration
 		wait = maxCoalesceDelay
 	default:
 		if s.inFlight.Len() == 0 {
-			s.waitingSince = time.Now()
+			s.waitingSince, s.largestFrame = time.Now(), 0
 		}
 		s.gather(f)
+		s.largestFrame = max(s.largestFrame, f.maxBytes)
 		if gathered = len(f.tries) > 0; gathered {
 			s.unansweredFrames++
 		}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/messages/nearby"
 )
 
 const (
@@ -21,9 +22,12 @@ func (p *publisher) supervise() {
 	defer close(p.stopped)
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
+	p.c.nodes.Start()
 	for p.c.ctx.Err() == nil {
+		probed := p.c.nodes.Changed()
 		timer.Reset(p.runDueTasks(time.Now()))
 		select {
+		case <-probed:
 		case <-p.wakeup:
 		case <-timer.C:
 		case <-p.c.ctx.Done():
@@ -55,6 +59,7 @@ func (p *publisher) runDueTasks(now time.Time) time.Duration {
 	p.mu.Lock()
 	wait, done = p.resumeDelayed(now, done)
 	sooner(wait)
+	p.updateShunned()
 	sooner(p.openStreams(now))
 	for _, s := range p.streams {
 		if s.senderIdle && s.ready.head != nil {
@@ -93,7 +98,14 @@ func (p *publisher) openStreams(now time.Time) (next time.Duration) {
 	if p.pending == 0 {
 		return next
 	}
-	if p.firstUsableStream() == nil {
+	usable := p.firstUsableStream()
+	if p.entryStream != nil && (usable == nil || usable.shunned && (p.missesLeader || p.leaderMap == nil)) {
+		try(p.streamTo(p.c.nodes.Pick(p.entryStream.addr)))
+		if now.Sub(p.entryStream.startedAt) < parallelDialDelay {
+			againIn(nearby.Grace)
+		}
+	}
+	if usable == nil {
 		newest := time.Time{}
 		for _, s := range p.streams {
 			if s.running && s.startedAt.After(newest) {

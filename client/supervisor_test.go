@@ -19,9 +19,7 @@ func TestHangingSeedsAreTriedOneDelayApart(t *testing.T) {
 		start := time.Now()
 		hang := WithDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			mu.Lock()
-			if _, seen := dialedAfter[addr]; !seen {
-				dialedAfter[addr] = time.Since(start)
-			}
+			dialedAfter[addr] = time.Since(start) // each is probed at once, and then dialed for its stream
 			mu.Unlock()
 			<-ctx.Done()
 			return nil, ctx.Err()
@@ -37,5 +35,5 @@ func TestHangingSeedsAreTriedOneDelayApart(t *testing.T) {
 			t.Error("published without a node")
 		}
 	})
-	testkit.Equal(t, "first dials", slices.Sorted(maps.Values(dialedAfter)), []time.Duration{0, parallelDialDelay, 2 * parallelDialDelay})
+	testkit.Equal(t, "last dials", slices.Sorted(maps.Values(dialedAfter)), []time.Duration{0, parallelDialDelay, 2 * parallelDialDelay})
 }

@@ -75,6 +75,7 @@ type worker struct {
 	cfg            workConfig
 	handler        BatchHandler
 	conns          *connSet
+	addr           string          // of the stream's node; used only by Work's goroutine
 	ctx            context.Context // Work's context; no handler starts after it ends
 	handlerCtx     context.Context // parent of all handlers' contexts
 	cancelHandlers context.CancelCauseFunc
@@ -182,7 +183,7 @@ func (w *worker) run(ctx context.Context) error {
 			err = exitErr
 			break
 		}
-		if errors.Is(err, errBreakerDrained) || errors.Is(err, errDrainCanceled) {
+		if reopensAtOnce(err) {
 			continue
 		}
 		last = err

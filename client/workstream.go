@@ -17,16 +17,29 @@ import (
 // maxRequestBytes is the size at which a WorkRequest is full. Its last settlement may exceed it.
 const maxRequestBytes = 1 << 20
 
+// The worker closes its stream for these reasons without giving anything back. It keeps its leases, and
+// opens the next stream under the same id.
+var (
+	errBetterNode = errors.New("another node is nearer, or this one is not ready")
+	errNoRenewal  = &Error{Code: CodeUnavailable, Message: "the node does not get a lease renewed: it may be cut off from the leader"}
+)
+
+// reopensAtOnce reports whether a stream was closed although its node has not failed.
+func reopensAtOnce(err error) bool {
+	return errors.Is(err, errBreakerDrained) || errors.Is(err, errDrainCanceled) || errors.Is(err, errBetterNode)
+}
+
 // runStream opens a Work stream and serves it until it breaks or closeReason returns an error. It
 // reports whether the relay sent "ready" on it.
 func (w *worker) runStream() (ready bool, err error) {
-	conn, target, err := w.conns.conn()
+	conn, target, err := w.conns.conn(w.c.ctx)
 	if err != nil {
 		return false, err
 	}
 	w.c.startDiscovery()
+	w.addr = w.conns.address(target)
 	defer func() {
-		if !errors.Is(err, errDrained) && !errors.Is(err, errBreakerDrained) && !errors.Is(err, errDrainCanceled) {
+		if !errors.Is(err, errDrained) && !reopensAtOnce(err) {
 			w.c.failOver(w.conns, target, err)
 			err = explainUnreachable(w.conns.address(target), err)
 		}
@@ -57,7 +70,7 @@ func (w *worker) runStream() (ready bool, err error) {
 	}()
 	reason := w.send(s, credit, drain, broken)
 	if reason != nil {
-		if !errors.Is(reason, errDrainCanceled) {
+		if errors.Is(reason, errDrained) || errors.Is(reason, errBreakerDrained) {
 			w.closeGracefully(s, broken)
 		}
 		cancel(nil)
@@ -117,6 +130,7 @@ func (w *worker) closeGracefully(s grpc.ClientStream, broken <-chan struct{}) {
 func (w *worker) send(s grpc.ClientStream, credit uint32, drainSent bool, broken <-chan struct{}) (reason error) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
+	probed := w.c.nodes.Changed()
 	for {
 		request, wait, reason := w.buildRequest(&credit, &drainSent)
 		if len(request) > 0 {
@@ -134,6 +148,10 @@ func (w *worker) send(s grpc.ClientStream, credit uint32, drainSent bool, broken
 		select {
 		case <-w.wakeup:
 		case <-timer.C:
+		case <-probed:
+			if probed = w.c.nodes.Changed(); w.c.nodes.ShouldLeave(w.addr) {
+				return errBetterNode
+			}
 		case <-broken:
 			return nil
 		case <-w.c.ctx.Done():
@@ -169,6 +187,9 @@ func (w *worker) buildRequest(credit *uint32, drainSent *bool) (b []byte, wait t
 	if now >= w.nextScan {
 		w.nextScan = now + w.ledger.scanInterval
 		w.ledger.expire(now)
+		if w.conns.hasAlternatives() && w.ledger.renewalOverdue(now, w.c.patience(w.addr, 0)) {
+			return nil, 0, errNoRenewal
+		}
 		w.ledger.forEachDueRenewal(now, func(l *leasedLane) { b = wire.AppendRenewal(b, l.repo, l.token) })
 	}
 	b, nextCheck := w.appendReturns(b, now)

@@ -1,0 +1,93 @@
+package nearby
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// errSilent begins like gRPC's own errors of a connection, because callers treat it like them.
+var errSilent = status.Error(codes.Unavailable, "connection error: the node has stopped answering, while other nodes answer")
+
+// DialOptions returns the options of a connection to addr whose calls fail with codes.Unavailable while the node is
+// silent. Such a call may have taken effect, like one whose connection broke. The options must come before other
+// interceptors that make calls. It calls Add.
+func (m *Monitor) DialOptions(addr string) []grpc.DialOption {
+	m.Add(addr)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n := m.find(addr)
+	if n == nil {
+		return nil
+	}
+	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(n.interceptCall), grpc.WithChainStreamInterceptor(n.interceptStream)}
+}
+
+// beginCall returns a context that ends with the node's life, or with end. end may be called more than once.
+func (n *node) beginCall(ctx context.Context) (_ context.Context, end func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	n.sent.Store(true)
+	if n.isSilent() {
+		cancel(errSilent)
+	}
+	n.openCalls.Add(1)
+	stop := context.AfterFunc(n.life.Load().ctx, func() { cancel(errSilent) })
+	context.AfterFunc(ctx, func() {
+		stop()
+		n.openCalls.Add(-1)
+	})
+	return ctx, func() { cancel(nil) }
+}
+
+// explain replaces the error of a call that the node's silence has canceled.
+func explain(ctx context.Context, err error) error {
+	if err != nil && errors.Is(context.Cause(ctx), errSilent) {
+		return errSilent
+	}
+	return err
+}
+
+func (n *node) interceptCall(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	ctx, end := n.beginCall(ctx)
+	defer end()
+	err := invoke(ctx, method, req, reply, cc, opts...)
+	if err == nil {
+		n.heard.Store(true)
+	}
+	return explain(ctx, err)
+}
+
+func (n *node) interceptStream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	ctx, end := n.beginCall(ctx)
+	s, err := open(ctx, desc, cc, method, append(slices.Clip(opts), grpc.OnFinish(func(error) { end() }))...)
+	if err != nil {
+		end()
+		return nil, explain(ctx, err)
+	}
+	return &watchedStream{s, ctx, n}, nil
+}
+
+type watchedStream struct {
+	grpc.ClientStream
+	ctx  context.Context
+	node *node
+}
+
+// SendMsg implements grpc.ClientStream.
+func (s *watchedStream) SendMsg(m any) error {
+	s.node.sent.Store(true)
+	return s.ClientStream.SendMsg(m)
+}
+
+// RecvMsg implements grpc.ClientStream.
+func (s *watchedStream) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	if err == nil {
+		s.node.heard.Store(true)
+	}
+	return explain(s.ctx, err)
+}

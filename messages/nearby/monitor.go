@@ -1,0 +1,236 @@
+// Package nearby tells a client which nodes are near, and ends its calls to a node that has fallen silent. The Go
+// client and the command line use it.
+//
+// A [Monitor] probes nodes with gRPC's health check, which needs no key and which all versions answer. The shortest
+// answer is a node's round trip. After the first measurements, only three kinds of nodes are probed: those in use,
+// those that have failed, and all others when a probe is overdue.
+//
+// Behind a cut link, a connection hangs without an error. A node therefore counts as silent when it answers neither
+// its calls nor a probe for about a second, while another node does answer. Without that witness the fault may be the
+// client's own, and there would be nowhere to go.
+//
+// gRPC's keepalive cannot do this, because it pings at most every 10 s. A probe on the calls' own connection would
+// wait behind megabytes of packets, so each node's probes have a connection of their own.
+package nearby
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+)
+
+const (
+	// margin is how much longer than 1.5 times the shortest round trip another one may be, and still count as near.
+	margin = 5 * time.Millisecond
+	// Grace is how long to wait for the other nodes once one has answered. Those that take longer are far or dead.
+	Grace = 25 * time.Millisecond
+	// avoidTime is how long a node is avoided after it has failed a call. A node that is cut off from its cluster needs
+	// that long before its health check says so.
+	avoidTime = 5 * time.Second
+	// maxNodes limits the addresses that are probed.
+	maxNodes = 64
+)
+
+// Monitor watches the nodes of one cluster. It does nothing while it knows only one address, and before its first
+// use. It is safe for concurrent use.
+type Monitor struct {
+	dial    func(addr string) []grpc.DialOption
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	mu            sync.Mutex
+	nodes         []*node
+	used, started bool
+	firstAnswer   time.Time
+	changed       chan struct{}
+}
+
+// New returns a monitor of the given addresses. dial returns the options of a connection for probes. The caller must
+// call Close.
+func New(given []string, dial func(addr string) []grpc.DialOption) *Monitor {
+	m := &Monitor{dial: dial, changed: make(chan struct{})}
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	for _, addr := range given {
+		m.Trust(addr)
+	}
+	return m
+}
+
+// Add adds an address that a node has advertised. Seen from here, it may belong to another cluster. So it is picked
+// only if no trusted address is in order.
+func (m *Monitor) Add(addr string) { m.add(addr, false) }
+
+// Trust adds an address that is known to belong to the cluster.
+func (m *Monitor) Trust(addr string) { m.add(addr, true) }
+
+func (m *Monitor) add(addr string, trusted bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n := m.find(addr)
+	if n == nil {
+		if len(m.nodes) >= maxNodes {
+			return
+		}
+		n = newNode(addr)
+		m.nodes = append(m.nodes, n)
+	}
+	n.trusted = n.trusted || trusted
+	m.startIfNeeded()
+}
+
+func (m *Monitor) find(addr string) *node {
+	if i := slices.IndexFunc(m.nodes, func(n *node) bool { return n.addr == addr }); i >= 0 {
+		return m.nodes[i]
+	}
+	return nil
+}
+
+// Start begins to measure. Later calls do nothing.
+func (m *Monitor) Start() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.used = true
+	m.startIfNeeded()
+}
+
+func (m *Monitor) startIfNeeded() {
+	if m.used && !m.started && len(m.nodes) > 1 && m.ctx.Err() == nil {
+		m.started = true
+		m.running.Go(m.run)
+	}
+}
+
+// Await calls Start, and blocks until the first measurements allow Pick(usual) to choose, or ctx ends.
+func (m *Monitor) Await(ctx context.Context, usual string) {
+	m.Start()
+	for ctx.Err() == nil && m.ctx.Err() == nil {
+		changed, wait := m.pendingMeasurement(usual)
+		if wait <= 0 {
+			return
+		}
+		select {
+		case <-changed:
+		case <-time.After(wait):
+		case <-ctx.Done():
+		case <-m.ctx.Done():
+		}
+	}
+}
+
+// pendingMeasurement returns how long Await waits at most before it looks again.
+func (m *Monitor) pendingMeasurement(usual string) (changed <-chan struct{}, wait time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n := m.find(usual)
+	switch {
+	case !m.started || n == nil || !slices.ContainsFunc(m.nodes, func(n *node) bool { return n.state == unknown }):
+		return nil, 0
+	case m.firstAnswer.IsZero():
+		return m.changed, probeTimeout
+	case n.state != unknown:
+		return nil, 0
+	}
+	return m.changed, time.Until(m.firstAnswer.Add(Grace))
+}
+
+// Pick returns usual if that node is in order and near, and otherwise one that is. Callers with different usual
+// addresses are spread over the near nodes. If no node is in order, Pick only avoids those that do not answer.
+func (m *Monitor) Pick(usual string) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n, now := m.find(usual), time.Now()
+	if n == nil || !m.started {
+		return usual
+	}
+	near, limit := m.near(now)
+	at := slices.Index(m.nodes, n)
+	switch {
+	case n.inOrder(now) && n.roundTrip <= limit, n.state == unknown && now.Before(m.firstAnswer.Add(Grace)):
+		return usual
+	case len(near) > 0:
+		return near[at%len(near)].addr
+	}
+	for i := range m.nodes {
+		if next := m.nodes[(at+i)%len(m.nodes)]; next.state != down && !next.isSilent() && !next.overdue() {
+			return next.addr
+		}
+	}
+	return usual
+}
+
+// near returns the near nodes that are in order, and the longest round trip that counts as near.
+func (m *Monitor) near(now time.Time) (near []*node, limit time.Duration) {
+	anyTrusted := slices.ContainsFunc(m.nodes, func(n *node) bool { return n.trusted && n.inOrder(now) })
+	for _, n := range m.nodes {
+		if n.inOrder(now) && (n.trusted || !anyTrusted) {
+			if near = append(near, n); limit == 0 || nearLimit(n.roundTrip) < limit {
+				limit = nearLimit(n.roundTrip)
+			}
+		}
+	}
+	return slices.DeleteFunc(near, func(n *node) bool { return n.roundTrip > limit }), limit
+}
+
+func nearLimit(shortest time.Duration) time.Duration { return shortest*3/2 + margin }
+
+// ShouldLeave reports whether a lasting stream to addr should move to the node that Pick returns: a trusted node is in
+// order, and this one is certainly farther away, or has said that it is not ready.
+func (m *Monitor) ShouldLeave(addr string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n := m.find(addr)
+	near, limit := m.near(time.Now())
+	return n != nil && len(near) > 0 && near[0].trusted && (n.state == unready || n.samples >= certainSamples && n.roundTrip > limit)
+}
+
+// Candidates returns the addresses that are not trusted, but clearly nearer than all that Pick would return.
+func (m *Monitor) Candidates() (addrs []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	near, _ := m.near(now)
+	for _, n := range m.nodes {
+		if !n.trusted && n.inOrder(now) && !slices.ContainsFunc(near, func(o *node) bool { return o.roundTrip <= nearLimit(n.roundTrip) }) {
+			addrs = append(addrs, n.addr)
+		}
+	}
+	return addrs
+}
+
+// Avoid reports that the node at addr has failed a call. Pick prefers any other node for a few seconds.
+func (m *Monitor) Avoid(addr string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if n := m.find(addr); n != nil {
+		n.avoidUntil = time.Now().Add(avoidTime)
+	}
+}
+
+// RoundTrip returns the shortest round trip to addr, or 0 if none was measured.
+func (m *Monitor) RoundTrip(addr string) time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if n := m.find(addr); n != nil {
+		return n.roundTrip
+	}
+	return 0
+}
+
+// Changed returns a channel that is closed when the next probe has ended.
+func (m *Monitor) Changed() <-chan struct{} {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.changed
+}
+
+// Close ends the probes and waits for them. It may be called more than once.
+func (m *Monitor) Close() {
+	m.mu.Lock()
+	m.cancel()
+	m.mu.Unlock()
+	m.running.Wait()
+}

@@ -1,0 +1,139 @@
+package nearby
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// tick is the unit in which a node's silence is counted. The clock is not read for that, so a process that was
+	// paused does not mistake its own pause for the node's.
+	tick = 200 * time.Millisecond
+	// checkInterval is the longest time between two probes of a node in use.
+	checkInterval = 2 * time.Second
+	// maxRetryInterval is the longest time between two probes of a node that has failed.
+	maxRetryInterval = 5 * time.Second
+	// Each node is measured firstSamples times. A busy machine makes a node look far, so one that does is measured
+	// certainSamples times.
+	firstSamples, certainSamples = 3, 10
+	// assumedRoundTrip applies to a node that has never answered.
+	assumedRoundTrip = 250 * time.Millisecond
+)
+
+// state is the result of a node's last probe.
+type state int
+
+const (
+	unknown state = iota
+	serving
+	unready // it starts, drains, or is cut off from its cluster
+	down
+)
+
+// node is what a Monitor knows about one address. Monitor.mu guards the fields that are not atomic.
+type node struct {
+	addr    string
+	trusted bool
+
+	openCalls   atomic.Int32
+	sent, heard atomic.Bool // a call has sent or received a message since the last tick
+	life        atomic.Pointer[life]
+
+	state      state
+	roundTrip  time.Duration // the shortest since the node was last down
+	samples    int
+	failures   int // consecutive probes that found it down or unready
+	avoidUntil time.Time
+
+	wakeup       chan struct{} // of its prober; nil until that runs
+	probing      bool
+	probedAt     time.Time     // when the last probe ended
+	answeredAt   time.Time     // when a probe or a call was last answered
+	active       bool          // calls have sent or received since the last probe began
+	waited       time.Duration // for an answer to a probe
+	waitingSince time.Time
+}
+
+// life is a period that ends when the node falls silent. Its end cancels the node's calls.
+type life struct {
+	ctx context.Context
+	end context.CancelFunc
+}
+
+func newNode(addr string) *node {
+	n := &node{addr: addr}
+	n.beginLife()
+	return n
+}
+
+func (n *node) beginLife() {
+	ctx, end := context.WithCancel(context.Background())
+	n.life.Store(&life{ctx, end})
+}
+
+func (n *node) isSilent() bool { return n.life.Load().ctx.Err() != nil }
+
+func (n *node) inOrder(now time.Time) bool {
+	return n.state == serving && !n.overdue() && !now.Before(n.avoidUntil)
+}
+
+func (n *node) expectedRoundTrip() time.Duration {
+	if n.state == unknown {
+		return assumedRoundTrip
+	}
+	return n.roundTrip
+}
+
+// overdue reports whether a probe is so late that the other nodes are asked too.
+func (n *node) overdue() bool { return n.waited >= 2*tick+2*n.expectedRoundTrip() }
+
+// outOfPatience reports whether the node is silent, provided that another one answers. The limit leaves TCP the time
+// to send a probe three times.
+func (n *node) outOfPatience() bool { return n.waited >= 900*time.Millisecond+4*n.expectedRoundTrip() }
+
+// onTick takes note of the calls' activity, and reports whether the node should be probed now. Round trips above limit
+// are far.
+func (n *node) onTick(now time.Time, limit time.Duration) (due bool) {
+	sent, heard, open := n.sent.Swap(false), n.heard.Swap(false), n.openCalls.Load() > 0
+	n.active = n.active || sent || heard
+	switch {
+	case heard:
+		n.answeredAt, n.waited, n.waitingSince = now, 0, now
+	case n.probing:
+		n.waited += tick
+	}
+	idle := now.Sub(n.probedAt)
+	switch {
+	case n.state == unknown, open && n.active && !heard:
+		return true
+	case n.state == down && sent, (open || sent) && idle >= checkInterval:
+		return true
+	case n.state != serving:
+		return idle >= min(time.Duration(n.failures)*tick, maxRetryInterval)
+	}
+	return n.samples < firstSamples || n.samples < certainSamples && n.roundTrip > limit
+}
+
+// record takes the result of a probe.
+func (n *node) record(r probeResult, now time.Time) {
+	if n.failures++; r.state == serving {
+		n.failures = 0
+	}
+	if r.state != down {
+		if n.state == down { // the way to it may have changed
+			n.samples = 0
+		}
+		if n.samples++; n.samples == 1 || r.roundTrip < n.roundTrip {
+			n.roundTrip = r.roundTrip
+		}
+		n.answeredAt = now
+	}
+	n.state, n.probing, n.probedAt = r.state, false, now
+	if r.timedOut {
+		return
+	}
+	if n.waited = 0; n.isSilent() { // even a refused connection ends the silence: calls then get their own error
+		n.beginLife()
+	}
+}

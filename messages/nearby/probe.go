@@ -1,0 +1,172 @@
+package nearby
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+)
+
+const (
+	probeTimeout = 3 * time.Second
+	// idleTimeout closes the connection to a node that is no longer probed.
+	idleTimeout = 10 * time.Second
+)
+
+// run is the monitor's goroutine.
+func (m *Monitor) run() {
+	ticker := time.NewTicker(tick)
+	defer ticker.Stop()
+	for {
+		m.onTick()
+		select {
+		case <-ticker.C:
+		case <-m.ctx.Done():
+			return
+		}
+	}
+}
+
+func (m *Monitor) onTick() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	_, limit := m.near(now)
+	for _, n := range m.nodes {
+		if n.onTick(now, limit) {
+			m.startProbe(n, now)
+		}
+	}
+	for _, n := range m.nodes {
+		if n.overdue() && !n.isSilent() {
+			m.findWitness(n, now)
+		}
+	}
+}
+
+// findWitness declares n silent if another node has answered while n has not. It also probes the others, so that the
+// client knows where to go by then: n's neighbours may be lost too.
+func (m *Monitor) findWitness(n *node, now time.Time) {
+	answered := func(o *node) bool { return o.answeredAt.After(n.waitingSince) && !o.overdue() }
+	if n.outOfPatience() && slices.ContainsFunc(m.nodes, answered) {
+		n.life.Load().end()
+		return
+	}
+	for _, o := range m.nodes {
+		if !o.probedAt.After(n.waitingSince) {
+			m.startProbe(o, now)
+		}
+	}
+}
+
+func (m *Monitor) startProbe(n *node, now time.Time) {
+	if n.probing {
+		return
+	}
+	if n.wakeup == nil {
+		n.wakeup = make(chan struct{}, 1)
+		m.running.Go(func() { m.probeLoop(n) })
+	}
+	if n.probing, n.active = true, false; n.waited == 0 {
+		n.waitingSince = now
+	}
+	n.wakeup <- struct{}{} // it is empty while no probe runs
+}
+
+// probeLoop is the goroutine that probes n.
+func (m *Monitor) probeLoop(n *node) {
+	p := &prober{addr: n.addr, dial: m.dial}
+	defer p.close()
+	for {
+		select {
+		case <-n.wakeup:
+			m.record(n, p.probe(m.ctx))
+		case <-m.ctx.Done():
+			return
+		}
+	}
+}
+
+func (m *Monitor) record(n *node, r probeResult) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	if n.record(r, now); r.state != down && m.firstAnswer.IsZero() {
+		m.firstAnswer = now
+	}
+	close(m.changed)
+	m.changed = make(chan struct{})
+}
+
+type probeResult struct {
+	state     state
+	roundTrip time.Duration
+	timedOut  bool
+}
+
+// prober checks one node's health. It closes its connection after a failure, so that neither gRPC's back-off nor
+// TCP's delays the next probe.
+type prober struct {
+	addr string
+	dial func(addr string) []grpc.DialOption
+	conn *grpc.ClientConn
+}
+
+func (p *prober) probe(ctx context.Context) probeResult {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	reused := p.conn != nil
+	r := p.check(ctx)
+	if r.state == down && reused && ctx.Err() == nil { // a node may close a connection that has shown no key
+		p.close()
+		r = p.check(ctx)
+	}
+	if r.state == down {
+		p.close()
+	}
+	return r
+}
+
+func (p *prober) check(ctx context.Context) probeResult {
+	if p.connect(ctx) != nil {
+		return probeResult{state: down}
+	}
+	begin := time.Now()
+	resp, err := healthv1.NewHealthClient(p.conn).Check(ctx, &healthv1.HealthCheckRequest{})
+	switch code := status.Code(err); {
+	case code == codes.Unavailable || code == codes.DeadlineExceeded || ctx.Err() != nil:
+		return probeResult{state: down, timedOut: code == codes.DeadlineExceeded}
+	case resp.GetStatus() == healthv1.HealthCheckResponse_NOT_SERVING:
+		return probeResult{state: unready, roundTrip: time.Since(begin)}
+	}
+	return probeResult{state: serving, roundTrip: time.Since(begin)} // a proxy may refuse the check, which is an answer too
+}
+
+// connect waits for the handshake, which must not count as part of the round trip.
+func (p *prober) connect(ctx context.Context) (err error) {
+	if p.conn == nil {
+		opts := slices.Concat(p.dial(p.addr), []grpc.DialOption{grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(idleTimeout)})
+		if p.conn, err = grpc.NewClient("passthrough:///"+strings.ReplaceAll(p.addr, "%", "%25"), opts...); err != nil {
+			return err
+		}
+	}
+	for s := p.conn.GetState(); s == connectivity.Idle || s == connectivity.Connecting; s = p.conn.GetState() {
+		if p.conn.Connect(); !p.conn.WaitForStateChange(ctx, s) {
+			break
+		}
+	}
+	return nil
+}
+
+func (p *prober) close() {
+	if p.conn != nil {
+		_ = p.conn.Close() // fails only if it is already closed
+		p.conn = nil
+	}
+}
