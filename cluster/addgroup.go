@@ -133,6 +133,7 @@ func (e *Engine) coreConfig(g *raftGroup, start replica.Start) replica.Config {
 	c.ElectionTicks, c.HeartbeatTicks = e.cfg.ElectionTicks, e.cfg.HeartbeatTicks
 	c.HoldAtStart, c.StartedAt = e.cfg.HoldAtStart, uint64(max(0, e.cfg.Clock()/1000))
 	c.DelayCommits = e.cfg.ReadOnFollowers == nil || !e.cfg.ReadOnFollowers(g.id)
+	c.Window = func(r storage.ReplicaID) int64 { return e.links.Window(g.id, r) }
 	c.Logger = raftLogger{log: e.cfg.Logger.With("group", g.id)}
 	return c
 }

@@ -66,6 +66,10 @@ type Config struct {
 	// only replica of a group is never held.
 	HoldAtStart bool
 
+	// Zone returns the zone of a replica's node, or "" if it has none or is unknown. It must be fast.
+	// nil means that there are no zones.
+	Zone func(g storage.RaftGroupID, r storage.ReplicaID) string
+
 	// Transport connects to other nodes. It may be nil if there are none.
 	Transport  Transport
 	Logger     *slog.Logger

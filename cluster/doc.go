@@ -128,5 +128,6 @@
 // the data. Both ends work at the pace of background work (snappace.go). A
 // separate goroutine (install.go) then installs the snapshot, in the order that
 // package replica defines. Meanwhile the log writer holds back this group's
-// writes, and other groups continue.
+// writes, and other groups continue. A replica near the receiver sends the
+// snapshot in the leader's place, if there is one (snapdelegate.go).
 package cluster

@@ -120,7 +120,7 @@ func TestLeaderStatusAndMetrics(t *testing.T) {
 		s := r.Status(0)
 		r.equal("status", all(s.Replica, s.Leader, s.Leads, s.Established, s.Term, s.Commit, s.Applied, s.First, s.Last, s.Conf, s.Terms),
 			"[1 1 true true 6 7 7 6 8 voters [1 2 3] [{5 5} {6 6}]]")
-		r.equal("progress", s.Progress, "[{2 7 false true false false} {3 0 false false true false}]")
+		r.equal("progress", s.Progress, "[{2 7 false true false false false} {3 0 false false true false false}]")
 		r.equal("sizes", all(s.LogBytes > 100, s.CacheBytes > 100, g.sizes.retained()), all(true, true, envelope.Size))
 		r.equal("alone", all(r.HasNoOtherReplica(0), r.HasNoOtherReplica(9)), all(false, true))
 		for name, want := range map[string]int{

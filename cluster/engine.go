@@ -21,6 +21,7 @@ type Engine struct {
 	cfg       Config
 	metrics   *metrics
 	transport Transport
+	links     Links
 	openedAt  time.Time
 	awake     *awakeClock // advanced by the ticker
 
@@ -34,6 +35,7 @@ type Engine struct {
 	snapshotSender   *snapshotSender
 	urgentFetcher    *fetcher
 	pacedFetcher     *fetcher
+	farFetcher       *fetcher
 	ticker           *ticker
 	background       *backgroundPacer
 	receiveSemaphore chan struct{} // capacity 1: one snapshot is received at a time
@@ -89,9 +91,13 @@ func Open(cfg Config) (*Engine, error) {
 	if e.transport == nil {
 		e.transport = noTransport{}
 	}
+	e.links = noTransport{}
+	if links, ok := e.transport.(Links); ok {
+		e.links = links
+	}
 	e.writer, e.applier, e.truncator = newLogWriter(e), newApplier(e), newTruncator(e)
 	e.snapshotSender, e.ticker = newSnapshotSender(e), newTicker(e)
-	e.urgentFetcher, e.pacedFetcher = newFetcher(e), newFetcher(e)
+	e.urgentFetcher, e.pacedFetcher, e.farFetcher = newFetcher(e), newFetcher(e), newFetcher(e)
 	e.spillReader, e.scrubber = newSpillReader(e), newScrubber(e)
 	e.cacheSizer = &cacheSizer{engine: e, wakeup: make(chan struct{}, 1)}
 	for range cfg.Drivers {
@@ -109,7 +115,7 @@ func (e *Engine) Start() {
 	}
 	e.started = true
 	loops := []func(){e.writer.loop, logCleaner{e}.loop, e.applier.loop, e.truncator.loop, e.snapshotSender.loop, e.ticker.loop}
-	loops = append(loops, e.urgentFetcher.loop, e.pacedFetcher.loop)
+	loops = append(loops, e.urgentFetcher.loop, e.pacedFetcher.loop, e.farFetcher.loop, e.snapshotSender.delegateLoop)
 	loops = append(loops, e.spillReader.loop, e.scrubber.loop, e.cacheSizer.loop)
 	for _, w := range e.drivers {
 		loops = append(loops, w.loop)

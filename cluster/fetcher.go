@@ -1,9 +1,13 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/cadence"
@@ -13,7 +17,8 @@ import (
 const (
 	// maxCatchUpBytes is how much all groups together may have fetched for other replicas without
 	// an acknowledgement, before paced fetches wait. That much can be ahead of a new entry on a
-	// connection, and in the receiver's log writer.
+	// connection, and in the receiver's log writer. Far replicas have such a limit of their own, to
+	// which the link's window is added.
 	maxCatchUpBytes = 4 << 20
 	// maxCatchUpWait ends that wait, so that a replica with a hung disk does not stop the others
 	// from catching up. Each group's own limit still applies.
@@ -21,7 +26,8 @@ const (
 )
 
 // fetcher is a goroutine that reads uncached entries for the raft cores, so that no driver waits
-// for the disk. An engine has one for paced jobs and one for all others.
+// for the disk. An engine has one for the paced jobs of near replicas, one for those of far replicas,
+// and one for all other jobs.
 type fetcher struct {
 	engine *Engine
 	wakeup chan struct{} // capacity 1: a request was queued, or catch-up bytes were acknowledged
@@ -46,7 +52,10 @@ func newFetcher(e *Engine) *fetcher { return &fetcher{engine: e, wakeup: make(ch
 // queueFetch passes a job to its fetcher. It does not block.
 func (e *Engine) queueFetch(g *raftGroup, job *replica.FetchJob) {
 	f := e.urgentFetcher
-	if job.Paced {
+	switch {
+	case job.Paced && job.Far:
+		f = e.farFetcher
+	case job.Paced:
 		f = e.pacedFetcher
 	}
 	f.mu.Lock()
@@ -65,7 +74,7 @@ func (f *fetcher) loop() {
 			woken(ctx, f.wakeup)
 			continue
 		}
-		if req.job.Paced && !f.awaitAcknowledgements() {
+		if req.job.Paced && !f.awaitAcknowledgements(req) {
 			return
 		}
 		result, bytes := f.read(req)
@@ -76,7 +85,7 @@ func (f *fetcher) loop() {
 		req.group.post(func(in *groupInput) {
 			in.fetched = append(in.fetched, result)
 			if req.job.For != 0 {
-				req.group.catchUpBytes.Add(int64(bytes)) // until the driver stores the core's figure
+				req.group.unackedCatchUp(req.job.Far).Add(int64(bytes)) // until the driver stores the core's figure
 			}
 		})
 	}
@@ -95,10 +104,10 @@ func (f *fetcher) pop() (req fetchRequest, ok bool) {
 
 // awaitAcknowledgements waits until less than maxCatchUpBytes is unacknowledged, for at most
 // maxCatchUpWait. It returns false if the engine stops.
-func (f *fetcher) awaitAcknowledgements() bool {
+func (f *fetcher) awaitAcknowledgements(req fetchRequest) bool {
 	timer := time.NewTimer(maxCatchUpWait)
 	defer timer.Stop()
-	for f.engine.catchUpBytes() >= maxCatchUpBytes {
+	for f.engine.catchUpBytes(req.job.Far) >= maxCatchUpBytes+f.engine.links.Window(req.group.id, req.job.For) {
 		select {
 		case <-f.engine.ctx.Done():
 			return false
@@ -125,19 +134,57 @@ func (f *fetcher) read(req fetchRequest) (result fetchResult, bytes int) {
 	return fetchResult{job, entries, err}, bytes
 }
 
-// catchUpBytes returns the sum of replica.Replica.CatchUpBytes over the running groups.
-func (e *Engine) catchUpBytes() (n int64) {
+// catchUpBytes returns the unacknowledged bytes of the near or the far catch-ups of all running groups.
+func (e *Engine) catchUpBytes(far bool) (n int64) {
 	for _, g := range e.allGroups() {
 		if g.failure.Load() == nil {
-			n += g.catchUpBytes.Load()
+			n += g.unackedCatchUp(far).Load()
 		}
 	}
 	return n
 }
 
-// publishCatchUpBytes makes the core's figure visible to the paced fetcher. It runs in the driver.
-func (g *raftGroup) publishCatchUpBytes() {
-	if n := g.core.CatchUpBytes(); n != g.catchUpBytes.Load() && n < g.catchUpBytes.Swap(n) {
-		g.engine.pacedFetcher.wake()
+func (g *raftGroup) unackedCatchUp(far bool) *atomic.Int64 {
+	if far {
+		return &g.farCatchUpBytes
 	}
+	return &g.catchUpBytes
+}
+
+// publishCatchUpBytes makes the core's figures visible to the paced fetchers. It runs in the driver.
+func (g *raftGroup) publishCatchUpBytes() {
+	g.engine.pacedFetcher.publish(&g.catchUpBytes, g.core.CatchUpBytes())
+	g.engine.farFetcher.publish(&g.farCatchUpBytes, g.core.FarCatchUpBytes())
+}
+
+// publish stores n in unacked, and wakes f if it has fallen.
+func (f *fetcher) publish(unacked *atomic.Int64, n int64) {
+	if n != unacked.Load() && n < unacked.Swap(n) {
+		f.wake()
+	}
+}
+
+// unwrittenPoll is how often Entries looks for an entry that has left the cache before it is written.
+const unwrittenPoll = 5 * time.Millisecond
+
+// Entries returns entries in [lo, hi) of group g, for a transport that could not keep them in memory:
+// at least one, and more only within maxBytes. They are shared and must not be modified, and may be
+// those of a later leader. It may read the disk, and waits for the log writer for at most
+// Config.HandoverAfter.
+func (e *Engine) Entries(g storage.RaftGroupID, lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
+	gr := e.group(g)
+	if gr == nil || gr.leaderTerm.Load() == 0 {
+		return nil, fmt.Errorf("read entries of group %d: %w", g, ErrNotLeader)
+	}
+	for end := e.sinceOpen() + e.cfg.HandoverAfter; e.ctx.Err() == nil && e.sinceOpen() < end; {
+		if entries := gr.cache.Slice(lo, hi, maxBytes); entries != nil {
+			return entries, nil
+		}
+		if _, last := e.cfg.Log.Bounds(g); lo <= last || lo <= gr.applied.Load() {
+			result, _ := e.urgentFetcher.read(fetchRequest{gr, &replica.FetchJob{From: lo, To: min(hi, max(last, lo)+1), MaxBytes: maxBytes}})
+			return replica.RaftEntries(result.entries), result.err
+		}
+		cadence.Sleep(e.ctx, unwrittenPoll)
+	}
+	return nil, fmt.Errorf("read entries of group %d: %w", g, storage.ErrUnavailable)
 }

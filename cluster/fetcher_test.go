@@ -90,9 +90,10 @@ func TestPacedFetchWaitsForOtherGroups(t *testing.T) {
 
 func TestWaitForAcknowledgementsEnds(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		r.add(0).catchUpBytes.Store(maxCatchUpBytes)
+		g := r.add(0)
+		g.catchUpBytes.Store(maxCatchUpBytes)
 		begin := time.Now()
-		r.equal("result, time", all(r.pacedFetcher.awaitAcknowledgements(), time.Since(begin)), all(true, maxCatchUpWait))
+		r.equal("result, time", all(r.pacedFetcher.awaitAcknowledgements(fetchRequest{g, &replica.FetchJob{}}), time.Since(begin)), all(true, maxCatchUpWait))
 	})
 }
 

@@ -61,4 +61,13 @@ func (g *Gate) ReceiveSnapshot(_ identity.NodeID, id storage.RaftGroupID, m *pb.
 	return e.ReceiveSnapshot(id, m, body)
 }
 
+// Entries forwards to Engine.Entries.
+func (g *Gate) Entries(id storage.RaftGroupID, lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
+	e := g.engine.Load()
+	if e == nil {
+		return nil, ErrNoGroup
+	}
+	return e.Entries(id, lo, hi, maxBytes)
+}
+
 var errNoEngine = errors.New("the node is starting and does not accept snapshots yet")

@@ -31,10 +31,15 @@ type stagedSnapshot struct {
 // returns nil, or until the snapshot has failed. The replica keeps applying entries while the data
 // arrives, at the pace of background work. One snapshot is received at a time; another waits for
 // Config.SnapshotWait and then fails with ErrBusy.
+//
+// If m is a replica.Delegation, it sends a snapshot instead, and returns the result of that.
 func (e *Engine) ReceiveSnapshot(g storage.RaftGroupID, m *pb.Message, body io.Reader) error {
 	gr := e.group(g)
 	if gr == nil || gr.replica != storage.ReplicaID(m.GetTo()) {
 		return fmt.Errorf("receive snapshot of group %d: %w", g, ErrNoGroup)
+	}
+	if replica.IsDelegation(m) {
+		return e.snapshotSender.acceptDelegation(gr, replica.DelegationOf(m))
 	}
 	if err := e.receiveSnapshot(gr, m, body); err != nil {
 		return fmt.Errorf("receive snapshot of group %d: %w", g, err)

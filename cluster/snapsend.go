@@ -18,14 +18,18 @@ import (
 //
 // A request first waits in the queue. There it costs nothing: it has no view of the state, and the
 // log is kept only as for any lagging replica. If its receiver is busy with another snapshot, it
-// returns to the end of the queue, and raft does not notice. Otherwise a snapshotTransfer sends it
-// and the result is reported to raft. After a failure raft repeats the request, which then waits
+// returns to the end of the queue, and raft does not notice. Otherwise a replica near the receiver
+// (snapdelegate.go) or a snapshotTransfer sends it, and the result is reported to raft. After a failure raft repeats the request, which then waits
 // for a back-off. After a success the log is kept until the receiver has caught up.
 type snapshotSender struct {
 	engine *Engine
 	wakeup chan struct{}
 	// views is buffered for the one view that is being opened.
 	views chan viewResult
+	// turn has capacity 1, and is held while this node sends a snapshot: its own or a delegated one.
+	turn chan struct{}
+	// delegated passes a request from another node's leader to delegateLoop.
+	delegated chan delegatedRequest
 
 	mu sync.Mutex
 	// queue includes the request that is being sent. It is bounded: raft requests one snapshot per
@@ -47,10 +51,21 @@ type snapshotRequest struct {
 	term  uint64
 	index uint64 // the applied index at the time of the request
 	m     *pb.Message
+	// leader is set if this replica is not the leader, but its delegate.
+	leader storage.ReplicaID
 
 	// Guarded by snapshotSender.mu.
 	notBefore time.Duration // on the clock of Engine.sinceOpen
 	progress  replica.SnapshotProgress
+}
+
+// leadershipLasts reports whether the leadership in which the snapshot was requested still lasts.
+func (r *snapshotRequest) leadershipLasts() bool {
+	if r.leader == 0 {
+		return r.group.leaderTerm.Load() == r.term
+	}
+	s := r.group.status.Load()
+	return s.Term == r.term && s.Leader == r.leader && r.group.failure.Load() == nil
 }
 
 // snapshotFailure records the consecutive failed snapshots for one receiver.
@@ -74,6 +89,7 @@ const (
 func newSnapshotSender(e *Engine) *snapshotSender {
 	return &snapshotSender{
 		engine: e, wakeup: make(chan struct{}, 1), views: make(chan viewResult, 1),
+		turn: make(chan struct{}, 1), delegated: make(chan delegatedRequest),
 		failures: map[snapshotReceiver]snapshotFailure{},
 	}
 }
@@ -132,7 +148,10 @@ func (s *snapshotSender) next() (req *snapshotRequest, wait time.Duration) {
 func (s *snapshotSender) attempt(req *snapshotRequest) {
 	began := s.engine.sinceOpen()
 	t := &snapshotTransfer{sender: s, req: req}
-	err := t.run()
+	err := t.delegate()
+	if errors.Is(err, errNoDelegate) {
+		err = t.runInTurn()
+	}
 	if errors.Is(err, ErrBusy) {
 		s.requeue(req, began+s.electionTimeout())
 		return
@@ -140,7 +159,6 @@ func (s *snapshotSender) attempt(req *snapshotRequest) {
 	s.remove(req)
 	switch log := s.engine.cfg.Logger; {
 	case err == nil:
-		s.engine.metrics.snapshotsSent.Inc()
 		s.forgetFailures(req.to)
 	case errors.Is(err, errSnapshotObsolete), errors.Is(err, ErrNotLeader), errors.Is(err, ErrStopped):
 		log.Debug("snapshot cancelled", "group", req.to.group, "to", req.to.replica, "why", err)

@@ -19,6 +19,8 @@ import (
 var (
 	// errNoSpaceToPinLog aborts a snapshot that prevents truncation on a full disk.
 	errNoSpaceToPinLog = errors.New("the disk is too full to keep the log while a snapshot is sent")
+	// errLinkTooSlow aborts a snapshot that would pin the log without limit.
+	errLinkTooSlow = errors.New("more was published during the transfer than the log keeps: the link to the replica's node is too narrow for this load")
 	// errSnapshotObsolete cancels a snapshot whose receiver can continue from the log.
 	errSnapshotObsolete = errors.New("the replica no longer needs a snapshot")
 )
@@ -44,6 +46,13 @@ type snapshotTransfer struct {
 	openedAt, loggedAt time.Duration
 }
 
+// runInTurn is run, once this node sends no snapshot as a delegate.
+func (t *snapshotTransfer) runInTurn() error {
+	t.sender.turn <- struct{}{}
+	defer func() { <-t.sender.turn }()
+	return t.run()
+}
+
 // run sends the snapshot and waits for the transport's result.
 func (t *snapshotTransfer) run() error {
 	if err := t.checkStillNeeded(); err != nil {
@@ -52,6 +61,9 @@ func (t *snapshotTransfer) run() error {
 	done := make(chan error, 1)
 	t.sender.engine.transport.SendSnapshot(t.req.to.group, t.req.m, t.open, t.writeBody, func(err error) { done <- err })
 	err := <-done
+	if err == nil {
+		t.sender.engine.metrics.snapshotsSent.Inc()
+	}
 	t.finish(err == nil)
 	return err
 }
@@ -63,7 +75,7 @@ func (t *snapshotTransfer) checkStillNeeded() error {
 	if e.ctx.Err() != nil {
 		return ErrStopped
 	}
-	if g.leaderTerm.Load() != t.req.term {
+	if !t.req.leadershipLasts() {
 		return ErrNotLeader
 	}
 	// Raft asks again if it learns of a snapshot's end before the receiver's acknowledgement.
@@ -93,9 +105,12 @@ func (t *snapshotTransfer) open() (*pb.Snapshot, error) {
 			return nil, opened.err
 		}
 	}
-	g.snapshotSends.Add(1)
+	t.req.holdLog()
 	if err := t.verifyView(); err != nil {
 		return nil, err
+	}
+	if t.req.leader != 0 && (t.view.At.Term > t.req.term || !t.view.Conf.Has(t.req.to.replica)) {
+		return nil, errDelegateDiffers
 	}
 	t.records = g.sm.SpilledView(t.view.State, t.readEntry)
 	if r, ok := t.records.(SizeEstimator); ok {
@@ -172,8 +187,12 @@ func (w transferWriter) Write(b []byte) (int, error) {
 // beforeStep gives way to new packets, and ends an obsolete transfer. It counts the bytes read if
 // they are more than those sent, because a whole entry is read for a single unsettled packet.
 func (t *snapshotTransfer) beforeStep() error {
+	counted := t.pace.counted
 	if err := t.pace.advance(max(t.read, t.sent)); err != nil {
 		return err
+	}
+	if t.pace.counted != counted && t.sender.engine.truncator.outrunsFarReceiver(t.req.group) {
+		return errLinkTooSlow
 	}
 	return t.checkStillNeeded()
 }
@@ -191,16 +210,27 @@ func (t *snapshotTransfer) finish(installed bool) {
 	if installed {
 		t.logSent()
 	}
-	if installed && e.truncator.heldBytes(g) > 0 {
-		req := t.req
-		e.running.Go(func() {
-			e.awaitCatchUp(req)
-			g.snapshotSends.Add(-1)
-		})
-	} else {
-		g.snapshotSends.Add(-1)
-	}
+	t.req.releaseLog(installed)
 	e.truncator.unpinLog(g)
+}
+
+// holdLog keeps the entries after raftGroup.bytesAtSnapshot for the receiver, until releaseLog.
+func (r *snapshotRequest) holdLog() {
+	r.group.snapshotTo.Store(uint64(r.to.replica))
+	r.group.snapshotSends.Add(1)
+}
+
+// releaseLog ends holdLog: at once, or when a receiver that has installed the snapshot has caught up.
+func (r *snapshotRequest) releaseLog(installed bool) {
+	e, g := r.group.engine, r.group
+	if !installed || e.truncator.heldBytes(g) == 0 {
+		g.snapshotSends.Add(-1)
+		return
+	}
+	e.running.Go(func() {
+		e.awaitCatchUp(r)
+		g.snapshotSends.Add(-1)
+	})
 }
 
 func (t *snapshotTransfer) logSent() {

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"io"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -108,12 +109,29 @@ type Transport interface {
 	SendSnapshot(g storage.RaftGroupID, m *pb.Message, open func() (*pb.Snapshot, error), body func(io.Writer) error, done func(error))
 }
 
+// Links is optionally implemented by a Transport that knows how far the other replicas are. Its
+// methods must not block.
+type Links interface {
+	// Window returns how many more bytes than on a local network may be unacknowledged, so that the
+	// link to a replica stays busy. It is above 0 if, and only if, the replica is far: its round trip
+	// is long or its link is narrow.
+	Window(g storage.RaftGroupID, r storage.ReplicaID) int64
+	// RoundTripTo returns the round trip to a replica. ok is false if it is unknown.
+	RoundTripTo(g storage.RaftGroupID, r storage.ReplicaID) (d time.Duration, ok bool)
+}
+
 // noTransport drops everything.
 type noTransport struct{}
 
 func (noTransport) Send(storage.RaftGroupID, []*pb.Message) {}
 
 func (noTransport) Flush() {}
+
+func (noTransport) Window(storage.RaftGroupID, storage.ReplicaID) int64 { return 0 }
+
+func (noTransport) RoundTripTo(storage.RaftGroupID, storage.ReplicaID) (time.Duration, bool) {
+	return 0, false
+}
 
 func (noTransport) SendSnapshot(_ storage.RaftGroupID, _ *pb.Message, _ func() (*pb.Snapshot, error), _ func(io.Writer) error, done func(error)) {
 	done(errNoTransport)

@@ -222,12 +222,27 @@ func (t *truncator) holdLimit(g *raftGroup) int64 {
 	if g.snapshotSends.Load() == 0 {
 		return min(cfg.HoldBytes, cfg.GroupLogBytes, cfg.TotalLogBytes/groupCount)
 	}
-	var retained int64
+	var retained, sending int64
 	for _, x := range groups {
 		retained += x.sizes.retained()
+		sending += int64(x.snapshotSends.Load())
 	}
-	_, total, _ := t.limits(retained)
+	group, total, _ := t.limits(retained)
+	if g.snapshotGoesFar() { // publishers do not slow down for it, so it needs more
+		return max(total/groupCount, group/2/max(1, sending))
+	}
 	return total / groupCount
+}
+
+// snapshotGoesFar reports whether the receiver of g's newest snapshot is far.
+func (g *raftGroup) snapshotGoesFar() bool {
+	return g.engine.links.Window(g.id, storage.ReplicaID(g.snapshotTo.Load())) > 0
+}
+
+// outrunsFarReceiver reports whether g's log has grown beyond holdLimit since a snapshot for a far
+// replica was taken.
+func (t *truncator) outrunsFarReceiver(g *raftGroup) bool {
+	return g.snapshotGoesFar() && t.heldBytes(g) > t.holdLimit(g)
 }
 
 // heldBytes returns the most that a lagging replica can need of g's log: the entries after the
@@ -246,11 +261,12 @@ func (t *truncator) heldBytes(g *raftGroup) int64 {
 
 // holdPressure returns how close the log that leader g keeps for a snapshot's receiver is to
 // holdLimit. It is 0 up to holdPressureFrom of the limit, and 1 at the limit, beyond which the
-// receiver will need another snapshot. It is 0 if no snapshot is being sent.
+// receiver will need another snapshot. It is 0 if no snapshot is being sent, or if the receiver is
+// far: its link must not set the pace of the other zones.
 //
 // Only snapshots hold the log. Backups and other long reads that need payloads spill them first.
 func (t *truncator) holdPressure(g *raftGroup) float64 {
-	if g.snapshotSends.Load() == 0 || g.leaderTerm.Load() == 0 {
+	if g.snapshotSends.Load() == 0 || g.leaderTerm.Load() == 0 || g.snapshotGoesFar() {
 		return 0
 	}
 	share := float64(t.heldBytes(g)) / float64(t.holdLimit(g))

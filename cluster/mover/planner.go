@@ -81,10 +81,11 @@ func (g *groupPlanner) progress(id storage.ReplicaID) (replica.Progress, bool) {
 	return g.in.Progress[i], true
 }
 
-// caughtUp reports whether a replica is at most MaxLag entries behind and needs no snapshot.
+// caughtUp reports whether a replica needs no snapshot, and is at most MaxLag entries behind or keeps
+// up over a long round trip.
 func (g *groupPlanner) caughtUp(id storage.ReplicaID) bool {
 	p, ok := g.progress(id)
-	return id == g.in.Self || ok && !p.NeedsSnapshot && p.Match+g.m.cfg.MaxLag >= g.in.Commit
+	return id == g.in.Self || ok && !p.NeedsSnapshot && (p.KeepsUp || p.Match+g.m.cfg.MaxLag >= g.in.Commit)
 }
 
 // ready reports whether a replica may become a voter or the leader.
@@ -130,6 +131,8 @@ func (g *groupPlanner) describeSnapshot(id storage.ReplicaID) string {
 		return "takes a snapshot: the last attempt failed: " + strings.ReplaceAll(s.LastErr.Error(), "\n", ", ")
 	case !s.Sending:
 		return "waits for its turn to take a snapshot"
+	case s.Delegate != 0:
+		return "takes a snapshot from " + g.describeReplica(s.Delegate)
 	case s.TotalBytes == 0 || s.SentBytes > 2*s.TotalBytes: // the estimate is of no use
 		return fmt.Sprintf("takes a snapshot: %s sent", formatBytes(s.SentBytes))
 	default:

@@ -14,8 +14,10 @@ const (
 	// nearEntries is how far a replica may be behind the cache without being paced. Under full load
 	// a healthy follower falls that far behind in one slow fsync.
 	nearEntries = 16
+	// nearEntriesIfFar replaces it for a far replica. A partition then has many small entries in flight.
+	nearEntriesIfFar = 256
 	// unpacedMessages is how many full append messages may be unacknowledged before an unpaced
-	// catch-up waits. A paced one waits for each acknowledgement.
+	// catch-up waits. A paced one waits for each acknowledgement. Config.Window adds to both.
 	unpacedMessages = 4
 	// creditPercent is the credit for each new byte of the log. It is above 100, so that a replica
 	// gains on its leader at any rate of proposals, however slow the pace is.
@@ -51,6 +53,8 @@ type catchUp struct {
 	unacked []sentMessage
 	// credit is how many bytes may be sent without pacing, because the log has grown.
 	credit int64
+	// far is set if the replica was far at the last fetch.
+	far bool
 }
 
 type sentMessage struct {
@@ -185,15 +189,42 @@ func (r *Replica) fetchNext(c *catchUp, p *peerProgress, peers []peerProgress) {
 	if replace := c.job != nil && c.job.Paced && needed; !c.idle() && !replace {
 		return
 	}
-	job := FetchJob{From: p.Next, To: end, MaxBytes: r.cfg.MaxMessageBytes, For: p.id}
-	job.Paced = !needed && end-p.Next > nearEntries && c.credit < int64(job.MaxBytes)
-	if job.Paced && len(c.unacked) > 0 || c.unackedBytes() >= unpacedMessages*int64(job.MaxBytes) {
+	window, near := r.window(p.id), uint64(nearEntries)
+	if c.far = window > 0; c.far {
+		near = nearEntriesIfFar
+	}
+	job := FetchJob{From: p.Next, To: end, MaxBytes: r.cfg.MaxMessageBytes, For: p.id, Far: c.far}
+	job.Paced = !needed && end-p.Next > near && c.credit < int64(job.MaxBytes)
+	if !job.Paced {
+		window += unpacedMessages * int64(job.MaxBytes)
+	}
+	if len(c.unacked) > 0 && c.unackedBytes() >= window {
 		return
 	}
 	if p.State == tracker.StateProbe {
 		job.To = job.From + 1 // the replica may well reject it
 	}
 	r.startFetch(&c.fetch, new(job))
+}
+
+func (r *Replica) window(id storage.ReplicaID) int64 {
+	if r.cfg.Window == nil {
+		return 0
+	}
+	return r.cfg.Window(id)
+}
+
+// markCommit records the commit index twice in an election timeout.
+func (r *Replica) markCommit() {
+	if r.ticks%uint64(max(1, r.cfg.ElectionTicks/2)) == 0 {
+		r.pastCommits = [2]uint64{r.pastCommits[1], r.hardState.Commit}
+	}
+}
+
+// keepsUp implements Progress.KeepsUp.
+func (r *Replica) keepsUp(id storage.ReplicaID, pr *tracker.Progress) bool {
+	past := r.pastCommits[0]
+	return past > 0 && pr.Match >= past && pr.State == tracker.StateReplicate && r.window(id) > 0
 }
 
 // transferee returns the replica to which the leadership is being transferred, or 0. Proposals are
@@ -264,11 +295,18 @@ func (r *Replica) recordUnapplied(m *pb.Message) {
 	}
 }
 
-// CatchUpBytes returns the size of the entries that were fetched for other replicas and that these
+// CatchUpBytes returns the size of the entries that were fetched for near replicas and that these
 // have not acknowledged yet.
-func (r *Replica) CatchUpBytes() (n int64) {
+func (r *Replica) CatchUpBytes() int64 { return r.catchUpBytes(false) }
+
+// FarCatchUpBytes is CatchUpBytes for the far replicas.
+func (r *Replica) FarCatchUpBytes() int64 { return r.catchUpBytes(true) }
+
+func (r *Replica) catchUpBytes(far bool) (n int64) {
 	for _, c := range r.catchUps.list {
-		n += c.unackedBytes() + dataBytes(c.entries)
+		if c.far == far {
+			n += c.unackedBytes() + dataBytes(c.entries)
+		}
 	}
 	return n
 }

@@ -64,8 +64,12 @@ type Config struct {
 	MaxUncommittedBytes uint64
 	// MaxApplyingBytes limits the entries in unfinished apply jobs.
 	MaxApplyingBytes uint64
-	// MaxInflightMessages limits the unacknowledged append messages to one peer.
+	// MaxInflightMessages limits the unacknowledged append messages to one peer. Their size is limited
+	// to inflightFullMessages full ones.
 	MaxInflightMessages int
+	// Window returns how many more bytes than on a local network may be unacknowledged in the catch-up
+	// of another replica. It is above 0 if, and only if, that replica is far. nil means that none is.
+	Window func(storage.ReplicaID) int64
 	// DelayCommits delays an append that carries only a new commit index until the next tick, and
 	// drops it if entries are sent to the same peer first. Use it if nothing waits for followers to
 	// apply.
@@ -84,9 +88,13 @@ func DefaultConfig() Config {
 		MaxMessageBytes:     1 << 20,
 		MaxUncommittedBytes: 64 << 20,
 		MaxApplyingBytes:    16 << 20,
-		MaxInflightMessages: 64,
+		MaxInflightMessages: 256,
 	}
 }
+
+// inflightFullMessages is how many messages of MaxMessageBytes may be unacknowledged by one peer. More
+// small ones may be, because hundreds of entries are written in one long round trip.
+const inflightFullMessages = 64
 
 // Validate returns all errors in c, joined.
 func (c *Config) Validate() error {

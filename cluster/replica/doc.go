@@ -42,6 +42,8 @@
 //   - the job makes up for entries that were proposed during the catch-up. The pace thus limits
 //     only how fast the replica gains on its leader.
 //
+// For a far replica, [Config].Window lets more messages be unacknowledged.
+//
 // Two rare reads go to [LogReader] directly: a term that [Terms] lacks, and the search for
 // unapplied configuration changes before an election, if the entries are from before the start or
 // include such a change.

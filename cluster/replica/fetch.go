@@ -21,6 +21,8 @@ type FetchJob struct {
 	// Paced means that no commit waits for the job, so the caller should let other disk work go
 	// first. A job without Paced must not wait behind one with it.
 	Paced bool
+	// Far means that the replica is far; see Config.Window.
+	Far bool
 }
 
 // fetch is one read of uncached entries. job is set while the read runs, and entries from then
@@ -99,7 +101,7 @@ func (r *Replica) Fetched(job *FetchJob, entries []storage.Entry, err error) err
 	err = r.log.readErr("read entry", job.From, err)
 	switch {
 	case err == nil:
-		f.entries = toRaft(entries)
+		f.entries = RaftEntries(entries)
 	case job.For == 0 || !errors.Is(err, raft.ErrCompacted): // after a truncation, raft sends a snapshot
 		return fmt.Errorf("fetch entries from %d: %w", job.From, err)
 	}

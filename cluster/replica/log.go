@@ -115,7 +115,7 @@ func (l *logView) read(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 	if err != nil {
 		return nil, l.readErr("read entry", lo, err)
 	}
-	return toRaft(ents), nil
+	return RaftEntries(ents), nil
 }
 
 func (l *logView) Snapshot() (*pb.Snapshot, error) {
@@ -170,8 +170,8 @@ func (l *logView) append(ents []*pb.Entry) (from, to uint64) {
 	return from, to
 }
 
-// toRaft converts entries read from disk. Their payloads are shared.
-func toRaft(ents []storage.Entry) []*pb.Entry {
+// RaftEntries converts entries read from disk. Their payloads are shared.
+func RaftEntries(ents []storage.Entry) []*pb.Entry {
 	type cell struct {
 		e           pb.Entry
 		term, index uint64

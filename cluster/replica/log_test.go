@@ -42,7 +42,7 @@ func TestUnreadableLogIsNeverGuessed(t *testing.T) {
 
 func TestTruncatedEntriesAreNeverServed(t *testing.T) {
 	r := restarted(t, nil)
-	r.cfg.Cache.Put(toRaft(entriesOf(6, 6, 6, 7, 7, 8)))
+	r.cfg.Cache.Put(RaftEntries(entriesOf(6, 6, 6, 7, 7, 8)))
 	_, ok, err := r.Truncate(8, 8)
 	_, term := r.log.Term(7)
 	_, entries := r.log.Entries(8, 10, 1<<20)

@@ -36,6 +36,8 @@ type Replica struct {
 	fetchJobs  []*FetchJob
 	applyFetch fetch
 	catchUps   catchUps
+	// pastCommits holds the commit index at the last two marks, oldest first. See markCommit.
+	pastCommits [2]uint64
 	// inReady is set during raft's Ready.
 	inReady bool
 
@@ -99,6 +101,7 @@ func New(cfg Config) (*Replica, error) {
 		MaxCommittedSizePerReady:  cfg.MaxApplyingBytes,
 		MaxUncommittedEntriesSize: cfg.MaxUncommittedBytes,
 		MaxInflightMsgs:           cfg.MaxInflightMessages,
+		MaxInflightBytes:          inflightFullMessages * cfg.MaxMessageBytes,
 		CheckQuorum:               true,
 		PreVote:                   true,
 		ReadOnlyOption:            raft.ReadOnlySafe,
@@ -227,6 +230,7 @@ func (r *Replica) tick(n int) {
 	}
 	for range n {
 		r.ticks++
+		r.markCommit()
 		r.maybeJumpTerm(nil)
 		r.rn.Tick()
 		r.tickFastElection()

@@ -47,7 +47,7 @@ func TestVoteCheckIsNotRelaxedInDoubt(t *testing.T) {
 		"a pending Ready":  func(r *Replica) { _ = r.rn.Step(messageTo(r, pb.MsgHeartbeat, 2, 9, 0, 0)) },
 		"unapplied entries": func(r *Replica) {
 			m := messageTo(r, pb.MsgApp, 2, 9, 10, 8)
-			m.Commit, m.Entries = new(uint64(10)), toRaft(entriesOf(11, 9))
+			m.Commit, m.Entries = new(uint64(10)), RaftEntries(entriesOf(11, 9))
 			_ = r.Step(m)
 			for ok := true; ok; {
 				var jobs Jobs
@@ -93,7 +93,7 @@ func TestCommittedEntriesAreNotTakenForAppliedOnes(t *testing.T) {
 	m.Snapshot = SnapshotOf(storage.LogPosition{Index: 20, Term: 11}, r.Conf(), Terms{{6, 6}, {7, 8}, {11, 9}})
 	testkit.Prints(t, "a snapshot with another entry 9", "{9 false 9 10 2 12}", contradiction(r.StepSnapshot(m)))
 	m = messageTo(r, pb.MsgApp, 3, 13, 8, 7)
-	m.Entries = toRaft(entriesOf(9, 11))
+	m.Entries = RaftEntries(entriesOf(9, 11))
 	testkit.Prints(t, "an append with another entry 9", "{9 false 9 10 3 13}", contradiction(r.Step(m)))
 	job, _, err := r.Truncate(10, 10)
 	status := r.Status()

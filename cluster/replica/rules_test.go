@@ -129,7 +129,7 @@ func TestRefusalsAreCountedInARow(t *testing.T) {
 	r := restarted(t, nil)
 	step := func(index, term uint64, terms ...uint64) string {
 		m := messageTo(r, pb.MsgApp, 2, 11, index, term)
-		m.Entries = toRaft(entriesOf(index+1, terms...))
+		m.Entries = RaftEntries(entriesOf(index+1, terms...))
 		return contradiction(r.checkDivergence(m))
 	}
 	for range 2 {

@@ -49,6 +49,9 @@ type Progress struct {
 	// CatchingUp is set if the replica is being sent entries from disk, or has many committed
 	// entries left to apply. If it became the leader now, proposals would wait.
 	CatchingUp bool
+	// KeepsUp is set if the replica is far, and has all that was committed between half an election
+	// timeout and a whole one ago. Its lag in entries says little: those of a whole round trip are always in flight.
+	KeepsUp bool
 }
 
 // Status returns the replica's status as of the last Ready.
@@ -82,6 +85,7 @@ func (r *Replica) Progress() []Progress {
 			Replica: storage.ReplicaID(id), Match: pr.Match, Learner: typ == raft.ProgressTypeLearner,
 			Active:        r.active(id),
 			CatchingUp:    r.catchUpOf(storage.ReplicaID(id)) != nil || slices.Contains(r.catchUps.applying, id),
+			KeepsUp:       r.keepsUp(storage.ReplicaID(id), &pr),
 			NeedsSnapshot: pr.State == tracker.StateSnapshot || pr.Match < r.log.truncated.Index,
 		})
 	})

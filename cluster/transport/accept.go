@@ -157,8 +157,12 @@ func (t *Transport) servePeer(raw, conn net.Conn) {
 	if err := writeBlock(conn, nil, appendHelloReply(nil, nil, t.ownHello(h.Kind, h.Node, false))); err != nil {
 		return
 	}
-	if h.Kind == ConnSnapshot {
-		t.serveSnapshot(conn, h)
+	if h.Kind.carriesSnapshots() {
+		t.serveSnapshots(conn, h)
+		return
+	}
+	if h.Kind == ConnAppends {
+		t.serveAppends(conn, h)
 		return
 	}
 	if p := t.peer(h.Node); p != nil {

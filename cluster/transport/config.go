@@ -64,6 +64,10 @@ type Config struct {
 	// only if all data arrived intact. The result is sent to the sender; nil counts as success only
 	// if body was read to its end. There is one call at a time.
 	ReceiveSnapshot func(from identity.NodeID, g storage.RaftGroupID, m *pb.Message, body io.Reader) error
+	// Entries returns entries in [lo, hi) of a group's log: at least one, and more only within
+	// maxBytes. It may block. It is called for the appends to a far peer that did not fit in memory.
+	// If it is nil, no peer counts as far.
+	Entries func(g storage.RaftGroupID, lo, hi, maxBytes uint64) ([]*pb.Entry, error)
 	// Unreachable, if set, is called for each dropped append message, for raft's ReportUnreachable.
 	// It must not block. Send may call it too.
 	Unreachable func(storage.RaftGroupID, storage.ReplicaID)
@@ -85,8 +89,8 @@ type Config struct {
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 
-	// QueuedMessages and QueuedBytes limit the append messages queued for one peer. ControlMessages
-	// and ControlBytes limit all other messages.
+	// QueuedMessages and QueuedBytes limit the append messages queued for one near peer.
+	// ControlMessages and ControlBytes limit all other messages.
 	QueuedMessages, QueuedBytes   int
 	ControlMessages, ControlBytes int
 	// FrameBytes is the size at which no more messages are added to a network frame.

@@ -8,6 +8,7 @@
 //	A ── raft connection, dialled by A ───────► B   messages, pings; B returns pongs
 //	A ◄────── raft connection, dialled by B ─── B
 //	A ── snapshot connection, one for each ───► B   header, chunks, end; B returns the turn and the result
+//	A ── append connection, if B is far ──────► B   the partitions' appends; B returns keepalives
 //
 // A connection carries messages in one direction, from the node that dialled it. Only small control
 // frames go back: the reply to the hello, pongs, and a snapshot's turn and result. Both ends can
@@ -17,6 +18,15 @@
 // A node receives one snapshot at a time. The sender prepares nothing until the receiver says that
 // it is this snapshot's turn. If the turn does not come within Config.SnapshotWait, the receiver
 // answers that it is busy, and the sender may ask again. Neither end counts that as a failure.
+//
+// # Far peers
+//
+// A peer is far if its round trip is long or its link is narrow (far.go). The partitions' appends
+// then use a connection of their own (appendconn.go), so that pings and heartbeats wait behind them
+// neither in a queue nor in a socket. The appends wait in a backlog of limited memory (backlog.go),
+// which reads further entries from the log when the link has room. An append may overtake another at
+// the change from one connection to the other. A far peer's snapshots follow each other on one
+// connection.
 //
 // # Wire format
 //

@@ -45,12 +45,17 @@ type ConnKind uint8
 const (
 	ConnRaft     ConnKind = 1
 	ConnSnapshot ConnKind = 2
+	// ConnAppends and ConnSnapshotSeries are dialled only to a far peer that has set Hello.FarLinks.
+	ConnAppends        ConnKind = 3
+	ConnSnapshotSeries ConnKind = 5
 )
 
 // String returns the kind's name.
 func (l ConnKind) String() string {
-	return enum.Name(l, "connection kind", []string{ConnRaft: "raft", ConnSnapshot: "snapshot"})
+	return enum.Name(l, "connection kind", []string{ConnRaft: "raft", ConnSnapshot: "snapshot", ConnAppends: "append", ConnSnapshotSeries: "snapshot series"})
 }
+
+func (l ConnKind) carriesSnapshots() bool { return l == ConnSnapshot || l == ConnSnapshotSeries }
 
 // Hello identifies a node. Both ends of a new connection send one.
 type Hello struct {
@@ -72,6 +77,8 @@ type Hello struct {
 	// SnapshotTurns is set on a snapshot connection by builds that know frameSnapTurn. The frame is
 	// used only if both ends set it.
 	SnapshotTurns bool
+	// FarLinks is set on a raft connection by builds that accept ConnAppends and ConnSnapshotSeries.
+	FarLinks bool
 
 	// Remote and TLS come from the connection and are not sent. TLS is nil on a plain connection.
 	Remote net.Addr
@@ -95,6 +102,7 @@ const (
 	helloKind
 	helloAcked
 	helloSnapshotTurns
+	helloFarLinks
 )
 
 // errHello means that the received bytes are not a valid hello.
@@ -126,6 +134,9 @@ func (h *Hello) append(b []byte) []byte {
 	}
 	if h.SnapshotTurns {
 		b = appendNumber(b, helloSnapshotTurns, 1)
+	}
+	if h.FarLinks {
+		b = appendNumber(b, helloFarLinks, 1)
 	}
 	return b
 }
@@ -163,6 +174,8 @@ func parseHello(b []byte) (h Hello, err error) {
 			h.Acked = string(data)
 		case helloSnapshotTurns:
 			h.SnapshotTurns = v != 0
+		case helloFarLinks:
+			h.FarLinks = v != 0
 		}
 		return true
 	})

@@ -23,8 +23,8 @@ func (t *Transport) ownHello(kind ConnKind, to identity.NodeID, dials bool) Hell
 	return Hello{
 		Acked: acked, Version: Version, Oldest: OldestVersion, Cluster: *t.cluster.Load(), Node: t.cfg.Self,
 		Boot: t.cfg.Boot, Life: t.cfg.Life, Name: t.cfg.Name, Feature: t.cfg.Feature, Format: t.cfg.Format,
-		SnapshotTurns: kind == ConnSnapshot,
-		Wall:          t.cfg.Wall(), Dialled: dialled, Kind: kind,
+		SnapshotTurns: kind.carriesSnapshots(), FarLinks: kind == ConnRaft,
+		Wall: t.cfg.Wall(), Dialled: dialled, Kind: kind,
 	}
 }
 
@@ -65,7 +65,7 @@ func (t *Transport) checkInboundHello(h Hello) error {
 	if h.Dialled != t.cfg.Self {
 		return fmt.Errorf("%w: this is %s, not %s", ErrWrongNode, t.cfg.Self, h.Dialled)
 	}
-	if h.Kind != ConnRaft && h.Kind != ConnSnapshot {
+	if h.Kind < ConnRaft || h.Kind > ConnSnapshotSeries {
 		return fmt.Errorf("%w: %s", ErrIncompatible, h.Kind)
 	}
 	return nil

@@ -12,18 +12,27 @@ const hasTCPInfo = true
 
 // readTCPInfo reads the socket option TCP_INFO. It does not wait for a Read or Write in progress.
 func readTCPInfo(c net.Conn) (info tcpInfo, ok bool) {
-	socket, isSocket := withoutTLS(c).(syscall.Conn)
-	if !isSocket {
-		return info, false
-	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return info, false
-	}
-	_ = raw.Control(func(fd uintptr) { // not called if the connection is closed
+	withSocket(c, func(fd uintptr) {
 		if x, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			info, ok = tcpInfo{time.Duration(x.Rtt) * time.Microsecond, x.Data_segs_out, x.Total_retrans}, true
 		}
 	})
 	return info, ok
+}
+
+// limitUnsent makes writes wait while that many bytes in the socket have not been sent yet. The bytes
+// in flight do not count. Otherwise megabytes would wait there, out of the replicas' turns.
+func limitUnsent(c net.Conn, bytes int) {
+	withSocket(c, func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) // only an optimisation
+	})
+}
+
+// withSocket calls use, unless c is closed or has no socket.
+func withSocket(c net.Conn, use func(fd uintptr)) {
+	if socket, ok := withoutTLS(c).(syscall.Conn); ok {
+		if raw, err := socket.SyscallConn(); err == nil {
+			_ = raw.Control(use)
+		}
+	}
 }

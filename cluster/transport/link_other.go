@@ -7,3 +7,5 @@ import "net"
 const hasTCPInfo = false
 
 func readTCPInfo(net.Conn) (tcpInfo, bool) { return tcpInfo{}, false }
+
+func limitUnsent(net.Conn, int) {}

@@ -61,3 +61,10 @@ func newMetrics(r prometheus.Registerer, peers, queued func() float64) (*metrics
 	s.GaugeFunc("waystation_transport_queued_bytes", "Bytes of raft messages queued for all peers.", queued)
 	return m, s.Register(r)
 }
+
+// countSent counts one frame of messages.
+func (m *metrics) countSent(messages, bytes int) {
+	m.framesSent.Inc()
+	m.messagesSent.Add(float64(messages))
+	m.bytesSent.Add(float64(bytes))
+}

@@ -26,6 +26,8 @@ type peer struct {
 	snapshots *handoff[snapshotJob] // sent one at a time
 	clock     peerClock
 	link      linkMeter
+	farness   farness
+	series    *dialledConn  // the snapshotLoop's connection between two snapshots, or nil
 	wake      chan struct{} // interrupts the back-off
 	forgotten bool          // re-created by a message after Forget
 	ctx       context.Context
@@ -102,8 +104,13 @@ func (p *peer) connectAndSend() error {
 	defer p.t.closeConn(conn)
 	p.t.metrics.connects.Inc()
 	p.link.begin(func() (tcpInfo, bool) { return readTCPInfo(conn) })
+	p.farness.supported.Store(dialled.hello.FarLinks && p.t.cfg.Entries != nil)
+	p.routeAppends()
 	p.markConnected(address)
+	stopAppends := p.startAppends()
 	err = newConnWriter(p, conn).run()
+	stopAppends()
+	p.observeBreak(err)
 	p.t.metrics.disconnects.Inc()
 	return err
 }

@@ -1,10 +1,13 @@
 package transport
 
 import (
+	"slices"
 	"sync"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/fifo"
 	"github.com/waystation/waystation/storage"
@@ -47,7 +50,7 @@ func (f *messageQueue) drain() []queuedMessage {
 }
 
 // outbox holds the messages queued for one peer. Appends have their own queue. All other messages
-// are small and are sent first.
+// are small and are sent first. While the peer is far, the partitions' appends go to the backlog.
 type outbox struct {
 	mu      sync.Mutex
 	control messageQueue
@@ -58,25 +61,28 @@ type outbox struct {
 	// awaitingFlush is set if heartbeats were queued without waking the writer.
 	awaitingFlush bool
 	wakeup        chan struct{} // wakes the connWriter
+
+	far           bool
+	backlog       backlog
+	backlogWakeup chan struct{} // wakes the appendLoop
+	createdAt     time.Time
 }
 
 func newOutbox(c *Config) *outbox {
 	return &outbox{
 		control: messageQueue{maxLen: c.ControlMessages, maxBytes: c.ControlBytes},
 		appends: messageQueue{maxLen: c.QueuedMessages, maxBytes: c.QueuedBytes},
-		wakeup:  make(chan struct{}, 1),
+		wakeup:  make(chan struct{}, 1), backlogWakeup: make(chan struct{}, 1), createdAt: time.Now(),
 	}
 }
 
 // push queues a message. It returns false if the message is dropped.
 func (o *outbox) push(it queuedMessage) bool {
-	if !o.enqueue(it) {
-		return false
+	wake, ok := o.enqueue(it)
+	if ok && !waitsForFlush(it.m) {
+		cadence.Wake(wake)
 	}
-	if !waitsForFlush(it.m) {
-		cadence.Wake(o.wakeup)
-	}
-	return true
+	return ok
 }
 
 // flush wakes the writer if heartbeats are waiting.
@@ -90,20 +96,76 @@ func (o *outbox) flush() {
 	}
 }
 
-func (o *outbox) enqueue(it queuedMessage) bool {
+// enqueue also returns the channel that wakes the message's writer.
+func (o *outbox) enqueue(it queuedMessage) (wake chan struct{}, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
 	case o.closed:
-		return false
+		return nil, false
 	case !isAppend(it.m):
 		o.awaitingFlush = o.awaitingFlush || waitsForFlush(it.m)
-		return o.control.push(it)
+		return o.wakeup, o.control.push(it)
 	case o.down:
-		return false
+		return nil, false
 	default:
-		return o.appends.push(it)
+		return o.enqueueAppend(it)
 	}
+}
+
+// enqueueAppend leaves meta's appends on the raft connection. They are small, and a node that is
+// behind in the partitions must still learn of changes to the cluster.
+func (o *outbox) enqueueAppend(it queuedMessage) (wake chan struct{}, ok bool) {
+	if !o.far || it.group == meta.MetaGroup {
+		return o.wakeup, o.appends.push(it)
+	}
+	o.backlog.push(it, time.Since(o.createdAt))
+	return o.backlogWakeup, true
+}
+
+// setFar starts to use the backlog, also for the appends that are queued, or stops once it is empty.
+func (o *outbox) setFar(far bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if far == o.far || !far && o.backlog.bytes > 0 {
+		return
+	}
+	o.far = far
+	for _, it := range o.appends.drain() {
+		o.enqueueAppend(it) // it had room before
+	}
+	cadence.Wake(o.backlogWakeup)
+}
+
+func (o *outbox) usesBacklog() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.far
+}
+
+// backlogIsLong reports whether the link has enough to send.
+func (o *outbox) backlogIsLong() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.backlog.bytes >= backlogBytes/2 || o.backlog.unread > 0
+}
+
+func (o *outbox) takeRun() (appendRun, bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.backlog.take(time.Since(o.createdAt))
+}
+
+func (o *outbox) putBack(rest appendRun) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.backlog.putBack(rest)
+}
+
+func (o *outbox) drainBacklog() (dropped []queuedMessage) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.backlog.drain()
 }
 
 // take appends about limit bytes of queued messages to items, and reports whether more remain.
@@ -129,7 +191,7 @@ func (o *outbox) setDown(down bool) (dropped []queuedMessage) {
 	defer o.mu.Unlock()
 	o.down = down
 	if down {
-		dropped = o.appends.drain()
+		dropped = append(o.appends.drain(), o.backlog.drain()...)
 	}
 	return dropped
 }
@@ -139,14 +201,14 @@ func (o *outbox) close() (dropped []queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.closed = true
-	return append(o.control.drain(), o.appends.drain()...)
+	return slices.Concat(o.control.drain(), o.appends.drain(), o.backlog.drain())
 }
 
-// queued returns the number and the size of the queued messages.
+// queued returns the number of messages for the raft connection, and the memory of all messages.
 func (o *outbox) queued() (messages, bytes int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.control.len() + o.appends.len(), o.control.bytes + o.appends.bytes
+	return o.control.len() + o.appends.len(), o.control.bytes + o.appends.bytes + o.backlog.bytes
 }
 
 func isAppend(m *pb.Message) bool { return m.GetType() == pb.MsgApp }

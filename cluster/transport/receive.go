@@ -86,6 +86,9 @@ func (t *Transport) serveFrame(conn net.Conn, fr *frameReader, from identity.Nod
 		t.deliver(from, batches)
 	case framePing:
 		return t.answerPing(conn, from, fr, h, crc)
+	case frameKeepalive:
+		_, _, err = readBody(fr.r, h, crc, fr.scratch[:])
+		return err
 	default:
 		return fmt.Errorf("%w: kind %d on a raft connection", errFrame, h.kind)
 	}

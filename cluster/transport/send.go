@@ -9,13 +9,18 @@ import (
 	"time"
 )
 
+// frameWriter writes frames of messages to a connection.
+type frameWriter struct {
+	conn net.Conn
+	enc  frameEncoder
+	vec  net.Buffers
+	flat []byte // buffer for connections without vectored writes
+}
+
 // connWriter writes the frames of one raft connection.
 type connWriter struct {
+	frameWriter
 	p         *peer
-	conn      net.Conn
-	enc       frameEncoder
-	vec       net.Buffers
-	flat      []byte // buffer for connections without vectored writes
 	messages  []queuedMessage
 	pingTimer *time.Timer
 	lastPing  time.Duration // monotonic time of the last ping
@@ -24,7 +29,7 @@ type connWriter struct {
 
 func newConnWriter(p *peer, conn net.Conn) *connWriter {
 	return &connWriter{
-		p: p, conn: conn,
+		p: p, frameWriter: frameWriter{conn: conn},
 		pingTimer: time.NewTimer(p.t.cfg.Keepalive), readErr: make(chan error, 1),
 	}
 }
@@ -105,14 +110,12 @@ func (s *connWriter) drain() error {
 
 // writeFrame writes s.messages as one frame.
 func (s *connWriter) writeFrame() error {
-	s.enc.begin()
-	for _, it := range s.messages {
-		if err := s.enc.add(it.group, it.m, it.size); err != nil {
-			s.p.dropAll(s.messages, dropBroken)
-			return err
-		}
+	pieces, size, err := s.encode(s.messages)
+	if err != nil {
+		s.p.dropAll(s.messages, dropBroken)
+		return err
 	}
-	pieces, size := s.enc.end(), s.enc.size
+	s.p.farness.sincePong.Add(int64(size))
 	if t := s.p.t; t.now()-s.lastPing >= t.cfg.Keepalive {
 		// A ping that shares this write causes no extra wake-up.
 		pieces = append(pieces, s.nextPing())
@@ -122,18 +125,31 @@ func (s *connWriter) writeFrame() error {
 		s.p.dropAll(s.messages, dropBroken)
 		return fmt.Errorf("write %d messages: %w", len(s.messages), err)
 	}
-	m := s.p.t.metrics
-	m.framesSent.Inc()
-	m.messagesSent.Add(float64(len(s.messages)))
-	m.bytesSent.Add(float64(size))
+	s.p.t.metrics.countSent(len(s.messages), size)
 	return nil
 }
 
-// write writes pieces in one call, vectored on a plain TCP connection.
 func (s *connWriter) write(pieces [][]byte, size int) error {
 	if err := s.conn.SetWriteDeadline(time.Now().Add(s.p.t.cfg.WriteTimeout)); err != nil {
 		return err
 	}
+	return s.writePieces(pieces, size)
+}
+
+// encode returns the pieces of one frame, which are valid until the next call, and their size.
+func (s *frameWriter) encode(messages []queuedMessage) (pieces [][]byte, size int, err error) {
+	s.enc.begin()
+	for _, it := range messages {
+		if err := s.enc.add(it.group, it.m, it.size); err != nil {
+			return nil, 0, err
+		}
+	}
+	pieces = s.enc.end()
+	return pieces, s.enc.size, nil
+}
+
+// writePieces writes pieces in one call, vectored on a plain TCP connection.
+func (s *frameWriter) writePieces(pieces [][]byte, size int) error {
 	if _, ok := s.conn.(*net.TCPConn); ok {
 		s.vec = pieces
 		_, err := s.vec.WriteTo(s.conn)
@@ -184,6 +200,7 @@ func (s *connWriter) readPongs() error {
 		now := t.now()
 		s.p.recordPing(pong, now)
 		s.p.clock.add(pong.mono, now, pong.wall, t.wallOffset(now))
+		s.p.observePong(now - pong.mono)
 		t.metrics.roundTrip.Observe((now - pong.mono).Seconds())
 	}
 }

@@ -36,8 +36,10 @@ func (c *snapshotConn) writeFrame(kind frameKind, body []byte) error {
 }
 
 // keepAlive shows the other end that this one is alive, until ctx ends.
-func (c *snapshotConn) keepAlive(ctx context.Context) {
-	for cadence.Sleep(ctx, c.t.cfg.Keepalive) {
+func (c *snapshotConn) keepAlive(ctx context.Context) { c.keepAliveEvery(ctx, c.t.cfg.Keepalive) }
+
+func (c *snapshotConn) keepAliveEvery(ctx context.Context, interval time.Duration) {
+	for cadence.Sleep(ctx, interval) {
 		if c.writeFrame(frameKeepalive, nil) != nil {
 			return // the transfer will fail too
 		}

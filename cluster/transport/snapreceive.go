@@ -27,9 +27,19 @@ var ErrSnapshot = errors.New("snapshot not taken")
 // itself.
 var errWithdrawn = errors.New("the sender has withdrawn the snapshot")
 
-// serveSnapshot receives one snapshot and sends the result.
-func (t *Transport) serveSnapshot(conn net.Conn, h Hello) {
-	r := &snapshotReader{snapshotConn: t.newSnapshotConn(conn, t.cfg.WriteTimeout), r: readerOf(conn)}
+// serveSnapshots receives one snapshot, or a series of them until one fails or the sender closes.
+func (t *Transport) serveSnapshots(conn net.Conn, h Hello) {
+	in := readerOf(steadyReader{conn, t.cfg.Timeout})
+	for follows := false; !follows || h.Kind == ConnSnapshotSeries; follows = true {
+		r := &snapshotReader{snapshotConn: t.newSnapshotConn(conn, t.cfg.WriteTimeout), r: in, uncounted: follows}
+		if !t.serveSnapshot(r, h) {
+			return
+		}
+	}
+}
+
+// serveSnapshot receives one snapshot, sends the result, and reports whether it was a success.
+func (t *Transport) serveSnapshot(r *snapshotReader, h Hello) bool {
 	ctx, cancel := context.WithCancel(t.ctx)
 	var helper sync.WaitGroup
 	helper.Go(func() { r.keepAlive(ctx) })
@@ -37,16 +47,18 @@ func (t *Transport) serveSnapshot(conn net.Conn, h Hello) {
 	cancel()
 	helper.Wait()
 	if err != nil {
-		if !errors.Is(err, replica.ErrBusy) && !errors.Is(err, errWithdrawn) {
+		if !r.uncounted && !errors.Is(err, replica.ErrBusy) && !errors.Is(err, errWithdrawn) {
 			t.metrics.snapshotsFailed.Inc()
 			t.logThrottle.loggerFor("snapshot "+h.Node.String()).Warn("snapshot not taken", "group", g, "node", h.Node, "bytes", r.size, "err", err)
 		}
 		_ = r.writeFrame(frameSnapResult, append([]byte{1}, truncateText(err.Error())...)) // best effort
-		return
+		return false
 	}
-	t.metrics.snapshotsReceived.Inc()
-	t.cfg.Logger.Debug("snapshot taken", "group", g, "node", h.Node, "bytes", r.size)
-	_ = r.writeFrame(frameSnapResult, []byte{0}) // best effort
+	if !r.uncounted {
+		t.metrics.snapshotsReceived.Inc()
+		t.cfg.Logger.Debug("snapshot taken", "group", g, "node", h.Node, "bytes", r.size)
+	}
+	return r.writeFrame(frameSnapResult, []byte{0}) == nil
 }
 
 func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.RaftGroupID, error) {
@@ -63,8 +75,9 @@ func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.RaftGro
 	if err != nil {
 		return g, err
 	}
-	if !t.checkOrigin(g, storage.ReplicaID(m.GetFrom()), h.Node) {
-		return g, fmt.Errorf("replica %d is not on node %s", m.GetFrom(), h.Node)
+	r.uncounted = replica.IsDelegation(m)
+	if from := replica.SnapshotSender(m); !t.checkOrigin(g, from, h.Node) {
+		return g, fmt.Errorf("replica %d is not on node %s", from, h.Node)
 	}
 	if err := t.cfg.ReceiveSnapshot(h.Node, g, m, r); err != nil {
 		return g, err
@@ -103,6 +116,8 @@ type snapshotReader struct {
 	crc      uint32
 	err      error
 	complete bool // the whole body arrived and was verified
+	// uncounted is set if this may be no snapshot: a delegation, or the end of a series.
+	uncounted bool
 }
 
 func (r *snapshotReader) readHeader() (storage.RaftGroupID, *pb.Message, error) {
@@ -124,7 +139,7 @@ func parseSnapHeader(kind frameKind, body []byte) (storage.RaftGroupID, *pb.Mess
 	if err := proto.Unmarshal(body[4:], m); err != nil {
 		return g, nil, fmt.Errorf("%w: header: %w", errFrame, err)
 	}
-	if m.GetType() != pb.MsgSnap {
+	if m.GetType() != pb.MsgSnap && !replica.IsDelegation(m) {
 		return g, nil, fmt.Errorf("%w: header is a %s", errFrame, m.GetType())
 	}
 	return g, m, nil

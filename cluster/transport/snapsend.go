@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -25,6 +26,10 @@ const chunkBytes = 128 << 10
 
 // maxSnapHeader limits a snapshot's header, which holds the raft message.
 const maxSnapHeader = 4 << 20
+
+// seriesPatience is how long the connection to a far peer waits for the next snapshot. It has the
+// receiver's turn meanwhile.
+const seriesPatience = 100 * time.Millisecond
 
 // snapshotJob is a snapshot to send. done is called once.
 type snapshotJob struct {
@@ -66,31 +71,61 @@ func (t *Transport) SendSnapshot(
 
 // snapshotLoop sends the queued snapshots, one at a time.
 func (p *peer) snapshotLoop() {
+	defer p.endSeries()
 	for p.ctx.Err() == nil {
+		var idle <-chan time.Time
+		if p.series != nil {
+			idle = time.After(seriesPatience)
+		}
 		select {
 		case j := <-p.snapshots.items:
 			p.sendSnapshot(j)
+		case <-idle:
+			p.endSeries()
 		case <-p.ctx.Done():
 		}
 	}
 }
 
+func (p *peer) endSeries() {
+	if p.series != nil {
+		p.t.closeConn(p.series.conn)
+		p.series = nil
+	}
+}
+
+// dialSnapshot returns the connection for the next snapshot. A far peer's snapshots share one, because
+// each new connection takes several round trips to open, and more to reach the link's speed.
+func (p *peer) dialSnapshot() (dialled *dialledConn, err error) {
+	if dialled, p.series = p.series, nil; dialled != nil {
+		return dialled, nil
+	}
+	kind := ConnSnapshot
+	if p.isFar() {
+		kind = ConnSnapshotSeries
+	}
+	dialled, _, err = p.t.dial(p.ctx, p.node, kind)
+	return dialled, err
+}
+
 // sendSnapshot leaves it to j.done to log a failure.
 func (p *peer) sendSnapshot(j snapshotJob) {
 	err := p.trySnapshot(j)
-	if err == nil {
+	switch {
+	case replica.IsDelegation(j.m), errors.Is(err, replica.ErrBusy):
+	case err == nil:
 		p.t.metrics.snapshotsSent.Inc()
-		j.done(nil)
-		return
-	}
-	if !errors.Is(err, replica.ErrBusy) {
+	default:
 		p.t.metrics.snapshotsFailed.Inc()
 	}
-	j.done(p.t.wrapIfStopped(fmt.Errorf("send snapshot of group %d to %s: %w", j.group, p.node, err)))
+	if err != nil {
+		err = p.t.wrapIfStopped(fmt.Errorf("send snapshot of group %d to %s: %w", j.group, p.node, err))
+	}
+	j.done(err)
 }
 
 func (p *peer) trySnapshot(j snapshotJob) error {
-	dialled, _, err := p.t.dial(p.ctx, p.node, ConnSnapshot)
+	dialled, err := p.dialSnapshot()
 	if err != nil {
 		return err
 	}
@@ -105,7 +140,12 @@ func (p *peer) trySnapshot(j snapshotJob) error {
 	if err != nil {
 		return w.finalError(w.abort(err))
 	}
-	return w.finalError(w.send(head, j.body))
+	err = w.finalError(w.send(head, j.body))
+	if err == nil && dialled.hello.Kind == ConnSnapshotSeries {
+		w.keepConn.Store(true)
+		p.series = dialled
+	}
+	return err
 }
 
 // header opens the snapshot and returns the body of its frameSnapHeader.
@@ -128,6 +168,8 @@ type snapshotWriter struct {
 	snapshotConn
 	ctx    context.Context // done when the transfer is aborted or complete
 	cancel context.CancelFunc
+	// keepConn is set if the next snapshot may use the connection.
+	keepConn atomic.Bool
 
 	helpers sync.WaitGroup
 	turn    chan struct{} // buffered for the receiver's frameSnapTurn
@@ -161,7 +203,9 @@ func (w *snapshotWriter) close() {
 // closeOnCancel closes the connection when ctx is done, to interrupt a blocked write.
 func (w *snapshotWriter) closeOnCancel() {
 	<-w.ctx.Done()
-	w.t.closeConn(w.conn)
+	if !w.keepConn.Load() {
+		w.t.closeConn(w.conn)
+	}
 }
 
 // awaitTurn blocks until the receiver is ready for the header, or has refused the snapshot.

@@ -20,7 +20,7 @@ func (m *Member) createTransport(id meta.ClusterID) (err error) {
 	c.AcceptPlain, c.DialPlain = m.cfg.AcceptPlain, m.cfg.DialPlain
 	c.Resolve, c.Address, c.Admit = m.nodeOfReplica, m.transportAddress, m.admitPeer
 	c.Receive, c.ReceiveSnapshot, c.Unreachable = m.gate.Receive, m.gate.ReceiveSnapshot, m.gate.ReportUnreachable
-	c.OnExit = m.onPeerExit
+	c.OnExit, c.Entries = m.onPeerExit, m.gate.Entries
 	c.Acked, c.OnHello = m.ackedForHello, m.onHello
 	c.BeginBatch, c.Headroom = m.gate.BeginBatch, m.cfg.Headroom
 	c.Logger, c.Registerer = m.log, m.cfg.Registerer
@@ -51,6 +51,13 @@ func (m *Member) admitPeer(h transport.Hello) error {
 // nodeOfReplica returns the node that hosts a replica.
 func (m *Member) nodeOfReplica(g storage.RaftGroupID, r storage.ReplicaID) (identity.NodeID, bool) {
 	return m.attachedView().NodeOf(g, r)
+}
+
+// ZoneOfReplica returns the zone of the node that hosts a replica, or "".
+func (m *Member) ZoneOfReplica(g storage.RaftGroupID, r storage.ReplicaID) string {
+	id, _ := m.nodeOfReplica(g, r)
+	n, _ := m.attachedView().Node(id)
+	return n.Zone
 }
 
 // onPeerExit is called when the process of node n has exited. It triggers elections in the groups

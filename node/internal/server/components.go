@@ -38,6 +38,7 @@ func (n *node) startEngine(b *member.Membership, in *instance) (err error) {
 	c.CheckSpace, c.DiskFull, c.FreeBytes = n.disk.checkSnapshotSpace, n.disk.full, n.disk.knownHeadroom
 	c.SpareBytes, c.OnTimedCheck = n.disk.spillAllowance, n.reclaimInBackground
 	c.Transport, c.Logger, c.Registerer = n.member.Transport(), n.logger, in.registry
+	c.Zone = n.member.ZoneOfReplica
 	in.resources.configureEngine(&c, int(b.Partitions)+1)
 	if in.hooks.LogHoldBytes > 0 {
 		c.HoldBytes = in.hooks.LogHoldBytes

@@ -1,0 +1,57 @@
+package replica
+
+import (
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/storage"
+)
+
+// Delegation is a leader's request that a follower, the delegate, send a snapshot in its place.
+//
+// It travels as the header of a snapshot without data. Its message has a type that raft never sends
+// and that earlier builds refuse there. The delegate's snapshot is from the leader as far as raft is
+// concerned, and names the delegate in the field Vote, which raft does not use in a snapshot. Earlier
+// builds refuse that too, because it does not arrive from the leader's node.
+type Delegation struct {
+	Leader, Delegate, Receiver storage.ReplicaID
+	// Term is the leader's. Index is the oldest applied index that the snapshot may have.
+	Term, Index uint64
+	// Within is the longest round trip to the receiver at which the delegate accepts, or 0 for any.
+	Within time.Duration
+}
+
+// Message returns the request for the delegate.
+func (d Delegation) Message() *pb.Message {
+	return &pb.Message{
+		Type: pb.MsgSnapStatus.Enum(), From: new(uint64(d.Leader)), To: new(uint64(d.Delegate)), Vote: new(uint64(d.Receiver)),
+		Term: &d.Term, Index: &d.Index, Commit: new(uint64(d.Within)),
+	}
+}
+
+// IsDelegation reports whether m is the result of Delegation.Message.
+func IsDelegation(m *pb.Message) bool { return m.GetType() == pb.MsgSnapStatus }
+
+// DelegationOf is the reverse of Delegation.Message.
+func DelegationOf(m *pb.Message) Delegation {
+	return Delegation{
+		Leader: storage.ReplicaID(m.GetFrom()), Delegate: storage.ReplicaID(m.GetTo()), Receiver: storage.ReplicaID(m.GetVote()),
+		Term: m.GetTerm(), Index: m.GetIndex(), Within: time.Duration(m.GetCommit()),
+	}
+}
+
+// SnapshotMessage returns the message of the delegate's snapshot, still without its description.
+func (d Delegation) SnapshotMessage() *pb.Message {
+	return &pb.Message{
+		Type: pb.MsgSnap.Enum(), From: new(uint64(d.Leader)), To: new(uint64(d.Receiver)), Vote: new(uint64(d.Delegate)), Term: &d.Term,
+	}
+}
+
+// SnapshotSender returns the replica that sends a snapshot or a delegation.
+func SnapshotSender(m *pb.Message) storage.ReplicaID {
+	if m.GetType() == pb.MsgSnap && m.GetVote() != 0 {
+		return storage.ReplicaID(m.GetVote())
+	}
+	return storage.ReplicaID(m.GetFrom())
+}

@@ -1,0 +1,203 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/internal/cadence"
+)
+
+const (
+	// appendFrameBytes is the size at which no more appends are added to a frame, and how much of the
+	// log is read in one turn of a replica.
+	appendFrameBytes = 256 << 10
+	// appendKeepalives is how many keepalives each end of an append connection sends in
+	// Config.WriteTimeout.
+	appendKeepalives = 5
+)
+
+var errOverwritten = errors.New("the entries were overwritten")
+
+// startAppends runs appendLoop beside a raft connection. stop waits for its end.
+func (p *peer) startAppends() (stop func()) {
+	ctx, cancel := context.WithCancel(p.ctx)
+	var loop sync.WaitGroup
+	loop.Go(func() { p.appendLoop(ctx) })
+	cadence.Wake(p.outbox.backlogWakeup)
+	return func() {
+		cancel()
+		loop.Wait()
+	}
+}
+
+// appendLoop keeps an append connection while the peer is far, until ctx ends.
+func (p *peer) appendLoop(ctx context.Context) {
+	for cadence.Receive(ctx, p.outbox.backlogWakeup) {
+		if !p.outbox.usesBacklog() {
+			continue
+		}
+		if err := p.sendAppends(ctx); err != nil && ctx.Err() == nil {
+			p.dropAll(p.outbox.drainBacklog(), dropBroken)
+			p.t.logThrottle.loggerFor("appends "+p.node.String()).Info("connection for appends ended", "node", p.node, "err", err)
+			cadence.Sleep(ctx, p.t.cfg.BackoffMin)
+		}
+	}
+}
+
+// appendWriter writes the frames of one append connection. A write has no deadline, because a large
+// message may take any time on a narrow link. The receiver's keepalives show that bytes arrive.
+type appendWriter struct {
+	frameWriter
+	p *peer
+}
+
+// sendAppends connects, and writes the backlog until the peer is near again or the connection fails.
+func (p *peer) sendAppends(ctx context.Context) error {
+	dialled, _, err := p.t.dial(ctx, p.node, ConnAppends)
+	if err != nil {
+		return err
+	}
+	w := &appendWriter{frameWriter: frameWriter{conn: dialled.conn}, p: p}
+	limitUnsent(w.conn, appendFrameBytes)
+	ctx, cancel := context.WithCancelCause(ctx)
+	var helpers sync.WaitGroup
+	defer helpers.Wait()
+	defer cancel(nil)
+	helpers.Go(func() {
+		<-ctx.Done()
+		p.t.closeConn(w.conn)
+	})
+	if err := w.conn.SetDeadline(time.Time{}); err != nil {
+		return err
+	}
+	helpers.Go(func() { cancel(w.readKeepalives()) })
+	if err := w.writeLoop(ctx); err != nil {
+		cancel(err)
+	}
+	return context.Cause(ctx)
+}
+
+func (w *appendWriter) readKeepalives() error {
+	for {
+		if err := w.conn.SetReadDeadline(time.Now().Add(w.p.t.cfg.WriteTimeout)); err != nil {
+			return err
+		}
+		if _, _, err := readFrame(w.conn, nil, 0); err != nil {
+			return fmt.Errorf("wait for keepalive: %w", err)
+		}
+	}
+}
+
+func (w *appendWriter) writeLoop(ctx context.Context) error {
+	idle := time.NewTicker(w.p.t.cfg.WriteTimeout / appendKeepalives)
+	defer idle.Stop()
+	for {
+		if err := w.drain(); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-w.p.outbox.backlogWakeup:
+		case <-idle.C:
+			if !w.p.outbox.usesBacklog() {
+				return nil
+			}
+			if _, err := w.conn.Write(appendFrame(nil, frameKeepalive)); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// drain writes frames until the backlog is empty.
+func (w *appendWriter) drain() error {
+	t := w.p.t
+	for began := t.now(); ; {
+		messages := w.nextFrame()
+		if len(messages) == 0 {
+			return nil
+		}
+		pieces, size, err := w.encode(messages)
+		if err == nil {
+			err = w.writePieces(pieces, size)
+		}
+		if err != nil {
+			w.p.dropAll(messages, dropBroken)
+			return fmt.Errorf("write %d appends: %w", len(messages), err)
+		}
+		t.metrics.countSent(len(messages), size)
+		if t.now()-began >= narrowDelay {
+			w.p.markFar()
+		}
+	}
+}
+
+// nextFrame takes the messages of one frame from the backlog.
+func (w *appendWriter) nextFrame() (messages []queuedMessage) {
+	for bytes := 0; bytes < min(appendFrameBytes, w.p.t.cfg.FrameBytes) && len(messages) < maxMessages; {
+		run, ok := w.p.outbox.takeRun()
+		if !ok {
+			break
+		}
+		if run.entryTerm != 0 && w.readEntries(&run) != nil {
+			w.p.t.drop(run.queuedMessage, dropFull) // raft finds out what the replica needs now
+			continue
+		}
+		messages, bytes = append(messages, run.queuedMessage), bytes+run.size
+	}
+	return messages
+}
+
+// readEntries gives run its first entries, and returns the rest of it to the backlog. The leadership
+// may have ended meanwhile, but an entry with the same index and term is the same entry.
+func (w *appendWriter) readEntries(run *appendRun) error {
+	entries, err := w.p.t.cfg.Entries(run.group, run.m.GetIndex()+1, run.last+1, appendFrameBytes)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(entries, func(e *pb.Entry) bool { return e.GetTerm() != run.entryTerm }) {
+		return errOverwritten
+	}
+	if reached := run.m.GetIndex() + uint64(len(entries)); reached < run.last {
+		rest := *run
+		rest.m = appendAfter(run.m, reached, run.entryTerm)
+		w.p.outbox.putBack(rest)
+	}
+	run.m.Entries = entries
+	run.size = sizeMessage(run.m)
+	return nil
+}
+
+// steadyReader reads from a connection for as long as bytes keep arriving, however long a frame
+// takes. It fails after timeout without any.
+type steadyReader struct {
+	net.Conn
+	timeout time.Duration
+}
+
+func (r steadyReader) Read(b []byte) (int, error) {
+	if err := r.SetReadDeadline(time.Now().Add(r.timeout)); err != nil {
+		return 0, err
+	}
+	return r.Conn.Read(b)
+}
+
+// serveAppends receives appends until the connection breaks or stalls.
+func (t *Transport) serveAppends(conn net.Conn, h Hello) {
+	ctx, cancel := context.WithCancel(t.ctx)
+	var helper sync.WaitGroup
+	back := t.newSnapshotConn(conn, t.cfg.WriteTimeout)
+	helper.Go(func() { back.keepAliveEvery(ctx, t.cfg.WriteTimeout/appendKeepalives) })
+	t.serveRaft(steadyReader{conn, t.cfg.WriteTimeout}, h)
+	cancel()
+	_ = withoutTLS(conn).Close() // interrupts a blocked write
+	helper.Wait()
+}

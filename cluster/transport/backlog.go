@@ -1,0 +1,168 @@
+package transport
+
+import (
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/internal/fifo"
+	"github.com/waystation/waystation/storage"
+)
+
+const (
+	// backlogBytes is how much a backlog keeps in memory. Of further entries it keeps the indexes.
+	backlogBytes = 8 << 20
+	// runOverhead is about the memory of a run without its payloads.
+	runOverhead = 256
+	// repeatAfter is how long an append that was written is not written again. Raft repeats a probe
+	// for every heartbeat response, so several times in one long round trip.
+	repeatAfter = time.Second
+)
+
+// backlog holds the appends for a far peer. It drops none for lack of memory: raft would then resend
+// everything that is unacknowledged, over a link that is already too narrow. The replicas take
+// turns, so that one busy partition does not delay the others. The outbox's lock guards it.
+type backlog struct {
+	replicas map[replicaKey]*replicaAppends
+	turns    fifo.Queue[*replicaAppends] // the replicas that have runs
+	bytes    int                         // in memory
+	unread   int                         // the number of runs whose entries are not in memory
+}
+
+// replicaAppends is the part of a backlog that is for one replica.
+type replicaAppends struct {
+	runs    []appendRun
+	hasTurn bool
+	// written is the last append with entries that was taken, at writtenAt.
+	written   appendSpan
+	writtenAt time.Duration
+}
+
+// appendSpan says that the leader of term sends the entries after index, up to last.
+type appendSpan struct{ term, index, last uint64 }
+
+// appendRun is one append message. If entryTerm is set, the message lacks its entries. They all have
+// that term, end at last, and must be read from the log.
+type appendRun struct {
+	queuedMessage
+	last, entryTerm uint64
+}
+
+func (r *appendRun) span() appendSpan { return appendSpan{r.m.GetTerm(), r.m.GetIndex(), r.last} }
+
+// appendAfter returns an empty append like m that follows the given entry.
+func appendAfter(m *pb.Message, index, term uint64) *pb.Message {
+	return &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Commit: m.Commit, Index: &index, LogTerm: &term}
+}
+
+func (b *backlog) push(it queuedMessage, now time.Duration) {
+	q, run := b.appendsOf(it), appendRun{queuedMessage: it, last: it.m.GetIndex() + uint64(len(it.m.Entries))}
+	if run.span() == q.written && now-q.writtenAt < repeatAfter {
+		return
+	}
+	b.dropReplaced(q, it.m)
+	switch tail := q.unreadTail(it.m.GetIndex()); {
+	case tail != nil:
+		tail.m.Commit = it.m.Commit
+		b.pushIndexes(q, it)
+	case len(it.m.Entries) > 0 && b.bytes >= backlogBytes:
+		b.pushIndexes(q, it)
+	default:
+		b.insert(q, len(q.runs), run)
+	}
+}
+
+func (b *backlog) appendsOf(it queuedMessage) *replicaAppends {
+	key := replicaKey{it.group, storage.ReplicaID(it.m.GetTo())}
+	q := b.replicas[key]
+	if q == nil {
+		if b.replicas == nil {
+			b.replicas = map[replicaKey]*replicaAppends{}
+		}
+		q = new(replicaAppends)
+		b.replicas[key] = q
+	}
+	return q
+}
+
+// dropReplaced removes the runs that m makes needless: raft has gone back in its log, or has a new
+// term or commit index.
+func (b *backlog) dropReplaced(q *replicaAppends, m *pb.Message) {
+	for n := len(q.runs) - 1; n >= 0 && (q.runs[n].m.GetTerm() != m.GetTerm() || q.runs[n].m.GetIndex() >= m.GetIndex()); n-- {
+		b.remove(q, n)
+	}
+}
+
+// unreadTail returns the last run if it ends at index and its entries are not in memory, or nil.
+func (q *replicaAppends) unreadTail(index uint64) *appendRun {
+	if n := len(q.runs) - 1; n >= 0 && q.runs[n].entryTerm != 0 && q.runs[n].last == index {
+		return &q.runs[n]
+	}
+	return nil
+}
+
+// pushIndexes queues an append without its entries.
+func (b *backlog) pushIndexes(q *replicaAppends, it queuedMessage) {
+	index, term := it.m.GetIndex(), it.m.GetLogTerm()
+	for _, e := range it.m.Entries {
+		if tail := q.unreadTail(index); tail != nil && tail.entryTerm == e.GetTerm() {
+			tail.last++
+		} else {
+			head := queuedMessage{group: it.group, m: appendAfter(it.m, index, term)}
+			b.insert(q, len(q.runs), appendRun{head, index + 1, e.GetTerm()})
+		}
+		index, term = index+1, e.GetTerm()
+	}
+}
+
+// take removes the first run of the replica whose turn it is.
+func (b *backlog) take(now time.Duration) (run appendRun, ok bool) {
+	if b.turns.Len() == 0 {
+		return run, false
+	}
+	q := b.turns.Pop()
+	run = b.remove(q, 0)
+	if run.last > run.m.GetIndex() {
+		q.written, q.writtenAt = run.span(), now
+	}
+	if q.hasTurn = len(q.runs) > 0; q.hasTurn {
+		b.turns.Push(q)
+	}
+	return run, true
+}
+
+// putBack returns the rest of a run that was taken.
+func (b *backlog) putBack(rest appendRun) { b.insert(b.appendsOf(rest.queuedMessage), 0, rest) }
+
+// drain removes and returns all messages.
+func (b *backlog) drain() (dropped []queuedMessage) {
+	for run, ok := b.take(0); ok; run, ok = b.take(0) {
+		dropped = append(dropped, run.queuedMessage)
+	}
+	b.replicas = nil
+	return dropped
+}
+
+func (b *backlog) insert(q *replicaAppends, at int, run appendRun) {
+	q.runs = slices.Insert(q.runs, at, run)
+	b.count(run, 1)
+	if !q.hasTurn {
+		q.hasTurn = true
+		b.turns.Push(q)
+	}
+}
+
+func (b *backlog) remove(q *replicaAppends, at int) appendRun {
+	run := q.runs[at]
+	q.runs = slices.Delete(q.runs, at, at+1)
+	b.count(run, -1)
+	return run
+}
+
+func (b *backlog) count(run appendRun, sign int) {
+	b.bytes += sign * (run.size + runOverhead)
+	if run.entryTerm != 0 {
+		b.unread += sign
+	}
+}

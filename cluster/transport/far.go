@@ -1,0 +1,92 @@
+package transport
+
+import (
+	"errors"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/waystation/waystation/internal/distance"
+	"github.com/waystation/waystation/storage"
+)
+
+const (
+	// A near peer counts as far too if its link is narrow: a pong takes narrowDelay after narrowBytes
+	// were written, or its backlog does not become empty for that long.
+	narrowDelay = 250 * time.Millisecond
+	narrowBytes = 128 << 10
+	// farMemory is how long a peer stays far after the last sign of it.
+	farMemory = 30 * time.Second
+)
+
+const (
+	// A window is what windowRate bytes per second put in flight in one round trip, within these limits.
+	windowRate           = 256 << 20
+	minWindow, maxWindow = 1 << 20, 64 << 20
+)
+
+// farness decides whether a peer is far.
+type farness struct {
+	// supported is set if both ends of the current raft connection know the connections to far peers.
+	supported atomic.Bool
+	farUntil  atomic.Int64 // monotonic time
+	sincePong atomic.Int64 // the bytes written to the raft connection since the last pong
+}
+
+func (p *peer) markFar() {
+	p.farness.farUntil.Store(int64(p.t.now() + farMemory))
+	p.routeAppends()
+}
+
+func (p *peer) isFar() bool {
+	return p.farness.supported.Load() && int64(p.t.now()) < p.farness.farUntil.Load()
+}
+
+// routeAppends chooses the connection for the next appends.
+func (p *peer) routeAppends() { p.outbox.setFar(p.isFar()) }
+
+// observePong takes the round trip of one ping.
+func (p *peer) observePong(took time.Duration) {
+	crowded := p.farness.sincePong.Swap(0) >= narrowBytes && took >= narrowDelay
+	if shortest, _ := p.roundTrip(); crowded || distance.Far(shortest) {
+		p.markFar()
+		return
+	}
+	p.routeAppends()
+}
+
+// observeBreak takes the error that ended the raft connection. Its pings may have waited behind
+// appends.
+func (p *peer) observeBreak(err error) {
+	if p.farness.sincePong.Swap(0) >= narrowBytes && errors.Is(err, os.ErrDeadlineExceeded) {
+		p.markFar()
+	}
+}
+
+func (p *peer) roundTrip() (time.Duration, bool) {
+	s := p.status()
+	return s.RoundTrip, s.Measured
+}
+
+// RoundTripTo returns PeerStatus.RoundTrip for the node of a replica. ok is false if it is unknown.
+func (t *Transport) RoundTripTo(g storage.RaftGroupID, r storage.ReplicaID) (d time.Duration, ok bool) {
+	if p := t.peerOf(g, r); p != nil {
+		return p.roundTrip()
+	}
+	return 0, false
+}
+
+// Window returns how many more bytes than on a local network may be unacknowledged, so that the link
+// to a replica's node stays busy. It is 0 unless that node is far. The bandwidth is not estimated:
+// TCP finds it, and the window closes when the backlog grows. It does not block.
+func (t *Transport) Window(g storage.RaftGroupID, r storage.ReplicaID) int64 {
+	p := t.peerOf(g, r)
+	switch {
+	case p == nil || !p.isFar():
+		return 0
+	case p.outbox.backlogIsLong():
+		return minWindow
+	}
+	rtt, _ := p.roundTrip()
+	return min(max(int64(rtt.Seconds()*windowRate), minWindow), maxWindow)
+}
