@@ -7,6 +7,7 @@ include messages.mk
 include clients.mk
 include console.mk
 include deploy/check/check.mk
+include loadtest/sites.mk
 include release.mk
 include deploy/image/image.mk
 include deploy/prometheus/alerts.mk

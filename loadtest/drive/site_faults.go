@@ -162,13 +162,13 @@ func (s *sitesScenario) reportRow(result *report.Scenario, name string) {
 			count++
 			sum.addSince(e.before, e.after)
 			longestWait, caughtUp, leadersBack = max(longestWait, e.longestWait), max(caughtUp, e.caughtUp), max(leadersBack, e.leadersBack)
-			allCaughtUp, allBack = allCaughtUp && (e.problem == "" || !e.led), allBack && e.led
+			allCaughtUp, allBack = allCaughtUp && e.current, allBack && e.led
 		}
 	}
 	prefix := strings.ReplaceAll(name, " ", "_") + "_"
 	seconds := func(figure string, d time.Duration, known bool) string {
 		if !known {
-			return "unknown"
+			return "-"
 		}
 		result.Set(prefix+figure+"_s", d.Seconds())
 		return fmt.Sprintf("%.2f", d.Seconds())
@@ -177,6 +177,6 @@ func (s *sitesScenario) reportRow(result *report.Scenario, name string) {
 	result.Set(prefix+"count", float64(count))
 	sum.setFigures(result, prefix)
 	result.Linef(episodeRow, name, fmt.Sprint(count), seconds("receipts_again", again, recovered), seconds("longest_receipt", longestWait, true),
-		seconds("caught_up", caughtUp, allCaughtUp), seconds("leaders_back", leadersBack, allBack),
+		seconds("caught_up", caughtUp, allCaughtUp), seconds("leaders_back", leadersBack, allBack && len(s.sites.Prefer) > 0),
 		fmt.Sprint(sum.elections), fmt.Sprint(sum.transfers), fmt.Sprint(sum.charged), fmt.Sprint(sum.redelivered))
 }

@@ -16,10 +16,10 @@ const (
 
 // recovery is the result of a wait for the cluster.
 type recovery struct {
-	// caughtUp is the time until all replicas were current. leadersBack is the time since which the
-	// leaders have been in their places, if led is set.
+	// caughtUp is the time until all replicas were current, if current is set. leadersBack is the time
+	// until the leaders were in their places, if led is set.
 	caughtUp, leadersBack time.Duration
-	led                   bool
+	current, led          bool
 	// problem is what was still wrong at the time limit, or "".
 	problem string
 }
@@ -27,7 +27,7 @@ type recovery struct {
 // awaitLayout waits until each partition has current replicas in as many sites as possible, and is
 // led in the first preferred site that has one of them.
 func (s *sitesScenario) awaitLayout(ctx context.Context, limit time.Duration) (rest recovery) {
-	begin, whole, current := time.Now(), map[uint32]bool{}, false
+	begin, whole := time.Now(), map[uint32]bool{}
 	for {
 		asked := time.Since(begin)
 		cluster, err := s.r.admin.describe(ctx)
@@ -38,10 +38,10 @@ func (s *sitesScenario) awaitLayout(ctx context.Context, limit time.Duration) (r
 			if !rest.led {
 				rest.leadersBack = asked
 			}
-			if !current {
+			if !rest.current {
 				rest.caughtUp = asked
 			}
-			rest.led, current, rest.problem = leaders == "", replicas == "", cmp.Or(leaders, replicas)
+			rest.led, rest.current, rest.problem = leaders == "", replicas == "", cmp.Or(leaders, replicas)
 		}
 		if rest.problem == "" || time.Since(begin) > limit || !sleep(ctx, layoutPoll) {
 			return rest

@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/waystation/waystation/internal/testkit"
 )
 
 // TestNamespaces runs cutTest in a new network namespace. Without the rights for one, the error
@@ -43,7 +45,10 @@ func cutAndLook(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return cutOff(ctx, dir, network, oneWay)
+	if err := cutOff(ctx, dir, network, oneWay); err != nil || CheckTaps() != nil {
+		return err
+	}
+	return loseSites(ctx, testkit.Must(os.MkdirTemp(dir, "sites")))
 }
 
 // oneWay checks in the neighbour tables which direction is blocked.

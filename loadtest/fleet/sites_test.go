@@ -1,0 +1,85 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/internal/parallel"
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/loadtest/link"
+	"github.com/waystation/waystation/loadtest/options"
+)
+
+func TestSitesThroughProxies(t *testing.T) { testkit.NoError(t, loseSites(t.Context(), t.TempDir())) }
+
+const siteRTT = 30 * time.Millisecond
+
+// loseSites checks who reaches whom while a link or a site is cut. Nodes 0 and 3 share the senders' site.
+func loseSites(ctx context.Context, dir string) error {
+	g := Geography{Sites: options.Sites{Names: []string{"a", "b", "c"}, RTT: []time.Duration{siteRTT}}}
+	g.Mesh = testkit.Must(link.NewMesh(g.Links(), 1))
+	defer g.Mesh.Close()
+	network, _, err := NewNetwork(dir, g)
+	if err != nil {
+		return err
+	}
+	f, err := Start(ctx, Config{Dir: dir, Nodes: 4, Spec: Spec{Cluster: "good", Replication: 3}, Network: network, Geography: g})
+	if err != nil {
+		return err
+	}
+	defer f.Stop()
+	var errs []error
+	look := func(when string, want map[direction]bool) {
+		if err := checkReach(f, want); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", when, err))
+		}
+	}
+	errs = append(errs, f.CutLink(ctx, 0, 2, BothWays, 0, func() {
+		look("a-c cut", map[direction]bool{{0, 2}: false, {3, 2}: false, {senders, 2}: false, {0, 1}: true, {1, 2}: true, {senders, 0}: true})
+	}))
+	cut, heal := context.WithCancel(ctx)
+	defer heal()
+	began, healed := make(chan struct{}), make(chan error)
+	go func() { healed <- f.CutSite(cut, 0, time.Hour, func() { close(began) }) }()
+	<-began
+	for end := time.Now().Add(time.Minute); checkReach(f, map[direction]bool{{senders, 0}: false}) != nil && time.Now().Before(end); {
+	}
+	look("a cut", map[direction]bool{{1, 0}: false, {2, 3}: false, {senders, 0}: false, {1, 2}: true, {senders, 1}: true})
+	heal()
+	errs = append(errs, <-healed)
+	look("healed", map[direction]bool{{1, 0}: true, {3, 2}: true, {0, 3}: true, {senders, 3}: true, {senders, 2}: true})
+	return errors.Join(errs...)
+}
+
+// checkReach also checks that an echo from another site takes a round trip. Proxies do not affect the senders.
+func checkReach(f *Fleet, want map[direction]bool) error {
+	var ways []direction
+	for w := range want {
+		if w.from != senders || InNamespace() {
+			ways = append(ways, w)
+		}
+	}
+	return errors.Join(parallel.Each(ways, func(w direction) error {
+		within, to, begin := 300*time.Millisecond, f.list()[w.to].spec.peer(), time.Now()
+		if want[w] {
+			within = time.Minute
+		}
+		var reached bool
+		if w.from == senders {
+			reached = echo(to, within, new(net.Dialer).DialContext) == nil
+		} else {
+			got, err := get(f.list()[w.from].spec.Addresses.HTTP, "/reach?within="+within.String()+"&to="+to)
+			if reached = got == "reached"; err != nil {
+				return err
+			}
+		}
+		if took := time.Since(begin); reached != want[w] || reached && f.cfg.Geography.line(w) != nil && took < siteRTT {
+			return fmt.Errorf("%d to %d: reached %v after %v", w.from, w.to, reached, took)
+		}
+		return nil
+	})...)
+}

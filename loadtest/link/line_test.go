@@ -1,0 +1,76 @@
+package link_test
+
+import (
+	"bytes"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/loadtest/link"
+	"github.com/waystation/waystation/loadtest/options"
+)
+
+func TestMain(m *testing.M) { testkit.Main(m) }
+
+func newLine(t *testing.T, shape options.Link) *link.Line {
+	shape.B = 1
+	m, err := link.NewMesh([]options.Link{shape}, 1)
+	testkit.NoError(t, err)
+	t.Cleanup(m.Close)
+	return m.Line(0, 1)
+}
+
+// send sends n packets at once, and returns the numbers of those that arrive and the time of the last arrival.
+func send(l *link.Line, n, size int) (arrived []int, took time.Duration) {
+	begin, done := time.Now(), make(chan struct{}, 1)
+	for i := range n {
+		l.Send(size, func() { arrived, took = append(arrived, i), time.Since(begin) })
+	}
+	for { // the marker may be lost too
+		l.Send(0, func() {
+			select {
+			case done <- struct{}{}:
+			default:
+			}
+		})
+		select {
+		case <-done:
+			return arrived, took
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+}
+
+func TestDelayAndLoss(t *testing.T) {
+	l := newLine(t, options.Link{RTT: 60 * time.Millisecond, Loss: 0.1})
+	arrived, took := send(l, 10_000, 100)
+	if n := len(arrived); n < 8800 || n > 9200 || !slices.IsSorted(arrived) || took < 30*time.Millisecond {
+		t.Errorf("%d of 10000 arrived after %v; in order: %v", n, took, slices.IsSorted(arrived))
+	}
+	testkit.Equal(t, "bytes", l.Bytes(), int64(100*len(arrived)))
+}
+
+// A packet takes 50 ms, so a burst overflows the router's buffer.
+func TestBandwidth(t *testing.T) {
+	arrived, took := send(newLine(t, options.Link{Bandwidth: 20_000}), 1000, 1000)
+	if n := len(arrived); n < 2 || n == 1000 || took < time.Duration(n)*50*time.Millisecond {
+		t.Errorf("%d of 1000 arrived after %v", n, took)
+	}
+}
+
+func TestStreamIsSlowedButComplete(t *testing.T) {
+	sent := make([]byte, 300_000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
+	begin := time.Now()
+	far, err := newLine(t, options.Link{RTT: 100 * time.Millisecond, Loss: 0.2, Bandwidth: 2e6}).Carry(t.Context(), iotest.DataErrReader(bytes.NewReader(sent)))
+	testkit.NoError(t, err)
+	defer far.Close()
+	got, err := io.ReadAll(far)
+	if took := time.Since(begin); err != nil || !bytes.Equal(got, sent) || took < 200*time.Millisecond {
+		t.Errorf("%d of %d bytes after %v: %v", len(got), len(sent), took, err)
+	}
+}

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/loadtest/report"
+)
+
+// The first node leads some raft groups, so its loss causes elections.
+func TestSiteIsLost(t *testing.T) {
+	skipClusterIfShort(t)
+	stdout, stderr := passes(t, "--sites a,b,c --rtt 10ms --repos 12 --rate 100 --duration 2500ms --fault site:every=2500ms,for=2s,by=kill,only=a,times=1")
+	var r report.Report
+	testkit.NoError(t, json.Unmarshal([]byte(stdout), &r))
+	for figure, least := range map[string]float64{
+		"a-b_round_trip_ms": 10, "fastest_repository_ms": 10, "a_to_c_bytes_per_packet": 100, "kill_a_count": 1, "kill_a_elections": 1, "kill_a_longest_receipt_s": 0.01,
+	} {
+		if got := r.Scenario.Figures[figure]; got < least {
+			t.Errorf("%s is %v, want at least %v\n%s", figure, got, least, stderr)
+		}
+	}
+}
