@@ -338,6 +338,7 @@ func (d *raftDriver) dispatchJobs(g *raftGroup, withProgress bool) {
 			d.engine.transport.Send(g.id, jobs.Send)
 		}
 		for _, m := range jobs.Snapshots {
+			g.publishStatus(true) // the sender looks there for a delegate
 			d.engine.snapshotSender.request(g, m)
 		}
 		for _, r := range jobs.Reads {

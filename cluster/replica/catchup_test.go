@@ -59,8 +59,9 @@ func (l forbiddenLog) Term(_ storage.RaftGroupID, index uint64) (uint64, error) 
 
 // leadingRig leads in term 7. Replica 2 is up to date. Replica 3 has the entries up to match, and
 // the fetch of its probe is open.
-func leadingRig(t *testing.T, match uint64) *fetchRig {
-	g := newFetchRig(t, 205)
+func leadingRig(t *testing.T, match uint64) *fetchRig { return newFetchRig(t, 205).lead(match) }
+
+func (g *fetchRig) lead(match uint64) *fetchRig {
 	g.must(g.Campaign())
 	g.drain()
 	g.receive(pb.MsgPreVoteResp, 2, 0)
@@ -343,4 +344,32 @@ func TestFetchedEntriesThatAreNoLongerNeededAreDropped(t *testing.T) {
 	g.appends()
 	g.runFetch()
 	testkit.Prints(t, "sent, fetches, bytes", "[] [21 paced] 0", g.appends(), g.open(), g.CatchUpBytes())
+}
+
+func TestFarReplicaFillsItsWindow(t *testing.T) {
+	g := newFetchRig(t, 205, func(c *Config) {
+		c.Window = func(id storage.ReplicaID) int64 { return int64(id/3) * 20 * rigEntryBytes }
+	}).lead(10)
+	g.runFetch()
+	g.receive(pb.MsgAppResp, 3, 11)
+	g.sent = nil
+	for len(g.fetches) > 0 {
+		g.runFetch()
+	}
+	testkit.Prints(t, "messages, far and near bytes", "14 28000 0", len(g.appends()), g.FarCatchUpBytes(), g.CatchUpBytes())
+}
+
+func TestFarReplicaKeepsUpWithARoundTripOfEntriesInFlight(t *testing.T) {
+	for window, want := range map[int64]string{1: "true false", 0: "false false"} {
+		g := newFetchRig(t, 205, func(c *Config) { c.Window = func(storage.ReplicaID) int64 { return window } }).lead(204)
+		g.receive(pb.MsgAppResp, 3, 206)
+		g.pass(10, 2, 3)
+		for range 100 {
+			g.propose()
+		}
+		g.receive(pb.MsgAppResp, 2, 306)
+		inFlight := g.Progress()[1].KeepsUp
+		g.pass(10, 2, 3)
+		testkit.Prints(t, "at first, and if it acknowledges nothing", want, inFlight, g.Progress()[1].KeepsUp)
+	}
 }

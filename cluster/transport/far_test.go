@@ -1,0 +1,215 @@
+package transport
+
+import (
+	"context"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/storage"
+)
+
+// slowLink slows the connections that a node in a bubble dials. Each of them has the whole rate.
+type slowLink struct {
+	roundTrip time.Duration
+	rate      int // bytes per second
+	dials     atomic.Int32
+	cut       atomic.Bool
+}
+
+type slowConn struct {
+	net.Conn
+	link *slowLink
+}
+
+func (l *slowLink) use(c *Config) {
+	dial := c.Dial
+	c.Entries = entriesOfTerm(1)
+	c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		l.dials.Add(1)
+		conn, err := dial(ctx, network, address)
+		return slowConn{conn, l}, err
+	}
+}
+
+func (c slowConn) Write(b []byte) (int, error) {
+	for part := range slices.Chunk(b, 16<<10) {
+		time.Sleep(time.Duration(len(part)) * time.Second / time.Duration(c.link.rate))
+		if c.link.cut.Load() && c.SetWriteDeadline(time.Time{}) == nil { // fails once it is closed
+			continue
+		}
+		if _, err := c.Conn.Write(part); err != nil {
+			return 0, err
+		}
+	}
+	return len(b), nil
+}
+
+func (c slowConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	time.Sleep(c.link.roundTrip)
+	return n, err
+}
+
+const testEntryBytes = 64 << 10
+
+var testPayload = make([]byte, testEntryBytes)
+
+// entriesOfTerm is a log whose entries all have one term.
+func entriesOfTerm(term uint64) func(storage.RaftGroupID, uint64, uint64, uint64) ([]*pb.Entry, error) {
+	return func(_ storage.RaftGroupID, lo, hi, maxBytes uint64) (entries []*pb.Entry, _ error) {
+		for i := lo; i < min(hi, lo+maxBytes/testEntryBytes); i++ {
+			entries = append(entries, &pb.Entry{Term: &term, Index: ptr(i), Data: testPayload})
+		}
+		return entries, nil
+	}
+}
+
+// appendOf has n entries after index.
+func appendOf(index, n uint64) []*pb.Message {
+	m := message(pb.MsgApp, 1, 2, index)
+	m.LogTerm, m.Entries = ptr(uint64(1)), testkit.Must(entriesOfTerm(1)(0, index+1, index+1+n, n*testEntryBytes))
+	return []*pb.Message{m}
+}
+
+// logsOf returns the last index that each group has received, and fails at a gap or a repeated entry.
+func logsOf(t *testing.T, n *testNode) map[storage.RaftGroupID]uint64 {
+	last := map[storage.RaftGroupID]uint64{}
+	for _, r := range n.await("nothing", func([]receivedMessage) bool { return true }) {
+		for _, e := range r.m.GetEntries() {
+			if last[r.group]++; e.GetIndex() != last[r.group] || e.GetTerm() != 1 || len(e.GetData()) != testEntryBytes {
+				t.Fatalf("group %d gets entry %d of term %d in place of %d", r.group, e.GetIndex(), e.GetTerm(), last[r.group])
+			}
+		}
+	}
+	return last
+}
+
+func farPair(w *testNetwork, link *slowLink, changeA, changeB func(*Config)) (a, b *testNode) {
+	b = w.piped(2, changeB)
+	a = w.piped(1, func(c *Config) {
+		if link.use(c); changeA != nil {
+			changeA(c)
+		}
+	})
+	a.Connect(nodeID(2))
+	elapse(time.Second)
+	return a, b
+}
+
+func TestNarrowLinkCarriesEverythingInBoundedMemory(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		a, b := farPair(w, &slowLink{roundTrip: 80 * time.Millisecond, rate: 1 << 20}, nil, nil)
+		testkit.Prints(t, "the window is open", "true", a.Window(1, 2) > 16<<20)
+		a.Send(1, appendOf(0, 128)) // one message that takes 8 s
+		for index := range uint64(100) {
+			a.Send(1, appendOf(128+index, 1))
+			a.Send(2, appendOf(2*index, 2))
+		}
+		a.Send(3, appendOf(0, 1))
+		elapse(time.Second)
+		testkit.Prints(t, "memory is bounded, the window is closed", "true true", a.metric("queued_bytes") < 9<<20, a.Window(1, 2) == minWindow)
+
+		a.send(message(pb.MsgVote, 1, 2, 0))
+		a.Send(0, appendOf(0, 1))
+		elapse(200 * time.Millisecond)
+		testkit.Prints(t, "a vote and meta's append go first", "2 map[0:1]", b.metric("messages_received_total"), logsOf(t, b))
+		elapse(9 * time.Second)
+		testkit.Prints(t, "the quiet partition has had its turn", "1", logsOf(t, b)[3])
+		elapse(20 * time.Second)
+		testkit.Prints(t, "logs, breaks, drops", "map[0:1 1:228 2:200 3:1] 0 0", logsOf(t, b), a.metric("disconnects_total"), a.dropped())
+	})
+}
+
+func TestNearPeerIsFarWhileItsLinkIsCrowded(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		link := &slowLink{rate: 1 << 20}
+		a, b := farPair(w, link, nil, nil)
+		testkit.Prints(t, "window, connections", "0 1", a.Window(1, 2), link.dials.Load())
+		for index := range uint64(200) {
+			a.Send(1, appendOf(index, 1))
+		}
+		elapse(6 * time.Second)
+		testkit.Prints(t, "far, connections", "true 2", a.Window(1, 2) > 0, link.dials.Load())
+		elapse(time.Minute)
+		testkit.Prints(t, "messages, window, breaks", "true 0 0", b.metric("messages_received_total") > 50, a.Window(1, 2), a.metric("disconnects_total"))
+	})
+}
+
+func TestRepeatedProbeCrossesTheLinkOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		a, b := farPair(w, &slowLink{roundTrip: 150 * time.Millisecond, rate: 1 << 20}, nil, nil)
+		for range 4 {
+			a.Send(1, appendOf(0, 4))
+			elapse(150 * time.Millisecond)
+		}
+		elapse(time.Second)
+		testkit.Prints(t, "within a second", "1", b.metric("messages_received_total"))
+		a.Send(1, appendOf(0, 4))
+		elapse(time.Second)
+		testkit.Prints(t, "later, because the replica may have dropped it", "2", b.metric("messages_received_total"))
+	})
+}
+
+func TestOverwrittenEntriesAreNotSent(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		link := &slowLink{roundTrip: 80 * time.Millisecond, rate: 8 << 20}
+		a, b := farPair(w, link, func(c *Config) { c.Entries = entriesOfTerm(2) }, nil)
+		for index := range uint64(200) {
+			a.Send(1, appendOf(index, 1))
+		}
+		elapse(5 * time.Second)
+		testkit.Prints(t, "some are missing, raft knows", "true true", logsOf(t, b)[1] < 200, a.told() > 0)
+	})
+}
+
+func TestBacklogOfACutLinkIsDropped(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		link := &slowLink{roundTrip: 80 * time.Millisecond, rate: 1 << 20}
+		a, b := farPair(w, link, nil, nil)
+		link.cut.Store(true)
+		for index := range uint64(200) {
+			a.Send(1, appendOf(index, 1))
+		}
+		elapse(4 * time.Second)
+		testkit.Prints(t, "queued, raft knows", "0 true", a.metric("queued_bytes"), a.told() > 0)
+		link.cut.Store(false)
+		elapse(10 * time.Second)
+		a.Send(1, appendOf(0, 2))
+		elapse(time.Second)
+		testkit.Prints(t, "after the cut", "map[1:2]", logsOf(t, b))
+	})
+}
+
+func TestSnapshotsToAFarPeerShareAConnection(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		var mu sync.Mutex
+		var sizes []int64
+		link := &slowLink{roundTrip: 80 * time.Millisecond, rate: 32 << 10} // a chunk takes longer than Config.Timeout
+		a, b := farPair(w, link, nil, func(c *Config) {
+			c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, r io.Reader) error {
+				n, err := io.Copy(io.Discard, r)
+				mu.Lock()
+				defer mu.Unlock()
+				sizes = append(sizes, n)
+				return err
+			}
+		})
+		before := link.dials.Load()
+		for _, size := range []int{200_000, 0, 7} {
+			testkit.NoError(t, <-sendSnap(a, 2, bytesOf(make([]byte, size))))
+		}
+		testkit.Prints(t, "sizes, connections", "[200000 0 7] 1", sizes, link.dials.Load()-before)
+		elapse(time.Second)
+		testkit.NoError(t, <-sendSnap(w.piped(3, nil), 2, bytesOf(nil))) // the series has given up its turn
+		testkit.Prints(t, "received, failed", "4 0", b.metric("snapshots_received_total"), b.metric("snapshots_failed_total"))
+	})
+}
