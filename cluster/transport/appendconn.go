@@ -25,26 +25,23 @@ const (
 
 var errOverwritten = errors.New("the entries were overwritten")
 
-// startAppends runs appendLoop beside a raft connection. stop waits for its end.
+// startAppends runs appendLoop beside a raft connection. stop does not wait for the loop's end: a
+// handshake on a cut link would delay the next raft connection.
 func (p *peer) startAppends() (stop func()) {
-	ctx, cancel := context.WithCancel(p.ctx)
-	var loop sync.WaitGroup
-	loop.Go(func() { p.appendLoop(ctx) })
-	cadence.Wake(p.outbox.backlogWakeup)
-	return func() {
-		cancel()
-		loop.Wait()
-	}
+	ctx, stop := context.WithCancel(p.ctx)
+	p.t.running.Go(func() { p.appendLoop(ctx) })
+	cadence.Wake(p.outbox.farWakeup)
+	return stop
 }
 
 // appendLoop keeps an append connection while the peer is far, until ctx ends.
 func (p *peer) appendLoop(ctx context.Context) {
-	for cadence.Receive(ctx, p.outbox.backlogWakeup) {
-		if !p.outbox.usesBacklog() {
+	for ctx.Err() == nil && cadence.Receive(ctx, p.outbox.farWakeup) {
+		if !p.outbox.usesFarQueue() {
 			continue
 		}
 		if err := p.sendAppends(ctx); err != nil && ctx.Err() == nil {
-			p.dropAll(p.outbox.drainBacklog(), dropBroken)
+			p.dropAll(p.outbox.drainFarQueue(), dropBroken)
 			p.t.logThrottle.loggerFor("appends "+p.node.String()).Info("connection for appends ended", "node", p.node, "err", err)
 			cadence.Sleep(ctx, p.t.cfg.BackoffMin)
 		}
@@ -58,7 +55,7 @@ type appendWriter struct {
 	p *peer
 }
 
-// sendAppends connects, and writes the backlog until the peer is near again or the connection fails.
+// sendAppends connects, and writes the far queue until the peer is near again or the connection fails.
 func (p *peer) sendAppends(ctx context.Context) error {
 	dialled, _, err := p.t.dial(ctx, p.node, ConnAppends)
 	if err != nil {
@@ -98,16 +95,15 @@ func (w *appendWriter) readKeepalives() error {
 func (w *appendWriter) writeLoop(ctx context.Context) error {
 	idle := time.NewTicker(w.p.t.cfg.WriteTimeout / appendKeepalives)
 	defer idle.Stop()
-	for {
+	for ctx.Err() == nil {
 		if err := w.drain(); err != nil {
 			return err
 		}
 		select {
 		case <-ctx.Done():
-			return nil
-		case <-w.p.outbox.backlogWakeup:
+		case <-w.p.outbox.farWakeup:
 		case <-idle.C:
-			if !w.p.outbox.usesBacklog() {
+			if !w.p.outbox.usesFarQueue() {
 				return nil
 			}
 			if _, err := w.conn.Write(appendFrame(nil, frameKeepalive)); err != nil {
@@ -115,9 +111,10 @@ func (w *appendWriter) writeLoop(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
 }
 
-// drain writes frames until the backlog is empty.
+// drain writes frames until the far queue is empty.
 func (w *appendWriter) drain() error {
 	t := w.p.t
 	for began := t.now(); ; {
@@ -140,7 +137,7 @@ func (w *appendWriter) drain() error {
 	}
 }
 
-// nextFrame takes the messages of one frame from the backlog.
+// nextFrame takes the messages of one frame from the far queue.
 func (w *appendWriter) nextFrame() (messages []queuedMessage) {
 	for bytes := 0; bytes < min(appendFrameBytes, w.p.t.cfg.FrameBytes) && len(messages) < maxMessages; {
 		run, ok := w.p.outbox.takeRun()
@@ -156,7 +153,7 @@ func (w *appendWriter) nextFrame() (messages []queuedMessage) {
 	return messages
 }
 
-// readEntries gives run its first entries, and returns the rest of it to the backlog. The leadership
+// readEntries gives run its first entries, and returns the rest of it to the far queue. The leadership
 // may have ended meanwhile, but an entry with the same index and term is the same entry.
 func (w *appendWriter) readEntries(run *appendRun) error {
 	entries, err := w.p.t.cfg.Entries(run.group, run.m.GetIndex()+1, run.last+1, appendFrameBytes)

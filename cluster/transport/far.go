@@ -12,7 +12,7 @@ import (
 
 const (
 	// A near peer counts as far too if its link is narrow: a pong takes narrowDelay after narrowBytes
-	// were written, or its backlog does not become empty for that long.
+	// were written, or its far queue does not become empty for that long.
 	narrowDelay = 250 * time.Millisecond
 	narrowBytes = 128 << 10
 	// farMemory is how long a peer stays far after the last sign of it.
@@ -78,13 +78,13 @@ func (t *Transport) RoundTripTo(g storage.RaftGroupID, r storage.ReplicaID) (d t
 
 // Window returns how many more bytes than on a local network may be unacknowledged, so that the link
 // to a replica's node stays busy. It is 0 unless that node is far. The bandwidth is not estimated:
-// TCP finds it, and the window closes when the backlog grows. It does not block.
+// TCP finds it, and the window closes when the far queue grows. It does not block.
 func (t *Transport) Window(g storage.RaftGroupID, r storage.ReplicaID) int64 {
 	p := t.peerOf(g, r)
 	switch {
 	case p == nil || !p.isFar():
 		return 0
-	case p.outbox.backlogIsLong():
+	case p.outbox.farQueueIsLong():
 		return minWindow
 	}
 	rtt, _ := p.roundTrip()

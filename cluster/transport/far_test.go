@@ -171,7 +171,7 @@ func TestOverwrittenEntriesAreNotSent(t *testing.T) {
 	})
 }
 
-func TestBacklogOfACutLinkIsDropped(t *testing.T) {
+func TestQueueOfACutLinkIsDropped(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *testNetwork) {
 		link := &slowLink{roundTrip: 80 * time.Millisecond, rate: 1 << 20}
 		a, b := farPair(w, link, nil, nil)

@@ -50,7 +50,7 @@ func (f *messageQueue) drain() []queuedMessage {
 }
 
 // outbox holds the messages queued for one peer. Appends have their own queue. All other messages
-// are small and are sent first. While the peer is far, the partitions' appends go to the backlog.
+// are small and are sent first. While the peer is far, the partitions' appends go to the far queue.
 type outbox struct {
 	mu      sync.Mutex
 	control messageQueue
@@ -62,17 +62,17 @@ type outbox struct {
 	awaitingFlush bool
 	wakeup        chan struct{} // wakes the connWriter
 
-	far           bool
-	backlog       backlog
-	backlogWakeup chan struct{} // wakes the appendLoop
-	createdAt     time.Time
+	far       bool
+	farQueue  farQueue
+	farWakeup chan struct{} // wakes the appendLoop
+	createdAt time.Time
 }
 
 func newOutbox(c *Config) *outbox {
 	return &outbox{
 		control: messageQueue{maxLen: c.ControlMessages, maxBytes: c.ControlBytes},
 		appends: messageQueue{maxLen: c.QueuedMessages, maxBytes: c.QueuedBytes},
-		wakeup:  make(chan struct{}, 1), backlogWakeup: make(chan struct{}, 1), createdAt: time.Now(),
+		wakeup:  make(chan struct{}, 1), farWakeup: make(chan struct{}, 1), createdAt: time.Now(),
 	}
 }
 
@@ -119,53 +119,53 @@ func (o *outbox) enqueueAppend(it queuedMessage) (wake chan struct{}, ok bool) {
 	if !o.far || it.group == meta.MetaGroup {
 		return o.wakeup, o.appends.push(it)
 	}
-	o.backlog.push(it, time.Since(o.createdAt))
-	return o.backlogWakeup, true
+	o.farQueue.push(it, time.Since(o.createdAt))
+	return o.farWakeup, true
 }
 
-// setFar starts to use the backlog, also for the appends that are queued, or stops once it is empty.
+// setFar starts to use the far queue, also for the appends that are queued, or stops once it is empty.
 func (o *outbox) setFar(far bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if far == o.far || !far && o.backlog.bytes > 0 {
+	if far == o.far || !far && o.farQueue.bytes > 0 {
 		return
 	}
 	o.far = far
 	for _, it := range o.appends.drain() {
 		o.enqueueAppend(it) // it had room before
 	}
-	cadence.Wake(o.backlogWakeup)
+	cadence.Wake(o.farWakeup)
 }
 
-func (o *outbox) usesBacklog() bool {
+func (o *outbox) usesFarQueue() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.far
 }
 
-// backlogIsLong reports whether the link has enough to send.
-func (o *outbox) backlogIsLong() bool {
+// farQueueIsLong reports whether the link has enough to send.
+func (o *outbox) farQueueIsLong() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.backlog.bytes >= backlogBytes/2 || o.backlog.unread > 0
+	return o.farQueue.bytes >= farQueueBytes/2 || o.farQueue.unread > 0
 }
 
 func (o *outbox) takeRun() (appendRun, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.backlog.take(time.Since(o.createdAt))
+	return o.farQueue.take(time.Since(o.createdAt))
 }
 
 func (o *outbox) putBack(rest appendRun) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.backlog.putBack(rest)
+	o.farQueue.putBack(rest)
 }
 
-func (o *outbox) drainBacklog() (dropped []queuedMessage) {
+func (o *outbox) drainFarQueue() (dropped []queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.backlog.drain()
+	return o.farQueue.drain()
 }
 
 // take appends about limit bytes of queued messages to items, and reports whether more remain.
@@ -191,7 +191,7 @@ func (o *outbox) setDown(down bool) (dropped []queuedMessage) {
 	defer o.mu.Unlock()
 	o.down = down
 	if down {
-		dropped = append(o.appends.drain(), o.backlog.drain()...)
+		dropped = append(o.appends.drain(), o.farQueue.drain()...)
 	}
 	return dropped
 }
@@ -201,14 +201,14 @@ func (o *outbox) close() (dropped []queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.closed = true
-	return slices.Concat(o.control.drain(), o.appends.drain(), o.backlog.drain())
+	return slices.Concat(o.control.drain(), o.appends.drain(), o.farQueue.drain())
 }
 
 // queued returns the number of messages for the raft connection, and the memory of all messages.
 func (o *outbox) queued() (messages, bytes int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.control.len() + o.appends.len(), o.control.bytes + o.appends.bytes + o.backlog.bytes
+	return o.control.len() + o.appends.len(), o.control.bytes + o.appends.bytes + o.farQueue.bytes
 }
 
 func isAppend(m *pb.Message) bool { return m.GetType() == pb.MsgApp }

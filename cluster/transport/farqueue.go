@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// backlogBytes is how much a backlog keeps in memory. Of further entries it keeps the indexes.
-	backlogBytes = 8 << 20
+	// farQueueBytes is how much a far queue keeps in memory. Of further entries it keeps the indexes.
+	farQueueBytes = 8 << 20
 	// runOverhead is about the memory of a run without its payloads.
 	runOverhead = 256
 	// repeatAfter is how long an append that was written is not written again. Raft repeats a probe
@@ -20,17 +20,17 @@ const (
 	repeatAfter = time.Second
 )
 
-// backlog holds the appends for a far peer. It drops none for lack of memory: raft would then resend
+// farQueue holds the appends for a far peer. It drops none for lack of memory: raft would then resend
 // everything that is unacknowledged, over a link that is already too narrow. The replicas take
 // turns, so that one busy partition does not delay the others. The outbox's lock guards it.
-type backlog struct {
+type farQueue struct {
 	replicas map[replicaKey]*replicaAppends
 	turns    fifo.Queue[*replicaAppends] // the replicas that have runs
 	bytes    int                         // in memory
 	unread   int                         // the number of runs whose entries are not in memory
 }
 
-// replicaAppends is the part of a backlog that is for one replica.
+// replicaAppends is the part of a far queue that is for one replica.
 type replicaAppends struct {
 	runs    []appendRun
 	hasTurn bool
@@ -56,41 +56,41 @@ func appendAfter(m *pb.Message, index, term uint64) *pb.Message {
 	return &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Commit: m.Commit, Index: &index, LogTerm: &term}
 }
 
-func (b *backlog) push(it queuedMessage, now time.Duration) {
-	q, run := b.appendsOf(it), appendRun{queuedMessage: it, last: it.m.GetIndex() + uint64(len(it.m.Entries))}
+func (f *farQueue) push(it queuedMessage, now time.Duration) {
+	q, run := f.appendsOf(it), appendRun{queuedMessage: it, last: it.m.GetIndex() + uint64(len(it.m.Entries))}
 	if run.span() == q.written && now-q.writtenAt < repeatAfter {
 		return
 	}
-	b.dropReplaced(q, it.m)
+	f.dropReplaced(q, it.m)
 	switch tail := q.unreadTail(it.m.GetIndex()); {
 	case tail != nil:
 		tail.m.Commit = it.m.Commit
-		b.pushIndexes(q, it)
-	case len(it.m.Entries) > 0 && b.bytes >= backlogBytes:
-		b.pushIndexes(q, it)
+		f.pushIndexes(q, it)
+	case len(it.m.Entries) > 0 && f.bytes >= farQueueBytes:
+		f.pushIndexes(q, it)
 	default:
-		b.insert(q, len(q.runs), run)
+		f.insert(q, len(q.runs), run)
 	}
 }
 
-func (b *backlog) appendsOf(it queuedMessage) *replicaAppends {
+func (f *farQueue) appendsOf(it queuedMessage) *replicaAppends {
 	key := replicaKey{it.group, storage.ReplicaID(it.m.GetTo())}
-	q := b.replicas[key]
+	q := f.replicas[key]
 	if q == nil {
-		if b.replicas == nil {
-			b.replicas = map[replicaKey]*replicaAppends{}
+		if f.replicas == nil {
+			f.replicas = map[replicaKey]*replicaAppends{}
 		}
 		q = new(replicaAppends)
-		b.replicas[key] = q
+		f.replicas[key] = q
 	}
 	return q
 }
 
 // dropReplaced removes the runs that m makes needless: raft has gone back in its log, or has a new
 // term or commit index.
-func (b *backlog) dropReplaced(q *replicaAppends, m *pb.Message) {
+func (f *farQueue) dropReplaced(q *replicaAppends, m *pb.Message) {
 	for n := len(q.runs) - 1; n >= 0 && (q.runs[n].m.GetTerm() != m.GetTerm() || q.runs[n].m.GetIndex() >= m.GetIndex()); n-- {
-		b.remove(q, n)
+		f.remove(q, n)
 	}
 }
 
@@ -103,66 +103,66 @@ func (q *replicaAppends) unreadTail(index uint64) *appendRun {
 }
 
 // pushIndexes queues an append without its entries.
-func (b *backlog) pushIndexes(q *replicaAppends, it queuedMessage) {
+func (f *farQueue) pushIndexes(q *replicaAppends, it queuedMessage) {
 	index, term := it.m.GetIndex(), it.m.GetLogTerm()
 	for _, e := range it.m.Entries {
 		if tail := q.unreadTail(index); tail != nil && tail.entryTerm == e.GetTerm() {
 			tail.last++
 		} else {
 			head := queuedMessage{group: it.group, m: appendAfter(it.m, index, term)}
-			b.insert(q, len(q.runs), appendRun{head, index + 1, e.GetTerm()})
+			f.insert(q, len(q.runs), appendRun{head, index + 1, e.GetTerm()})
 		}
 		index, term = index+1, e.GetTerm()
 	}
 }
 
 // take removes the first run of the replica whose turn it is.
-func (b *backlog) take(now time.Duration) (run appendRun, ok bool) {
-	if b.turns.Len() == 0 {
+func (f *farQueue) take(now time.Duration) (run appendRun, ok bool) {
+	if f.turns.Len() == 0 {
 		return run, false
 	}
-	q := b.turns.Pop()
-	run = b.remove(q, 0)
+	q := f.turns.Pop()
+	run = f.remove(q, 0)
 	if run.last > run.m.GetIndex() {
 		q.written, q.writtenAt = run.span(), now
 	}
 	if q.hasTurn = len(q.runs) > 0; q.hasTurn {
-		b.turns.Push(q)
+		f.turns.Push(q)
 	}
 	return run, true
 }
 
 // putBack returns the rest of a run that was taken.
-func (b *backlog) putBack(rest appendRun) { b.insert(b.appendsOf(rest.queuedMessage), 0, rest) }
+func (f *farQueue) putBack(rest appendRun) { f.insert(f.appendsOf(rest.queuedMessage), 0, rest) }
 
 // drain removes and returns all messages.
-func (b *backlog) drain() (dropped []queuedMessage) {
-	for run, ok := b.take(0); ok; run, ok = b.take(0) {
+func (f *farQueue) drain() (dropped []queuedMessage) {
+	for run, ok := f.take(0); ok; run, ok = f.take(0) {
 		dropped = append(dropped, run.queuedMessage)
 	}
-	b.replicas = nil
+	f.replicas = nil
 	return dropped
 }
 
-func (b *backlog) insert(q *replicaAppends, at int, run appendRun) {
+func (f *farQueue) insert(q *replicaAppends, at int, run appendRun) {
 	q.runs = slices.Insert(q.runs, at, run)
-	b.count(run, 1)
+	f.count(run, 1)
 	if !q.hasTurn {
 		q.hasTurn = true
-		b.turns.Push(q)
+		f.turns.Push(q)
 	}
 }
 
-func (b *backlog) remove(q *replicaAppends, at int) appendRun {
+func (f *farQueue) remove(q *replicaAppends, at int) appendRun {
 	run := q.runs[at]
 	q.runs = slices.Delete(q.runs, at, at+1)
-	b.count(run, -1)
+	f.count(run, -1)
 	return run
 }
 
-func (b *backlog) count(run appendRun, sign int) {
-	b.bytes += sign * (run.size + runOverhead)
+func (f *farQueue) count(run appendRun, sign int) {
+	f.bytes += sign * (run.size + runOverhead)
 	if run.entryTerm != 0 {
-		b.unread += sign
+		f.unread += sign
 	}
 }
