@@ -86,15 +86,18 @@ agent-hook-time: ## Time the installed hook of a coding agent, RUNS=500 times a 
 	$(if $(WAYSTATION_BIN),,CGO_ENABLED=0 go build -pgo=$(PROFILE) -o "$$dir/waystation" . &&) \
 	WAYSTATION_BIN="$(or $(abspath $(WAYSTATION_BIN)),$$dir/waystation)" go test -run '^$$' -bench InstalledHook -benchtime $(or $(RUNS),500)x ./node/internal/cli/agenthook
 
-.PHONY: sim sim-time sim-planted
+.PHONY: sim sim-time sim-placement sim-planted
 MINUTES ?= 5
 EVENTS  ?= 8000
 
-sim: ## Simulate clusters on all cores; SEEDS=1000, random unless FIRST=N; MANAGED=1 uses namespaces, seeks and schedules in every seed; COSTLY=1 also newest only, limits and live output; FLIPS=1 adds bit flips; POLICIES=1 adds block, park, redrive and discard
-	go test ./internal/systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),0) -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies)
+sim: ## Simulate clusters on all cores; SEEDS=1000, random unless FIRST=N; MANAGED=1 uses namespaces, seeks and schedules in every seed; COSTLY=1 also newest only, limits and live output; FLIPS=1 adds bit flips; POLICIES=1 adds block, park, redrive and discard; ZONES=1 puts the nodes into distant zones
+	go test ./internal/systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),0) -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones)
 
 sim-time: ## Simulate clusters with random seeds for MINUTES=5
-	go test ./internal/systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -for $(MINUTES)m -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies)
+	go test ./internal/systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -for $(MINUTES)m -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones)
+
+sim-placement: ## Place PARTITIONS=1024 on NODES=300 in three zones, lose a zone, and print the rounds, moves and cost
+	go test ./cluster/placement -run '^TestLostZoneAtScale$$' -v -count 1 -nodes $(or $(NODES),300) -partitions $(or $(PARTITIONS),1024)
 
 sim-planted: ## Break the rules of docs/internals/replication.md on purpose and show how the simulator finds each; KEEP=300 rewrites the scripts
 	go test -tags planted ./internal/systemtest/sim -run '^TestPlanted$$' -v -timeout 0 -keep $(or $(KEEP),0)

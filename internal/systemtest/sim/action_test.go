@@ -159,7 +159,7 @@ const seedsForAllActions = 1000
 // report prints the counts of a run of many seeds, and fails if a feature never acted.
 func (a *actions) report(t *testing.T, seeds int) {
 	t.Helper()
-	if *flipFlag {
+	if *flipFlag || *zoneFlag {
 		return // no seed was managed
 	}
 	for i, n := range a {

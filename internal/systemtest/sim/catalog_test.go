@@ -25,6 +25,8 @@ const (
 func seedSettings(seed uint64) settings {
 	s := newSettings(seed)
 	switch {
+	case *zoneFlag:
+		return s.zoned()
 	case s.Flips > 0 || !*managedFlag && !*costlyFlag && rand.New(rand.NewPCG(seed, 12)).IntN(2) != 0:
 		return s
 	case *costlyFlag || rand.New(rand.NewPCG(seed, 16)).IntN(3) == 0:

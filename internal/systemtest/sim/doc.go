@@ -17,6 +17,8 @@
 // schedules. catalog_test.go begins that part, and oraclemanaged_test.go its checks. A third of those seeds are
 // also costly: they use the features of level 11, which costly_test.go begins.
 //
+// A zoned run (zone_test.go) has delays between zones, loses zones and links, and prefers and drains zones.
+//
 // Start with run in run_test.go. op_test.go lists the ops, world_test.go dispatches them, and
 // oracle_test.go begins the checks.
 //

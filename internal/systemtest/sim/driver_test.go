@@ -94,6 +94,10 @@ func newDriver(w *world) *driver {
 			d.weights[k] /= 2
 		}
 	}
+	if z := rand.New(rand.NewPCG(w.settings.Seed, 21)); w.settings.Zones > 0 {
+		d.weights[opZoneFault], d.weights[opSetZones] = 0.5*math.Exp(-3*z.Float64()), 0.3*math.Exp(-2*z.Float64())
+		d.weights[opTick] *= 4 // messages wait for their time
+	}
 	d.weights[opReconnect] = 2 * d.weights[opCut]
 	if d.weights[opTruncate] > 0 {
 		d.weights[opSpill], d.weights[opFlush] = max(d.weights[opSpill], 4), max(d.weights[opFlush], 1)
@@ -165,6 +169,8 @@ func (d *driver) fill(o *op) bool {
 		return o.a != o.b && w.linkDown[w.linkIndex(o.a, o.b)] == (o.kind == opReconnect)
 	case opSend, opRequest, opReply, opBreakStream, opRestart, opPull, opSettle, opRenew, opKillWorker, opUseForeignLease, opWriteOutput:
 		return d.fillClient(o)
+	case opZoneFault, opSetZones:
+		return d.fillZones(o)
 	case opPowerLoss:
 		o.n = r.Uint64()
 		return true
@@ -350,7 +356,7 @@ func (d *driver) fillLink(o *op) bool {
 	w, r := d.w, d.r
 	o.b = d.randomNode()
 	q := w.links[w.linkIndex(o.a, o.b)]
-	if len(q) == 0 || !d.awake(o.b) {
+	if w.arrived(q) == 0 || !d.awake(o.b) {
 		return false
 	}
 	if r.IntN(10) == 0 || o.kind != opDeliver {

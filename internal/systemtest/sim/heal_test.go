@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/mover"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -62,8 +63,13 @@ func (w *world) heal() error {
 	return nil
 }
 
-// finish runs fault-free rounds until no work is left. It fails after 300 rounds without progress.
+// finish runs fault-free rounds until no work is left. It fails after 300 rounds without progress, and
+// the time that leaders take to return to a zone.
 func (w *world) finish(do func(op) error) error {
+	patience := 300
+	if w.settings.Zones > 0 {
+		patience += int(mover.SteadyAfter / engineConfig.Tick)
+	}
 	for round, last, at := 0, 0, 0; ; round++ {
 		if err := w.healRound(round, do); err != nil {
 			return err
@@ -75,7 +81,7 @@ func (w *world) finish(do func(op) error) error {
 		if w.progress != last {
 			last, at = w.progress, round
 		}
-		if round > at+300 {
+		if round > at+patience {
 			return fmt.Errorf("after %d rounds without faults, %d of them without progress: %s", round, round-at, why)
 		}
 	}
@@ -162,6 +168,11 @@ func (w *world) tickAll(do func(op) error) error {
 		}
 		for _, k := range []opKind{opReconcile, opPlace} {
 			if err := do(op{kind: k, a: i, n: 5}); err != nil {
+				return err
+			}
+		}
+		if w.settings.Zones > 0 { // otherwise every delay would last a whole tick
+			if err := w.drainAll(do); err != nil {
 				return err
 			}
 		}
@@ -256,7 +267,7 @@ func (w *world) fingerprint() int { return int(w.hash) }
 func (w *world) pendingOps() (ops []op) {
 	for i := 1; i < len(w.nodes); i++ {
 		for j := 1; j < len(w.nodes); j++ {
-			if n := len(w.links[w.linkIndex(i, j)]); n > 0 {
+			if n := w.arrived(w.links[w.linkIndex(i, j)]); n > 0 {
 				ops = append(ops, op{kind: opDeliver, a: i, b: j, n: uint64(n)})
 			}
 		}
@@ -297,8 +308,13 @@ func (w *world) pendingOps() (ops []op) {
 	for range w.loans {
 		ops = append(ops, op{kind: opDeliverLoan})
 	}
-	for range w.callMessages {
-		ops = append(ops, op{kind: opDeliverCall})
+	underWay := 0
+	for _, m := range w.callMessages {
+		if m.arrival > w.now {
+			underWay++
+			continue
+		}
+		ops = append(ops, op{kind: opDeliverCall, a: underWay})
 	}
 	for i, c := range w.clients {
 		for range c.stream.requests {
@@ -322,6 +338,9 @@ func (w *world) unfinishedWork() string {
 		return why
 	}
 	if why := w.unplacedGroup(); why != "" {
+		return why
+	}
+	if why := w.unsettledZones(); why != "" {
 		return why
 	}
 	for g := 1; g <= w.settings.Groups && len(w.deletedGroups) > 0; g++ {

@@ -22,6 +22,7 @@ type metaCall struct {
 type callMessage struct {
 	from, to int
 	handle   func(l *process)
+	arrival  time.Duration
 }
 
 const (
@@ -145,14 +146,14 @@ func (l *process) sendCallMessage(to int, open func(*process)) {
 	if w.linkDown[w.linkIndex(l.id, to)] || len(w.callMessages) >= maxCallMessages {
 		return
 	}
-	w.callMessages = append(w.callMessages, callMessage{l.id, to, open})
+	w.callMessages = append(w.callMessages, callMessage{l.id, to, open, w.arrival(l.id, to)})
 }
 
 const maxCallMessages = 64
 
 // deliverCallMessage removes the message at the given index and delivers it, unless it is lost.
 func (w *world) deliverCallMessage(at int, lost bool) bool {
-	if at < 0 || at >= len(w.callMessages) {
+	if at < 0 || at >= len(w.callMessages) || w.callMessages[at].arrival > w.now {
 		return false
 	}
 	m := w.callMessages[at]

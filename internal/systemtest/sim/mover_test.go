@@ -48,7 +48,7 @@ func (g *raftGroup) move() bool {
 	x.results = nil
 	s := x.mover.Plan(mover.Input{
 		Group: g.id, View: l.store.View(), Self: g.replica, Term: st.Term, Conf: *st.Conf, Commit: st.Commit,
-		Progress: g.core.Progress(), Now: g.w.now,
+		Progress: g.core.Progress(), Avoid: l.avoid, Unsteady: l.unsteady, Now: g.w.now,
 	})
 	if s.Kind == mover.None || s.Kind == mover.Wait {
 		if *traceFlag {

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"time"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
@@ -10,8 +12,9 @@ import (
 
 // raftMessage is an encoded raft message in transit.
 type raftMessage struct {
-	group storage.RaftGroupID
-	data  []byte
+	group   storage.RaftGroupID
+	data    []byte
+	arrival time.Duration
 }
 
 // maxLinkMessages limits the queue between two nodes, as the transport does.
@@ -26,13 +29,14 @@ func (l *process) send(g storage.RaftGroupID, ms []*pb.Message) {
 		if to == 0 || to == l.id {
 			continue
 		}
+		arrival := w.arrival(l.id, to)
 		l := w.linkIndex(l.id, to)
 		if w.linkDown[l] || len(w.links[l]) >= maxLinkMessages {
 			continue
 		}
 		data, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 		w.must(err)
-		w.links[l] = append(w.links[l], raftMessage{g, data})
+		w.links[l] = append(w.links[l], raftMessage{g, data, arrival})
 	}
 }
 
@@ -63,7 +67,10 @@ func (w *world) netStep(o op) bool {
 		}
 		w.links[l] = append(q, q[at])
 	case opDeliver:
-		n := min(max(int(o.n), 1), len(q)-at)
+		n := min(max(int(o.n), 1), w.arrived(q[at:]))
+		if n == 0 {
+			return false
+		}
 		ms := append([]raftMessage(nil), q[at:at+n]...)
 		w.links[l] = append(q[:at], q[at+n:]...)
 		w.deliver(o.a, o.b, ms)

@@ -72,7 +72,17 @@ func (n *node) resetFolder() {
 }
 
 func (n *node) self() meta.Node {
-	return meta.Node{ID: n.ident, Name: n.ident.String(), Boot: n.boots, Life: n.boots, Features: meta.Features{Min: 1, Max: 1}}
+	return meta.Node{
+		ID: n.ident, Name: n.ident.String(), Boot: n.boots, Life: n.boots, Zone: zoneName(n.w.zoneOf(n.id)), Features: meta.Features{Min: 1, Max: n.w.metaLevel()},
+	}
+}
+
+// metaLevel is the feature level in meta. The partitions have their own.
+func (w *world) metaLevel() uint32 {
+	if w.settings.Zones > 0 {
+		return meta.FeatureKeys
+	}
+	return meta.FeatureFirst
 }
 
 func (n *node) crash(seed uint64) {

@@ -63,6 +63,8 @@ const (
 	opWriteOutput                   // worker a writes output, chosen by n
 	opFollow                        // a reader of output, chosen by n, reads from node a
 	opSendUnordered                 // the leader of group b on node a gets an unordered packet, chosen by n
+	opZoneFault                     // zone a meets the fault c, towards zone b; n chooses the unsynced writes that survive
+	opSetZones                      // node a asks meta to prefer the zones b and to drain the zones c, a decimal digit each
 	opKindCount
 )
 
@@ -72,7 +74,7 @@ var opKindNames = [opKindCount]string{
 	"tick", "deliver", "drop", "double", "cut", "mend", "write", "sync", "apply", "propose", "spill", "truncate",
 	"flush", "chores", "read", "verify", "crash", "start", "power", "clock", "transfer", "send", "request", "reply", "break", "restart", "pull", "settle", "renew",
 	"move", "admin", "join", "keep", "draw", "call", "mail", "photo", "carry", "install", "rollback", "flip", "gone", "dead",
-	"die", "meddle", "endgroup", "restore", "fetch", "manage", "loan", "output", "follow", "unordered",
+	"die", "meddle", "endgroup", "restore", "fetch", "manage", "loan", "output", "follow", "unordered", "zonefault", "zones",
 }
 
 // op is one event. n seeds any random choice that the op makes.

@@ -44,6 +44,8 @@ type groupModel struct {
 	// lostLogs holds the logs of lost replicas, as they were synced before the loss.
 	lostLogs []logModel
 	managed  *managedModel
+	// mustSurvive is true while every configuration must survive the loss of a zone: see noteSurvival.
+	mustSurvive bool
 }
 
 // appliedEntry is the fingerprint of an applied entry, with the state's checksum after it.
@@ -221,6 +223,9 @@ func (o *oracle) recordConfChange(g storage.RaftGroupID, e storage.Entry) {
 	t.confs, t.confAt = append(t.confs, t.conf), e.Index
 	w.progress++
 	w.trace("group %d has %v", g, t.conf)
+	if t.mustSurvive && !w.survivesZones(t.conf) {
+		w.violate("group %d does not survive the loss of a zone with %v, though its maps do", g, t.conf)
+	}
 	for _, id := range slices.Concat(t.conf.Voters, t.conf.Learners) {
 		if !before.Has(id) && (w.replicaNodes[id].IsZero() || o.retired[id]) {
 			w.violate("group %d gets replica %d, which is given up or was never given out", g, id)

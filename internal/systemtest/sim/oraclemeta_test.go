@@ -53,6 +53,7 @@ func (o *oracle) checkPlacement(v *meta.View) {
 			w.violate("replica %d of group %d is given up, and a member of %v", r.ID, r.Group, o.groups[r.Group].conf)
 		}
 	}
+	o.noteSurvival(v)
 	for _, p := range v.Placements {
 		voters := 0
 		for _, r := range v.DesiredReplicas(p.Group) {

@@ -273,6 +273,8 @@ func (l *process) step(o op) bool {
 		return l.takeSnapshot()
 	case opReconcile:
 		return l.reconcile(o.n)
+	case opSetZones:
+		return l.setZones(o.b, o.c)
 	case opPlace:
 		return l.planPlacement()
 	case opCall:

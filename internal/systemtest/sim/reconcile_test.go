@@ -17,6 +17,7 @@ type memberState struct {
 	toldRemoved bool // a peer has reported that this node was removed
 	movers      map[storage.RaftGroupID]*groupMover
 	silentSince map[int]silenceStart
+	zoneState
 }
 
 func newMemberState() memberState {
@@ -33,7 +34,7 @@ func (l *process) reconcile(seed uint64) bool {
 	}
 	if !v.Created() {
 		return l.founder && l.startCall("init", &meta.Init{
-			Cluster: meta.ClusterID{1}, Name: "sim", Partitions: uint16(l.w.settings.Groups), FeatureLevel: 1, Node: l.self(),
+			Cluster: meta.ClusterID{1}, Name: "sim", Partitions: uint16(l.w.settings.Groups), FeatureLevel: l.w.metaLevel(), Node: l.self(),
 		}, func(meta.Result, error) {})
 	}
 	did := false

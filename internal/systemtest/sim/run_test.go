@@ -22,6 +22,7 @@ var (
 	policyFlag   = flag.Bool("policies", false, "also use order policies, delayed packets, redrives and discards")
 	managedFlag  = flag.Bool("managed", false, "use the features of level 8 in every seed, instead of every other")
 	costlyFlag   = flag.Bool("costly", false, "use the features of level 11 in every seed, instead of one in six")
+	zoneFlag     = flag.Bool("zones", false, "put the nodes into zones, with delays, lost zones, preferences and drains")
 	eventFlag    = flag.Int("events", 8000, "number of random events per run")
 )
 
@@ -129,8 +130,8 @@ func report(t *testing.T, h runHistory) {
 	t.Helper()
 	if h.err != nil {
 		// Print the seed first: shrinking is slow, and the test may time out during it.
-		fmt.Printf("seed %d: %v\nagain: go test ./internal/systemtest/sim -run TestSeeds -v -seed %d -events %d -flips=%t -policies=%t -managed=%t -costly=%t\n",
-			h.settings.Seed, h.err, h.settings.Seed, *eventFlag, h.settings.Flips > 0, h.settings.Policies > 0, h.settings.Managed > 0, h.settings.Costly > 0)
+		fmt.Printf("seed %d: %v\nagain: go test ./internal/systemtest/sim -run TestSeeds -v -seed %d -events %d -flips=%t -policies=%t -managed=%t -costly=%t -zones=%t\n",
+			h.settings.Seed, h.err, h.settings.Seed, *eventFlag, h.settings.Flips > 0, h.settings.Policies > 0, h.settings.Managed > 0, h.settings.Costly > 0, h.settings.Zones > 0)
 		if *noShrinkFlag {
 			t.FailNow()
 		}

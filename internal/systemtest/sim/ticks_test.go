@@ -21,6 +21,9 @@ var engineConfig = cluster.DefaultConfig()
 // tick advances the node by n ticks at once, as after a stall.
 func (l *process) tick(n int) {
 	l.w.now += time.Duration(n) * 50 * time.Millisecond / time.Duration(l.w.settings.Nodes)
+	if l.w.settings.Zones > 0 {
+		l.ping()
+	}
 	beat := false
 	for range n {
 		l.tickCount++

@@ -51,6 +51,8 @@ type settings struct {
 	LevelInstantMarks int // 1: a managed run goes to level 10 instead of 8
 	Costly            int // 1: it goes to level 11, and uses its features
 	Growing           int // 1: a costly run goes to level 12, and leases grow
+	// Zones is the number of zones; 0 means none. NearMs and FarMs are round trips between them.
+	Zones, NearMs, FarMs int
 }
 
 func newSettings(seed uint64) settings {
@@ -266,6 +268,8 @@ func (w *world) step(o op) bool {
 		return w.clientStep(o)
 	case opPowerLoss:
 		return w.powerLoss(o.n)
+	case opZoneFault:
+		return w.zoneFault(o.a, o.b, o.c, o.n)
 	case opAdmin:
 		return w.admin(o.a, o.n)
 	case opDeliverCall:

@@ -1,0 +1,83 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/storage"
+)
+
+// zoneOfReplica also knows the replicas of wiped folders, because a node's id begins with its machine.
+func (w *world) zoneOfReplica(id storage.ReplicaID) int { return w.zoneOf(int(w.replicaNodes[id][0])) }
+
+// survivesZones reports whether each half of a configuration keeps its majority without any one zone.
+func (w *world) survivesZones(c replica.Conf) bool {
+	for zone := range w.settings.Zones + 1 {
+		for _, voters := range [][]storage.ReplicaID{c.Voters, c.Outgoing} {
+			left := slices.DeleteFunc(slices.Clone(voters), func(id storage.ReplicaID) bool { return w.zoneOfReplica(id) == zone })
+			if len(voters) > 0 && len(left) <= len(voters)/2 {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// noteSurvival records the groups that must keep surviving the loss of a zone: those that have reached a
+// map that does, as long as every later map does too.
+func (o *oracle) noteSurvival(v *meta.View) {
+	for _, p := range v.Placements {
+		var wanted replica.Conf
+		for _, r := range v.DesiredReplicas(p.Group) {
+			if r.Role == meta.Voter {
+				wanted.Voters = append(wanted.Voters, r.ID)
+			}
+		}
+		t := o.groups[p.Group]
+		t.mustSurvive = o.w.survivesZones(wanted) && (t.mustSurvive || !p.Moving())
+	}
+}
+
+// unsettledZones describes a group that could survive the loss of any zone and does not, or whose leader
+// is not in the best zone. It returns "" if there is none. All nodes must be running.
+func (w *world) unsettledZones() string {
+	if w.settings.Zones == 0 {
+		return ""
+	}
+	active := map[int]int{}
+	for _, n := range w.oracle.view.NodesIn(meta.NodeActive) {
+		active[w.zoneOf(int(n.ID[0]))]++
+	}
+	for g := range storage.RaftGroupID(w.settings.Groups + 1) {
+		conf, seats := w.oracle.groups[g].conf, 0
+		for _, nodes := range active {
+			seats += min(nodes, len(conf.Voters)/2)
+		}
+		if seats >= len(conf.Voters) && !w.survivesZones(conf) {
+			return fmt.Sprintf("group %d does not survive the loss of a zone: %v", g, conf)
+		}
+		zones := w.oracle.view.Zones()
+		at := w.zoneOf(w.leaderOf(g))
+		for zone := 1; zone <= w.settings.Zones; zone++ {
+			votes := slices.ContainsFunc(conf.Voters, func(id storage.ReplicaID) bool { return w.zoneOfReplica(id) == zone })
+			first := slices.Index(zones.Preferred, zoneName(zone)) == 0 && active[zone] > 0 && len(conf.Voters) > 1
+			if first && !votes || votes && zones.Rank(zoneName(zone)) < zones.Rank(zoneName(at)) {
+				return fmt.Sprintf("group %d with %v is led in zone %d, not %d, with %+v", g, conf, at, zone, zones)
+			}
+		}
+	}
+	return ""
+}
+
+// leaderOf returns the machine that leads a group in the highest term, or 0.
+func (w *world) leaderOf(g storage.RaftGroupID) (machine int) {
+	var term uint64
+	for i := 1; i < len(w.nodes); i++ {
+		if x := w.group(i, int(g)); x != nil && x.leaderTerm > term {
+			machine, term = i, x.leaderTerm
+		}
+	}
+	return machine
+}
