@@ -23,14 +23,16 @@
 //     others. The number of voters stays odd.
 //   - Remove unwanted learners.
 //   - Transfer the leadership to the preferred leader or, if this node should not lead, to any
-//     suitable voter.
+//     suitable voter. While the preferred leader cannot take over, transfer it to a voter in a
+//     better zone (zones.go).
 //
 // # Safety rules
 //
 // No step leaves the old or the new configuration without a live majority. The leader never removes
 // itself: it transfers the leadership first, and if none of the next voters is a voter yet, it
 // stays a voter beside them until one of them leads. A voter, even a dead one, is never removed to
-// make room for a replica that is not ready.
+// make room for a replica that is not ready. If the current and the desired voters both survive the
+// loss of any one zone, so do the voters of every step between them.
 //
 // A replica is alive if it was seen active within Config.AliveFor. One observation in which the
 // replica is inactive is not enough to count it as dead.

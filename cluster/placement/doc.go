@@ -13,26 +13,29 @@
 //
 // Rendezvous hashing ranks the nodes for each partition. A new node takes its share from all other
 // nodes and nothing else moves; the share of a departing node is spread over all others. Three
-// rules override the ranking. Zones with fewer replicas of the partition come first. A node with
-// one replica more than an even share is skipped while another node in its zone has room. If not
-// all replicas vote, the current voters are preferred, and then the oldest nodes.
+// rules override the ranking. Zones with fewer replicas of the partition come first, and among
+// zones without one, the preferred zones. A node with one replica more than an even share is skipped
+// while another node in its zone has room. If not all replicas vote, the current voters are
+// preferred, and then the oldest nodes.
 //
-// Meta has a replica on every node. Up to five of them are voters, regardless of the replication
-// setting.
+// Meta has a replica on every node. Up to five of them are voters. It has three if the partitions
+// have three, and five would not survive the loss of a zone where three do.
 //
 // The caller chooses whether one node leads all groups or the leaderships are spread
 // (docs/adr/0031). They are always spread if there are more nodes than replicas per partition,
-// because then a node votes in every group only by chance.
+// because then a node votes in every group only by chance. Either way, only a group's fit voters in
+// the best zone may lead it (meta.ZoneSettings, docs/adr/0054).
 //
 // # Safety rules
 //
-// The number of voters shrinks only on request: when nodes are drained or removed, or the
-// replication is lowered. A node that the caller declares lost is replaced if another node can take
+// The number of a partition's voters shrinks only on request: when nodes are drained or removed, or
+// the replication is lowered. A node that the caller declares lost is replaced if another node can take
 // its replicas, and otherwise stays in the map.
 //
 // Draining or removing a node is such a request. If two of three nodes stay, they get one voter and
 // one learner, like a new cluster of two. The departing node keeps a replica only if the remaining
-// nodes are lost, or if no node remains. Result.Blocked reports these cases.
+// nodes are lost, or if no node remains. Result.Blocked reports these cases. Result.Why says when a
+// move gives up surviving the loss of a zone.
 //
 // # Rate of change
 //

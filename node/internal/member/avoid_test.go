@@ -86,3 +86,20 @@ func TestOldReportOfAFullDiskIsIgnored(t *testing.T) {
 		testkit.Equal(t, "long after its last report", f.unhealthyNodes(f.current()), nil)
 	})
 }
+
+func TestNodeThatWasSilentIsUnsteadyWhileAZoneIsPreferred(t *testing.T) {
+	inMemory(t, func(t *testing.T, n *memoryNetwork) {
+		other := n.node(2).among(3).open()
+		f := n.node(1).in(testNode(1, ""), testNode(2, other.Addresses().Peer), testNode(3, n.newAddress().String())).open()
+		f.reconcile()
+		afterASecond := func() []identity.NodeID {
+			f.unsteadyNodes(f.current())
+			pass(time.Second)
+			return f.unsteadyNodes(f.current())
+		}
+		testkit.Equal(t, "without settings", len(afterASecond()), 0)
+		prefer := f.current().PutZones(meta.ZoneSettings{Preferred: []string{"a"}})
+		f.apply(&meta.RaiseFeature{Level: meta.FeatureKeys}, &prefer)
+		testkit.Equal(t, "with a preference", afterASecond(), []identity.NodeID{{3}})
+	})
+}
