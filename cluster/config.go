@@ -76,7 +76,7 @@ type Config struct {
 	Registerer prometheus.Registerer
 
 	// Tick is the interval between raft ticks. A follower starts an election after ElectionTicks
-	// without a leader. A leader sends heartbeats every HeartbeatTicks.
+	// without a leader, or later if the voters are far apart. A leader sends heartbeats every HeartbeatTicks.
 	Tick                          time.Duration
 	ElectionTicks, HeartbeatTicks int
 	// Drivers is the number of goroutines that run the groups' raft cores.

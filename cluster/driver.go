@@ -108,6 +108,7 @@ func (d *raftDriver) runGroup(g *raftGroup) {
 		g.fail(err)
 		return
 	}
+	g.measureDistance(d.in.ticks)
 	deferred := g.deferTicks.Load()
 	if deferred {
 		g.core.TickDeferred(d.engine.ticker.alignTicks(g, d.in.ticks))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -162,6 +163,24 @@ func (t *ticker) logSlowDisk(stuck time.Duration, handedOver int) {
 		subject, cause = "handover", cause+": the node hands its leaderships over"
 	}
 	t.engine.cfg.Logger.Warn("the disk is slow", slog.Int("leaderships", handedOver), event.DiskSlow.Of(subject, cause))
+}
+
+// measureDistance passes the round trip to the farthest voter to the core, once in each election timeout. The
+// driver calls it with the ticks of its pass.
+func (g *raftGroup) measureDistance(ticks int) {
+	cfg := &g.engine.cfg
+	if g.ticksToMeasure -= ticks; g.ticksToMeasure >= 0 {
+		return
+	}
+	g.ticksToMeasure = cfg.ElectionTicks
+	var farthest time.Duration
+	conf := g.core.Conf()
+	for _, id := range slices.Concat(conf.Voters, conf.Outgoing) {
+		if roundTrip, known := g.engine.links.RoundTripTo(g.id, id); known {
+			farthest = max(farthest, roundTrip)
+		}
+	}
+	g.core.SetRoundTrip(farthest, cfg.Tick)
 }
 
 // maxDeferredTicks is how many ticks a follower may accumulate without other input. By then it

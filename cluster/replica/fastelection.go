@@ -6,11 +6,12 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// fastElection is the state of a voter that knows that its leader's process has ended, and
-// campaigns without waiting for the election timeout.
+// fastElection is the state of a voter that knows that its leader is gone, and campaigns
+// without waiting for raft's election timeout.
 type fastElection struct {
-	exitedLeader uint64
-	since        uint64 // the tick at which the exit was reported
+	exitedLeader uint64 // 0 if the leader is only silent
+	since        uint64 // the tick at which the election began
+	turnTicks    uint64 // the length of a turn in the first round
 	turn, voters uint64 // this replica's turn, and the number of remaining voters
 }
 
@@ -25,24 +26,32 @@ func (r *Replica) ReportExit(id storage.ReplicaID) {
 	if id == 0 || id == r.cfg.ID || r.leadership.Leader != id {
 		return
 	}
+	if h := r.startFastElection(id); h != nil {
+		h.exitedLeader = uint64(id)
+	}
+}
+
+// startFastElection forgets leader id. It returns nil if this replica has no vote, and so does not campaign.
+func (r *Replica) startFastElection(id storage.ReplicaID) *fastElection {
 	_ = r.rn.ForgetLeader() // fails only with lease-based reads, which are off
 	left := slices.DeleteFunc(slices.Clone(r.conf.Voters), func(v storage.ReplicaID) bool { return v == id })
 	slices.Sort(left)
 	at := slices.Index(left, r.cfg.ID)
 	if at < 0 {
-		return
+		return nil
 	}
 	// The order of turns depends on the group, so that one node does not take over all leaderships
 	// of the ended node.
 	n := uint64(len(left))
-	r.fastElection = &fastElection{exitedLeader: uint64(id), since: r.ticks, turn: (uint64(at) + uint64(r.cfg.Group)) % n, voters: n}
+	r.fastElection = &fastElection{since: r.ticks, turnTicks: 2 + r.extraTicks/2, turn: (uint64(at) + uint64(r.cfg.Group)) % n, voters: n}
+	return r.fastElection
 }
 
 // lateMessageTicks is how long messages that the ended leader had already sent may still arrive.
 const lateMessageTicks = 2
 
-// tickFastElection campaigns on this replica's turns, until there is a leader or an election
-// timeout has passed.
+// tickFastElection campaigns on this replica's turns, until there is a leader or about two
+// rounds have passed.
 func (r *Replica) tickFastElection() {
 	h := r.fastElection
 	if h == nil {
@@ -54,18 +63,18 @@ func (r *Replica) tickFastElection() {
 		s = r.rn.BasicStatus()
 	}
 	switch {
-	case s.Lead != 0 || waited > uint64(r.cfg.ElectionTicks):
+	case s.Lead != 0 || waited > uint64(r.cfg.ElectionTicks)+4*r.extraTicks:
 		r.fastElection = nil
 	case h.isTurn(waited):
 		_ = r.rn.Campaign() // fails while a configuration change is unapplied
 	}
 }
 
-// isTurn reports whether this replica campaigns after that many ticks. Turns last two ticks in the
-// first round, and twice as long in each further round. Simultaneous candidates split the vote, and
-// would do so again if messages or disks take longer than a turn.
+// isTurn reports whether this replica campaigns after that many ticks. Turns last two ticks and two
+// round trips in the first round, and twice as long in each further round. Simultaneous candidates split
+// the vote, and would do so again if messages or disks take longer than a turn.
 func (h *fastElection) isTurn(waited uint64) bool {
-	length := uint64(2)
+	length := h.turnTicks
 	for waited >= length*h.voters {
 		waited -= length * h.voters
 		length *= 2

@@ -55,18 +55,21 @@ type Replica struct {
 	// ticks counts all ticks. lastHeard holds the tick of each peer's last message.
 	ticks     uint64
 	lastHeard map[uint64]uint64
+	// extraTicks extends the election timeout; see distance.go. tickCredit accumulates the fractions of raft's
+	// next tick. leaderHeardAt is the tick of a leader's last message.
+	extraTicks, tickCredit, leaderHeardAt uint64
 	// durableState is the highest index up to which the state is known to be durable.
 	// leaderTruncateBound is how far the leader allows its followers to truncate.
 	durableState, leaderTruncateBound uint64
-	// fastElection is set for a short time after the leader's process has ended.
+	// fastElection is set for a short time after the leader was found to be gone.
 	fastElection *fastElection
 	// snapshotAfter is the tick before which no snapshot is requested.
 	snapshotAfter uint64
 
 	// heldAtStart is set until EndStartupHold; see Config.HoldAtStart.
 	heldAtStart bool
-	// termUntrusted is set from a restart until the replica hears from a leader or raises its term,
-	// which it does at termJumpTick at the latest. See maybeJumpTerm.
+	// termUntrusted is set from a restart until the replica hears from a leader or raises its term.
+	// The only voter does so at termJumpTick. See maybeJumpTerm.
 	termUntrusted bool
 	termJumpTick  uint64
 	// acked records what the other replicas have acknowledged. ackedShared is an immutable copy for
@@ -176,6 +179,10 @@ func (r *Replica) step(m *pb.Message) error {
 		return fmt.Errorf("step message from replica %d: %w", m.GetFrom(), errHeld)
 	}
 	r.markHeard(m.GetFrom())
+	r.markLeaderHeard(m)
+	if r.jumpTermBeforeCandidacy(m) {
+		return nil
+	}
 	r.maybeJumpTerm(m)
 	r.relaxVoteCheck(m)
 	err := r.checkDivergence(m)
@@ -200,7 +207,7 @@ func (r *Replica) markHeard(from uint64) { r.lastHeard[from] = r.ticks }
 // active reports whether a replica has sent a message within the last election timeout.
 func (r *Replica) active(id uint64) bool {
 	at, heard := r.lastHeard[id]
-	return heard && r.ticks-at <= uint64(r.cfg.ElectionTicks)
+	return heard && r.ticks-at <= r.electionTicks()
 }
 
 // Tick counts n ticks, but at most a fifth of an election timeout per call: a stalled process could
@@ -232,7 +239,7 @@ func (r *Replica) tick(n int) {
 		r.ticks++
 		r.markCommit()
 		r.maybeJumpTerm(nil)
-		r.rn.Tick()
+		r.tickRaft()
 		r.tickFastElection()
 	}
 	r.proposeRemovalBarrier()
@@ -248,10 +255,7 @@ func (r *Replica) Campaign() error {
 	if r.heldAtStart {
 		return errHeld
 	}
-	at := r.termJumpTick
-	r.termJumpTick = 0
-	r.maybeJumpTerm(nil)
-	r.termJumpTick = at
+	r.jumpTerm()
 	if err := r.rn.Campaign(); err != nil {
 		return fmt.Errorf("campaign: %w", err)
 	}

@@ -66,8 +66,7 @@ func TestHeldReplicaWaitsAndLeaps(t *testing.T) {
 	r.TickDeferred(7)
 	r.EndStartupHold()
 	testkit.Prints(t, "admitted", "<nil> 9", r.CheckAcked(Acked{1, 10, 1}), r.rn.BasicStatus().GetTerm())
-	r.Tick(1)
-	testkit.Prints(t, "term before its election", "3145728", r.rn.BasicStatus().GetTerm())
+	testkit.Prints(t, "term before its election", "<nil> 3145728", r.Campaign(), r.rn.BasicStatus().GetTerm())
 	for typ, want := range map[pb.MessageType]string{pb.MsgHeartbeat: "9", pb.MsgPreVote: "1048576", pb.MsgVote: "1048576", pb.MsgHup: "1048576"} {
 		r := restarted(t, func(c *Config) { c.HoldAtStart = true })
 		r.EndStartupHold()

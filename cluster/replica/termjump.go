@@ -24,21 +24,43 @@ import (
 // the copy was made.
 const termJump = 1 << 20
 
-// maybeJumpTerm raises the term of a restarted replica before its first election, unless it has
-// heard from a leader. m is the message being stepped, or nil on a tick or the replica's own
-// campaign.
+// maybeJumpTerm raises the term of a restarted replica before it takes part in an election, unless
+// it has heard from a leader. m is the message being stepped, or nil on a tick.
+//
+// Silence alone raises only the term of a sole voter. Any other replica may be far from a healthy
+// leader or cut off from it, and would depose it with the higher term.
 func (r *Replica) maybeJumpTerm(m *pb.Message) {
-	if !r.termUntrusted || r.heldAtStart {
+	if !r.needsTermJump() {
 		return
 	}
-	if r.rn.BasicStatus().Lead != 0 {
+	if t := m.GetType(); t == pb.MsgVote || t == pb.MsgPreVote || m == nil && r.ticks >= r.termJumpTick && !r.hasOtherVoters() {
+		r.jumpTerm()
+	}
+}
+
+// jumpTermBeforeCandidacy raises the term if m grants a pre-vote, which shows that another voter has no leader
+// either. It then campaigns again, and reports that m must be dropped.
+func (r *Replica) jumpTermBeforeCandidacy(m *pb.Message) bool {
+	if m.GetType() != pb.MsgPreVoteResp || m.GetReject() || !r.needsTermJump() {
+		return false
+	}
+	_ = r.Campaign() // fails only while a configuration change is unapplied; the election timeout then retries
+	return true
+}
+
+func (r *Replica) hasOtherVoters() bool {
+	return slices.ContainsFunc(slices.Concat(r.conf.Voters, r.conf.Outgoing), func(id storage.ReplicaID) bool { return id != r.cfg.ID })
+}
+
+func (r *Replica) needsTermJump() bool {
+	if r.termUntrusted && r.rn.BasicStatus().Lead != 0 {
 		r.termUntrusted = false // the leader's term is valid
-		return
 	}
-	if m == nil && r.ticks < r.termJumpTick {
-		return
-	}
-	if t := m.GetType(); m != nil && t != pb.MsgVote && t != pb.MsgPreVote {
+	return r.termUntrusted && !r.heldAtStart
+}
+
+func (r *Replica) jumpTerm() {
+	if !r.needsTermJump() {
 		return
 	}
 	to := max(r.cfg.Start.HardState.Term/termJump+1, r.cfg.StartedAt) * termJump

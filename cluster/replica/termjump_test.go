@@ -30,7 +30,7 @@ func TestTermJumpsOnceAndOnlyUpwards(t *testing.T) {
 		if c.heard != 0 {
 			testkit.Prints(t, "response", "<nil>", r.Step(messageTo(r, pb.MsgHeartbeatResp, 2, c.heard, 0, 0)))
 		}
-		r.TickDeferred(8)
+		_ = r.Step(messageTo(r, pb.MsgPreVote, 2, 10, 10, 8))
 		testkit.Prints(t, name+": term, untrusted", fmt.Sprint(c.want, " false"), r.rn.BasicStatus().GetTerm(), r.termUntrusted)
 	}
 }
@@ -42,12 +42,23 @@ func TestTermJumpWaitsForALeaderFirst(t *testing.T) {
 		if campaigned {
 			testkit.Prints(t, "campaign", "<nil>", r.Campaign())
 		}
-		r.Applied(&ApplyJob{Entries: []storage.Entry{changeEntryOf(t, 10, "v2")}})
+		r.Applied(&ApplyJob{Entries: []storage.Entry{changeEntryOf(t, 10, "l2")}})
 		r.TickDeferred(7)
 		testkit.Prints(t, "at first", "9", r.rn.BasicStatus().GetTerm())
 		r.Tick(1)
 		testkit.Prints(t, "before the election timeout", fmt.Sprint(termJump), r.rn.BasicStatus().GetTerm())
 	}
+}
+
+// A node that restarts far from its leader, or cut off from it, must not return with a higher term.
+func TestTermJumpsOnlyWhenAnotherVoterHasNoLeaderEither(t *testing.T) {
+	r := restarted(t, func(c *Config) { c.HoldAtStart = true })
+	r.EndStartupHold()
+	for range 100 {
+		r.Tick(1)
+	}
+	testkit.Prints(t, "after a long silence", "9", r.rn.BasicStatus().GetTerm())
+	testkit.Prints(t, "after a granted pre-vote", fmt.Sprint("<nil> ", termJump), r.Step(messageTo(r, pb.MsgPreVoteResp, 2, 10, 0, 0)), r.rn.BasicStatus().GetTerm())
 }
 
 func TestReplicaThatFollowsALeaderKeepsItsTermWhenAskedForAVote(t *testing.T) {

@@ -25,19 +25,20 @@ var table = map[string][]string{
 	"messages/apijson":            {"messages", "internal/days"},
 	"storage":                     {"storage", "messages", "internal/cadence", "internal/check", "internal/decode", "internal/invariant", "internal/metric", "internal/prefetch"},
 	"actors":                      {"actors", "storage", "messages", "internal/alarm", "internal/cadence", "internal/check", "internal/decode", "internal/enum", "internal/event", "internal/fifo", "internal/hashtable", "internal/inflight", "internal/invariant", "internal/metric", "internal/prefetch", "internal/tokenbucket"},
-	"cluster":                     {"cluster", "storage", "messages", "internal/cadence", "internal/check", "internal/decode", "internal/enum", "internal/event", "internal/fifo", "internal/invariant", "internal/metric", "internal/tokenbucket"},
+	"cluster":                     {"cluster", "storage", "messages", "internal/cadence", "internal/check", "internal/decode", "internal/distance", "internal/enum", "internal/event", "internal/fifo", "internal/invariant", "internal/metric", "internal/tokenbucket"},
 	"client":                      {"client", "messages", "internal/cadence", "internal/check", "internal/fifo", "internal/hashtable", "internal/inflight", "internal/prefetch", "internal/tokenbucket"},
 	"client/clienttest":           {"client", "messages", "node/config", "node/embedded"},
 	"docs":                        {},
 	"examples":                    {"client"},
 	"examples/reviewer/trial":     {"client", "loadtest/fleet", "node/program", "internal/cadence"},
-	"node":                        {"node", "docs", "actors", "cluster", "storage", "client", "messages", "internal/cadence", "internal/check", "internal/days", "internal/decode", "internal/enum", "internal/event", "internal/freeport", "internal/host", "internal/inflight", "internal/invariant", "internal/lazy", "internal/parallel", "internal/metric", "internal/size", "internal/tokenbucket"},
+	"node":                        {"node", "docs", "actors", "cluster", "storage", "client", "messages", "internal/cadence", "internal/check", "internal/days", "internal/decode", "internal/distance", "internal/enum", "internal/event", "internal/freeport", "internal/host", "internal/inflight", "internal/invariant", "internal/lazy", "internal/parallel", "internal/metric", "internal/size", "internal/tokenbucket"},
 	"loadtest":                    {"loadtest", "client", "messages", "internal/alarm", "internal/cadence", "internal/check", "internal/clientenv", "internal/enum", "internal/freeport", "internal/host", "internal/parallel", "internal/prefetch", "internal/tokenbucket"},
-	"internal/systemtest/sim":     {"internal/systemtest/sim", "actors", "cluster", "storage", "messages", "internal/invariant"},
+	"internal/systemtest/sim":     {"internal/systemtest/sim", "actors", "cluster", "storage", "messages", "internal/invariant", "internal/distance"},
 	"internal/alarm":              {},
 	"internal/cadence":            {},
 	"internal/check":              {},
 	"internal/clientenv":          {"internal/clientenv"},
+	"internal/distance":           {},
 	"internal/enum":               {},
 	"internal/days":               {},
 	"internal/decode":             {},
@@ -65,6 +66,7 @@ var table = map[string][]string{
 	"internal/systemtest/whole":   {},
 	"internal/systemtest/docs":    {},
 
+	"internal/testkit/wan":              {"internal/cadence"},
 	"internal/testkit/fakeraft":         {"storage", "messages", "internal/cadence"},
 	"node/internal/api/apitest":         {"node", "cluster", "actors", "messages", "internal/testkit"},
 	"node/internal/httpapi/openapitest": {"docs"},
@@ -97,7 +99,7 @@ var libraries = map[string][]string{
 }
 
 // cores are deterministic: no goroutine, clock, randomness, lock or IO.
-var cores = []string{"actors/repository", "actors/intake", "actors/lease", "actors/diagnosis", "actors/schedule", "cluster/replica", "cluster/placement", "cluster/mover", "cluster/discovery/expect", "node/internal/admin/flow/forecast", "internal/check", "internal/decode", "internal/enum", "internal/fifo", "internal/inflight"}
+var cores = []string{"actors/repository", "actors/intake", "actors/lease", "actors/diagnosis", "actors/schedule", "cluster/replica", "cluster/placement", "cluster/mover", "cluster/discovery/expect", "node/internal/admin/flow/forecast", "internal/check", "internal/decode", "internal/distance", "internal/enum", "internal/fifo", "internal/inflight"}
 
 // impure lists the imports that a core must not have, with the reason.
 var impure = map[string]string{

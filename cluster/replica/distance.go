@@ -1,0 +1,70 @@
+package replica
+
+import (
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/waystation/waystation/internal/distance"
+	"github.com/waystation/waystation/storage"
+)
+
+// Raft's election timeout is fixed when a replica starts, and suits a local network. If voters are far
+// apart, the replica extends it by passing only some of its ticks to raft:
+//
+//   - A follower passes none. When its leader has been silent for the extended timeout, it campaigns in
+//     turns with the other voters, as after ReportExit. Raft's random timeouts would often split the
+//     vote, because they differ by little more than a round trip.
+//   - A leader or candidate passes ElectionTicks in each extended timeout. That slows the quorum check,
+//     the limit of a transfer and the next campaign. A leader still sends heartbeats every HeartbeatTicks.
+
+// SetRoundTrip sets the round trip to the farthest other voter. tick is the interval between ticks.
+func (r *Replica) SetRoundTrip(roundTrip, tick time.Duration) {
+	r.extraTicks = uint64((distance.Allow(0, roundTrip) + tick/2) / tick)
+}
+
+// electionTicks returns the election timeout, extended by the distance.
+func (r *Replica) electionTicks() uint64 { return uint64(r.cfg.ElectionTicks) + r.extraTicks }
+
+// tickRaft advances raft's timers by one of the replica's ticks.
+func (r *Replica) tickRaft() {
+	if r.extraTicks == 0 {
+		r.rn.Tick()
+		return
+	}
+	switch s := r.rn.BasicStatus(); {
+	case s.RaftState == raft.StateLeader:
+		r.tickSlowly()
+		r.keepHeartbeatPace()
+	case s.Lead != 0:
+		if r.ticks-r.leaderHeardAt >= r.electionTicks() {
+			r.startFastElection(storage.ReplicaID(s.Lead))
+		}
+	case r.fastElection == nil:
+		r.tickSlowly()
+	}
+}
+
+func (r *Replica) tickSlowly() {
+	if r.tickCredit += uint64(r.cfg.ElectionTicks); r.tickCredit >= r.electionTicks() {
+		r.tickCredit %= r.electionTicks()
+		r.rn.Tick()
+	}
+}
+
+func (r *Replica) keepHeartbeatPace() {
+	if r.ticks%uint64(r.cfg.HeartbeatTicks) == 0 {
+		// RawNode accepts a local message only from a local sender. A replica that no longer leads ignores it.
+		_ = r.rn.Step(&pb.Message{Type: pb.MsgBeat.Enum(), From: new(raft.LocalAppendThread)})
+	}
+}
+
+// markLeaderHeard records a message that only a leader sends. Other messages do not count: a leader that has stepped
+// down keeps asking for votes.
+func (r *Replica) markLeaderHeard(m *pb.Message) {
+	t := m.GetType()
+	if (t == pb.MsgHeartbeat || t == pb.MsgApp || t == pb.MsgSnap) && m.GetTerm() >= r.hardState.Term {
+		r.leaderHeardAt = r.ticks
+	}
+}

@@ -1,0 +1,92 @@
+// Package wan makes connections in memory behave like TCP over a long, lossy or cut link. It is meant for tests on
+// the fake clock of testing/synctest. It does not model bandwidth or congestion.
+package wan
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/waystation/waystation/internal/cadence"
+)
+
+// Link is the path between two hosts.
+type Link struct {
+	RoundTrip time.Duration
+	// Loss is the share of the writes that are delayed by a retransmission, and of those by a further one.
+	Loss float64
+	// IsCut reports whether nothing passes now. Connections stay open meanwhile.
+	IsCut func() bool
+}
+
+// minRetransmission is the least time that Linux adds to the round trip before it retransmits.
+const minRetransmission = 200 * time.Millisecond
+
+// Dial waits for a handshake over the link, and returns the connection that open makes, behind the link.
+func (l Link) Dial(ctx context.Context, open func() (net.Conn, error)) (net.Conn, error) {
+	if !l.pass(ctx, time.Now().Add(l.delay()+l.delay())) {
+		return nil, ctx.Err()
+	}
+	far, err := open()
+	if err != nil {
+		return nil, err
+	}
+	near, inner := net.Pipe()
+	go l.carry(far, inner)
+	go l.carry(inner, far)
+	return near, nil
+}
+
+// delay returns the time for one direction, with retransmissions whose timeout doubles.
+func (l Link) delay() time.Duration {
+	d := l.RoundTrip / 2
+	for timeout := l.RoundTrip + minRetransmission; rand.Float64() < l.Loss; timeout *= 2 {
+		d += timeout
+	}
+	return d
+}
+
+// pass waits until due, and then while the link is cut.
+func (l Link) pass(ctx context.Context, due time.Time) bool {
+	ok := cadence.Sleep(ctx, time.Until(due))
+	for ok && l.IsCut() {
+		ok = cadence.Sleep(ctx, l.RoundTrip+minRetransmission)
+	}
+	return ok
+}
+
+// lingerTime is how long the last bytes of a closed connection wait for a cut to end.
+const lingerTime = 20 * time.Second
+
+// carry copies one direction, in order, and then closes to.
+func (l Link) carry(to io.WriteCloser, from io.Reader) {
+	type segment struct {
+		data []byte
+		due  time.Time
+	}
+	segments := make(chan segment, 256)
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		for s := range segments {
+			if l.pass(ctx, s.due) && len(s.data) > 0 {
+				_, _ = to.Write(s.data) // the reader of the other direction notices a closed end
+			}
+		}
+		_ = to.Close()
+	})
+	buf := make([]byte, 16<<10)
+	for err := error(nil); err == nil; {
+		var n int
+		n, err = from.Read(buf)
+		segments <- segment{bytes.Clone(buf[:n]), time.Now().Add(l.delay())}
+	}
+	close(segments)
+	defer time.AfterFunc(lingerTime, func() { cancel(); _ = to.Close() }).Stop()
+	writer.Wait()
+}
