@@ -146,6 +146,10 @@ func (t *Transport) servePeer(raw, conn net.Conn) {
 		t.reportForeign(raw, err)
 		return
 	}
+	if h.Kind == ConnRelay {
+		t.admitRelay(raw, conn, h)
+		return
+	}
 	in, err := t.admit(h, raw)
 	_ = conn.SetDeadline(time.Now().Add(t.cfg.HelloTimeout)) // on failure the next write fails too
 	if err != nil {

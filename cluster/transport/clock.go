@@ -56,6 +56,13 @@ func (c *peerClock) add(sent, now time.Duration, wall, own int64) {
 	}
 }
 
+// roundTrip returns the last known round trip, however old, or 0.
+func (c *peerClock) roundTrip() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.best.rtt
+}
+
 // read returns the peer's clock at now, and the round-trip time. ok is false if the newest sample
 // is older than max, or this node's wall clock has jumped since. The monotonic clock stops while a
 // host is suspended, so after a resume all peers' clocks would seem to be behind.

@@ -74,6 +74,9 @@ type Config struct {
 	// OnExit, if set, is called when the port of a previously connected node refuses connections,
 	// which means that its process has ended. It must not block.
 	OnExit func(identity.NodeID)
+	// OnPathChange, if set, is called when the connections that DialPort has opened to a node should be
+	// closed: the node has become unreachable, or a detour has begun or ended. It must not block.
+	OnPathChange func(identity.NodeID)
 	// Acked, if set, returns this node's record of what a peer's replicas have acknowledged, in at
 	// most MaxAcked bytes. It is sent in the hello. OnHello, if set, is called with the hello of
 	// each accepted peer, before the first message of that connection. Both must be fast.
@@ -106,6 +109,8 @@ type Config struct {
 	// DialTimeout limits one attempt to connect. The delay between attempts starts at BackoffMin
 	// and doubles up to BackoffMax, with jitter.
 	DialTimeout, BackoffMin, BackoffMax time.Duration
+	// DetourHold is how long a broken link must work again before its detour ends.
+	DetourHold time.Duration
 
 	// HelloTimeout is how long a new connection may take to identify itself. PendingConns limits
 	// such connections; beyond it, the oldest is closed.
@@ -128,7 +133,8 @@ type Config struct {
 	SnapshotWait time.Duration
 }
 
-// DefaultConfig returns limits suited to a local network. The caller sets the other fields.
+// DefaultConfig returns limits suited to a local network. Timeout and DialTimeout are extended for each
+// peer that is further away. The caller sets the other fields.
 func DefaultConfig() Config {
 	return Config{
 		QueuedMessages:  8192,
@@ -144,6 +150,7 @@ func DefaultConfig() Config {
 		DialTimeout:  time.Second,
 		BackoffMin:   25 * time.Millisecond,
 		BackoffMax:   500 * time.Millisecond,
+		DetourHold:   10 * time.Second,
 
 		HelloTimeout: 5 * time.Second,
 		PendingConns: 128,
@@ -171,7 +178,7 @@ func (c *Config) Validate() error {
 	errs.Need(c.FrameBytes > 0 && c.MessageBytes > 0, "frame and message bytes must be positive")
 	errs.Need(c.FrameBytes+c.MessageBytes <= maxBody, "frame and message bytes must be at most %d together", maxBody)
 	errs.Need(c.Keepalive > 0 && c.Timeout > c.Keepalive, "keepalive must be positive and less than the timeout")
-	errs.Need(c.WriteTimeout > 0 && c.DialTimeout > 0 && c.HelloTimeout > 0, "timeouts must be positive")
+	errs.Need(c.WriteTimeout > 0 && c.DialTimeout > 0 && c.HelloTimeout > 0 && c.DetourHold > 0, "timeouts must be positive")
 	errs.Need(c.BackoffMin > 0 && c.BackoffMax >= c.BackoffMin, "minimum back-off must be positive and at most the maximum")
 	errs.Need(c.PendingConns > 0 && c.GRPCBacklog > 0 && c.MaxPeers > 0, "connection limits must be positive")
 	errs.Need(c.SnapshotBytesPerSecond >= 0 && c.QueuedSnapshots > 0 && c.SnapshotStall > 0 && c.SnapshotWait > 0, "snapshot limits must be positive")

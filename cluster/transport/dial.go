@@ -12,8 +12,14 @@ import (
 
 var errUnknownAddress = errors.New("address unknown")
 
-// dial connects to a node and exchanges hellos. The connection is tracked; close it with closeConn.
+// dial connects to a node, on the path of its raft connection, and exchanges hellos. The connection is
+// tracked; close it with closeConn.
 func (t *Transport) dial(ctx context.Context, n identity.NodeID, kind ConnKind) (*dialledConn, string, error) {
+	return t.dialVia(ctx, n, kind, t.relayOf(n))
+}
+
+// dialVia is dial through a given relay, or direct.
+func (t *Transport) dialVia(ctx context.Context, n identity.NodeID, kind ConnKind, via identity.NodeID) (*dialledConn, string, error) {
 	if t.cluster.Load().IsZero() {
 		return nil, "", fmt.Errorf("dial %s: %w", n, ErrNotMember)
 	}
@@ -21,13 +27,9 @@ func (t *Transport) dial(ctx context.Context, n identity.NodeID, kind ConnKind) 
 	if !ok {
 		return nil, "", fmt.Errorf("dial %s: %w", n, errUnknownAddress)
 	}
-	ctx, cancel := context.WithTimeout(ctx, t.cfg.DialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, t.dialTimeout(n, via))
 	defer cancel()
-	dialer := t.cfg.Dial
-	if dialer == nil {
-		dialer = (&net.Dialer{}).DialContext
-	}
-	raw, err := dialer(ctx, "tcp", address)
+	raw, err := t.open(ctx, n, address, via)
 	if err != nil {
 		return nil, address, fmt.Errorf("dial %s: %w", n, err)
 	}
@@ -41,6 +43,26 @@ func (t *Transport) dial(ctx context.Context, n identity.NodeID, kind ConnKind) 
 		return nil, address, fmt.Errorf("connect to %s at %s: %w", n, address, err)
 	}
 	return conn, address, nil
+}
+
+// dialTimeout limits the time until a connection has completed its TLS handshake.
+func (t *Transport) dialTimeout(n, via identity.NodeID) time.Duration {
+	limit := t.allow(n, t.cfg.DialTimeout)
+	if via != direct {
+		limit += 2 * t.allow(via, t.cfg.DialTimeout)
+	}
+	return limit
+}
+
+// open connects to the port of node n.
+func (t *Transport) open(ctx context.Context, n identity.NodeID, address string, via identity.NodeID) (net.Conn, error) {
+	switch {
+	case via != direct:
+		return t.openTunnel(ctx, n, via)
+	case t.cfg.Dial != nil:
+		return t.cfg.Dial(ctx, "tcp", address)
+	}
+	return (&net.Dialer{}).DialContext(ctx, "tcp", address)
 }
 
 // dialledConn is a connection with the hello that its peer replied with.

@@ -28,6 +28,14 @@
 // the change from one connection to the other. A far peer's snapshots follow each other on one
 // connection.
 //
+// # Detours
+//
+//	A ──► B ──► C   while A and C do not reach each other
+//
+// When a connection times out or cannot be opened, the dialler asks other nodes to relay it
+// (detour.go, relay.go). Appends, snapshots and [Transport.DialPort] then take the same path. The
+// detour ends once the direct link has worked for Config.DetourHold, so a link that flaps is not used.
+//
 // # Wire format
 //
 // Both sides start with a [Hello]. Its layout is the same in all protocol versions, so that

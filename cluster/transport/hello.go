@@ -45,6 +45,7 @@ type ConnKind uint8
 const (
 	ConnRaft     ConnKind = 1
 	ConnSnapshot ConnKind = 2
+	ConnRelay    ConnKind = 4
 	// ConnAppends and ConnSnapshotSeries are dialled only to a far peer that has set Hello.FarLinks.
 	ConnAppends        ConnKind = 3
 	ConnSnapshotSeries ConnKind = 5
@@ -52,7 +53,7 @@ const (
 
 // String returns the kind's name.
 func (l ConnKind) String() string {
-	return enum.Name(l, "connection kind", []string{ConnRaft: "raft", ConnSnapshot: "snapshot", ConnAppends: "append", ConnSnapshotSeries: "snapshot series"})
+	return enum.Name(l, "connection kind", []string{ConnRaft: "raft", ConnSnapshot: "snapshot", ConnAppends: "append", ConnRelay: "relay", ConnSnapshotSeries: "snapshot series"})
 }
 
 func (l ConnKind) carriesSnapshots() bool { return l == ConnSnapshot || l == ConnSnapshotSeries }

@@ -24,6 +24,7 @@ type metrics struct {
 	dropped                        *prometheus.CounterVec
 	connects                       prometheus.Counter
 	disconnects                    prometheus.Counter
+	detours                        prometheus.Counter
 	refused                        prometheus.Counter
 	foreign                        prometheus.Counter
 	damaged                        prometheus.Counter
@@ -48,6 +49,7 @@ func newMetrics(r prometheus.Registerer, peers, queued func() float64) (*metrics
 			"reason", dropFull, dropDown, dropBroken, dropUnknown, dropLarge, dropForeign),
 		connects:          s.Counter("waystation_transport_connects_total", "Connections to peers that were made."),
 		disconnects:       s.Counter("waystation_transport_disconnects_total", "Connections to peers that broke."),
+		detours:           s.Counter("waystation_transport_detours_total", "Connections to peers that were made through another node, because the direct link was broken."),
 		refused:           s.Counter("waystation_transport_refused_total", "Hellos that were refused, here or by peers."),
 		foreign:           s.Counter("waystation_transport_foreign_connections_total", "Connections closed because they sent nothing or used another protocol."),
 		damaged:           s.Counter("waystation_transport_damaged_frames_total", "Connections closed because of a malformed frame."),

@@ -38,9 +38,17 @@ type peer struct {
 	// arrival, or 0.
 	headroom, lastPing atomic.Int64
 
+	// Only loop uses these. nextSearch is the earliest monotonic time of the next search for a detour.
+	// reachable is set from a connection until an attempt to connect times out.
+	nextSearch, searchPause time.Duration
+	reachable               bool
+
 	mu        sync.Mutex
 	connected bool
-	address   string // of the last successful connection
+	// address, via and connectedAt describe the last successful connection.
+	address     string
+	via         identity.NodeID
+	connectedAt time.Duration
 	// connBroke is set from a broken connection until a later attempt connects or is refused, which
 	// shows whether the peer's process still runs.
 	connBroke bool
@@ -79,7 +87,7 @@ func (p *peer) loop() {
 	pause := p.t.cfg.BackoffMin
 	for p.ctx.Err() == nil {
 		began := p.t.now()
-		err := p.connectAndSend()
+		connected, err := p.connectAndSend(direct)
 		if p.ctx.Err() != nil {
 			return
 		}
@@ -87,6 +95,13 @@ func (p *peer) loop() {
 			pause = p.t.cfg.BackoffMin
 		}
 		p.markFailed(err)
+		if !connected && p.reachable && isTimeout(err) {
+			p.reachable = false
+			p.notifyPathChange()
+		}
+		if suggestsBrokenLink(err, connected) {
+			p.tryDetour()
+		}
 		if !cadence.SleepOrWake(p.ctx, pause/2+rand.N(pause), p.wake) {
 			return
 		}
@@ -94,11 +109,11 @@ func (p *peer) loop() {
 	}
 }
 
-// connectAndSend connects and writes until the connection fails.
-func (p *peer) connectAndSend() error {
-	dialled, address, err := p.t.dial(p.ctx, p.node, ConnRaft)
+// connectAndSend connects through via, which may be direct, and writes until the connection fails.
+func (p *peer) connectAndSend(via identity.NodeID) (connected bool, err error) {
+	dialled, address, err := p.t.dialVia(p.ctx, p.node, ConnRaft, via)
 	if err != nil {
-		return err
+		return false, err
 	}
 	conn := dialled.conn
 	defer p.t.closeConn(conn)
@@ -106,21 +121,41 @@ func (p *peer) connectAndSend() error {
 	p.link.begin(func() (tcpInfo, bool) { return readTCPInfo(conn) })
 	p.farness.supported.Store(dialled.hello.FarLinks && p.t.cfg.Entries != nil)
 	p.routeAppends()
-	p.markConnected(address)
+	p.markConnected(address, via)
+	if via != direct {
+		defer p.closeOnceLinkWorks(conn)()
+	}
 	stopAppends := p.startAppends()
 	err = newConnWriter(p, conn).run()
 	stopAppends()
 	p.observeBreak(err)
 	p.t.metrics.disconnects.Inc()
-	return err
+	return true, err
 }
 
-func (p *peer) markConnected(address string) {
+func (p *peer) markConnected(address string, via identity.NodeID) {
 	p.outbox.setDown(false)
+	p.reachable, p.nextSearch, p.searchPause = true, 0, 0
 	p.mu.Lock()
+	moved := via != p.via
+	p.via, p.connectedAt = via, p.t.now()
 	p.connected, p.address, p.connBroke, p.err = true, address, false, nil
 	p.mu.Unlock()
-	p.t.cfg.Logger.Info("connected to peer", "node", p.node, "address", address)
+	if moved {
+		p.notifyPathChange()
+	}
+	if via == direct {
+		p.t.cfg.Logger.Info("connected to peer", "node", p.node, "address", address)
+		return
+	}
+	p.t.metrics.detours.Inc()
+	p.t.cfg.Logger.Warn("the link to a peer is broken: connected through another node", "node", p.node, "address", address, "via", via)
+}
+
+func (p *peer) notifyPathChange() {
+	if p.t.cfg.OnPathChange != nil {
+		p.t.cfg.OnPathChange(p.node)
+	}
 }
 
 // markFailed records why there is no connection, and logs the reason if it is new.

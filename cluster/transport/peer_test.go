@@ -109,7 +109,7 @@ func TestGoneNeedsARefusalAfterAConnection(t *testing.T) {
 		var got []int
 		for _, err := range []error{syscall.ECONNREFUSED, syscall.ECONNREFUSED, nil, io.EOF, os.ErrDeadlineExceeded, syscall.ECONNREFUSED, syscall.ECONNREFUSED, nil} {
 			if err == nil {
-				p.markConnected("there")
+				p.markConnected("there", direct)
 			} else {
 				p.markFailed(err)
 			}

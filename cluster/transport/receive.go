@@ -62,7 +62,7 @@ func (t *Transport) serveRaft(conn net.Conn, h Hello) {
 }
 
 func (t *Transport) serveFrame(conn net.Conn, fr *frameReader, from identity.NodeID) error {
-	if err := conn.SetDeadline(time.Now().Add(t.cfg.Timeout)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(t.allow(from, t.cfg.Timeout))); err != nil {
 		return err
 	}
 	h, crc, err := fr.readHeader(t.bodyLimit())

@@ -186,7 +186,7 @@ func (s *connWriter) readPongs() error {
 	t := s.p.t
 	buf := make([]byte, pingBodySize)
 	for {
-		if err := s.conn.SetReadDeadline(time.Now().Add(t.cfg.Timeout)); err != nil {
+		if err := s.conn.SetReadDeadline(time.Now().Add(t.allow(s.p.node, t.cfg.Timeout))); err != nil {
 			return err
 		}
 		kind, body, err := readFrame(s.conn, buf, pingBodySize)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/distance"
 )
 
 // staleAfterTimeouts is the age, in multiples of Config.Timeout, at which a peer's clock and
@@ -18,6 +19,8 @@ type PeerStatus struct {
 	Node identity.NodeID
 	// Connected is set if this node has an outbound connection to the peer.
 	Connected bool
+	// Via is the node that relays the connection while the direct link is broken, or zero.
+	Via identity.NodeID
 	// Err is why there is no connection. It wraps a Refusal if a hello was rejected.
 	Err error
 	// Offset is how far the peer's clock is ahead of this node's. RoundTrip is the shortest of the recent
@@ -39,6 +42,38 @@ func (t *Transport) Peers() []PeerStatus {
 	}
 	slices.SortFunc(out, func(a, b PeerStatus) int { return bytes.Compare(a.Node[:], b.Node[:]) })
 	return out
+}
+
+// RoundTrip returns the last known round trip to a node, or 0. Unlike PeerStatus.RoundTrip it does not
+// expire, so time limits stay the same while the node is away.
+func (t *Transport) RoundTrip(n identity.NodeID) time.Duration {
+	if p := (*t.peers.Load())[n]; p != nil {
+		return p.clock.roundTrip()
+	}
+	return 0
+}
+
+// FarthestRoundTrip returns the longest RoundTrip of all peers.
+func (t *Transport) FarthestRoundTrip() (longest time.Duration) {
+	for _, p := range *t.peers.Load() {
+		longest = max(longest, p.clock.roundTrip())
+	}
+	return longest
+}
+
+// allow extends a time limit by the distance to a node.
+func (t *Transport) allow(n identity.NodeID, local time.Duration) time.Duration {
+	return distance.Allow(local, t.RoundTrip(n))
+}
+
+// SinceHeard returns the time since the last frame from a node. ok is false if there was none.
+func (t *Transport) SinceHeard(n identity.NodeID) (silence time.Duration, ok bool) {
+	p := (*t.peers.Load())[n]
+	if p == nil {
+		return 0, false
+	}
+	silence = p.status().SinceHeard
+	return silence, silence >= 0
 }
 
 // Clock estimates a node's current wall clock, in Unix nanoseconds. The estimate is based on this
@@ -68,6 +103,9 @@ func (t *Transport) Headroom(n identity.NodeID) (bytes int64, ok bool) {
 func (p *peer) status() PeerStatus {
 	p.mu.Lock()
 	s := PeerStatus{Node: p.node, Connected: p.connected, Err: p.err, SinceHeard: -1}
+	if p.connected {
+		s.Via = p.via
+	}
 	p.mu.Unlock()
 	now := p.t.now()
 	if at := p.lastHeard.Load(); at != 0 {

@@ -1,0 +1,156 @@
+package transport
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/cadence"
+)
+
+const (
+	// maxRelays limits the nodes that one search for a detour asks. They are chosen at random: in a
+	// large cluster the nearest ones are all in this node's zone, and share its broken link.
+	maxRelays = 4
+	// directProbes is how often the direct link is tested within Config.DetourHold.
+	directProbes = 10
+)
+
+// direct is the relay of a connection that needs none.
+var direct identity.NodeID
+
+// suggestsBrokenLink reports whether a detour could help after the failure of a connection, or of
+// an attempt to connect. It cannot if the peer itself has closed or refused the connection.
+func suggestsBrokenLink(err error, wasConnected bool) bool {
+	if wasConnected {
+		return isTimeout(err)
+	}
+	_, refused := errors.AsType[*Refusal](err)
+	return !refused && !errors.Is(err, ErrNotMember) && !errors.Is(err, errUnknownAddress)
+}
+
+func isTimeout(err error) bool {
+	e, ok := errors.AsType[net.Error](err)
+	return ok && e.Timeout()
+}
+
+// tryDetour connects through another node, and writes until that connection fails or the direct link
+// works again. Searches that find no relay become rarer, because the peer is then most likely down.
+func (p *peer) tryDetour() {
+	if p.t.now() < p.nextSearch {
+		return
+	}
+	for _, via := range p.t.relaysFor(p.node) {
+		connected, err := p.connectAndSend(via)
+		if p.ctx.Err() != nil {
+			return
+		}
+		if connected {
+			p.markFailed(err)
+			p.retryNow()
+			return
+		}
+		p.t.cfg.Logger.Debug("no detour to peer", "node", p.node, "via", via, "err", err)
+	}
+	p.searchPause = min(max(2*p.searchPause, p.t.cfg.BackoffMax), p.t.cfg.DetourHold)
+	p.nextSearch = p.t.now() + p.searchPause
+}
+
+// relaysFor returns some nodes that may have a link to n, the nearest first.
+func (t *Transport) relaysFor(n identity.NodeID) []identity.NodeID {
+	var able []*peer
+	for _, p := range *t.peers.Load() {
+		if p.node != n && p.hasSteadyLink() {
+			able = append(able, p)
+		}
+	}
+	rand.Shuffle(len(able), func(i, j int) { able[i], able[j] = able[j], able[i] })
+	able = able[:min(len(able), maxRelays)]
+	slices.SortFunc(able, func(a, b *peer) int { return cmp.Compare(a.clock.roundTrip(), b.clock.roundTrip()) })
+	nodes := make([]identity.NodeID, len(able))
+	for i, p := range able {
+		nodes[i] = p.node
+	}
+	return nodes
+}
+
+// hasSteadyLink reports whether the link to the peer may be part of a detour. A new connection may not:
+// the nodes that have yet to reconnect to a returning peer would take a needless detour.
+func (p *peer) hasSteadyLink() bool {
+	t, now := p.t, p.t.now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.connected && p.via == direct && now-p.connectedAt >= t.cfg.DetourHold/4 &&
+		now-time.Duration(p.lastHeard.Load()) < t.cfg.Timeout/2
+}
+
+// closeOnceLinkWorks closes the connection of a detour once it is no longer needed, unless stop is called first.
+func (p *peer) closeOnceLinkWorks(conn net.Conn) (stop func()) {
+	ctx, stop := context.WithCancel(p.ctx)
+	p.t.running.Go(func() {
+		if p.awaitDirectLink(ctx) {
+			p.t.closeConn(conn)
+		}
+	})
+	return stop
+}
+
+// awaitDirectLink returns true once the direct link has passed every test for Config.DetourHold, or
+// false when ctx ends.
+func (p *peer) awaitDirectLink(ctx context.Context) bool {
+	t := p.t
+	for passed := 0; passed < directProbes; {
+		if !cadence.Sleep(ctx, t.cfg.DetourHold/directProbes) {
+			return false
+		}
+		began := t.now()
+		dialled, _, err := t.dialVia(ctx, p.node, ConnRelay, direct)
+		if err == nil {
+			t.closeConn(dialled.conn)
+		}
+		_, refused := errors.AsType[*Refusal](err) // an older build knows no ConnRelay, but it has answered
+		if passed++; err != nil && !refused || t.now()-began > t.allow(p.node, t.cfg.DialTimeout) {
+			passed = 0
+		}
+	}
+	return true
+}
+
+// relayOf returns the relay of the current or last connection to a node.
+func (t *Transport) relayOf(n identity.NodeID) identity.NodeID {
+	if p := (*t.peers.Load())[n]; p != nil {
+		via, _ := p.path()
+		return via
+	}
+	return direct
+}
+
+func (p *peer) path() (via identity.NodeID, address string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.via, p.address
+}
+
+// DialPort connects to a node's peer port on the same path as the raft connection to that address. It
+// is for gRPC: the caller does the TLS handshake, and closes the connection.
+func (t *Transport) DialPort(ctx context.Context, _, address string) (net.Conn, error) {
+	n, via := t.nodeAt(address)
+	ctx, cancel := context.WithTimeout(ctx, t.dialTimeout(n, via))
+	defer cancel()
+	return t.open(ctx, n, address, via)
+}
+
+// nodeAt returns the node that was last reached at an address, and its relay. Both are zero if there is none.
+func (t *Transport) nodeAt(address string) (n, via identity.NodeID) {
+	for _, p := range *t.peers.Load() {
+		if relay, at := p.path(); at == address && via == direct {
+			n, via = p.node, relay
+		}
+	}
+	return n, via
+}

@@ -1,0 +1,94 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/waystation/waystation/cluster/identity"
+)
+
+// After the hellos of a ConnRelay, the dialler sends the id of the node that it wants to reach. The
+// relay connects to that node and answers with the byte relayReady, or else closes the connection.
+// It then copies bytes in both directions. The two ends exchange their own hellos, inside their own TLS.
+const relayReady = 1
+
+var errNoRelay = errors.New("the relay has no link to the node")
+
+// tunnel is a connection through a relay. It hides the TLS session with the relay from withoutTLS.
+type tunnel struct{ net.Conn }
+
+// Close sends no TLS notification, which could block.
+func (c *tunnel) Close() error { return withoutTLS(c.Conn).Close() }
+
+// openTunnel connects to the port of node n through node via. The connection is not tracked.
+func (t *Transport) openTunnel(ctx context.Context, n, via identity.NodeID) (net.Conn, error) {
+	dialled, _, err := t.dialVia(ctx, via, ConnRelay, direct)
+	if err != nil {
+		return nil, err
+	}
+	conn := &tunnel{dialled.conn}
+	defer t.untrack(withoutTLS(dialled.conn))
+	if err := requestRelay(conn, n); err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("ask %s to relay: %w", via, err)
+	}
+	return conn, nil
+}
+
+// requestRelay runs within the deadline of the hellos, and then clears it.
+func requestRelay(conn net.Conn, n identity.NodeID) error {
+	if _, err := conn.Write(n[:]); err != nil {
+		return err
+	}
+	var answer [1]byte
+	if _, err := io.ReadFull(conn, answer[:]); err != nil || answer[0] != relayReady {
+		return errors.Join(errNoRelay, err)
+	}
+	return conn.SetDeadline(time.Time{})
+}
+
+// admitRelay replies to the hello of a ConnRelay, and serves it. A peer may have several at once.
+func (t *Transport) admitRelay(raw, conn net.Conn, h Hello) {
+	if err := t.checkInboundHello(h); err != nil {
+		t.refuse(conn, h, err)
+	} else if writeBlock(conn, nil, appendHelloReply(nil, nil, t.ownHello(h.Kind, h.Node, false))) == nil {
+		t.serveRelay(raw, conn)
+	}
+}
+
+// serveRelay connects a peer to another one, until either closes its connection. It dials only the known address
+// of a node to which it has a direct connection, so a detour never has a second relay.
+func (t *Transport) serveRelay(raw, conn net.Conn) {
+	var n identity.NodeID
+	if _, err := io.ReadFull(conn, n[:]); err != nil {
+		return // the peer has only tested the link
+	}
+	p := (*t.peers.Load())[n]
+	if p == nil || !p.hasSteadyLink() {
+		return
+	}
+	_, address := p.path()
+	ctx, cancel := context.WithTimeout(t.ctx, t.dialTimeout(n, direct))
+	defer cancel()
+	onward, err := t.open(ctx, n, address, direct)
+	if err != nil {
+		return
+	}
+	defer t.closeConn(onward)
+	if _, err := conn.Write([]byte{relayReady}); err != nil || !t.track(onward) || conn.SetDeadline(time.Time{}) != nil {
+		return
+	}
+	pump := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from) // the ends notice and report any failure
+		_, _ = raw.Close(), onward.Close()
+	}
+	var back sync.WaitGroup
+	back.Go(func() { pump(conn, onward) })
+	pump(onward, conn)
+	back.Wait()
+}
