@@ -86,7 +86,7 @@ agent-hook-time: ## Time the installed hook of a coding agent, RUNS=500 times a 
 	$(if $(WAYSTATION_BIN),,CGO_ENABLED=0 go build -pgo=$(PROFILE) -o "$$dir/waystation" . &&) \
 	WAYSTATION_BIN="$(or $(abspath $(WAYSTATION_BIN)),$$dir/waystation)" go test -run '^$$' -bench InstalledHook -benchtime $(or $(RUNS),500)x ./node/internal/cli/agenthook
 
-.PHONY: sim sim-time sim-placement sim-planted
+.PHONY: sim sim-time sim-placement sim-gossip sim-planted
 MINUTES ?= 5
 EVENTS  ?= 8000
 
@@ -98,6 +98,9 @@ sim-time: ## Simulate clusters with random seeds for MINUTES=5
 
 sim-placement: ## Place PARTITIONS=1024 on NODES=300 in three zones, lose a zone, and print the rounds, moves and cost
 	go test ./cluster/placement -run '^TestLostZoneAtScale$$' -v -count 1 -nodes $(or $(NODES),300) -partitions $(or $(PARTITIONS),1024)
+
+sim-gossip: ## Simulate gossip between NODES=300 in three zones, and print how long a lost zone takes to settle and to return
+	go test ./cluster/gossip -run '^TestThreeZones$$' -v -timeout 0 -nodes $(or $(NODES),300) -calm 1m
 
 sim-planted: ## Break the rules of docs/internals/replication.md on purpose and show how the simulator finds each; KEEP=300 rewrites the scripts
 	go test -tags planted ./internal/systemtest/sim -run '^TestPlanted$$' -v -timeout 0 -keep $(or $(KEEP),0)

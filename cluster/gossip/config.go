@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/check"
 )
 
@@ -49,6 +50,8 @@ type Config struct {
 	// OnConflict, if not nil, is called when two running processes have the same node id. It runs
 	// on a goroutine of this package. It may block, but must not wait for Stop.
 	OnConflict func(Conflict)
+	// IsFar, if not nil, reports whether a node is beyond the local network. It must be fast.
+	IsFar func(identity.NodeID) bool
 	// Dial opens a stream to another node. Nil means net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Listen opens the gossip port. Nil means real UDP and TCP sockets on Bind.
@@ -143,6 +146,7 @@ func (c Config) profileConfig() *memberlist.Config {
 	// With the default of two transmissions, both may be piggybacked on pings to the same node. The
 	// other nodes would then miss the update until the next full state exchange.
 	m.RetransmitMult = 4
+	m.IndirectChecks = 3                      // as on a LAN; a single helper may share the broken link
 	m.GossipInterval = 300 * time.Millisecond // 200 ms on a LAN; each round wakes an idle node
 	m.ProbeInterval = 500 * time.Millisecond
 	m.ProbeTimeout = 250 * time.Millisecond

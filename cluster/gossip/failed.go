@@ -22,8 +22,7 @@ type failedMembers struct {
 }
 
 type failedMember struct {
-	node     identity.NodeID
-	address  netip.AddrPort
+	Member
 	failedAt time.Time
 }
 
@@ -34,13 +33,23 @@ func (l *failedMembers) add(m Member) {
 	if len(l.all) == maxFailedMembers {
 		l.all = l.all[1:]
 	}
-	l.all = append(l.all, failedMember{m.Node, m.Address, time.Now()})
+	l.all = append(l.all, failedMember{m, time.Now()})
 }
 
 func (l *failedMembers) remove(n identity.NodeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.all = slices.DeleteFunc(l.all, func(m failedMember) bool { return m.node == n || time.Since(m.failedAt) >= failedMemberTTL })
+	l.all = slices.DeleteFunc(l.all, func(m failedMember) bool { return m.Node == n || time.Since(m.failedAt) >= failedMemberTTL })
+}
+
+func (l *failedMembers) list() []Member {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	members := make([]Member, len(l.all))
+	for i := range l.all {
+		members[i] = l.all[i].Member
+	}
+	return members
 }
 
 // pickAddress returns the address of one failed member, selected by the random number n.
@@ -50,5 +59,5 @@ func (l *failedMembers) pickAddress(n uint64) (netip.AddrPort, bool) {
 	if len(l.all) == 0 {
 		return netip.AddrPort{}, false
 	}
-	return l.all[n%uint64(len(l.all))].address, true
+	return l.all[n%uint64(len(l.all))].Address, true
 }

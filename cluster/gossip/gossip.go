@@ -96,6 +96,7 @@ func (g *Gossip) startMemberlist() error {
 	g.logAdapter = newLogAdapter(g.log, g.metrics.countRefusal)
 	logger := g.logAdapter.logger()
 	g.members = newMemberTable(g.config.Meta.Node, g.metrics)
+	g.logAdapter.members = g.knownMembers
 	g.delegate = &delegate{members: g.members, metrics: g.metrics, failed: g.failed, conflicts: make(chan addressConflict, conflictQueueSize)}
 	record, err := g.config.Meta.Encode()
 	if err != nil {

@@ -23,6 +23,7 @@ const (
 type logAdapter struct {
 	log          *slog.Logger
 	countRefusal func(reason string)
+	members      func() []Member // the members that lines can name
 
 	mu          sync.Mutex // held while a line is logged, like log.Logger's own lock
 	closed      bool
@@ -32,7 +33,7 @@ type logAdapter struct {
 }
 
 func newLogAdapter(l *slog.Logger, refused func(string)) *logAdapter {
-	return &logAdapter{log: l, countRefusal: refused, logged: map[slog.Level]int{}}
+	return &logAdapter{log: l, countRefusal: refused, members: func() []Member { return nil }, logged: map[slog.Level]int{}}
 }
 
 func (b *logAdapter) logger() *log.Logger { return log.New(b, "", 0) }
@@ -56,7 +57,7 @@ func (b *logAdapter) Write(line []byte) (int, error) {
 		b.countRefusal(reason)
 	}
 	if b.log.Enabled(context.Background(), level) && b.allow(level) {
-		b.log.Log(context.Background(), level, "memberlist", "text", text)
+		b.log.Log(context.Background(), level, "memberlist", "text", readable(text, b.members()))
 	}
 	return len(line), nil
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/waystation/waystation/cluster/identity"
 )
 
 const (
@@ -34,6 +36,7 @@ type transport struct {
 	streams      chan net.Conn
 	answerHello  func(net.Conn)
 	countRefusal func(reason string)
+	isFar        func(identity.NodeID) bool // may be nil
 	dialer       func(ctx context.Context, network, address string) (net.Conn, error)
 
 	ctx    context.Context
@@ -61,7 +64,7 @@ func newTransport(c Config, logger *log.Logger, refused func(string)) (*transpor
 	}
 	t := &transport{
 		listener: nt, port: nt.GetAutoBindPort(), streams: make(chan net.Conn),
-		countRefusal: refused, conns: map[*trackedConn]struct{}{},
+		countRefusal: refused, isFar: c.IsFar, conns: map[*trackedConn]struct{}{},
 	}
 	if t.dialer = c.Dial; t.dialer == nil {
 		t.dialer = (&net.Dialer{}).DialContext
@@ -261,8 +264,13 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return t.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
-// WriteToAddress sends a packet.
+// WriteToAddress sends a packet, and to a far node sends it twice. On a local network, a lost probe is repeated
+// through other nodes and over TCP. Over a distance there is hardly time for that, and memberlist's timers cannot
+// change while it runs. The protocol ignores duplicates.
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+	if n, err := identity.ParseNodeID(a.Name); err == nil && t.isFar != nil && t.isFar(n) {
+		_, _ = t.listener.WriteToAddress(b, a) // the second write returns any error
+	}
 	return t.listener.WriteToAddress(b, a)
 }
 
