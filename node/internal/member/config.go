@@ -109,5 +109,14 @@ func (c *Config) dialTLS() *tls.Config {
 	return c.TLS
 }
 
+// windows returns wide flow-control windows for a node with a zone, whose peers may be far. They cannot follow the
+// round trip, because gRPC fixes them before a connection opens.
+func (c *Config) windows() peers.Windows {
+	if c.Settings.Zone == "" {
+		return peers.Windows{}
+	}
+	return peers.WideWindows()
+}
+
 // verifiesPeers reports whether every other node presents a certificate.
 func (c *Config) verifiesPeers() bool { return c.TLS != nil && !c.AcceptPlain }

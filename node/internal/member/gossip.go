@@ -7,6 +7,8 @@ import (
 	"net/netip"
 
 	"github.com/waystation/waystation/cluster/gossip"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/distance"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -41,6 +43,7 @@ func (m *Member) startGossip() error {
 		c.Advertise = m.cfg.Gossip
 	}
 	c.Meta = m.gossipMeta()
+	c.IsFar = func(n identity.NodeID) bool { return distance.Far(m.transport.RoundTrip(n)) }
 	c.OnConflict = m.onGossipConflict
 	c.Logger, c.Registerer = m.log, m.cfg.Registerer
 	m.gossip, err = gossip.Start(c)

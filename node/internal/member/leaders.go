@@ -1,7 +1,6 @@
 package member
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"time"
@@ -92,10 +91,12 @@ func (m *Member) leaderTableLoop() {
 	p := m.components.Load()
 	var partitions []leadership
 	var nodes []nodeAddresses
-	reported := map[storage.RaftGroupID]leadership{}
-	queriedAt, throttle := time.Now(), &summaryThrottle{}
+	reports := &leaderReports{reports: map[identity.NodeID]*peerv1.ReportResponse{}, asking: map[identity.NodeID]bool{}}
+	last, throttle := lastLeaders{}, &summaryThrottle{}
+	var queriedAt time.Time
 	for {
 		v, hasRemoteGroups := p.Meta.View(), false
+		reported := reports.leaders(v)
 		partitions = partitions[:0]
 		for i := range v.Cluster.Partitions {
 			g := meta.PartitionGroup(i)
@@ -107,14 +108,17 @@ func (m *Member) leaderTableLoop() {
 		}
 		nodes = m.appendNodeAddresses(v, nodes[:0])
 		m.leaders.set(partitions, nodes)
-		m.logSummary(throttle, p, v)
-		if hasRemoteGroups && time.Since(queriedAt) > leaderQueryInterval {
-			reported = m.queryLeaders(v)
-			queriedAt = time.Now()
+		ofMeta, _ := m.leaderOf(p, v, meta.MetaGroup)
+		for n := range last.update(ofMeta, partitions) {
+			m.tasks.Go(func() { m.giveUpIfSilent(n) })
 		}
+		m.logSummary(throttle, p, v)
 		wait := cadence.Until(time.Now(), leaderRefreshInterval)
-		if hasRemoteGroups {
-			wait = leaderQueryInterval
+		if !hasRemoteGroups {
+			reports.clear()
+		} else if wait = leaderQueryInterval - time.Since(queriedAt); wait <= 0 {
+			m.queryLeaders(reports)
+			queriedAt, wait = time.Now(), leaderQueryInterval
 		}
 		if !cadence.SleepOrWake(m.ctx, wait, m.leaderChanged) {
 			return
@@ -150,13 +154,6 @@ func (m *Member) leaderOf(p *Components, v *meta.View, g storage.RaftGroupID) (l
 		l.term = st.Term
 	}
 	return l, true
-}
-
-// queryLeaders asks all nodes for the leaders that they know.
-func (m *Member) queryLeaders(v *meta.View) map[storage.RaftGroupID]leadership {
-	ctx, cancel := context.WithTimeout(m.ctx, leaderQueryInterval)
-	defer cancel()
-	return newestLeaders(v, m.Reports(ctx))
 }
 
 // newestLeaders returns each group's leader according to the reports. The highest term wins,

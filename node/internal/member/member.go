@@ -70,7 +70,7 @@ type Member struct {
 // Open starts gossip and accepts connections on the peer port.
 func Open(cfg Config) (*Member, error) {
 	m := &Member{
-		cfg: cfg, log: cfg.Logger, startedAt: time.Now(), pool: peers.NewPool(cfg.dialTLS(), cfg.Dial),
+		cfg: cfg, log: cfg.Logger, startedAt: time.Now(),
 		mapChanged: make(chan struct{}, 1), leaderChanged: make(chan struct{}, 1), resigning: make(chan struct{}, 1),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -87,6 +87,7 @@ func Open(cfg Config) (*Member, error) {
 	if err := m.createTransport(b.Cluster); err != nil {
 		return nil, errors.Join(err, cfg.Listener.Close())
 	}
+	m.pool = peers.NewPool(cfg.dialTLS(), m.transport.DialPort, cfg.windows().Dial...)
 	if err := m.startGossip(); err != nil {
 		m.Stop(context.Background())
 		return nil, err
@@ -104,7 +105,7 @@ const featureLevel = meta.FeatureFirst
 
 // newServer creates a gRPC server for the peer port.
 func (m *Member) newServer() *grpc.Server {
-	return grpc.NewServer(slices.Concat(m.cfg.ServerOptions, peers.ForNode(m.cfg.Identity.Node.String()), []grpc.ServerOption{grpc.Creds(passthroughCredentials{})})...)
+	return grpc.NewServer(slices.Concat(m.cfg.ServerOptions, m.cfg.windows().Server, peers.ForNode(m.cfg.Identity.Node.String()), []grpc.ServerOption{grpc.Creds(passthroughCredentials{})})...)
 }
 
 // serveBootstrap serves the peer port before the cluster exists; see bootstrap.go.

@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ReportTimeout is how long the other nodes have to report on their replicas. A node that misses it
-// is shown as down.
+// ReportTimeout is how long the other nodes have to report on their replicas, on a local network; see
+// Member.Allow. A node that misses it is shown as down.
 const ReportTimeout = time.Second
 
 // Reports returns the replica status of all nodes, including this one. It omits nodes that do not answer
@@ -32,7 +32,7 @@ func (m *Member) ReportsWithEvents(ctx context.Context) map[identity.NodeID]*pee
 }
 
 func (m *Member) reports(ctx context.Context, q *peerv1.ReportRequest) map[identity.NodeID]*peerv1.ReportResponse {
-	ctx, cancel := context.WithTimeout(ctx, ReportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.Allow(ReportTimeout))
 	defer cancel()
 	reports, _ := peers.Ask(ctx, m.All(), peerv1.PeerClient.Report, m.Service().Report, q)
 	return reports

@@ -21,6 +21,7 @@ func (m *Member) createTransport(id meta.ClusterID) (err error) {
 	c.Resolve, c.Address, c.Admit = m.nodeOfReplica, m.transportAddress, m.admitPeer
 	c.Receive, c.ReceiveSnapshot, c.Unreachable = m.gate.Receive, m.gate.ReceiveSnapshot, m.gate.ReportUnreachable
 	c.OnExit, c.Entries = m.onPeerExit, m.gate.Entries
+	c.OnPathChange = m.dropCalls
 	c.Acked, c.OnHello = m.ackedForHello, m.onHello
 	c.BeginBatch, c.Headroom = m.gate.BeginBatch, m.cfg.Headroom
 	c.Logger, c.Registerer = m.log, m.cfg.Registerer

@@ -113,6 +113,9 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.QuorumRoundTrip = n.member.QuorumRoundTrip
 	c.SpillPressure, c.ObserveReceipts = n.engine.SpillPressure, backlog.ObserveReceipts
 	in.resources.configureRelay(&c, &n.cfg.Limits)
+	if in.hooks.Network != nil && in.hooks.Network.Listen != nil {
+		c.FarBeat = 0 // a node on a network in memory may run on a fake clock, which the beat's kernel timer would stop
+	}
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, in.registry); err != nil {
 		return err
 	}

@@ -34,6 +34,25 @@ const (
 	maxMessageBytes = 64 << 20
 )
 
+// Windows has the options that set the flow-control windows on both ends of a connection.
+type Windows struct {
+	Dial   []grpc.DialOption
+	Server []grpc.ServerOption
+}
+
+// WideWindows returns windows that carry 100 MB/s over a round trip of 150 ms.
+func WideWindows() Windows {
+	const bytes = 4 * windowBytes
+	return Windows{
+		Dial:   []grpc.DialOption{grpc.WithInitialWindowSize(bytes), grpc.WithInitialConnWindowSize(bytes)},
+		Server: []grpc.ServerOption{grpc.InitialWindowSize(bytes), grpc.InitialConnWindowSize(bytes)},
+	}
+}
+
+// connectTimeout limits all handshakes of a new connection, even on a detour to a far node. The dialler limits
+// the first one by the distance, so calls to a lost node fail sooner.
+const connectTimeout = 4 * time.Second
+
 // Pool caches one connection for each pair of node and address. It is safe for concurrent use.
 type Pool struct {
 	options []grpc.DialOption
@@ -52,7 +71,8 @@ type connKey struct{ node, addr string }
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 // NewPool returns an empty pool. config is nil for connections without TLS. A nil dial means net.Dialer.
-func NewPool(config *tls.Config, dial Dial) *Pool {
+// The options in last override the pool's own.
+func NewPool(config *tls.Config, dial Dial, last ...grpc.DialOption) *Pool {
 	creds := insecure.NewCredentials()
 	if config != nil {
 		creds = currentCredentials{credentials.NewTLS(config), config}
@@ -65,16 +85,17 @@ func NewPool(config *tls.Config, dial Dial) *Pool {
 	}
 	retry := backoff.DefaultConfig
 	retry.BaseDelay, retry.MaxDelay = 50*time.Millisecond, time.Second
-	return &Pool{tls: config, dial: dial, conns: map[connKey]*grpc.ClientConn{}, options: append(options,
+	options = append(options,
 		grpc.WithNoProxy(), // HTTPS_PROXY leads out of the cluster's network; raft and gossip also connect directly
 		grpc.WithTransportCredentials(creds), noreplay.DialOption(),
 		grpc.WithReadBufferSize(bufferBytes), grpc.WithWriteBufferSize(bufferBytes),
 		grpc.WithInitialWindowSize(windowBytes), grpc.WithInitialConnWindowSize(windowBytes),
 		experimental.WithBufferPool(codec.NewPool()), // gRPC's own pool clears each buffer before it receives into it
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: time.Second}),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: connectTimeout}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second, PermitWithoutStream: true}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessageBytes)),
-	)}
+	)
+	return &Pool{tls: config, dial: dial, conns: map[connKey]*grpc.ClientConn{}, options: append(options, last...)}
 }
 
 // currentCredentials dials with the TLS files as they are at that moment.
@@ -128,10 +149,19 @@ func (p *Pool) Peer(node, addr string) (peerv1.PeerClient, error) {
 // Keep closes the connections to all addresses that are not in addrs. Calls in progress on them
 // fail.
 func (p *Pool) Keep(addrs map[string]bool) {
+	p.closeIf(func(to connKey) bool { return !addrs[to.addr] })
+}
+
+// Drop closes the connections to a node. Calls in progress fail, and the next call connects again.
+func (p *Pool) Drop(node string) {
+	p.closeIf(func(to connKey) bool { return to.node == node })
+}
+
+func (p *Pool) closeIf(unwanted func(connKey) bool) {
 	p.mu.Lock()
 	var gone []*grpc.ClientConn
 	for to, c := range p.conns {
-		if !addrs[to.addr] {
+		if unwanted(to) {
 			gone = append(gone, c)
 			delete(p.conns, to)
 		}

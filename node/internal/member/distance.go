@@ -1,0 +1,58 @@
+package member
+
+import (
+	"time"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/distance"
+	"github.com/waystation/waystation/storage"
+)
+
+// Allow returns the time limit for a call to any other node, given the limit on a local network.
+func (m *Member) Allow(local time.Duration) time.Duration {
+	return distance.Allow(local, m.transport.FarthestRoundTrip())
+}
+
+// formerLeaderSilence is how long a replaced leader must be silent before the calls to it are given up. An idle
+// node sends a ping every 500 ms.
+const formerLeaderSilence = 700 * time.Millisecond
+
+// lastLeaders holds the last known leader of each group. Only leaderTableLoop uses it.
+type lastLeaders map[storage.RaftGroupID]identity.NodeID
+
+// update records the current leaders, and returns the nodes that another leader has replaced.
+func (l lastLeaders) update(ofMeta leadership, partitions []leadership) map[identity.NodeID]bool {
+	replaced := map[identity.NodeID]bool{}
+	record := func(g storage.RaftGroupID, n identity.NodeID) {
+		if n.IsZero() {
+			return
+		}
+		if was, known := l[g]; known && was != n {
+			replaced[was] = true
+		}
+		l[g] = n
+	}
+	record(meta.MetaGroup, ofMeta.node)
+	for i, p := range partitions {
+		record(meta.PartitionGroup(uint16(i)), p.node)
+	}
+	return replaced
+}
+
+// giveUpIfSilent fails all calls and streams to a replaced leader, unless it is heard from in time. A node
+// that was cut off closes no connection. Forwarded calls would wait for their timeouts, and workers'
+// sessions would keep the credit that they have lent to it.
+func (m *Member) giveUpIfSilent(n identity.NodeID) {
+	limit := distance.Allow(formerLeaderSilence, m.transport.RoundTrip(n))
+	silence, known := m.transport.SinceHeard(n)
+	if !known || !cadence.Sleep(m.ctx, limit-silence) {
+		return
+	}
+	if silence, _ = m.transport.SinceHeard(n); silence >= limit {
+		m.dropCalls(n)
+	}
+}
+
+func (m *Member) dropCalls(n identity.NodeID) { m.pool.Drop(n.String()) }

@@ -1,0 +1,79 @@
+package member
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/cadence"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+	"github.com/waystation/waystation/storage"
+)
+
+// leaderReports holds the other nodes' latest reports, for the leaders of groups without a local replica. Each
+// node is asked on its own, so that a far or lost node does not delay the news of an election.
+type leaderReports struct {
+	mu      sync.Mutex
+	reports map[identity.NodeID]*peerv1.ReportResponse
+	asking  map[identity.NodeID]bool
+}
+
+// queryLeaders asks the nodes that have answered the previous query. It does not block.
+func (m *Member) queryLeaders(l *leaderReports) {
+	nodes := m.All().IDs
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.reports, func(n identity.NodeID, _ *peerv1.ReportResponse) bool { return !slices.Contains(nodes, n) })
+	for _, n := range nodes {
+		if n == m.cfg.Identity.Node || l.asking[n] {
+			continue
+		}
+		l.asking[n] = true
+		m.tasks.Go(func() {
+			if l.store(n, m.reportOf(n)) {
+				cadence.Wake(m.leaderChanged)
+			}
+		})
+	}
+}
+
+// reportOf returns another node's report, or nil if it does not answer.
+func (m *Member) reportOf(n identity.NodeID) *peerv1.ReportResponse {
+	peer, err := m.Client(n)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(m.ctx, m.Allow(ReportTimeout))
+	defer cancel()
+	report, _ := peer.Report(ctx, &peerv1.ReportRequest{}) // watchOutages logs unreachable nodes
+	return report
+}
+
+// store replaces a node's report, and reports whether the new one names other leaders.
+func (l *leaderReports) store(n identity.NodeID, r *peerv1.ReportResponse) (changed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before := l.reports[n]
+	l.reports[n] = r
+	delete(l.asking, n)
+	return !slices.EqualFunc(before.GetGroups(), r.GetGroups(), func(a, b *peerv1.GroupReport) bool {
+		return a.GetLeader() == b.GetLeader() && a.GetTerm() == b.GetTerm()
+	})
+}
+
+func (l *leaderReports) leaders(v *meta.View) map[storage.RaftGroupID]leadership {
+	l.mu.Lock()
+	reports := maps.Clone(l.reports)
+	l.mu.Unlock()
+	return newestLeaders(v, reports)
+}
+
+// clear forgets the reports, which would be outdated when they are next needed.
+func (l *leaderReports) clear() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	clear(l.reports)
+}
