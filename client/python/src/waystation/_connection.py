@@ -12,6 +12,7 @@ from typing import Any, cast
 from . import _runtime
 from ._errors import OutcomeUnknownError, UnauthenticatedError, UnavailableError
 from ._http import ProtocolError, ResponseParser
+from ._nodes import Node
 from ._settings import split_address
 
 _CONNECT_TIMEOUT = 3.0
@@ -31,6 +32,7 @@ class Connection(asyncio.Protocol):
         self.address = address
         self.response = ResponseParser()
         self.failure = ""
+        self.node: Node | None = None  # learns of the traffic; None during a probe
         self._loop = asyncio.get_running_loop()
         self._parts: list[memoryview] = []
         self._buffered = 0
@@ -104,6 +106,8 @@ class Connection(asyncio.Protocol):
         self._transport = cast(asyncio.Transport, transport)
 
     def data_received(self, data: bytes) -> None:
+        if self.node is not None:
+            self.node.heard = True
         try:
             self._parts += self.response.feed(data)
         except ProtocolError as error:

@@ -44,7 +44,8 @@ from ._window import Failure, Window
 
 _HEADERS = {"Content-Type": _proto.CONTENT_TYPE}
 _ResultColumns = _proto.columns("PublishStreamResponse", "results.error")
-_REQUESTS_PER_NODE = 4
+_REQUESTS_PER_NODE, _REQUESTS_PER_FAR_NODE = 4, 16
+_FAR_ROUND_TRIP = 0.01
 _REQUEST_TIMEOUT = 20.0
 _MAX_IDLE_LANES = 1 << 16
 _EXIT_TIMEOUT = 30.0
@@ -181,8 +182,11 @@ class Publisher:
 
     def _pump(self) -> None:
         self._take_new()
-        for leader, lanes in list(self._ready.items()):
-            while lanes and self._in_flight[leader] < _REQUESTS_PER_NODE and not self._stopped:
+        nodes = self._transport.nodes
+        for leader, lanes in [item for item in self._ready.items() if item[1]]:
+            far = nodes[leader or nodes.pick()].round_trip >= _FAR_ROUND_TRIP
+            limit = _REQUESTS_PER_FAR_NODE if far else _REQUESTS_PER_NODE
+            while lanes and self._in_flight[leader] < limit and not self._stopped:
                 frame = Frame(self._producer)
                 while lanes:
                     lane = lanes.popleft()
@@ -264,7 +268,7 @@ class Publisher:
         self._resume(lanes)
 
     async def _send(self, leader: str, frame: Frame) -> None:
-        address = leader or self._transport.pick()
+        address = leader or await self._transport.pick()
         try:
             results, refused = await self._exchange(address, frame)
         except WaystationError as error:

@@ -172,7 +172,7 @@ class Follower:
         if self._stream is None:
             self._parser = EventParser(self._parser.last_id)
             headers = {"Last-Event-ID": self._parser.last_id} if self._parser.last_id else {}
-            self._address = self._transport.pick()
+            self._address = await self._transport.pick()
             self._stream = await self._transport.open(
                 self._address, "GET", self._path, b"", headers, timeout=_MAX_SILENCE
             )

@@ -28,6 +28,7 @@ from ._errors import (
     error_from_response,
 )
 from ._http import request_head
+from ._nodes import Node, Nodes
 from ._settings import Settings
 
 _MAX_IDLE_CONNECTIONS = 16  # for each node
@@ -35,8 +36,8 @@ _MAX_IDLE_TIME = 30.0  # nodes close a connection after two minutes, and proxies
 _MAX_BODY = 256 << 20
 _MIN_TRY_TIME = 0.5
 _PROBE_INTERVAL = 1.0
-_PROBE_TIMEOUT = 2.0
-_ONLY_NODE_PROBE_TIMEOUT = 20.0
+_PROBE_TIMEOUT = 20.0  # `Nodes` is much faster if another node answers
+_SILENT = "it has stopped answering, while other nodes answer"
 
 
 def path_of(template: str, *names: str | int, **query: object) -> str:
@@ -89,20 +90,22 @@ class Transport:
         self.settings = settings
         self.addresses = list(settings.addresses)  # the given ones, and then those that were discovered
         self.closed = False
-        self._failed_at: dict[str, float] = {}
+        self.nodes = Nodes(self.addresses)
+        self._connecting: dict[asyncio.Timeout, str] = {}
         self._idle: dict[str, list[tuple[Connection, float]]] = {}
         self._busy: set[Connection] = set()
         self._awaited: dict[str, set[Connection]] = {}
         self.discovery = Discovery(self)
         weakref.finalize(self, _close_forgotten, _runtime.current(), self._idle).atexit = False
 
-    def pick(self) -> str:
-        """Return the first address that has never failed, or else the one whose last failure is the oldest."""
-        return min(self.addresses, key=lambda address: self._failed_at.get(address, 0.0))
+    async def pick(self) -> str:
+        """Return the address of a near node. The first call waits for the round trips."""
+        await self.nodes.measure(self)
+        return self.nodes.pick()
 
     def failed(self, address: str) -> None:
         """Make `pick` prefer the other addresses. Failures of connections are recorded without this call."""
-        self._failed_at[address] = time.monotonic()
+        self.nodes[address].failed_at = time.monotonic()
         self.discovery.doubt(address)
 
     async def open(
@@ -185,7 +188,7 @@ class Transport:
 
     async def call_once(self, method: str, path: str, body: object, timeout: float | None) -> Any:
         """Make a JSON request on the node that `pick` chooses."""
-        address = self.pick()
+        address = await self.pick()
         data = b"" if body is None else json.dumps(body).encode()
         headers = {} if body is None else {"Content-Type": "application/json"}
         try:
@@ -200,23 +203,66 @@ class Transport:
             connection.close("the client is closed")
         self._idle.clear()
 
+    def addresses_in_use(self) -> set[str]:
+        return {*self._connecting.values(), *(connection.address for connection in self._busy if connection.node)}
+
+    def hang_up(self, address: str) -> None:
+        """End the requests to a silent node."""
+        self.failed(address)
+        for connection in [*(c for c in self._busy if c.node), *(c for c, _ in self._idle.get(address, ()))]:
+            if connection.address == address:
+                connection.close(_SILENT)
+        for limit, to in self._connecting.items():
+            if to == address and not limit.expired():
+                limit.reschedule(0)
+
+    async def probe(self, address: str, timeout: float) -> tuple[int, float]:
+        """Return the status of a node's /readyz, and the seconds that it took without connecting."""
+        connection = self._take_idle(address) or await self._connect(address)
+        began = time.monotonic()
+        self._start(connection, None, request_head("GET", "/readyz", {"Host": address}), b"")
+        response = connection.response
+        await Stream(self, connection).read_all(timeout)
+        return response.status, time.monotonic() - began
+
     async def _send(self, address: str, method: str, path: str, body: bytes, headers: Mapping[str, str]) -> Connection:
         fields = {"Host": address, **self.settings.headers(), **headers}
         if method == "POST" or body:
             fields["Content-Length"] = str(len(body))
         head = request_head(method, path, fields)
-        connection = await self._acquire(address)
-        self._busy.add(connection)
-        connection.send(head, body)
+        node = self.nodes[address]
+        node.sent = True
+        self.nodes.watch(self)
+        connection = self._take_idle(address) or await self._connect_unless_silent(address)
+        self._start(connection, node, head, body)
         return connection
 
-    async def _acquire(self, address: str) -> Connection:
+    def _start(self, connection: Connection, node: Node | None, head: bytes, body: bytes) -> None:
+        connection.node = node
+        self._busy.add(connection)
+        connection.send(head, body)
+
+    async def _connect_unless_silent(self, address: str) -> Connection:
+        limit = asyncio.timeout(None)
+        self._connecting[limit] = address
+        try:
+            async with limit:
+                return await self._connect(address)
+        except TimeoutError:
+            raise UnavailableError(f"connect to {address}: {_SILENT}") from None
+        finally:
+            del self._connecting[limit]
+
+    def _take_idle(self, address: str) -> Connection | None:
         idle = self._idle.get(address)
         while idle:
             connection, since = idle.pop()
             if connection.reusable and time.monotonic() - since < _MAX_IDLE_TIME:
                 return connection
             connection.close()
+        return None
+
+    async def _connect(self, address: str) -> Connection:
         if not self.closed:
             connection = await connect(address, self.settings.tls_for(address))
             if not self.closed:
@@ -263,8 +309,7 @@ class Transport:
 
     async def _is_alive(self, address: str) -> bool:
         try:
-            timeout = _PROBE_TIMEOUT if len(self.addresses) > 1 else _ONLY_NODE_PROBE_TIMEOUT
-            await self.ask(address, "GET", "/healthz", {}, timeout)
+            await self.ask(address, "GET", "/healthz", {}, _PROBE_TIMEOUT)
         except WaystationError as error:
             return "connection refused" in error.message  # a stopping node still answers the requests that it has
         return True

@@ -3,6 +3,7 @@ import { backoffMs, onAbort, sleep, watchdog } from "../timing.js";
 import { readAll, toBytes } from "../wire/bytes.js";
 import { decodeText, malformed } from "../wire/reader.js";
 import { errorFromNetwork, errorFromResponse } from "./failures.js";
+import { Nodes, type NodeState } from "./nodes.js";
 import type { HttpResponse, Platform, Transport } from "./platform.js";
 import { isLoopback, type Settings } from "./settings.js";
 
@@ -17,7 +18,7 @@ export interface Request {
   signal?: AbortSignal | undefined;
   /** The request fails if the node sends nothing for this long while the client waits for it. Default: 10 s. */
   silenceMs?: number;
-  /** The request does not keep the process alive. */
+  /** The request does not keep the process alive, nor count as the use of its node. */
   background?: boolean;
   /** A status from 300 on whose body is an answer, not an error. */
   accept?: number | undefined;
@@ -46,11 +47,13 @@ const DISCOVERY_INTERVAL_MS = 15_000;
 const MAX_ADDRESSES = 64;
 export const SILENCE_MS = 10_000;
 const MAX_ANSWER = 256 << 20;
+const PROBE: Request = { method: "GET", path: "/readyz", accept: 503, silenceMs: 3000, background: true };
 
 /** The client's way to its cluster: requests to a chosen node, and calls that continue at another node if one fails. */
 export class Connection {
   /** The given addresses, and after them the nodes that were discovered. */
   readonly addresses: string[];
+  readonly nodes: Nodes;
   private readonly transport: Transport;
   private readonly closing = new AbortController();
   private current = 0;
@@ -58,6 +61,7 @@ export class Connection {
 
   constructor(readonly settings: Settings, readonly platform: Platform, readonly timeoutMs: number) {
     this.addresses = [...settings.addresses];
+    this.nodes = new Nodes(this.addresses, (address, signal) => this.probe(address, signal));
     this.transport = platform.transport(settings.certificates);
   }
 
@@ -66,14 +70,26 @@ export class Connection {
     return this.closing.signal;
   }
 
-  /** The node to use, until it is reported as failed. */
+  /** The node to use, until it is reported as failed or a nearer one answers. Await `nodes.measure` first. */
   get address(): string {
-    return this.addresses[this.current % this.addresses.length]!;
+    return this.nodes.pick(this.current % this.addresses.length);
   }
 
   /** Moves on to the next node, unless another request has done so already. */
   failed(address: string): void {
-    if (address === this.address) this.current = (this.current + 1) % this.addresses.length;
+    if (address === this.address) this.current = (this.addresses.indexOf(address) + 1) % this.addresses.length;
+    this.nodes.avoid(address);
+  }
+
+  private async probe(address: string, signal: AbortSignal): Promise<NodeState> {
+    try {
+      const { status, body } = await this.stream(address, { ...PROBE, signal });
+      await readAll(body, MAX_ANSWER);
+      return status === PROBE.accept ? "unready" : "serving";
+    } catch (error) {
+      // A proxy may refuse the route, which is an answer too.
+      return error instanceof WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code) ? "serving" : "down";
+    }
   }
 
   /** Adds a node that has identified itself as a member of the cluster. The oldest discovered one makes room. */
@@ -126,10 +142,26 @@ export class Connection {
     let aborted: Error | undefined;
     let silent = false;
     let heardAt = -Infinity;
-    const unlisten = onAbort([signal, this.closed], (reason) => {
+    let hungUp = false;
+    const node = request.background ? undefined : this.nodes.at(address);
+    const hangUp = () => {
+      hungUp = true;
+      exchange.abort();
+    };
+    const forget = onAbort([signal, this.closed], (reason) => {
       aborted = reason;
+      node?.requests.delete(hangUp);
       exchange.abort();
     });
+    const unlisten = () => {
+      forget();
+      node?.requests.delete(hangUp);
+    };
+    if (node) {
+      node.requests.add(hangUp);
+      node.sent = true;
+      this.nodes.watch();
+    }
     const guard = async <T>(step: Promise<T>): Promise<T> => {
       const expire = () => {
         const leftMs = heardAt + silenceMs - performance.now();
@@ -138,10 +170,13 @@ export class Connection {
       };
       let cancel = watchdog(silenceMs, expire, request.background);
       try {
-        return await step;
+        const value = await step;
+        if (node) node.heard = true;
+        return value;
       } catch (error) {
         unlisten();
-        const failure = silent ? new Error(`no answer for ${Math.round(silenceMs)} ms`) : error;
+        let failure = silent ? new Error(`no answer for ${Math.round(silenceMs)} ms`) : error;
+        if (hungUp) failure = new Error("it has stopped answering, while other nodes answer");
         throw aborted ?? errorFromNetwork(address, failure, exchange.mayHaveArrived(error));
       } finally {
         cancel();
@@ -164,6 +199,7 @@ export class Connection {
     response.body = chunks(response.body);
     response.forEach = (take) => guard(forEach((chunk) => {
       heardAt = performance.now();
+      if (node) node.heard = true;
       take(chunk);
     })).then(unlisten);
     if ((response.status >= 200 && response.status < 300) || response.status === request.accept) return response;
@@ -187,6 +223,8 @@ export class Connection {
   async retry<T>(options: RetryOptions, attempt: (address: string, leftMs: number) => Promise<T>): Promise<T> {
     const deadline = performance.now() + (options.timeoutMs ?? this.timeoutMs);
     let unknown: WaystationError | undefined;
+    const measuring = this.nodes.measure();
+    if (measuring) await measuring;
     for (let failures = 1; ; failures++) {
       const { address } = this;
       try {
@@ -212,6 +250,11 @@ export class Connection {
       const silenceMs = request.silenceMs ?? Math.min(leftMs, repeatable ? SILENCE_MS : Infinity);
       return this.jsonAt<T>(address, { ...request, signal, silenceMs });
     });
+  }
+
+  /** How much longer than on a local network a request of this size may take. TCP carries 16 KiB in each round trip if 1 % is lost. */
+  transitMs(address: string, bytes: number): number {
+    return (4 + bytes / (16 << 10)) * this.nodes.at(address).roundTripMs;
   }
 
   close(): void {

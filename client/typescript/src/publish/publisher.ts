@@ -25,6 +25,8 @@ import { Sender } from "./sender.js";
 import type { Window } from "./window.js";
 
 const MAX_REQUESTS_PER_NODE = 8;
+const MAX_REQUESTS_PER_FAR_NODE = 32;
+const FAR_ROUND_TRIP_MS = 10;
 const MAX_FRAME_BYTES = 4 << 20;
 /** A frame takes no further lane beyond these, so that several frames are in flight. */
 const FULL_FRAME_PACKETS = 512;
@@ -199,6 +201,11 @@ export class Publisher {
   }
 
   private pump(): void {
+    const measuring = this.connection.nodes.measure();
+    if (measuring) {
+      void measuring.then(() => this.pump());
+      return;
+    }
     const { router } = this.sender;
     let { ready } = this;
     this.ready = [];
@@ -211,7 +218,8 @@ export class Publisher {
       this.nodes.get(address)!.queue.push(lane);
     }
     for (const [address, node] of this.nodes) {
-      while (node.queue.length > 0 && node.requests < MAX_REQUESTS_PER_NODE) {
+      const far = this.connection.nodes.at(address).roundTripMs >= FAR_ROUND_TRIP_MS;
+      while (node.queue.length > 0 && node.requests < (far ? MAX_REQUESTS_PER_FAR_NODE : MAX_REQUESTS_PER_NODE)) {
         const { frame, lanes } = this.gather(node.queue);
         if (frame.length === 0) break;
         node.requests++;

@@ -57,8 +57,8 @@ export class Router {
       const leader = this.addressOfNode.get(this.leaders[lane.partition]?.nodeId ?? "");
       if (leader !== undefined) return leader;
     }
-    const { address } = this.connection;
-    return this.targets.get(address)?.nodeId ? address : (this.addressOfNode.values().next().value ?? address);
+    const { address, nodes } = this.connection;
+    return this.targets.get(address)?.nodeId || nodes.at(address).inOrder ? address : (this.addressOfNode.values().next().value ?? address);
   }
 
   /** Takes the routes that the node at an address has sent. */
@@ -122,6 +122,8 @@ export class Router {
   private probe(select: (target: Target) => boolean): void {
     for (const address of new Set([...this.connection.addresses, ...this.advertised])) {
       const target = this.target(address);
+      const isBack = target.nodeId === "" && target.probeAt < Infinity && this.connection.nodes.at(address).inOrder;
+      if (isBack) target.probeAt = Math.min(target.probeAt, performance.now() + REFRESH_MS);
       if (!select(target) || performance.now() < target.probeAt) continue;
       target.probeAt = Infinity;
       this.connection

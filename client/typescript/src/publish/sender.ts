@@ -31,7 +31,7 @@ export class Sender {
     const writer = this.spareWriters.pop() ?? new Writer(0);
     const body = writeFrame(writer, frame, this.producer);
     const patienceMs = this.connection.addresses.length > 1 ? Math.min(FAILOVER_MS * 2 ** this.unanswered, ANSWER_MS) : ANSWER_MS;
-    const silenceMs = patienceMs + body.length / 1000;
+    const silenceMs = patienceMs + body.length / 1000 + this.connection.transitMs(address, body.length);
     const startedAt = performance.now();
     try {
       const headers = this.router.stale ? ASK_FOR_ROUTES : {};

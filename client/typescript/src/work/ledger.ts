@@ -34,6 +34,8 @@ export class Lane implements LeaseRef {
   renewAt = 0;
   /** The send times of the unanswered renewals. */
   renewalsSent: number[] = [];
+  /** For how long this stream has tried to renew the lease; undefined if it is not trying. */
+  renewingMs: number | undefined;
 
   /** The lane is in the dispatcher's queue, and since when. */
   runnable = false;
@@ -68,6 +70,8 @@ export class Lane implements LeaseRef {
 
 const MAX_ENDED_GRANTS = 1 << 16;
 const MIN_RESEND_DELAY_MS = 5;
+/** Longer than an election. */
+const RENEWAL_PATIENCE_MS = 2500;
 
 /**
  * Tracks what a worker holds: leases, their deliveries, and unanswered settlements. It has no clock
@@ -114,6 +118,7 @@ export class Ledger {
     lane.lost = lane.mayRegain = false;
     lane.leaseMs = delivery.leaseMs;
     lane.renewalsSent.length = 0;
+    lane.renewingMs = undefined;
     const late = ageMs >= lane.leaseMs / 3; // another worker may have the repository by now
     lane.validUntil = late ? 0 : now - ageMs + lane.leaseMs;
     lane.patienceMs = late ? lane.leaseMs : lane.leaseMs - ageMs;
@@ -163,6 +168,7 @@ export class Ledger {
     for (const lane of this.lanes.values()) {
       if (lane.lost || now < lane.renewAt || (lane.failed && lane.settlements.length === 0)) continue;
       lane.renewalsSent.push(now);
+      lane.renewingMs ??= 0;
       lane.renewAt = now + lane.leaseMs / 3;
       due.push(lane);
     }
@@ -175,6 +181,7 @@ export class Ledger {
     if (sentAt === undefined) return undefined;
     this.dropIfUnused(lane);
     if (error === undefined) {
+      lane.renewingMs = undefined;
       lane.validUntil = Math.max(lane.validUntil, sentAt + lane.leaseMs);
       // The answer may have waited while the event loop was blocked. The next renewal needs its chance.
       lane.patienceMs = Math.max(lane.validUntil - now, lane.leaseMs / 2);
@@ -196,12 +203,21 @@ export class Ledger {
   age(ms: number): boolean {
     let expired = false;
     for (const lane of this.lanes.values()) {
+      if (lane.renewingMs !== undefined) lane.renewingMs += ms;
       if (!lane.lost && (lane.patienceMs -= ms) <= 0) {
         this.lose(lane, new LeaseLost(`no node has confirmed it for ${lane.leaseMs} ms`));
         expired = true;
       }
     }
     return expired;
+  }
+
+  /** Reports whether a lease's renewals have failed for so long that another node should be tried while it lasts. */
+  renewalOverdue(): boolean {
+    for (const { renewingMs = 0, leaseMs } of this.lanes.values()) {
+      if (renewingMs > Math.max(Math.min(RENEWAL_PATIENCE_MS, leaseMs / 4), 1000)) return true;
+    }
+    return false;
   }
 
   /** Drops the queued packets of a lane, and aborts its handler. */
@@ -224,6 +240,7 @@ export class Ledger {
     this.endedGrants.clear(); // the node redelivers each open grant completely
     for (const lane of this.lanes.values()) {
       lane.mayRegain = lane.lost;
+      lane.renewingMs = undefined;
       lane.renewalsSent.length = lane.renewAt = lane.resendAt = 0;
       for (const settlement of lane.settlements) settlement.sent = false;
       if (lane.settlements.length > 0) this.unsent.add(lane);
@@ -239,6 +256,7 @@ export class Ledger {
 
   private endGrant(lane: Lane): void {
     lane.queue.length = lane.renewalsSent.length = 0;
+    lane.renewingMs = undefined;
     this.markEnded(lane.repo, lane.token);
   }
 

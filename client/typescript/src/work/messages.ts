@@ -27,6 +27,7 @@ export interface Settlement extends LeaseRef {
   next: Uint8Array[] | undefined;
   /** It was sent on the current stream. */
   sent: boolean;
+  sentAt: number;
 }
 
 export interface SettlementResult {

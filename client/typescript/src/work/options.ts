@@ -20,7 +20,7 @@ export interface WorkOptions {
   timeLimitMs?: number;
   /** How soon another worker takes over after a crash: 1 s to 12 h. The default is the group's setting. */
   leaseMs?: number;
-  /** How many packets the worker holds at most, running or waiting. The default is 4 × concurrency, or two batches for each call. */
+  /** How many packets the worker holds at most, running or waiting. The default is 4 × concurrency, or two batches for each call, and grows far from the leaders. */
   credit?: number;
   /** How many packets of one repository arrive under one lease. With `workBatch` the default is 32. */
   maxBatch?: number;
@@ -78,6 +78,8 @@ export interface WorkConfig extends Omit<WorkOptions, "breaker"> {
   worker: string;
   concurrency: number;
   credit: number;
+  /** The credit is the default, and no option relies on it. */
+  creditGrows: boolean;
   maxBatch: number;
   drainTimeoutMs: number;
   timeLimitMs: number;
@@ -165,6 +167,7 @@ export function configure(group: string, options: WorkOptions, batches: boolean)
     timeLimitMs: options.timeLimitMs ?? 3_600_000,
     largeLeases,
     extraPackets: largeLeases && !limitsByCredit,
+    creditGrows: !limitsByCredit,
   };
 }
 

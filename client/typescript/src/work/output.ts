@@ -69,7 +69,7 @@ export class OutputWriter implements Output {
     const { signal } = this.givenUp;
     const path = `/v1/groups/${encodeURIComponent(config.group)}/output`;
     const body = { repo_id: repo, sequence, lease_token: leaseToken, offset: this.stored, data: toBase64(data) };
-    const silenceMs = answerLimitMs(connection, data.length);
+    const silenceMs = answerLimitMs(connection, connection.address, data.length);
     await connection.retry({ signal, repeatable: true, timeoutMs: Infinity }, async (address) => {
       try {
         await connection.send(address, { method: "POST", path, body, signal, silenceMs });

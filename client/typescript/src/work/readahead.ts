@@ -1,4 +1,5 @@
 import type { Delivery } from "./delivery.js";
+import { LeaderDistance } from "./distance.js";
 import type { Lane, Ledger } from "./ledger.js";
 import type { WorkConfig } from "./options.js";
 
@@ -15,6 +16,7 @@ export class ReadAhead {
   stalled = false;
   /** The latest packet was suspect. Others that were lost together with it may follow. */
   afterSuspect = false;
+  readonly distance = new LeaderDistance();
   /** The moving average of the handler's time; undefined until a handler has returned. */
   private msPerPacket: number | undefined;
   /** The limit of a slow start, which doubles each time that many packets have succeeded. */
@@ -71,7 +73,8 @@ export class ReadAhead {
       free = 0; // new deliveries would be returned at once
     }
     const useful = held + Math.max(free, 0) * this.config.callSize + ahead;
-    return Math.max(1, Math.min(useful, this.config.credit, this.ramp + this.heldBeforeRamp));
+    const { credit, creditGrows } = this.config;
+    return Math.max(1, Math.min(useful, creditGrows ? this.distance.scale(credit) : credit, this.ramp + this.heldBeforeRamp));
   }
 }
 

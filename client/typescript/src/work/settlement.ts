@@ -23,6 +23,7 @@ function newSettlement(packet: Delivery, outcome: Outcome): Settlement {
     cost: packet.reportedCost,
     next: undefined,
     sent: false,
+    sentAt: 0,
   };
 }
 

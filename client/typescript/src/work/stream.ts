@@ -13,8 +13,8 @@ const FRAME_RESPONSE = 0;
 const FRAME_END = 1;
 
 /** How long a node may take for a request. A healthy one answers at once, but a slow link needs time for a large body. */
-export function answerLimitMs(connection: Connection, bytes: number): number {
-  return (connection.addresses.length > 1 ? 2000 : 10_000) + bytes / 100;
+export function answerLimitMs(connection: Connection, address: string, bytes: number): number {
+  return (connection.addresses.length > 1 ? 2000 : 10_000) + bytes / 100 + connection.transitMs(address, 0);
 }
 
 export interface StreamListener {
@@ -36,12 +36,12 @@ export class WorkStream {
 
   constructor(
     private readonly connection: Connection,
-    private readonly address: string,
+    readonly address: string,
     group: string,
     open: Uint8Array,
     private readonly listener: StreamListener,
   ) {
-    this.endIn(answerLimitMs(connection, 0), "does not answer");
+    this.endIn(answerLimitMs(connection, address, 0), "does not answer");
     this.receive(group, open).catch((error: unknown) => this.end(error as Error));
   }
 
@@ -94,7 +94,7 @@ export class WorkStream {
   private request(method: "POST" | "DELETE", body: Uint8Array | undefined, taken: () => void): void {
     const { connection, path } = this;
     this.idle = false;
-    const silenceMs = answerLimitMs(connection, body?.length ?? 0);
+    const silenceMs = answerLimitMs(connection, this.address, body?.length ?? 0);
     connection.send(this.address, { method, path, body, signal: this.aborter.signal, silenceMs }).then(taken, (error: unknown) => {
       // 404 only says that the stream has ended. Its last frame has the reason, such as a deleted group.
       if (error instanceof WaystationError && error.code === "NOT_FOUND") this.endIn(LAST_FRAME_MS, "does not know the stream");

@@ -102,6 +102,7 @@ export class Worker implements DispatcherHost {
   private async serveStreams(): Promise<void> {
     const { connection } = this.context;
     let lastError: WaystationError | undefined;
+    await connection.nodes.measure();
     for (let failures = 0; ; ) {
       // The protocol has no credit of 0, so a worker with an open breaker has no stream.
       await this.until(() => this.finished || !this.allSettled || this.pausedFor() === 0);
@@ -130,13 +131,16 @@ export class Worker implements DispatcherHost {
 
   /** Serves one stream. It returns if the worker has closed the stream, and throws if the stream broke. */
   private async serve(address: string): Promise<void> {
+    const { connection } = this.context;
+    const node = connection.nodes.at(address);
     const stream = this.openStream(address);
     try {
       const isDrained = (): boolean => this.allSettled || (!this.dispatcher.draining && this.pausedFor() === 0);
-      await this.until(() => stream.failure !== undefined || this.settleWaitMs <= 0 || (this.drainSent && stream.idle && isDrained()));
+      const shouldLeave = (): boolean => node.shouldLeave && connection.address !== address;
+      await this.until(() => stream.failure !== undefined || this.settleWaitMs <= 0 || (this.drainSent && stream.idle && isDrained()) || shouldLeave());
       if (stream.failure !== undefined) throw stream.failure;
-      // If the breaker's rest has ended while handlers still run, the next stream takes over their leases.
-      if (!this.allSettled || !stream.idle) return;
+      // If another node is better, or the breaker's rest has ended while handlers still run, the next stream takes over the leases.
+      if (!this.drainSent || !this.allSettled || !stream.idle) return;
       for (const lane of this.ledger.lanes.values()) this.ledger.giveBack(lane);
       stream.halfClose();
       await this.until(() => stream.failure !== undefined);
@@ -201,6 +205,7 @@ export class Worker implements DispatcherHost {
     // In a `for` loop, the engine would compile all per-packet code into this method, and again at each rare branch.
     response.settlements.forEach((result) => this.onSettled(result, now));
     for (const result of response.renewals) this.onRenewed(result, now, wallClock);
+    if (response.deliveries.length > 0) dispatcher.readAhead.distance.recordPackets(payload.length, response.deliveries.length);
     response.deliveries.forEach((delivery) => dispatcher.deliver(delivery, now, this.clock.ageMs(delivery, wallClock)));
     if (response.draining && this.context.connection.addresses.length > 1) this.stream?.break("is shutting down");
     this.wake();
@@ -213,6 +218,7 @@ export class Worker implements DispatcherHost {
       this.config.onWarning(`the settlement of ${repo}#${sequence} was refused`, error);
     }
     if (settlement === undefined) return;
+    if (error === undefined) this.dispatcher.readAhead.distance.recordRoundTrip(now - settlement.sentAt, now);
     this.config.onSettled?.({ repo, sequence, leaseToken: settlement.token, outcome: OUTCOME_NAMES[settlement.outcome], dead, error });
   }
 
@@ -234,6 +240,9 @@ export class Worker implements DispatcherHost {
     this.flushWaitMs -= TICK_MS;
     // The node may still count such a lease as held. A new stream gets it redelivered.
     if (this.ledger.age(TICK_MS)) this.stream?.break("does not confirm the renewals");
+    if (this.context.connection.addresses.length > 1 && this.ledger.renewalOverdue()) {
+      this.stream?.break("does not get a lease renewed: it may be cut off from the leader");
+    }
     dispatcher.enforceTimeLimit(now);
     if (now >= this.drainDeadline) for (const lane of this.ledger.lanes.values()) dispatcher.abandon(lane, new DrainTimedOut());
     if (dispatcher.draining && dispatcher.running === 0) this.settleWaitMs -= TICK_MS;
@@ -293,6 +302,7 @@ export class Worker implements DispatcherHost {
         if (this.writer.length >= MAX_REQUEST_BYTES) return;
         this.writer.settle(settlement);
         settlement.sent = true;
+        settlement.sentAt = now;
       }
       this.ledger.unsent.delete(lane);
     }

@@ -14,6 +14,7 @@ from collections import deque
 
 from .._errors import WaystationError
 from .outcomes import DONE, PLAIN_DONE, RELEASED, Retry, Verdict, failure
+from .pacing import RoundTrip
 from .packet import Packet
 from .response import Grant
 
@@ -30,6 +31,7 @@ class Lane:
     valid_until = 0.0
     renew_at = 0.0
     renewals_sent: tuple[float, ...] = ()  # the times of those without an answer
+    renewing_for: float | None = None  # how long this stream has tried to renew the lease
     suspect = False
     failed = False
     lost = False
@@ -50,7 +52,7 @@ class Lane:
 class Settlement:
     """One verdict for consecutive packets of a grant. Only "done" without any fields is shared by several."""
 
-    __slots__ = ("lane", "sent", "sequences", "token", "verdict")
+    __slots__ = ("lane", "sent", "sent_at", "sequences", "token", "verdict")
 
     def __init__(self, lane: Lane, token: int, sequences: list[int], verdict: Verdict, sent: bool = False) -> None:
         self.lane = lane
@@ -58,9 +60,12 @@ class Settlement:
         self.sequences = sequences
         self.verdict = verdict
         self.sent = sent
+        self.sent_at = 0.0
 
     def part(self, start: int, end: int | None) -> Settlement:
-        return Settlement(self.lane, self.token, self.sequences[start:end], self.verdict, self.sent)
+        part = Settlement(self.lane, self.token, self.sequences[start:end], self.verdict, self.sent)
+        part.sent_at = self.sent_at
+        return part
 
 
 class Ledger:
@@ -69,6 +74,7 @@ class Ledger:
         self.unsent: deque[Settlement] = deque()
         self.refused: list[tuple[float, Settlement]] = []  # with the time at which to send each again
         self.unanswered = 0
+        self.round_trip = RoundTrip()
         # The newest grant of each repository that has failed, or was lost or returned, on this stream. Its late
         # deliveries must not run, because an earlier packet was not done.
         self._ended: dict[str, int] = {}
@@ -86,7 +92,7 @@ class Ledger:
             self._end(lane)  # the node ended the previous grant before it made this one
             lane.failed, lane.handled, lane.handler_time, lane.known = False, 0, 0.0, set()
         lane.token, lane.lost, lane.may_regain, lane.renewals_sent = token, False, False, ()
-        lane.granted_at, lane.suspect = now, grant.suspect
+        lane.granted_at, lane.suspect, lane.renewing_for = now, grant.suspect, None
         lane.lease = lease = max(grant.lease_ms / 1000, 0.03)
         doubtful = age >= lease / 3
         lane.valid_until = 0.0 if doubtful else now - age + lease
@@ -135,6 +141,8 @@ class Ledger:
         while sequences:
             settlement = self._answered(lane, sequences)
             sequences = sequences[len(settlement.sequences) if settlement else 1 :]
+            if settlement and error is None:
+                self.round_trip.record(now - settlement.sent_at, now)
             if settlement and (error is None or self._on_refusal(settlement, error, now)):
                 lane.unanswered.remove(settlement)
                 self.unanswered -= len(settlement.sequences)
@@ -183,7 +191,7 @@ class Ledger:
         sent, lane.renewals_sent = lane.renewals_sent[0], lane.renewals_sent[1:]
         self.drop_if_unused(lane)
         if error is None:
-            lane.valid_until = max(lane.valid_until, sent + lane.lease)
+            lane.valid_until, lane.renewing_for = max(lane.valid_until, sent + lane.lease), None
             return lane
         if error.retriable:
             lane.renew_at = sent
@@ -197,7 +205,7 @@ class Ledger:
         self.unsent.clear()
         self.refused.clear()
         for lane in self.lanes.values():
-            lane.renewals_sent, lane.renew_at = (), now
+            lane.renewals_sent, lane.renewing_for, lane.renew_at = (), None, now
             if lane.failed or (lane.lost and not lane.may_regain):
                 self._mark_ended(lane.repo, lane.token)
             for settlement in lane.unanswered:

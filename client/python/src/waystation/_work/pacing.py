@@ -12,8 +12,21 @@ log = logging.getLogger("waystation")
 # So a worker holds only what it can start within _READ_AHEAD_TIME. By default it goes beyond _CALLS_AHEAD for each
 # handler only as far as fast handlers need it to cover a round trip.
 _READ_AHEAD_TIME = 0.5
-_ROUND_TRIP_TIME = 0.05
+_ROUND_TRIP_TIME = 0.05  # at least; far from the leaders it is measured
+_ROUND_TRIP_PERIOD = 10.0
 _CALLS_AHEAD = 3
+
+
+class RoundTrip:
+    """The shortest recent time in which a settlement was answered. It includes the node's way to the leader."""
+
+    seconds = _current = _previous = _period_end = 0.0
+
+    def record(self, took: float, now: float) -> None:
+        if now >= self._period_end:
+            self._previous, self._current, self._period_end = self._current or took, took, now + _ROUND_TRIP_PERIOD
+        self._current = min(self._current, took)
+        self.seconds = min(self._current, self._previous)
 
 
 class ReadAhead:
@@ -28,7 +41,7 @@ class ReadAhead:
         self._packets = 0
         self._time_per_packet = 0.0
 
-    def limit(self) -> int:
+    def limit(self, round_trip: float) -> int:
         if self.recent_packets:
             latest = max(self.recent_time / self.recent_packets, 1e-9)
             self._time_per_packet = (self._time_per_packet + latest) / 2 if self._packets else latest
@@ -39,7 +52,8 @@ class ReadAhead:
         rate = self._handlers / self._time_per_packet
         if self._usual is None:
             return int(rate * _READ_AHEAD_TIME)
-        return int(min(rate * _READ_AHEAD_TIME, max(self._usual, min(rate * _ROUND_TRIP_TIME, self._packets))))
+        in_transit = rate * max(_ROUND_TRIP_TIME, 3 * round_trip)  # the wait for a request, the settlement, a grant
+        return int(min(rate * _READ_AHEAD_TIME, max(self._usual, min(in_transit, self._packets))))
 
 
 class SlowStart:

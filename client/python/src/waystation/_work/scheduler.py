@@ -234,7 +234,7 @@ class Scheduler(Session):
         calls = [call for slot in self._busy for call in (slot.packets, *slot.halves)]
         running = {lanes[packet.repo] for call in calls for packet in call}
         held = sum(len(lane.running) + len(lane.queue) for lane in running if not lane.lost)
-        free, ahead = self.concurrency - len(self._busy), self._read_ahead.limit()
+        free, ahead = self.concurrency - len(self._busy), self._read_ahead.limit(self.ledger.round_trip.seconds)
         if self._isolated:
             held, free, ahead = held + len(self._isolated.queue), 0, 0
         elif self._after_suspect:

@@ -25,13 +25,14 @@ from .response import Grant, Response
 _MAX_REQUEST_BYTES = 1 << 20  # the last settlement may exceed it
 _ENTRY_BYTES = 128  # also limits the entries of a request, to half of what a node leaves unanswered
 _TICK = 0.1
+_RENEWAL_PATIENCE = 2.5  # longer than an election
 
 
 class Ending(enum.Enum):
     """Why the worker ends a stream that works."""
 
     RELEASE = enum.auto()  # half-close, so that the node takes back all unsettled packets, uncharged
-    RESUME = enum.auto()  # a drained stream cannot deliver again, so a new one takes over its leases
+    RESUME = enum.auto()  # a new stream takes over the leases: this one is drained, or another node is better
 
 
 class Session:
@@ -47,6 +48,7 @@ class Session:
         self.draining = False
         self.ready = False
         self.served = False  # a node has answered on some stream
+        self.renewal_overdue = False  # on this stream, so another node should be tried while the lease lasts
         self.sender_idle = False
         self.report_all = False  # `on_response` also returns the answers that are not refusals
         self.tick_interval = _TICK
@@ -85,6 +87,7 @@ class Session:
         self.ledger.on_reconnect(now)
         self._returns.clear()  # the node delivers those that it has not received again
         self._renewals.clear()
+        self.renewal_overdue = False
         self.unconfirmed_returns, self._drain_sent, self._released, self._last_sent = 0, False, False, now
         request = _proto.WorkRequest(open=self._open.open)
         request.open.credit = self._credit_sent = max(self.credit(), 1)
@@ -200,6 +203,9 @@ class Session:
         for lane in list(ledger.lanes.values()):
             if lane.lost:
                 continue
+            if lane.renewing_for is not None and not lane.failed:
+                lane.renewing_for += self.tick_interval
+                self.renewal_overdue |= lane.renewing_for > max(min(_RENEWAL_PATIENCE, lane.lease / 4), 1.0)
             if self._offline is not None and self._offline > lane.lease:
                 ledger.suspend(lane)
             elif now >= lane.renew_at:
@@ -226,7 +232,7 @@ class Session:
     def next_request(self, now: float) -> bytes | None:
         """Return the next WorkRequest, or None if there is nothing to send."""
         request = _proto.WorkRequest()
-        room = self._add_settlements(request, self._add_leases(request, now))
+        room = self._add_settlements(request, self._add_leases(request, now), now)
         self._add_drain(request, now)
         credit = max(self.credit(), 1)
         news = room < _MAX_REQUEST_BYTES or request.drain or credit != self._credit_sent
@@ -244,6 +250,7 @@ class Session:
             lane, _ = self._renewals.popitem()
             if not lane.lost and self.ledger.lanes.get(lane.repo) is lane:
                 lane.renewals_sent, lane.renew_at = (*lane.renewals_sent, now), now + lane.lease / 3
+                lane.renewing_for = lane.renewing_for or 0.0
                 request.renewals.add(repo_id=lane.repo, lease_token=lane.token)
                 room -= _ENTRY_BYTES + len(lane.repo)
         while self._returns and room > 0:
@@ -252,11 +259,11 @@ class Session:
             room -= _ENTRY_BYTES + len(repo)
         return room
 
-    def _add_settlements(self, request: Any, room: int) -> int:
+    def _add_settlements(self, request: Any, room: int, now: float) -> int:
         unsent, add = self.ledger.unsent, request.settlements.add
         while unsent and room > 0:
             settlement = unsent.popleft()
-            settlement.sent = True
+            settlement.sent, settlement.sent_at = True, now
             repo, (outcome, fields, size, _, _) = settlement.lane.repo, settlement.verdict
             first, *others = settlement.sequences
             entry = add(repo_id=repo, lease_token=settlement.token, outcome=outcome)

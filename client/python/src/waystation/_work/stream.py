@@ -118,7 +118,7 @@ class WorkStream:
             if session.settled and session.paused_for(monotonic()):
                 await self._sleep()
                 continue
-            address = transport.pick()
+            address = await transport.pick()
             try:
                 await self._serve(transport, address)
             except WaystationError as error:
@@ -166,7 +166,7 @@ class WorkStream:
             stream.close()
 
     async def _send(self, transport: Transport, stream: Stream) -> Ending:
-        session = self._session
+        session, node = self._session, transport.nodes[stream.address]
         path = path_of("/v1/streams/{}", stream.headers.get("waystation-stream", ""))
         while True:
             with session.lock:
@@ -174,6 +174,8 @@ class WorkStream:
                 request = session.next_request(now)
                 ending = session.ending(now) if request is None else None
                 session.sender_idle = request is None
+            if session.renewal_overdue and len(transport.addresses) > 1:
+                raise UnavailableError("it does not get a lease renewed: it may be cut off from the leader")
             if request is not None:
                 await transport.request(stream.address, "POST", path, request, _HEADERS, timeout=_SILENCE_LIMIT)
             elif ending is None:
@@ -182,6 +184,8 @@ class WorkStream:
                 if ending is Ending.RELEASE:
                     await transport.request(stream.address, "DELETE", path, timeout=_CLOSE_TIMEOUT)
                 return ending
+            if node.should_leave and transport.nodes.pick() != stream.address:
+                return Ending.RESUME
 
     async def _sleep(self) -> None:
         await self._wakeup.wait()

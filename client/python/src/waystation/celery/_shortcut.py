@@ -31,7 +31,7 @@ class Shortcut:
 
     def open(self) -> None:
         """Follow the client, which has just had a success, to its node."""
-        self._address = self._client._transport.pick()
+        self._address = self._client._transport.nodes.pick()
         self._open_until = time.monotonic() + _OPEN_FOR
 
     def request(self, method: str, path: str, body: bytes = b"", wait: float = 0) -> bytes | None:

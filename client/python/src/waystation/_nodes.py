@@ -1,0 +1,188 @@
+"""Which nodes are near, and which have fallen silent. Everything but `pick` runs on the IO thread.
+
+Nodes are probed with /readyz, and the shortest answer is a node's round trip. Behind a cut link, a connection hangs
+without an error. So a node counts as silent when it answers neither its requests nor a probe for about a second, while
+another node does answer. Without that witness the fault may be the client's own, and there would be nowhere to go.
+
+There are no probes while the client knows only one address, or makes no requests. messages/nearby has the same rules
+for the Go client.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import enum
+import math
+from collections import defaultdict
+from time import monotonic
+from typing import TYPE_CHECKING
+
+from . import _runtime
+from ._errors import WaystationError
+
+if TYPE_CHECKING:
+    from ._transport import Transport
+
+# Silence is counted in ticks, so that a process that was stalled does not mistake its own pause for the node's.
+_TICK = 0.2
+_CHECK_INTERVAL = 2.0  # for a node in use
+_MAX_RETRY_INTERVAL = 5.0  # for a node that has failed
+_PROBE_TIMEOUT = 3.0
+_GRACE = 0.025  # once a node has answered, those that take longer than this are far or dead
+_AVOID_TIME = 5.0  # a node that is cut off from its cluster needs this long before /readyz says so
+_FIRST_SAMPLES, _CERTAIN_SAMPLES = 3, 10  # a busy machine makes a node look far
+_ASSUMED_ROUND_TRIP = 0.25
+_MARGIN = 0.005
+
+
+class _State(enum.Enum):
+    UNKNOWN = enum.auto()
+    SERVING = enum.auto()
+    UNREADY = enum.auto()
+    DOWN = enum.auto()
+
+
+class Node:
+    """What is known about one address. Connections set `sent` and `heard`, and each tick resets them."""
+
+    sent = heard = False
+    active = False  # requests have sent or received since the last probe began
+    state = _State.UNKNOWN
+    round_trip = 0.0  # the shortest since the node was last down
+    samples = failures = 0
+    failed_at = -math.inf  # of a request
+    probing = False
+    probed_at = answered_at = waiting_since = -math.inf
+    waited = 0.0  # for the answer to a probe
+    should_leave = False  # a lasting stream should move: this node is certainly far, or is not ready
+
+    def has_waited(self, seconds: float, round_trips: int) -> bool:
+        return self.waited >= seconds + round_trips * (self.round_trip if self.samples else _ASSUMED_ROUND_TRIP)
+
+    @property
+    def overdue(self) -> bool:
+        return self.has_waited(2 * _TICK, 2)
+
+    def on_tick(self, now: float, in_use: bool, limit: float) -> bool:
+        """Take note of the requests' activity, and return whether a probe is due. Above `limit`, a node is far."""
+        sent, heard, self.sent, self.heard = self.sent, self.heard, False, False
+        self.active = self.active or sent or heard
+        if heard:
+            self.answered_at, self.waited, self.waiting_since = now, 0.0, now
+        elif self.probing:
+            self.waited += _TICK
+        idle = now - self.probed_at
+        if (in_use and self.active and not heard) or ((in_use or sent) and idle >= _CHECK_INTERVAL):
+            return True
+        if self.state is not _State.SERVING:
+            return idle >= min(self.failures * _TICK, _MAX_RETRY_INTERVAL)
+        return self.samples < (_CERTAIN_SAMPLES if self.round_trip > limit else _FIRST_SAMPLES)
+
+    def record(self, state: _State, took: float, now: float) -> None:
+        if state is not _State.DOWN:
+            self.samples = 1 if self.state is _State.DOWN else self.samples + 1
+            self.round_trip = took if self.samples == 1 else min(self.round_trip, took)
+            self.answered_at = now
+        self.failures = 0 if state is _State.SERVING else self.failures + 1
+        self.state, self.probing, self.probed_at, self.waited = state, False, now, 0.0
+
+
+class Nodes:
+    """The nodes at a transport's addresses."""
+
+    def __init__(self, addresses: list[str]) -> None:
+        self._addresses = addresses
+        self._nodes: defaultdict[str, Node] = defaultdict(Node)
+        self._watching = False
+        self._first_answer = math.inf
+        self._probed = asyncio.Event()
+
+    def __getitem__(self, address: str) -> Node:
+        return self._nodes[address]
+
+    def pick(self) -> str:
+        """Return the first near address that has never failed, or else the one whose last failure is the oldest."""
+        if len(self._addresses) == 1:
+            return self._addresses[0]
+        answering = [at for at in self._addresses if self[at].state is not _State.DOWN and not self[at].overdue]
+        return min(self._near()[0] or answering or self._addresses, key=lambda address: self[address].failed_at)
+
+    def _near(self) -> tuple[list[str], float]:
+        """Return the near nodes that are in order, and the longest round trip that counts as near."""
+        recently = monotonic() - _AVOID_TIME
+        in_order = {
+            address: node.round_trip
+            for address in self._addresses
+            if (node := self[address]).state is _State.SERVING and not node.overdue and node.failed_at < recently
+        }
+        limit = 1.5 * min(in_order.values(), default=math.inf) + _MARGIN
+        return [address for address, round_trip in in_order.items() if round_trip <= limit], limit
+
+    async def measure(self, transport: Transport) -> None:
+        """Wait until the first probes allow `pick` to choose."""
+        while len(self._addresses) > 1 and not transport.closed:
+            states = [self[address].state for address in self._addresses]
+            wait = self._first_answer + _GRACE - monotonic()
+            if wait <= 0 or _State.UNKNOWN not in states or states[0] is _State.SERVING:
+                return
+            self.watch(transport)
+            self._probed.clear()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(min(wait, _TICK)):
+                    await self._probed.wait()
+
+    def watch(self, transport: Transport) -> None:
+        """Probe the nodes for as long as the transport has requests."""
+        if not self._watching and len(self._addresses) > 1:
+            self._watching = True
+            _runtime.current().spawn(self._run(transport))
+
+    async def _run(self, transport: Transport) -> None:
+        try:
+            while not transport.closed:
+                self._tick(transport, transport.addresses_in_use())
+                await asyncio.sleep(_TICK)
+                if not transport.addresses_in_use() and not any(self[at].sent for at in self._addresses):
+                    break
+        finally:
+            self._watching = False
+
+    def _tick(self, transport: Transport, in_use: set[str]) -> None:
+        now, (near, limit) = monotonic(), self._near()
+        for address in self._addresses:
+            node = self[address]
+            far = node.samples >= _CERTAIN_SAMPLES and node.round_trip > limit
+            node.should_leave = bool(near) and (far or node.state is _State.UNREADY)
+            if node.on_tick(now, address in in_use, limit):
+                self._start_probe(transport, address)
+        for address in self._addresses:
+            if self[address].overdue and (address in in_use or self[address].state is not _State.DOWN):
+                self._find_witness(transport, address)
+
+    def _find_witness(self, transport: Transport, address: str) -> None:
+        """Give a node up if another has answered meanwhile. The probes also show which of its neighbours are lost."""
+        node, others = self[address], [self[at] for at in self._addresses]
+        witnessed = any(other.answered_at > node.waiting_since and not other.overdue for other in others)
+        if witnessed and node.has_waited(0.9, 4):  # TCP has had the time to send the probe three times
+            node.state = _State.DOWN
+            transport.hang_up(address)
+            return
+        for other in self._addresses:
+            if self[other].probed_at <= node.waiting_since:
+                self._start_probe(transport, other)
+
+    def _start_probe(self, transport: Transport, address: str) -> None:
+        if not (node := self[address]).probing:
+            node.probing, node.active, node.waiting_since = True, False, monotonic()
+            _runtime.current().spawn(self._probe(transport, address))
+
+    async def _probe(self, transport: Transport, address: str) -> None:
+        try:
+            status, took = await transport.probe(address, _PROBE_TIMEOUT)
+            state = _State.UNREADY if status in (502, 503, 504) else _State.SERVING
+            self._first_answer = min(self._first_answer, monotonic())
+        except WaystationError:
+            state, took = _State.DOWN, 0.0
+        self[address].record(state, took, monotonic())
+        self._probed.set()
