@@ -13,7 +13,7 @@ import (
 
 const (
 	// probeTimeout is how long a node may take to accept a connection and answer. Once one node has
-	// answered, the others get only probeGrace.
+	// answered, the others on this machine get only probeGrace.
 	probeTimeout = 5 * time.Second
 	probeGrace   = time.Second
 	// callTimeout limits one call.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -18,17 +17,15 @@ import (
 // reconnectInterval is how often the nodes are tried while none answers.
 const reconnectInterval = 500 * time.Millisecond
 
-// failoverConn is a connection for long-running commands. When its node stops or restarts, calls
-// are retried on another node of the cluster, or on the same node once it is back.
+// failoverConn is a connection for long-running commands. When its node stops or falls silent, calls
+// are retried on another node of the cluster, or on the same node once it is back. It prefers near nodes.
 type failoverConn struct {
 	waystationv1.WaystationClient
-	node    *nodeConn
-	stderr  io.Writer
-	command string // for messages
-	// addrs are the gRPC addresses of the cluster's nodes, learned from a node that answers.
-	addrs          []string
-	reached        bool // a node has answered; only later failures are retried
-	outageReported bool // the current outage was printed
+	node           *nodeConn
+	stderr         io.Writer
+	command        string // for messages
+	reached        bool   // a node has answered; only later failures are retried
+	outageReported bool   // the current outage was printed
 	// maxUnavailable is how long calls are retried while the nodes answer that they are
 	// unavailable, for example without a leader; 0: forever.
 	maxUnavailable   time.Duration
@@ -39,25 +36,24 @@ type failoverConn struct {
 func (cmd *invocation) withFailover(ctx context.Context) *failoverConn {
 	f := &failoverConn{node: cmd.node, stderr: cmd.Err, command: cmd.Name(), maxUnavailable: time.Minute}
 	f.WaystationClient = waystationv1.NewWaystationClient(f)
+	f.node.watched = true
 	if f.node.connect(ctx) == nil { // else the command's own call reports the problem
-		f.addrs = []string{f.node.addr}
+		if f.node.nodes == nil { // the command has made calls before
+			f.node.nodes = watchNodes(ctx, []string{f.node.addr})
+		}
 		f.discoverNodes(ctx)
 	}
 	return f
 }
 
-// discoverNodes adds the addresses of all the cluster's nodes to addrs.
+// discoverNodes adds the addresses of all the cluster's nodes to the monitor.
 func (f *failoverConn) discoverNodes(ctx context.Context) {
 	resp, err := f.node.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
 	if err != nil {
 		return // the command's own call will report the problem
 	}
 	f.reached = true
-	for _, n := range resp.GetNodes() {
-		if addr := n.GetAddresses().GetGrpc(); addr != "" && !slices.Contains(f.addrs, addr) {
-			f.addrs = append(f.addrs, addr)
-		}
-	}
+	addClusterNodes(f.node.nodes, resp)
 }
 
 // Invoke implements grpc.ClientConnInterface. It retries a call until a node answers it or ctx ends, so the
@@ -65,6 +61,9 @@ func (f *failoverConn) discoverNodes(ctx context.Context) {
 func (f *failoverConn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
 	if err := f.node.connect(ctx); err != nil {
 		return err
+	}
+	if f.node.nodes.ShouldLeave(f.node.addr) {
+		f.moveOn(ctx)
 	}
 	for {
 		_, err := f.node.attempt(ctx, method, req, resp, opts)
@@ -99,15 +98,16 @@ func (f *failoverConn) reconnect(ctx context.Context, why error) {
 		f.outageReported = true
 		fmt.Fprintf(f.stderr, "waystation: %s: %v: retrying until a node answers\n", f.command, explainRPCError(why, f.node.addr))
 	}
-	before := f.node.addr
-	for cadence.Sleep(ctx, reconnectInterval) {
-		found := reachableAddrs(ctx, f.addrs, dialNode)
-		if len(found) > 1 {
-			found = slices.DeleteFunc(found, func(addr string) bool { return addr == before })
-		}
-		if len(found) > 0 && f.node.connectFastest(ctx, found) == nil {
+	for f.node.nodes.Avoid(f.node.addr); cadence.Sleep(ctx, reconnectInterval); f.node.nodes.Avoid(f.node.addr) {
+		if f.moveOn(ctx) {
 			f.discoverNodes(ctx)
 			return
 		}
 	}
+}
+
+// moveOn changes to the node that the monitor picks, and reports whether that node accepts a connection.
+func (f *failoverConn) moveOn(ctx context.Context) bool {
+	found := reachableAddrs(ctx, []string{f.node.nodes.Pick(f.node.addr)}, dialNode)
+	return len(found) > 0 && f.node.connectFastest(ctx, found) == nil
 }

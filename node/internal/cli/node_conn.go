@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/waystation/waystation/messages/nearby"
 	"github.com/waystation/waystation/messages/nsmeta"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -24,6 +25,9 @@ import (
 type nodeConn struct {
 	waystationv1.WaystationClient
 	find func(context.Context) ([]string, error)
+
+	watched bool            // see watchNodes; set by a command that repeats its calls
+	nodes   *nearby.Monitor // nil unless watched and connected
 
 	conn *grpc.ClientConn
 	addr string
@@ -41,6 +45,9 @@ func (n *nodeConn) connect(ctx context.Context) error {
 	if n.conn == nil && n.err == nil {
 		var found []string
 		if found, n.err = n.find(ctx); n.err == nil {
+			if n.watched {
+				n.nodes = watchNodes(ctx, found)
+			}
 			n.err = n.connectFastest(ctx, found)
 		}
 	}
@@ -49,27 +56,67 @@ func (n *nodeConn) connect(ctx context.Context) error {
 
 // connectFastest changes to the node that answers first, because a hung node accepts connections too.
 func (n *nodeConn) connectFastest(ctx context.Context, found []string) error {
-	creds, ns := credentialsOf(ctx), namespaceToSend(ctx)
 	conns := make([]*grpc.ClientConn, 0, len(found))
 	for _, a := range found {
-		opts := append(slices.Concat(nsmeta.DialOptions(ns), creds.KeyOptions()),
-			grpc.WithTransportCredentials(creds.Transport(a)), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))
-		conn, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(a, "%", "%25"), opts...)
+		conn, err := dialGRPC(ctx, a, n.nodes)
 		if err != nil {
 			closeAllExcept(conns, -1)
-			return usagef("--addr %q: %v", a, err)
+			return err
 		}
 		conns = append(conns, conn)
 	}
 	at := firstReady(ctx, conns)
 	closeAllExcept(conns, at)
-	n.close()
+	n.disconnect()
 	n.conn, n.addr = conns[at], found[at]
 	return nil
 }
 
-// close ends the connection. A later call connects again.
+// dialGRPC returns a connection with the credentials and the namespace of ctx. nodes may be nil.
+func dialGRPC(ctx context.Context, addr string, nodes *nearby.Monitor, more ...grpc.DialOption) (*grpc.ClientConn, error) {
+	if nodes != nil {
+		more = append(more, nodes.DialOptions(addr)...)
+	}
+	creds := credentialsOf(ctx)
+	opts := append(slices.Concat(more, nsmeta.DialOptions(namespaceToSend(ctx)), creds.KeyOptions()),
+		grpc.WithTransportCredentials(creds.Transport(addr)), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))
+	conn, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(addr, "%", "%25"), opts...)
+	if err != nil {
+		return nil, usagef("--addr %q: %v", addr, err)
+	}
+	return conn, nil
+}
+
+// watchNodes returns a monitor for a command that repeats its calls. Other commands have none, because for them
+// it is better to wait for a node that has paused.
+func watchNodes(ctx context.Context, found []string) *nearby.Monitor {
+	creds := credentialsOf(ctx)
+	nodes := nearby.New(found, func(addr string) []grpc.DialOption {
+		return []grpc.DialOption{grpc.WithTransportCredentials(creds.Transport(addr))}
+	})
+	nodes.Start()
+	return nodes
+}
+
+// addClusterNodes adds the advertised addresses to a monitor.
+func addClusterNodes(nodes *nearby.Monitor, cluster *waystationv1.DescribeClusterResponse) {
+	for _, n := range cluster.GetNodes() {
+		if addr := n.GetAddresses().GetGrpc(); addr != "" {
+			nodes.Add(addr)
+		}
+	}
+}
+
+// close ends the connection and the monitor. A later call connects again.
 func (n *nodeConn) close() {
+	if n.nodes != nil {
+		n.nodes.Close()
+		n.nodes = nil
+	}
+	n.disconnect()
+}
+
+func (n *nodeConn) disconnect() {
 	if n.conn != nil {
 		_ = n.conn.Close() // nothing is left to be sent
 	}

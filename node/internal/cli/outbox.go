@@ -82,7 +82,9 @@ func runOutboxFlush(ctx context.Context, cmd *invocation) error {
 	return eachOutbox(cmd, func(o *outbox.Outbox) error {
 		if *background {
 			o.Remember()
-			return o.Serve(ctx, dialOutbox)
+			var nodes outboxDialer
+			defer nodes.close()
+			return o.Serve(ctx, nodes.dial)
 		}
 		return flushOutbox(ctx, cmd, o, *timeout)
 	})
@@ -101,7 +103,9 @@ func awaitEmptyOutbox(ctx context.Context, cmd *invocation, o *outbox.Outbox, ti
 	limited, cancel := context.WithCancel(ctx) // a deadline would reach the node, and come back as its failure
 	defer cancel()
 	defer time.AfterFunc(cmp.Or(timeout, math.MaxInt64), cancel).Stop()
-	if err := o.Flush(limited, dialOutbox); err == nil || limited.Err() == nil {
+	var nodes outboxDialer
+	defer nodes.close()
+	if err := o.Flush(limited, nodes.dial); err == nil || limited.Err() == nil {
 		return err
 	}
 	defer startSending(cmd, o)

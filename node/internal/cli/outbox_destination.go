@@ -9,8 +9,11 @@ import (
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/messages/credential"
+	"github.com/waystation/waystation/messages/nearby"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/cli/outbox"
 )
@@ -74,8 +77,15 @@ func endsWithProcess(path string) bool {
 	return credential.IsPipe(path) || path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/self/")
 }
 
-// dialOutbox implements outbox.Dial. It connects like a command that has the destination as its only variables.
-func dialOutbox(ctx context.Context, d outbox.Destination) (*grpc.ClientConn, error) {
+// outboxDialer chooses the node for an outbox's sender, which dials once at a time. The caller closes it.
+type outboxDialer struct {
+	destination outbox.Destination
+	nodes       *nearby.Monitor // of destination; nil until a node was found
+	addr        string          // of the last connection
+}
+
+// dial implements outbox.Dial. It connects like a command that has the destination as its only variables.
+func (o *outboxDialer) dial(ctx context.Context, d outbox.Destination) (*grpc.ClientConn, error) {
 	variables := map[string]string{
 		config.KeyVariable: d.Key, config.KeyFileVariable: d.KeyFile, config.TLSVariable: d.TLS,
 		config.TLSCAVariable: d.TLSCA, config.TLSClientCertVariable: d.TLSClientCert, config.TLSClientKeyVariable: d.TLSClientKey,
@@ -88,7 +98,32 @@ func dialOutbox(ctx context.Context, d outbox.Destination) (*grpc.ClientConn, er
 	} else if err != nil {
 		return nil, err
 	}
-	n := newNodeConn(nil)
-	err = n.connectFastest(ctx, []string{found[rand.IntN(len(found))]}) // the fastest may be one that is cut off from the others
-	return n.conn, err
+	if o.nodes == nil || d != o.destination {
+		o.close()
+		o.nodes, o.destination = watchNodes(ctx, found), d
+	}
+	for _, addr := range found {
+		o.nodes.Trust(addr)
+	}
+	o.nodes.Avoid(o.addr) // it may be cut off from the others
+	usual := found[rand.IntN(len(found))]
+	o.nodes.Await(ctx, usual)
+	o.addr = o.nodes.Pick(usual)
+	return dialGRPC(ctx, o.addr, o.nodes, grpc.WithChainUnaryInterceptor(refuseIfLeft(o.nodes, o.addr)))
+}
+
+// refuseIfLeft makes the sender dial again once a better node than addr is known.
+func refuseIfLeft(nodes *nearby.Monitor, addr string) grpc.UnaryClientInterceptor {
+	return func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		if nodes.ShouldLeave(addr) {
+			return status.Error(codes.Unavailable, "another node is nearer, or this one is not ready")
+		}
+		return invoke(ctx, method, req, reply, conn, opts...)
+	}
+}
+
+func (o *outboxDialer) close() {
+	if o.nodes != nil {
+		o.nodes.Close()
+	}
 }

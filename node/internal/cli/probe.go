@@ -16,18 +16,20 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/messages/nearby"
 	"github.com/waystation/waystation/node/config"
 )
 
 // probeNamedNodes returns the gRPC addresses that answer among the comma-separated addr. It probes
-// them in parallel, so a dead or hung node causes little delay once another has answered.
+// them in parallel, and does not wait for a far, dead or hung node once another has answered. Such
+// addresses come last, because a long-running command may need them.
 func probeNamedNodes(ctx context.Context, addr string) ([]string, error) {
 	parts, err := splitAddrs(addr)
 	if err != nil {
 		return nil, err
 	}
 	refusals := make([]error, len(parts))
-	found := probeAll(ctx, len(parts), func(ctx context.Context, i int) (found []string) {
+	found, late := probeAll(ctx, parts, nearby.Grace, func(ctx context.Context, i int) (found []string) {
 		found, refusals[i] = probe(ctx, parts[i])
 		return found
 	})
@@ -40,6 +42,9 @@ func probeNamedNodes(ctx context.Context, addr string) ([]string, error) {
 			why = noResponseHint
 		}
 		return nil, &unreachableError{fmt.Sprintf("could not reach %s%s: %s", addr, proxyHint(parts...), why)}
+	}
+	if slices.Contains(parts, found[0]) { // else they are HTTP addresses, and the first has named all nodes
+		found = append(found, late...)
 	}
 	return found, nil
 }
@@ -80,7 +85,10 @@ func probe(ctx context.Context, addr string) ([]string, error) {
 	case refusal != nil || !responded:
 		return nil, refusal
 	case len(behind) > 0:
-		return reachableAddrs(ctx, behind, dialNode), nil
+		if found, late := probeAll(ctx, behind, nearby.Grace, accepts(behind, dialNode)); len(found) > 0 {
+			return append(found, late...), nil
+		}
+		return nil, nil
 	}
 	return []string{addr}, nil
 }
@@ -154,35 +162,45 @@ func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (foun
 // reachableAddrs dials all addresses in parallel and returns those that accept, in their original
 // order. On a busy machine even a local port can be slow, so the short timeout starts only when the
 // first has accepted.
-func reachableAddrs(ctx context.Context, addrs []string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) []string {
-	return probeAll(ctx, len(addrs), func(ctx context.Context, i int) []string {
+func reachableAddrs(ctx context.Context, addrs []string, dial dialFunc) []string {
+	found, _ := probeAll(ctx, addrs, probeGrace, accepts(addrs, dial))
+	return found
+}
+
+type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// accepts returns a probe that finds the addresses that accept a connection.
+func accepts(addrs []string, dial dialFunc) func(context.Context, int) []string {
+	return func(ctx context.Context, i int) []string {
 		conn, err := dial(ctx, "tcp", addrs[i])
 		if err != nil {
 			return nil
 		}
 		_ = conn.Close() // only a probe
 		return addrs[i : i+1]
-	})
+	}
 }
 
-// probeAll runs n probes in parallel and returns their results in order. It waits for probeTimeout,
-// or for probeGrace after the first success.
-func probeAll(ctx context.Context, n int, ask func(ctx context.Context, i int) []string) []string {
+// probeAll probes addrs in parallel and returns the results in order. It waits for probeTimeout, or
+// for grace after the first success. late are the addresses whose probes had not ended by then.
+func probeAll(ctx context.Context, addrs []string, grace time.Duration, ask func(ctx context.Context, i int) []string) (found, late []string) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	var late *time.Timer
-	answers := make([][]string, n)
-	inParallel(ctx, n, func(ctx context.Context, i int) {
-		answers[i] = ask(ctx, i)
+	var timer *time.Timer
+	answers, unfinished := make([][]string, len(addrs)), make([][]string, len(addrs))
+	inParallel(ctx, len(addrs), func(ctx context.Context, i int) {
+		if answers[i] = ask(ctx, i); len(answers[i]) == 0 && ctx.Err() != nil {
+			unfinished[i] = addrs[i : i+1]
+		}
 	}, func(i int) {
-		if len(answers[i]) > 0 && late == nil {
-			late = time.AfterFunc(probeGrace, cancel)
+		if len(answers[i]) > 0 && timer == nil {
+			timer = time.AfterFunc(grace, cancel)
 		}
 	})
-	if late != nil {
-		late.Stop()
+	if timer != nil {
+		timer.Stop()
 	}
-	return slices.Concat(answers...)
+	return slices.Concat(answers...), slices.Concat(unfinished...)
 }
 
 // inParallel calls do for 0 to n-1 in parallel. As each call ends, it calls done on the caller's

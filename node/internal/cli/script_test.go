@@ -157,6 +157,9 @@ func (n *scriptedNode) next(name string, request []byte) string {
 }
 
 func (n *scriptedNode) serve(_ any, stream grpc.ServerStream) error {
+	if method, _ := grpc.Method(stream.Context()); strings.HasPrefix(method, "/grpc.health.") {
+		return status.Error(codes.Unimplemented, method)
+	}
 	full, _ := grpc.MethodFromServerStream(stream)
 	n.mu.Lock()
 	onCall, own := n.onCall, n.streams[path.Base(full)]

@@ -3,13 +3,13 @@ package cli
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/waystation/waystation/messages/nearby"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -17,18 +17,19 @@ import (
 const renewTimeout = 4 * time.Second
 
 // sharedConn is a connection for concurrent calls. Unlike failoverConn it repeats no call, and returns gRPC's errors.
-// It connects at the first call, and changes to another node after a call that its node could not serve.
+// It connects at the first call, and changes to another node after a call that its node could not serve, or
+// when a nearer one is back.
 type sharedConn struct {
 	find func(context.Context) ([]string, error)
 
-	turn  chan struct{} // holds a value while the fields below are in use
-	node  *nodeConn     // nil: not connected
-	addrs []string      // of the cluster's nodes; empty until one was found
-	avoid string        // the node that failed last
+	turn  chan struct{}               // holds a value while the fields below are in use
+	nodes *nearby.Monitor             // nil until a node was found
+	addr  string                      // of the node for new calls
+	conns map[string]*grpc.ClientConn // calls may still wait at an earlier node
 }
 
 func newSharedConn(find func(context.Context) ([]string, error)) *sharedConn {
-	return &sharedConn{find: find, turn: make(chan struct{}, 1)}
+	return &sharedConn{find: find, turn: make(chan struct{}, 1), conns: map[string]*grpc.ClientConn{}}
 }
 
 // Invoke implements grpc.ClientConnInterface.
@@ -65,43 +66,36 @@ func (c *sharedConn) connect(ctx context.Context) (*grpc.ClientConn, error) {
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
-	if c.node == nil {
-		node := newNodeConn(c.candidates)
-		if err := node.connect(ctx); err != nil {
+	if c.nodes == nil { // once a cluster was found, no other is looked for
+		found, err := c.find(ctx)
+		if err != nil {
 			if _, unreachable := errors.AsType[*unreachableError](err); !unreachable && status.Code(err) == codes.Unknown && ctx.Err() == nil {
 				err = status.Error(codes.FailedPrecondition, err.Error()) // a setting is wrong, such as the key's file
 			}
 			return nil, err
 		}
-		c.node = node
-		c.learnAddrs(ctx)
+		c.nodes, c.addr = watchNodes(ctx, found), found[0]
+		c.nodes.Await(ctx, c.addr)
 	}
-	return c.node.conn, nil
-}
-
-// candidates returns the nodes to connect to. Once a cluster was found, no other is looked for.
-func (c *sharedConn) candidates(ctx context.Context) (found []string, err error) {
-	if len(c.addrs) == 0 {
-		found, err = c.find(ctx)
-		c.addrs = slices.Clone(found)
-		return found, err
+	if c.conns[c.addr] == nil || c.nodes.ShouldLeave(c.addr) {
+		c.addr = c.nodes.Pick(c.addr)
 	}
-	if found = reachableAddrs(ctx, c.addrs, dialNode); len(found) > 1 {
-		found = slices.DeleteFunc(found, func(addr string) bool { return addr == c.avoid })
-	}
-	if len(found) == 0 {
-		return nil, status.Errorf(codes.Unavailable, "could not reach any of %v", c.addrs)
-	}
-	return found, nil
-}
-
-func (c *sharedConn) learnAddrs(ctx context.Context) {
-	resp, _ := c.node.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{}, within(probeGrace)) // the next call reports a problem
-	for _, n := range resp.GetNodes() {
-		if addr := n.GetAddresses().GetGrpc(); addr != "" && !slices.Contains(c.addrs, addr) {
-			c.addrs = append(c.addrs, addr)
+	if c.conns[c.addr] == nil {
+		conn, err := dialGRPC(ctx, c.addr, c.nodes)
+		if err != nil {
+			return nil, status.Error(codes.FailedPrecondition, err.Error())
 		}
+		c.conns[c.addr] = conn
+		c.learnAddrs(ctx, conn)
 	}
+	return c.conns[c.addr], nil
+}
+
+func (c *sharedConn) learnAddrs(ctx context.Context, conn *grpc.ClientConn) {
+	ctx, cancel := context.WithTimeout(ctx, probeGrace+4*c.nodes.RoundTrip(c.addr))
+	defer cancel()
+	resp, _ := waystationv1.NewWaystationClient(conn).DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{}) // the next call reports a problem
+	addClusterNodes(c.nodes, resp)
 }
 
 // abandon closes conn, unless another call has done so. The calls that still use it end with codes.Canceled.
@@ -112,16 +106,21 @@ func (c *sharedConn) abandon(ctx context.Context, conn *grpc.ClientConn) {
 	case <-ctx.Done():
 		return
 	}
-	if c.node != nil && c.node.conn == conn {
-		c.avoid = c.node.addr
-		c.close()
+	for addr, open := range c.conns {
+		if open == conn {
+			c.nodes.Avoid(addr)
+			delete(c.conns, addr)
+			_ = conn.Close() // fails only if it is already closed
+		}
 	}
 }
 
-// close ends the connection. It must not run beside a call.
+// close ends the connections. It must not run beside a call.
 func (c *sharedConn) close() {
-	if c.node != nil {
-		c.node.close()
-		c.node = nil
+	for _, conn := range c.conns {
+		_ = conn.Close() // no call is left
+	}
+	if c.nodes != nil {
+		c.nodes.Close()
 	}
 }
