@@ -37,12 +37,14 @@ type connSet struct {
 	namespace string
 	transport func(addr string) grpc.DialOption
 
-	mu      sync.Mutex
-	targets []string // seeds, followed by discovered addresses
-	current int      // index into targets
-	picked  int      // the target that conn has last returned
-	conns   map[string]*grpc.ClientConn
-	closed  bool
+	mu       sync.Mutex
+	targets  []string // seeds, followed by discovered addresses
+	current  int      // index into targets
+	picked   int      // the target that conn has last returned
+	conns    map[string]*grpc.ClientConn
+	silences map[string]int // Monitor.Silences when each connection was created
+	closing  sync.WaitGroup // of replaced connections
+	closed   bool
 }
 
 func newConnSets(list string, cfg *config, pool *codec.Pool) ([]*connSet, error) {
@@ -68,7 +70,8 @@ func newConnSets(list string, cfg *config, pool *codec.Pool) ([]*connSet, error)
 	for i := range connSets {
 		connSets[i] = &connSet{
 			seeds: targets, targets: slices.Clone(targets), current: i % len(targets), nodes: nodes,
-			conns: make(map[string]*grpc.ClientConn), opts: dialOptions(cfg, pool), namespace: cfg.namespace, transport: cfg.transportOption,
+			conns: make(map[string]*grpc.ClientConn), silences: make(map[string]int),
+			opts: dialOptions(cfg, pool), namespace: cfg.namespace, transport: cfg.transportOption,
 		}
 	}
 	return connSets, nil
@@ -148,8 +151,12 @@ func (cs *connSet) connect(addr string) (*grpc.ClientConn, error) {
 	if cs.closed {
 		return nil, ErrClosed
 	}
-	if c := cs.conns[addr]; c != nil {
-		return c, nil
+	silences := cs.nodes.Silences(addr)
+	if old := cs.conns[addr]; old != nil {
+		if cs.silences[addr] == silences {
+			return old, nil
+		}
+		cs.closing.Go(func() { _ = old.Close() }) // it may wait for room in the socket
 	}
 	// With passthrough, the dialer resolves the name on each connect. The target is a URL, so the %
 	// in fe80::1%eth0 must be escaped.
@@ -158,7 +165,7 @@ func (cs *connSet) connect(addr string) (*grpc.ClientConn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", addr, err)
 	}
-	cs.conns[addr] = c
+	cs.conns[addr], cs.silences[addr] = c, silences
 	return c, nil
 }
 
@@ -236,6 +243,7 @@ func (cs *connSet) close() {
 	for _, c := range cs.conns {
 		_ = c.Close() // fails only if it is already closed
 	}
+	cs.closing.Wait()
 }
 
 // waitReady blocks until one of the targets is connected, or ctx ends.

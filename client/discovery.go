@@ -76,7 +76,7 @@ func (c *Client) waitForDiscovery(wait *time.Duration) bool {
 func (c *Client) failOver(cs *connSet, target int, err error) {
 	cs.markFailed(target)
 	e, ok := errors.AsType[*Error](err)
-	if ok && e.Code != CodeResourceExhausted && e.Retriable() {
+	if ok && e.Code != CodeResourceExhausted {
 		c.nodes.Avoid(cs.address(target))
 	}
 	if !ok || e.Code != CodeUnavailable || e.RetryAfter > 0 {

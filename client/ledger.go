@@ -37,6 +37,7 @@ type leaseLedger struct {
 	endedGrants map[string]uint64
 	// renewalNeeded is set when a lane starts to await a renewal. The worker clears it.
 	renewalNeeded bool
+	distance      leaderDistance
 }
 
 // leasedLane is the worker's state for one repository.
@@ -187,6 +188,7 @@ func (ld *leaseLedger) deliver(now time.Duration, l *leasedLane, d *Delivery) bo
 		ld.dropIfUnused(l)
 		return false
 	}
+	ld.distance.recordPacket(len(d.Content))
 	l.queue, l.highest = append(l.queue, d), max(l.highest, d.Sequence)
 	return true
 }
@@ -319,6 +321,9 @@ func (ld *leaseLedger) onSettlementResult(now time.Duration, l *leasedLane, sequ
 		l.cancelIfRevoked(err)
 		ld.loseLease(l)
 	}
+	if err == nil {
+		ld.distance.recordRoundTrip(now, now-s.sentAt)
+	}
 	l.removeSettlement(at)
 	ld.unanswered--
 	ld.dropIfUnused(l)
@@ -357,17 +362,6 @@ func (ld *leaseLedger) forEachDueRenewal(now time.Duration, visit func(l *leased
 		l.renewAt = now + l.leaseDuration/3
 		visit(l)
 	}
-}
-
-// renewalOverdue reports whether the renewals of a lease have been refused or unanswered for patience. For a
-// short lease the limit is a quarter of it, so that another node can still renew it in time.
-func (ld *leaseLedger) renewalOverdue(now, patience time.Duration) bool {
-	for _, l := range ld.lanes {
-		if l.renewingSince > 0 && now-l.renewingSince >= max(min(patience, l.leaseDuration/4), patience/2) {
-			return true
-		}
-	}
-	return false
 }
 
 // expire ends the leases that may have expired at the relay.

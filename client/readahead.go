@@ -75,9 +75,9 @@ func (a *readAhead) limit(handlers, credit int) int {
 // usefulCredit returns how many packets are worth holding: the packets of the running lanes, one
 // call's worth for each free handler, and the read-ahead.
 func (w *worker) usefulCredit() int {
-	idleHandlers := w.handlerLimit()
-	n := w.readAhead.limit(idleHandlers, w.cfg.credit)
-	if w.readAhead.creditLimited = n < w.cfg.credit || w.readAhead.holdsSuspect || w.readAhead.afterSuspect || w.readAhead.isolatedLane != nil; !w.readAhead.creditLimited {
+	idleHandlers, full := w.handlerLimit(), w.fullCredit()
+	n := w.readAhead.limit(idleHandlers, full)
+	if w.readAhead.creditLimited = n < full || w.readAhead.holdsSuspect || w.readAhead.afterSuspect || w.readAhead.isolatedLane != nil; !w.readAhead.creditLimited {
 		return n // the common case
 	}
 	suspect := false
@@ -105,7 +105,7 @@ func (w *worker) usefulCredit() int {
 	if w.cfg.batches {
 		free *= w.cfg.maxBatch
 	}
-	return min(held+free+n, w.cfg.credit)
+	return min(held+free+n, full)
 }
 
 // appendReturns encodes the leases to return into b, and returns the time until the next check.

@@ -28,6 +28,7 @@ type settlement struct {
 	uncharged  bool          // with outcomeRetry: the attempt does not count
 	holdGroup  bool          // with outcomeRetry
 	sent       bool
+	sentAt     time.Duration
 	event      *WorkEvent // reported when the answer arrives; may be nil
 }
 

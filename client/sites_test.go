@@ -234,3 +234,26 @@ func TestDiscoveredNodeIsPreferredOnlyInTheSameCluster(t *testing.T) {
 		})
 	}
 }
+
+func TestDefaultCreditGrowsWithTheDistanceToTheLeader(t *testing.T) {
+	for _, c := range []struct {
+		roundTrip time.Duration
+		option    WorkOption
+		want      uint32
+	}{
+		{20 * time.Millisecond, WithConcurrency(8), 32},
+		{150 * time.Millisecond, WithConcurrency(8), 960},
+		{150 * time.Millisecond, WithCredit(32), 32},
+	} {
+		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+			w := s.worker(c.option)
+			w.send(`deliveries{packet{repo_id:"r"} sequence:1 lease_token:1 lease_ms:30000}`)
+			w.started.one(t).finish(nil)
+			elapse(c.roundTrip)
+			w.send(`settlements{repo_id:"r" sequence:1}`)
+			elapse(maxScanInterval)
+			w.says(`settlements{repo_id:"r" sequence:1 lease_token:1 outcome:DONE}`)
+			testkit.Equal(t, "credit", w.credit, c.want)
+		})
+	}
+}

@@ -47,6 +47,7 @@ type workConfig struct {
 	batches        bool // set by WorkBatch
 	largeLeases    bool // a lease may exceed maxBatch
 	extraPackets   bool // it may do so without credit
+	creditGrows    bool // see fullCredit
 }
 
 func defaultWorkConfig(group string) workConfig {
@@ -59,7 +60,8 @@ const defaultBatch = 32
 // applyDefaults fills in the settings whose defaults depend on other settings.
 func (c *workConfig) applyDefaults() {
 	c.largeLeases = !c.batches && c.maxBatch == 0
-	c.extraPackets = c.largeLeases && c.credit == 0 && !c.limitsByCredit()
+	c.creditGrows = c.credit == 0 && !c.limitsByCredit()
+	c.extraPackets = c.largeLeases && c.creditGrows
 	if c.batches && c.maxBatch == 0 {
 		c.maxBatch = defaultBatch
 	}
@@ -130,7 +132,8 @@ func (c *workConfig) validate() error {
 func WithConcurrency(n int) WorkOption { return func(c *workConfig) { c.concurrency = n } }
 
 // WithCredit sets how many packets the worker holds at most, running or waiting for a handler. The
-// default is 4 × concurrency, and with [Client.WorkBatch] 2 × concurrency × max batch.
+// default is 4 × concurrency, and with [Client.WorkBatch] 2 × concurrency × max batch. It grows
+// while settlements take 40 ms or more, as in a site that is far from the leaders.
 //
 // The default of [Client.Work] does not count the extra packets of large leases: see [WithMaxBatch].
 func WithCredit(packets int) WorkOption { return func(c *workConfig) { c.credit = packets } }

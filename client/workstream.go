@@ -17,18 +17,6 @@ import (
 // maxRequestBytes is the size at which a WorkRequest is full. Its last settlement may exceed it.
 const maxRequestBytes = 1 << 20
 
-// The worker closes its stream for these reasons without giving anything back. It keeps its leases, and
-// opens the next stream under the same id.
-var (
-	errBetterNode = errors.New("another node is nearer, or this one is not ready")
-	errNoRenewal  = &Error{Code: CodeUnavailable, Message: "the node does not get a lease renewed: it may be cut off from the leader"}
-)
-
-// reopensAtOnce reports whether a stream was closed although its node has not failed.
-func reopensAtOnce(err error) bool {
-	return errors.Is(err, errBreakerDrained) || errors.Is(err, errDrainCanceled) || errors.Is(err, errBetterNode)
-}
-
 // runStream opens a Work stream and serves it until it breaks or closeReason returns an error. It
 // reports whether the relay sent "ready" on it.
 func (w *worker) runStream() (ready bool, err error) {
@@ -187,10 +175,14 @@ func (w *worker) buildRequest(credit *uint32, drainSent *bool) (b []byte, wait t
 	if now >= w.nextScan {
 		w.nextScan = now + w.ledger.scanInterval
 		w.ledger.expire(now)
-		if w.conns.hasAlternatives() && w.ledger.renewalOverdue(now, w.c.patience(w.addr, 0)) {
+		movable := w.conns.hasAlternatives()
+		if movable && w.ledger.renewalOverdue(now, w.c.patience(w.addr, 0)) {
 			return nil, 0, errNoRenewal
 		}
 		w.ledger.forEachDueRenewal(now, func(l *leasedLane) { b = wire.AppendRenewal(b, l.repo, l.token) })
+		if movable && w.ledger.isRenewing() {
+			w.nextScan = min(w.nextScan, now+renewalCheckInterval)
+		}
 	}
 	b, nextCheck := w.appendReturns(b, now)
 	nextCheck = min(nextCheck, w.checkIsolation(now))
@@ -262,7 +254,7 @@ func (w *worker) appendSettlements(b []byte, now time.Duration) ([]byte, time.Du
 				break
 			}
 			b = st.appendTo(b, l.repo)
-			st.sent = true
+			st.sent, st.sentAt = true, now
 			w.unsentSettlements--
 		}
 		w.ledger.dropIfUnused(l)

@@ -81,6 +81,9 @@ func (c *cluster) step(line string) error {
 		c.nodes[number-1].stop() // waits for requests, which need the lock
 		return nil
 	}
+	if number >= 1 && number <= len(c.nodes) && c.nodes[number-1].link.step(rest) {
+		return nil
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {

@@ -26,6 +26,7 @@ type node struct {
 	cluster *cluster
 	number  int
 	route   *pb.RouteNode
+	link    link
 	stop    func()
 }
 
@@ -41,8 +42,8 @@ func startNode(t *testing.T, c *cluster, number int) *node {
 	}}
 	grpcServer, httpServer := grpc.NewServer(), &http.Server{Handler: n.routes(), ReadHeaderTimeout: patience}
 	pb.RegisterWaystationServer(grpcServer, n)
-	go func() { _ = grpcServer.Serve(grpcPort) }()
-	go func() { _ = httpServer.Serve(httpPort) }()
+	go func() { _ = grpcServer.Serve(linkListener{grpcPort, &n.link}) }()
+	go func() { _ = httpServer.Serve(linkListener{httpPort, &n.link}) }()
 	n.stop = func() {
 		grpcServer.Stop()
 		_ = httpServer.Close()

@@ -37,7 +37,7 @@ func (c *cluster) openStream(at *node, first *pb.WorkRequest) *workStream {
 	s := &workStream{cluster: c, number: len(c.streams) + 1, at: at, lease: time.Minute, out: make(chan *pb.WorkResponse, maxResponses)}
 	c.streams = append(c.streams, s)
 	s.send(&pb.WorkResponse{Ready: true})
-	c.events.add("open stream=%d workers=%d moved=%t", s.number, len(c.workers), moved)
+	c.events.add("open stream=%d workers=%d moved=%t node=%d", s.number, len(c.workers), moved, at.number)
 	c.mu.Unlock()
 	s.receive(first)
 	return s
@@ -75,7 +75,7 @@ func (s *workStream) receive(request *pb.WorkRequest) bool {
 		s.answer(r, &pb.WorkResponse{Settlements: []*pb.SettlementResult{{RepoId: st.GetRepoId(), Sequence: st.GetSequence(), Error: r.refusal}}})
 	}
 	for _, lease := range request.GetRenewals() {
-		r := c.observe("renew %s token=%d stream=%d", lease.GetRepoId(), lease.GetLeaseToken(), s.number)
+		r := c.observe("renew %s token=%d stream=%d node=%d", lease.GetRepoId(), lease.GetLeaseToken(), s.number, s.at.number)
 		result := &pb.RenewResult{RepoId: lease.GetRepoId(), LeaseToken: lease.GetLeaseToken(), Error: r.refusal}
 		if r.refusal == nil {
 			result.LeaseExpiresAt = timestamppb.New(time.Now().Add(s.lease))

@@ -14,6 +14,7 @@
 package nearby
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -138,7 +139,7 @@ func (m *Monitor) pendingMeasurement(usual string) (changed <-chan struct{}, wai
 }
 
 // Pick returns usual if that node is in order and near, and otherwise one that is. Callers with different usual
-// addresses are spread over the near nodes. If no node is in order, Pick only avoids those that do not answer.
+// addresses are spread over the near nodes. If no node is in order, Pick returns the next one that answers.
 func (m *Monitor) Pick(usual string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -154,12 +155,14 @@ func (m *Monitor) Pick(usual string) string {
 	case len(near) > 0:
 		return near[at%len(near)].addr
 	}
+	var best *node
 	for i := range m.nodes {
-		if next := m.nodes[(at+i)%len(m.nodes)]; next.state != down && !next.isSilent() && !next.overdue() {
-			return next.addr
+		o := m.nodes[(at+i)%len(m.nodes)]
+		if o.state != down && !o.overdue() && (best == nil || now.Before(best.avoidUntil) && o.avoidUntil.Before(best.avoidUntil)) {
+			best = o
 		}
 	}
-	return usual
+	return cmp.Or(best, n).addr
 }
 
 // near returns the near nodes that are in order, and the longest round trip that counts as near.
@@ -208,6 +211,9 @@ func (m *Monitor) Avoid(addr string) {
 	if n := m.find(addr); n != nil {
 		n.avoidUntil = time.Now().Add(avoidTime)
 	}
+	for _, n := range m.nodes {
+		n.failures = 0 // one that has failed earlier may be needed now
+	}
 }
 
 // RoundTrip returns the shortest round trip to addr, or 0 if none was measured.
@@ -216,6 +222,17 @@ func (m *Monitor) RoundTrip(addr string) time.Duration {
 	defer m.mu.Unlock()
 	if n := m.find(addr); n != nil {
 		return n.roundTrip
+	}
+	return 0
+}
+
+// Silences counts how often the node at addr has fallen silent. A connection from before the last time should be
+// replaced: a router may have forgotten it, and TCP retransmits only after a long back-off.
+func (m *Monitor) Silences(addr string) int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if n := m.find(addr); n != nil {
+		return n.silences
 	}
 	return 0
 }

@@ -44,6 +44,7 @@ type node struct {
 	roundTrip  time.Duration // the shortest since the node was last down
 	samples    int
 	failures   int // consecutive probes that found it down or unready
+	silences   int
 	avoidUntil time.Time
 
 	wakeup       chan struct{} // of its prober; nil until that runs

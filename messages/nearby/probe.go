@@ -55,6 +55,7 @@ func (m *Monitor) onTick() {
 func (m *Monitor) findWitness(n *node, now time.Time) {
 	answered := func(o *node) bool { return o.answeredAt.After(n.waitingSince) && !o.overdue() }
 	if n.outOfPatience() && slices.ContainsFunc(m.nodes, answered) {
+		n.silences++
 		n.life.Load().end()
 		return
 	}

@@ -1,0 +1,49 @@
+package client
+
+import "time"
+
+// A unit of credit carries one packet for each round trip to the leader. The default credit suits a local network, so
+// a far worker multiplies it. The rules of readahead.go still apply, so only fast handlers get more packets.
+const (
+	// minFarRoundTrip is longer than a settlement takes on a local network, with its fsync.
+	minFarRoundTrip = 40 * time.Millisecond
+	// usualRoundTrip is the round trip for which the default credit is enough.
+	usualRoundTrip = 5 * time.Millisecond
+	// maxFarCredit and maxFarBytes limit the packets that a worker holds because of its distance.
+	maxFarCredit = 4096
+	maxFarBytes  = 64 << 20
+	// roundTripPeriod is how long a measurement counts at least. The leaders may move.
+	roundTripPeriod = 10 * time.Second
+)
+
+// leaderDistance measures how long the relay takes to answer a settlement. That includes the way from the worker's node
+// to the leader, which probes do not show.
+type leaderDistance struct {
+	current, previous time.Duration // the shortest round trips of two periods; 0 if there was none
+	periodEnd         time.Duration
+	packetBytes       int // a recent size, which rises at once and falls slowly
+}
+
+func (d *leaderDistance) recordRoundTrip(now, took time.Duration) {
+	if now >= d.periodEnd {
+		d.previous, d.current, d.periodEnd = d.current, took, now+roundTripPeriod
+		if d.previous == 0 {
+			d.previous = took
+		}
+	}
+	d.current = min(d.current, took)
+}
+
+func (d *leaderDistance) recordPacket(bytes int) {
+	d.packetBytes = max(bytes, d.packetBytes-d.packetBytes/1024)
+}
+
+// fullCredit returns the most packets that the worker may hold.
+func (w *worker) fullCredit() int {
+	d := &w.ledger.distance
+	roundTrip := min(d.current, d.previous)
+	if !w.cfg.creditGrows || roundTrip < minFarRoundTrip {
+		return w.cfg.credit
+	}
+	return max(w.cfg.credit, min(w.cfg.credit*int(roundTrip/usualRoundTrip), maxFarCredit, maxFarBytes/max(d.packetBytes, 1)))
+}

@@ -1,0 +1,42 @@
+package client
+
+import (
+	"errors"
+	"time"
+)
+
+// The worker closes its stream for these reasons without giving anything back. It keeps its leases, and
+// opens the next stream under the same id.
+var (
+	errBetterNode = errors.New("another node is nearer, or this one is not ready")
+	errNoRenewal  = &Error{Code: CodeUnavailable, Message: "the node does not get a lease renewed: it may be cut off from the leader"}
+)
+
+// reopensAtOnce reports whether a stream was closed although its node has not failed.
+func reopensAtOnce(err error) bool {
+	return errors.Is(err, errBreakerDrained) || errors.Is(err, errDrainCanceled) || errors.Is(err, errBetterNode)
+}
+
+// renewalCheckInterval is how often unconfirmed renewals are checked, if there is another node to try.
+const renewalCheckInterval = 500 * time.Millisecond
+
+// isRenewing reports whether a lease waits for a renewal to be confirmed.
+func (ld *leaseLedger) isRenewing() bool {
+	for _, l := range ld.lanes {
+		if l.renewingSince > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// renewalOverdue reports whether the renewals of a lease have been refused or unanswered for patience. For a
+// short lease the limit is lower, so that another node can still renew it in time.
+func (ld *leaseLedger) renewalOverdue(now, patience time.Duration) bool {
+	for _, l := range ld.lanes {
+		if l.renewingSince > 0 && now-l.renewingSince >= max(min(patience, l.leaseDuration/4), patience/2) {
+			return true
+		}
+	}
+	return false
+}
