@@ -2,6 +2,7 @@ package sim
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -143,4 +144,19 @@ func (l *process) ping() {
 		}
 	}
 	l.unsteady = l.lapses.Observe(contacts, w.now)
+	for _, g := range l.groups {
+		g.measureVoters()
+	}
+}
+
+// measureVoters fits the replica's elections to its farthest voter, as the engine does.
+func (g *raftGroup) measureVoters() {
+	var farthest time.Duration
+	conf := g.core.Conf()
+	for _, id := range slices.Concat(conf.Voters, conf.Outgoing) {
+		if at := g.proc.resolve(g.id, id); at != 0 {
+			farthest = max(farthest, g.w.roundTrip(g.proc.id, at))
+		}
+	}
+	g.core.SetRoundTrip(farthest, engineConfig.Tick)
 }
