@@ -32,7 +32,28 @@ func SafeToUpdate(r *waystationv1.DescribeClusterResponse) *waystationv1.UpdateS
 	if len(reasons) > 0 {
 		return &waystationv1.UpdateSafety{Reason: strings.Join(reasons, "; ")}
 	}
-	return &waystationv1.UpdateSafety{Safe: true, Reason: "all nodes are up and all copies are current; stop one node at a time"}
+	reason := "all nodes are up and all copies are current; stop one node at a time"
+	if r.GetZoneSurvival().GetSurvives() && !sparesNodeAndZone(r) {
+		reason += "; while it is stopped, the cluster may not survive the loss of another zone"
+	}
+	return &waystationv1.UpdateSafety{Safe: true, Reason: reason}
+}
+
+// sparesNodeAndZone reports whether every partition keeps a majority without any one zone and one more voter.
+func sparesNodeAndZone(r *waystationv1.DescribeClusterResponse) bool {
+	zoneOf := map[string]string{}
+	for _, n := range r.GetNodes() {
+		zoneOf[n.GetId()] = n.GetZone()
+	}
+	for _, p := range r.GetPartitions() {
+		voters, inZone := len(p.GetVoters()), map[string]int{}
+		for _, id := range p.GetVoters() {
+			if inZone[zoneOf[id]]++; zoneOf[id] == "" || voters-inZone[zoneOf[id]]-1 <= voters/2 {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // MayUpdate reports whether an update may begin: SafeToUpdate says so, or the cluster has one or two

@@ -35,6 +35,21 @@ func TestSafeToUpdate(t *testing.T) {
 	}
 }
 
+func TestAnUpdateSaysWhenItGivesUpAZone(t *testing.T) {
+	for zones, want := range map[string]bool{"abc": true, "aabbc": true, "abcde": false} {
+		r := &waystationv1.DescribeClusterResponse{ZoneSurvival: &waystationv1.ZoneSurvival{Survives: true}}
+		p := &waystationv1.Partition{Leader: "0", DurableCopies: uint32(len(zones))}
+		for i, zone := range zones {
+			id := string('0' + rune(i))
+			r.Nodes, p.Voters = append(r.Nodes, &waystationv1.Node{Id: id, State: "up", Zone: string(zone)}), append(p.Voters, id)
+		}
+		r.Partitions = append(r.Partitions, p)
+		if got := SafeToUpdate(r); !got.GetSafe() || strings.Contains(got.GetReason(), "another zone") != want {
+			t.Errorf("%s: %v", zones, got)
+		}
+	}
+}
+
 func TestMayUpdate(t *testing.T) {
 	const up, oneCopy = `nodes{state:"up"} `, `partitions{leader:"a" voters:"a" durable_copies:1} `
 	const threeCopies = `partitions{leader:"a" voters:["a","b","c"] durable_copies:3} `

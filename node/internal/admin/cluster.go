@@ -66,33 +66,36 @@ func (a *Admin) DrainNode(ctx context.Context, q *waystationv1.DrainNodeRequest)
 	if q.GetUndo() {
 		state = meta.NodeActive
 	}
-	return &waystationv1.DrainNodeResponse{}, a.Names.Wrap(a.setNodeState(ctx, q.GetNode(), state))
+	warning, err := a.setNodeState(ctx, q.GetNode(), state)
+	return &waystationv1.DrainNodeResponse{Warning: warning}, a.Names.Wrap(err)
 }
 
 // RemoveNode implements api.Cluster.
 func (a *Admin) RemoveNode(ctx context.Context, q *waystationv1.RemoveNodeRequest) (*waystationv1.RemoveNodeResponse, error) {
-	return &waystationv1.RemoveNodeResponse{}, a.Names.Wrap(a.setNodeState(ctx, q.GetNode(), meta.NodeRemoved))
+	warning, err := a.setNodeState(ctx, q.GetNode(), meta.NodeRemoved)
+	return &waystationv1.RemoveNodeResponse{Warning: warning}, a.Names.Wrap(err)
 }
 
-func (a *Admin) setNodeState(ctx context.Context, node string, state meta.NodeState) error {
+func (a *Admin) setNodeState(ctx context.Context, node string, state meta.NodeState) (warning string, err error) {
 	v, err := a.views.newestToFind(ctx, func(v *meta.View) bool { _, ok := findNode(v, node); return ok })
 	if err != nil {
-		return err
+		return "", err
 	}
 	n, ok := findNode(v, node)
 	if !ok {
-		return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "node", Message: "no node of the cluster has this name or id: see `nodes`"}
+		return "", &refuse.Refusal{Code: refuse.CodeNotFound, Field: "node", Message: "no node of the cluster has this name or id: see `nodes`"}
 	}
 	if why := lastNodeReason(v, n.ID, state); why != "" {
-		return &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "node", Message: why}
+		return "", &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "node", Message: why}
 	}
+	warning = a.zoneWarning(ctx, n.ID, state)
 	if state == meta.NodeRemoved {
-		return a.newRemoval(n.ID).run(ctx)
+		return warning, a.newRemoval(n.ID).run(ctx)
 	}
 	if state == meta.NodeDraining {
 		awaitJoined(ctx, a.Meta.Await, n.ID)
 	}
-	return a.Calls.SetNodeState(ctx, n.ID, state)
+	return warning, a.Calls.SetNodeState(ctx, n.ID, state)
 }
 
 // findNode finds a node by its name or id.

@@ -17,6 +17,7 @@ import (
 	"github.com/waystation/waystation/messages/partition"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/internal/admin/zones"
 	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/storage"
 )
@@ -51,6 +52,13 @@ func (a *Admin) Describe(ctx context.Context) *waystationv1.DescribeClusterRespo
 	out.Moving = describeRaftGroup(0, meta.MetaGroup, view, reports, nil).GetMoving()
 	for _, p := range a.Relay.Partitions() {
 		out.Partitions = append(out.Partitions, describeRaftGroup(uint32(p.ID()), p.Group(), view, reports, nodes))
+	}
+	if out.PreferredZones = view.Zones().Preferred; len(zones.Names(view.Members())) > 0 {
+		s := zones.NewSurvey(view, reports, a.Settings.Replication)
+		out.Zones, out.ZoneSurvival = s.Zones(), s.Verdict()
+		for id, warning := range s.LeavingWarnings() {
+			nodes[id].ZoneWarning = warning
+		}
 	}
 	return out
 }

@@ -11,6 +11,7 @@
 //   - namespaces: namespaces.go and namespace_*.go; catalog.go applies them to the partitions
 //   - single packets: cancel.go, erase.go
 //   - nodes and workers: cluster.go, describe.go, remove.go, workers.go
+//   - zones: zones.go
 //   - keys and limits: access.go
 //   - the feature level: upgrade.go
 //   - when a name may be refused as unknown: meta_views.go

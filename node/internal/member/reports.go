@@ -25,8 +25,8 @@ func (m *Member) Reports(ctx context.Context) map[identity.NodeID]*peerv1.Report
 	return m.reports(ctx, &peerv1.ReportRequest{})
 }
 
-// ReportsWithEvents is like Reports, but includes each node's latest events. Older versions send no
-// events.
+// ReportsWithEvents is like Reports, but includes each node's latest events and its round trips. Older
+// versions send neither.
 func (m *Member) ReportsWithEvents(ctx context.Context) map[identity.NodeID]*peerv1.ReportResponse {
 	return m.reports(ctx, &peerv1.ReportRequest{Events: true})
 }
@@ -82,6 +82,16 @@ func (m *Member) localReport() *peerv1.ReportResponse {
 		out.Groups = append(out.Groups, r)
 	}
 	return out
+}
+
+// reportRoundTrips returns the round trips to the nodes to which this one is connected.
+func (m *Member) reportRoundTrips() (list []*peerv1.NodeRoundTrip) {
+	for _, p := range m.transport.Peers() {
+		if p.Connected && p.Measured {
+			list = append(list, &peerv1.NodeRoundTrip{Node: p.Node[:], Micros: uint32(min(p.RoundTrip.Microseconds(), math.MaxUint32))})
+		}
+	}
+	return list
 }
 
 // AllVoters returns the voters, including the outgoing voters of a joint configuration.

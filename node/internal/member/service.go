@@ -140,6 +140,9 @@ func (s *Service) Report(_ context.Context, q *peerv1.ReportRequest) (*peerv1.Re
 	if q.GetEvents() && p.Events != nil {
 		out.Events = p.Events()
 	}
+	if q.GetEvents() {
+		out.RoundTrips = s.m.reportRoundTrips()
+	}
 	if q.GetTerms() {
 		for _, r := range out.GetGroups() {
 			if st := p.Engine.Status(storage.RaftGroupID(r.GetGroup())); st.Err == nil {

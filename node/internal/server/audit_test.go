@@ -78,12 +78,14 @@ func changesOfAnOperator() []auditedChange {
 		{"RevokeKey", `{"name":"m","cluster":true}`, "DELETE /v1/keys/m?cluster=true", "", `{"name":"m","cluster":true}`, "ok"},
 		{"RequireKeys", `{}`, "", "", `{}`, "ok"},
 		{"RecordBackup", `{"started_at":"2026-01-01T00:00:00Z"}`, "", "", `{"started_at":"2026-01-01T00:00:00Z"}`, "ok"},
+		{"PreferZones", `{"zones":["a","b"]}`, "POST /v1/zones/prefer", `{"zones":["a","b"]}`, `{"zones":["a","b"]}`, "ok"},
 		{"UpgradeCluster", `{}`, "", "", `{}`, "ok"},
 	}
 }
 
 func changesOfNodes() []auditedChange {
 	return []auditedChange{
+		{"DrainZone", `{"zone":"a"}`, "", "", `{"zone":"a"}`, "ok"},
 		{"DrainNode", `{"node":"spare"}`, "", "", `{"node":"spare"}`, "ok"},
 		{"RemoveNode", `{"node":"spare"}`, "", "", `{"node":"spare"}`, "ok"},
 	}
@@ -156,7 +158,7 @@ func TestAuditHasEveryChange(t *testing.T) {
 		operator.wantRecorded(changesOfAnOperator(), name == "http", "all=true", byOperator)
 	}
 
-	spare := start(t, dataDir(t), joining(operator.n, "spare"))
+	spare := start(t, dataDir(t), joining(operator.n, "spare"), func(c *config.Config) { c.Zone = "a" })
 	operator.wantRecorded(changesOfNodes(), false, "all=true", byOperator)
 	says(t, spare.end(), "removed")
 

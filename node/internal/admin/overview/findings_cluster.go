@@ -39,6 +39,9 @@ func clusterFindings(d *waystationv1.DescribeClusterResponse, lastBackupMs, nowM
 	if lacking > 0 {
 		list = append(list, NewFinding(copiesMissing, fmt.Sprintf("in %d of %d partitions, a voter is away or behind, so one more failure may stop them", lacking, all), "nodes"))
 	}
+	if v := d.GetZoneSurvival(); !v.GetSurvives() && spansZones(d) {
+		list = append(list, NewFinding(zoneRisk, "it "+v.GetReason(), "zones"))
+	}
 	if age := time.Duration(nowMs-lastBackupMs) * time.Millisecond; lastBackupMs != 0 && age > oldBackup {
 		f := NewFinding(backupOld, fmt.Sprintf("the last good backup began %.0f hours ago", age.Hours()), "")
 		f.Since = wire.TimestampOf(lastBackupMs + oldBackup.Milliseconds())
@@ -48,6 +51,11 @@ func clusterFindings(d *waystationv1.DescribeClusterResponse, lastBackupMs, nowM
 		list = append(list, NewFinding(upgradePending, fmt.Sprintf("the cluster uses feature level %d, and all nodes support %d", have, newest), "upgrade"))
 	}
 	return list
+}
+
+// spansZones reports whether the nodes name several zones. A cluster in one zone is not meant to survive it.
+func spansZones(d *waystationv1.DescribeClusterResponse) bool {
+	return len(slices.DeleteFunc(slices.Clone(d.GetZones()), func(z *waystationv1.Zone) bool { return z.GetName() == "" })) > 1
 }
 
 // nodeFindings returns what a node's description shows. Its state may name a problem, which the node reports in

@@ -31,6 +31,7 @@ const (
 	nodeProblem       Kind = "node_problem"
 	nodeChanging      Kind = "node_changing"
 	copiesMissing     Kind = "copies_missing"
+	zoneRisk          Kind = "zone_risk"
 	receiptsSlow      Kind = "receipts_slow"
 	backupOld         Kind = "backup_old"
 	upgradePending    Kind = "upgrade_pending"
@@ -74,6 +75,7 @@ var kinds = []kindInfo{
 	{repositoryStopped, critical, "A repository is stopped", "Report the stack trace in the log of its leader, and unpark the repository."},
 	{nodeDown, warning, "A node does not answer", "Start the node, or repair the network to it. If it is lost for good, remove it."},
 	{copiesMissing, warning, "Partitions lack a copy", "Stop no other node. Start the missing node, or wait until it has caught up."},
+	{zoneRisk, warning, "The loss of a zone would stop the cluster", "Keep running nodes in at least three zones, each with its --zone, and use --replication 3 or more."},
 	{ReplicaDamaged, warning, "A replica is damaged or stopped", "Check the disk. A damaged replica is rebuilt if other nodes have copies, and a stopped one needs a restart of the node."},
 	{nodeProblem, warning, "A node reports a problem", "Read the node's log."},
 	{Refusals, warning, "Packets or requests are refused", "Raise the limit that the refusal names, add memory, or limit the sender."},

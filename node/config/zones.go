@@ -1,0 +1,31 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// UnknownZones describes the zones that are not among known, the values of --zone in a cluster, and suggests
+// what was meant. It returns "" if all are known.
+func UnknownZones(zones, known []string) string {
+	var unknown []string
+	for _, zone := range zones {
+		if slices.Contains(known, zone) {
+			continue
+		}
+		text := fmt.Sprintf("%.70q", zone)
+		if near := Nearest(zone, known); near != "" {
+			text += fmt.Sprintf(" (did you mean %q?)", near)
+		}
+		unknown = append(unknown, text)
+	}
+	if len(unknown) == 0 {
+		return ""
+	}
+	remedy := "start the nodes with --zone"
+	if len(known) > 0 {
+		remedy = "the cluster's zones are " + strings.Join(known, ", ")
+	}
+	return "no node is in zone " + strings.Join(unknown, " or ") + ": " + remedy
+}
