@@ -57,6 +57,13 @@ func TestUnaryCallsKeepEveryField(t *testing.T) {
 		check(func() []any { return testkit.Values(s.Unpark(ctx, "r")) }, "UnparkRepository", `repo_id:"r"`, `unparked:true`, true)
 		check(func() []any { return testkit.Values(s.DrainNode(ctx, "n")) }, "DrainNode", `node:"n"`, ``)
 		check(func() []any { return testkit.Values(s.RemoveNode(ctx, "n")) }, "RemoveNode", `node:"n"`, ``)
+		check(func() []any { return testkit.Values(s.PreferZones(ctx, "b", "a")) }, "PreferZones", `zones:"b" zones:"a"`, `warning:"w"`, "w")
+		check(func() []any { return testkit.Values(s.DrainZone(ctx, "a")) }, "DrainZone", `zone:"a"`, ``)
+		check(func() []any { return testkit.Values(s.UndoDrainZone(ctx, "a")) }, "DrainZone", `zone:"a" undo:true`, ``)
+		check(func() []any { return testkit.Values(s.Zones(ctx)) }, "DescribeCluster", ``,
+			`preferred_zones:"p" zone_survival{survives:true reason:"r"}
+			zones{name:"a" nodes:"n" voters:1 leaders:2 drained:true round_trips{zone:"b" ms:1.5} loss_survived:true loss_effect:"e"}`,
+			&ZonesInfo{[]ZoneInfo{{"a", []string{"n"}, 1, 2, true, map[string]time.Duration{"b": 1500 * time.Microsecond}, true, "e"}}, []string{"p"}, true, "r"})
 		check(func() []any { return testkit.Values(s.Cluster(ctx)) }, "DescribeCluster", ``,
 			`cluster_id:"x" name:"y" hash_seed:9 partitions{id:1 leader:"a" voters:"b" learners:"c" applied:2 durable_copies:3}
 			nodes{id:"a" name:"b" state:"c" addresses{grpc:"d" http:"e" gossip:"f" peer:"g"} version:"h" zone:"i" leaders:1 replicas:2}

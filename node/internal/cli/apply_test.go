@@ -97,3 +97,21 @@ func TestApplyChecksEverythingFirst(t *testing.T) {
 	cli(t, "", "apply", "-f", "missing.yaml").says(t, exitUsage, "no such file")
 	cli(t, "", "apply", "-f", "-", "--namespace", "x").says(t, exitUsage, "leave out --namespace")
 }
+
+func TestApplyPreferredZones(t *testing.T) {
+	startNode(t)
+	apply := func(zones string, flags ...string) commandResult {
+		return cli(t, "cluster:\n  preferred_zones: "+zones, append([]string{"apply", "-f", "-"}, flags...)...)
+	}
+	apply("[b, a]", "--dry-run").says(t, exitOK, "preferred_zones: (not set) -> [b, a]", `WARNING: no node is in zone "b" or "a"`)
+	apply("[b, a]").says(t, exitOK, "update cluster", "1 updated")
+	apply("b, a").says(t, exitOK, "nothing to change")
+	cli(t, "namespaces: {default: {}}", "apply", "-f", "-").says(t, exitOK, "nothing to change")
+	cli(t, "", "zones").says(t, exitOK, "--zone", "b (no node), then a (no node)")
+	apply("[a, b]").says(t, exitOK, "[b, a] -> [a, b]")
+	for zones, want := range map[string]string{"[a, a]": "name each zone once", "['']": "[] for no preference", "": "has no value", "[a]\n  zones: b": "is not a key of cluster"} {
+		apply(zones).says(t, exitUsage, want)
+	}
+	apply("[]").says(t, exitOK, "[a, b] -> (not set)")
+	apply("[]").says(t, exitOK, "nothing to change")
+}

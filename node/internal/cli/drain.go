@@ -15,19 +15,56 @@ import (
 func runDrain(ctx context.Context, cmd *invocation) error {
 	undo := cmd.Bool("undo", false, "cancel the drain, so that the node gets replicas again")
 	wait := cmd.Duration("wait", 10*time.Minute, "follow the drain for up to `DURATION`; 0: do not wait")
+	dryRun := cmd.Bool("dry-run", false, "show what the cluster would give up without the node, and change nothing")
 	if err := cmd.parseOperands("NODE [flags]", 1, "want one node, by the name or id that `nodes` shows"); err != nil {
 		return err
 	}
 	name := cmd.Arg(0)
+	switch {
+	case *dryRun && *undo:
+		return usagef("drain: --undo gives up nothing: leave out --dry-run")
+	case *dryRun:
+		return previewLeaving(ctx, cmd, name)
+	}
 	p := cmd.withFailover(ctx)
-	if _, err := cmd.node.DrainNode(ctx, &waystationv1.DrainNodeRequest{Node: name, Undo: *undo}); err != nil {
+	resp, err := cmd.node.DrainNode(ctx, &waystationv1.DrainNodeRequest{Node: name, Undo: *undo})
+	if err != nil {
 		return asFailure(err)
 	}
+	cmd.warn(resp.GetWarning())
 	if *undo {
 		return cmd.printf(map[string]any{"node": name, "undone": true}, "%s takes part again: `nodes` shows what moves back to it\n", name)
 	}
-	d := drainWatcher{node: p, name: name, out: cmd.Out, json: cmd.json(), wait: *wait}
+	d := drainWatcher{node: p, name: name, out: cmd.Out, json: cmd.json(), wait: *wait, warning: resp.GetWarning()}
 	return d.follow(ctx)
+}
+
+// previewLeaving is --dry-run of drain and remove.
+func previewLeaving(ctx context.Context, cmd *invocation, name string) error {
+	resp, err := describeWholeCluster(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	x := findNode(resp, name)
+	if x == nil {
+		return fmt.Errorf("%s: no node of the cluster has the name or id %q: see `nodes`", cmd.Name(), name)
+	}
+	warnings := []string{x.GetZoneWarning(), voterLossWarning(resp, x)}
+	if resp.GetZoneSurvival() == nil {
+		warnings[0] = zoneSurvivalText(resp)
+	}
+	if held := partitionsOn(resp, x); cmd.Name() == "remove" && held > 0 {
+		warnings = append(warnings, fmt.Sprintf("%d partitions would lack a copy until it is rebuilt: `drain %s` first if it runs", held, x.GetName()))
+	}
+	warnings = slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
+	text := fmt.Sprintf("dry run, nothing was changed: the cluster gives up nothing without %s\n", printable(x.GetName()))
+	if len(warnings) > 0 {
+		text = "dry run, nothing was changed\n"
+	}
+	for _, w := range warnings {
+		text += "WARNING: " + printable(w) + "\n"
+	}
+	return cmd.printf(map[string]any{"node": x.GetName(), "dry_run": true, "warnings": warnings}, "%s", text)
 }
 
 const clusterPollInterval = 250 * time.Millisecond
@@ -39,7 +76,9 @@ type drainWatcher struct {
 	out  io.Writer
 	json bool
 	wait time.Duration
-	last drainProgress // printed last, without its note
+	last drainProgress // printed last, without its note and warning
+
+	warning string // the node's answer to the request
 }
 
 // drainProgress is one line of the command's JSON output.
@@ -50,39 +89,53 @@ type drainProgress struct {
 	Partitions int    `json:"partitions"`
 	// Note warns that the partitions will have fewer voters.
 	Note string `json:"note,omitempty"`
-	Done bool   `json:"done"`
+	// Warning says that the cluster will no longer survive the loss of a zone.
+	Warning string `json:"warning,omitempty"`
+	Done    bool   `json:"done"`
 }
 
 // follow prints each change of the node's partitions, until it has none.
 func (d *drainWatcher) follow(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, d.wait)
-	defer cancel()
-	for {
-		resp, err := d.describe(ctx)
-		x := findNode(resp, d.name)
-		switch {
-		case err == nil && x == nil:
-			return fmt.Errorf("%s is no longer a node of the cluster", d.name)
-		case err == nil && d.report(resp, x):
-			return nil
-		case d.wait == 0:
-			return err
-		case cadence.Sleep(ctx, clusterPollInterval):
-		case err != nil:
-			return err
-		default:
-			return d.timeoutError(resp, x)
+	unfinished, err := followCluster(ctx, d.node, d.wait, func(r *waystationv1.DescribeClusterResponse) (bool, error) {
+		x := findNode(r, d.name)
+		if x == nil {
+			return false, fmt.Errorf("%s is no longer a node of the cluster", d.name)
 		}
+		return d.report(r, x), nil
+	})
+	if unfinished != nil {
+		return d.timeoutError(unfinished, findNode(unfinished, d.name))
 	}
+	return err
 }
 
-// describe fetches the cluster's state. It makes one attempt even if --wait has expired.
-func (d *drainWatcher) describe(ctx context.Context) (*waystationv1.DescribeClusterResponse, error) {
-	resp, err := d.node.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
-	if err != nil && ctx.Err() != nil {
-		return d.node.node.DescribeCluster(context.WithoutCancel(ctx), &waystationv1.DescribeClusterRequest{})
+// followCluster passes the cluster's state to done until that returns true or fails. If wait passes first, it returns
+// the last state. With a wait of 0 it looks once, and returns none.
+func followCluster(ctx context.Context, node *failoverConn, wait time.Duration,
+	done func(*waystationv1.DescribeClusterResponse) (bool, error),
+) (unfinished *waystationv1.DescribeClusterResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for {
+		resp, err := node.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
+		if err != nil && ctx.Err() != nil { // one attempt is made even if the wait is over
+			resp, err = node.node.DescribeCluster(context.WithoutCancel(ctx), &waystationv1.DescribeClusterRequest{})
+		}
+		if err == nil {
+			if over, err := done(resp); over || err != nil {
+				return nil, err
+			}
+		}
+		switch {
+		case wait == 0:
+			return nil, err
+		case cadence.Sleep(ctx, clusterPollInterval):
+		case err != nil:
+			return nil, err
+		default:
+			return resp, nil
+		}
 	}
-	return resp, err
 }
 
 // report prints the progress if it has changed, and reports whether the drain is complete. It
@@ -96,7 +149,7 @@ func (d *drainWatcher) report(r *waystationv1.DescribeClusterResponse, x *waysta
 	if now != d.last {
 		first := d.last == drainProgress{}
 		if d.last = now; first {
-			now.Note = voterLossWarning(r, x)
+			now.Note, now.Warning = voterLossWarning(r, x), d.warning
 		}
 		d.print(now)
 	}

@@ -76,6 +76,13 @@ func (cmd *invocation) printTable(answer any, fill func(w io.Writer)) error {
 	return printTable(cmd.Out, fill)
 }
 
+// warn prints a node's warning, unless it is empty.
+func (cmd *invocation) warn(text string) {
+	if text != "" {
+		printWarnings(cmd.Streams, cmd.Name(), []string{printable(text)})
+	}
+}
+
 // noteIfEmpty tells a reader of text where a listing looked, if its count is 0.
 func (cmd *invocation) noteIfEmpty(ctx context.Context, count int, what string) {
 	if count == 0 && !cmd.json() {

@@ -9,19 +9,29 @@ import (
 
 func runRemove(ctx context.Context, cmd *invocation) error {
 	yes := cmd.Bool("yes", false, "remove the node even if it is running and has not been drained")
+	dryRun := cmd.Bool("dry-run", false, "show what the cluster would give up without the node, and change nothing")
 	if err := cmd.parseOperands("NODE [flags]", 1, "want one node, by the name or id that `nodes` shows; `drain` it first if it runs"); err != nil {
 		return err
 	}
 	name := cmd.Arg(0)
+	if *dryRun {
+		return previewLeaving(ctx, cmd, name)
+	}
 	if !*yes {
 		if err := checkDrained(ctx, cmd.node, name); err != nil {
 			return err
 		}
 	}
-	if _, err := cmd.node.RemoveNode(ctx, &waystationv1.RemoveNodeRequest{Node: name}); err != nil {
+	resp, err := cmd.node.RemoveNode(ctx, &waystationv1.RemoveNodeRequest{Node: name})
+	if err != nil {
 		return asFailure(err)
 	}
-	return cmd.printf(map[string]any{"node": name, "removed": true}, "%s is no node of the cluster any more; to join again it needs an empty --data-dir\n", name)
+	answer := map[string]any{"node": name, "removed": true}
+	if resp.GetWarning() != "" {
+		answer["warning"] = resp.GetWarning()
+	}
+	cmd.warn(resp.GetWarning())
+	return cmd.printf(answer, "%s is no node of the cluster any more; to join again it needs an empty --data-dir\n", name)
 }
 
 // checkDrained refuses to remove a node that is running and still holds partitions.
@@ -37,6 +47,9 @@ func checkDrained(ctx context.Context, n *nodeConn, name string) error {
 	err = fmt.Errorf("%s is running and holds %d partitions: `drain %s` first, or give --yes", x.GetName(), partitionsOn(resp, x), x.GetName())
 	if what := voterLossWarning(resp, x); what != "" {
 		err = fmt.Errorf("%w. %s", err, what)
+	}
+	if warning := x.GetZoneWarning(); warning != "" {
+		err = fmt.Errorf("%w\nWARNING: %s", err, printable(warning))
 	}
 	return err
 }

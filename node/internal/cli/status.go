@@ -94,6 +94,9 @@ func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) {
 		fmt.Fprintf(w, "durable copies\t%d\n", minDurableCopies(r))
 		fmt.Fprintf(w, "safe to update\t%s\n", safeToUpdateText(r))
 	}
+	if text := zoneSurvivalText(r); text != "" {
+		fmt.Fprintf(w, "zones\t%s\n", text)
+	}
 	if have, newest := r.GetFeatureLevel(), r.GetSupportedFeatureLevel(); have < newest {
 		fmt.Fprintf(w, "feature level\t%d of %d: you can still go back to the previous version, if it has level %[1]d; `upgrade` turns on this version's corrections\n", have, newest)
 	}

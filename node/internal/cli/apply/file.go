@@ -1,5 +1,5 @@
-// Package apply makes a cluster's namespaces, groups and schedules match a YAML file. It uses only the
-// public API.
+// Package apply makes a cluster's namespaces, groups, schedules and preferred zones match a YAML file. It
+// uses only the public API.
 //
 // [Parse] reads the file, [NewPlan] compares it with the cluster and has the cluster validate every
 // setting, and [Plan.Apply] makes the changes. Only the last step changes anything. Nothing is ever
@@ -26,6 +26,7 @@ const MaxFileBytes = 16 << 20
 // File is the state that a file asks for.
 type File struct {
 	name       string
+	zones      *wantedZones // nil: the preference is left alone
 	namespaces []*wantedNamespace
 }
 
@@ -89,11 +90,15 @@ func (r *reader) document(root *yaml.Node, f *File) {
 			for _, ns := range r.pairs(p.value, key) {
 				f.namespaces = append(f.namespaces, r.namespace(ns))
 			}
+		case key == kindCluster:
+			r.cluster(p.value, f)
+		case key == preferredZonesKey || key == "zones":
+			r.fail(p.key, "%s: write `cluster:`, and below it `  %s: [a, b]`", key, preferredZonesKey)
 		case strings.HasPrefix(key, "x-"): // holds anchors
 		case key == "groups" || key == "schedules":
 			r.fail(p.key, "%s belong to a namespace: %s", key, example)
 		default:
-			r.failUnknownKey(p.key, "the file", []string{"namespaces"})
+			r.failUnknownKey(p.key, "the file", []string{"namespaces", kindCluster})
 		}
 	}
 }

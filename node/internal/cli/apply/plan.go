@@ -16,7 +16,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Object identifies a namespace, a group or a schedule.
+// Object identifies the cluster, a namespace, a group or a schedule.
 type Object struct {
 	Kind      string `json:"kind"`
 	Namespace string `json:"namespace"`
@@ -25,13 +25,14 @@ type Object struct {
 
 // String returns the object as in "group team/ci".
 func (o Object) String() string {
-	if o.Kind == kindNamespace {
+	if o.Kind == kindNamespace || o.Kind == kindCluster {
 		return o.Kind + " " + o.Name
 	}
 	return o.Kind + " " + o.Namespace + "/" + quote(o.Name)
 }
 
 const (
+	kindCluster   = "cluster"
 	kindNamespace = "namespace"
 	kindGroup     = "group"
 	kindSchedule  = "schedule"
@@ -60,7 +61,7 @@ type Plan struct {
 	Unchanged int
 	// NotInFile lists the other groups and schedules of the file's namespaces.
 	NotInFile []Object
-	// Warnings describe the stored packets that the changes remove.
+	// Warnings describe the stored packets that the changes remove, and preferred zones without nodes.
 	Warnings []string
 }
 
@@ -78,6 +79,11 @@ func NewPlan(ctx context.Context, client waystationv1.WaystationClient, f *File)
 	existing, err := p.listNamespaces(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if f.zones != nil { // first, so that a key or a node that cannot change them stops the plan before any change
+		if err := p.compareZones(ctx, f.zones); err != nil {
+			return nil, err
+		}
 	}
 	for _, ns := range f.namespaces {
 		if err := p.compareNamespace(ctx, ns, existing[ns.name]); err != nil {

@@ -1,0 +1,77 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// ZonesInfo is the result of [Client.Zones].
+type ZonesInfo struct {
+	// Zones are sorted by name.
+	Zones []ZoneInfo
+	// Preferred is as given to [Client.PreferZones].
+	Preferred []string
+	// Survives is true if the cluster, as it is now, survives the loss of any one zone. Reason says so
+	// in words, or names the cause and the remedy.
+	Survives bool
+	Reason   string
+}
+
+// ZoneInfo describes the nodes that have one --zone.
+type ZoneInfo struct {
+	// Name is empty for the nodes without a zone.
+	Name string
+	// Nodes are names.
+	Nodes           []string
+	Voters, Leaders uint32
+	Drained         bool
+	// RoundTrips are the measured times to the zones that this one reaches, by name.
+	RoundTrips map[string]time.Duration
+	// LossSurvived is true if the cluster would go on without the zone. LossEffect says what would happen.
+	LossSurvived bool
+	LossEffect   string
+}
+
+// Zones returns the cluster's zones, and whether it survives the loss of one. There are none if no node has a zone,
+// for a namespace's key, and from an older node.
+func (c *Client) Zones(ctx context.Context) (*ZonesInfo, error) {
+	resp, err := unary(ctx, c, waystationv1.WaystationClient.DescribeCluster, &waystationv1.DescribeClusterRequest{})
+	if err != nil {
+		return nil, fmt.Errorf("describe zones: %w", err)
+	}
+	info := &ZonesInfo{Preferred: resp.GetPreferredZones(), Survives: resp.GetZoneSurvival().GetSurvives(), Reason: resp.GetZoneSurvival().GetReason()}
+	for _, z := range resp.GetZones() {
+		trips := map[string]time.Duration{}
+		for _, r := range z.GetRoundTrips() {
+			trips[r.GetZone()] = time.Duration(r.GetMs() * float64(time.Millisecond))
+		}
+		info.Zones = append(info.Zones, ZoneInfo{
+			Name: z.GetName(), Nodes: z.GetNodes(), Voters: z.GetVoters(), Leaders: z.GetLeaders(), Drained: z.GetDrained(),
+			RoundTrips: trips, LossSurvived: z.GetLossSurvived(), LossEffect: z.GetLossEffect(),
+		})
+	}
+	return info, nil
+}
+
+// PreferZones sets the zones in which the leaders should stand, in the order of preference. Without zones it removes
+// the preference. It returns once the cluster has recorded the setting. warning names the zones that have no node.
+func (c *Client) PreferZones(ctx context.Context, zones ...string) (warning string, err error) {
+	resp, err := unary(ctx, c, waystationv1.WaystationClient.PreferZones, &waystationv1.PreferZonesRequest{Zones: zones})
+	return resp.GetWarning(), wrapf(err, "prefer zones %q", zones)
+}
+
+// DrainZone moves the leaderships out of a zone, which keeps its replicas. It returns once the cluster has recorded
+// the request. [Client.Zones] shows the progress.
+func (c *Client) DrainZone(ctx context.Context, zone string) error {
+	_, err := unary(ctx, c, waystationv1.WaystationClient.DrainZone, &waystationv1.DrainZoneRequest{Zone: zone})
+	return wrapf(err, "drain zone %s", zone)
+}
+
+// UndoDrainZone lets a drained zone lead again.
+func (c *Client) UndoDrainZone(ctx context.Context, zone string) error {
+	_, err := unary(ctx, c, waystationv1.WaystationClient.DrainZone, &waystationv1.DrainZoneRequest{Zone: zone, Undo: true})
+	return wrapf(err, "undo the drain of zone %s", zone)
+}

@@ -1,0 +1,93 @@
+package apply
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/config"
+)
+
+const (
+	preferredZonesKey = "preferred_zones"
+	// maxZones and maxZoneBytes are the limits of PreferZones and of --zone.
+	maxZones, maxZoneBytes = 64, 64
+)
+
+// wantedZones is the file's preference. An empty list removes the cluster's.
+type wantedZones struct {
+	line  int
+	names []string
+}
+
+func (r *reader) cluster(n *yaml.Node, f *File) {
+	for _, p := range r.pairs(n, kindCluster) {
+		switch {
+		case p.key.Value != preferredZonesKey:
+			r.failUnknownKey(p.key, kindCluster, []string{preferredZonesKey})
+		case f.zones != nil:
+			r.fail(p.key, "%s is already in line %d: keep one of the two", preferredZonesKey, f.zones.line)
+		default:
+			f.zones = &wantedZones{p.key.Line, r.zoneNames(p)}
+		}
+	}
+}
+
+func (r *reader) zoneNames(p pair) []string {
+	faults := len(r.faults.list)
+	names := r.list(p)
+	switch {
+	case len(r.faults.list) > faults:
+	case len(names) > maxZones || slices.ContainsFunc(names, func(name string) bool { return name == "" || len(name) > maxZoneBytes }):
+		r.fail(p.key, "%s: want at most %d names of 1 to %d bytes, as in --zone, or [] for no preference", preferredZonesKey, maxZones, maxZoneBytes)
+	case len(slices.Compact(slices.Sorted(slices.Values(names)))) < len(names):
+		r.fail(p.key, "%s: name each zone once", preferredZonesKey)
+	}
+	return names
+}
+
+func (p *planner) compareZones(ctx context.Context, want *wantedZones) error {
+	have, err := p.client.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
+	if err != nil {
+		return err
+	}
+	var known []string
+	for _, n := range have.GetNodes() {
+		switch {
+		case n.GetVersion() == "": // a namespace's key sees no versions
+			p.faults.add(want.line, "%s belong to the whole cluster: use one of its keys, or remove them from the file", preferredZonesKey)
+		case n.GetZone() != "" && have.GetZoneSurvival() == nil:
+			p.faults.add(want.line, "the node runs a version without %s: update all nodes first", preferredZonesKey)
+		case n.GetZone() != "":
+			known = append(known, n.GetZone())
+		}
+	}
+	slices.Sort(known)
+	if warning := config.UnknownZones(want.names, slices.Compact(known)); warning != "" {
+		p.plan.Warnings = append(p.plan.Warnings, warning)
+	}
+	var fields []FieldChange
+	if from, to := zonesText(have.GetPreferredZones()), zonesText(want.names); from != to {
+		fields = []FieldChange{{preferredZonesKey, from, to}}
+	}
+	p.add(Object{Kind: kindCluster, Name: have.GetName()}, true, fields, nil, func(ctx context.Context) error {
+		_, err := p.client.PreferZones(ctx, &waystationv1.PreferZonesRequest{Zones: want.names})
+		return err
+	})
+	return nil
+}
+
+// zonesText is like listText, but keeps the order.
+func zonesText(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = quote(name)
+	}
+	return "[" + strings.Join(quoted, ", ") + "]"
+}
