@@ -31,9 +31,11 @@ test("a node is drained, taken back, lost and removed", async (t) => {
   const page = await open(t, node, "#/cluster");
   const n3 = row(page.getByRole("table", { name: "Nodes" }), "zone-3");
   await see(n3, / free/);
+  await see(page, "The cluster survives the loss of any one zone");
 
   await button(n3, "Drain n3").click();
   await see(dialogOf(page), "each partition has only 1 durable copy");
+  await see(dialogOf(page), "Without n3, the cluster would not survive the loss of zone");
   assert.equal(await shownCommand(page), "waystation drain n3");
   await button(dialogOf(page), "Drain").click();
   await see(n3, "drained");
@@ -46,7 +48,9 @@ test("a node is drained, taken back, lost and removed", async (t) => {
   await third!.kill();
   await see(n3, "down");
   await see(page, "lacks a copy");
+  await see(page, "would not survive the loss of zone zone-1 or zone-2");
   await button(n3, "Remove n3").click();
+  await see(dialogOf(page), "it needs another running node in zone zone-3");
   assert.ok(await button(dialogOf(page), "Remove").isDisabled());
   await page.getByLabel("Type n3 to confirm").fill("n3");
   await assertAccessible(page);

@@ -3,6 +3,7 @@ import { call, type Schemas } from "../api/call";
 export type Cluster = Schemas["DescribeClusterResponse"];
 export type ClusterNode = Schemas["Node"];
 export type Partition = Schemas["Partition"];
+export type Zone = Schemas["Zone"];
 
 /** It asks every node, so only the Cluster page calls it. */
 export function describeCluster(signal: AbortSignal) {

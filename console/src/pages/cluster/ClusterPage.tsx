@@ -12,6 +12,7 @@ import { describeCluster, type Cluster } from "../../services/cluster";
 import { viewer } from "../../services/session";
 import { Nodes } from "./Nodes";
 import { Partitions } from "./Partitions";
+import { Zones } from "./Zones";
 
 export function ClusterPage({ node, from }: Params<typeof clusterRoute>) {
   const poll = usePoll(describeCluster, [], 5000);
@@ -29,6 +30,7 @@ export function ClusterPage({ node, from }: Params<typeof clusterRoute>) {
               </Notice>
             )}
             <Nodes cluster={cluster} marked={node} full={full} />
+            <Zones cluster={cluster} />
             <Partitions cluster={cluster} from={from} />
             {full && <History cluster={cluster} />}
           </>

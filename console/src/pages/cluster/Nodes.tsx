@@ -4,7 +4,7 @@ import { Card } from "../../components/Page";
 import { Notice } from "../../components/States";
 import { Table } from "../../components/Table";
 import { Text } from "../../components/Text";
-import { bytes, count, duration, plural } from "../../lib/format";
+import { bytes, count, duration, plural, sentence } from "../../lib/format";
 import { visible } from "../../lib/visible";
 import { drainNode, removeNode, type Cluster, type ClusterNode } from "../../services/cluster";
 import { can, viewer } from "../../services/session";
@@ -128,6 +128,7 @@ function DrainDialog({ cluster, node }: NodeProps) {
             remove it. A node that you only want to restart needs no drain.
           </p>
           <FewerVoters cluster={cluster} node={node} />
+          <ZoneWarning node={node} />
         </>
       )}
     </ActionDialog>
@@ -152,6 +153,7 @@ function RemoveDialog({ cluster, node }: NodeProps) {
         <Notice tone="warning">It is running and holds {plural(held, "replica")}. Drain it first, so that no copy is lost.</Notice>
       )}
       {held > 0 && <FewerVoters cluster={cluster} node={node} />}
+      <ZoneWarning node={node} />
       {node.name === viewer()?.node && <Notice>{visible(node.name)} serves this page. Continue in the console of another node.</Notice>}
     </ActionDialog>
   );
@@ -163,6 +165,15 @@ function FewerVoters({ cluster, node }: NodeProps) {
   return (
     <Notice tone="warning">
       Without this node, each partition has only {plural(voters, "durable copy", "durable copies")}. To avoid that, add another node first.
+    </Notice>
+  );
+}
+
+function ZoneWarning({ node }: { node: ClusterNode }) {
+  if (!node.zone_warning) return null;
+  return (
+    <Notice tone="warning">
+      <Text>{sentence(node.zone_warning)}</Text>
     </Notice>
   );
 }
