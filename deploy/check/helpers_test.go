@@ -84,6 +84,7 @@ func forEachSetup(t *testing.T, test func(*testing.T, *Release)) {
 		"additions":    {Values: withAdditions},
 		"reused":       {Values: withoutLaterValues},
 		"recovered":    {Values: "recover: {node: waystation-2}"},
+		"zones":        {Values: "placement: {preferredZones: [a, b]}"},
 		"every option": {Values: everyOption},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -113,6 +113,9 @@ updateCheck:
 placement:
   hosts: required   # one node per machine: required or preferred
   zones: preferred  # nodes spread evenly over zones: required or preferred
+  # The zones in which the leaders should stand, in order, such as [eu-west-1a, eu-west-1b]. A Job sets them, with the
+  # first key and the pod's values of updateCheck. [] removes the preference, and null leaves it as it is.
+  preferredZones: null
   nodeSelector: {}
   tolerations: []
   nodeAffinity: {}

@@ -42,6 +42,18 @@ groups:
           summary: "{{ $value }} partitions of {{ $labels.job }} lack a copy: do not stop another node."
           runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationcopiesmissing
 
+      # The maximum, because a node that is cut off sees no majority. A cluster in one zone is not meant to survive it.
+      - alert: WaystationZoneRisk
+        expr: |
+          max by (job, lost_zone) (waystation_cluster_zone_loss_survived) == 0
+          and on (job) count by (job) (group by (job, lost_zone) (waystation_cluster_zone_loss_survived)) > 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} would not survive the loss of zone {{ $labels.lost_zone }}."
+          runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationzonerisk
+
       - alert: WaystationReceiptsSlow
         expr: histogram_quantile(0.99, sum by (job, le) (rate(waystation_publish_duration_seconds_bucket[5m]))) > 1
         for: 10m
@@ -81,6 +93,16 @@ groups:
         annotations:
           summary: "A packet has waited {{ $value | humanizeDuration }} for group {{ $labels.namespace }}/{{ $labels.group }} in {{ $labels.job }}."
           runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationgroupbehind
+
+      # The source's nodes measure this, so it also rises while the mirror does not run.
+      - alert: WaystationMirrorBehind
+        expr: max by (job, namespace, group) (waystation_oldest_packet_age_seconds{group=~"mirror-.*"}) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The mirror of group {{ $labels.namespace }}/{{ $labels.group }} in {{ $labels.job }} is {{ $value | humanizeDuration }} behind."
+          runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationmirrorbehind
 
       - alert: WaystationDeadLetters
         expr: sum by (job, namespace, group) (waystation_dead_letters_held) > 0

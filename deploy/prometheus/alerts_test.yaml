@@ -160,6 +160,36 @@ tests:
         exp_samples:
           - {labels: '{alertname="WaystationCopiesMissing", job="a"}', value: 1}
 
+  - name: a would not survive zone x; b is updated, and its n2 is cut off; c has one zone
+    interval: 1m
+    input_series:
+      - {series: 'waystation_cluster_zone_loss_survived{job="a", instance="n1", lost_zone="x"}', values: 0x40}
+      - {series: 'waystation_cluster_zone_loss_survived{job="a", instance="n1", lost_zone="y"}', values: 1x40}
+      - {series: 'waystation_cluster_zone_loss_survived{job="b", instance="n1", lost_zone="x"}', values: 0x20 1 0x20}
+      - {series: 'waystation_cluster_zone_loss_survived{job="b", instance="n1", lost_zone="y"}', values: 1x10 0x20 1x10}
+      - {series: 'waystation_cluster_zone_loss_survived{job="b", instance="n2", lost_zone="x"}', values: 0x40}
+      - {series: 'waystation_cluster_zone_loss_survived{job="c", instance="n1", lost_zone="x"}', values: 0x40}
+      - {series: 'waystation_cluster_zone_loss_survived{job="c", instance="n2", lost_zone="x"}', values: 0x40}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 29m, exp_samples: []}
+      - expr: *firing
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="WaystationZoneRisk", job="a", lost_zone="x"}', value: 1}
+
+  - name: a mirror is behind; another group may wait longer, and b catches up
+    interval: 1m
+    input_series:
+      - {series: 'waystation_oldest_packet_age_seconds{job="a", instance="n1", namespace="shop", group="mirror-far"}', values: 90x10}
+      - {series: 'waystation_oldest_packet_age_seconds{job="a", instance="n1", namespace="shop", group="ci"}', values: 90x10}
+      - {series: 'waystation_oldest_packet_age_seconds{job="b", instance="n1", namespace="shop", group="mirror-far"}', values: 90x3 50x7}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="WaystationMirrorBehind", job="a", namespace="shop", group="mirror-far"}', value: 1}
+
   - name: packets are lost, and restored
     interval: 1m
     input_series:

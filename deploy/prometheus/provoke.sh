@@ -8,7 +8,7 @@
 set -Eeuo pipefail
 cd "$(dirname "$0")/../.."
 
-all_faults=(leak backup certificate dead_letters refusals group overload slow_disk full_disk clock network damage restarts outage rollback)
+all_faults=(leak backup certificate dead_letters refusals group mirror overload slow_disk full_disk clock network damage restarts outage rollback)
 
 if [ -z "${PROVOKE_INSIDE:-}" ]; then
 	for command in go prometheus ip tc unshare nsenter curl jq; do
@@ -59,7 +59,7 @@ start() { # NODE [VARIABLE=VALUE...]: with variables, the node runs as node/prog
 	local name=$1 at=${host[$1]} program=waystation memory=1GiB
 	shift
 	[ $# = 0 ] || { program=faultynode memory=256MiB; }
-	env HOME="$tree" "$@" nsenter --net="/run/netns/$name" "$tree/$program" --name "$name" --data-dir "disk-$name/data" \
+	env HOME="$tree" "$@" nsenter --net="/run/netns/$name" "$tree/$program" --name "$name" --zone "z${name#?}" --data-dir "disk-$name/data" \
 		--listen "$at:7400" --http "$at:7401" --gossip "$at:7402" --peer "$at:7403" --insecure --gossip-key-file certs/gossip.key \
 		--bootstrap-expect 3 --join "${at%?}1:7402,${at%?}2:7402,${at%?}3:7402" --memory-limit "$memory" --disk-reserve 64MiB \
 		--tls-cert "certs/$name.pem" --tls-key "certs/$name-key.pem" --tls-optional >> "$name.log" 2>&1 &
@@ -216,6 +216,12 @@ fault_group() { # shop/mailer has had no worker from the start
 	worker mailer "$faulty" --namespace shop --group mailer -- true
 }
 
+fault_mirror() { # the group of a mirror that does not run
+	ws group create mirror-far --start latest > /dev/null
+	fires MirrorBehind default/mirror-far 180
+	ws group delete mirror-far --yes > /dev/null
+}
+
 # n2 gets one core, and more packets than it can parse. They are duplicates, so the disks do not fill.
 fault_overload() {
 	jq -nc '{packets: [range(500) | {repo_id: "acme/flood", packet_id: "\(.)", content: "eA=="}]}' > flood.json
@@ -301,10 +307,11 @@ fault_restarts() {
 }
 
 fault_outage() {
-	silent 'NodeDown|CopiesMissing|NoLeader|ClusterDown'
+	silent 'NodeDown|CopiesMissing|ZoneRisk|NoLeader|ClusterDown'
 	stop KILL n3
 	fires NodeDown n3
 	fires CopiesMissing
+	fires ZoneRisk 'faulty .* z1'
 	kill -STOP "${pid[n2]}"
 	fires NoLeader
 	stop KILL n1 n2
