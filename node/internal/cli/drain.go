@@ -49,6 +49,9 @@ func previewLeaving(ctx context.Context, cmd *invocation, name string) error {
 	if x == nil {
 		return fmt.Errorf("%s: no node of the cluster has the name or id %q: see `nodes`", cmd.Name(), name)
 	}
+	if !slices.ContainsFunc(resp.GetNodes(), func(n *waystationv1.Node) bool { return n != x && !n.GetDrainRequested() }) {
+		return fmt.Errorf("%s: no other node could take the data of %s: start a new node, or undo another node's drain", cmd.Name(), printable(x.GetName()))
+	}
 	warnings := []string{x.GetZoneWarning(), voterLossWarning(resp, x)}
 	if resp.GetZoneSurvival() == nil {
 		warnings[0] = zoneSurvivalText(resp)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -161,19 +162,24 @@ func runZonesDrain(ctx context.Context, cmd *invocation) error {
 	if *undo {
 		return cmd.printf(map[string]any{"zone": d.zone, "undone": true}, "zone %s may lead again: `zones` shows where the leaders stand\n", printable(d.zone))
 	}
-	unfinished, err := followCluster(ctx, node, *wait, d.report)
-	if unfinished != nil {
+	switch unfinished, err := followCluster(ctx, node, *wait, d.report); {
+	case unfinished != nil:
 		return fmt.Errorf("zone %s still leads %d of %d partitions after %v, and %d have no leader: a leader moves only to a current voter in another zone. "+
 			"The drain continues; see `zones`, or %s", printable(d.zone), d.last.Leaders, d.last.Partitions, *wait, countLeaderless(unfinished), d.undoCommand())
+	case err != nil || !d.last.Done:
+		return err
 	}
-	return err
+	return d.finish(ctx, node, min(*wait, zoneSettleWait))
 }
+
+// zoneSettleWait is how long the voters get to follow their new leaders. Until then they count as behind.
+const zoneSettleWait = 5 * time.Second
 
 // zoneDrainWatcher prints the progress of a zone's drain.
 type zoneDrainWatcher struct {
 	cmd  *invocation
 	zone string
-	last zoneDrainProgress // printed last
+	last zoneDrainProgress
 }
 
 // zoneDrainProgress is one line of the command's JSON output.
@@ -186,26 +192,35 @@ type zoneDrainProgress struct {
 	Done    bool   `json:"done"`
 }
 
-// report prints the progress if it has changed, and reports whether the drain is complete.
+// report reports whether the drain is complete. Until then it prints each change.
 func (d *zoneDrainWatcher) report(r *waystationv1.DescribeClusterResponse) (done bool, err error) {
 	if r.GetZoneSurvival() == nil { // the command has failed over to an older node
 		return false, fmt.Errorf("zones drain: the drain continues, but the node at %s cannot show it: update that node", d.cmd.node.addr)
 	}
-	z := findZone(r, d.zone)
-	now := zoneDrainProgress{Zone: d.zone, Leaders: int(z.GetLeaders()), Partitions: len(r.GetPartitions())}
-	now.Done = now.Leaders == 0 && countLeaderless(r) == 0 // an election may still end in the zone
-	if now == d.last {
-		return false, nil
+	before := d.last
+	d.last = zoneDrainProgress{Zone: d.zone, Leaders: int(findZone(r, d.zone).GetLeaders()), Partitions: len(r.GetPartitions())}
+	d.last.Done = d.last.Leaders == 0 && countLeaderless(r) == 0 // an election may still end in the zone
+	if d.last.Done || d.last == before {
+		return d.last.Done, nil
 	}
-	if d.last = now; !now.Done {
-		return false, d.cmd.printf(now, "zone %s: leads %d of %d partitions\n", printable(d.zone), now.Leaders, now.Partitions)
+	return false, d.cmd.printf(d.last, "zone %s: leads %d of %d partitions\n", printable(d.zone), d.last.Leaders, d.last.Partitions)
+}
+
+// finish prints the last line, which says whether the cluster can do without the zone.
+func (d *zoneDrainWatcher) finish(ctx context.Context, node *failoverConn, wait time.Duration) error {
+	var z *waystationv1.Zone
+	if _, err := followCluster(ctx, node, wait, func(r *waystationv1.DescribeClusterResponse) (bool, error) {
+		z = findZone(r, d.zone)
+		return z.GetLossSurvived() && r.GetMoving() == "", nil // meta's leader leaves too
+	}); err != nil {
+		return err
 	}
 	next := "its nodes may be stopped"
-	if z != nil && !z.GetLossSurvived() {
-		next, now.Warning = "do not stop its nodes yet", fmt.Sprintf("the loss of zone %s now %s: see `zones`", d.zone, z.GetLossEffect())
+	if !z.GetLossSurvived() {
+		next, d.last.Warning = "do not stop its nodes yet", fmt.Sprintf("the loss of zone %s now %s: see `zones`", d.zone, cmp.Or(z.GetLossEffect(), "has an unknown effect"))
 	}
-	d.cmd.warn(now.Warning)
-	return true, d.cmd.printf(now, "zone %s leads no partition any more: %s; %s lets it lead again\n", printable(d.zone), next, d.undoCommand())
+	d.cmd.warn(d.last.Warning)
+	return d.cmd.printf(d.last, "zone %s leads no partition any more: %s; %s lets it lead again\n", printable(d.zone), next, d.undoCommand())
 }
 
 func (d *zoneDrainWatcher) undoCommand() string {
