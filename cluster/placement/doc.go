@@ -15,8 +15,8 @@
 // nodes and nothing else moves; the share of a departing node is spread over all others. Three
 // rules override the ranking. Zones with fewer replicas of the partition come first, and among
 // zones without one, the preferred zones. A node with one replica more than an even share is skipped
-// while another node in its zone has room. If not all replicas vote, the current voters are
-// preferred, and then the oldest nodes.
+// while another node in its zone has room; a preferred zone allows no such extra replica, because its
+// replicas lead. If not all replicas vote, the current voters are preferred, and then the oldest nodes.
 //
 // Meta has a replica on every node. Up to five of them are voters. It has three if the partitions
 // have three, and five would not survive the loss of a zone where three do.

@@ -61,8 +61,11 @@ func (p *planner) placePartition(g storage.RaftGroupID, current []meta.Replica) 
 	copies := min(p.replication, p.activeCount)
 	want := voterCount(copies)
 	picks := p.pickNodes(g, copies)
-	for _, n := range picks {
+	for i, n := range picks {
 		n.replicaCount++
+		if !slices.ContainsFunc(picks[:i], func(x *memberNode) bool { return x.zone == n.zone }) {
+			n.firstCount++
+		}
 	}
 	picks = p.fillWithCurrentNodes(g, current, picks, copies, want)
 	return p.assignRoles(current, picks, want)
@@ -104,12 +107,20 @@ func (p *planner) pickNodes(g storage.RaftGroupID, n int) []*memberNode {
 		x.score = rendezvousScore(x, g)
 	}
 	return choose(p.eligibleNodes, n, func(a, b *memberNode) int {
-		return cmp.Or(byZoneShare(a, b), cmp.Compare(p.overload(a), p.overload(b)), cmp.Compare(b.score, a.score))
+		if c := byZoneShare(a, b); c != 0 {
+			return c
+		}
+		return cmp.Or(cmp.Compare(p.overload(a), p.overload(b)), cmp.Compare(b.score, a.score))
 	})
 }
 
 // overload returns by how much one more replica would exceed the node's capacity.
-func (p *planner) overload(n *memberNode) int { return max(0, n.replicaCount+1-p.capacity) }
+func (p *planner) overload(n *memberNode) int {
+	if overload, ok := p.leadingOverload(n); ok {
+		return overload
+	}
+	return max(0, n.replicaCount+1-p.capacity)
+}
 
 // rendezvousScore ranks a node for a group. The highest score wins.
 func rendezvousScore(n *memberNode, g storage.RaftGroupID) uint64 {

@@ -19,8 +19,9 @@ type memberNode struct {
 	lost, unfitToLead bool
 	// score is the node's rendezvous score for the partition that is being placed.
 	score uint64
-	// replicaCount is the number of partition replicas assigned to the node so far.
-	replicaCount int
+	// replicaCount is the number of partition replicas assigned to the node so far. firstCount counts
+	// those that were their partition's first in the zone.
+	replicaCount, firstCount int
 }
 
 // eligible reports whether the node may be assigned replicas.
@@ -68,6 +69,7 @@ func newPlanner(in Input) *planner {
 		}
 		if n.eligible() {
 			p.eligibleNodes = append(p.eligibleNodes, n)
+			n.zone.eligible++
 		}
 	}
 	if len(p.eligibleNodes) > 0 {

@@ -102,7 +102,7 @@ func TestLostZoneAtScale(t *testing.T) {
 	w.measure("all nodes join, all moves at once")
 	w.in.MaxMoves = DefaultMaxMoves
 	w.measure("at rest")
-	home := places(w.view)
+	var home map[replicaLocation]bool
 	var zoneA []identity.NodeID
 	for _, n := range w.view.Nodes {
 		if n.Zone == "a" {
@@ -115,8 +115,8 @@ func TestLostZoneAtScale(t *testing.T) {
 		leadIn       string
 		mostReplicas int
 	}{
-		{"zones prefer a b", func() { w.setZones("a b", "") }, "a", 0},
-		{"zone a is down", func() { w.unfit = zoneA }, "b", 0},
+		{"zones prefer a b", func() { w.setZones("a b", "") }, "a", *partitionsFlag / 2},
+		{"zone a is down", func() { w.unfit, home = zoneA, places(w.view) }, "b", 0},
 		{"zone a is replaced", func() { w.lost, w.unfit = zoneA, nil }, "b", *partitionsFlag * 3 / 2},
 		{"zone a is back", func() { w.lost = nil }, "a", *partitionsFlag * 3 / 2},
 	} {

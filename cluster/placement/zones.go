@@ -14,8 +14,8 @@ type zoneOfNodes struct {
 	// rank is the zone's meta.ZoneSettings.Rank. preference is the same without drains, because a drained
 	// zone keeps its replicas.
 	rank, preference int
-	// active counts its active nodes, including lost ones.
-	active int
+	// active counts its active nodes, including lost ones, and eligible those that may get replicas.
+	active, eligible int
 	// chosen counts its nodes in the current selection: see choose.
 	chosen int
 }
@@ -41,12 +41,22 @@ func choose(nodes []*memberNode, n int, compare func(a, b *memberNode) int) (cho
 }
 
 // byZoneShare orders nodes for choose: first the zones with the fewest chosen nodes. The preference
-// decides only between zones that have none, so it moves no replica while every zone has one.
+// decides only between zones that have none, so its order moves no replica while every zone has one.
 func byZoneShare(a, b *memberNode) int {
 	if a.zone.chosen+b.zone.chosen == 0 {
 		return cmp.Compare(a.zone.preference, b.zone.preference)
 	}
 	return cmp.Compare(a.zone.chosen, b.zone.chosen)
+}
+
+// leadingOverload is overload for a partition's first replica in a preferred zone. That replica may have to
+// lead, so the zone's nodes get even shares of them. ok is false for any other replica.
+func (p *planner) leadingOverload(n *memberNode) (overload int, ok bool) {
+	if n.zone.chosen > 0 || n.zone.preference == len(p.settings.Preferred) {
+		return 0, false
+	}
+	share := (int(p.view.Cluster.Partitions) + n.zone.eligible - 1) / n.zone.eligible
+	return max(0, n.firstCount+1-share), true
 }
 
 // bySoleVoterZone orders the nodes for a group's only voter, which is also its leader.

@@ -58,9 +58,11 @@ func (w *testCluster) leadersByZone() string {
 
 func TestLeadersStandInTheFirstZoneThatCanLead(t *testing.T) {
 	w := inZones(t, "abcabc", 3)
+	w.setZones("a b", "")
+	w.run()
 	before := places(w.view)
 	w.setZones("b a", "")
-	testkit.Prints(t, "log", "true", strings.HasSuffix(w.next().Why, `, preferring the zones ["b" "a"]`))
+	testkit.Prints(t, "log", `leaders to be changed: 13, preferring the zones ["b" "a"]`, w.next().Why)
 	testkit.Prints(t, "preferred", "map[b:13] on 2", w.leadersByZone())
 	w.unfit = []identity.NodeID{id(2), id(5)}
 	testkit.Prints(t, "b is down", "map[a:13] on 2", w.leadersByZone())
@@ -70,10 +72,23 @@ func TestLeadersStandInTheFirstZoneThatCanLead(t *testing.T) {
 	testkit.Prints(t, "nothing else can lead", "map[a:13] on 2", w.leadersByZone())
 	w.unfit = nil
 	testkit.Prints(t, "b is back", "map[b:13] on 2", w.leadersByZone())
+	testkit.Equal(t, "replicas", places(w.view), before)
 	w.setZones("typo", "c")
 	w.run()
 	testkit.Prints(t, "a zone without nodes", "4 0 0", len(w.led()), w.led()[3], w.led()[6])
-	testkit.Equal(t, "replicas", places(w.view), before)
+}
+
+func TestLeadersAreSpreadEvenlyOverThePreferredZone(t *testing.T) {
+	for _, zones := range []string{"aabc", "abcabc", "bcaaa", "abcaaa", "aabbccdd"} {
+		w := inZones(t, zones, 3)
+		w.setZones("a", "")
+		w.run()
+		for n, led := range w.led() {
+			if share := 12 / strings.Count(zones, "a"); led != share && led != share+1 { // one also leads meta
+				t.Errorf("%s: node %d leads %d groups, want %d", zones, n, led, share)
+			}
+		}
+	}
 }
 
 func TestSingleLeaderStaysInThePreferredZone(t *testing.T) {
