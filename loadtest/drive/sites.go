@@ -170,6 +170,9 @@ func (c *siteCounts) setFigures(result *report.Scenario, prefix string) {
 	result.Set(prefix+"redelivered", float64(c.redelivered))
 }
 
+// maxLinkLateness is ten times what a link adds to its round trip on an idle machine.
+const maxLinkLateness = 4 * time.Millisecond
+
 func (s *sitesScenario) reportLinks(result *report.Scenario) {
 	for i, l := range s.links {
 		var perPacket [2]float64
@@ -181,6 +184,9 @@ func (s *sitesScenario) reportLinks(result *report.Scenario) {
 		result.Set(a+"_to_"+b+"_bytes_per_packet", perPacket[0])
 		result.Set(b+"_to_"+a+"_bytes_per_packet", perPacket[1])
 		result.Linef("link %s: median round trip %.1f ms; for each packet %s bytes to %s and %s to %s", l.Name, rtt, report.Count(perPacket[0]), b, report.Count(perPacket[1]), a)
+		if late := rtt - inMs(l.RTT); l.Bandwidth == 0 && late > inMs(maxLinkLateness) {
+			result.Linef("link %s was %.0f ms slower than asked for: the machine was too busy, which also lengthens the other times", l.Name, late)
+		}
 	}
 }
 
