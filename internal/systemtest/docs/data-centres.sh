@@ -71,6 +71,31 @@ lose() { # NODE
 	wait "${node[$1]}" 2> /dev/null || true
 }
 
+echo "-- three sites"
+WAYSTATION_ADDR=$(address a 0),$(address b 0),$(address c 0)
+export WAYSTATION_ADDR
+
+run_site() { # ZONE
+	run_node "$1" --zone "$1" --partitions 2 --bootstrap-expect 3 --join "$(address a 2),$(address b 2),$(address c 2)"
+}
+
+survives='survives the loss of any one zone'
+for zone in a b c; do run_site "$zone"; done
+settles sites-check "$survives"
+expect sites-prefer
+settles sites-check "$survives" '^a +a +2 +2 '
+expect sites-drain 'its nodes may be stopped'
+expect sites-undo
+settles sites-check "$survives" '^a +a +2 +2 '
+lose a
+expect sites-lost '^probe 1'
+settles sites-check 'would not survive' '^b +b +2 +2 '
+run_site a
+settles sites-check "$survives" # the leaders return 20 s later, which the load test checks
+expect sites-back
+for zone in a b c; do lose "$zone"; done
+unset WAYSTATION_ADDR
+
 echo "-- two clusters"
 EU=$(address eu 0) US=$(address us 0)
 export EU US
