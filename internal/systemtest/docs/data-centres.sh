@@ -9,6 +9,7 @@ pages=$(mktemp -d)
 declare -A node # the process of each node
 cleanup() {
 	local p
+	disown -a # or the shell would report each kill
 	for p in /proc/[0-9]*; do # the processes that run in this run's folder
 		[ "$(readlink "$p/cwd" 2> /dev/null || true)" != "$pages/work" ] || [ "${p#/proc/}" = $$ ] || kill -KILL "${p#/proc/}" 2> /dev/null || true
 	done
@@ -84,7 +85,7 @@ for zone in a b c; do run_site "$zone"; done
 settles sites-check "$survives"
 expect sites-prefer
 settles sites-check "$survives" '^a +a +2 +2 '
-expect sites-drain 'its nodes may be stopped'
+expect sites-drain 'leads no partition any more'
 expect sites-undo
 settles sites-check "$survives" '^a +a +2 +2 '
 lose a
