@@ -7,7 +7,7 @@ import (
 )
 
 // farDelay is how long a far node's answers are under way.
-const farDelay = 150 * time.Millisecond
+const farDelay = 250 * time.Millisecond
 
 // link is the network between the client and one node.
 type link struct{ far, cut atomic.Bool }

@@ -30,6 +30,7 @@ _CHECK_INTERVAL = 2.0  # for a node in use
 _MAX_RETRY_INTERVAL = 5.0  # for a node that has failed
 _PROBE_TIMEOUT = 3.0
 _GRACE = 0.025  # once a node has answered, those that take longer than this are far or dead
+_MAX_MEASURING_TIME = 1.0  # the first requests wait at most this long for any answer
 _AVOID_TIME = 5.0  # a node that is cut off from its cluster needs this long before /readyz says so
 _FIRST_SAMPLES, _CERTAIN_SAMPLES = 3, 10  # a busy machine makes a node look far
 _ASSUMED_ROUND_TRIP = 0.25
@@ -95,7 +96,7 @@ class Nodes:
         self._addresses = addresses
         self._nodes: defaultdict[str, Node] = defaultdict(Node)
         self._watching = False
-        self._first_answer = math.inf
+        self._measured_at = math.inf  # when `measure` stops waiting
         self._probed = asyncio.Event()
 
     def __getitem__(self, address: str) -> Node:
@@ -123,7 +124,8 @@ class Nodes:
         """Wait until the first probes allow `pick` to choose."""
         while len(self._addresses) > 1 and not transport.closed:
             states = [self[address].state for address in self._addresses]
-            wait = self._first_answer + _GRACE - monotonic()
+            self._measured_at = min(self._measured_at, monotonic() + _MAX_MEASURING_TIME)
+            wait = self._measured_at - monotonic()
             if wait <= 0 or _State.UNKNOWN not in states or states[0] is _State.SERVING:
                 return
             self.watch(transport)
@@ -181,7 +183,7 @@ class Nodes:
         try:
             status, took = await transport.probe(address, _PROBE_TIMEOUT)
             state = _State.UNREADY if status in (502, 503, 504) else _State.SERVING
-            self._first_answer = min(self._first_answer, monotonic())
+            self._measured_at = min(self._measured_at, monotonic() + _GRACE)
         except WaystationError:
             state, took = _State.DOWN, 0.0
         self[address].record(state, took, monotonic())

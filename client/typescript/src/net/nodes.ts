@@ -15,6 +15,8 @@ const CHECK_INTERVAL_MS = 2000;
 const MAX_RETRY_INTERVAL_MS = 5000;
 /** Once a node has answered, those that take longer than this are far or dead. */
 const GRACE_MS = 25;
+/** The first requests wait at most this long for any answer. */
+const MAX_MEASURING_MS = 1000;
 /** A node that is cut off from its cluster needs this long before /readyz says so. */
 const AVOID_MS = 5000;
 /** A busy machine makes a node look far, so such a node is measured more often. */
@@ -125,21 +127,21 @@ export class Nodes {
   measure(): Promise<void> | undefined {
     if (this.measured || this.addresses.length === 1) return undefined;
     return (this.firstMeasurement ??= new Promise((resolve) => {
-      const keepAlive = setInterval(() => undefined, TICK_MS); // the probes do not keep the process alive
       let grace: ReturnType<typeof setTimeout> | undefined;
       const finish = () => {
-        clearInterval(keepAlive);
+        clearTimeout(limit);
         clearTimeout(grace);
         this.measured = true;
         this.onProbed = () => undefined;
         resolve();
       };
+      const limit = setTimeout(finish, MAX_MEASURING_MS); // it also keeps the process alive, which the probes do not
       this.onProbed = () => {
         const states = this.all.map((node) => node.state);
         if (states[0] === "serving" || !states.includes("unknown")) finish();
         else if (states.includes("serving") || states.includes("unready")) grace ??= setTimeout(finish, GRACE_MS);
       };
-      this.watch();
+      this.startTicker();
     }));
   }
 
@@ -147,6 +149,10 @@ export class Nodes {
   watch(): void {
     if (this.ticker !== undefined || this.addresses.length === 1) return;
     this.measured ||= this.firstMeasurement === undefined; // the client began with one address
+    this.startTicker();
+  }
+
+  private startTicker(): void {
     unref((this.ticker = setInterval(() => {
       if (!this.measured || this.all.some((node) => node.sent || node.requests.size > 0)) this.tick();
       else this.rest();
