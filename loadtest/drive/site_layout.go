@@ -41,7 +41,7 @@ func (s *sitesScenario) awaitLayout(ctx context.Context, limit time.Duration) (r
 			if !rest.current {
 				rest.caughtUp = asked
 			}
-			rest.led, rest.current, rest.problem = leaders == "", replicas == "", cmp.Or(leaders, replicas)
+			rest.led, rest.current, rest.problem = leaders == "", replicas == "", cmp.Or(leaders, replicas, pendingMove(cluster))
 		}
 		if rest.problem == "" || time.Since(begin) > limit || !sleep(ctx, layoutPoll) {
 			return rest
@@ -66,8 +66,8 @@ func (s *sitesScenario) checkLayout(cluster *waystationv1.DescribeClusterRespons
 		}
 		whole[p.GetId()] = whole[p.GetId()] || int(p.GetDurableCopies()) >= len(p.GetVoters())
 		switch {
-		case len(zones) < min(len(p.GetVoters()), len(s.sites.Names)) || len(p.GetLearners()) > 0 || p.GetMoving() != "":
-			replicas = fmt.Sprintf("partition %d has voters in %d sites and %d learners; moving: %q", p.GetId(), len(zones), len(p.GetLearners()), p.GetMoving())
+		case len(zones) < min(len(p.GetVoters()), len(s.sites.Names)) || len(p.GetLearners()) > 0:
+			replicas = fmt.Sprintf("partition %d has voters in %d sites, and %d learners", p.GetId(), len(zones), len(p.GetLearners()))
 		case !whole[p.GetId()]:
 			replicas = fmt.Sprintf("partition %d has %d durable copies of %d", p.GetId(), p.GetDurableCopies(), len(p.GetVoters()))
 		}
@@ -79,6 +79,16 @@ func (s *sitesScenario) checkLayout(cluster *waystationv1.DescribeClusterRespons
 		}
 	}
 	return leaders, replicas
+}
+
+// pendingMove describes a move of a replica or a leader that the cluster still plans, or returns "".
+func pendingMove(cluster *waystationv1.DescribeClusterResponse) string {
+	for _, p := range cluster.GetPartitions() {
+		if p.GetMoving() != "" {
+			return fmt.Sprintf("partition %d is moving: %s", p.GetId(), p.GetMoving())
+		}
+	}
+	return ""
 }
 
 // firstIn returns the first name that is in the set, or "".
