@@ -126,7 +126,7 @@ func New(c Config) (a *Admin, err error) {
 	a = &Admin{Config: c}
 	a.Namespaces, a.Access = newNamespaces(a), &Access{a}
 	a.keys = keys.NewService(a.Access)
-	a.views = newMetaViews(c.Meta, a.Namespaces.lastOperation)
+	a.views = newMetaViews(c.Meta, a.Namespaces.lastOperation, c.Member.Allow)
 	a.broadcaster = &partitionBroadcaster{admin: a, partitions: c.Relay.Partitions(), unrecoverable: c.Unrecoverable}
 	a.ConsumerGroups, a.erasure = newGroups(a), a.newConfirmer()
 	if a.lastBackup, err = newLastBackup(a); err != nil {

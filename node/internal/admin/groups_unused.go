@@ -53,7 +53,7 @@ func (a *Admin) deleteUnusedGroups(ctx context.Context) {
 		return
 	}
 	a.lastUnusedCheck = time.Now()
-	ctx, cancel := context.WithTimeout(ctx, member.ReportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, a.Member.Allow(member.ReportTimeout))
 	defer cancel()
 	responses := a.askWorkers(ctx, &peerv1.WorkersRequest{Limit: 1, Idle: true})
 	v := a.Meta.View()

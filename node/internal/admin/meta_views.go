@@ -32,10 +32,10 @@ var refusalBehind = &refuse.Refusal{
 		"send again, or use another node",
 }
 
-// newMetaViews takes a function that makes one attempt to get the number of meta's latest operation.
-func newMetaViews(store *meta.Store, lastOperation func(context.Context) (uint64, error)) *metaViews {
+// newMetaViews takes a function that makes one attempt to get the number of meta's latest operation, and member.Member.Allow.
+func newMetaViews(store *meta.Store, lastOperation func(context.Context) (uint64, error), allow func(time.Duration) time.Duration) *metaViews {
 	round := func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), catchUpTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), allow(catchUpTimeout))
 		defer cancel()
 		last, err := lastOperation(ctx)
 		for ; err != nil; last, err = lastOperation(ctx) {

@@ -36,7 +36,7 @@ func (a *Admin) ListSlowPackets(ctx context.Context, q *waystationv1.ListSlowPac
 	if caller.LimitsRepos() {
 		req.Limit = maxSlowOfNode
 	}
-	ctx, cancel := context.WithTimeout(ctx, member.ReportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, a.Member.Allow(member.ReportTimeout))
 	defer cancel()
 	answers, _ := peers.Ask(ctx, a.Member.All(), peerv1.PeerClient.SlowPackets, a.Peer.SlowPackets, req)
 	out := &waystationv1.ListSlowPacketsResponse{}

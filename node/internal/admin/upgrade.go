@@ -90,7 +90,7 @@ func (a *Admin) raiseClusterLevel(ctx context.Context, level uint32, what string
 		return refuse.OrUnavailable(err) // an older node has joined meanwhile; the next attempt names it
 	}
 	a.Logger.Info("feature level raised: older versions can no longer run in this cluster", slog.Any("feature_level", level), slog.String("for", what))
-	limited, cancel := context.WithTimeout(ctx, member.ReportTimeout)
+	limited, cancel := context.WithTimeout(ctx, a.Member.Allow(member.ReportTimeout))
 	defer cancel()
 	a.Meta.Await(limited, func(v *meta.View) bool { return v.Cluster.FeatureLevel >= level })
 	return nil

@@ -25,7 +25,7 @@ const (
 // askWorkers returns the workers that each node knows. It omits the nodes that do not answer within
 // member.ReportTimeout.
 func (a *Admin) askWorkers(ctx context.Context, q *peerv1.WorkersRequest) map[identity.NodeID]*peerv1.WorkersResponse {
-	ctx, cancel := context.WithTimeout(ctx, member.ReportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, a.Member.Allow(member.ReportTimeout))
 	defer cancel()
 	answers, _ := peers.Ask(ctx, a.Member.All(), peerv1.PeerClient.Workers, a.Peer.Workers, q)
 	return answers

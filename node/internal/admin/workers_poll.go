@@ -38,7 +38,7 @@ func (a *Admin) PollWorkers(ctx context.Context, groups []string) (byGroup map[s
 	if last != nil && time.Since(last.at) < workerPollReuse && last.covers(groups) {
 		return last.byGroup
 	}
-	polling, cancel := context.WithTimeout(ctx, member.ReportTimeout)
+	polling, cancel := context.WithTimeout(ctx, a.Member.Allow(member.ReportTimeout))
 	defer cancel()
 	switch {
 	case last != nil: // if the node is still frozen, this result can be reused for any group

@@ -41,7 +41,7 @@ func (groups inspectedGroups) add(x *peerv1.InspectedGroup) {
 }
 
 func (o *Overview) inspectEverywhere(ctx context.Context, q *peerv1.InspectRequest) *inspection {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, o.cfg.Member.Allow(askTimeout))
 	defer cancel()
 	x, answered := &inspection{groups: inspectedGroups{}}, map[uint32]bool{}
 	x.answers, _ = peers.Ask(ctx, o.running(), peerv1.PeerClient.Inspect, o.Inspect, q, grpc.MaxCallRecvMsgSize(maxAnswerBytes))
