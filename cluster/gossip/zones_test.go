@@ -148,9 +148,25 @@ func (n *zonedNetwork) measure(t *testing.T, what string, done func() bool) {
 	began, bytes, packets, suspicions := time.Now(), n.bytes.Load(), n.packets.Load(), n.suspicions.Load()
 	testkit.Until(t, time.Hour, 250*time.Millisecond, what, done)
 	took := time.Since(began)
-	each := took.Seconds() * float64(len(n.ports))
+	each := max(took.Seconds(), 1) * float64(len(n.ports))
 	t.Logf("%-18s %8v; a node sends %6.1f kB/s and %4.1f packets/s; %d failed probes", what, took,
 		float64(n.bytes.Load()-bytes)/1000/each, float64(n.packets.Load()-packets)/each, n.suspicions.Load()-suspicions)
+}
+
+// haveSettled reports whether the nodes of the first zones list as many members as they can reach.
+func (n *zonedNetwork) haveSettled(nodes []*Gossip, zones int) bool {
+	for i, g := range nodes {
+		want := 0
+		for j := range nodes {
+			if !n.link(i, j).IsCut() {
+				want++
+			}
+		}
+		if i%3 < zones && len(g.Members()) != want {
+			return false
+		}
+	}
+	return true
 }
 
 // `make sim-gossip` runs this test with 300 nodes, and prints its figures.
@@ -159,33 +175,23 @@ func TestThreeZones(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(10 * time.Minute) }) // memberlist's timers must end before the bubble does
 		n := new(zonedNetwork)
 		nodes := n.start(t, *zoneNodes)
-		settled := func() bool {
-			for i, g := range nodes {
-				want := 0
-				for j := range nodes {
-					if !n.link(i, j).IsCut() {
-						want++
-					}
-				}
-				if len(g.Members()) != want {
-					return false
-				}
-			}
-			return true
+		settledIn := func(zones int) func() bool {
+			return func() bool { return n.haveSettled(nodes, zones) }
 		}
 		wait := func(what string, d time.Duration) {
 			until := time.Now().Add(d)
 			n.measure(t, what, func() bool { return !time.Now().Before(until) })
 		}
-		n.measure(t, "all have joined", settled)
-		time.Sleep(time.Minute)
+		n.measure(t, "all have joined", settledIn(3))
+		time.Sleep(30 * time.Second)
 		changes := count(t, nodes[0], "changes_total", "")
 		wait("calm", *zoneCalm)
 		testkit.Equal(t, "changes of the members while nothing fails", count(t, nodes[0], "changes_total", ""), changes)
 		n.cut.Store(true)
-		n.measure(t, "a zone is lost", settled)
-		wait("it stays away", 2*time.Minute)
+		n.measure(t, "two zones settle", settledIn(2))
+		n.measure(t, "then the lost one", settledIn(3))
+		wait("it stays away", time.Minute)
 		n.cut.Store(false)
-		n.measure(t, "it is back", settled)
+		n.measure(t, "it is back", settledIn(3))
 	})
 }

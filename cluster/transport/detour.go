@@ -24,6 +24,8 @@ const (
 // direct is the relay of a connection that needs none.
 var direct identity.NodeID
 
+var errDetourEnded = errors.New("the detour has ended, because the direct link works again")
+
 // suggestsBrokenLink reports whether a detour could help after the failure of a connection, or of
 // an attempt to connect. It cannot if the peer itself has closed or refused the connection.
 func suggestsBrokenLink(err error, wasConnected bool) bool {
@@ -51,6 +53,9 @@ func (p *peer) tryDetour() {
 			return
 		}
 		if connected {
+			if errors.Is(err, net.ErrClosed) {
+				err = errDetourEnded
+			}
 			p.markFailed(err)
 			p.retryNow()
 			return

@@ -180,11 +180,11 @@ func (p *peer) markFailed(err error) {
 }
 
 // isExpectedFailure reports whether a failure to connect needs no warning. That holds for a node
-// that is still joining or has no known address, and for repeated failures other than refusals.
+// that is still joining or has no known address, at the end of a detour, and for repeated failures other than refusals.
 func isExpectedFailure(err error, first bool) bool {
 	var r *Refusal
 	switch {
-	case errors.Is(err, ErrNotMember), errors.Is(err, errUnknownAddress):
+	case errors.Is(err, ErrNotMember), errors.Is(err, errUnknownAddress), errors.Is(err, errDetourEnded):
 		return true
 	case errors.As(err, &r):
 		return false
