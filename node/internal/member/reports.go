@@ -84,10 +84,10 @@ func (m *Member) localReport() *peerv1.ReportResponse {
 	return out
 }
 
-// reportRoundTrips returns the round trips to the nodes to which this one is connected.
+// reportRoundTrips returns the round trips to the nodes to which this one has a direct connection.
 func (m *Member) reportRoundTrips() (list []*peerv1.NodeRoundTrip) {
 	for _, p := range m.transport.Peers() {
-		if p.Connected && p.Measured {
+		if p.Connected && p.Measured && p.Via.IsZero() {
 			list = append(list, &peerv1.NodeRoundTrip{Node: p.Node[:], Micros: uint32(min(p.RoundTrip.Microseconds(), math.MaxUint32))})
 		}
 	}

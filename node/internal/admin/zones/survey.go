@@ -1,8 +1,8 @@
 // Package zones judges whether a cluster survives the loss of a zone. DescribeCluster, the findings and the metrics
 // all take their verdict from a [Survey], which is a pure function of meta and the nodes' reports.
 //
-// A raft group survives a zone if its current voters in the other zones are a majority. A voter that is down or
-// behind does not count. Nor does one on a node without a zone, because that node may stand anywhere.
+// A raft group survives a zone if its current voters in the other zones are a majority, and reach each other. A voter
+// that is down or behind does not count. Nor does one on a node without a zone, because that node may stand anywhere.
 //
 // survey.go counts, verdict.go explains, and leaving.go looks ahead to a node's drain or removal.
 package zones
@@ -25,6 +25,7 @@ type Survey struct {
 	replication int
 	members     []meta.Node // sorted by name
 	groups      []raftGroup // meta first
+	links       links
 }
 
 type raftGroup struct {
@@ -33,6 +34,7 @@ type raftGroup struct {
 	// quorums are the sets of voters of which the group needs a majority. There are several while its voters change,
 	// and none without a leader.
 	quorums [][]voter
+	links   links
 }
 
 type voter struct {
@@ -56,6 +58,7 @@ func Names(nodes []meta.Node) (names []string) {
 func NewSurvey(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, replication int) *Survey {
 	s := &Survey{CopyCounter: member.CopyCounter{View: v, Reports: reports}, replication: replication, members: v.Members()}
 	slices.SortFunc(s.members, func(a, b meta.Node) int { return cmp.Compare(a.Name, b.Name) })
+	s.links = s.surveyLinks()
 	for g := range storage.RaftGroupID(v.Cluster.Partitions) + 1 {
 		s.groups = append(s.groups, s.surveyGroup(g))
 	}
@@ -82,7 +85,7 @@ func (s *Survey) surveyGroup(g storage.RaftGroupID) (out raftGroup) {
 		}
 		return out
 	}
-	out.leader, out.voters = &votersOf(leads.GetReplica())[0], votersOf(leads.GetVoters()...)
+	out.leader, out.voters, out.links = &votersOf(leads.GetReplica())[0], votersOf(leads.GetVoters()...), s.links
 	for _, set := range member.VoterSets(append(current, leads)) {
 		out.quorums = append(out.quorums, votersOf(set...))
 	}
@@ -91,14 +94,18 @@ func (s *Survey) surveyGroup(g storage.RaftGroupID) (out raftGroup) {
 
 // survives reports whether the group works now, and keeps a majority without a zone and without the node gone.
 func (g *raftGroup) survives(zone string, gone identity.NodeID) bool {
+	remains := func(v voter) bool { return v.current && v.zone != zone && v.zone != "" && v.node != gone }
 	for _, quorum := range g.quorums {
-		left := 0
-		for _, v := range quorum {
-			if v.current && v.zone != zone && v.zone != "" && v.node != gone {
-				left++
+		couldLead := func(leader voter) bool {
+			votes := 0
+			for _, v := range quorum {
+				if remains(v) && g.links.reach(leader.node, v.node, zone) {
+					votes++
+				}
 			}
+			return remains(leader) && votes > len(quorum)/2
 		}
-		if left <= len(quorum)/2 {
+		if !slices.ContainsFunc(quorum, couldLead) {
 			return false
 		}
 	}

@@ -87,10 +87,13 @@ func (s *Survey) nodeFaults() (faults []string) {
 	if names := s.nodesWhere(func(n *meta.Node) bool {
 		return s.Reports[n.ID] == nil && (behind[n.ID] || n.State != meta.NodeDraining)
 	}); names != "" {
-		faults = append(faults, "no answer from "+names+": start what is down, or replace it in the same zone")
+		faults = append(faults, "no answer from "+names+": start each node that is down, or replace it in the same zone")
 	}
 	if names := s.nodesWhere(func(n *meta.Node) bool { return s.Reports[n.ID] != nil && behind[n.ID] }); names != "" {
 		faults = append(faults, "voters on "+names+" are behind or restarting: wait until they have caught up")
+	}
+	if names := s.nodesWhere(s.links.hasBroken); names != "" {
+		faults = append(faults, "a direct link is missing between "+names+": repair the network")
 	}
 	return faults
 }

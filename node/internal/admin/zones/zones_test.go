@@ -66,6 +66,16 @@ func (c *cluster) draining(name string) *cluster {
 	return c
 }
 
+// cut lets a node report round trips to all nodes but one.
+func (c *cluster) cut(from, to string) *cluster {
+	for _, n := range c.view.Nodes {
+		if n.Name != from && n.Name != to {
+			c.reports[idOf(from)].RoundTrips = append(c.reports[idOf(from)].RoundTrips, &peerv1.NodeRoundTrip{Node: n.ID[:]})
+		}
+	}
+	return c
+}
+
 const abc, six, five = "a1 b1 c1", "a1 a2 b1 b2 c1 c2", "a1 a2 b1 b2 c1"
 
 func TestVerdict(t *testing.T) {
@@ -76,12 +86,14 @@ func TestVerdict(t *testing.T) {
 	}{
 		{newCluster(abc, abc, abc), survives},
 		{newCluster(six, five, abc).down("c2"), survives},
-		{newCluster(six, five, abc).down("a2"), not + "b: no answer from a2: start what is down, or replace it in the same zone"},
+		{newCluster(six, five, abc).down("a2"), not + "b: no answer from a2: start each node that is down, or replace it in the same zone"},
 		{newCluster(abc, abc, abc).down("c1"), not + "a or b: no answer from c1"},
 		{newCluster(abc, abc, abc).down("a1"), not + "a, b or c: there is no leader for 1 of 1 partitions and meta; no answer from a1"},
 		{newCluster(five, abc, "a1 a2 b1").down("c1"), not + "a or b: no answer from c1"},
 		{newCluster(abc, abc, abc).with(func(c *cluster) { c.reports[idOf("c1")].Groups[1].Commit-- }), not + "a or b: voters on c1 are behind"},
 		{newCluster(abc, abc, abc).with(func(c *cluster) { c.reports[idOf("b1")].State = "draining" }), not + "a or c: voters on b1 are behind or restarting"},
+		{newCluster(abc, abc, abc).cut("c1", "a1"), not + "b: a direct link is missing between a1 and c1: repair the network"},
+		{newCluster(five, abc, abc).cut("c1", "a1"), survives}, // through a2
 		{newCluster("a1 a2 a3", "a1 a2 a3", "a1 a2 a3"), not + "a: it takes three zones: add nodes in two more"},
 		{newCluster("a1 a2 b1 b2", "a1 a2 b1", "b1 b2 a1"), not + "a or b: two zones are never enough, because one of them holds the majority: add a node in a third zone"},
 		{newCluster(abc, "a1", "a1").draining("c1"), not + "a: two zones are never enough, because one of them holds the majority: add a node in a third zone, or undo the drain of c1"},
@@ -103,7 +115,7 @@ func TestVerdict(t *testing.T) {
 
 func TestZonesAreDescribed(t *testing.T) {
 	c := newCluster(six, five, abc).down("b2")
-	for from, to := range map[string]map[string]uint32{"a1": {"a2": 300, "b1": 20_000, "b2": 1, "c1": 80_000, "c2": 99_000}, "a2": {"c1": 81_000}} {
+	for from, to := range map[string]map[string]uint32{"a1": {"a2": 300, "b1": 20_000, "b2": 1, "c1": 80_000, "c2": 99_000}, "a2": {"a1": 300, "b1": 20_000, "c1": 81_000}} {
 		for name, micros := range to {
 			id := idOf(name)
 			c.reports[idOf(from)].RoundTrips = append(c.reports[idOf(from)].RoundTrips, &peerv1.NodeRoundTrip{Node: id[:], Micros: micros})
