@@ -40,8 +40,7 @@ export function Zones({ cluster: { zones = [], preferred_zones: preferred = [], 
 function Name({ zone }: { zone: Zone }) {
   return (
     <>
-      {zone.name ? <Text cut>{zone.name}</Text> : <span class="muted">no zone</span>}{" "}
-      {zone.drained && <Badge tone="info">drained</Badge>}
+      {zone.name ? <Text cut>{zone.name}</Text> : <span class="muted">no zone</span>} {zone.drained && <Badge tone="info">drained</Badge>}
     </>
   );
 }
