@@ -63,12 +63,14 @@ func (p *peer) sendAppends(ctx context.Context) error {
 	}
 	w := &appendWriter{frameWriter: frameWriter{conn: dialled.conn}, p: p}
 	limitUnsent(w.conn, appendFrameBytes)
+	p.appendLink.begin(func() (tcpInfo, bool) { return readTCPInfo(w.conn) })
 	ctx, cancel := context.WithCancelCause(ctx)
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	defer cancel(nil)
 	helpers.Go(func() {
 		<-ctx.Done()
+		p.appendLink.end()
 		p.t.closeConn(w.conn)
 	})
 	if err := w.conn.SetDeadline(time.Time{}); err != nil {

@@ -8,9 +8,9 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// LinkStats is the kernel's view of the raft connections that this node has dialled to one peer.
+// LinkStats is the kernel's view of the raft and append connections that this node has dialled to one peer.
 type LinkStats struct {
-	// RTT is the smoothed round-trip time of the current connection, or 0 without one.
+	// RTT is the smoothed round-trip time of the current raft connection, or 0 without one.
 	RTT time.Duration
 	// Sent counts the TCP segments with data, including the Retransmitted ones. Both are totals over all
 	// connections so far.
@@ -24,7 +24,9 @@ func (t *Transport) Link(n identity.NodeID) (s LinkStats, ok bool) {
 	if p == nil || !hasTCPInfo {
 		return LinkStats{}, false
 	}
-	return p.link.stats(), true
+	s, appends := p.link.stats(), p.appendLink.stats()
+	s.Sent, s.Retransmitted = s.Sent+appends.Sent, s.Retransmitted+appends.Retransmitted
+	return s, true
 }
 
 // tcpInfo is one reading of a connection. The kernel's counters have 32 bits, and wrap around.

@@ -20,18 +20,19 @@ const stableConnTime = time.Second
 // peer is another node: its outgoing queues, and the goroutine that keeps a connection to it and
 // writes them.
 type peer struct {
-	t         *Transport
-	node      identity.NodeID
-	outbox    *outbox
-	snapshots *handoff[snapshotJob] // sent one at a time
-	clock     peerClock
-	link      linkMeter
-	farness   farness
-	series    *dialledConn  // the snapshotLoop's connection between two snapshots, or nil
-	wake      chan struct{} // interrupts the back-off
-	forgotten bool          // re-created by a message after Forget
-	ctx       context.Context
-	cancel    context.CancelFunc
+	t          *Transport
+	node       identity.NodeID
+	outbox     *outbox
+	snapshots  *handoff[snapshotJob] // sent one at a time
+	clock      peerClock
+	link       linkMeter
+	appendLink linkMeter
+	farness    farness
+	series     *dialledConn  // the snapshotLoop's connection between two snapshots, or nil
+	wake       chan struct{} // interrupts the back-off
+	forgotten  bool          // re-created by a message after Forget
+	ctx        context.Context
+	cancel     context.CancelFunc
 
 	lastHeard atomic.Int64 // monotonic time of the last frame from the peer; 0 if none
 	// headroom is the value in the peer's last ping or pong. lastPing is the monotonic time of its
