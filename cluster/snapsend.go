@@ -28,6 +28,8 @@ type snapshotSender struct {
 	views chan viewResult
 	// turn has capacity 1, and is held while this node sends a snapshot: its own or a delegated one.
 	turn chan struct{}
+	// unanswered has an element for each attempt that is under way.
+	unanswered chan struct{}
 	// delegated passes a request from another node's leader to delegateLoop.
 	delegated chan delegatedRequest
 
@@ -57,6 +59,7 @@ type snapshotRequest struct {
 	// Guarded by snapshotSender.mu.
 	notBefore time.Duration // on the clock of Engine.sinceOpen
 	progress  replica.SnapshotProgress
+	started   bool // an attempt is under way
 }
 
 // leadershipLasts reports whether the leadership in which the snapshot was requested still lasts.
@@ -76,6 +79,8 @@ type snapshotFailure struct {
 }
 
 const (
+	// maxUnanswered limits the snapshots for far replicas that are sent and not yet answered.
+	maxUnanswered = 8
 	// maxRetryDoublings limits the back-off after failures, which starts at one election timeout.
 	maxRetryDoublings = 3
 	// The pause between two warnings about one receiver starts at firstWarningPause and doubles
@@ -89,7 +94,7 @@ const (
 func newSnapshotSender(e *Engine) *snapshotSender {
 	return &snapshotSender{
 		engine: e, wakeup: make(chan struct{}, 1), views: make(chan viewResult, 1),
-		turn: make(chan struct{}, 1), delegated: make(chan delegatedRequest),
+		turn: make(chan struct{}, 1), unanswered: make(chan struct{}, maxUnanswered), delegated: make(chan delegatedRequest),
 		failures: map[snapshotReceiver]snapshotFailure{},
 	}
 }
@@ -118,7 +123,7 @@ func (s *snapshotSender) loop() {
 	for ctx, running := s.engine.ctx, true; running; {
 		switch req, wait := s.next(); {
 		case req != nil:
-			s.attempt(req)
+			s.start(req)
 		case wait > 0:
 			running = cadence.SleepOrWake(ctx, wait, s.wakeup)
 		default:
@@ -128,13 +133,24 @@ func (s *snapshotSender) loop() {
 }
 
 // next returns the first request that is due. If there is none, it returns the time until one is
-// due, or 0 for an empty queue.
+// due, or 0 if none waits for a time. A group has one attempt at a time, so that the receiver of one
+// snapshot can be the delegate for the next.
 func (s *snapshotSender) next() (req *snapshotRequest, wait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.engine.sinceOpen()
+	busy := map[*raftGroup]bool{}
 	for _, r := range s.queue {
+		if r.started {
+			busy[r.group] = true
+		}
+	}
+	for _, r := range s.queue {
+		if busy[r.group] {
+			continue
+		}
 		if r.notBefore <= now {
+			r.started = true
 			return r, 0
 		}
 		if wait == 0 || r.notBefore-now < wait {
@@ -144,13 +160,27 @@ func (s *snapshotSender) next() (req *snapshotRequest, wait time.Duration) {
 	return nil, wait
 }
 
-// attempt tries to send one snapshot.
-func (s *snapshotSender) attempt(req *snapshotRequest) {
+// start begins an attempt, and returns when the next may begin: at its end, or once all data is on
+// its way to a far replica. The link would otherwise be idle for a round trip and an install.
+func (s *snapshotSender) start(req *snapshotRequest) {
+	s.unanswered <- struct{}{}
+	next := make(chan struct{}, 1)
+	s.engine.running.Go(func() {
+		s.attempt(req, func() { cadence.Wake(next) })
+		<-s.unanswered
+		cadence.Wake(next)
+		cadence.Wake(s.wakeup)
+	})
+	<-next
+}
+
+// attempt tries to send one snapshot. It calls onItsWay as start describes.
+func (s *snapshotSender) attempt(req *snapshotRequest, onItsWay func()) {
 	began := s.engine.sinceOpen()
 	t := &snapshotTransfer{sender: s, req: req}
 	err := t.delegate()
 	if errors.Is(err, errNoDelegate) {
-		err = t.runInTurn()
+		err = t.runInTurn(onItsWay)
 	}
 	if errors.Is(err, ErrBusy) {
 		s.requeue(req, began+s.electionTimeout())
@@ -178,7 +208,7 @@ func (s *snapshotSender) attempt(req *snapshotRequest) {
 func (s *snapshotSender) requeue(req *snapshotRequest, notBefore time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	req.notBefore, req.progress = notBefore, replica.SnapshotProgress{To: req.to.replica}
+	req.notBefore, req.progress, req.started = notBefore, replica.SnapshotProgress{To: req.to.replica}, false
 	s.queue = append(slices.DeleteFunc(s.queue, func(r *snapshotRequest) bool { return r == req }), req)
 }
 

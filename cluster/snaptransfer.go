@@ -33,10 +33,13 @@ const progressLogInterval = 10 * time.Second
 type snapshotTransfer struct {
 	sender *snapshotSender
 	req    *snapshotRequest
+	// onItsWay, if set, is called when all data is written for a far replica, and the view is closed.
+	onItsWay func()
 
 	// mu is held while the transport calls open or writeBody, and guards the fields below.
 	mu       sync.Mutex
 	finished bool
+	holdsLog bool
 	view     *StateView
 	records  storage.Reader // view, with the payloads from the log
 	pace     snapshotPace
@@ -47,9 +50,14 @@ type snapshotTransfer struct {
 }
 
 // runInTurn is run, once this node sends no snapshot as a delegate.
-func (t *snapshotTransfer) runInTurn() error {
+func (t *snapshotTransfer) runInTurn(onItsWay func()) error {
 	t.sender.turn <- struct{}{}
-	defer func() { <-t.sender.turn }()
+	endTurn := sync.OnceFunc(func() { <-t.sender.turn })
+	defer endTurn()
+	t.onItsWay = func() {
+		endTurn()
+		onItsWay()
+	}
 	return t.run()
 }
 
@@ -106,6 +114,7 @@ func (t *snapshotTransfer) open() (*pb.Snapshot, error) {
 		}
 	}
 	t.req.holdLog()
+	t.holdsLog = true
 	if err := t.verifyView(); err != nil {
 		return nil, err
 	}
@@ -149,6 +158,10 @@ func (t *snapshotTransfer) writeBody(w io.Writer) error {
 	_, err := storage.ExportRange(transferWriter{t, w}, t.records, lower, upper)
 	if errors.Is(err, storage.ErrCorrupt) {
 		t.req.group.fail(err)
+	}
+	if err == nil && t.onItsWay != nil && t.req.group.snapshotGoesFar() {
+		t.closeView()
+		t.onItsWay()
 	}
 	return err
 }
@@ -202,16 +215,23 @@ func (t *snapshotTransfer) finish(installed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.finished = true
-	if t.view == nil {
+	if !t.holdsLog {
 		return
 	}
-	e, g := t.sender.engine, t.req.group
-	t.view.Close()
 	if installed {
 		t.logSent()
 	}
 	t.req.releaseLog(installed)
-	e.truncator.unpinLog(g)
+	t.closeView()
+}
+
+// closeView closes the view, if it is open, and unpins the log.
+func (t *snapshotTransfer) closeView() {
+	if t.view != nil {
+		t.view.Close()
+		t.view = nil
+		t.sender.engine.truncator.unpinLog(t.req.group)
+	}
 }
 
 // holdLog keeps the entries after raftGroup.bytesAtSnapshot for the receiver, until releaseLog.

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
 )
@@ -204,12 +206,37 @@ func TestSnapshotsToAFarPeerShareAConnection(t *testing.T) {
 			}
 		})
 		before := link.dials.Load()
-		for _, size := range []int{200_000, 0, 7} {
-			testkit.NoError(t, <-sendSnap(a, 2, bytesOf(make([]byte, size))))
-		}
+		first, second := sendSnap(a, 2, bytesOf(make([]byte, 200_000))), sendSnap(a, 2, bytesOf(nil))
+		testkit.NoError(t, errors.Join(<-first, <-second))
+		testkit.NoError(t, <-sendSnap(a, 2, bytesOf(make([]byte, 7))))
 		testkit.Prints(t, "sizes, connections", "[200000 0 7] 1", sizes, link.dials.Load()-before)
 		elapse(time.Second)
 		testkit.NoError(t, <-sendSnap(w.piped(3, nil), 2, bytesOf(nil))) // the series has given up its turn
 		testkit.Prints(t, "received, failed", "4 0", b.metric("snapshots_received_total"), b.metric("snapshots_failed_total"))
+	})
+}
+
+func TestSnapshotFollowsWithoutWaitingForTheResult(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		result := make(chan error)
+		a, _ := farPair(w, &slowLink{roundTrip: 80 * time.Millisecond, rate: 1 << 20}, nil, func(c *Config) {
+			c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, r io.Reader) error {
+				_, err := io.Copy(io.Discard, r)
+				return errors.Join(err, <-result)
+			}
+		})
+		var opened atomic.Bool
+		first, second := sendSnap(a, 2, bytesOf(nil)), make(chan error, 1)
+		a.SendSnapshot(5, message(pb.MsgSnap, 1, 2, 0), func() (*pb.Snapshot, error) {
+			opened.Store(true)
+			return nil, nil
+		}, bytesOf(nil), func(err error) { second <- err })
+		elapse(time.Second)
+		testkit.Prints(t, "the second is opened", "true", opened.Load())
+		result <- errors.New("no space")
+		testkit.Prints(t, "the first is refused, the second may be repeated", "true true", errors.Is(<-first, ErrSnapshot), errors.Is(<-second, replica.ErrBusy))
+		third := sendSnap(a, 2, bytesOf(nil))
+		result <- nil
+		testkit.NoError(t, <-third)
 	})
 }

@@ -28,7 +28,6 @@ type peer struct {
 	link       linkMeter
 	appendLink linkMeter
 	farness    farness
-	series     *dialledConn  // the snapshotLoop's connection between two snapshots, or nil
 	wake       chan struct{} // interrupts the back-off
 	forgotten  bool          // re-created by a message after Forget
 	ctx        context.Context

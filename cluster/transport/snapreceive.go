@@ -29,7 +29,7 @@ var errWithdrawn = errors.New("the sender has withdrawn the snapshot")
 
 // serveSnapshots receives one snapshot, or a series of them until one fails or the sender closes.
 func (t *Transport) serveSnapshots(conn net.Conn, h Hello) {
-	in := readerOf(steadyReader{conn, t.cfg.Timeout})
+	in := readerOf(steadyReader{conn, t.allow(h.Node, t.cfg.Timeout)})
 	for follows := false; !follows || h.Kind == ConnSnapshotSeries; follows = true {
 		r := &snapshotReader{snapshotConn: t.newSnapshotConn(conn, t.cfg.WriteTimeout), r: in, uncounted: follows}
 		if !t.serveSnapshot(r, h) {

@@ -27,10 +27,6 @@ const chunkBytes = 128 << 10
 // maxSnapHeader limits a snapshot's header, which holds the raft message.
 const maxSnapHeader = 4 << 20
 
-// seriesPatience is how long the connection to a far peer waits for the next snapshot. It has the
-// receiver's turn meanwhile.
-const seriesPatience = 100 * time.Millisecond
-
 // snapshotJob is a snapshot to send. done is called once.
 type snapshotJob struct {
 	group storage.RaftGroupID
@@ -71,46 +67,25 @@ func (t *Transport) SendSnapshot(
 
 // snapshotLoop sends the queued snapshots, one at a time.
 func (p *peer) snapshotLoop() {
-	defer p.endSeries()
 	for p.ctx.Err() == nil {
-		var idle <-chan time.Time
-		if p.series != nil {
-			idle = time.After(seriesPatience)
-		}
 		select {
 		case j := <-p.snapshots.items:
 			p.sendSnapshot(j)
-		case <-idle:
-			p.endSeries()
 		case <-p.ctx.Done():
 		}
 	}
 }
 
-func (p *peer) endSeries() {
-	if p.series != nil {
-		p.t.closeConn(p.series.conn)
-		p.series = nil
-	}
-}
-
-// dialSnapshot returns the connection for the next snapshot. A far peer's snapshots share one, because
-// each new connection takes several round trips to open, and more to reach the link's speed.
-func (p *peer) dialSnapshot() (dialled *dialledConn, err error) {
-	if dialled, p.series = p.series, nil; dialled != nil {
-		return dialled, nil
-	}
-	kind := ConnSnapshot
-	if p.isFar() {
-		kind = ConnSnapshotSeries
-	}
-	dialled, _, err = p.t.dial(p.ctx, p.node, kind)
-	return dialled, err
-}
-
-// sendSnapshot leaves it to j.done to log a failure.
 func (p *peer) sendSnapshot(j snapshotJob) {
-	err := p.trySnapshot(j)
+	if p.isFar() {
+		p.sendSeries(j)
+		return
+	}
+	p.finishSnapshot(j, p.trySnapshot(j))
+}
+
+// finishSnapshot leaves it to j.done to log a failure.
+func (p *peer) finishSnapshot(j snapshotJob, err error) {
 	switch {
 	case replica.IsDelegation(j.m), errors.Is(err, replica.ErrBusy):
 	case err == nil:
@@ -125,27 +100,27 @@ func (p *peer) sendSnapshot(j snapshotJob) {
 }
 
 func (p *peer) trySnapshot(j snapshotJob) error {
-	dialled, err := p.dialSnapshot()
+	dialled, _, err := p.t.dial(p.ctx, p.node, ConnSnapshot)
 	if err != nil {
 		return err
 	}
-	w := newSnapshotWriter(p, dialled.conn)
+	w := newSnapshotWriter(p, dialled.conn, nil)
 	defer w.close()
 	if dialled.hello.SnapshotTurns { // an older build waits for the turn after it has read the header
 		if err := w.awaitTurn(); err != nil {
 			return err
 		}
 	}
+	return w.finalError(w.sendJob(j))
+}
+
+// sendJob opens the snapshot and writes it.
+func (w *snapshotWriter) sendJob(j snapshotJob) error {
 	head, err := j.header()
 	if err != nil {
-		return w.finalError(w.abort(err))
+		return w.abort(err)
 	}
-	err = w.finalError(w.send(head, j.body))
-	if err == nil && dialled.hello.Kind == ConnSnapshotSeries {
-		w.keepConn.Store(true)
-		p.series = dialled
-	}
-	return err
+	return w.send(head, j.body)
 }
 
 // header opens the snapshot and returns the body of its frameSnapHeader.
@@ -166,14 +141,19 @@ func (j *snapshotJob) header() (head []byte, err error) {
 // snapshotWriter writes a snapshot's body in chunks.
 type snapshotWriter struct {
 	snapshotConn
-	ctx    context.Context // done when the transfer is aborted or complete
-	cancel context.CancelFunc
+	ctx         context.Context // done when the transfer is aborted or complete
+	cancel      context.CancelFunc
+	readTimeout time.Duration
 	// keepConn is set if the next snapshot may use the connection.
 	keepConn atomic.Bool
 
 	helpers sync.WaitGroup
 	turn    chan struct{} // buffered for the receiver's frameSnapTurn
 	result  chan error
+	// reading is closed when the results of all earlier snapshots have been read, and answered when this
+	// one's has. accepted is set before, if it is a success.
+	reading, answered chan struct{}
+	accepted          bool
 
 	chunk []byte
 	size  int64
@@ -183,13 +163,15 @@ type snapshotWriter struct {
 	bodyErr error
 }
 
-func newSnapshotWriter(p *peer, conn net.Conn) *snapshotWriter {
+// newSnapshotWriter starts a snapshot. previous is the one before it on the same connection, or nil.
+func newSnapshotWriter(p *peer, conn net.Conn, previous *snapshotWriter) *snapshotWriter {
 	w := &snapshotWriter{
 		snapshotConn: p.t.newSnapshotConn(conn, p.t.cfg.SnapshotStall),
 		turn:         make(chan struct{}, 1), result: make(chan error, 1), chunk: make([]byte, 0, chunkBytes),
+		reading: make(chan struct{}), answered: make(chan struct{}), readTimeout: p.t.allow(p.node, p.t.cfg.Timeout),
 	}
 	w.ctx, w.cancel = context.WithCancel(p.ctx)
-	w.helpers.Go(w.readResult)
+	w.helpers.Go(func() { w.readResult(previous) })
 	w.helpers.Go(func() { w.keepAlive(w.ctx) })
 	w.helpers.Go(w.closeOnCancel)
 	return w
@@ -296,8 +278,15 @@ func (w *snapshotWriter) flush() error {
 
 // readResult waits for the receiver's result. Until then the receiver must send keepalives, or the
 // connection is closed.
-func (w *snapshotWriter) readResult() {
-	err := w.awaitResult()
+func (w *snapshotWriter) readResult(previous *snapshotWriter) {
+	err := errSeriesEnded
+	follows := previous == nil || previous.succeeds()
+	close(w.reading)
+	if follows {
+		err = w.awaitResult()
+	}
+	w.accepted = err == nil
+	close(w.answered)
 	w.result <- err
 	if err != nil {
 		w.cancel() // interrupts a blocked write
@@ -307,7 +296,7 @@ func (w *snapshotWriter) readResult() {
 func (w *snapshotWriter) awaitResult() error {
 	buf := make([]byte, maxText+1)
 	for {
-		if err := w.conn.SetReadDeadline(time.Now().Add(w.t.cfg.Timeout)); err != nil {
+		if err := w.conn.SetReadDeadline(time.Now().Add(w.readTimeout)); err != nil {
 			return err
 		}
 		kind, body, err := readFrame(w.conn, buf, maxText+1)

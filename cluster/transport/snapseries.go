@@ -1,0 +1,82 @@
+package transport
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/waystation/waystation/cluster/replica"
+)
+
+// seriesPatience is how long a series waits for another snapshot after its last result. It has the
+// receiver's turn meanwhile.
+const seriesPatience = 100 * time.Millisecond
+
+// errSeriesEnded fails the snapshots after one that has failed. They are sent again like those for a
+// busy receiver.
+var errSeriesEnded = fmt.Errorf("%w: an earlier one has failed: %w", ErrSnapshot, replica.ErrBusy)
+
+// sendSeries sends j and the snapshots that follow it on one connection, each without waiting for the
+// result of the one before. A new connection to a far peer takes several round trips to open, and more
+// to reach the link's speed. The receiver still takes them one at a time.
+func (p *peer) sendSeries(j snapshotJob) {
+	dialled, _, err := p.t.dial(p.ctx, p.node, ConnSnapshotSeries)
+	if err != nil {
+		p.finishSnapshot(j, err)
+		return
+	}
+	defer p.t.closeConn(dialled.conn)
+	var results sync.WaitGroup
+	defer results.Wait()
+	w := newSnapshotWriter(p, dialled.conn, nil)
+	if err := w.awaitTurn(); err != nil {
+		w.close()
+		p.finishSnapshot(j, err)
+		return
+	}
+	for {
+		writer, job, sent := w, j, w.sendJob(j)
+		results.Go(func() { p.finishInSeries(writer, job, sent) })
+		if sent != nil {
+			return
+		}
+		var more bool
+		if j, more = p.nextInSeries(w); !more {
+			return
+		}
+		w = newSnapshotWriter(p, dialled.conn, w)
+	}
+}
+
+// finishInSeries waits for a snapshot's result. sent is the error of writing it.
+func (p *peer) finishInSeries(w *snapshotWriter, j snapshotJob, sent error) {
+	defer w.close()
+	<-w.reading // a failure must not close the connection under the snapshots before this one
+	err := w.finalError(sent)
+	w.keepConn.Store(err == nil)
+	p.finishSnapshot(j, err)
+}
+
+// nextInSeries waits for the snapshot to send after last. It returns false if the series ends.
+func (p *peer) nextInSeries(last *snapshotWriter) (j snapshotJob, ok bool) {
+	select {
+	case j = <-p.snapshots.items:
+		return j, true
+	case <-last.answered:
+	}
+	if !last.accepted {
+		return j, false
+	}
+	select {
+	case j = <-p.snapshots.items:
+		return j, true
+	case <-time.After(seriesPatience):
+		return j, false
+	}
+}
+
+// succeeds waits for the receiver's result, and reports whether it is a success.
+func (w *snapshotWriter) succeeds() bool {
+	<-w.answered
+	return w.accepted
+}
