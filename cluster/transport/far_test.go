@@ -235,6 +235,7 @@ func TestSnapshotFollowsWithoutWaitingForTheResult(t *testing.T) {
 		testkit.Prints(t, "the second is opened", "true", opened.Load())
 		result <- errors.New("no space")
 		testkit.Prints(t, "the first is refused, the second may be repeated", "true true", errors.Is(<-first, ErrSnapshot), errors.Is(<-second, replica.ErrBusy))
+		elapse(time.Second)
 		third := sendSnap(a, 2, bytesOf(nil))
 		result <- nil
 		testkit.NoError(t, <-third)

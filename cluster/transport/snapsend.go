@@ -16,6 +16,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/storage"
@@ -141,9 +142,9 @@ func (j *snapshotJob) header() (head []byte, err error) {
 // snapshotWriter writes a snapshot's body in chunks.
 type snapshotWriter struct {
 	snapshotConn
-	ctx         context.Context // done when the transfer is aborted or complete
-	cancel      context.CancelFunc
-	readTimeout time.Duration
+	to     identity.NodeID
+	ctx    context.Context // done when the transfer is aborted or complete
+	cancel context.CancelFunc
 	// keepConn is set if the next snapshot may use the connection.
 	keepConn atomic.Bool
 
@@ -168,7 +169,10 @@ func newSnapshotWriter(p *peer, conn net.Conn, previous *snapshotWriter) *snapsh
 	w := &snapshotWriter{
 		snapshotConn: p.t.newSnapshotConn(conn, p.t.cfg.SnapshotStall),
 		turn:         make(chan struct{}, 1), result: make(chan error, 1), chunk: make([]byte, 0, chunkBytes),
-		reading: make(chan struct{}), answered: make(chan struct{}), readTimeout: p.t.allow(p.node, p.t.cfg.Timeout),
+		reading: make(chan struct{}), answered: make(chan struct{}), to: p.node,
+	}
+	if previous != nil {
+		w.writing = previous.writing
 	}
 	w.ctx, w.cancel = context.WithCancel(p.ctx)
 	w.helpers.Go(func() { w.readResult(previous) })
@@ -296,7 +300,7 @@ func (w *snapshotWriter) readResult(previous *snapshotWriter) {
 func (w *snapshotWriter) awaitResult() error {
 	buf := make([]byte, maxText+1)
 	for {
-		if err := w.conn.SetReadDeadline(time.Now().Add(w.readTimeout)); err != nil {
+		if err := w.conn.SetReadDeadline(time.Now().Add(w.t.allow(w.to, w.t.cfg.Timeout))); err != nil {
 			return err
 		}
 		kind, body, err := readFrame(w.conn, buf, maxText+1)
