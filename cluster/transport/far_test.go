@@ -210,8 +210,10 @@ func TestSnapshotsToAFarPeerShareAConnection(t *testing.T) {
 		testkit.NoError(t, errors.Join(<-first, <-second))
 		testkit.NoError(t, <-sendSnap(a, 2, bytesOf(make([]byte, 7))))
 		testkit.Prints(t, "sizes, connections", "[200000 0 7] 1", sizes, link.dials.Load()-before)
-		elapse(time.Second)
-		testkit.NoError(t, <-sendSnap(w.piped(3, nil), 2, bytesOf(nil))) // the series has given up its turn
+		began := time.Now()
+		testkit.NoError(t, <-sendSnap(w.piped(3, nil), 2, bytesOf(nil)))
+		testkit.Prints(t, "another sender's wait for the idle series", "0s", time.Since(began))
+		elapse(5 * time.Second)
 		testkit.Prints(t, "received, failed", "4 0", b.metric("snapshots_received_total"), b.metric("snapshots_failed_total"))
 	})
 }

@@ -31,7 +31,7 @@ var errWithdrawn = errors.New("the sender has withdrawn the snapshot")
 func (t *Transport) serveSnapshots(conn net.Conn, h Hello) {
 	in := readerOf(steadyReader{conn, t.allow(h.Node, t.cfg.Timeout)})
 	for follows := false; !follows || h.Kind == ConnSnapshotSeries; follows = true {
-		r := &snapshotReader{snapshotConn: t.newSnapshotConn(conn, t.cfg.WriteTimeout), r: in, uncounted: follows}
+		r := &snapshotReader{snapshotConn: t.newSnapshotConn(conn, t.cfg.WriteTimeout), r: in, follows: follows, uncounted: follows}
 		if !t.serveSnapshot(r, h) {
 			return
 		}
@@ -62,11 +62,16 @@ func (t *Transport) serveSnapshot(r *snapshotReader, h Hello) bool {
 }
 
 func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.RaftGroupID, error) {
+	if r.follows {
+		if err := r.awaitHeader(); err != nil {
+			return 0, err
+		}
+	}
 	if err := t.takeSnapshotTurn(); err != nil {
 		return 0, err
 	}
 	defer func() { <-t.snapshotTurn }()
-	if h.SnapshotTurns {
+	if h.SnapshotTurns && !r.follows {
 		if err := r.writeFrame(frameSnapTurn, nil); err != nil {
 			return 0, err
 		}
@@ -116,6 +121,8 @@ type snapshotReader struct {
 	crc      uint32
 	err      error
 	complete bool // the whole body arrived and was verified
+	// follows is set if an earlier snapshot has used the connection.
+	follows bool
 	// uncounted is set if this may be no snapshot: a delegation, or the end of a series.
 	uncounted bool
 }

@@ -8,10 +8,6 @@ import (
 	"github.com/waystation/waystation/cluster/replica"
 )
 
-// seriesPatience is how long a series waits for another snapshot after its last result. It has the
-// receiver's turn meanwhile.
-const seriesPatience = 100 * time.Millisecond
-
 // errSeriesEnded fails the snapshots after one that has failed. They are sent again like those for a
 // busy receiver.
 var errSeriesEnded = fmt.Errorf("%w: an earlier one has failed: %w", ErrSnapshot, replica.ErrBusy)
@@ -70,7 +66,7 @@ func (p *peer) nextInSeries(last *snapshotWriter) (j snapshotJob, ok bool) {
 	select {
 	case j = <-p.snapshots.items:
 		return j, true
-	case <-time.After(seriesPatience):
+	case <-time.After(p.t.cfg.Timeout * 3 / 4): // before the receiver gives up
 		return j, false
 	}
 }
@@ -79,4 +75,21 @@ func (p *peer) nextInSeries(last *snapshotWriter) (j snapshotJob, ok bool) {
 func (w *snapshotWriter) succeeds() bool {
 	<-w.answered
 	return w.accepted
+}
+
+// awaitHeader blocks until the next snapshot of a series begins. A series that is idle must not have
+// the receiver's turn.
+func (r *snapshotReader) awaitHeader() error {
+	for {
+		head, err := r.r.Peek(headerSize)
+		if err != nil {
+			return err
+		}
+		if h, _, err := parseHeader(head, maxSnapHeader); err != nil || h.kind != frameKeepalive {
+			return err
+		}
+		if _, _, err := readFrame(r.r, nil, 0); err != nil {
+			return err
+		}
+	}
 }
