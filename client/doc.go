@@ -113,6 +113,7 @@
 //     [Client.DiscardDeadLetters].
 //   - Consumer groups: [Client.CreateGroup], [Client.UpdateGroup], [Client.Workers].
 //   - Nodes: [Client.Cluster], [Client.DrainNode], [Client.RemoveNode].
+//   - Zones: [Client.Zones], [Client.PreferZones], [Client.DrainZone], [Client.UndoDrainZone].
 //
 // # Logs, metrics and tests
 //
