@@ -55,6 +55,8 @@ class Shortcut:
                     idle.append((address, connection))
                     connection = None
                 return b"".join(parts)
+        except TimeoutError:  # or the client would wait for the same node
+            _runtime.current().loop.call_soon_threadsafe(self._client._transport.failed, address)
         except (OSError, ProtocolError):
             pass
         finally:
