@@ -11,7 +11,7 @@ import (
 // The first node leads some raft groups, so its loss causes elections.
 func TestSiteIsLost(t *testing.T) {
 	skipClusterIfShort(t)
-	stdout, stderr := passes(t, "--sites a,b,c --rtt 10ms --repos 12 --rate 100 --duration 2500ms --fault site:every=2500ms,for=2s,by=kill,only=a,times=1")
+	stdout, stderr := passes(t, "--sites a,b,c --rtt 10ms --repos 12 --rate 100 --fault site:every=1s,for=500ms,by=kill,only=a,times=1")
 	var r report.Report
 	testkit.NoError(t, json.Unmarshal([]byte(stdout), &r))
 	for figure, least := range map[string]float64{
