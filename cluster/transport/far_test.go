@@ -131,6 +131,19 @@ func TestNarrowLinkCarriesEverythingInBoundedMemory(t *testing.T) {
 	})
 }
 
+func TestMemoryForAFarPeerDoesNotGrowWithThePartitions(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		a, _ := farPair(w, &slowLink{roundTrip: 80 * time.Millisecond, rate: 1 << 20}, nil, nil)
+		for index := range uint64(16) { // 1 GiB in all
+			for g := range storage.RaftGroupID(1024) {
+				a.Send(g+1, appendOf(index, 1))
+			}
+		}
+		elapse(time.Second)
+		testkit.Prints(t, "bounded, drops", "true 0", a.metric("queued_bytes") < 9<<20, a.dropped())
+	})
+}
+
 func TestNearPeerIsFarWhileItsLinkIsCrowded(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *testNetwork) {
 		link := &slowLink{rate: 1 << 20}
