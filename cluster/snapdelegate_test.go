@@ -20,6 +20,7 @@ import (
 type geography struct {
 	zones     [4]string
 	positions [4]time.Duration
+	crowded   bool // all links are
 	// refuse, if set, fails the snapshots and delegations for which it returns true.
 	refuse func(from int, m *pb.Message) bool
 
@@ -38,6 +39,9 @@ func (p placedTransport) RoundTripTo(_ storage.RaftGroupID, r storage.ReplicaID)
 }
 
 func (p placedTransport) Window(g storage.RaftGroupID, r storage.ReplicaID) int64 {
+	if p.crowded {
+		return 1 << 20
+	}
 	d, _ := p.RoundTripTo(g, r)
 	return d.Milliseconds() / 5 << 20
 }
@@ -121,26 +125,37 @@ func TestDelegateDeclinesWhatDoesNotFit(t *testing.T) {
 	})
 }
 
-func TestFarReceiverDoesNotSlowProposals(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
-		c := (&geography{positions: [4]time.Duration{3: 80 * time.Millisecond}}).start(t)
-		stalled, resume := make(chan struct{}), make(chan struct{})
-		stall := sync.OnceFunc(func() { close(stalled) })
-		c.mesh.mu.Lock()
-		c.mesh.sending = func(_ int, body func() error) {
-			stall()
-			<-resume
-			_ = body()
-		}
-		c.mesh.mu.Unlock()
-		c.open(3, newDisk(), 33, true)
-		c.change("l33")
-		<-stalled
-		for range 200 { // twice what logs may hold
-			c.propose(1000)
-		}
-		testkit.Prints(t, "pressure", "0", c.nodes[1].engine.LogHoldPressure(0))
-		close(resume)
-		c.agree()
-	})
+func TestOnlyALocalReceiverSlowsProposals(t *testing.T) {
+	for name, test := range map[string]struct {
+		x     *geography
+		slows bool
+	}{
+		"far":                           {&geography{positions: [4]time.Duration{3: 80 * time.Millisecond}}, false},
+		"a narrow link to another zone": {&geography{zones: [4]string{1: "a", 2: "a", 3: "c"}, crowded: true}, false},
+		"a busy local network":          {&geography{crowded: true}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				c := test.x.start(t)
+				stalled, resume := make(chan struct{}), make(chan struct{})
+				stall := sync.OnceFunc(func() { close(stalled) })
+				c.mesh.mu.Lock()
+				c.mesh.sending = func(_ int, body func() error) {
+					stall()
+					<-resume
+					_ = body()
+				}
+				c.mesh.mu.Unlock()
+				c.open(3, newDisk(), 33, true)
+				c.change("l33")
+				<-stalled
+				for range 200 { // twice what logs may hold
+					c.propose(1000)
+				}
+				testkit.Equal(t, "pressure", c.nodes[1].engine.LogHoldPressure(0) > 0, test.slows)
+				close(resume)
+				c.agree()
+			})
+		})
+	}
 }

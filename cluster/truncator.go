@@ -10,6 +10,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/distance"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -234,9 +235,15 @@ func (t *truncator) holdLimit(g *raftGroup) int64 {
 	return total / groupCount
 }
 
-// snapshotGoesFar reports whether the receiver of g's newest snapshot is far.
+// snapshotGoesFar reports whether the receiver of g's newest snapshot is far. A crowded link counts only
+// between zones: a busy node on the local network looks the same.
 func (g *raftGroup) snapshotGoesFar() bool {
-	return g.engine.links.Window(g.id, storage.ReplicaID(g.snapshotTo.Load())) > 0
+	e, to := g.engine, storage.ReplicaID(g.snapshotTo.Load())
+	if e.links.Window(g.id, to) == 0 {
+		return false
+	}
+	roundTrip, _ := e.links.RoundTripTo(g.id, to)
+	return distance.Far(roundTrip) || e.cfg.Zone != nil && e.cfg.Zone(g.id, to) != e.cfg.Zone(g.id, g.replica)
 }
 
 // outrunsFarReceiver reports whether g's log has grown beyond holdLimit since a snapshot for a far

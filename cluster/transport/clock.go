@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -11,6 +12,14 @@ const clockSamples = 8
 // clockJump is how far a sample may differ from the best earlier one, beyond what their round trips
 // explain, before the earlier samples are discarded.
 const clockJump = 50 * time.Millisecond
+
+const (
+	// distanceSamples is the number of pongs, about a minute's, whose shortest round trip is the distance. A busy
+	// CPU often delays clockSamples in a row by more than the way to the next city takes.
+	distanceSamples = 128
+	// busyDelay is the most that a busy CPU adds to all of clockSamples. A larger rise counts at once.
+	busyDelay = 50 * time.Millisecond
+)
 
 // clockSample is one measurement of a peer's clock.
 type clockSample struct {
@@ -26,8 +35,10 @@ type peerClock struct {
 	last          [clockSamples]clockSample
 	n             int
 	best          clockSample
-	measuredAt    time.Duration // monotonic time of the newest sample
-	ownWallOffset int64         // Transport.wallOffset at the newest sample
+	measuredAt    time.Duration   // monotonic time of the newest sample
+	ownWallOffset int64           // Transport.wallOffset at the newest sample
+	trips         []time.Duration // the last distanceSamples round trips
+	distance      time.Duration   // the shortest of them
 }
 
 // add records a pong. sent and now are this node's monotonic times of the ping and the pong. wall
@@ -54,13 +65,22 @@ func (c *peerClock) add(sent, now time.Duration, wall, own int64) {
 			c.best = x
 		}
 	}
+	c.addTrip(s.rtt)
 }
 
-// roundTrip returns the last known round trip, however old, or 0.
+func (c *peerClock) addTrip(rtt time.Duration) {
+	if c.best.rtt > c.distance+busyDelay {
+		c.trips = append(c.trips[:0], c.best.rtt)
+	}
+	c.trips = append(c.trips[max(0, len(c.trips)+1-distanceSamples):], rtt)
+	c.distance = slices.Min(c.trips)
+}
+
+// roundTrip returns the last known distance, however old, or 0.
 func (c *peerClock) roundTrip() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.best.rtt
+	return c.distance
 }
 
 // read returns the peer's clock at now, and the round-trip time. ok is false if the newest sample

@@ -126,7 +126,7 @@ func (p *peer) awaitDirectLink(ctx context.Context) bool {
 	return true
 }
 
-// relayOf returns the relay of the current or last connection to a node.
+// relayOf returns the relay of the current connection to a node.
 func (t *Transport) relayOf(n identity.NodeID) identity.NodeID {
 	if p := (*t.peers.Load())[n]; p != nil {
 		via, _ := p.path()
@@ -135,9 +135,14 @@ func (t *Transport) relayOf(n identity.NodeID) identity.NodeID {
 	return direct
 }
 
+// path returns the relay of the current connection, and the address of the last. A relay does not outlast its
+// connection: another node may have taken the address.
 func (p *peer) path() (via identity.NodeID, address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if !p.connected {
+		return direct, p.address
+	}
 	return p.via, p.address
 }
 

@@ -76,3 +76,36 @@ func TestRelayServesOnlyItsOwnLinksAndCluster(t *testing.T) {
 	_, err = stranger.openTunnel(t.Context(), nodeID(3), nodeID(2))
 	testkit.IsError(t, "a node of another cluster", err, ErrAnotherCluster)
 }
+
+// Node 3 is lost during a detour, and another process takes its address.
+func TestDetourEndsWithItsNode(t *testing.T) {
+	w := newWorld(t)
+	var mended atomic.Bool
+	soon := func(c *Config) { c.DetourHold = time.Millisecond }
+	b, c := w.start(2, soon), w.start(3, soon)
+	far, _ := w.address(nodeID(3))
+	successor := listen(t, "127.0.0.1:0")
+	defer successor.Close()
+	a := w.start(1, func(c *Config) {
+		soon(c)
+		c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			switch {
+			case address != far:
+			case mended.Load():
+				address = successor.Addr().String()
+			default:
+				return nil, syscall.EHOSTUNREACH
+			}
+			return new(net.Dialer).DialContext(ctx, network, address)
+		}
+	})
+	a.connected(2)
+	b.connected(3)
+	a.connected(3)
+	c.stop()
+	until(t, "the loss", func() bool { return !a.status(3).Connected && !b.status(3).Connected })
+	mended.Store(true)
+	call, err := a.DialPort(t.Context(), "tcp", far)
+	testkit.NoError(t, err)
+	testkit.NoError(t, call.Close())
+}

@@ -15,7 +15,7 @@ const (
 	// were written, or its far queue does not become empty for that long.
 	narrowDelay = 250 * time.Millisecond
 	narrowBytes = 128 << 10
-	// farMemory is how long a peer stays far after the last sign of it.
+	// farMemory is how long a peer stays far after the last sign of a narrow link.
 	farMemory = 30 * time.Second
 )
 
@@ -39,7 +39,7 @@ func (p *peer) markFar() {
 }
 
 func (p *peer) isFar() bool {
-	return p.farness.supported.Load() && int64(p.t.now()) < p.farness.farUntil.Load()
+	return p.farness.supported.Load() && (distance.Far(p.clock.roundTrip()) || int64(p.t.now()) < p.farness.farUntil.Load())
 }
 
 // routeAppends chooses the connection for the next appends.
@@ -47,8 +47,7 @@ func (p *peer) routeAppends() { p.outbox.setFar(p.isFar()) }
 
 // observePong takes the round trip of one ping.
 func (p *peer) observePong(took time.Duration) {
-	crowded := p.farness.sincePong.Swap(0) >= narrowBytes && took >= narrowDelay
-	if shortest, _ := p.roundTrip(); crowded || distance.Far(shortest) {
+	if p.farness.sincePong.Swap(0) >= narrowBytes && took >= narrowDelay {
 		p.markFar()
 		return
 	}

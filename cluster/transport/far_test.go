@@ -256,3 +256,59 @@ func TestSnapshotFollowsWithoutWaitingForTheResult(t *testing.T) {
 		testkit.NoError(t, <-third)
 	})
 }
+
+// pausingConn delays what it reads, as a busy CPU does.
+type pausingConn struct {
+	net.Conn
+	pause *atomic.Int64
+}
+
+func (c pausingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n == pingBodySize {
+		time.Sleep(time.Duration(c.pause.Load()))
+	}
+	return n, err
+}
+
+func TestBusyCPUIsNoDistance(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		var pause atomic.Int64
+		w.piped(2, nil)
+		a := w.piped(1, func(c *Config) {
+			dial := c.Dial
+			c.Entries = entriesOfTerm(1)
+			c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+				conn, err := dial(ctx, network, address)
+				return pausingConn{conn, &pause}, err
+			}
+		})
+		const ms = time.Millisecond
+		for _, phase := range []struct {
+			what         string
+			pause, lasts time.Duration
+			want         string
+		}{
+			{"a slow start", 7 * ms, 100 * ms, "7ms true"},
+			{"the next pongs", 0, time.Second, "0s false"},
+			{"a busy CPU", 20 * ms, 30 * time.Second, "0s false"},
+			{"a slightly longer route", 20 * ms, time.Minute, "20ms true"},
+			{"a much longer route", 150 * ms, 5 * time.Second, "150ms true"},
+		} {
+			pause.Store(int64(phase.pause))
+			a.Connect(nodeID(2))
+			elapse(phase.lasts)
+			testkit.Prints(t, phase.what, phase.want, a.status(2).RoundTrip, a.Window(1, 2) > 0)
+		}
+	})
+}
+
+func TestIdleSeriesDoesNotDelayStop(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		a, _ := farPair(w, &slowLink{roundTrip: 80 * time.Millisecond, rate: 1 << 20}, nil, nil)
+		testkit.NoError(t, <-sendSnap(a, 2, bytesOf(nil)))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		testkit.NoError(t, a.Stop(ctx))
+	})
+}

@@ -97,3 +97,23 @@ func TestOnlyAClearAnswerConfirmsASnapshot(t *testing.T) {
 		}
 	})
 }
+
+// A delegate's ReceiveSnapshot waits for a snapshot that it sends itself.
+func TestStopFailsTheSnapshotThatACallbackWaitsFor(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		a, result := w.piped(1, nil), make(chan error, 1)
+		var delegate *testNode
+		delegate = w.piped(2, func(c *Config) {
+			c.ReceiveSnapshot = func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.Reader) error {
+				time.Sleep(time.Second) // for its turn to send
+				result <- <-delegate.offer(message(pb.MsgSnap, 2, 3, 0))
+				return nil
+			}
+		})
+		delegate.Connect(nodeID(3))
+		a.offer(message(pb.MsgSnap, 1, 2, 0))
+		synctest.Wait()
+		testkit.NoError(t, delegate.Stop(t.Context()))
+		testkit.IsError(t, "the delegated snapshot", <-result, ErrStopped)
+	})
+}

@@ -159,7 +159,9 @@ func (o *outbox) takeRun() (appendRun, bool) {
 func (o *outbox) putBack(rest appendRun) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.farQueue.putBack(rest)
+	if !o.closed {
+		o.farQueue.putBack(rest)
+	}
 }
 
 func (o *outbox) drainFarQueue() (dropped []queuedMessage) {

@@ -67,8 +67,9 @@ func (p *peer) nextInSeries(last *snapshotWriter) (j snapshotJob, ok bool) {
 	case j = <-p.snapshots.items:
 		return j, true
 	case <-time.After(p.t.cfg.Timeout * 3 / 4): // before the receiver gives up
-		return j, false
+	case <-p.ctx.Done():
 	}
+	return j, false
 }
 
 // succeeds waits for the receiver's result, and reports whether it is a success.

@@ -112,8 +112,8 @@ func (p *peer) status() PeerStatus {
 		s.SinceHeard = max(0, now-time.Duration(at))
 	}
 	var wall int64
-	if wall, s.RoundTrip, s.Measured = p.clock.read(now, staleAfterTimeouts*p.t.cfg.Timeout, p.t.wallOffset(now)); s.Measured {
-		s.Offset = time.Duration(wall - p.t.cfg.Wall())
+	if wall, _, s.Measured = p.clock.read(now, staleAfterTimeouts*p.t.cfg.Timeout, p.t.wallOffset(now)); s.Measured {
+		s.Offset, s.RoundTrip = time.Duration(wall-p.t.cfg.Wall()), p.clock.roundTrip()
 	}
 	return s
 }
