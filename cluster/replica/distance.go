@@ -60,6 +60,17 @@ func (r *Replica) keepHeartbeatPace() {
 	}
 }
 
+// joinElection gives up on a leader up to two round trips early, if another voter has done so already. Voters
+// hear their leader's last message at different times, and the first turn would otherwise be wasted.
+func (r *Replica) joinElection(m *pb.Message) {
+	if m.GetType() != pb.MsgPreVote || r.extraTicks == 0 || r.ticks-r.leaderHeardAt < r.electionTicks()-r.extraTicks/2 {
+		return
+	}
+	if s := r.rn.BasicStatus(); s.Lead != 0 && s.RaftState != raft.StateLeader {
+		r.startFastElection(storage.ReplicaID(s.Lead))
+	}
+}
+
 // markLeaderHeard records a message that only a leader sends. Other messages do not count: a leader that has stepped
 // down keeps asking for votes.
 func (r *Replica) markLeaderHeard(m *pb.Message) {

@@ -89,6 +89,29 @@ func TestFarGroupElectsWithoutASplitVote(t *testing.T) {
 	}
 }
 
+func TestFarCandidateWithSlowAnswersKeepsItsTurn(t *testing.T) {
+	g := threeFar(t)
+	term := g.nodes[1].core.Status().Term
+	var late []*pb.Message
+	lost := func(m *pb.Message) bool {
+		if m.GetType() == pb.MsgVoteResp {
+			late = append(late, m)
+			return true
+		}
+		return m.GetTo() == 1 || m.GetFrom() == 1
+	}
+	for i := 0; len(late) == 0 && i < 100; i++ {
+		g.run(1, lost)
+	}
+	g.run(16, lost) // longer than a turn
+	g.sent[0] = append(g.sent[0], late...)
+	g.run(5, lost)
+	if got := g.leaders()[1:]; got != "22" && got != "33" {
+		t.Fatalf("the remaining voters follow %s", got)
+	}
+	testkit.Equal(t, "term", g.nodes[2].core.Status().Term, term+1)
+}
+
 // The leader steps down, and its requests for votes must not keep the others from electing.
 func TestFarLeaderThatHearsNothingIsReplaced(t *testing.T) {
 	g := threeFar(t)

@@ -12,6 +12,8 @@ type fastElection struct {
 	exitedLeader uint64 // 0 if the leader is only silent
 	since        uint64 // the tick at which the election began
 	turnTicks    uint64 // the length of a turn in the first round
+	term         uint64 // the last term seen
+	pausedUntil  uint64 // the tick until which the turns wait for a candidate of that term
 	turn, voters uint64 // this replica's turn, and the number of remaining voters
 }
 
@@ -43,7 +45,7 @@ func (r *Replica) startFastElection(id storage.ReplicaID) *fastElection {
 	// The order of turns depends on the group, so that one node does not take over all leaderships
 	// of the ended node.
 	n := uint64(len(left))
-	r.fastElection = &fastElection{since: r.ticks, turnTicks: 2 + r.extraTicks/2, turn: (uint64(at) + uint64(r.cfg.Group)) % n, voters: n}
+	r.fastElection = &fastElection{since: r.ticks, term: r.rn.BasicStatus().GetTerm(), turnTicks: 2 + r.extraTicks/2, turn: (uint64(at) + uint64(r.cfg.Group)) % n, voters: n}
 	return r.fastElection
 }
 
@@ -62,7 +64,13 @@ func (r *Replica) tickFastElection() {
 		_ = r.rn.ForgetLeader()
 		s = r.rn.BasicStatus()
 	}
+	if s.GetTerm() != h.term {
+		// A far candidate needs a round trip and two fsyncs. The next turn would depose it just before it wins.
+		h.term, h.pausedUntil = s.GetTerm(), r.ticks+2*r.extraTicks
+	}
 	switch {
+	case s.Lead == 0 && r.ticks < h.pausedUntil:
+		h.since++
 	case s.Lead != 0 || waited > uint64(r.cfg.ElectionTicks)+4*r.extraTicks:
 		r.fastElection = nil
 	case h.isTurn(waited):

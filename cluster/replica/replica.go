@@ -180,6 +180,7 @@ func (r *Replica) step(m *pb.Message) error {
 	}
 	r.markHeard(m.GetFrom())
 	r.markLeaderHeard(m)
+	r.joinElection(m)
 	if r.jumpTermBeforeCandidacy(m) {
 		return nil
 	}

@@ -19,6 +19,8 @@ const (
 	maxRelays = 4
 	// directProbes is how often the direct link is tested within Config.DetourHold.
 	directProbes = 10
+	// silenceChecks is how often the detour is checked between two such tests.
+	silenceChecks = 20
 )
 
 // direct is the relay of a connection that needs none.
@@ -106,24 +108,34 @@ func (p *peer) closeOnceLinkWorks(conn net.Conn) (stop func()) {
 }
 
 // awaitDirectLink returns true once the direct link has passed every test for Config.DetourHold, or
-// false when ctx ends.
+// has passed the last one and the detour falls silent. It returns false when ctx ends.
 func (p *peer) awaitDirectLink(ctx context.Context) bool {
 	t := p.t
 	for passed := 0; passed < directProbes; {
-		if !cadence.Sleep(ctx, t.cfg.DetourHold/directProbes) {
-			return false
+		for range silenceChecks {
+			if !cadence.Sleep(ctx, t.cfg.DetourHold/directProbes/silenceChecks) {
+				return false
+			}
+			if passed > 0 && t.now()-time.Duration(p.lastHeard.Load()) > t.cfg.Keepalive*3/2 {
+				return true
+			}
 		}
-		began := t.now()
-		dialled, _, err := t.dialVia(ctx, p.node, ConnRelay, direct)
-		if err == nil {
-			t.closeConn(dialled.conn)
-		}
-		_, refused := errors.AsType[*Refusal](err) // an older build knows no ConnRelay, but it has answered
-		if passed++; err != nil && !refused || t.now()-began > t.allow(p.node, t.cfg.DialTimeout) {
+		if passed++; !p.testDirectLink(ctx) {
 			passed = 0
 		}
 	}
 	return true
+}
+
+// testDirectLink reports whether the peer answers a hello in time, without a relay.
+func (p *peer) testDirectLink(ctx context.Context) bool {
+	t, began := p.t, p.t.now()
+	dialled, _, err := t.dialVia(ctx, p.node, ConnRelay, direct)
+	if err == nil {
+		t.closeConn(dialled.conn)
+	}
+	_, refused := errors.AsType[*Refusal](err) // an older build knows no ConnRelay, but it has answered
+	return (err == nil || refused) && t.now()-began <= t.dialTimeout(p.node, direct)
 }
 
 // relayOf returns the relay of the current connection to a node.

@@ -45,7 +45,7 @@ type peer struct {
 
 	mu        sync.Mutex
 	connected bool
-	// address, via and connectedAt describe the last successful connection.
+	// address, via and connectedAt describe the last successful connection. A change of path keeps connectedAt.
 	address     string
 	via         identity.NodeID
 	connectedAt time.Duration
@@ -138,7 +138,9 @@ func (p *peer) markConnected(address string, via identity.NodeID) {
 	p.reachable, p.nextSearch, p.searchPause = true, 0, 0
 	p.mu.Lock()
 	moved := via != p.via
-	p.via, p.connectedAt = via, p.t.now()
+	if p.via = via; !moved {
+		p.connectedAt = p.t.now()
+	}
 	p.connected, p.address, p.connBroke, p.err = true, address, false, nil
 	p.mu.Unlock()
 	if moved {

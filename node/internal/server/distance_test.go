@@ -163,6 +163,21 @@ func TestBrokenLinkIsBypassed(t *testing.T) {
 	})
 }
 
+// The leader still reaches one follower through the other when the link to that other one breaks.
+func TestSilentDetourIsLeftForAMendedLink(t *testing.T) {
+	withFarCluster(t, 3, wan.Link{RoundTrip: 80 * time.Millisecond}, func(t *testing.T, c *farCluster) {
+		leader := c.leader()
+		c.cut(leader, (leader+1)%3, true)
+		time.Sleep(6 * time.Second)
+		c.cut(leader, (leader+1)%3, false)
+		time.Sleep(3 * time.Second)
+		c.cut(leader, (leader+2)%3, true)
+		if took := c.publishEverywhere(c.nodes[leader]); took > 4500*time.Millisecond { // if that other one is elected, a new detour is needed
+			t.Errorf("the first receipt came after %v", took)
+		}
+	})
+}
+
 func TestNodeThatRestartsWhileCutOffDeposesNoLeader(t *testing.T) {
 	withFarCluster(t, 3, wan.Link{RoundTrip: 150 * time.Millisecond}, func(t *testing.T, c *farCluster) {
 		away := (c.leader() + 1) % 3
