@@ -83,6 +83,13 @@ func (c *peerClock) roundTrip() time.Duration {
 	return c.distance
 }
 
+// lastPong returns the monotonic time of the newest sample.
+func (c *peerClock) lastPong() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.measuredAt
+}
+
 // read returns the peer's clock at now, and the round-trip time. ok is false if the newest sample
 // is older than max, or this node's wall clock has jumped since. The monotonic clock stops while a
 // host is suspended, so after a resume all peers' clocks would seem to be behind.

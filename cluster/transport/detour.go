@@ -72,7 +72,7 @@ func (p *peer) tryDetour() {
 func (t *Transport) relaysFor(n identity.NodeID) []identity.NodeID {
 	var able []*peer
 	for _, p := range *t.peers.Load() {
-		if p.node != n && p.hasSteadyLink() {
+		if p.node != n && p.canRelay.Load() && p.hasSteadyLink() {
 			able = append(able, p)
 		}
 	}
@@ -116,7 +116,8 @@ func (p *peer) awaitDirectLink(ctx context.Context) bool {
 			if !cadence.Sleep(ctx, t.cfg.DetourHold/directProbes/silenceChecks) {
 				return false
 			}
-			if passed > 0 && t.now()-time.Duration(p.lastHeard.Load()) > t.cfg.Keepalive*3/2 {
+			// Only pongs count: the peer's own connection may be direct again already.
+			if passed > 0 && t.now()-p.clock.lastPong() > t.cfg.Keepalive*3/2 {
 				return true
 			}
 		}

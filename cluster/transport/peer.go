@@ -33,6 +33,7 @@ type peer struct {
 	ctx        context.Context
 	cancel     context.CancelFunc
 
+	canRelay  atomic.Bool  // its build accepts ConnRelay
 	lastHeard atomic.Int64 // monotonic time of the last frame from the peer; 0 if none
 	// headroom is the value in the peer's last ping or pong. lastPing is the monotonic time of its
 	// arrival, or 0.
@@ -120,6 +121,7 @@ func (p *peer) connectAndSend(via identity.NodeID) (connected bool, err error) {
 	p.t.metrics.connects.Inc()
 	p.link.begin(func() (tcpInfo, bool) { return readTCPInfo(conn) })
 	p.farness.supported.Store(dialled.hello.FarLinks && p.t.cfg.Entries != nil)
+	p.canRelay.Store(dialled.hello.FarLinks)
 	p.routeAppends()
 	p.markConnected(address, via)
 	if via != direct {
