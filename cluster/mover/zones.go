@@ -42,7 +42,7 @@ func (g *groupPlanner) planBetterZone() (Step, bool) {
 	}
 	better := slices.DeleteFunc(slices.Clone(g.voters), func(id storage.ReplicaID) bool {
 		p, _ := g.progress(id)
-		return g.byZone(id, g.in.Self) >= 0 || p.CatchingUp
+		return g.byZone(id, g.in.Self) >= 0 || p.CatchingUp || !g.isDesired(id) // a leaving voter would hand the leadership back
 	})
 	if len(better) == 0 || g.waitsForSnapshot() {
 		return Step{}, false

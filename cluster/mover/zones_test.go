@@ -53,6 +53,17 @@ func TestLeadershipGoesToTheBestZone(t *testing.T) {
 	}
 }
 
+// Replica 2 in the preferred zone has handed over to replica 1, so that 4 can replace it. It would hand over again.
+func TestLeadershipDoesNotReturnToALeavingVoter(t *testing.T) {
+	m, in := afterASecond(replicas(1, 2, 3), 1, 3, 4)
+	in.View.Nodes[1].Zone, in.Conf.Learners = "a", replicas(4)
+	setZones(in, meta.ZoneSettings{Preferred: []string{"a"}})
+	for i := range in.Progress {
+		in.Progress[i].NeedsSnapshot = in.Progress[i].Replica == 4
+	}
+	testkit.Prints(t, "step", "wait", m.Plan(*in).Kind)
+}
+
 func TestNodeIsSteadyTwentySecondsAfterItsLastLapse(t *testing.T) {
 	var l Lapses
 	for _, x := range []struct {
