@@ -210,6 +210,7 @@ func (m *Monitor) Avoid(addr string) {
 	defer m.mu.Unlock()
 	if n := m.find(addr); n != nil {
 		n.avoidUntil = time.Now().Add(avoidTime)
+		n.sent.Store(true) // so it is probed, even if no call of the monitor has used it
 	}
 	for _, n := range m.nodes {
 		n.failures = 0 // one that has failed earlier may be needed now

@@ -108,6 +108,10 @@ func (f *failoverConn) reconnect(ctx context.Context, why error) {
 
 // moveOn changes to the node that the monitor picks, and reports whether that node accepts a connection.
 func (f *failoverConn) moveOn(ctx context.Context) bool {
-	found := reachableAddrs(ctx, []string{f.node.nodes.Pick(f.node.addr)}, dialNode)
+	next := f.node.nodes.Pick(f.node.addr)
+	found := reachableAddrs(ctx, []string{next}, dialNode)
+	if len(found) == 0 {
+		f.node.nodes.Avoid(next)
+	}
 	return len(found) > 0 && f.node.connectFastest(ctx, found) == nil
 }

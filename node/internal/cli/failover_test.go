@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"testing"
 	"time"
 
@@ -25,6 +26,26 @@ func TestFailoverMovesOn(t *testing.T) {
 	r := cli(t, "", "dead", "discard", "--group", "g", "--repo", "r", "--addr", a.addr)
 	testkit.Equal(t, "result", r, commandResult{out: "discarded: 7\n", err: "waystation: dead discard: could not reach " + a.addr + ": away: retrying until a node answers\n"})
 	testkit.Equal(t, "calls of the second node", len(b.requests()), 2)
+}
+
+// A node that was in order when it was last probed may have stopped since, as when a site with several nodes is lost.
+func TestFailoverPassesOverAnotherStoppedNode(t *testing.T) {
+	a, b := startScripted(t), grpc.NewServer()
+	port := testkit.Must((&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0"))
+	go b.Serve(port)
+	a.script(0, fmt.Sprintf(`DescribeCluster nodes{addresses{grpc:%q}}`, port.Addr()), "ListGroups !UNAVAILABLE away", "ListGroups")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	f := invoked(connectTo(t, a.addr), io.Discard).withFailover(ctx)
+	for range 8 { // the first measurements of both nodes
+		select {
+		case <-f.node.nodes.Changed():
+		case <-time.After(300 * time.Millisecond):
+		}
+	}
+	b.Stop()
+	_, err := f.ListGroups(ctx, &waystationv1.ListGroupsRequest{})
+	testkit.NoError(t, err)
 }
 
 // Only a node that has answered once is waited for, and for a minute if it says itself that it is unavailable.
