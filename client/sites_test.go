@@ -221,6 +221,22 @@ func TestWorkerStaysThroughADelayOrItsOwnOutage(t *testing.T) {
 	})
 }
 
+// A full queue on the client's own link delays the answers of all nodes alike.
+func TestWorkerStaysWhileItsOwnLinkIsCongested(t *testing.T) {
+	withLinks(t, "a:1,b:1", map[string]time.Duration{}, func(t *testing.T, s *scriptedClient, l *links) {
+		go s.Work(t.Context(), "g", succeed)
+		r := s.nextWithin("a:1", time.Second)
+		elapse(time.Second)
+		l.set("a:1", 1900*time.Millisecond)
+		l.set("b:1", 1900*time.Millisecond)
+		for range 30 {
+			r.send()
+			elapse(2300 * time.Millisecond)
+		}
+		s.calls.expect(t, "new streams")
+	})
+}
+
 func TestDiscoveredNodeIsPreferredOnlyInTheSameCluster(t *testing.T) {
 	for cluster, want := range map[string]string{"ours": "b:1", "other": "a:1"} {
 		withLinks(t, "a:1", map[string]time.Duration{"a:1": farAway}, func(t *testing.T, s *scriptedClient, _ *links) {

@@ -49,8 +49,9 @@ type node struct {
 
 	wakeup       chan struct{} // of its prober; nil until that runs
 	probing      bool
+	askedAt      time.Time     // when the last probe began
 	probedAt     time.Time     // when the last probe ended
-	answeredAt   time.Time     // when a probe or a call was last answered
+	answeredAt   time.Time     // when a call was last answered, or the last answered probe began
 	active       bool          // calls have sent or received since the last probe began
 	waited       time.Duration // for an answer to a probe
 	waitingSince time.Time
@@ -128,7 +129,9 @@ func (n *node) record(r probeResult, now time.Time) {
 		if n.samples++; n.samples == 1 || r.roundTrip < n.roundTrip {
 			n.roundTrip = r.roundTrip
 		}
-		n.answeredAt = now
+		if n.askedAt.After(n.answeredAt) {
+			n.answeredAt = n.askedAt
+		}
 	}
 	n.state, n.probing, n.probedAt = r.state, false, now
 	if r.timedOut {

@@ -50,7 +50,8 @@ func (m *Monitor) onTick() {
 	}
 }
 
-// findWitness declares n silent if another node has answered while n has not. It also probes the others, so that the
+// findWitness declares n silent if another node has answered while n has not. Only a probe that began after n's counts,
+// because a congested link of the client's own delays all probes alike. findWitness also probes the others, so that the
 // client knows where to go by then: n's neighbours may be lost too.
 func (m *Monitor) findWitness(n *node, now time.Time) {
 	answered := func(o *node) bool { return o.answeredAt.After(n.waitingSince) && !o.overdue() }
@@ -60,7 +61,7 @@ func (m *Monitor) findWitness(n *node, now time.Time) {
 		return
 	}
 	for _, o := range m.nodes {
-		if !o.probedAt.After(n.waitingSince) {
+		if !o.askedAt.After(n.waitingSince) {
 			m.startProbe(o, now)
 		}
 	}
@@ -74,7 +75,7 @@ func (m *Monitor) startProbe(n *node, now time.Time) {
 		n.wakeup = make(chan struct{}, 1)
 		m.running.Go(func() { m.probeLoop(n) })
 	}
-	if n.probing, n.active = true, false; n.waited == 0 {
+	if n.probing, n.active, n.askedAt = true, false, now; n.waited == 0 {
 		n.waitingSince = now
 	}
 	n.wakeup <- struct{}{} // it is empty while no probe runs

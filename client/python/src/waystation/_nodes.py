@@ -84,7 +84,7 @@ class Node:
         if state is not _State.DOWN:
             self.samples = 1 if self.state is _State.DOWN else self.samples + 1
             self.round_trip = took if self.samples == 1 else min(self.round_trip, took)
-            self.answered_at = now
+            self.answered_at = self.waiting_since  # a late answer to an earlier probe is no witness
         self.failures = 0 if state is _State.SERVING else self.failures + 1
         self.state, self.probing, self.probed_at, self.waited = state, False, now, 0.0
 
@@ -171,7 +171,7 @@ class Nodes:
             transport.hang_up(address)
             return
         for other in self._addresses:
-            if self[other].probed_at <= node.waiting_since:
+            if self[other].waiting_since <= node.waiting_since:
                 self._start_probe(transport, other)
 
     def _start_probe(self, transport: Transport, address: str) -> None:

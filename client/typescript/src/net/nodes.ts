@@ -42,12 +42,12 @@ export class Node {
   /** A lasting stream should move: this node is certainly far, or is not ready. */
   shouldLeave = false;
   probe: AbortController | undefined;
-  probedAt = -Infinity;
   answeredAt = -Infinity;
   waitingSince = 0;
   waitedMs = 0;
   /** Requests have sent or received since the last probe began. */
   active = false;
+  private probedAt = -Infinity;
   private failures = 0;
 
   constructor(readonly address: string) {}
@@ -82,7 +82,7 @@ export class Node {
     if (state !== "down") {
       this.samples = this.state === "down" ? 1 : this.samples + 1;
       this.roundTripMs = this.samples === 1 ? tookMs : Math.min(this.roundTripMs, tookMs);
-      this.answeredAt = now;
+      this.answeredAt = this.waitingSince; // a late answer to an earlier probe is no witness
     }
     this.failures = state === "serving" ? 0 : this.failures + 1;
     [this.state, this.probedAt] = [state, now];
@@ -195,7 +195,7 @@ export class Nodes {
       for (const hangUp of node.requests) hangUp();
       return;
     }
-    for (const other of all) if (other.probedAt <= node.waitingSince) this.startProbe(other);
+    for (const other of all) if (other.waitingSince <= node.waitingSince) this.startProbe(other);
   }
 
   private startProbe(node: Node): void {
