@@ -61,7 +61,7 @@ type leasedLane struct {
 	expiresAt     time.Duration   // just before the earliest time at which the relay may expire the lease
 	renewAt       time.Duration   // when to send the next renewal
 	renewalsSent  []time.Duration // send times of the unanswered renewals
-	renewingSince time.Duration   // since when this stream has tried to renew the lease; 0 if it is not trying
+	refusedSince  time.Duration   // when the first of the consecutive renewals that this stream refused was sent; else 0
 
 	settlements  []settlement // unanswered, in the order in which the packets finished
 	resendAt     time.Duration
@@ -210,7 +210,7 @@ func (ld *leaseLedger) beginGrant(now time.Duration, l *leasedLane, d *Delivery)
 	if l.awaitsRenewal = d.age >= l.leaseDuration/3; l.awaitsRenewal {
 		granted, ld.renewalNeeded = now, true
 	}
-	l.expiresAt, l.renewalsSent, l.renewingSince = granted+l.leaseDuration-leaseMargin, nil, 0
+	l.expiresAt, l.renewalsSent, l.refusedSince = granted+l.leaseDuration-leaseMargin, nil, 0
 	ld.noteExpiry(l.expiresAt)
 	l.renewAt = granted + l.leaseDuration/3
 	if d.Redelivered || l.awaitsRenewal {
@@ -287,7 +287,7 @@ func (ld *leaseLedger) markGrantEnded(l *leasedLane) {
 		clear(ld.endedGrants) // bound the memory; the relay still refuses stale tokens
 	}
 	ld.endedGrants[l.repo] = l.token
-	l.renewalsSent, l.renewingSince = nil, 0 // their answers no longer matter
+	l.renewalsSent, l.refusedSince = nil, 0 // their answers no longer matter
 }
 
 func (ld *leaseLedger) markDirty(l *leasedLane) {
@@ -340,11 +340,12 @@ func (ld *leaseLedger) onRenewalResult(l *leasedLane, token uint64, err *Error) 
 	l.renewalsSent = l.renewalsSent[1:]
 	switch {
 	case err == nil:
-		l.expiresAt, l.awaitsRenewal, l.renewingSince = max(l.expiresAt, sent+l.leaseDuration-leaseMargin), false, 0
+		l.expiresAt, l.awaitsRenewal, l.refusedSince = max(l.expiresAt, sent+l.leaseDuration-leaseMargin), false, 0
 		return sent, true
 	case !err.Retriable():
 		ld.loseLease(l)
 	default:
+		l.refusedSince = cmp.Or(l.refusedSince, sent)
 		l.renewAt = sent // retry at the next scan: packets may be waiting, and the connection may not last another interval
 	}
 	ld.dropIfUnused(l)
@@ -358,7 +359,7 @@ func (ld *leaseLedger) forEachDueRenewal(now time.Duration, visit func(l *leased
 		if l.lost || now < l.renewAt || l.failed && len(l.settlements) == 0 {
 			continue
 		}
-		l.renewalsSent, l.renewingSince = append(l.renewalsSent, now), cmp.Or(l.renewingSince, now)
+		l.renewalsSent = append(l.renewalsSent, now)
 		l.renewAt = now + l.leaseDuration/3
 		visit(l)
 	}
@@ -398,7 +399,7 @@ func (ld *leaseLedger) onReconnect(now time.Duration) {
 	clear(ld.endedGrants) // the relay redelivers each open grant completely
 	for _, l := range ld.lanes {
 		l.mayRegain = l.lost
-		l.renewalsSent, l.renewingSince, l.renewAt, l.resendAt = nil, 0, now, 0
+		l.renewalsSent, l.refusedSince, l.renewAt, l.resendAt = nil, 0, now, 0
 		for i := range l.settlements {
 			l.settlements[i].sent = false
 			ld.markDirty(l)

@@ -23,18 +23,19 @@ const renewalCheckInterval = 500 * time.Millisecond
 // isRenewing reports whether a lease waits for a renewal to be confirmed.
 func (ld *leaseLedger) isRenewing() bool {
 	for _, l := range ld.lanes {
-		if l.renewingSince > 0 {
+		if len(l.renewalsSent) > 0 || l.refusedSince > 0 {
 			return true
 		}
 	}
 	return false
 }
 
-// renewalOverdue reports whether the renewals of a lease have been refused or unanswered for patience. For a
-// short lease the limit is lower, so that another node can still renew it in time.
+// renewalOverdue reports whether the renewals of a lease have been refused for patience. For a short lease the
+// limit is lower, so that another node can still renew it in time. A late answer does not count: it may wait behind
+// deliveries, which a new stream would get again.
 func (ld *leaseLedger) renewalOverdue(now, patience time.Duration) bool {
 	for _, l := range ld.lanes {
-		if l.renewingSince > 0 && now-l.renewingSince >= max(min(patience, l.leaseDuration/4), patience/2) {
+		if l.refusedSince > 0 && now-l.refusedSince >= max(min(patience, l.leaseDuration/4), patience/2) {
 			return true
 		}
 	}

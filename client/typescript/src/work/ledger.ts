@@ -34,8 +34,8 @@ export class Lane implements LeaseRef {
   renewAt = 0;
   /** The send times of the unanswered renewals. */
   renewalsSent: number[] = [];
-  /** For how long this stream has tried to renew the lease; undefined if it is not trying. */
-  renewingMs: number | undefined;
+  /** For how long this stream has refused to renew the lease. A late answer does not count: it may wait behind deliveries. */
+  refusedMs: number | undefined;
 
   /** The lane is in the dispatcher's queue, and since when. */
   runnable = false;
@@ -118,7 +118,7 @@ export class Ledger {
     lane.lost = lane.mayRegain = false;
     lane.leaseMs = delivery.leaseMs;
     lane.renewalsSent.length = 0;
-    lane.renewingMs = undefined;
+    lane.refusedMs = undefined;
     const late = ageMs >= lane.leaseMs / 3; // another worker may have the repository by now
     lane.validUntil = late ? 0 : now - ageMs + lane.leaseMs;
     lane.patienceMs = late ? lane.leaseMs : lane.leaseMs - ageMs;
@@ -168,7 +168,6 @@ export class Ledger {
     for (const lane of this.lanes.values()) {
       if (lane.lost || now < lane.renewAt || (lane.failed && lane.settlements.length === 0)) continue;
       lane.renewalsSent.push(now);
-      lane.renewingMs ??= 0;
       lane.renewAt = now + lane.leaseMs / 3;
       due.push(lane);
     }
@@ -181,12 +180,13 @@ export class Ledger {
     if (sentAt === undefined) return undefined;
     this.dropIfUnused(lane);
     if (error === undefined) {
-      lane.renewingMs = undefined;
+      lane.refusedMs = undefined;
       lane.validUntil = Math.max(lane.validUntil, sentAt + lane.leaseMs);
       // The answer may have waited while the event loop was blocked. The next renewal needs its chance.
       lane.patienceMs = Math.max(lane.validUntil - now, lane.leaseMs / 2);
       return sentAt;
     }
+    lane.refusedMs ??= now - sentAt;
     if (error.retriable) lane.renewAt = Math.min(lane.renewAt, now + Math.max(error.retryAfterMs, MIN_RESEND_DELAY_MS));
     else this.lose(lane, LeaseLost.from(error));
     return undefined;
@@ -203,7 +203,7 @@ export class Ledger {
   age(ms: number): boolean {
     let expired = false;
     for (const lane of this.lanes.values()) {
-      if (lane.renewingMs !== undefined) lane.renewingMs += ms;
+      if (lane.refusedMs !== undefined) lane.refusedMs += ms;
       if (!lane.lost && (lane.patienceMs -= ms) <= 0) {
         this.lose(lane, new LeaseLost(`no node has confirmed it for ${lane.leaseMs} ms`));
         expired = true;
@@ -214,8 +214,8 @@ export class Ledger {
 
   /** Reports whether a lease's renewals have failed for so long that another node should be tried while it lasts. */
   renewalOverdue(): boolean {
-    for (const { renewingMs = 0, leaseMs } of this.lanes.values()) {
-      if (renewingMs > Math.max(Math.min(RENEWAL_PATIENCE_MS, leaseMs / 4), 1000)) return true;
+    for (const { refusedMs = 0, leaseMs } of this.lanes.values()) {
+      if (refusedMs > Math.max(Math.min(RENEWAL_PATIENCE_MS, leaseMs / 4), 1000)) return true;
     }
     return false;
   }
@@ -240,7 +240,7 @@ export class Ledger {
     this.endedGrants.clear(); // the node redelivers each open grant completely
     for (const lane of this.lanes.values()) {
       lane.mayRegain = lane.lost;
-      lane.renewingMs = undefined;
+      lane.refusedMs = undefined;
       lane.renewalsSent.length = lane.renewAt = lane.resendAt = 0;
       for (const settlement of lane.settlements) settlement.sent = false;
       if (lane.settlements.length > 0) this.unsent.add(lane);
@@ -256,7 +256,7 @@ export class Ledger {
 
   private endGrant(lane: Lane): void {
     lane.queue.length = lane.renewalsSent.length = 0;
-    lane.renewingMs = undefined;
+    lane.refusedMs = undefined;
     this.markEnded(lane.repo, lane.token);
   }
 

@@ -31,7 +31,7 @@ class Lane:
     valid_until = 0.0
     renew_at = 0.0
     renewals_sent: tuple[float, ...] = ()  # the times of those without an answer
-    renewing_for: float | None = None  # how long this stream has tried to renew the lease
+    refused_for: float | None = None  # how long this stream has refused renewals; late answers do not count
     suspect = False
     failed = False
     lost = False
@@ -92,7 +92,7 @@ class Ledger:
             self._end(lane)  # the node ended the previous grant before it made this one
             lane.failed, lane.handled, lane.handler_time, lane.known = False, 0, 0.0, set()
         lane.token, lane.lost, lane.may_regain, lane.renewals_sent = token, False, False, ()
-        lane.granted_at, lane.suspect, lane.renewing_for = now, grant.suspect, None
+        lane.granted_at, lane.suspect, lane.refused_for = now, grant.suspect, None
         lane.lease = lease = max(grant.lease_ms / 1000, 0.03)
         doubtful = age >= lease / 3
         lane.valid_until = 0.0 if doubtful else now - age + lease
@@ -178,7 +178,7 @@ class Ledger:
         self.refused.append((now + max(error.retry_after, _MIN_RESEND_DELAY), settlement))
         return False
 
-    def on_renewal(self, repo: str, token: int, error: WaystationError | None) -> Lane | None:
+    def on_renewal(self, repo: str, token: int, error: WaystationError | None, now: float) -> Lane | None:
         """Process the answer to a renewal, or the notice of a revocation. Return the lane if its lease was extended."""
         lane = self.lanes.get(repo)
         if error is not None and error.field == "revoked":
@@ -191,10 +191,10 @@ class Ledger:
         sent, lane.renewals_sent = lane.renewals_sent[0], lane.renewals_sent[1:]
         self.drop_if_unused(lane)
         if error is None:
-            lane.valid_until, lane.renewing_for = max(lane.valid_until, sent + lane.lease), None
+            lane.valid_until, lane.refused_for = max(lane.valid_until, sent + lane.lease), None
             return lane
         if error.retriable:
-            lane.renew_at = sent
+            lane.renew_at, lane.refused_for = sent, lane.refused_for or now - sent
         else:
             self.lose(lane)
         return None
@@ -205,7 +205,7 @@ class Ledger:
         self.unsent.clear()
         self.refused.clear()
         for lane in self.lanes.values():
-            lane.renewals_sent, lane.renewing_for, lane.renew_at = (), None, now
+            lane.renewals_sent, lane.refused_for, lane.renew_at = (), None, now
             if lane.failed or (lane.lost and not lane.may_regain):
                 self._mark_ended(lane.repo, lane.token)
             for settlement in lane.unanswered:

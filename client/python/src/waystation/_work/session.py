@@ -103,7 +103,7 @@ class Session:
         self.unconfirmed_returns = max(self.unconfirmed_returns - response.returned, 0)
         reports = self._on_answers(response, now)
         for renewal in response.renewals:
-            if lane := self.ledger.on_renewal(renewal.repo_id, renewal.lease_token, _error_of(renewal)):
+            if lane := self.ledger.on_renewal(renewal.repo_id, renewal.lease_token, _error_of(renewal), now):
                 self.schedule(lane, now)
         if response.grants and not self._released:
             self.returnable, self.last_active = response.returnable, now
@@ -203,9 +203,9 @@ class Session:
         for lane in list(ledger.lanes.values()):
             if lane.lost:
                 continue
-            if lane.renewing_for is not None and not lane.failed:
-                lane.renewing_for += self.tick_interval
-                self.renewal_overdue |= lane.renewing_for > max(min(_RENEWAL_PATIENCE, lane.lease / 4), 1.0)
+            if lane.refused_for is not None and not lane.failed:
+                lane.refused_for += self.tick_interval
+                self.renewal_overdue |= lane.refused_for > max(min(_RENEWAL_PATIENCE, lane.lease / 4), 1.0)
             if self._offline is not None and self._offline > lane.lease:
                 ledger.suspend(lane)
             elif now >= lane.renew_at:
@@ -250,7 +250,6 @@ class Session:
             lane, _ = self._renewals.popitem()
             if not lane.lost and self.ledger.lanes.get(lane.repo) is lane:
                 lane.renewals_sent, lane.renew_at = (*lane.renewals_sent, now), now + lane.lease / 3
-                lane.renewing_for = lane.renewing_for or 0.0
                 request.renewals.add(repo_id=lane.repo, lease_token=lane.token)
                 room -= _ENTRY_BYTES + len(lane.repo)
         while self._returns and room > 0:
