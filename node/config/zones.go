@@ -15,7 +15,9 @@ func UnknownZones(zones, known []string) string {
 			continue
 		}
 		text := fmt.Sprintf("%.70q", zone)
-		if near := Nearest(zone, known); near != "" {
+		if first, _, isList := strings.Cut(zone, ","); isList && slices.Contains(known, first) {
+			text += " (name the zones one by one, without commas)"
+		} else if near := Nearest(zone, known); near != "" {
 			text += fmt.Sprintf(" (did you mean %q?)", near)
 		}
 		unknown = append(unknown, text)
