@@ -74,8 +74,8 @@ func (b *beatClock) beatAfter(t, gap time.Duration) time.Duration {
 	if b.period == 0 {
 		return t
 	}
-	step := (gap/b.period + 1) * b.period
-	return ((t+b.wallOffset)/step+1)*step - b.wallOffset
+	step := gap.Truncate(b.period) + b.period
+	return (t + b.wallOffset).Truncate(step) + step - b.wallOffset
 }
 
 func (b *beatClock) advance(now time.Duration) {

@@ -66,8 +66,9 @@ func TestLeadershipDoesNotReturnToALeavingVoter(t *testing.T) {
 
 func TestNodeIsSteadyTwentySecondsAfterItsLastLapse(t *testing.T) {
 	var l Lapses
+	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 	for _, x := range []struct {
-		atMs, silentMs, roundTripMs time.Duration
+		atMs, silentMs, roundTripMs int
 		unsteady                    bool
 	}{
 		{0, -1, 0, false}, // this node has just started
@@ -80,7 +81,7 @@ func TestNodeIsSteadyTwentySecondsAfterItsLastLapse(t *testing.T) {
 		{59_000, 0, 20, true},
 		{60_000, 0, 20, false},
 	} {
-		got := l.Observe([]Contact{{SinceHeard: x.silentMs * time.Millisecond, RoundTrip: x.roundTripMs * time.Millisecond}}, x.atMs*time.Millisecond)
+		got := l.Observe([]Contact{{SinceHeard: ms(x.silentMs), RoundTrip: ms(x.roundTripMs)}}, ms(x.atMs))
 		testkit.Equal(t, fmt.Sprintf("unsteady at %d ms", x.atMs), len(got) > 0, x.unsteady)
 	}
 }
