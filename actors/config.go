@@ -44,7 +44,7 @@ type Config struct {
 	SoleLeaderBeat time.Duration
 	// NoFollowerBeat replaces Beat for partitions without followers.
 	NoFollowerBeat time.Duration
-	// FarBeat replaces Beat for partitions whose majority is far, and spaces their entries in flight.
+	// FarBeat spaces the entries in flight of partitions whose majority is far. These do not linger.
 	FarBeat time.Duration
 
 	// MaxActors bounds the active repositories. Above it, the least recently used actors are

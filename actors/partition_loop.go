@@ -149,13 +149,14 @@ func (p *Partition) fillEntry(e *entry) bool {
 
 // lingers reports whether the next entry waits for the node's beat, and sets the timer if so. Only
 // a small entry without urgent commands lingers. Without followers a round trip is short, so
-// settlements and grants are not urgent either. The caller holds p.mu.
+// settlements and grants are not urgent either. With a far majority, mayPropose has already spaced the
+// entries. The caller holds p.mu.
 func (p *Partition) lingers(urgent bool, pending int) bool {
 	l := &p.loop
 	if p.commandsLinger = p.relay.hasNoFollowers(p.group); p.commandsLinger {
 		urgent = p.draining || p.commands.Len() > 0
 	}
-	if urgent || pending >= noLingerPackets {
+	if urgent || pending >= noLingerPackets || l.pipeline.isFar() {
 		l.lingerUntil = 0
 		return false
 	}
@@ -177,8 +178,6 @@ func (p *Partition) currentBeat() *beatClock {
 	switch r := p.relay; {
 	case r.hasNoFollowers(p.group):
 		return &r.noFollowerBeat
-	case p.loop.pipeline.isFar():
-		return &r.farBeat
 	case int(r.ledPartitions.Load()) == len(r.partitions):
 		return &r.soleLeaderBeat
 	default:

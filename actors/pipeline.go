@@ -3,13 +3,12 @@ package actors
 import (
 	"time"
 
+	"github.com/waystation/waystation/internal/distance"
 	"github.com/waystation/waystation/internal/fifo"
 )
 
 const (
-	// farRoundTrip is the round trip to a majority from which a partition has several entries in flight.
-	farRoundTrip = 4 * time.Millisecond
-	// maxEntriesInFlight limits them. They are spaced so that entriesPerRoundTrip cover the round trip,
+	// maxEntriesInFlight limits a partition's entries in flight. They are spaced so that entriesPerRoundTrip cover the round trip,
 	// and the others cover the fsyncs.
 	maxEntriesInFlight  = 16
 	entriesPerRoundTrip = 12
@@ -30,7 +29,7 @@ type pipeline struct {
 	proposedAt time.Duration // of the newest entry
 }
 
-func (q *pipeline) isFar() bool { return q.roundTrip >= farRoundTrip }
+func (q *pipeline) isFar() bool { return distance.Far(q.roundTrip) }
 
 // oldestIsReported reports whether the oldest entry can be finished. Entries are finished in order, although
 // the Proposer may report a dropped entry before the earlier ones.
