@@ -89,6 +89,25 @@ func TestFarGroupElectsWithoutASplitVote(t *testing.T) {
 	}
 }
 
+// The leader's exit reaches the voters at different times, so that their turns can coincide.
+func TestFarVotersWhoseTurnsOverlapDoNotSplitTheVote(t *testing.T) {
+	for _, order := range [][2]storage.ReplicaID{{2, 3}, {3, 2}} {
+		for skew := range 16 {
+			g := threeFar(t)
+			lost := func(m *pb.Message) bool { return m.GetTo() == 1 || m.GetFrom() == 1 }
+			term := g.nodes[1].core.Status().Term
+			g.run(2, lost)
+			g.nodes[order[0]].core.ReportExit(1)
+			g.run(skew, lost)
+			g.nodes[order[1]].core.ReportExit(1)
+			g.run(32, lost)
+			if got, rise := g.leaders()[1:], g.nodes[2].core.Status().Term-term; got != "22" && got != "33" || rise != 1 {
+				t.Errorf("order %v, %d ticks apart: the voters follow %s after %d elections", order, skew, got, rise)
+			}
+		}
+	}
+}
+
 func TestFarCandidateWithSlowAnswersKeepsItsTurn(t *testing.T) {
 	g := threeFar(t)
 	term := g.nodes[1].core.Status().Term

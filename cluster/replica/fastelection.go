@@ -14,6 +14,7 @@ type fastElection struct {
 	turnTicks    uint64 // the length of a turn in the first round
 	term         uint64 // the last term seen
 	pausedUntil  uint64 // the tick until which the turns wait for a candidate of that term
+	yielded      bool   // this replica's current pre-vote has given way to another voter's
 	turn, voters uint64 // this replica's turn, and the number of remaining voters
 }
 
@@ -74,6 +75,7 @@ func (r *Replica) tickFastElection() {
 	case s.Lead != 0 || waited > uint64(r.cfg.ElectionTicks)+4*r.extraTicks:
 		r.fastElection = nil
 	case h.isTurn(waited):
+		h.yielded = false
 		_ = r.rn.Campaign() // fails while a configuration change is unapplied
 	}
 }

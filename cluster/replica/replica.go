@@ -181,7 +181,7 @@ func (r *Replica) step(m *pb.Message) error {
 	r.markHeard(m.GetFrom())
 	r.markLeaderHeard(m)
 	r.joinElection(m)
-	if r.jumpTermBeforeCandidacy(m) {
+	if r.giveWay(m) || r.jumpTermBeforeCandidacy(m) {
 		return nil
 	}
 	r.maybeJumpTerm(m)

@@ -52,8 +52,8 @@
 // A group's append messages to a peer arrive in the order of Send, or not at all. All other
 // messages (heartbeats, votes, responses) are small, have their own queue and are sent first, so
 // they may overtake appends. Raft tolerates that, and a leader with 64 MiB of queued appends would
-// otherwise lose its followers. Messages over a limit, and appends for an unreachable peer, are
-// dropped and counted; raft resends them.
+// otherwise lose its followers. Messages over a limit, and appends and vote requests for an unreachable
+// peer, are dropped and counted; raft resends them.
 //
 // # Coalescing
 //

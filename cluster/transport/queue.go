@@ -187,13 +187,21 @@ func (o *outbox) take(items []queuedMessage, limit int) (taken []queuedMessage, 
 }
 
 // setDown records whether the peer is unreachable. If so, it removes and returns the queued
-// appends.
+// appends and requests for votes. An old request would make a restarted replica raise its term, and so depose
+// the leader that was elected meanwhile.
 func (o *outbox) setDown(down bool) (dropped []queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.down = down
 	if down {
 		dropped = append(o.appends.drain(), o.farQueue.drain()...)
+		for _, it := range o.control.drain() {
+			if t := it.m.GetType(); t == pb.MsgPreVote || t == pb.MsgVote {
+				dropped = append(dropped, it)
+			} else {
+				o.control.push(it)
+			}
+		}
 	}
 	return dropped
 }

@@ -44,9 +44,21 @@ func TestControlGoesFirst(t *testing.T) {
 	}
 }
 
+// A peer that returns must not get the requests of an election that is long over.
+func TestRequestsForVotesDoNotWaitForAnAbsentPeer(t *testing.T) {
+	o := smallOutbox()
+	for _, m := range []*pb.Message{message(pb.MsgPreVote, 1, 2, 1), heartbeat(1, 2), message(pb.MsgVote, 1, 2, 1)} {
+		o.push(itemOf(m, 1))
+	}
+	o.setDown(true)
+	if items, _ := o.take(nil, 100); len(items) != 1 || items[0].m.GetType() != pb.MsgHeartbeat {
+		t.Fatalf("%d messages are left, want the heartbeat", len(items))
+	}
+}
+
 func TestOutboxLimits(t *testing.T) {
 	o := smallOutbox()
-	app, vote := appendMessage(1, 2, 1, 10), message(pb.MsgVote, 1, 2, 1)
+	app, vote := appendMessage(1, 2, 1, 10), message(pb.MsgVoteResp, 1, 2, 1)
 	push := func(m *pb.Message, size int, want bool) {
 		t.Helper()
 		if o.push(itemOf(m, size)) != want {
