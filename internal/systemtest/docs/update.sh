@@ -65,9 +65,13 @@ end() { # NUMBER
 	unset "nodes[$1]"
 }
 
+newest_format() { find "$1" -name storage-format.md -exec sed -n 's/^| state \([0-9]*\) |.*/\1/p' {} + | tail -n 1; } # DOCS
+released_format=$(newest_format "$work/tree/docs")
+
 # way_back waits for status to say that the way back is open, or closed. The node that answers may lag.
 way_back() { # open|closed
 	local status now
+	[ "$released_format" != "$(newest_format docs)" ] || return 0 # with one format, no level is left to raise
 	for _ in $(seq 100); do
 		status=$("$new" status) && case $status in *'you can still go back'*) now=open ;; *) now=closed ;; esac
 		[ "${now:-}" != "$1" ] || return 0
@@ -168,8 +172,6 @@ agree "$new" "after the update"
 "$new" namespace create acme > /dev/null || fail "the first new feature was refused"
 ! "$new" status | grep -q '^feature level *[0-7] of' || fail "a namespace did not raise the feature level"
 # A namespace closes the way back only to the builds that have none.
-newest_format() { find "$1" -name storage-format.md -exec sed -n 's/^| state \([0-9]*\) |.*/\1/p' {} + | tail -n 1; } # DOCS
-released_format=$(newest_format "$work/tree/docs")
 if [ "${released_format:-6}" -ge 10 ]; then
 	"$new" upgrade --yes > /dev/null || fail "the upgrade was refused"
 	way_back closed
