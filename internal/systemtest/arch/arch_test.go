@@ -24,7 +24,7 @@ var table = map[string][]string{
 	"messages/setting":            {"messages", "internal/days", "internal/size"},
 	"messages/apijson":            {"messages", "internal/days"},
 	"storage":                     {"storage", "messages", "internal/cadence", "internal/check", "internal/decode", "internal/invariant", "internal/metric", "internal/prefetch"},
-	"actors":                      {"actors", "storage", "messages", "internal/alarm", "internal/cadence", "internal/check", "internal/decode", "internal/enum", "internal/event", "internal/fifo", "internal/hashtable", "internal/inflight", "internal/invariant", "internal/metric", "internal/prefetch", "internal/tokenbucket"},
+	"actors":                      {"actors", "storage", "messages", "internal/alarm", "internal/cadence", "internal/check", "internal/decode", "internal/distance", "internal/enum", "internal/event", "internal/fifo", "internal/hashtable", "internal/inflight", "internal/invariant", "internal/metric", "internal/prefetch", "internal/tokenbucket"},
 	"cluster":                     {"cluster", "storage", "messages", "internal/cadence", "internal/check", "internal/decode", "internal/distance", "internal/enum", "internal/event", "internal/fifo", "internal/invariant", "internal/metric", "internal/tokenbucket"},
 	"client":                      {"client", "messages", "internal/cadence", "internal/check", "internal/fifo", "internal/hashtable", "internal/inflight", "internal/prefetch", "internal/tokenbucket"},
 	"client/clienttest":           {"client", "messages", "node/config", "node/embedded"},
