@@ -94,7 +94,7 @@
 // nodes, because the addresses that they advertise are not reachable.
 //
 // The client measures the round trip to each node. Calls and workers use the near nodes, whatever the
-// order of the addresses. If those fail or fall silent, the client goes on at the others within about
+// order of the addresses. If those fail or fall silent, the client switches to the others within about
 // 1.5 s, and returns when they are back. Workers keep their leases through such a move.
 //
 // The client sends each packet directly to the leader of its partition. That saves a hop, and the

@@ -57,7 +57,7 @@ func runZonesShow(ctx context.Context, cmd *invocation) error {
 func printZones(w io.Writer, r *waystationv1.DescribeClusterResponse) {
 	if len(r.GetZones()) == 0 {
 		fmt.Fprintln(w, "No node has a zone. Start each node with --zone and the name of its data centre or rack.")
-		fmt.Fprintln(w, "With nodes in three zones, the cluster goes on when one zone is lost.")
+		fmt.Fprintln(w, "With nodes in three zones, the cluster survives the loss of one.")
 		if len(r.GetPreferredZones()) > 0 {
 			fmt.Fprintf(w, "\npreferred\t%s\n", preferenceText(r))
 		}
