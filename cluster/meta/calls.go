@@ -190,6 +190,11 @@ func (c *Calls) execute(ctx context.Context, cmd Command) (Result, error) {
 		switch {
 		case err == nil && !errors.Is(r.Err, ErrWrongTerm):
 			return r, r.Err
+		case errors.Is(err, cluster.ErrDropped): // most likely during a transfer of the leadership, which may also fail
+			if !backOff(ctx, &delay, changed) {
+				return Result{}, fmt.Errorf("%w: %w", err, ctx.Err())
+			}
+			continue
 		case err != nil && !errors.Is(err, cluster.ErrUnknown) && !errors.Is(err, cluster.ErrNotLeader):
 			return Result{}, err
 		}

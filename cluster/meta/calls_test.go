@@ -91,6 +91,30 @@ func TestCallIsRepeatedInTheNextTerm(t *testing.T) {
 	}
 }
 
+// A leader drops proposals while it hands the leadership over. The transfer may also fail, and the term go on.
+func TestCallOutlastsATransferOfTheLeadership(t *testing.T) {
+	for succeeds, want := range map[bool]string{true: "9 <nil> 1s", false: "8 <nil> 1.12s"} {
+		testkit.Bubble(t, func(t *testing.T) {
+			s, begin := memoryStore(t), time.Now()
+			s.LeaderStart(6)
+			c := NewCalls(s, proposeFunc(func(uint64, []byte) (Result, error) {
+				if time.Since(begin) < time.Second {
+					return Result{}, cluster.ErrDropped
+				}
+				return Result{Epoch: 8}, nil
+			}), forwardFunc(func(context.Context, uint8, []byte) ([]byte, error) { return (&Result{Epoch: 9}).append(nil), nil }))
+			if succeeds {
+				time.AfterFunc(time.Second, func() { s.LeaderStop(6) })
+			}
+			hasty, cancel := context.WithTimeout(t.Context(), 0)
+			defer cancel()
+			testkit.Prints(t, "a caller without time", "true", errors.Is(c.RaiseFeature(hasty, 2), context.DeadlineExceeded))
+			epoch, err := c.OpenProducer(t.Context(), "p")
+			testkit.Prints(t, fmt.Sprint("the transfer succeeds: ", succeeds), want, epoch, err, time.Since(begin))
+		})
+	}
+}
+
 func TestForwardingBacksOffUntilThisNodeLeads(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		s, begin := memoryStore(t), time.Now()

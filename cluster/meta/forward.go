@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// The delay between forwarding attempts doubles from minRetryDelay to maxRetryDelay. It starts
+// The delay between attempts doubles from minRetryDelay to maxRetryDelay. It starts
 // short because the leader may be unknown for just one election.
 const (
 	minRetryDelay = 20 * time.Millisecond
@@ -30,11 +30,17 @@ func (c *Calls) forwardToLeader(ctx context.Context, cmd Command, changed <-chan
 		}
 		return r, true, nil
 	}
-	if !cadence.SleepOrWake(ctx, *delay, changed) {
+	if !backOff(ctx, delay, changed) {
 		return Result{}, false, fmt.Errorf("forward to meta's leader (%w): %w", err, ctx.Err())
 	}
-	*delay = min(2**delay, maxRetryDelay)
 	return Result{}, false, nil
+}
+
+// backOff waits for delay, or until the leadership has changed, and doubles delay. It returns false if ctx ends.
+func backOff(ctx context.Context, delay *time.Duration, changed <-chan struct{}) bool {
+	wait := *delay
+	*delay = min(2*wait, maxRetryDelay)
+	return cadence.SleepOrWake(ctx, wait, changed)
 }
 
 // HandleForwarded executes a command that another node forwarded, and returns the encoded Result,
