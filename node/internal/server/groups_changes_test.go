@@ -129,6 +129,7 @@ func TestFailingVariantIsStopped(t *testing.T) {
 			}
 			return strings.Contains(f.get("/v1/groups/g").Body.String(), `"variant_stopped":"`)
 		})
+		advance(time.Second) // the group's page shows meta's record; the findings wait until the partitions have applied it
 		wantText(t, f.get("/v1/findings").Body.String(), `"kind":"variant_stopped"`)
 	})
 }
