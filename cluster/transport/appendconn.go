@@ -48,6 +48,27 @@ func (p *peer) appendLoop(ctx context.Context) {
 	}
 }
 
+// dialAppends tries to open an append connection until ctx ends. After a failure the appends use the raft
+// connection. Its heartbeats would otherwise keep a leader in place that can commit nothing.
+func (p *peer) dialAppends(ctx context.Context) (net.Conn, error) {
+	defer p.farness.undialable.Store(false)
+	for pause := p.t.cfg.BackoffMin; ; pause = min(2*pause, p.t.cfg.BackoffMax) {
+		dialled, _, err := p.t.dial(ctx, p.node, ConnAppends)
+		switch {
+		case err == nil:
+			return dialled.conn, nil
+		case ctx.Err() != nil:
+			return nil, err
+		}
+		p.farness.undialable.Store(true)
+		p.dropAll(p.outbox.leaveFarQueue(), dropBroken)
+		p.t.logThrottle.loggerFor("appends "+p.node.String()).Info("no connection for appends", "node", p.node, "err", err)
+		if err := cadence.Wait(ctx, pause); err != nil {
+			return nil, err
+		}
+	}
+}
+
 // appendWriter writes the frames of one append connection. A write has no deadline, because a large
 // message may take any time on a narrow link. The receiver's keepalives show that bytes arrive.
 type appendWriter struct {
@@ -57,11 +78,12 @@ type appendWriter struct {
 
 // sendAppends connects, and writes the far queue until the peer is near again or the connection fails.
 func (p *peer) sendAppends(ctx context.Context) error {
-	dialled, _, err := p.t.dial(ctx, p.node, ConnAppends)
+	conn, err := p.dialAppends(ctx)
 	if err != nil {
 		return err
 	}
-	w := &appendWriter{frameWriter: frameWriter{conn: dialled.conn}, p: p}
+	p.routeAppends()
+	w := &appendWriter{frameWriter: frameWriter{conn: conn}, p: p}
 	limitUnsent(w.conn, appendFrameBytes)
 	p.appendLink.begin(func() (tcpInfo, bool) { return readTCPInfo(w.conn) })
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -26,7 +26,8 @@
 // neither in a queue nor in a socket. The appends wait in a far queue of limited memory (farqueue.go),
 // which reads further entries from the log when the link has room. An append may overtake another at
 // the change from one connection to the other. A far peer's snapshots follow each other on one
-// connection, and only the first waits for its turn (snapseries.go).
+// connection, and only the first waits for its turn (snapseries.go). While no append connection can be
+// opened, the peer is treated as near.
 //
 // # Detours
 //

@@ -28,9 +28,10 @@ const (
 // farness decides whether a peer is far.
 type farness struct {
 	// supported is set if both ends of the current raft connection know the connections to far peers.
-	supported atomic.Bool
-	farUntil  atomic.Int64 // monotonic time
-	sincePong atomic.Int64 // the bytes written to the raft connection since the last pong
+	supported  atomic.Bool
+	undialable atomic.Bool  // no append connection can be opened at present
+	farUntil   atomic.Int64 // monotonic time
+	sincePong  atomic.Int64 // the bytes written to the raft connection since the last pong
 }
 
 func (p *peer) markFar() {
@@ -39,7 +40,8 @@ func (p *peer) markFar() {
 }
 
 func (p *peer) isFar() bool {
-	return p.farness.supported.Load() && (distance.Far(p.clock.roundTrip()) || int64(p.t.now()) < p.farness.farUntil.Load())
+	f := &p.farness
+	return f.supported.Load() && !f.undialable.Load() && (distance.Far(p.clock.roundTrip()) || int64(p.t.now()) < f.farUntil.Load())
 }
 
 // routeAppends chooses the connection for the next appends.

@@ -25,6 +25,7 @@ type slowLink struct {
 	rate      int // bytes per second
 	dials     atomic.Int32
 	cut       atomic.Bool
+	maxDials  atomic.Int32 // 0: no limit
 }
 
 type slowConn struct {
@@ -36,7 +37,9 @@ func (l *slowLink) use(c *Config) {
 	dial := c.Dial
 	c.Entries = entriesOfTerm(1)
 	c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-		l.dials.Add(1)
+		if n, limit := l.dials.Add(1), l.maxDials.Load(); limit > 0 && n > limit {
+			return nil, errors.New("too many open files")
+		}
 		conn, err := dial(ctx, network, address)
 		return slowConn{conn, l}, err
 	}
@@ -201,6 +204,26 @@ func TestQueueOfACutLinkIsDropped(t *testing.T) {
 		a.Send(1, appendOf(0, 2))
 		elapse(time.Second)
 		testkit.Prints(t, "after the cut", "map[1:2]", logsOf(t, b))
+	})
+}
+
+// Heartbeats would keep a leader in place that can commit nothing.
+func TestAppendsUseTheRaftConnectionWhileNoOtherOpens(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *testNetwork) {
+		link := &slowLink{roundTrip: 80 * time.Millisecond, rate: 1 << 20}
+		link.maxDials.Store(1)
+		a, b := farPair(w, link, nil, nil)
+		for index := range uint64(20) {
+			a.Send(1, appendOf(index, 1))
+			elapse(time.Second)
+		}
+		testkit.Prints(t, "with one connection", "map[1:20]", logsOf(t, b))
+
+		link.maxDials.Store(0)
+		elapse(10 * time.Second)
+		a.Send(1, appendOf(20, 128)) // would hold up the raft connection's pings for 8 s
+		elapse(10 * time.Second)
+		testkit.Prints(t, "with two: logs, breaks", "map[1:148] 0", logsOf(t, b), a.metric("disconnects_total"))
 	})
 }
 

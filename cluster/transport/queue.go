@@ -170,6 +170,14 @@ func (o *outbox) drainFarQueue() (dropped []queuedMessage) {
 	return o.farQueue.drain()
 }
 
+// leaveFarQueue is drainFarQueue, and sends the next appends on the raft connection.
+func (o *outbox) leaveFarQueue() (dropped []queuedMessage) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.far = false
+	return o.farQueue.drain()
+}
+
 // take appends about limit bytes of queued messages to items, and reports whether more remain.
 func (o *outbox) take(items []queuedMessage, limit int) (taken []queuedMessage, more bool) {
 	o.mu.Lock()
