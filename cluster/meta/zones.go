@@ -13,6 +13,8 @@ const (
 	ZonesAccessName = ClusterAccessPrefix + "setting zones"
 	// MaxListedZones limits each list of the ZoneSettings.
 	MaxListedZones = 64
+	// maxListedZone is the limit of --zone, in bytes.
+	maxListedZone = 64
 )
 
 // ZoneSettings says in which zones the leaders should stand. A listed zone need not have a node.
@@ -50,8 +52,8 @@ func validateZones(what string, zones []string) error {
 	}
 	for i, zone := range zones {
 		switch {
-		case zone == "" || len(zone) > maxZone || !utf8.ValidString(zone):
-			return fmt.Errorf("%w: name of a %s zone: want 1 to %d bytes of UTF-8, as in --zone", ErrInvalid, what, maxZone)
+		case zone == "" || len(zone) > maxListedZone || !utf8.ValidString(zone):
+			return fmt.Errorf("%w: name of a %s zone: want 1 to %d bytes of UTF-8, as in --zone", ErrInvalid, what, maxListedZone)
 		case slices.Contains(zones[:i], zone):
 			return fmt.Errorf("%w: zone %q is %s twice: name each zone once", ErrInvalid, zone, what)
 		}

@@ -51,9 +51,9 @@ func TestChangeZones(t *testing.T) {
 
 	many := make([]string, MaxListedZones+1)
 	for i := range many {
-		many[i] = fmt.Sprintf("%0*d", maxZone, i)
+		many[i] = fmt.Sprintf("%0*d", maxListedZone, i)
 	}
-	for _, bad := range [][]string{{""}, {"a", "b", "a"}, {strings.Repeat("z", maxZone+1)}, {"\xff"}, many} {
+	for _, bad := range [][]string{{""}, {"a", "b", "a"}, {strings.Repeat("z", maxListedZone+1)}, {"\xff"}, many} {
 		testkit.Prints(t, fmt.Sprintf("%.9q", bad), "true {[b a] [c]}", errors.Is(prefer(bad...), ErrInvalid), s.View().Zones())
 	}
 	testkit.NoError(t, prefer(many[1:]...))
