@@ -32,8 +32,7 @@ func (p *Partition) answerFinishedEntry() {
 		p.answerPackets(e, intake.Decided, e.applied.Effects.Results.Publish)
 	}
 	p.relay.intake.drainedBytes.Add(int64(e.bytes))
-	e.reset()
-	p.loop.pipeline.spare = append(p.loop.pipeline.spare, e)
+	p.loop.pipeline.recycle(e)
 }
 
 // reposPrefetchDistance is how many repositories ahead answerPackets prefetches.

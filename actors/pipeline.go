@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/internal/distance"
@@ -12,6 +13,8 @@ const (
 	// and the others cover the fsyncs.
 	maxEntriesInFlight  = 16
 	entriesPerRoundTrip = 12
+	// nearEntries is how many entries a partition uses on a local network: one is answered while the next is in flight.
+	nearEntries = 2
 	// roundTripRefresh is how long a partition uses one value of Config.QuorumRoundTrip.
 	roundTripRefresh = 500 * time.Millisecond
 )
@@ -49,7 +52,7 @@ func (p *Partition) emptyEntry() *entry {
 // addInFlight adds the entry that emptyEntry has returned.
 func (p *Partition) addInFlight(e *entry) {
 	q := &p.loop.pipeline
-	q.spare = q.spare[:len(q.spare)-1]
+	q.spare = slices.Delete(q.spare, len(q.spare)-1, len(q.spare))
 	q.entries.Push(e)
 	q.proposedAt = e.times.proposed
 	p.relay.bytesInFlight.Add(int64(len(*e.data)))
@@ -63,6 +66,14 @@ func (p *Partition) removeOldest() *entry {
 	e := p.loop.pipeline.entries.Pop()
 	p.relay.bytesInFlight.Add(-int64(len(*e.data)))
 	return e
+}
+
+// recycle makes an answered entry spare. A partition whose majority is near frees those that it no longer needs.
+func (q *pipeline) recycle(e *entry) {
+	e.reset()
+	if q.isFar() || len(q.spare) < nearEntries {
+		q.spare = append(q.spare, e)
+	}
 }
 
 // mayPropose reports whether the next entry may be proposed now. If only its beat is missing, it sets the
