@@ -19,8 +19,9 @@ import (
 // A request first waits in the queue. There it costs nothing: it has no view of the state, and the
 // log is kept only as for any lagging replica. If its receiver is busy with another snapshot, it
 // returns to the end of the queue, and raft does not notice. Otherwise a replica near the receiver
-// (snapdelegate.go) or a snapshotTransfer sends it, and the result is reported to raft. After a failure raft repeats the request, which then waits
-// for a back-off. After a success the log is kept until the receiver has caught up.
+// (snapdelegate.go) or a snapshotTransfer sends it, and the result is reported to raft. After a failure
+// raft repeats the request, which then waits for a back-off. After a success the log is kept until the
+// receiver has caught up.
 type snapshotSender struct {
 	engine *Engine
 	wakeup chan struct{}

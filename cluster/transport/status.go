@@ -44,6 +44,15 @@ func (t *Transport) Peers() []PeerStatus {
 	return out
 }
 
+// Peer returns the status of one peer. ok is false if it is not known.
+func (t *Transport) Peer(n identity.NodeID) (s PeerStatus, ok bool) {
+	p := (*t.peers.Load())[n]
+	if p == nil {
+		return s, false
+	}
+	return p.status(), true
+}
+
 // RoundTrip returns the last known round trip to a node, or 0. Unlike PeerStatus.RoundTrip it does not
 // expire, so time limits stay the same while the node is away.
 func (t *Transport) RoundTrip(n identity.NodeID) time.Duration {
@@ -68,12 +77,8 @@ func (t *Transport) allow(n identity.NodeID, local time.Duration) time.Duration 
 
 // SinceHeard returns the time since the last frame from a node. ok is false if there was none.
 func (t *Transport) SinceHeard(n identity.NodeID) (silence time.Duration, ok bool) {
-	p := (*t.peers.Load())[n]
-	if p == nil {
-		return 0, false
-	}
-	silence = p.status().SinceHeard
-	return silence, silence >= 0
+	s, ok := t.Peer(n)
+	return s.SinceHeard, ok && s.SinceHeard >= 0
 }
 
 // Clock estimates a node's current wall clock, in Unix nanoseconds. The estimate is based on this

@@ -10,7 +10,6 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
-	"github.com/waystation/waystation/node/internal/member"
 )
 
 // unusedChecksPerLimit is how many times the nodes are asked for idle groups within one period of
@@ -53,7 +52,7 @@ func (a *Admin) deleteUnusedGroups(ctx context.Context) {
 		return
 	}
 	a.lastUnusedCheck = time.Now()
-	ctx, cancel := context.WithTimeout(ctx, a.Member.Allow(member.ReportTimeout))
+	ctx, cancel := a.Member.WithReportTimeout(ctx)
 	defer cancel()
 	responses := a.askWorkers(ctx, &peerv1.WorkersRequest{Limit: 1, Idle: true})
 	v := a.Meta.View()

@@ -86,7 +86,7 @@ func (s *PeerService) CountNamespace(_ context.Context, q *peerv1.CountNamespace
 // countStored asks the partitions' leaders what a namespace stores, and writes the totals to out. It
 // returns the cluster's limits.
 func (r *Namespaces) countStored(ctx context.Context, id namespace.ID, out *waystationv1.GetNamespaceResponse) repository.Limits {
-	ctx, cancel := context.WithTimeout(ctx, r.admin.Member.Allow(member.ReportTimeout))
+	ctx, cancel := r.admin.Member.WithReportTimeout(ctx)
 	defer cancel()
 	q := &peerv1.CountNamespaceRequest{Namespace: uint32(id)}
 	responses, _ := peers.Ask(ctx, r.admin.Member.Leaders(), peerv1.PeerClient.CountNamespace, r.admin.Peer.CountNamespace, q)
@@ -115,7 +115,7 @@ func (r *Namespaces) countStored(ctx context.Context, id namespace.ID, out *ways
 // awaitDeletionOnAllNodes waits briefly until the running nodes know of a deletion. If the name is
 // then used again at once, none of them takes it for the deleted namespace.
 func (r *Namespaces) awaitDeletionOnAllNodes(ctx context.Context, id namespace.ID) {
-	ctx, cancel := context.WithTimeout(ctx, r.admin.Member.Allow(member.ReportTimeout))
+	ctx, cancel := r.admin.Member.WithReportTimeout(ctx)
 	defer cancel()
 	peers.Ask(ctx, r.admin.Member.OthersRunning(), peerv1.PeerClient.AwaitDeletion, nil, &peerv1.AwaitDeletionRequest{Namespace: uint32(id)})
 }

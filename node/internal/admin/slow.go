@@ -15,7 +15,6 @@ import (
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
-	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
@@ -36,7 +35,7 @@ func (a *Admin) ListSlowPackets(ctx context.Context, q *waystationv1.ListSlowPac
 	if caller.LimitsRepos() {
 		req.Limit = maxSlowOfNode
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.Member.Allow(member.ReportTimeout))
+	ctx, cancel := a.Member.WithReportTimeout(ctx)
 	defer cancel()
 	answers, _ := peers.Ask(ctx, a.Member.All(), peerv1.PeerClient.SlowPackets, a.Peer.SlowPackets, req)
 	out := &waystationv1.ListSlowPacketsResponse{}

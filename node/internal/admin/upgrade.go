@@ -20,7 +20,6 @@ import (
 	"github.com/waystation/waystation/internal/parallel"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
@@ -90,7 +89,7 @@ func (a *Admin) raiseClusterLevel(ctx context.Context, level uint32, what string
 		return refuse.OrUnavailable(err) // an older node has joined meanwhile; the next attempt names it
 	}
 	a.Logger.Info("feature level raised: older versions can no longer run in this cluster", slog.Any("feature_level", level), slog.String("for", what))
-	limited, cancel := context.WithTimeout(ctx, a.Member.Allow(member.ReportTimeout))
+	limited, cancel := a.Member.WithReportTimeout(ctx)
 	defer cancel()
 	a.Meta.Await(limited, func(v *meta.View) bool { return v.Cluster.FeatureLevel >= level })
 	return nil

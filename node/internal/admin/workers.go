@@ -12,7 +12,6 @@ import (
 	"github.com/waystation/waystation/messages/namespace"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/node/internal/member/peers"
 	"github.com/waystation/waystation/node/internal/route/scope"
 )
@@ -25,7 +24,7 @@ const (
 // askWorkers returns the workers that each node knows. It omits the nodes that do not answer within
 // member.ReportTimeout.
 func (a *Admin) askWorkers(ctx context.Context, q *peerv1.WorkersRequest) map[identity.NodeID]*peerv1.WorkersResponse {
-	ctx, cancel := context.WithTimeout(ctx, a.Member.Allow(member.ReportTimeout))
+	ctx, cancel := a.Member.WithReportTimeout(ctx)
 	defer cancel()
 	answers, _ := peers.Ask(ctx, a.Member.All(), peerv1.PeerClient.Workers, a.Peer.Workers, q)
 	return answers

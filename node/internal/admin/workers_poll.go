@@ -10,7 +10,6 @@ import (
 	"github.com/waystation/waystation/internal/parallel"
 	"github.com/waystation/waystation/messages/namespace"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
-	"github.com/waystation/waystation/node/internal/member"
 )
 
 // workerPollReuse is how long the result of a poll that timed out is reused, so that a frozen node
@@ -38,7 +37,7 @@ func (a *Admin) PollWorkers(ctx context.Context, groups []string) (byGroup map[s
 	if last != nil && time.Since(last.at) < workerPollReuse && last.covers(groups) {
 		return last.byGroup
 	}
-	polling, cancel := context.WithTimeout(ctx, a.Member.Allow(member.ReportTimeout))
+	polling, cancel := a.Member.WithReportTimeout(ctx)
 	defer cancel()
 	switch {
 	case last != nil: // if the node is still frozen, this result can be reused for any group

@@ -1,7 +1,6 @@
 package member
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -46,7 +45,7 @@ func (m *Member) reportOf(n identity.NodeID) *peerv1.ReportResponse {
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, m.Allow(ReportTimeout))
+	ctx, cancel := m.WithReportTimeout(m.ctx)
 	defer cancel()
 	report, _ := peer.Report(ctx, &peerv1.ReportRequest{}) // watchOutages logs unreachable nodes
 	return report

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waystation/waystation/cluster/transport"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -16,13 +15,11 @@ func (m *Member) QuorumRoundTrip(g storage.RaftGroupID) time.Duration {
 	if needed == 0 {
 		return 0
 	}
-	peers := m.transport.Peers()
 	var trips []time.Duration
 	for _, voter := range st.Conf.Voters {
 		n, _ := m.nodeOfReplica(g, voter)
-		i := slices.IndexFunc(peers, func(p transport.PeerStatus) bool { return p.Node == n })
-		if i >= 0 && peers[i].Measured && heardRecently(&peers[i]) {
-			trips = append(trips, peers[i].RoundTrip)
+		if p, ok := m.transport.Peer(n); ok && p.Measured && heardRecently(&p) {
+			trips = append(trips, p.RoundTrip)
 		}
 	}
 	if len(trips) < needed {

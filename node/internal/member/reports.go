@@ -15,9 +15,14 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ReportTimeout is how long the other nodes have to report on their replicas, on a local network; see
-// Member.Allow. A node that misses it is shown as down.
+// ReportTimeout is how long the other nodes have to report on their replicas, on a local network.
+// A node that misses it is shown as down.
 const ReportTimeout = time.Second
+
+// WithReportTimeout limits ctx to ReportTimeout, extended by the distance to the other nodes.
+func (m *Member) WithReportTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, m.Allow(ReportTimeout))
+}
 
 // Reports returns the replica status of all nodes, including this one. It omits nodes that do not answer
 // within ReportTimeout, or before ctx ends.
@@ -32,7 +37,7 @@ func (m *Member) ReportsWithEvents(ctx context.Context) map[identity.NodeID]*pee
 }
 
 func (m *Member) reports(ctx context.Context, q *peerv1.ReportRequest) map[identity.NodeID]*peerv1.ReportResponse {
-	ctx, cancel := context.WithTimeout(ctx, m.Allow(ReportTimeout))
+	ctx, cancel := m.WithReportTimeout(ctx)
 	defer cancel()
 	reports, _ := peers.Ask(ctx, m.All(), peerv1.PeerClient.Report, m.Service().Report, q)
 	return reports

@@ -17,7 +17,6 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/internal/access"
-	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
@@ -70,7 +69,7 @@ func (o *Overview) GetFigures(ctx context.Context, q *waystationv1.GetFiguresReq
 }
 
 func (o *Overview) askNamespace(ctx context.Context, ns namespace.ID, since int64) (nodes []*peerv1.NodeSamples, unanswered []string) {
-	ctx, cancel := context.WithTimeout(ctx, o.cfg.Member.Allow(member.ReportTimeout))
+	ctx, cancel := o.cfg.Member.WithReportTimeout(ctx)
 	defer cancel()
 	answers, _ := peers.Ask(ctx, o.running(), peerv1.PeerClient.ReadSamples, o.ReadSamples, &peerv1.ReadSamplesRequest{Namespace: new(uint32(ns)), AfterMs: since})
 	for _, a := range answers {
@@ -84,7 +83,7 @@ const restoreFrom = 2
 
 // copySamples brings the history up to date.
 func (o *Overview) copySamples(ctx context.Context) (unanswered []string) {
-	ctx, cancel := context.WithTimeout(ctx, o.cfg.Member.Allow(member.ReportTimeout))
+	ctx, cancel := o.cfg.Member.WithReportTimeout(ctx)
 	defer cancel()
 	others := slices.DeleteFunc(o.running().IDs, func(id identity.NodeID) bool { return id == o.cfg.Self })
 	answered := map[identity.NodeID]*peerv1.ReadSamplesResponse{o.cfg.Self: nil}
