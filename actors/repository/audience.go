@@ -17,7 +17,7 @@ import (
 type selection struct {
 	filtered int          // how many groups have a filter
 	index    *filterIndex // of those groups; built at the first use after they have changed
-	walking  []*group     // groups with pending marks
+	walking  []*group     // groups with pending marks, sorted by id
 }
 
 // filterIndex finds a namespace's groups by repository and kind.
@@ -53,7 +53,7 @@ func (s *selection) addGroup(g *group) {
 		s.filtered++
 	}
 	if g.isWalking() {
-		s.walking = append(s.walking, g)
+		s.beginWalking(g)
 	}
 }
 
@@ -62,6 +62,12 @@ func (s *selection) removeGroup(g *group) {
 		s.filtered--
 	}
 	s.endWalking(g)
+}
+
+// beginWalking keeps the list sorted, because a replica that has restarted does not know the order of the marks.
+func (s *selection) beginWalking(g *group) {
+	at, _ := slices.BinarySearchFunc(s.walking, g.Cfg.ID, compareGroupID)
+	s.walking = slices.Insert(s.walking, at, g)
 }
 
 func (s *selection) endWalking(g *group) {

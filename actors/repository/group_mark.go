@@ -90,7 +90,7 @@ func (m *Machine) startWalk(g *group, x Mark) {
 		g.Walk = &record.Walk{}
 	}
 	if !g.isWalking() {
-		g.ns.selection.walking = append(g.ns.selection.walking, g)
+		g.ns.selection.beginWalking(g)
 	}
 	g.Walk.Pending = append(g.Walk.Pending, x)
 	m.eff.Results.WalkStarted = true
