@@ -73,13 +73,15 @@ func (r *Replica) joinElection(m *pb.Message) {
 
 // giveWay keeps far voters from splitting the vote, and reports whether m must be dropped. Their turns overlap
 // if they have noticed the loss at different times. A voter that could grant another's pre-vote therefore pauses
-// its turns. If the two pre-votes have crossed, the voter with the higher id abandons its own.
+// its turns. If the two pre-votes have crossed, the voter with the higher id abandons its own. Nobody gives way
+// to a leader that has fallen silent, because it may be unable to hear the answers.
 func (r *Replica) giveWay(m *pb.Message) bool {
 	h := r.fastElection
 	if h == nil || r.extraTicks == 0 {
 		return false
 	}
-	if m.GetType() == pb.MsgPreVote && m.GetTerm() > r.hardState.Term && r.candidateHas(m, r.log.written) {
+	mayBeDeaf := m.GetFrom() == h.formerLeader && !h.exited
+	if m.GetType() == pb.MsgPreVote && !mayBeDeaf && m.GetTerm() > r.hardState.Term && r.candidateHas(m, r.log.written) {
 		h.pausedUntil = max(h.pausedUntil, r.ticks+r.extraTicks)
 		h.yielded = h.yielded || m.GetFrom() < uint64(r.cfg.ID)
 	}

@@ -133,9 +133,11 @@ func TestFarCandidateWithSlowAnswersKeepsItsTurn(t *testing.T) {
 
 // The leader steps down, and its requests for votes must not keep the others from electing.
 func TestFarLeaderThatHearsNothingIsReplaced(t *testing.T) {
-	g := threeFar(t)
-	g.run(2*26+26+14, func(m *pb.Message) bool { return m.GetTo() == 1 })
-	if got := g.leaders(); got != "022" && got != "033" {
-		t.Fatalf("the voters follow %s", got)
+	for range 50 { // raft draws the times of those requests at random
+		g := threeFar(t)
+		g.run(2*26+26+14, func(m *pb.Message) bool { return m.GetTo() == 1 })
+		if got := g.leaders(); got != "022" && got != "033" {
+			t.Fatalf("the voters follow %s", got)
+		}
 	}
 }

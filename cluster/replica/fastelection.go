@@ -9,7 +9,8 @@ import (
 // fastElection is the state of a voter that knows that its leader is gone, and campaigns
 // without waiting for raft's election timeout.
 type fastElection struct {
-	exitedLeader uint64 // 0 if the leader is only silent
+	formerLeader uint64
+	exited       bool   // false if that leader is only silent
 	since        uint64 // the tick at which the election began
 	turnTicks    uint64 // the length of a turn in the first round
 	term         uint64 // the last term seen
@@ -30,7 +31,7 @@ func (r *Replica) ReportExit(id storage.ReplicaID) {
 		return
 	}
 	if h := r.startFastElection(id); h != nil {
-		h.exitedLeader = uint64(id)
+		h.exited = true
 	}
 }
 
@@ -46,7 +47,10 @@ func (r *Replica) startFastElection(id storage.ReplicaID) *fastElection {
 	// The order of turns depends on the group, so that one node does not take over all leaderships
 	// of the ended node.
 	n := uint64(len(left))
-	r.fastElection = &fastElection{since: r.ticks, term: r.rn.BasicStatus().GetTerm(), turnTicks: 2 + r.extraTicks/2, turn: (uint64(at) + uint64(r.cfg.Group)) % n, voters: n}
+	r.fastElection = &fastElection{
+		formerLeader: uint64(id), since: r.ticks, term: r.rn.BasicStatus().GetTerm(),
+		turnTicks: 2 + r.extraTicks/2, turn: (uint64(at) + uint64(r.cfg.Group)) % n, voters: n,
+	}
 	return r.fastElection
 }
 
@@ -61,7 +65,7 @@ func (r *Replica) tickFastElection() {
 		return
 	}
 	s, waited := r.rn.BasicStatus(), r.ticks-h.since
-	if s.Lead == h.exitedLeader && waited <= lateMessageTicks {
+	if h.exited && s.Lead == h.formerLeader && waited <= lateMessageTicks {
 		_ = r.rn.ForgetLeader()
 		s = r.rn.BasicStatus()
 	}
