@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// A near peer counts as far too if its link is narrow: a pong takes narrowDelay after narrowBytes
-	// were written, or its far queue does not become empty for that long.
+	// A near peer counts as far too if its link is narrow: writing narrowBytes takes narrowDelay, a
+	// pong takes that long after them, or its far queue does not become empty for that long.
 	narrowDelay = 250 * time.Millisecond
 	narrowBytes = 128 << 10
 	// farMemory is how long a peer stays far after the last sign of a narrow link.
@@ -46,6 +46,13 @@ func (p *peer) isFar() bool {
 
 // routeAppends chooses the connection for the next appends.
 func (p *peer) routeAppends() { p.outbox.setFar(p.isFar()) }
+
+// observeWrite takes the duration of one write. With a small socket buffer, pings between slow writes are not delayed.
+func (p *peer) observeWrite(bytes int, took time.Duration) {
+	if bytes >= narrowBytes && took >= narrowDelay {
+		p.markFar()
+	}
+}
 
 // observePong takes the round trip of one ping.
 func (p *peer) observePong(took time.Duration) {

@@ -148,18 +148,21 @@ func TestMemoryForAFarPeerDoesNotGrowWithThePartitions(t *testing.T) {
 }
 
 func TestNearPeerIsFarWhileItsLinkIsCrowded(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *testNetwork) {
-		link := &slowLink{rate: 1 << 20}
-		a, b := farPair(w, link, nil, nil)
-		testkit.Prints(t, "window, connections", "0 1", a.Window(1, 2), link.dials.Load())
-		for index := range uint64(200) {
-			a.Send(1, appendOf(index, 1))
-		}
-		elapse(6 * time.Second)
-		testkit.Prints(t, "far, connections", "true 2", a.Window(1, 2) > 0, link.dials.Load())
-		elapse(time.Minute)
-		testkit.Prints(t, "messages, window, breaks", "true 0 0", b.metric("messages_received_total") > 50, a.Window(1, 2), a.metric("disconnects_total"))
-	})
+	for afterPing := range time.Duration(5) {
+		inBubble(t, func(t *testing.T, w *testNetwork) {
+			link := &slowLink{rate: 1 << 20}
+			a, b := farPair(w, link, nil, nil)
+			testkit.Prints(t, "window, connections", "0 1", a.Window(1, 2), link.dials.Load())
+			elapse(afterPing * 100 * time.Millisecond)
+			for index := range uint64(200) {
+				a.Send(1, appendOf(index, 1))
+			}
+			elapse(6 * time.Second)
+			testkit.Prints(t, "far, connections", "true 2", a.Window(1, 2) > 0, link.dials.Load())
+			elapse(time.Minute)
+			testkit.Prints(t, "messages, window, breaks", "true 0 0", b.metric("messages_received_total") > 50, a.Window(1, 2), a.metric("disconnects_total"))
+		})
+	}
 }
 
 func TestRepeatedProbeCrossesTheLinkOnce(t *testing.T) {

@@ -116,7 +116,9 @@ func (s *connWriter) writeFrame() error {
 		return err
 	}
 	s.p.farness.sincePong.Add(int64(size))
-	if t := s.p.t; t.now()-s.lastPing >= t.cfg.Keepalive {
+	t := s.p.t
+	began := t.now()
+	if began-s.lastPing >= t.cfg.Keepalive {
 		// A ping that shares this write causes no extra wake-up.
 		pieces = append(pieces, s.nextPing())
 		size += headerSize + pingBodySize
@@ -125,7 +127,8 @@ func (s *connWriter) writeFrame() error {
 		s.p.dropAll(s.messages, dropBroken)
 		return fmt.Errorf("write %d messages: %w", len(s.messages), err)
 	}
-	s.p.t.metrics.countSent(len(s.messages), size)
+	t.metrics.countSent(len(s.messages), size)
+	s.p.observeWrite(size, t.now()-began)
 	return nil
 }
 
