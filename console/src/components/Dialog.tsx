@@ -7,17 +7,13 @@ import { Icon } from "./Icon";
 
 const opened = new Store<VNode | undefined>(undefined);
 
-/** Shows a component whose root is a Dialog or an ActionDialog, until it is closed or the link changes. */
+/** Shows a component whose root is a Dialog or an ActionDialog, until it is closed or the user follows a link. */
 export function openDialog(dialog: VNode): void {
   opened.set(dialog);
 }
 
 export function closeDialog(): void {
   opened.set(undefined);
-}
-
-export function useDialogOpen(): boolean {
-  return useStore(opened) !== undefined;
 }
 
 let precious = false;
@@ -27,8 +23,12 @@ export function dismissDialog(): void {
   if (!precious) closeDialog();
 }
 
+function dismissIfLeft(): void {
+  if (!place.value.replaced) dismissDialog();
+}
+
 export function DialogHost() {
-  useLayoutEffect(() => place.subscribe(dismissDialog), []);
+  useLayoutEffect(() => place.subscribe(dismissIfLeft), []);
   return useStore(opened) ?? null;
 }
 

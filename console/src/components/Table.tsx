@@ -1,7 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
 import { navigate } from "../routes/location";
-import { useDialogOpen } from "./Dialog";
 
 export interface Column<Row> {
   title: string;
@@ -71,10 +70,9 @@ interface PagerProps {
 export function Pager({ cursor, next, rows, link }: PagerProps) {
   // A list can shrink until it ends before this page. Showing the empty page would suggest that the whole list is empty.
   const pastTheEnd = Boolean(cursor) && !next && rows === 0;
-  const dialogOpen = useDialogOpen(); // changing the link would close it
   useEffect(() => {
-    if (pastTheEnd && !dialogOpen) navigate(link(""), { replace: true });
-  }, [pastTheEnd, dialogOpen]);
+    if (pastTheEnd) navigate(link(""), { replace: true });
+  }, [pastTheEnd]);
   if (!cursor && !next) return null;
   return (
     <div class="pager">

@@ -5,6 +5,8 @@ export interface Place {
   /** The path's segments, decoded. */
   segments: string[];
   query: URLSearchParams;
+  /** The page has adjusted its own link, and the user has not left it. */
+  replaced?: boolean;
 }
 
 export function parsePlace(fragment: string): Place {
@@ -41,7 +43,7 @@ export function currentNamespace(): string {
 export function navigate(link: string, { replace = false } = {}): void {
   if (replace) history.replaceState(null, "", link);
   else history.pushState(null, "", link);
-  place.set(parsePlace(link));
+  place.set({ ...parsePlace(link), replaced: replace });
 }
 
 /** Returns the link to the same section and tab in another namespace. Names and cursors do not carry over. */
