@@ -98,7 +98,13 @@ test("frames shrink to what a proxy accepts", LIMIT, async (t) => {
 test("an error says whether the packet may be stored", LIMIT, async (t) => {
   const nowhere = new Client(await freeAddress(), { timeoutMs: 200 });
   await assert.rejects(nowhere.admin.listGroups(), /cannot be reached.*check that a node runs there/);
-  await assert.rejects(nowhere.publish("r", "x"), { name: "UnavailableError", message: /was not accepted in time.*cannot be reached/ });
+  // If the time ends during an attempt, the client cannot know yet that it will be refused.
+  const publishBetweenAttempts = (tries: number): Promise<unknown> =>
+    nowhere.publish("r", "x").catch((error: Error) => {
+      if (error instanceof OutcomeUnknownError && tries > 1) return publishBetweenAttempts(tries - 1);
+      throw error;
+    });
+  await assert.rejects(publishBetweenAttempts(10), { name: "UnavailableError", message: /was not accepted in time.*cannot be reached/ });
 
   const busy = new Client(await listen(t, (_, response) => response.writeHead(429, { "retry-after": "600" }).end()));
   await assert.rejects(busy.publish("r", "x", { timeoutMs: 3000 }), { name: "ResourceExhaustedError", retryAfterMs: 600_000 });
