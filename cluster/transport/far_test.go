@@ -148,12 +148,12 @@ func TestMemoryForAFarPeerDoesNotGrowWithThePartitions(t *testing.T) {
 }
 
 func TestNearPeerIsFarWhileItsLinkIsCrowded(t *testing.T) {
-	for afterPing := range time.Duration(5) {
+	for afterPing := time.Duration(0); afterPing < 500*time.Millisecond; afterPing += 100 * time.Millisecond {
 		inBubble(t, func(t *testing.T, w *testNetwork) {
 			link := &slowLink{rate: 1 << 20}
 			a, b := farPair(w, link, nil, nil)
 			testkit.Prints(t, "window, connections", "0 1", a.Window(1, 2), link.dials.Load())
-			elapse(afterPing * 100 * time.Millisecond)
+			elapse(afterPing)
 			for index := range uint64(200) {
 				a.Send(1, appendOf(index, 1))
 			}
