@@ -100,7 +100,7 @@ test("an error says whether the packet may be stored", LIMIT, async (t) => {
   await assert.rejects(nowhere.admin.listGroups(), /cannot be reached.*check that a node runs there/);
   // If the time ends during an attempt, the client cannot know yet that it will be refused.
   const publishBetweenAttempts = (tries: number): Promise<unknown> =>
-    nowhere.publish("r", "x").catch((error: Error) => {
+    nowhere.publish("r", "x").catch((error: unknown) => {
       if (error instanceof OutcomeUnknownError && tries > 1) return publishBetweenAttempts(tries - 1);
       throw error;
     });
