@@ -15,9 +15,12 @@ const (
 	// PackedStateFormat is that of a state, an export or a backup that may hold packed payloads.
 	PackedStateFormat = 14
 
+	// CombinedStateFormat is that of a state, an export or a backup that may hold the records of feature level 13.
+	CombinedStateFormat = 15
+
 	// newestStateFormat is the highest version that RaiseStateFormat may write. Records of version 6 are read
 	// unchanged.
-	newestStateFormat = PackedStateFormat
+	newestStateFormat = CombinedStateFormat
 )
 
 const formatFile = "FORMAT"

@@ -14,3 +14,5 @@ func (m *View) levelInstantMarks() bool { return m.cfg.FeatureLevel >= LevelInst
 func (m *View) AllowsUncharged() bool { return m.cfg.FeatureLevel >= LevelUncharged }
 
 func (m *View) levelCostly() bool { return m.cfg.FeatureLevel >= LevelCostly }
+
+func (m *View) levelCombined() bool { return m.cfg.FeatureLevel >= LevelCombined }

@@ -91,6 +91,7 @@ const (
 	LevelInstantMarks  = record.LevelInstantMarks
 	LevelCostly        = record.LevelCostly
 	LevelPacked        = record.LevelPacked
+	LevelCombined      = record.LevelCombined
 
 	second, minute, hour, day = record.Second, record.Minute, record.Hour, record.Day
 )

@@ -82,10 +82,12 @@ const (
 	FeatureCostly = 11
 	// FeaturePacked lets leaders compress packets and add to open leases (actors/repository, LevelPacked). Nothing requires it.
 	FeaturePacked = 12
+	// FeatureCombined corrects the rules for combinations of features (actors/repository, LevelCombined).
+	FeatureCombined = 13
 )
 
 // Supported returns the feature levels that this program supports.
-func Supported() Features { return Features{Min: FeatureFirst, Max: FeaturePacked} }
+func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureCombined} }
 
 // Has reports whether level is in the range.
 func (f Features) Has(level uint32) bool { return f.Min <= level && level <= f.Max }

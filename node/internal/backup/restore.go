@@ -11,6 +11,7 @@ import (
 	"hash/crc32"
 	"io"
 	"log/slog"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -117,9 +118,10 @@ func (t *restoreTarget) openFile(ctx context.Context, f File) (io.Closer, *wayst
 	if err == nil && (head.GetGroup() != f.Group || head.GetIndex() != f.Index) {
 		err = fmt.Errorf("%w: it is of group %d at %d", ErrDamaged, head.GetGroup(), head.GetIndex())
 	}
-	if format := head.GetFormat(); err == nil && format != storage.StateFormat && format != storage.PackedStateFormat {
-		err = fmt.Errorf("%w: its records are of format %d, this program knows %d and %d: restore with the version that wrote it",
-			ErrFormat, format, storage.StateFormat, storage.PackedStateFormat)
+	known := []uint32{storage.StateFormat, storage.PackedStateFormat, storage.CombinedStateFormat}
+	if err == nil && !slices.Contains(known, head.GetFormat()) {
+		err = fmt.Errorf("%w: its records are of format %d, this program knows %v: restore with the version that wrote it",
+			ErrFormat, head.GetFormat(), known)
 	}
 	if err != nil {
 		return nil, nil, nil, errors.Join(fmt.Errorf("%s: %w", path, err), r.Close())

@@ -208,7 +208,7 @@ func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) 
 	}
 	testkit.Equal(t, "before", formats(), []uint32{storage.StateFormat, storage.StateFormat})
 	testkit.Must(n.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{}))
-	testkit.Equal(t, "after", formats(), []uint32{storage.PackedStateFormat, storage.PackedStateFormat})
+	testkit.Equal(t, "after", formats(), []uint32{storage.CombinedStateFormat, storage.CombinedStateFormat})
 }
 
 // The leader reads a stored packet's fields for a group that starts late, and for a budget.

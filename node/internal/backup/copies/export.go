@@ -112,7 +112,10 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send fu
 		head.LogTimeMs = repository.Read(p, (*repository.View).LogTime)
 		level = repository.Read(p, func(m *repository.View) uint64 { return m.Config().FeatureLevel })
 	}
-	if level >= repository.LevelPacked { // an earlier version must refuse records that it would misread
+	switch { // an earlier version must refuse records that it would misread
+	case level >= repository.LevelCombined:
+		head.Format = storage.CombinedStateFormat
+	case level >= repository.LevelPacked:
 		head.Format = storage.PackedStateFormat
 	}
 	if err := send(&waystationv1.ExportGroupResponse{Head: head}); err != nil {
