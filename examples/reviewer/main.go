@@ -36,7 +36,11 @@ func main() {
 func work(addr string, r *reviewer) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	c, err := client.Dial(ctx, addr, client.WithLogger(slog.Default()))
+	options := []client.Option{client.WithLogger(slog.Default()), client.WithKey(os.Getenv("WAYSTATION_KEY"))}
+	if ca := os.Getenv("WAYSTATION_TLS_CA"); ca != "" {
+		options = append(options, client.WithTLSFiles(ca, "", ""))
+	}
+	c, err := client.Dial(ctx, addr, options...)
 	if err != nil {
 		return err
 	}

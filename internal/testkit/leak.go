@@ -16,9 +16,12 @@ const exitTimeout = 30 * time.Second
 // Main runs the tests, fails if they leak goroutines, and exits. A TestMain needs nothing else.
 func Main(m *testing.M) { os.Exit(RunTests(m)) }
 
-// RunTests is Main, but returns the exit code.
-func RunTests(m *testing.M) int {
+// RunTests is Main, but returns the exit code. The cleanups end what the tests have shared.
+func RunTests(m *testing.M, cleanups ...func()) int {
 	code := m.Run()
+	for _, cleanup := range cleanups {
+		cleanup()
+	}
 	if code != 0 {
 		return code
 	}

@@ -183,6 +183,14 @@ func (f *Fleet) Targets() string {
 	return strings.Join(targets, ",")
 }
 
+// HTTPAddresses returns the HTTP addresses of all nodes.
+func (f *Fleet) HTTPAddresses() (addresses []string) {
+	for _, n := range f.list() {
+		addresses = append(addresses, n.spec.Addresses.HTTP)
+	}
+	return addresses
+}
+
 // Died yields the reason when a node exits unexpectedly.
 func (f *Fleet) Died() <-chan error { return f.died }
 

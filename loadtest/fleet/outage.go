@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/parallel"
 )
 
-// The methods of this file keep the last node down for as long as the caller wants. They must not
+// The methods of this file keep nodes down for as long as the caller wants. They must not
 // run beside each other, a fault or a resize.
 
 // KillLast kills the last node and returns its name. The node stays down until RestartLast or
@@ -26,6 +26,27 @@ func (f *Fleet) RestartLast(ctx context.Context) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.start(ctx)
+}
+
+// KillAll kills all nodes. They stay down until RestartKilled.
+func (f *Fleet) KillAll() {
+	parallel.Each(f.list(), func(n *Node) error { return n.ifUp(func() error { n.kill(); return nil }) })
+}
+
+// RestartKilled starts the nodes that are down, and waits until every partition is fully replicated.
+func (f *Fleet) RestartKilled(ctx context.Context) error {
+	errs := parallel.Each(f.list(), func(n *Node) error {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.process != nil {
+			return nil
+		}
+		return n.start(ctx)
+	})
+	if err := cmp.Or(errs...); err != nil {
+		return err
+	}
+	return f.waitDurable(ctx)
 }
 
 // WipeLast deletes the data folder of the killed node.

@@ -36,6 +36,8 @@ type Spec struct {
 	// MemoryLimit is the process's GOMEMLIMIT. If it is empty, the variable is inherited.
 	MemoryLimit string
 	Security    Security
+	// Flags are for a program that runs its nodes by their command line. The load test does not.
+	Flags []string
 }
 
 // Security names the files with which a node guards its clients' ports.

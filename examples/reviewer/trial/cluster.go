@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"log"
 	"os"
 	"os/exec"
@@ -14,14 +12,13 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/loadtest/fleet"
-	"github.com/waystation/waystation/node/program"
+	"github.com/waystation/waystation/internal/systemtest/production"
 )
 
 // cluster is the trial's processes: the nodes and the workers.
 type cluster struct {
 	dir     string
-	fleet   *fleet.Fleet
+	fleet   *production.Cluster
 	client  *client.Client
 	workers []*exec.Cmd
 }
@@ -41,19 +38,22 @@ func startCluster(ctx context.Context, settings client.GroupSettings, url string
 	if out, err := exec.CommandContext(ctx, "go", "build", "-o", worker, "github.com/waystation/waystation/examples/reviewer").CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the worker, which needs Go and a checkout: %w\n%s", err, out)
 	}
-	spec := fleet.Spec{Cluster: filepath.Base(c.dir), Replication: nodes}
-	if c.fleet, err = fleet.Start(ctx, fleet.Config{Dir: c.dir, Nodes: nodes, Spec: spec, Network: fleet.Loopback()}); err != nil {
+	if c.fleet, err = production.Start(ctx, c.dir); err != nil {
 		return nil, err
 	}
-	if c.client, err = client.Dial(ctx, c.fleet.Targets()); err != nil {
+	if c.client, err = c.fleet.Team.Dial(ctx); err != nil {
 		return nil, err
 	}
 	if _, err := c.client.CreateGroup(ctx, group, settings); err != nil {
 		return nil, err
 	}
+	user, err := c.fleet.Team.NewKey(ctx, "--allow", "work", "--groups", group)
+	if err != nil {
+		return nil, err
+	}
 	for range workers {
 		cmd := exec.Command(worker, "-addr", c.fleet.Targets(), "-url", url, "-forge", url)
-		cmd.Stderr = os.Stderr
+		cmd.Stderr, cmd.Env = os.Stderr, append(os.Environ(), user.Variables()...)
 		if err := cmd.Start(); err != nil {
 			return nil, fmt.Errorf("start a worker: %w", err)
 		}
@@ -114,25 +114,4 @@ func (c *cluster) awaitReviews(ctx context.Context, limit time.Duration) error {
 			return fmt.Errorf("wait for the last reviews: %w; the backlog is %+v", context.Cause(ctx), b)
 		}
 	}
-}
-
-// runNode runs this process as the node that a fleet has described. The node stops when its stdin is closed, so
-// it does not outlive the trial.
-func runNode(arg string) int {
-	var spec fleet.Spec
-	if err := json.Unmarshal([]byte(arg), &spec); err != nil {
-		log.Printf("read the node's settings: %v", err)
-		return 1
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin) // an error ends the input too
-		stop()
-	}()
-	at := spec.Addresses
-	return program.Run(ctx, nil, os.Stderr, []string{
-		"--name", spec.Name, "--cluster-name", spec.Cluster, "--data-dir", spec.DataDir, "--join", spec.Join,
-		"--listen", at.GRPC, "--http", at.HTTP, "--gossip", at.Gossip, "--peer", at.Peer,
-	})
 }

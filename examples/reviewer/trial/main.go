@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
-	"github.com/waystation/waystation/loadtest/fleet"
+	"github.com/waystation/waystation/internal/systemtest/production"
 )
 
 // The provider's limits for each period, and the size of the trial.
@@ -26,7 +26,7 @@ const (
 	requestLimit = 50
 	tokenLimit   = 40_000
 
-	nodes, workers = 3, 6
+	nodes, workers = production.Nodes, 6
 	group          = "reviewers"
 )
 
@@ -39,9 +39,7 @@ type options struct {
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) == 3 && os.Args[1] == fleet.NodeArgument {
-		os.Exit(runNode(os.Args[2]))
-	}
+	production.RunIfNode()
 	var o options
 	flag.DurationVar(&o.period, "period", time.Minute, "the period of the provider's limits; all other times scale with it")
 	flag.DurationVar(&o.grace, "grace", 0, "how much the provider shortens its window, for a machine so busy that requests arrive late")

@@ -104,8 +104,8 @@ func TestWrongSettingsSayWhatToDo(t *testing.T) {
 		"is from a fork":               {event: fork, variables: pairs{"WAYSTATION_KEY": "", "WAYSTATION_ADDR": ""}},
 		"set the variable":             {variables: pairs{"WAYSTATION_ADDR": ""}},
 		"requires a key":               {variables: pairs{"WAYSTATION_KEY": ""}},
-		"needs the permission read":    {variables: pairs{"WAYSTATION_KEY": r.relay.newKey("sender", "publish")}},
-		"needs the permission publish": {variables: pairs{"WAYSTATION_KEY": r.relay.newKey("reader", "read"), "SHELLOPTS": "xtrace"}},
+		"needs the permission read":    {variables: pairs{"WAYSTATION_KEY": r.relay.newKey("publish")}},
+		"needs the permission publish": {variables: pairs{"WAYSTATION_KEY": r.relay.newKey("read"), "SHELLOPTS": "xtrace"}},
 		"no such group":                {inputs: pairs{"group": "nobody"}},
 		"name the consumer group":      {inputs: pairs{"group": ""}},
 		"--wait":                       {inputs: pairs{"wait": "soon"}},
@@ -121,8 +121,20 @@ func TestWrongSettingsSayWhatToDo(t *testing.T) {
 			r.start(t, j).ends(2, "error", want)
 		})
 	}
-	r.relay.stop()
-	r.start(t, good).ends(3, "unreachable", "check WAYSTATION_ADDR")
+}
+
+func TestVerdictOutlastsAnOutage(t *testing.T) {
+	r := runner{github, newRelay(t), newForge(t)}
+	w, j := r.relay.newWorker("review"), r.nextPush(nil)
+	r.start(t, j).ends(0, "passed")
+	func() {
+		cluster.KillAll()
+		defer func() { testkit.NoError(t, cluster.RestartKilled(t.Context())) }()
+		r.start(t, j).ends(3, "unreachable", "check WAYSTATION_ADDR")
+	}()
+	r.start(t, j).ends(0, "passed", "looks good", "not sent again")
+	r.start(t, r.nextPush(nil)).ends(0, "passed")
+	testkit.Equal(t, "runs", w.runs(), 2)
 }
 
 // The source here is a small program that starts the real one, which would take minutes to build.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/internal/clientenv"
+	"github.com/waystation/waystation/internal/systemtest/production"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/program"
 )
@@ -32,6 +33,7 @@ type Language struct {
 // Main is the TestMain of a language's package. Without the flags that `go test` passes, the test binary is
 // the waystation program. That saves linking a second binary, and ties cached results to the node's code.
 func (l Language) Main(m *testing.M) {
+	production.RunIfNode()
 	if !slices.ContainsFunc(os.Args[1:], func(arg string) bool { return strings.HasPrefix(arg, "-test.") }) {
 		program.Main()
 	}
@@ -78,7 +80,7 @@ func skipGenerated(_ string, entry fs.DirEntry, err error) error {
 	return err
 }
 
-// RunSuite runs a client's own tests in its folder, with this test binary as their node.
+// RunSuite runs a client's own tests in its folder, with this test binary as their node, and a production.Service.
 func RunSuite(t *testing.T, env *clientenv.Env, command ...string) {
 	t.Helper()
 	self, err := os.Executable()
@@ -95,6 +97,11 @@ func RunSuite(t *testing.T, env *clientenv.Env, command ...string) {
 	// The user's own address or key must not reach the tests.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "WAYSTATION_") })
 	cmd.Env = append(cmd.Env, "WAYSTATION_BIN="+self)
+	clusters := testkit.Must(production.Serve(ctx, t.TempDir()))
+	defer clusters.Stop()
+	for name, value := range clusters.Variables() {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s\n%s", strings.Join(command, " "), out)
 	testkit.NoError(t, err)

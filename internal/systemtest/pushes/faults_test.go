@@ -13,14 +13,13 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/parallel"
+	"github.com/waystation/waystation/internal/systemtest/production"
 	"github.com/waystation/waystation/loadtest/fleet"
 )
 
-const nodes = 3
-
 // faults kills processes while the pushes continue.
 type faults struct {
-	fleet  *fleet.Fleet
+	fleet  *production.Cluster
 	client *client.Client
 	box    sandbox
 
@@ -38,13 +37,13 @@ func (f *faults) killNodes(ctx context.Context, all <-chan bool) error {
 		var err error
 		switch leader := f.leader(ctx); {
 		case whole:
-			err = errors.Join(parallel.Times(nodes, func(i int) error { return restart(i, *away) })...)
+			err = errors.Join(parallel.Times(production.Nodes, func(i int) error { return restart(i, *away) })...)
 		case leader != nil && f.leaderKills*2 <= f.nodeKills:
 			f.nodeKills, f.leaderKills = f.nodeKills+1, f.leaderKills+1
 			err = leader.KillAndRestart(ctx, *away/30)
 		default:
 			f.nodeKills++
-			err = restart(random.IntN(nodes), *away/30)
+			err = restart(random.IntN(production.Nodes), *away/30)
 		}
 		if err != nil {
 			return err

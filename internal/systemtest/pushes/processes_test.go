@@ -4,10 +4,7 @@ package pushes
 
 import (
 	"bytes"
-	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,39 +14,18 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/waystation/waystation/internal/systemtest/production"
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/loadtest/fleet"
 	"github.com/waystation/waystation/node/program"
 )
 
 // TestMain lets the test binary be a node, and the waystation program unless -program names a build.
 func TestMain(m *testing.M) {
-	switch {
-	case len(os.Args) == 3 && os.Args[1] == fleet.NodeArgument:
-		os.Exit(runNode(os.Args[2]))
-	case len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-"):
+	production.RunIfNode()
+	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") {
 		program.Main()
 	}
 	testkit.Main(m)
-}
-
-// runNode runs the node that a fleet has described, until its standard input is closed.
-func runNode(arg string) int {
-	var spec fleet.Spec
-	if err := json.Unmarshal([]byte(arg), &spec); err != nil {
-		panic(err)
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	go func() {
-		io.Copy(io.Discard, os.Stdin)
-		stop()
-	}()
-	at := spec.Addresses
-	return program.Run(ctx, nil, os.Stderr, []string{
-		"--name", spec.Name, "--cluster-name", spec.Cluster, "--data-dir", spec.DataDir, "--join", spec.Join, "--partitions", "2", "--disk-reserve", "1MiB",
-		"--listen", at.GRPC, "--http", at.HTTP, "--gossip", at.Gossip, "--peer", at.Peer,
-	})
 }
 
 // sandbox is the trial's folder. Its commands see none of the user's settings.

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/systemtest/production"
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/loadtest/fleet"
 )
 
 var (
@@ -44,9 +44,11 @@ func TestEveryPushArrivesOnceAndInOrder(t *testing.T) {
 	want := createRepositories(t, box, h)
 	f := startCluster(t, box, "applier", "checkouts")
 	t.Cleanup(func() { box.killSender() })
-	box.must(t, program, "git", "install", "-C", "hooked.git", "--repo", repo, "--addr", f.fleet.Targets(), "--outbox", box.path(outboxDir))
+	sender := testkit.Must(f.fleet.Team.NewKey(t.Context(), "--allow", "publish", "--repos", repo))
+	worker := testkit.Must(f.fleet.Team.NewKey(t.Context(), "--allow", "work", "--groups", "checkouts"))
+	box.must(t, program, append([]string{"git", "install", "-C", "hooked.git", "--repo", repo, "--outbox", box.path(outboxDir)}, sender.Flags()...)...)
 	a := startApplier(t, box, f.client, "applier", want)
-	checkouts, workerLog := startCheckouts(t, box, program, f.fleet.Targets(), "checkouts")
+	checkouts, workerLog := startCheckouts(t, box, program, worker, "checkouts")
 	t.Cleanup(func() {
 		if t.Failed() {
 			status, _ := box.run(nil, program, "outbox", outboxDir)
@@ -97,11 +99,10 @@ func createRepositories(t *testing.T, box sandbox, h *history) (updates []update
 }
 
 func startCluster(t *testing.T, box sandbox, groups ...string) *faults {
-	spec := fleet.Spec{Cluster: fmt.Sprint("pushes-", os.Getpid()), Replication: nodes}
-	cluster, err := fleet.Start(t.Context(), fleet.Config{Dir: string(box), Nodes: nodes, Spec: spec, Network: fleet.Loopback()})
+	cluster, err := production.Start(t.Context(), t.TempDir(), "--partitions", "2")
 	testkit.NoError(t, err)
 	t.Cleanup(cluster.Stop)
-	c := testkit.Must(client.Dial(t.Context(), cluster.Targets()))
+	c := testkit.Must(cluster.Team.Dial(t.Context()))
 	t.Cleanup(func() { c.Close() })
 	for _, group := range groups {
 		testkit.Must(c.CreateGroup(t.Context(), group, client.GroupSettings{}))

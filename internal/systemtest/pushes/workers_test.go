@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/systemtest/production"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -94,9 +95,10 @@ func startApplier(t *testing.T, box sandbox, c *client.Client, group string, wan
 
 // startCheckouts runs `work --checkout` without an origin until the test ends. Its command prints the packet's
 // sequence, and the tree of the files that it finds.
-func startCheckouts(t *testing.T, box sandbox, waystation, addr, group string) (stdout, stderr *testkit.Buffer) {
-	cmd := box.command(waystation, "work", "--addr", addr, "--group", group, "--checkout", "--",
+func startCheckouts(t *testing.T, box sandbox, waystation string, worker production.User, group string) (stdout, stderr *testkit.Buffer) {
+	cmd := box.command(waystation, "work", "--group", group, "--checkout", "--",
 		"sh", "-ec", `git add --all; echo "$WAYSTATION_SEQUENCE $(git write-tree)"`)
+	cmd.Env = append(cmd.Env, worker.Variables()...)
 	stdout, stderr = &testkit.Buffer{}, &testkit.Buffer{}
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = stdout, stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	testkit.NoError(t, cmd.Start())

@@ -92,7 +92,7 @@ func (c *cluster) start(t *testing.T, k kind, key string, flags ...string) *driv
 	self, to := testkit.Must(os.Executable()), target{URL: c.url + "/mcp", Version: k.version}
 	d := &driver{childPID: filepath.Join(t.TempDir(), "pid")}
 	if !k.overHTTP {
-		to.URL, to.Command = "", append([]string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, d.childPID, self, "mcp", "--addr", c.Targets()}, flags...)
+		to.URL, to.Command = "", append([]string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, d.childPID, self, "mcp", "--addr", c.Team.GRPC, "--tls-ca", c.Team.CA}, flags...)
 	}
 	command := map[string][]string{
 		"Go":         {self, goDriverArgument},

@@ -27,8 +27,8 @@ func everyKind() (kinds []kind) {
 
 func TestOfficialClients(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
-	key := c.newKey(t, `"allow":["work","publish","read","monitor"],"groups":["*"]`)
+	c := startCluster(t)
+	key := c.newKey(t, "--allow", "work,publish,read,monitor", "--groups", "*")
 	for i, k := range everyKind() {
 		t.Run(k.String()+" lists and calls every tool", func(t *testing.T) {
 			t.Parallel()

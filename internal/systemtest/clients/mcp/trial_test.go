@@ -87,8 +87,8 @@ type trial struct {
 // Ten clients work off pieces of work in twenty repositories of three nodes, while clients and a node are killed.
 func TestTenClients(t *testing.T) {
 	t.Parallel()
-	tr := &trial{cluster: startCluster(t, 3), t: t, faults: plannedFaults(), taker: map[piece]string{}}
-	tr.key = tr.newKey(t, `"allow":["work"],"groups":["`+group+`"]`)
+	tr := &trial{cluster: startCluster(t), t: t, faults: plannedFaults(), taker: map[piece]string{}}
+	tr.key = tr.newKey(t, "--allow", "work", "--groups", group)
 	settings := client.GroupSettings{MaxAttempts: new(100), BackoffBase: new(100 * time.Millisecond), BackoffMax: new(200 * time.Millisecond)}
 	testkit.Must(tr.admin.CreateGroup(t.Context(), group, settings))
 	ctx, stop := context.WithTimeout(t.Context(), 3*time.Minute+time.Duration(*pieces)*time.Second)

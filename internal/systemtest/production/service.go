@@ -1,0 +1,93 @@
+package production
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"sync"
+)
+
+// Service gives clusters to tests that are not written in Go. It listens on loopback:
+//
+//	POST /NAME/team      creates a namespace, and returns {"team": User, "root": User}
+//	POST /NAME/kill      kills all nodes
+//	POST /NAME/kill-one  kills the last node
+//	POST /NAME/start     starts the killed nodes, and waits until they serve
+//
+// The first request with a NAME starts that cluster. Each has two partitions, and all have the same authority.
+type Service struct {
+	dir    string
+	server *httptest.Server
+
+	mu       sync.Mutex
+	clusters map[string]func() (*Cluster, error)
+}
+
+// Serve starts a service with its files in dir. The caller must call Stop.
+func Serve(ctx context.Context, dir string) (*Service, error) {
+	if err := createSecrets(ctx, dir); err != nil {
+		return nil, err
+	}
+	s, mux := &Service{dir: dir, clusters: map[string]func() (*Cluster, error){}}, http.NewServeMux()
+	mux.HandleFunc("POST /{cluster}/{action}", func(w http.ResponseWriter, r *http.Request) {
+		answer, err := s.do(ctx, r.PathValue("cluster"), r.PathValue("action"))
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		_ = json.NewEncoder(w).Encode(answer) // fails only if the test has ended
+	})
+	s.server = httptest.NewServer(mux)
+	return s, nil
+}
+
+// Variables returns the environment variables by which tests find the service. The fetch of Node.js accepts an
+// authority only from a variable, and reads it when the process starts.
+func (s *Service) Variables() map[string]string {
+	return map[string]string{"TEST_CLUSTERS": s.server.URL, "NODE_EXTRA_CA_CERTS": filepath.Join(s.dir, caFile)}
+}
+
+func (s *Service) do(ctx context.Context, name, action string) (answer map[string]User, err error) {
+	c, err := s.starter(ctx, name)()
+	if err != nil {
+		return nil, err
+	}
+	answer = map[string]User{"root": c.Root}
+	switch action {
+	case "team":
+		answer["team"], err = c.NewTeam(ctx)
+	case "kill":
+		c.KillAll()
+	case "kill-one":
+		c.KillLast()
+	case "start":
+		err = c.RestartKilled(ctx)
+	default:
+		err = fmt.Errorf("unknown action %q: use team, kill, kill-one or start", action)
+	}
+	return answer, err
+}
+
+func (s *Service) starter(ctx context.Context, name string) func() (*Cluster, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.clusters[name] == nil {
+		// The clients' tests need a packet that only a node refuses, so they get a limit below the usual one.
+		flags := []string{"--partitions", "2", "--max-packet-id-bytes", "100"}
+		s.clusters[name] = sync.OnceValues(func() (*Cluster, error) { return startWithSecrets(ctx, s.dir, flags) })
+	}
+	return s.clusters[name]
+}
+
+// Stop ends the service and its clusters.
+func (s *Service) Stop() {
+	s.server.Close() // waits for the requests
+	for _, started := range s.clusters {
+		if c, err := started(); err == nil {
+			c.Stop()
+		}
+	}
+}
