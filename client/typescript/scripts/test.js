@@ -1,7 +1,8 @@
 // Runs test/**/*.test.ts. Arguments select files by a part of their path, or are flags of `node --test`:
 //
 //   npm test -- publish --test-name-pattern=gap
-import { spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
@@ -24,5 +25,10 @@ rmSync("build", { recursive: true, force: true });
 buildSync({ entryPoints: sources, outdir: "build", outbase: ".", format: "esm", target: "node20", sourcemap: "inline" });
 // The tests mostly wait for nodes. By default, two cores would run one file at a time.
 if (process.versions.node.localeCompare("20.10", "en", { numeric: true }) >= 0) flags.unshift("--test-concurrency=4");
+// `go test` provides the service that runs the clusters. This one ends with this process.
+if (!process.env.TEST_CLUSTERS) {
+  const service = spawn("go", ["run", "./internal/systemtest/production/serve"], { cwd: "../..", stdio: ["pipe", "pipe", "inherit"] });
+  Object.assign(process.env, JSON.parse(String(await once(service.stdout, "data"))));
+}
 const { status } = spawnSync(process.execPath, ["--enable-source-maps", "--test", ...flags, ...tests], { stdio: "inherit" });
 process.exit(status ?? 1);

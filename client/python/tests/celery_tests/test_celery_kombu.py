@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 import time
-import uuid
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -24,19 +24,11 @@ from waystation.testing import TemporaryNode
 WAIT = 60
 
 
-@pytest.fixture(scope="module")
-def node():
-    with TemporaryNode() as node:
-        yield node
-
-
 @pytest.fixture
-def url(node):
-    """A namespace for one test."""
-    name = uuid.uuid4().hex
-    with node.client() as relay:
-        relay.admin.create_namespace(name, retention=60)
-    return f"waystation://{node.address}/{name}"
+def url(team):
+    with team.root.client() as root:
+        root.admin.update_namespace(team.namespace, retention=60)
+    return team.url
 
 
 @pytest.fixture
@@ -75,9 +67,9 @@ def test_the_scheme_is_known_without_an_import_and_costs_other_programs_none(url
     subprocess.run([sys.executable, "-c", program, url], check=True)
 
 
-@pytest.mark.parametrize("form", ["waystation://{0},{1}", "waystation://{0};waystation://{1}"])
-def test_several_addresses(node, closed_address, form):
-    url = form.format(closed_address, node.address)
+@pytest.mark.parametrize("form", ["waystation://{0},{1}{2}", "waystation://{0}{2};waystation://{1}{2}"])
+def test_several_addresses(team, closed_address, form):
+    url = form.format(closed_address, team.http[0], f"?key={team.key}&tls_ca={team.ca}")
     with Connection(url) as connection, connection.clone() as clone:
         clone.connect()
     assert make_app(url).AsyncResult("unknown").state == states.PENDING
@@ -88,9 +80,9 @@ def test_an_unreachable_node_is_kombus_operational_error(closed_address):
         Connection(f"waystation://{closed_address}", connect_timeout=0.2).ensure_connection(max_retries=0)
 
 
-def test_a_wrong_namespace_is_not_retried(node):
+def test_a_wrong_namespace_is_not_retried(team):
     with pytest.raises(NotFoundError, match="typo"):
-        Connection(f"waystation://{node.address}/typo").ensure_connection()
+        Connection(replace(team.root, namespace="typo").url).ensure_connection()
 
 
 def test_a_key_is_not_shown():
@@ -143,7 +135,7 @@ def test_a_key_without_admin_sends_and_is_told_which_group_it_needs(tmp_path):
         ("another exchange", lambda url: Exchange("e")(Connection(url)).bind_to("f")),
         ("global_keyprefix", lambda url: Connection(url, transport_options={"global_keyprefix": "a"}).connect()),
         ("master_name", lambda url: make_app(url, result_backend_transport_options={"master_name": "a"}).backend),
-        ("tsl", lambda url: Connection(url + "?tsl=true").connect()),
+        ("tsl", lambda url: Connection(url + "&tsl=true").connect()),
         ("cert_reqs", lambda url: Connection(url, ssl={"cert_reqs": 0}).connect()),
     ],
 )
@@ -213,12 +205,12 @@ def test_queues_with_long_names_stay_apart(connection, stem):
     assert [Queue(stem + end)(connection).get(no_ack=True).payload for end in "ba"] == ["b", "a"]
 
 
-def test_a_deleted_queue_is_created_again_and_the_other_queues_keep_their_messages(node, url, connection):
+def test_a_deleted_queue_is_created_again_and_the_other_queues_keep_their_messages(team, url, connection):
     got = consume(connection, Queue("kept"), Queue("deleted"))
     send(connection, "kept", "running")
     send(connection, "deleted", "old")
     drain(connection, 2)
-    with node.client(namespace=url.rpartition("/")[2]) as relay:
+    with team.client() as relay:
         relay.admin.delete_group("celery.deleted")
         for message in got:
             if message.payload == "old":
@@ -229,10 +221,10 @@ def test_a_deleted_queue_is_created_again_and_the_other_queues_keep_their_messag
     assert [message.payload for message in got].count("running") == 1
 
 
-def test_a_consumer_restores_a_binding_that_the_node_has_deleted_to_make_room(node, url, connection, monkeypatch):
+def test_a_consumer_restores_a_binding_that_the_node_has_deleted_to_make_room(team, url, connection, monkeypatch):
     monkeypatch.setattr(_bindings, "CHECK_INTERVAL", 0.1)
     got = consume(connection, Queue("q", Exchange("e", "topic"), "a.#"))
-    with node.client(namespace=url.rpartition("/")[2]) as relay:
+    with team.root.client(namespace=team.namespace) as relay:
 
         def stored():
             return [packet["sequence"] for packet in relay.admin.read_packets("celery/bindings", from_=1)["packets"]]
@@ -241,9 +233,9 @@ def test_a_consumer_restores_a_binding_that_the_node_has_deleted_to_make_room(no
             relay.publish_many((f"results/{n}", bytes(20_000)) for n in range(30))
             return 1 not in stored()
 
-        relay.admin.update_namespace(url.rpartition("/")[2], disk_bytes=1 << 20)
+        relay.admin.update_namespace(team.namespace, disk_bytes=1 << 20)
         eventually(is_evicted)
-        relay.admin.update_namespace(url.rpartition("/")[2], disk_bytes=1 << 30)
+        relay.admin.update_namespace(team.namespace, disk_bytes=1 << 30)
         eventually(stored, timeout=20)
     with connection.clone() as sender:
         sender.Producer().publish("routed", exchange="e", routing_key="a.b", mandatory=True)
@@ -260,9 +252,9 @@ def test_a_temporary_queue_is_deleted_with_its_connection(connection):
         Queue("reply")(connection).queue_declare(passive=True)
 
 
-def test_a_foreign_packet_becomes_a_dead_letter(node, url, connection):
+def test_a_foreign_packet_becomes_a_dead_letter(team, url, connection):
     got = consume(connection, Queue("q"))
-    with node.client(namespace=url.rpartition("/")[2]) as relay:
+    with team.client() as relay:
         relay.publish("celery/queue/q/repo/r", "plain text")
         send(connection, "q", b"\xff\n\x00", headers={"repo": "r"}, serializer="raw")
         drain(connection, 1)
@@ -270,12 +262,12 @@ def test_a_foreign_packet_becomes_a_dead_letter(node, url, connection):
         assert "not a kombu message" in next(iter(relay.dead_letters("celery.q")))["last_error"]
 
 
-def test_results_expire_and_free_their_space(node, url):
+def test_results_expire_and_free_their_space(team, url):
     lasting, brief = make_app(url).backend, make_app(url, result_expires=1).backend
     lasting.store_result("lasting", 1, states.SUCCESS)
     brief.store_result("brief", 1, states.SUCCESS)
-    with node.client() as relay:
-        eventually(lambda: relay.admin.get_namespace(url.rpartition("/")[2])["packets"] == 1)
+    with team.client() as relay:
+        eventually(lambda: relay.admin.get_namespace(team.namespace)["packets"] == 1)
     assert brief.get_task_meta("brief", cache=False)["status"] == states.PENDING
     assert brief.get_task_meta("lasting", cache=False)["status"] == states.SUCCESS
 
@@ -302,18 +294,18 @@ def test_a_burst_is_delivered_once_and_its_acknowledgements_outlast_the_connecti
         assert Queue("q")(connection).get() is None
 
 
-def test_a_sender_and_a_reader_of_results_outlast_a_restart(waystation_node):
-    app = make_app(f"waystation://{waystation_node.address}")
+def test_a_sender_and_a_reader_of_results_outlast_a_restart(team, nodes):
+    app = make_app(team.url)
     for n in range(6):
         if n == 3:
-            waystation_node.restart(kill=True)
+            nodes.restart()
         app.backend.store_result(f"task-{n}", n, states.SUCCESS)
         assert app.AsyncResult(f"task-{n}").get(WAIT) == n
 
 
-def test_a_group_without_a_filter_does_not_consume_results(node, url):
+def test_a_group_without_a_filter_does_not_consume_results(team, url):
     backend = make_app(url).backend
-    with node.client(namespace=url.rpartition("/")[2]) as relay:
+    with team.client() as relay:
         relay.admin.create_group("everything")
         backend.store_result("task", 1, states.SUCCESS)
         relay.work("everything", lambda packet: None, exit_when_empty=0.3)

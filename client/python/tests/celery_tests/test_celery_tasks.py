@@ -1,4 +1,4 @@
-"""What an application does, against one prefork worker and one node."""
+"""What an application does, against one prefork worker."""
 
 import threading
 import time
@@ -8,21 +8,19 @@ import pytest
 from celery import chain, chord, group, states
 from celery.exceptions import ChordError, TaskRevokedError, TimeoutError
 from celery_site import Site, eventually
-
-from waystation.testing import TemporaryNode
+from production import Team
 
 WAIT = 60
 
 
 @pytest.fixture(scope="module")
-def node():
-    with TemporaryNode() as node:
-        yield node
+def team():
+    return Team()
 
 
 @pytest.fixture(scope="module")
-def site(node, tmp_path_factory):
-    with Site(f"waystation://{node.address}", tmp_path_factory.mktemp("site")) as site:
+def site(team, tmp_path_factory):
+    with Site(team.url, tmp_path_factory.mktemp("site")) as site:
         site.early = site.task("add", 1, 1).delay()
         site.worker("w", "-E", "-c", "3", mingle=True)
         yield site
@@ -119,9 +117,9 @@ def test_tasks_of_a_repository_run_in_order_and_one_at_a_time(site, tmp_path, na
     assert site.journal(label) == [f"{event} {label} {n}" for n in range(5) for event in ("start", "end")]
 
 
-def test_a_rejected_task_is_requeued_or_becomes_a_dead_letter(site, node):
+def test_a_rejected_task_is_requeued_or_becomes_a_dead_letter(site, team):
     site.task("refuse", "refused").delay()
-    with node.client() as relay:
+    with team.client() as relay:
         (letter,) = eventually(lambda: list(relay.dead_letters("celery.celery")))
     assert letter["reason"] == "rejected"
     assert site.journal("refused") == ["refused"] * 2
@@ -159,8 +157,8 @@ def test_beat(site):
     site.kill(beat)
 
 
-def test_only_queues_have_groups(site, node):
-    with node.client() as relay:
+def test_only_queues_have_groups(site, team):
+    with team.client() as relay:
         assert [group["name"] for group in relay.admin.list_groups()["groups"]] == ["celery.celery", "celery.europe"]
 
 

@@ -2,14 +2,13 @@
 
 from opentelemetry.instrumentation.celery import CeleryInstrumentor
 from opentelemetry.sdk.trace import TracerProvider
+from production import Team
 from shop import make_app
 
-from waystation.testing import TemporaryNode
 
-
-def test_a_tasks_packet_carries_the_trace() -> None:
+def test_a_tasks_packet_carries_the_trace(team: Team) -> None:
     provider, instrumentor = TracerProvider(), CeleryInstrumentor()
-    with TemporaryNode() as node, node.client() as relay, make_app(f"waystation://{node.address}") as app:
+    with team.client() as relay, make_app(team.url) as app:
         instrumentor.instrument(tracer_provider=provider)
         try:
             with provider.get_tracer("shop").start_as_current_span("request") as request:

@@ -1,20 +1,14 @@
 """Workers that stop, die, or outlast their leases, and nodes that do."""
 
-import json
-import subprocess
-from contextlib import ExitStack
-
 import pytest
 from celery import chord
 from celery_site import Site, eventually
 
-from waystation.testing import TemporaryNode
-
 WAIT = 60
 
 
-def test_a_warm_shutdown_finishes_the_running_task_and_returns_the_others_uncharged(waystation_node, tmp_path):
-    with Site(f"waystation://{waystation_node.address}", tmp_path, lease=3600) as site:
+def test_a_warm_shutdown_finishes_the_running_task_and_returns_the_others_uncharged(team, tmp_path):
+    with Site(team.url, tmp_path, lease=3600) as site:
         worker = site.worker("w", "-c", "1")
         for n in range(3):
             site.task("note_late", n, str(tmp_path / "gate")).delay()
@@ -30,8 +24,8 @@ def test_a_warm_shutdown_finishes_the_running_task_and_returns_the_others_unchar
             assert queue.qsize() == 0
 
 
-def test_a_task_outlasts_its_lease_and_a_restart_of_the_node_but_not_its_worker(waystation_node, tmp_path):
-    with Site(f"waystation://{waystation_node.address}", tmp_path, lease=2) as site:
+def test_a_task_outlasts_its_lease_and_a_restart_of_the_node_but_not_its_worker(team, nodes, tmp_path):
+    with Site(team.url, tmp_path, lease=2) as site:
         first = site.worker("first")
         result = site.task("note_late", "long", str(tmp_path / "gate")).delay()
         eventually(lambda: site.journal("start long"))
@@ -40,27 +34,17 @@ def test_a_task_outlasts_its_lease_and_a_restart_of_the_node_but_not_its_worker(
         site.kill(first)
         site.worker("second", "--pool", "threads")
         eventually(lambda: len(site.journal("start long")) == 2)
-        waystation_node.restart(kill=True)
+        nodes.restart()
         (tmp_path / "gate").touch()
         result.get(WAIT)
         assert site.task("add", 1, 1).delay().get(WAIT) == 2
         assert site.app.control.ping(["second@test"], timeout=WAIT)
 
 
-def start_cluster(stack):
-    nodes = [stack.enter_context(TemporaryNode("--name=a"))]
-    gossip = json.loads((nodes[0].data_dir / "endpoints.json").read_text())["addresses"]["gossip"]
-    nodes += [stack.enter_context(TemporaryNode(f"--name={name}", f"--join={gossip}")) for name in "bc"]
-    status = [nodes[0].binary, "status", f"--addr={nodes[0].grpc_address}", "--wait=120s", "--copies=3"]
-    subprocess.run(status, check=True, capture_output=True)
-    return nodes
-
-
 @pytest.mark.timeout(300)
-def test_three_nodes_lose_no_task_when_a_node_and_a_worker_are_killed(tmp_path):
-    with ExitStack() as stack:
-        nodes = start_cluster(stack)
-        site = stack.enter_context(Site("waystation://" + ",".join(node.address for node in nodes), tmp_path, lease=5))
+def test_three_nodes_lose_no_task_when_a_node_and_a_worker_are_killed(team, nodes, tmp_path):
+    team.http.reverse()  # the node that is killed comes first
+    with Site(team.url, tmp_path, lease=5) as site:
         workers = [site.worker(name) for name in ("first", "second")]
         header = [site.task("note_late", f"part {n}", seconds=0.5) for n in range(20)]
         summed = chord(header, site.task("total")).delay()
@@ -70,7 +54,7 @@ def test_three_nodes_lose_no_task_when_a_node_and_a_worker_are_killed(tmp_path):
             label = f"{'ordered' if headers else 'free'} {n}"
             results.append(site.task("note_late", label, seconds=0.02).apply_async(headers=headers))
             if n == 200:
-                nodes[0].stop(kill=True)
+                nodes.kill_last()
             if n == 400:
                 # More than one worker can prefetch, so the first is sure to die in the midst of one.
                 results += [site.task("note_late", f"held {k}", str(gate)).delay() for k in range(10)]

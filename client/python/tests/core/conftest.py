@@ -1,9 +1,7 @@
 import base64
-import json
 import os
 import socket
 import time
-import urllib.request
 import uuid
 
 import pytest
@@ -20,16 +18,21 @@ def no_settings_from_outside(monkeypatch):
 
 @pytest.fixture(scope="module")
 def node():
-    """A node for the tests that do not stop it. Its group "keep" holds on to all packets."""
+    """A plain node, for the tests that are about one."""
     with TemporaryNode() as node:
-        with node.client() as relay:
-            relay.admin.create_group("keep")
         yield node
 
 
 @pytest.fixture
-def relay(node):
-    with node.client() as relay:
+def team(team):
+    """Its group "keep" holds on to all packets."""
+    team.request("POST", "/v1/groups", {"name": "keep"})
+    return team
+
+
+@pytest.fixture
+def relay(team):
+    with team.client() as relay:
         yield relay
 
 
@@ -75,14 +78,11 @@ def eventually():
 class JSONWorker:
     """Works with the JSON routes, so these tests do not depend on the package's worker."""
 
-    def __init__(self, node, group):
-        self._url = f"http://{node.address}/v1/groups/{group}/"
+    def __init__(self, team, group):
+        self._team, self._group = team, group
 
     def _post(self, action, body):
-        request = urllib.request.Request(self._url + action, json.dumps(body).encode())
-        request.add_header("Content-Type", "application/json")
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
-            return json.load(response)
+        return self._team.request("POST", f"/v1/groups/{self._group}/{action}", body)
 
     def pull(self):
         (delivery,) = self._post("pull", {"max": 1, "wait_ms": 30000})["deliveries"]

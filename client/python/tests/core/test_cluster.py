@@ -55,10 +55,10 @@ def test_the_hash_is_that_of_the_nodes():
         assert [xxhash64(repo.encode(), seed) >> 60 for seed in (0, 42)] == partitions
 
 
-def test_names_of_any_length_are_routed_to_their_partition(node, relay):
+def test_names_of_any_length_are_routed_to_their_partition(relay):
     names = ["x" * length for length in (1, 4, 7, 8, 15, 31, 32, 33, 45, 64, 100, 512)]
     for name in names:
         relay.publish(name, b"")
     seed = relay._publishers.get()._router._seed
     for name in names:
-        assert xxhash64(name.encode(), seed) * 6 >> 64 == relay.admin.get_repository(name)["partition"]
+        assert xxhash64(name.encode(), seed) * 2 >> 64 == relay.admin.get_repository(name)["partition"]

@@ -14,6 +14,14 @@ address, repo = sys.argv[1:3]
 """
 
 
+@pytest.fixture
+def team(team, monkeypatch):
+    """The programs get their key and authority from the environment."""
+    monkeypatch.setenv("WAYSTATION_KEY", team.key)
+    monkeypatch.setenv("WAYSTATION_TLS_CA", team.ca)
+    return team
+
+
 def start(source, *args):
     command = [sys.executable, "-W", "ignore::DeprecationWarning", "-c", PRELUDE + textwrap.dedent(source), *args]
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
@@ -27,7 +35,7 @@ def run(source, *args):
 
 
 @pytest.mark.parametrize("kind", ["Client", "AsyncClient"])
-def test_the_end_of_a_program_sends_its_queue(node, relay, repo, stored, kind):
+def test_the_end_of_a_program_sends_its_queue(team, relay, repo, stored, kind):
     source = f"""
         import asyncio
         async def main():
@@ -38,7 +46,7 @@ def test_the_end_of_a_program_sends_its_queue(node, relay, repo, stored, kind):
                     await queued
         asyncio.run(main())
     """
-    assert run(source, node.address, repo) == ""
+    assert run(source, team.address, repo) == ""
     assert stored(relay, repo) == [b"%d" % n for n in range(500)]
 
 
@@ -74,7 +82,7 @@ def test_parent_and_child_of_a_fork_each_send_their_own_packets(waystation_node,
     assert [what for who, what in contents if who == "parent"] == ["first", *expected, "last"]
 
 
-def test_a_child_keeps_no_socket_of_its_parent(node, repo):
+def test_a_child_keeps_no_socket_of_its_parent(team, repo):
     source = """
         def connections():
             import socket
@@ -93,10 +101,10 @@ def test_a_child_keeps_no_socket_of_its_parent(node, repo):
             os._exit(connections())
         assert os.waitpid(child, 0)[1] == 0
     """
-    run(source, node.address, repo)
+    run(source, team.address, repo)
 
 
-def test_a_multiprocessing_child_sends_its_queue(node, relay, repo, stored):
+def test_a_multiprocessing_child_sends_its_queue(team, relay, repo, stored):
     source = """
         relay = Client(address)
         relay.publish(repo, "parent")
@@ -105,7 +113,7 @@ def test_a_multiprocessing_child_sends_its_queue(node, relay, repo, stored):
         child.start()
         child.join()
     """
-    assert run(source, node.address, repo) == ""
+    assert run(source, team.address, repo) == ""
     assert stored(relay, repo) == [b"parent"] + [b"child"] * 300
 
 

@@ -40,16 +40,16 @@ def test_a_packet_keeps_its_fields_and_its_id_is_stored_once(relay, repo):
     assert (packet["content"], packet["time_to_live"], packet["deliver_after"]) == ("é".encode(), 90, 1.5)
 
 
-def test_pipelined_packets_keep_their_order_beyond_the_window(node, repo, stored):
-    with node.client(window=1500) as relay:
+def test_pipelined_packets_keep_their_order_beyond_the_window(team, repo, stored):
+    with team.client(window=1500) as relay:
         pending = [relay.publish_nowait(f"{repo}/{n % 2}", b"%d" % (n // 2)) for n in range(5000)]
         relay.flush()
         assert [p.result(0).sequence for p in pending] == [n // 2 + 1 for n in range(5000)]
         assert stored(relay, repo + "/1") == numbers(2500)
 
 
-def test_large_packets_share_a_pipeline_with_small_ones(node, repo):
-    with node.client(window_bytes=4 << 20) as relay:
+def test_large_packets_share_a_pipeline_with_small_ones(team, repo):
+    with team.client(window_bytes=4 << 20) as relay:
         pending = [relay.publish_nowait(repo, bytes(size)) for size in (0, 700 << 10, 8 << 20, 1, 3 << 20, 1)]
         assert [p.result().sequence for p in pending] == [1, 2, 3, 4, 5, 6]
 
@@ -77,8 +77,8 @@ def test_the_receipt_of_an_unordered_packet_finds_it(relay, repo, options):
 
 
 @pytest.mark.parametrize("producer", [None, "stable"])
-def test_a_refused_packet_is_reported_and_the_others_continue(node, repo, stored, producer):
-    with node.client(producer=producer) as relay:
+def test_a_refused_packet_is_reported_and_the_others_continue(team, repo, stored, producer):
+    with team.client(producer=producer) as relay:
         for n in range(10):
             relay.publish_nowait(repo, b"%d" % n, **(REFUSED_BY_THE_NODE if n == 4 else {}))
         with pytest.raises(UnsentError, match="1 packet has no receipt") as unsent:
@@ -89,8 +89,8 @@ def test_a_refused_packet_is_reported_and_the_others_continue(node, repo, stored
 
 
 @pytest.mark.parametrize("bad", [REFUSED_BY_THE_NODE, {"priority": "urgent"}])
-def test_a_batch_stops_at_its_first_refusal(node, repo, stored, bad):
-    with node.client(window=3) as relay:
+def test_a_batch_stops_at_its_first_refusal(team, repo, stored, bad):
+    with team.client(window=3) as relay:
         with pytest.raises(InvalidArgumentError) as refusal:
             relay.publish_batch(repo, [b"a", (b"b", {"id": "b"}), (b"c", bad), *numbers(10)])
         assert [r.sequence for r in refusal.value.receipts] == [1, 2]
@@ -122,8 +122,8 @@ def test_bad_input_names_its_field(relay, name, content, options, field):
     assert refusal.value.field == field
 
 
-def test_a_newer_producer_fences_the_older_one_for_good(node, repo):
-    with node.client(producer=repo) as older, node.client(producer=repo) as newer:
+def test_a_newer_producer_fences_the_older_one_for_good(team, repo):
+    with team.client(producer=repo) as older, team.client(producer=repo) as newer:
         older.publish(repo, b"1")
         newer.publish(repo, b"2")
         for _ in range(2):
@@ -132,26 +132,26 @@ def test_a_newer_producer_fences_the_older_one_for_good(node, repo):
         assert newer.publish(repo, b"3").sequence == 3
 
 
-def test_an_evicted_lane_continues_under_a_new_epoch(node, repo, stored, monkeypatch):
+def test_an_evicted_lane_continues_under_a_new_epoch(team, repo, stored, monkeypatch):
     monkeypatch.setattr("waystation._publisher._MAX_IDLE_LANES", 2)
-    with node.client() as relay:
+    with team.client() as relay:
         for n in range(15):
             relay.publish(f"{repo}/{n % 5}", b"%d" % (n // 5))
         assert stored(relay, repo + "/0") == numbers(3)
 
 
 @pytest.mark.parametrize(("name", "encoding"), [("gzip", GZIP), ("zstd", ZSTD)])
-def test_only_content_that_shrinks_is_compressed(node, repo, name, encoding):
+def test_only_content_that_shrinks_is_compressed(team, repo, name, encoding):
     text = b"func main() {}\n" * 1000
-    with node.client(compression=name) as relay:
+    with team.client(compression=name) as relay:
         relay.publish_batch(repo, [text, os.urandom(5000), b"a" * 100])
         packets = relay.admin.read_packets(repo, from_=1)["packets"]
     assert [p["content_encoding"] for p in packets] == [name.upper(), "IDENTITY", "IDENTITY"]
     assert decompress(packets[0]["content"], encoding) == text
 
 
-def test_content_that_no_worker_would_decompress_is_refused(node, repo):
-    with node.client(compression="gzip") as relay, pytest.raises(InvalidArgumentError, match="decompress at most"):
+def test_content_that_no_worker_would_decompress_is_refused(team, repo):
+    with team.client(compression="gzip") as relay, pytest.raises(InvalidArgumentError, match="decompress at most"):
         relay.publish(repo, bytes((64 << 20) + 1))
 
 
@@ -215,21 +215,21 @@ def test_a_packet_that_timed_out_does_not_double_or_block_the_next(waystation_no
         assert stored(relay, "r") == numbers(3)
 
 
-def test_a_crash_of_the_node_loses_and_doubles_nothing(waystation_node, stored):
-    with waystation_node.client(timeout=None) as relay:
+def test_a_crash_of_the_node_loses_and_doubles_nothing(team, nodes, stored):
+    with team.client(timeout=None) as relay:
         relay.admin.create_group("keep")
         for n, content in enumerate(numbers(3000)):
             pending = relay.publish_nowait("r", content)
             if n == 500:
                 pending.result()
             if n == 2000:
-                waystation_node.restart(kill=True)
+                nodes.restart()
         relay.flush()
         assert stored(relay, "r") == numbers(3000)
 
 
-def test_one_client_serves_several_event_loops(node, relay, repo, stored):
-    shared = node.async_client(window=10)
+def test_one_client_serves_several_event_loops(team, relay, repo, stored):
+    shared = team.async_client(window=10)
 
     async def publish(name):
         receipts = await asyncio.gather(*(shared.publish(name, content) for content in numbers(50)))
@@ -248,17 +248,17 @@ def test_one_client_serves_several_event_loops(node, relay, repo, stored):
         assert stored(relay, f"{repo}/{name}") == numbers(50) * 2
 
 
-def test_a_cancelled_publish_is_withdrawn(waystation_node, stored):
+def test_a_cancelled_publish_is_withdrawn(team, nodes, stored):
     async def main():
-        async with waystation_node.async_client(window=1) as relay:
+        async with team.async_client(window=1) as relay:
             await relay.admin.create_group("keep")
-            waystation_node.stop(kill=True)
+            nodes.kill()
             await relay.publish_nowait("r", b"0")
             for publish in (relay.publish, relay.publish_nowait):
                 with pytest.raises(TimeoutError):
                     await asyncio.wait_for(publish("r", b"withdrawn"), 0.05)
-            waystation_node.start()
+            nodes.start()
             await relay.publish_batch("r", [b"1"])
 
     asyncio.run(main())
-    assert stored(waystation_node.client(), "r") == numbers(2)
+    assert stored(team.client(), "r") == numbers(2)

@@ -18,9 +18,9 @@ def in_turn(repo, repos, count):
 
 
 @pytest.mark.parametrize("options", [{}, {"window": 1}, {"window_bytes": 1000}, {"producer": "stable"}])
-def test_each_repository_keeps_its_order_among_other_calls(node, repo, stored, options):
+def test_each_repository_keeps_its_order_among_other_calls(team, repo, stored, options):
     count = 20 if options else 600
-    with node.client(**options) as relay:
+    with team.client(**options) as relay:
         relay.publish_nowait(repo + "/0", "before")
         assert relay.publish_many(in_turn(repo, 10, count)) == 10 * count
         assert relay.publish_many([]) == 0
@@ -29,23 +29,23 @@ def test_each_repository_keeps_its_order_among_other_calls(node, repo, stored, o
         assert [stored(relay, f"{repo}/{n}") for n in range(1, 10)] == [numbers(count)] * 9
 
 
-def test_options_spellings_and_large_packets(node, relay, repo, stored):
+def test_options_spellings_and_large_packets(team, relay, repo, stored):
     names = [unicodedata.normalize(form, f"{repo}größe{n}") for n in range(8) for form in ("NFC", "NFD")]
     packets = [(name, content) for content in ("1", b"2") for name in names]
     packets += [(repo, "a", {"id": "a"}), (repo, "again", {"id": "a"}), (repo, bytes(5 << 20)), (repo, "b")]
     packets += [(repo, "apart", {"unordered": True})]
-    assert asyncio.run(node.async_client().publish_many(packets)) == len(packets)
+    assert asyncio.run(team.async_client().publish_many(packets)) == len(packets)
     assert [stored(relay, name) for name in names[::2]] == [[b"1", b"1", b"2", b"2"]] * 8
     assert stored(relay, repo) == [b"a", bytes(5 << 20), b"b"]
 
 
-def test_threads_share_repositories_while_lanes_are_evicted(node, repo, stored, monkeypatch):
+def test_threads_share_repositories_while_lanes_are_evicted(team, repo, stored, monkeypatch):
     monkeypatch.setattr("waystation._publisher._MAX_IDLE_LANES", 3)
 
     def bulk(name):
         relay.publish_many((repo, name + content) for repo, content in in_turn(repo, 20, 40))
 
-    with node.client(window=200) as relay:
+    with team.client(window=200) as relay:
         threads = [threading.Thread(target=bulk, args=[name]) for name in (b"a", b"b")]
         for thread in threads:
             thread.start()
@@ -59,7 +59,7 @@ def test_threads_share_repositories_while_lanes_are_evicted(node, repo, stored, 
             assert [[c[1:] for c in contents if c[0] == name] for name in b"abc"] == [numbers(40)] * 3
 
 
-def test_after_a_refusal_each_packet_is_either_stored_or_listed(node, repo, stored):
+def test_after_a_refusal_each_packet_is_either_stored_or_listed(team, repo, stored):
     read = []
 
     def packets():
@@ -67,7 +67,7 @@ def test_after_a_refusal_each_packet_is_either_stored_or_listed(node, repo, stor
             read.append((name, content))
             yield name, content, {"id": content.decode(), "kind": "k" * 100 * ((name[-1], content) == ("2", b"30"))}
 
-    with node.client(window=160) as relay:
+    with team.client(window=160) as relay:
         with pytest.raises(UnsentError) as unsent:
             relay.publish_many(packets())
         assert len(read) < 1000
@@ -86,15 +86,15 @@ def test_the_packets_before_an_invalid_one_are_stored(relay, repo, stored, bad):
     assert stored(relay, repo) == [b"before"]
 
 
-def test_a_fenced_or_closed_client_stores_nothing(node, repo, stored):
-    with node.client(producer=repo) as older, node.client(producer=repo) as newer:
+def test_a_fenced_or_closed_client_stores_nothing(team, repo, stored):
+    with team.client(producer=repo) as older, team.client(producer=repo) as newer:
         older.publish(repo, "1")
         newer.publish(repo, "2")
         with pytest.raises(UnsentError) as unsent:
             older.publish_many([(repo, "refused")])
         assert isinstance(unsent.value.failures[0][2], FencedError)
         assert stored(newer, repo) == [b"1", b"2"]
-    with node.client() as unused:
+    with team.client() as unused:
         pass
     with pytest.raises(ClosedError):
         unused.publish_many([(repo, "")])

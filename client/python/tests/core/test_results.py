@@ -13,8 +13,8 @@ def group(relay, repo):
 
 
 @pytest.fixture
-def worker(node, group, json_worker):
-    return json_worker(node, group)
+def worker(team, group, json_worker):
+    return json_worker(team, group)
 
 
 @pytest.fixture
@@ -49,7 +49,7 @@ def test_a_call_without_a_worker_says_how_to_continue(relay, repo, group):
         relay.call(repo, b"", group=group, id="mine", timeout=0.1)
 
 
-def test_a_dead_letter_is_raised_listed_and_redriven(node, relay, repo, group, worker, background):
+def test_a_dead_letter_is_raised_listed_and_redriven(team, relay, repo, group, worker, background):
     call = background(relay.call, repo, b"bad", group=group)
     worker.pull()
     worker.settle("dead", error="cannot parse")
@@ -58,7 +58,7 @@ def test_a_dead_letter_is_raised_listed_and_redriven(node, relay, repo, group, w
     assert failure.value.result.state == "dead"
 
     async def listed():
-        async with node.async_client() as client:
+        async with team.async_client() as client:
             return [letter async for letter in client.dead_letters(group)]
 
     (letter,) = relay.dead_letters(group, repo=repo)
@@ -90,16 +90,16 @@ def test_a_settled_packet_cannot_be_cancelled(relay, repo, group, worker):
         relay.cancel(repo, 1, group=group)
 
 
-def test_following_continues_after_a_crash_without_repeating(waystation_node, json_worker):
-    with waystation_node.client() as relay:
+def test_following_continues_after_a_crash_without_repeating(team, nodes, json_worker):
+    with team.client() as relay:
         relay.admin.create_group("g", lease=600)
         relay.publish("a/b", b"", id="x")
-        worker = json_worker(waystation_node, "g")
+        worker = json_worker(team, "g")
         worker.pull()
         worker.write(0, "é\n".encode())
         events = relay.follow("a/b", "x", group="g")
         assert (next(events).kind, next(events).text) == ("attempt", "é\n")
-        waystation_node.restart(kill=True)
+        nodes.restart()
         assert relay.result("a/b", 1, group="g").pending
         worker.write(3, b"\xff")
         worker.settle("done", result_text="ok")
@@ -107,9 +107,9 @@ def test_following_continues_after_a_crash_without_repeating(waystation_node, js
         assert (output.data, output.attempt, outcome.result.text) == (b"\xff", 1, "ok")
 
 
-def test_asyncio_calls_and_follows(node, repo, group, worker):
+def test_asyncio_calls_and_follows(team, repo, group, worker):
     async def main():
-        async with node.async_client() as relay:
+        async with team.async_client() as relay:
             with pytest.raises(NotFoundError):
                 await anext(relay.follow(repo, 1, group=group))
             call = asyncio.create_task(relay.call(repo, b"", group=group))

@@ -108,8 +108,8 @@ def test_the_grpc_port_is_recognised(node):
         relay.admin.create_group("g")
 
 
-def test_namespaces_are_apart(node, relay, repo):
-    with node.client(namespace="shop") as shop:
+def test_namespaces_are_apart(node, repo):
+    with node.client() as relay, node.client(namespace="shop") as shop:
         with pytest.raises(NotFoundError, match="shop"):
             shop.publish(repo, b"")
         relay.admin.create_namespace("shop")

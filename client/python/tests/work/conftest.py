@@ -8,14 +8,12 @@ import sys
 import textwrap
 import threading
 import time
-import urllib.request
 import uuid
 from concurrent.futures import Future
 from urllib.parse import quote
 
 import pytest
-
-from waystation.testing import TemporaryNode
+from production import Team, User
 
 PATIENCE = 60.0
 
@@ -23,25 +21,11 @@ PATIENCE = 60.0
 class Queue:
     """A namespace with the group "g"."""
 
-    def __init__(self, node, folder):
-        self.node, self.folder, self.namespace = node, folder, "n" + uuid.uuid4().hex[:16]
-        with node.client() as root:
-            root.admin.create_namespace(self.namespace)
-        self.client = node.client(namespace=self.namespace)
+    def __init__(self, team, folder):
+        self.team, self.folder, self.namespace = team, folder, team.namespace
+        self.client, self.async_client, self.http = team.client(), team.async_client, team.request
         self._stops, self._processes = [], []
         self.http("POST", "/v1/groups", {"name": "g", "backoff_base": "10ms", "backoff_max": "10ms"})
-
-    def async_client(self):
-        return self.node.async_client(namespace=self.namespace)
-
-    def http(self, method, path, body=None):
-        data = None if body is None else json.dumps(body).encode()
-        url = f"http://{self.node.address}{path}"
-        headers = {"Content-Type": "application/json", "Waystation-Namespace": self.namespace}
-        request = urllib.request.Request(url, data, headers, method=method)
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=PATIENCE) as answer:
-            text = answer.read().decode()
-        return text if "event-stream" in answer.headers.get("Content-Type", "") else json.loads(text or "{}")
 
     def set(self, **settings):
         self.http("POST", "/v1/groups/g", settings)
@@ -55,8 +39,15 @@ class Queue:
             for repo, c in pairs
         ]
         for start in range(0, len(packets), 1000):
-            answer = self.http("POST", "/v1/packets", {"packets": packets[start : start + 1000]})
-            assert '"error": {' not in json.dumps(answer)
+            batch = [{"packet_id": uuid.uuid4().hex, **packet} for packet in packets[start : start + 1000]]
+            self.until(lambda batch=batch: self._is_stored(batch))
+
+    def _is_stored(self, packets):
+        """Send packets with ids. On a busy machine a leader may change, and then they must be sent again."""
+        results = self.http("POST", "/v1/packets", {"packets": packets})["results"]
+        errors = [result["error"] for result in results if result.get("error")]
+        assert all(int(error["retry_after_ms"]) for error in errors), errors
+        return not errors
 
     def outcome(self, repo, sequence=1):
         """Wait until a packet is finished."""
@@ -103,7 +94,7 @@ class Queue:
         head = f"""
             import asyncio, os, signal, sys, time
             from waystation import *
-            SETTINGS = dict(address={self.node.address!r}, namespace={self.namespace!r}, key="", tls=False)
+            SETTINGS = dict(address={self.team.address!r}, **{self.team.settings!r})
             relay = Client(**SETTINGS)
             def say(*words):
                 os.write(1, " ".join(map(str, words)).encode() + b"\\n")
@@ -133,16 +124,10 @@ class Queue:
         self.client.close()
 
 
-@pytest.fixture(scope="module")
-def shared_node():
-    with TemporaryNode() as node:
-        yield node
-
-
 @pytest.fixture
 def queue(request, tmp_path):
-    """A test that stops its node also asks for `waystation_node`, to get one of its own."""
+    """A test that suspends a node's process also asks for `waystation_node`, to get a plain one of its own."""
     own = "waystation_node" in request.fixturenames
-    queue = Queue(request.getfixturevalue("waystation_node" if own else "shared_node"), tmp_path)
+    queue = Queue(User([request.getfixturevalue("waystation_node").address]) if own else Team(), tmp_path)
     yield queue
     queue.close()

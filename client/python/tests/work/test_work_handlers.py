@@ -274,12 +274,12 @@ def test_refusals_end_the_worker(queue):
         queue.client.work("typo", print, existing_group=True)
     with pytest.raises(InvalidArgumentError):
         queue.client.work("n" * 300, print)
-    with pytest.raises(NotFoundError), queue.node.client(namespace="typo") as client:
+    with pytest.raises(NotFoundError), queue.team.root.client(namespace="typo") as client:
         client.work("g", print)
 
 
-def test_a_worker_that_never_reached_a_node_says_so(queue, waystation_node, caplog):
-    waystation_node.stop(kill=True)
+def test_a_worker_that_never_reached_a_node_says_so(queue, nodes, caplog):
+    nodes.kill()
     worker = queue.start(print)
     queue.until(lambda: "keeps trying" in caplog.text)
     with pytest.raises(UnavailableError, match="connection refused"):

@@ -59,7 +59,7 @@ def test_a_hung_thread_fails_its_attempt_and_is_replaced(queue):
     assert [(packet.attempt, packet.cancelled) for packet in hung] == [(1, True), (2, True)]
 
 
-def test_a_restart_of_the_node_repeats_no_packet(queue, waystation_node):
+def test_a_restart_of_the_node_repeats_no_packet(queue, nodes):
     queue.send_all((f"r{i % 4}", "") for i in range(400))
     seen, reached, restarted = [], threading.Event(), threading.Event()
 
@@ -71,7 +71,7 @@ def test_a_restart_of_the_node_repeats_no_packet(queue, waystation_node):
 
     queue.start(handler, concurrency=2)
     assert reached.wait(60)
-    waystation_node.restart(kill=True)
+    nodes.restart()
     restarted.set()
     for i in range(4):
         queue.result(f"r{i}", 100)
@@ -80,19 +80,19 @@ def test_a_restart_of_the_node_repeats_no_packet(queue, waystation_node):
 
 def test_the_next_address_is_tried(queue):
     queue.send("a", "")
-    queue.client = type(queue.client)(["127.0.0.1:1", queue.node.address], key="", namespace=queue.namespace, tls=False)
+    queue.client = type(queue.client)(["127.0.0.1:1", *queue.team.http], **queue.team.settings)
     queue.start(lambda packet: "found")
     assert queue.result("a") == b"found"
 
 
-def test_a_handler_is_cancelled_after_a_lease_without_a_stream(queue, waystation_node):
+def test_a_handler_is_cancelled_after_a_lease_without_a_stream(queue, nodes):
     queue.send("a", "")
     packets = []
     queue.start(lambda packet: packets.append(packet) or (len(packets) == 1 and packet.wait_cancelled() / 0), lease=1)
     queue.until(lambda: packets)
-    waystation_node.stop(kill=True)
+    nodes.kill()
     assert packets[0].wait_cancelled(60)
-    waystation_node.start()
+    nodes.start()
     assert queue.result("a") == b"false"
 
 

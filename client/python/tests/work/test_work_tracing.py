@@ -24,7 +24,7 @@ class Traced:
         self.provider.add_span_processor(SimpleSpanProcessor(self._exporter))
         self.tracer = self.provider.get_tracer("application")
         self.settings = {"namespace": queue.namespace, "tracing": self.provider}
-        self.relay: Client = queue.node.client(**self.settings)
+        self.relay: Client = queue.team.client(**self.settings)
         queue.client = self.relay
 
     def spans(self, name: str, count: int) -> list[Any]:
@@ -120,7 +120,7 @@ def test_a_refusal_is_an_error_of_the_send(traced: Traced, caplog: pytest.LogCap
 
 def test_packets_that_a_failure_holds_back_end_their_spans(traced: Traced) -> None:
     packets: Any = [("a", "x", {"kind": "k" * 100}), ("a", "y"), ("a", "z")]
-    with traced.queue.node.client(**traced.settings, window=6) as relay, pytest.raises(UnsentError) as unsent:
+    with traced.queue.team.client(**traced.settings, window=6) as relay, pytest.raises(UnsentError) as unsent:
         relay.publish_many(packets)
     assert all("error.type" in span.attributes for span in traced.spans("send", unsent.value.count))
 
@@ -141,7 +141,7 @@ def test_a_traceparent_of_the_user_stays(traced: Traced) -> None:
 
 def test_an_unsampled_trace_is_passed_on_and_no_sdk_changes_nothing(traced: Traced) -> None:
     for provider in TracerProvider(sampling.ALWAYS_OFF), NoOpTracerProvider():
-        with traced.queue.node.client(namespace=traced.queue.namespace, tracing=provider) as relay:
+        with traced.queue.team.client(namespace=traced.queue.namespace, tracing=provider) as relay:
             relay.publish("a", "x")
     unsampled, without = traced.stored("a")
     assert int(unsampled[-2:], 16) & 1 == 0 and without == ""
@@ -173,7 +173,7 @@ def test_calls_and_workers_of_asyncio(traced: Traced) -> None:
         return ids(get_current_span().get_span_context())
 
     async def main() -> str:
-        relay: AsyncClient = traced.queue.node.async_client(**traced.settings)
+        relay: AsyncClient = traced.queue.team.async_client(**traced.settings)
         async with relay:
             stop = asyncio.Event()
             with traced.tracer.start_as_current_span("service"):
@@ -240,4 +240,4 @@ def test_opentelemetry_is_needed_only_with_tracing(queue: Any) -> None:
     assert program.line() == "False"
     assert program.line().endswith("install waystation[otel]")
     with pytest.raises(InvalidArgumentError, match="pass True, or a TracerProvider"):
-        queue.node.client(tracing="yes")
+        queue.team.client(tracing="yes")

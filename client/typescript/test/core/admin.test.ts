@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NotFoundError } from "../../src/node.js";
-import { LIMIT, sharedNode, stored } from "./support.js";
+import { LIMIT, sharedTeam, stored } from "./support.js";
 
-const node = sharedNode();
+const team = sharedTeam();
 
 test("a group is created, changed and deleted", LIMIT, async () => {
-  const { admin } = node().client();
+  const { admin } = team().client();
   const settings = { leaseMs: 90_000, backoffBaseMs: 250, backoffMaxMs: 4100, resultTtlMs: 7_200_000, timeToLiveMs: 90_061_001, kindResultTtlMs: { ping: 1005 }, repos: ["a/*"] };
   const created = await admin.createGroup({ name: "g", ...settings, variant: undefined });
   assert.deepEqual(created, { ...created, ...settings });
@@ -21,7 +21,7 @@ test("a group is created, changed and deleted", LIMIT, async () => {
 });
 
 test("a name stays text in a path and in a query", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   for (const name of ["a//b/", "..", "a?b#c d+%2F&", "a/packets/1", "日本", "{packet}", "17"]) {
     await relay.publish(name, "x", { id: name });
     assert.equal((await relay.admin.getRepository(name)).head, 1);
@@ -33,7 +33,7 @@ test("a name stays text in a path and in a query", LIMIT, async () => {
 });
 
 test("nested objects, bytes and times are converted", LIMIT, async () => {
-  const { admin } = node().client();
+  const { admin } = team().client();
   const packet = { repoId: "nightly", content: Uint8Array.of(0xff, 0), timeToLiveMs: 60_000, metadata: { snake_case: "1s" } };
   await admin.createSchedule({ name: "nightly", cron: "0 3 * * *", packet });
   await admin.updateSchedule("nightly", { cron: "0 4 * * *", packet });
@@ -45,7 +45,7 @@ test("nested objects, bytes and times are converted", LIMIT, async () => {
 });
 
 test("a read waits for a packet, and an erased packet is gone", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   const waiting = relay.admin.readPackets("secret", { from: 1, waitMs: 60_000 });
   await relay.publish("secret", "password");
   assert.equal((await waiting).head, 1);
@@ -54,7 +54,7 @@ test("a read waits for a packet, and an erased packet is gone", LIMIT, async () 
 });
 
 test("each list can be read", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   const { admin } = relay;
   await relay.publish("listed", "x");
   assert.equal((await admin.describeCluster()).partitions.length, 2);
@@ -66,20 +66,20 @@ test("each list can be read", LIMIT, async () => {
 });
 
 test("namespaces keep their packets apart", LIMIT, async () => {
-  const root = node().client();
+  const root = team().client({ key: team().rootKey });
   const created = await root.admin.createNamespace({ name: "team", retentionMs: 86_400_000, maxPacketBytes: "1KiB", limits: { packetsPerSecond: 500 } });
   assert.deepEqual([created.retentionMs, created.maxPacketBytes, created.limits?.packetsPerSecond], [86_400_000, 1024, 500]);
-  const team = node().client({ namespace: "team" });
-  await team.publish("shared", "theirs");
+  const other = team().client({ key: team().rootKey, namespace: "team" });
+  await other.publish("shared", "theirs");
   await root.publish("shared", "ours");
-  assert.deepEqual([await stored(team, "shared"), await stored(root, "shared")], [["theirs"], ["ours"]]);
-  await assert.rejects(team.publish("shared", new Uint8Array(2000)), { name: "InvalidArgumentError", field: "content" });
-  await assert.rejects(node().client({ namespace: "taem" }).publish("shared", "x"), { name: "NotFoundError", message: /taem/ });
-  assert.deepEqual((await root.admin.listNamespaces()).namespaces.map(({ name }) => name), ["default", "team"]);
+  assert.deepEqual([await stored(other, "shared"), await stored(root, "shared")], [["theirs"], ["ours"]]);
+  await assert.rejects(other.publish("shared", new Uint8Array(2000)), { name: "InvalidArgumentError", field: "content" });
+  await assert.rejects(team().client({ key: team().rootKey, namespace: "taem" }).publish("shared", "x"), { name: "NotFoundError", message: /taem/ });
+  assert.deepEqual((await root.admin.listNamespaces()).namespaces.map(({ name }) => name).filter((name) => !name.startsWith("team-")), ["default", "team"]);
 });
 
 test("bad input is refused by the name of its field", LIMIT, async () => {
-  const { admin } = node().client();
+  const { admin } = team().client();
   const refusals: [string, () => Promise<unknown>][] = [
     ["lease", () => admin.createGroup({ name: "x", lease: 5 } as never)],
     ["leaseMs", () => admin.createGroup({ name: "x", leaseMs: NaN })],

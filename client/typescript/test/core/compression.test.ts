@@ -4,15 +4,15 @@ import { test } from "node:test";
 import * as zlib from "node:zlib";
 import { Client as FetchClient } from "../../src/index.js";
 import { Client } from "../../src/node.js";
-import { LIMIT, numbers, serve, sharedNode, storedPackets } from "./support.js";
+import { LIMIT, numbers, serve, sharedTeam, storedPackets } from "./support.js";
 
-const node = sharedNode();
+const team = sharedTeam();
 /** "hello" as a zstd frame with one raw block. */
 const ZSTD = Buffer.from("28b52ffd200529000068656c6c6f", "hex");
 
 for (const [name, Variant] of [["node", Client], ["fetch", FetchClient]] as const) {
   test(`${name}: content is compressed where that pays, and keeps its order`, LIMIT, async (t) => {
-    const relay = new Variant(node().address, { compression: "gzip" });
+    const relay = new Variant(team().address, { compression: "gzip" });
     const contents = [Buffer.alloc(500_000, "a"), Buffer.from("small"), randomBytes(5000), ...numbers(5).map((n) => Buffer.alloc(2000, n))];
     await Promise.all(contents.map((content) => {
       const [reused, metadata] = [Buffer.from(content), { n: "before" }];
@@ -31,14 +31,14 @@ for (const [name, Variant] of [["node", Client], ["fetch", FetchClient]] as cons
   });
 
   test(`${name}: compression hides no invalid packet`, LIMIT, async () => {
-    const relay = new Variant(node().address, { compression: "gzip" });
+    const relay = new Variant(team().address, { compression: "gzip" });
     await assert.rejects(relay.publish("invalid", new Uint8Array((64 << 20) + 1)), { field: "content" });
     await assert.rejects(relay.publishBatch(`${name}-invalid`, ["first", { content: "x".repeat(2000), cost: -1 }]), { name: "InvalidArgumentError", field: "cost" });
     assert.equal((await relay.publish(`${name}-invalid`, "valid")).sequence, 1);
   });
 
   test(`${name}: a zstd packet is decoded, or a warning has the remedy`, LIMIT, async () => {
-    const relay = new Variant(node().address);
+    const relay = new Variant(team().address);
     const group = `${name}-zstd`;
     await relay.admin.createGroup({ name: group, repos: [group] });
     await relay.publish(group, ZSTD, { contentEncoding: "zstd" });
@@ -49,13 +49,13 @@ for (const [name, Variant] of [["node", Client], ["fetch", FetchClient]] as cons
       assert.equal(stop.signal.reason, "hello");
     } else {
       assert.match(String(stop.signal.reason), /Node\.js 22\.15 or later.*option zstd/);
-      assert.throws(() => new Variant(node().address, { compression: "zstd" }), /Node\.js 22\.15 or later/);
+      assert.throws(() => new Variant(team().address, { compression: "zstd" }), /Node\.js 22\.15 or later/);
     }
   });
 }
 
 test("the option zstd supplies the codec", LIMIT, async (t) => {
-  const relay = node().client({ zstd: { decompress: (content) => Promise.resolve(content.subarray(9)) } });
+  const relay = team().client({ zstd: { decompress: (content) => Promise.resolve(content.subarray(9)) } });
   await serve(t, relay, "codec", ({ text }) => text);
   assert.equal((await relay.call("codec", ZSTD, { group: "codec", contentEncoding: "zstd" })).text, "hello");
 });

@@ -1,19 +1,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client, OutcomeUnknownError, WaystationError } from "../../src/node.js";
-import { freeAddress, gate, LIMIT, listen, numbers, proxy, seeded, sharedNode, stored } from "./support.js";
+import { freeAddress, gate, LIMIT, listen, numbers, proxy, seeded, sharedTeam, stored } from "./support.js";
 
-const node = sharedNode("--max-packet-id-bytes", "64");
+const team = sharedTeam({ ownCluster: true });
 
 test("a node that is killed and restarted stores each packet once and in order", LIMIT, async () => {
-  const relay = node().client({ timeoutMs: Infinity });
+  const relay = team().client({ timeoutMs: Infinity });
   const repos = ["restart/a", "restart/b"];
   const publish = (texts: string[]) => texts.flatMap((text) => repos.map((repo) => relay.publish(repo, text)));
   const early = publish(numbers(4000));
   await early[0];
-  await node().kill();
+  await team().kill();
   const late = publish(numbers(500, 4000));
-  await node().start();
+  await team().start();
   await Promise.all([...early, ...late]);
   for (const repo of repos) assert.deepEqual(await stored(relay, repo), numbers(4500));
 });
@@ -22,7 +22,7 @@ for (const [seed, producer] of [[1], [2], [3, "stable"]] as const) {
   test(`lost, late and refused requests neither double nor reorder packets (seed ${seed})`, LIMIT, async (t) => {
     const [network, program] = [seeded(seed), seeded(seed + 100)];
     const delayed: (() => Promise<unknown>)[] = [];
-    const address = await proxy(t, node(), async (pass, body) => {
+    const address = await proxy(t, team(), async (pass, body) => {
       if (network(3) === 0) await delayed.shift()?.();
       switch (network(10)) {
         case 0: return undefined;
@@ -43,7 +43,7 @@ for (const [seed, producer] of [[1], [2], [3, "stable"]] as const) {
       const stop = new AbortController();
       packets.push(packet);
       aborts.push(stop);
-      relay.publish(packet.repo, text, { signal: stop.signal, id: program(40) === 0 ? "i".repeat(65) : undefined }).then(
+      relay.publish(packet.repo, text, { signal: stop.signal, id: program(40) === 0 ? "i".repeat(101) : undefined }).then(
         ({ sequence }) => (packet.sequence = sequence),
         (error: unknown) => (packet.error = error),
       );
@@ -53,7 +53,7 @@ for (const [seed, producer] of [[1], [2], [3, "stable"]] as const) {
     for (const pass of delayed) await pass();
 
     for (const repo of repos) {
-      const texts = await stored(node().client(), repo);
+      const texts = await stored(team().client(), repo);
       assert.deepEqual(texts, numbers(500).filter((text) => texts.includes(text)), "doubled or reordered");
       for (const { text, sequence, error } of packets.filter((packet) => packet.repo === repo)) {
         if (sequence) assert.equal(texts[sequence - 1], text);
@@ -70,7 +70,7 @@ test("a producer whose new epoch was lost on the way does not take it for anothe
   const issued = gate();
   let opens = 0;
   let losing = true;
-  const address = await proxy(t, node(), async (pass, body) => {
+  const address = await proxy(t, team(), async (pass, body) => {
     const answer = await pass();
     if (body.includes("after the loss")) losing = false;
     if (!body.includes('{"producer"') || ++opens === 1 || !losing) return answer;
@@ -79,7 +79,7 @@ test("a producer whose new epoch was lost on the way does not take it for anothe
   });
   const relay = new Client(address, { producer: "unlucky" });
   await relay.publish("unlucky/b", "before");
-  await assert.rejects(relay.publish("unlucky/a", "leaves a hole", { id: "i".repeat(65) }));
+  await assert.rejects(relay.publish("unlucky/a", "leaves a hole", { id: "i".repeat(101) }));
   const needsEpoch = relay.publish("unlucky/a", "needs an epoch");
   await issued.opened;
   await Promise.all([needsEpoch, relay.publish("unlucky/b", "after the loss")]);
@@ -87,7 +87,7 @@ test("a producer whose new epoch was lost on the way does not take it for anothe
 });
 
 test("frames shrink to what a proxy accepts", LIMIT, async (t) => {
-  const address = await proxy(t, node(), async (pass, body) => (body.length > 4000 ? { status: 413, body: "too large" } : pass()));
+  const address = await proxy(t, team(), async (pass, body) => (body.length > 4000 ? { status: 413, body: "too large" } : pass()));
   const relay = new Client(address);
   await Promise.all(numbers(400).map((text) => relay.publish("proxy", text)));
   await assert.rejects(relay.publish("proxy", "x".repeat(5000)), /413 "too large"/);
@@ -125,20 +125,20 @@ test("close gives up on a silent node, and ends the other calls", LIMIT, async (
 
 test("a change whose answer is lost is not repeated, but a read is", LIMIT, async (t) => {
   let requests = 0;
-  const relay = new Client(await proxy(t, node(), (pass) => pass().then((answer) => (++requests <= 2 ? undefined : answer))));
+  const relay = new Client(await proxy(t, team(), (pass) => pass().then((answer) => (++requests <= 2 ? undefined : answer))));
   await assert.rejects(relay.admin.createGroup({ name: "once" }), OutcomeUnknownError);
   assert.equal((await relay.admin.getGroup("once")).name, "once");
   assert.equal(requests, 3);
 });
 
 test("a dead first address is skipped", LIMIT, async () => {
-  const addresses = `${await freeAddress()}, ${node().address}`;
+  const addresses = `${await freeAddress()}, ${team().address}`;
   assert.equal((await new Client(addresses).publish("second", "x")).sequence, 1);
   assert.equal((await new Client(addresses).admin.createGroup({ name: "second" })).name, "second");
 });
 
 test("a wrong port gets its remedy", LIMIT, async (t) => {
-  const { nodes } = await node().client().admin.describeCluster();
+  const { nodes } = await team().client().admin.describeCluster();
   const web = await listen(t, (_, response) => response.writeHead(404).end("<html>"));
   for (const address of [nodes[0]!.addresses.grpc, web]) {
     await assert.rejects(new Client(address).publish("r", "x"), /HTTP port/);

@@ -10,11 +10,11 @@ import { runInNewContext } from "node:vm";
 import { build, type BuildOptions } from "esbuild";
 import ts from "typescript";
 import { temporaryNode } from "../../src/testing.js";
-import { eventually, freeAddress, LIMIT, numbers, sharedNode, stored } from "./support.js";
+import { eventually, freeAddress, LIMIT, numbers, sharedTeam, stored } from "./support.js";
 
 const source = fileURLToPath(new URL("../../..", import.meta.url));
 const app = mkdtempSync(join(tmpdir(), "waystation-app-"));
-const node = sharedNode();
+const team = sharedTeam();
 
 before(() => {
   const installed = join(app, "node_modules", "waystation");
@@ -26,7 +26,7 @@ after(() => rmSync(app, { recursive: true }));
 
 function run(name: string, text: string, env: object = {}, folder = app): Promise<{ failed: boolean; stdout: string; stderr: string }> {
   writeFileSync(join(folder, name), text);
-  const options = { cwd: folder, env: { ...process.env, WAYSTATION_ADDR: node().address, ...env }, timeout: 120_000 };
+  const options = { cwd: folder, env: { ...process.env, WAYSTATION_ADDR: team().address, ...env }, timeout: 120_000 };
   return new Promise((resolve) => execFile(process.execPath, [name], options, (error, stdout, stderr) => resolve({ failed: error !== null, stdout, stderr })));
 }
 
@@ -40,7 +40,7 @@ test("a program that ends normally sends its queue, with import and with require
   for (const [name, load] of [["queue.mjs", 'import { Client } from "waystation"'], ["queue.cjs", 'const { Client } = require("waystation")']] as const) {
     const ended = await run(name, `${load}; const relay = new Client(); for (let i = 0; i < 1500; i++) relay.publish("${name}", String(i));`);
     assert.deepEqual(ended, { failed: false, stdout: "", stderr: "" });
-    assert.deepEqual(await stored(node().client(), name), numbers(1500));
+    assert.deepEqual(await stored(team().client(), name), numbers(1500));
   }
 });
 
@@ -77,8 +77,8 @@ test("the types of all entries fit together, for a bundler too", LIMIT, () => {
 /** Calls a worker of its own, and follows the output. */
 const roundTrip = (name: string) => `
   import { Client } from "waystation";
-  export async function activate(address) {
-    const relay = new Client(address, { compression: "gzip" });
+  export async function activate(address, key) {
+    const relay = new Client(address, { key, compression: "gzip" });
     await relay.admin.createGroup({ name: "${name}", repos: ["${name}"] });
     const worker = relay.work("${name}", (packet) => { packet.output.write("live "); return String(packet.text.length); });
     const { sequence } = await relay.publish("${name}", "x".repeat(5000));
@@ -104,7 +104,7 @@ test("a bundle for the web needs only the web's APIs", LIMIT, async () => {
     fetch, AbortController, URL, URLSearchParams, TextEncoder, TextDecoder, Blob, CompressionStream, DecompressionStream,
     crypto, performance, atob, btoa, setTimeout, clearTimeout, setInterval, clearInterval, queueMicrotask, console,
   };
-  assert.equal(await runInNewContext(`${code}; extension.activate(address)`, { ...web, address: node().address }), "live 5000 InvalidArgumentError");
+  assert.equal(await runInNewContext(`${code}; extension.activate(address, key)`, { ...web, address: team().address, key: team().key }), "live 5000 InvalidArgumentError");
 });
 
 test("a temporary node ends with its program, and leaves no files", LIMIT, async () => {

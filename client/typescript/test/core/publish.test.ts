@@ -3,14 +3,14 @@ import { randomBytes } from "node:crypto";
 import { Readable } from "node:stream";
 import { test } from "node:test";
 import { BatchError, Client, ClosedError, FencedError, InvalidArgumentError, type Receipt, UnsentError } from "../../src/node.js";
-import { LIMIT, numbers, sharedNode, stored, storedPackets } from "./support.js";
+import { LIMIT, numbers, sharedTeam, stored, storedPackets } from "./support.js";
 
-const node = sharedNode("--max-packet-id-bytes", "64");
+const team = sharedTeam();
 /** It passes the client's checks, and this node refuses it. */
-const LONG_ID = "i".repeat(65);
+const LONG_ID = "i".repeat(101);
 
 test("pipelined packets are stored in the order of the calls", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   const repos = ["order/a", "order/b", "order/c"];
   const texts = numbers(2500); // more than a frame holds
   const receipts = await Promise.all(texts.flatMap((text) => repos.map((repo) => relay.publish(repo, text))));
@@ -19,7 +19,7 @@ test("pipelined packets are stored in the order of the calls", LIMIT, async () =
 });
 
 test("all spellings of a name share one order", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   await Promise.all(numbers(20).map((text, i) => relay.publish(i % 2 ? "caf\u00e9" : "cafe\u0301", text)));
   assert.deepEqual(await stored(relay, "caf\u00e9"), numbers(20));
   // A higher epoch would mean that the node has refused positions.
@@ -27,7 +27,7 @@ test("all spellings of a name share one order", LIMIT, async () => {
 });
 
 test("each option reaches the node", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   const options = {
     kind: "push", metadata: { "ü": "日本", empty: "" }, priority: "high", timeToLiveMs: 90_500, deliverAfterMs: 1500, cost: 7,
     createdAt: new Date("2024-02-29T12:00:00.123Z"), traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
@@ -38,7 +38,7 @@ test("each option reaches the node", LIMIT, async () => {
 });
 
 test("an id deduplicates, whichever client sends it", LIMIT, async () => {
-  const [first, second] = [node().client(), node().client()];
+  const [first, second] = [team().client(), team().client()];
   const summary = ({ sequence, duplicate, contentDiffers }: Receipt) => [sequence, duplicate, contentDiffers];
   assert.deepEqual(summary(await first.publish("ids", "one", { id: "a" })), [1, false, false]);
   assert.deepEqual(summary(await second.publish("ids", "other", { id: "a" })), [1, true, true]);
@@ -47,13 +47,13 @@ test("an id deduplicates, whichever client sends it", LIMIT, async () => {
 });
 
 test("each unordered packet is a repository of its own", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   const receipts = await Promise.all(numbers(20).map((text) => relay.publish("unordered", text, { unordered: true })));
   assert.deepEqual((await Promise.all(receipts.map(({ repo }) => stored(relay, repo)))).flat(), numbers(20));
 });
 
 test("contents of any size are copied at once", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   const contents = [0, 1, 127, 128, 16_000, 16_384, 70_000, 8 << 20, 5].map((size) => randomBytes(size));
   const sent = contents.map((content, i) => {
     const reused = Buffer.from(content);
@@ -67,7 +67,7 @@ test("contents of any size are copied at once", LIMIT, async () => {
 
 test("a refused packet fails alone", LIMIT, async () => {
   for (const producer of [undefined, "stable"]) {
-    const relay = node().client({ producer });
+    const relay = team().client({ producer });
     const repo = `refused/${producer ?? "random"}`;
     const outcomes = await Promise.allSettled(numbers(6).map((text, i) => relay.publish(repo, text, i % 3 === 1 ? { id: LONG_ID } : {})));
     assert.deepEqual(outcomes.map((o) => o.status === "rejected" && o.reason instanceof InvalidArgumentError), [false, true, false, false, true, false]);
@@ -76,7 +76,7 @@ test("a refused packet fails alone", LIMIT, async () => {
 });
 
 test("a batch stops at its first refused packet", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   assert.deepEqual(await relay.publishBatch("batch", []), []);
   assert.deepEqual((await relay.publishBatch("batch", ["a", { content: "b", id: "x" }])).map(({ sequence }) => sequence), [1, 2]);
   const failing = relay.publishBatch("batch", ["c", { content: "refused", id: LONG_ID }, ...numbers(1500)]);
@@ -94,7 +94,7 @@ test("a batch stops at its first refused packet", LIMIT, async () => {
 
 test("the window is full by count or by bytes, until receipts arrive", LIMIT, async () => {
   for (const limit of [{ window: 3 }, { windowBytes: 2500 }]) {
-    const relay = node().client(limit);
+    const relay = team().client(limit);
     let receipts = 0;
     const full = numbers(3).map(() => {
       void relay.publish("window", new Uint8Array(1000)).then(() => receipts++);
@@ -109,7 +109,7 @@ test("the window is full by count or by bytes, until receipts arrive", LIMIT, as
 });
 
 test("publishMany reads its source only as the window has room", LIMIT, async () => {
-  const relay = node().client({ window: 50 });
+  const relay = team().client({ window: 50 });
   const sequences: number[] = [];
   let receipts = 0;
   function* source() {
@@ -130,7 +130,7 @@ test("publishMany reads its source only as the window has room", LIMIT, async ()
 });
 
 test("publishMany says which packets are stored when it fails", LIMIT, async () => {
-  const relay = node().client({ window: 10 });
+  const relay = team().client({ window: 10 });
   for (const [repo, fault] of [["unsent/node", { id: LONG_ID }], ["unsent/client", { cost: -1 }]] as const) {
     const packets = numbers(500).map((content, i) => ({ repo: `${repo}/${i % 2}`, content, ...(i === 4 && fault) }));
     const error = await relay.publishMany(packets).catch((e: unknown) => e);
@@ -143,7 +143,7 @@ test("publishMany says which packets are stored when it fails", LIMIT, async () 
 });
 
 test("publishMany passes on the errors of its source, its callback and its signal", LIMIT, async () => {
-  const relay = node().client({ window: 10 });
+  const relay = team().client({ window: 10 });
   const fault = new Error("mine");
   function* broken() {
     yield { repo: "thrown", content: "before" };
@@ -159,7 +159,7 @@ test("publishMany passes on the errors of its source, its callback and its signa
 });
 
 test("a packet that is aborted before it is sent is not stored", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   const stop = new AbortController();
   const sent = [relay.publish("abort", "a"), relay.publish("abort", "b", { signal: stop.signal }), relay.publish("abort", "c")];
   stop.abort();
@@ -170,7 +170,7 @@ test("a packet that is aborted before it is sent is not stored", LIMIT, async ()
 });
 
 test("a producer's name fences its earlier process", LIMIT, async () => {
-  const [old, next] = [node().client({ producer: "importer" }), node().client({ producer: "importer" })];
+  const [old, next] = [team().client({ producer: "importer" }), team().client({ producer: "importer" })];
   await old.publish("fenced", "old");
   await next.publish("fenced", "new");
   await assert.rejects(old.publish("fenced", "late"), FencedError);
@@ -180,17 +180,17 @@ test("a producer's name fences its earlier process", LIMIT, async () => {
 });
 
 test("close sends the queue, and refuses what follows", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   for (const text of numbers(100)) void relay.publish("close", text);
   await relay.close();
   await assert.rejects(relay.publish("close", "late"), ClosedError);
   await assert.rejects(relay.admin.listGroups(), ClosedError);
   await relay.close();
-  assert.deepEqual(await stored(node().client(), "close"), numbers(100));
+  assert.deepEqual(await stored(team().client(), "close"), numbers(100));
 });
 
 test("bad input is refused by the name of its field", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   const packets: [string, unknown, unknown, unknown?][] = [
     ["repo", "", "x"], ["repo", undefined, "x"], ["repo", "r".repeat(513), "x"], ["repo", "\ud800", "x"],
     ["content", "r", { a: 1 }], ["content", "r", undefined], ["content", "r", new Uint8Array((8 << 20) + 1)],

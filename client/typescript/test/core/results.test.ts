@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client, Dead, NoResultError, NotFoundError, type OutputEvent, Retry } from "../../src/node.js";
-import { eventually, gate, LIMIT, numbers, proxy, serve, sharedNode, stored } from "./support.js";
+import { eventually, gate, LIMIT, numbers, proxy, serve, sharedTeam, stored } from "./support.js";
 
-const node = sharedNode();
+const team = sharedTeam({ ownCluster: true });
 
 test("a call returns the worker's result, and a repeated call the stored one", LIMIT, async (t) => {
-  const relay = node().client();
+  const relay = team().client();
   let runs = 0;
   await serve(t, relay, "calls", ({ text, kind, metadata }) => `${++runs} ${text} ${kind} ${metadata.a ?? ""}`);
   const options = { group: "calls", id: "17", kind: "k", metadata: { a: "ü" }, timeToLiveMs: 600_000, createdAt: new Date(), checksum: true };
@@ -19,7 +19,7 @@ test("a call returns the worker's result, and a repeated call the stored one", L
 });
 
 test("a call takes every kind of packet", LIMIT, async (t) => {
-  const relay = node().client({ compression: "gzip" });
+  const relay = team().client({ compression: "gzip" });
   await serve(t, relay, "kinds", ({ content }) => (content.length === 0 ? undefined : String(content.length)));
   const group = "kinds";
   assert.equal((await relay.call("kinds", "", { group })).content, undefined);
@@ -30,16 +30,16 @@ test("a call takes every kind of packet", LIMIT, async (t) => {
 });
 
 test("a call whose answer is lost stores one packet", LIMIT, async (t) => {
-  await serve(t, node().client(), "lost", () => "done");
+  await serve(t, team().client(), "lost", () => "done");
   let calls = 0;
-  const address = await proxy(t, node(), (pass, body) => pass().then((answer) => (body.length > 0 && ++calls === 1 ? undefined : answer)));
+  const address = await proxy(t, team(), (pass, body) => pass().then((answer) => (body.length > 0 && ++calls === 1 ? undefined : answer)));
   assert.equal((await new Client(address).call("lost", "x", { group: "lost" })).text, "done");
   assert.ok(calls > 0);
-  assert.deepEqual(await stored(node().client(), "lost"), ["x"]);
+  assert.deepEqual(await stored(team().client(), "lost"), ["x"]);
 });
 
 test("a call without a result says why", LIMIT, async (t) => {
-  const relay = node().client();
+  const relay = team().client();
   await serve(t, relay, "fails", () => assert.fail(new Dead("not a diff")));
   await assert.rejects(relay.call("fails", "x", { group: "fails" }), { name: "NoResultError", code: "DEAD", message: /not a diff/ });
 
@@ -60,7 +60,7 @@ test("a call without a result says why", LIMIT, async (t) => {
 });
 
 test("result waits for a pending packet, after which it is too late to cancel", LIMIT, async (t) => {
-  const relay = node().client();
+  const relay = team().client();
   const release = gate();
   await serve(t, relay, "waits", () => release.opened.then(() => "late"));
   await relay.publish("waits", "x");
@@ -77,7 +77,7 @@ function summary(event: OutputEvent): string {
 }
 
 test("follow yields each attempt's output, and then the outcome", LIMIT, async (t) => {
-  const relay = node().client();
+  const relay = team().client();
   const seen = [gate(), gate()];
   await serve(t, relay, "live", async ({ attempt, output }) => {
     output.write(attempt === 1 ? "é" : Uint8Array.of(0xff, 0));
@@ -96,7 +96,7 @@ test("follow yields each attempt's output, and then the outcome", LIMIT, async (
 });
 
 test("follow continues after a restart, and repeats no byte", LIMIT, async (t) => {
-  const relay = node().client();
+  const relay = team().client();
   const [restarted, complete] = [gate(), gate()];
   await serve(t, relay, "resumed", async ({ output }) => {
     output.write("one ");
@@ -109,14 +109,14 @@ test("follow continues after a restart, and repeats no byte", LIMIT, async (t) =
   for await (const event of relay.follow("resumed", 1, { group: "resumed" })) {
     if (event.type !== "output") continue;
     text += event.text;
-    if (text === "one ") await node().restart().then(restarted.open);
+    if (text === "one ") await team().restart().then(restarted.open);
     else complete.open();
   }
   assert.equal(text, "one two");
 });
 
 test("follow ends with its signal, and with the client", LIMIT, async () => {
-  const relay = node().client();
+  const relay = team().client();
   await relay.publish("quiet", "x");
   await assert.rejects(relay.follow("quiet", 1, { group: "keep", signal: AbortSignal.timeout(100) }).next(), { name: "TimeoutError" });
   const following = assert.rejects(relay.follow("quiet", 1, { group: "keep" }).next(), { name: "ClosedError" });
@@ -125,7 +125,7 @@ test("follow ends with its signal, and with the client", LIMIT, async () => {
 });
 
 test("dead letters are listed over several pages, redriven and discarded", LIMIT, async (t) => {
-  const relay = node().client();
+  const relay = team().client();
   let mended = false;
   await serve(t, relay, "dead", ({ text }) => (mended ? "mended" : assert.fail(new Dead(`bad ${text}`))));
   await relay.publishBatch("dead", numbers(5));

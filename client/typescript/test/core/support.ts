@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { createServer, request, type IncomingHttpHeaders, type RequestListener } from "node:http";
+import { createServer, type IncomingHttpHeaders, type RequestListener } from "node:http";
+import { request } from "node:https";
 import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
-import { after, before, type TestContext } from "node:test";
+import type { TestContext } from "node:test";
 import type { Client, Packet, StoredPacket } from "../../src/index.js";
-import { type TemporaryNode, temporaryNode } from "../../src/testing.js";
+import { type Team, type TeamOptions, useTeam } from "../production.js";
 
 export { eventually, gate, LIMIT } from "../work/support.js";
 
@@ -13,15 +14,9 @@ for (const name of Object.keys(process.env)) {
   if (name.startsWith("WAYSTATION_") && name !== "WAYSTATION_BIN") Reflect.deleteProperty(process.env, name);
 }
 
-/** Starts a node for the tests of one file. Its group "keep" holds on to all packets. */
-export function sharedNode(...args: string[]): () => TemporaryNode {
-  let node: TemporaryNode;
-  before(async () => {
-    node = await temporaryNode({ args: ["--partitions", "2", ...args] });
-    await node.client().admin.createGroup({ name: "keep" });
-  });
-  after(() => node.stop());
-  return () => node;
+/** A namespace for the tests of one file. Its group "keep" holds on to all packets. */
+export function sharedTeam(options: TeamOptions = {}): () => Team {
+  return useTeam({ ...options, groups: ["keep"] });
 }
 
 export async function storedPackets(relay: Client, repo: string): Promise<StoredPacket[]> {
@@ -82,12 +77,12 @@ export interface Answer {
  * Puts a proxy before a node. `decide` gets a function that passes the request on, and returns the answer, or nothing to
  * break the connection. The proxy removes the request for routes, so the client does not find its way around it.
  */
-export function proxy(t: TestContext, node: TemporaryNode, decide: (pass: () => Promise<Answer>, body: Buffer) => Promise<Answer | undefined>): Promise<string> {
+export function proxy(t: TestContext, team: Team, decide: (pass: () => Promise<Answer>, body: Buffer) => Promise<Answer | undefined>): Promise<string> {
   return listen(t, (incoming, outgoing) => {
     const { method, url = "", headers } = incoming;
     delete headers["waystation-routes"];
     const pass = (body: Buffer) => new Promise<Answer>((resolve, reject) => {
-      request(node.address + url, { method, headers, agent: false }, (response) => {
+      request(team.address + url, { method, headers, agent: false }, (response) => {
         buffer(response).then((bytes) => resolve({ status: response.statusCode!, headers: response.headers, body: bytes }), reject);
       }).on("error", reject).end(body);
     });

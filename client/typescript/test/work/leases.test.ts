@@ -15,7 +15,7 @@ import { aborted, blockEventLoop, eventually, gate, groups, LIMIT, never } from 
 const LEASE_MS = 2000;
 
 describe("a worker's leases", LIMIT, () => {
-  const newGroup = groups();
+  const newGroup = groups({ ownCluster: true });
 
   it("last while a handler blocks the event loop, and while it waits", async () => {
     const g = await newGroup();
@@ -88,14 +88,14 @@ describe("a worker's leases", LIMIT, () => {
   it("survive a restart of the node, behind an address that is down", async () => {
     const g = await newGroup();
     await g.publish("a", "1", "2", "3");
-    const client = new Client(["127.0.0.1:1", g.node.address]);
+    const client = new Client(["127.0.0.1:1", g.team.address]);
     const seen: string[] = [];
     let restarted: Promise<void> | undefined;
     await client.work(g.name, async (packet) => {
       seen.push(`${packet.text}@${packet.attempt}`);
       if (packet.text !== "2") return;
-      await g.node.kill();
-      restarted = g.node.start(); // the settlement finds no node
+      await g.team.kill();
+      restarted = g.team.start(); // the settlement finds no node
     }, g.until(3));
     await restarted;
     assert.deepEqual(seen, ["1@1", "2@1", "3@1"]);
@@ -108,14 +108,14 @@ describe("a worker's leases", LIMIT, () => {
     const sockets: Socket[] = [];
     const proxy = createServer((socket) => {
       sockets.push(socket);
-      pipeline(socket, connect(Number(new URL(g.node.address).port), "127.0.0.1"), socket, () => undefined);
+      pipeline(socket, connect(Number(new URL(g.team.address).port), "127.0.0.1"), socket, () => undefined);
     });
     await once(proxy.listen(0, "127.0.0.1"), "listening");
-    const connection = new Connection(new Settings(`127.0.0.1:${(proxy.address() as AddressInfo).port}`, {}, nodePlatform), nodePlatform, 60_000);
+    const connection = new Connection(new Settings(`https://127.0.0.1:${(proxy.address() as AddressInfo).port}`, {}, nodePlatform), nodePlatform, 60_000);
     const seen: string[] = [];
     await new Workers(connection, new Compression({}, nodePlatform)).work(g.name, async (packet) => {
       seen.push(`${packet.text}@${packet.attempt}`);
-      await eventually(() => connection.addresses.length === 2).finally(() => proxy.close());
+      await eventually(() => connection.addresses.length > 1).finally(() => proxy.close());
       for (const socket of sockets) socket.destroy();
     }, g.until(2));
     assert.deepEqual(seen, ["1@1", "2@1"]);
@@ -130,9 +130,9 @@ describe("a worker's leases", LIMIT, () => {
       if (packet.depth > 0) return steps.push(packet.text);
       packet.next(reason === undefined ? "of the lost run" : "of the second run");
       if (reason !== undefined) return "again";
-      await g.node.kill();
+      await g.team.kill();
       reason = await aborted(packet.signal);
-      await g.node.start();
+      await g.team.start();
       // The new leader redelivers the lease, so the same grant runs twice.
       await eventually(async () => (await g.counts()).workers === 1);
       await sleep(100);

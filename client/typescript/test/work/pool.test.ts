@@ -41,7 +41,7 @@ describe("a pool", { ...LIMIT, concurrency: 3 }, () => {
         const g = await newGroup();
         await g.publish("a", "await abort", "last abort");
         const working = g.client.work(g.name, pool(MODULE), g.until(1));
-        const response = await fetch(`${g.node.address}${g.resultPath("a", 1)}/output?group=${g.name}`);
+        const response = await g.team.fetch(`${g.resultPath("a", 1)}/output?group=${g.name}`);
         for await (const text of response.body!.pipeThrough(new TextDecoderStream())) if (text.includes("event: output")) break;
         await g.api("DELETE", `/v1/repos/${encodeURIComponent(g.repo("a"))}/packets/1`);
         await working;
@@ -68,7 +68,7 @@ describe("a pool", { ...LIMIT, concurrency: 3 }, () => {
     await g.publish("a", "id");
     const script = `if (process.send) process.exit(1);
       const [{ Client }, { processes }] = await Promise.all([import("${NODE.href}"), import("${POOL.href}")]);
-      await new Client("${g.node.address}").work("${g.name}", processes("${MODULE.href}"), { exitWhenEmptyMs: 0 });`;
+      await new Client("${g.team.address}").work("${g.name}", processes("${MODULE.href}"), { exitWhenEmptyMs: 0 });`;
     await promisify(execFile)(process.execPath, ["--input-type", "module", "--eval", script]);
     assert.equal((await g.outcome("a")).state, "done");
   });

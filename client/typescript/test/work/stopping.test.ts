@@ -9,7 +9,7 @@ import { eventually, type Group, groups, LIMIT, never } from "./support.js";
 
 function startWorker(t: TestContext, g: Group, mode = "") {
   const program = fileURLToPath(new URL("programs/worker.js", import.meta.url));
-  const child = spawn(process.execPath, [program, g.node.address, g.name, mode], { stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(process.execPath, [program, g.team.address, g.name, mode], { stdio: ["ignore", "pipe", "inherit"] });
   t.after(() => child.kill("SIGKILL"));
   // "close" also waits for the worker's own children, which share its output.
   return { child, started: once(child.stdout, "data").then(() => child.stdout.resume()), closed: once(child, "close") };

@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
-import { after, before } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
 import type { Client, GroupCounts, Settled, WorkOptions } from "../../src/node.js";
-import { type TemporaryNode, temporaryNode } from "../../src/testing.js";
+import { type Team, type TeamOptions, useTeam } from "../production.js";
 
 export interface Outcome {
   state: string;
@@ -13,15 +12,15 @@ export interface Outcome {
   last_error?: string;
 }
 
-/** A group that takes only its own repositories, so that tests can share a node. */
+/** A group that takes only its own repositories, so that tests can share a namespace. */
 export class Group {
   readonly client: Client;
   readonly settled: Settled[] = [];
   readonly warnings: string[] = [];
   readonly stopper = new AbortController();
 
-  constructor(readonly node: TemporaryNode, readonly name: string) {
-    this.client = node.client();
+  constructor(readonly team: Team, readonly name: string) {
+    this.client = team.client();
   }
 
   repo(name: string): string {
@@ -30,9 +29,13 @@ export class Group {
 
   /** Publishes a packet for each text, or for each object of JSON fields. */
   async publish(repo: string, ...packets: (string | object)[]): Promise<void> {
-    const all = packets.map((packet) => ({ repo_id: this.repo(repo), ...(typeof packet === "string" ? { text: packet } : packet) }));
-    const { results } = await this.api<{ results: { error?: unknown }[] }>("POST", "/v1/packets", { packets: all });
-    for (const { error } of results) assert.ok(!error, JSON.stringify(error));
+    const all = packets.map((packet) => ({ repo_id: this.repo(repo), packet_id: crypto.randomUUID(), ...(typeof packet === "string" ? { text: packet } : packet) }));
+    // On a busy machine a leader may change, and then the packets must be sent again.
+    await eventually(async () => {
+      const { results } = await this.api<{ results: { error?: { retry_after_ms: string } }[] }>("POST", "/v1/packets", { packets: all });
+      for (const { error } of results) assert.notEqual(error?.retry_after_ms, "0", JSON.stringify(error));
+      return results.every(({ error }) => !error);
+    });
   }
 
   /** Options for a worker that stops after so many answered settlements. */
@@ -65,31 +68,26 @@ export class Group {
   async remaining(count: number): Promise<string[]> {
     const seen: string[] = [];
     const stop = new AbortController();
-    await this.node.client().work(this.name, (packet) => {
+    await this.team.client().work(this.name, (packet) => {
       if (seen.push(`${packet.text}@${packet.attempt}`) === count) stop.abort();
     }, { signal: stop.signal });
     return seen.sort();
   }
 
   async api<T>(method: string, path: string, body?: object): Promise<T> {
-    const headers = { connection: "close", ...(body && { "content-type": "application/json" }) };
-    const response = await fetch(this.node.address + path, { method, headers, body: body && JSON.stringify(body) });
+    const response = await this.team.fetch(path, method, body);
     const text = await response.text();
     assert.ok(response.ok, text);
     return JSON.parse(text) as T;
   }
 }
 
-/** Starts a node for the tests of one file. The returned function creates a group on it. */
-export function groups(): (settings?: object) => Promise<Group> {
-  let node: TemporaryNode;
+/** Creates a namespace for the tests of one suite. The returned function creates a group in it. */
+export function groups(options?: TeamOptions): (settings?: object) => Promise<Group> {
+  const team = useTeam(options);
   let count = 0;
-  before(async () => {
-    node = await temporaryNode({ args: ["--partitions", "2"] });
-  });
-  after(() => node.stop());
   return async (settings = {}) => {
-    const group = new Group(node, `g${++count}`);
+    const group = new Group(team(), `g${++count}`);
     // A lease that is left to expire makes its test time out.
     await group.api("POST", "/v1/groups", { name: group.name, repos: [group.repo("*")], lease: "10m", backoff_base: "10ms", ...settings });
     return group;

@@ -32,7 +32,7 @@ class Traced {
   constructor(readonly g: Group) {
     const tracerProvider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(this.exporter)] });
     this.tracer = tracerProvider.getTracer("application");
-    this.relay = g.node.client({ tracing: otel, tracerProvider });
+    this.relay = g.team.client({ tracing: otel, tracerProvider });
   }
 
   spans(operation: string): ReadableSpan[] {
@@ -129,12 +129,12 @@ describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
 
   it("passes on an unsampled trace, and changes nothing without an SDK", async () => {
     const t = await traced();
-    await t.g.node.client({ tracing: otel, tracerProvider: new BasicTracerProvider({ sampler: new AlwaysOffSampler() }) }).publish(t.g.repo("a"), "1");
-    await t.g.node.client({ tracing: otel }).publish(t.g.repo("a"), "2");
+    await t.g.team.client({ tracing: otel, tracerProvider: new BasicTracerProvider({ sampler: new AlwaysOffSampler() }) }).publish(t.g.repo("a"), "1");
+    await t.g.team.client({ tracing: otel }).publish(t.g.repo("a"), "2");
     const [unsampled = "", without] = await t.stored("a");
     assert.deepEqual([parseInt(unsampled.slice(53), 16) % 2, unsampled.length, without], [0, 55, ""]);
-    assert.throws(() => t.g.node.client({ tracing: true as never }), /tracing: must be the module/);
-    assert.throws(() => t.g.node.client({ tracing: otel, tracerProvider: {} as never }), /must be a TracerProvider/);
+    assert.throws(() => t.g.team.client({ tracing: true as never }), /tracing: must be the module/);
+    assert.throws(() => t.g.team.client({ tracing: otel, tracerProvider: {} as never }), /must be a TracerProvider/);
   });
 
   it("links a batch to its packets, whose next packets stay in their own traces", async () => {

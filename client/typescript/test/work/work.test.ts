@@ -13,7 +13,7 @@ describe("work", LIMIT, () => {
   for (const transport of ["node:http", "fetch"]) {
     it(`runs each repository in order, and no more handlers than allowed, over ${transport}`, async () => {
       const g = await newGroup();
-      const client = transport === "fetch" ? new FetchClient(g.node.address) : g.client;
+      const client = transport === "fetch" ? new FetchClient(g.team.address) : g.client;
       const texts = Array.from({ length: 100 }, (_, i) => String(i));
       const seen = new Map(["a", "b", "c", "d", "e"].map((repo) => [repo, [] as string[]]));
       for (const repo of seen.keys()) await g.publish(repo, ...texts);
@@ -39,7 +39,7 @@ describe("work", LIMIT, () => {
     await g.publish("ä ?", { content, content_encoding: "gzip", packet_id: "p", kind: "diff", priority: "high", cost: 7, metadata: { a: "b" } });
     await g.publish("u", { text: "x", unordered: true });
     const packets = new Map<string, Packet>();
-    await g.node.client({ namespace: "default" }).work(g.name, (packet) => void packets.set(packet.baseRepo, packet), g.until(2));
+    await g.team.client({ namespace: g.team.namespace }).work(g.name, (packet) => void packets.set(packet.baseRepo, packet), g.until(2));
     const packet = packets.get(g.repo("ä ?"))!;
     const { text, id, kind, priority, cost, metadata, key, attempt } = packet;
     assert.deepEqual(
@@ -104,7 +104,7 @@ describe("work", LIMIT, () => {
   it("does not charge a packet whose codec it lacks", async () => {
     const g = await newGroup({ max_attempts: 1 });
     await g.publish("a", { content: Buffer.from("28b52ffd200109000078", "hex").toString("base64"), content_encoding: "zstd" });
-    await new FetchClient(g.node.address).work(g.name, () => undefined, g.until(1));
+    await new FetchClient(g.team.address).work(g.name, () => undefined, g.until(1));
     assert.deepEqual([g.settled[0]!.outcome, g.settled[0]!.dead], ["retry", false]);
     assert.deepEqual(g.warnings, [`packet ${g.repo("a")}#1 cannot be read`]);
   });
@@ -146,7 +146,7 @@ describe("work", LIMIT, () => {
       packet.output.write(new Uint8Array(600_000).fill(0x78));
       packet.output.write(" last");
     }, g.until(1));
-    const response = await fetch(`${g.node.address}${g.resultPath("a", 1)}/output?group=${g.name}`);
+    const response = await g.team.fetch(`${g.resultPath("a", 1)}/output?group=${g.name}`);
     let events = "";
     for await (const text of response.body!.pipeThrough(new TextDecoderStream())) if ((events += text).includes("event: output")) read.open();
     await working;

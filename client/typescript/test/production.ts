@@ -1,0 +1,95 @@
+// The set-up of most tests: a namespace in a cluster of three nodes with keys and TLS, which has been restarted.
+// The service in internal/systemtest/production runs the nodes.
+import assert from "node:assert/strict";
+import { after, before } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Client, type ClientOptions } from "../src/node.js";
+
+interface User {
+  http: string[];
+  key: string;
+  namespace: string;
+}
+
+const SHARED = "shared";
+
+async function order(cluster: string, action: string): Promise<{ team: User; root: User }> {
+  const response = await fetch(`${process.env.TEST_CLUSTERS!}/${cluster}/${action}`, { method: "POST" });
+  const text = await response.text();
+  assert.ok(response.ok, text);
+  return JSON.parse(text) as { team: User; root: User };
+}
+
+/** The administrator of a namespace. */
+export class Team {
+  /** One node. Clients discover the others. */
+  readonly address: string;
+  readonly namespace: string;
+  readonly key: string;
+  readonly #clients: Client[] = [];
+
+  /** `rootKey` is that of the whole cluster's administrator. */
+  constructor(private readonly cluster: string, user: User, readonly rootKey: string) {
+    this.address = `https://${user.http[0]!}`;
+    this.namespace = user.namespace;
+    this.key = user.key;
+  }
+
+  /** Returns a client that is closed after the tests. */
+  client(options: ClientOptions = {}): Client {
+    const client = new Client(this.address, { key: this.key, ...options });
+    this.#clients.push(client);
+    return client;
+  }
+
+  /** Calls a JSON route without the client. */
+  async fetch(path: string, method = "GET", body?: object): Promise<Response> {
+    const headers = { authorization: `Bearer ${this.key}`, connection: "close", ...(body && { "content-type": "application/json" }) };
+    for (;;) {
+      const response = await fetch(this.address + path, { method, headers, body: body && JSON.stringify(body) });
+      if (response.status !== 503) return response;
+      await sleep(1000 * Number(response.headers.get("retry-after"))); // the request had no effect, as during an election
+    }
+  }
+
+  /** Kills all nodes. */
+  async kill(): Promise<void> {
+    assert.notEqual(this.cluster, SHARED, "other files use this cluster: set ownCluster");
+    await order(this.cluster, "kill");
+  }
+
+  async start(): Promise<void> {
+    await order(this.cluster, "start");
+  }
+
+  async restart(): Promise<void> {
+    await this.kill();
+    await this.start();
+  }
+
+  async close(): Promise<void> {
+    await Promise.allSettled(this.#clients.map((client) => client.close({ timeoutMs: 5000 })));
+    if (this.cluster !== SHARED) await this.kill();
+  }
+}
+
+export interface TeamOptions {
+  /** For tests that kill the nodes. */
+  ownCluster?: boolean;
+  /** Groups to create. */
+  groups?: string[];
+}
+
+/** Creates a namespace for the tests of one file or suite. Their clients and programs find its key in the environment. */
+export function useTeam({ ownCluster = false, groups = [] }: TeamOptions = {}): () => Team {
+  const cluster = ownCluster ? crypto.randomUUID() : SHARED;
+  let team: Team;
+  before(async () => {
+    const users = await order(cluster, "team");
+    team = new Team(cluster, users.team, users.root.key);
+    process.env.WAYSTATION_KEY = team.key;
+    for (const name of groups) await team.client().admin.createGroup({ name });
+  });
+  after(() => team.close());
+  return () => team;
+}
