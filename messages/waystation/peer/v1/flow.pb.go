@@ -379,7 +379,7 @@ func (x *CopyFlowsResponse) GetGroups() []*FlowHistory {
 type FlowHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Name is the group's stored name.
+	// Name is the group's plain name. A stored name is not UTF-8, so no string field can hold it.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Hour has the measured minutes of the last hour.
 	Hour []*FlowMinute `protobuf:"bytes,3,rep,name=hour,proto3" json:"hour,omitempty"`
@@ -388,6 +388,7 @@ type FlowHistory struct {
 	Done float64 `protobuf:"fixed64,5,opt,name=done,proto3" json:"done,omitempty"`
 	// Model is an encoded forecast.Model, or empty.
 	Model         []byte `protobuf:"bytes,6,opt,name=model,proto3" json:"model,omitempty"`
+	Namespace     uint32 `protobuf:"varint,7,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,6 +463,13 @@ func (x *FlowHistory) GetModel() []byte {
 		return x.Model
 	}
 	return nil
+}
+
+func (x *FlowHistory) GetNamespace() uint32 {
+	if x != nil {
+		return x.Namespace
+	}
+	return 0
 }
 
 // FlowMinute is waystation.v1.GroupMinute without the demand.
@@ -571,14 +579,15 @@ const file_waystation_peer_v1_flow_proto_rawDesc = "" +
 	"\x10CopyFlowsRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\rR\x05after\"L\n" +
 	"\x11CopyFlowsResponse\x127\n" +
-	"\x06groups\x18\x01 \x03(\v2\x1f.waystation.peer.v1.FlowHistoryR\x06groups\"\xa9\x01\n" +
+	"\x06groups\x18\x01 \x03(\v2\x1f.waystation.peer.v1.FlowHistoryR\x06groups\"\xc7\x01\n" +
 	"\vFlowHistory\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
 	"\x04hour\x18\x03 \x03(\v2\x1e.waystation.peer.v1.FlowMinuteR\x04hour\x12\x12\n" +
 	"\x04busy\x18\x04 \x01(\x01R\x04busy\x12\x12\n" +
 	"\x04done\x18\x05 \x01(\x01R\x04done\x12\x14\n" +
-	"\x05model\x18\x06 \x01(\fR\x05model\"\x88\x01\n" +
+	"\x05model\x18\x06 \x01(\fR\x05model\x12\x1c\n" +
+	"\tnamespace\x18\a \x01(\rR\tnamespace\"\x88\x01\n" +
 	"\n" +
 	"FlowMinute\x12\x16\n" +
 	"\x06minute\x18\x01 \x01(\x03R\x06minute\x12\x18\n" +

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/messages/namespace"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	"github.com/waystation/waystation/node/internal/admin/flow/forecast"
 	"github.com/waystation/waystation/node/internal/member/peers"
@@ -81,18 +82,18 @@ func (t *Tracker) page(after uint32) (page []*peerv1.FlowHistory) {
 
 // merge completes a group's history. It accepts a group that this node's meta does not know yet.
 func (t *Tracker) merge(x *peerv1.FlowHistory) {
-	id := repository.GroupID(x.GetGroup())
+	id, name := repository.GroupID(x.GetGroup()), namespace.ID(x.GetNamespace()).Qualify(x.GetName())
 	model, _ := forecast.Decode(x.GetModel()) // nil if there is none, or one of another version
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := t.histories[id]
 	if h == nil {
-		if h = (&history{name: x.GetName()}); len(t.histories) >= maxHistories || !h.belongsTo(t.cfg.Group(id)) {
+		if h = (&history{name: name}); len(t.histories) >= maxHistories || !h.belongsTo(t.cfg.Group(id)) {
 			return
 		}
 		t.histories[id] = h
 	}
-	if h.name != x.GetName() {
+	if h.name != name {
 		return
 	}
 	if h.model == nil && model != nil {

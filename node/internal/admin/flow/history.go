@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/waystation/waystation/messages/namespace"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	"github.com/waystation/waystation/node/internal/admin/flow/forecast"
 )
@@ -85,7 +86,7 @@ func (h *history) isIdle() bool {
 }
 
 func (h *history) toProto(id uint32) *peerv1.FlowHistory {
-	x := &peerv1.FlowHistory{Group: id, Name: h.name, Busy: h.work.Busy, Done: h.work.Done}
+	x := &peerv1.FlowHistory{Group: id, Namespace: uint32(namespace.Of(h.name)), Name: namespace.Plain(h.name), Busy: h.work.Busy, Done: h.work.Done}
 	for _, m := range h.hour {
 		x.Hour = append(x.Hour, &peerv1.FlowMinute{Minute: int64(m.at), Arrived: m.arrived, Done: m.done, Failed: m.failed, Unsettled: m.unsettled})
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/messages/namespace"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	"github.com/waystation/waystation/node/internal/admin/flow"
 	"github.com/waystation/waystation/node/internal/member/peers"
@@ -40,7 +41,7 @@ type node struct {
 
 func withNode(t *testing.T, test func(t *testing.T, n *node)) {
 	testkit.Bubble(t, func(t *testing.T) {
-		n := &node{disk: vfs.NewMem(), groups: 1, group: flow.Group{Name: "ci"}}
+		n := &node{disk: vfs.NewMem(), groups: 1, group: flow.Group{Name: namespace.ID(200).Qualify("ci")}}
 		n.start()
 		defer func() { n.stop() }()
 		time.Sleep(2 * time.Second) // so that each call of run covers whole minutes
