@@ -18,6 +18,7 @@ func Add(sum, x *peerv1.CountedGroup) {
 	sum.Unsettled, sum.InFlight, sum.Delayed, sum.Dead = sum.Unsettled+x.Unsettled, sum.InFlight+x.InFlight, sum.Delayed+x.Delayed, sum.Dead+x.Dead
 	sum.OldestMs, sum.Counting = earlier(sum.OldestMs, x.OldestMs), sum.Counting || x.Counting
 	sum.Debounced, sum.HeldUntilMs = sum.Debounced+x.Debounced, max(sum.HeldUntilMs, x.HeldUntilMs)
+	sum.BackingOff += x.BackingOff
 	if sum.LimitedBy == "" || x.LimitedBy == repository.ResourceTrials.String() { // a hold explains the other limits
 		sum.LimitedBy = x.LimitedBy
 	}
@@ -73,7 +74,7 @@ func (c *Census) combine(p repository.PartitionID, totals []repository.GroupTota
 			if t.Counting && !lanes.outdated {
 				g.Unsettled, g.Delayed = max(x.unsettled, g.InFlight+x.delayed), x.delayed // Apply's own count is not complete yet
 			}
-			if g.Debounced = min(x.debounced, g.Delayed); c.LimitedBy != nil {
+			if g.Debounced, g.BackingOff = min(x.debounced, g.Delayed), min(x.backingOff, g.Delayed); c.LimitedBy != nil {
 				g.LimitedBy, g.HeldUntilMs = c.LimitedBy(p, t.ID)
 			}
 		}
@@ -111,8 +112,8 @@ type survey struct {
 }
 
 type laneTotals struct {
-	unsettled, delayed, debounced uint64
-	oldestMs                      int64
+	unsettled, delayed, debounced, backingOff uint64
+	oldestMs                                  int64
 }
 
 // surveyed is what a caller gets of a survey.
@@ -191,6 +192,9 @@ func (c *Census) readLanes(p Partition, scope repository.Scope) (map[repository.
 				}
 				if l.Debounced {
 					t.debounced += l.Unsettled
+				}
+				if l.BackingOff {
+					t.backingOff += l.Unsettled
 				}
 				groups[l.Group] = t
 			})

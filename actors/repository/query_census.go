@@ -156,11 +156,12 @@ func (m *View) RepoLoad(name string) (RepoLoad, error) {
 
 // LaneLoad describes the unsettled packets of a lane.
 type LaneLoad struct {
-	Group     GroupID
-	Unsettled uint64
-	OldestMs  int64 // log time at which the oldest was accepted, redriven or due; 0: none is due yet
-	Delayed   bool  // all of them wait for a delivery time, the debounce or the end of a back-off
-	Debounced bool  // they are Delayed, and the debounce keeps a head back
+	Group      GroupID
+	Unsettled  uint64
+	OldestMs   int64 // log time at which the oldest was accepted, redriven or due; 0: none is due yet
+	Delayed    bool  // all of them wait for a delivery time, the debounce or the end of a back-off
+	Debounced  bool  // they are Delayed, and the debounce keeps a head back
+	BackingOff bool  // they are Delayed by a back-off
 }
 
 // EachLaneLoad visits a repository's lanes that have unsettled packets at the log time now: that of
@@ -222,7 +223,7 @@ func (m *View) describeLane(g *group, r *repo, l *lane, now int64) (x LaneLoad, 
 		x.Delayed, x.Debounced = x.Delayed && max(head.Info.ReadyMs, debounceMs) > now, x.Debounced || debounceMs > now
 	}
 	x.Delayed = l.Token == 0 && !l.isHalted() && (x.Delayed || l.backoffEndMs() > now)
-	x.Debounced = x.Debounced && x.Delayed
+	x.Debounced, x.BackingOff = x.Debounced && x.Delayed, x.Delayed && l.backoffEndMs() > now
 	return x, nil
 }
 

@@ -7368,7 +7368,9 @@ type GroupCounts struct {
 	// HeldUntil is the end of a hold of the whole group: see Settlement.hold_group.
 	HeldUntil *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
 	// Debounced counts those of the delayed packets whose repository waits for the group's debounce.
-	Debounced     uint64 `protobuf:"varint,11,opt,name=debounced,proto3" json:"debounced,omitempty"`
+	Debounced uint64 `protobuf:"varint,11,opt,name=debounced,proto3" json:"debounced,omitempty"`
+	// BackingOff counts those of the delayed packets whose repository waits for a retry.
+	BackingOff    uint64 `protobuf:"varint,12,opt,name=backing_off,json=backingOff,proto3" json:"backing_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7480,6 +7482,13 @@ func (x *GroupCounts) GetDebounced() uint64 {
 	return 0
 }
 
+func (x *GroupCounts) GetBackingOff() uint64 {
+	if x != nil {
+		return x.BackingOff
+	}
+	return 0
+}
+
 // GroupFlow says whether a group keeps up. Its rates are means of the last minute, over all partitions.
 type GroupFlow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -7490,6 +7499,7 @@ type GroupFlow struct {
 	// stalled: no packet was done in the last minute, and attempts fail, or packets wait while none is in flight;
 	// paused;
 	// unknown: rates or counts are missing.
+	// Packets that are backing off count as waiting here.
 	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	// CatchUp is the time until no packet waits, at the present rates. It is set only while catching_up.
 	CatchUp *durationpb.Duration `protobuf:"bytes,2,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"`
@@ -17116,7 +17126,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12@\n" +
 	"\bsettings\x18\x03 \x01(\v2\x1c.waystation.v1.GroupSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\x122\n" +
 	"\x06counts\x18\x04 \x01(\v2\x1a.waystation.v1.GroupCountsR\x06counts\x12,\n" +
-	"\x04flow\x18\x05 \x01(\v2\x18.waystation.v1.GroupFlowR\x04flow\"\xb8\x03\n" +
+	"\x04flow\x18\x05 \x01(\v2\x18.waystation.v1.GroupFlowR\x04flow\"\xe1\x03\n" +
 	"\vGroupCounts\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\x04R\awaiting\x12\x1b\n" +
 	"\tin_flight\x18\x02 \x01(\x04R\binFlight\x12\x18\n" +
@@ -17131,7 +17141,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"held_until\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\theldUntil\x12$\n" +
-	"\tdebounced\x18\v \x01(\x04B\x06\xe2\xf3\x18\x02\b\x03R\tdebounced\"\xc4\x02\n" +
+	"\tdebounced\x18\v \x01(\x04B\x06\xe2\xf3\x18\x02\b\x03R\tdebounced\x12'\n" +
+	"\vbacking_off\x18\f \x01(\x04B\x06\xe2\xf3\x18\x02\b\x03R\n" +
+	"backingOff\"\xc4\x02\n" +
 	"\tGroupFlow\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12<\n" +
 	"\bcatch_up\x18\x02 \x01(\v2\x19.google.protobuf.DurationB\x06\xe2\xf3\x18\x020\x03R\acatchUp\x12/\n" +

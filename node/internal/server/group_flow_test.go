@@ -121,6 +121,32 @@ func TestGroupsAreRankedByWhoIsMostBehind(t *testing.T) {
 	})
 }
 
+func TestAGroupWithPacketsBehindAFailureDoesNotKeepUp(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		for _, settings := range []string{
+			`"name":"blocked","repos":["good","few"],"order_policy":"block"`, `"name":"few","repos":["good","few"]`,
+			`"name":"many","repos":["good","many"]`, `"name":"only","repos":["many"]`,
+		} {
+			f.postOK("/v1/groups", `{"backoff_base":"1h","backoff_max":"1h",`+settings+"}")
+		}
+		f.sendCosts(1, 2, "few", "many")
+		f.lease("blocked", 1)(waystationv1.Outcome_DEAD)
+		for _, group := range []string{"few", "many", "only"} {
+			f.lease(group, 1)(waystationv1.Outcome_RETRY)
+		}
+		statesAfter := func(seconds int) string {
+			eachSecond(seconds, func() []func(waystationv1.Outcome) {
+				f.sendCosts(1, 1, "good", "many")
+				return []func(waystationv1.Outcome){f.lease("blocked", 1), f.lease("few", 1), f.lease("many", 1)}
+			})
+			return f.pageOfGroups(&waystationv1.ListGroupsRequest{By: "name"})
+		}
+		testkit.Equal(t, "soon", statesAfter(20), "blocked:keeping_up few:keeping_up many:falling_behind only:stalled of 4")
+		testkit.Equal(t, "after a minute", statesAfter(50), "blocked:falling_behind few:falling_behind many:falling_behind only:stalled of 4")
+		testkit.Equal(t, "backing off", captured(`"backing_off":"(\d+)`, f.get("/v1/groups/many/history").Body.String()), []string{"72"})
+	})
+}
+
 func TestAWorkersKeyGetsPagesOfItsOwnGroups(t *testing.T) {
 	admin, file := apikey.New(), filepath.Join(t.TempDir(), "key")
 	testkit.NoError(t, os.WriteFile(file, []byte(admin), 0o600))

@@ -533,6 +533,8 @@ class GroupCounts(TypedDict):
     """HeldUntil is the end of a hold of the whole group: see Settlement.hold_group."""
     debounced: NotRequired[int]
     """Debounced counts those of the delayed packets whose repository waits for the group's debounce."""
+    backing_off: NotRequired[int]
+    """BackingOff counts those of the delayed packets whose repository waits for a retry."""
 
 
 class GroupFlow(TypedDict):
@@ -541,7 +543,8 @@ class GroupFlow(TypedDict):
     """State is one of these: keeping_up: no packet waits, or only the work of a few seconds; catching_up: the
     backlog shrinks, see catch_up; falling_behind: the backlog does not shrink, so the group never catches up
     at this speed; stalled: no packet was done in the last minute, and attempts fail, or packets wait while
-    none is in flight; paused; unknown: rates or counts are missing."""
+    none is in flight; paused; unknown: rates or counts are missing. Packets that are backing off count as
+    waiting here."""
     catch_up: NotRequired[float]
     """CatchUp is the time until no packet waits, at the present rates. It is set only while catching_up."""
     rates: NotRequired[GroupRates]
@@ -3788,7 +3791,7 @@ _SHAPES: Shapes = {
     "DeadLetterRefInput": {"sequence": "int64"},
     "DiscardDeadLettersResponse": {"discarded": "int64"},
     "CreateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "counts": "GroupCounts", "flow": "GroupFlow"},
-    "GroupCounts": {"waiting": "int64", "in_flight": "int64", "delayed": "int64", "dead": "int64", "oldest_accepted_at": "time", "held_until": "time", "debounced": "int64"},
+    "GroupCounts": {"waiting": "int64", "in_flight": "int64", "delayed": "int64", "dead": "int64", "oldest_accepted_at": "time", "held_until": "time", "debounced": "int64", "backing_off": "int64"},
     "GroupFlow": {"catch_up": "duration", "rates": "GroupRates", "rate_used": "int64", "budget_used": "int64", "variants": "VariantFlow"},
     "VariantFlow": {"rates": "VariantFlowGroupRates"},
     "UpdateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "counts": "GroupCounts", "flow": "GroupFlow"},

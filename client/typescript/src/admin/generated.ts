@@ -604,6 +604,8 @@ export interface GroupCounts {
   heldUntil?: Date;
   /** Debounced counts those of the delayed packets whose repository waits for the group's debounce. */
   debounced?: number;
+  /** BackingOff counts those of the delayed packets whose repository waits for a retry. */
+  backingOff?: number;
 }
 
 /** GroupFlow says whether a group keeps up. Its rates are means of the last minute, over all partitions. */
@@ -612,7 +614,8 @@ export interface GroupFlow {
    * State is one of these: keeping_up: no packet waits, or only the work of a few seconds; catching_up: the
    * backlog shrinks, see catch_up; falling_behind: the backlog does not shrink, so the group never catches up
    * at this speed; stalled: no packet was done in the last minute, and attempts fail, or packets wait while
-   * none is in flight; paused; unknown: rates or counts are missing.
+   * none is in flight; paused; unknown: rates or counts are missing. Packets that are backing off count as
+   * waiting here.
    */
   state: string;
   /** CatchUp is the time until no packet waits, at the present rates. It is set only while catching_up. */
@@ -2640,7 +2643,7 @@ const shapes: Shapes = {
   DeadLetterRefInput: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"]],
   DiscardDeadLettersResponse: [["discarded", "discarded", "int64"], ["scope", "scope", ""], ["cursor", "cursor", ""]],
   CreateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
-  GroupCounts: [["waiting", "waiting", "int64"], ["inFlight", "in_flight", "int64"], ["delayed", "delayed", "int64"], ["dead", "dead", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["workers", "workers", ""], ["openBreakers", "open_breakers", ""], ["counting", "counting", ""], ["limitedBy", "limited_by", ""], ["heldUntil", "held_until", "time"], ["debounced", "debounced", "int64"]],
+  GroupCounts: [["waiting", "waiting", "int64"], ["inFlight", "in_flight", "int64"], ["delayed", "delayed", "int64"], ["dead", "dead", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["workers", "workers", ""], ["openBreakers", "open_breakers", ""], ["counting", "counting", ""], ["limitedBy", "limited_by", ""], ["heldUntil", "held_until", "time"], ["debounced", "debounced", "int64"], ["backingOff", "backing_off", "int64"]],
   GroupFlow: [["state", "state", ""], ["catchUpMs", "catch_up", "duration"], ["rates", "rates", "GroupRates"], ["rateUsed", "rate_used", "int64"], ["budgetUsed", "budget_used", "int64"], ["variants", "variants", "VariantFlow"], ["forecast", "forecast", ""]],
   GroupRates: [["arrived", "arrived", ""], ["done", "done", ""], ["failed", "failed", ""], ["growth", "growth", ""], ["packetSeconds", "packet_seconds", ""]],
   VariantFlow: [["name", "name", ""], ["workers", "workers", ""], ["rates", "rates", "VariantFlowGroupRates"]],

@@ -174,10 +174,11 @@ type CountedGroup struct {
 	OldestMs int64 `protobuf:"varint,6,opt,name=oldest_ms,json=oldestMs,proto3" json:"oldest_ms,omitempty"`
 	// Counting is true if the numbers are incomplete, or from an earlier survey.
 	Counting bool `protobuf:"varint,7,opt,name=counting,proto3" json:"counting,omitempty"`
-	// LimitedBy, held_until_ms and debounced are as in waystation.v1.GroupCounts.
+	// LimitedBy, held_until_ms, debounced and backing_off are as in waystation.v1.GroupCounts.
 	LimitedBy     string `protobuf:"bytes,8,opt,name=limited_by,json=limitedBy,proto3" json:"limited_by,omitempty"`
 	HeldUntilMs   int64  `protobuf:"varint,9,opt,name=held_until_ms,json=heldUntilMs,proto3" json:"held_until_ms,omitempty"`
 	Debounced     uint64 `protobuf:"varint,10,opt,name=debounced,proto3" json:"debounced,omitempty"`
+	BackingOff    uint64 `protobuf:"varint,11,opt,name=backing_off,json=backingOff,proto3" json:"backing_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -278,6 +279,13 @@ func (x *CountedGroup) GetHeldUntilMs() int64 {
 func (x *CountedGroup) GetDebounced() uint64 {
 	if x != nil {
 		return x.Debounced
+	}
+	return 0
+}
+
+func (x *CountedGroup) GetBackingOff() uint64 {
+	if x != nil {
+		return x.BackingOff
 	}
 	return 0
 }
@@ -519,7 +527,7 @@ const file_waystation_peer_v1_listing_proto_rawDesc = "" +
 	"partitions\"\\\n" +
 	"\x10CountedPartition\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x128\n" +
-	"\x06groups\x18\x02 \x03(\v2 .waystation.peer.v1.CountedGroupR\x06groups\"\xa5\x02\n" +
+	"\x06groups\x18\x02 \x03(\v2 .waystation.peer.v1.CountedGroupR\x06groups\"\xc6\x02\n" +
 	"\fCountedGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tunsettled\x18\x02 \x01(\x04R\tunsettled\x12\x1b\n" +
@@ -532,7 +540,9 @@ const file_waystation_peer_v1_listing_proto_rawDesc = "" +
 	"limited_by\x18\b \x01(\tR\tlimitedBy\x12\"\n" +
 	"\rheld_until_ms\x18\t \x01(\x03R\vheldUntilMs\x12\x1c\n" +
 	"\tdebounced\x18\n" +
-	" \x01(\x04R\tdebounced\"\xcc\x01\n" +
+	" \x01(\x04R\tdebounced\x12\x1f\n" +
+	"\vbacking_off\x18\v \x01(\x04R\n" +
+	"backingOff\"\xcc\x01\n" +
 	"\x10RankReposRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\rR\tnamespace\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\rR\x05order\x12\x14\n" +

@@ -108,7 +108,7 @@ func urgency(g *waystationv1.Group) int {
 		return 3
 	case state == flow.CatchingUp:
 		return 2
-	case state != flow.KeepingUp && g.GetCounts().GetWaiting() > 0:
+	case state != flow.KeepingUp && backlogOf(g) > 0:
 		return 1
 	}
 	return 0

@@ -108,7 +108,7 @@ func (l *Listings) flowOf(id repository.GroupID, g *waystationv1.Group, workers 
 		out.State = flow.Paused
 	} else if measured && complete {
 		var catchUp time.Duration
-		if out.State, catchUp = r.Outlook(g.GetCounts().GetWaiting(), g.GetCounts().GetInFlight()); catchUp > 0 {
+		if out.State, catchUp = outlookOf(g, r); catchUp > 0 {
 			out.CatchUp = durationpb.New(catchUp)
 		}
 	}
@@ -122,4 +122,23 @@ func (l *Listings) flowOf(id repository.GroupID, g *waystationv1.Group, workers 
 		out.Forecast = new(flow.Round(peak))
 	}
 	return out
+}
+
+// stuckAge is the age of its oldest packet from which a group with a failed repository does not keep up.
+const stuckAge = time.Minute
+
+// backlogOf counts the packets that are due and not in flight. Unlike a delay or a debounce, a back-off was not planned.
+func backlogOf(g *waystationv1.Group) uint64 {
+	return g.GetCounts().GetWaiting() + g.GetCounts().GetBackingOff()
+}
+
+// outlookOf is Rates.Outlook, except that the speed of other repositories cannot hide packets that stay behind a failure.
+func outlookOf(g *waystationv1.Group, r flow.Rates) (state string, catchUp time.Duration) {
+	c := g.GetCounts()
+	state, catchUp = r.Outlook(backlogOf(g), c.GetInFlight())
+	failed := c.GetBackingOff() > 0 || c.GetWaiting() > 0 && c.GetDead() > 0 && g.GetSettings().GetOrderPolicy() == "block"
+	if oldest := c.GetOldestAcceptedAt(); state == flow.KeepingUp && failed && oldest != nil && time.Since(oldest.AsTime()) >= stuckAge {
+		return flow.FallingBehind, 0
+	}
+	return state, catchUp
 }

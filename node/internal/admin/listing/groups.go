@@ -50,6 +50,7 @@ func (l *Listings) addCounts(ctx context.Context, groups []*waystationv1.Group) 
 			Waiting: c.GetUnsettled() - c.GetInFlight() - c.GetDelayed(), InFlight: c.GetInFlight(), Delayed: c.GetDelayed(), Dead: c.GetDead(),
 			OldestAcceptedAt: wire.TimestampOf(c.GetOldestMs()), Workers: w.healthy, Counting: c.GetCounting(),
 			OpenBreakers: w.openBreakers, LimitedBy: c.GetLimitedBy(), HeldUntil: wire.TimestampOf(c.GetHeldUntilMs()), Debounced: c.GetDebounced(),
+			BackingOff: c.GetBackingOff(),
 		}
 	}
 	return workers, unanswered, nil
