@@ -53,6 +53,10 @@ func printErrorGroups(w io.Writer, sum *waystationv1.CountDeadLettersResponse) {
 	if others > 0 {
 		fmt.Fprintf(w, "%d\t-\t-\t-\tother errors\n", others)
 	}
+	if len(sum.GetUnanswered()) > 0 && sum.GetCount() == 0 {
+		fmt.Fprintf(w, "\ndead letters: unknown\n")
+		return
+	}
 	if len(sum.GetUnanswered()) > 0 { // an action would reach more than were counted
 		fmt.Fprintf(w, "\ndead letters: at least %d\n", sum.GetCount())
 		return

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -21,20 +22,36 @@ func runGroupList(ctx context.Context, cmd *invocation) error {
 	}
 	warnUnanswered(cmd, resp.GetUnanswered())
 	cmd.noteIfEmpty(ctx, len(resp.GetGroups()), "groups")
-	return cmd.printTable(resp, func(w io.Writer) { printGroups(w, resp.GetGroups(), time.Now()) })
+	return cmd.printTable(resp, func(w io.Writer) { printGroups(w, resp, time.Now()) })
 }
 
 // printGroups prints the counts after the settings, whose columns scripts may already use.
-func printGroups(w io.Writer, groups []*waystationv1.Group, now time.Time) {
+func printGroups(w io.Writer, resp *waystationv1.ListGroupsResponse, now time.Time) {
 	fmt.Fprintf(w, "GROUP\tVERSION\tSTART\tMAX ATTEMPTS\tLEASE\tMAX BATCH\tORDER POLICY\tWAITING\tIN FLIGHT\tDELAYED\tDEAD\tOLDEST\tWORKERS\tSTATE\n")
-	for _, g := range groups {
+	for _, g := range resp.GetGroups() {
 		x, c := g.GetSettings(), g.GetCounts()
 		counts := "-\t-\t-\t-\t-\t-" // an older node does not count
 		if c != nil {
-			counts = fmt.Sprintf("%d\t%d\t%d\t%d\t%s\t%d", c.GetWaiting(), c.GetInFlight(), c.GetDelayed(), c.GetDead(), ageText(c.GetOldestAcceptedAt(), now), c.GetWorkers())
+			var cells []string
+			for _, figure := range []any{c.GetWaiting(), c.GetInFlight(), c.GetDelayed(), c.GetDead(), ageText(c.GetOldestAcceptedAt(), now), c.GetWorkers()} {
+				cells = append(cells, lowerBound(figure, len(resp.GetUnanswered()) > 0))
+			}
+			counts = strings.Join(cells, "\t")
 		}
 		fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%v\t%d\t%s\t%s\t%s\n", printable(g.GetName()), g.GetVersion(), x.GetStart(), x.GetMaxAttempts(),
 			x.GetLease().AsDuration(), x.GetMaxBatch(), x.GetOrderPolicy(), counts, groupState(g))
+	}
+}
+
+// lowerBound formats a figure for a table. If it is partial, it may be higher, and a zero or a dash says nothing.
+func lowerBound(figure any, partial bool) string {
+	switch text := fmt.Sprint(figure); {
+	case !partial:
+		return text
+	case text == "0" || text == "-":
+		return "?"
+	default:
+		return text + "+"
 	}
 }
 
@@ -58,6 +75,9 @@ func groupState(g *waystationv1.Group) string {
 	}
 	if c.GetDebounced() > 0 {
 		state += fmt.Sprintf(",debounced=%d", c.GetDebounced())
+	}
+	if c.GetBackingOff() > 0 {
+		state += fmt.Sprintf(",backing_off=%d", c.GetBackingOff())
 	}
 	return state
 }

@@ -131,7 +131,9 @@ func storedInNamespace(resp *waystationv1.GetNamespaceResponse) string {
 		text = fmt.Sprintf("%s in all: %s of %s, and %s of dead letters and redriven packets",
 			roundedSize(resp.GetBytes()), countOf(resp.GetPackets(), "packet"), roundedSize(resp.GetBytes()-dead), roundedSize(dead))
 	}
-	if n := len(resp.GetUnanswered()); n > 0 {
+	if n := len(resp.GetUnanswered()); n > 0 && resp.GetBytes()+resp.GetPackets() == 0 {
+		text = fmt.Sprintf("an unknown number of packets, because %s did not answer", countOf(uint64(n), "partition"))
+	} else if n > 0 {
 		text += fmt.Sprintf(", without %s that did not answer", countOf(uint64(n), "partition"))
 	}
 	return text

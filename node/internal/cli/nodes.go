@@ -24,8 +24,8 @@ func runNodes(ctx context.Context, cmd *invocation) error {
 func printNodes(w io.Writer, r *waystationv1.DescribeClusterResponse) {
 	fmt.Fprintf(w, "NODE\tSTATE\tZONE\tGRPC\tPEER\tLEADERS\tREPLICAS\tVERSION\tID\n")
 	for _, n := range r.GetNodes() {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", printable(n.GetName()), n.GetState(), orDash(n.GetZone()), n.GetAddresses().GetGrpc(),
-			n.GetAddresses().GetPeer(), n.GetLeaders(), n.GetReplicas(), n.GetVersion(), n.GetId())
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", printable(n.GetName()), n.GetState(), orDash(n.GetZone()), n.GetAddresses().GetGrpc(),
+			n.GetAddresses().GetPeer(), n.GetLeaders(), lowerBound(n.GetReplicas(), n.GetState() == "down"), n.GetVersion(), n.GetId())
 	}
 	fmt.Fprintf(w, "\nsafe to update\t%s\n", safeToUpdateText(r))
 	if moves := movesOf(r); len(moves) > 0 {

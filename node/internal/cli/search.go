@@ -46,7 +46,7 @@ func searchRepositories(ctx context.Context, cmd *invocation, req *waystationv1.
 		all.Unanswered = slices.Compact(slices.Sorted(slices.Values(append(all.Unanswered, step.GetUnanswered()...))))
 		req.Cursor, req.Limit = step.GetCursor(), req.Limit-uint32(len(step.GetRepos()))
 	}
-	cmd.noteIfEmpty(ctx, len(all.GetRepos()), "match")
+	cmd.noteIfEmpty(ctx, len(all.GetRepos())+len(all.GetUnanswered()), "match")
 	err := cmd.printTable(all, func(w io.Writer) {
 		fmt.Fprintf(w, "REPOSITORY\tHEAD\tBACKLOG\tSEQUENCE\n")
 		for _, r := range all.GetRepos() {

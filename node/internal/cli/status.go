@@ -91,7 +91,11 @@ func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) {
 	fmt.Fprintf(w, "cluster\t%s (%s)\n", r.GetName(), r.GetClusterId())
 	fmt.Fprintf(w, "partitions\t%d, %d without a leader\n", len(r.GetPartitions()), countLeaderless(r))
 	if len(r.GetPartitions()) > 0 {
-		fmt.Fprintf(w, "durable copies\t%d\n", minDurableCopies(r))
+		copies := fmt.Sprint(minDurableCopies(r))
+		if copies == "0" && countLeaderless(r) > 0 { // only a leader knows what was acknowledged
+			copies = "unknown"
+		}
+		fmt.Fprintf(w, "durable copies\t%s\n", copies)
 		fmt.Fprintf(w, "safe to update\t%s\n", safeToUpdateText(r))
 	}
 	if text := zoneSurvivalText(r); text != "" {
@@ -116,8 +120,8 @@ func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) {
 	}
 	fmt.Fprintf(w, "\nNODE\tSTATE\tGRPC\tHTTP\tVERSION\tLEADERS\tREPLICAS\n")
 	for _, n := range r.GetNodes() {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\n", n.GetName(), n.GetState(), n.GetAddresses().GetGrpc(),
-			n.GetAddresses().GetHttp(), n.GetVersion(), n.GetLeaders(), n.GetReplicas())
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n", n.GetName(), n.GetState(), n.GetAddresses().GetGrpc(),
+			n.GetAddresses().GetHttp(), n.GetVersion(), n.GetLeaders(), lowerBound(n.GetReplicas(), n.GetState() == "down"))
 	}
 }
 

@@ -15,7 +15,7 @@ const (
 	maxFilterBytes = 200
 )
 
-// groupSummary has no counts if the key may not see them.
+// groupSummary has no counts if the key may not see them, or if a partition did not answer.
 type groupSummary struct {
 	Name      string  `json:"name"`
 	Repos     string  `json:"only_repos,omitempty"` // patterns: * ends a prefix, ! excludes

@@ -85,6 +85,9 @@ func (t *tools) lookAtGroups(ctx context.Context, in lookInput) (*lookOutput, er
 	out := &lookOutput{Next: "Call take with a group to get its next work, or send to add work."}
 	if len(resp.GetUnanswered()) > 0 {
 		out.Next = "A part of the cluster did not answer, so there may be more work. " + out.Next
+		for _, g := range resp.GetGroups() {
+			g.Counts = nil // an agent would take a 0 for the end of its work
+		}
 	}
 	if in.Group != "" {
 		g := groupNamed(resp.GetGroups(), in.Group)

@@ -1,0 +1,24 @@
+package mcptools_test
+
+import (
+	"context"
+	"testing"
+
+	"google.golang.org/grpc"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// leaderless lists a group whose partition did not answer.
+type leaderless struct{ waystationv1.WaystationClient }
+
+func (leaderless) ListGroups(context.Context, *waystationv1.ListGroupsRequest, ...grpc.CallOption) (*waystationv1.ListGroupsResponse, error) {
+	return &waystationv1.ListGroupsResponse{Groups: []*waystationv1.Group{{Name: "agents", Counts: &waystationv1.GroupCounts{}}}, Unanswered: []uint32{0}}, nil
+}
+
+func TestLookOmitsCountsThatAreUnknown(t *testing.T) {
+	withRelay(t, func(t *testing.T, r *relay) {
+		r.WaystationClient = leaderless{r.WaystationClient}
+		r.agent().call("look", args{}).want(t, "groups", "[map[name:agents]]").advises(t, "did not answer")
+	})
+}
