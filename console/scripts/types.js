@@ -11,15 +11,24 @@ for (const input of [import.meta.filename, join(root, "package-lock.json")]) has
 const digest = hash.digest("hex");
 const stamp = join(out, "stamp");
 
-/** Returns the method, path and permission of each call, by its name. */
+/** Returns the method, path and permission of each call, by its name. The session's cookie is only sent below /v1. */
 function routes(spec) {
-  const entries = Object.entries(spec.paths).flatMap(([path, methods]) =>
-    Object.entries(methods).map(([method, call]) => [
-      call.operationId,
-      { method: method.toUpperCase(), path, permission: call["x-permission"] },
-    ]),
-  );
+  const entries = Object.entries(spec.paths)
+    .filter(([path]) => path.startsWith("/v1/"))
+    .flatMap(([path, methods]) =>
+      Object.entries(methods).map(([method, call]) => [
+        call.operationId,
+        { method: method.toUpperCase(), path, permission: call["x-permission"] },
+      ]),
+    );
   return Object.fromEntries(entries);
+}
+
+/** Returns a group's settings that have a flag. The others are part of these, or have a button of their own. */
+function settings(spec) {
+  return Object.entries(spec.components.schemas.CreateGroupBody.properties).flatMap(([name, { type, format, "x-setting": x }]) =>
+    x?.flag ? { ...x, name, kind: format ?? String(type) } : [],
+  );
 }
 
 if (!existsSync(stamp) || readFileSync(stamp, "utf8") !== digest) {
@@ -28,5 +37,6 @@ if (!existsSync(stamp) || readFileSync(stamp, "utf8") !== digest) {
   mkdirSync(out, { recursive: true });
   writeFileSync(join(out, "schema.ts"), astToString(await generate(source, { silent: true, defaultNonNullable: false })));
   writeFileSync(join(out, "routes.ts"), `export const routes = ${JSON.stringify(routes(spec), null, 2)} as const;\n`);
+  writeFileSync(join(out, "settings.ts"), `export const described = ${JSON.stringify(settings(spec), null, 2)};\n`);
   writeFileSync(stamp, digest);
 }

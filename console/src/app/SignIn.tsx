@@ -39,7 +39,7 @@ export function SignIn({ ended }: { ended?: string }) {
       <details>
         <summary>I have no key</summary>
         <p class="muted">An administrator can create one that may look, but not change anything:</p>
-        <CommandLine command={{ verb: "key create", args: ["viewer"], flags: { allow: "monitor,read" }, namespace: false }} />
+        <CommandLine command={{ verb: "key create", args: ["viewer"], flags: { allow: "monitor,read" } }} />
       </details>
     </Gate>
   );

@@ -2,6 +2,14 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { commandLine, type Command } from "../lib/command";
 import { currentNamespace } from "../routes/location";
 import { Icon } from "./Icon";
+import { Text } from "./Text";
+
+/** Isolates each quoted word, so that a name in a right-to-left script cannot change places with its neighbours. Flags do not wrap. */
+function words(line: string) {
+  return line
+    .split(/((?:'[^']*'|\\')+|--[a-z-]{1,30})/)
+    .map((part) => (/^--[a-z-]+$/.test(part) ? <span class="nowrap">{part}</span> : <Text multiline>{part}</Text>));
+}
 
 /** Shows a line with a button that copies it. The label names the line, such as "command". */
 export function Copyable({ label, children }: { label: string; children: string }) {
@@ -22,7 +30,7 @@ export function Copyable({ label, children }: { label: string; children: string 
 
   return (
     <div class="copyable">
-      <code ref={code}>{children.split(/(--[a-z-]{1,30})/).map((part, i) => (i % 2 ? <span class="nowrap">{part}</span> : part))}</code>
+      <code ref={code}>{words(children)}</code>
       <span role="status">{outcome}</span>
       <button type="button" class="quiet" aria-label={`Copy the ${label}`} title="Copy" onClick={() => void copy()}>
         <Icon name={outcome ? "check" : "copy"} />

@@ -1,13 +1,6 @@
-import { request, type Schemas } from "../api/call";
-import { useOnce } from "../api/usePoll";
 import { sentence } from "../lib/format";
-import { settingsOf, textOf, type Setting, type Texts } from "../lib/settings";
+import { textOf, type Setting, type Texts } from "../lib/settings";
 import { CheckField, SelectField, TextField } from "./Fields";
-
-/** Reads the node's own OpenAPI file, so that a form has the settings that this node knows. */
-export function useSettings(schema: keyof Schemas) {
-  return useOnce(async (signal) => settingsOf(await (await request("GetOpenAPI", { signal })).json(), schema), [schema]);
-}
 
 interface Props {
   settings: Setting[];

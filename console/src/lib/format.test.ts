@@ -13,8 +13,8 @@ test("durations round up into the next unit", () => {
   assert.deepEqual(texts, ["0 s", "0.42 ms", "1 s", "10 s", "1 min", "3 min 20 s", "1 h", "1 d 3 h"]);
   assert.deepEqual(["1h30m0s", "1.5s", "250ms", "-2m", undefined].map(parseDuration), [5_400_000, 1500, 250, -120_000, 0]);
   assert.deepEqual(
-    [-200_000, 500, 12_900].map((at) => relative(at, 0)),
-    ["3 min ago", "now", "in 12 s"],
+    [-200_000, 500, 12_900, 119_000, 850_000, 113 * 60_000, -47 * 3_600_000].map((at) => relative(at, 0)),
+    ["3 min 20 s ago", "now", "in 12 s", "in 1 min 59 s", "in 14 min", "in 1 h 53 min", "1 d 23 h ago"],
   );
 });
 

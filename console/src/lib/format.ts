@@ -68,12 +68,12 @@ export function parseDuration(text: string | undefined): number {
   return text?.startsWith("-") ? -ms : ms;
 }
 
-/** 3 min ago, in 12 s */
+/** 3 min 20 s ago, 14 min ago, in 1 h 53 min. From ten minutes on, the seconds would only distract. */
 export function relative(at: number, now: number): string {
   const distance = Math.abs(at - now);
   if (distance < 1000) return "now";
-  const largestUnit = duration(Math.floor(distance / 1000) * 1000).split(" ", 2);
-  return at < now ? `${largestUnit.join(" ")} ago` : `in ${largestUnit.join(" ")}`;
+  const text = duration(Math.floor(distance / 1000) * 1000).replace(/^(\d\d min) .*/, "$1");
+  return at < now ? `${text} ago` : `in ${text}`;
 }
 
 const pad = (n: number) => String(n).padStart(2, "0");

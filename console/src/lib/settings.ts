@@ -1,12 +1,7 @@
 // Settings, as the OpenAPI file describes them. A setting is edited as the text that its flag takes.
+import { described } from "../api/generated/settings";
 import type { Command } from "./command";
 import { parseDuration } from "./format";
-
-interface Property {
-  type: string | string[];
-  format?: string;
-  "x-setting"?: { flag?: string; help: string; choices?: string[]; fixed?: boolean; period?: string };
-}
 
 export interface Setting {
   name: string;
@@ -25,23 +20,11 @@ export interface Setting {
 /** The texts of some settings, by name. */
 export type Texts = Record<string, string>;
 
-/** Returns the settings of a request's schema that have a flag. The others are part of these, or have a button of their own. */
-export function settingsOf(description: unknown, schema: string): Setting[] {
-  const { components } = description as { components: { schemas: Record<string, { properties: Record<string, Property> }> } };
-  return Object.entries(components.schemas[schema]?.properties ?? {}).flatMap(([name, { type, format, "x-setting": x }]) => {
-    if (!x?.flag) return [];
-    const words = name.replaceAll("_", " ").replace("ttl", "TTL");
-    const label = words[0]!.toUpperCase() + words.slice(1);
-    return {
-      ...x,
-      name,
-      flag: x.flag,
-      label,
-      help: x.help.replace("`DURATION`", "this duration").replace("`NAME` of the", "the").replaceAll("`", ""),
-      kind: format ?? String(type),
-    };
-  });
-}
+export const groupSettings: Setting[] = described.map((setting) => {
+  const words = setting.name.replaceAll("_", " ").replace("ttl", "TTL");
+  const help = setting.help.replace("`DURATION`", "this duration").replace("`NAME` of the", "the").replaceAll("`", "");
+  return { ...setting, label: words[0]!.toUpperCase() + words.slice(1), help };
+});
 
 /** 1h0m0s becomes 1h. */
 function shortDuration(text: string): string {

@@ -1,17 +1,27 @@
 import { call, type Query, type Schemas } from "../api/call";
 import { can } from "./session";
 
-export type Group = Schemas["Group"];
+/** A group is partial if its counts lack some partitions. */
+export type Group = Schemas["Group"] & { partial?: boolean };
 export type GroupHistory = Schemas["GetGroupHistoryResponse"];
 
 export const groupsOnPage = 50;
 
-export function listGroups(query: Query<"ListGroups">, signal: AbortSignal) {
-  return call("ListGroups", { query: { limit: groupsOnPage, ...query }, signal });
+function marked(group: Group, { unanswered = [] }: { unanswered?: number[] }): Group {
+  // Its rates would be those from before the outage.
+  return unanswered.length > 0 ? { ...group, partial: true, flow: group.flow && { ...group.flow, rates: undefined } } : group;
+}
+
+export async function listGroups(query: Query<"ListGroups">, signal: AbortSignal) {
+  const page = await call("ListGroups", { query: { limit: groupsOnPage, ...query }, signal });
+  return { ...page, groups: page.groups.map((group) => marked(group, page)) };
 }
 
 /** A viewer who may not monitor the group gets its settings alone. */
 export async function loadGroup(group: string, signal: AbortSignal): Promise<GroupHistory> {
-  if (can("GetGroupHistory", { group })) return call("GetGroupHistory", { path: { group }, signal });
+  if (can("GetGroupHistory", { group })) {
+    const history = await call("GetGroupHistory", { path: { group }, signal });
+    return { ...history, group: marked(history.group!, history) };
+  }
   return { group: await call("GetGroup", { path: { group }, signal }), minutes: [], forecast: [] };
 }

@@ -7,6 +7,7 @@ import { bytes, count, percent, plural } from "../../lib/format";
 import { currentNamespace } from "../../routes/location";
 import { getNamespace, type NamespaceUse } from "../../services/namespaces";
 import { can } from "../../services/session";
+import { atLeast } from "../groups/Counts";
 import { display, namespaceRates, storageLimits, valueOf, type Limit } from "./limits";
 import { NamespaceDialog } from "./NamespaceDialogs";
 
@@ -17,7 +18,7 @@ export function LimitsTab() {
       {(namespace) => (
         <>
           {namespace.unanswered.length > 0 && (
-            <Notice tone="warning">The figures are too low: {plural(namespace.unanswered.length, "partition")} did not answer.</Notice>
+            <Notice tone="warning">The figures are incomplete: {plural(namespace.unanswered.length, "partition")} did not answer.</Notice>
           )}
           <Use namespace={namespace} />
           <Card
@@ -53,16 +54,21 @@ function fact(namespace: NamespaceUse, limit: Limit) {
 }
 
 function Use({ namespace }: { namespace: NamespaceUse }) {
+  const partial = namespace.unanswered.length > 0;
   const disk = Number(namespace.disk_bytes ?? 0);
   const share = disk ? Number(namespace.bytes) / disk : 0;
   const groups = Number(namespace.limits?.groups ?? 0);
   return (
     <Figures>
-      <Figure label="Stored packets">{count(namespace.packets)}</Figure>
-      <Figure label="Disk space" hint={disk > 0 && `${percent(share)} of ${bytes(disk)}`} tone={share >= 0.9 ? "warning" : "neutral"}>
-        {bytes(namespace.bytes)}
+      <Figure label="Stored packets">{atLeast(namespace.packets, count, partial)}</Figure>
+      <Figure
+        label="Disk space"
+        hint={disk > 0 && `${partial ? "" : percent(share)} of ${bytes(disk)}`}
+        tone={share >= 0.9 ? "warning" : "neutral"}
+      >
+        {atLeast(namespace.bytes, bytes, partial)}
       </Figure>
-      <Figure label="Of that, dead letters">{bytes(namespace.dead_bytes)}</Figure>
+      <Figure label="Of that, dead letters">{atLeast(namespace.dead_bytes, bytes, partial)}</Figure>
       <Figure label="Groups" hint={groups > 0 && `of ${count(groups)}`}>
         {count(namespace.groups)}
       </Figure>

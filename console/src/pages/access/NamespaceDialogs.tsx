@@ -60,8 +60,11 @@ export function DeleteNamespaceDialog({ name }: { name: string }) {
       <Loaded poll={use}>
         {({ packets, bytes: size, groups, unanswered }) => (
           <p>
-            It has {plural(groups, "group")}, and stores {unanswered.length > 0 && "at least "}
-            {plural(packets, "packet")} in {bytes(size)}.
+            It has {plural(groups, "group")}, and stores{" "}
+            {unanswered.length > 0
+              ? "an unknown number of packets, because some partitions do not answer"
+              : `${plural(packets, "packet")} in ${bytes(size)}`}
+            .
           </p>
         )}
       </Loaded>

@@ -72,7 +72,7 @@ function Summary({
         {count(partitions.length)}
       </Figure>
       <Figure label="Durable copies" tone={copies === 0 ? "danger" : lacking ? "warning" : "neutral"} hint="of the weakest partition">
-        {partitions.length > 0 ? copies : "–"}
+        {leaderless ? "unknown" : partitions.length > 0 ? copies : "–"}
       </Figure>
       {full && (
         <>

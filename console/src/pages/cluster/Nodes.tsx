@@ -8,6 +8,7 @@ import { bytes, count, duration, plural, sentence } from "../../lib/format";
 import { visible } from "../../lib/visible";
 import { drainNode, removeNode, type Cluster, type ClusterNode } from "../../services/cluster";
 import { can, viewer } from "../../services/session";
+import { atLeast } from "../groups/Counts";
 import { diskTone, handleOf, maxClockOffsetMs, nodeTone, partitionsOn, votersWithout } from "./health";
 
 interface NodeProps {
@@ -30,7 +31,16 @@ export function Nodes({ cluster, marked, full }: { cluster: Cluster; marked: str
           full && { title: "Zone", cell: (node) => <Text>{node.zone || "–"}</Text> },
           full && { title: "Version", cell: (node) => <Text>{node.version}</Text> },
           { title: "Leads", kind: "number", cell: (node) => count(node.leaders) },
-          { title: "Replicas", kind: "number", cell: (node) => count(partitionsOn(cluster, node)) },
+          {
+            title: "Replicas",
+            kind: "number",
+            cell: (node) =>
+              atLeast(
+                partitionsOn(cluster, node),
+                count,
+                cluster.partitions.some(({ voters }) => voters.length === 0),
+              ),
+          },
           full && { title: "Clock", kind: "number", cell: (node) => <Clock offsetMs={node.clock_offset_ms} /> },
           full && { title: "Disk", kind: "number", cell: (node) => <Disk node={node} /> },
           cluster.nodes.length > 1 &&
@@ -71,7 +81,7 @@ function State({ cluster, node }: NodeProps) {
       </span>
     );
   }
-  const drained = node.state === "draining" && node.drain_requested && partitionsOn(cluster, node) === 0;
+  const drained = node.state === "draining" && node.drain_requested && partitionsOn(cluster, node) === 0 && node.replicas === 0;
   return <Badge tone={nodeTone(node)}>{drained ? "drained" : node.state}</Badge>;
 }
 

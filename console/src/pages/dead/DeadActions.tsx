@@ -61,7 +61,8 @@ function DeadDialog({ action, group, scope: asked, counted = asked.letters?.leng
   const steps = useSteps(given, counted === undefined ? countStep(group, asked.filter!) : (tally) => Promise.resolve([tally, ""]), []);
   const { count: total, until, unanswered } = steps.value;
   const scope = asked.filter ? { filter: { ...asked.filter, until } } : asked;
-  const ready = steps.state === "finished";
+  // After an incomplete count, the action would reach dead letters that were not counted.
+  const ready = steps.state === "finished" && unanswered.length === 0;
   const { handled, running, run, stop } = useRun(action, group, scope);
 
   function outcome({ number, stopped }: { number: number; stopped: boolean }) {

@@ -16,8 +16,8 @@ import { useStore } from "../../lib/store";
 import { deadRoute } from "../../routes/dead";
 import type { Params } from "../../routes/route";
 import { countStep, noTally, type Filter as DeadFilter, type Tally } from "../../services/dead";
-import { groupsOnPage, listGroups } from "../../services/groups";
-import { known } from "../groups/Counts";
+import { groupsOnPage, listGroups, type Group } from "../../services/groups";
+import { atLeast } from "../groups/Counts";
 import { DeadButton } from "./DeadActions";
 import { DeadFilters } from "./DeadFilters";
 import { Letters } from "./Letters";
@@ -26,6 +26,8 @@ import "./dead.css";
 export function DeadPage({ q, group, cursor, ...filter }: Params<typeof deadRoute>) {
   return group ? <OfGroup key={group} group={group} filter={filter} cursor={cursor} /> : <GroupsWithLetters contains={q} />;
 }
+
+const mayHaveLetters = ({ counts, partial }: Group) => partial === true || counts?.dead !== "0";
 
 function GroupsWithLetters({ contains }: { contains: string }) {
   const poll = usePoll((signal) => listGroups({ by: "dead", contains }, signal), [contains], 5000);
@@ -42,7 +44,7 @@ function GroupsWithLetters({ contains }: { contains: string }) {
             <Card>
               <Table
                 label="Groups with dead letters"
-                rows={groups.filter(({ counts }) => counts?.dead !== "0")}
+                rows={groups.filter(mayHaveLetters)}
                 rowKey={({ name }) => name}
                 empty={empty}
                 columns={[
@@ -56,11 +58,11 @@ function GroupsWithLetters({ contains }: { contains: string }) {
                     ),
                   },
                   { title: "Order policy", cell: ({ order_policy }) => order_policy },
-                  { title: "Dead letters", kind: "number", cell: ({ counts }) => known(counts?.dead, count) },
+                  { title: "Dead letters", kind: "number", cell: ({ counts, partial }) => atLeast(counts?.dead, count, partial) },
                 ]}
               />
             </Card>
-            {groups.length === groupsOnPage && groups.at(-1)?.counts?.dead !== "0" && (
+            {groups.length === groupsOnPage && mayHaveLetters(groups.at(-1)!) && (
               <p class="muted">These are the first {groupsOnPage} groups. The filter finds the others.</p>
             )}
           </>
@@ -76,6 +78,8 @@ function OfGroup({ group, filter, cursor }: { group: string; filter: DeadFilter;
   const steps = useSteps(noTally, countStep(group, filter), [JSON.stringify(filter), recounts, useStore(changes)]);
   const tally = steps.value;
   const finished = steps.state === "finished";
+  const partial = tally.unanswered.length > 0;
+  const total = `${partial ? "At least " : ""}${plural(tally.count, "dead letter")} up to ${timeOfDay(Date.parse(tally.until))}. `;
   const counted = { ...filter, until: tally.until };
   const filtered = Object.values(filter).some(Boolean);
   const actions = (["export", "discard", "redrive"] as const).map((action) => (
@@ -83,8 +87,8 @@ function OfGroup({ group, filter, cursor }: { group: string; filter: DeadFilter;
       {...{ action, group }}
       scope={{ filter: counted }}
       counted={tally.count}
-      disabled={!finished || tally.count === 0}
-      object={finished ? `all ${count(tally.count)}` : "all"}
+      disabled={!finished || partial || tally.count === 0}
+      object={finished && !partial ? `all ${count(tally.count)}` : "all"}
       look={action === "redrive" ? "primary" : undefined}
     />
   ));
@@ -100,9 +104,7 @@ function OfGroup({ group, filter, cursor }: { group: string; filter: DeadFilter;
         <Failure error={steps.error} />
       ) : (
         <Progress steps={steps}>
-          {finished
-            ? `${plural(tally.count, "dead letter")} up to ${timeOfDay(Date.parse(tally.until))}. `
-            : `${count(tally.count)} counted so far`}
+          {finished ? (tally.count > 0 || !partial) && total : `${count(tally.count)} counted so far`}
           {finished && (
             <button type="button" class="link" disabled={nodeAway} onClick={() => setRecounts(recounts + 1)}>
               Count again
@@ -113,7 +115,9 @@ function OfGroup({ group, filter, cursor }: { group: string; filter: DeadFilter;
       <Unanswered names={tally.unanswered} />
       {finished && tally.count === 0 && (
         <Card>
-          <Empty title={filtered ? "No dead letter matches" : "This group has no dead letters"}>
+          <Empty
+            title={partial ? "The dead letters are not known" : filtered ? "No dead letter matches" : "This group has no dead letters"}
+          >
             {filtered && <a href={deadRoute.link({ group })}>Show all of the group</a>}
           </Empty>
         </Card>

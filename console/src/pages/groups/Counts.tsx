@@ -14,16 +14,22 @@ export function known<T extends number | string>(value: T | undefined, format: (
   );
 }
 
-export function Age({ since }: { since: string | undefined }) {
-  const age = useClock((now) => (since ? duration(Math.max(0, Math.floor((now - Date.parse(since)) / 1000)) * 1000) : ""));
-  return age ? <>{age}</> : <span class="muted">–</span>;
+/** Shows a figure that may lack the share of some partitions. It is then only a lower bound, and a zero says nothing. */
+export function atLeast<T extends number | string>(value: T | undefined, format: (value: T) => string, partial: boolean | undefined) {
+  if (!partial) return known(value, format);
+  return Number(value) ? `≥\u00a0${format(value!)}` : <span class="muted">unknown</span>;
 }
 
-export function DeadCount({ group: { name, counts } }: { group: Group }) {
-  if (!Number(counts?.dead) || !can("ListDeadLetters")) return <>{known(counts?.dead, count)}</>;
+export function Age({ since, partial }: { since: string | undefined; partial?: boolean }) {
+  const age = useClock((now) => (since ? duration(Math.max(0, Math.floor((now - Date.parse(since)) / 1000)) * 1000) : ""));
+  return <>{atLeast(since ? Date.parse(since) : undefined, () => age, partial)}</>;
+}
+
+export function DeadCount({ group: { name, counts, partial } }: { group: Group }) {
+  if (!Number(counts?.dead) || !can("ListDeadLetters")) return <>{atLeast(counts?.dead, count, partial)}</>;
   return (
     <a href={deadRoute.link({ group: name })} title={`The dead letters of ${visible(name)}`}>
-      {count(counts?.dead)}
+      {atLeast(counts?.dead, count, partial)}
     </a>
   );
 }

@@ -10,15 +10,20 @@ import { Time } from "../../components/Time";
 import { compact, count, duration, parseDuration, percent, rate, sentence } from "../../lib/format";
 import type { Group, GroupHistory } from "../../services/groups";
 import { can } from "../../services/session";
-import { Age, DeadCount, known } from "./Counts";
-import { curvesOf } from "./flow";
+import { Age, atLeast, DeadCount, known } from "./Counts";
+import { curvesOf, waitingOf } from "./flow";
 import { SettingsDialog } from "./SettingsForm";
 import { Stuck } from "./Stuck";
 
 const perPacket = (seconds: number | undefined) => (seconds ? duration(seconds * 1000) : "–");
 
+function besidesWaiting({ in_flight, delayed, backing_off = "0" }: NonNullable<Group["counts"]>): string {
+  const others = `${count(in_flight)} in flight, ${count(Number(delayed) - Number(backing_off))} delayed`;
+  return backing_off === "0" ? others : `${count(backing_off)} of them for a retry; ${others}`;
+}
+
 export function GroupStatus({ group, history }: { group: Group; history: GroupHistory }) {
-  const { counts, flow } = group;
+  const { counts, flow, partial } = group;
   const rates = flow?.rates;
   return (
     <>
@@ -29,11 +34,11 @@ export function GroupStatus({ group, history }: { group: Group; history: GroupHi
       )}
       {counts?.counting && <Notice>The node is still counting, so these figures may change.</Notice>}
       <Figures>
-        <Figure label="Waiting" hint={counts && `${count(counts.in_flight)} in flight, ${count(counts.delayed)} delayed`}>
-          {known(counts?.waiting, count)}
+        <Figure label="Waiting" hint={counts && !partial && besidesWaiting(counts)}>
+          {atLeast(waitingOf(group), count, partial)}
         </Figure>
         <Figure label="Oldest packet">
-          <Age since={counts?.oldest_accepted_at} />
+          <Age partial={partial} since={counts?.oldest_accepted_at} />
         </Figure>
         <Figure label="Speed" hint={rates && `${rate(rates.arrived)} arriving`}>
           {known(rates?.done, rate)}
@@ -42,7 +47,7 @@ export function GroupStatus({ group, history }: { group: Group; history: GroupHi
           {known(rates?.failed, rate)}
         </Figure>
         <Figure label="Workers" hint={rates?.packet_seconds ? `${perPacket(rates.packet_seconds)} a packet` : ""}>
-          {known(counts?.workers, count)}
+          {atLeast(counts?.workers, count, partial)}
         </Figure>
         <Figure label="Dead letters">
           <DeadCount group={group} />
@@ -119,7 +124,7 @@ function Charts({ history }: { history: GroupHistory }) {
 }
 
 function Limits({ group }: { group: Group }) {
-  const { counts, flow } = group;
+  const { counts, flow, partial } = group;
   const per = (period: string | undefined) => ` in ${duration(parseDuration(period) || 1000)}`;
   const limits = [
     { name: "rate_limit", label: "Rate limit", limit: group.rate_limit, used: flow?.rates && flow.rate_used, unit: per(group.rate_period) },
@@ -138,7 +143,7 @@ function Limits({ group }: { group: Group }) {
           <Fact label={label}>
             {limit ? (
               <Meter share={Number(used ?? 0) / limit} tone={counts?.limited_by === name ? "warning" : "info"}>
-                {known(used, count)} of {count(limit) + unit}
+                {atLeast(used, count, partial)} of {count(limit) + unit}
                 {counts?.limited_by === name && ", packets wait"}
               </Meter>
             ) : (
@@ -177,7 +182,7 @@ function Variants({ group }: { group: Group }) {
         rowKey={(_, index) => index}
         columns={[
           { title: "Variant", cell: ({ name }) => <Text>{name}</Text> },
-          { title: "Workers", kind: "number", cell: ({ workers }) => known(workers, count) },
+          { title: "Workers", kind: "number", cell: ({ workers }) => atLeast(workers, count, group.partial) },
           { title: "Done", kind: "number", cell: ({ rates }) => known(rates?.done, rate) },
           { title: "Failing", kind: "number", cell: ({ rates }) => known(rates?.failed, rate) },
           { title: "A packet", kind: "number", cell: ({ rates }) => perPacket(rates?.packet_seconds) },

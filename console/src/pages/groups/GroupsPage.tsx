@@ -13,8 +13,8 @@ import { groupRoute, groupsRoute } from "../../routes/groups";
 import type { Params } from "../../routes/route";
 import { groupsOnPage, listGroups, type Group } from "../../services/groups";
 import { can } from "../../services/session";
-import { Age, DeadCount, known } from "./Counts";
-import { outlookOf } from "./flow";
+import { Age, atLeast, DeadCount, known } from "./Counts";
+import { outlookOf, waitingOf } from "./flow";
 import { CreateGroupDialog } from "./SettingsForm";
 
 const columns: Column<Group>[] = [
@@ -28,12 +28,12 @@ const columns: Column<Group>[] = [
     ),
   },
   { title: "Outlook", cell: (group) => <OutlookCell group={group} /> },
-  { title: "Waiting", kind: "number", cell: ({ counts }) => known(counts?.waiting, count) },
-  { title: "Oldest", kind: "number", cell: ({ counts }) => <Age since={counts?.oldest_accepted_at} /> },
+  { title: "Waiting", kind: "number", cell: (group) => atLeast(waitingOf(group), count, group.partial) },
+  { title: "Oldest", kind: "number", cell: ({ counts, partial }) => <Age partial={partial} since={counts?.oldest_accepted_at} /> },
   { title: "Arriving", kind: "number", cell: ({ flow }) => known(flow?.rates?.arrived, rate) },
   { title: "Done", kind: "number", cell: ({ flow }) => known(flow?.rates?.done, rate) },
   { title: "Failing", kind: "number", cell: ({ flow }) => known(flow?.rates?.failed, rate) },
-  { title: "Workers", kind: "number", cell: ({ counts }) => known(counts?.workers, count) },
+  { title: "Workers", kind: "number", cell: ({ counts, partial }) => atLeast(counts?.workers, count, partial) },
   { title: "Dead", kind: "number", cell: (group) => <DeadCount group={group} /> },
 ];
 
@@ -89,8 +89,13 @@ function NoGroups({ filtered }: { filtered: boolean }) {
     </Empty>
   ) : (
     <Empty title="This namespace has no groups yet">
-      <p>A group is a set of workers that share the packets. Its first worker creates it:</p>
-      <CommandLine command={{ verb: "work", flags: { group: "ci" }, program: "cat" }} />
+      <p>A group is a set of workers that share the packets. Create one, and start a worker:</p>
+      <CommandLine
+        command={[
+          { verb: "group create", args: ["ci"] },
+          { verb: "work", flags: { group: "ci" }, program: "cat" },
+        ]}
+      />
     </Empty>
   );
 }

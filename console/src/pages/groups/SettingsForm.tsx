@@ -5,12 +5,12 @@ import { useOnce } from "../../api/usePoll";
 import { ActionButton, ActionDialog } from "../../components/Action";
 import { TextField } from "../../components/Fields";
 import { Card } from "../../components/Page";
-import { SettingsFields, useSettings } from "../../components/SettingsFields";
+import { SettingsFields } from "../../components/SettingsFields";
 import { Loaded } from "../../components/States";
 import { Table } from "../../components/Table";
 import { Text } from "../../components/Text";
 import { sentence } from "../../lib/format";
-import { changesOf, textOf, type Setting, type Texts } from "../../lib/settings";
+import { changesOf, groupSettings, textOf, type Setting, type Texts } from "../../lib/settings";
 import type { Group } from "../../services/groups";
 import { can } from "../../services/session";
 
@@ -22,34 +22,29 @@ export function SettingsCard({ group }: { group: Group }) {
   );
   return (
     <Card title="Settings" hint={`Version ${group.version}`} actions={change}>
-      <Loaded poll={useSettings("CreateGroupBody")}>
-        {(settings) => (
-          <Table
-            label="Settings"
-            rows={settings}
-            rowKey={(setting) => setting.name}
-            columns={[
-              { title: "Setting", kind: "name", cell: (setting) => setting.label },
-              {
-                title: "Value",
-                kind: "name",
-                cell: (s) => (textOf(s, group) ? <Text mono>{textOf(s, group)}</Text> : <span class="muted">–</span>),
-              },
-              { title: "Meaning", kind: "prose", cell: (setting) => <span class="muted">{sentence(setting.help)}</span> },
-            ]}
-          />
-        )}
-      </Loaded>
+      <Table
+        label="Settings"
+        rows={groupSettings}
+        rowKey={(setting) => setting.name}
+        columns={[
+          { title: "Setting", kind: "name", cell: (setting) => setting.label },
+          {
+            title: "Value",
+            kind: "name",
+            cell: (s) => (textOf(s, group) ? <Text mono>{textOf(s, group)}</Text> : <span class="muted">–</span>),
+          },
+          { title: "Meaning", kind: "prose", cell: (setting) => <span class="muted">{sentence(setting.help)}</span> },
+        ]}
+      />
     </Card>
   );
 }
 
 /** Changes a group's settings, or only the named ones. It sends only those that the user has edited. */
 export function SettingsDialog({ name, only }: { name: string; only?: string[] }) {
-  const settings = useSettings("CreateGroupBody");
   const group = useOnce((signal) => call("GetGroup", { path: { group: name }, signal }), [name]);
   const [texts, setTexts] = useState<Texts>({});
-  const { body, flags } = changesOf(settings.data ?? [], group.data ?? {}, texts, nodeNow());
+  const { body, flags } = changesOf(groupSettings, group.data ?? {}, texts, nodeNow());
   const offered = (setting: Setting) => !setting.fixed && (only?.includes(setting.name) ?? true);
   return (
     <ActionDialog
@@ -65,21 +60,16 @@ export function SettingsDialog({ name, only }: { name: string; only?: string[] }
       done={() => "Saved the settings."}
     >
       <Loaded poll={group}>
-        {(now) => (
-          <Loaded poll={settings}>
-            {(all) => <SettingsFields settings={all.filter(offered)} answer={now} texts={texts} onChange={setTexts} />}
-          </Loaded>
-        )}
+        {(now) => <SettingsFields settings={groupSettings.filter(offered)} answer={now} texts={texts} onChange={setTexts} />}
       </Loaded>
     </ActionDialog>
   );
 }
 
 export function CreateGroupDialog() {
-  const settings = useSettings("CreateGroupBody");
   const [name, setName] = useState("");
   const [texts, setTexts] = useState<Texts>({});
-  const { body, flags } = changesOf(settings.data ?? [], {}, texts, nodeNow());
+  const { body, flags } = changesOf(groupSettings, {}, texts, nodeNow());
   return (
     <ActionDialog
       title="Create a group"
@@ -97,16 +87,13 @@ export function CreateGroupDialog() {
       />
       <details>
         <summary>Settings (empty ones get the cluster's defaults)</summary>
-        <Loaded poll={settings}>
-          {(all) => (
-            <SettingsFields
-              settings={all.toSorted((a, b) => Number(!a.fixed) - Number(!b.fixed))}
-              answer={{}}
-              texts={texts}
-              onChange={setTexts}
-            />
-          )}
-        </Loaded>
+
+        <SettingsFields
+          settings={groupSettings.toSorted((a, b) => Number(!a.fixed) - Number(!b.fixed))}
+          answer={{}}
+          texts={texts}
+          onChange={setTexts}
+        />
       </details>
     </ActionDialog>
   );

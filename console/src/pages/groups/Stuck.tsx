@@ -23,7 +23,7 @@ export function Stuck({ group }: { group: string }) {
               label="Stuck repositories"
               rows={repos}
               rowKey={(row) => row.repo_id}
-              empty={<p class="muted">None was found.</p>}
+              empty={<p class="muted">{unanswered?.length ? "The stuck repositories are not known." : "None was found."}</p>}
               columns={[
                 {
                   title: "Repository",

@@ -62,7 +62,13 @@ export function Workers({ group, cursor }: { group: string; cursor: string }) {
         <>
           <Unanswered what="nodes" names={unanswered} />
           <Card>
-            <Table label="Workers" columns={columns} rows={workers} rowKey={(_, index) => index} empty={empty} />
+            <Table
+              label="Workers"
+              columns={columns}
+              rows={workers}
+              rowKey={(_, index) => index}
+              empty={unanswered?.length ? <Empty title="The workers are not known">The nodes that answered have none.</Empty> : empty}
+            />
           </Card>
           <Pager cursor={cursor} next={next} rows={workers.length} link={(to) => groupRoute.with({ cursor: to })} />
         </>

@@ -1,6 +1,6 @@
 // What the pages say about whether a group keeps up.
 import type { Tone } from "../../components/Figures";
-import { duration, parseDuration, rate } from "../../lib/format";
+import { duration, parseDuration, plural, rate } from "../../lib/format";
 import type { Group, GroupHistory } from "../../services/groups";
 
 export interface Outlook {
@@ -17,9 +17,17 @@ const limits: Record<string, string> = {
   max_in_flight: "at its limit in flight",
 };
 
-export function outlookOf({ flow, counts, paused }: Group): Outlook {
-  const obstacle = counts?.workers === 0 ? "no worker" : limits[counts?.limited_by ?? ""];
+/** Counts the packets that are due and not in flight. The API counts those that wait for a retry among the delayed ones. */
+export function waitingOf({ counts }: Group): number | undefined {
+  return counts && Number(counts.waiting) + Number(counts.backing_off ?? 0);
+}
+
+export function outlookOf({ flow, counts, paused, partial }: Group): Outlook {
+  const retries = Number(counts?.backing_off ?? 0);
+  const failing = retries > Number(counts?.waiting) ? `${plural(retries, "packet waits", "packets wait")} for a retry` : undefined;
+  const obstacle = counts?.workers === 0 ? "no worker" : (limits[counts?.limited_by ?? ""] ?? failing);
   if (paused) return { tone: "neutral", title: "Paused", detail: "" };
+  if (partial) return { tone: "warning", title: "Unknown", detail: "some partitions do not answer" };
   switch (flow?.state) {
     case "keeping_up":
       return { tone: "good", title: "Keeping up", detail: "" };

@@ -8,18 +8,20 @@ import { Empty, Loaded } from "../../components/States";
 import { count, duration, plural, rate, timeOfDay } from "../../lib/format";
 import { getFigures, type FigurePoint, type FiguresAnswer } from "../../services/figures";
 import { can } from "../../services/session";
-import { current, incomplete, merge, timeline } from "./history";
+import { atLeast, known } from "../groups/Counts";
+import { current, incomplete, merge, quietTitle, timeline } from "./history";
 
 export function LastHour() {
-  const known = useRef<FiguresAnswer>(undefined);
-  const load = async (signal: AbortSignal) => (known.current = merge(known.current, await getFigures(known.current?.next_since, signal)));
+  const earlier = useRef<FiguresAnswer>(undefined);
+  const load = async (signal: AbortSignal) =>
+    (earlier.current = merge(earlier.current, await getFigures(earlier.current?.next_since, signal)));
   const poll = usePoll(load, [], 5000);
   return (
     <Loaded poll={poll}>
       {(hour) => (
         <>
           <Now point={current(hour)} wholeCluster={!hour.namespace} />
-          {hour.points.every(isQuiet) ? <FirstSteps /> : <Charts hour={hour} />}
+          {hour.points.every(isQuiet) && !hour.unanswered?.length ? <FirstSteps hour={hour} /> : <Charts hour={hour} />}
         </>
       )}
     </Loaded>
@@ -29,7 +31,6 @@ export function LastHour() {
 const isQuiet = (p: FigurePoint) => !(p.accepted || p.settled || p.refused || p.oldest_seconds || p.nodes_up !== p.nodes);
 
 function Now({ point, wholeCluster }: { point: FigurePoint | undefined; wholeCluster: boolean }) {
-  const show = (value: number | undefined, format: (value: number) => string) => (value === undefined ? "–" : format(value));
   const lowerBound = (hint: string) => (point?.partial ? "lacks a node's share" : hint);
   const { nodes = 0, nodes_up = 0, leaderless = 0, lacking_copies = 0 } = point ?? {};
   const copies = leaderless
@@ -40,21 +41,21 @@ function Now({ point, wholeCluster }: { point: FigurePoint | undefined; wholeClu
   return (
     <Figures>
       <Figure label="Packets in" hint={lowerBound("accepted")}>
-        {show(point?.accepted, rate)}
+        {atLeast(point?.accepted, rate, point?.partial)}
       </Figure>
       <Figure label="Packets out" hint={lowerBound("settled by all groups")}>
-        {show(point?.settled, rate)}
+        {atLeast(point?.settled, rate, point?.partial)}
       </Figure>
       <Figure label="Oldest waiting" hint={lowerBound("age of the packet")}>
-        {show(point?.oldest_seconds, (seconds) => duration(seconds * 1000))}
+        {atLeast(point?.oldest_seconds, (seconds) => duration(seconds * 1000), point?.partial || leaderless > 0)}
       </Figure>
       {wholeCluster && (
         <>
           <Figure label="Refused" hint={lowerBound("packets and requests")} tone={point?.refused ? "warning" : "neutral"}>
-            {show(point && (point.refused ?? 0), rate)}
+            {atLeast(point && (point.refused ?? 0), rate, point?.partial)}
           </Figure>
           <Figure label="Time to receipt" hint="99th percentile">
-            {show(point?.receipt_ms?.p99, duration)}
+            {known(point?.receipt_ms?.p99, duration)}
           </Figure>
           <Figure
             label="Nodes up"
@@ -114,10 +115,10 @@ function Charts({ hour }: { hour: FiguresAnswer }) {
   );
 }
 
-function FirstSteps() {
+function FirstSteps({ hour }: { hour: FiguresAnswer }) {
   return (
     <Card>
-      <Empty title="No packets in the last hour">
+      <Empty title={quietTitle(hour)}>
         <p>Charts appear here a few seconds after the first packet.</p>{" "}
         {can("CreateGroup") && (
           <>

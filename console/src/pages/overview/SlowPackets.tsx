@@ -47,7 +47,9 @@ export function SlowPackets() {
               columns={columns}
               rows={packets}
               rowKey={(packet) => JSON.stringify([packet.namespace, packet.group, packet.repo_id])}
-              empty={<Empty title="No packet took 100 ms or longer" />}
+              empty={
+                <Empty title={unanswered?.length ? "The nodes that answered know of no slow packet" : "No packet took 100 ms or longer"} />
+              }
             />
           </>
         )}

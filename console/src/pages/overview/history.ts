@@ -1,3 +1,4 @@
+import { timeOfDay } from "../../lib/format";
 import type { FigurePoint, FiguresAnswer } from "../../services/figures";
 
 const hourMs = 3_600_000;
@@ -27,7 +28,9 @@ export function timeline({ points, step_ms }: FiguresAnswer) {
   });
   return {
     times: slots.map(({ at }) => at),
-    values: (read: (point: FigurePoint) => number | undefined) => slots.map(({ point }) => (point && read(point)) ?? null),
+    // A zero that lacks a node's share is not known to be one.
+    values: (read: (point: FigurePoint) => number | undefined) =>
+      slots.map(({ point }) => (point?.partial ? read(point) || null : ((point && read(point)) ?? null))),
   };
 }
 
@@ -35,4 +38,11 @@ export function timeline({ points, step_ms }: FiguresAnswer) {
 export function incomplete({ points }: FiguresAnswer): [number, number] | undefined {
   const times = points.filter((point) => point.partial).map(timeOf);
   return times.length > 0 ? [times[0]!, times.at(-1)!] : undefined;
+}
+
+/** Says since when no packet has arrived. The nodes' figures are in memory, so after a restart they do not cover the hour. */
+export function quietTitle({ points: [first], now, step_ms }: FiguresAnswer): string {
+  if (!first) return "No figures yet";
+  const whole = Date.parse(now ?? "") - timeOf(first) >= hourMs - 2 * step_ms;
+  return whole ? "No packets in the last hour" : `No packets since ${timeOfDay(timeOf(first))}`;
 }

@@ -118,8 +118,13 @@ function Troubles({ repo, group, about }: { repo: string; group: string; about: 
         ) : (
           <section class="why neutral" aria-label="Why">
             <h2>No group takes this repository</h2>
-            <p>Its packets wait for the first worker. Start one, with your program in place of CMD:</p>
-            <CommandLine command={{ verb: "work", flags: { group: "ci" }, program: "CMD" }} />
+            <p>Its packets wait for a group. Create one and start a worker, with your own name and program in place of GROUP and CMD:</p>
+            <CommandLine
+              command={[
+                { verb: "group create", args: ["GROUP"] },
+                { verb: "work", flags: { group: "GROUP" }, program: "CMD" },
+              ]}
+            />
           </section>
         ))}
     </>

@@ -70,7 +70,8 @@ function Matches({ title, steps }: { title: string; steps: Steps<FoundRepositori
         />
       )}
       <Progress steps={steps}>
-        {count(repos.length)} found{steps.state !== "finished" && ` so far, in ${plural(steps.value.steps, "step")}`}
+        {count(repos.length)} found{unanswered.length > 0 && " in the partitions that answered"}
+        {steps.state !== "finished" && ` so far, in ${plural(steps.value.steps, "step")}`}
       </Progress>
     </Card>
   );
