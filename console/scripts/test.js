@@ -3,8 +3,8 @@
 import "./types.js";
 import { build } from "esbuild";
 import { spawnSync } from "node:child_process";
-import { readdirSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { join, relative } from "node:path";
 import { argv, env, execPath, exit, pid } from "node:process";
 
 const root = join(import.meta.dirname, "..");
@@ -31,10 +31,20 @@ function node(args, variables = {}) {
   return spawnSync(execPath, args, { cwd: root, stdio: "inherit", env: { ...env, ...variables } }).status ?? 1;
 }
 
+// The browser's tests run in one process, so that they share Chromium and a cluster.
+const together = files.filter((path) => sets.browser.includes(path));
+const entries = files.filter((path) => !together.includes(path));
+if (together.length > 0) {
+  const entry = join(out, "browser.ts");
+  mkdirSync(out, { recursive: true });
+  writeFileSync(entry, together.map((path) => `import ${JSON.stringify(join(root, path))};\n`).join(""));
+  entries.push(relative(root, entry));
+}
+
 // Node.js 20 cannot run TypeScript.
 await build({
   absWorkingDir: root,
-  entryPoints: files,
+  entryPoints: entries,
   outdir: out,
   outbase: ".",
   bundle: true,
@@ -46,7 +56,7 @@ await build({
 });
 
 const fresh = env.CONSOLE_DEV === "1" ? { CONSOLE_DIST: join(out, "dist") } : {};
-const compiled = files.map((path) => join(out, path.replace(/\.ts$/, ".js")));
+const compiled = entries.map((path) => join(out, path.replace(/\.ts$/, ".js")));
 const status =
   (fresh.CONSOLE_DIST && node(["scripts/build.js", fresh.CONSOLE_DIST])) ||
   node(["--enable-source-maps", "--test", "--test-concurrency=1", "--test-reporter=spec", ...flags, ...compiled], fresh);

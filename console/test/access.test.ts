@@ -2,9 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Page } from "playwright-core";
-import { assertAccessible, button, dialogOf, go, hostile, open, row, see, shownCommand, startNode } from "./harness";
-
-const node = await startNode({ keys: "optional" });
+import { assertAccessible, button, dialogOf, go, hostile, open, row, see, shownCommand, production, type TestNode } from "./harness";
 
 async function fill(page: Page, fields: Record<string, string>): Promise<void> {
   for (const summary of await dialogOf(page).locator("details:not([open]) summary").elementHandles()) await summary.click();
@@ -12,18 +10,19 @@ async function fill(page: Page, fields: Record<string, string>): Promise<void> {
 }
 
 /** Runs the dialog's command on the name "twin" in place of the name, and then presses the dialog's button. */
-async function confirmBoth(page: Page, name: string, confirm: string): Promise<void> {
+async function confirmBoth(node: TestNode, page: Page, name: string, confirm: string): Promise<void> {
   await node.paste((await shownCommand(page)).replace(` ${name} `, " twin "));
   await button(dialogOf(page), confirm).click();
 }
 
-async function assertTwins(path: string, name: string): Promise<Record<string, unknown>> {
+async function assertTwins(node: TestNode, path: string, name: string): Promise<Record<string, unknown>> {
   const [own, twin] = await Promise.all([name, "twin"].map((one) => node.api<object>("GET", `${path}/${one}`)));
   assert.deepEqual({ ...own, name: "twin" }, twin);
   return { ...own };
 }
 
 test("a namespace is created, limited and deleted", async (t) => {
+  const node = await production();
   const page = await open(t, node, "#/access");
   await button(page, "New namespace").click();
   await fill(page, { Name: hostile.text });
@@ -43,17 +42,17 @@ test("a namespace is created, limited and deleted", async (t) => {
     Groups: "3",
   };
   await fill(page, { Name: "shop", ...storage, ...backlog, ...rates });
-  await confirmBoth(page, "shop", "Create");
+  await confirmBoth(node, page, "shop", "Create");
   await see(row(page, "shop"), "10 GiB");
-  await assertTwins("/v1/namespaces", "shop");
+  await assertTwins(node, "/v1/namespaces", "shop");
 
   await page.getByRole("link", { name: "shop" }).click();
   await button(page, "Change limits").click();
   await fill(page, { Retention: "", Connections: "" });
   await see(dialogOf(page), "also applies to stored packets");
-  await confirmBoth(page, "shop", "Save");
+  await confirmBoth(node, page, "shop", "Save");
   await see(page, "The limits of shop are changed");
-  const { retention, disk_bytes } = await assertTwins("/v1/namespaces", "shop");
+  const { retention, disk_bytes } = await assertTwins(node, "/v1/namespaces", "shop");
   assert.deepEqual([retention, disk_bytes], [undefined, "10737418240"]);
   await assertAccessible(page);
 
@@ -62,17 +61,14 @@ test("a namespace is created, limited and deleted", async (t) => {
   await button(page, "Delete shop").click();
   await see(dialogOf(page), "stores 1 packet");
   await fill(page, { "Type shop to confirm": "shop" });
-  await confirmBoth(page, "shop", "Delete");
+  await confirmBoth(node, page, "shop", "Delete");
   await see(page.locator(".namespace"), "default");
   assert.doesNotMatch(await node.cli("namespace", "list"), /shop|twin/);
 });
 
 test("a key is created, changed, rotated and revoked, and its secret is shown once", async (t) => {
-  const page = await open(t, node, "#/access?tab=keys", { key: "" });
-  await see(page, "Sign in to manage keys");
-  await button(page, "Sign in").click();
-  await fill(page, { Key: node.key });
-  await page.keyboard.press("Enter");
+  const node = await production();
+  const page = await open(t, node, "#/access?tab=keys");
   await see(page, "No keys yet");
 
   const takeSecret = async () => {
@@ -100,7 +96,7 @@ test("a key is created, changed, rotated and revoked, and its secret is shown on
   for (const permission of ["publish", "work"]) await page.getByLabel(permission, { exact: true }).check();
   await fill(page, { Name: "bot", Expires: "90d", Repositories: `api/*, !${hostile.group}`, Groups: "*", "Packets a second": "50" });
   await assertAccessible(page);
-  await confirmBoth(page, "bot", "Create");
+  await confirmBoth(node, page, "bot", "Create");
   const first = await takeSecret();
   await node.send("api/users", { text: "x" }, { key: first });
   await assert.rejects(node.send("web", { text: "x" }, { key: first }), /403/);
@@ -109,18 +105,18 @@ test("a key is created, changed, rotated and revoked, and its secret is shown on
 
   await button(page, "Change bot").click();
   await fill(page, { Expires: "never", "Packets a second": "60" });
-  await confirmBoth(page, "bot", "Save");
+  await confirmBoth(node, page, "bot", "Save");
   await see(row(page, "bot"), "packets a second: 60");
   assert.ok(!(await grants()).expires);
 
   await button(page, "Rotate bot").click();
-  await confirmBoth(page, "bot", "Rotate");
+  await confirmBoth(node, page, "bot", "Rotate");
   const second = await takeSecret();
   await see(row(page, "bot"), "old secret ends");
   for (const key of [first, second]) await node.send("api/users", { text: "x" }, { key });
 
   await button(page, "Revoke bot").click();
-  await confirmBoth(page, "bot", "Revoke");
+  await confirmBoth(node, page, "bot", "Revoke");
   await see(row(page, "bot"), "revoked");
   await assert.rejects(node.send("api/users", { text: "x" }, { key: second }), /401/);
   await grants();
@@ -130,12 +126,10 @@ test("a key is created, changed, rotated and revoked, and its secret is shown on
   await button(page, "Revoke admin-key-file").click();
   await see(dialogOf(page), "You are signed in with this key");
   assert.equal(await shownCommand(page), "waystation key revoke admin-key-file --cluster");
-  await button(page, "Cancel").click();
-  await button(page, "Sign out").click();
-  await see(page, "Sign in to manage keys");
 });
 
 test("a schedule keeps what its form did not touch, and the audit shows each change", async (t) => {
+  const node = await production();
   const page = await open(t, node, "#/access?tab=schedules");
   await see(page, "No schedules yet");
   await button(page, "New schedule").click();
@@ -148,25 +142,25 @@ test("a schedule keeps what its form did not touch, and the audit shows each cha
     Metadata: `a=${hostile.markup}\nb=1=2`,
     "Time to live": "1h",
   });
-  await confirmBoth(page, "yearly", "Create");
+  await confirmBoth(node, page, "yearly", "Create");
   await see(row(page, "yearly"), hostile.repoShown);
-  const { packet } = await assertTwins("/v1/schedules", "yearly");
+  const { packet } = await assertTwins(node, "/v1/schedules", "yearly");
   await assertAccessible(page);
 
   await button(page, "Change yearly").click();
   await fill(page, { Times: "30 4 1 1 *" });
-  await confirmBoth(page, "yearly", "Save");
+  await confirmBoth(node, page, "yearly", "Save");
   await see(row(page, "yearly"), "30 4 1 1 *");
-  assert.deepEqual((await assertTwins("/v1/schedules", "yearly")).packet, packet);
+  assert.deepEqual((await assertTwins(node, "/v1/schedules", "yearly")).packet, packet);
 
   await button(page, "Change yearly").click();
   await fill(page, { Content: "new", Metadata: "", "Time to live": "", Kind: "report" });
-  await confirmBoth(page, "yearly", "Save");
+  await confirmBoth(node, page, "yearly", "Save");
   await dialogOf(page).waitFor({ state: "detached" });
-  assert.notDeepEqual((await assertTwins("/v1/schedules", "yearly")).packet, packet);
+  assert.notDeepEqual((await assertTwins(node, "/v1/schedules", "yearly")).packet, packet);
 
   await button(page, "Delete yearly").click();
-  await confirmBoth(page, "yearly", "Delete");
+  await confirmBoth(node, page, "yearly", "Delete");
   await see(page, "No schedules yet");
 
   await go(page, "#/access?tab=audit");

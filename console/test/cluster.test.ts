@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { assertAccessible, button, dialogOf, hostile, open, row, see, shownCommand, startCluster } from "./harness";
-
-const [node, , third] = await startCluster(3);
+import { assertAccessible, button, dialogOf, hostile, open, row, see, shownCommand, production, secured, startCluster } from "./harness";
 
 test("the map of 1,024 partitions puts the problems first", async (t) => {
+  const node = await production();
   // Starting that many would take minutes, so the test multiplies the node's answer.
   const json = await node.api<{ nodes: object[]; partitions: object[] }>("GET", "/v1/cluster");
   const problems: Record<number, object> = { 700: { moving: hostile.text }, 800: { durable_copies: 2 }, 900: { leader: "", voters: [] } };
@@ -28,6 +27,9 @@ test("the map of 1,024 partitions puts the problems first", async (t) => {
 });
 
 test("a node is drained, taken back, lost and removed", async (t) => {
+  // The shared cluster must keep its nodes.
+  const [node, , third] = await startCluster(3, secured);
+  t.after(() => Promise.all([node, ...node.peers].map((one) => one.kill())));
   const page = await open(t, node, "#/cluster");
   const n3 = row(page.getByRole("table", { name: "Nodes" }), "zone-3");
   await see(n3, / free/);

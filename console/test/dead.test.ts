@@ -3,30 +3,28 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { Schemas } from "../src/api/call";
-import { assertAccessible, button, dialogOf, eventually, hostile, open, row, see, startNode } from "./harness";
+import { assertAccessible, button, dialogOf, eventually, hostile, open, row, see, production, type TestNode } from "./harness";
 import { confirm, createGroup, downloaded, fill, groupPath, link, linkTo, runShown, work } from "./queue";
 
-const node = await startNode({ keys: "optional" });
-const signedOut = { key: "" };
-
 /** Makes one dead letter in each of the repositories PREFIX/0, PREFIX/1 and so on. */
-async function kill(group: string, prefix: string, count: number, error: string): Promise<void> {
+async function kill(node: TestNode, group: string, prefix: string, count: number, error: string): Promise<void> {
   await fill(node, count, (i) => ({ repo_id: `${prefix}/${i}`, text: hostile.text, metadata: { n: String(i) } }));
   await work(node, group, count, ({ metadata }) => ({ outcome: "dead", error: error.replace("#", metadata.n ?? "") }));
 }
 
-async function deadRepos(group: string): Promise<string[]> {
+async function deadRepos(node: TestNode, group: string): Promise<string[]> {
   const { dead } = await node.api<Schemas["ListDeadLettersResponse"]>("GET", `${groupPath(group)}/dead?limit=1000`);
   return dead.map(({ repo_id }) => repo_id).sort();
 }
 
 test("dead letters are grouped, filtered and paged, and only those counted are redriven", async (t) => {
+  const node = await production();
   const { group } = hostile;
   await createGroup(node, group, { repos: ["<*", "slow/*", "late/*"] });
-  const page = await open(t, node, "#/dead", signedOut);
+  const page = await open(t, node, "#/dead");
   await see(page, "No dead letters");
-  await kill(group, "slow", 2100, "timeout after # ms");
-  await kill(group, hostile.repo, 2, hostile.text);
+  await kill(node, group, "slow", 2100, "timeout after # ms");
+  await kill(node, group, hostile.repo, 2, hostile.text);
   await page.reload();
   await linkTo(page, hostile.groupShown).click();
   const errors = page.getByRole("table", { name: "Errors" });
@@ -44,19 +42,20 @@ test("dead letters are grouped, filtered and paged, and only those counted are r
   await linkTo(page, "Next page").click();
   await eventually(async () => assert.notEqual(await firstLetter.innerText(), onFirstPage));
 
-  await kill(group, "late", 1, "timeout after # ms");
+  await kill(node, group, "late", 1, "timeout after # ms");
   await button(page, "Redrive all 2,100").click();
   await confirm(page, "Redrive");
   await see(page, "Redrove 2,100 dead letters.");
   await button(page, "Redrive all 1").waitFor();
   await see(firstLetter, "late/0");
-  assert.deepEqual(await deadRepos(group), [`${hostile.repo}/0`, `${hostile.repo}/1`, "late/0"]);
+  assert.deepEqual(await deadRepos(node, group), [`${hostile.repo}/0`, `${hostile.repo}/1`, "late/0"]);
 });
 
 test("when an action empties the last page, the first page is shown", async (t) => {
+  const node = await production();
   await createGroup(node, "paged", { repos: ["paged/*"] });
-  await kill("paged", "paged", 51, "error");
-  const page = await open(t, node, "#/dead?group=paged", signedOut);
+  await kill(node, "paged", "paged", 51, "error");
+  const page = await open(t, node, "#/dead?group=paged");
   const letters = page.getByRole("checkbox", { name: "Select packet" });
   await linkTo(page, "Next page").click();
   await eventually(async () => assert.equal(await letters.count(), 1));
@@ -68,18 +67,19 @@ test("when an action empties the last page, the first page is shown", async (t) 
 
 for (const way of ["buttons", "commands"]) {
   test(`a selection, an error and all are redriven or discarded by their ${way}`, async (t) => {
+    const node = await production();
     const [group, prefix] = [`${way} it's`, `${way}:1, "it's"`];
     await createGroup(node, group, { repos: [`${way}*`] });
-    await kill(group, `${prefix}/a`, 4, "first error");
-    await kill(group, `${prefix}/b`, 2, "second error");
-    const page = await open(t, node, link("dead", "", { group }), signedOut);
+    await kill(node, group, `${prefix}/a`, 4, "first error");
+    await kill(node, group, `${prefix}/b`, 2, "second error");
+    const page = await open(t, node, link("dead", "", { group }));
     const act = async (name: string, left: string[], meanwhile?: () => Promise<void>) => {
       await button(page, name).click();
       await see(dialogOf(page).getByRole("heading"), /\d dead letter/);
       await meanwhile?.();
       await (way === "buttons" ? confirm(page, name.split(" ")[0]!) : runShown(page, node));
       assert.deepEqual(
-        await deadRepos(group),
+        await deadRepos(node, group),
         left.map((rest) => `${prefix}/${rest}`),
       );
       if (way === "commands") await button(page, "Count again").click();
@@ -94,14 +94,15 @@ for (const way of ["buttons", "commands"]) {
     await act("Redrive 1 selected", ["a/3", "b/0", "b/1"]);
     await act("Redrive second error", ["a/3"]);
     await work(node, group, 3, { outcome: "done" });
-    await act("Discard all 1", ["c/0"], () => kill(group, `${prefix}/c`, 1, "after the count"));
+    await act("Discard all 1", ["c/0"], () => kill(node, group, `${prefix}/c`, 1, "after the count"));
   });
 }
 
 test("a long action stops between two steps, and says how far it came", async (t) => {
+  const node = await production();
   await createGroup(node, "stopped", { repos: ["stopped/*"] });
-  await kill("stopped", "stopped", 4, "error");
-  const page = await open(t, node, "#/dead?group=stopped", signedOut);
+  await kill(node, "stopped", "stopped", 4, "error");
+  const page = await open(t, node, "#/dead?group=stopped");
   // Each step takes one dead letter, and the second lasts until Stop is pressed.
   let steps = 0;
   await page.route("**/dead/discard", async (route) => {
@@ -111,10 +112,11 @@ test("a long action stops between two steps, and says how far it came", async (t
   await button(page, "Discard all 4").click();
   await button(dialogOf(page), "Discard").click();
   await see(dialogOf(page), "Discarded 2 dead letters, of 4 counted. You stopped before the end.");
-  assert.equal((await deadRepos("stopped")).length, 2);
+  assert.equal((await deadRepos(node, "stopped")).length, 2);
 });
 
 test("an export is the file of dead export, and dead import reads it", async (t) => {
+  const node = await production();
   await createGroup(node, "files", { repos: ["files/*"], order_policy: "park" });
   await fill(node, 3, (i) => ({ repo_id: `files/${hostile.repo}`, text: `${i} ${hostile.text}`, metadata: { a: hostile.text } }));
   await work(node, "files", 1, { outcome: "dead", error: hostile.text });

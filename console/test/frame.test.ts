@@ -3,17 +3,19 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import type { Locator, Page, Response } from "playwright-core";
-import { assertAccessible, button, dialogOf, eventually, go, open, row, see, startNode } from "./harness";
+import { assertAccessible, button, dialogOf, eventually, go, open, row, see, production, revive, type TestNode } from "./harness";
 
-const node = await startNode();
-for (let i = 0; i < 60; i += 10) {
-  await Promise.all(Array.from({ length: 10 }, (_, j) => node.api("POST", "/v1/namespaces", { name: `team-${100 + i + j}` })));
+async function createTeams(node: TestNode): Promise<void> {
+  for (let i = 0; i < 60; i += 10) {
+    await Promise.all(Array.from({ length: 10 }, (_, j) => node.api("POST", "/v1/namespaces", { name: `team-${100 + i + j}` })));
+  }
 }
 
 test("the first page needs at most 300 KB, compressed", async (t) => {
+  const node = await production();
   const responses: Response[] = [];
   const prepare = (page: Page) => Promise.resolve(page.on("response", (response) => responses.push(response)));
-  await see(await open(t, node, "#/", { prepare }), "No packets in the last hour");
+  await see(await open(t, node, "#/", { prepare }), "Oldest waiting");
   const files = responses.filter((response) => !response.url().includes("/v1/"));
   const sizes = await Promise.all(files.map(async (response) => gzipSync(await response.body()).length));
   const total = sizes.reduce((sum, size) => sum + size, 0);
@@ -22,7 +24,7 @@ test("the first page needs at most 300 KB, compressed", async (t) => {
 });
 
 test("while the node is away, the page says so, marks its figures and offers no action", async (t) => {
-  const node = await startNode();
+  const node = await production();
   const page = await open(t, node, "#/access?tab=limits");
   await button(page, "Change limits").click();
   await page.getByLabel("Disk space").fill("1GiB");
@@ -35,12 +37,13 @@ test("while the node is away, the page says so, marks its figures and offers no 
   assert.ok(await button(page, "Change limits").isDisabled());
   await assertAccessible(page);
 
-  await node.start();
+  await revive(node);
   await eventually(async () => assert.equal(await page.locator(".away, .stale").count(), 0));
   assert.ok(await button(page, "Change limits").isEnabled());
 });
 
 test("a node that stops answering counts as away, and is not asked twice", async (t) => {
+  const node = await production();
   const page = await open(t, node, "#/cluster", { prepare: (fresh) => fresh.clock.install() });
   await see(page, "serves this page");
   await page.clock.pauseAt(await page.evaluate(() => Date.now() + 30_000));
@@ -59,8 +62,9 @@ test("a node that stops answering counts as away, and is not asked twice", async
 });
 
 test("a hidden tab asks nothing, and asks at once when it is shown", async (t) => {
+  const node = await production();
   const page = await open(t, node, "#/", { prepare: (fresh) => fresh.clock.install() });
-  await see(page, "No packets in the last hour");
+  await see(page, "Oldest waiting");
   // A browser without windows never hides a tab. Counting in the page keeps out the requests that began before.
   const setHidden = (hidden: boolean) =>
     page.evaluate((value) => {
@@ -82,19 +86,21 @@ test("a hidden tab asks nothing, and asks at once when it is shown", async (t) =
 });
 
 test("an answer that breaks a page leaves the menu working", async (t) => {
+  const node = await production();
   const prepare = (fresh: Page) => fresh.removeAllListeners("pageerror").route("**/v1/cluster", (route) => route.fulfill({ json: {} }));
   const page = await open(t, node, "#/cluster", { prepare });
   await see(page, "This page cannot be shown");
   await page.getByRole("link", { name: "Access" }).click();
-  await row(page, "team-100").waitFor();
+  await row(page, node.namespace).waitFor();
 });
 
 test("times follow the node's clock, not the browser's", async (t) => {
-  await node.paste("echo x | waystation schedule create hourly --cron @hourly --repo r");
+  const node = await production();
+  await node.paste("echo x | waystation schedule create hourly --cron @hourly --repo r --namespace " + node.namespace);
   const page = await open(t, node, "#/access?tab=schedules", {
     prepare: (fresh) => fresh.clock.setSystemTime(Date.now() + 5 * 86_400_000),
   });
-  await see(row(page, "hourly"), /^(in \d+ (s|min|h)|now|\d+ s ago)$/);
+  await see(row(page, "hourly"), /^(in \d+ (s|min|h)( \d+ s)?|now|\d+ s ago)$/);
 });
 
 async function tabTo(page: Page, target: Locator): Promise<void> {
@@ -107,15 +113,17 @@ async function tabTo(page: Page, target: Locator): Promise<void> {
 }
 
 test("the keyboard alone chooses a namespace, changes a limit and searches", async (t) => {
+  const node = await production();
+  await createTeams(node);
   const page = await open(t, node, "#/");
   const { keyboard } = page;
   await tabTo(page, page.getByRole("link", { name: "Access" }));
   await keyboard.press("Enter");
   await tabTo(page, page.getByRole("link", { name: "Limits" }));
   await keyboard.press("Enter");
-  await see(page, "Limits of default");
+  await see(page, `Limits of ${node.namespace}`);
 
-  await tabTo(page, button(page, "Namespace default"));
+  await tabTo(page, button(page, `Namespace ${node.namespace}`));
   await keyboard.press("Enter");
   await see(dialogOf(page), "There are more");
   assert.equal(await dialogOf(page).getByRole("link").count(), 8);
@@ -141,6 +149,8 @@ test("the keyboard alone chooses a namespace, changes a limit and searches", asy
 });
 
 test("a long list has pages with links of their own, and a wrong link is explained", async (t) => {
+  const node = await production();
+  await createTeams(node);
   const page = await open(t, node, "#/access");
   await page.getByRole("link", { name: "Next page" }).click();
   await row(page, "team-159").waitFor();

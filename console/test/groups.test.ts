@@ -2,15 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Page } from "playwright-core";
 import type { Schemas } from "../src/api/call";
-import { assertAccessible, button, dialogOf, eventually, go, hostile, open, row, see, startNode } from "./harness";
-import { confirm, createGroup, fill, groupPath, link, linkTo, pull, runShown, settle, work } from "./queue";
+import { assertAccessible, button, dialogOf, eventually, go, hostile, open, row, see, production, type TestNode } from "./harness";
+import { confirm, createGroup, figure, fill, groupPath, link, linkTo, pull, runShown, settle, work } from "./queue";
 
-const node = await startNode({ keys: "optional" });
-const signedOut = { key: "" };
+const groupOf = (node: TestNode, name: string) => node.api<Schemas["Group"]>("GET", groupPath(name));
 
-const groupOf = (name: string) => node.api<Schemas["Group"]>("GET", groupPath(name));
-
-async function waiting(repo: string): Promise<string | undefined> {
+async function waiting(node: TestNode, repo: string): Promise<string | undefined> {
   return (await node.api<Schemas["GetRepositoryResponse"]>("GET", `/v1/repos/${encodeURIComponent(repo)}`)).groups[0]?.waiting;
 }
 
@@ -19,12 +16,12 @@ async function fillIn(page: Page, fields: Record<string, string>): Promise<void>
 }
 
 test("the list starts with who is behind, and pages and filters on the node", async (t) => {
-  await node.cli("namespace", "create", "many");
-  const page = await open(t, node, "#/groups?namespace=many", signedOut);
+  const node = await production();
+  const page = await open(t, node, "#/groups");
   await see(page, "This namespace has no groups yet");
-  const create = (name: string, repos: string) => node.api("POST", "/v1/groups", { name, repos: [repos] }, { namespace: "many" });
+  const create = (name: string, repos: string) => node.api("POST", "/v1/groups", { name, repos: [repos] });
   await Promise.all([create("zz-behind", "busy"), ...Array.from({ length: 51 }, (_, i) => create(`calm-${i + 10}`, "calm"))]);
-  await node.send("busy", { text: "waits" }, { namespace: "many" });
+  await node.send("busy", { text: "waits" });
 
   await see(page, "1 to 50 of 52");
   await see(page.getByRole("row").nth(1), "zz-behind");
@@ -41,6 +38,7 @@ test("the list starts with who is behind, and pages and filters on the node", as
 });
 
 test("a group shows its stuck repositories, limits, variants, workers and forecast", async (t) => {
+  const node = await production();
   const { group, repo } = hostile;
   const settings = { repos: ["<*", "old"], order_policy: "block", budget: "500/h", variant: "<b>v2", variant_share: "0%" };
   await createGroup(node, group, settings);
@@ -48,7 +46,7 @@ test("a group shows its stuck repositories, limits, variants, workers and foreca
     await node.send(name, { text: "x", cost: 60 });
     await work(node, group, 1, { outcome: "dead", error: hostile.text }, { worker: hostile.markup });
   }
-  const page = await open(t, node, "#/groups", signedOut);
+  const page = await open(t, node, "#/groups");
   await linkTo(page, hostile.groupShown).click();
   const stuck = page.getByRole("table", { name: "Stuck repositories" }).getByRole("link");
   await eventually(async () => assert.deepEqual(await stuck.allInnerTexts(), ["old", hostile.repoShown]));
@@ -69,15 +67,16 @@ test("a group shows its stuck repositories, limits, variants, workers and foreca
   await linkTo(page, "Workers").click();
   await see(row(page, hostile.markup), "healthy");
   await go(page, "#/groups/tpyo");
-  await see(page, "The namespace default has no such group");
+  await see(page, `The namespace ${node.namespace} has no such group`);
 });
 
 test("the form sets and removes every kind of setting, and its command does the same", async (t) => {
-  const page = await open(t, node, "#/groups", signedOut);
+  const node = await production();
+  const page = await open(t, node, "#/groups");
   const [clicked, pasted] = ["clicked it's $(id)", "-pasted it's $(id)"];
   const assertSame = async (expected: Partial<Schemas["Group"]>) => {
-    const one = await groupOf(clicked);
-    assert.deepEqual({ ...one, name: pasted, start: "" }, { ...(await groupOf(pasted)), start: "" });
+    const one = await groupOf(node, clicked);
+    assert.deepEqual({ ...one, name: pasted, start: "" }, { ...(await groupOf(node, pasted)), start: "" });
     assert.deepEqual(one, { ...one, ...expected });
     assert.ok(Math.abs(Date.now() - Date.parse(one.start) - 26 * 3_600_000) < 600_000, one.start);
   };
@@ -115,17 +114,18 @@ test("the form sets and removes every kind of setting, and its command does the 
   }
   await assertSame({ max_attempts: 7, max_batch: 4, kind_result_ttl: { scan: "3h0m0s" } });
   assert.deepEqual(
-    Object.keys(await groupOf(clicked)).filter((key) => /^(rate_limit|variant|stop_superseded)/.test(key)),
+    Object.keys(await groupOf(node, clicked)).filter((key) => /^(rate_limit|variant|stop_superseded)/.test(key)),
     [],
   );
 });
 
 for (const way of ["buttons", "commands"]) {
   test(`pause, resume, purge, seek and delete work by their ${way}`, async (t) => {
+    const node = await production();
     const [group, repo] = [`${way} ${hostile.group}`, `control/${way}`];
     await createGroup(node, group, { repos: [repo] });
     await fill(node, 3, () => ({ repo_id: repo, text: "x" }));
-    const page = await open(t, node, link("groups", group), signedOut);
+    const page = await open(t, node, link("groups", group));
     const act = async (verb: string, prepare?: () => Promise<unknown>) => {
       await button(page, verb).click();
       await prepare?.();
@@ -133,22 +133,23 @@ for (const way of ["buttons", "commands"]) {
     };
 
     await act("Pause");
-    assert.equal((await groupOf(group)).paused, true);
+    assert.equal((await groupOf(node, group)).paused, true);
     await act("Resume");
     await settle(node, group, await pull(node, group), { outcome: "done" });
     await act("Purge", async () => {
       await see(dialogOf(page), "2 packets");
       await node.send(repo, { text: "after the count" });
     });
-    await eventually(async () => assert.equal(await waiting(repo), "1"));
+    await eventually(async () => assert.equal(await waiting(node, repo), "1"));
     await act("Seek", () => fillIn(page, { "Continue at": "now" }));
-    await eventually(async () => assert.equal(await waiting(repo), "0"));
+    await eventually(async () => assert.equal(await waiting(node, repo), "0"));
     await act("Delete", () => dialogOf(page).getByRole("textbox").fill(`${way} ${hostile.groupShown}`));
-    await assert.rejects(groupOf(group), /404/);
+    await assert.rejects(groupOf(node, group), /404/);
   });
 }
 
 test("a key without admin is offered no action", async (t) => {
+  const node = await production();
   await createGroup(node, "watched", { repos: ["watched"] });
   for (const [permission, shown] of [
     ["monitor", "Stuck repositories"],
@@ -161,4 +162,31 @@ test("a key without admin is offered no action", async (t) => {
     await see(page, shown);
     assert.equal(await page.getByRole("main").getByRole("button").count(), 0);
   }
+});
+
+test("packets behind a failing one count as waiting, and the next attempt has its minutes", async (t) => {
+  const node = await production();
+  await createGroup(node, "ci");
+  await fill(node, 12, () => ({ repo_id: "failing", text: "x" }));
+  await work(node, "ci", 1, { outcome: "retry", retry_after_ms: 114 * 60_000 });
+  const page = await open(t, node, "#/groups");
+  await see(row(page, "ci"), /^12$/);
+  await linkTo(page, "ci").click();
+  await see(figure(page, "Waiting"), /^12$/);
+  await see(figure(page, "Waiting"), "12 of them for a retry");
+  await go(page, "#/repos/failing");
+  await see(page, /next attempt in 1 h 5\d min/);
+});
+
+test("the commands for a first worker run with a key, in the page's namespace", async (t) => {
+  const node = await production();
+  const page = await open(t, node, "#/groups");
+  const workOne = async () => node.paste((await page.locator(".copyable code").innerText()).replace(/-- (cat|CMD)/, "--max 1 -- cat"));
+  await node.send("first", { text: "one" });
+  assert.match(await workOne(), /one$/);
+  await node.api("DELETE", groupPath("ci"));
+  await node.send("second", { text: "two" });
+  await go(page, "#/repos/second");
+  await see(page, "No group takes this repository");
+  assert.match(await workOne(), /two$/);
 });

@@ -1,13 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { assertAccessible, eventually, hostile, open, row, see, startNode } from "./harness";
-
-const node = await startNode();
+import { assertAccessible, eventually, hostile, open, row, see, production, singleNode } from "./harness";
 
 test("a new node is well, and its first steps work as they are shown", async (t) => {
+  const node = await singleNode(t);
   const page = await open(t, node);
   await see(page, "All is well");
-  await see(page, "No packets in the last hour");
+  await see(page, /No packets since \d|No figures yet/);
   await assertAccessible(page);
   assert.match(await node.paste(await page.locator(".empty code").innerText()), /fix the parser/);
 
@@ -17,6 +16,7 @@ test("a new node is well, and its first steps work as they are shown", async (t)
 });
 
 test("a finding of any namespace leads to its repository, and a slow packet shows its stages", async (t) => {
+  const node = await production();
   const shop = { namespace: "shop" };
   const group = `/v1/groups/${encodeURIComponent(hostile.group)}`;
   await node.cli("namespace", "create", "shop");
@@ -50,6 +50,7 @@ test("a finding of any namespace leads to its repository, and a slow packet show
 });
 
 test("all is not well while something could not be checked", async (t) => {
+  const node = await production();
   const json = { findings: [], total: 0, unknown: ["partition 1 did not answer"] };
   const page = await open(t, node, "#/", { prepare: (fresh) => fresh.route("**/v1/findings*", (route) => route.fulfill({ json })) });
   await see(page, "Partition 1 did not answer.");

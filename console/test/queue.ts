@@ -77,3 +77,7 @@ export async function downloaded(page: Page, start: () => Promise<unknown>): Pro
 export function linkTo(page: Page, name: string | RegExp) {
   return page.getByRole("main").getByRole("link", { name, exact: true });
 }
+
+export function figure(page: Page, label: string) {
+  return page.locator(".figure").filter({ has: page.getByText(label, { exact: true }) });
+}

@@ -5,21 +5,32 @@ import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import type { Page } from "playwright-core";
 import type { Schemas } from "../src/api/call";
-import { assertAccessible, button, dialogOf, eventually, go, hostile, open, see, shownCommand, startNode } from "./harness";
+import {
+  assertAccessible,
+  button,
+  dialogOf,
+  eventually,
+  go,
+  hostile,
+  open,
+  see,
+  shownCommand,
+  production,
+  revive,
+  type TestNode,
+} from "./harness";
 import { confirm, createGroup, downloaded, fill, groupPath, link, linkTo, pull, runShown, settle, work } from "./queue";
-
-const node = await startNode({ keys: "optional" });
-const signedOut = { key: "" };
 
 const stops = (page: Page) => page.getByRole("list", { name: "Packets" }).getByRole("link");
 const viewer = (page: Page, name = "Content") => page.getByRole("group", { name, exact: true });
 const base64 = (content: Buffer | string) => Buffer.from(content).toString("base64");
 
-function stored(repo: string, sequence: number) {
+function stored(node: TestNode, repo: string, sequence: number) {
   return node.api<Schemas["LookupPacketResponse"]>("GET", `/v1/repos/${encodeURIComponent(repo)}/packets/${sequence}?by=sequence`);
 }
 
 test("the lane shows each state, and a packet its metadata, errors, output and result", async (t) => {
+  const node = await production();
   const { group, repo, text, textShown } = hostile;
   await createGroup(node, group, { repos: ["<*"], newest_by: "kind", backoff_base: "1ms" });
   await node.send(repo, { text: "one" });
@@ -31,7 +42,7 @@ test("the lane shows each state, and a packet its metadata, errors, output and r
   const leased = await pull(node, group, 1, { worker: "<b>w1" });
   for (const packet of [{ kind: "push" }, { kind: "push" }, { deliver_after: "1h" }]) await node.send(repo, { text: "x", ...packet });
 
-  const page = await open(t, node, link("repos", repo), signedOut);
+  const page = await open(t, node, link("repos", repo));
   await see(page.getByRole("heading", { level: 1 }), hostile.repoShown);
   const states = [
     /^1 Settled/,
@@ -72,7 +83,7 @@ test("the lane shows each state, and a packet its metadata, errors, output and r
   await Promise.all([page.waitForResponse("**/output?*"), hide(false)]);
   await node.kill();
   await see(page, "has not answered");
-  await node.start();
+  await revive(node);
   await eventually(() => write(Buffer.byteLength(text) + 1, "after the restart"));
   await see(viewer(page, "Live output"), "after the restart");
   assert.equal(await viewer(page, "Live output").getByText(textShown).count(), 1);
@@ -86,6 +97,7 @@ test("the lane shows each state, and a packet its metadata, errors, output and r
 });
 
 test("contents are highlighted, coloured, folded, decoded or shown as hex", async (t) => {
+  const node = await production();
   const repo = "a/../packets/1/packets";
   const packed = gzipSync("package main\n\nfunc main() {}\n");
   const deep = JSON.stringify({ secret: "folded away", padding: "x".repeat(700) });
@@ -98,7 +110,7 @@ test("contents are highlighted, coloured, folded, decoded or shown as hex", asyn
   ]) {
     await node.send(repo, packet);
   }
-  const page = await open(t, node, link("repos", repo, { packet: "1" }), signedOut);
+  const page = await open(t, node, link("repos", repo, { packet: "1" }));
   const colour = (words: string) =>
     viewer(page)
       .getByText(words, { exact: true })
@@ -129,6 +141,7 @@ test("contents are highlighted, coloured, folded, decoded or shown as hex", asyn
 });
 
 test("the page draws only a small part of 8 MiB, of whatever shape", async (t) => {
+  const node = await production();
   const size = 8 << 20;
   const shapes: [content: Buffer | string, shown: RegExp][] = [
     [`export ${"a<".repeat(size / 2 - 4)}`, /Page\s+of 525/],
@@ -136,7 +149,7 @@ test("the page draws only a small part of 8 MiB, of whatever shape", async (t) =
     [`[${"0,".repeat(size / 2 - 2)}0]`, /Show more members/],
     ["\n".repeat(size), /Page\s+of 20,972/],
   ];
-  const page = await open(t, node, "#/", signedOut);
+  const page = await open(t, node, "#/");
   for (const [i, [content, shown]] of shapes.entries()) {
     await node.send(`huge/${i}`, { content: base64(content) });
     await go(page, link("repos", `huge/${i}`));
@@ -153,9 +166,10 @@ test("the page draws only a small part of 8 MiB, of whatever shape", async (t) =
 });
 
 test("send and cancel work by their buttons and by their commands", async (t) => {
+  const node = await production();
   const repo = `-send ${hostile.repo}`;
   for (const group of ["first", "second"]) await createGroup(node, group, { repos: ["-send*"] });
-  const page = await open(t, node, link("repos", repo), signedOut);
+  const page = await open(t, node, link("repos", repo));
   await see(page, "This repository has no packets yet");
   const field = (label: string) => dialogOf(page).getByLabel(label, { exact: true });
   await button(page, "Send a packet").click();
@@ -181,7 +195,7 @@ test("send and cancel work by their buttons and by their commands", async (t) =>
     priority: "HIGH",
     deliver_after: "3600s",
   };
-  for (const sequence of [1, 2]) assert.deepEqual(essence(await stored(repo, sequence)), expected);
+  for (const sequence of [1, 2]) assert.deepEqual(essence(await stored(node, repo, sequence)), expected);
 
   writeFileSync(join(node.folder, "it's.bin"), Buffer.from([0, 255]));
   await button(page, "Send a packet").click();
@@ -198,7 +212,7 @@ test("send and cancel work by their buttons and by their commands", async (t) =>
   await button(page, "Cancel packet").click();
   await field("Cancel it for all groups").check();
   await confirm(page, "Cancel the packet");
-  const states = async (sequence: number) => (await stored(repo, sequence)).groups.map(({ state }) => state);
+  const states = async (sequence: number) => (await stored(node, repo, sequence)).groups.map(({ state }) => state);
   assert.deepEqual(
     [await states(1), await states(2)],
     [
@@ -211,11 +225,12 @@ test("send and cancel work by their buttons and by their commands", async (t) =>
 });
 
 test("a long lane is paged, a limit is raised, and a parked repository is unparked", async (t) => {
+  const node = await production();
   await createGroup(node, "limited", { repos: ["long"], rate_limit: "1/h" });
   await fill(node, 100, (i) => ({ repo_id: "long", packet_id: `id-${i + 1}` }));
   await work(node, "limited", 1, { outcome: "done" });
   const waitingPull = work(node, "limited", 1, { outcome: "done" }, { wait_ms: 60_000 });
-  const page = await open(t, node, "#/repos/long", signedOut);
+  const page = await open(t, node, "#/repos/long");
   await button(page, "Change the setting").click();
   await dialogOf(page).getByLabel("Rate limit").fill("");
   await confirm(page, "Save");
@@ -238,7 +253,29 @@ test("a long lane is paged, a limit is raised, and a parked repository is unpark
   await page.unrouteAll({ behavior: "wait" });
 });
 
+test("a name in a right-to-left script does not reorder the command around it", async (t) => {
+  const node = await production();
+  await createGroup(node, "ci");
+  await node.send("שלום", { text: "x" });
+  const page = await open(t, node, link("repos", "שלום"));
+  await button(page, "Cancel packet").click();
+  const [name, sequence] = await dialogOf(page)
+    .locator("code")
+    .evaluate((code) =>
+      ["ש", "1"].map((character) => {
+        const texts = document.createTreeWalker(code, NodeFilter.SHOW_TEXT);
+        while (texts.nextNode() && !texts.currentNode.textContent!.includes(character));
+        const range = new Range();
+        range.setStart(texts.currentNode, texts.currentNode.textContent!.indexOf(character));
+        range.setEnd(texts.currentNode, range.startOffset + 1);
+        return range.getBoundingClientRect().x;
+      }),
+    );
+  assert.ok(name! < sequence!, "the sequence is drawn before the name");
+});
+
 test("a monitor sees the lane, but no content, error or action", async (t) => {
+  const node = await production();
   await createGroup(node, "private", { repos: ["private"], order_policy: "block" });
   await node.send("private", { text: "secret content", packet_id: "secret id" });
   await work(node, "private", 1, { outcome: "dead", error: "secret error" });

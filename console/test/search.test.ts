@@ -1,10 +1,9 @@
 import { test } from "node:test";
-import { assertAccessible, button, hostile, open, row, see, startNode } from "./harness";
+import { assertAccessible, button, hostile, open, row, see, production } from "./harness";
 import { fill, linkTo } from "./queue";
 
-const node = await startNode();
-
 test("a repository, a packet id or a sequence takes you there", async (t) => {
+  const node = await production();
   await node.send(`f/${hostile.repo}`, { text: "first" });
   await node.send(`f/${hostile.repo}`, { text: "second", packet_id: `id ${hostile.markup}` });
   await node.send("questions", { text: "unordered", packet_id: "q-1", unordered: true });
@@ -31,6 +30,7 @@ test("a repository, a packet id or a sequence takes you there", async (t) => {
 });
 
 test("text is searched in steps that can be stopped and continued", async (t) => {
+  const node = await production();
   await fill(node, 900, (i) => ({ repo_id: "haystack", text: i % 10 === 0 ? `${hostile.controls}<b>Needle</b> ${i}` : "hay" }));
   const page = await open(t, node, "#/repos/haystack");
   await page.getByLabel("Find a sequence, id or text").fill("needle");

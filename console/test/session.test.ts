@@ -2,13 +2,37 @@
 import assert from "node:assert/strict";
 import http from "node:http";
 import { test } from "node:test";
-import { assertAccessible, button, certificate, dialogOf, eventually, go, listen, open, row, see, startNode, startProxy } from "./harness";
+import {
+  assertAccessible,
+  button,
+  certificate,
+  dialogOf,
+  eventually,
+  go,
+  listen,
+  open,
+  row,
+  see,
+  production,
+  singleNode,
+  hasNginx,
+  startNginx,
+  type TestNode,
+  startProxy,
+} from "./harness";
 
-const node = await startNode({ keys: "required" });
-await node.paste("waystation namespace create shop; waystation group create ci --namespace shop");
+async function withShop(starting: Promise<TestNode>): Promise<TestNode> {
+  const node = await starting;
+  await node.api("POST", "/v1/namespaces", { name: (node.namespace = "shop") });
+  await node.api("POST", "/v1/groups", { name: "ci" });
+  return node;
+}
 
 test("a key becomes a cookie that scripts cannot read, and the shared link still leads to its page", async (t) => {
+  const node = await withShop(production());
   const page = await open(t, node, "#/access?tab=limits&namespace=shop", { key: "" });
+  await page.getByText("I have no key").click();
+  await see(page, "--namespace shop");
   for (const [typo, refusal] of [
     [node.key.slice(0, -1), /key/],
     ["密钥", /not allowed/],
@@ -36,7 +60,10 @@ test("a key becomes a cookie that scripts cannot read, and the shared link still
 });
 
 test("revoking a key ends its console session, and takes its figures off the screen", async (t) => {
-  const page = await open(t, node, "#/groups", { key: await node.createKey("leaver", "--namespace", "shop", "--allow", "monitor") });
+  const node = await withShop(production());
+  const page = await open(t, node, "#/groups?namespace=", {
+    key: await node.createKey("leaver", "--namespace", "shop", "--allow", "monitor"),
+  });
   await row(page, "ci").waitFor();
   await node.cli("key", "revoke", "leaver", "--namespace", "shop");
   await see(page, /Your console session has ended.*revoked/);
@@ -44,7 +71,7 @@ test("revoking a key ends its console session, and takes its figures off the scr
 });
 
 test("where keys are not required, a revoked key does not lock its browser out", async (t) => {
-  const relaxed = await startNode({ keys: "optional" });
+  const relaxed = await singleNode(t, { keys: "optional" });
   const page = await open(t, relaxed, "#/access?tab=keys", { key: await relaxed.createKey("me", "--allow", "admin") });
   await button(page, "Revoke me").click();
   await button(dialogOf(page), "Revoke").click();
@@ -52,6 +79,7 @@ test("where keys are not required, a revoked key does not lock its browser out",
 });
 
 test("rotating one's own key shows the new secret, although the old one's console session ends", async (t) => {
+  const node = await withShop(production());
   const page = await open(t, node, "#/access?tab=keys", { key: await node.createKey("me", "--namespace", "shop", "--allow", "admin") });
   await button(page, "Rotate me").click();
   await page.getByLabel("Keep the old secret for").fill("0s");
@@ -65,6 +93,7 @@ test("rotating one's own key shows the new secret, although the old one's consol
 });
 
 test("a key with few rights is offered only what it may do", async (t) => {
+  const node = await withShop(production());
   const links = async (page: Awaited<ReturnType<typeof open>>, name: string) =>
     page.getByRole("navigation", { name }).getByRole("link").allInnerTexts();
   const monitor = await open(t, node, "#/access", { key: await node.createKey("watcher", "--namespace", "shop", "--allow", "monitor") });
@@ -92,7 +121,8 @@ test("a key with few rights is offered only what it may do", async (t) => {
 
 for (const keys of ["required", undefined] as const) {
   test(`a page of another origin cannot make the browser act, ${keys ? "with a console session" : "on a node without keys"}`, async (t) => {
-    const target = keys ? node : await startNode();
+    // A form cannot name a namespace, and the other page is only of the same site if neither has TLS.
+    const target = await singleNode(t, { keys });
     await target.cli("group", "create", "victim");
     const page = await open(t, target, "#/groups");
     await row(page, "victim").waitFor();
@@ -123,6 +153,7 @@ for (const keys of ["required", undefined] as const) {
 }
 
 test("it works under a path prefix behind a TLS proxy, and says when the proxy has lost the node", async (t) => {
+  const node = await withShop(singleNode(t, { keys: "required" }));
   const base = await startProxy(t, node, { prefix: "/tools/queue", tls: await certificate(node) });
   const page = await open(t, node, "#/access", { base });
   await button(page, "New namespace").click();
@@ -140,3 +171,21 @@ test("it works under a path prefix behind a TLS proxy, and says when the proxy h
   await eventually(async () => assert.equal(await page.locator(".away, .stale").count(), 0));
   await button(page, "Sign out").waitFor();
 });
+
+test(
+  "behind nginx, configured as the docs say, a group's settings are changed",
+  { skip: !hasNginx && "nginx is not installed" },
+  async (t) => {
+    const node = await withShop(singleNode(t, { keys: "required" }));
+    await node.api("POST", "/v1/groups", { name: "a/b" });
+    const base = await startNginx(t, node);
+    const page = await open(t, node, "#/groups/a%2Fb?tab=settings", { base });
+    const status = async (path: string) =>
+      (await page.request.get(base + path, { headers: { Authorization: `Bearer ${node.key}` } })).status();
+    assert.deepEqual(await Promise.all(["openapi.json", "licenses.txt", "metrics"].map(status)), [200, 200, 404]);
+    await button(page, "Change settings").click();
+    await dialogOf(page).getByLabel("Max attempts").fill("17");
+    await button(page, "Save").click();
+    await see(row(page, "Max attempts"), /^17$/);
+  },
+);

@@ -5,11 +5,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { Locator, Page } from "playwright-core";
-import { button, dialogOf, eventually, open, see, startNode } from "./harness";
+import { button, dialogOf, eventually, open, see, production, revive, type TestNode } from "./harness";
 import { createGroup, fill, work } from "./queue";
 
 const others = Number(process.env.CONSOLE_REPOSITORIES ?? 500);
-const node = await startNode();
 
 interface Case {
   cause: string;
@@ -18,7 +17,7 @@ interface Case {
   /** The packet that gets the repository stuck. A harmless one follows it. */
   packet: object;
   explanation: RegExp;
-  mend: (page: Page, click: (target: Locator) => Promise<void>) => Promise<unknown>;
+  mend: (page: Page, click: (target: Locator) => Promise<void>, node: TestNode) => Promise<unknown>;
 }
 
 const press =
@@ -66,7 +65,7 @@ const cases: Case[] = [
     packet: { text: "fine" },
     explanation: /No worker is connected/,
     // A browser cannot start a program. It offers the command.
-    async mend(page, click) {
+    async mend(page, click, node) {
       const why = page.getByRole("region", { name: "Why" });
       await click(button(why, "Copy the command"));
       await node.paste((await why.locator("code").innerText()).replace("-- CMD", "--exit-when-empty -- true"));
@@ -77,6 +76,7 @@ const cases: Case[] = [
 const program = `case $(cat) in crash) kill -9 $$;; reject) test -e fixed || { echo "unknown schema" >&2; exit 65; };; esac`;
 
 test("five causes", async (t) => {
+  const node = await production();
   const share = Math.ceil(others / cases.length);
   const stuckName = (group: string) => `${group}/repo-${Math.floor(share / 2)}x`;
   for (const { cause, group, settings, packet } of cases) {
@@ -89,6 +89,9 @@ test("five causes", async (t) => {
   for (const group of ["build", "review"])
     await eventually(async () => assert.match(await node.cli("dead", "list", "--group", group), /rejected/));
   writeFileSync(join(node.folder, "fixed"), "");
+  const key = await node.createKey("team", "--allow", "admin");
+  await Promise.all([node, ...node.peers].map((one) => one.kill()));
+  await revive(node);
 
   for (const { cause, group, explanation, mend } of cases) {
     await t.test(cause, async (sub) => {
@@ -98,10 +101,10 @@ test("five causes", async (t) => {
         await target.click();
         clicks++;
       };
-      const page = await open(sub, node, "#/");
+      const page = await open(sub, node, "#/", { key });
       await click(page.getByRole("link", { name: stuckName(group) }).first());
       await eventually(async () => assert.match(await page.getByRole("region", { name: "Why" }).innerText(), explanation));
-      await mend(page, click);
+      await mend(page, click, node);
       await see(page.getByRole("region", { name: "Why" }), "Idle");
       await see(page.getByRole("list", { name: "Packets" }).getByRole("link").last(), "Settled");
       sub.diagnostic(

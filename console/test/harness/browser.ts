@@ -27,6 +27,14 @@ function launch(): Promise<Browser> {
   return chromium.launch({ executablePath, args });
 }
 
+const namespaces = new WeakMap<Page, string | undefined>();
+
+/** Adds the test's namespace to a link that names none. */
+function inNamespace(page: Page, link: string): string {
+  const namespace = namespaces.get(page);
+  return !namespace || /[?&]namespace=/.test(link) ? link : `${link}${link.includes("?") ? "&" : "?"}namespace=${namespace}`;
+}
+
 interface OpenOptions extends BrowserContextOptions {
   /** The key to sign in with. The default is the administrator's, if the node has one. Empty does not sign in. */
   key?: string;
@@ -40,7 +48,12 @@ interface OpenOptions extends BrowserContextOptions {
  * Opens a link such as "#/groups" in a new browser profile. The test fails at its end if the page has logged an error,
  * broken the content security policy, opened an alert, or asked another origin for something.
  */
-export async function open(t: TestContext, node: Pick<TestNode, "address" | "key">, link = "#/", options: OpenOptions = {}): Promise<Page> {
+export async function open(
+  t: TestContext,
+  node: Pick<TestNode, "address" | "key"> & Partial<TestNode>,
+  link = "#/",
+  options: OpenOptions = {},
+): Promise<Page> {
   const { key = node.key, base: given, prepare, ...settings } = options;
 
   const context = await (await (browser ??= launch())).newContext({ viewport: desktop, ignoreHTTPSErrors: true, ...settings });
@@ -57,7 +70,8 @@ export async function open(t: TestContext, node: Pick<TestNode, "address" | "key
     assert.deepEqual(problems, []);
   });
   await prepare?.(page);
-  await page.goto(base + link);
+  namespaces.set(page, node.namespace);
+  await page.goto(base + inNamespace(page, link));
   if (key) {
     if (await page.locator(".account, input[type=password]").evaluate((found) => found.matches(".account"))) {
       await button(page, "Sign in").click();
@@ -96,7 +110,7 @@ function watch(page: Page, base: string): string[] {
 
 /** Goes to a link in the same console. */
 export async function go(page: Page, link: string): Promise<void> {
-  await page.goto(new URL(link, page.url()).href);
+  await page.goto(new URL(inNamespace(page, link), page.url()).href);
 }
 
 /** Waits until a text is visible. */

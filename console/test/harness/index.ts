@@ -2,3 +2,5 @@ export { assertAccessible, button, dialogOf, eventually, go, open, row, see, sho
 export * as hostile from "./hostile";
 export { startCluster, startNode, type TestNode } from "./node";
 export { certificate, listen, startProxy } from "./proxy";
+export { hasNginx, startNginx } from "./nginx";
+export { production, revive, secured, singleNode } from "./setup";

@@ -1,15 +1,20 @@
 import { execFile, spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import http from "node:http";
+import https from "node:https";
 import { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { text as readText } from "node:stream/consumers";
 import { promisify } from "node:util";
 
 const run = promisify(execFile);
 export const binary = process.env.WAYSTATION_BIN ? resolve(process.env.WAYSTATION_BIN) : "waystation";
 // The variables of a real cluster must not reach the tests.
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("WAYSTATION_")));
+
+const certs = "waystation-certs";
 
 const cleanups: (() => void)[] = [];
 process.once("exit", () => cleanups.forEach((cleanup) => cleanup()));
@@ -21,13 +26,19 @@ interface CallOptions {
   key?: string;
 }
 
-/** A real node on loopback. It is removed at the latest when the test file ends. */
+/** A real node on loopback. It is removed at the latest when the process ends. */
 export class TestNode {
   /** Such as http://127.0.0.1:40123. It stays the same after a restart. */
   address = "";
   grpc = "";
   gossip = "";
   pid = 0;
+  /** The namespace of api, cli, spawn and the links that a test opens. Empty means default. */
+  namespace = "";
+  /** The CA's certificate, if the node has TLS. */
+  ca: Buffer | undefined;
+  /** The first node of a cluster has the others here. */
+  peers: TestNode[] = [];
   /** The node's files, and the working folder of commands. */
   readonly folder = mkdtempSync(join(tmpdir(), "waystation-console-"));
   #ports = ["--http", "--listen", "--gossip", "--peer"].flatMap((flag) => [flag, "127.0.0.1:0"]);
@@ -45,24 +56,28 @@ export class TestNode {
     });
   }
 
+  get running(): boolean {
+    return this.#child !== undefined;
+  }
+
   /** Starts the node, or starts it again after kill. */
   async start(): Promise<void> {
     const args = ["--data-dir", "data", ...this.#ports, ...this.args];
     const child = (this.#child = spawn(binary, args, { cwd: this.folder, env, stdio: ["ignore", "pipe", "pipe"] }));
-    const [, grpc, http, gossip, peer] = await new Promise<string[]>((started, reject) => {
+    const [, grpc, web, gossip, peer] = await new Promise<string[]>((started, reject) => {
       let log = "";
       for (const output of [child.stdout, child.stderr]) {
         output.setEncoding("utf8").on("data", (text: string) => {
           log = (log + text).slice(-16384);
-          const banner = /gRPC +(\S+).*HTTP +http:\/\/(\S+).*gossip +(\S+), peers (\S+)\s/s.exec(log);
+          const banner = /gRPC +([\d.:]+).*HTTP +https?:\/\/(\S+).*gossip +(\S+), peers ([\d.:]+)[\s,]/s.exec(log);
           if (banner) started(banner);
         });
       }
       child.once("close", () => reject(new Error(`the node has ended:\n${log}`)));
       child.once("error", (cause) => reject(new Error(`cannot start ${binary}: set WAYSTATION_BIN to the program's path`, { cause })));
     });
-    this.#ports = ["--http", http!, "--listen", grpc!, "--gossip", gossip!, "--peer", peer!];
-    this.address = `http://${http!}`;
+    this.#ports = ["--http", web!, "--listen", grpc!, "--gossip", gossip!, "--peer", peer!];
+    this.address = `${this.ca ? "https" : "http"}://${web!}`;
     this.grpc = grpc!;
     this.gossip = gossip!;
     this.pid = child.pid!;
@@ -79,18 +94,24 @@ export class TestNode {
   }
 
   /** Calls the API with JSON, and throws unless the call succeeds. */
-  async api<T = unknown>(method: string, path: string, body?: object, { namespace, key = this.key }: CallOptions = {}): Promise<T> {
-    const response = await fetch(this.address + path, {
+  async api<T = unknown>(
+    method: string,
+    path: string,
+    body?: object,
+    { namespace = this.namespace, key = this.key }: CallOptions = {},
+  ): Promise<T> {
+    const request = (this.ca ? https : http).request(this.address + path, {
       method,
-      body: body && JSON.stringify(body),
+      ca: this.ca,
       headers: {
         ...(body && { "Content-Type": "application/json" }),
         ...(key && { Authorization: `Bearer ${key}` }),
         ...(namespace && { "Waystation-Namespace": namespace }),
       },
     });
-    const text = await response.text();
-    if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
+    const [response] = (await once(request.end(body && JSON.stringify(body)), "response")) as [http.IncomingMessage];
+    const text = await readText(response);
+    if (response.statusCode! >= 300) throw new Error(`${method} ${path}: ${response.statusCode!} ${text}`);
     return JSON.parse(text || "null") as T;
   }
 
@@ -112,9 +133,9 @@ export class TestNode {
     return end;
   }
 
-  /** Runs a line that the console has shown, as a user would paste it into bash. */
+  /** Runs a line that the console has shown, as a user would paste it into bash. The line itself must name its namespace. */
   async paste(line: string): Promise<string> {
-    return (await run("bash", ["-ec", `waystation() { "$PROGRAM" "$@"; }\n${line}`], this.#commandOptions())).stdout;
+    return (await run("bash", ["-ec", `waystation() { "$PROGRAM" "$@"; }\n${line}`], this.#commandOptions(""))).stdout;
   }
 
   /** Creates a key with the flags of `key create`, and returns its secret. */
@@ -122,33 +143,50 @@ export class TestNode {
     return (await this.cli("key", "create", name, ...flags)).trim();
   }
 
-  #commandOptions() {
-    const own = { PROGRAM: binary, WAYSTATION_ADDR: this.address, ...(this.key && { WAYSTATION_KEY: this.key }) };
+  #commandOptions(namespace = this.namespace) {
+    const own = {
+      PROGRAM: binary,
+      WAYSTATION_ADDR: this.address,
+      ...(this.key && { WAYSTATION_KEY: this.key }),
+      ...(this.ca && { WAYSTATION_TLS_CA: `${certs}/node-ca.pem` }),
+      ...(namespace && { WAYSTATION_NAMESPACE: namespace }),
+    };
     return { cwd: this.folder, env: { ...env, ...own }, maxBuffer: 64 << 20 };
   }
 }
 
-interface NodeOptions {
+export interface NodeOptions {
   /** With required, calls without a key are refused. With optional, the node only has an administrator's key. */
   keys?: "required" | "optional";
+  /** For clients and between the nodes. */
+  tls?: boolean;
   args?: string[];
 }
 
-export async function startNode({ keys, args = [] }: NodeOptions = {}, key?: string): Promise<TestNode> {
+export async function startNode({ keys, tls, args = [] }: NodeOptions = {}, first?: TestNode): Promise<TestNode> {
   const flags = ["--name", "n1", "--partitions", "2", ...(args.includes("--join") ? [] : ["--join", "none"])];
   if (keys) flags.push("--admin-key-file", "admin.key", `--require-keys=${String(keys === "required")}`);
-  const node = new TestNode(key ?? (keys ? (await run(binary, ["key", "generate"])).stdout.trim() : ""), [...flags, ...args]);
+  if (tls) {
+    for (const port of ["tls", "peer"]) flags.push(`--${port}-cert`, `${certs}/own.pem`, `--${port}-key`, `${certs}/own-key.pem`);
+    flags.push("--peer-ca", `${certs}/node-ca.pem`, "--gossip-key-file", `${certs}/gossip.key`);
+  }
+  const node = new TestNode(first?.key ?? (keys ? (await run(binary, ["key", "generate"])).stdout.trim() : ""), [...flags, ...args]);
+  if (tls) {
+    if (first) cpSync(join(first.folder, certs), join(node.folder, certs), { recursive: true });
+    else await node.paste("waystation cert ca; waystation cert node own");
+    node.ca = readFileSync(join(node.folder, certs, "node-ca.pem"));
+  }
   await node.start();
   return node;
 }
 
 /** Starts the nodes n1, n2 and so on, each in a zone of its own, and waits until the partitions have their copies. */
-export async function startCluster(size: number, { keys, args = [] }: NodeOptions = {}): Promise<[TestNode, ...TestNode[]]> {
-  const first = await startNode({ keys, args: [...args, "--zone", "zone-1"] });
+export async function startCluster(size: number, { keys, tls, args = [] }: NodeOptions = {}): Promise<[TestNode, ...TestNode[]]> {
+  const first = await startNode({ keys, tls, args: [...args, "--zone", "zone-1"] });
   const others = Array.from({ length: size - 1 }, (_, i) =>
-    startNode({ keys, args: [...args, "--name", `n${i + 2}`, "--zone", `zone-${i + 2}`, "--join", first.gossip] }, first.key),
+    startNode({ keys, tls, args: [...args, "--name", `n${i + 2}`, "--zone", `zone-${i + 2}`, "--join", first.gossip] }, first),
   );
-  const nodes = await Promise.all(others);
+  first.peers = await Promise.all(others);
   await first.cli("status", "--wait", "120s", "--copies", String(Math.min(size, 3)));
-  return [first, ...nodes];
+  return [first, ...first.peers];
 }

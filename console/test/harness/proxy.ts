@@ -24,7 +24,7 @@ export async function listen(t: TestContext, server: http.Server): Promise<strin
 /** Starts a reverse proxy in front of a node, and returns the console's address. With CONSOLE_DEV=1 it serves a fresh build. */
 export async function startProxy(
   t: TestContext,
-  node: Pick<TestNode, "address">,
+  node: Pick<TestNode, "address"> & Partial<TestNode>,
   { prefix = "", tls }: { prefix?: string; tls?: https.ServerOptions } = {},
 ): Promise<string> {
   const handle: http.RequestListener = (request, response) => {
@@ -38,10 +38,14 @@ export async function startProxy(
         .end(readFileSync(file));
     }
     const headers = { ...request.headers, host: new URL(node.address).host, "x-forwarded-proto": tls ? "https" : "http" };
-    const upstream = http.request(node.address, { path, method: request.method, headers, agent: false }, (answer) => {
-      response.writeHead(answer.statusCode!, answer.headers).flushHeaders();
-      answer.on("error", () => response.destroy()).pipe(response);
-    });
+    const upstream = (node.ca ? https : http).request(
+      node.address,
+      { ca: node.ca, path, method: request.method, headers, agent: false },
+      (answer) => {
+        response.writeHead(answer.statusCode!, answer.headers).flushHeaders();
+        answer.on("error", () => response.destroy()).pipe(response);
+      },
+    );
     upstream.on("error", () => (response.headersSent ? response.destroy() : response.writeHead(502).end("Bad gateway")));
     response.on("close", () => upstream.destroy());
     request.pipe(upstream);
