@@ -173,7 +173,7 @@ test("packets behind a failing one count as waiting, and the next attempt has it
   await see(row(page, "ci"), /^12$/);
   await linkTo(page, "ci").click();
   await see(figure(page, "Waiting"), /^12$/);
-  await see(figure(page, "Waiting"), "12 of them for a retry");
+  await see(figure(page, "Waiting"), "12 for a retry");
   await go(page, "#/repos/failing");
   await see(page, /next attempt in 1 h 5\d min/);
 });

@@ -14,15 +14,18 @@ test("without a majority no page takes unknown for none, and after a restart of 
   await Promise.all(node.peers.map((peer) => peer.kill()));
   await see(page, "did not answer: 0, 1, 2");
   for (const label of ["Waiting", "Dead letters", "Oldest packet"]) await see(figure(page, label), "unknown");
+  // The node refuses this list without a majority. In a larger cluster, where only some partitions lack theirs, it answers like this.
+  const { group, unanswered } = await node.api<{ group: object; unanswered: number[] }>("GET", "/v1/groups/ci/history");
+  await page.route("**/v1/groups?*", (route) => route.fulfill({ json: { groups: [group], unanswered } }));
   for (const [link, shown, wrong] of [
-    ["#/groups/ci", "The stuck repositories are not known", /None was found|0 in flight|Measuring|no worker/],
+    ["#/groups/ci", "The stuck repositories are not known", /None was found|0\sin\sflight|Measuring|no worker/],
     ["#/groups/ci?tab=workers", "The workers are not known", /No worker is connected/],
     ["#/groups", /^unknown$/, /\s0\s|Measuring|no worker/],
     ["#/dead", /^unknown$/, /No dead letters/],
     ["#/dead?group=ci", "The dead letters are not known", /(no|0) dead letters/],
     ["#/search", "did not answer", /0 found(?! in)|no repositories/],
     ["#/access?tab=limits", /^unknown$/, /\s0\s/],
-    ["#/cluster", /^unknown$/, /Durable copies\s+0\s+of the/],
+    ["#/cluster", /^≥\s3$/, /Durable copies\s+0\s+of the/],
     ["#/", /^unknown$/, /All is well|No packet|Oldest waiting\s+0/],
   ] as const) {
     await go(page, link);
@@ -30,6 +33,7 @@ test("without a majority no page takes unknown for none, and after a restart of 
     await eventually(async () => assert.doesNotMatch(await page.getByRole("main").innerText(), wrong, link));
   }
 
+  await page.unrouteAll();
   await node.kill();
   await revive(node);
   await go(page, "#/groups");

@@ -4,10 +4,10 @@ import { currentNamespace } from "../routes/location";
 import { Icon } from "./Icon";
 import { Text } from "./Text";
 
-/** Isolates each quoted word, so that a name in a right-to-left script cannot change places with its neighbours. Flags do not wrap. */
+/** Isolates the text beyond ASCII, so that a right-to-left script cannot reorder the rest of the line. Flags do not wrap. */
 function words(line: string) {
   return line
-    .split(/((?:'[^']*'|\\')+|--[a-z-]{1,30})/)
+    .split(/(\P{ASCII}+(?: \P{ASCII}+)*|--[a-z-]{1,30})/u)
     .map((part) => (/^--[a-z-]+$/.test(part) ? <span class="nowrap">{part}</span> : <Text multiline>{part}</Text>));
 }
 

@@ -81,7 +81,7 @@ function State({ cluster, node }: NodeProps) {
       </span>
     );
   }
-  const drained = node.state === "draining" && node.drain_requested && partitionsOn(cluster, node) === 0 && node.replicas === 0;
+  const drained = node.state === "draining" && node.drain_requested && partitionsOn(cluster, node) === 0;
   return <Badge tone={nodeTone(node)}>{drained ? "drained" : node.state}</Badge>;
 }
 

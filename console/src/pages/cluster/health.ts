@@ -34,8 +34,10 @@ export function worstFirst(partitions: Partition[]): Partition[] {
 }
 
 /** Counts the partitions that have a replica on the node. Node.replicas is 0 while the node is down. */
-export function partitionsOn({ partitions }: Cluster, { id }: ClusterNode): number {
-  return partitions.filter(({ voters, learners }) => voters.includes(id) || learners.includes(id)).length;
+export function partitionsOn({ partitions }: Cluster, { id, replicas }: ClusterNode): number {
+  const listed = partitions.filter(({ voters, learners }) => voters.includes(id) || learners.includes(id)).length;
+  // A partition without a leader lists no replicas.
+  return partitions.every(({ leader }) => leader) ? listed : Math.max(listed, replicas);
 }
 
 /** Returns the number of voters that each partition has without the node, if that is fewer than now. A partition has 1, 3 or 5. */

@@ -18,8 +18,8 @@ import { Stuck } from "./Stuck";
 const perPacket = (seconds: number | undefined) => (seconds ? duration(seconds * 1000) : "–");
 
 function besidesWaiting({ in_flight, delayed, backing_off = "0" }: NonNullable<Group["counts"]>): string {
-  const others = `${count(in_flight)} in flight, ${count(Number(delayed) - Number(backing_off))} delayed`;
-  return backing_off === "0" ? others : `${count(backing_off)} of them for a retry; ${others}`;
+  const others = `${count(in_flight)}\u00a0in\u00a0flight, ${count(Number(delayed) - Number(backing_off))}\u00a0delayed`;
+  return backing_off === "0" ? others : `${count(backing_off)} for a retry, ${others}`;
 }
 
 export function GroupStatus({ group, history }: { group: Group; history: GroupHistory }) {
