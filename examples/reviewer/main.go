@@ -45,5 +45,5 @@ func work(addr string, r *reviewer) error {
 		return err
 	}
 	defer c.Close()
-	return c.Work(ctx, "reviewers", r.review, client.WithExistingGroup(), client.WithConcurrency(1), client.WithPacketTimeout(10*time.Minute))
+	return c.Work(ctx, "reviewers", r.handler(), client.WithExistingGroup(), client.WithConcurrency(1), client.WithPacketTimeout(10*time.Minute))
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -10,38 +9,44 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/client/provider"
 )
 
 const (
 	answerTokens  = 200
 	bytesPerToken = 3 // lower it if reviews exceed their cost: the number depends on the model
-	outageDelay   = 5 * time.Second
+	probeTimeout  = 30 * time.Second
 )
 
-type reviewer struct{ url, model, key, forge string }
+type reviewer struct {
+	url, model, key, forge string
+	modelJudge, forgeJudge *provider.Judge
+}
 
-// review is the worker's handler.
+// handler returns the worker's handler. An outage of the model or of the forge holds the group.
+func (r *reviewer) handler() client.Handler {
+	r.modelJudge = &provider.Judge{HoldGroup: true, Grace: provider.DefaultGrace, Probe: r.probe}
+	r.forgeJudge = &provider.Judge{HoldGroup: true, Grace: provider.DefaultGrace}
+	return r.review
+}
+
 func (r *reviewer) review(ctx context.Context, d *client.Delivery) error {
 	d.SetCost(0) // until the model has accepted the request
 	prompt, err := r.prompt(ctx, d)
 	if err != nil {
 		return err
 	}
-	stream, err := r.ask(ctx, prompt)
-	if err != nil {
-		return err
-	}
-	defer stream.Close()
 	var answer bytes.Buffer
-	tokens, err := readAnswer(stream, io.MultiWriter(&answer, d.Output()))
-	d.SetCost(cmp.Or(tokens, d.Cost)) // a broken stream reports no usage
+	began := time.Now()
+	tokens, failure := r.ask(ctx, prompt, answerTokens, io.MultiWriter(&answer, d.Output()))
+	if failure == nil || failure.Status == 0 && failure.Cause != provider.Unreachable {
+		d.SetCost(cmp.Or(tokens, d.Cost)) // a broken stream reports no usage
+	}
 	d.SetResult(answer.Bytes())
-	return err
+	return r.modelJudge.Settle(ctx, d, began, failure)
 }
 
 // prompt returns the question about this push and the pushes that it replaces. The diff is cut to fit the
@@ -57,79 +62,94 @@ func (r *reviewer) prompt(ctx context.Context, d *client.Delivery) (string, erro
 	if err != nil {
 		return "", client.Dead(err)
 	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return "", err
+	began := time.Now()
+	diff, failure := fetch(req, room)
+	if failure != nil {
+		failure.Err = fmt.Errorf("get %s: %w", req.URL.Redacted(), failure.Err)
+	}
+	return question + string(diff), r.forgeJudge.Settle(ctx, d, began, failure)
+}
+
+// fetch returns the first bytes of the forge's response.
+func fetch(req *http.Request, limit int64) ([]byte, *provider.Failure) {
+	resp, failure := provider.Send(http.DefaultClient, req)
+	if failure != nil {
+		return nil, failure
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("get %s: %s", req.URL, resp.Status)
+		if failure = provider.ReadError(resp, nil); resp.StatusCode == http.StatusNotFound {
+			failure.Cause = provider.Unclear // the address may be right, and the commit gone
+		}
+		return nil, failure
 	}
-	diff, err := io.ReadAll(io.LimitReader(resp.Body, room))
-	return question + string(diff), err
+	diff, err := io.ReadAll(io.LimitReader(resp.Body, limit))
+	if err != nil {
+		return nil, &provider.Failure{Err: err}
+	}
+	return diff, nil
 }
 
-// ask starts a chat completion, and returns its stream of events.
-func (r *reviewer) ask(ctx context.Context, prompt string) (io.ReadCloser, error) {
+// probe reports whether the model answers a prompt that cannot be at fault.
+func (r *reviewer) probe(ctx context.Context, _ *provider.Failure) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	_, failure := r.ask(ctx, "Say OK.", 16, io.Discard)
+	return failure == nil
+}
+
+// ask copies the model's answer to w as it arrives, and returns the tokens that the provider has counted.
+func (r *reviewer) ask(ctx context.Context, prompt string, maxTokens int, w io.Writer) (uint32, *provider.Failure) {
 	body, err := json.Marshal(map[string]any{
-		"model": r.model, "max_tokens": answerTokens, "messages": []map[string]string{{"role": "user", "content": prompt}},
+		"model": r.model, "max_tokens": maxTokens, "messages": []map[string]string{{"role": "user", "content": prompt}},
 		"stream": true, "stream_options": map[string]bool{"include_usage": true},
 	})
 	if err != nil {
-		return nil, err
+		return 0, &provider.Failure{Err: err, Cause: provider.Unreachable}
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, r.url+"/chat/completions", bytes.NewReader(body))
 	if err != nil {
-		return nil, err
+		return 0, &provider.Failure{Err: err, Cause: provider.Unreachable}
 	}
 	req.Header.Set("Content-Type", "application/json")
 	if r.key != "" {
 		req.Header.Set("Authorization", "Bearer "+r.key)
 	}
-	resp, err := http.DefaultClient.Do(req)
-	switch {
-	case err != nil && ctx.Err() != nil: // this attempt was stopped, which says nothing about the provider
-		return nil, err
-	case err != nil:
-		return nil, client.HoldGroup(err, outageDelay)
-	case resp.StatusCode == http.StatusOK:
-		return resp.Body, nil
+	resp, failure := provider.Send(http.DefaultClient, req)
+	if failure != nil {
+		return 0, failure
 	}
 	defer resp.Body.Close()
-	err = fmt.Errorf("ask the model: %s", resp.Status)
-	switch resp.StatusCode {
-	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable:
-		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // 0 if it is missing
-		return nil, client.HoldGroup(err, cmp.Or(time.Duration(seconds)*time.Second, outageDelay))
+	if resp.StatusCode != http.StatusOK {
+		return 0, provider.ReadError(resp, nil)
 	}
-	return nil, err
+	return readAnswer(resp, w)
 }
 
-// readAnswer copies the text of a stream to w as it arrives, and returns the tokens that the provider has counted.
-func readAnswer(stream io.Reader, w io.Writer) (tokens uint32, _ error) {
-	complete := false
-	lines := bufio.NewScanner(stream)
-	for lines.Scan() {
-		data, ok := strings.CutPrefix(lines.Text(), "data: ")
-		if complete = complete || data == "[DONE]"; !ok || complete {
-			continue
-		}
+func readAnswer(resp *http.Response, w io.Writer) (tokens uint32, failure *provider.Failure) {
+	var err error
+	answered := false
+	failure = provider.ReadStream(resp.Header, resp.Body, func(data []byte) {
 		var chunk struct {
 			Choices []struct{ Delta struct{ Content string } }
 			Usage   struct {
 				TotalTokens uint32 `json:"total_tokens"`
 			}
 		}
-		if err := json.Unmarshal([]byte(data), &chunk); err != nil {
-			return tokens, fmt.Errorf("read the answer: %w", err)
+		if string(data) != provider.StreamEnd {
+			err = cmp.Or(err, json.Unmarshal(data, &chunk))
 		}
 		for _, c := range chunk.Choices {
 			fmt.Fprint(w, c.Delta.Content)
+			answered = true
 		}
 		tokens = max(tokens, chunk.Usage.TotalTokens)
+	})
+	if !answered {
+		err = errors.New("it is not a streamed chat completion: check -url")
 	}
-	if !complete {
-		return tokens, fmt.Errorf("read the answer: %w", cmp.Or(lines.Err(), io.ErrUnexpectedEOF))
+	if failure == nil && err != nil {
+		failure = &provider.Failure{Err: fmt.Errorf("read answer: %w", err)}
 	}
-	return tokens, nil
+	return tokens, failure
 }

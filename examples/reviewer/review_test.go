@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/client/clienttest"
 	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/internal/testkit/fakemodel"
 )
 
 const firstWords = `data: {"choices":[{"delta":{"content":"Looks "}}]}` + "\n\n"
@@ -28,7 +29,7 @@ func reviewTwoPushes(t *testing.T, model http.HandlerFunc) (*client.Client, stri
 	provider := httptest.NewServer(model)
 	defer provider.Close()
 	r := &reviewer{url: provider.URL, forge: forge.URL}
-	testkit.NoError(t, c.Work(ctx, "reviewers", r.review, client.WithMaxPackets(1)))
+	testkit.NoError(t, c.Work(ctx, "reviewers", r.handler(), client.WithMaxPackets(1)))
 	return c, <-paths
 }
 
@@ -51,7 +52,34 @@ func TestTooManyRequestsHoldTheGroup(t *testing.T) {
 	})
 }
 
-func TestABrokenStreamIsAnError(t *testing.T) {
-	_, err := readAnswer(strings.NewReader(firstWords), io.Discard)
-	testkit.IsError(t, "read", err, io.ErrUnexpectedEOF)
+// reviewOnce makes one attempt at a push.
+func reviewOnce(t *testing.T, forge, model http.Handler) error {
+	f, m := httptest.NewServer(forge), httptest.NewServer(model)
+	defer f.Close()
+	defer m.Close()
+	r := &reviewer{url: m.URL, forge: f.URL}
+	return r.handler()(t.Context(), &client.Delivery{RepoID: "acme/api", Cost: 1200, Metadata: map[string]string{"before": "a", "after": "b"}})
+}
+
+func TestOnlyBadPushesAreCharged(t *testing.T) {
+	diff := fakemodel.Response{Status: 200}
+	held := func(name string, err error, reason string) {
+		if err == nil || !strings.Contains(err.Error(), "the group is held") || !strings.Contains(err.Error(), reason) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	for _, responses := range []map[string]fakemodel.Response{fakemodel.Outages, fakemodel.FailedStreams, {
+		"unknown wording": {Status: 400, Body: "suspended", Reason: "suspended"},
+		"no stream":       {Status: 200, Body: "<html>", Reason: "check -url"},
+	}} {
+		for name, r := range responses {
+			held(name, reviewOnce(t, diff, r), r.Reason)
+		}
+	}
+	held("forge", reviewOnce(t, fakemodel.Response{Status: 502}, diff), "a...b.diff")
+	for name, r := range fakemodel.TooLarge {
+		if err := reviewOnce(t, diff, r); !client.IsDead(err) || !strings.Contains(err.Error(), r.Reason) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 }

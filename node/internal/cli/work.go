@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/client/provider"
 	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/cli/forward"
@@ -105,7 +106,7 @@ func (o *workOptions) clientOptions() []client.WorkOption {
 		opts = append(opts, client.WithRateLimit(o.rate, int(max(1, min(o.rate, 1e6)))))
 	}
 	if o.breaker > 0 {
-		opts = append(opts, client.WithCircuitBreaker(client.CircuitBreaker{Failures: o.breaker, Rest: o.breakerRest}))
+		opts = append(opts, client.WithCircuitBreaker(client.CircuitBreaker{Failures: o.breaker, Rest: o.breakerRest, IsFailure: provider.CountsForBreaker}))
 	}
 	return opts
 }

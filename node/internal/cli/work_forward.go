@@ -29,12 +29,13 @@ func (o *forwardOptions) flags(fs *pflag.FlagSet) {
 	o.config = forward.DefaultConfig()
 	p := &o.config.Pool
 	add := func(name string) string { o.dependentFlags = append(o.dependentFlags, name); return name }
-	fs.StringVar(&o.config.URL, "forward", "", "POST each packet to `URL` instead of running a command: 2xx is done; 408, 425, 429, 5xx, no response and --retry-status are retried; any other status makes a dead letter")
-	fs.StringVar(&o.config.Fallback, add("fallback"), "", "POST a packet to `URL` if --forward gives no response or a 5xx, and while the --breaker is open")
+	fs.StringVar(&o.config.URL, "forward", "", "POST each packet to `URL` instead of running a command: 2xx is done; 402, 408, 425, 429, 5xx, no response and --retry-status are retried; any other status makes a dead letter, unless all packets fail alike")
+	fs.StringVar(&o.config.Fallback, add("fallback"), "", "POST a packet to `URL` if --forward gives no response, a 5xx or a stream that fails, and while the --breaker is open")
 	fs.StringVar(&o.secretFile, add("secret-file"), "", "`FILE` of keys that sign the requests as Standard Webhooks, one per line: whsec_… or base64")
 	fs.StringArrayVar(&o.headers, add("header"), nil, "send `HEADER` ('Name: value') with each request, or the lines of @FILE; repeatable. A Content-Type applies only to packets without their own")
 	fs.IntVar(&o.config.MaxHeaders, add("max-headers"), o.config.MaxHeaders, "limit a request's headers to `N` bytes; metadata that does not fit is left out and counted in Waystation-Metadata-Omitted")
 	fs.Var(&o.config.Retry, add("retry-status"), "comma-separated `LIST` of statuses (or 3xx, 4xx) that are retried and count for --breaker")
+	fs.DurationVar(&o.config.OutageGrace, add("outage-grace"), o.config.OutageGrace, "charge no attempt for `DURATION` while a failure may be either an outage or a bad packet")
 	fs.BoolVar(&o.exitWhenGone, add("exit-when-gone"), false, "exit with code 1 once the service responds with 410 Gone")
 	fs.IntVar(&o.config.MaxResult, add("max-result"), o.config.MaxResult, "store up to `N` bytes of a 2xx response as the packet's result, at most 1048576")
 	fs.IntVar(&p.KeepMin, add("connections-min"), p.KeepMin, "once opened, keep `N` connections to a service until the worker exits")

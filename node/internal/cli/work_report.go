@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waystation/waystation/client/provider"
 	"github.com/waystation/waystation/internal/days"
-	"github.com/waystation/waystation/node/internal/cli/forward"
 )
 
 // A command reports to its worker in the file that WAYSTATION_REPORT names. Only the command creates it, so a worker
@@ -62,12 +62,12 @@ func (r *commandReport) read(line string) (ok bool) {
 	case "retry_after": // a duration, or the header's value as a service sent it
 		d, err := days.Parse(value)
 		if err != nil {
-			d, ok = forward.ParseRetryAfter(value, time.Now())
+			d, ok = provider.ParseRetryAfter(value, time.Now())
 		} else {
 			ok = d >= 0
 		}
 		if ok {
-			r.retryAfter = min(d, forward.MaxRetryAfter)
+			r.retryAfter = min(d, provider.MaxRetryAfter)
 		}
 	}
 	return ok

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/client/provider"
 	"github.com/waystation/waystation/internal/check"
 	"github.com/waystation/waystation/node/internal/httpapi/webhook"
 )
@@ -28,7 +29,7 @@ type Config struct {
 	Header http.Header
 	// MaxHeaders limits a request's headers, in bytes. Metadata that does not fit is omitted.
 	MaxHeaders int
-	// Retry lists the statuses that cause a retry, in addition to 408, 425, 429 and 5xx.
+	// Retry lists the statuses that cause a retry, in addition to 402, 408, 425, 429 and 5xx.
 	Retry Statuses
 	// Timeout limits one request, including its response.
 	Timeout time.Duration
@@ -36,7 +37,9 @@ type Config struct {
 	MaxResult int
 	// HoldGroup makes a 429 or an outage of URL hold the whole group.
 	HoldGroup bool
-	// StreamOutput copies the body of a 2xx response from URL to the packet's live output as it arrives.
+	// OutageGrace is provider.Judge.Grace.
+	OutageGrace time.Duration
+	// StreamOutput copies the body of a 2xx response to the packet's live output as it arrives.
 	StreamOutput bool
 	// Next, unless nil, gets the first MiB of a 2xx response, and returns the error to settle the packet with.
 	Next func(d *client.Delivery, body []byte, truncated bool) error
@@ -63,7 +66,7 @@ const (
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
-		Timeout: 30 * time.Second, MaxResult: 64 << 10, MaxHeaders: 15 << 10, Retry: defaultRetry(),
+		Timeout: 30 * time.Second, MaxResult: 64 << 10, MaxHeaders: 15 << 10, Retry: defaultRetry(), OutageGrace: provider.DefaultGrace,
 		Pool: PoolConfig{KeepMin: 5, KeepMax: 20, Burst: 10, Wait: 30 * time.Second},
 	}
 }
@@ -79,6 +82,7 @@ func (c *Config) Validate() error {
 	errs.AddIf(c.MaxHeaders < minHeaderBytes || c.MaxHeaders > maxHeaderBytes, "headers: %d bytes are not between %d and %d", c.MaxHeaders, minHeaderBytes, maxHeaderBytes)
 	p := c.Pool
 	errs.AddIf(c.Timeout <= 0, "timeout: %v must be positive", c.Timeout)
+	errs.AddIf(c.OutageGrace < 0, "outage grace: %v must not be negative", c.OutageGrace)
 	errs.AddIf(c.MaxResult < 0 || c.MaxResult > maxResultBytes, "result: %d bytes are not between 0 and %d", c.MaxResult, maxResultBytes)
 	errs.AddIf(p.KeepMin < 0 || p.KeepMax < p.KeepMin || p.KeepMax > maxConns,
 		"connections: %d to %d kept, want 0 to %d, with the minimum first", p.KeepMin, p.KeepMax, maxConns)

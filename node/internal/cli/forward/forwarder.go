@@ -3,18 +3,13 @@ package forward
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"net/http/httptrace"
-	"net/url"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"github.com/waystation/waystation/client"
-	"github.com/waystation/waystation/messages/excerpt"
+	"github.com/waystation/waystation/client/provider"
 )
 
 // Forwarder posts packets to a service. It is safe for concurrent use.
@@ -38,96 +33,95 @@ func (f *Forwarder) Close() {
 	f.fallback.close()
 }
 
+// Handler returns a handler that posts the packet, waits for the response, and returns the error to settle
+// the packet with, or nil for done. It charges no attempt while the service is down.
+// It may send a HEAD request to Config.URL after a failure, to find that out.
+func (f *Forwarder) Handler() client.Handler {
+	judge := &provider.Judge{HoldGroup: f.cfg.HoldGroup, Grace: f.cfg.OutageGrace, Probe: f.probe}
+	return func(ctx context.Context, d *client.Delivery) error {
+		began := time.Now()
+		body, failure := f.post(ctx, f.service, f.cfg.URL, d)
+		if err := judge.Settle(ctx, d, began, markFailure(failure)); err != nil {
+			return err
+		}
+		return f.finish(d, body)
+	}
+}
+
 // Fallback is like Handler, but posts to Config.Fallback, which must be set. Pass it to
 // client.WithFallback, and pass IsServiceDown to client.WithFallbackFor.
 func (f *Forwarder) Fallback(ctx context.Context, d *client.Delivery) error {
-	return f.settle(d, f.post(ctx, f.fallback, f.cfg.Fallback, d, nil))
+	body, failure := f.post(ctx, f.fallback, f.cfg.Fallback, d)
+	switch {
+	case failure == nil:
+		return f.finish(d, body)
+	case failure.RefusesPacket():
+		return client.Dead(markFailure(failure).Err)
+	}
+	return markFailure(failure).Err
 }
 
-func (f *Forwarder) settle(d *client.Delivery, a serviceResponse) error {
-	if n, err := strconv.ParseUint(a.cost, 10, 32); err == nil {
-		d.SetCost(uint32(n))
+// finish passes on the body of a successful response.
+func (f *Forwarder) finish(d *client.Delivery, body []byte) error {
+	d.SetResult(body[:min(len(body), f.cfg.MaxResult)])
+	if f.cfg.Next == nil {
+		return nil
 	}
-	if a.succeeded() {
-		d.SetResult(a.body[:min(len(a.body), f.cfg.MaxResult)])
-		if f.cfg.Next != nil {
-			return f.cfg.Next(d, a.body[:min(len(a.body), maxResultBytes)], len(a.body) > maxResultBytes)
-		}
-	}
-	return a.settlementError(time.Now(), f.cfg.Retry)
+	return f.cfg.Next(d, body[:min(len(body), maxResultBytes)], len(body) > maxResultBytes)
 }
 
-// post sends the packet once and reads the response. live is as in readBody.
-func (f *Forwarder) post(ctx context.Context, p *connPool, to string, d *client.Delivery, live io.Writer) serviceResponse {
+// post sends the packet once, reads the response, and reports its cost.
+func (f *Forwarder) post(ctx context.Context, p *connPool, to string, d *client.Delivery) (body []byte, _ *provider.Failure) {
 	c, release, err := p.acquire(ctx)
 	if err != nil {
-		return serviceResponse{err: err, unconnected: true}
+		return nil, &provider.Failure{Err: err, Cause: provider.Unreachable}
 	}
 	defer release()
 	ctx, cancel := context.WithTimeoutCause(ctx, f.cfg.Timeout, fmt.Errorf("no answer within %v", f.cfg.Timeout))
 	defer cancel()
-	var dialing atomic.Bool
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn: func(string) { dialing.Store(true) },
-		GotConn: func(httptrace.GotConnInfo) { dialing.Store(false) },
-	})
 	r, err := f.cfg.newRequest(ctx, to, d, time.Now())
 	if err != nil {
-		return serviceResponse{err: err}
+		return nil, &provider.Failure{Err: err}
 	}
+	resp, failure := provider.Send(c, r)
+	if failure == nil {
+		defer resp.Body.Close()
+		body, failure = f.readBody(resp, d)
+		if n, err := strconv.ParseUint(cmp.Or(resp.Trailer.Get(costHeader), resp.Header.Get(costHeader)), 10, 32); err == nil {
+			d.SetCost(uint32(n))
+		}
+	}
+	if failure != nil && failure.Status == 0 {
+		failure.Err = cmp.Or(context.Cause(ctx), failure.Err)
+	}
+	return body, failure
+}
+
+// probeTimeout limits the HEAD request that checks the service.
+const probeTimeout = 5 * time.Second
+
+// probe reports whether the service answers a request without a packet. A status that only refuses
+// the method or the missing signature counts as an answer.
+func (f *Forwarder) probe(ctx context.Context, failure *provider.Failure) bool {
+	if failure.Cause == provider.Rejected { // a rejection shows as much as a HEAD request can
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(probeTimeout, f.cfg.Timeout))
+	defer cancel()
+	c, release, err := f.service.acquire(ctx)
+	if err != nil {
+		return false
+	}
+	defer release()
+	r, err := http.NewRequestWithContext(ctx, http.MethodHead, f.cfg.URL, nil)
+	if err != nil {
+		return false
+	}
+	f.cfg.setBaseHeaders(r, &client.Delivery{})
 	resp, err := c.Do(r)
 	if err != nil {
-		return serviceResponse{err: noResponseError(ctx, err), unconnected: dialing.Load()}
+		return false
 	}
 	defer resp.Body.Close()
-	body, err := f.readBody(resp, live)
-	cost := cmp.Or(resp.Trailer.Get(costHeader), resp.Header.Get(costHeader))
-	if err != nil {
-		return serviceResponse{err: noResponseError(ctx, fmt.Errorf("read answer: %w", err)), cost: cost}
-	}
-	return serviceResponse{status: resp.StatusCode, header: resp.Header, body: body, cost: cost}
-}
-
-// maxDiscardBytes limits how much more of a response is read, so that its connection can be reused
-// and an error can quote its end.
-const maxDiscardBytes = 256 << 10
-
-// readBody returns as much of the body as the settlement needs. live, unless nil, gets all of a 2xx response.
-func (f *Forwarder) readBody(resp *http.Response, live io.Writer) ([]byte, error) {
-	if resp.StatusCode/100 != 2 {
-		body, err := io.ReadAll(io.LimitReader(resp.Body, maxQuotedBodyBytes))
-		if err != nil {
-			return body, err
-		}
-		rest, _ := io.ReadAll(io.LimitReader(resp.Body, maxDiscardBytes)) // the status counts even if the rest breaks off
-		return []byte(excerpt.Of(string(body)+string(rest), maxQuotedBodyBytes)), nil
-	}
-	keep, from := int64(f.cfg.MaxResult), io.Reader(resp.Body)
-	if f.cfg.Next != nil {
-		keep = maxResultBytes + 1
-	}
-	if live != nil {
-		from = io.TeeReader(from, live)
-	}
-	body, err := io.ReadAll(io.LimitReader(from, keep))
-	switch _, costFollows := resp.Trailer[costHeader]; {
-	case err != nil:
-	case live != nil || costFollows:
-		_, err = io.Copy(io.Discard, from)
-	default:
-		_, _ = io.CopyN(io.Discard, from, maxDiscardBytes) // on an error, the connection is just not reused
-	}
-	return body, err
-}
-
-// noResponseError returns why there was no response. It omits the URL, which may contain a
-// password.
-func noResponseError(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); cause != nil {
-		return cause
-	}
-	if urlErr, ok := errors.AsType[*url.Error](err); ok {
-		return urlErr.Err
-	}
-	return err
+	return resp.StatusCode < 500 || resp.StatusCode == http.StatusNotImplemented
 }

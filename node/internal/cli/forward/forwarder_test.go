@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/client/provider"
 )
 
 // service runs an HTTP service until the test ends.
@@ -87,7 +88,7 @@ func TestVerdicts(t *testing.T) {
 		if err == nil && status != 204 && len(d.Result()) != 3000 {
 			t.Errorf("%d: a result of %d bytes", status, len(d.Result()))
 		}
-		if err != nil && (!strings.Contains(err.Error(), "whywhy") || len(err.Error()) > maxQuotedBodyBytes+100 || !strings.Contains(err.Error(), http.StatusText(status))) {
+		if err != nil && (!strings.Contains(err.Error(), "whywhy") || len(err.Error()) > 612 || !strings.Contains(err.Error(), http.StatusText(status))) {
 			t.Errorf("%d: error of %d bytes: %.80s", status, len(err.Error()), err)
 		}
 	}
@@ -106,8 +107,7 @@ func TestStatuses(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 		}
 		for _, status := range append(x.again, x.dead...) {
-			a := serviceResponse{status: status, header: http.Header{"Location": {"https://example.com/new"}}}
-			err := a.settlementError(time.Now(), retry)
+			err := answer(t, retry, status, "https://example.com/new", "")
 			if client.IsDead(err) != slices.Contains(x.dead, status) || IsServiceDown(err) != (status >= 500) || errors.Is(err, ErrGone) != (status == 410) {
 				t.Errorf("%q: %d: %v", text, status, err)
 			}
@@ -213,7 +213,7 @@ func TestRetryAfter(t *testing.T) {
 		"": 0, "soon": 0, "-5": 0, "0": 0, "7": 7 * time.Second, " 120 ": 2 * time.Minute, "99999999999999999999": 0, "999999999": 24 * time.Hour,
 		"Sun, 01 Mar 2026 12:01:30 GMT": 90 * time.Second, "Sun, 01 Mar 2026 11:00:00 GMT": 0, "Sun, 01 Mar 2027 11:00:00 GMT": 24 * time.Hour,
 	} {
-		if got, _ := ParseRetryAfter(text, now); got != want {
+		if got, _ := provider.ParseRetryAfter(text, now); got != want {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}
 	}

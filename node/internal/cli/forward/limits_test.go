@@ -5,14 +5,11 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"reflect"
 	"strconv"
 	"strings"
 	"testing"
 	"testing/iotest"
 	"time"
-
-	"github.com/waystation/waystation/client"
 )
 
 func TestKeysAndStatusesAtTheirLimits(t *testing.T) {
@@ -26,28 +23,6 @@ func TestKeysAndStatusesAtTheirLimits(t *testing.T) {
 		if err := s.Set(text); (err == nil) != good || good && s.String() != text {
 			t.Errorf("%s: %v, %v", text, s, err)
 		}
-	}
-}
-
-// Every status that is retried passes Retry-After on. Only 429 counts no attempt.
-func TestVerdictsPassTheDelayOn(t *testing.T) {
-	for status, want := range map[int]error{
-		404: client.RetryAfter(errors.New("answered 404 Not Found"), 7*time.Second),
-		408: client.RetryAfter(errors.New("answered 408 Request Timeout"), 7*time.Second),
-		429: client.Uncharged(client.RetryAfter(errors.New("answered 429 Too Many Requests"), 7*time.Second)),
-		502: client.RetryAfter(&serviceDownError{errors.New("answered 502 Bad Gateway")}, 7*time.Second),
-	} {
-		url := service(t, func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Retry-After", "7")
-			w.WriteHeader(status)
-		})
-		f := forwarder(t, url, func(c *Config) { c.Fallback = url })
-		if got := f.Fallback(within(t), delivery()); !reflect.DeepEqual(got, want) {
-			t.Errorf("%d: %#v, want %#v", status, got, want)
-		}
-	}
-	if got, _ := ParseRetryAfter("9223372037", time.Now()); got != 24*time.Hour {
-		t.Errorf("more seconds than a Duration holds: %v", got)
 	}
 }
 

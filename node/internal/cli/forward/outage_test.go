@@ -24,7 +24,7 @@ func TestWhichFailuresAreCharged(t *testing.T) {
 		"second outage":                 "a 502 502 no, b 200 405 -, a 502 502 no, a 502 502 no",
 		"lone bad packet":               "a 500 405 yes, a 502 501 yes, a 0 200 yes",
 		"bad packet among good ones":    "a 503 405 no, b 200 405 -, a 503 405 yes, a 503 405 yes",
-		"two bad packets":               "a 500 405 yes, b 500 405 no, c 422 405 -, a 500 405 yes, b 500 405 yes, a 500 405 yes",
+		"two bad packets":               "a 500 405 yes, b 500 405 no, c 200 405 -, a 500 405 yes, b 500 405 yes, a 500 405 yes",
 		"packet that crashes it":        "a 0 0 no, b 200 405 -, a 0 0 no, b 200 405 -, a 0 0 yes, a 0 0 yes",
 	} {
 		var post, head atomic.Int32

@@ -22,8 +22,6 @@ import (
 // newRequest builds the POST for a delivery. The id is the same for all attempts, but the timestamp
 // and the signature change.
 func (c *Config) newRequest(ctx context.Context, url string, d *client.Delivery, now time.Time) (*http.Request, error) {
-	// With a replayable body and an Idempotency-Key, net/http itself resends a request that failed
-	// because the service had just closed an idle connection.
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(d.Content))
 	if err != nil {
 		return nil, fmt.Errorf("make request: %w", err)

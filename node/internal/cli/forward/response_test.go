@@ -5,7 +5,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/waystation/waystation/client"
 )
+
+// answer returns the handler's error for one response.
+func answer(t *testing.T, retry Statuses, status int, location, body string) error {
+	return forwarder(t, service(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Location", location)
+		w.WriteHeader(status)
+		_, _ = w.Write([]byte(body))
+	}), func(c *Config) { c.Retry = retry }).Handler()(within(t), delivery())
+}
 
 func TestFailureQuotesTheResponse(t *testing.T) {
 	const redirect = "answered 302 Found, and redirects are not followed"
@@ -21,8 +32,7 @@ func TestFailureQuotesTheResponse(t *testing.T) {
 		{302, "/\xff", "why", redirect + ": it points to /\uFFFD: why"},
 		{302, strings.Repeat("x", 257), "", redirect + ": it points to " + strings.Repeat("x", 256)},
 	} {
-		r := serviceResponse{status: x.status, header: http.Header{"Location": {x.location}}, body: []byte(x.body)}
-		if got := r.failure().Error(); got != x.want {
+		if got := answer(t, nil, x.status, x.location, x.body).Error(); got != x.want {
 			t.Errorf("got %q, want %q", got, x.want)
 		}
 	}
@@ -31,11 +41,11 @@ func TestFailureQuotesTheResponse(t *testing.T) {
 func TestWhichClientErrorsAreRetriedByDefault(t *testing.T) {
 	var retried []int
 	for status := 400; status < 500; status++ {
-		if r := (serviceResponse{status: status}); r.retriable(DefaultConfig().Retry) {
+		if !client.IsDead(answer(t, DefaultConfig().Retry, status, "", "")) {
 			retried = append(retried, status)
 		}
 	}
-	if want := []int{401, 403, 404, 405, 407, 408, 410, 415, 421, 425, 426, 429}; !slices.Equal(retried, want) {
+	if want := []int{401, 402, 403, 404, 405, 407, 408, 410, 415, 421, 425, 426, 429}; !slices.Equal(retried, want) {
 		t.Errorf("got %v, want %v", retried, want)
 	}
 }

@@ -1,0 +1,161 @@
+package provider
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/waystation/waystation/messages/excerpt"
+)
+
+// Cause is what a failure itself says about its cause.
+type Cause int
+
+// The causes.
+const (
+	Unclear     Cause = iota // the service has failed, perhaps because of the packet
+	Unreachable              // there was no connection, so the service has not seen the packet
+	Unavailable              // the service, its address or the credentials do not work
+	Limited                  // a rate limit, an overload, or no credit
+	Rejected                 // the service refuses the packet
+	TooLarge                 // the provider says that the request can never fit
+)
+
+// Failure describes a request that has failed.
+type Failure struct {
+	Err        error
+	Cause      Cause
+	Status     int           // 0 without a response, and for a failure within a 2xx response
+	RetryAfter time.Duration // 0 if the service named no delay
+
+	fromProvider bool // the error has a model provider's form
+	reusedConn   bool // a connection that had been idle closed without a response
+}
+
+// RefusesPacket reports whether the response says that another attempt is useless.
+func (f *Failure) RefusesPacket() bool { return f.Cause == Rejected || f.Cause == TooLarge }
+
+// Send is like c.Do, but a POST reaches the service at most once. It modifies r. The failure omits the URL,
+// which may contain a password.
+func Send(c *http.Client, r *http.Request) (*http.Response, *Failure) {
+	// After a reused connection drops, net/http repeats a request that has one of these headers, if it can
+	// rewind the body. It can always rewind an empty body, but looks only for the canonical names.
+	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
+		if values, ok := r.Header[name]; ok {
+			if r.GetBody = nil; r.ContentLength == 0 {
+				delete(r.Header, name)
+				r.Header[strings.ToLower(name)] = values
+			}
+		}
+	}
+	var dialing, reused atomic.Bool
+	resp, err := c.Do(r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
+		GetConn: func(string) { dialing.Store(true) },
+		GotConn: func(c httptrace.GotConnInfo) { dialing.Store(false); reused.Store(c.Reused) },
+	})))
+	if err == nil {
+		return resp, nil
+	}
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
+		err = urlErr.Err
+	}
+	if dialing.Load() {
+		return nil, &Failure{Err: err, Cause: Unreachable}
+	}
+	return nil, &Failure{Err: err, reusedConn: reused.Load() && r.Context().Err() == nil}
+}
+
+// How much of a failed response is read, and how much its error quotes.
+const maxErrorBytes, maxQuotedBytes, maxLocationBytes = 256 << 10, 512, 256
+
+// ReadError reads a response whose status is not 2xx. retries, unless nil, selects the statuses below 500 that
+// are retried besides 402, 408, 425 and 429. The default is those about the address or the credentials.
+func ReadError(resp *http.Response, retries func(status int) bool) *Failure {
+	from := decompress(resp.Header, resp.Body)
+	defer from.Close()
+	body, _ := io.ReadAll(io.LimitReader(from, maxErrorBytes)) // the status counts even if the body breaks off
+	status, hint := resp.StatusCode, resp.Header.Get("X-Should-Retry")
+	text := strings.TrimSpace(fmt.Sprintf("answered %d %s", status, http.StatusText(status)))
+	if status/100 == 3 {
+		text += ", and redirects are not followed"
+		if to := resp.Header.Get("Location"); to != "" {
+			text += ": it points to " + strings.ToValidUTF8(to[:min(len(to), maxLocationBytes)], "\uFFFD")
+		}
+	}
+	if retries == nil {
+		retries = concernsService
+	}
+	f := &Failure{Err: quote(text, body), Status: status, RetryAfter: retryDelay(resp, time.Now())}
+	switch limited := status == http.StatusTooManyRequests || status == statusOverloaded; {
+	case limited && hint != "false":
+		f.Cause = Limited
+	case limited, status == http.StatusPaymentRequired, status == http.StatusServiceUnavailable, concernsService(status) && retries(status):
+		f.Cause = Unavailable
+	case status < 500 && status != http.StatusRequestTimeout && status != http.StatusTooEarly && !retries(status) && hint != "true":
+		f.Cause = Rejected
+	}
+	e := parseError(body)
+	f.fromProvider = hint == "true" || hint != "false" && e.Type != "" && e.Message != ""
+	if cause := e.cause(); cause == Limited || cause == TooLarge && (f.Cause == Rejected || status == http.StatusTooManyRequests) {
+		f.Cause = cause
+	}
+	return f
+}
+
+// statusOverloaded is Anthropic's status for an overload.
+const statusOverloaded = 529
+
+func concernsService(status int) bool {
+	return status/100 == 3 || slices.Contains([]int{401, 403, 404, 405, 407, 410, 415, 421, 426}, status)
+}
+
+func quote(text string, body []byte) error {
+	if quoted := strings.TrimSpace(strings.ToValidUTF8(string(body), "\uFFFD")); quoted != "" {
+		text += ": " + excerpt.Of(quoted, maxQuotedBytes)
+	}
+	return errors.New(text)
+}
+
+// apiError is a provider's error object.
+type apiError struct {
+	Type, Message string
+	Code          any // a name, or a status
+}
+
+func parseError(body []byte) apiError {
+	var v struct {
+		apiError
+		Error    *apiError
+		Response struct{ Error *apiError }
+	}
+	_ = json.Unmarshal(body, &v) // a body of another form leaves the fields empty
+	return *cmp.Or(v.Error, v.Response.Error, &v.apiError)
+}
+
+// The patterns match only at the start, because the rest of a message may quote the packet.
+var (
+	tooLargeText = regexp.MustCompile(`(?i)^(request too large|prompt is too long|this model's maximum context length|context_length_exceeded|exceed_context_size_error|request_too_large)`)
+	limitedText  = regexp.MustCompile(`(?i)^(your credit balance is too low|you have reached your specified .*usage limits|insufficient_quota|billing_(error|hard_limit_reached|not_active)|overloaded_error)`)
+)
+
+// cause recognises the errors whose status misleads: OpenAI answers 429 to a request that can never fit, and
+// Anthropic answers 400 if the account has no credit.
+func (e apiError) cause() Cause {
+	switch texts := []string{e.Message, e.Type, fmt.Sprint(e.Code)}; {
+	case slices.ContainsFunc(texts, tooLargeText.MatchString):
+		return TooLarge
+	case slices.ContainsFunc(texts, limitedText.MatchString):
+		return Limited
+	}
+	return Unclear
+}

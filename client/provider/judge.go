@@ -1,0 +1,243 @@
+package provider
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/waystation/waystation/client"
+)
+
+// DefaultGrace is the usual value of Judge.Grace.
+const DefaultGrace = 10 * time.Minute
+
+const (
+	// streakLength is how many packets must fail alike before a response that blames them is doubted.
+	streakLength = 3
+	// maxBreakerFailures limits how often a lone packet counts for the breaker, whose every trial it might be.
+	maxBreakerFailures = 10
+	// maxRemembered limits the failed packets that a Judge remembers.
+	maxRemembered = 10_000
+)
+
+// Judge decides who is at fault for the failures of one service. A response is believed until other packets
+// contradict it: packets that all fail alike are not at fault, and a packet that fails while others succeed is.
+//
+// A repository's later packets wait behind the failed one, so there may be no others to compare with. Grace
+// limits the wait for them. Sending a packet that succeeded again would decide sooner, but repeat its effect.
+//
+// A Judge is safe for concurrent use. Its fields must not change after its first use.
+type Judge struct {
+	// HoldGroup makes the service's failures hold the whole group.
+	HoldGroup bool
+	// Grace is how long a failure that may be either side's fault is not charged.
+	Grace time.Duration
+	// Probe, unless nil, is called before a packet is blamed on little evidence. It reports whether the service
+	// answers a request without the packet.
+	Probe func(context.Context, *Failure) bool
+
+	mu          sync.Mutex
+	failed      map[string]failedPacket // by packetKey
+	streaks     map[string]*streak      // by the text of a rejection; "" has all other failures
+	succeededAt time.Time               // start of the latest request that succeeded
+	recoveredAt [TooLarge + 1]time.Time // by cause: when a packet that had failed succeeded
+	lastHolder  string                  // the packet that held the group last
+	probeFailed bool
+}
+
+type failedPacket struct {
+	cause       Cause
+	first, last time.Time
+	failures    int
+	singledOut  int // how often another packet succeeded between two of the failures
+}
+
+// packetKey differs from Delivery.Key in that a redriven packet is judged anew.
+func packetKey(d *client.Delivery) string {
+	return fmt.Sprint(d.RepoID, "#", d.Sequence, "#", d.RedriveOf)
+}
+
+// streak has the first packets that failed alike since the last success, and their repositories.
+type streak struct {
+	since          time.Time
+	packets, repos []string
+}
+
+// Settle returns the handler's error for a request that started at began. f is nil if the request succeeded.
+// Settle blocks while Probe runs.
+func (j *Judge) Settle(ctx context.Context, d *client.Delivery, began time.Time, f *Failure) error {
+	switch {
+	case f == nil:
+		j.recordSuccess(d, began)
+		return nil
+	case f.Cause == TooLarge:
+		return client.Dead(f.Err)
+	case ctx.Err() != nil && !errors.Is(context.Cause(ctx), client.ErrPacketTimeout): // the attempt was stopped
+		return f.Err
+	}
+	j.mu.Lock()
+	p, s := j.recordFailure(d, f)
+	why := j.excuse(f, p, s)
+	alone := len(s.repos) < 2
+	j.mu.Unlock()
+	if why == "" && p.singledOut < 2 { // a packet that crashes the service would fail every probe
+		why = j.probe(ctx, f)
+	}
+	err := f.Err
+	if f.Cause == Rejected || why != "" && (j.HoldGroup || alone && p.failures > maxBreakerFailures) {
+		err = &breakerExemptError{err}
+	}
+	switch {
+	case why != "":
+		err = fmt.Errorf("%w (no attempt is charged: %s)", err, why)
+		if j.HoldGroup && why != closedWhileIdle && (p.singledOut == 0 || !alone) && j.takeHold(d) {
+			return client.HoldGroup(fmt.Errorf("%w; the group is held", err), f.RetryAfter)
+		}
+		err = client.Uncharged(err)
+	case f.Cause == Rejected && (!j.HoldGroup || p.failures > 1): // one retry lets other packets show an outage
+		return client.Dead(err)
+	}
+	return client.RetryAfter(err, f.RetryAfter)
+}
+
+func (j *Judge) recordSuccess(d *client.Delivery, began time.Time) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if p, ok := j.failed[packetKey(d)]; ok {
+		j.recoveredAt[p.cause] = time.Now()
+		delete(j.failed, packetKey(d))
+	}
+	if began.After(j.succeededAt) {
+		j.succeededAt = began
+	}
+	// A slow request may end well after an outage has begun.
+	maps.DeleteFunc(j.streaks, func(_ string, s *streak) bool { return !began.Before(s.since) })
+	j.probeFailed = false
+}
+
+// requestID matches the part in which two responses with the same meaning may differ.
+var requestID = regexp.MustCompile(`(?i)req(uest)?[-_ ]?id\W+[\w-]+|\breq_\w+`)
+
+func (j *Judge) recordFailure(d *client.Delivery, f *Failure) (failedPacket, *streak) {
+	if f.Cause == Unreachable { // it says nothing about the packet
+		return failedPacket{}, &streak{}
+	}
+	if j.failed == nil || len(j.failed) >= maxRemembered { // most of them are probably settled
+		j.failed = map[string]failedPacket{}
+	}
+	if j.streaks == nil || len(j.streaks) >= maxRemembered {
+		j.streaks = map[string]*streak{}
+	}
+	key, now := packetKey(d), time.Now()
+	p, again := j.failed[key]
+	// If another packet has recovered from such a failure, the service is unsteady. A success then counts against
+	// this packet only once, and under a limit not at all.
+	unsteady := j.recoveredAt[f.Cause].After(p.first)
+	if !again || p.cause != f.Cause && (p.cause == Limited || f.Cause == Limited) || unsteady && f.Cause == Limited {
+		p = failedPacket{first: now, last: now}
+	}
+	justSingledOut := j.succeededAt.After(p.last)
+	if justSingledOut {
+		p.singledOut++
+	} else if unsteady {
+		p.singledOut, p.first = 0, now
+	}
+	p.cause, p.last, p.failures = f.Cause, now, p.failures+1
+	j.failed[key] = p
+	text := ""
+	if f.Cause == Rejected {
+		text = requestID.ReplaceAllString(f.Err.Error(), "")
+	}
+	s := j.streaks[text]
+	if s == nil {
+		s = &streak{since: now}
+		j.streaks[text] = s
+	}
+	if p.singledOut == 0 || f.Cause == Limited && !justSingledOut { // bad packets must not excuse each other
+		s.packets, s.repos = addToStreak(s.packets, key), addToStreak(s.repos, d.RepoID)
+	}
+	return p, s
+}
+
+func addToStreak(list []string, name string) []string {
+	if len(list) == streakLength || slices.Contains(list, name) {
+		return list
+	}
+	return append(list, name)
+}
+
+const closedWhileIdle = "the service may have closed an idle connection"
+
+// excuse returns why the packet is not at fault, or "".
+func (j *Judge) excuse(f *Failure, p failedPacket, s *streak) string {
+	switch inGrace := time.Since(p.first) < j.Grace; {
+	case f.Cause == Unreachable:
+		return "the service cannot be reached"
+	case f.Cause == Rejected:
+		return j.excuseRejection(p, s)
+	case len(s.repos) > 1:
+		return "the service fails for other repositories too"
+	case f.reusedConn && p.failures == 1:
+		return closedWhileIdle
+	case f.Cause == Limited && inGrace, f.Cause != Unclear && p.singledOut == 0:
+		return "this response is about the service"
+	case p.singledOut == 0 && inGrace && (j.HoldGroup || f.fromProvider || len(s.packets) == streakLength):
+		return fmt.Sprintf("it counts as an outage for %v, or until another packet succeeds", j.Grace)
+	}
+	return ""
+}
+
+// excuseRejection is excuse for a rejected packet. One sender's bad packets often arrive in a row, so without
+// HoldGroup only different repositories show an outage.
+func (j *Judge) excuseRejection(p failedPacket, s *streak) string {
+	switch alike := len(s.repos) == streakLength || j.HoldGroup && len(s.packets) == streakLength; {
+	case !alike || p.singledOut > 0:
+	case time.Since(s.since) < j.Grace:
+		return "the service rejects other packets with the same words"
+	case j.HoldGroup: // blame only this packet, so that the next one of its repository is tried
+		s.since = time.Now()
+	}
+	return ""
+}
+
+func (j *Judge) probe(ctx context.Context, f *Failure) (excuse string) {
+	if j.Probe == nil || ctx.Err() != nil {
+		return ""
+	}
+	up := j.Probe(ctx, f)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	wasDown := j.probeFailed
+	switch j.probeFailed = !up; {
+	case !up:
+		return "a request without the packet fails too"
+	case wasDown && f.Cause != Rejected:
+		return "the service has only just returned"
+	}
+	return ""
+}
+
+// takeHold reports whether d may hold the group. No packet may do so twice in a row: it could be the trial after
+// every hold, and no other packet could show that the service works.
+func (j *Judge) takeHold(d *client.Delivery) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	last := j.lastHolder
+	j.lastHolder = packetKey(d)
+	return last != j.lastHolder
+}
+
+type breakerExemptError struct{ error }
+
+func (e *breakerExemptError) Unwrap() error { return e.error }
+
+// CountsForBreaker is a client.CircuitBreaker.IsFailure for the errors of a Judge. It keeps the breaker closed
+// where the Judge needs the outcomes of other packets, and where holds pause the workers.
+func CountsForBreaker(err error) bool {
+	return !client.IsDead(err) && !errors.As(err, new(*breakerExemptError))
+}

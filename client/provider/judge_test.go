@@ -1,0 +1,91 @@
+package provider_test
+
+import (
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/client/provider"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+func verdict(err error) string {
+	switch {
+	case err == nil:
+		return "done"
+	case client.IsDead(err):
+		return "dead"
+	case strings.Contains(err.Error(), "is held"):
+		return "held"
+	case strings.Contains(err.Error(), "no attempt is charged"):
+		return "free"
+	}
+	return "charged"
+}
+
+// A step is a packet (repository and sequence), its status and the verdict. "wait" lets the grace period pass.
+func TestBlame(t *testing.T) {
+	for name, steps := range map[string]string{
+		"one sender's bad packets":       "a1 422 dead, a2 422 dead, a3 422 dead, a4 422 dead",
+		"different rejections":           "a1 400 dead, b1 409 dead, c1 422 dead",
+		"rejections among successes":     "a1 400 dead, b1 400 dead, x1 200 done, c1 400 dead",
+		"all rejected":                   "a1 400 dead, b1 400 dead, c1 400 free, d1 400 free, wait, c1 400 dead, d1 400 dead",
+		"all rejected but one":           "a1 400 dead, b1 400 dead, c1 400 free, x1 200 done, c1 400 dead",
+		"one repository fails":           "a1 500 charged, a2 500 charged, a3 500 free, wait, a3 500 charged",
+		"one customer has no credit":     "a1 402 free, x1 200 done, a1 402 charged",
+		"hold: all rejected":             "a1 400 charged, b1 400 charged, c1 400 held, a1 400 held, wait, b1 400 dead, c1 400 held",
+		"hold: one repository":           "a1 400 charged, a1 400 dead, a2 400 charged, a2 400 dead, a3 400 held",
+		"hold: lone bad packet":          "a1 500 held, a1 500 free, wait, a1 500 charged",
+		"hold: long outage":              "a1 500 held, b1 502 held, wait, a1 500 held, b1 500 held",
+		"hold: long overload":            "a1 529 held, wait, a1 529 free, b1 529 held, a1 529 held",
+		"hold: too large":                "a1 429 held, x1 200 done, a1 429 free, wait, a1 429 charged",
+		"hold: two too large":            "a1 429 held, b1 429 held, wait, x1 200 done, a1 429 charged, b1 429 charged",
+		"hold: busy rate limit":          "a1 429 held, b1 429 held, wait, b1 200 done, a1 429 held",
+		"hold: overload after a success": "a1 529 held, b1 529 held, x1 200 done, a1 529 free, b1 529 free, a1 529 free, b1 529 free, wait, a1 529 held",
+		"hold: outage after a recovery":  "a1 500 held, b1 500 held, b1 200 done, a1 500 charged, a1 500 held",
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			j := &provider.Judge{HoldGroup: strings.HasPrefix(name, "hold"), Grace: time.Hour}
+			for i, step := range strings.Split(steps, ", ") {
+				if <-time.After(time.Second); step == "wait" {
+					<-time.After(time.Hour)
+					continue
+				}
+				var f *provider.Failure
+				if status := testkit.Must(strconv.Atoi(step[3:6])); status != 200 {
+					f = readError(status, "", fmt.Sprintf(`{"error":"no","request_id":"%d"}`, i))
+				}
+				err := j.Settle(t.Context(), &client.Delivery{RepoID: step[:1], Sequence: uint64(step[1])}, time.Now(), f)
+				if verdict(err) != step[7:] || f != nil && f.RefusesPacket() && provider.CountsForBreaker(err) {
+					t.Errorf("%s: step %d, %s: %s: %v", name, i+1, step, verdict(err), err)
+				}
+			}
+		})
+	}
+}
+
+func TestALonePacketDoesNotKeepTheBreakerOpen(t *testing.T) {
+	j := new(provider.Judge)
+	for i := range 12 {
+		err := j.Settle(t.Context(), &client.Delivery{}, time.Now(), readError(429, "", ""))
+		testkit.Equal(t, fmt.Sprint("failure ", i+1), provider.CountsForBreaker(err), i < 10)
+	}
+}
+
+func TestASlowSuccessDoesNotEndAnOutage(t *testing.T) {
+	j, ctx, d := new(provider.Judge), t.Context(), &client.Delivery{RepoID: "a"}
+	_ = j.Settle(ctx, d, time.Now(), readError(402, "", ""))
+	_ = j.Settle(ctx, &client.Delivery{RepoID: "b"}, time.Now().Add(-time.Hour), nil)
+	testkit.Equal(t, "verdict", verdict(j.Settle(ctx, d, time.Now(), readError(402, "", ""))), "free")
+}
+
+func TestAChargedFailureKeepsItsDelay(t *testing.T) {
+	f := readError(408, "Retry-After=7", "")
+	if err := new(provider.Judge).Settle(t.Context(), &client.Delivery{}, time.Now(), f); !reflect.DeepEqual(err, client.RetryAfter(f.Err, 7*time.Second)) {
+		t.Errorf("%#v", err)
+	}
+}
