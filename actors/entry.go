@@ -29,6 +29,7 @@ type entry struct {
 	ids             []byte         // the ids of all packets, concatenated
 	data            *[]byte        // the proposed bytes
 	bytes           int            // chargedBytes of its packets
+	erases          bool
 	times           entryTimes
 
 	result   any
@@ -63,7 +64,7 @@ func (e *entry) build(b *repository.EntryBuilder, relay *Relay) {
 	}
 	b.Reset(slices.Grow((*e.data)[:0], e.estimatedSize()))
 	for i := range e.settles {
-		b.AddSettle(e.settles[i].settle)
+		b.AddSettle(e.partition.filterSettle(e.settles[i].settle))
 	}
 	for i := range e.grants[:e.firstEarlyGrant] {
 		b.AddGrant(e.grants[i].grant)
@@ -84,7 +85,7 @@ func (e *entry) build(b *repository.EntryBuilder, relay *Relay) {
 	for i := e.firstEarlyGrant; i < len(e.grants); i++ {
 		b.AddGrant(e.grants[i].grant)
 	}
-	*e.data = b.Bytes()
+	e.erases, *e.data = b.Erases(), b.Bytes()
 }
 
 func (e *entry) estimatedSize() int {
@@ -123,7 +124,7 @@ func (e *entry) addRepo(b *repository.EntryBuilder, g *repoSpan) {
 		if tracer != nil {
 			traceparent = e.trace(tracer, g.repo.name, p)
 		}
-		addPacket(b, p, e.partition.loop.packer.pack(p), existing, traceparent)
+		e.addPacket(b, g.repo.name, p, e.partition.loop.packer.pack(p), existing, traceparent)
 		from := len(e.ids)
 		e.ids = append(e.ids, p.ID...)
 		e.packets = append(e.packets, proposedPacket{
@@ -151,7 +152,7 @@ const crcField = 13<<3 | 5
 // addPacket copies a packet into the entry: its packed form if that is not nil, or else the sender's
 // bytes. If the sender gave no checksum of the content, it appends one, so that workers can verify
 // the content. It also appends more, which is encoded fields or nil.
-func addPacket(b *repository.EntryBuilder, p *wire.Packet, packed []byte, existing bool, more []byte) {
+func (e *entry) addPacket(b *repository.EntryBuilder, repo []byte, p *wire.Packet, packed []byte, existing bool, more []byte) {
 	item := repository.PublishPacket{
 		Raw: packed, ContentCRC: p.CRC, Rank: repository.RankOf(p.Priority), ID: p.ID,
 		TTLMs: uint64(p.TTLMs), DeliverAfterMs: uint64(p.DeliverAfterMs),
@@ -176,6 +177,7 @@ func addPacket(b *repository.EntryBuilder, p *wire.Packet, packed []byte, existi
 		item.Tail = slices.Concat(item.Tail, more)
 		item.RawCRC = crc32.Update(item.RawCRC, crc32.MakeTable(crc32.Castagnoli), more)
 	}
+	e.partition.filterPacket(repo, &item)
 	b.AddPacket(&item)
 }
 

@@ -85,6 +85,8 @@ func (p *Partition) mayPropose() bool {
 		return true
 	case !q.isFar() || n >= maxEntriesInFlight || r.bytesInFlight.Load() >= int64(r.cfg.IntakeBytes/2):
 		return false
+	case q.entries.Peek(n - 1).erases:
+		return false // see erase_filter.go
 	case q.entries.Peek(0).term != p.term.Load():
 		return false // an earlier term's entries are answered before a new term proposes
 	}

@@ -51,6 +51,7 @@ type State struct {
 	results   freeList[Result]
 	limits    limitsCache
 	lastSpill atomic.Pointer[repository.SpillRecord] // see readSpillBesideApply
+	lastErase atomic.Uint64                          // that of machine, for readers without the lock
 	watches   watchTable
 	nextApply chan struct{} // see NextApply; nil while nobody waits; guarded by mu
 }
@@ -68,6 +69,7 @@ func Open(id repository.PartitionID, db *storage.State, cfg Config) (*State, err
 	}
 	s := &State{cfg: cfg, id: id, db: db, machine: m, loadErr: loadErr}
 	s.lower, s.upper = m.KeyRange()
+	s.lastErase.Store(m.LastErase())
 	return s, nil
 }
 
@@ -108,6 +110,7 @@ func (s *State) retryLoad() error {
 		return err
 	}
 	s.machine, s.loadErr = m, nil
+	s.lastErase.Store(m.LastErase())
 	s.cfg.Reloaded()
 	return nil
 }
@@ -140,6 +143,7 @@ func (s *State) apply(e *storage.Entry, eff *repository.Effects) error {
 		return err
 	}
 	if eff.Results.Erased {
+		s.lastErase.Store(s.machine.LastErase())
 		s.lastSpill.Store(nil)
 	}
 	eff.Results.TookNs = int64(time.Since(began))
@@ -235,6 +239,7 @@ func (s *State) Installed() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.machine, s.loadErr = m, nil
+	s.lastErase.Store(m.LastErase())
 	s.lastSpill.Store(nil)
 	s.cfg.Reloaded()
 	return nil

@@ -105,7 +105,8 @@ func (c *Census) watchPartition(p Partition, last *WatchedPartition, led int) *W
 	w := &WatchedPartition{ID: p.ID(), term: term, applied: repository.Read(p, (*repository.View).Applied), readAt: time.Now()}
 	if last != nil && last.term == term {
 		w.repeated, w.unindexed = last.applied == w.applied, last.unindexed
-		if w.readAt.Before(last.restUntil) || w.repeated && last.repeated && !last.unindexed.pending && w.readAt.Sub(last.readAt) < keepWatch {
+		recent := w.readAt.Before(last.restUntil) || w.repeated && last.repeated && !last.unindexed.pending && w.readAt.Sub(last.readAt) < keepWatch
+		if recent && repository.Read(p, (*repository.View).LastErase) <= last.applied { // the lanes have failure texts
 			return last
 		}
 	}

@@ -34,3 +34,21 @@ func TestManyGroupsShareTheLimitOfFailingLanes(t *testing.T) {
 	g := c.Watch(t.Context())[0].Groups[0]
 	testkit.Equal(t, fmt.Sprint(len(g.Lanes), " lanes: few, and capped"), []bool{len(g.Lanes) >= 4 && len(g.Lanes) < 10, g.Capped}, []bool{true, true})
 }
+
+func TestWatchForgetsTheFailureOfAnErasedPacket(t *testing.T) {
+	p, cfg, repo := newPartition(t), repository.DefaultConfig(), []byte("r")
+	cfg.Version, cfg.FeatureLevel = 9, repository.LevelManaged
+	p.publish(1000, "r", 1)
+	p.apply(1000, func(e *repository.EntryBuilder) {
+		e.AddConfigure(&cfg)
+		e.AddGrant(&repository.Grant{Group: 1, Repo: repo, MaxPackets: 1, MaxBytes: 1 << 20})
+	})
+	p.apply(1000, func(e *repository.EntryBuilder) {
+		e.AddSettle(&repository.Settle{Group: 1, Repo: repo, Token: repository.Token(p.index), Kind: repository.SettleRetry, Failed: 1, Error: []byte("secret")})
+	})
+	c := New([]*partition{p}, func() int64 { return 60_000 })
+	defer c.Stop()
+	testkit.Equal(t, "before", c.Watch(t.Context())[0].Groups[0].Lanes[0].Next.Failure.Error, "secret")
+	p.apply(1000, func(e *repository.EntryBuilder) { e.AddErase(&repository.Withdraw{Repo: repo, Seq: 1}) })
+	testkit.Equal(t, "groups after", len(c.Watch(t.Context())[0].Groups), 0)
+}

@@ -155,3 +155,15 @@ func TestErasedResultIsNotServedFromMemory(t *testing.T) {
 		testkit.Equal(t, "after", fmt.Sprint(x.State, x.Result != nil), fmt.Sprint(query.ResultDone, false))
 	})
 }
+
+func TestEraseBySequenceClearsTheChecksumOfASettledPacket(t *testing.T) {
+	withCancel(t, func(t *testing.T, d *deliveryHarness) {
+		d.sendWithID("a")
+		w := d.open(SessionConfig{})
+		w.settle(done(&w.take(1)[0])).want("OK")
+		testkit.Must(d.queries.Erase(t.Context(), "r", query.PacketName{Seq: 1}))
+		d.partition("r").Read(func(m *repository.View) {
+			testkit.Equal(t, "the id's record", fmt.Sprint(m.FindID([]byte("r"), []byte("a"), 0)), "1 0 true <nil>")
+		})
+	})
+}

@@ -174,7 +174,13 @@ func (s *Scheduler) propose(work dueWork) {
 // command proposes the work. It may run on any goroutine.
 func (s *Scheduler) command(work dueWork, readErr error) {
 	limit := s.cfg.Limit.Current(s.cfg.MaxItems)
-	s.partition.Command(func(e *repository.EntryBuilder) { work.addTo(e, limit) }, func(res *repository.Results, err error) {
+	add := func(e *repository.EntryBuilder) {
+		if work.walk != nil {
+			_ = s.partition.View(func(m *repository.View) error { work.walk.DropErased(m); return nil })
+		}
+		work.addTo(e, limit)
+	}
+	s.partition.Command(add, func(res *repository.Results, err error) {
 		more := err == nil && res.WorkDone >= int(limit)
 		if more {
 			s.cfg.Limit.Observe(limit, res.TookNs, s.cfg.MaxItems)

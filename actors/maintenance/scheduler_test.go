@@ -1,6 +1,7 @@
 package maintenance
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakeraft"
 	"github.com/waystation/waystation/messages/envelope"
+	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -233,4 +235,27 @@ func TestNextBackfillDoesNotWaitForATick(t *testing.T) {
 	p.done(&repository.Results{}, nil)
 	testkit.Must(s.Run(111, 999))
 	testkit.Equal(t, "commands", len(p.proposed), 2)
+}
+
+func TestComparisonCarriesNoMetadataOfAPacketErasedMeanwhile(t *testing.T) {
+	for _, erase := range []bool{false, true} {
+		p, cfg, g := newTestPartition(), repository.DefaultConfig(), repository.DefaultGroupConfig("1")
+		raw := actorstest.Packet(wire.PacketFields{RepoID: "r", Metadata: map[string]string{"branch": "secret"}})
+		p.addGroup(1, 0)
+		p.publish(repository.PublishPacket{Raw: raw})
+		cfg.Version, cfg.FeatureLevel, g.ID, g.Version, g.NewestBy = 9, repository.LevelCostly, 1, 9, "meta:branch"
+		p.apply(func(e *repository.EntryBuilder) { e.AddConfigure(&cfg); e.AddSetGroup(&g) })
+		s := NewScheduler(Config{
+			Interval: 10, MaxItems: 100, Limit: &ItemLimit{}, NowMs: func() int64 { return 1000 },
+			Spawn: func(f func()) bool { f(); return true },
+			Payload: func(repository.Ref) ([]byte, error) {
+				if erase {
+					p.apply(func(e *repository.EntryBuilder) { e.AddErase(&repository.Withdraw{Repo: []byte("r"), Seq: 1}) })
+				}
+				return raw, nil
+			},
+		}, p, p, 105)
+		testkit.Must(s.Run(110, 999))
+		testkit.Equal(t, "the step has the metadata", bytes.Contains(p.proposed[0], []byte("secret")), !erase)
+	}
 }

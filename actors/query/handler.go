@@ -28,6 +28,7 @@ type Partition interface {
 	Leading() (term uint64, ok bool)
 	Barrier(done func(error))
 	View(f func(m *repository.View) error) error
+	ViewSnapshot(f func(m *repository.View) error) error
 	Payload(ref repository.Ref, dst []byte) ([]byte, error)
 	Watch(g repository.GroupID, repo string, rank repository.Rank, seq repository.Seq) (*applied.Watch, error)
 	WatchOutput(g repository.GroupID, repo string, rank repository.Rank, seq repository.Seq) (*applied.Watch, error)

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -73,13 +74,21 @@ func (h *Handler) WriteOutput(ctx context.Context, w OutputWrite) (*waystationv1
 		return nil, refusedOutputBusy
 	}
 	cmd := &repository.OutputWrite{Group: g, Repo: []byte(w.Repo), Token: w.Token, Seq: w.Seq, Offset: w.Offset, Data: w.Data, Tag: h.commandTag.Add(1)}
-	if err := addOutputKind(ctx, p, cmd); err != nil {
+	if err := addPacketFields(ctx, p, cmd); err != nil {
 		return nil, err
 	}
 	if err := queue.proposed.Acquire(ctx, size); err != nil {
 		return nil, err
 	}
-	add := func(e *repository.EntryBuilder) { e.AddOutput(cmd) }
+	add := func(e *repository.EntryBuilder) {
+		_ = p.View(func(m *repository.View) error {
+			if m.LostSinceErase(g, cmd.Repo, w.Token, w.Seq) {
+				cmd.Kind, cmd.Data = nil, nil
+			}
+			return nil
+		})
+		e.AddOutput(cmd)
+	}
 	return runCommand(ctx, releasing{p, func() { queue.proposed.Release(size) }}, add, cmd.Tag, findOutputOutcome)
 }
 
@@ -112,22 +121,20 @@ func checkOutputLevel(ctx context.Context, p Partition) error {
 	return refuse.OrInternal(p.View(check))
 }
 
-// addOutputKind adds the packet's kind to the first write of an attempt, if the output's time to live depends on it.
-// Apply cannot read it from the payload.
-func addOutputKind(ctx context.Context, p Partition, w *repository.OutputWrite) error {
+// addPacketFields adds the packet's kind and id to the first write of an attempt. Apply cannot read them from the payload.
+func addPacketFields(ctx context.Context, p Partition, w *repository.OutputWrite) error {
 	if w.Offset != 0 {
 		return nil
-	}
-	var group repository.GroupConfig
-	if err := p.View(func(m *repository.View) error { group, _ = m.GroupByID(w.Group); return nil }); err != nil || len(group.KindTTLs) == 0 {
-		return refuse.OrInternal(err)
 	}
 	found := repository.Withdraw{Repo: w.Repo, Seq: w.Seq}
 	if err := locatePayload(ctx, p, &found); err != nil || found.Ref == (repository.Ref{}) {
 		return err
 	}
-	packet, err := readPayload(p, found.Ref)
-	w.Kind = wire.KindOf(packet)
+	var packet wire.Packet
+	raw, err := readPayload(p, found.Ref)
+	if packet.Parse(raw) == nil {
+		w.Kind, w.ID = bytes.Clone(packet.Kind), bytes.Clone(packet.ID) // a queued write must not hold the payload
+	}
 	return err
 }
 

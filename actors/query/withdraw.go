@@ -47,39 +47,6 @@ var refusedWalking = &refuse.Refusal{
 // GroupID returns the id of an active group, or a *refuse.Refusal.
 func (h *Handler) GroupID(name string) (repository.GroupID, error) { return h.delivery.GroupID(name) }
 
-// Erase is like Cancel, and also removes the packet's dead letters, results, output and kept content from the
-// state. The logs of the replicas still have the content, in entries before the response's index.
-//
-// An id may have been used more than once. Erase then removes all stored packets that have it, and returns
-// the outcome of the one that was erased last.
-func (h *Handler) Erase(ctx context.Context, repo string, name PacketName) (*peerv1.CancelResponse, error) {
-	p, w, err := h.prepareWithdrawal(ctx, repo, name, repository.LevelManaged)
-	if err != nil {
-		return nil, err
-	}
-	last, list, incomplete := &peerv1.CancelResponse{}, []repository.Withdraw{}, false
-	if name.Seq == 0 && string(w.ID) == name.ID {
-		list, err = searchID(ctx, p, w.Repo, w.ID, maxSearchedPackets, maxSearchedBytes)
-		if incomplete = err != nil; ctx.Err() != nil { // an unreadable packet must not prevent the erase
-			return nil, ctx.Err()
-		}
-	}
-	list = append(slices.DeleteFunc(list, func(x repository.Withdraw) bool { return x.Seq == w.Seq }), *w)
-	var erased []uint64
-	for _, x := range list {
-		out, err := h.withdraw(ctx, p, &x, (*repository.EntryBuilder).AddErase)
-		if err != nil {
-			return nil, err
-		}
-		erased = append(erased, out.Sequence)
-		if out.Index >= last.Index {
-			last = out
-		}
-	}
-	last.Others, last.MoreMayExist = slices.DeleteFunc(erased, func(seq uint64) bool { return seq == last.Sequence }), incomplete
-	return last, nil
-}
-
 // Find returns the sequence of the packet that Cancel or Erase would act on, or their refusal. stored is
 // false if the state no longer has the packet's content. Find changes nothing, and works at any level.
 func (h *Handler) Find(ctx context.Context, repo string, name PacketName) (seq repository.Seq, stored bool, err error) {

@@ -115,6 +115,8 @@ func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
 		return m.applyDropKept(body)
 	case cmdCancel, cmdErase, cmdCancelInGroup:
 		return m.applyWithdraw(kind, body)
+	case cmdEraseID:
+		return m.applyEraseID(body)
 	case cmdDeadLetters:
 		return m.applyDeadLetters(body)
 	}

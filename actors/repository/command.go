@@ -58,6 +58,9 @@ const (
 	// From LevelPacked on:
 	cmdGrantAhead = 50 // a token and a sequence, followed by the body of a grant in turn
 
+	// From LevelCombined on:
+	cmdEraseID = 58
+
 	commandHeader = 6
 )
 

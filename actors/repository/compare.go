@@ -41,11 +41,11 @@ func readFoundValue(d *decode.Decoder) (v foundValue) {
 }
 
 // addValue adds a packet to the span, if its payload has a value.
-func (s *kindSpan) addValue(seq Seq, by string, raw []byte) {
+func (s *kindSpan) addValue(seq Seq, by string, raw []byte, withID bool) {
 	var p wire.Packet
 	_ = p.Parse(raw) // it was validated when it was published
 	if hash, ok := (&Newest{NewestBy: by}).ValueOf(&p); ok && raw != nil {
-		s.taken, s.values = append(s.taken, seq), append(s.values, foundValue{hash, record.AppendMetadata(nil, &p)})
+		s.taken, s.values = append(s.taken, seq), append(s.values, foundValue{hash, record.AppendMetadata(nil, &p, withID)})
 	}
 }
 

@@ -26,7 +26,7 @@ func costlyRecords(g record.Group) []goldenRecord {
 		Gaps: [Ranks]uint32{RankNormal: 2}, GapFloors: [Ranks]Seq{RankNormal: 9}, Valued: 3, OutputThrough: 6, Charge: &record.Charge{AtMs: at, Packets: 1, Cost: 1200, HoldEpoch: 7},
 	}}
 	span := kindSpan{repo: "acme/api", rank: RankNormal, low: 5, high: 9}
-	span.addValue(7, "meta:branch", wire.AppendPacket(nil, &wire.PacketFields{RepoID: "acme/api", Metadata: map[string]string{"branch": "main"}}))
+	span.addValue(7, "meta:branch", wire.AppendPacket(nil, &wire.PacketFields{RepoID: "acme/api", Metadata: map[string]string{"branch": "main"}}), false)
 	v := record.Valued{Rank: RankLow, Seq: 300, Hash: span.values[0].hash, Replaces: 4, Oldest: 7, SinceMs: at}
 	repo := []byte("acme/api")
 	return []goldenRecord{

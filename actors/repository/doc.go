@@ -44,6 +44,7 @@
 //	fence a producer           producer.go      applyFence
 //	redrive, discard           dead_command.go  applyDeadLetters
 //	cancel, erase              withdraw.go      applyWithdraw
+//	erase of an id             erase_id.go      applyEraseID
 //	park or unblock lanes      order_policy.go  applyPark
 //	create or update a group   group.go         applySetGroup
 //	index a group's lanes      backfill.go      applyBackfill

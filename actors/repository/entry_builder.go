@@ -16,6 +16,7 @@ type EntryBuilder struct {
 	packets      uint32
 	prevProducer []byte
 	prevEpoch    uint64
+	erases       bool
 }
 
 // Reset begins a new entry in buf, which the builder owns until Bytes.
@@ -30,6 +31,9 @@ func (e *EntryBuilder) Reset(buf []byte) {
 // Len returns the entry's current length in bytes.
 func (e *EntryBuilder) Len() int { return len(e.b) }
 
+// Erases reports whether the entry has a command that erases.
+func (e *EntryBuilder) Erases() bool { return e.erases }
+
 // Bytes returns the entry and hands its buffer over to the caller.
 func (e *EntryBuilder) Bytes() []byte {
 	b := e.b
@@ -38,7 +42,7 @@ func (e *EntryBuilder) Bytes() []byte {
 }
 
 func (e *EntryBuilder) beginCommand(kind byte) {
-	e.commandAt = len(e.b)
+	e.commandAt, e.erases = len(e.b), e.erases || kind == cmdErase || kind == cmdEraseID
 	e.b = append(e.b, kind, record.Version1, 0, 0, 0, 0)
 }
 

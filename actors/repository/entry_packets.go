@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
+	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/messages/namespace"
 	"github.com/waystation/waystation/messages/wire"
@@ -34,6 +35,9 @@ func EachPacket(entry []byte, visit func(ns namespace.ID, offset int, packet []b
 			for n := d.Little32(); n > 0 && d.Err() == nil; n-- {
 				if p.decode(&d); d.Err() != nil {
 					break
+				}
+				if len(p.payload) == 0 && p.flags&(record.PacketHasID|record.PacketHasPosition) != 0 {
+					continue // see View.StripResend
 				}
 				packet, ok := p.intactPacket()
 				if !ok {

@@ -30,9 +30,16 @@ func (x *withdrawal) eraseTraces() error {
 	if x.record.ErasedAt != 0 && m.eff.Len() == writes && len(x.copies) == 0 {
 		return nil // a repetition: the replicas need not clean their disks again
 	}
-	x.record.ErasedAt, m.lastErase, m.eff.Results.Erased = m.index, m.index, true
-	m.eff.set(m.keys.Meta(record.MetaLastErase), binary.BigEndian.AppendUint64(m.vbuf[:0], m.index))
+	x.record.ErasedAt = m.index
+	m.dropErasedID(r, x.cmd.ID)
+	m.requestScrub()
 	return m.blankSpillAround(r, x.seq)
+}
+
+// requestScrub makes each replica rewrite its files, and truncate its log through this entry.
+func (m *Machine) requestScrub() {
+	m.lastErase, m.eff.Results.Erased = m.index, true
+	m.eff.set(m.keys.Meta(record.MetaLastErase), binary.BigEndian.AppendUint64(m.vbuf[:0], m.index))
 }
 
 // eraseResults deletes a group's results of the packet. A result under an earlier sequence redirects
@@ -85,11 +92,7 @@ func (x *withdrawal) eraseChecksum() error {
 	if len(x.cmd.ID) == 0 {
 		return nil
 	}
-	keys := [][]byte{cloneKey(m.keys.WaitingID(x.r.id, x.cmd.ID))}
-	for b := range m.bucketsOf(m.namespaceOf(x.r)) {
-		keys = append(keys, cloneKey(m.keys.ID(b.ID, x.r.id, x.cmd.ID)))
-	}
-	for _, key := range keys {
+	for _, key := range m.keysOfID(x.r.id, x.cmd.ID) {
 		v, ok, err := m.get(key)
 		if err != nil {
 			return err

@@ -75,6 +75,8 @@ func FuzzRecords(f *testing.F) {
 		_ = (&record.Gap{Last: 9}).Decode(b)
 		_ = (&record.Borrower{}).Decode(b)
 		_ = (&record.Output{}).Decode(b)
+		_ = (&record.ErasedIDs{}).Decode(b)
+		_ = (*record.Metadata)(&b).ID()
 		_ = (&Loan{}).Decode(b)
 		record.DecodeOutcome(b)
 		record.SplitRepo(b)

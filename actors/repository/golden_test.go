@@ -167,7 +167,7 @@ func goldenRecords() []goldenRecord {
 		{"value/redriven-delayed", delayed.Append(nil)},
 		{"value/lane-renewed", renewedLane.Append(nil)},
 		{"value/lane-renewed-twice", renewedTwice.Append(nil)},
-	}, costlyRecords(g)...)
+	}, append(costlyRecords(g), eraseRecords()...)...)
 }
 
 // Durable formats do not change by accident. An older build's data must stay readable, or the

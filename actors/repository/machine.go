@@ -115,6 +115,9 @@ func (m *Machine) loadMeta() (err error) {
 	if _, err := m.getRecord(m.keys.Meta(record.MetaStats), m.decodeStats); err != nil {
 		return err
 	}
+	if _, err := m.getRecord(m.keys.Meta(record.MetaErasedIDs), m.erasedIDs.Decode); err != nil {
+		return err
+	}
 	_, err = m.getRecord(m.keys.Meta(record.MetaCarry), m.carry.Decode)
 	return err
 }

@@ -24,6 +24,7 @@ type OutputWrite struct {
 	Offset uint64 // of Data within the attempt's output; bytes that are stored already are ignored
 	Data   []byte
 	Kind   []byte // the packet's kind, which may have its own result time to live; needed only with offset 0
+	ID     []byte // the packet's id, by which an erase finds the output; needed only with offset 0
 	Tag    uint64 // identifies the outcome among those of the entry
 }
 
@@ -41,6 +42,9 @@ func (e *EntryBuilder) AddOutput(w *OutputWrite) {
 	e.beginCommand(cmdOutput)
 	e.b = record.AppendUvarints(e.b, uint64(w.Group), uint64(w.Token), uint64(w.Seq), w.Offset, w.Tag)
 	e.b = record.AppendBytes(record.AppendBytes(record.AppendBytes(e.b, w.Repo), w.Kind), w.Data)
+	if len(w.ID) > 0 {
+		e.b = record.AppendBytes(e.b, w.ID) // older builds ignore it
+	}
 	e.endCommand()
 }
 
@@ -49,6 +53,9 @@ func (m *Machine) applyOutput(body []byte) error {
 	w := OutputWrite{
 		Group: GroupID(d.Uvarint()), Token: Token(d.Uvarint()), Seq: Seq(d.Uvarint()), Offset: d.Uvarint(), Tag: d.Uvarint(),
 		Repo: d.Bytes(), Kind: d.Bytes(), Data: d.Bytes(),
+	}
+	if d.More() {
+		w.ID = d.Bytes()
 	}
 	if d.Err() != nil {
 		return fmt.Errorf("decode output: %w", d.Err())
@@ -79,7 +86,7 @@ func (m *Machine) writeOutput(w *OutputWrite) (OutputOutcome, error) {
 	}
 	if !found {
 		o.restart(l, w.Seq)
-		o.TTLMs = cmp.Or(g.Cfg.ResultTTL(w.Kind), m.cfg.ResultTTLMs)
+		o.TTLMs, o.ID = cmp.Or(g.Cfg.ResultTTL(w.Kind), m.cfg.ResultTTLMs), m.hashID(w.ID)
 		m.eff.set(m.keys.Expiry(m.logTimeMs+int64(o.TTLMs), o.g, o.repo, o.seq), nil)
 		l.OutputThrough, l.dirty = max(l.OutputThrough, o.seq), true
 		m.touchLane(g, r, l)
@@ -119,7 +126,7 @@ func (o *packetOutput) store() {
 // restart empties the output for the attempt at seq under the lane's lease.
 func (o *packetOutput) restart(l *lane, seq Seq) {
 	o.deletePages()
-	o.Output = record.Output{Run: l.Token, Attempt: max(l.Heads[l.LeaseRank].ForPacket(seq).Attempts, 1), TTLMs: o.TTLMs}
+	o.Output = record.Output{Run: l.Token, Attempt: max(l.Heads[l.LeaseRank].ForPacket(seq).Attempts, 1), TTLMs: o.TTLMs, ID: o.ID}
 }
 
 func (o *packetOutput) append(data []byte) error {

@@ -138,6 +138,9 @@ func (b *repoPublish) applyPackets(d *decode.Decoder, n int) error {
 				return err
 			}
 		}
+		if len(p.payload) > 0 {
+			m.dropErasedID(b.r, p.id)
+		}
 		res, err := b.applyPacket(&p)
 		if err != nil {
 			return err
@@ -187,6 +190,9 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 			}
 			return PublishResult{Seq: known.Seq, Code: Duplicate, ContentDiffers: known.CRC != p.contentCRC}, nil
 		}
+	}
+	if len(p.payload) == 0 && m.levelCombined() { // see View.StripResend
+		return PublishResult{Code: Void}, nil
 	}
 	if b.isFull(p.size) {
 		if fits, err := b.makeRoom(p.size); !fits && b.limited || err != nil {

@@ -25,6 +25,8 @@ type WalkStep struct {
 	limit      int
 	filter     Filter
 	comparison comparison
+	lastErase  uint64 // when the step was planned
+	withIDs    bool   // see record.AppendMetadata
 	kinds      kindFindings
 	unread     [][]record.Packet // for each span, its packets in order
 }
@@ -117,6 +119,7 @@ func (m *View) PlanWalk(after GroupID, limit uint32) (*WalkStep, error) {
 		return nil, nil
 	}
 	s := &WalkStep{Group: g.Cfg.ID, limit: int(min(max(limit, 1), maxLimit)), filter: g.Cfg.Filter, comparison: g.comparison()}
+	s.lastErase, s.withIDs = m.lastErase, m.levelCombined()
 	if s.comparison.by == "" && (!g.byKind() || g.Walk.Pending[0].Kind != MarkSeek) {
 		return s, nil
 	}
@@ -235,7 +238,7 @@ func (s *WalkStep) ReadKinds(read func(Ref) ([]byte, error)) error {
 				return fmt.Errorf("read the kind of packet %d: %w", packets[k].Info.Seq, err)
 			}
 			if s.comparison.by != "" {
-				span.addValue(packets[k].Info.Seq, s.comparison.by, raw)
+				span.addValue(packets[k].Info.Seq, s.comparison.by, raw, s.withIDs)
 			} else if raw == nil || s.filter.TakesKind(string(wire.KindOf(raw))) {
 				span.taken = append(span.taken, packets[k].Info.Seq)
 			}
@@ -243,6 +246,14 @@ func (s *WalkStep) ReadKinds(read func(Ref) ([]byte, error)) error {
 	}
 	s.unread = nil
 	return nil
+}
+
+// DropErased drops what the step has read if a packet was erased since it was planned, so that no metadata of that packet
+// enters the log. The next step reads the packets again.
+func (s *WalkStep) DropErased(m *View) {
+	if s.lastErase != m.lastErase {
+		s.kinds = nil
+	}
 }
 
 // AddWalk adds a command that continues a group's walk. It requires [LevelManaged].

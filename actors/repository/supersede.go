@@ -166,7 +166,7 @@ func (s *supersession) store(x *newValue) {
 	m.storeNewest(s.g, s.r, &x.Valued)
 	var p wire.Packet
 	if p.Parse(x.oldestRaw) == nil && p.MetadataPairs > 0 {
-		m.vbuf = record.AppendMetadata(m.vbuf[:0], &p)
+		m.vbuf = record.AppendMetadata(m.vbuf[:0], &p, m.levelCombined())
 		m.eff.set(m.keys.OldestMetadata(id, s.r.id, x.Oldest), m.vbuf)
 	}
 	s.l.Valued++

@@ -39,6 +39,7 @@ type View struct {
 	spilled           uint64
 	carry             record.IDCarry
 	lastErase         uint64
+	erasedIDs         record.ErasedIDs
 	forgotten         uint64 // see Forgotten
 	spillSurvey       spillSurvey
 	laggards          laggardHints

@@ -91,7 +91,8 @@ func (m *Machine) applyWithdraw(kind byte, body []byte) error {
 		return err
 	}
 	out, revoked := WithdrawOutcome{Tag: w.Tag}, len(m.eff.Results.Revoked)
-	if m.levelManaged() && m.namespace(namespace.Of(r.id)) != nil && w.Seq != 0 && w.Seq <= r.LastSeq {
+	forgotten := kind == cmdErase && r.LastSeq == 0 && m.isUnordered(r) && m.levelCombined() // it may have had any sequence
+	if m.levelManaged() && m.namespace(namespace.Of(r.id)) != nil && w.Seq != 0 && (w.Seq <= r.LastSeq || forgotten) {
 		x := withdrawal{m: m, r: r, cmd: &w, erase: kind == cmdErase}
 		if kind == cmdCancelInGroup {
 			err = x.cancelInGroup(&out)

@@ -75,7 +75,11 @@ func (m *Machine) storeResult(g *group, r *repo, rank Rank, l *lane, q *SettleRe
 	bucket := m.bucketForResult(g.ns, until)
 	m.keepBucketUntil(bucket, until)
 	in := bucket.ID
-	m.vbuf = (&record.Outcome{Flags: x.flags() & record.ResultCompressed, UntilMs: until, Data: x.Data}).Append(m.vbuf[:0])
+	o := record.Outcome{Flags: x.flags(), UntilMs: until, ID: m.hashID(x.ID), Data: x.Data}
+	if o.ID == 0 {
+		o.Flags &^= record.ResultHasID
+	}
+	m.vbuf = o.Append(m.vbuf[:0])
 	m.eff.set(m.keys.Result(in, g.Cfg.ID, r.id, q.Seq), m.vbuf)
 	before, err := m.seqsBeforeRedrive(g, r, l, rank, q.Seq)
 	if err != nil {

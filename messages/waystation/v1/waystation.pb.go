@@ -9275,7 +9275,10 @@ type ErasePacketRequest struct {
 	PacketId   string                 `protobuf:"bytes,3,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	OrSequence bool                   `protobuf:"varint,4,opt,name=or_sequence,json=orSequence,proto3" json:"or_sequence,omitempty"`
 	// WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no wait.
-	WaitMs        uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// Forgotten also accepts a packet_id of which the cluster has no record: that of a packet that was settled
+	// before the dedup window, or refused. A mistyped id is then not noticed.
+	Forgotten     bool `protobuf:"varint,6,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9345,10 +9348,18 @@ func (x *ErasePacketRequest) GetWaitMs() uint32 {
 	return 0
 }
 
+func (x *ErasePacketRequest) GetForgotten() bool {
+	if x != nil {
+		return x.Forgotten
+	}
+	return false
+}
+
 type ErasePacketResponse struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Erased is true once every node has confirmed. Until then, repeat the call with this sequence.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Sequence is 0 if it is no longer known.
+	Sequence uint64 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// Erased is true once every node has confirmed. Until then, repeat the call.
 	Erased bool `protobuf:"varint,2,opt,name=erased,proto3" json:"erased,omitempty"`
 	// Confirmed and pending name the nodes that have confirmed, and those that have not.
 	Confirmed []string `protobuf:"bytes,3,rep,name=confirmed,proto3" json:"confirmed,omitempty"`
@@ -17282,14 +17293,15 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06groups\x18\x03 \x03(\tR\x06groups\x12\x16\n" +
 	"\x06leased\x18\x04 \x03(\tR\x06leased\x122\n" +
 	"\x11unordered_repo_id\x18\x05 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId:'\xd2\xf3\x18#\n" +
-	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\xa0\x01\n" +
+	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\xbe\x01\n" +
 	"\x12ErasePacketRequest\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x1b\n" +
 	"\tpacket_id\x18\x03 \x01(\tR\bpacketId\x12\x1f\n" +
 	"\vor_sequence\x18\x04 \x01(\bR\n" +
 	"orSequence\x12\x17\n" +
-	"\await_ms\x18\x05 \x01(\rR\x06waitMs\"\xe6\x02\n" +
+	"\await_ms\x18\x05 \x01(\rR\x06waitMs\x12\x1c\n" +
+	"\tforgotten\x18\x06 \x01(\bR\tforgotten\"\xe6\x02\n" +
 	"\x13ErasePacketResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x16\n" +
 	"\x06erased\x18\x02 \x01(\bR\x06erased\x12\x1c\n" +
@@ -17965,7 +17977,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042\xa2j\n" +
+	"\aRELEASE\x10\x042\xacj\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -18050,9 +18062,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x15ListStuckRepositories\x12+.waystation.v1.ListStuckRepositoriesRequest\x1a,.waystation.v1.ListStuckRepositoriesResponse\"<\xca\xf3\x188\x12\rrepos --stuck\x1a\x01\x042$\n" +
 	"\"GET /v1/groups/{group}/stuck?limit\x12\xe4\x01\n" +
 	"\fCancelPacket\x12\".waystation.v1.CancelPacketRequest\x1a#.waystation.v1.CancelPacketResponse\"\x8a\x01\xca\xf3\x18\x85\x01\x12\x06cancel\x1a\x01\x05\"\x01\x03*\x12sequence cancelled2a\n" +
-	"1DELETE /v1/repos/{repo}/packets/{packet}?by&groupJ,with 409 if the packet was no longer waiting\x12\xe4\x01\n" +
-	"\vErasePacket\x12!.waystation.v1.ErasePacketRequest\x1a\".waystation.v1.ErasePacketResponse\"\x8d\x01\xca\xf3\x18\x88\x01\x12\x05erase\x1a\x01\x05\"\x01\x03*\x17sequence erased pending2`\n" +
-	">DELETE /v1/repos/{repo}/packets/{packet}?by&erase=true&wait_msB\x1ewhile a node has not confirmed\x12\x97\x01\n" +
+	"1DELETE /v1/repos/{repo}/packets/{packet}?by&groupJ,with 409 if the packet was no longer waiting\x12\xee\x01\n" +
+	"\vErasePacket\x12!.waystation.v1.ErasePacketRequest\x1a\".waystation.v1.ErasePacketResponse\"\x97\x01\xca\xf3\x18\x92\x01\x12\x05erase\x1a\x01\x05\"\x01\x03*\x17sequence erased pending2j\n" +
+	"HDELETE /v1/repos/{repo}/packets/{packet}?by&erase=true&wait_ms&forgottenB\x1ewhile a node has not confirmed\x12\x97\x01\n" +
 	"\x0fCreateNamespace\x12%.waystation.v1.CreateNamespaceRequest\x1a&.waystation.v1.CreateNamespaceResponse\"5\xca\xf3\x181\x12\x10namespace create\x1a\x01\x05\"\x03\x01\x03\n" +
 	"2\x15\n" +
 	"\x13POST /v1/namespaces\x12\x9b\x01\n" +

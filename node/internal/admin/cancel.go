@@ -39,8 +39,9 @@ func (a *Admin) CancelPacket(ctx context.Context, q *waystationv1.CancelPacketRe
 
 // withdrawal says how a packet is withdrawn. The zero value cancels it in all groups.
 type withdrawal struct {
-	erase bool
-	group string // the stored name of the only group that loses the packet
+	erase     bool
+	forgotten bool   // the erase needs no record of the id
+	group     string // the stored name of the only group that loses the packet
 }
 
 // feature returns the level that the withdrawal needs, and its name for refusals.
@@ -69,7 +70,7 @@ func (a *Admin) withdraw(ctx context.Context, repo string, name query.PacketName
 	}
 	q := &peerv1.CancelRequest{
 		Repo: []byte(namespace.FromContext(ctx).ID.Qualify(repo)), Sequence: uint64(name.Seq), PacketId: name.ID, OrSequence: name.OrSequence,
-		Erase: w.erase, Group: []byte(w.group),
+		Erase: w.erase, Group: []byte(w.group), Forgotten: w.forgotten,
 	}
 	p, resp := a.router.PartitionOf(ctx, repo), &peerv1.CancelResponse{}
 	local, err := a.router.CallLeader(ctx, p, peerv1.Peer_Cancel_FullMethodName, q, resp)
@@ -118,6 +119,8 @@ func (a *Admin) withdrawLocally(ctx context.Context, q *peerv1.CancelRequest) (*
 		}
 	}
 	switch {
+	case w.erase && q.GetForgotten():
+		return a.queries.EraseForgotten(ctx, repo, name.ID)
 	case w.erase:
 		return a.queries.Erase(ctx, repo, name)
 	case w.group != "":

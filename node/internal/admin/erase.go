@@ -4,17 +4,27 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/internal/api"
 )
 
 // maxEraseWaitMs limits how long one call waits for the confirmations.
 const maxEraseWaitMs = 60_000
+
+// erasedIn is the outcome of an erase in one repository.
+type erasedIn struct {
+	*peerv1.CancelResponse
+	repo      string
+	partition uint16
+}
 
 // ErasePacket erases a packet in its partition, and then asks all nodes whether their files are free
 // of it. A repetition gets the first erase's index from the partition, so it starts no new scrub.
@@ -22,62 +32,85 @@ func (a *Admin) ErasePacket(ctx context.Context, q *waystationv1.ErasePacketRequ
 	if q.GetWaitMs() > maxEraseWaitMs {
 		return nil, refuse.Invalid("wait_ms", fmt.Sprintf("must be at most %d: repeat the call to wait longer", maxEraseWaitMs))
 	}
-	deadline, unordered := time.Now().Add(time.Duration(q.GetWaitMs())*time.Millisecond), api.UnorderedRepoOf(q)
-	resp, err := api.FindPacket(q, func(repo string, name query.PacketName) (*waystationv1.ErasePacketResponse, error) {
-		if repo == unordered {
-			unordered = "" // it needs no second try
-			return a.eraseUnordered(ctx, repo, name.ID, deadline)
-		}
-		return a.erase(ctx, repo, name, deadline)
-	})
-	if err != nil || unordered == "" {
-		return resp, adviseSequence(err)
-	}
-	// The id may also have been used for an unordered packet.
-	switch second, err := a.eraseUnordered(ctx, unordered, q.GetPacketId(), deadline); {
-	case api.IsNoUnordered(err):
-	case err != nil || !second.GetErased():
-		return second, err
-	default:
-		resp.UnorderedRepoId = unordered
-	}
-	return resp, nil
-}
-
-// eraseUnordered is erase for an unordered packet that the request names by its sender's repository. The response has no
-// sequence: clients repeat the call with it, and in that repository it would mean another packet.
-func (a *Admin) eraseUnordered(ctx context.Context, repo, id string, deadline time.Time) (*waystationv1.ErasePacketResponse, error) {
-	resp, err := a.erase(ctx, repo, query.PacketName{ID: id}, deadline)
-	if err == nil {
-		resp.UnorderedRepoId, resp.Sequence, resp.Others = repo, 0, nil
-	}
-	return resp, err
-}
-
-// erase erases a packet of one repository, and waits for the confirmations until the deadline.
-func (a *Admin) erase(ctx context.Context, repo string, name query.PacketName, deadline time.Time) (*waystationv1.ErasePacketResponse, error) {
-	erased, p, err := a.withdraw(ctx, repo, name, withdrawal{erase: true})
+	deadline := time.Now().Add(time.Duration(q.GetWaitMs()) * time.Millisecond)
+	list, err := a.eraseEverywhere(ctx, q)
 	if err != nil {
-		return nil, err
+		return nil, adviseForgotten(err)
 	}
-	resp := a.erasure.Collect(ctx, uint16(p), erased.GetIndex(), max(time.Until(deadline), 0))
-	if err := ctx.Err(); err != nil {
-		return nil, err
+	var resp *waystationv1.ErasePacketResponse
+	for _, x := range list {
+		resp = confirmedByBoth(a.erasure.Collect(ctx, x.partition, x.GetIndex(), max(time.Until(deadline), 0)), resp)
 	}
-	resp.Sequence, resp.Others, resp.MoreMayExist = erased.GetSequence(), erased.GetOthers(), erased.GetMoreMayExist()
-	return resp, nil
+	for _, x := range list {
+		if resp.MoreMayExist = resp.GetMoreMayExist() || x.GetMoreMayExist(); x.repo == q.GetRepoId() {
+			resp.Sequence, resp.Others = x.GetSequence(), x.GetOthers()
+		} else if x.GetSequence() != 0 { // in the sender's repository, this sequence would mean another packet
+			resp.UnorderedRepoId = x.repo
+		}
+	}
+	return resp, ctx.Err()
 }
 
-// adviseSequence adds the remedy to the refusal of an unknown id, which does not mean that the content
+// eraseEverywhere erases what a request names. An id may have been used both in the repository and for an
+// unordered packet, and either use may be forgotten.
+func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacketRequest) (list []erasedIn, err error) {
+	var named query.PacketName
+	w, id := withdrawal{erase: true, forgotten: q.GetForgotten()}, query.PacketName{ID: q.GetPacketId()}
+	erase := func(repo string, name query.PacketName) (erasedIn, error) {
+		x, p, err := a.withdraw(ctx, repo, name, w)
+		named = name
+		return erasedIn{x, repo, uint16(p)}, err
+	}
+	var first erasedIn
+	mayForget, maxID := a.Meta.View().Cluster.FeatureLevel >= meta.FeatureCombined, wire.DefaultLimits().PacketID
+	switch {
+	case !q.GetForgotten():
+		first, err = api.FindPacket(q, erase)
+	case q.GetSequence() != 0:
+		err = refuse.Invalid("forgotten", "is only for an id: leave it out")
+	case len(q.GetPacketId()) > maxID:
+		err = refuse.Invalid("packet_id", fmt.Sprintf("has more than %d bytes, so no packet had it: give the id from the receipt", maxID))
+	case !mayForget:
+		err = refuse.Invalid("forgotten", "needs a higher feature level: update all nodes, and then run `waystation upgrade`")
+	default:
+		first, err = erase(q.GetRepoId(), id)
+	}
+	other := api.UnorderedRepoOf(q)
+	if err != nil || other == "" || named.OrSequence { // FindPacket tries a sequence last
+		return []erasedIn{first}, err
+	}
+	if first.repo == other {
+		other = q.GetRepoId()
+	}
+	w.forgotten = mayForget
+	second, err := erase(other, id)
+	if api.IsNoUnordered(err) {
+		return []erasedIn{first}, nil
+	}
+	return []erasedIn{first, second}, err
+}
+
+// confirmedByBoth adds the pending nodes of other, which may be nil, to resp.
+func confirmedByBoth(resp, other *waystationv1.ErasePacketResponse) *waystationv1.ErasePacketResponse {
+	for i, node := range other.GetPending() {
+		if !slices.Contains(resp.GetPending(), node) {
+			resp.Erased, resp.Pending, resp.Reasons = false, append(resp.Pending, node), append(resp.Reasons, other.GetReasons()[i])
+			resp.Confirmed = slices.DeleteFunc(resp.Confirmed, func(name string) bool { return name == node })
+		}
+	}
+	return resp
+}
+
+// adviseForgotten adds the remedy to the refusal of an unknown id, which does not mean that the content
 // is gone.
-func adviseSequence(err error) error {
+func adviseForgotten(err error) error {
 	r, ok := errors.AsType[*refuse.Refusal](err)
 	if !ok || r.Code != refuse.CodeNotFound || r.Field != "packet_id" {
 		return err
 	}
 	advised := *r
 	advised.Message += "; nothing was erased. The content of a settled packet can stay on disk after its id is forgotten: " +
-		"erase it by its sequence, which is in its receipt and in its deliveries"
+		"if the namespace, the repository and the id are right, add --forgotten (forgotten=true in the API), or erase it by its sequence"
 	return &advised
 }
 

@@ -18,6 +18,7 @@ const (
 
 func runErase(ctx context.Context, cmd *invocation) error {
 	wait := cmd.Duration("wait", defaultEraseWait, "wait up to `DURATION` for all nodes to confirm; the removal continues afterwards")
+	forgotten := cmd.Bool("forgotten", false, "PACKET is an id, which the cluster may have forgotten; a mistyped one is then not noticed")
 	p, err := parsePacketOperands(cmd, ", which also works after its id is forgotten")
 	if err != nil {
 		return err
@@ -25,7 +26,7 @@ func runErase(ctx context.Context, cmd *invocation) error {
 	if *wait < 0 {
 		return usagef("erase: --wait %v: want 0 or more", *wait)
 	}
-	q := &waystationv1.ErasePacketRequest{RepoId: p.repo, PacketId: p.id, Sequence: p.sequence, OrSequence: p.orSequence()}
+	q := &waystationv1.ErasePacketRequest{RepoId: p.repo, PacketId: p.id, Sequence: p.sequence, OrSequence: p.orSequence(), Forgotten: *forgotten}
 	x, err := awaitErasure(ctx, cmd.Streams, cmd.withFailover(ctx), q, *wait)
 	if err != nil {
 		return err
@@ -46,16 +47,18 @@ func awaitErasure(ctx context.Context, s Streams, conn *failoverConn, q *waystat
 	}
 	for !last.GetErased() && time.Until(deadline) >= time.Millisecond {
 		step := min(time.Until(deadline), eraseCallWait)
-		if last.GetSequence() != 0 { // an unordered packet has none in the sender's repository
-			q = &waystationv1.ErasePacketRequest{RepoId: q.GetRepoId(), Sequence: last.GetSequence()}
-		}
 		q.WaitMs = uint32(max(step.Milliseconds(), 0))
 		x, err := conn.ErasePacket(limited, q, within(step+callTimeout))
+		if err != nil && q.GetSequence() == 0 && last.GetSequence() != 0 && last.GetUnorderedRepoId() == "" { // below level 13, the id may have gone with the packet
+			q = &waystationv1.ErasePacketRequest{RepoId: q.GetRepoId(), Sequence: last.GetSequence()}
+			continue
+		}
 		if err != nil {
 			fmt.Fprintf(s.Err, "waystation: erase: stopped waiting: %v\n", err)
 			break
 		}
-		x.Others, x.MoreMayExist = last.GetOthers(), last.GetMoreMayExist() // only a call by id finds them
+		// Only the first call has found all the packets.
+		x.Sequence, x.Others, x.MoreMayExist, x.UnorderedRepoId = last.GetSequence(), last.GetOthers(), last.GetMoreMayExist(), last.GetUnorderedRepoId()
 		last = x
 	}
 	return last, nil
@@ -64,7 +67,7 @@ func awaitErasure(ctx context.Context, s Streams, conn *failoverConn, q *waystat
 // showErasure prints which nodes have confirmed. It fails unless all have.
 func showErasure(ctx context.Context, cmd *invocation, p packetName, x *waystationv1.ErasePacketResponse) error {
 	repo, packet, again := p.repo, fmt.Sprint(x.GetSequence()), fmt.Sprint(x.GetSequence(), " --sequence")
-	if x.GetSequence() == 0 {
+	if x.GetSequence() == 0 || x.GetUnorderedRepoId() != "" {
 		packet, again = printable(p.id), shellWord(p.id)+" --by-id"
 	}
 	confirmed := orDash(strings.Join(x.GetConfirmed(), ", "))

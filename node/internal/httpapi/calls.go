@@ -104,8 +104,10 @@ func (h *Handler) cancel(w http.ResponseWriter, r *http.Request, p requestParams
 	if _, err := parseBool("erase", p.query.Get("erase")); err != nil && p.query.Has("erase") {
 		return err
 	}
-	if p.query.Has("wait_ms") {
-		return refuse.Invalid("wait_ms", "is only for an erase: add erase=true, or leave it out")
+	for _, name := range []string{"wait_ms", "forgotten"} {
+		if p.query.Has(name) {
+			return refuse.Invalid(name, "is only for an erase: add erase=true, or leave it out")
+		}
 	}
 	refusal := errTooLate
 	if p.query.Has("group") {

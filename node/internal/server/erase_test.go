@@ -225,19 +225,20 @@ func TestEraseAsItsUserSeesIt(t *testing.T) {
 	n := start(t, dir, func(c *config.Config) { c.Partitions = 1 })
 	n.publish("acme/api", secret, "Waystation-Packet-Id", "oops")
 	for args, want := range map[string]string{
-		"acme/api":                      "2 waystation: erase: want a repository",
-		"acme/api oops --sequence":      "2 waystation: erase: --sequence with",
-		"acme/api 1 --sequence --by-id": "not both",
-		"acme/api oops --wait=-1s":      "2 waystation: erase: --wait",
-		"acme/api opos":                 "erase it by its sequence",
-		"acme/api 7 --sequence":         "1 waystation: sequence: the repository has no packet of this number",
-		"acme/apu 1 --sequence":         "1 waystation: sequence: the repository has no packet of this number",
+		"acme/api":                          "2 waystation: erase: want a repository",
+		"acme/api oops --sequence":          "2 waystation: erase: --sequence with",
+		"acme/api 1 --sequence --by-id":     "not both",
+		"acme/api oops --wait=-1s":          "2 waystation: erase: --wait",
+		"acme/api opos":                     "erase it by its sequence",
+		"acme/api 1 --sequence --forgotten": "is only for an id",
+		"acme/api 7 --sequence":             "1 waystation: sequence: the repository has no packet of this number",
+		"acme/apu 1 --sequence":             "1 waystation: sequence: the repository has no packet of this number",
 	} {
 		if code, out := n.eraseCommand(strings.Fields(args)...); code == 0 || !strings.Contains(fmt.Sprint(code, " ", out), want) {
 			t.Errorf("%s: exit code %d: %s", args, code, out)
 		}
 	}
-	for query, field := range map[string]string{"erase=yes": "erase", "erase": "erase", "wait_ms=5": "wait_ms", "erase=true&wait_ms=60001": "wait_ms"} {
+	for query, field := range map[string]string{"erase=yes": "erase", "erase": "erase", "wait_ms=5": "wait_ms", "forgotten=true": "forgotten", "erase=true&wait_ms=60001": "wait_ms"} {
 		var refusal errorResponse
 		if status := n.http("DELETE", "/v1/repos/acme/api/packets/oops?"+query, "", &refusal); status != http.StatusBadRequest || refusal.Error.Field != field {
 			t.Errorf("%s: %d %+v", query, status, refusal)

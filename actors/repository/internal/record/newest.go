@@ -113,8 +113,14 @@ func (v *Valued) DecodePlace(b []byte) error {
 // Metadata is a packet's metadata: its keys and values in turn, each after its length.
 type Metadata []byte
 
-// AppendMetadata encodes a packet's metadata.
-func AppendMetadata(b []byte, p *wire.Packet) []byte {
+// idPrefix precedes the hash of the packet's id. No pair starts like this, because keys are UTF-8.
+const idPrefix = "\x01\xff"
+
+// AppendMetadata encodes a packet's metadata. withID requires LevelCombined.
+func AppendMetadata(b []byte, p *wire.Packet, withID bool) []byte {
+	if withID && len(p.ID) > 0 && p.MetadataPairs > 0 {
+		b = AppendUvarints(append(b, idPrefix...), uint64(HashID(p.ID)))
+	}
 	p.EachMetadata(func(k, v []byte) bool {
 		b = AppendBytes(AppendBytes(b, k), v)
 		return true
@@ -128,9 +134,23 @@ func (x *Metadata) Decode(b []byte) error {
 	return x.Each(func(_, _ []byte) {})
 }
 
+// ID returns the hash of the packet's id, or 0.
+func (x *Metadata) ID() IDHash {
+	id, _ := x.split()
+	return id
+}
+
+func (x *Metadata) split() (id IDHash, pairs decode.Decoder) {
+	rest, found := bytes.CutPrefix(*x, []byte(idPrefix))
+	if pairs = decode.New(rest); found {
+		id = IDHash(pairs.Uvarint())
+	}
+	return id, pairs
+}
+
 // Each visits the pairs in the order sent.
 func (x *Metadata) Each(visit func(k, v []byte)) error {
-	d := decode.New(*x)
+	_, d := x.split()
 	for d.More() {
 		if k, v := d.Bytes(), d.Bytes(); d.Err() == nil {
 			visit(k, v)

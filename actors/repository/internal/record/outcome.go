@@ -14,6 +14,7 @@ type Outcome struct {
 	To        Seq    // with ResultRedirect
 	Skipped   byte   // the cause, with ResultSkipped
 	Successor Seq    // with ResultSkipped, if the packet was superseded
+	ID        IDHash // with ResultHasID
 	Data      []byte // aliases the decoded record
 }
 
@@ -28,6 +29,9 @@ func (x *Outcome) Append(b []byte) []byte {
 			b = binary.AppendUvarint(b, uint64(x.Successor))
 		}
 		return b
+	}
+	if x.Flags&ResultHasID != 0 {
+		b = binary.AppendUvarint(b, uint64(x.ID))
 	}
 	return append(b, x.Data...)
 }
@@ -53,8 +57,11 @@ func DecodeOutcome(v []byte) (x Outcome, ok bool) {
 			x.Successor = Seq(d.Uvarint())
 		}
 	}
+	if x.Flags&ResultHasID != 0 {
+		x.ID = IDHash(d.Uvarint())
+	}
 	x.Data = d.Rest()
-	return x, d.Err() == nil && version == Version1 && x.Flags&^(ResultCompressed|ResultRedirect|ResultSkipped) == 0
+	return x, d.Err() == nil && version == Version1 && x.Flags&^(ResultCompressed|ResultHasID|ResultRedirect|ResultSkipped) == 0
 }
 
 // Cancellation remembers a cancel or erase for as long as the packet's id is known. It is stored under

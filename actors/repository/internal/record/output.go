@@ -14,6 +14,7 @@ type Output struct {
 	Truncated bool
 	TTLMs     uint64
 	UntilMs   int64 // log time before which it is not deleted
+	ID        IDHash
 }
 
 // OutputPageBytes is the size of every page but the last.
@@ -24,7 +25,11 @@ func (x *Output) Pages() uint32 { return uint32((x.Size + OutputPageBytes - 1) /
 
 // Append appends the encoding to b.
 func (x *Output) Append(b []byte) []byte {
-	return AppendUvarints(append(b, Version1), uint64(x.Run), uint64(x.Attempt), x.Size, uint64(enum.Bit[int](x.Truncated)), x.TTLMs, uint64(x.UntilMs))
+	b = AppendUvarints(append(b, Version1), uint64(x.Run), uint64(x.Attempt), x.Size, uint64(enum.Bit[int](x.Truncated)), x.TTLMs, uint64(x.UntilMs))
+	if x.ID != 0 {
+		b = AppendUvarints(b, uint64(x.ID))
+	}
+	return b
 }
 
 // MaxOutputBytes limits the output of one attempt.
@@ -34,8 +39,11 @@ const MaxOutputBytes = 1 << 20
 func (x *Output) Decode(b []byte) error {
 	d := decode.New(b)
 	d.Version(Version1)
-	if *x = (Output{Token(d.Uvarint()), uint32(d.Uvarint()), d.Uvarint(), d.Uvarint() != 0, d.Uvarint(), int64(d.Uvarint())}); x.Size > MaxOutputBytes {
+	if *x = (Output{Token(d.Uvarint()), uint32(d.Uvarint()), d.Uvarint(), d.Uvarint() != 0, d.Uvarint(), int64(d.Uvarint()), 0}); x.Size > MaxOutputBytes {
 		d.Fail()
+	}
+	if d.More() {
+		x.ID = IDHash(d.Uvarint())
 	}
 	return d.Err()
 }

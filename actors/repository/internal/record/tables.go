@@ -62,6 +62,7 @@ const (
 	MetaSpilled  = 'x' // local to the replica, like the spill
 
 	MetaLastErase    = 'e'
+	MetaErasedIDs    = 'i'
 	MetaCarry        = 'k'
 	MetaNewRetention = 'r'
 )

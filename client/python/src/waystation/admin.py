@@ -916,8 +916,9 @@ class ErasePacketResponse(TypedDict):
     repo_id: str
     """The repository."""
     sequence: int
+    """Sequence is 0 if it is no longer known."""
     erased: bool
-    """Erased is true once every node has confirmed. Until then, repeat the call with this sequence."""
+    """Erased is true once every node has confirmed. Until then, repeat the call."""
     confirmed: list[str]
     """Confirmed and pending name the nodes that have confirmed, and those that have not."""
     pending: list[str]
@@ -2348,14 +2349,17 @@ class Admin:
         packet: int | str,
         *,
         wait_ms: int | None = None,
+        forgotten: bool | None = None,
     ) -> ErasePacketResponse:
         """ErasePacket cancels a packet, and removes its content, results and dead letters from the disks of all
         replicas. It may be repeated until the response says that all have confirmed.
 
         wait_ms: WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no
             wait.
+        forgotten: Forgotten also accepts a packet_id of which the cluster has no record: that of a
+            packet that was settled before the dedup window, or refused. A mistyped id is then not noticed.
         """
-        request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"wait_ms": wait_ms, "erase": "true"}, None, "ErasePacketRequest", "ErasePacketResponse", False, True)
+        request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"wait_ms": wait_ms, "forgotten": forgotten, "erase": "true"}, None, "ErasePacketRequest", "ErasePacketResponse", False, True)
         return cast(ErasePacketResponse, self._send(request))
 
     def create_namespace(
@@ -3349,14 +3353,17 @@ class AsyncAdmin:
         packet: int | str,
         *,
         wait_ms: int | None = None,
+        forgotten: bool | None = None,
     ) -> ErasePacketResponse:
         """ErasePacket cancels a packet, and removes its content, results and dead letters from the disks of all
         replicas. It may be repeated until the response says that all have confirmed.
 
         wait_ms: WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no
             wait.
+        forgotten: Forgotten also accepts a packet_id of which the cluster has no record: that of a
+            packet that was settled before the dedup window, or refused. A mistyped id is then not noticed.
         """
-        request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"wait_ms": wait_ms, "erase": "true"}, None, "ErasePacketRequest", "ErasePacketResponse", False, True)
+        request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"wait_ms": wait_ms, "forgotten": forgotten, "erase": "true"}, None, "ErasePacketRequest", "ErasePacketResponse", False, True)
         return cast(ErasePacketResponse, await self._send(request))
 
     async def create_namespace(

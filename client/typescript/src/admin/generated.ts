@@ -1061,8 +1061,9 @@ export interface CancelPacketResponse {
 export interface ErasePacketResponse {
   /** The repository. */
   repoId: string;
+  /** Sequence is 0 if it is no longer known. */
   sequence: number;
-  /** Erased is true once every node has confirmed. Until then, repeat the call with this sequence. */
+  /** Erased is true once every node has confirmed. Until then, repeat the call. */
   erased: boolean;
   /** Confirmed and pending name the nodes that have confirmed, and those that have not. */
   confirmed: string[];
@@ -2410,6 +2411,11 @@ export interface CancelPacketRequest {
 export interface ErasePacketRequest {
   /** WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no wait. */
   waitMs?: number | undefined;
+  /**
+   * Forgotten also accepts a packet_id of which the cluster has no record: that of a packet that was settled
+   * before the dedup window, or refused. A mistyped id is then not noticed.
+   */
+  forgotten?: boolean | undefined;
 }
 
 export interface CreateNamespaceRequest {
@@ -2731,7 +2737,7 @@ const shapes: Shapes = {
   ListRepositoriesRequest: [["by", "by", ""], ["group", "group", ""], ["prefix", "prefix", ""], ["limit", "limit", ""], ["cursor", "cursor", ""]],
   ListStuckRepositoriesRequest: [["limit", "limit", ""]],
   CancelPacketRequest: [["group", "group", ""]],
-  ErasePacketRequest: [["waitMs", "wait_ms", ""]],
+  ErasePacketRequest: [["waitMs", "wait_ms", ""], ["forgotten", "forgotten", ""]],
   CreateNamespaceRequest: [["name", "name", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", ""], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", ""], ["diskBytes", "disk_bytes", ""], ["keepMs", "keep", "duration"], ["limits", "limits", "LimitsInput"]],
   UpdateNamespaceRequest: [["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", ""], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", ""], ["diskBytes", "disk_bytes", ""], ["keepMs", "keep", "duration"], ["limits", "limits", "LimitsInput"]],
   ListNamespacesRequest: [["limit", "limit", ""], ["cursor", "cursor", ""], ["prefix", "prefix", ""]],
@@ -2963,7 +2969,7 @@ export class Admin {
    * replicas. It may be repeated until the response says that all have confirmed.
    */
   erasePacket(repo: string, packet: number | string, request: ErasePacketRequest = {}, options?: AdminOptions): Promise<ErasePacketResponse> {
-    const route = { method: "DELETE", path: "/v1/repos/{repo}/packets/{packet}", fixed: "erase=true", query: ["wait_ms"], request: "ErasePacketRequest", answer: "ErasePacketResponse", idempotent: false, lasts: true };
+    const route = { method: "DELETE", path: "/v1/repos/{repo}/packets/{packet}", fixed: "erase=true", query: ["wait_ms", "forgotten"], request: "ErasePacketRequest", answer: "ErasePacketResponse", idempotent: false, lasts: true };
     return invoke(this.#send, shapes, route, [repo, packet], request, options) as Promise<ErasePacketResponse>;
   }
 

@@ -32,7 +32,9 @@ type CancelRequest struct {
 	Erase bool `protobuf:"varint,5,opt,name=erase,proto3" json:"erase,omitempty"`
 	// Group, unless empty, is the stored name of the only group that loses the packet. An older callee would ignore
 	// it, so the caller first checks that all nodes support it.
-	Group         []byte `protobuf:"bytes,6,opt,name=group,proto3" json:"group,omitempty"`
+	Group []byte `protobuf:"bytes,6,opt,name=group,proto3" json:"group,omitempty"`
+	// Forgotten is as in waystation.v1.ErasePacketRequest.
+	Forgotten     bool `protobuf:"varint,7,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -107,6 +109,13 @@ func (x *CancelRequest) GetGroup() []byte {
 		return x.Group
 	}
 	return nil
+}
+
+func (x *CancelRequest) GetForgotten() bool {
+	if x != nil {
+		return x.Forgotten
+	}
+	return false
 }
 
 type CancelResponse struct {
@@ -208,7 +217,7 @@ var File_waystation_peer_v1_cancel_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_cancel_proto_rawDesc = "" +
 	"\n" +
-	"\x1fwaystation/peer/v1/cancel.proto\x12\x12waystation.peer.v1\"\xa9\x01\n" +
+	"\x1fwaystation/peer/v1/cancel.proto\x12\x12waystation.peer.v1\"\xc7\x01\n" +
 	"\rCancelRequest\x12\x12\n" +
 	"\x04repo\x18\x01 \x01(\fR\x04repo\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x1b\n" +
@@ -216,7 +225,8 @@ const file_waystation_peer_v1_cancel_proto_rawDesc = "" +
 	"\vor_sequence\x18\x04 \x01(\bR\n" +
 	"orSequence\x12\x14\n" +
 	"\x05erase\x18\x05 \x01(\bR\x05erase\x12\x14\n" +
-	"\x05group\x18\x06 \x01(\fR\x05group\"\xce\x01\n" +
+	"\x05group\x18\x06 \x01(\fR\x05group\x12\x1c\n" +
+	"\tforgotten\x18\a \x01(\bR\tforgotten\"\xce\x01\n" +
 	"\x0eCancelResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x1c\n" +
 	"\tcancelled\x18\x02 \x01(\bR\tcancelled\x12\x16\n" +

@@ -1,0 +1,40 @@
+package actors
+
+import (
+	"slices"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// A scrub cleans the log only up to the erase, and Apply can refuse a command only after the log has stored it. So the
+// leader keeps an erased packet's bytes out of all later entries. It builds no entry while an erase is in flight
+// (mayPropose), and checks each command that carries such bytes while it builds the entry. Settlements and resends are
+// checked here, output and a comparison's steps in the functions that they pass to Command.
+
+// filterSettle returns s without the results, next packets and error of packets that may have been erased.
+func (p *Partition) filterSettle(s *repository.Settle) *repository.Settle {
+	if uint64(s.Token) > p.LastErase() {
+		return s
+	}
+	filtered := *s
+	p.Read(func(m *repository.View) {
+		lost := func(seq repository.Seq) bool { return m.LostSinceErase(s.Group, s.Repo, s.Token, seq) }
+		filtered.Results = slices.DeleteFunc(slices.Clone(s.Results), func(x repository.SettleResult) bool { return lost(x.Seq) })
+		if lost(s.Failed) {
+			filtered.Error = nil
+		}
+	})
+	return &filtered
+}
+
+// filterPacket removes the payload of a resend, in a partition that has had an erase.
+func (p *Partition) filterPacket(repo []byte, x *repository.PublishPacket) {
+	if p.LastErase() == 0 {
+		return
+	}
+	var now int64
+	if clock := p.relay.cfg.NowMs; clock != nil && len(x.ID) > 0 {
+		now = clock()
+	}
+	p.Read(func(m *repository.View) { m.StripResend(repo, x, now) })
+}

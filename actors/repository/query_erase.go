@@ -1,0 +1,151 @@
+package repository
+
+import (
+	"slices"
+	"unicode/utf8"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/messages/namespace"
+	"github.com/waystation/waystation/storage"
+)
+
+// hashID returns what a new record stores of its packet's id.
+func (m *View) hashID(id []byte) record.IDHash {
+	if !m.levelCombined() {
+		return 0
+	}
+	return record.HashID(id)
+}
+
+// IsErasedID reports whether an id was erased, and nothing of it has entered the log since.
+func (m *View) IsErasedID(repo, id []byte) bool { return m.erasedIDs.Index(string(repo), id) != 0 }
+
+// TracesOfID returns the sorted sequences under which the state has an id, or a result, output or superseded metadata of
+// a packet with that id. Expired records count too. It reads all such records of the repository, so use a snapshot.
+func (m *View) TracesOfID(repo, id []byte) (seqs []Seq, err error) {
+	name, want, ns := string(repo), record.HashID(id), m.namespace(namespace.Of(repo))
+	if ns == nil {
+		return nil, nil
+	}
+	scan := func(key []byte, hash func(v []byte) record.IDHash) { // a damaged record must not prevent the erase
+		if prefix := withoutSeq(key); err == nil {
+			err = m.scan(prefix, storage.PrefixEnd(prefix), func(k, v []byte) bool {
+				if hash(v) == want {
+					seqs = insertSorted(seqs, record.LastSeqOf(k))
+				}
+				return true
+			})
+		}
+	}
+	for _, g := range slices.Concat(ns.groups, m.deletedGroups) {
+		scan(m.keys.OldestMetadata(g.Cfg.ID, name, 0), func(v []byte) record.IDHash { return (*record.Metadata)(&v).ID() })
+		scan(m.keys.Output(g.Cfg.ID, name, 0), func(v []byte) record.IDHash { var o record.Output; _ = o.Decode(v); return o.ID })
+		for b := range m.bucketsOf(ns) {
+			scan(m.keys.Result(b.ID, g.Cfg.ID, name, 0), func(v []byte) record.IDHash { o, _ := record.DecodeOutcome(v); return o.ID })
+		}
+	}
+	for _, key := range m.keysOfID(name, id) {
+		var x record.ID
+		if found, _ := m.getRecord(key, x.Decode); found {
+			seqs = insertSorted(seqs, x.Seq)
+		}
+	}
+	return seqs, err
+}
+
+// keysOfID returns all keys under which an id may be stored.
+func (m *View) keysOfID(repo string, id []byte) [][]byte {
+	keys := [][]byte{cloneKey(m.keys.WaitingID(repo, id))}
+	for b := range m.bucketsOf(m.namespace(namespace.Of(repo))) {
+		keys = append(keys, cloneKey(m.keys.ID(b.ID, repo, id)))
+	}
+	return keys
+}
+
+// IDOf returns the id that is stored for a sequence, or nil. It reads all ids of the repository, so use a snapshot.
+func (m *View) IDOf(repo []byte, seq Seq) (id []byte, err error) {
+	seq, err = m.PublishedSeq(repo, seq)
+	for _, prefix := range m.keysOfID(string(repo), nil) {
+		if id != nil || err != nil {
+			break
+		}
+		err = m.scan(prefix, storage.PrefixEnd(prefix), func(k, v []byte) bool {
+			if x := (record.ID{}); x.Decode(v) == nil && x.Seq == seq && utf8.Valid(k[len(prefix):]) { // as every sender's id is
+				id = slices.Clone(k[len(prefix):])
+			}
+			return id == nil
+		})
+	}
+	return id, err
+}
+
+// The limits of the runs in one EraseID.
+const (
+	maxBlankedRuns  = 256
+	maxBlankedBytes = 2 << 20
+)
+
+// PlanEraseID returns the steps that end an erase by id. It reads all runs of the repository, so use a snapshot.
+func (m *View) PlanEraseID(repo, id []byte) (steps []EraseID, err error) {
+	r, err := m.loadRepo(repo)
+	step, size := EraseID{repo: repo}, uint32(0)
+	for rank := Rank(0); rank < Ranks && err == nil && !m.IsErasedID(repo, id); rank++ {
+		var x *record.Run
+		for seq := r.Ranks[rank].First; r.Ranks[rank].Count > 0; seq = x.Last() + 1 {
+			if x, err = m.probeRun(r, rank, seq); x == nil || err != nil {
+				break
+			}
+			first, last := x.Packets[0], x.Packets[len(x.Packets)-1]
+			if first.Seq >= seq && first.Offset == x.Base && last.Offset+last.Length == x.End && int(last.Seq-first.Seq) < len(x.Packets) {
+				continue // it has lost no packet
+			}
+			if step.runs, size = append(step.runs, last.Seq), size+x.End-x.Base; len(step.runs) == maxBlankedRuns || size >= maxBlankedBytes {
+				steps, step.runs, size = append(steps, step), nil, 0
+			}
+		}
+	}
+	step.id = id
+	return append(steps, step), err
+}
+
+// LostSinceErase reports whether a lease from before the partition's last erase no longer holds a packet. Apply then
+// stores nothing that the worker sends about the packet, and the leader must keep it out of the log. The answer never
+// changes back, so entries in flight do not matter.
+func (m *View) LostSinceErase(id GroupID, repo []byte, token Token, seq Seq) bool {
+	g := m.group(id)
+	if earlier := uint64(token) <= m.lastErase; !earlier || g == nil {
+		return earlier
+	}
+	defer m.repos.trim()
+	_, l, err := m.loadRepoLane(g, repo)
+	return err == nil && (l.Token != token || seq <= l.Cursors[l.LeaseRank]) // Apply reports an error
+}
+
+// StripResend removes the payload and its checksums from a packet whose position is used already, or whose id
+// is that of an erased packet. Apply needs only those to answer it, and refuses it with Void if they have expired
+// meanwhile. now is as for [View.FindID].
+func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
+	if !m.levelCombined() {
+		return
+	}
+	var seq Seq
+	var crc uint32
+	var known bool
+	if len(p.ID) > 0 {
+		seq, crc, known, _ = m.FindID(repo, p.ID, now) // Apply reports an error
+	}
+	if known {
+		c, _ := m.loadCancelRecord(string(repo), seq)
+		known = c.ErasedAt != 0
+	}
+	if !known && len(p.Producer) > 0 {
+		_, code, _ := m.Receipt(repo, p.Producer, p.Epoch, p.Sequence)
+		known = code != OK
+	}
+	if !known {
+		return
+	}
+	if p.Raw, p.Tail, p.RawCRC = nil, nil, 0; p.ContentCRC != crc {
+		p.ContentCRC = ^crc // the receipt still says that the content differs
+	}
+}
