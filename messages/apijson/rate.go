@@ -1,9 +1,10 @@
 package apijson
 
 import (
+	"cmp"
 	"errors"
+	"math/big"
 	"strconv"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -12,45 +13,41 @@ import (
 
 // A rate is a number and the duration that JsonField.period names. Users write both at once: 50/m.
 
-var errRate = errors.New("want a whole number for each second, or one with /s, /m, /h or /d, such as 50/m")
-
 // PeriodOf returns the field that has the period of f, or nil if f is no rate.
 func PeriodOf(f protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
 	return f.ContainingMessage().Fields().ByName(protoreflect.Name(OptionsOf(f).GetPeriod()))
 }
 
-// SetRate reads 50, 50/m or 50/10s into the field f of m and into its period, which a bare number leaves
-// alone. It does not check the limits. The error says what is wanted.
+// SetRate reads 50, 40k/min or 50/10s into the field f of m and into its period, which a bare whole number leaves
+// alone. A fraction becomes the next whole number in a longer period: 0.5/s is 1/2s. SetRate does not check the
+// limits. The error says what is wanted.
 func SetRate(m protoreflect.Message, f protoreflect.FieldDescriptor, text string) error {
-	number, unit, hasPeriod := strings.Cut(text, "/")
-	n, err := strconv.ParseUint(strings.TrimSpace(number), 10, 32)
+	exact, period, err := parseRate(text)
 	if err != nil {
-		return errRate
+		return err
 	}
-	if hasPeriod {
-		period := parsePeriod(strings.TrimSpace(unit))
-		if period <= 0 {
-			return errRate
+	n := roundUp(exact)
+	if n.BitLen() > 32 {
+		return errors.New("want a smaller number, if need be for a shorter period")
+	}
+	if !exact.IsInt() {
+		ms := big.NewRat(int64(cmp.Or(period, time.Second)), int64(time.Millisecond))
+		if ms.Quo(ms.Mul(ms, new(big.Rat).SetInt(n)), exact).Cmp(big.NewRat(periodUnits["d"].Milliseconds(), 1)) > 0 {
+			return errors.New("want a whole number, because this fraction needs a period of more than a day")
 		}
+		period = time.Duration(roundUp(ms).Int64()) * time.Millisecond
+	}
+	if period != 0 {
 		if m.Has(PeriodOf(f)) {
 			return errors.New("want a bare number, because " + OptionsOf(f).GetPeriod() + " is given too")
 		}
 		m.Set(PeriodOf(f), protoreflect.ValueOfMessage(durationpb.New(period).ProtoReflect()))
 	}
-	m.Set(f, protoreflect.ValueOfUint32(uint32(n)))
+	m.Set(f, protoreflect.ValueOfUint32(uint32(n.Uint64())))
 	return nil
 }
 
 var periodUnits = map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour, "d": 24 * time.Hour}
-
-// parsePeriod returns 0 for a wrong text.
-func parsePeriod(text string) time.Duration {
-	if d, ok := periodUnits[text]; ok {
-		return d
-	}
-	d, _ := time.ParseDuration(text)
-	return d
-}
 
 // Rate formats a rate as SetRate reads it. A period of 0 is a second.
 func Rate(n uint64, period time.Duration) string {

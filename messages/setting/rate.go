@@ -2,6 +2,7 @@ package setting
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -24,3 +25,16 @@ func (s Setting) Period(m proto.Message) time.Duration {
 
 // Rate returns a rate in m as users write it, such as 50/m.
 func (s Setting) Rate(m proto.Message) string { return apijson.Rate(s.In(m).Uint(), s.Period(m)) }
+
+// ParseCount reads a value of the type Count. A setting that is per second takes a rate too, such as 600/min.
+func (s Setting) ParseCount(text string) (uint64, error) {
+	if s.IsPerSecond() {
+		return apijson.ParseWholePerSecond(text)
+	}
+	return apijson.ParseCount(text)
+}
+
+// IsPerSecond reports whether the setting is a count for each second, without a period of its own.
+func (s Setting) IsPerSecond() bool {
+	return s.Type == Count && (strings.HasSuffix(s.Name(), "_per_second") || strings.HasSuffix(s.GetUnit(), " a second"))
+}

@@ -4,6 +4,7 @@
 package setting
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -44,12 +45,17 @@ type Setting struct {
 func Declared(m proto.Message) (list []Setting) {
 	fields := m.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
-		f := fields.Get(i)
-		if option, _ := proto.GetExtension(f.Options(), waystationv1.E_Setting).(*waystationv1.Setting); option != nil {
-			list = append(list, Setting{option, f, typeOf(f)})
+		if s, ok := Of(fields.Get(i)); ok {
+			list = append(list, s)
 		}
 	}
 	return list
+}
+
+// Of returns the setting that a field is.
+func Of(f protoreflect.FieldDescriptor) (s Setting, ok bool) {
+	option, _ := proto.GetExtension(f.Options(), waystationv1.E_Setting).(*waystationv1.Setting)
+	return Setting{option, f, typeOf(f)}, option != nil
 }
 
 // Listed is Declared in the order of the flags and of the rows in a table.
@@ -111,8 +117,8 @@ func (s Setting) Parse(text string) (protoreflect.Value, error) {
 		on, err := strconv.ParseBool(text)
 		return protoreflect.ValueOfBool(on), unless(err == nil, "want true or false")
 	case Count:
-		n, err := strconv.ParseUint(text, 10, 64)
-		return s.Number(n), unless(err == nil && s.Number(n).Uint() == n, "want a whole number")
+		n, err := s.ParseCount(text)
+		return s.Number(n), cmp.Or(err, unless(s.Number(n).Uint() == n, "want a whole number"))
 	case Size:
 		n, err := size.Parse(text)
 		return s.Number(uint64(n)), unless(err == nil, "want a size such as 64KiB, 8MiB or 1GiB")

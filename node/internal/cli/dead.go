@@ -77,6 +77,7 @@ func parseDeadSelection(cmd *invocation, withRate bool) (req *waystationv1.Redri
 	all := fs.Bool("all", false, "select all of the group's dead letters; required without another flag that selects")
 	if withRate {
 		fs.Uint32Var(&req.Rate, "rate", 0, "redrive at most `N` dead letters per second; 0: no limit")
+		alsoParse(fs, "rate", apijson.ParseWholePerSecond)
 	}
 	if err := cmd.parse("--group GROUP [flags]"); err != nil {
 		return nil, err

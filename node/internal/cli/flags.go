@@ -43,6 +43,9 @@ func parseFlags(fs *pflag.FlagSet, args []string, usageLine string) error {
 		return &helpRequest{usageLine, fs}
 	}
 	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		if hint, ok := errors.AsType[numberError](err); ok {
+			return usagef("%s: --%s %q: %v", fs.Name(), wrong.GetFlag().Name, wrong.GetValue(), hint)
+		}
 		if want := valueHints[wrong.GetFlag().Value.Type()]; want != "" {
 			return usagef("%s: --%s %q: want %s", fs.Name(), wrong.GetFlag().Name, wrong.GetValue(), want)
 		}

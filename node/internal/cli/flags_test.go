@@ -133,7 +133,7 @@ func TestWrongValuesGetAHint(t *testing.T) {
 	for line, want := range map[string]string{
 		"status --copies x":       `status: --copies "x": want a whole number from 0 on`,
 		"tail r --from -1":        `tail: --from "-1": want a whole number from 0 on`,
-		"work --rate x":           `work: --rate "x": want a number`,
+		"work --rate x":           `work: --rate "x": want a number for each second, or one with /s, /m, /h or /d, such as 50/m, 40k/min or 0.5/s`,
 		"work --meta x":           `work: --meta "x": want key=value`,
 		"remove a --yes=x":        `remove: --yes "x": want true or false`,
 		"status --wait x":         `status: --wait "x": want a duration such as 30s, 1h30m or 7d`,

@@ -26,7 +26,7 @@ func TestLimitsAsFlags(t *testing.T) {
 	if r.says(t, exitOK); strings.Contains(r.out, "period") || strings.Contains(r.out, "debounce") || strings.Contains(r.out, "superseded") {
 		t.Errorf("settings are left: %+v", r)
 	}
-	for _, wrong := range []string{"50/min", "50/", "/m", "-1/m", "1.5/s", "5/0s"} {
+	for _, wrong := range []string{"50/month", "50/", "/m", "-1/m", "50m", "5/0s"} {
 		line(t, "", "group set g --rate-limit="+wrong).says(t, exitUsage, "--rate-limit", "such as 50/m")
 	}
 	line(t, "", "group set g --rate-limit 5/ms").says(t, exitUsage, "--rate-limit")
@@ -45,7 +45,7 @@ func TestLimitsInAFile(t *testing.T) {
 	apply("rate_limit: 60/m, budget: 9").says(t, exitOK, "nothing to change")
 	apply("rate_limit: 60/m, rate_period: 1h").says(t, exitUsage, "keep one of the two")
 	apply("rate_period: 1h, rate_limit: 60/m").says(t, exitUsage, "want a bare number")
-	apply("budget: 60/min").says(t, exitUsage, "such as 50/m")
+	apply("budget: 60/month").says(t, exitUsage, "such as 50/m")
 }
 
 func TestLimitsOverHTTP(t *testing.T) {

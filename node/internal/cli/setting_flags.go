@@ -68,6 +68,7 @@ func defineSettingFlag(fs *pflag.FlagSet, s setting.Setting) {
 		fs.Duration(name, 0, help)
 	case s.Type == setting.Count:
 		fs.Uint32(name, 0, help)
+		alsoParse(fs, name, s.ParseCount)
 	case s.Type == setting.Switch:
 		fs.Bool(name, false, help)
 	case len(s.GetChoices()) > 0:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/client/provider"
+	"github.com/waystation/waystation/messages/apijson"
 	"github.com/waystation/waystation/messages/wire"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/cli/forward"
@@ -76,7 +77,8 @@ func workFlags(fs *pflag.FlagSet) *workOptions {
 	fs.IntVar(&o.breaker, "breaker", 0, "after `N` failures in a row, take no packets for --breaker-rest (or send them to --fallback), then try one; 0: never (default with --forward: 10)")
 	fs.DurationVar(&o.breakerRest, "breaker-rest", time.Minute, "keep the circuit breaker open for `DURATION`")
 	fs.IntVar(&o.minConcurrency, "concurrency-min", 0, "adapt the concurrency to the packets' latency, between `N` and --concurrency; 0: do not adapt")
-	fs.Float64Var(&o.rate, "rate", 0, "start at most `N` packets per second; 0: no limit")
+	fs.Float64Var(&o.rate, "rate", 0, "start at most `N` packets per second, or a rate such as 50/min; 0: no limit")
+	alsoParse(fs, "rate", apijson.ParsePerSecond)
 	fs.BoolVar(&o.keepOutput, "keep-output", false, "store up to 1 MiB of the command's standard output as the packet's result, which the call command prints")
 	fs.BoolVar(&o.streamOutput, "stream-output", false, "send the command's standard output, or the body of a 2xx response, to the readers of result --follow as it is written")
 	fs.StringVar(&o.thenKind, "then-kind", "", "with the settlement, publish the command's standard output, or the body of a 2xx response, as a packet of the kind `NAME` in the same repository; empty output publishes nothing, and more than 1 MiB makes a dead letter")

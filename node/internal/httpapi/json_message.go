@@ -2,6 +2,9 @@ package httpapi
 
 import (
 	"bytes"
+	"errors"
+	"math"
+	"math/bits"
 	"slices"
 	"strings"
 
@@ -12,6 +15,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/apijson"
+	"github.com/waystation/waystation/messages/setting"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
 )
@@ -69,6 +73,7 @@ func (r *jsonReader) extraKey(request proto.Message) {
 
 // field reads the value of k into m, which declares it.
 func (r *jsonReader) field(m protoreflect.Message, k *apijson.Key, l *wire.Limits) {
+	s, isSetting := setting.Of(k.Field)
 	switch f := k.Field; {
 	case f.IsMap():
 		entries := m.Mutable(f).Map()
@@ -81,8 +86,10 @@ func (r *jsonReader) field(m protoreflect.Message, k *apijson.Key, l *wire.Limit
 		if instead := k.Options.GetEmptyMeans(); list.Len() == 0 && instead != "" {
 			list.Append(protoreflect.ValueOfString(instead))
 		}
-	case k.Options.GetPeriod() != "" && r.peek() == '"':
+	case k.Options.GetPeriod() != "":
 		r.rate(m, f)
+	case isSetting && s.Type == setting.Count && r.peek() == '"':
+		m.Set(f, s.Number(r.count(bits.Len64(s.Number(math.MaxUint64).Uint()), s.ParseCount)))
 	case apijson.MessageName(f) == apijson.Duration && m.Has(f):
 		r.fail(`is already part of a limit such as "50/m": leave one of them out`)
 	default:
@@ -125,16 +132,37 @@ func (r *jsonReader) value(k *apijson.Key, f protoreflect.FieldDescriptor, empty
 	return empty
 }
 
-// rate reads a string such as "50/m" into f and its period.
+// rate reads a number, or a string such as "50/m" into f and its period.
 func (r *jsonReader) rate(m protoreflect.Message, f protoreflect.FieldDescriptor) {
-	start := r.offset
-	text := r.text()
-	if !strings.Contains(text, "/") { // any number may be written as a string
-		r.offset = start
-		m.Set(f, protoreflect.ValueOfUint32(r.uint32()))
-	} else if err := apijson.SetRate(m, f, text); err != nil {
+	text, padding := "0", ""
+	if r.peek() == '"' {
+		text = r.text()
+	} else if !r.null() {
+		if text = r.digits(); strings.Contains(text, ".") {
+			padding = "000" // the point of a JSON number never separates thousands
+		}
+	}
+	if err := apijson.SetRate(m, f, text+padding); err != nil {
 		r.fail("%.40q: %v", text, err)
 	}
+}
+
+// count reads a number of at most this many bits, or a string that parse takes, such as "40k".
+func (r *jsonReader) count(size int, parse func(string) (uint64, error)) uint64 {
+	if r.peek() != '"' {
+		return r.number(size)
+	}
+	start := r.offset
+	text := r.text()
+	n, err := parse(text)
+	if errors.Is(err, apijson.ErrCount) || bits.Len64(n) > size {
+		r.offset = start
+		return r.number(size) // its error names the range
+	}
+	if err != nil {
+		r.fail("%.40q: %v", text, err)
+	}
+	return n
 }
 
 // settingDuration reads the duration of a setting. It refuses "", which is probably an unset

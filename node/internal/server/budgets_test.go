@@ -257,3 +257,11 @@ func TestDebounceIsNamedAsTheReason(t *testing.T) {
 		f.wantMetrics(`waystation_debounced_packets{group="g",namespace="default"} 1`)
 	})
 }
+
+func TestLimitsInJSONAsPeopleWriteThem(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		g := f.postOK("/v1/groups", `{"name":"g","rate_limit":1.250,"budget":"40k TPM","max_in_flight":"1,000","worker_rate":"120/min"}`)
+		testkit.Equal(t, "settings", fmt.Sprintln(g["rate_limit"], g["rate_period"], g["budget"], g["budget_period"], g["max_in_flight"], g["worker_rate"]), "2 1.6s 40000 1m0s 1000 2\n")
+		f.postRefused("/v1/groups/g", `{"budget":"40,5/m"}`, http.StatusBadRequest, "groups of three")
+	})
+}

@@ -73,11 +73,13 @@ func (r *reader) value(s setting.Setting, p pair) protoreflect.Value {
 	}
 	text, ok := r.scalar(p)
 	v, err := s.Parse(strings.TrimSpace(text))
-	if most := s.Number(math.MaxInt64).Uint(); ok && (err != nil || v.Uint() > most) {
+	if ok && err != nil && s.IsPerSecond() {
+		r.failValue(p, strings.TrimPrefix(err.Error(), "want "))
+	} else if most := s.Number(math.MaxInt64).Uint(); ok && (err != nil || v.Uint() > most) {
 		r.failValue(p, map[setting.Type]string{
 			setting.Percent: "a percentage from 0% to 100%, such as 5%",
 			setting.Size:    "a whole number with an optional unit, such as 64KiB or 10GiB",
-			setting.Count:   fmt.Sprintf("a whole number from 0 to %d, without separators", most),
+			setting.Count:   fmt.Sprintf("a whole number from 0 to %d", most),
 		}[s.Type])
 	}
 	return v
