@@ -103,14 +103,21 @@ func (b *batcher) join(ctx context.Context, d *Delivery) error {
 func (b *batcher) whyNotStart(m *batchMember) error {
 	switch hold := b.hold.Load(); {
 	case m.ctx.Err() != nil:
-		return Uncharged(context.Cause(m.ctx))
+		return unstartedError{Uncharged(context.Cause(m.ctx))}
 	case b.ctx.Err() != nil:
-		return context.Canceled // the worker counts this as interrupted
+		return unstartedError{context.Canceled} // the worker counts this as interrupted
 	case hold != m.hold:
-		return *hold
+		return unstartedError{*hold}
 	}
 	return nil
 }
+
+// unstartedError marks a packet that has used none of its group's limits.
+type unstartedError struct{ error }
+
+func (e unstartedError) Unwrap() error { return e.error }
+
+func isUnstarted(err error) bool { return errors.As(err, new(unstartedError)) }
 
 // fill collects packets until the batch is full or due. Packets that already wait join in any case.
 func (b *batcher) fill(first *batchMember, due time.Time) []*batchMember {

@@ -61,6 +61,7 @@ type GroupSettings struct {
 	// later.
 	Repos, Kinds []string
 	// Paused stops new leases. Packets go on arriving for the group, and open leases can be settled.
+	// An update with false also ends a hold: see [HoldGroup].
 	Paused *bool
 	// NewestBy is "repo", "kind" or "meta:NAME". A waiting packet is superseded when a later packet of
 	// its repository has the same value. Empty delivers every packet.

@@ -220,8 +220,7 @@ func (w *worker) verifyAndCall(ctx context.Context, c *handlerCall) (done int, e
 }
 
 // interrupted reports whether a handler returned err because Work is ending, and not because of its
-// packet. Such a packet is not settled. The relay reclaims it, uncharged, when the drained stream
-// closes.
+// packet. Such a packet is released, and no attempt is charged.
 func (w *worker) interrupted(ctx context.Context, err error) bool {
 	if err == nil {
 		return false

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func TestInterruptedHandlerIsNotCharged(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := r.Settled()
-			if c.want == 0 && len(got) != 0 || c.want != 0 && (len(got) != 1 || got[0].GetOutcome() != c.want) {
+			if len(got) != 1 || got[0].GetOutcome() != cmp.Or(c.want, waystationv1.Outcome_RELEASE) || got[0].GetStarted() != (c.want == 0) {
 				t.Fatalf("settled: %v, want %v", got, c.want)
 			}
 			if c.want != 0 {

@@ -27,22 +27,28 @@ type settlement struct {
 	retryAfter time.Duration // with outcomeRetry: the minimum delay
 	uncharged  bool          // with outcomeRetry: the attempt does not count
 	holdGroup  bool          // with outcomeRetry
+	started    bool          // with outcomeRelease: the handler was interrupted
+	unstarted  bool          // with outcomeRetry
 	sent       bool
 	sentAt     time.Duration
 	event      *WorkEvent // reported when the answer arrives; may be nil
 }
 
 // settleCall appends the settlements of a call that ended with err to dst. An interrupted packet
-// gets no settlement, because it returns to the relay.
+// is released, and stays charged to the group's limits.
 func (w *worker) settleCall(ctx context.Context, dst []settlement, c *handlerCall, err error) []settlement {
+	started := false
 	if w.interrupted(ctx, err) {
 		e := w.newWorkEvent(c, c.batch[c.done], w.now()-c.startedAt)
 		e.Outcome, e.Err = WorkInterrupted, err
 		w.report(e)
-		err = nil
+		started, err = !isUnstarted(err), nil
 	}
 	dst = appendBatchSettlements(dst, c.batch, c.done, err)
 	w.attachEvents(c, dst, err)
+	if started && (len(dst) == 0 || dst[len(dst)-1].outcome == outcomeDone) {
+		dst = append(dst, settlement{outcome: outcomeRelease, started: true, reply: reply{cost: c.batch[c.done].cost}})
+	}
 	return dst
 }
 
@@ -74,7 +80,7 @@ func newSettlement(d *Delivery, err error) settlement {
 	}
 	return settlement{
 		outcome: outcomeRetry, message: errorText(err), reply: reply{cost: d.cost},
-		retryAfter: retryDelayOf(err), uncharged: isUncharged(err), holdGroup: holdsGroup(err),
+		retryAfter: retryDelayOf(err), uncharged: isUncharged(err), holdGroup: holdsGroup(err), unstarted: isUnstarted(err),
 	}
 }
 
@@ -83,6 +89,7 @@ func (s *settlement) appendTo(b []byte, repo string) []byte {
 	f := wire.SettlementFields{
 		RepoID: repo, Sequence: s.sequence, LeaseToken: s.token, Outcome: uint8(s.outcome), Error: s.message,
 		Result: s.result, RetryAfterMs: uint32(s.retryAfter.Milliseconds()), Uncharged: s.uncharged, HoldGroup: s.holdGroup, Next: s.next,
+		HasStarted: s.started || s.unstarted, Started: s.started,
 	}
 	if s.cost != nil {
 		f.HasCost, f.Cost = true, *s.cost

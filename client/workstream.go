@@ -48,7 +48,7 @@ func (w *worker) runStream() (ready bool, err error) {
 		MaxBatch: clampU32(w.cfg.maxBatch), Credit: credit,
 		Version: w.cfg.version, Weight: w.cfg.weight, Metadata: w.cfg.metadata, HeartbeatMs: clampU32(int(heartbeatInterval.Milliseconds())),
 		Variant: w.cfg.variant, LargeMessages: true, ExistingGroup: w.cfg.existingGroup,
-		LargeLeases: w.cfg.largeLeases, ExtraPackets: w.cfg.extraPackets, GrowingLeases: w.cfg.largeLeases, Concurrency: clampU32(w.cfg.packetsAtOnce()),
+		LargeLeases: w.cfg.largeLeases, ExtraPackets: w.cfg.extraPackets, GrowingLeases: w.cfg.largeLeases, ReportsStarted: true, Concurrency: clampU32(w.cfg.packetsAtOnce()),
 	}}) // if Send fails, the receiver gets the reason
 	var recvErr error
 	broken := make(chan struct{})

@@ -20,6 +20,7 @@ import (
 //  1. A session with credit picks a lane, and reserves share for the grant (session_limits.go). If there is
 //     enough, nothing else happens.
 //  2. Otherwise the lane waits, and the group's window is blocked: it shows no lanes, so the sessions sleep.
+//     A lane of another priority replaces it if that priority has the turn (borrower_turns.go).
 //  3. run sends the need to the leader of the group's home (borrower_call.go), where the lender queues it
 //     (lender.go). The call stays open until there is news.
 //  4. The lender lowers the caps of the other partitions, which give back their unused share. It then lends
@@ -76,6 +77,7 @@ func (pl *partitionLeader) reviewLimits(groups []repository.GroupConfig) {
 		id, needed := groups[i].ID, false
 		_ = pl.partition.View(func(m *repository.View) error { // after an error, the first grant starts the borrower
 			a, inForce := m.Allowance(id, now)
+			pl.hasCharged.CompareAndSwap(false, inForce)
 			needed = inForce || a.Share != repository.Amount{}
 			return nil
 		})
@@ -124,11 +126,15 @@ func (b *borrower) run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for checkedAt := b.pl.service.mono(); b.ctx.Err() == nil; {
-		if now := b.pl.service.mono(); now-checkedAt >= recheckHead {
+		b.mu.Lock()
+		b.woken = false
+		b.mu.Unlock()
+		changed, ready := b.chooseWaiting()
+		if now := b.pl.service.mono(); changed || now-checkedAt >= recheckHead {
 			checkedAt = now
 			b.recheckWaiting()
 		}
-		step, err := b.plan(&call)
+		step, err := b.plan(&call, ready)
 		b.updateWindow()
 		if err == nil && step.giveBack {
 			err = b.propose(&repository.Borrow{Group: b.group, Loan: step.request.Loan, Keep: step.keep})
@@ -159,11 +165,7 @@ func (b *borrower) run() {
 }
 
 // plan passes the applied state and the home's latest answer to the core.
-func (b *borrower) plan(call *homeCall) (step borrowStep, err error) {
-	ready := b.pl.hasReadyLanes(b.group)
-	b.mu.Lock()
-	b.woken = false
-	b.mu.Unlock()
+func (b *borrower) plan(call *homeCall, ready bool) (step borrowStep, err error) {
 	var hold repository.Hold
 	now, nowMs := b.pl.service.mono(), b.pl.service.cfg.NowMs()
 	err = b.pl.partition.View(func(m *repository.View) error {
@@ -181,7 +183,7 @@ func (b *borrower) plan(call *homeCall) (step borrowStep, err error) {
 		step.request, step.wait = b.core.Request(&a), b.core.NextCheck(&a, nowMs)
 		step.idle = step.request.Last && b.core.Waiting().Repo == ""
 		b.mustCall = exists && (b.mustCall || !step.request.Last)
-		if h := a.Loan.Hold; a.Held && (h.Epoch != b.spread.Epoch || h.UntilMs > b.spread.UntilMs) {
+		if h := a.Loan.Hold; h.Resumes > b.spread.Resumes || a.Held && (h.Epoch != b.spread.Epoch || h.UntilMs > b.spread.UntilMs) {
 			hold, b.spread = h, h
 		}
 		return nil
@@ -238,14 +240,6 @@ func (b *borrower) recheckWaiting() {
 	}
 }
 
-// hasReadyLanes reports whether the group's workers could pick a lane of this partition, given the share.
-func (pl *partitionLeader) hasReadyLanes(id repository.GroupID) bool {
-	pl.mu.Lock()
-	defer pl.mu.Unlock()
-	w := pl.windows[id]
-	return w != nil && !w.g.isPaused() && (w.blocked || w.total+len(w.variantLanes.names) > 0)
-}
-
 // updateWindow blocks the group's window while a lane waits for share, and opens it afterwards.
 func (b *borrower) updateWindow() {
 	pl := b.pl
@@ -268,7 +262,7 @@ func (b *borrower) updateWindow() {
 		if w.blocked = blocked; reroute { // the next page brings the variant's other lanes
 			w.clearVariantLanes()
 			if served != "" {
-				w.routeToVariant(served, repository.RankNormal)
+				w.routeToVariant(served, repository.RankHigh) // so that it is picked first
 			}
 			w.WakeAt(pl.service.cfg.NowMs())
 		}

@@ -118,7 +118,7 @@ func (d *Service) callHome(ctx context.Context, q *peerv1.BorrowRequest) (x leas
 	if err != nil {
 		return x, err
 	}
-	x = lease.ShareAnswer{Cap: amountOf(out.GetCap()), Served: out.GetServed(), Queued: out.GetQueued(), Lacks: repository.Resource(out.GetLacks())}
+	x = lease.ShareAnswer{Cap: amountOf(out.GetCap()), Served: out.GetServed(), ByPriority: out.GetByPriority(), Queued: out.GetQueued(), Lacks: repository.Resource(out.GetLacks())}
 	if err := x.Loan.Decode(out.GetLoan()); err != nil {
 		return x, fmt.Errorf("read the home's answer: %w", err)
 	}
@@ -133,7 +133,7 @@ func encodeRequest(q *lease.ShareRequest) *peerv1.BorrowRequest {
 	x := *q
 	return &peerv1.BorrowRequest{
 		Loan: x.Loan.Append(nil), Used: x.Used[:], Need: x.Need[:], Want: x.Want[:], Cap: x.Cap[:],
-		Ticket: x.Ticket, Queued: x.Queued, Lacks: uint32(x.Lacks), Last: x.Last,
+		Ticket: x.Ticket, Queued: x.Queued, Lacks: uint32(x.Lacks), Last: x.Last, Priority: uint32(x.Rank) + 1, More: x.More,
 	}
 }
 
@@ -141,6 +141,10 @@ func decodeRequest(q *peerv1.BorrowRequest) (x lease.ShareRequest, err error) {
 	x = lease.ShareRequest{
 		Used: amountOf(q.GetUsed()), Need: amountOf(q.GetNeed()), Want: amountOf(q.GetWant()), Cap: amountOf(q.GetCap()),
 		Ticket: q.GetTicket(), Queued: q.GetQueued(), Lacks: repository.Resource(q.GetLacks()), Last: q.GetLast(),
+		Rank: repository.RankNormal, More: q.GetMore(),
+	}
+	if p := q.GetPriority(); p > 0 && p <= repository.Ranks {
+		x.Rank = repository.Rank(p - 1)
 	}
 	err = x.Loan.Decode(q.GetLoan())
 	return x, err
@@ -171,7 +175,7 @@ func (pl *partitionLeader) holdStarted(id repository.GroupID) {
 func (b *borrower) noteSpread(h repository.Hold) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if h.Epoch > b.spread.Epoch || h.Epoch == b.spread.Epoch && h.UntilMs > b.spread.UntilMs {
+	if h.Follows(b.spread) || h.Epoch == b.spread.Epoch && h.UntilMs > b.spread.UntilMs {
 		b.spread = h
 	}
 }

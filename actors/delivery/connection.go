@@ -17,6 +17,7 @@ type Connection struct {
 	err         *refuse.Refusal // why it ended; set before done is closed
 	pull        bool
 	packed      bool            // see SessionConfig.Packed
+	hidesStarts bool            // see SessionConfig.HidesStarts
 	redelivered int             // packets that the worker held before, and gets again
 	holdRefusal *refuse.Refusal // why the redelivered packets are held back; guarded by s.mu
 	direct      bool            // the worker is connected to this node
@@ -152,7 +153,7 @@ func (h *Connection) returnLease(l *openLease, cb *commandBatch) {
 	}
 	l.mu.Lock()
 	unseen := l.batch.QueuedCredit()
-	freed := l.batch.ReleaseUnsettled()
+	freed := l.batch.ReleaseUnsettled(!h.hidesStarts)
 	unseen -= l.batch.QueuedCredit()
 	l.advance(cb)
 	l.mu.Unlock()
@@ -196,7 +197,7 @@ func (h *Connection) Release() {
 	for l := s.leases; l != nil; l = l.next {
 		l.clearHold()
 		l.mu.Lock()
-		s.credit.Release(l.batch.ReleaseUnsettled())
+		s.credit.Release(l.batch.ReleaseUnsettled(!h.hidesStarts))
 		l.advance(cb)
 		l.mu.Unlock()
 	}

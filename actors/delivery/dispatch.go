@@ -154,6 +154,9 @@ func (g *consumerGroup) splitByPriority(want int, dst []lease.PriorityShare) []l
 	case 1:
 		return append(dst, lease.PriorityShare{Rank: only, Lanes: min(want, ready[only])})
 	}
+	if hasLimits(g.cfg.Load()) { // a limit may refuse all of them, and only one turn can be refunded
+		want = 1
+	}
 	g.turns.mu.Lock()
 	defer g.turns.mu.Unlock()
 	return g.turns.turns.Split(ready, want, dst)

@@ -20,6 +20,8 @@ import (
 // leases (leader_leases.go) and renewals (renew.go). It exists for every partition, and runs one
 // goroutine during each term in which this node leads.
 type partitionLeader struct {
+	hasCharged atomic.Bool // a group has had a limit in force, which implies LevelCostly
+
 	service   *Service
 	partition Partition
 	index     int // in Service.leaders

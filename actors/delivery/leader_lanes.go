@@ -173,8 +173,9 @@ func (pl *partitionLeader) backfill(w *readyWindow, steadily bool) {
 
 // groupWakeup is a window, and the number of lanes that an entry added to it.
 type groupWakeup struct {
-	w *readyWindow
-	n int
+	w       *readyWindow
+	n       int
+	blocked bool
 }
 
 // addLanes adds the lanes that an entry made ready to the windows, and wakes sessions for them.
@@ -199,10 +200,13 @@ func (pl *partitionLeader) addLanes(events []repository.LaneEvent) {
 	}
 	for i := range pl.wakeBuf {
 		x := &pl.wakeBuf[i]
-		x.w.gotEvents, x.n = false, x.w.updateCounts()
+		x.w.gotEvents, x.n, x.blocked = false, x.w.updateCounts(), x.w.blocked
 	}
 	pl.mu.Unlock()
 	for _, x := range pl.wakeBuf {
+		if x.blocked { // a new lane may be more urgent than the one that waits
+			x.w.borrower.Load().wake()
+		}
 		if x.n > 0 && !x.w.g.isPaused() {
 			x.w.g.wakeOwners(events, x.n)
 		}
@@ -231,6 +235,9 @@ func (pl *partitionLeader) takeLanes(g *consumerGroup, r repository.Rank, n int,
 	}
 	if l, ok := w.takeServedLane(r); ok {
 		cb.picked, n = append(cb.picked, pickedLane{pl, w, l, pl.term}), n-1
+		if l.Rank != r {
+			g.returnTurn(r)
+		}
 	}
 	for range n {
 		l, ok := cb.takeLane(w, r)

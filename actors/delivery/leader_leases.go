@@ -205,7 +205,7 @@ func (pl *partitionLeader) expireLeases(next time.Duration) time.Duration {
 		op := pl.service.newSettleOp()
 		op.l, op.s, op.leader, op.expire = l, l.s, pl, true
 		op.arrivals.add(pl.service.mono())
-		op.cmd = repository.Settle{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, Kind: l.expiryKind()}
+		op.cmd = l.expiry()
 		l.s.refs.Add(1)
 		cb.settles = append(cb.settles, op)
 	}

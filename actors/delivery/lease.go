@@ -98,6 +98,7 @@ func (l *openLease) advance(cb *commandBatch) {
 	op.l, op.s, op.leader, op.step = l, l.s, l.leader, step.ID
 	op.cmd, op.arrivals = step.Settle, l.timing.arrivals.take()
 	op.cmd.Group, op.cmd.Repo, op.cmd.Token = l.s.g.id, nocopy.Bytes(l.repo), l.token
+	op.cmd.Unstarted = l.refundable(step.Unstarted)
 	l.s.refs.Add(1)
 	cb.settles = append(cb.settles, op)
 }
@@ -160,15 +161,24 @@ func (l *openLease) resume(first repository.Seq, holds *leaseHolds) {
 	s.mu.Unlock()
 }
 
-// expiryKind returns how an expired lease is settled. It counts no attempt if none of its unsettled
+// refundable returns the Unstarted of a settle command: 0 unless the partition's feature level allows the field.
+func (l *openLease) refundable(unstarted uint32) uint32 {
+	if unstarted > 0 && l.leader.hasCharged.Load() {
+		return unstarted
+	}
+	return 0
+}
+
+// expiry returns the command that ends an expired lease. It counts no attempt if none of its unsettled
 // packets was ever handed out.
-func (l *openLease) expiryKind() repository.SettleKind {
+func (l *openLease) expiry() repository.Settle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	s := repository.Settle{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, Kind: repository.SettleExpire, Unstarted: l.refundable(l.batch.Unstarted())}
 	if !l.redelivered && l.batch.NoneDelivered() {
-		return repository.SettleRelease
+		s.Kind = repository.SettleRelease
 	}
-	return repository.SettleExpire
+	return s
 }
 
 // endExpired ends a lease whose expiry was applied. The packets that the worker holds keep using

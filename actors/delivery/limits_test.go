@@ -123,7 +123,7 @@ func TestFitting(t *testing.T) {
 		testkit.Equal(t, fmt.Sprint("deliveries in bytes: ", most), CountFitting(list, most), n)
 	}
 	testkit.Equal(t, "releases", ReleaseSettlements([]Delivery{{Repo: "a", Redelivered: true}, {Repo: "b", Seq: 2, Token: 3}}),
-		[]Settlement{{Repo: "b", Seq: 2, Token: 3, Outcome: OutcomeRelease}})
+		[]Settlement{{Repo: "b", Seq: 2, Token: 3, Outcome: OutcomeRelease, Unstarted: true}})
 }
 
 func TestSettingsRefuseZero(t *testing.T) {

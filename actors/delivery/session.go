@@ -315,6 +315,7 @@ func (s *session) detach(h *Connection, why *refuse.Refusal) {
 	s.g.usedMs.Store(s.g.service.mono().Milliseconds()) // checkWorkers may be seconds behind
 	s.g.resetStickySessions()
 	s.g.removeWaiting(s)
+	s.g.reviewTurns()
 	if !s.named && !s.inVariant() {
 		s.g.anonymousLeftAt.Store(max(int64(s.g.service.mono()), 1))
 	}

@@ -117,7 +117,7 @@ picking:
 			n := sizes.Credit(cb.previews[next].waiting, credit, len(picks)-next-1+laterPicks+max(int(s.readyLanes()), 0))
 			inTurn := cb.previews[next].mixedRanks
 			if limited {
-				admitted, x, err := pl.admit(p.w, p.lane.Repo, n, len(picks)-next-1, inTurn)
+				admitted, x, err := pl.admit(p.w, p.lane, n, len(picks)-next-1, inTurn)
 				if err != nil {
 					action, readyMs = delayLane, now+refusedGrantDelayMs
 					break

@@ -55,13 +55,13 @@ func (pl *partitionLeader) readHead(id repository.GroupID, repo string, inTurn b
 // admit reserves share for a grant of up to want packets, and returns their number. later counts the lanes
 // that were picked after this one. If it returns 0, the window is blocked, and the caller must put all of
 // those lanes back.
-func (pl *partitionLeader) admit(w *readyWindow, repo string, want, later int, inTurn bool) (n int, x admission, err error) {
+func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, want, later int, inTurn bool) (n int, x admission, err error) {
 	if w.g.cfg.Load().Budget > 0 {
-		if x.head, err = pl.readHead(w.g.id, repo, inTurn); err != nil || x.head.overBudget {
+		if x.head, err = pl.readHead(w.g.id, l.Repo, inTurn); err != nil || x.head.overBudget {
 			return 1, x, err
 		}
 	}
-	claim := lease.Claim{Repo: repo, Cost: max(x.head.cost, 1), Packets: want, Lanes: later + int(w.readyCount()), InTurn: inTurn}
+	claim := lease.Claim{Repo: l.Repo, Rank: l.Rank, Cost: max(x.head.cost, 1), Packets: want, Lanes: later + int(w.readyCount()), InTurn: inTurn}
 	if n, err = x.reserve(pl, w, claim, true); err == nil && n == 0 {
 		x.borrower.updateWindow()
 		x.borrower.wake()
@@ -88,6 +88,7 @@ func (x *admission) reserve(pl *partitionLeader, w *readyWindow, c lease.Claim, 
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			x.borrower = b
+			pl.hasCharged.Store(true)
 			if n, x.charge = b.core.Reserve(&a, c, d.mono()); n == 0 && mayWait && b.core.Wait(c) {
 				b.waitSince = d.mono()
 			}

@@ -29,6 +29,9 @@ type SessionConfig struct {
 	// GrowingLeases, with LargeLeases, lets a busy lane's next packets be added to its open lease, beyond the
 	// group's setting.
 	GrowingLeases bool
+	// HidesStarts means that Return and Release may include packets that the worker has started, so their
+	// charges stay.
+	HidesStarts bool
 	// Credit is how many packets the worker holds at once. 0 means one batch.
 	Credit uint32
 	// Concurrency, unless 0, caps Credit while the group has limits. Otherwise a packet would use a limit
@@ -127,7 +130,7 @@ func (d *Service) connect(ctx context.Context, cfg SessionConfig, pull bool) (*C
 		cfg.Credit = 0
 	}
 	h := &Connection{notify: cfg.Notify, onRevoked: cfg.OnRevoked, ready: make(chan struct{}, 1), done: make(chan struct{}), pull: pull, direct: cfg.Description != nil}
-	h.concurrency, h.packed = int(cfg.Concurrency), cfg.Packed
+	h.concurrency, h.packed, h.hidesStarts = int(cfg.Concurrency), cfg.Packed, cfg.HidesStarts
 	s := g.acquireSession(cfg.Worker, !cfg.Anonymous)
 	if s == nil {
 		return nil, refuse.Stopping

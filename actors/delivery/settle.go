@@ -182,7 +182,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 			result = pl.encodeResult(ref, result)
 		}
 	}
-	why := lease.FailureDetail{Text: []byte(excerpt.Of(x.Error, maxStoredError)), AfterMs: uint64(x.RetryAfterMs), Uncharged: (x.Uncharged || x.HoldGroup) && pl.supportsUncharged()}
+	why := lease.FailureDetail{Text: []byte(excerpt.Of(x.Error, maxStoredError)), AfterMs: uint64(x.RetryAfterMs), Uncharged: (x.Uncharged || x.HoldGroup) && pl.supportsUncharged(), Unstarted: x.Unstarted}
 	l.mu.Lock()
 	unseen := 0 // the credit of the packets that this failure keeps from being handed out
 	if x.Outcome != OutcomeDone {

@@ -75,6 +75,8 @@ type Settlement struct {
 	// Uncharged means that a retry does not count as an attempt, because the packet was not at
 	// fault. It is ignored below the feature level repository.LevelUncharged.
 	Uncharged bool
+	// Unstarted, with a release or a retry, refunds the charges of this packet and the later ones of its lease.
+	Unstarted bool
 	// HoldGroup makes an uncharged retry stop the whole group. Cost, unless nil, corrects what the attempt
 	// has used of the group's budget. Both are ignored below repository.LevelCostly.
 	HoldGroup bool
@@ -106,6 +108,8 @@ func (x *Settlement) check() *refuse.Refusal {
 		return refuse.Invalid("next", "is allowed only with the outcome done")
 	case len(x.Next) > wire.MaxNextPackets:
 		return refuse.Invalid("next", "must have at most 16 packets")
+	case x.Unstarted && x.Outcome != OutcomeRetry && x.Outcome != OutcomeRelease:
+		return refuse.Invalid("started", "can be false only with the outcome release or retry")
 	case x.HoldGroup && x.Outcome != OutcomeRetry:
 		return refuse.Invalid("hold_group", "is allowed only with the outcome retry")
 	case x.Uncharged && x.Outcome != OutcomeRetry:
@@ -195,7 +199,7 @@ func CountFitting(list []Delivery, maxBytes int) int {
 func ReleaseSettlements(list []Delivery) (out []Settlement) {
 	for i := range list {
 		if d := &list[i]; !d.Redelivered {
-			out = append(out, Settlement{Repo: d.Repo, Seq: d.Seq, Token: d.Token, Outcome: OutcomeRelease})
+			out = append(out, Settlement{Repo: d.Repo, Seq: d.Seq, Token: d.Token, Outcome: OutcomeRelease, Unstarted: true})
 		}
 	}
 	return out

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/waystation/waystation/actors/repository"
 )
@@ -63,6 +64,7 @@ func (f *Facts) heldStatus() Status {
 	s := Status{Reason: Held, Text: "the group was held, and resumes gradually as its trial packets finish", Remedy: f.workersCommand()}
 	if f.isHeld() {
 		s.Text, s.UntilMs = "a worker has held the whole group, because its service refused or failed; one trial packet follows", f.Limit.UntilMs
+		s.Remedy = strings.TrimSpace(formatCommand("group resume", f.Group.Name, ""))
 	}
 	return s
 }

@@ -89,7 +89,7 @@ func TestStatus(t *testing.T) {
 		{[]change{with(free), lacks(repository.ResourceSlots, 0)}, "max_in_flight 10 0 group set g --max-in-flight 8", "4 packets in flight"},
 		{[]change{with(free), lacks(repository.ResourceSlots, 0), func(f *Facts) { f.Limit.Unanswered = true }}, "max_in_flight 10 0 status", "does not answer"},
 		{[]change{with(free), lacks(repository.ResourceTrials, 0)}, "held 10 0" + workers, "resumes gradually"},
-		{[]change{failed(0, 700), lacks(repository.ResourceTrials, 700)}, "held 0 700" + workers, "one trial packet follows; packet 4 failed"},
+		{[]change{failed(0, 700), lacks(repository.ResourceTrials, 700)}, "held 0 700 group resume g", "one trial packet follows; packet 4 failed"},
 		{[]change{failed(1, 701), lacks(repository.ResourceTrials, 700)}, "backoff 20 701" + workers, "failed 1 of 5"},
 		{[]change{func(f *Facts) {
 			f.Lane.Next.DebounceMs, f.Group.DebounceMs, f.Group.DebounceMaxMs = 30_010, 30_000, 300_000

@@ -18,6 +18,7 @@ type LeasedPacket struct {
 
 	done        bool // settled as done; Batch.durableEnd says whether that is durable
 	creditFreed bool
+	mayHaveRun  bool    // it was delivered, and its worker has not reported it as unstarted
 	result      []byte  // an encoded repository.WorkerResult
 	extras      *Extras // of the settlement; mostly nil
 }
@@ -67,7 +68,27 @@ func (b *Batch[T]) MarkExtra(n int) {
 
 // MarkInherited marks the batch as the unsettled remainder of an existing lease. Packets below its first
 // one then count as done.
-func (b *Batch[T]) MarkInherited() { b.inherited = true }
+func (b *Batch[T]) MarkInherited() {
+	b.inherited = true
+	b.setMayHaveRun(0, true)
+}
+
+// setMayHaveRun sets that field of the items from an index on.
+func (b *Batch[T]) setMayHaveRun(from int, yes bool) {
+	for i := from; i < len(b.items); i++ {
+		b.items[i].mayHaveRun = yes
+	}
+}
+
+// Unstarted counts the unsettled packets on which no work has begun.
+func (b *Batch[T]) Unstarted() (n uint32) {
+	for i := b.durableEnd; i < len(b.items); i++ {
+		if !b.items[i].mayHaveRun && !b.items[i].done {
+			n++
+		}
+	}
+	return n
+}
 
 // Ended reports whether the lease has ended.
 func (b *Batch[T]) Ended() bool { return b.ended }
@@ -79,7 +100,7 @@ func (b *Batch[T]) NextDelivery(now time.Duration) (it *LeasedPacket, at int, ok
 		at, it = b.delivered, &b.items[b.delivered]
 		b.delivered++
 		if !it.done {
-			it.DeliveredAt = now
+			it.DeliveredAt, it.mayHaveRun = now, true
 			return it, at, true
 		}
 	}
@@ -197,6 +218,7 @@ func (b *Batch[T]) Suspend(dst []SettleReply[T]) (answers []SettleReply[T], held
 // NextDelivery then continues with the undelivered ones.
 func (b *Batch[T]) Resume(first repository.Seq) (held int) {
 	b.suspended = false
+	b.setMayHaveRun(0, true) // another leader may have delivered them
 	b.durableEnd, _ = b.find(first)
 	b.delivered, b.stopIndex = max(b.delivered, b.durableEnd), len(b.items)
 	for i := b.durableEnd; i < len(b.items); i++ {

@@ -24,7 +24,7 @@ func TestBatchGivesUpWhatIsNotSettled(t *testing.T) {
 	} {
 		b := batchOf(3)
 		script(b, before)
-		testkit.Equal(t, before, fmt.Sprint(b.ReleaseUnsettled(), " ", script(b, "next")), want+"\n")
+		testkit.Equal(t, before, fmt.Sprint(b.ReleaseUnsettled(false), " ", script(b, "next")), want+"\n")
 	}
 }
 

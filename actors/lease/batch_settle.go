@@ -20,6 +20,8 @@ type FailureDetail struct {
 	AfterMs uint64 // with Retry: the minimum delay before the next attempt
 	// Uncharged makes a Retry not count as an attempt.
 	Uncharged bool
+	// Unstarted means that no work has begun on this packet and the later ones.
+	Unstarted bool
 }
 
 // Extras holds the parts of a settlement that few settlements have.
@@ -160,8 +162,8 @@ func (b *Batch[T]) ReleaseUndelivered() (freed int) {
 }
 
 // ReleaseUnsettled returns all packets from the first unsettled one on to the lane, delivered or not. Call it
-// when the worker says that it will not run them.
-func (b *Batch[T]) ReleaseUnsettled() (freed int) {
+// when the worker says that it will not run them. unstarted is as in FailureDetail.
+func (b *Batch[T]) ReleaseUnsettled(unstarted bool) (freed int) {
 	if b.ended {
 		return 0
 	}
@@ -172,6 +174,9 @@ func (b *Batch[T]) ReleaseUnsettled() (freed int) {
 	if at == b.stopIndex {
 		return 0
 	}
+	for i := at; unstarted && i < b.stopIndex; i++ {
+		b.items[i].mayHaveRun = false
+	}
 	if b.failIndex > at {
 		b.failIndex = -1
 	}
@@ -180,6 +185,9 @@ func (b *Batch[T]) ReleaseUnsettled() (freed int) {
 
 func (b *Batch[T]) failAt(at int, o SettleOutcome, why FailureDetail) (freed int) {
 	b.failIndex, b.failOutcome, b.failDetail = at, o, why
+	if why.Unstarted {
+		b.setMayHaveRun(at, false)
+	}
 	return b.stopAt(at)
 }
 

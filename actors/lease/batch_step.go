@@ -43,6 +43,9 @@ func (b *Batch[T]) NextStep() (s Step, ok bool) {
 	if b.stepReportsFailure {
 		s.addExtras(b.items[b.failIndex].extras)
 	}
+	if ends {
+		s.Unstarted = b.Unstarted()
+	}
 	switch {
 	case !ends:
 		s.Kind = repository.SettleDone

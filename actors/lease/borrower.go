@@ -30,11 +30,19 @@ type Borrower struct {
 	turn      repository.Amount // lent for a ticket and not used yet; the cap does not apply to it
 
 	waiting, served Claim
-	picked          bool // a session has picked the served lane
+	servedAmong     [repository.Ranks]int // the priorities that were ready when the lane was served
+	picked          bool                  // a session has picked the served lane
 	ticket          uint64
 	demand          repository.Amount // recent use when the ticket was drawn
 	queued          bool
 	lacks           repository.Resource
+
+	fronts     Fronts            // as of the last Choose
+	turns      PriorityScheduler // counts the grants of served lanes
+	rank       repository.Rank   // rank and more are as in ShareRequest
+	more       bool
+	byPriority bool   // of the last answer
+	lastCost   uint32 // of the last grant
 
 	usedAt         time.Duration
 	period         int64 // of recent, in units of recentPeriod
@@ -44,6 +52,7 @@ type Borrower struct {
 // Claim is a request for the first packets of a lane. The zero value is none.
 type Claim struct {
 	Repo string
+	Rank repository.Rank
 	// Cost is that of the first packet.
 	Cost uint32
 	// Packets is the most that the grant may have, and Lanes counts the other ready lanes.
@@ -53,7 +62,9 @@ type Claim struct {
 }
 
 // NewBorrower returns the Borrower of a term that has reached now.
-func NewBorrower(now time.Duration) *Borrower { return &Borrower{cap: noCaps(), usedAt: now} }
+func NewBorrower(now time.Duration) *Borrower {
+	return &Borrower{cap: noCaps(), rank: repository.RankNormal, usedAt: now}
+}
 
 // need returns what one packet uses of the limits that are in force.
 func (c *Claim) need(a *repository.Allowance) (x repository.Amount) {
@@ -95,7 +106,9 @@ func (b *Borrower) fitting(a *repository.Allowance, c *Claim) uint64 {
 // Reserve reserves share for a grant, and returns its number of packets. The caller must Release the charge
 // when the grant has been applied or has failed.
 func (b *Borrower) Reserve(a *repository.Allowance, c Claim, now time.Duration) (packets int, charge repository.Amount) {
-	if !b.EndTurn(c.Repo) && b.waiting.Repo != "" {
+	if b.EndTurn(c.Repo) {
+		b.turns.next(&b.servedAmong)
+	} else if b.waiting.Repo != "" {
 		return 0, charge
 	}
 	b.advance(now)
@@ -109,7 +122,7 @@ func (b *Borrower) Reserve(a *repository.Allowance, c Claim, now time.Duration) 
 		b.recent[r] += charge[r]
 		b.turn[r] = minus(b.turn[r], charge[r])
 	}
-	b.usedAt = now
+	b.usedAt, b.lastCost = now, c.Cost
 	return int(n), charge
 }
 
@@ -118,7 +131,7 @@ func (b *Borrower) Wait(c Claim) bool {
 	if b.waiting.Repo != "" {
 		return false
 	}
-	b.waiting, b.queued = c, false
+	b.waiting, b.queued, b.rank = c, false, c.Rank
 	b.ticket++
 	for r := range b.demand {
 		b.demand[r] = b.recent[r] + b.before[r]
@@ -191,7 +204,10 @@ func (b *Borrower) EndTurn(repo string) bool {
 
 // Answered takes the home's answer to q, after its loan has been applied.
 func (b *Borrower) Answered(a *repository.Allowance, q *ShareRequest, x *ShareAnswer) {
-	b.cap = x.Cap
+	if x.ByPriority && !b.byPriority { // the rest was lent without regard to the other priorities
+		b.turn = b.served.need(a)
+	}
+	b.cap, b.byPriority = x.Cap, x.ByPriority
 	if b.waiting.Repo == "" || q.Ticket != b.ticket {
 		return
 	}
@@ -211,7 +227,7 @@ func (b *Borrower) Serve(a *repository.Allowance, now time.Duration) {
 	}
 	b.served = Claim{} // sessions no longer pick that lane
 	if b.fitting(a, &b.waiting) > 0 {
-		b.served, b.waiting, b.usedAt = b.waiting, Claim{}, now
+		b.served, b.waiting, b.usedAt, b.servedAmong = b.waiting, Claim{}, now, *b.readyRanks()
 	} else {
 		b.turn = repository.Amount{}
 	}
@@ -221,11 +237,11 @@ func (b *Borrower) Serve(a *repository.Allowance, now time.Duration) {
 // GaveBack when that command has ended. ready is whether the partition has lanes for the group's workers.
 func (b *Borrower) GiveBack(a *repository.Allowance, ready bool, now time.Duration) (keep repository.Amount, due bool) {
 	b.advance(now)
-	idle := now - b.usedAt
-	if idle >= keepReady {
+	idle, patience := now-b.usedAt, b.patience()
+	if idle >= patience {
 		b.EndTurn(b.served.Repo)
 	}
-	ready = b.waiting.Repo != "" || (ready || b.served.Repo != "") && idle < keepReady
+	ready = b.waiting.Repo != "" || (ready || b.served.Repo != "") && idle < patience
 	keep = repository.KeepAll
 	for r := range keep {
 		n := b.usable(a, r)
@@ -248,7 +264,7 @@ func (b *Borrower) GaveBack() { b.returning = repository.Amount{} }
 
 // Request returns what the home should know. Call it when no GiveBack is due.
 func (b *Borrower) Request(a *repository.Allowance) ShareRequest {
-	q := ShareRequest{Loan: a.Loan, Cap: b.cap}
+	q := ShareRequest{Loan: a.Loan, Cap: b.cap, Rank: b.rank, More: b.more}
 	asks := b.waiting.Repo != "" && !b.picked && !a.Held
 	if asks {
 		q.Ticket, q.Need, q.Queued, q.Lacks = b.ticket, b.waiting.need(a), b.queued, b.lacks
@@ -267,7 +283,7 @@ func (b *Borrower) Request(a *repository.Allowance) ShareRequest {
 			q.Used[r] = a.Used[r]
 		}
 	}
-	q.Last = !asks && a.Share == repository.Amount{} && q.Used == repository.Amount{}
+	q.Last = !asks && !q.More && a.Share == repository.Amount{} && q.Used == repository.Amount{}
 	return q
 }
 

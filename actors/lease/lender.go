@@ -13,21 +13,33 @@ import (
 // need is there, so that cheap packets cannot starve an expensive one. While a ticket waits, the other
 // partitions are capped at equal parts of what it leaves of the limit. A busy partition therefore uses its
 // part without asking, and a small limit moves from partition to partition.
-type Lender struct{ askers []asker }
+//
+// That holds for partitions of one priority. lender_priorities.go has the rule for several.
+type Lender struct {
+	askers []asker
+	// As in PriorityScheduler.
+	virtualTime uint64
+	due         [repository.Ranks]uint64
+}
 
 type asker struct {
 	partition repository.PartitionID
 	ShareRequest
+	lastNeed, lastWant repository.Amount // of the latest ticket
 }
 
 // Put records a partition's latest request. A new ticket goes to the end of the queue.
 func (l *Lender) Put(p repository.PartitionID, q *ShareRequest) {
-	if i := slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p }); i >= 0 && l.askers[i].Ticket == q.Ticket {
-		l.askers[i].ShareRequest = *q
+	x, i := asker{p, *q, q.Need, q.Want}, slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p })
+	if i >= 0 && q.Ticket == 0 {
+		x.lastNeed, x.lastWant = l.askers[i].lastNeed, l.askers[i].lastWant
+	}
+	if i >= 0 && l.askers[i].Ticket == q.Ticket {
+		l.askers[i] = x
 		return
 	}
 	l.Remove(p)
-	l.askers = append(l.askers, asker{p, *q})
+	l.askers = append(l.askers, x)
 }
 
 // Remove forgets a partition's request.
@@ -62,19 +74,13 @@ type Reply struct {
 // the partitions that need no command. Call it again once the commands are applied.
 func (l *Lender) Plan(h *Home) (lends []repository.Lend, replies []Reply) {
 	accounts, free := l.openAccounts(h)
-	waiters := 0
-	for i := range accounts {
-		if accounts[i].lack != (repository.Amount{}) {
-			waiters++
-		}
+	byPriority := l.hasMixedRanks()
+	if byPriority {
+		l.serveByPriority(accounts, free)
+	} else {
+		serveInOrder(accounts, free)
 	}
-	for i := range accounts {
-		if x := &accounts[i]; x.lack != (repository.Amount{}) {
-			x.serve(&free, waiters)
-			waiters--
-		}
-	}
-	settled := setCaps(h, accounts)
+	settled := setCaps(h, accounts, byPriority)
 	var raises []repository.Lend
 	for i := range accounts {
 		x := &accounts[i]
@@ -104,7 +110,10 @@ type account struct {
 	target  repository.Amount // the share after this plan
 	lack    repository.Amount // what the ticket needs beyond share
 	short   [repository.Resources]bool
+	packets uint64 // for which serveByPriority has taken share
 }
+
+func (x *account) asks() bool { return x.lack != repository.Amount{} }
 
 func (x *account) waits() bool { return x.short != [repository.Resources]bool{} }
 
@@ -141,6 +150,21 @@ func (l *Lender) openAccounts(h *Home) ([]account, repository.Amount) {
 	return accounts, free
 }
 
+func serveInOrder(accounts []account, free repository.Amount) {
+	waiters := 0
+	for i := range accounts {
+		if accounts[i].asks() {
+			waiters++
+		}
+	}
+	for i := range accounts {
+		if x := &accounts[i]; x.asks() {
+			x.serve(&free, waiters)
+			waiters--
+		}
+	}
+}
+
 // serve lends the account its need and its part of the rest, or holds back what there is of its need.
 // waiters counts it and the tickets behind it.
 func (x *account) serve(free *repository.Amount, waiters int) {
@@ -158,7 +182,7 @@ func (x *account) serve(free *repository.Amount, waiters int) {
 
 // setCaps sets the cap in each answer. It reports whether all partitions know their caps, and so have
 // given back what they can.
-func setCaps(h *Home, accounts []account) (settled bool) {
+func setCaps(h *Home, accounts []account, byPriority bool) (settled bool) {
 	settled = true
 	for r := range h.Limit {
 		waiters, largest := 0, uint64(0)
@@ -169,8 +193,10 @@ func setCaps(h *Home, accounts []account) (settled bool) {
 		}
 		for i := range accounts {
 			x := &accounts[i]
-			x.answer.Cap[r] = noCap
-			if h.isOverdrawn(r) || waiters > 1 || waiters == 1 && !x.short[r] {
+			x.answer.Cap[r], x.answer.ByPriority = noCap, byPriority
+			if byPriority && waiters > 0 {
+				x.answer.Cap[r] = 0
+			} else if h.isOverdrawn(r) || waiters > 1 || waiters == 1 && !x.short[r] {
 				x.answer.Cap[r] = minus(h.Limit[r], largest) / uint64(len(accounts))
 			}
 			settled = settled && !x.mustLearnCap(r)

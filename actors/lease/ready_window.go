@@ -30,6 +30,10 @@ type queuedLane struct {
 	generation uint64
 }
 
+func (p queuedLane) isReady() bool {
+	return p.lane.generation == p.generation && p.lane.state == laneReady
+}
+
 // ReadyWindow is a bounded in-memory part of one group's ready index in one partition. The
 // replicated index is authoritative. A superfluous lane in the window costs a state read, while a
 // missing lane waits for the next page. So in doubt the window keeps a lane.
@@ -118,13 +122,27 @@ func (w *ReadyWindow) push(l *ReadyLane, rank repository.Rank) {
 // Put, Drop or DropUntil.
 func (w *ReadyWindow) Take(rank repository.Rank) (*ReadyLane, bool) {
 	for q := &w.queues[rank]; q.Len() > 0; {
-		if p := q.Pop(); p.lane.generation == p.generation && p.lane.state == laneReady {
+		if p := q.Pop(); p.isReady() {
 			p.lane.state = laneTaken
 			w.ready[rank]--
 			return p.lane, true
 		}
 	}
 	return nil, false
+}
+
+// First returns the accepted lane of a priority that has been ready longest, or "". It takes none.
+func (w *ReadyWindow) First(rank repository.Rank, accept func(repo string) bool) string {
+	q := &w.queues[rank]
+	for q.Len() > 0 && !q.Peek(0).isReady() { // Claim leaves its lane in the queue
+		q.Pop()
+	}
+	for _, p := range q.Items() {
+		if p.isReady() && accept(p.lane.Repo) {
+			return p.lane.Repo
+		}
+	}
+	return ""
 }
 
 // maxSkips limits how often TakePreferred skips one lane, and how many lanes it examines.

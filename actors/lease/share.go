@@ -16,6 +16,9 @@ type ShareRequest struct {
 	// and Want the unused share that the partition could use soon.
 	Ticket     uint64
 	Need, Want repository.Amount
+	// Rank is the highest priority among the partition's lanes. More means that another ticket will follow soon.
+	Rank repository.Rank
+	More bool
 	// Cap, Queued and Lacks repeat the last answer, so that the home answers only when it has news.
 	Cap    repository.Amount
 	Queued bool
@@ -32,6 +35,8 @@ type ShareAnswer struct {
 	Cap repository.Amount
 	// Served means that the ticket's turn has come: the loan covers its need, whatever the cap.
 	Served bool
+	// ByPriority means that the partitions differ in their Rank, so that the home divides the share by it.
+	ByPriority bool
 	// Queued means that the ticket must wait until charges of the resource Lacks end.
 	Queued bool
 	Lacks  repository.Resource

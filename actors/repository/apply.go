@@ -156,6 +156,13 @@ func (m *Machine) applyConfigure(body []byte) error {
 	if wasBelow && m.levelCorrected() {
 		m.scheduleUnblocking()
 	}
+	if old.FeatureLevel < LevelCombined && m.levelCombined() {
+		for _, slot := range m.groupSlots {
+			if err := m.dropHeldDelays(m.group(slot.id)); err != nil {
+				return err
+			}
+		}
+	}
 	if old.FeatureLevel < LevelInstantMarks {
 		for _, id := range m.overview.limited {
 			m.presumeSpare(m.namespace(id))

@@ -128,12 +128,17 @@ type Settle struct {
 	// uncharged, and holds the whole group for RetryAfterMs, or else for its first back-off. Both require LevelCostly.
 	Cost      *uint32
 	HoldGroup bool
+	// Unstarted counts the lease's packets on which no work has begun. If the command ends the lease, their charges
+	// are refunded. It requires LevelCostly, and has no effect below LevelCombined.
+	Unstarted uint32
 }
 
 // Flags of cmdSettleCosted.
 const (
 	settleHasCost = 1 << 0
 	settleHolds   = 1 << 1
+
+	settleUnstartedShift = 4 // the bits from here on are Settle.Unstarted
 )
 
 // SettleResult is a worker's result for one packet. Result is an encoded [WorkerResult], or empty.

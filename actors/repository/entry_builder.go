@@ -151,7 +151,7 @@ func (e *EntryBuilder) AddGrant(g *Grant) {
 
 // beginSettle opens the command for a settlement.
 func (e *EntryBuilder) beginSettle(s *Settle) {
-	if s.Cost == nil && !s.HoldGroup {
+	if s.Cost == nil && !s.HoldGroup && s.Unstarted == 0 {
 		e.beginCommand(cmdSettle)
 		return
 	}
@@ -163,7 +163,7 @@ func (e *EntryBuilder) beginSettle(s *Settle) {
 		flags |= settleHolds
 	}
 	e.beginCommand(cmdSettleCosted)
-	e.b = record.AppendUvarints(e.b, flags, cost)
+	e.b = record.AppendUvarints(e.b, flags|s.Unstarted<<settleUnstartedShift, cost)
 }
 
 // AddSettle adds a settlement, with its next packets.

@@ -51,6 +51,7 @@ func (m *Machine) applySetGroup(body []byte) error {
 			if g.Cfg = c; compares {
 				m.startCompare(g)
 			}
+			m.endResumedHold(g)
 			m.groupWasSet(g)
 		}
 		return nil

@@ -14,8 +14,6 @@ import (
 // limit, which it borrows from the group's home partition (loan.go). The home never lends more than the limit in
 // total, and a partition gives back only what it does not use. No window can then have more than the limit, whichever
 // leaders fail, and no two clocks are compared (ADR 0041).
-//
-// A hold is one more limit of that kind: none until its time, then one lease, and one more for each answer.
 
 // openAccount makes sure that the group has an account. Call it before loading a lane.
 func (m *Machine) openAccount(g *group) error {
@@ -28,6 +26,7 @@ func (m *Machine) openAccount(g *group) error {
 	prefix := m.keys.GroupPrefix(record.TableLease, g.Cfg.ID)
 	leases, err := m.listKeys(prefix, storage.PrefixEnd(prefix), math.MaxInt)
 	g.Account = &record.Account{Leases: uint64(len(leases))}
+	m.endResumedHold(g)
 	m.touchGroup(g)
 	return err
 }
@@ -92,12 +91,15 @@ func (m *Machine) endTooCostly(g *group, r *repo, l *lane, rank Rank, cost uint6
 	if err := m.addDeadLetter(g, r, rank, &head, ReasonBudget, &attempts); err != nil {
 		return err
 	}
+	if m.levelCombined() { // the order policy is for packets that workers have failed
+		return m.advanceCursor(g, r, l, rank, head.Info.Seq)
+	}
 	l.LeaseRank = rank // the priority that the order policy acts on
 	return m.applyOrderPolicy(g, r, l, head.Info.Seq)
 }
 
-// dischargeLease frees what a lease holds only while it is open, corrects its cost, and starts a hold if the
-// settlement asks for one.
+// dischargeLease frees what a lease holds only while it is open, refunds its unstarted packets, corrects its cost,
+// and starts a hold if the settlement asks for one.
 func (m *Machine) dischargeLease(g *group, l *lane, s *Settle) {
 	a, charge := g.Account, l.Charge
 	a.Leases -= min(a.Leases, 1)
@@ -109,6 +111,12 @@ func (m *Machine) dischargeLease(g *group, l *lane, s *Settle) {
 			a.Loan.Hold.Answers++
 		}
 	}
+	if charge != nil && s.Unstarted != 0 {
+		a.Packets.Refund(g.ratePeriod(), charge.AtMs, min(uint64(s.Unstarted), charge.Packets))
+		if s.Cost == nil { // a lease with a cost has one packet
+			a.Cost.Refund(g.budgetPeriod(), charge.AtMs, charge.Cost)
+		}
+	}
 	if charge != nil && charge.Cost != 0 && s.Cost != nil {
 		cost := uint64(*s.Cost)
 		a.Cost.Refund(g.budgetPeriod(), charge.AtMs, charge.Cost-min(cost, charge.Cost))
@@ -117,17 +125,6 @@ func (m *Machine) dischargeLease(g *group, l *lane, s *Settle) {
 	if s.HoldGroup {
 		m.startHold(g, s.RetryAfterMs)
 	}
-}
-
-// startHold holds the group in this partition. The leader tells the others. The epoch is the log time, so that it
-// exceeds those of holds that this partition has missed.
-func (m *Machine) startHold(g *group, forMs uint64) {
-	if forMs == 0 {
-		forMs = g.Cfg.BackoffBaseMs
-	}
-	epoch := max(g.Account.Loan.Hold.Epoch+1, uint64(m.logTimeMs))
-	g.Account.Merge(Loan{Hold: Hold{Epoch: epoch, UntilMs: m.logTimeMs + int64(min(forMs, maxRetryAfterMs))}})
-	m.eff.Results.Held = append(m.eff.Results.Held, g.Cfg.ID)
 }
 
 // AddRecharge adds a command that moves the charge of an open lease to now. It is for a lease that is delivered

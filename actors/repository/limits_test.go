@@ -225,3 +225,23 @@ func TestLoansNeverExceedTheLimits(t *testing.T) {
 		testkit.Equal(t, fmt.Sprint(len(charges), " grants are enough to tell"), len(charges) > 4*rate, true)
 	}
 }
+
+func TestPacketAboveTheBudgetStopsNoRepository(t *testing.T) {
+	for _, policy := range []OrderPolicy{OrderBlock, OrderPark} {
+		c := limitedCluster(t, func(g *GroupConfig) { g.Budget, g.OrderPolicy = 100, policy })
+		c.do(settings(func(c *Config) { c.Version, c.FeatureLevel = 2, LevelCombined }))
+		testkit.Equal(t, "grants", answer(c.grantAtCost("a", 101), c.grantAtCost("a", 100)), answer(NotReady, OK))
+	}
+}
+
+func TestUnstartedPacketsAreRefunded(t *testing.T) {
+	c := limitedCluster(t, func(g *GroupConfig) { g.RateLimit = 20 })
+	for _, want := range []uint64{7, 7 + 2} { // below the level, and at it
+		token := c.mustGrant(1, "a", 7).Token
+		for range 2 {
+			c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: token, Kind: SettleRelease, Unstarted: 5}))
+		}
+		testkit.Equal(t, "used", c.allowance().Used[ResourcePackets], want)
+		c.do(settings(func(c *Config) { c.Version, c.FeatureLevel = 2, LevelCombined }))
+	}
+}

@@ -80,6 +80,9 @@ func (m *referenceModel) group(g GroupID) modelCommand {
 	if known := m.groups[g]; known != nil {
 		cfg.Version = known.cfg.Version + uint64(m.rng.IntN(2))
 		cfg.Paused = m.index()%5 == 0
+		if cfg.Resumes = known.cfg.Resumes; m.first().levelCombined() {
+			cfg.Resumes += uint32(m.index() % 2)
+		}
 	}
 	return modelCommand{func(e *EntryBuilder) { e.AddSetGroup(&cfg) }, func(*Results) {
 		before := *cmp.Or(m.groups[g], &modelGroup{})

@@ -17,6 +17,9 @@ func (m *referenceModel) setGroup(cfg GroupConfig) {
 			if g.cfg.OrderPolicy == OrderBlock && cfg.OrderPolicy != OrderBlock && m.anyDead(cfg.ID) {
 				g.frees, g.freed = true, ""
 			}
+			if cfg.Resumes > g.cfg.Resumes {
+				g.hold = Hold{}
+			}
 			g.cfg = cfg
 		}
 		return

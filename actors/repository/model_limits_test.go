@@ -61,10 +61,10 @@ func (g *modelGroup) onePerLease() bool {
 }
 
 func (m *referenceModel) fund(id GroupID) modelCommand {
-	epoch := m.groups[id].hold.Epoch
-	return modelCommand{borrowOf(Borrow{id, Loan{Lent: Amount{99, 99, 99, 99}, Hold: Hold{Epoch: epoch}}, KeepAll}), func(*Results) {
+	epoch, resumes := m.groups[id].hold.Epoch, m.groups[id].cfg.Resumes
+	return modelCommand{borrowOf(Borrow{id, Loan{Lent: Amount{99, 99, 99, 99}, Hold: Hold{Epoch: epoch, Resumes: resumes}}, KeepAll}), func(*Results) {
 		g := m.groups[id]
-		g.funded, g.trialsFunded = true, g.trialsFunded || epoch == g.hold.Epoch
+		g.funded, g.trialsFunded = true, g.trialsFunded || epoch == g.hold.Epoch && resumes == g.cfg.Resumes
 	}}
 }
 
@@ -105,7 +105,11 @@ func (m *referenceModel) endTooCostly(r *modelRepo, l *modelLane, p *modelPacket
 	if h.seq != p.seq {
 		h = modelHead{}
 	}
-	m.applyOrderPolicy(r, l, p, ReasonBudget, l.group.cfg.OrderPolicy)
+	policy := l.group.cfg.OrderPolicy
+	if m.first().levelCombined() {
+		policy = OrderSkip
+	}
+	m.applyOrderPolicy(r, l, p, ReasonBudget, policy)
 	l.dead[p.seq] = modelDead{reason: ReasonBudget, at: m.now, attempts: h.attempts, failures: min(h.failures+1, 10)}
 }
 
@@ -114,6 +118,11 @@ func (m *referenceModel) discharge(l *modelLane, s *Settle) {
 	g, c := l.group, l.charges
 	if c.trialOf != 0 && c.trialOf == g.hold.Epoch && (s.Kind == SettleDone || s.Kind == SettleDead) {
 		g.hold.Answers++
+	}
+	if s.Unstarted > 0 && m.first().levelCombined() {
+		if c.packets.n = 0; s.Cost == nil {
+			c.cost.n = 0
+		}
 	}
 	if s.Cost != nil && c.cost.n > 0 {
 		cost := uint64(*s.Cost)
@@ -141,6 +150,9 @@ func (m *referenceModel) recharge(r *modelRepo, g GroupID, token Token) modelCom
 func (m *referenceModel) addCostlySettlement(r *modelRepo, s *Settle) {
 	if m.rng.IntN(3) == 0 {
 		s.Cost = new(uint32(m.rng.IntN(12)))
+	}
+	if s.Kind != SettleDone {
+		s.Unstarted = uint32(m.index() % 3)
 	}
 	s.HoldGroup = s.Uncharged && m.rng.IntN(3) == 0
 	for i := range s.Results {

@@ -43,6 +43,9 @@ func (m *Machine) applySettle(kind byte, body []byte) error {
 	if flags&settleHolds != 0 && s.Kind == SettleRetry && m.levelCostly() {
 		s.HoldGroup, s.Uncharged = true, true
 	}
+	if m.levelCombined() {
+		s.Unstarted = uint32(flags >> settleUnstartedShift)
+	}
 	m.settled = settledRange{}
 	out, err := m.settleLane(&s)
 	if err != nil {
@@ -165,6 +168,9 @@ func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, er
 		m.noteSuspect(g.Cfg.ID, r.id, len(l.Heads[rank].Failures))
 	} else if g.Cfg.OrderPolicy != OrderSkip {
 		m.noteSuspect(g.Cfg.ID, r.id, lastingSuspect)
+	}
+	if s.HoldGroup && m.levelCombined() { // the hold delays the packet, and can be ended
+		return dead, err
 	}
 	if after := m.logTimeMs + int64(min(s.RetryAfterMs, maxRetryAfterMs)); !dead && s.RetryAfterMs > 0 {
 		h := &l.Heads[rank]

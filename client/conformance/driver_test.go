@@ -55,7 +55,11 @@ func drive(addresses string, producer []string) error {
 			}
 		case "work":
 			concurrency, _ := strconv.Atoi(strings.TrimPrefix(words[1], "concurrency="))
-			go work(ctx, c, concurrency)
+			drain := 30 * time.Second
+			if len(words) > 2 {
+				drain = 100 * time.Millisecond
+			}
+			go work(ctx, c, concurrency, drain)
 		case "finish":
 			outcome, _ := outcomes.Load(words[1])
 			outcome.(chan string) <- words[2]
@@ -77,10 +81,10 @@ func publish(ctx context.Context, c *client.Client, repo, name string) {
 	}
 }
 
-func work(ctx context.Context, c *client.Client, concurrency int) {
+func work(ctx context.Context, c *client.Client, concurrency int, drain time.Duration) {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
 	defer stop()
-	if err := c.Work(ctx, "workers", handle, client.WithConcurrency(concurrency), client.WithCredit(16)); err != nil {
+	if err := c.Work(ctx, "workers", handle, client.WithConcurrency(concurrency), client.WithCredit(16), client.WithDrainTimeout(drain)); err != nil {
 		fmt.Println("error", err)
 	}
 	fmt.Println("stopped")

@@ -37,7 +37,7 @@ func (c *cluster) openStream(at *node, first *pb.WorkRequest) *workStream {
 	s := &workStream{cluster: c, number: len(c.streams) + 1, at: at, lease: time.Minute, out: make(chan *pb.WorkResponse, maxResponses)}
 	c.streams = append(c.streams, s)
 	s.send(&pb.WorkResponse{Ready: true})
-	c.events.add("open stream=%d workers=%d moved=%t node=%d", s.number, len(c.workers), moved, at.number)
+	c.events.add("open stream=%d workers=%d moved=%t node=%d reports_started=%t", s.number, len(c.workers), moved, at.number, first.GetOpen().GetReportsStarted())
 	c.mu.Unlock()
 	s.receive(first)
 	return s
@@ -70,8 +70,8 @@ func (s *workStream) receive(request *pb.WorkRequest) bool {
 		if names, i := c.sequences[st.GetRepoId()], st.GetSequence()-1; i < uint64(len(names)) {
 			name = names[i]
 		}
-		r := c.observe("settle %s %s token=%d stream=%d result=%s error=%s retry_after_ms=%d uncharged=%t hold_group=%t", name, st.GetOutcome(),
-			st.GetLeaseToken(), s.number, st.GetResult(), st.GetError(), st.GetRetryAfterMs(), st.GetUncharged(), st.GetHoldGroup())
+		r := c.observe("settle %s %s token=%d stream=%d result=%s error=%s retry_after_ms=%d uncharged=%t hold_group=%t started=%t", name, st.GetOutcome(),
+			st.GetLeaseToken(), s.number, st.GetResult(), st.GetError(), st.GetRetryAfterMs(), st.GetUncharged(), st.GetHoldGroup(), st.GetStarted())
 		s.answer(r, &pb.WorkResponse{Settlements: []*pb.SettlementResult{{RepoId: st.GetRepoId(), Sequence: st.GetSequence(), Error: r.refusal}}})
 	}
 	for _, lease := range request.GetRenewals() {

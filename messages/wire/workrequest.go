@@ -29,6 +29,8 @@ type SettlementFields struct {
 	HasCost   bool
 	Cost      uint32
 	HoldGroup bool
+	// HasStarted writes Started, even if that is false.
+	HasStarted, Started bool
 	// Next has encoded CodePackets, as from AppendPacket.
 	Next [][]byte
 }
@@ -37,7 +39,7 @@ type SettlementFields struct {
 func AppendSettlement(b []byte, f *SettlementFields) []byte {
 	size := sizeBytes(len(f.RepoID)) + sizeUint(f.Sequence) + sizeUint(f.LeaseToken) + sizeUint(uint64(f.Outcome)) +
 		sizeBytes(len(f.Error)) + sizeBytes(len(f.Result)) + sizeUint(uint64(f.RetryAfterMs)) + sizeBool(f.Uncharged) +
-		sizeBool(f.HoldGroup)
+		sizeBool(f.HoldGroup) + sizeBool(f.HasStarted)
 	if f.HasCost {
 		size += 1 + protowire.SizeVarint(uint64(f.Cost))
 	}
@@ -59,6 +61,9 @@ func AppendSettlement(b []byte, f *SettlementFields) []byte {
 	b = appendBool(b, 10<<3|byte(varint), f.HoldGroup)
 	for _, packet := range f.Next {
 		b = append(appendLen(b, 11<<3|byte(bytes), len(packet)), packet...)
+	}
+	if f.HasStarted {
+		b = append(b, 12<<3|byte(varint), byte(protowire.EncodeBool(f.Started)))
 	}
 	return b
 }

@@ -44,8 +44,9 @@ def main():
             case ["publish", repo, *names]:
                 for name in names:
                     relay.publish_nowait(repo, name).add_done_callback(partial(report_receipt, name))
-            case ["work", option]:
-                relay.work("workers", handle, concurrency=int(option.removeprefix("concurrency=")), credit=16)
+            case ["work", option, *impatient]:
+                count = int(option.removeprefix("concurrency="))
+                relay.work("workers", handle, concurrency=count, credit=16, drain_timeout=0.1 if impatient else 30)
                 report("stopped")
 
 

@@ -45,7 +45,7 @@ for await (const line of createInterface({ input: process.stdin })) {
     }
   } else if (command === "work") {
     const concurrency = Number(first.replace("concurrency=", ""));
-    relay.work("workers", handle, { concurrency, credit: 16 }).then(() => report("stopped"));
+    relay.work("workers", handle, { concurrency, credit: 16, drainTimeoutMs: rest.length > 0 ? 100 : 30_000 }).then(() => report("stopped"));
   } else if (command === "finish") {
     outcomes.get(first)(rest[0]);
   }

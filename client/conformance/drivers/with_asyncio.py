@@ -21,8 +21,8 @@ async def handle(packet):
         raise
 
 
-async def work(relay, concurrency):
-    await relay.work("workers", handle, concurrency=concurrency, credit=16)
+async def work(relay, concurrency, drain_timeout):
+    await relay.work("workers", handle, concurrency=concurrency, credit=16, drain_timeout=drain_timeout)
     report("stopped")
 
 
@@ -34,8 +34,8 @@ async def main():
                     for name in names:
                         pending = await relay.publish_nowait(repo, name)
                         pending.add_done_callback(partial(report_receipt, name))
-                case ["work", option]:
-                    tasks.create_task(work(relay, int(option.removeprefix("concurrency="))))
+                case ["work", option, *impatient]:
+                    tasks.create_task(work(relay, int(option.removeprefix("concurrency=")), 0.1 if impatient else 30))
                 case ["finish", name, how]:
                     outcomes[name].set_result(how)
 

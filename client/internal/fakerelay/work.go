@@ -260,11 +260,11 @@ func (r *Relay) settle(se *session, st *waystationv1.Settlement) *waystationv1.E
 	}
 	r.settled = append(r.settled, st)
 	l.last = settlementKey{st.GetSequence(), st.GetLeaseToken(), st.GetOutcome()}
-	if st.GetOutcome() == waystationv1.Outcome_RETRY {
+	if released := st.GetOutcome() == waystationv1.Outcome_RELEASE; released || st.GetOutcome() == waystationv1.Outcome_RETRY {
 		if st.GetSequence() != l.charged {
 			l.attempts[st.GetSequence()]++ // it was not the head when it was granted
 		}
-		if st.GetUncharged() {
+		if released || st.GetUncharged() {
 			l.attempts[st.GetSequence()]--
 		}
 		r.endLease(l) // the rest of the grant is released uncharged

@@ -77,6 +77,7 @@ type groupSpec struct {
 	repos, kinds filterSpec
 	version      uint64
 	paused       bool
+	resumes      uint32
 	notBefore    uint64 // the group is created once this many packets were sent
 }
 
@@ -178,7 +179,7 @@ func (c *catalog) addGroup(ns namespace.ID) {
 // complete adds the catalog's part to a group's settings.
 func (c *catalog) complete(cfg *repository.GroupConfig) {
 	s := c.group(cfg.ID)
-	cfg.Name, cfg.Version, cfg.Paused = s.name, s.version, s.paused
+	cfg.Name, cfg.Version, cfg.Paused, cfg.Resumes = s.name, s.version, s.paused, s.resumes
 	cfg.Filter = repository.Filter{Repos: s.repos.patterns, Kinds: s.kinds.patterns}
 }
 

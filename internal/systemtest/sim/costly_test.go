@@ -146,6 +146,9 @@ func (w *world) addPlan(s *repository.Settle) {
 	for _, x := range plan.next {
 		s.Results = append(s.Results, repository.SettleResult{Seq: x.after, Next: []repository.PublishPacket{x.p.command()}})
 	}
+	if s.Kind != repository.SettleDone {
+		s.Unstarted = uint32(s.Token % 2)
+	}
 	if s.Cost = plan.cost; s.Kind == repository.SettleRetry && plan.holdMs > 0 {
 		s.HoldGroup, s.RetryAfterMs = true, plan.holdMs
 	}

@@ -55,6 +55,9 @@ func (c *catalog) pauseOrResume(r *rand.Rand) {
 		}
 	}
 	s.paused, s.version = !s.paused, s.version+1
+	if !s.paused && c.w.isCostly(s.id) {
+		s.resumes++
+	}
 }
 
 // chooseGroup returns a random group of the partition, or 0.

@@ -27,9 +27,23 @@ type chargeModel struct {
 // holdAnswers is the number of finished packets after which a hold no longer limits a group.
 const holdAnswers = 32
 
-// learnHold records that the partition knows of a hold.
+func (e *entryCheck) correctsLimits() bool {
+	return e.m.Config().FeatureLevel >= repository.LevelCombined
+}
+
+// learnResumes follows a group's new settings.
+func (e *entryCheck) learnResumes(c *repository.GroupConfig) {
+	if e.correctsLimits() {
+		e.learnHold(c.ID, repository.Hold{Resumes: c.Resumes})
+	}
+}
+
+// learnHold records that the partition knows of a hold, or of a resume, which ends all earlier holds.
 func (e *entryCheck) learnHold(id repository.GroupID, h repository.Hold) {
-	if g := e.managed.groups[id]; g != nil {
+	if g := e.managed.groups[id]; g != nil && h.Resumes >= g.holdResumes {
+		if h.Resumes > g.holdResumes {
+			g.holdResumes, g.holdEpoch, g.heldUntilMs = h.Resumes, 0, 0
+		}
 		e.w.count(holdSpread, h.UntilMs > max(g.heldUntilMs, e.timeMs))
 		g.holdEpoch, g.heldUntilMs = max(g.holdEpoch, h.Epoch), max(g.heldUntilMs, h.UntilMs)
 	}
@@ -90,6 +104,11 @@ func oneIf(b bool) uint64 {
 // discharge follows the settlement that has ended a lease.
 func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 	x.answered = s.Kind == repository.SettleDone || s.Kind == repository.SettleDead
+	if s.Unstarted > 0 && e.correctsLimits() {
+		if x.packets -= uint64(s.Unstarted); s.Cost == nil {
+			x.cost = 0
+		}
+	}
 	if s.Cost != nil && e.consumers[s.Group].Budget != 0 {
 		cost := uint64(*s.Cost)
 		if cost > x.cost {
@@ -125,7 +144,12 @@ func (e *entryCheck) endTooCostly(c *repository.Grant) {
 		e.w.violate("%s costs %d and is a dead letter of group %d, where %v wait", p, p.cost, k.group, next)
 	}
 	e.checkPolicyAllowsGrant(e.w, k.group, k.repo, l)
-	if e.recordDeadLetter(k.group, k.repo, l, c.CostOf, deadLetterModel{repository.ReasonBudget, e.timeMs}); l.ended[c.CostOf] {
+	if x := (deadLetterModel{repository.ReasonBudget, e.timeMs}); e.correctsLimits() {
+		l.dead[c.CostOf], l.ended[c.CostOf] = x, true
+	} else {
+		e.recordDeadLetter(k.group, k.repo, l, c.CostOf, x)
+	}
+	if l.ended[c.CostOf] {
 		e.leave(l, k.repo, c.CostOf)
 	}
 	for i := range e.expiries {

@@ -56,6 +56,7 @@ type consumerModel struct {
 	requests []uint64 // of its marks
 	// The newest hold that the partition knows of, and the latest end of any.
 	holdEpoch   uint64
+	holdResumes uint32 // the most that the partition has heard of
 	heldUntilMs int64
 }
 
@@ -368,6 +369,7 @@ func (e *entryCheck) setGroup(c *repository.GroupConfig) {
 	if old, ok := e.consumers[c.ID]; ok {
 		if c.Version > old.Version {
 			e.consumers[c.ID] = *c
+			e.learnResumes(c)
 		}
 		return
 	}
@@ -377,6 +379,7 @@ func (e *entryCheck) setGroup(c *repository.GroupConfig) {
 	}
 	e.noteReleased() // a group that this entry has deleted may have released the packets that the new one takes
 	e.consumers[c.ID], e.managed.groups[c.ID] = *c, g
+	e.learnResumes(c)
 	past := c.Start != repository.StartLatest && c.StartMs <= e.timeMs
 	for _, repo := range e.w.repos(int(e.partition)) {
 		delete(e.lanes, laneKey{c.ID, repo})

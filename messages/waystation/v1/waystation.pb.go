@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 1}
 }
 
 // Shown says when a response has a key.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200, 0}
 }
 
 // Format is another way to write a value.
@@ -571,7 +571,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The relay uses it to keep
@@ -1690,8 +1690,12 @@ type WorkOpen struct {
 	// GrowingLeases, with large_leases, lets the node add a repository's next packets to a lease that the
 	// worker holds, under the same token and beyond the group's max_batch. Older nodes ignore this field.
 	GrowingLeases bool `protobuf:"varint,45,opt,name=growing_leases,json=growingLeases,proto3" json:"growing_leases,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// ReportsStarted promises that the worker gives back a packet that it has started only with
+	// Settlement.started. All others that it releases, returns or leaves after a drain then use none of the
+	// group's rate limit and budget. Older nodes ignore this field.
+	ReportsStarted bool `protobuf:"varint,46,opt,name=reports_started,json=reportsStarted,proto3" json:"reports_started,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *WorkOpen) Reset() {
@@ -1846,6 +1850,13 @@ func (x *WorkOpen) GetStallMs() uint32 {
 func (x *WorkOpen) GetGrowingLeases() bool {
 	if x != nil {
 		return x.GrowingLeases
+	}
+	return false
+}
+
+func (x *WorkOpen) GetReportsStarted() bool {
+	if x != nil {
+		return x.ReportsStarted
 	}
 	return false
 }
@@ -2140,7 +2151,11 @@ type Settlement struct {
 	// Next, with DONE, has up to 16 packets that are published to the same repository, if and only if the
 	// settlement takes effect. They have no position, and their repo_id may be empty. A packet of depth 16
 	// cannot have next packets: it becomes a dead letter instead.
-	Next          []*CodePacket `protobuf:"bytes,11,rep,name=next,proto3" json:"next,omitempty"`
+	Next []*CodePacket `protobuf:"bytes,11,rep,name=next,proto3" json:"next,omitempty"`
+	// Started, with RELEASE or RETRY, says whether work on the packet had begun. If not, it and the later
+	// packets of its lease use none of the group's rate limit and budget, from feature level 13 on. The default
+	// is false for RELEASE, except on a stream without WorkOpen.reports_started, and true for RETRY.
+	Started       *bool `protobuf:"varint,12,opt,name=started,proto3,oneof" json:"started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2250,6 +2265,13 @@ func (x *Settlement) GetNext() []*CodePacket {
 		return x.Next
 	}
 	return nil
+}
+
+func (x *Settlement) GetStarted() bool {
+	if x != nil && x.Started != nil {
+		return *x.Started
+	}
+	return false
 }
 
 type SettlementResult struct {
@@ -8153,8 +8175,10 @@ func (x *UpdateGroupRequest) GetSettings() *GroupSettings {
 }
 
 type UpdateGroupResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// Resumed is set if the request had paused: false. Older nodes omit it, and end no hold.
+	Resumed       *Resumed `protobuf:"bytes,2,opt,name=resumed,proto3" json:"resumed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8196,6 +8220,77 @@ func (x *UpdateGroupResponse) GetGroup() *Group {
 	return nil
 }
 
+func (x *UpdateGroupResponse) GetResumed() *Resumed {
+	if x != nil {
+		return x.Resumed
+	}
+	return nil
+}
+
+// Resumed says what resuming a group has done.
+type Resumed struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// PauseEnded is true if the group was paused.
+	PauseEnded bool `protobuf:"varint,1,opt,name=pause_ended,json=pauseEnded,proto3" json:"pause_ended,omitempty"`
+	// HoldEnded is true if the group was held, or was starting gradually after a hold.
+	HoldEnded bool `protobuf:"varint,2,opt,name=hold_ended,json=holdEnded,proto3" json:"hold_ended,omitempty"`
+	// HeldUntil is the end of a hold that continues, because the cluster is below feature level 13.
+	HeldUntil     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Resumed) Reset() {
+	*x = Resumed{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Resumed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Resumed) ProtoMessage() {}
+
+func (x *Resumed) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Resumed.ProtoReflect.Descriptor instead.
+func (*Resumed) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{91}
+}
+
+func (x *Resumed) GetPauseEnded() bool {
+	if x != nil {
+		return x.PauseEnded
+	}
+	return false
+}
+
+func (x *Resumed) GetHoldEnded() bool {
+	if x != nil {
+		return x.HoldEnded
+	}
+	return false
+}
+
+func (x *Resumed) GetHeldUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.HeldUntil
+	}
+	return nil
+}
+
 type DeleteGroupRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -8205,7 +8300,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8217,7 +8312,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8230,7 +8325,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{91}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *DeleteGroupRequest) GetName() string {
@@ -8248,7 +8343,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8260,7 +8355,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8273,7 +8368,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{92}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{93}
 }
 
 type ListGroupsRequest struct {
@@ -8296,7 +8391,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8308,7 +8403,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8321,7 +8416,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{93}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ListGroupsRequest) GetCounts() bool {
@@ -8372,7 +8467,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8384,7 +8479,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8397,7 +8492,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{94}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*Group {
@@ -8432,7 +8527,7 @@ type PurgeGroupRequest struct {
 
 func (x *PurgeGroupRequest) Reset() {
 	*x = PurgeGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8444,7 +8539,7 @@ func (x *PurgeGroupRequest) String() string {
 func (*PurgeGroupRequest) ProtoMessage() {}
 
 func (x *PurgeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8457,7 +8552,7 @@ func (x *PurgeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeGroupRequest.ProtoReflect.Descriptor instead.
 func (*PurgeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{95}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *PurgeGroupRequest) GetGroup() string {
@@ -8490,7 +8585,7 @@ type PurgeGroupResponse struct {
 
 func (x *PurgeGroupResponse) Reset() {
 	*x = PurgeGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8502,7 +8597,7 @@ func (x *PurgeGroupResponse) String() string {
 func (*PurgeGroupResponse) ProtoMessage() {}
 
 func (x *PurgeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8515,7 +8610,7 @@ func (x *PurgeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeGroupResponse.ProtoReflect.Descriptor instead.
 func (*PurgeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{96}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PurgeGroupResponse) GetPackets() uint64 {
@@ -8559,7 +8654,7 @@ type SeekGroupRequest struct {
 
 func (x *SeekGroupRequest) Reset() {
 	*x = SeekGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8571,7 +8666,7 @@ func (x *SeekGroupRequest) String() string {
 func (*SeekGroupRequest) ProtoMessage() {}
 
 func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8584,7 +8679,7 @@ func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupRequest.ProtoReflect.Descriptor instead.
 func (*SeekGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{97}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SeekGroupRequest) GetGroup() string {
@@ -8622,7 +8717,7 @@ type SeekGroupResponse struct {
 
 func (x *SeekGroupResponse) Reset() {
 	*x = SeekGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8634,7 +8729,7 @@ func (x *SeekGroupResponse) String() string {
 func (*SeekGroupResponse) ProtoMessage() {}
 
 func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8647,7 +8742,7 @@ func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupResponse.ProtoReflect.Descriptor instead.
 func (*SeekGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{98}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SeekGroupResponse) GetTo() *timestamppb.Timestamp {
@@ -8689,7 +8784,7 @@ type ListRepositoriesRequest struct {
 
 func (x *ListRepositoriesRequest) Reset() {
 	*x = ListRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8701,7 +8796,7 @@ func (x *ListRepositoriesRequest) String() string {
 func (*ListRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8714,7 +8809,7 @@ func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{99}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ListRepositoriesRequest) GetBy() string {
@@ -8765,7 +8860,7 @@ type ListRepositoriesResponse struct {
 
 func (x *ListRepositoriesResponse) Reset() {
 	*x = ListRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8777,7 +8872,7 @@ func (x *ListRepositoriesResponse) String() string {
 func (*ListRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8790,7 +8885,7 @@ func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{100}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ListRepositoriesResponse) GetRepos() []*RepositorySummary {
@@ -8832,7 +8927,7 @@ type RepositorySummary struct {
 
 func (x *RepositorySummary) Reset() {
 	*x = RepositorySummary{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8844,7 +8939,7 @@ func (x *RepositorySummary) String() string {
 func (*RepositorySummary) ProtoMessage() {}
 
 func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8857,7 +8952,7 @@ func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositorySummary.ProtoReflect.Descriptor instead.
 func (*RepositorySummary) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{101}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RepositorySummary) GetRepoId() string {
@@ -8907,7 +9002,7 @@ type ListStuckRepositoriesRequest struct {
 
 func (x *ListStuckRepositoriesRequest) Reset() {
 	*x = ListStuckRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8919,7 +9014,7 @@ func (x *ListStuckRepositoriesRequest) String() string {
 func (*ListStuckRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8932,7 +9027,7 @@ func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{102}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListStuckRepositoriesRequest) GetGroup() string {
@@ -8963,7 +9058,7 @@ type ListStuckRepositoriesResponse struct {
 
 func (x *ListStuckRepositoriesResponse) Reset() {
 	*x = ListStuckRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8975,7 +9070,7 @@ func (x *ListStuckRepositoriesResponse) String() string {
 func (*ListStuckRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8988,7 +9083,7 @@ func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{103}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListStuckRepositoriesResponse) GetRepos() []*StuckRepository {
@@ -9034,7 +9129,7 @@ type StuckRepository struct {
 
 func (x *StuckRepository) Reset() {
 	*x = StuckRepository{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9046,7 +9141,7 @@ func (x *StuckRepository) String() string {
 func (*StuckRepository) ProtoMessage() {}
 
 func (x *StuckRepository) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9059,7 +9154,7 @@ func (x *StuckRepository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckRepository.ProtoReflect.Descriptor instead.
 func (*StuckRepository) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{104}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *StuckRepository) GetRepoId() string {
@@ -9125,7 +9220,7 @@ type CancelPacketRequest struct {
 
 func (x *CancelPacketRequest) Reset() {
 	*x = CancelPacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9137,7 +9232,7 @@ func (x *CancelPacketRequest) String() string {
 func (*CancelPacketRequest) ProtoMessage() {}
 
 func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9150,7 +9245,7 @@ func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketRequest.ProtoReflect.Descriptor instead.
 func (*CancelPacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{105}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *CancelPacketRequest) GetRepoId() string {
@@ -9204,7 +9299,7 @@ type CancelPacketResponse struct {
 
 func (x *CancelPacketResponse) Reset() {
 	*x = CancelPacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9216,7 +9311,7 @@ func (x *CancelPacketResponse) String() string {
 func (*CancelPacketResponse) ProtoMessage() {}
 
 func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9229,7 +9324,7 @@ func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketResponse.ProtoReflect.Descriptor instead.
 func (*CancelPacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *CancelPacketResponse) GetSequence() uint64 {
@@ -9285,7 +9380,7 @@ type ErasePacketRequest struct {
 
 func (x *ErasePacketRequest) Reset() {
 	*x = ErasePacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9297,7 +9392,7 @@ func (x *ErasePacketRequest) String() string {
 func (*ErasePacketRequest) ProtoMessage() {}
 
 func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9310,7 +9405,7 @@ func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketRequest.ProtoReflect.Descriptor instead.
 func (*ErasePacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ErasePacketRequest) GetRepoId() string {
@@ -9382,7 +9477,7 @@ type ErasePacketResponse struct {
 
 func (x *ErasePacketResponse) Reset() {
 	*x = ErasePacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9394,7 +9489,7 @@ func (x *ErasePacketResponse) String() string {
 func (*ErasePacketResponse) ProtoMessage() {}
 
 func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9407,7 +9502,7 @@ func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketResponse.ProtoReflect.Descriptor instead.
 func (*ErasePacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ErasePacketResponse) GetSequence() uint64 {
@@ -9498,7 +9593,7 @@ type NamespaceSettings struct {
 
 func (x *NamespaceSettings) Reset() {
 	*x = NamespaceSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9510,7 +9605,7 @@ func (x *NamespaceSettings) String() string {
 func (*NamespaceSettings) ProtoMessage() {}
 
 func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9523,7 +9618,7 @@ func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceSettings.ProtoReflect.Descriptor instead.
 func (*NamespaceSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *NamespaceSettings) GetRetention() *durationpb.Duration {
@@ -9595,7 +9690,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9607,7 +9702,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9620,7 +9715,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Namespace) GetName() string {
@@ -9654,7 +9749,7 @@ type CreateNamespaceRequest struct {
 
 func (x *CreateNamespaceRequest) Reset() {
 	*x = CreateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9666,7 +9761,7 @@ func (x *CreateNamespaceRequest) String() string {
 func (*CreateNamespaceRequest) ProtoMessage() {}
 
 func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9679,7 +9774,7 @@ func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *CreateNamespaceRequest) GetName() string {
@@ -9705,7 +9800,7 @@ type CreateNamespaceResponse struct {
 
 func (x *CreateNamespaceResponse) Reset() {
 	*x = CreateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9717,7 +9812,7 @@ func (x *CreateNamespaceResponse) String() string {
 func (*CreateNamespaceResponse) ProtoMessage() {}
 
 func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9730,7 +9825,7 @@ func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *CreateNamespaceResponse) GetNamespace() *Namespace {
@@ -9750,7 +9845,7 @@ type UpdateNamespaceRequest struct {
 
 func (x *UpdateNamespaceRequest) Reset() {
 	*x = UpdateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9762,7 +9857,7 @@ func (x *UpdateNamespaceRequest) String() string {
 func (*UpdateNamespaceRequest) ProtoMessage() {}
 
 func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9775,7 +9870,7 @@ func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *UpdateNamespaceRequest) GetName() string {
@@ -9801,7 +9896,7 @@ type UpdateNamespaceResponse struct {
 
 func (x *UpdateNamespaceResponse) Reset() {
 	*x = UpdateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9813,7 +9908,7 @@ func (x *UpdateNamespaceResponse) String() string {
 func (*UpdateNamespaceResponse) ProtoMessage() {}
 
 func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9826,7 +9921,7 @@ func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *UpdateNamespaceResponse) GetNamespace() *Namespace {
@@ -9845,7 +9940,7 @@ type DeleteNamespaceRequest struct {
 
 func (x *DeleteNamespaceRequest) Reset() {
 	*x = DeleteNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9857,7 +9952,7 @@ func (x *DeleteNamespaceRequest) String() string {
 func (*DeleteNamespaceRequest) ProtoMessage() {}
 
 func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9870,7 +9965,7 @@ func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *DeleteNamespaceRequest) GetName() string {
@@ -9888,7 +9983,7 @@ type DeleteNamespaceResponse struct {
 
 func (x *DeleteNamespaceResponse) Reset() {
 	*x = DeleteNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9900,7 +9995,7 @@ func (x *DeleteNamespaceResponse) String() string {
 func (*DeleteNamespaceResponse) ProtoMessage() {}
 
 func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9913,7 +10008,7 @@ func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
 }
 
 type GetNamespaceRequest struct {
@@ -9925,7 +10020,7 @@ type GetNamespaceRequest struct {
 
 func (x *GetNamespaceRequest) Reset() {
 	*x = GetNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9937,7 +10032,7 @@ func (x *GetNamespaceRequest) String() string {
 func (*GetNamespaceRequest) ProtoMessage() {}
 
 func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9950,7 +10045,7 @@ func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*GetNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *GetNamespaceRequest) GetName() string {
@@ -9979,7 +10074,7 @@ type GetNamespaceResponse struct {
 
 func (x *GetNamespaceResponse) Reset() {
 	*x = GetNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9991,7 +10086,7 @@ func (x *GetNamespaceResponse) String() string {
 func (*GetNamespaceResponse) ProtoMessage() {}
 
 func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10004,7 +10099,7 @@ func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*GetNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *GetNamespaceResponse) GetNamespace() *Namespace {
@@ -10070,7 +10165,7 @@ type ListNamespacesRequest struct {
 
 func (x *ListNamespacesRequest) Reset() {
 	*x = ListNamespacesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10082,7 +10177,7 @@ func (x *ListNamespacesRequest) String() string {
 func (*ListNamespacesRequest) ProtoMessage() {}
 
 func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10095,7 +10190,7 @@ func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesRequest.ProtoReflect.Descriptor instead.
 func (*ListNamespacesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ListNamespacesRequest) GetLimit() uint32 {
@@ -10130,7 +10225,7 @@ type ListNamespacesResponse struct {
 
 func (x *ListNamespacesResponse) Reset() {
 	*x = ListNamespacesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10142,7 +10237,7 @@ func (x *ListNamespacesResponse) String() string {
 func (*ListNamespacesResponse) ProtoMessage() {}
 
 func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10155,7 +10250,7 @@ func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesResponse.ProtoReflect.Descriptor instead.
 func (*ListNamespacesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ListNamespacesResponse) GetNamespaces() []*Namespace {
@@ -10188,7 +10283,7 @@ type ScheduleDefinition struct {
 
 func (x *ScheduleDefinition) Reset() {
 	*x = ScheduleDefinition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10200,7 +10295,7 @@ func (x *ScheduleDefinition) String() string {
 func (*ScheduleDefinition) ProtoMessage() {}
 
 func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10213,7 +10308,7 @@ func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDefinition.ProtoReflect.Descriptor instead.
 func (*ScheduleDefinition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ScheduleDefinition) GetCron() string {
@@ -10252,7 +10347,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10264,7 +10359,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10277,7 +10372,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Schedule) GetName() string {
@@ -10325,7 +10420,7 @@ type CreateScheduleRequest struct {
 
 func (x *CreateScheduleRequest) Reset() {
 	*x = CreateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10337,7 +10432,7 @@ func (x *CreateScheduleRequest) String() string {
 func (*CreateScheduleRequest) ProtoMessage() {}
 
 func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10350,7 +10445,7 @@ func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*CreateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *CreateScheduleRequest) GetName() string {
@@ -10376,7 +10471,7 @@ type CreateScheduleResponse struct {
 
 func (x *CreateScheduleResponse) Reset() {
 	*x = CreateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10388,7 +10483,7 @@ func (x *CreateScheduleResponse) String() string {
 func (*CreateScheduleResponse) ProtoMessage() {}
 
 func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10401,7 +10496,7 @@ func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*CreateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *CreateScheduleResponse) GetSchedule() *Schedule {
@@ -10421,7 +10516,7 @@ type UpdateScheduleRequest struct {
 
 func (x *UpdateScheduleRequest) Reset() {
 	*x = UpdateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10433,7 +10528,7 @@ func (x *UpdateScheduleRequest) String() string {
 func (*UpdateScheduleRequest) ProtoMessage() {}
 
 func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10446,7 +10541,7 @@ func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *UpdateScheduleRequest) GetName() string {
@@ -10472,7 +10567,7 @@ type UpdateScheduleResponse struct {
 
 func (x *UpdateScheduleResponse) Reset() {
 	*x = UpdateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10484,7 +10579,7 @@ func (x *UpdateScheduleResponse) String() string {
 func (*UpdateScheduleResponse) ProtoMessage() {}
 
 func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10497,7 +10592,7 @@ func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *UpdateScheduleResponse) GetSchedule() *Schedule {
@@ -10516,7 +10611,7 @@ type DeleteScheduleRequest struct {
 
 func (x *DeleteScheduleRequest) Reset() {
 	*x = DeleteScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10528,7 +10623,7 @@ func (x *DeleteScheduleRequest) String() string {
 func (*DeleteScheduleRequest) ProtoMessage() {}
 
 func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10541,7 +10636,7 @@ func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *DeleteScheduleRequest) GetName() string {
@@ -10559,7 +10654,7 @@ type DeleteScheduleResponse struct {
 
 func (x *DeleteScheduleResponse) Reset() {
 	*x = DeleteScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10571,7 +10666,7 @@ func (x *DeleteScheduleResponse) String() string {
 func (*DeleteScheduleResponse) ProtoMessage() {}
 
 func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10584,7 +10679,7 @@ func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
 }
 
 type ListSchedulesRequest struct {
@@ -10601,7 +10696,7 @@ type ListSchedulesRequest struct {
 
 func (x *ListSchedulesRequest) Reset() {
 	*x = ListSchedulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10613,7 +10708,7 @@ func (x *ListSchedulesRequest) String() string {
 func (*ListSchedulesRequest) ProtoMessage() {}
 
 func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10626,7 +10721,7 @@ func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
 func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ListSchedulesRequest) GetCursor() string {
@@ -10661,7 +10756,7 @@ type ListSchedulesResponse struct {
 
 func (x *ListSchedulesResponse) Reset() {
 	*x = ListSchedulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10673,7 +10768,7 @@ func (x *ListSchedulesResponse) String() string {
 func (*ListSchedulesResponse) ProtoMessage() {}
 
 func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10686,7 +10781,7 @@ func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
 func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
@@ -10721,7 +10816,7 @@ type CheckSettingsRequest struct {
 
 func (x *CheckSettingsRequest) Reset() {
 	*x = CheckSettingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10733,7 +10828,7 @@ func (x *CheckSettingsRequest) String() string {
 func (*CheckSettingsRequest) ProtoMessage() {}
 
 func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10746,7 +10841,7 @@ func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsRequest.ProtoReflect.Descriptor instead.
 func (*CheckSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *CheckSettingsRequest) GetName() string {
@@ -10831,7 +10926,7 @@ type CheckSettingsResponse struct {
 
 func (x *CheckSettingsResponse) Reset() {
 	*x = CheckSettingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10843,7 +10938,7 @@ func (x *CheckSettingsResponse) String() string {
 func (*CheckSettingsResponse) ProtoMessage() {}
 
 func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10856,7 +10951,7 @@ func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsResponse.ProtoReflect.Descriptor instead.
 func (*CheckSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *CheckSettingsResponse) GetGroup() *GroupSettings {
@@ -10888,7 +10983,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10900,7 +10995,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10913,7 +11008,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
 }
 
 type UpgradeClusterResponse struct {
@@ -10925,7 +11020,7 @@ type UpgradeClusterResponse struct {
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10937,7 +11032,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10950,7 +11045,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *UpgradeClusterResponse) GetFeatureLevel() uint32 {
@@ -10970,7 +11065,7 @@ type ListFindingsRequest struct {
 
 func (x *ListFindingsRequest) Reset() {
 	*x = ListFindingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10982,7 +11077,7 @@ func (x *ListFindingsRequest) String() string {
 func (*ListFindingsRequest) ProtoMessage() {}
 
 func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10995,7 +11090,7 @@ func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsRequest.ProtoReflect.Descriptor instead.
 func (*ListFindingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListFindingsRequest) GetLimit() uint32 {
@@ -11020,7 +11115,7 @@ type ListFindingsResponse struct {
 
 func (x *ListFindingsResponse) Reset() {
 	*x = ListFindingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11032,7 +11127,7 @@ func (x *ListFindingsResponse) String() string {
 func (*ListFindingsResponse) ProtoMessage() {}
 
 func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11045,7 +11140,7 @@ func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsResponse.ProtoReflect.Descriptor instead.
 func (*ListFindingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListFindingsResponse) GetFindings() []*Finding {
@@ -11105,7 +11200,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11117,7 +11212,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11130,7 +11225,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Finding) GetKind() string {
@@ -11220,7 +11315,7 @@ type GetFiguresRequest struct {
 
 func (x *GetFiguresRequest) Reset() {
 	*x = GetFiguresRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11232,7 +11327,7 @@ func (x *GetFiguresRequest) String() string {
 func (*GetFiguresRequest) ProtoMessage() {}
 
 func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11245,7 +11340,7 @@ func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresRequest.ProtoReflect.Descriptor instead.
 func (*GetFiguresRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *GetFiguresRequest) GetSince() *timestamppb.Timestamp {
@@ -11275,7 +11370,7 @@ type GetFiguresResponse struct {
 
 func (x *GetFiguresResponse) Reset() {
 	*x = GetFiguresResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11287,7 +11382,7 @@ func (x *GetFiguresResponse) String() string {
 func (*GetFiguresResponse) ProtoMessage() {}
 
 func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11300,7 +11395,7 @@ func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresResponse.ProtoReflect.Descriptor instead.
 func (*GetFiguresResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *GetFiguresResponse) GetPoints() []*FigurePoint {
@@ -11375,7 +11470,7 @@ type FigurePoint struct {
 
 func (x *FigurePoint) Reset() {
 	*x = FigurePoint{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11387,7 +11482,7 @@ func (x *FigurePoint) String() string {
 func (*FigurePoint) ProtoMessage() {}
 
 func (x *FigurePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11400,7 +11495,7 @@ func (x *FigurePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FigurePoint.ProtoReflect.Descriptor instead.
 func (*FigurePoint) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *FigurePoint) GetAt() *timestamppb.Timestamp {
@@ -11499,7 +11594,7 @@ type Percentiles struct {
 
 func (x *Percentiles) Reset() {
 	*x = Percentiles{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11511,7 +11606,7 @@ func (x *Percentiles) String() string {
 func (*Percentiles) ProtoMessage() {}
 
 func (x *Percentiles) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11524,7 +11619,7 @@ func (x *Percentiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Percentiles.ProtoReflect.Descriptor instead.
 func (*Percentiles) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Percentiles) GetP50() float64 {
@@ -11549,7 +11644,7 @@ type DescribeClusterRequest struct {
 
 func (x *DescribeClusterRequest) Reset() {
 	*x = DescribeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11561,7 +11656,7 @@ func (x *DescribeClusterRequest) String() string {
 func (*DescribeClusterRequest) ProtoMessage() {}
 
 func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11574,7 +11669,7 @@ func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
 }
 
 type DescribeClusterResponse struct {
@@ -11613,7 +11708,7 @@ type DescribeClusterResponse struct {
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11625,7 +11720,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11638,7 +11733,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -11770,7 +11865,7 @@ type Zone struct {
 
 func (x *Zone) Reset() {
 	*x = Zone{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11782,7 +11877,7 @@ func (x *Zone) String() string {
 func (*Zone) ProtoMessage() {}
 
 func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11795,7 +11890,7 @@ func (x *Zone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Zone.ProtoReflect.Descriptor instead.
 func (*Zone) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Zone) GetName() string {
@@ -11865,7 +11960,7 @@ type RoundTrip struct {
 
 func (x *RoundTrip) Reset() {
 	*x = RoundTrip{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11877,7 +11972,7 @@ func (x *RoundTrip) String() string {
 func (*RoundTrip) ProtoMessage() {}
 
 func (x *RoundTrip) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11890,7 +11985,7 @@ func (x *RoundTrip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundTrip.ProtoReflect.Descriptor instead.
 func (*RoundTrip) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *RoundTrip) GetZone() string {
@@ -11919,7 +12014,7 @@ type ZoneSurvival struct {
 
 func (x *ZoneSurvival) Reset() {
 	*x = ZoneSurvival{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11931,7 +12026,7 @@ func (x *ZoneSurvival) String() string {
 func (*ZoneSurvival) ProtoMessage() {}
 
 func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11944,7 +12039,7 @@ func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneSurvival.ProtoReflect.Descriptor instead.
 func (*ZoneSurvival) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ZoneSurvival) GetSurvives() bool {
@@ -11972,7 +12067,7 @@ type PreferZonesRequest struct {
 
 func (x *PreferZonesRequest) Reset() {
 	*x = PreferZonesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11984,7 +12079,7 @@ func (x *PreferZonesRequest) String() string {
 func (*PreferZonesRequest) ProtoMessage() {}
 
 func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11997,7 +12092,7 @@ func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesRequest.ProtoReflect.Descriptor instead.
 func (*PreferZonesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *PreferZonesRequest) GetZones() []string {
@@ -12017,7 +12112,7 @@ type PreferZonesResponse struct {
 
 func (x *PreferZonesResponse) Reset() {
 	*x = PreferZonesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12029,7 +12124,7 @@ func (x *PreferZonesResponse) String() string {
 func (*PreferZonesResponse) ProtoMessage() {}
 
 func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12042,7 +12137,7 @@ func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesResponse.ProtoReflect.Descriptor instead.
 func (*PreferZonesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *PreferZonesResponse) GetWarning() string {
@@ -12063,7 +12158,7 @@ type DrainZoneRequest struct {
 
 func (x *DrainZoneRequest) Reset() {
 	*x = DrainZoneRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12075,7 +12170,7 @@ func (x *DrainZoneRequest) String() string {
 func (*DrainZoneRequest) ProtoMessage() {}
 
 func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12088,7 +12183,7 @@ func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneRequest.ProtoReflect.Descriptor instead.
 func (*DrainZoneRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *DrainZoneRequest) GetZone() string {
@@ -12113,7 +12208,7 @@ type DrainZoneResponse struct {
 
 func (x *DrainZoneResponse) Reset() {
 	*x = DrainZoneResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12125,7 +12220,7 @@ func (x *DrainZoneResponse) String() string {
 func (*DrainZoneResponse) ProtoMessage() {}
 
 func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12138,7 +12233,7 @@ func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneResponse.ProtoReflect.Descriptor instead.
 func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
 }
 
 // UpdateSafety says whether any single node can be stopped now without interrupting a partition. It is
@@ -12154,7 +12249,7 @@ type UpdateSafety struct {
 
 func (x *UpdateSafety) Reset() {
 	*x = UpdateSafety{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12166,7 +12261,7 @@ func (x *UpdateSafety) String() string {
 func (*UpdateSafety) ProtoMessage() {}
 
 func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12179,7 +12274,7 @@ func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSafety.ProtoReflect.Descriptor instead.
 func (*UpdateSafety) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *UpdateSafety) GetSafe() bool {
@@ -12214,7 +12309,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12226,7 +12321,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12239,7 +12334,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -12288,7 +12383,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12300,7 +12395,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12313,7 +12408,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -12342,7 +12437,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12354,7 +12449,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12367,7 +12462,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -12394,7 +12489,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12406,7 +12501,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12419,7 +12514,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *DrainNodeResponse) GetWarning() string {
@@ -12439,7 +12534,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12451,7 +12546,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12464,7 +12559,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -12484,7 +12579,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12496,7 +12591,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12509,7 +12604,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *RemoveNodeResponse) GetWarning() string {
@@ -12549,7 +12644,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12561,7 +12656,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12574,7 +12669,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Node) GetId() string {
@@ -12682,7 +12777,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12694,7 +12789,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12707,7 +12802,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -12743,7 +12838,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12755,7 +12850,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12768,7 +12863,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -12820,7 +12915,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12832,7 +12927,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12845,7 +12940,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -12914,7 +13009,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12926,7 +13021,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12939,7 +13034,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -12959,7 +13054,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12971,7 +13066,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12984,7 +13079,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -13011,7 +13106,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13023,7 +13118,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13036,7 +13131,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -13096,7 +13191,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13108,7 +13203,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13121,7 +13216,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -13204,7 +13299,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13216,7 +13311,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13229,7 +13324,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -13250,7 +13345,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13262,7 +13357,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13275,7 +13370,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -13302,7 +13397,7 @@ type RecordBackupRequest struct {
 
 func (x *RecordBackupRequest) Reset() {
 	*x = RecordBackupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13314,7 +13409,7 @@ func (x *RecordBackupRequest) String() string {
 func (*RecordBackupRequest) ProtoMessage() {}
 
 func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13327,7 +13422,7 @@ func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
 func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *RecordBackupRequest) GetStartedAt() *timestamppb.Timestamp {
@@ -13345,7 +13440,7 @@ type RecordBackupResponse struct {
 
 func (x *RecordBackupResponse) Reset() {
 	*x = RecordBackupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13357,7 +13452,7 @@ func (x *RecordBackupResponse) String() string {
 func (*RecordBackupResponse) ProtoMessage() {}
 
 func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13370,7 +13465,7 @@ func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
 func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
 }
 
 // GroupHead describes an exported raft group.
@@ -13396,7 +13491,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13408,7 +13503,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13421,7 +13516,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -13508,7 +13603,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13520,7 +13615,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13533,7 +13628,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -13572,7 +13667,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13584,7 +13679,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13597,7 +13692,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -13658,7 +13753,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13670,7 +13765,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13683,7 +13778,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Worker) GetGroup() string {
@@ -13812,7 +13907,7 @@ type ListSlowPacketsRequest struct {
 
 func (x *ListSlowPacketsRequest) Reset() {
 	*x = ListSlowPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13824,7 +13919,7 @@ func (x *ListSlowPacketsRequest) String() string {
 func (*ListSlowPacketsRequest) ProtoMessage() {}
 
 func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13837,7 +13932,7 @@ func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ListSlowPacketsRequest) GetGroup() string {
@@ -13873,7 +13968,7 @@ type ListSlowPacketsResponse struct {
 
 func (x *ListSlowPacketsResponse) Reset() {
 	*x = ListSlowPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13885,7 +13980,7 @@ func (x *ListSlowPacketsResponse) String() string {
 func (*ListSlowPacketsResponse) ProtoMessage() {}
 
 func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13898,7 +13993,7 @@ func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ListSlowPacketsResponse) GetPackets() []*SlowPacket {
@@ -13945,7 +14040,7 @@ type SlowPacket struct {
 
 func (x *SlowPacket) Reset() {
 	*x = SlowPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13957,7 +14052,7 @@ func (x *SlowPacket) String() string {
 func (*SlowPacket) ProtoMessage() {}
 
 func (x *SlowPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13970,7 +14065,7 @@ func (x *SlowPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowPacket.ProtoReflect.Descriptor instead.
 func (*SlowPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *SlowPacket) GetNamespace() string {
@@ -14086,7 +14181,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14098,7 +14193,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14111,7 +14206,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Limits) GetTier() string {
@@ -14180,7 +14275,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14192,7 +14287,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14205,7 +14300,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *RateLimit) GetResource() string {
@@ -14254,7 +14349,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14266,7 +14361,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14279,7 +14374,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *Grant) GetAllow() []string {
@@ -14334,7 +14429,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14346,7 +14441,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14359,7 +14454,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *Key) GetName() string {
@@ -14457,7 +14552,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14469,7 +14564,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14482,7 +14577,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *CreateKeyRequest) GetName() string {
@@ -14540,7 +14635,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14552,7 +14647,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14565,7 +14660,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -14602,7 +14697,7 @@ type UpdateKeyRequest struct {
 
 func (x *UpdateKeyRequest) Reset() {
 	*x = UpdateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14614,7 +14709,7 @@ func (x *UpdateKeyRequest) String() string {
 func (*UpdateKeyRequest) ProtoMessage() {}
 
 func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14627,7 +14722,7 @@ func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *UpdateKeyRequest) GetName() string {
@@ -14668,7 +14763,7 @@ type UpdateKeyResponse struct {
 
 func (x *UpdateKeyResponse) Reset() {
 	*x = UpdateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14680,7 +14775,7 @@ func (x *UpdateKeyResponse) String() string {
 func (*UpdateKeyResponse) ProtoMessage() {}
 
 func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14693,7 +14788,7 @@ func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *UpdateKeyResponse) GetKey() *Key {
@@ -14725,7 +14820,7 @@ type RotateKeyRequest struct {
 
 func (x *RotateKeyRequest) Reset() {
 	*x = RotateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14737,7 +14832,7 @@ func (x *RotateKeyRequest) String() string {
 func (*RotateKeyRequest) ProtoMessage() {}
 
 func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14750,7 +14845,7 @@ func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RotateKeyRequest) GetName() string {
@@ -14799,7 +14894,7 @@ type RotateKeyResponse struct {
 
 func (x *RotateKeyResponse) Reset() {
 	*x = RotateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14811,7 +14906,7 @@ func (x *RotateKeyResponse) String() string {
 func (*RotateKeyResponse) ProtoMessage() {}
 
 func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14824,7 +14919,7 @@ func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RotateKeyResponse) GetKey() *Key {
@@ -14858,7 +14953,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14870,7 +14965,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14883,7 +14978,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RevokeKeyRequest) GetName() string {
@@ -14911,7 +15006,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14923,7 +15018,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14936,7 +15031,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -14968,7 +15063,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14980,7 +15075,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14993,7 +15088,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -15035,7 +15130,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15047,7 +15142,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15060,7 +15155,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -15111,7 +15206,7 @@ type ConsoleSession struct {
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15123,7 +15218,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15136,7 +15231,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -15233,7 +15328,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15245,7 +15340,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15258,7 +15353,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -15278,7 +15373,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15290,7 +15385,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15303,7 +15398,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -15340,7 +15435,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15352,7 +15447,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15365,7 +15460,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -15428,7 +15523,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15440,7 +15535,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15453,7 +15548,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -15499,7 +15594,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15511,7 +15606,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15524,7 +15619,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -15623,7 +15718,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15635,7 +15730,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15648,7 +15743,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *CallSpec) GetName() string {
@@ -15726,7 +15821,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15738,7 +15833,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15751,7 +15846,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -15879,7 +15974,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15891,7 +15986,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15904,7 +15999,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -16012,7 +16107,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16024,7 +16119,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16037,7 +16132,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *JsonKey) GetName() string {
@@ -16126,7 +16221,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16138,7 +16233,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16151,7 +16246,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *Setting) GetHelp() string {
@@ -16256,7 +16351,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16268,7 +16363,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16281,7 +16376,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -16311,7 +16406,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16323,7 +16418,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16336,7 +16431,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -16545,7 +16640,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06credit\x18\x04 \x01(\rR\x06credit\x12\x14\n" +
 	"\x05drain\x18\x05 \x01(\bR\x05drain\x121\n" +
 	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\x12&\n" +
-	"\x0fbreaker_open_ms\x18\a \x01(\rR\rbreakerOpenMs\"\x85\x05\n" +
+	"\x0fbreaker_open_ms\x18\a \x01(\rR\rbreakerOpenMs\"\xae\x05\n" +
 	"\bWorkOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -16564,7 +16659,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\rextra_packets\x18$ \x01(\bR\fextraPackets\x12 \n" +
 	"\vconcurrency\x18% \x01(\rR\vconcurrency\x12\x19\n" +
 	"\bstall_ms\x18& \x01(\rR\astallMs\x12%\n" +
-	"\x0egrowing_leases\x18- \x01(\bR\rgrowingLeases\x1a;\n" +
+	"\x0egrowing_leases\x18- \x01(\bR\rgrowingLeases\x12'\n" +
+	"\x0freports_started\x18. \x01(\bR\x0ereportsStarted\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x02\n" +
@@ -16604,7 +16700,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x13superseded_metadata\x18\x0e \x03(\v2/.waystation.v1.Delivery.SupersededMetadataEntryB\x06\xe2\xf3\x18\x02\b\x03R\x12supersededMetadata\x1aE\n" +
 	"\x17SupersededMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc0\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xeb\x03\n" +
 	"\n" +
 	"Settlement\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
@@ -16620,9 +16716,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"hold_group\x18\n" +
 	" \x01(\bR\tholdGroup\x12-\n" +
-	"\x04next\x18\v \x03(\v2\x19.waystation.v1.CodePacketR\x04next:H\xd2\xf3\x18D\n" +
+	"\x04next\x18\v \x03(\v2\x19.waystation.v1.CodePacketR\x04next\x12\x1d\n" +
+	"\astarted\x18\f \x01(\bH\x01R\astarted\x88\x01\x01:H\xd2\xf3\x18D\n" +
 	"\vresult_text\x12+ResultText replaces result with plain text.\x1a\x06string(\x01B\a\n" +
-	"\x05_cost\"\x8f\x01\n" +
+	"\x05_costB\n" +
+	"\n" +
+	"\b_started\"\x8f\x01\n" +
 	"\x10SettlementResult\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12*\n" +
@@ -17203,9 +17302,17 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\v2\x14.waystation.v1.GroupB\x06\xe2\xf3\x18\x02 \x01R\x05group\"j\n" +
 	"\x12UpdateGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12@\n" +
-	"\bsettings\x18\x02 \x01(\v2\x1c.waystation.v1.GroupSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\"I\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1c.waystation.v1.GroupSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\"\x83\x01\n" +
 	"\x13UpdateGroupResponse\x122\n" +
-	"\x05group\x18\x01 \x01(\v2\x14.waystation.v1.GroupB\x06\xe2\xf3\x18\x02 \x01R\x05group\"(\n" +
+	"\x05group\x18\x01 \x01(\v2\x14.waystation.v1.GroupB\x06\xe2\xf3\x18\x02 \x01R\x05group\x128\n" +
+	"\aresumed\x18\x02 \x01(\v2\x16.waystation.v1.ResumedB\x06\xe2\xf3\x18\x02\b\x03R\aresumed\"\x8c\x01\n" +
+	"\aResumed\x12\x1f\n" +
+	"\vpause_ended\x18\x01 \x01(\bR\n" +
+	"pauseEnded\x12\x1d\n" +
+	"\n" +
+	"hold_ended\x18\x02 \x01(\bR\tholdEnded\x12A\n" +
+	"\n" +
+	"held_until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xe2\xf3\x18\x02\b\x03R\theldUntil\"(\n" +
 	"\x12DeleteGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"B\n" +
 	"\x13DeleteGroupResponse:+\xd2\xf3\x18'\n" +
@@ -17977,7 +18084,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042\xacj\n" +
+	"\aRELEASE\x10\x042\xc4j\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -18036,12 +18143,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x12DiscardDeadLetters\x12(.waystation.v1.DiscardDeadLettersRequest\x1a).waystation.v1.DiscardDeadLettersResponse\"A\xca\xf3\x18=\x12\fdead discard\x1a\x01\x05\"\x02\x03\x062&\n" +
 	"$POST /v1/groups/{group}/dead/discard\x12\x81\x01\n" +
 	"\vCreateGroup\x12!.waystation.v1.CreateGroupRequest\x1a\".waystation.v1.CreateGroupResponse\"+\xca\xf3\x18'\x12\fgroup create\x1a\x01\x05\"\x01\x032\x11\n" +
-	"\x0fPOST /v1/groups\x12\xf9\x02\n" +
-	"\vUpdateGroup\x12!.waystation.v1.UpdateGroupRequest\x1a\".waystation.v1.UpdateGroupResponse\"\xa2\x02\xca\xf3\x18\x9d\x02\x12\tgroup set\x1a\x01\x05\"\x01\x032\x19\n" +
+	"\x0fPOST /v1/groups\x12\x91\x03\n" +
+	"\vUpdateGroup\x12!.waystation.v1.UpdateGroupRequest\x1a\".waystation.v1.UpdateGroupResponse\"\xba\x02\xca\xf3\x18\xb5\x02\x12\tgroup set\x1a\x01\x05\"\x01\x032\x19\n" +
 	"\x17POST /v1/groups/{group}2\x89\x01\n" +
 	"\x1dPOST /v1/groups/{group}/pause\x12\n" +
-	"PauseGroup\x1aBPauseGroup stops new leases. Packets go on arriving for the group.:\x18settings: {paused: true}2c\n" +
-	"\x1ePOST /v1/groups/{group}/resume\x12\vResumeGroup\x1a\x19ResumeGroup ends a pause.:\x19settings: {paused: false}\x12\x8b\x01\n" +
+	"PauseGroup\x1aBPauseGroup stops new leases. Packets go on arriving for the group.:\x18settings: {paused: true}2{\n" +
+	"\x1ePOST /v1/groups/{group}/resume\x12\vResumeGroup\x1a1ResumeGroup ends a pause, and a hold by a worker.:\x19settings: {paused: false}\x12\x8b\x01\n" +
 	"\vDeleteGroup\x12!.waystation.v1.DeleteGroupRequest\x1a\".waystation.v1.DeleteGroupResponse\"5\xca\xf3\x181\x12\fgroup delete\x1a\x01\x05\"\x01\x032\x1b\n" +
 	"\x19DELETE /v1/groups/{group}\x12\xe4\x01\n" +
 	"\n" +
@@ -18203,7 +18310,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 209)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 210)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -18305,145 +18412,146 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*CreateGroupResponse)(nil),           // 97: waystation.v1.CreateGroupResponse
 	(*UpdateGroupRequest)(nil),            // 98: waystation.v1.UpdateGroupRequest
 	(*UpdateGroupResponse)(nil),           // 99: waystation.v1.UpdateGroupResponse
-	(*DeleteGroupRequest)(nil),            // 100: waystation.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),           // 101: waystation.v1.DeleteGroupResponse
-	(*ListGroupsRequest)(nil),             // 102: waystation.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),            // 103: waystation.v1.ListGroupsResponse
-	(*PurgeGroupRequest)(nil),             // 104: waystation.v1.PurgeGroupRequest
-	(*PurgeGroupResponse)(nil),            // 105: waystation.v1.PurgeGroupResponse
-	(*SeekGroupRequest)(nil),              // 106: waystation.v1.SeekGroupRequest
-	(*SeekGroupResponse)(nil),             // 107: waystation.v1.SeekGroupResponse
-	(*ListRepositoriesRequest)(nil),       // 108: waystation.v1.ListRepositoriesRequest
-	(*ListRepositoriesResponse)(nil),      // 109: waystation.v1.ListRepositoriesResponse
-	(*RepositorySummary)(nil),             // 110: waystation.v1.RepositorySummary
-	(*ListStuckRepositoriesRequest)(nil),  // 111: waystation.v1.ListStuckRepositoriesRequest
-	(*ListStuckRepositoriesResponse)(nil), // 112: waystation.v1.ListStuckRepositoriesResponse
-	(*StuckRepository)(nil),               // 113: waystation.v1.StuckRepository
-	(*CancelPacketRequest)(nil),           // 114: waystation.v1.CancelPacketRequest
-	(*CancelPacketResponse)(nil),          // 115: waystation.v1.CancelPacketResponse
-	(*ErasePacketRequest)(nil),            // 116: waystation.v1.ErasePacketRequest
-	(*ErasePacketResponse)(nil),           // 117: waystation.v1.ErasePacketResponse
-	(*NamespaceSettings)(nil),             // 118: waystation.v1.NamespaceSettings
-	(*Namespace)(nil),                     // 119: waystation.v1.Namespace
-	(*CreateNamespaceRequest)(nil),        // 120: waystation.v1.CreateNamespaceRequest
-	(*CreateNamespaceResponse)(nil),       // 121: waystation.v1.CreateNamespaceResponse
-	(*UpdateNamespaceRequest)(nil),        // 122: waystation.v1.UpdateNamespaceRequest
-	(*UpdateNamespaceResponse)(nil),       // 123: waystation.v1.UpdateNamespaceResponse
-	(*DeleteNamespaceRequest)(nil),        // 124: waystation.v1.DeleteNamespaceRequest
-	(*DeleteNamespaceResponse)(nil),       // 125: waystation.v1.DeleteNamespaceResponse
-	(*GetNamespaceRequest)(nil),           // 126: waystation.v1.GetNamespaceRequest
-	(*GetNamespaceResponse)(nil),          // 127: waystation.v1.GetNamespaceResponse
-	(*ListNamespacesRequest)(nil),         // 128: waystation.v1.ListNamespacesRequest
-	(*ListNamespacesResponse)(nil),        // 129: waystation.v1.ListNamespacesResponse
-	(*ScheduleDefinition)(nil),            // 130: waystation.v1.ScheduleDefinition
-	(*Schedule)(nil),                      // 131: waystation.v1.Schedule
-	(*CreateScheduleRequest)(nil),         // 132: waystation.v1.CreateScheduleRequest
-	(*CreateScheduleResponse)(nil),        // 133: waystation.v1.CreateScheduleResponse
-	(*UpdateScheduleRequest)(nil),         // 134: waystation.v1.UpdateScheduleRequest
-	(*UpdateScheduleResponse)(nil),        // 135: waystation.v1.UpdateScheduleResponse
-	(*DeleteScheduleRequest)(nil),         // 136: waystation.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil),        // 137: waystation.v1.DeleteScheduleResponse
-	(*ListSchedulesRequest)(nil),          // 138: waystation.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),         // 139: waystation.v1.ListSchedulesResponse
-	(*CheckSettingsRequest)(nil),          // 140: waystation.v1.CheckSettingsRequest
-	(*CheckSettingsResponse)(nil),         // 141: waystation.v1.CheckSettingsResponse
-	(*UpgradeClusterRequest)(nil),         // 142: waystation.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),        // 143: waystation.v1.UpgradeClusterResponse
-	(*ListFindingsRequest)(nil),           // 144: waystation.v1.ListFindingsRequest
-	(*ListFindingsResponse)(nil),          // 145: waystation.v1.ListFindingsResponse
-	(*Finding)(nil),                       // 146: waystation.v1.Finding
-	(*GetFiguresRequest)(nil),             // 147: waystation.v1.GetFiguresRequest
-	(*GetFiguresResponse)(nil),            // 148: waystation.v1.GetFiguresResponse
-	(*FigurePoint)(nil),                   // 149: waystation.v1.FigurePoint
-	(*Percentiles)(nil),                   // 150: waystation.v1.Percentiles
-	(*DescribeClusterRequest)(nil),        // 151: waystation.v1.DescribeClusterRequest
-	(*DescribeClusterResponse)(nil),       // 152: waystation.v1.DescribeClusterResponse
-	(*Zone)(nil),                          // 153: waystation.v1.Zone
-	(*RoundTrip)(nil),                     // 154: waystation.v1.RoundTrip
-	(*ZoneSurvival)(nil),                  // 155: waystation.v1.ZoneSurvival
-	(*PreferZonesRequest)(nil),            // 156: waystation.v1.PreferZonesRequest
-	(*PreferZonesResponse)(nil),           // 157: waystation.v1.PreferZonesResponse
-	(*DrainZoneRequest)(nil),              // 158: waystation.v1.DrainZoneRequest
-	(*DrainZoneResponse)(nil),             // 159: waystation.v1.DrainZoneResponse
-	(*UpdateSafety)(nil),                  // 160: waystation.v1.UpdateSafety
-	(*Event)(nil),                         // 161: waystation.v1.Event
-	(*Operation)(nil),                     // 162: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),              // 163: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),             // 164: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),             // 165: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 166: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                          // 167: waystation.v1.Node
-	(*NodeDisk)(nil),                      // 168: waystation.v1.NodeDisk
-	(*Addresses)(nil),                     // 169: waystation.v1.Addresses
-	(*Partition)(nil),                     // 170: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),          // 171: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),         // 172: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),                 // 173: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),               // 174: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),            // 175: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),           // 176: waystation.v1.ExportGroupResponse
-	(*RecordBackupRequest)(nil),           // 177: waystation.v1.RecordBackupRequest
-	(*RecordBackupResponse)(nil),          // 178: waystation.v1.RecordBackupResponse
-	(*GroupHead)(nil),                     // 179: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),            // 180: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),           // 181: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                        // 182: waystation.v1.Worker
-	(*ListSlowPacketsRequest)(nil),        // 183: waystation.v1.ListSlowPacketsRequest
-	(*ListSlowPacketsResponse)(nil),       // 184: waystation.v1.ListSlowPacketsResponse
-	(*SlowPacket)(nil),                    // 185: waystation.v1.SlowPacket
-	(*Limits)(nil),                        // 186: waystation.v1.Limits
-	(*RateLimit)(nil),                     // 187: waystation.v1.RateLimit
-	(*Grant)(nil),                         // 188: waystation.v1.Grant
-	(*Key)(nil),                           // 189: waystation.v1.Key
-	(*CreateKeyRequest)(nil),              // 190: waystation.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),             // 191: waystation.v1.CreateKeyResponse
-	(*UpdateKeyRequest)(nil),              // 192: waystation.v1.UpdateKeyRequest
-	(*UpdateKeyResponse)(nil),             // 193: waystation.v1.UpdateKeyResponse
-	(*RotateKeyRequest)(nil),              // 194: waystation.v1.RotateKeyRequest
-	(*RotateKeyResponse)(nil),             // 195: waystation.v1.RotateKeyResponse
-	(*RevokeKeyRequest)(nil),              // 196: waystation.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),             // 197: waystation.v1.RevokeKeyResponse
-	(*ListKeysRequest)(nil),               // 198: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 199: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 200: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 201: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 202: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 203: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 204: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 205: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 206: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 207: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 208: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 209: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 210: waystation.v1.Setting
-	nil,                                   // 211: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 212: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 213: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 214: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 215: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 216: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 217: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 218: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 219: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 220: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 221: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 222: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 223: google.protobuf.FieldOptions
+	(*Resumed)(nil),                       // 100: waystation.v1.Resumed
+	(*DeleteGroupRequest)(nil),            // 101: waystation.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),           // 102: waystation.v1.DeleteGroupResponse
+	(*ListGroupsRequest)(nil),             // 103: waystation.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),            // 104: waystation.v1.ListGroupsResponse
+	(*PurgeGroupRequest)(nil),             // 105: waystation.v1.PurgeGroupRequest
+	(*PurgeGroupResponse)(nil),            // 106: waystation.v1.PurgeGroupResponse
+	(*SeekGroupRequest)(nil),              // 107: waystation.v1.SeekGroupRequest
+	(*SeekGroupResponse)(nil),             // 108: waystation.v1.SeekGroupResponse
+	(*ListRepositoriesRequest)(nil),       // 109: waystation.v1.ListRepositoriesRequest
+	(*ListRepositoriesResponse)(nil),      // 110: waystation.v1.ListRepositoriesResponse
+	(*RepositorySummary)(nil),             // 111: waystation.v1.RepositorySummary
+	(*ListStuckRepositoriesRequest)(nil),  // 112: waystation.v1.ListStuckRepositoriesRequest
+	(*ListStuckRepositoriesResponse)(nil), // 113: waystation.v1.ListStuckRepositoriesResponse
+	(*StuckRepository)(nil),               // 114: waystation.v1.StuckRepository
+	(*CancelPacketRequest)(nil),           // 115: waystation.v1.CancelPacketRequest
+	(*CancelPacketResponse)(nil),          // 116: waystation.v1.CancelPacketResponse
+	(*ErasePacketRequest)(nil),            // 117: waystation.v1.ErasePacketRequest
+	(*ErasePacketResponse)(nil),           // 118: waystation.v1.ErasePacketResponse
+	(*NamespaceSettings)(nil),             // 119: waystation.v1.NamespaceSettings
+	(*Namespace)(nil),                     // 120: waystation.v1.Namespace
+	(*CreateNamespaceRequest)(nil),        // 121: waystation.v1.CreateNamespaceRequest
+	(*CreateNamespaceResponse)(nil),       // 122: waystation.v1.CreateNamespaceResponse
+	(*UpdateNamespaceRequest)(nil),        // 123: waystation.v1.UpdateNamespaceRequest
+	(*UpdateNamespaceResponse)(nil),       // 124: waystation.v1.UpdateNamespaceResponse
+	(*DeleteNamespaceRequest)(nil),        // 125: waystation.v1.DeleteNamespaceRequest
+	(*DeleteNamespaceResponse)(nil),       // 126: waystation.v1.DeleteNamespaceResponse
+	(*GetNamespaceRequest)(nil),           // 127: waystation.v1.GetNamespaceRequest
+	(*GetNamespaceResponse)(nil),          // 128: waystation.v1.GetNamespaceResponse
+	(*ListNamespacesRequest)(nil),         // 129: waystation.v1.ListNamespacesRequest
+	(*ListNamespacesResponse)(nil),        // 130: waystation.v1.ListNamespacesResponse
+	(*ScheduleDefinition)(nil),            // 131: waystation.v1.ScheduleDefinition
+	(*Schedule)(nil),                      // 132: waystation.v1.Schedule
+	(*CreateScheduleRequest)(nil),         // 133: waystation.v1.CreateScheduleRequest
+	(*CreateScheduleResponse)(nil),        // 134: waystation.v1.CreateScheduleResponse
+	(*UpdateScheduleRequest)(nil),         // 135: waystation.v1.UpdateScheduleRequest
+	(*UpdateScheduleResponse)(nil),        // 136: waystation.v1.UpdateScheduleResponse
+	(*DeleteScheduleRequest)(nil),         // 137: waystation.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil),        // 138: waystation.v1.DeleteScheduleResponse
+	(*ListSchedulesRequest)(nil),          // 139: waystation.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),         // 140: waystation.v1.ListSchedulesResponse
+	(*CheckSettingsRequest)(nil),          // 141: waystation.v1.CheckSettingsRequest
+	(*CheckSettingsResponse)(nil),         // 142: waystation.v1.CheckSettingsResponse
+	(*UpgradeClusterRequest)(nil),         // 143: waystation.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),        // 144: waystation.v1.UpgradeClusterResponse
+	(*ListFindingsRequest)(nil),           // 145: waystation.v1.ListFindingsRequest
+	(*ListFindingsResponse)(nil),          // 146: waystation.v1.ListFindingsResponse
+	(*Finding)(nil),                       // 147: waystation.v1.Finding
+	(*GetFiguresRequest)(nil),             // 148: waystation.v1.GetFiguresRequest
+	(*GetFiguresResponse)(nil),            // 149: waystation.v1.GetFiguresResponse
+	(*FigurePoint)(nil),                   // 150: waystation.v1.FigurePoint
+	(*Percentiles)(nil),                   // 151: waystation.v1.Percentiles
+	(*DescribeClusterRequest)(nil),        // 152: waystation.v1.DescribeClusterRequest
+	(*DescribeClusterResponse)(nil),       // 153: waystation.v1.DescribeClusterResponse
+	(*Zone)(nil),                          // 154: waystation.v1.Zone
+	(*RoundTrip)(nil),                     // 155: waystation.v1.RoundTrip
+	(*ZoneSurvival)(nil),                  // 156: waystation.v1.ZoneSurvival
+	(*PreferZonesRequest)(nil),            // 157: waystation.v1.PreferZonesRequest
+	(*PreferZonesResponse)(nil),           // 158: waystation.v1.PreferZonesResponse
+	(*DrainZoneRequest)(nil),              // 159: waystation.v1.DrainZoneRequest
+	(*DrainZoneResponse)(nil),             // 160: waystation.v1.DrainZoneResponse
+	(*UpdateSafety)(nil),                  // 161: waystation.v1.UpdateSafety
+	(*Event)(nil),                         // 162: waystation.v1.Event
+	(*Operation)(nil),                     // 163: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),              // 164: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),             // 165: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),             // 166: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 167: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                          // 168: waystation.v1.Node
+	(*NodeDisk)(nil),                      // 169: waystation.v1.NodeDisk
+	(*Addresses)(nil),                     // 170: waystation.v1.Addresses
+	(*Partition)(nil),                     // 171: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),          // 172: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),         // 173: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),                 // 174: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),               // 175: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),            // 176: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),           // 177: waystation.v1.ExportGroupResponse
+	(*RecordBackupRequest)(nil),           // 178: waystation.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil),          // 179: waystation.v1.RecordBackupResponse
+	(*GroupHead)(nil),                     // 180: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),            // 181: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),           // 182: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                        // 183: waystation.v1.Worker
+	(*ListSlowPacketsRequest)(nil),        // 184: waystation.v1.ListSlowPacketsRequest
+	(*ListSlowPacketsResponse)(nil),       // 185: waystation.v1.ListSlowPacketsResponse
+	(*SlowPacket)(nil),                    // 186: waystation.v1.SlowPacket
+	(*Limits)(nil),                        // 187: waystation.v1.Limits
+	(*RateLimit)(nil),                     // 188: waystation.v1.RateLimit
+	(*Grant)(nil),                         // 189: waystation.v1.Grant
+	(*Key)(nil),                           // 190: waystation.v1.Key
+	(*CreateKeyRequest)(nil),              // 191: waystation.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),             // 192: waystation.v1.CreateKeyResponse
+	(*UpdateKeyRequest)(nil),              // 193: waystation.v1.UpdateKeyRequest
+	(*UpdateKeyResponse)(nil),             // 194: waystation.v1.UpdateKeyResponse
+	(*RotateKeyRequest)(nil),              // 195: waystation.v1.RotateKeyRequest
+	(*RotateKeyResponse)(nil),             // 196: waystation.v1.RotateKeyResponse
+	(*RevokeKeyRequest)(nil),              // 197: waystation.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),             // 198: waystation.v1.RevokeKeyResponse
+	(*ListKeysRequest)(nil),               // 199: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 200: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 201: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 202: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 203: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 204: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 205: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 206: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 207: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 208: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 209: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 210: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 211: waystation.v1.Setting
+	nil,                                   // 212: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 213: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 214: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 215: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 216: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 217: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 218: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 219: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 220: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 221: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 222: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 223: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 224: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	211, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	212, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	218, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	218, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	219, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	219, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	219, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	220, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
 	10,  // 7: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	11,  // 8: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	10,  // 9: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
 	20,  // 10: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
 	17,  // 11: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
-	187, // 12: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
+	188, // 12: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
 	18,  // 13: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
 	19,  // 14: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
 	11,  // 15: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
@@ -18452,18 +18560,18 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	25,  // 18: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
 	27,  // 19: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
 	27,  // 20: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	212, // 21: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	213, // 21: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
 	24,  // 22: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
 	26,  // 23: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
 	28,  // 24: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
 	10,  // 25: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	219, // 26: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	219, // 27: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	213, // 28: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	220, // 26: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	220, // 27: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	214, // 28: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
 	2,   // 29: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
 	10,  // 30: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
 	12,  // 31: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	219, // 32: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	220, // 32: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
 	12,  // 33: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
 	24,  // 34: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
 	25,  // 35: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
@@ -18474,327 +18582,329 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	11,  // 40: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
 	39,  // 41: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
 	39,  // 42: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	219, // 43: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	220, // 43: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
 	39,  // 44: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
 	50,  // 45: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
 	51,  // 46: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
 	49,  // 47: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
 	10,  // 48: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	219, // 49: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	220, // 49: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
 	81,  // 50: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
 	54,  // 51: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	219, // 52: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	220, // 52: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
 	0,   // 53: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	219, // 54: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	219, // 55: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	220, // 54: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	220, // 55: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
 	57,  // 56: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
 	60,  // 57: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	219, // 58: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	220, // 58: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
 	50,  // 59: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
 	71,  // 60: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
 	73,  // 61: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	219, // 62: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	219, // 63: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	220, // 62: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	220, // 63: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
 	72,  // 64: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
-	219, // 65: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	219, // 66: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	219, // 67: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	219, // 68: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	220, // 65: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	220, // 66: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	220, // 67: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	220, // 68: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	80,  // 69: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	219, // 70: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	219, // 71: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	220, // 70: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	220, // 71: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	78,  // 72: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	219, // 73: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	219, // 74: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	219, // 75: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	219, // 76: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	220, // 73: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	220, // 74: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	220, // 75: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	220, // 76: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
 	81,  // 77: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
 	10,  // 78: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	219, // 79: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	219, // 80: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	219, // 81: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	220, // 79: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	220, // 80: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	220, // 81: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	79,  // 82: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	219, // 83: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	219, // 84: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	220, // 83: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	220, // 84: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	79,  // 85: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	218, // 86: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	218, // 87: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	218, // 88: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	218, // 89: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	218, // 90: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	214, // 91: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	218, // 92: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	218, // 93: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	218, // 94: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	218, // 95: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	219, // 86: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	219, // 87: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	219, // 88: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	219, // 89: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	219, // 90: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	215, // 91: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	219, // 92: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	219, // 93: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	219, // 94: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	219, // 95: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
 	86,  // 96: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
 	88,  // 97: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
 	89,  // 98: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	219, // 99: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	219, // 100: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	218, // 101: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	220, // 99: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	220, // 100: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	219, // 101: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
 	90,  // 102: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
 	91,  // 103: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
 	90,  // 104: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
 	87,  // 105: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
 	94,  // 106: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
 	95,  // 107: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	219, // 108: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	219, // 109: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	220, // 108: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	220, // 109: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
 	86,  // 110: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	87,  // 111: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
 	86,  // 112: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	87,  // 113: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
-	87,  // 114: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
-	219, // 115: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	218, // 116: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	219, // 117: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	218, // 118: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
-	110, // 119: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	219, // 120: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	113, // 121: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	219, // 122: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
-	72,  // 123: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	218, // 124: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	218, // 125: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	218, // 126: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
-	186, // 127: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
-	118, // 128: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
-	118, // 129: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	119, // 130: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	118, // 131: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	119, // 132: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	119, // 133: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	118, // 134: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
-	119, // 135: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
-	10,  // 136: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
-	130, // 137: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	219, // 138: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	219, // 139: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
-	130, // 140: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	131, // 141: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	130, // 142: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	131, // 143: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	131, // 144: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
-	86,  // 145: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
-	118, // 146: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
-	130, // 147: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
-	86,  // 148: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
-	118, // 149: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
-	130, // 150: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
-	146, // 151: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	219, // 152: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	219, // 153: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	219, // 154: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
-	149, // 155: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	219, // 156: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	219, // 157: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	219, // 158: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
-	150, // 159: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
-	150, // 160: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
-	167, // 161: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	170, // 162: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	162, // 163: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	161, // 164: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
-	153, // 165: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
-	155, // 166: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
-	154, // 167: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
-	219, // 168: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	219, // 169: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	169, // 170: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	168, // 171: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
-	173, // 172: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	174, // 173: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	179, // 174: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	219, // 175: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
-	182, // 176: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	215, // 177: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	219, // 178: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	219, // 179: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	185, // 180: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	219, // 181: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	218, // 182: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
-	188, // 183: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
-	186, // 184: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	219, // 185: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	219, // 186: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	219, // 187: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	219, // 188: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	219, // 189: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
-	188, // 190: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
-	186, // 191: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	218, // 192: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
-	189, // 193: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
-	186, // 194: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	218, // 195: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
-	189, // 196: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	218, // 197: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	218, // 198: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
-	189, // 199: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
-	189, // 200: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	189, // 201: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	219, // 202: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	219, // 203: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	219, // 204: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	219, // 205: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	205, // 206: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	219, // 207: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	219, // 208: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 209: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 210: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	207, // 211: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 212: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	217, // 213: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 214: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	216, // 215: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 216: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 217: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 218: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	218, // 219: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	220, // 220: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	221, // 221: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	222, // 222: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	222, // 223: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	223, // 224: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	223, // 225: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	206, // 226: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	206, // 227: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	209, // 228: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	208, // 229: waystation.v1.json:type_name -> waystation.v1.JsonField
-	210, // 230: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 231: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 232: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 233: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	29,  // 234: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	31,  // 235: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	33,  // 236: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	35,  // 237: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	37,  // 238: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	40,  // 239: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	42,  // 240: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	47,  // 241: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	61,  // 242: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	52,  // 243: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	55,  // 244: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	58,  // 245: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	63,  // 246: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	65,  // 247: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	67,  // 248: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	69,  // 249: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	74,  // 250: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	76,  // 251: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	82,  // 252: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	84,  // 253: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	96,  // 254: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	98,  // 255: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	100, // 256: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	102, // 257: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	92,  // 258: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	104, // 259: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	106, // 260: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	108, // 261: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	111, // 262: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	114, // 263: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	116, // 264: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	120, // 265: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	122, // 266: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	124, // 267: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	126, // 268: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	128, // 269: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	132, // 270: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	134, // 271: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	136, // 272: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	138, // 273: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	140, // 274: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	142, // 275: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	180, // 276: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	183, // 277: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	144, // 278: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	147, // 279: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	151, // 280: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	163, // 281: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	165, // 282: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	156, // 283: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	158, // 284: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	171, // 285: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	175, // 286: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	177, // 287: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	190, // 288: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	192, // 289: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	194, // 290: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	196, // 291: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	198, // 292: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	201, // 293: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	203, // 294: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 295: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 296: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	23,  // 297: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	30,  // 298: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	32,  // 299: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	34,  // 300: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	36,  // 301: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	38,  // 302: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	41,  // 303: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	43,  // 304: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	48,  // 305: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	62,  // 306: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	53,  // 307: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	56,  // 308: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	59,  // 309: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	64,  // 310: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	66,  // 311: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	68,  // 312: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	70,  // 313: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	75,  // 314: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	77,  // 315: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	83,  // 316: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	85,  // 317: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	97,  // 318: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	99,  // 319: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	101, // 320: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	103, // 321: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	93,  // 322: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	105, // 323: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	107, // 324: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	109, // 325: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	112, // 326: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	115, // 327: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	117, // 328: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	121, // 329: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	123, // 330: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	125, // 331: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	127, // 332: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	129, // 333: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	133, // 334: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	135, // 335: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	137, // 336: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	139, // 337: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	141, // 338: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	143, // 339: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	181, // 340: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	184, // 341: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	145, // 342: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	148, // 343: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	152, // 344: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	164, // 345: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	166, // 346: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	157, // 347: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	159, // 348: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	172, // 349: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	176, // 350: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	178, // 351: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	191, // 352: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	193, // 353: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	195, // 354: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	197, // 355: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	199, // 356: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	202, // 357: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	204, // 358: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	295, // [295:359] is the sub-list for method output_type
-	231, // [231:295] is the sub-list for method input_type
-	226, // [226:231] is the sub-list for extension type_name
-	220, // [220:226] is the sub-list for extension extendee
-	0,   // [0:220] is the sub-list for field type_name
+	100, // 114: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
+	220, // 115: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	87,  // 116: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
+	220, // 117: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	219, // 118: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	220, // 119: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	219, // 120: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	111, // 121: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
+	220, // 122: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	114, // 123: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
+	220, // 124: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	72,  // 125: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
+	219, // 126: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	219, // 127: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	219, // 128: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	187, // 129: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
+	119, // 130: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
+	119, // 131: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	120, // 132: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	119, // 133: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	120, // 134: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	120, // 135: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	119, // 136: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
+	120, // 137: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
+	10,  // 138: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
+	131, // 139: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
+	220, // 140: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	220, // 141: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	131, // 142: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	132, // 143: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	131, // 144: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	132, // 145: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	132, // 146: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
+	86,  // 147: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
+	119, // 148: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
+	131, // 149: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
+	86,  // 150: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
+	119, // 151: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
+	131, // 152: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
+	147, // 153: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
+	220, // 154: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	220, // 155: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	220, // 156: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	150, // 157: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
+	220, // 158: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	220, // 159: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	220, // 160: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	151, // 161: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
+	151, // 162: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
+	168, // 163: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	171, // 164: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	163, // 165: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	162, // 166: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	154, // 167: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
+	156, // 168: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
+	155, // 169: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
+	220, // 170: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	220, // 171: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	170, // 172: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	169, // 173: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
+	174, // 174: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	175, // 175: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	180, // 176: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	220, // 177: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	183, // 178: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	216, // 179: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	220, // 180: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	220, // 181: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	186, // 182: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
+	220, // 183: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	219, // 184: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	189, // 185: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
+	187, // 186: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
+	220, // 187: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	220, // 188: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	220, // 189: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	220, // 190: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	220, // 191: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	189, // 192: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
+	187, // 193: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
+	219, // 194: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	190, // 195: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
+	187, // 196: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
+	219, // 197: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	190, // 198: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
+	219, // 199: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	219, // 200: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	190, // 201: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
+	190, // 202: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
+	190, // 203: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	220, // 204: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	220, // 205: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	220, // 206: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	220, // 207: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	206, // 208: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	220, // 209: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	220, // 210: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 211: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 212: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	208, // 213: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 214: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	218, // 215: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 216: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	217, // 217: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 218: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 219: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 220: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	219, // 221: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	221, // 222: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	222, // 223: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	223, // 224: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	223, // 225: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	224, // 226: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	224, // 227: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	207, // 228: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	207, // 229: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	210, // 230: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	209, // 231: waystation.v1.json:type_name -> waystation.v1.JsonField
+	211, // 232: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 233: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 234: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 235: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	29,  // 236: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	31,  // 237: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	33,  // 238: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	35,  // 239: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	37,  // 240: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	40,  // 241: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	42,  // 242: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	47,  // 243: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	61,  // 244: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	52,  // 245: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	55,  // 246: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	58,  // 247: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	63,  // 248: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	65,  // 249: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	67,  // 250: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	69,  // 251: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	74,  // 252: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	76,  // 253: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	82,  // 254: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	84,  // 255: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	96,  // 256: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	98,  // 257: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	101, // 258: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	103, // 259: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	92,  // 260: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	105, // 261: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	107, // 262: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	109, // 263: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	112, // 264: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	115, // 265: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	117, // 266: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	121, // 267: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	123, // 268: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	125, // 269: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	127, // 270: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	129, // 271: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	133, // 272: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	135, // 273: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	137, // 274: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	139, // 275: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	141, // 276: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	143, // 277: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	181, // 278: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	184, // 279: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	145, // 280: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	148, // 281: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	152, // 282: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	164, // 283: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	166, // 284: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	157, // 285: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	159, // 286: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	172, // 287: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	176, // 288: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	178, // 289: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	191, // 290: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	193, // 291: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	195, // 292: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	197, // 293: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	199, // 294: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	202, // 295: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	204, // 296: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 297: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 298: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	23,  // 299: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	30,  // 300: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	32,  // 301: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	34,  // 302: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	36,  // 303: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	38,  // 304: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	41,  // 305: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	43,  // 306: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	48,  // 307: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	62,  // 308: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	53,  // 309: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	56,  // 310: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	59,  // 311: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	64,  // 312: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	66,  // 313: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	68,  // 314: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	70,  // 315: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	75,  // 316: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	77,  // 317: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	83,  // 318: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	85,  // 319: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	97,  // 320: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	99,  // 321: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	102, // 322: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	104, // 323: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	93,  // 324: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	106, // 325: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	108, // 326: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	110, // 327: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	113, // 328: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	116, // 329: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	118, // 330: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	122, // 331: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	124, // 332: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	126, // 333: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	128, // 334: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	130, // 335: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	134, // 336: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	136, // 337: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	138, // 338: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	140, // 339: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	142, // 340: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	144, // 341: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	182, // 342: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	185, // 343: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	146, // 344: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	149, // 345: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	153, // 346: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	165, // 347: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	167, // 348: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	158, // 349: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	160, // 350: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	173, // 351: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	177, // 352: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	179, // 353: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	192, // 354: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	194, // 355: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	196, // 356: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	198, // 357: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	200, // 358: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	203, // 359: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	205, // 360: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	297, // [297:361] is the sub-list for method output_type
+	233, // [233:297] is the sub-list for method input_type
+	228, // [228:233] is the sub-list for extension type_name
+	222, // [222:228] is the sub-list for extension extendee
+	0,   // [0:222] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -18808,25 +18918,25 @@ func file_waystation_v1_waystation_proto_init() {
 	file_waystation_v1_waystation_proto_msgTypes[77].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[80].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[85].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[94].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[109].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[131].OneofWrappers = []any{
+	file_waystation_v1_waystation_proto_msgTypes[95].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[110].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[132].OneofWrappers = []any{
 		(*CheckSettingsRequest_Group)(nil),
 		(*CheckSettingsRequest_Namespace)(nil),
 		(*CheckSettingsRequest_Schedule)(nil),
 	}
-	file_waystation_v1_waystation_proto_msgTypes[140].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[158].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[176].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[141].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[159].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[177].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[201].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[178].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[202].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   209,
+			NumMessages:   210,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

@@ -67,6 +67,10 @@ func (a *Admin) UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequ
 		if err != nil {
 			return nil, err
 		}
+		resumed, err := a.prepareResume(ctx, &cfg, q.GetSettings())
+		if err != nil {
+			return nil, err
+		}
 		if err := applyGroupSettings(&cfg, q.GetSettings(), false); err != nil {
 			return nil, err
 		}
@@ -75,7 +79,7 @@ func (a *Admin) UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequ
 		}
 		out, err := g.save(ctx, name, record.Version, &cfg)
 		if !errors.Is(err, meta.ErrGroupChanged) {
-			return &waystationv1.UpdateGroupResponse{Group: out}, err
+			return &waystationv1.UpdateGroupResponse{Group: out, Resumed: resumed}, err
 		}
 		if !cadence.Sleep(ctx, commandRetryDelay) { // wait for the other change to reach this node's view
 			return nil, ctx.Err()

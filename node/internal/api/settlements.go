@@ -27,6 +27,7 @@ func SettlementOf(s *waystationv1.Settlement) delivery.Settlement {
 	}
 	if s != nil {
 		x.Cost = s.Cost
+		x.Unstarted = !s.GetStarted() && (s.Started != nil || x.Outcome == delivery.OutcomeRelease)
 	}
 	if x.HoldGroup && x.Outcome == delivery.OutcomeRetry {
 		x.Uncharged = true // a leader that cannot hold the group must still not charge the attempt

@@ -143,12 +143,14 @@ func TestEveryFieldOfOpenReachesTheSession(t *testing.T) {
 			Description: &delivery.WorkerDescription{Name: "n", Version: "1.5", Weight: 4, Metadata: map[string]string{"a": "b"}, HeartbeatMs: 6},
 		},
 		`"existing_group":true`:                      {MustExist: true},
+		`"reports_started":true`:                     {},
 		`"large_leases":true`:                        {LargeLeases: true},
 		`"extra_packets":true`:                       {},
 		`"large_messages":true`:                      {},
 		`"extra_packets":true,"large_messages":true`: {ExtraPackets: true},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
+			want.HidesStarts = open != `"reports_started":true`
 			want.Description = cmp.Or(want.Description, &delivery.WorkerDescription{})
 			got := newPipedWorker(t, `{"open":{`+open+`}}`).cfg
 			testkit.Equal(t, open+": revoked leases are reported", got.OnRevoked != nil, true)

@@ -60,6 +60,7 @@ type workStream struct {
 	guard            *stallGuard // wraps the session; nil without WorkOpen.stall_ms
 	group            string
 	worker           string
+	hidesStarts      bool                  // see delivery.SessionConfig
 	drain            *delivery.WorkerDrain // not embedded: the list of workers outlives the stream
 	lastMessageLarge bool                  // the last message exceeded a default client's limit; used only by sendLoop
 
@@ -110,11 +111,12 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 	if c := first.GetCredit(); c != 0 {
 		credit = c
 	}
+	w.hidesStarts = !o.GetReportsStarted()
 	cfg := delivery.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Credit: credit,
 		Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), MustExist: o.GetExistingGroup() || caller.Key() != nil,
 		LargeLeases: o.GetLargeLeases(), ExtraPackets: o.GetExtraPackets() && o.GetLargeMessages(), // sizeProbe counts packets by their credit
-		GrowingLeases: o.GetGrowingLeases(), OnRevoked: w.onRevoked, Concurrency: o.GetConcurrency(), Packed: codec.CallerAcceptsPacked(w.stream.Context()),
+		GrowingLeases: o.GetGrowingLeases(), HidesStarts: w.hidesStarts, OnRevoked: w.onRevoked, Concurrency: o.GetConcurrency(), Packed: codec.CallerAcceptsPacked(w.stream.Context()),
 		Description: &delivery.WorkerDescription{
 			Name: o.GetName(), Version: o.GetVersion(), Weight: o.GetWeight(), Metadata: o.GetMetadata(), HeartbeatMs: o.GetHeartbeatMs(), Drain: w.drain,
 		},
@@ -314,6 +316,18 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 	if !w.Reserve(len(req.GetSettlements()) + len(req.GetRenewals())) {
 		return io.EOF
 	}
+	if req.GetDrain() { // first, or the settlements would free credit for more packets
+		w.drain.Record(time.Duration(req.GetBreakerOpenMs()) * time.Millisecond)
+		w.Lock()
+		w.workerDrained = true
+		w.Unlock()
+		w.session.Drain()
+	}
+	for _, s := range req.GetSettlements() {
+		if w.hidesStarts && s.GetOutcome() == waystationv1.Outcome_RELEASE && s.Started == nil {
+			s.Started = new(true)
+		}
+	}
 	admitted, refused := w.calls.admitSettlements(w.stream.Context(), settlementsOf(req.GetSettlements()))
 	if len(refused) > 0 {
 		w.onSettled(refused)
@@ -333,13 +347,6 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 		w.returned += uint32(len(list))
 		w.Unlock()
 		cadence.Wake(w.Wake)
-	}
-	if req.GetDrain() {
-		w.drain.Record(time.Duration(req.GetBreakerOpenMs()) * time.Millisecond)
-		w.Lock()
-		w.workerDrained = true
-		w.Unlock()
-		w.session.Drain()
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 func groupControlCommands() []command {
 	return []command{
 		{name: "pause", args: "GROUP", summary: "stop delivering a group's packets; they go on arriving", run: runGroupPause},
-		{name: "resume", args: "GROUP", summary: "deliver a paused group's packets again", run: runGroupPause},
+		{name: "resume", args: "GROUP", summary: "end a group's pause or hold", run: runGroupPause},
 		{name: "purge", args: "GROUP [--yes]", summary: "count the packets that wait for a group, and with --yes remove them", run: runGroupPurge},
 		{name: "seek", args: "GROUP --to TIME", summary: "continue a group at a time: skip packets, or deliver them again", run: runGroupSeek},
 	}
@@ -49,7 +49,19 @@ func runGroupPause(ctx context.Context, cmd *invocation) error {
 		return cmd.printf(resp.GetGroup(), "paused: %s\nWorkers finish the packets that they hold. Time to live and retention go on.\nTo continue: %s\n",
 			printable(group), groupCommandLine(ctx, "resume", group, ""))
 	}
-	return cmd.printf(resp.GetGroup(), "resumed: %s\n", printable(group))
+	text := "resumed: %s\n"
+	switch x := resp.GetResumed(); {
+	case x == nil:
+		text += "The node runs a version that ends only a pause. `group list` shows whether a worker has held the group.\n"
+	case x.GetHeldUntil() != nil:
+		text = "no longer paused, but held until " + localTime(x.GetHeldUntil()) + ": %s\n" +
+			"Ending a hold needs feature level 13: update all nodes, run `waystation upgrade --yes`, and resume the group again.\n"
+	case x.GetHoldEnded():
+		text += "The hold has ended. A worker holds the group again if its service still refuses.\n"
+	case !x.GetPauseEnded():
+		text = "neither paused nor held: %s\n"
+	}
+	return cmd.printf(resp, text, printable(group))
 }
 
 func runGroupPurge(ctx context.Context, cmd *invocation) error {

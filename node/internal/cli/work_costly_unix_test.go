@@ -161,3 +161,12 @@ func TestWorkChecksTheFeatureLevel(t *testing.T) {
 		line(t, "", "work --group g --addr "+n.addr+" "+flag+" -- true").says(t, exitFailure, want, "waystation upgrade")
 	}
 }
+
+func TestResumeSaysWhatItHasEnded(t *testing.T) {
+	startNode(t)
+	line(t, "", "group create g --backoff-base 5m --backoff-max 5m").says(t, exitOK)
+	line(t, "", "group resume g").says(t, exitOK, "neither paused nor held: g")
+	line(t, "x", "send --repo r").says(t, exitOK)
+	cli(t, "", workScript("--group g --max 1 --later-exit 75 --hold-group", "exit 75")...).says(t, exitOK)
+	line(t, "", "group resume g").says(t, exitOK, "resumed: g", "The hold has ended")
+}

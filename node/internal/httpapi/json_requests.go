@@ -95,6 +95,10 @@ func (r *jsonReader) settlement(s *waystationv1.Settlement, l *wire.Limits) {
 			if !r.null() {
 				s.Cost = new(r.uint32())
 			}
+		case "started":
+			if !r.null() {
+				s.Started = new(r.bool())
+			}
 		case "hold_group":
 			s.HoldGroup = r.bool()
 		case "next":
@@ -171,7 +175,7 @@ func (r *jsonReader) deadLetterSelection(req *waystationv1.RedriveDeadLettersReq
 		case "until":
 			req.Until = r.timestamp()
 		case "rate":
-			req.Rate = r.uint32()
+			req.Rate = uint32(r.count(32, apijson.ParseWholePerSecond))
 			return
 		default:
 			r.failUnknownField()

@@ -79,7 +79,7 @@ func TestPullReleasesWhatDoesNotFit(t *testing.T) {
 			subs[1].answer(0, false, list...)
 			out.expect(t, "pulled", 1, nil)
 			calls := slices.DeleteFunc(subs[1].calls.take(), func(v any) bool { return v == "drain" })
-			testkit.Equal(t, "released", calls, []any{delivery.Settlement{Repo: c.repos[1], Seq: 2, Token: 50, Outcome: delivery.OutcomeRelease}})
+			testkit.Equal(t, "released", calls, []any{delivery.Settlement{Repo: c.repos[1], Seq: 2, Token: 50, Outcome: delivery.OutcomeRelease, Unstarted: true}})
 			subs[1].answers.one(t)(nil)
 			subs[1].calls.expect(t, "after the last answer", "close")
 		})

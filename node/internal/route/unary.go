@@ -63,6 +63,9 @@ func fillSettlement(p *waystationv1.Settlement, s *delivery.Settlement) {
 	p.RepoId, p.Sequence, p.LeaseToken = s.Repo, uint64(s.Seq), uint64(s.Token)
 	p.Outcome, p.Error, p.Result, p.RetryAfterMs = waystationv1.Outcome(s.Outcome), s.Error, s.Result, s.RetryAfterMs
 	p.Uncharged, p.HoldGroup, p.Cost, p.Next = s.Uncharged, s.HoldGroup, s.Cost, s.Next
+	if p.Started = nil; s.Unstarted || s.Outcome == delivery.OutcomeRelease {
+		p.Started = new(!s.Unstarted)
+	}
 }
 
 // Renew implements api.Delivery.

@@ -16,7 +16,7 @@ type Account struct {
 
 // Merge is Loan.Merge. Trials of an earlier hold do not count.
 func (a *Account) Merge(other Loan) {
-	if other.Hold.Epoch > a.Loan.Hold.Epoch {
+	if other.Hold.Follows(a.Loan.Hold) {
 		a.Trials = 0
 	}
 	a.Loan.Merge(other)

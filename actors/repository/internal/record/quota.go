@@ -14,21 +14,28 @@ type Quota struct {
 	Budget         uint64 // the sum of the costs per BudgetPeriodMs
 	BudgetPeriodMs uint64
 	MaxInFlight    uint64
+	Resumes        uint32 // how often the group was resumed from LevelCombined on: see Hold
 }
 
-// quotaSection tags Quota in a group's settings. The number is stored.
-const quotaSection = 16
+// quotaSection and resumesSection tag Quota in a group's settings. The numbers are stored.
+const quotaSection, resumesSection = 16, 20
 
 func (x *Quota) appendQuota(b []byte) []byte {
-	if *x == (Quota{}) {
-		return b
+	if *x != (Quota{Resumes: x.Resumes}) {
+		b = AppendUvarints(append(b, quotaSection), x.RatePeriodMs, x.Budget, x.BudgetPeriodMs, x.MaxInFlight)
 	}
-	return AppendUvarints(append(b, quotaSection), x.RatePeriodMs, x.Budget, x.BudgetPeriodMs, x.MaxInFlight)
+	if x.Resumes != 0 {
+		b = AppendUvarints(append(b, resumesSection), x.Resumes)
+	}
+	return b
 }
 
 func (x *Quota) decodeQuota(d *decode.Decoder) {
 	if d.Tag(quotaSection) {
-		*x = Quota{d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()}
+		x.RatePeriodMs, x.Budget, x.BudgetPeriodMs, x.MaxInFlight = d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()
+	}
+	if d.Tag(resumesSection) {
+		x.Resumes = uint32(d.Uvarint())
 	}
 }
 
@@ -60,9 +67,15 @@ func (a *Amount) Read(d *decode.Decoder) { readUvarints(d, a[:]) }
 
 // Hold stops a whole group until a time, and then lets it start gradually.
 type Hold struct {
-	Epoch   uint64 // a later hold has a higher one; 0: the group was never held
+	Epoch   uint64 // a later hold has a higher one; 0: the group was not held since it was resumed
 	UntilMs int64  // log time
 	Answers uint64 // packets that were granted and finished since
+	Resumes uint32 // Quota.Resumes when it began; a higher one ends the hold
+}
+
+// Follows reports whether h began after other, or has ended it.
+func (h *Hold) Follows(other Hold) bool {
+	return h.Resumes > other.Resumes || h.Resumes == other.Resumes && h.Epoch > other.Epoch
 }
 
 // HoldAnswers is the number of answers that end a hold.
@@ -95,28 +108,32 @@ func (l *Loan) Share() (share Amount) {
 
 // Merge adds what other knows.
 func (l *Loan) Merge(other Loan) {
-	untilMs := max(l.Hold.UntilMs, other.Hold.UntilMs)
-	if other.Hold.Epoch < l.Hold.Epoch {
+	if l.Hold.Resumes == other.Hold.Resumes { // a later hold does not shorten an earlier one
+		l.Hold.UntilMs = max(l.Hold.UntilMs, other.Hold.UntilMs)
+		other.Hold.UntilMs = l.Hold.UntilMs
+	}
+	if l.Hold.Follows(other.Hold) {
 		other.Lent[ResourceTrials], other.Returned[ResourceTrials], other.Hold = 0, 0, l.Hold
-	} else if other.Hold.Epoch > l.Hold.Epoch {
+	} else if other.Hold.Follows(l.Hold) {
 		l.Lent[ResourceTrials], l.Returned[ResourceTrials], l.Hold = 0, 0, other.Hold
 	}
-	l.Hold.UntilMs, l.Hold.Answers = untilMs, max(l.Hold.Answers, other.Hold.Answers)
+	l.Hold.Answers = max(l.Hold.Answers, other.Hold.Answers)
 	for i := range l.Lent {
 		l.Lent[i], l.Returned[i] = max(l.Lent[i], other.Lent[i]), max(l.Returned[i], other.Returned[i])
 	}
 }
 
-// Append appends the encoding to b.
+// Append appends the encoding to b. Resumes shares a number with Answers, so that older records stay valid.
 func (l *Loan) Append(b []byte) []byte {
-	return AppendUvarints(l.Returned.Append(l.Lent.Append(b)), l.Hold.Epoch, uint64(l.Hold.UntilMs), l.Hold.Answers)
+	return AppendUvarints(l.Returned.Append(l.Lent.Append(b)), l.Hold.Epoch, uint64(l.Hold.UntilMs), uint64(l.Hold.Resumes)<<32|l.Hold.Answers)
 }
 
 // Read reads what Append wrote.
 func (l *Loan) Read(d *decode.Decoder) {
 	l.Lent.Read(d)
 	l.Returned.Read(d)
-	l.Hold = Hold{d.Uvarint(), int64(d.Uvarint()), d.Uvarint()}
+	epoch, untilMs, counts := d.Uvarint(), int64(d.Uvarint()), d.Uvarint()
+	l.Hold = Hold{epoch, untilMs, uint64(uint32(counts)), uint32(counts >> 32)}
 }
 
 // Decode is Read for a whole message.

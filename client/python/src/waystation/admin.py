@@ -683,6 +683,18 @@ class UpdateGroupResponse(TypedDict):
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
     """Flow is set in a page of ListGroups, and by GetGroupHistory."""
+    resumed: NotRequired[Resumed]
+    """Resumed is set if the request had paused: false. Older nodes omit it, and end no hold."""
+
+
+class Resumed(TypedDict):
+    """Resumed says what resuming a group has done."""
+    pause_ended: bool
+    """PauseEnded is true if the group was paused."""
+    hold_ended: bool
+    """HoldEnded is true if the group was held, or was starting gradually after a hold."""
+    held_until: NotRequired[datetime]
+    """HeldUntil is the end of a hold that continues, because the cluster is below feature level 13."""
 
 
 class DeleteGroupResponse(TypedDict):
@@ -2206,7 +2218,7 @@ class Admin:
         self,
         group: str,
     ) -> UpdateGroupResponse:
-        """ResumeGroup ends a pause.
+        """ResumeGroup ends a pause, and a hold by a worker.
         """
         request = Request("POST", "/v1/groups/{}/resume", (group,), {}, None, "ResumeGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, self._send(request))
@@ -3210,7 +3222,7 @@ class AsyncAdmin:
         self,
         group: str,
     ) -> UpdateGroupResponse:
-        """ResumeGroup ends a pause.
+        """ResumeGroup ends a pause, and a hold by a worker.
         """
         request = Request("POST", "/v1/groups/{}/resume", (group,), {}, None, "ResumeGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, await self._send(request))
@@ -3801,7 +3813,8 @@ _SHAPES: Shapes = {
     "GroupCounts": {"waiting": "int64", "in_flight": "int64", "delayed": "int64", "dead": "int64", "oldest_accepted_at": "time", "held_until": "time", "debounced": "int64", "backing_off": "int64"},
     "GroupFlow": {"catch_up": "duration", "rates": "GroupRates", "rate_used": "int64", "budget_used": "int64", "variants": "VariantFlow"},
     "VariantFlow": {"rates": "VariantFlowGroupRates"},
-    "UpdateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "counts": "GroupCounts", "flow": "GroupFlow"},
+    "UpdateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "counts": "GroupCounts", "flow": "GroupFlow", "resumed": "Resumed"},
+    "Resumed": {"held_until": "time"},
     "ListGroupsResponse": {"groups": "Group"},
     "Group": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "counts": "GroupCounts", "flow": "GroupFlow"},
     "GetGroupHistoryResponse": {"group": "Group", "minutes": "GroupMinute", "forecast": "ForecastMinute"},

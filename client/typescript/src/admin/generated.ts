@@ -799,6 +799,18 @@ export interface UpdateGroupResponse {
   counts?: GroupCounts;
   /** Flow is set in a page of ListGroups, and by GetGroupHistory. */
   flow?: GroupFlow;
+  /** Resumed is set if the request had paused: false. Older nodes omit it, and end no hold. */
+  resumed?: Resumed;
+}
+
+/** Resumed says what resuming a group has done. */
+export interface Resumed {
+  /** PauseEnded is true if the group was paused. */
+  pauseEnded: boolean;
+  /** HoldEnded is true if the group was held, or was starting gradually after a hold. */
+  holdEnded: boolean;
+  /** HeldUntil is the end of a hold that continues, because the cluster is below feature level 13. */
+  heldUntil?: Date;
 }
 
 export interface DeleteGroupResponse {
@@ -2654,7 +2666,8 @@ const shapes: Shapes = {
   GroupRates: [["arrived", "arrived", ""], ["done", "done", ""], ["failed", "failed", ""], ["growth", "growth", ""], ["packetSeconds", "packet_seconds", ""]],
   VariantFlow: [["name", "name", ""], ["workers", "workers", ""], ["rates", "rates", "VariantFlowGroupRates"]],
   VariantFlowGroupRates: [["done", "done", ""], ["failed", "failed", ""], ["packetSeconds", "packet_seconds", ""]],
-  UpdateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
+  UpdateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"], ["resumed", "resumed", "Resumed"]],
+  Resumed: [["pauseEnded", "pause_ended", ""], ["holdEnded", "hold_ended", ""], ["heldUntil", "held_until", "time"]],
   DeleteGroupResponse: [["deleted", "deleted", ""]],
   ListGroupsResponse: [["groups", "groups", "Group"], ["total", "total", ""], ["unanswered", "unanswered", ""]],
   Group: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
@@ -2882,7 +2895,7 @@ export class Admin {
     return invoke(this.#send, shapes, route, [group], {}, options) as Promise<UpdateGroupResponse>;
   }
 
-  /** ResumeGroup ends a pause. */
+  /** ResumeGroup ends a pause, and a hold by a worker. */
   resumeGroup(group: string, options?: AdminOptions): Promise<UpdateGroupResponse> {
     const route = { method: "POST", path: "/v1/groups/{group}/resume", fixed: "", query: [], request: "ResumeGroupRequest", answer: "UpdateGroupResponse", idempotent: false, lasts: false };
     return invoke(this.#send, shapes, route, [group], {}, options) as Promise<UpdateGroupResponse>;

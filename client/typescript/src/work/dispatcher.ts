@@ -128,7 +128,7 @@ export class Dispatcher {
 
   private release(lane: Lane): void {
     const [first] = lane.queue;
-    if (first !== undefined) this.ledger.settle(lane, first, releaseSettlement(first));
+    if (first !== undefined) this.ledger.settle(lane, first, releaseSettlement(first, false));
   }
 
   private start(lane: Lane): void {
@@ -186,6 +186,7 @@ export class Dispatcher {
     for (const packet of packets) {
       // If a batch fails after all its packets are marked, the last one takes the failure.
       const fails = failed && (!packet.finished || settled === packets.length - 1);
+      if (fails && interrupted && !(call.reason instanceof LeaseLost)) this.ledger.settle(lane, packet, releaseSettlement(packet, true));
       if (fails ? interrupted : !packet.finished) break;
       const settlement = fails ? failedSettlement(packet, error) : doneSettlement(packet);
       this.ledger.settle(lane, packet, settlement);

@@ -22,6 +22,8 @@ export interface Settlement extends LeaseRef {
   retryAfterMs: number;
   uncharged: boolean;
   holdGroup: boolean;
+  /** With a release: a handler had begun, so the packet stays charged to its group's limits. */
+  started: boolean;
   cost: number | undefined;
   /** Encoded packets. */
   next: Uint8Array[] | undefined;
@@ -68,7 +70,7 @@ export class WorkRequestWriter {
     w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
     w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, config.existingGroup);
     w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
-    w.uint(38, config.timeLimitMs).end(start);
+    w.uint(38, config.timeLimitMs).bool(46, true).end(start);
   }
 
   settle(s: Settlement): void {
@@ -76,7 +78,7 @@ export class WorkRequestWriter {
     const start = w.begin(2);
     w.string(1, s.repo).uint(2, s.sequence).uint(3, s.token).uint(4, s.outcome).string(5, s.error);
     if (s.result !== undefined) w.bytes(6, s.result);
-    w.uint(7, s.retryAfterMs).bool(8, s.uncharged).bool(10, s.holdGroup);
+    w.uint(7, s.retryAfterMs).bool(8, s.uncharged).bool(10, s.holdGroup).bool(12, s.started);
     if (s.cost !== undefined) w.presentUint(9, s.cost);
     if (s.next !== undefined) for (const packet of s.next) w.header(11, packet.length).raw(packet); // also if it is empty
     w.end(start);

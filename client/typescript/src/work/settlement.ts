@@ -20,6 +20,7 @@ function newSettlement(packet: Delivery, outcome: Outcome): Settlement {
     retryAfterMs: 0,
     uncharged: false,
     holdGroup: false,
+    started: false,
     cost: packet.reportedCost,
     next: undefined,
     sent: false,
@@ -55,8 +56,8 @@ export function failedSettlement(packet: Delivery, error: unknown): Settlement {
 }
 
 /** Returns the packet and the later ones of its lease, uncharged. */
-export function releaseSettlement(packet: Delivery): Settlement {
-  return newSettlement(packet, Outcome.Release);
+export function releaseSettlement(packet: Delivery, started: boolean): Settlement {
+  return { ...newSettlement(packet, Outcome.Release), started };
 }
 
 /** Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */

@@ -91,7 +91,10 @@ type CountGroupResponse struct {
 	Index  uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	TimeMs int64  `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	// KeepMs is how long the group's namespace keeps settled packets.
-	KeepMs        uint64 `protobuf:"varint,5,opt,name=keep_ms,json=keepMs,proto3" json:"keep_ms,omitempty"`
+	KeepMs uint64 `protobuf:"varint,5,opt,name=keep_ms,json=keepMs,proto3" json:"keep_ms,omitempty"`
+	// Held is true during a hold and the gradual start after it. HeldUntilMs is 0 once the hold's time has passed.
+	Held          bool  `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"`
+	HeldUntilMs   int64 `protobuf:"varint,7,opt,name=held_until_ms,json=heldUntilMs,proto3" json:"held_until_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -157,6 +160,20 @@ func (x *CountGroupResponse) GetTimeMs() int64 {
 func (x *CountGroupResponse) GetKeepMs() uint64 {
 	if x != nil {
 		return x.KeepMs
+	}
+	return 0
+}
+
+func (x *CountGroupResponse) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+func (x *CountGroupResponse) GetHeldUntilMs() int64 {
+	if x != nil {
+		return x.HeldUntilMs
 	}
 	return 0
 }
@@ -290,13 +307,15 @@ const file_waystation_peer_v1_group_control_proto_rawDesc = "" +
 	"\x11CountGroupRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x1c\n" +
-	"\tnamespace\x18\x03 \x01(\rR\tnamespace\"\x92\x01\n" +
+	"\tnamespace\x18\x03 \x01(\rR\tnamespace\"\xca\x01\n" +
 	"\x12CountGroupResponse\x12\x18\n" +
 	"\apackets\x18\x01 \x01(\x04R\apackets\x12\x1a\n" +
 	"\bcounting\x18\x02 \x01(\bR\bcounting\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x17\n" +
 	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\x12\x17\n" +
-	"\akeep_ms\x18\x05 \x01(\x04R\x06keepMs\"\x9f\x01\n" +
+	"\akeep_ms\x18\x05 \x01(\x04R\x06keepMs\x12\x12\n" +
+	"\x04held\x18\x06 \x01(\bR\x04held\x12\"\n" +
+	"\rheld_until_ms\x18\a \x01(\x03R\vheldUntilMs\"\x9f\x01\n" +
 	"\x10MarkGroupRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +

@@ -31,15 +31,18 @@ type BorrowRequest struct {
 	Term   uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	Number uint64 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
 	// Loan is an encoded repository.Loan.
-	Loan          []byte   `protobuf:"bytes,5,opt,name=loan,proto3" json:"loan,omitempty"`
-	Used          []uint64 `protobuf:"varint,6,rep,packed,name=used,proto3" json:"used,omitempty"`
-	Need          []uint64 `protobuf:"varint,7,rep,packed,name=need,proto3" json:"need,omitempty"`
-	Want          []uint64 `protobuf:"varint,8,rep,packed,name=want,proto3" json:"want,omitempty"`
-	Cap           []uint64 `protobuf:"varint,9,rep,packed,name=cap,proto3" json:"cap,omitempty"`
-	Ticket        uint64   `protobuf:"varint,10,opt,name=ticket,proto3" json:"ticket,omitempty"`
-	Queued        bool     `protobuf:"varint,11,opt,name=queued,proto3" json:"queued,omitempty"`
-	Lacks         uint32   `protobuf:"varint,12,opt,name=lacks,proto3" json:"lacks,omitempty"`
-	Last          bool     `protobuf:"varint,13,opt,name=last,proto3" json:"last,omitempty"`
+	Loan   []byte   `protobuf:"bytes,5,opt,name=loan,proto3" json:"loan,omitempty"`
+	Used   []uint64 `protobuf:"varint,6,rep,packed,name=used,proto3" json:"used,omitempty"`
+	Need   []uint64 `protobuf:"varint,7,rep,packed,name=need,proto3" json:"need,omitempty"`
+	Want   []uint64 `protobuf:"varint,8,rep,packed,name=want,proto3" json:"want,omitempty"`
+	Cap    []uint64 `protobuf:"varint,9,rep,packed,name=cap,proto3" json:"cap,omitempty"`
+	Ticket uint64   `protobuf:"varint,10,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	Queued bool     `protobuf:"varint,11,opt,name=queued,proto3" json:"queued,omitempty"`
+	Lacks  uint32   `protobuf:"varint,12,opt,name=lacks,proto3" json:"lacks,omitempty"`
+	Last   bool     `protobuf:"varint,13,opt,name=last,proto3" json:"last,omitempty"`
+	// Priority is the rank plus 1. Older nodes send 0, which counts as normal.
+	Priority      uint32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
+	More          bool   `protobuf:"varint,15,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -165,6 +168,20 @@ func (x *BorrowRequest) GetLast() bool {
 	return false
 }
 
+func (x *BorrowRequest) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *BorrowRequest) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
 // BorrowResponse is lease.ShareAnswer.
 type BorrowResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -173,6 +190,7 @@ type BorrowResponse struct {
 	Served        bool                   `protobuf:"varint,3,opt,name=served,proto3" json:"served,omitempty"`
 	Queued        bool                   `protobuf:"varint,4,opt,name=queued,proto3" json:"queued,omitempty"`
 	Lacks         uint32                 `protobuf:"varint,5,opt,name=lacks,proto3" json:"lacks,omitempty"`
+	ByPriority    bool                   `protobuf:"varint,6,opt,name=by_priority,json=byPriority,proto3" json:"by_priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -240,6 +258,13 @@ func (x *BorrowResponse) GetLacks() uint32 {
 		return x.Lacks
 	}
 	return 0
+}
+
+func (x *BorrowResponse) GetByPriority() bool {
+	if x != nil {
+		return x.ByPriority
+	}
+	return false
 }
 
 type NotifyBorrowerRequest struct {
@@ -343,7 +368,7 @@ var File_waystation_peer_v1_loan_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\n" +
-	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\xab\x02\n" +
+	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\xdb\x02\n" +
 	"\rBorrowRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
@@ -358,13 +383,17 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	" \x01(\x04R\x06ticket\x12\x16\n" +
 	"\x06queued\x18\v \x01(\bR\x06queued\x12\x14\n" +
 	"\x05lacks\x18\f \x01(\rR\x05lacks\x12\x12\n" +
-	"\x04last\x18\r \x01(\bR\x04last\"|\n" +
+	"\x04last\x18\r \x01(\bR\x04last\x12\x1a\n" +
+	"\bpriority\x18\x0e \x01(\rR\bpriority\x12\x12\n" +
+	"\x04more\x18\x0f \x01(\bR\x04more\"\x9d\x01\n" +
 	"\x0eBorrowResponse\x12\x12\n" +
 	"\x04loan\x18\x01 \x01(\fR\x04loan\x12\x10\n" +
 	"\x03cap\x18\x02 \x03(\x04R\x03cap\x12\x16\n" +
 	"\x06served\x18\x03 \x01(\bR\x06served\x12\x16\n" +
 	"\x06queued\x18\x04 \x01(\bR\x06queued\x12\x14\n" +
-	"\x05lacks\x18\x05 \x01(\rR\x05lacks\"_\n" +
+	"\x05lacks\x18\x05 \x01(\rR\x05lacks\x12\x1f\n" +
+	"\vby_priority\x18\x06 \x01(\bR\n" +
+	"byPriority\"_\n" +
 	"\x15NotifyBorrowerRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +

@@ -1874,6 +1874,8 @@ type DeliverOpen struct {
 	ExtraPackets bool `protobuf:"varint,36,opt,name=extra_packets,json=extraPackets,proto3" json:"extra_packets,omitempty"`
 	// GrowingLeases is as in waystation.v1.WorkOpen.
 	GrowingLeases bool `protobuf:"varint,45,opt,name=growing_leases,json=growingLeases,proto3" json:"growing_leases,omitempty"`
+	// HidesStarts is true for a stream without waystation.v1.WorkOpen.reports_started.
+	HidesStarts   bool `protobuf:"varint,46,opt,name=hides_starts,json=hidesStarts,proto3" json:"hides_starts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1988,6 +1990,13 @@ func (x *DeliverOpen) GetExtraPackets() bool {
 func (x *DeliverOpen) GetGrowingLeases() bool {
 	if x != nil {
 		return x.GrowingLeases
+	}
+	return false
+}
+
+func (x *DeliverOpen) GetHidesStarts() bool {
+	if x != nil {
+		return x.HidesStarts
 	}
 	return false
 }
@@ -3251,7 +3260,7 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\brenewals\x18\x05 \x03(\v2\".waystation.peer.v1.DeliverRenewalR\brenewals\x12\x14\n" +
 	"\x05drain\x18\x06 \x01(\bR\x05drain\x12\x18\n" +
 	"\arelease\x18\a \x01(\bR\arelease\x121\n" +
-	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\xe0\x02\n" +
+	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\x83\x03\n" +
 	"\vDeliverOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -3264,7 +3273,8 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\aversion\x18  \x01(\tR\aversion\x12!\n" +
 	"\flarge_leases\x18# \x01(\bR\vlargeLeases\x12#\n" +
 	"\rextra_packets\x18$ \x01(\bR\fextraPackets\x12%\n" +
-	"\x0egrowing_leases\x18- \x01(\bR\rgrowingLeases\"^\n" +
+	"\x0egrowing_leases\x18- \x01(\bR\rgrowingLeases\x12!\n" +
+	"\fhides_starts\x18. \x01(\bR\vhidesStarts\"^\n" +
 	"\x11DeliverSettlement\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x129\n" +
 	"\n" +

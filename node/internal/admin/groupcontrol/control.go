@@ -186,6 +186,21 @@ func keepWarning(ctx context.Context, atMs, nowMs int64, keep time.Duration) str
 
 // count asks all partitions for the group's packets.
 func (c *Control) count(ctx context.Context, id repository.GroupID) (*count, error) {
+	answers, err := c.askLeaders(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	sum := &count{group: id}
+	for _, x := range answers {
+		sum.packets, sum.counting = sum.packets+x.GetPackets(), sum.counting || x.GetCounting()
+		sum.keepMs = max(sum.keepMs, x.GetKeepMs())
+		sum.positions = append(sum.positions, position{x.GetIndex(), x.GetTimeMs()})
+	}
+	return sum, nil
+}
+
+// askLeaders returns the count of each partition. After an error, some are empty or nil.
+func (c *Control) askLeaders(ctx context.Context, id repository.GroupID) ([]*peerv1.CountGroupResponse, error) {
 	answers := make([]*peerv1.CountGroupResponse, len(c.cfg.Partitions))
 	remedy := "nothing has changed: see `status`, and try again"
 	if c.cfg.FeatureLevel() < repository.LevelManaged {
@@ -200,16 +215,7 @@ func (c *Control) count(ctx context.Context, id repository.GroupID) (*count, err
 		}
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	sum := &count{group: id}
-	for _, x := range answers {
-		sum.packets, sum.counting = sum.packets+x.GetPackets(), sum.counting || x.GetCounting()
-		sum.keepMs = max(sum.keepMs, x.GetKeepMs())
-		sum.positions = append(sum.positions, position{x.GetIndex(), x.GetTimeMs()})
-	}
-	return sum, nil
+	return answers, err
 }
 
 // mark makes every partition apply a mark at its position. All attempts carry the same request

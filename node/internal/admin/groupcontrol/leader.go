@@ -60,6 +60,7 @@ func (s *leaderService) count(ctx context.Context, q *peerv1.CountGroupRequest) 
 		}
 		_, limits, _ := m.Namespace(namespace.ID(q.GetNamespace())) // it exists, because its group does
 		resp = &peerv1.CountGroupResponse{Packets: x.Unsettled, Counting: !x.Final, KeepMs: limits.KeepMs, Index: x.Index, TimeMs: x.AtMs}
+		resp.Held, resp.HeldUntilMs = s.hold(m, repository.PartitionID(q.GetPartition()), repository.GroupID(q.GetGroup()))
 		return nil
 	})
 	s.awaitTime(resp.GetTimeMs() + 1) // a purge tells a packet that is redriven after its count only by the time

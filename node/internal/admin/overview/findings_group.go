@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,9 +44,7 @@ func (c groupCheck) run() {
 			c.reportLane(kind, lanes[at], c.extent(lanes[at], counts[cause]))
 		}
 	}
-	held := slices.IndexFunc(lanes, func(l *peerv1.InspectedLane) bool {
-		return l.GetLane().GetStatus().GetReason() == string(diagnosis.Held)
-	})
+	held, limited := waitingFor(lanes, diagnosis.Held), waitingFor(lanes, diagnosis.RateLimited, diagnosis.OverBudget, diagnosis.MaxInFlight)
 	switch oldest := slices.IndexFunc(lanes, func(l *peerv1.InspectedLane) bool { return !causeOf(l).IsStuck() }); {
 	case c.config.Paused:
 		resume := "group resume " + name
@@ -53,14 +52,19 @@ func (c groupCheck) run() {
 			resume = "group resume -- " + name
 		}
 		c.report(groupPaused, "no worker gets a packet; "+count(c.seen.GetUnsettled(), "packet waits", "packets wait"), resume)
+	case held != nil:
+		f := c.report(groupHeld, "a worker has held the whole group, because the service that it calls refused or failed", held.GetLane().GetStatus().GetRemedy())
+		if c.isBehind(held) {
+			f.Severity = warning
+		}
 	case oldest >= 0 && counts[diagnosis.CauseNoWorker] == 0 && c.isBehind(lanes[oldest]):
 		more := "The group has " + count(c.seen.GetUnsettled(), "unsettled packet", "unsettled packets")
 		if c.falling {
 			more += ", and their number grows"
 		}
-		c.reportLane(groupBehind, lanes[oldest], more+".")
-	case held >= 0:
-		c.report(groupHeld, "a worker has held the whole group, because the service that it calls refused or failed", "workers --group "+name)
+		if f := c.reportLane(groupBehind, cmp.Or(limited, lanes[oldest]), more+"."); limited != nil {
+			f.Remedy = "Raise the limit if the service that the workers call allows it, or send less."
+		}
 	}
 	if n := c.seen.GetOpenBreakers(); n > 0 {
 		c.report(breakersOpen, count(n, "worker takes", "workers take")+" no packets, after failures in a row", "workers --group "+name)
@@ -71,6 +75,16 @@ func (c groupCheck) run() {
 	if n := c.seen.GetDead(); n > uint64(counts[diagnosis.CauseBlocked]) { // otherwise each is reported as blocking
 		c.report(deadLetters, count(n, "packet was", "packets were")+" given up", "dead list --group "+name)
 	}
+}
+
+// waitingFor returns the first lane with one of the reasons, or nil.
+func waitingFor(lanes []*peerv1.InspectedLane, reasons ...diagnosis.Reason) *peerv1.InspectedLane {
+	for _, l := range lanes {
+		if slices.Contains(reasons, diagnosis.Reason(l.GetLane().GetStatus().GetReason())) {
+			return l
+		}
+	}
+	return nil
 }
 
 func (c groupCheck) isBehind(oldest *peerv1.InspectedLane) bool {
@@ -100,11 +114,12 @@ func (c groupCheck) report(k Kind, reason, command string) *waystationv1.Finding
 }
 
 // reportLane reports a finding whose reason is a lane's status, followed by more.
-func (c groupCheck) reportLane(k Kind, l *peerv1.InspectedLane, more string) {
+func (c groupCheck) reportLane(k Kind, l *peerv1.InspectedLane, more string) *waystationv1.Finding {
 	x := l.GetLane()
 	f := c.report(k, x.GetStatus().GetText(), x.GetStatus().GetRemedy())
 	f.RepoId, f.Since, f.Reason = x.GetRepoId(), x.GetSince(), strings.TrimSpace(f.GetReason()+" "+more)
 	c.findings[len(c.findings)-1].withoutErrors = strings.TrimSpace(sentence(textWithoutErrors(l)) + " " + more)
+	return f
 }
 
 func count[N uint32 | uint64](n N, one, many string) string {

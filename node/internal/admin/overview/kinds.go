@@ -97,7 +97,7 @@ var kinds = []kindInfo{
 	{MemoryHigh, warning, "A node uses more memory than its limit", "Look for clients that leave connections open, or raise --memory-limit. Otherwise restart the node, and report the leak."},
 	{CertificateExpiring, warning, "A certificate expires soon", "Renew the certificate. The node needs no restart."},
 	{backupOld, warning, "The last backup is old", "Read the output of the last backup job, and make a backup now."},
-	{groupHeld, notice, "A group is held", "Wait: the group resumes by itself once a trial packet succeeds."},
+	{groupHeld, notice, "A group is held", "Repair the service that the workers call, and resume the group. Or wait: it resumes by itself once a trial packet succeeds."},
 	{groupPaused, notice, "A group is paused", "Resume the group when its workers are ready."},
 	{nodeChanging, notice, "A node is starting or leaving", "Wait until it has finished before you stop another node."},
 	{nodeInsecure, notice, "A node is not secured", "Set up TLS and keys, unless everybody who can reach the node is trusted."},

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -106,6 +108,19 @@ func TestWithdrawnWorkIsRefused(t *testing.T) {
 
 		testkit.Must(r.DeleteGroup(t.Context(), &waystationv1.DeleteGroupRequest{Name: "agents"}))
 		a.late(handle, "group does not exist")
+	})
+}
+
+func TestWorkThatWasNotStartedUsesNoLimit(t *testing.T) {
+	withRelay(t, func(t *testing.T, r *relay) {
+		limit := &waystationv1.GroupSettings{RateLimit: new(uint32(1)), RatePeriod: durationpb.New(time.Hour)}
+		testkit.Must(r.UpdateGroup(t.Context(), &waystationv1.UpdateGroupRequest{Name: "agents", Settings: limit}))
+		a := r.agent()
+		a.send("acme/api", "work")
+		for _, started := range []bool{false, true} {
+			a.call("give_back", args{"handle": a.take(5).want(t, "taken", true)["handle"], "outcome": "later", "reason": "x", "started": started})
+		}
+		a.take(5).want(t, "taken", false)
 	})
 }
 

@@ -23,6 +23,7 @@ type giveBackInput struct {
 	Outcome      string `json:"outcome" jsonschema:"later: not now or not by you; no attempt is counted. failed: it is tried again, and becomes a dead letter after the group's last attempt. rejected: nobody can do it; it becomes a dead letter at once"`
 	Reason       string `json:"reason" jsonschema:"the next agent and the sender can read it"`
 	DelaySeconds uint32 `json:"delay_seconds,omitempty" jsonschema:"the least time before anybody gets the work again, at most 86400"`
+	Started      bool   `json:"started,omitempty" jsonschema:"with later: true if you have worked on it, so that it counts against the group's limits"`
 }
 
 type settleOutput struct {
@@ -47,6 +48,7 @@ func (t *tools) giveBack(ctx context.Context, in giveBackInput) (*settleOutput, 
 	s := &waystationv1.Settlement{Outcome: waystationv1.Outcome_DEAD, Error: shortError(in.Reason)}
 	if in.Outcome != "rejected" {
 		s.Outcome, s.RetryAfterMs, s.Uncharged = waystationv1.Outcome_RETRY, in.DelaySeconds*1000, in.Outcome == "later"
+		s.Started = new(in.Started || in.Outcome != "later")
 	}
 	dead, err := t.settleFor(ctx, in.Handle, s)
 	switch {

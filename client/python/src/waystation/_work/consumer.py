@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Self
 
 from .._errors import WaystationError
 from .options import MAX_CREDIT, StreamOptions, check_count
-from .outcomes import RELEASED, Verdict, failure, success
+from .outcomes import RELEASED, UNSTARTED, Verdict, failure, success
 from .packet import Packet
 from .session import Session
 from .stream import WorkStream
@@ -119,9 +119,9 @@ class Consumer(Session):
         """Settle a packet as if a handler had raised `error`."""
         self._conclude(packet, failure(error, packet._cost))
 
-    def give_back(self, packet: Packet) -> None:
-        """Release a packet for any worker, without charging an attempt."""
-        self._conclude(packet, RELEASED)
+    def give_back(self, packet: Packet, *, started: bool = True) -> None:
+        """Release a packet for any worker, without charging an attempt. An unstarted one uses no limit either."""
+        self._conclude(packet, RELEASED if started else UNSTARTED)
 
     def _conclude(self, packet: Packet, verdict: Verdict) -> None:
         with self.lock:

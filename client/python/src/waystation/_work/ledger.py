@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import deque
 
 from .._errors import WaystationError
-from .outcomes import DONE, PLAIN_DONE, RELEASED, Retry, Verdict, failure
+from .outcomes import DONE, PLAIN_DONE, UNSTARTED, Retry, Verdict, failure
 from .pacing import RoundTrip
 from .packet import Packet
 from .response import Grant
@@ -128,7 +128,7 @@ class Ledger:
 
     def release(self, lane: Lane) -> None:
         """Release the queued packets of a lane that is not running."""
-        self.settle(lane, lane.queue[0], RELEASED)
+        self.settle(lane, lane.queue[0], UNSTARTED)
 
     def on_answers(
         self, repo: str, sequences: list[int], error: WaystationError | None, now: float

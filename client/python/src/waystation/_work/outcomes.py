@@ -73,7 +73,8 @@ class Verdict(NamedTuple):
 
 
 PLAIN_DONE = Verdict(DONE, {})
-RELEASED = Verdict(RELEASE, {}, tried=False)
+RELEASED = Verdict(RELEASE, {"started": True}, tried=False)
+UNSTARTED = Verdict(RELEASE, {}, tried=False)  # the packet uses none of its group's limits
 
 
 def success(packet: Packet, value: object) -> Verdict:

@@ -18,7 +18,7 @@ from .. import _proto
 from .._errors import WaystationError, error_from_proto
 from .ledger import Lane, Ledger
 from .options import HEARTBEAT, StreamOptions
-from .outcomes import DONE, OUTCOME_NAMES, PLAIN_DONE, RELEASED, Settled, Verdict
+from .outcomes import DONE, OUTCOME_NAMES, PLAIN_DONE, RELEASE, RELEASED, Settled, Verdict
 from .packet import Origin
 from .response import Grant, Response
 
@@ -175,7 +175,7 @@ class Session:
         count = 0
         for verdict in verdicts:
             packet, count = packets[count], count + 1
-            if verdict.outcome != DONE and packet._cancelled:
+            if verdict.outcome not in (DONE, RELEASE) and packet._cancelled:
                 verdict = RELEASED  # the packet is not at fault; this matters if the lease was regained
             self.ledger.settle(lane, packet, verdict)
             if verdict.outcome != DONE:

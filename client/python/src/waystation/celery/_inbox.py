@@ -234,7 +234,7 @@ class Inbox:
             if packet is None:
                 return None
             if packet.cancelled:
-                source.give_back(packet)
+                source.give_back(packet, started=False)
                 continue
             try:
                 envelope = _message.decode(packet.content)
@@ -302,7 +302,7 @@ class Inbox:
 
     def _return_spare(self, feed: Feed) -> None:
         while feed.spare and isinstance(feed.source, Consumer):
-            feed.source.give_back(feed.spare.pop()[1])
+            feed.source.give_back(feed.spare.pop()[1], started=False)
 
     def _close_if_finished(self, feed: Feed) -> None:
         if feed.cancelled and not feed.unacked and isinstance(feed.source, Consumer):

@@ -1,0 +1,129 @@
+package delivery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// sendPriority sends one packet to each of n repositories in the given partitions. Their names begin with the
+// letter of their priority.
+func (d *deliveryHarness) sendPriority(letter string, n int, partitions string) {
+	var list [][]byte
+	for i := 0; len(list) < n; i++ {
+		if repo := fmt.Sprint(letter, i); strings.Contains(partitions, fmt.Sprint(d.partition(repo).ID())) {
+			list = append(list, actorstest.Packet(wire.PacketFields{RepoID: repo, Cost: 10, Priority: uint8(strings.Index("nhl", letter))}))
+		}
+	}
+	d.publish(list...)
+}
+
+// slowWorker needs the same time for each packet.
+type slowWorker struct {
+	*testWorker
+	each    time.Duration
+	running []timedDelivery // at is the end of the work
+}
+
+// priorities returns the letters of the next n packets that the worker starts.
+func (w *slowWorker) priorities(t *testing.T, n int) (letters string) {
+	for stalled := time.After(time.Hour); len(letters) < n; {
+		var finished <-chan time.Time
+		if len(w.running) > 0 {
+			finished = time.After(time.Until(w.running[0].at))
+		}
+		select {
+		case <-stalled:
+			t.Fatalf("only %d packets: %s", len(letters), letters)
+		case <-finished:
+			w.settle(done(&w.running[0].Delivery))
+			w.running = w.running[1:]
+		case <-w.Ready():
+			for _, x := range w.Take(n-len(letters), nil) {
+				letters, w.running = letters+x.Repo[:1], append(w.running, timedDelivery{x, time.Now().Add(w.each)})
+			}
+		}
+	}
+	return letters
+}
+
+const allPartitions = "01234567"
+
+// underEachLimit runs f with a worker that has begun a backlog of low priority.
+func underEachLimit(t *testing.T, lowIn string, f func(t *testing.T, d *deliveryHarness, w *slowWorker)) {
+	slots := func(n uint64) func(*repository.GroupConfig) {
+		return func(c *repository.GroupConfig) { c.MaxInFlight = n }
+	}
+	for name, c := range map[string]struct {
+		limit    func(*repository.GroupConfig)
+		handlers uint32
+		each     time.Duration
+	}{
+		"one slot":        {slots(1), 6, 50 * time.Millisecond},
+		"slots":           {slots(4), 6, 50 * time.Millisecond},
+		"many slots":      {slots(20), 30, 500 * time.Millisecond},
+		"few handlers":    {slots(4), 2, 2 * time.Second},
+		"a second":        {func(c *repository.GroupConfig) { c.RateLimit = 40 }, 6, time.Millisecond},
+		"a minute":        {perMinute(50), 6, 50 * time.Millisecond},
+		"a minute, slow":  {perMinute(50), 6, 3 * time.Second},
+		"budget":          {func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 300, 5000 }, 6, 50 * time.Millisecond},
+		"slots and rates": {func(c *repository.GroupConfig) { c.MaxInFlight, c.RateLimit, c.Budget = 4, 40, 300 }, 6, 50 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLimits(t, time.Millisecond, c.limit, func(t *testing.T, d *deliveryHarness) {
+				d.sendPriority("l", 400, lowIn)
+				w := &slowWorker{testWorker: d.open(SessionConfig{Credit: c.handlers}), each: c.each}
+				w.priorities(t, 20)
+				f(t, d, w)
+			})
+		})
+	}
+}
+
+func TestUrgentPacketOvertakesUnderALimit(t *testing.T) {
+	underEachLimit(t, allPartitions, func(t *testing.T, d *deliveryHarness, w *slowWorker) {
+		d.sendPriority("h", 1, "3")
+		if got := w.priorities(t, 16); !strings.Contains(got, "h") { // some were granted or had share already
+			t.Fatalf("the next packets are %s", got)
+		}
+	})
+}
+
+func TestPrioritiesShareALimit(t *testing.T) {
+	for _, in := range [][3]string{{allPartitions, allPartitions, allPartitions}, {"0", "12", "34567"}, {"5", "5", "5"}, {"0", allPartitions, allPartitions}} {
+		t.Run(fmt.Sprint(in), func(t *testing.T) {
+			underEachLimit(t, in[2], func(t *testing.T, d *deliveryHarness, w *slowWorker) {
+				d.sendPriority("h", 300, in[0])
+				d.sendPriority("n", 200, in[1])
+				w.priorities(t, 30)
+				got := w.priorities(t, 210) // 160, 40 and 10 would be exact; the last layout gives the lower two up to twice that
+				if h, n, l := strings.Count(got, "h"), strings.Count(got, "n"), strings.Count(got, "l"); h < 115 || n < 20 || l < 3 || l > 35 {
+					t.Fatalf("%d high, %d normal and %d low: %s", h, n, l, got)
+				}
+			})
+		})
+	}
+}
+
+func TestWorkerThatLeftKeepsNoShareFromTheVariant(t *testing.T) {
+	withLimits(t, time.Millisecond, func(c *repository.GroupConfig) {
+		c.MaxInFlight, c.Variant = 1, repository.Variant{Name: "canary", Share: 2000}
+	}, func(t *testing.T, d *deliveryHarness) {
+		canary := d.open(SessionConfig{Worker: "w", Variant: "canary", Credit: 1})
+		d.fill(30, 2)
+		first := canary.take(1)
+		testkit.Equal(t, "packets of the stable worker", len(testkit.Must(d.service.Pull(t.Context(), PullConfig{Group: "g"}))), 0)
+		canary.allDone(first)
+		got := []int{min(len(canary.workFor(900*time.Millisecond)), 2), len(canary.workFor(2 * time.Minute))}
+		if !slices.Equal(got, []int{2, 0}) {
+			t.Fatalf("the canary's packets at once (up to 2), and later: %v", got)
+		}
+	})
+}

@@ -1,0 +1,105 @@
+package lease
+
+import (
+	"math"
+	"slices"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// While the partitions differ in their highest priority, the Lender divides the free share among the
+// priorities in the ratio of strides, and within a priority among its partitions in turn. No partition may
+// reuse its share then, so that every packet is counted here.
+//
+// A partition has no ticket for a moment after it was served. If it has more packets, its priority's turns
+// are held back for it. Otherwise one urgent partition would get no more than each of the others.
+
+// planSteps is about the number of parts in which a large free share is lent.
+const planSteps = 256
+
+// hasMixedRanks reports whether the partitions that have or want share differ in their priority.
+func (l *Lender) hasMixedRanks() bool {
+	first := slices.IndexFunc(l.askers, func(x asker) bool { return !x.Last })
+	return first >= 0 && slices.ContainsFunc(l.askers, func(x asker) bool { return !x.Last && x.Rank != l.askers[first].Rank })
+}
+
+// serveByPriority is account.serve for all accounts.
+func (l *Lender) serveByPriority(accounts []account, free repository.Amount) {
+	queues, due, all := queuesByRank(accounts), l.due, free
+	var unsatisfied [repository.Ranks]bool
+	for {
+		rank := -1
+		for r := range queues {
+			if len(queues[r]) > 0 && (rank < 0 || due[r] < due[rank]) {
+				rank = r
+			}
+		}
+		if rank < 0 {
+			break
+		}
+		x := queues[rank][0]
+		queues[rank] = queues[rank][1:]
+		n := x.nextPart(&all)
+		if !x.take(n, &free) {
+			unsatisfied[rank] = true
+			continue
+		}
+		if due[rank] += n * strides[rank]; x.asks() {
+			l.virtualTime, l.due[rank] = max(l.virtualTime, l.due[rank]), due[rank]
+		}
+		if x.nextPart(&all) > 0 {
+			queues[rank] = append(queues[rank], x)
+		}
+	}
+	for r := range l.due {
+		if !unsatisfied[r] { // it saves up no turns
+			l.due[r] = max(l.due[r], l.virtualTime+strides[r])
+		}
+	}
+}
+
+// queuesByRank returns the tickets of each priority or, if it has none, a partition that is about to draw one.
+func queuesByRank(accounts []account) (queues [repository.Ranks][]*account) {
+	for i := range accounts {
+		if x := &accounts[i]; x.asks() {
+			queues[x.Rank] = append(queues[x.Rank], x)
+		}
+	}
+	for i := range accounts {
+		if x := &accounts[i]; x.More && x.lastNeed != (repository.Amount{}) && len(queues[x.Rank]) == 0 {
+			queues[x.Rank] = append(queues[x.Rank], x)
+		}
+	}
+	return queues
+}
+
+// nextPart returns for how many more packets the account gets share in its next turn.
+func (x *account) nextPart(free *repository.Amount) uint64 {
+	if x.packets == 0 {
+		return 1
+	}
+	n := uint64(math.MaxUint64)
+	for r, need := range x.lastNeed {
+		if need > 0 {
+			n = min(n, minus(x.lastWant[r]/need, x.packets), 1+free[r]/need/planSteps)
+		}
+	}
+	return n
+}
+
+// take removes the share for n packets from free, and lends it if the account asks. If that much is not free,
+// it holds back what there is, and returns false.
+func (x *account) take(n uint64, free *repository.Amount) bool {
+	fits, target := true, x.target
+	for r, need := range x.lastNeed {
+		amount := n * need
+		if x.packets == 0 && x.asks() {
+			amount, x.short[r] = x.lack[r], x.lack[r] > free[r]
+		}
+		fits, target[r], free[r] = fits && amount <= free[r], target[r]+amount, minus(free[r], amount)
+	}
+	if x.packets += n; fits && x.asks() {
+		x.target = target
+	}
+	return fits
+}

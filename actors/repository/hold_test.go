@@ -1,0 +1,34 @@
+package repository
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+func TestLateMessageDoesNotBringBackAHold(t *testing.T) {
+	c := limitedCluster(t, nil)
+	c.do(settings(func(c *Config) { c.Version, c.FeatureLevel = 2, LevelCombined }))
+	c.mustGrant(1, "a", 1)
+	hold := Settle{Group: 1, Repo: []byte("a"), Token: c.lane(1, "a").Token, Kind: SettleRetry, Failed: 1, HoldGroup: true, RetryAfterMs: day}
+	c.do(settleOf(hold))
+	unseen := Loan{Hold: Hold{Epoch: uint64(c.now + hour), UntilMs: c.now + day}} // of a partition whose clock is ahead
+	c.changeGroup(1, func(g *GroupConfig) { g.Resumes++ })
+	for range 2 { // after the resume, and after a short hold that follows it
+		c.do(settleOf(hold))
+		c.do(borrowOf(Borrow{1, unseen, KeepAll}))
+		c.do(lendOf(Lend{Group: 1, Partition: 1, Loan: unseen}))
+		c.now += minute
+		c.borrowAll(1)
+		c.mustGrant(1, "a", 1)
+		c.settleLease("a", Settle{Kind: SettleRetry, HoldGroup: true, RetryAfterMs: second})
+		testkit.Equal(t, "during a new hold", c.grant(1, "b", 1).Code, Limited)
+	}
+}
+
+func TestBytesOfResumes(t *testing.T) {
+	loan, cfg := Loan{Hold: Hold{Epoch: 5, UntilMs: 6, Answers: 7, Resumes: 2}}, GroupConfig{Quota: record.Quota{Resumes: 2}}
+	testkit.Equal(t, "loan, and the settings' section", fmt.Sprintf("%x %x", loan.Append(nil), cfg.Append(nil)[len(new(GroupConfig).Append(nil)):]), "000000000000000005068780808020 1402")
+}

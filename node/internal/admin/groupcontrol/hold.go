@@ -1,0 +1,39 @@
+package groupcontrol
+
+import (
+	"context"
+
+	"github.com/waystation/waystation/actors/repository"
+	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
+)
+
+// Hold reports whether a group is held, or starts gradually after a hold. untilMs is 0 once the hold's time has passed.
+// This node's replicas stand in for leaders that do not answer, and for those of older versions, which name no hold.
+func (c *Control) Hold(ctx context.Context, id repository.GroupID) (held bool, untilMs int64) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	answers, err := c.askLeaders(ctx, id)
+	if err != nil || c.cfg.FeatureLevel() < repository.LevelCombined {
+		for p, replica := range c.cfg.Partitions {
+			x := &peerv1.CountGroupResponse{}
+			_ = replica.View(func(m *repository.View) error { // an unreadable replica names no hold
+				x.Held, x.HeldUntilMs = c.leader.hold(m, repository.PartitionID(p), id)
+				return nil
+			})
+			answers = append(answers, x)
+		}
+	}
+	for _, x := range answers {
+		held, untilMs = held || x.GetHeld(), max(untilMs, x.GetHeldUntilMs())
+	}
+	return held, untilMs
+}
+
+// hold is Control.Hold for one partition. Only the group's home always learns that the gradual start is over.
+func (s *leaderService) hold(m *repository.View, p repository.PartitionID, id repository.GroupID) (held bool, untilMs int64) {
+	a, _ := m.Allowance(id, s.nowMs())
+	if a.Held {
+		return true, a.Loan.Hold.UntilMs
+	}
+	return a.Loan.Hold.Trials() > 0 && p == repository.HomeOf(id, len(s.partitions)), 0
+}

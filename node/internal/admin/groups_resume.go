@@ -1,0 +1,32 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster/meta"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// prepareResume changes cfg so that saving it ends the group's hold, and returns what saving it will do. It returns nil
+// unless s resumes the group. It does not raise the feature level, because that cannot be undone.
+func (a *Admin) prepareResume(ctx context.Context, cfg *repository.GroupConfig, s *waystationv1.GroupSettings) (*waystationv1.Resumed, error) {
+	if s == nil || s.Paused == nil || s.GetPaused() {
+		return nil, nil
+	}
+	held, untilMs := a.groupControl.Hold(ctx, cfg.ID)
+	if a.Meta.View().Cluster.FeatureLevel >= meta.FeatureCombined {
+		cfg.Resumes++ // also without a known hold: a partition may not have answered
+		return &waystationv1.Resumed{PauseEnded: cfg.Paused, HoldEnded: held}, a.requireLevel(ctx, meta.FeatureCombined, "ending a hold")
+	}
+	if untilMs != 0 && !cfg.Paused && proto.Equal(s, &waystationv1.GroupSettings{Paused: s.Paused}) { // the request would do nothing
+		return nil, refuse.Invalid("", "the group stays held until "+time.UnixMilli(untilMs).UTC().Format(time.RFC3339)+
+			", because ending a hold needs feature level 13: update all nodes, run `waystation upgrade --yes`, and resume it again")
+	}
+	return &waystationv1.Resumed{PauseEnded: cfg.Paused, HeldUntil: wire.TimestampOf(untilMs)}, nil
+}
