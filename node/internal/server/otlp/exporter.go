@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -54,7 +55,7 @@ type Exporter struct {
 
 	flushing  context.Context // ends when Close stops waiting
 	abandon   context.CancelFunc
-	warnAfter time.Time // only the exporting goroutine uses it
+	warnAfter map[string]time.Time // by message; only the exporting goroutine uses it
 
 	exported, queueFull, failed prometheus.Counter
 }
@@ -62,7 +63,7 @@ type Exporter struct {
 // Open returns an Exporter, or nil if tracing is off. It does not connect. It only warns about wrong variables, and
 // fails only if c.Registerer does.
 func Open(c Config) (*Exporter, error) {
-	e := &Exporter{logger: c.Logger}
+	e := &Exporter{logger: c.Logger, warnAfter: map[string]time.Time{}}
 	if err := e.registerMetrics(c.Registerer); err != nil {
 		return nil, err
 	}
@@ -177,14 +178,29 @@ func (c countingExporter) ExportSpans(ctx context.Context, spans []sdktrace.Read
 		e.exported.Add(float64(len(spans)))
 		return nil
 	}
-	e.failed.Add(float64(len(spans)))
-	if e.flushing.Err() != nil {
+	rejected, message, remedy := len(spans), "spans were dropped, because the collector did not accept them",
+		"check the collector and OTEL_EXPORTER_OTLP_PROTOCOL: port 4318 usually takes http/protobuf, and 4317 grpc"
+	if n, ok := partlyRejected(err); ok {
+		rejected, remedy = min(max(n, 0), len(spans)), "see the collector's message"
+	} else if e.flushing.Err() != nil {
 		err = fmt.Errorf("no answer within %v: %w", flushTimeout, err)
 	}
-	if now := time.Now(); now.After(e.warnAfter) {
-		e.warnAfter = now.Add(warnEvery)
-		e.logger.Warn("spans were dropped, because the collector did not accept them", slog.String("endpoint", e.settings.url.String()), slog.Any("error", err),
-			slog.String("remedy", "check the collector and OTEL_EXPORTER_OTLP_PROTOCOL: port 4318 usually takes http/protobuf, and 4317 grpc"))
+	e.failed.Add(float64(rejected))
+	e.exported.Add(float64(len(spans) - rejected))
+	if rejected == 0 {
+		message = "the collector accepted all spans, with a warning"
+	}
+	if now := time.Now(); now.After(e.warnAfter[message]) {
+		e.warnAfter[message] = now.Add(warnEvery)
+		e.logger.Warn(message, slog.String("endpoint", e.settings.url.String()), slog.Any("error", err), slog.String("remedy", remedy))
 	}
 	return nil
+}
+
+// partlyRejected returns the number of rejected spans, if err is OTLP's partial success. The SDK keeps that error's
+// type internal, so only its text has the number.
+func partlyRejected(err error) (n int, ok bool) {
+	text, ok := strings.CutPrefix(err.Error(), "traces export: OTLP partial success: ")
+	_, scanErr := fmt.Sscanf(text[strings.LastIndexByte(text, '(')+1:], "%d spans rejected)", &n)
+	return n, ok && scanErr == nil
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	collectorpb "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 
 	"github.com/waystation/waystation/actors/timing"
 	"github.com/waystation/waystation/internal/testkit"
@@ -209,4 +210,21 @@ func TestSilentCollectorDelaysNothing(t *testing.T) {
 	testkit.Equal(t, "after the end", e.counts(), map[string]int{"exported": 0, "export_failed": 12, "queue_full": 91})
 	testkit.Equal(t, "warnings", strings.Count(e.log.String(), "spans were dropped"), 1)
 	testkit.Equal(t, "the warning has the cause", strings.Contains(e.log.String(), "no answer within 2s"), true)
+}
+
+func TestOnlyRejectedSpansCountAsDropped(t *testing.T) {
+	for _, protocol := range []string{"http/protobuf", "grpc"} {
+		for rejected, dropped := range map[int64]int{0: 0, 2: 2, 99: 5, -1: 0} {
+			c := otlptest.New(t)
+			c.Partial = &collectorpb.ExportTracePartialSuccess{RejectedSpans: rejected, ErrorMessage: "old schema\n(3 spans rejected)"}
+			c.Start()
+			e := open(t, c.URL, "_PROTOCOL="+protocol, "OTEL_BSP_SCHEDULE_DELAY=3600000")
+			e.record(5)
+			e.Close()
+			testkit.Equal(t, fmt.Sprint(protocol, " ", rejected), e.counts(), map[string]int{"exported": 5 - dropped, "export_failed": dropped, "queue_full": 0})
+			if log := e.log.String(); !strings.Contains(log, "old schema") || strings.Contains(log, "dropped") != (dropped > 0) || strings.Contains(log, "4318 usually") {
+				t.Errorf("%s, %d rejected: %s", protocol, rejected, log)
+			}
+		}
+	}
 }

@@ -33,6 +33,8 @@ type Span struct {
 type Collector struct {
 	collectorpb.UnimplementedTraceServiceServer
 	*httptest.Server
+	// Partial is part of each answer. Set it before the start.
+	Partial *collectorpb.ExportTracePartialSuccess
 
 	mu    sync.Mutex
 	spans []Span
@@ -49,7 +51,7 @@ func New(t testing.TB) *Collector {
 		c.mu.Unlock()
 		if r.Header.Get("Content-Type") == "application/grpc" {
 			calls.ServeHTTP(w, r)
-		} else if err := c.serveHTTP(r); err != nil {
+		} else if err := c.serveHTTP(w, r); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 		}
 	}))
@@ -68,7 +70,7 @@ func Start(t testing.TB) *Collector {
 	return c
 }
 
-func (c *Collector) serveHTTP(r *http.Request) (err error) {
+func (c *Collector) serveHTTP(w http.ResponseWriter, r *http.Request) (err error) {
 	body := io.Reader(r.Body)
 	if r.Header.Get("Content-Encoding") == "gzip" {
 		if body, err = gzip.NewReader(body); err != nil {
@@ -83,7 +85,11 @@ func (c *Collector) serveHTTP(r *http.Request) (err error) {
 	if err := proto.Unmarshal(data, q); err != nil {
 		return err
 	}
-	_, err = c.Export(r.Context(), q)
+	answer, _ := c.Export(r.Context(), q) // it never fails
+	if data, err = proto.Marshal(answer); err == nil {
+		w.Header().Set("Content-Type", "application/x-protobuf")
+		_, err = w.Write(data)
+	}
 	return err
 }
 
@@ -103,7 +109,7 @@ func (c *Collector) Export(_ context.Context, q *collectorpb.ExportTraceServiceR
 			}
 		}
 	}
-	return &collectorpb.ExportTraceServiceResponse{}, nil
+	return &collectorpb.ExportTraceServiceResponse{PartialSuccess: c.Partial}, nil
 }
 
 func texts(list []*commonpb.KeyValue) map[string]string {
