@@ -5,19 +5,37 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/waystation/waystation/messages/apijson"
+	"github.com/waystation/waystation/node/internal/api"
 )
 
-// eventPreamble begins each stream. It makes an EventSource reconnect after a second.
-const eventPreamble = "retry: 1000\n"
+const (
+	eventStreamType = "text/event-stream"
+	// reconnectDelay is the least time after which an EventSource reconnects.
+	reconnectDelay = time.Second
+)
+
+// interruptEventSource answers a passing refusal with a stream that ends at once, if the reader may be an
+// EventSource. That gives up for good at any status but 200, and reconnects after a stream. It returns any other error.
+func (h *Handler) interruptEventSource(w http.ResponseWriter, r *http.Request, err error) error {
+	if err == nil || !api.ErrorOf(err).Retriable() || !slices.Contains(mediaTypes(r.Header["Accept"]), eventStreamType) {
+		return err
+	}
+	e := eventWriter{w: w, grace: h.writeGracePeriod}
+	e.interrupt(err, r.Header.Get(lastEventHeader))
+	return nil
+}
 
 // eventWriter writes a response of server-sent events.
 type eventWriter struct {
 	w     http.ResponseWriter
 	grace time.Duration // how long the reader may take for writeChunkBytes
 
-	events []byte // not yet written
-	begun  bool   // the status is written
-	wrote  time.Time
+	events     []byte // not yet written
+	begun      bool   // the status is written
+	wrote      time.Time
+	retryAfter time.Duration // of a refusal
 }
 
 // add adds an event. data must have no line break, which JSON never has. Without an id, the reader keeps its last one.
@@ -28,8 +46,19 @@ func (e *eventWriter) add(name, id string, data []byte) {
 	e.events = append(append(append(e.events, "data: "...), data...), "\n\n"...)
 }
 
+// interrupt sends an error as the last event. If it is also the first, it repeats the reader's last id, because
+// the standard lets a reader forget that id at a new stream's first event.
+func (e *eventWriter) interrupt(err error, lastID string) {
+	refusal := api.ErrorOf(err)
+	if e.retryAfter = refusal.RetryAfter; e.begun {
+		lastID = ""
+	}
+	e.add("interrupted", lastID, apijson.Marshal(api.ErrorProto(refusal)))
+	_ = e.flush() // the stream ends anyway
+}
+
 func (e *eventWriter) begin() {
-	beginStreaming(e.w, "text/event-stream")
+	beginStreaming(e.w, eventStreamType+"; charset=utf-8")
 	e.begun = true
 }
 
@@ -53,7 +82,7 @@ func (e *eventWriter) flush() error {
 	}
 	if !e.begun {
 		e.begin()
-		b = append([]byte(eventPreamble), b...)
+		b = fmt.Appendf(nil, "retry: %d\n%s", max(e.retryAfter, reconnectDelay).Milliseconds(), b)
 	}
 	for chunk := range slices.Chunk(b, writeChunkBytes) {
 		_ = control.SetWriteDeadline(time.Now().Add(e.grace)) // fails only if the writer has no deadlines

@@ -50,7 +50,7 @@ func (f *fixture) setRelay(relay api.Relay) {
 	f.calls.SetManagement(f.backend.management(), nil)
 	metrics := func(string) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "text/plain")
+			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 			fmt.Fprint(w, "metrics")
 		})
 	}

@@ -144,7 +144,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 	return h.serveRoute(w, r)
 }
 
-func (h *Handler) serveRoute(w http.ResponseWriter, r *http.Request) error {
+func (h *Handler) serveRoute(w http.ResponseWriter, r *http.Request) (err error) {
 	if h.guard != nil {
 		if err := h.origins.checkSame(r); err != nil {
 			return err
@@ -161,6 +161,9 @@ func (h *Handler) serveRoute(w http.ResponseWriter, r *http.Request) error {
 	if e == nil || e.handle == nil {
 		w.Header().Set("Allow", m.allowHeader())
 		return &refuse.Refusal{Code: api.CodeMethodNotAllowed, Message: r.Method + " is not allowed here: use " + m.allowHeader()}
+	}
+	if e.route != nil && len(e.route.GetEvents()) > 0 {
+		defer func() { err = h.interruptEventSource(w, r, err) }()
 	}
 	if !m.alwaysServed && overConnectionLimit(r.Context()) {
 		return errTooManyConnections

@@ -78,15 +78,14 @@ func (h *Handler) followOutput(w http.ResponseWriter, r *http.Request, p request
 		return err
 	}
 	err := s.run(r)
-	// An EventSource gives up at any status but 200, so a reader that only has to reconnect gets that.
+	// During a drain, a reader that resumes gets a stream even without the Accept header of an EventSource.
 	if err == nil || !s.begun && (last == "" || !errors.Is(err, api.ErrDraining)) {
 		return err
 	}
 	if ended := access.FromContext(r.Context()).Err(); ended != nil {
 		err = ended
 	}
-	s.add("interrupted", "", apijson.Marshal(api.ErrorProto(api.ErrorOf(err))))
-	_ = s.flush() // the stream ends anyway
+	s.interrupt(err, last)
 	return nil
 }
 

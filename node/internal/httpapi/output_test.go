@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
+	"github.com/waystation/waystation/node/internal/access/quota"
 	"github.com/waystation/waystation/node/internal/api"
 )
 
@@ -49,4 +51,32 @@ func TestDrainingNodeTellsAnEventSourceToReconnect(t *testing.T) {
 	first, _, _ := f.do(t, "GET", path, "")
 	again, _, _ := f.do(t, "GET", path, "", "Last-Event-ID", "7-0-0")
 	testkit.Equal(t, "statuses", []int{first, again}, []int{503, 200})
+}
+
+func TestEventSourceReconnectsAfterEachPassingRefusal(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		const path = "/v1/repos/r/results/p/output?group=g"
+		draining, limited := newFixture(), newFixture()
+		draining.health.Drain()
+		gate := limited.setGate(t, quota.Limits{})
+		key, _ := gate.NewKey("k", "admin", quota.Limits{Requests: 1})
+		ctx, caller := hold(t, gate, key)
+		defer caller.Finish(ctx, nil)
+		ask := func(ctx context.Context, h http.Handler, path, accept string) *timedWriter {
+			return serve(t, h, newRequest(ctx, "GET", path, "", "Accept", accept, "Authorization", "Bearer "+key, "Last-Event-ID", "7-1-5"))
+		}
+		starting := New(nil, Config{})
+		for name, w := range map[string]*timedWriter{
+			"starting":      ask(t.Context(), starting, path, "text/event-stream"),
+			"draining":      ask(t.Context(), draining.http, path, "text/event-stream"),
+			"connections":   ask(WithOverLimit(t.Context()), newFixture().http, path, "text/event-stream"),
+			"a key's limit": ask(t.Context(), limited.http, path, "text/event-stream"),
+		} {
+			testkit.Prints(t, name, "200 text/event-stream; charset=utf-8 true", w.Code, w.Header().Get("Content-Type"),
+				strings.HasPrefix(w.Body.String(), "retry: 1000\nevent: interrupted\nid: 7-1-5\ndata: {"))
+		}
+		testkit.Equal(t, "another reader", ask(t.Context(), starting, path, "*/*").Code, 503)
+		testkit.Equal(t, "another route", ask(t.Context(), starting, "/v1/groups", "text/event-stream").Code, 503)
+		testkit.Equal(t, "a lasting refusal", ask(t.Context(), newFixture().http, path+"&typo=1", "text/event-stream").Code, 400)
+	})
 }

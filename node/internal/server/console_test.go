@@ -245,7 +245,7 @@ func TestContentsAreNeverServedUnderTheirOwnType(t *testing.T) {
 		resp := b.open(n, "GET "+path, "", "Accept", "text/html")
 		resp.Body.Close()
 		if h := resp.Header; resp.StatusCode != http.StatusOK || h.Get("X-Content-Type-Options") != "nosniff" ||
-			!slices.Contains([]string{"application/json", "text/event-stream"}, h.Get("Content-Type")) {
+			!slices.Contains([]string{"application/json", "text/event-stream; charset=utf-8"}, h.Get("Content-Type")) {
 			t.Errorf("%s: %d %v", path, resp.StatusCode, h)
 		}
 	}

@@ -51,7 +51,7 @@ func (n *node) follow(path string, headers ...string) *outputReader {
 	resp, err := n.web.RoundTrip(q)
 	testkit.NoError(n.t, err)
 	n.t.Cleanup(func() { resp.Body.Close() })
-	if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != "text/event-stream" {
+	if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != "text/event-stream; charset=utf-8" {
 		n.t.Fatalf("%s: %d %s", path, resp.StatusCode, testkit.Must(io.ReadAll(resp.Body)))
 	}
 	return &outputReader{t: n.t, body: resp.Body, lines: bufio.NewReader(resp.Body)}

@@ -30,9 +30,12 @@ func Check(t testing.TB, r *http.Request, status int, header http.Header, body [
 	if path, _, _ = strings.Cut(path, "?"); r.Method == http.MethodHead || strings.HasPrefix(path, "/debug/pprof") {
 		return
 	}
+	mediaType, parameters, _ := mime.ParseMediaType(header.Get("Content-Type"))
+	if strings.HasPrefix(mediaType, "text/") && parameters["charset"] != "utf-8" {
+		t.Errorf("%s %s: %s names no charset, so some clients read it as Latin-1", r.Method, path, mediaType)
+	}
 	d, err := load()
 	if err == nil {
-		mediaType, _, _ := mime.ParseMediaType(header.Get("Content-Type"))
 		err = d.check(strings.ToLower(r.Method), path, status, mediaType, body)
 	}
 	if err != nil {
