@@ -213,16 +213,16 @@ func (a *openAPI) parameters(routes []*Route) []object {
 func (a *openAPI) requestBody(r *Route) any {
 	switch {
 	case r.GetBody() == waystationv1.HttpRoute_WEBHOOK:
-		return object{"description", "Anything. It becomes the packet's content.", "content", object{"*/*", object{}}}
+		return object{"description", "Anything. It becomes the packet's content.", "content", object{rawType, rawBytes, "*/*", rawBytes}}
 	case r.GetBody() == waystationv1.HttpRoute_PACKET:
 		packet := (&waystationv1.CodePacket{}).ProtoReflect().Descriptor()
 		return object{
 			"description", "A packet if the Content-Type is application/json, and otherwise its content. Each header Waystation-Meta-NAME adds metadata.",
 			"content",
-			object{"application/json", object{"schema", a.messageSchema(packet, true)}, "application/octet-stream", object{}},
+			object{"application/json", object{"schema", a.messageSchema(packet, true)}, rawType, rawBytes},
 		}
 	case r.GetBody() == waystationv1.HttpRoute_PROTOBUF:
-		return object{"description", "A " + string(r.Request.Name()) + " of waystation.proto.", "content", object{protobufType, object{}}}
+		return object{"description", "A " + string(r.Request.Name()) + " of waystation.proto.", "content", object{protobufType, rawBytes, rawType, rawBytes}}
 	case r.GetBody() == waystationv1.HttpRoute_JSON_RPC:
 		return object{"description", "A request or a notification of JSON-RPC 2.0.", "content", object{"application/json", object{"schema", object{"type", "object"}}}}
 	case len(r.BodyKeys) > 0:
@@ -231,14 +231,17 @@ func (a *openAPI) requestBody(r *Route) any {
 	return nil
 }
 
-const protobufType = "application/x-protobuf"
+const protobufType, rawType = "application/x-protobuf", "application/octet-stream"
+
+// rawBytes describes a body that is not JSON. OpenAPI 3.1 needs no schema for it, but generators do.
+var rawBytes = object{"schema", stringSchema.with("format", "binary")}
 
 // orProtobuf adds the encoded form of m to a body in JSON, if the route has both forms.
 func orProtobuf(r *Route, m protoreflect.MessageDescriptor, body object) object {
 	if r.GetBody() != waystationv1.HttpRoute_JSON_OR_PROTOBUF {
 		return body
 	}
-	return object{"description", "In protobuf, a " + string(m.Name()) + " of waystation.proto.", "content", body.inner("content").with(protobufType, object{})}
+	return object{"description", "In protobuf, a " + string(m.Name()) + " of waystation.proto.", "content", body.inner("content").with(protobufType, rawBytes)}
 }
 
 // frameResponses describes a stream of frames.
@@ -249,7 +252,7 @@ func frameResponses(r *Route) object {
 		"headers",
 		object{"Waystation-Stream", object{"description", "The stream's id.", "schema", stringSchema}},
 		"content",
-		object{"application/x-waystation-frames", object{}},
+		object{"application/x-waystation-frames", rawBytes},
 	}}
 }
 
@@ -463,7 +466,8 @@ func (a *openAPI) valueSchema(k *apijson.Key, f protoreflect.FieldDescriptor, in
 	}[f.Kind()]
 }
 
-// enumNames lists the names of an enum. Requests may also have the upper-case names of the answers.
+// enumNames lists the names of an enum. Requests may also have the upper-case names of the answers, but those
+// are not listed: generators would derive the same constant from both.
 func enumNames(e protoreflect.EnumDescriptor, inRequest bool) (names []string) {
 	for i := range e.Values().Len() {
 		if name := string(e.Values().Get(i).Name()); !strings.HasSuffix(name, "_UNSPECIFIED") {
@@ -471,7 +475,7 @@ func enumNames(e protoreflect.EnumDescriptor, inRequest bool) (names []string) {
 		}
 	}
 	if inRequest {
-		return append(strings.Fields(strings.ToLower(strings.Join(names, " "))), names...)
+		return strings.Fields(strings.ToLower(strings.Join(names, " ")))
 	}
 	return names
 }

@@ -28,7 +28,7 @@ func isProtobuf(r *http.Request) bool {
 // and must call release exactly once, to return the bytes to the budget.
 func (h *Handler) readProtobuf(w http.ResponseWriter, r *http.Request, field string) (body *[]byte, release func(), err error) {
 	switch {
-	case !isProtobuf(r):
+	case !isProtobuf(r) && r.Header.Get("Content-Type") != "application/octet-stream": // some generators of clients know no other binary type
 		return nil, nil, refuse.Invalid("Content-Type", "must be "+protobufType+": this call has no JSON form")
 	case r.Header["Content-Encoding"] != nil:
 		return nil, nil, refuse.Invalid("Content-Encoding", "is not supported for a body in protobuf; the field content_encoding says how a packet's content is compressed")
