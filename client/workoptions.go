@@ -11,6 +11,7 @@ import (
 
 	"github.com/waystation/waystation/internal/check"
 	"github.com/waystation/waystation/messages/excerpt"
+	"github.com/waystation/waystation/messages/workerid"
 )
 
 // WorkOption configures one call of [Client.Work] or [Client.WorkBatch].
@@ -94,11 +95,10 @@ func (c *workConfig) listedName() string { return cmp.Or(c.name, c.id) }
 // workerID returns a new unique id, by which the relay identifies the worker's leases. Workers with
 // the same name, and a restarted process, therefore never share leases.
 func workerID(name string) string {
-	id := randomName()
 	if name == "" {
-		return id
+		return workerid.New()
 	}
-	id = "-" + id[:16]
+	id := "-" + randomName()[:16]
 	return excerpt.Head(name, maxWorkerName-len(id)) + id
 }
 
@@ -153,7 +153,7 @@ func WithMaxBatch(packets int) WorkOption { return func(c *workConfig) { c.maxBa
 // determines how soon another worker takes over after a crash.
 func WithLease(d time.Duration) WorkOption { return func(c *workConfig) { c.lease = d } }
 
-// WithWorkerName sets the name that is shown in worker listings. The default is a random name.
+// WithWorkerName sets the name that is shown in worker listings. The default is HOST-PID-RANDOM.
 // Several workers may have the same name; each still has its own leases.
 func WithWorkerName(name string) WorkOption { return func(c *workConfig) { c.name = name } }
 

@@ -391,7 +391,7 @@ func TestDefaultWorkerAsksForLargeLeases(t *testing.T) {
 		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 			open := s.worker(option).received().(*waystationv1.WorkRequest).GetOpen()
 			testkit.Equal(t, "growing leases", open.GetGrowingLeases(), true)
-			testkit.Equal(t, "large leases, extra packets, id", testkit.Values(open.GetLargeLeases(), open.GetExtraPackets(), len(open.GetWorker())), testkit.Values(true, extra, 32))
+			testkit.Equal(t, "large leases, extra packets, id", testkit.Values(open.GetLargeLeases(), open.GetExtraPackets(), open.GetWorker() != ""), testkit.Values(true, extra, true))
 		})
 	}
 }

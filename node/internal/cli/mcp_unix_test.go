@@ -69,6 +69,9 @@ func TestMCPAgentThatVanishesLosesItsRepository(t *testing.T) {
 	for i, s := range signals {
 		p := startMCP(t, "--addr", addr, "--lease", "10m")
 		p.call(t, "take", take, fmt.Sprintf(`"attempt":%d,`, i+1))
+		if lanes := cli(t, "", "repo", "acme/api").out; !strings.Contains(lanes, fmt.Sprintf("mcp-%.64s-%d-", testkit.Must(os.Hostname()), p.cmd.Process.Pid)) {
+			t.Errorf("the worker's name lacks its machine: %s", lanes)
+		}
 		if s == 0 {
 			p.input.Close()
 		} else {

@@ -65,7 +65,7 @@ func workFlags(fs *pflag.FlagSet) *workOptions {
 	fs.IntVar(&o.concurrency, "concurrency", 1, "run up to `N` commands or requests at a time, each for a different repository")
 	fs.IntVar(&o.max, "max", 0, "exit after `N` packets; 0: never")
 	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "exit once the group has no packets left")
-	fs.StringVar(&o.name, "worker", "", "`NAME` that the workers command shows; need not be unique (default: random)")
+	fs.StringVar(&o.name, "worker", "", "`NAME` that the workers command shows; need not be unique (default: HOST-PID-RANDOM)")
 	fs.StringVar(&o.version, "worker-version", "", "`VERSION` of the command or service, shown by the workers command and in dead letters (default: this program's)")
 	fs.DurationVar(&o.lease, "lease", 0, "if this worker dies, another takes over its repositories after `DURATION` (default: the group's lease)")
 	fs.IntVar(&o.credit, "credit", 0, "hold at most `N` packets at a time, including those that wait for a command (default: 4 times --concurrency)")

@@ -66,7 +66,7 @@ func TestListingsAgreeAboutAWorkerThatTakesNoPackets(t *testing.T) {
 		_ = c.Work(ctx, "broken", func(context.Context, *client.Delivery) error { return io.EOF }, client.WithCircuitBreaker(client.CircuitBreaker{Failures: 1, Rest: time.Hour}))
 	})
 	await(`broken: no_worker.*1 worker has paused with an open circuit breaker.*workers --group broken`, "repo", "a")
-	await(`broken +\w+ +breaker_open`, "workers")
+	await(`broken +\S+ +breaker_open`, "workers")
 	await(`broken .* 0 +active,breaker_open`, "group", "list")
 
 	draining, drain := context.WithCancel(ctx)

@@ -1,7 +1,9 @@
 """What a handler gets, and what its outcome does to the packet."""
 
 import gzip
+import os
 import random
+import socket
 import threading
 import time
 
@@ -284,3 +286,9 @@ def test_a_worker_that_never_reached_a_node_says_so(queue, nodes, caplog):
     queue.until(lambda: "keeps trying" in caplog.text)
     with pytest.raises(UnavailableError, match="connection refused"):
         worker.stop()
+
+
+def test_the_default_name_has_the_machine_and_is_unique(queue):
+    queue.start(print), queue.start(print)
+    queue.until(lambda: len({worker["name"] for worker in queue.workers()}) == 2)
+    assert all(worker["name"].startswith(f"{socket.gethostname()[:64]}-{os.getpid()}-") for worker in queue.workers())

@@ -1,6 +1,7 @@
 import { readFileSync, writeSync } from "node:fs";
 import * as http from "node:http";
 import * as https from "node:https";
+import { hostname } from "node:os";
 import { finished } from "node:stream/promises";
 import { createSecureContext } from "node:tls";
 import * as zlib from "node:zlib";
@@ -21,6 +22,7 @@ function printExitWarnings(): void {
 /** The platform of Node.js. Its HTTP client is faster than its fetch, and takes certificates. */
 export const nodePlatform: Platform = {
   env: process.env,
+  processName: () => `${hostname().replace(/[^!-~]/g, "?").slice(0, 64)}-${process.pid}`,
   gzip: {
     compress: (content) => zlib.gzipSync(content, { level: 1 }),
     decompress: (content, maxOutputLength) => zlib.gunzipSync(content, { maxOutputLength }),

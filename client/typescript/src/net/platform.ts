@@ -57,6 +57,8 @@ export interface Codec {
 
 export interface Platform {
   env: Readonly<Record<string, string | undefined>>;
+  /** Returns HOST-PID, where the runtime knows them. */
+  processName?(): string;
   gzip: Codec;
   zstd: Codec | undefined;
   transport(tls: TlsOptions): Transport;

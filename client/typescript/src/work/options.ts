@@ -34,7 +34,7 @@ export interface WorkOptions {
   slowStart?: boolean;
   /** Turns on the circuit breaker; `true` selects its defaults. */
   breaker?: BreakerOptions | boolean;
-  /** The worker's label in listings. Several workers may share it. */
+  /** The worker's label in listings. Several workers may share it. Default: HOST-PID-RANDOM. */
   name?: string;
   /** The version of the worker's program, for listings and dead letters. */
   version?: string;
@@ -141,7 +141,7 @@ const BREAKER_CHECKS: Record<keyof BreakerOptions, Check> = {
   onChange: typed("function"),
 };
 
-export function configure(group: string, options: WorkOptions, batches: boolean): WorkConfig {
+export function configure(group: string, options: WorkOptions, batches: boolean, processName?: string): WorkConfig {
   check(group, options);
   const concurrency = options.concurrency ?? 1;
   const callSize = batches ? (options.maxBatch ?? DEFAULT_BATCH) : 1;
@@ -150,7 +150,7 @@ export function configure(group: string, options: WorkOptions, batches: boolean)
   const largeLeases = !batches && options.maxBatch === undefined;
   const limitsByCredit = options.credit !== undefined || Boolean(options.slowStart) || Boolean(options.breaker);
   // 24 UTF-16 units are at most 72 bytes, and the id has 128.
-  const label = options.name === undefined ? "" : `${options.name.slice(0, 24)}-`;
+  const label = options.name ? `${options.name.slice(0, 24)}-` : "";
   const onWarning = guarded(options.onWarning ?? consoleWarning(group), consoleWarning(group), undefined);
   return {
     ...options,
@@ -158,7 +158,7 @@ export function configure(group: string, options: WorkOptions, batches: boolean)
     ...(options.onSettled && { onSettled: guarded(options.onSettled, onWarning, undefined) }),
     breaker: options.breaker ? configureBreaker(options.breaker === true ? {} : options.breaker, onWarning) : undefined,
     group,
-    worker: label + randomName(),
+    worker: !label && processName ? `${processName}-${randomName().slice(0, 12)}` : label + randomName(),
     concurrency,
     credit,
     callSize,

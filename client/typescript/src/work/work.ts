@@ -22,12 +22,12 @@ export class Workers {
   constructor(private readonly connection: Connection, private readonly compression: Compression, private readonly tracing?: Tracing) {}
 
   async work(group: string, handler: Handler, options: WorkOptions): Promise<void> {
-    const config = configure(group, options, false);
+    const config = configure(group, options, false, this.connection.platform.processName?.());
     await this.run(config, singleRunner(this.traced(handler, config)), handler, config.concurrency);
   }
 
   async workBatch(group: string, handler: BatchHandler, options: WorkOptions): Promise<void> {
-    const config = configure(group, options, true);
+    const config = configure(group, options, true, this.connection.platform.processName?.());
     await this.run(config, batchRunner(this.traced(handler, config)), handler, config.concurrency);
   }
 
@@ -35,7 +35,7 @@ export class Workers {
     checkInteger("size", size, 1, MAX_ACROSS);
     checkNumber("waitMs", waitMs, 0, 86_400_000);
     const batches = checkInteger("concurrency", options.concurrency ?? 1, 1);
-    const config = configure(group, { ...options, concurrency: batches * size }, false);
+    const config = configure(group, { ...options, concurrency: batches * size }, false, this.connection.platform.processName?.());
     const batcher = new Batcher(this.traced(handler, config), size, waitMs, batches);
     await this.run(config, batcher.join, handler, batches, () => batcher.stop());
   }

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { hostname } from "node:os";
 import { describe, it } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { inspect } from "node:util";
@@ -32,6 +33,13 @@ describe("work", LIMIT, () => {
       for (const list of seen.values()) assert.deepEqual(list, texts);
     });
   }
+
+  it("names its machine and process by default", async () => {
+    const g = await newGroup();
+    await g.publish("a", "");
+    await g.client.work(g.name, async () => (await g.client.admin.listGroupWorkers(g.name)).workers[0]!.name, g.until(1));
+    assert.equal((await g.outcome("a")).text.slice(0, -12), `${hostname().slice(0, 64)}-${process.pid}-`);
+  });
 
   it("shows the packet's fields, and decompresses its content", async () => {
     const g = await newGroup();

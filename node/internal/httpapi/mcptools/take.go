@@ -9,6 +9,7 @@ import (
 	"time"
 
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/messages/workerid"
 )
 
 const (
@@ -100,8 +101,11 @@ func (t *tools) workerName() string {
 	case name := <-t.idleNames:
 		return name
 	default:
+	}
+	if t.keeper == nil { // the node's machine is not the agent's
 		return "mcp-" + strings.ToLower(rand.Text()[:16])
 	}
+	return "mcp-" + workerid.New()
 }
 
 func (t *tools) describeWork(ctx context.Context, h handle, d *waystationv1.Delivery, deadline time.Time) *takeOutput {

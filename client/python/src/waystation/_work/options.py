@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import socket
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -102,7 +104,8 @@ class StreamOptions:
             raise InvalidArgumentError(f"{self.group!r} is not the name of a group", field="group")
         if self.lease is not None:
             check_seconds("lease", self.lease, 1, 43_200)
-        worker = random_name()
+        host = socket.gethostname().encode("ascii", "replace")[:64].decode()
+        worker = f"{host}-{os.getpid()}-{random_name()[:12]}"  # a restarted container has the same host and pid
         values = {
             **vars(self),
             "name": self.name or worker,
