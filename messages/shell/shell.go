@@ -1,4 +1,4 @@
-// Package shell quotes names for the shell commands that error messages suggest.
+// Package shell writes the shell commands that messages suggest: it quotes their words, and adds their namespace.
 package shell
 
 import (
@@ -9,14 +9,14 @@ import (
 
 const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_./:@%+=,-"
 
-// Quote quotes s as one word for a POSIX shell. Control characters are escaped with $'…', so the
-// result contains none.
+// Quote quotes s as one word of a command that a person reads and pastes. Characters that are invisible, or that
+// reorder the text around them, are escaped with the $'…' of bash, zsh and POSIX.1-2024.
 func Quote(s string) string {
-	if s != "" && strings.Trim(s, safe) == "" {
-		return s
+	if s == "--" || s == "--namespace" || s == "--cluster" { // InNamespace must not take a name for one of these
+		return "'" + s + "'"
 	}
-	if !strings.ContainsFunc(s, unicode.IsControl) {
-		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	if !strings.ContainsFunc(s, isHidden) {
+		return Literal(s)
 	}
 	b := []byte("$'")
 	for _, c := range []byte(s) {
@@ -27,4 +27,16 @@ func Quote(s string) string {
 		}
 	}
 	return string(b) + "'"
+}
+
+// Literal quotes s as one word of a script. It escapes nothing, because an older sh does not know $'…'.
+func Literal(s string) string {
+	if s != "" && strings.Trim(s, safe) == "" {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+func isHidden(r rune) bool {
+	return !unicode.IsPrint(r) || r == unicode.ReplacementChar || unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
 }

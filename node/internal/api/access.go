@@ -106,7 +106,7 @@ func (c *Calls) admitStreamWith(method string, credentials credentialSource, h g
 			}
 		}
 		err = h(srv, admittedStream{stream, ctx})
-		if e := NotFoundInNamespace(ctx, err); e != nil && !c.forPeers {
+		if e := ErrorInNamespace(ctx, err); e != nil && !c.forPeers {
 			err = grpcError(e)
 		}
 		setRateLimitTrailer(stream, caller)

@@ -35,12 +35,12 @@ func (l *Local) RegisterService(desc *grpc.ServiceDesc, _ any) {
 }
 
 // Invoke makes a call. Its error is a gRPC status.
-func (l *Local) Invoke(ctx context.Context, method string, request, response any, _ ...grpc.CallOption) error {
+func (l *Local) Invoke(ctx context.Context, method string, request, response any, options ...grpc.CallOption) error {
 	handler := l.handlers[method]
 	if handler == nil {
 		return ErrNoRule()
 	}
-	return GRPCError(handler(nil, &localStream{ctx: ctx, codec: l.codec, request: request, response: response}))
+	return GRPCError(handler(nil, &localStream{ctx: ctx, codec: l.codec, request: request, response: response, options: options}))
 }
 
 // NewStream fails, because Local has only unary calls.
@@ -48,11 +48,12 @@ func (*Local) NewStream(_ context.Context, _ *grpc.StreamDesc, method string, _ 
 	return nil, fmt.Errorf("call %s inside the node: streams are not supported", method)
 }
 
-// localStream is the server's end of one call of Local. It drops headers and trailers.
+// localStream is the server's end of one call of Local. It drops trailers.
 type localStream struct {
 	ctx               context.Context
 	codec             *codec.Codec
 	request, response any
+	options           []grpc.CallOption
 }
 
 // Context implements grpc.ServerStream.
@@ -83,7 +84,14 @@ func (s *localStream) SendMsg(m any) error {
 }
 
 // SetHeader implements grpc.ServerStream.
-func (*localStream) SetHeader(metadata.MD) error { return nil }
+func (s *localStream) SetHeader(header metadata.MD) error {
+	for _, option := range s.options {
+		if o, ok := option.(grpc.HeaderCallOption); ok {
+			*o.HeaderAddr = metadata.Join(*o.HeaderAddr, header)
+		}
+	}
+	return nil
+}
 
 // SendHeader implements grpc.ServerStream.
 func (*localStream) SendHeader(metadata.MD) error { return nil }

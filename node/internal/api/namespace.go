@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/namespace"
 	"github.com/waystation/waystation/messages/nsmeta"
+	"github.com/waystation/waystation/messages/shell"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -49,17 +50,21 @@ func UnknownNamespace(name string, names []string) *refuse.Refusal {
 	return &refuse.Refusal{Code: refuse.CodeNotFound, Field: nsmeta.Field, Message: fmt.Sprintf("there is no namespace %q: %s", name, remedy)}
 }
 
-// NotFoundInNamespace adds the call's namespace to an error that says that a packet, repository or group is
-// missing. It returns nil for any other error.
-func NotFoundInNamespace(ctx context.Context, err error) *refuse.Refusal {
+// ErrorInNamespace adds the call's namespace to an error that says that a packet, repository or group is
+// missing, and to the commands that an error suggests. It returns nil if there is nothing to add.
+func ErrorInNamespace(ctx context.Context, err error) *refuse.Refusal {
 	if err == nil {
 		return nil
 	}
-	e := *errorOfCall(err)
-	if e.Code != refuse.CodeNotFound || !slices.Contains([]string{"repo_id", "sequence", "packet_id", "group"}, e.Field) {
+	original, name := errorOfCall(err), namespace.FromContext(ctx).Name
+	e := *original
+	e.Message = shell.HintsInNamespace(e.Message, namespace.Flag(name))
+	if e.Code == refuse.CodeNotFound && slices.Contains([]string{"repo_id", "sequence", "packet_id", "group"}, e.Field) {
+		e.Message += namespace.In(name)
+	}
+	if e.Message == original.Message {
 		return nil
 	}
-	e.Message += namespace.In(namespace.FromContext(ctx).Name)
 	return &e
 }
 

@@ -164,10 +164,10 @@ func (o *hookOptions) shellLine(program string) (string, error) {
 		if strings.ContainsFunc(word, unicode.IsControl) || !utf8.ValidString(word) {
 			return "", fmt.Errorf("%q cannot be written into the settings: choose a name in UTF-8, without control characters", word)
 		}
-		words[i] = shell.Quote(word)
+		words[i] = shell.Literal(word)
 	}
 	note := fmt.Sprintf(`echo "agent hook: the program was removed or has crashed (exit code $?): run waystation agent install again" >%s`,
-		shell.Quote(filepath.Join(o.outbox, "last-failure"))) // as outbox.NoteFailure does
+		shell.Literal(filepath.Join(o.outbox, "last-failure"))) // as outbox.NoteFailure does
 	return fmt.Sprintf("{ %s || { %s; cat; }; } >/dev/null 2>&1 || true", strings.Join(words, " "), note), nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/days"
 	"github.com/waystation/waystation/messages/apijson"
 	"github.com/waystation/waystation/messages/apikey"
+	"github.com/waystation/waystation/messages/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/httpapi/webhook"
@@ -245,7 +246,7 @@ func printChangedKey(cmd *invocation, x changedKey, secret string) error {
 	switch until := k.GetPreviousUntil(); {
 	case until == nil:
 	case k.GetExpiresAt() != nil && !until.AsTime().Before(k.GetExpiresAt().AsTime()):
-		fmt.Fprintf(cmd.Err, "waystation: the old secret is valid until %s, when both secrets expire with the key: `key set --expires` keeps the new one valid\n", expiryText(k))
+		fmt.Fprintf(cmd.Err, "waystation: the old secret is valid until %s, when both secrets expire with the key: `key set --expires%s` keeps the new one valid\n", expiryText(k), namespace.Flag(k.GetNamespace()))
 	default:
 		fmt.Fprintf(cmd.Err, "waystation: the old secret is valid until %s\n", localTime(until))
 	}

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/waystation/waystation/messages/namespace"
+	"github.com/waystation/waystation/messages/shell"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -40,12 +39,12 @@ func namedNamespace(ctx context.Context) string {
 
 // namespaceArg returns what a suggested command needs after its other arguments to run in this
 // command's namespace. It names even the default one if the caller did, because the variable may name
-// another.
+// another. It names that of the key if it is known, because the command may need another key.
 func namespaceArg(ctx context.Context) string {
 	if name := namedNamespace(ctx); name != "" {
 		return " --namespace " + name
 	}
-	return ""
+	return namespace.Flag(credentialsOf(ctx).namespace)
 }
 
 // inNamespace returns the words with which an empty or not-found answer names its namespace: the user
@@ -60,27 +59,7 @@ func (n *nodeConn) inNamespace(ctx context.Context) string {
 // hintsInNamespace adds namespaceArg to the commands that text suggests between backquotes, unless
 // they concern the whole cluster or already name a namespace.
 func hintsInNamespace(ctx context.Context, text string) string {
-	flag := namespaceArg(ctx)
-	if flag == "" {
-		return text
-	}
-	return regexp.MustCompile("`[^`]+`").ReplaceAllStringFunc(text, func(quoted string) string {
-		line := strings.Trim(quoted, "`")
-		name, _, _ := strings.Cut(strings.TrimPrefix(line, "waystation "), " ")
-		if !actsInNamespace(name) || strings.Contains(line, " --namespace ") {
-			return quoted
-		}
-		if flags, operands, ok := strings.Cut(line, " -- "); ok {
-			return "`" + flags + flag + " -- " + operands + "`"
-		}
-		return "`" + line + flag + "`"
-	})
-}
-
-func actsInNamespace(name string) bool {
-	return slices.ContainsFunc(commands(), func(c command) bool {
-		return c.name == name && name != "outbox" && (c.heading == headingPackets || c.heading == headingWorkers || name == "key")
-	})
+	return shell.HintsInNamespace(text, namespaceArg(ctx))
 }
 
 // hintedError is an error with the text that hintsInNamespace made of its own.

@@ -9,6 +9,8 @@ func TestHintsNameTheCallersNamespace(t *testing.T) {
 		"`work --group G -- CMD`":                "`work --group G --namespace shop -- CMD`",
 		"`schedule list --namespace other`":      "",
 		"`status`, `namespace list` and `other`": "",
+		"`key generate`, `key list --cluster`":   "",
+		"the error \"see `group list`\"":         "",
 		"the group list":                         "",
 	} {
 		if want == "" {
@@ -19,6 +21,16 @@ func TestHintsNameTheCallersNamespace(t *testing.T) {
 		}
 		if got := hintsInNamespace(t.Context(), text); got != text {
 			t.Errorf("without a namespace: %s", got)
+		}
+	}
+}
+
+func TestEachCommandOfANamespaceGetsTheFlag(t *testing.T) {
+	for _, c := range commands() {
+		hint := "`" + c.name + " install`" // of git's subcommands, only ours get the flag
+		want := c.name != "outbox" && (c.heading == headingPackets || c.heading == headingWorkers)
+		if got := hintsInNamespace(withNamespace(t.Context(), "shop"), hint); (got != hint) != want {
+			t.Errorf("%s: update the commands in messages/shell", got)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+	"unicode"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -56,10 +57,11 @@ func localTime(t *timestamppb.Timestamp) string {
 	return t.AsTime().Local().Format(time.DateTime)
 }
 
-// printable replaces control characters, so that untrusted text cannot control the terminal.
+// printable replaces control characters, so that untrusted text cannot control the terminal, or reverse
+// the rest of its line.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f || (r >= 0x80 && r < 0xa0) {
+		if unicode.In(r, unicode.Cc, unicode.Bidi_Control) {
 			return '\uFFFD'
 		}
 		return r

@@ -54,7 +54,7 @@ func (h *Handler) serveAdmitted(w http.ResponseWriter, r *http.Request, m *pathE
 		w.Header().Set(namespace.Header, namespace.FromContext(r.Context()).Name)
 	}
 	err = e.handle(w, r, p)
-	if named := api.NotFoundInNamespace(r.Context(), err); named != nil {
+	if named := api.ErrorInNamespace(r.Context(), err); named != nil {
 		return named
 	}
 	return err

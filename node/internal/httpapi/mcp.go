@@ -153,8 +153,8 @@ type toolCalls struct {
 var errToolDraining = errors.New("this node is shutting down; another node answers, or this one after it restarts")
 
 // Invoke implements grpc.ClientConnInterface.
-func (c toolCalls) Invoke(ctx context.Context, method string, request, response any, _ ...grpc.CallOption) error {
-	err := c.Local.Invoke(ctx, method, request, response)
+func (c toolCalls) Invoke(ctx context.Context, method string, request, response any, options ...grpc.CallOption) error {
+	err := c.Local.Invoke(ctx, method, request, response, options...)
 	switch status.Code(err) {
 	case codes.Internal:
 		c.h.logInternal(api.ErrorOf(err))

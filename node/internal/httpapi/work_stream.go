@@ -59,7 +59,7 @@ func (h *Handler) streamEnd(ctx context.Context, err error) *waystationv1.Error 
 	if err == nil {
 		return nil
 	}
-	e := cmp.Or(api.NotFoundInNamespace(ctx, err), api.ErrorOf(cmp.Or(access.FromContext(ctx).Err(), err)))
+	e := cmp.Or(api.ErrorInNamespace(ctx, err), api.ErrorOf(cmp.Or(access.FromContext(ctx).Err(), err)))
 	h.logInternal(e)
 	return api.ErrorProto(e)
 }

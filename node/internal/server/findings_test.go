@@ -329,7 +329,7 @@ func TestAKeySeesOnlyTheFindingsAndErrorsThatItMay(t *testing.T) {
 		root.free.Store(testReserve + 1)
 		got := root.awaitFindings("repository_blocked shop g r", "no_worker bank g -r", "disk_filling self")
 		testkit.Equal(t, "commands", []string{got.Findings[0].Command, got.Findings[1].Command},
-			[]string{"dead redrive --group g --repo r --sequence 1 --namespace shop", "--namespace bank work --group g -- CMD"})
+			[]string{"dead redrive --group g --repo r --sequence 1 --namespace shop", "work --group g --namespace bank -- CMD"})
 		for grant, reads := range map[string]bool{
 			`"allow":["monitor"]`: false, `"allow":["monitor","read"]`: true, `"allow":["monitor","read"],"repos":["other"]`: false,
 		} {

@@ -135,7 +135,7 @@ func (x tenant) checkQueries() {
 		if len(r.GetGroups()) != 1 || r.GetGroups()[0].GetGroup() != "g" || int(r.GetPartition()) != partition.ForHash(partition.HashString(seed, repo), 4) {
 			x.t.Fatalf("%s in %s: %v", repo, x.name, r)
 		}
-		remedy := strings.TrimSpace(namespace.Flag(x.name) + " dead list --group g --repo " + repo)
+		remedy := "dead list --group g --repo " + repo + namespace.Flag(x.name)
 		if got := r.GetGroups()[0].GetStatus().GetRemedy(); i < 2 && got != remedy {
 			x.t.Errorf("remedy %q, want %q", got, remedy)
 		}

@@ -342,3 +342,15 @@ def test_a_damaged_message_is_decoded_or_refused():
             assert "not a kombu message" in str(error)
         else:
             _message.seconds_until_due(decoded), _message.has_expired(decoded, None)
+
+
+def test_the_suggested_command_creates_the_queues_group(team):
+    grant = {"allow": ["publish", "read", "work"], "groups": ["*"]}
+    key = team.request("POST", "/v1/keys", {"name": "worker", **grant})["secret"]
+    with Connection(replace(team.root, key=key).url) as connection, pytest.raises(PermissionDeniedError) as refusal:
+        consume(connection, Queue("it's\u202e1"))
+    command = str(refusal.value).partition("must run: waystation")[2]
+    assert command.isprintable()
+    flags = ["--addr", team.grpc, "--tls-ca", team.ca, "--key-file", team.root.key_file]
+    subprocess.run(["bash", "-c", f'"$0" {command} "$@"', TemporaryNode().binary, *flags], check=True)
+    assert [group["name"] for group in team.request("GET", "/v1/groups")["groups"]] == ["celery.it's\u202e1"]

@@ -13,6 +13,7 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/messages/namespace"
+	"github.com/waystation/waystation/messages/shell"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
@@ -108,13 +109,7 @@ func (o *Overview) check(ctx context.Context) (_ *check, keep time.Duration) {
 	return c, min(max(shareFor, time.Duration(len(x.groups))*sharePerGroup), maxShare)
 }
 
-// inNamespace adds --namespace to a command that needs it. After a double dash, the flag would be an operand.
+// inNamespace adds --namespace to a command that needs it.
 func inNamespace(command, ns string) string {
-	if strings.Contains(command, " -- ") {
-		return strings.TrimSpace(namespace.Flag(ns) + " " + command)
-	}
-	if command == "" {
-		return ""
-	}
-	return command + namespace.Flag(ns)
+	return shell.InNamespace(command, namespace.Flag(ns))
 }

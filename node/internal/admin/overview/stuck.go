@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/messages/namespace"
 	peerv1 "github.com/waystation/waystation/messages/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
@@ -109,6 +110,7 @@ func (o *Overview) ListStuckRepositories(ctx context.Context, q *waystationv1.Li
 			break
 		}
 		r := proto.CloneOf(l.GetLane())
+		r.Status.Remedy = inNamespace(r.GetStatus().GetRemedy(), namespace.FromContext(ctx).Name)
 		if !mayRead(caller, r.GetRepoId()) {
 			r.Status.Text = textWithoutErrors(l)
 		}

@@ -1,19 +1,22 @@
 package mcptools
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
 	"github.com/waystation/waystation/messages/excerpt"
+	"github.com/waystation/waystation/messages/namespace"
+	"github.com/waystation/waystation/messages/shell"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-const (
-	askForGroup    = "ask your user to run `waystation group create NAME`"
-	maxFilterBytes = 200
-)
+const maxFilterBytes = 200
 
 // groupSummary has no counts if the key may not see them, or if a partition did not answer.
 type groupSummary struct {
@@ -58,14 +61,24 @@ func (t *tools) existingGroup(ctx context.Context, name string) (string, error) 
 	case name == "" && len(groups) == 1:
 		return groups[0].GetName(), nil
 	case groupNamed(groups, name) == nil:
-		return "", unknownGroup(name, groups)
+		return "", t.unknownGroup(ctx, name, groups)
 	}
 	return name, nil
 }
 
-func unknownGroup(name string, groups []*waystationv1.Group) error {
+// askForGroup suggests the command that creates a group. Only the node knows the namespace of a key, and it names
+// that in the header of its answers.
+func (t *tools) askForGroup(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, optionalLimit)
+	defer cancel()
+	var header metadata.MD
+	_, _ = t.api.ListGroups(ctx, &waystationv1.ListGroupsRequest{}, grpc.Header(&header)) // after an error the command lacks the flag
+	return shell.HintsInNamespace("ask your user to run `waystation group create NAME`", namespace.Flag(cmp.Or(header[namespace.MetadataKey]...)))
+}
+
+func (t *tools) unknownGroup(ctx context.Context, name string, groups []*waystationv1.Group) error {
 	if len(groups) == 0 {
-		return &refusal{code: codeNotFound, field: "group", message: "there is no group that you may use: " + askForGroup}
+		return &refusal{code: codeNotFound, field: "group", message: "there is no group that you may use: " + t.askForGroup(ctx)}
 	}
 	var names []string
 	for _, g := range groups[:min(len(groups), listLength)] {
@@ -78,5 +91,5 @@ func unknownGroup(name string, groups []*waystationv1.Group) error {
 	if name == "" {
 		return invalid("group", "is missing: give "+choice)
 	}
-	return &refusal{code: codeNotFound, field: "group", message: "there is no such group that you may use: give " + choice + ", or " + askForGroup}
+	return &refusal{code: codeNotFound, field: "group", message: "there is no such group that you may use: give " + choice + ", or " + t.askForGroup(ctx)}
 }

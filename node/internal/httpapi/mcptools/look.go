@@ -92,13 +92,13 @@ func (t *tools) lookAtGroups(ctx context.Context, in lookInput) (*lookOutput, er
 	if in.Group != "" {
 		g := groupNamed(resp.GetGroups(), in.Group)
 		if g == nil {
-			return nil, unknownGroup(in.Group, resp.GetGroups())
+			return nil, t.unknownGroup(ctx, in.Group, resp.GetGroups())
 		}
 		out.Groups = []*groupSummary{summarizeGroup(g)}
 		return out, t.addRepos(ctx, in, out)
 	}
 	if len(resp.GetGroups()) == 0 {
-		out.Next = "There is no group that you may use. Work that is sent is stored, but can only be taken from a group: " + askForGroup + "."
+		out.Next = "There is no group that you may use. Work that is sent is stored, but can only be taken from a group: " + t.askForGroup(ctx) + "."
 	}
 	var groups []*waystationv1.Group
 	groups, out.NextOffset = listPage(resp.GetGroups(), in.Offset)

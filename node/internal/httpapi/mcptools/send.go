@@ -44,7 +44,7 @@ func (t *tools) send(ctx context.Context, in sendInput) (*sendOutput, error) {
 		out.Next = "Nothing new was queued: this work was sent before, and was withdrawn or is a dead letter. To have it done, send it with a new id."
 	case found != nil && len(out.Groups) == 0:
 		out.Next = "The work is stored, but no group takes it, so nobody will get it. Call look to see the groups and their filters. " +
-			"A group that is created later can still get it: " + askForGroup + "."
+			"A group that is created later can still get it: " + t.askForGroup(ctx) + "."
 	case out.Duplicate:
 		out.Next = "This work was sent before, and is not queued twice. Call wait with this repo and sequence for its result. To have it done again, send it with a new id."
 	default:

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/messages/namespace"
+	"github.com/waystation/waystation/messages/shell"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -54,8 +55,7 @@ func (d Delivery) AwaitPacket(ctx context.Context, repo string, seq repository.S
 	return d.queries.AwaitPacket(ctx, repo, seq, wait)
 }
 
-// RepositoryIn implements api.LocalReads. Outside the default namespace, each remedy begins with --namespace:
-// the end of a command may belong to a worker's program.
+// RepositoryIn implements api.LocalReads. Outside the default namespace, each remedy has --namespace.
 func (d Delivery) RepositoryIn(ctx context.Context, repo, group string) (info *waystationv1.GetRepositoryResponse, err error) {
 	if err = qualifyOptionalGroup(ctx, &repo, &group); err != nil {
 		return nil, err
@@ -65,8 +65,8 @@ func (d Delivery) RepositoryIn(ctx context.Context, repo, group string) (info *w
 	}
 	ns := namespace.FromContext(ctx)
 	for _, g := range info.GetGroups() {
-		if g.Group = namespace.Plain(g.Group); ns.ID != namespace.Default && g.GetStatus().GetRemedy() != "" {
-			g.Status.Remedy = "--namespace " + ns.Name + " " + g.Status.Remedy
+		if g.Group = namespace.Plain(g.Group); g.GetStatus() != nil {
+			g.Status.Remedy = shell.InNamespace(g.Status.Remedy, namespace.Flag(ns.Name))
 		}
 	}
 	return info, nil

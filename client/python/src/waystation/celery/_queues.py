@@ -7,6 +7,7 @@ import contextlib
 import hashlib
 import logging
 import os
+import re
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -68,11 +69,13 @@ class Queues:
         group, repos = group_of(queue), [_prefix(queue) + "*"]
         try:
             found = self._link.call("GET", _path(queue))
-        except NotFoundError:
+        except NotFoundError as missing:
             try:
                 self._link.call("POST", "/v1/groups", {"name": group, "repos": repos, "max_attempts": _MAX_ATTEMPTS})
             except PermissionDeniedError:
-                remedy = f"an admin must run: waystation group create '{group}' --repos '{repos[0]}'"
+                remedy = f"an admin must run: waystation group create {_shell_word(group)} --repos '{repos[0]}'"
+                if named := re.search(r"\(in namespace (\S+)\)$", str(missing)):  # only the node knows that of the key
+                    remedy += f" --namespace {named[1]}"
                 raise PermissionDeniedError(f"this key may not create the queue {queue!r}: {remedy}") from None
             self._warn_of_unfiltered_groups()
         else:
@@ -170,6 +173,13 @@ def _path(queue: str) -> str:
 
 def _prefix(queue: str) -> str:
     return f"celery/queue/{quote(_shorten(queue), safe='@:')}/"
+
+
+def _shell_word(text: str) -> str:
+    """Quote a word of a suggested command. Invisible characters are escaped."""
+    if text.isprintable() and "'" not in text:
+        return f"'{text}'"
+    return "$'" + quote(text).replace("%", "\\x") + "'"
 
 
 def _is_in_task() -> bool:

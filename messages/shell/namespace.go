@@ -1,0 +1,50 @@
+package shell
+
+import (
+	"regexp"
+	"strings"
+	"sync"
+)
+
+// wordPart is a piece of a shell word: quoted text, an escaped character, or a plain one.
+const wordPart = `'[^']*'|\\.|[^'\\ \x60]`
+
+var (
+	words = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:` + wordPart + `)+`) })
+	// hints also matches text in double quotes, so that backquotes in a user's name or error are skipped.
+	hints = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\x60(?:waystation )?` +
+			`(?:agent|call|cancel|dead|erase|git (?:install|backfill)|group|key (?:create|list|revoke|rotate|set)|mcp|mirror|repos?|result|schedule|search|send|slow|tail|work|workers)` +
+			`(?: (?:` + wordPart + `| )*)?\x60`)
+	})
+)
+
+// InNamespace returns a suggested command with flag, which is " --namespace NAME" or empty. The flag goes before a
+// double dash, after which it would be an operand. A command that names a namespace or the cluster stays as it is.
+func InNamespace(command, flag string) string {
+	if command == "" || flag == "" {
+		return command
+	}
+	for _, at := range words().FindAllStringIndex(command, -1) {
+		switch word := command[at[0]:at[1]]; {
+		case word == "--" && at[0] > 0:
+			return command[:at[0]-1] + flag + command[at[0]-1:]
+		case word == "--namespace", word == "--cluster":
+			return command
+		}
+	}
+	return command + flag
+}
+
+// HintsInNamespace applies InNamespace to the commands that text has between backquotes, if they act in a namespace.
+func HintsInNamespace(text, flag string) string {
+	if flag == "" || !strings.Contains(text, "`") {
+		return text
+	}
+	return hints().ReplaceAllStringFunc(text, func(quoted string) string {
+		if quoted[0] == '"' {
+			return quoted
+		}
+		return "`" + InNamespace(quoted[1:len(quoted)-1], flag) + "`"
+	})
+}
