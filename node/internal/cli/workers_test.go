@@ -81,7 +81,7 @@ func TestListingsAgreeAboutAWorkerThatTakesNoPackets(t *testing.T) {
 			return nil
 		})
 	})
-	await(`leaving +\w+ +draining`, "workers")
+	await(`leaving +\S+ +draining`, "workers")
 	await(`leaving .* 0 +active\n`, "group", "list")
 	await(`leaving: leased.*the worker is draining`, "repo", "a")
 	cli(t, "x", "send", "--repo", "b").says(t, exitOK)

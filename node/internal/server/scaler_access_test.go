@@ -73,7 +73,7 @@ func TestScalerChecksItsKeyAndMetadataAndRepeatsNoKey(t *testing.T) {
 		{worker.in("other"), ciTrigger, codes.PermissionDenied, "belongs to the namespace acme"},
 		{worker, `"group":"deploy","concurrency":"4"`, codes.PermissionDenied, "work only for ci"},
 		{worker, `"group":"` + key + `","concurrency":"4"`, codes.PermissionDenied, "work only for ci"},
-		{monitor, `"group":"` + key + `","concurrency":"4"`, codes.NotFound, "`group create`"},
+		{monitor, `"group":"` + key + `","concurrency":"4"`, codes.NotFound, "`group create --namespace "},
 		{root.in("acne"), ciTrigger, codes.NotFound, "did you mean"},
 		{root.in(key), ciTrigger, codes.InvalidArgument, "namespace"},
 		{worker, `"concurrency":"4"`, codes.InvalidArgument, "set it to the --group"},
