@@ -96,7 +96,7 @@ test("an answer that breaks a page leaves the menu working", async (t) => {
 
 test("times follow the node's clock, not the browser's", async (t) => {
   const node = await production();
-  await node.paste("echo x | waystation schedule create hourly --cron @hourly --repo r --namespace " + node.namespace);
+  await node.paste(`echo x | waystation schedule create hourly --cron @hourly --repo r --namespace ${node.namespace}`);
   const page = await open(t, node, "#/access?tab=schedules", {
     prepare: (fresh) => fresh.clock.setSystemTime(Date.now() + 5 * 86_400_000),
   });

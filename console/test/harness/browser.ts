@@ -13,6 +13,14 @@ const patienceMs = 45_000;
 const desktop = { width: 1360, height: 850 };
 const phone = { width: 390, height: 844 };
 
+const disabledFeatures = [
+  // Chromium would draw the address bar's popups for each profile, which takes a second of CPU time.
+  "WebUIOmniboxPopup,WebUIOmniboxAimPopup",
+  // This list replaces Playwright's, so it repeats the features that make requests of their own or disturb tests.
+  "AimEnabled,MediaRouter,NetworkTimeServiceQuerying,OptimizationHints,PreconnectToSearch,HttpsUpgrades,HttpsFirstBalancedModeAutoEnable",
+  "AvoidUnnecessaryBeforeUnloadCheckSync,DestroyProfileOnBrowserClose,LensOverlay,PaintHolding,ThirdPartyStoragePartitioning",
+];
+
 let browser: Promise<Browser> | undefined;
 after(async () => (await browser)?.close());
 
@@ -24,7 +32,7 @@ function launch(): Promise<Browser> {
   assert.ok(executablePath, "no Chromium: install it, or set CHROMIUM to its path");
   // Playwright's own flags turn off updates, sync and background requests. Without names, nothing else can leave the machine.
   const args = ["--disable-gpu", "--disable-quic", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"];
-  return chromium.launch({ executablePath, args });
+  return chromium.launch({ executablePath, args: [...args, `--disable-features=${disabledFeatures.join(",")}`] });
 }
 
 const namespaces = new WeakMap<Page, string | undefined>();
