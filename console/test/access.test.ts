@@ -104,7 +104,7 @@ test("a key is created, changed, rotated and revoked, and its secret is shown on
   assert.ok((await grants()).expires);
 
   await button(page, "Change bot").click();
-  await fill(page, { Expires: "never", "Packets a second": "60" });
+  await fill(page, { Expires: "never", "Packets a second": "3,600/min" });
   await confirmBoth(node, page, "bot", "Save");
   await see(row(page, "bot"), "packets a second: 60");
   assert.ok(!(await grants()).expires);

@@ -83,7 +83,16 @@ test("the form sets and removes every kind of setting, and its command does the 
 
   await button(page, "Create group").click();
   await dialogOf(page).getByText("Settings (").click();
-  await fillIn(page, { Name: pasted, Start: "-1d2h", Repos: "form/*, !form/x", "Max attempts": "0", "Rate limit": "50/m", Lease: "90s" });
+  await fillIn(page, {
+    Name: pasted,
+    Start: "-1d2h",
+    Repos: "form/*, !form/x",
+    "Max attempts": "0",
+    "Rate limit": "50/min",
+    Budget: "40k/min",
+    "Max in flight": "1,000",
+    Lease: "90s",
+  });
   await fillIn(page, { Variant: "canary=2.5%", "Kind result TTL": "scan=2d,lint=1m", "Newest by": "meta:branch" });
   await dialogOf(page).getByLabel("Order policy").selectOption("park");
   await dialogOf(page).getByLabel("Stop superseded").check();
@@ -97,6 +106,8 @@ test("the form sets and removes every kind of setting, and its command does the 
   await assertSame({
     max_attempts: 7,
     rate_limit: 50,
+    budget: 40_000,
+    max_in_flight: 1000,
     rate_period: "1m0s",
     variant_share: "2.5%",
     repos: ["form/*", "!form/x"],
@@ -189,4 +200,19 @@ test("the commands for a first worker run with a key, in the page's namespace", 
   await go(page, "#/repos/second");
   await see(page, "No group takes this repository");
   assert.match(await workOne(), /two$/);
+});
+
+test("a held group is resumed", async (t) => {
+  const node = await production();
+  await createGroup(node, "ci");
+  await node.send("r", { text: "x" });
+  await work(node, "ci", 1, { outcome: "retry", hold_group: true, retry_after_ms: 3_600_000 });
+  const page = await open(t, node, "#/repos/r");
+  await button(page, "Resume the group").waitFor();
+  await go(page, "#/groups/ci");
+  await see(page, /^Held$/);
+  await button(page, "Resume").click();
+  await confirm(page, "Resume");
+  assert.equal((await pull(node, "ci")).length, 1);
+  await button(page, "Resume").waitFor({ state: "detached" });
 });

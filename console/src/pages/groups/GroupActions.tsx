@@ -10,9 +10,12 @@ import { groupsRoute } from "../../routes/groups";
 import { navigate } from "../../routes/location";
 import { can } from "../../services/session";
 
-export function GroupActions({ group, paused }: { group: string; paused: boolean }) {
+export function GroupActions({ group, paused, held }: { group: string; paused: boolean; held: boolean }) {
   return (
     <>
+      <ActionButton allowed={held && !paused && can("ResumeGroup")} look="primary" dialog={() => <PauseDialog group={group} resume />}>
+        Resume
+      </ActionButton>
       <ActionButton
         allowed={can("PauseGroup")}
         look={paused ? "primary" : undefined}
@@ -41,11 +44,20 @@ export function PauseDialog({ group, resume }: { group: string; resume: boolean 
       confirm={verb}
       command={{ verb: `group ${verb.toLowerCase()}`, args: [group] }}
       run={() => call(`${verb}Group`, { path: { group } })}
-      done={() => `${verb}d ${group}.`}
+      done={({ resumed }) =>
+        resumed?.held_until ? (
+          <Notice tone="warning">
+            The group stays held until {dateTime(Date.parse(resumed.held_until))}. To end a hold, update all nodes and run{" "}
+            <code>waystation upgrade</code>.
+          </Notice>
+        ) : (
+          `${verb}d ${group}.`
+        )
+      }
     >
       <p>
         {resume
-          ? "The group's workers get packets again."
+          ? "The group's workers get packets again. This ends a pause, and a hold by a worker."
           : "Workers finish the packets that they hold, and get no new ones. Packets go on arriving, and their time to live and retention go on."}
       </p>
     </ActionDialog>

@@ -41,7 +41,7 @@ export function GroupPage({ group: name, tab: wanted, cursor }: Params<typeof gr
           </>
         )
       }
-      actions={group && <GroupActions group={name} paused={group.paused === true} />}
+      actions={group && <GroupActions group={name} paused={group.paused === true} held={group.counts?.limited_by === "held"} />}
     >
       {group && <Tabs label="Group" tabs={[entry("Status", "status"), entry("Workers", "workers"), entry("Settings", "settings")]} />}
       <Loaded poll={poll} missing={missing}>

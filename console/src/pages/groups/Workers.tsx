@@ -67,7 +67,7 @@ export function Workers({ group, cursor }: { group: string; cursor: string }) {
               columns={columns}
               rows={workers}
               rowKey={(_, index) => index}
-              empty={unanswered?.length ? <Empty title="The workers are not known">The nodes that answered have none.</Empty> : empty}
+              empty={unanswered.length > 0 ? <Empty title="The workers are not known">The nodes that answered have none.</Empty> : empty}
             />
           </Card>
           <Pager cursor={cursor} next={next} rows={workers.length} link={(to) => groupRoute.with({ cursor: to })} />

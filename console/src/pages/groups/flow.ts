@@ -28,6 +28,7 @@ export function outlookOf({ flow, counts, paused, partial }: Group): Outlook {
   const obstacle = counts?.workers === 0 ? "no worker" : (limits[counts?.limited_by ?? ""] ?? failing);
   if (paused) return { tone: "neutral", title: "Paused", detail: "" };
   if (partial) return { tone: "warning", title: "Unknown", detail: "some partitions do not answer" };
+  if (counts?.held_until) return { tone: "warning", title: "Held", detail: "by a worker" };
   switch (flow?.state) {
     case "keeping_up":
       return { tone: "good", title: "Keeping up", detail: "" };

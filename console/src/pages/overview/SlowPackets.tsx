@@ -48,7 +48,9 @@ export function SlowPackets() {
               rows={packets}
               rowKey={(packet) => JSON.stringify([packet.namespace, packet.group, packet.repo_id])}
               empty={
-                <Empty title={unanswered?.length ? "The nodes that answered know of no slow packet" : "No packet took 100 ms or longer"} />
+                <Empty
+                  title={unanswered.length > 0 ? "The nodes that answered know of no slow packet" : "No packet took 100 ms or longer"}
+                />
               }
             />
           </>

@@ -68,8 +68,8 @@ const causes = new Map<string, Cause>(
     held: {
       tone: "warning",
       label: "The group is held",
-      advice: "Repair the service that the workers call, or wait.",
-      remedies: ["workers"],
+      advice: "Repair the service that the workers call. Then resume the group, or wait.",
+      remedies: ["resume", "workers"],
     },
     rate_limited: limit("At the rate limit", "rate_limit", "worker_rate"),
     budget: limit("The budget is used up", "budget"),
