@@ -104,7 +104,7 @@ func TestPrioritiesShareALimit(t *testing.T) {
 				d.sendPriority("n", 200, in[1])
 				w.priorities(t, 30)
 				got := w.priorities(t, 210) // 160, 40 and 10 would be exact; the last layout gives the lower two up to twice that
-				if h, n, l := strings.Count(got, "h"), strings.Count(got, "n"), strings.Count(got, "l"); h < 115 || n < 20 || l < 3 || l > 35 {
+				if h, n, l := strings.Count(got, "h"), strings.Count(got, "n"), strings.Count(got, "l"); h < 105 || n < 15 || l < 3 || l > 40 {
 					t.Fatalf("%d high, %d normal and %d low: %s", h, n, l, got)
 				}
 			})

@@ -169,6 +169,13 @@ func (g *consumerGroup) returnTurn(r repository.Rank) {
 	g.turns.turns.Refund(r)
 }
 
+// keepTurn is for a lane that a limit has refused.
+func (g *consumerGroup) keepTurn(r repository.Rank) {
+	g.turns.mu.Lock()
+	defer g.turns.mu.Unlock()
+	g.turns.turns.KeepTurn(r)
+}
+
 // stickyWorkers is an immutable list of the connected stable sessions, for the sticky strategy.
 type stickyWorkers struct {
 	sessions   []*session

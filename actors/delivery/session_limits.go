@@ -63,6 +63,7 @@ func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, want, later
 	}
 	claim := lease.Claim{Repo: l.Repo, Rank: l.Rank, Cost: max(x.head.cost, 1), Packets: want, Lanes: later + int(w.readyCount()), InTurn: inTurn}
 	if n, err = x.reserve(pl, w, claim, true); err == nil && n == 0 {
+		w.g.keepTurn(l.Rank)
 		x.borrower.updateWindow()
 		x.borrower.wake()
 	}

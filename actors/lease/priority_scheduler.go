@@ -19,6 +19,7 @@ type PriorityScheduler struct {
 	virtualTime uint64
 	due         [repository.Ranks]uint64
 	backlogged  [repository.Ranks]bool // the priority had ready lanes at the last check
+	kept        [repository.Ranks]bool // see KeepTurn
 }
 
 // Split divides the next want lanes among the priorities, and appends the shares to dst in the
@@ -49,7 +50,9 @@ func (t *PriorityScheduler) next(ready *[repository.Ranks]int) (first repository
 			t.backlogged[r] = false
 			continue
 		}
-		if !t.backlogged[r] {
+		if t.kept[r] {
+			t.backlogged[r], t.due[r] = true, max(t.due[r], t.virtualTime)
+		} else if !t.backlogged[r] {
 			t.backlogged[r], t.due[r] = true, max(t.due[r], t.virtualTime+strides[r])
 		}
 		if !ok || t.due[r] < t.due[first] {
@@ -57,7 +60,7 @@ func (t *PriorityScheduler) next(ready *[repository.Ranks]int) (first repository
 		}
 	}
 	if ok {
-		t.virtualTime = t.due[first]
+		t.virtualTime, t.kept[first] = t.due[first], false
 		t.due[first] += strides[first]
 	}
 	return first, ok
@@ -69,3 +72,7 @@ func (t *PriorityScheduler) Refund(r repository.Rank) {
 	t.due[r] = max(t.due[r], t.virtualTime+strides[r]) - strides[r]
 	t.backlogged[r] = true
 }
+
+// KeepTurn keeps a priority's next turn while it has no ready lanes, because they wait for a limit. The share that
+// arrives for them would otherwise be given back before their turn came again.
+func (t *PriorityScheduler) KeepTurn(r repository.Rank) { t.kept[r] = true }

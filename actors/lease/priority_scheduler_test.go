@@ -126,3 +126,13 @@ func TestRefundsDoNotAccumulate(t *testing.T) {
 	}
 	testkit.Equal(t, "ranks", nextTurns(&s, 22), "2000010000100001000012")
 }
+
+func TestPriorityKeepsOneTurnWhileItWaitsForALimit(t *testing.T) {
+	var s PriorityScheduler
+	s.KeepTurn(repository.RankLow)
+	s.Split([repository.Ranks]int{repository.RankHigh: 99}, 99, nil)
+	got := s.Split([repository.Ranks]int{repository.RankHigh: 9, repository.RankLow: 9}, 9, nil)
+	if got[0] != (PriorityShare{repository.RankLow, 1}) {
+		t.Fatalf("shares: %v", got)
+	}
+}
