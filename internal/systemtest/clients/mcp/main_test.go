@@ -3,8 +3,10 @@
 package mcp_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -59,6 +61,10 @@ func startCluster(t *testing.T) *cluster {
 	balancer := httptest.NewServer(http.StripPrefix("/relay", &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: "https", Host: c.Team.HTTP[requests.Add(1)%production.Nodes]})
+			if r.Out.Body != nil { // the server closes it when the answer begins, and a late read would then break the connection
+				body, _ := io.ReadAll(r.Out.Body)
+				r.Out.Body = io.NopCloser(bytes.NewReader(body))
+			}
 		},
 		Transport:    &http.Transport{DisableKeepAlives: true, TLSClientConfig: testkit.Must(client.LoadTLS(c.Team.CA, "", ""))},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
