@@ -53,7 +53,7 @@ export function definitionOf(form: ScheduleForm, old?: Schedule): Body<"UpdateSc
   const before = formOf(old);
   const split = (line: string): [string, string] => [line.slice(0, line.indexOf("=")), line.slice(line.indexOf("=") + 1)];
   const packet = {
-    ...old?.packet,
+    ...(old?.packet as Body<"UpdateSchedule">["packet"]), // a node also accepts the upper-case enums of its answers
     repo_id: form.repo,
     priority: form.priority,
     kind: form.kind || undefined,
