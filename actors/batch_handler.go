@@ -62,6 +62,8 @@ func (t *batchHandler) filterPacket() {
 	if p.HasPosition {
 		view.Producer, view.Epoch, view.Sequence = producerOf(p), p.Epoch, p.Sequence
 		view.AssumeNext = t.assumeNext
+	} else if p.Inherits || p.IDByContent && t.mayBeRenewed(p) {
+		view.ID = nil // a known id does not prove a resend, so Apply decides
 	}
 	v, err := a.filter.Offer(&view, a.r)
 	if err != nil {
@@ -94,6 +96,22 @@ func (t *batchHandler) filterPacket() {
 		}
 		t.answer(res)
 	}
+}
+
+// mayBeRenewed reports whether Apply may accept a packet with an id by content although the id is known.
+func (t *batchHandler) mayBeRenewed(p *wire.Packet) (renewed bool) {
+	r, now := t.actor.r, int64(0)
+	if !p.Unordered && (len(t.queued) > 0 || r.packetsInFlight.Load() > 0) {
+		return true // a packet in flight may supersede the known one
+	}
+	if clock := r.partition.relay.cfg.NowMs; clock != nil {
+		now = clock()
+	}
+	err := r.partition.View(func(m *repository.View) (err error) {
+		renewed, err = m.IsRenewed(r.name, p, now)
+		return err
+	})
+	return renewed || err != nil
 }
 
 // answer answers the current packet.

@@ -14,16 +14,22 @@ import (
 	"github.com/waystation/waystation/messages/wire"
 )
 
+// Inheritance is what next packets get from the packet that is settled.
+type Inheritance struct {
+	Depth       uint32
+	Root        string
+	Traceparent string // for those that have none; may be empty
+}
+
 // PrepareNext validates the packets that a settlement publishes to repo, a stored name, and encodes them
-// with their repository, checksum and depth. Those without a traceparent get the given one, which may be empty.
-// It does not keep packets.
-func (p *Partition) PrepareNext(repo string, packets []*waystationv1.CodePacket, depth uint32, traceparent string) ([]repository.PublishPacket, *refuse.Refusal) {
+// with their repository, checksum and inheritance. It does not keep packets.
+func (p *Partition) PrepareNext(repo string, packets []*waystationv1.CodePacket, from Inheritance) ([]repository.PublishPacket, *refuse.Refusal) {
 	out, size := make([]repository.PublishPacket, len(packets)), 0
 	for i, packet := range packets {
 		if size += proto.Size(packet); size > wire.MaxNextBytes {
 			return nil, refuse.Invalid("next", "must be at most 1 MiB together: send a reference to the data instead")
 		}
-		view, err := p.encodeNext(repo, packet, depth, traceparent)
+		view, err := p.encodeNext(repo, packet, from)
 		if err != nil {
 			return nil, nextRefusal(i, err)
 		}
@@ -35,7 +41,7 @@ func (p *Partition) PrepareNext(repo string, packets []*waystationv1.CodePacket,
 	return out, nil
 }
 
-func (p *Partition) encodeNext(repo string, packet *waystationv1.CodePacket, depth uint32, traceparent string) (*wire.Packet, error) {
+func (p *Partition) encodeNext(repo string, packet *waystationv1.CodePacket, from Inheritance) (*wire.Packet, error) {
 	plain, named := namespace.Plain(repo), packet.GetRepoId()
 	switch composed, _ := reponame.Canonical(named); {
 	case named != "" && named != plain && composed != plain:
@@ -49,8 +55,8 @@ func (p *Partition) encodeNext(repo string, packet *waystationv1.CodePacket, dep
 	if err != nil {
 		return nil, err
 	}
-	if traceparent != "" && packet.GetTraceparent() == "" {
-		raw = appendTraceparent(raw, traceparent)
+	if raw = wire.WithRoot(raw, from.Root); from.Traceparent != "" && packet.GetTraceparent() == "" {
+		raw = appendTraceparent(raw, from.Traceparent)
 	}
 	view := new(wire.Packet)
 	if err := view.Parse(raw); err != nil {
@@ -62,7 +68,7 @@ func (p *Partition) encodeNext(repo string, packet *waystationv1.CodePacket, dep
 	if !view.HasCRC {
 		view.HasCRC, view.CRC = true, wire.ContentCRC(view.Content)
 	}
-	view.Repo, view.SentAs, view.Depth = []byte(plain), nil, depth
+	view.Repo, view.SentAs, view.Depth = []byte(plain), nil, from.Depth
 	view.Reencode()
 	return view, p.validateNext(namespace.Of(repo), view)
 }

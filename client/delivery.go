@@ -54,6 +54,8 @@ type Delivery struct {
 	// Depth counts the settlements through which the packet descends from a published one. See
 	// [Delivery.Then].
 	Depth uint32
+	// Origin and Root are as in [Packet].
+	Origin, Root string
 	// Superseded counts the packets that this one replaces (see GroupSettings.NewestBy), and
 	// SupersededMetadata is the metadata of the oldest of them.
 	Superseded         uint64
@@ -190,6 +192,10 @@ func (d *parsedDelivery) parsePacket(raw []byte) error {
 	d.Priority, d.ContentEncoding = Priority(p.Priority), ContentEncoding(p.Encoding)
 	d.crc, d.hasCRC = p.CRC, p.HasCRC
 	d.Cost, d.Depth = p.Cost, p.Depth
+	if p.Inherits {
+		from := wire.ProvenanceOf(raw)
+		d.Origin, d.Root = string(from.Origin), string(from.Root)
+	}
 	if len(p.ID) > 0 {
 		d.PacketID = string(p.ID)
 	}

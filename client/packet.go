@@ -93,6 +93,9 @@ type Packet struct {
 	// ContentEncoding, Kind and Metadata. A repeated [Client.Call] is then answered from the stored
 	// result. [WithCompression] skips the packet, so that all senders get the same id.
 	IDByContent bool
+	// Origin and Root are for programs that copy packets between clusters, as a mirror does. They are the
+	// fields of those names in waystationv1.CodePacket. Other senders leave them empty.
+	Origin, Root string
 }
 
 // copyTo sets f to the packet's fields and its checksum. Content and Metadata are shared.
@@ -103,7 +106,7 @@ func (p *Packet) copyTo(f *wire.PacketFields) {
 		TimeToLive:   p.TimeToLive.Truncate(time.Millisecond),
 		DeliverAfter: p.DeliverAfter.Truncate(time.Millisecond),
 		CreatedAt:    p.CreatedAt, Traceparent: p.Traceparent,
-		Cost: p.Cost, Unordered: p.Unordered, IDByContent: p.IDByContent,
+		Cost: p.Cost, Unordered: p.Unordered, IDByContent: p.IDByContent, Origin: p.Origin, Root: p.Root,
 		HasCRC: true, CRC: crc32.Checksum(p.Content, castagnoli),
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/internal/resultcodec"
 	"github.com/waystation/waystation/actors/refuse"
@@ -41,7 +42,7 @@ type Partition interface {
 	Barrier(done func(error))
 	StoredPayload(ref repository.Ref, dst []byte) ([]byte, error)
 	PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool)
-	PrepareNext(repo string, packets []*waystationv1.CodePacket, depth uint32, traceparent string) ([]repository.PublishPacket, *refuse.Refusal)
+	PrepareNext(repo string, packets []*waystationv1.CodePacket, from actors.Inheritance) ([]repository.PublishPacket, *refuse.Refusal)
 	Committed(ref repository.Ref) (timing.Committed, bool)
 }
 

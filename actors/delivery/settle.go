@@ -176,10 +176,10 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	result := x.Result
 	if len(result) > 0 {
 		l.mu.Lock()
-		ref, held := l.batch.Ref(x.Seq)
+		packet, held := l.batch.Packet(x.Seq)
 		l.mu.Unlock()
 		if held {
-			result = pl.encodeResult(ref, result)
+			result = pl.encodeResult(packet.Ref, result)
 		}
 	}
 	why := lease.FailureDetail{Text: []byte(excerpt.Of(x.Error, maxStoredError)), AfterMs: uint64(x.RetryAfterMs), Uncharged: (x.Uncharged || x.HoldGroup) && pl.supportsUncharged(), Unstarted: x.Unstarted}

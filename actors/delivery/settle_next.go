@@ -1,10 +1,12 @@
 package delivery
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/lease"
@@ -50,23 +52,26 @@ func (l *openLease) resolveExtras(x *Settlement) (*Settlement, *lease.Extras, *r
 	}
 	extras.Cost, extras.HoldGroup = x.Cost, x.HoldGroup
 	l.mu.Lock()
-	ref, held := l.batch.Ref(x.Seq)
+	packet, held := l.batch.Packet(x.Seq)
 	repeated := l.batch.IsSettled(x.Seq)
 	l.mu.Unlock()
 	if len(x.Next) == 0 || !held {
 		return x, extras, nil
 	}
-	settled, refusal := pl.readSettled(ref)
-	depth := wire.DepthOf(settled)
+	settled, refusal := pl.readSettled(packet.Ref)
+	parent := wire.ProvenanceOf(settled)
 	switch {
 	case refusal != nil:
 		return nil, nil, refusal
-	case depth >= wire.MaxDepth:
+	case parent.Depth >= wire.MaxDepth:
 		return tooDeep(x), extras, nil
 	case full != nil && !repeated: // the first settlement may have filled the backlog
 		return nil, nil, full
 	}
-	extras.Next, refusal = pl.partition.PrepareNext(x.Repo, x.Next, depth+1, pl.service.inheritedTraceparent(settled))
+	extras.Next, refusal = pl.partition.PrepareNext(x.Repo, x.Next, actors.Inheritance{
+		Depth: parent.Depth + 1, Traceparent: pl.service.inheritedTraceparent(settled),
+		Root: cmp.Or(parent.InheritedAge(), wire.FormatPlace("", uint64(cmp.Or(packet.FirstSeq, packet.Seq)))),
+	})
 	return x, extras, refusal
 }
 

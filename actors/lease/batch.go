@@ -195,13 +195,13 @@ func (b *Batch[T]) Rewind() (held int) {
 	return held
 }
 
-// Ref returns the location of a packet's payload; ok is false if the packet is not in the lease.
-func (b *Batch[T]) Ref(seq repository.Seq) (ref repository.Ref, ok bool) {
+// Packet returns a packet as it was granted; ok is false if the packet is not in the lease.
+func (b *Batch[T]) Packet(seq repository.Seq) (p repository.GrantedPacket, ok bool) {
 	at, ok := b.find(seq)
 	if !ok {
-		return ref, false
+		return p, false
 	}
-	return b.items[at].Ref, true
+	return b.items[at].GrantedPacket, true
 }
 
 // Suspend is called when this node stops leading the partition. It fails the step in flight and

@@ -111,8 +111,8 @@ func TestBatchDescribesItsPackets(t *testing.T) {
 		testkit.Equal(t, "index", at, i)
 	}
 	testkit.Equal(t, "packets", len(b.items), 4)
-	testkit.Equal(t, "payload", fmt.Sprint(b.Ref(30)), fmt.Sprint(items[2].Ref, true))
-	testkit.Equal(t, "payload of another packet", fmt.Sprint(b.Ref(25)), fmt.Sprint(repository.Ref{}, false))
+	testkit.Equal(t, "payload", fmt.Sprint(b.Packet(30)), fmt.Sprint(items[2], true))
+	testkit.Equal(t, "payload of another packet", fmt.Sprint(b.Packet(25)), fmt.Sprint(repository.GrantedPacket{}, false))
 	testkit.Equal(t, "done at first", fmt.Sprint(b.Done()), "0 0s")
 
 	b.Settle(20, Done, FailureDetail{}, nil, 0)

@@ -109,7 +109,7 @@ func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
 		return m.applyReclaim(body)
 	case cmdMark:
 		return m.applyMark(body)
-	case cmdWalk, cmdCompare:
+	case cmdWalk, cmdCompare, cmdCompareAges:
 		return m.applyWalk(kind, body)
 	case cmdDropKept:
 		return m.applyDropKept(body)
@@ -156,11 +156,9 @@ func (m *Machine) applyConfigure(body []byte) error {
 	if wasBelow && m.levelCorrected() {
 		m.scheduleUnblocking()
 	}
-	if old.FeatureLevel < LevelCombined && m.levelCombined() {
-		for _, slot := range m.groupSlots {
-			if err := m.dropHeldDelays(m.group(slot.id)); err != nil {
-				return err
-			}
+	if old.FeatureLevel >= LevelCostly && old.FeatureLevel < LevelCombined && m.levelCombined() {
+		if err := m.enterLevelCombined(); err != nil {
+			return err
 		}
 	}
 	if old.FeatureLevel < LevelInstantMarks {

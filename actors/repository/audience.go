@@ -185,11 +185,11 @@ func (b *repoPublish) offerToFiltered(p *commandPacket) (takers int, err error) 
 			if !g.receives(m.index, m.logTimeMs) {
 				continue
 			}
-			if g.Cfg.Variant.MatchName != "" && !slices.Contains(b.matched, g) && g.Cfg.Variant.MatchesPacket(p.fields) {
+			if g.Cfg.Variant.MatchName != "" && !slices.Contains(b.matched, g) && g.Cfg.Variant.MatchesPacket(p.fields, m.levelCombined()) {
 				b.matched = append(b.matched, g)
 			}
-			if m.supersedes(g) {
-				m.noteArrival(g, b.r, p)
+			if err := m.noteArrival(g, b.r, p); err != nil {
+				return 0, err
 			}
 			g.arrived++
 			if takers++; !g.byKind() {
@@ -205,7 +205,7 @@ func (b *repoPublish) offerToFiltered(p *commandPacket) (takers int, err error) 
 // matchVariants notes the groups whose variant an accepted packet matches.
 func (b *repoPublish) matchVariants(raw []byte) {
 	for _, g := range b.m.publishGroups.withVariantMatch {
-		if !slices.Contains(b.matched, g) && g.Cfg.Variant.MatchesPacket(raw) {
+		if !slices.Contains(b.matched, g) && g.Cfg.Variant.MatchesPacket(raw, b.m.levelCombined()) {
 			b.matched = append(b.matched, g)
 		}
 	}

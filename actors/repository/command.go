@@ -59,7 +59,8 @@ const (
 	cmdGrantAhead = 50 // a token and a sequence, followed by the body of a grant in turn
 
 	// From LevelCombined on:
-	cmdEraseID = 58
+	cmdEraseID     = 58
+	cmdCompareAges = 60 // cmdCompare whose values have an age
 
 	commandHeader = 6
 )

@@ -14,38 +14,59 @@ import (
 
 // comparison identifies the walk for which a step has values. It is zero for any other walk.
 type comparison struct {
-	index uint64
-	by    string
+	index         uint64
+	by            string
+	levelCombined bool // the values follow the rules of that level
 }
 
-// comparison returns that of a group's first pending mark.
-func (g *group) comparison() comparison {
+// comparisonOf returns that of a group's first pending mark.
+func (m *View) comparisonOf(g *group) comparison {
 	if x := &g.Walk.Pending[0]; x.Kind == record.MarkCompare {
-		return comparison{x.Index, g.Cfg.NewestBy}
+		return comparison{x.Index, g.Cfg.NewestBy, m.levelCombined()}
 	}
 	return comparison{}
 }
 
-// foundValue is what a step says about one packet.
+// foundValue is what a packet's payload says about its value.
 type foundValue struct {
 	hash     record.ValueHash
 	metadata record.Metadata
+	age      wire.Place
 }
 
-func readFoundValue(d *decode.Decoder) (v foundValue) {
+// findValue reads a packet under a setting. ok is false if the packet has no value.
+func findValue(p *wire.Packet, by string, levelCombined bool) (v foundValue, ok bool) {
+	if v.hash, ok = (&Newest{NewestBy: by}).ValueOf(p, levelCombined); ok {
+		from := wire.ProvenanceOf(p.Raw)
+		v.metadata, v.age = record.AppendMetadata(nil, p, levelCombined), wire.ParsePlace(from.InheritedAge())
+	}
+	return v, ok
+}
+
+func (v *foundValue) append(b []byte, c comparison) []byte {
+	if b = record.AppendBytes(append(b, v.hash[:]...), v.metadata); c.levelCombined {
+		b = record.AppendUvarints(b, v.age.Cluster, v.age.Seq)
+	}
+	return b
+}
+
+func readFoundValue(d *decode.Decoder, c comparison) (v foundValue) {
 	copy(v.hash[:], d.Take(uint64(len(v.hash))))
 	if v.metadata.Decode(d.Bytes()) != nil {
 		d.Fail()
+	}
+	if c.levelCombined {
+		v.age = record.ReadPlace(d)
 	}
 	return v
 }
 
 // addValue adds a packet to the span, if its payload has a value.
-func (s *kindSpan) addValue(seq Seq, by string, raw []byte, withID bool) {
+func (s *kindSpan) addValue(seq Seq, c comparison, raw []byte) {
 	var p wire.Packet
 	_ = p.Parse(raw) // it was validated when it was published
-	if hash, ok := (&Newest{NewestBy: by}).ValueOf(&p); ok && raw != nil {
-		s.taken, s.values = append(s.taken, seq), append(s.values, foundValue{hash, record.AppendMetadata(nil, &p, withID)})
+	if v, ok := findValue(&p, c.by, c.levelCombined); ok && raw != nil {
+		s.taken, s.values = append(s.taken, seq), append(s.values, v)
 	}
 }
 
@@ -84,12 +105,11 @@ func (x *laneMover) compare() (done bool, err error) {
 	s, span, n := supersession{m: m, g: x.g, r: x.r, l: x.l}, x.kinds.find(x.r.id, x.rank), 0
 	for ; n < len(list) && x.left > 0 && list[n].Info.Seq > span.low && list[n].Info.Seq <= span.high; n++ {
 		w.Compared, x.left = list[n].Info.Seq, x.left-1
+		var value foundValue
 		if at, found := slices.BinarySearch(span.taken, w.Compared); found {
-			err = s.compare(x.rank, &list[n], &span.values[at])
-		} else { // it may have had a value by an earlier setting
-			err = m.forgetValues(x.g, x.r, x.l, x.rank, w.Compared-1, w.Compared)
+			value = span.values[at]
 		}
-		if err != nil {
+		if err := s.revalue(x.rank, &list[n], value); err != nil {
 			return false, err
 		}
 	}
@@ -99,37 +119,19 @@ func (x *laneMover) compare() (done bool, err error) {
 	return done, s.finish()
 }
 
-// compare records a waiting packet's value. Of it and the newest packet known with that value, the older one leaves.
-func (s *supersession) compare(rank Rank, p *record.Packet, found *foundValue) error {
-	v, err := s.setValue(rank, p, found)
-	if err != nil {
-		return err
-	}
-	older, newer, err := s.pair(v)
-	if older != nil && s.release(older, newer) {
-		s.replaceWaiting(older, newer)
-	}
-	return err
-}
-
-// setValue stores or corrects a packet's record.Valued. The packet still stands for those that it has superseded.
-func (s *supersession) setValue(rank Rank, p *record.Packet, found *foundValue) (*record.Valued, error) {
+// revalue gives a waiting packet the value that a comparison has found, which may be none, and compares the packet.
+func (s *supersession) revalue(rank Rank, p *record.Packet, found foundValue) error {
 	m, g, r, l, seq := s.m, s.g, s.r, s.l, p.Info.Seq
-	v, err := m.loadValued(g, r, l, rank, seq)
+	v, err := m.loadValued(g, r, l, rank, seq) // by an earlier setting
 	switch {
-	case err != nil || v != nil && v.Hash == found.hash:
-		return v, err
-	case v != nil:
-		err = m.deleteNewest(g, r, v)
-	default:
-		v = &record.Valued{Rank: rank, Seq: seq, Oldest: seq, SinceMs: p.AcceptedMs}
-		if len(found.metadata) > 0 {
-			m.eff.set(m.keys.OldestMetadata(g.Cfg.ID, r.id, seq), found.metadata)
+	case err != nil || v == nil && slices.Contains(s.gone[rank], seq): // an earlier packet can be the newer one
+		return err
+	case found.hash == record.ValueHash{} && (v == nil || v.Replaces == 0 || !m.levelCombined()):
+		return m.forgetValues(g, r, l, rank, seq-1, seq)
+	case v != nil && v.Hash != found.hash:
+		if err := m.deleteNewest(g, r, l, v); err != nil {
+			return err
 		}
-		l.Valued, l.dirty = l.Valued+1, true
-		m.touchLane(g, r, l)
 	}
-	v.Hash = found.hash
-	m.storeValued(g, r, v)
-	return v, err
+	return s.compare(s.setValue(v, &valuedPacket{rank, seq, p.AcceptedMs, uint64(max(p.Info.ExpireMs-p.AcceptedMs, 0)), found}))
 }

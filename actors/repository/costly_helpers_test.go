@@ -13,8 +13,23 @@ func atCostlyLevel(c *Config) { c.FeatureLevel = LevelCostly }
 // newCostlyCluster returns a partition at LevelCostly, with one group for each change of the default settings. Its
 // records are checked when the test ends.
 func newCostlyCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
+	return newClusterAt(t, LevelCostly, groups...)
+}
+
+// newCombinedCluster is newCostlyCluster at LevelCombined.
+func newCombinedCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
+	return newClusterAt(t, LevelCombined, groups...)
+}
+
+func (c *testCluster) raiseToCombined() {
+	cfg := c.first().Config()
+	cfg.Version, cfg.FeatureLevel = cfg.Version+1, LevelCombined
+	c.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })
+}
+
+func newClusterAt(t testing.TB, level uint64, groups ...func(*GroupConfig)) *testCluster {
 	c := newCluster(t)
-	c.do(settings(atCostlyLevel, groups...))
+	c.do(settings(func(c *Config) { c.FeatureLevel = level }, groups...))
 	for i := range groups {
 		c.do(backfillOf(GroupID(i+1), 10))
 	}

@@ -26,7 +26,7 @@ func costlyRecords(g record.Group) []goldenRecord {
 		Gaps: [Ranks]uint32{RankNormal: 2}, GapFloors: [Ranks]Seq{RankNormal: 9}, Valued: 3, OutputThrough: 6, Charge: &record.Charge{AtMs: at, Packets: 1, Cost: 1200, HoldEpoch: 7},
 	}}
 	span := kindSpan{repo: "acme/api", rank: RankNormal, low: 5, high: 9}
-	span.addValue(7, "meta:branch", wire.AppendPacket(nil, &wire.PacketFields{RepoID: "acme/api", Metadata: map[string]string{"branch": "main"}}), false)
+	span.addValue(7, comparison{by: "meta:branch"}, wire.AppendPacket(nil, &wire.PacketFields{RepoID: "acme/api", Metadata: map[string]string{"branch": "main"}}))
 	v := record.Valued{Rank: RankLow, Seq: 300, Hash: span.values[0].hash, Replaces: 4, Oldest: 7, SinceMs: at}
 	repo := []byte("acme/api")
 	return []goldenRecord{
@@ -59,7 +59,7 @@ func costlyRecords(g record.Group) []goldenRecord {
 			func(e *EntryBuilder) { e.AddRecharge(3, repo, 500) }))},
 		{"entry/output", entry(1, outputOf(OutputWrite{Group: 3, Repo: repo, Token: 500, Seq: 7, Offset: 300, Data: []byte("text"), Kind: []byte("review"), Tag: 9}))},
 		{"entry/cancel-in-group", entry(1, cancelInOf(3, "acme/api", 7))},
-		{"entry/compare", entry(1, walkOf(&WalkStep{Group: 3, limit: 100, comparison: comparison{77, "meta:branch"}, kinds: kindFindings{span}}))},
+		{"entry/compare", entry(1, walkOf(&WalkStep{Group: 3, limit: 100, comparison: comparison{index: 77, by: "meta:branch"}, kinds: kindFindings{span}}))},
 	}
 }
 

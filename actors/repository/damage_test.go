@@ -151,7 +151,7 @@ func TestTruncatedCommandsStopTheReplica(t *testing.T) {
 		func(e *EntryBuilder) { e.AddRecharge(1, []byte("a"), 1) },
 		outputOf(OutputWrite{Group: 1, Data: []byte("x")}),
 		cancelInOf(1, "a", 1),
-		walkOf(&WalkStep{Group: 1, comparison: comparison{300, "kind"}}),
+		walkOf(&WalkStep{Group: 1, comparison: comparison{index: 300, by: "kind"}}),
 	} {
 		whole := entry(1, add)
 		testkit.Equal(t, "whole", refused(whole), false)

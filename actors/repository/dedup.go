@@ -71,26 +71,33 @@ func (m *Machine) currentBucket() uint32 {
 }
 
 // rememberID records an id in the same batch as its packet.
-func (m *Machine) rememberID(repo string, id []byte, seq Seq, crc uint32) {
+func (m *Machine) rememberID(repo string, id []byte, x record.ID) {
 	if invariant.Broken(invariant.DedupApart) {
-		m.delayID(repo, id, seq, crc)
+		m.delayID(repo, id, x)
 		return
 	}
-	m.writeID(repo, id, seq, crc, m.logTimeMs)
+	m.writeID(repo, id, x)
 }
 
-// writeID stores an id whose dedup window starts at the log time at, and returns its bucket.
-func (m *Machine) writeID(repo string, id []byte, seq Seq, crc uint32, at int64) *dedupBucket {
-	b := m.bucketForID(m.findNamespace(namespace.Of(repo)), at)
+// replaceID stores an id that has a record already, whose dedup window starts at oldMs. A lookup takes the record
+// with the latest start, so the new one starts later.
+func (m *Machine) replaceID(repo string, id []byte, x record.ID, oldMs int64) {
+	x.AtMs = max(x.AtMs, oldMs+1)
+	m.keepBucketUntil(m.writeID(repo, id, x), x.AtMs+m.dedupWindowMs(repo))
+}
+
+// writeID stores an id, and returns its bucket.
+func (m *Machine) writeID(repo string, id []byte, x record.ID) *dedupBucket {
+	b := m.bucketForID(m.findNamespace(namespace.Of(repo)), x.AtMs)
 	key := m.keys.ID(b.ID, repo, id)
-	m.eff.set(key, m.encodeIDRecord(seq, crc, at))
+	m.eff.set(key, m.encodeIDRecord(x))
 	if b.bloom != nil && b.bloom.add(hashKeySuffix(key[record.IDHashOffset:])) {
 		m.limitFilterMemory()
 	}
 	return b
 }
 
-func (m *Machine) encodeIDRecord(seq Seq, crc uint32, at int64) []byte {
-	m.vbuf = record.ID{Seq: seq, AtMs: at, CRC: crc}.Append(m.vbuf[:0])
+func (m *Machine) encodeIDRecord(x record.ID) []byte {
+	m.vbuf = x.Append(m.vbuf[:0])
 	return m.vbuf
 }

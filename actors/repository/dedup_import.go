@@ -1,6 +1,10 @@
 package repository
 
-import "iter"
+import (
+	"iter"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+)
 
 // ImportedID is one packet id for [Machine.ImportIDs].
 type ImportedID struct {
@@ -35,7 +39,7 @@ func (m *Machine) ImportIDs(
 		bucket := m.currentBucket()
 		endMs := min(m.buckets[len(m.buckets)-1].EndMs, toMs)
 		for x := range ids(m.logTimeMs, endMs) {
-			if err := write(m.keys.ID(bucket, x.Repo, x.ID), m.encodeIDRecord(x.Seq, x.ContentCRC, x.AtMs)); err != nil {
+			if err := write(m.keys.ID(bucket, x.Repo, x.ID), m.encodeIDRecord(record.ID{Seq: x.Seq, AtMs: x.AtMs, CRC: x.ContentCRC})); err != nil {
 				return false, err
 			}
 		}

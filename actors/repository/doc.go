@@ -70,6 +70,7 @@
 //	decision                            file             function
 //	duplicate by packet id              view_ids.go      findID
 //	an id beyond the dedup window       view_ids.go      findWaitingID
+//	a known id that is no resend        id_reuse.go      findDuplicate
 //	duplicate, gap or fence by position view_repos.go    checkPosition
 //	sequence, full backlog              publish.go       applyPacket
 //	packets of a lease                  grant.go         selectForGrant
@@ -85,6 +86,7 @@
 //	a lane that a walk has not reached  pending_marks.go freeLane; afterMarks in view_marks.go
 //	a packet that was not processed     skipped.go       storeSkipped
 //	which packet is superseded          supersede.go     compareArrivals, supersedeOutdated
+//	how long a packet is debounced      debounce.go      debouncedUntil
 //	a packet that leaves one lane       gap.go           takeFromLane
 //	a grant within the group's limits   limits.go        chargeLease; allowance in view_limits.go
 //	when an unordered repository ends   unordered.go     expireUnordered

@@ -100,7 +100,8 @@ func (x *withdrawal) eraseChecksum() error {
 		var id record.ID
 		_ = id.Decode(v) // a damaged record must lose its checksum too
 		if ok && id.CRC != 0 && slices.Contains(x.seqs, id.Seq) {
-			m.eff.set(key, m.encodeIDRecord(id.Seq, 0, id.AtMs))
+			id.CRC = 0
+			m.eff.set(key, m.encodeIDRecord(id))
 		}
 	}
 	return nil

@@ -16,3 +16,19 @@ func (m *View) AllowsUncharged() bool { return m.cfg.FeatureLevel >= LevelUnchar
 func (m *View) levelCostly() bool { return m.cfg.FeatureLevel >= LevelCostly }
 
 func (m *View) levelCombined() bool { return m.cfg.FeatureLevel >= LevelCombined }
+
+// enterLevelCombined applies the rules of that level to what the features of LevelCostly have stored.
+func (m *Machine) enterLevelCombined() error {
+	m.raiseForgottenSeq(seqFloor(m.index) + unrecordedSeqs)
+	for _, slot := range m.groupSlots {
+		g := m.group(slot.id)
+		if err := m.dropHeldDelays(g); err != nil {
+			return err
+		}
+		if m.supersedes(g) {
+			m.queueCompare(g)
+			m.touchGroup(g)
+		}
+	}
+	return nil
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -167,7 +168,7 @@ func goldenRecords() []goldenRecord {
 		{"value/redriven-delayed", delayed.Append(nil)},
 		{"value/lane-renewed", renewedLane.Append(nil)},
 		{"value/lane-renewed-twice", renewedTwice.Append(nil)},
-	}, append(costlyRecords(g), eraseRecords()...)...)
+	}, slices.Concat(costlyRecords(g), eraseRecords(), combinedRecords())...)
 }
 
 // Durable formats do not change by accident. An older build's data must stay readable, or the

@@ -44,7 +44,8 @@ func (m *Machine) applySetGroup(body []byte) error {
 			if g.Cfg.OrderPolicy == OrderBlock && c.OrderPolicy != OrderBlock && g.Dead > 0 && m.levelCorrected() {
 				m.eff.set(m.keys.Parking(c.ID, ""), nil)
 			}
-			if g.Cfg.DebounceMs|c.DebounceMs != 0 && g.Cfg.Newest != c.Newest && m.levelCostly() {
+			movesDebounce := g.Cfg.Newest != c.Newest || g.Cfg.TimeToLiveMs != c.TimeToLiveMs && m.levelCombined()
+			if g.Cfg.DebounceMs|c.DebounceMs != 0 && movesDebounce && m.levelCostly() {
 				m.reindexLanes(g)
 			}
 			compares := c.NewestBy != g.Cfg.NewestBy

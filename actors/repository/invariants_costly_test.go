@@ -85,9 +85,11 @@ func (c *stateRecount) debouncedUntil(g *group, repo string, seq Seq) int64 {
 	if !ok {
 		return 0
 	}
-	p, _, err := c.m.findPublished(testkit.Must(c.m.loadRepo([]byte(repo))), seq)
+	r, l, err := c.m.loadRepoLane(g, []byte(repo))
 	c.must(err)
-	return g.Cfg.DebouncedUntil(p.AcceptedMs, &v)
+	p, _, err := c.m.findPublished(r, seq)
+	c.must(err)
+	return testkit.Must(c.m.debouncedUntil(g, r, l, v.Rank, seq, p.AcceptedMs))
 }
 
 // checkGaps checks that a lane's gaps are counted, apart, and above its cursor.
@@ -108,11 +110,15 @@ func (c *stateRecount) checkValues(g *group, r *repo, l *lane) {
 	x, oldest := c.recordsOf(g.Cfg.ID, r.id), map[Seq]bool{}
 	for seq, v := range x.valued {
 		stored := slices.ContainsFunc(c.items[r.id][v.Rank], func(p record.RunPacket) bool { return p.Seq == seq })
-		if oldest[v.Oldest] = true; !stored || !c.waitsIn(g, r.id, l, v.Rank, seq) || (v.Replaces == 0) != (v.Oldest == seq) {
+		if oldest[v.Oldest] = true; !stored || !c.waitsIn(g, r.id, l, v.Rank, seq) || v.Replaces == 0 && v.Oldest != seq {
 			c.t.Fatalf("lane %d %q has the value %+v: %+v", g.Cfg.ID, r.id, v, l.Lane)
 		}
-		mayStay := l.leaseCovers(v.Rank, seq) || !l.mayBeSuperseded(&v) || len(g.marksFor(r.id)) > 0 || g.Cfg.NewestBy == ""
-		if x.newest[v.Hash].Seq != seq && !mayStay {
+		mayStay := l.leaseCovers(v.Rank, seq) || !c.m.mayBeSuperseded(l, &v) || len(g.marksFor(r.id)) > 0 || g.Cfg.NewestBy == ""
+		peer := x.valued[x.newest[v.Hash].Seq]
+		for peer.Seq > seq && !peer.Outdates(&v) && !v.Outdates(&peer) {
+			peer = x.valued[peer.PeerSeq]
+		}
+		if peer.Seq != seq && v.HasValue() && !mayStay {
 			c.t.Fatalf("lane %d %q: packet %d waits, and the newest with its value is %d", g.Cfg.ID, r.id, seq, x.newest[v.Hash].Seq)
 		}
 	}

@@ -102,7 +102,7 @@ func (m *Machine) loadMeta() (err error) {
 	for _, x := range [...]struct {
 		kind  byte
 		index *uint64
-	}{{record.MetaApplied, &m.applied}, {record.MetaSpilled, &m.spilled}, {record.MetaLastErase, &m.lastErase}} {
+	}{{record.MetaApplied, &m.applied}, {record.MetaSpilled, &m.spilled}, {record.MetaLastErase, &m.lastErase}, {record.MetaForgottenSeq, &m.forgottenSeq}} {
 		if *x.index, err = m.getIndex(m.keys.Meta(x.kind)); err != nil {
 			return err
 		}

@@ -64,3 +64,11 @@ func (x *mixedRun) addCostlySettlement(s *Settle) {
 		s.Results[0].Next = []PublishPacket{*x.packet(), *x.packet()}
 	}
 }
+
+// addProvenance sometimes makes a packet a step, a mirror's copy, or one with an id by content.
+func (x *mixedRun) addProvenance(p *PublishPacket) {
+	place := wire.FormatPlace([]string{"", "eu"}[x.rng.IntN(2)], 1+x.rng.Uint64N(20))
+	f := []wire.PacketFields{{}, {}, {Root: place}, {Origin: place}, {IDByContent: true}}[x.rng.IntN(5)]
+	p.Raw = wire.AppendPacket(p.Raw, &f)
+	p.RawCRC = wire.ContentCRC(p.Raw)
+}

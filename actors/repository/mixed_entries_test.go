@@ -41,10 +41,14 @@ func TestMixedEntries(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 8)) {
 		t.Run(fmt.Sprint(*modelFirst+i), func(t *testing.T) {
 			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(*modelFirst+i, 2))}
-			x.level = []uint64{LevelManaged, LevelCostly}[min((*modelFirst+i)%3, 1)]
+			x.level = []uint64{LevelManaged, LevelCostly, LevelCombined}[(*modelFirst+i)%3]
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			for step := 0; step < 300 && !t.Failed(); step++ {
 				x.now += int64(x.oneOf(0, 0, 1, 1, second, second, minute, 10*minute))
+				if step == 200 && x.isCostly() {
+					x.level = LevelCombined
+					x.do(x.configure())
+				}
 				x.runEntry()
 				if step%5 == 0 {
 					x.check(x.replicas[step/5%2])
@@ -93,6 +97,9 @@ func (x *mixedRun) packet() *PublishPacket {
 	p.Rank, p.TTLMs, p.DeliverAfterMs = Rank(x.oneOf(0, 1, 1, 1, 2)), x.oneOf(0, 0, 0, 0, minute), x.oneOf(0, 0, 0, 0, second)
 	if x.rng.IntN(2) == 0 {
 		p.ID = fmt.Append(nil, x.rng.IntN(20))
+	}
+	if x.isCostly() {
+		x.addProvenance(p)
 	}
 	return p
 }

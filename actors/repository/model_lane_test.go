@@ -7,7 +7,7 @@ import "slices"
 func newModelLane(g *modelGroup) *modelLane {
 	return &modelLane{
 		group: g, settled: map[Seq]string{}, dead: map[Seq]modelDead{}, results: map[Seq]modelResult{}, renewed: map[Seq]int64{}, inPlace: map[Seq]bool{},
-		outputs: map[Seq]*modelOutput{}, modelNewest: modelNewest{map[Seq]*modelValue{}, map[string]Seq{}, map[Seq]modelLoss{}},
+		outputs: map[Seq]*modelOutput{}, modelNewest: modelNewest{values: map[Seq]*modelValue{}, newest: map[string]Seq{}, lost: map[Seq]modelLoss{}},
 	}
 }
 
@@ -60,7 +60,9 @@ func (r *modelRepo) next(l *modelLane, rank Rank) (out []*modelPacket) {
 // end settles a packet in a lane, and drops it if no group waits for it.
 func (r *modelRepo) end(l *modelLane, p *modelPacket, how string) {
 	l.settled[p.seq] = how
-	l.forgetValue(p.seq)
+	if l.forgetValue(p.seq); l.longest[p.rank] == p.seq {
+		l.longest[p.rank] = 0
+	}
 	if l.heads[p.rank].seq == p.seq {
 		l.heads[p.rank] = modelHead{}
 	}

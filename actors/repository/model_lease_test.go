@@ -217,6 +217,8 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		return out
 	}
 	switch {
+	case l.isOutdated(p.seq):
+		return out
 	case s.Kind == SettleDead:
 		reason = ReasonRejected
 	case uint64(h.attempts) < cfg.MaxAttempts:
@@ -229,7 +231,11 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	case h.silent:
 		reason = ReasonPoison
 	}
-	m.applyOrderPolicy(r, l, p, reason, cfg.OrderPolicy)
+	policy := cfg.OrderPolicy
+	if p.only != 0 && cfg.NewestBy != "" && m.first().levelCombined() && (policy == OrderBlock || len(l.values) > 0) {
+		policy = OrderSkip // a redriven packet stops no newer push
+	}
+	m.applyOrderPolicy(r, l, p, reason, policy)
 	out.Dead = true
 	return out
 }

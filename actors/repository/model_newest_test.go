@@ -20,6 +20,9 @@ type modelNewest struct {
 	values map[Seq]*modelValue // of waiting packets
 	newest map[string]Seq
 	lost   map[Seq]modelLoss
+
+	combined bool       // at LevelCombined
+	longest  [Ranks]Seq // the successor that has waited longest
 }
 
 type modelValue struct {
@@ -68,6 +71,9 @@ func newCostlyModel(t testing.TB, seed uint64) *referenceModel {
 	cfg.Version, cfg.FeatureLevel, m.withdraws, m.costly = cfg.Version+1, LevelCostly, true, true
 	if m.grows = seed%3 == 2; m.grows {
 		cfg.FeatureLevel = LevelPacked
+	}
+	if seed%4 != 0 {
+		cfg.FeatureLevel = LevelCombined
 	}
 	m.sel.seen = map[string]int{}
 	m.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })
@@ -133,13 +139,20 @@ func (p *modelPacket) valueBy(by string) string {
 
 func (l *modelLane) debouncedUntil(p *modelPacket) int64 {
 	v, c := l.values[p.seq], &l.group.cfg
-	switch {
-	case v == nil || c.DebounceMs == 0:
+	if v == nil || v.value == "" || c.DebounceMs == 0 {
 		return 0
-	case c.DebounceMaxMs == 0:
-		return p.acceptAt + int64(c.DebounceMs)
 	}
-	return min(p.acceptAt+int64(c.DebounceMs), v.since+int64(c.DebounceMaxMs))
+	until, since := p.acceptAt+int64(c.DebounceMs), v.since
+	if longest := l.longest[p.rank]; longest > p.seq {
+		since = min(since, l.values[longest].since)
+	}
+	if c.DebounceMaxMs > 0 {
+		until = min(until, since+int64(c.DebounceMaxMs))
+	}
+	if ttl := cmp.Or(max(p.expireAt-p.acceptAt, 0), int64(c.TimeToLiveMs)); l.combined && ttl > 0 && until >= p.acceptAt+ttl {
+		return p.acceptAt + ttl/2
+	}
+	return until
 }
 
 func (l *modelLane) readyAt(p *modelPacket) int64 { return max(p.readyAt, l.debouncedUntil(p)) }
@@ -149,6 +162,15 @@ func (l *modelLane) forgetValue(seq Seq) {
 		delete(l.newest, v.value)
 	}
 	delete(l.values, seq)
+}
+
+func (l *modelLane) maySupersede(seq Seq) bool {
+	return l.combined || seq != l.blocked && l.renewed[seq] == 0
+}
+
+// isOutdated reports whether a packet that fails for the last time is superseded instead.
+func (l *modelLane) isOutdated(seq Seq) bool {
+	return l.combined && l.group.cfg.NewestBy != "" && l.values[seq] != nil && l.values[seq].value != "" && l.newest[l.values[seq].value] > seq
 }
 
 // compareFrom compares the packets that a command has published.
@@ -166,12 +188,16 @@ func (m *referenceModel) compare(r *modelRepo, l *modelLane, p *modelPacket) {
 		return
 	}
 	value, v := p.valueBy(l.group.cfg.NewestBy), cmp.Or(l.values[p.seq], &modelValue{oldest: p.seq, since: p.acceptAt})
+	l.combined = m.first().Config().FeatureLevel >= LevelCombined
 	if l.forgetValue(p.seq); value == "" {
+		if l.combined && v.replaces > 0 {
+			l.values[p.seq], v.value = v, ""
+		}
 		return
 	}
 	older, newer := min(l.newest[value], p.seq), max(l.newest[value], p.seq)
 	l.values[p.seq], v.value, l.newest[value] = v, value, newer
-	if older == 0 || older == l.blocked || l.renewed[older] != 0 {
+	if older == 0 || !l.maySupersede(older) {
 		return
 	}
 	if old := r.packets[older-1]; l.holds(old) {
@@ -187,9 +213,16 @@ func (m *referenceModel) compare(r *modelRepo, l *modelLane, p *modelPacket) {
 
 func (m *referenceModel) supersede(r *modelRepo, l *modelLane, older, newer Seq) {
 	old, v := l.values[older], l.values[newer]
+	if l.blocked == older {
+		l.blocked, old.since = 0, v.since
+		m.sel.seen["unblocked by a successor"]++
+	}
 	v.replaces, v.oldest, v.since = v.replaces+1+old.replaces, min(v.oldest, old.oldest), min(v.since, old.since)
 	l.lost[older] = modelLoss{newer, m.now + hour}
 	r.end(l, r.packets[older-1], "superseded")
+	if longest := &l.longest[r.packets[newer-1].rank]; l.combined && (*longest == 0 || v.since <= l.values[*longest].since) {
+		*longest = newer
+	}
 	m.sel.seen["superseded"]++
 }
 
@@ -202,7 +235,7 @@ func (m *referenceModel) supersedeOutdated(r *modelRepo) {
 			}
 			value := l.values[seq].value
 			newer := max(l.newest[value], seq)
-			if l.newest[value] = newer; newer > seq && seq != l.blocked && l.renewed[seq] == 0 {
+			if l.newest[value] = newer; newer > seq && value != "" && l.maySupersede(seq) {
 				l.values[seq].since = l.values[newer].since
 				m.supersede(r, l, seq, newer)
 			}

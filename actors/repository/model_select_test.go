@@ -345,7 +345,7 @@ func (m *referenceModel) adoptLane(g *modelGroup, r *modelRepo, finished Rank) {
 		}
 		was := !p.gone && l.settled[p.seq] == ""
 		want := was && !modelPasses(x, p) || x.Kind == MarkSeek && !p.gone && p.only == 0 && p.acceptAt >= x.AtMs && g.takes(p)
-		if _, lost := l.lost[p.seq]; lost && !was && len(g.filter.Kinds) > 0 {
+		if _, lost := l.lost[p.seq]; lost && !was && len(g.filter.Kinds) > 0 && !m.first().levelCombined() {
 			want = want && waiting[p.seq] // a seek takes no packet above the cursor again
 		}
 		if now := waiting[p.seq]; now != want && (p.rank < finished || now != was) {

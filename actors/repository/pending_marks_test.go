@@ -218,7 +218,7 @@ func TestPendingMarksLookComplete(t *testing.T) {
 			for _, twin := range []**markTwin{&w.eager, &w.lazy} {
 				*twin = &markTwin{newClusterAt10(t, twinGroup(1, OrderBlock), twinGroup(2, OrderPark)), map[GroupID]GrantResult{}, map[GroupID]Mark{}}
 				if w.costly {
-					(*twin).do(settings(func(c *Config) { c.Version, c.FeatureLevel = 2, LevelCostly }))
+					(*twin).do(settings(func(c *Config) { c.Version, c.FeatureLevel = 2, []uint64{LevelCombined, LevelCostly}[seed/2%2] }))
 				}
 			}
 			for w.steps = 1; w.steps <= 200 && !t.Failed(); w.steps++ {

@@ -1,13 +1,17 @@
 package repository
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+)
 
 // These functions are deliberate bugs for tests: each makes a write one entry after its packet.
 
 // delayID is rememberID under invariant.DedupApart.
-func (m *Machine) delayID(repo string, id []byte, seq Seq, crc uint32) {
+func (m *Machine) delayID(repo string, id []byte, x record.ID) {
 	kept := bytes.Clone(id)
-	m.delayedWrites = append(m.delayedWrites, func() { m.writeID(repo, kept, seq, crc, m.logTimeMs) })
+	m.delayedWrites = append(m.delayedWrites, func() { m.writeID(repo, kept, x) })
 }
 
 // delayScheduleTime is storeScheduleTime under invariant.ScheduleApart.

@@ -79,7 +79,7 @@ func (m *Machine) applyPublish(body []byte, off int, limited bool) error {
 		if err != nil {
 			return err
 		}
-		p := repoPublish{m: m, r: r, ns: m.namespaceOf(r), off: off, limited: limited}
+		p := repoPublish{m: m, r: r, ns: m.namespaceOf(r), lastStored: r.LastSeq, off: off, limited: limited}
 		p.audience = p.ns.audienceOf(r)
 		m.selectPublishGroups(p.ns)
 		if err := p.applyPackets(&d, int(n)); err != nil {
@@ -100,6 +100,7 @@ type repoPublish struct {
 	ns          *namespaceState // nil: unknown
 	audience    *audience       // nil: no group of the namespace has a filter
 	eviction    *eviction       // nil: the backlog was not full
+	lastStored  Seq             // the packets above it are in m.newRuns
 	off         int
 	producer    *record.Producer // of the current packet
 	limited     bool
@@ -179,8 +180,9 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 			return m.withContentCheck(r, p, res)
 		}
 	}
+	var known record.ID
 	if len(p.id) > 0 && !invariant.Broken(invariant.DedupOnLeader) {
-		known, found, err := m.findID(r.id, p.id, m.logTimeMs)
+		found, err := b.findDuplicate(p, &known)
 		if err != nil {
 			return PublishResult{}, err
 		}
@@ -210,7 +212,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 			return PublishResult{}, err
 		}
 		if r.LastSeq == 0 && m.isUnordered(r) {
-			m.eff.set(m.keys.Expiry(m.logTimeMs+m.dedupWindowMs(r.id), 0, r.id, 0), p.id)
+			m.beginUnordered(r, p.id)
 		}
 		b.anyAccepted = true
 	}
@@ -218,7 +220,9 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	m.addToRun(b.ns, r, p, b.off)
 	b.matchVariants(p.fields)
 	for _, g := range m.publishGroups.newestOnly {
-		m.noteArrival(g, r, p)
+		if err := m.noteArrival(g, r, p); err != nil {
+			return PublishResult{}, err
+		}
 	}
 	taken := m.publishGroups.anyReceives
 	if b.audience != nil {
@@ -232,7 +236,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 		m.addSpare(b.ns, uint32(p.size))
 	}
 	if len(p.id) > 0 {
-		if err := m.rememberPacketID(r, p); err != nil {
+		if err := m.rememberPacketID(r, p, &known); err != nil {
 			return PublishResult{}, err
 		}
 	}

@@ -128,15 +128,15 @@ func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 	if !m.levelCombined() {
 		return
 	}
-	var seq Seq
-	var crc uint32
+	defer m.repos.trim()
+	var id record.ID
 	var known bool
 	if len(p.ID) > 0 {
-		seq, crc, known, _ = m.FindID(repo, p.ID, now) // Apply reports an error
+		id, known, _ = m.findID(string(repo), p.ID, max(now, m.logTimeMs)) // Apply reports an error
 	}
 	if known {
-		c, _ := m.loadCancelRecord(string(repo), seq)
-		known = c.ErasedAt != 0
+		c, _ := m.loadCancelRecord(string(repo), id.Seq)
+		known = c.ErasedAt != 0 && !originOf(p.Raw).Follows(id.Origin)
 	}
 	if !known && len(p.Producer) > 0 {
 		_, code, _ := m.Receipt(repo, p.Producer, p.Epoch, p.Sequence)
@@ -145,7 +145,7 @@ func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 	if !known {
 		return
 	}
-	if p.Raw, p.Tail, p.RawCRC = nil, nil, 0; p.ContentCRC != crc {
-		p.ContentCRC = ^crc // the receipt still says that the content differs
+	if p.Raw, p.Tail, p.RawCRC = nil, nil, 0; p.ContentCRC != id.CRC {
+		p.ContentCRC = ^id.CRC // the receipt still says that the content differs
 	}
 }

@@ -114,7 +114,7 @@ func (m *View) publishedStatus(g *group, r *repo, l *lane, x *PacketStatus) erro
 	if stored && err == nil {
 		waits, err = m.waitsFor(g, r, l, rank, x.Seq)
 	}
-	if err == nil && (waits || stored && (x.Seq <= l.Cursors[rank] || !l.byKind)) {
+	if err == nil && (waits || stored && (x.Seq <= l.Cursors[rank] || !l.byKind || m.levelCombined())) {
 		err = m.storedStatus(g, r, l, rank, &h, waits, x)
 	}
 	switch {

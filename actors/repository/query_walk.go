@@ -26,7 +26,6 @@ type WalkStep struct {
 	filter     Filter
 	comparison comparison
 	lastErase  uint64 // when the step was planned
-	withIDs    bool   // see record.AppendMetadata
 	kinds      kindFindings
 	unread     [][]record.Packet // for each span, its packets in order
 }
@@ -65,7 +64,7 @@ func (f kindFindings) find(repo string, rank Rank) kindSpan {
 	return f[at]
 }
 
-func (f kindFindings) append(b []byte) []byte {
+func (f kindFindings) append(b []byte, c comparison) []byte {
 	for i := range f {
 		s := &f[i]
 		b = binary.AppendUvarint(append(record.AppendBytes(b, s.repo), byte(s.rank)), uint64(s.low))
@@ -75,13 +74,13 @@ func (f kindFindings) append(b []byte) []byte {
 			b, previous = binary.AppendUvarint(b, uint64(seq-previous)), seq
 		}
 		for _, v := range s.values {
-			b = record.AppendBytes(append(b, v.hash[:]...), v.metadata)
+			b = v.append(b, c)
 		}
 	}
 	return b
 }
 
-func readKindFindings(d *decode.Decoder, withValues bool) (f kindFindings) {
+func readKindFindings(d *decode.Decoder, c comparison) (f kindFindings) {
 	for d.More() {
 		s := kindSpan{repo: string(d.Bytes()), rank: Rank(d.Byte()), low: Seq(d.Uvarint())}
 		s.high = s.low + Seq(d.Uvarint())
@@ -89,8 +88,8 @@ func readKindFindings(d *decode.Decoder, withValues bool) (f kindFindings) {
 			seq += Seq(d.Uvarint())
 			s.taken = append(s.taken, seq)
 		}
-		for withValues && len(s.values) < len(s.taken) {
-			s.values = append(s.values, readFoundValue(d))
+		for c.by != "" && len(s.values) < len(s.taken) {
+			s.values = append(s.values, readFoundValue(d, c))
 		}
 		if s.rank >= Ranks || s.high < s.low {
 			d.Fail()
@@ -118,8 +117,7 @@ func (m *View) PlanWalk(after GroupID, limit uint32) (*WalkStep, error) {
 	if g == nil {
 		return nil, nil
 	}
-	s := &WalkStep{Group: g.Cfg.ID, limit: int(min(max(limit, 1), maxLimit)), filter: g.Cfg.Filter, comparison: g.comparison()}
-	s.lastErase, s.withIDs = m.lastErase, m.levelCombined()
+	s := &WalkStep{Group: g.Cfg.ID, limit: int(min(max(limit, 1), maxLimit)), filter: g.Cfg.Filter, comparison: m.comparisonOf(g), lastErase: m.lastErase}
 	if s.comparison.by == "" && (!g.byKind() || g.Walk.Pending[0].Kind != MarkSeek) {
 		return s, nil
 	}
@@ -161,10 +159,22 @@ func (p *walkPlanner) planLane(name string) error {
 		if p.step.comparison.by != "" {
 			err = p.planComparison(r, l, rank)
 		} else {
-			err = p.planSpan(r, rank, l.Cursors[rank])
+			err = p.planSpan(r, rank, p.m.unreadThrough(p.g, r, l, rank))
 		}
 	}
 	return err
+}
+
+// unreadThrough returns the highest sequence that a seek has still to read in a lane that filters by kind. Packets above
+// the cursor count too, because those that were superseded or cancelled in this group have left no trace in the lane.
+func (m *View) unreadThrough(g *group, r *repo, l *lane, rank Rank) Seq {
+	switch w := g.Walk; {
+	case !m.levelCombined():
+		return l.Cursors[rank]
+	case w.At == r.id && w.Rank == rank && w.Compared != 0:
+		return max(l.Cursors[rank], w.Compared)
+	}
+	return max(l.Cursors[rank], r.Ranks[rank].Last)
 }
 
 func (p *walkPlanner) planSpan(r *repo, rank Rank, high Seq) error {
@@ -238,7 +248,7 @@ func (s *WalkStep) ReadKinds(read func(Ref) ([]byte, error)) error {
 				return fmt.Errorf("read the kind of packet %d: %w", packets[k].Info.Seq, err)
 			}
 			if s.comparison.by != "" {
-				span.addValue(packets[k].Info.Seq, s.comparison.by, raw, s.withIDs)
+				span.addValue(packets[k].Info.Seq, s.comparison, raw)
 			} else if raw == nil || s.filter.TakesKind(string(wire.KindOf(raw))) {
 				span.taken = append(span.taken, packets[k].Info.Seq)
 			}
@@ -265,6 +275,9 @@ func (e *EntryBuilder) AddWalk(s *WalkStep) {
 	kind, body := byte(cmdWalk), []byte(nil)
 	if c := s.comparison; c.by != "" {
 		kind, body = cmdCompare, record.AppendBytes(record.AppendUvarints(nil, c.index), c.by)
+		if c.levelCombined {
+			kind = cmdCompareAges
+		}
 	}
-	e.add(kind, kinds.append(record.AppendUvarints(body, uint64(s.Group), uint64(s.limit))))
+	e.add(kind, kinds.append(record.AppendUvarints(body, uint64(s.Group), uint64(s.limit)), s.comparison))
 }

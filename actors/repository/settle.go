@@ -208,12 +208,15 @@ func (m *Machine) failCharged(g *group, r *repo, l *lane, x *record.Packet, fail
 	}
 	h.Failures = h.Failures.Add(failure)
 	reason := h.DeadReason(g.Cfg.MaxAttempts, rejected)
-	if reason == 0 {
+	if outdated, err := m.isOutdated(g, r, l, x.Info.Seq); reason == 0 || outdated || err != nil {
 		h.NotBeforeMs = max(m.logTimeMs+g.Cfg.Backoff(h.Attempts, seed), 1)
-		return false, nil
+		return false, err
 	}
 	if err := m.addDeadLetter(g, r, l.LeaseRank, x, reason, h); err != nil {
 		return false, err
+	}
+	if m.mayStopNewer(g, l, x) {
+		return true, m.advanceCursor(g, r, l, l.LeaseRank, x.Info.Seq)
 	}
 	return true, m.applyOrderPolicy(g, r, l, x.Info.Seq)
 }

@@ -12,166 +12,158 @@ import (
 // of the oldest packet that it stands for, and, under the value's hash, the place of the newest packet with that
 // value. Apply never reads payloads from the log, so it writes them when the packet is published.
 //
-// A packet is outdated if its value's newest packet is another one. Usually the publish of that packet supersedes it
-// at once. A packet in flight stays until its lease ends, and one in a lane that waits for a seek or a purge stays until
-// the comparison after that (compare.go).
+// A packet is outdated if a packet with its value is newer (record.Valued.Outdates). Usually the publish of the later one
+// of the two supersedes it at once. A packet in flight stays until its lease ends, and one in a lane that waits for a seek
+// or a purge stays until the comparison after that (compare.go). Packets of which none outdates another are peers. The
+// latest of them counts as the newest, and each names the one before it.
 
-// arrival is a packet that the current publish command has accepted for a group with NewestBy.
+// arrival is a packet with a value that the current publish command has accepted for a group.
 type arrival struct {
-	g    *group
-	rank Rank
-	seq  Seq
-	raw  []byte
+	g *group
+	valuedPacket
+}
+
+// valuedPacket has what is needed for the records of a waiting packet.
+type valuedPacket struct {
+	rank       Rank
+	seq        Seq
+	acceptedMs int64
+	ttlMs      uint64
+	foundValue
 }
 
 // supersession collects the packets that leave one lane together.
 type supersession struct {
-	m    *Machine
-	g    *group
-	r    *repo
-	l    *lane
-	gone [Ranks][]Seq
+	m          *Machine
+	g          *group
+	r          *repo
+	l          *lane
+	deferred   bool // no packet leaves, because a comparison will follow
+	afterLease bool // the packets were in a lease that has just ended
+	gone       [Ranks][]Seq
 }
 
 // noteArrival is for the packet that was just accepted.
-func (m *Machine) noteArrival(g *group, r *repo, p *commandPacket) {
-	m.arrivals = append(m.arrivals, arrival{g, Rank(p.flags & record.PacketRankMask), r.LastSeq, p.fields})
+func (m *Machine) noteArrival(g *group, r *repo, p *commandPacket) error {
+	if !m.supersedes(g) {
+		return nil
+	}
+	var parsed wire.Packet
+	_ = parsed.Parse(p.fields) // the leader has validated it
+	found, ok := findValue(&parsed, g.Cfg.NewestBy, m.levelCombined())
+	if !ok {
+		return nil
+	}
+	m.arrivals = append(m.arrivals, arrival{g, valuedPacket{Rank(p.flags & record.PacketRankMask), r.LastSeq, m.logTimeMs, p.ttlMs, found}})
+	return m.rememberLatest(g, r, found.hash, &parsed)
 }
 
-// compareArrivals lets the noted packets of a repository supersede earlier ones. Their runs must be stored.
+// compareArrivals compares the noted packets of a repository with those that wait. Their runs must be stored.
 func (m *Machine) compareArrivals(r *repo) (err error) {
 	slices.SortStableFunc(m.arrivals, func(a, b arrival) int { return cmp.Compare(a.g.Cfg.ID, b.g.Cfg.ID) })
 	for rest := m.arrivals; len(rest) > 0 && err == nil; {
-		s, n := supersession{m: m, g: rest[0].g, r: r}, 1
-		for n < len(rest) && rest[n].g == s.g {
-			n++
+		s := supersession{m: m, g: rest[0].g, r: r, deferred: rest[0].g.willMove(r.id)}
+		s.l, err = m.loadLane(s.g, r)
+		for ; len(rest) > 0 && rest[0].g == s.g && err == nil; rest = rest[1:] {
+			err = s.compare(s.setValue(nil, &rest[0].valuedPacket))
 		}
-		if s.l, err = m.loadLane(s.g, r); err == nil {
-			err = s.add(rest[:n])
+		if err == nil {
+			err = s.finish()
 		}
-		rest = rest[n:]
 	}
 	clear(m.arrivals)
 	m.arrivals = m.arrivals[:0]
 	return err
 }
 
-// newValue is the record of an arrival before it is stored. Those that a later arrival supersedes never are.
-type newValue struct {
-	record.Valued
-	oldestRaw []byte // the payload of Oldest; nil: its metadata is stored already
+// setValue stores a packet's record.Valued. v is its former one, or nil. The packet still stands for those that it has superseded.
+func (s *supersession) setValue(v *record.Valued, p *valuedPacket) *record.Valued {
+	if v == nil {
+		v = &record.Valued{Rank: p.rank, Seq: p.seq, Oldest: p.seq, SinceMs: p.acceptedMs}
+		if len(p.metadata) > 0 {
+			s.m.eff.set(s.m.keys.OldestMetadata(s.g.Cfg.ID, s.r.id, p.seq), p.metadata)
+		}
+		s.l.Valued, s.l.dirty = s.l.Valued+1, true
+		s.m.touchLane(s.g, s.r, s.l)
+	}
+	if v.Hash = p.hash; s.m.levelCombined() {
+		v.Age, v.TTLMs = p.age, p.ttlMs
+	}
+	s.m.storeValued(s.g, s.r, v)
+	return v
 }
 
-// add compares a group's arrivals with the lane's packets and with each other.
-func (s *supersession) add(arrivals []arrival) error {
-	m, mayLeave := s.m, !s.g.willMove(s.r.id)
-	var kept []newValue
-	newest := map[record.ValueHash]int{} // in kept
-	for _, a := range arrivals {
-		var p wire.Packet
-		_ = p.Parse(a.raw) // the leader has validated it
-		hash, ok := s.g.Cfg.ValueOf(&p)
-		if !ok {
-			continue
-		}
-		x := newValue{record.Valued{Rank: a.rank, Seq: a.seq, Hash: hash, Oldest: a.seq, SinceMs: m.logTimeMs}, a.raw}
-		if at, seen := newest[hash]; seen && mayLeave {
-			s.replace(&kept[at].Valued, &x.Valued)
-			kept[at].Valued = x.Valued
-			continue
-		}
-		if mayLeave {
-			if err := s.replaceStored(&x); err != nil {
-				return err
-			}
-		}
-		newest[hash], kept = len(kept), append(kept, x)
-	}
-	for i := range kept {
-		s.store(&kept[i])
-	}
-	return s.finish()
-}
-
-// replaceStored lets an arrival supersede the lane's newest packet with its value, if that may leave.
-func (s *supersession) replaceStored(x *newValue) error {
-	m, g, r, l := s.m, s.g, s.r, s.l
-	old, err := m.newestWith(g, r, l, x.Hash)
-	if err != nil || old == nil || !s.release(old, &x.Valued) {
+// compare supersedes v if it is outdated, and otherwise the packets that v outdates.
+func (s *supersession) compare(v *record.Valued) error {
+	newest, err := s.m.newestWith(s.g, s.r, s.l, v.Hash)
+	if err != nil || !v.HasValue() {
 		return err
 	}
-	s.replace(old, &x.Valued)
-	x.oldestRaw = nil
-	m.deleteValued(g, r, l, old)
+	known := len(newest)
+	newest = slices.DeleteFunc(newest, func(x *record.Valued) bool { return x.Seq == v.Seq })
+	if successor := successorIn(newest, v); successor != nil {
+		if s.supersede(v, successor); len(newest) < known {
+			s.m.linkPeers(s.g, s.r, newest)
+		}
+		return nil
+	}
+	peers := []*record.Valued{v}
+	for _, x := range newest {
+		if v.Outdates(x) {
+			s.supersede(x, v)
+		} else {
+			peers = append(peers, x)
+		}
+	}
+	s.m.linkPeers(s.g, s.r, peers)
 	return nil
 }
 
-// release reports whether an outdated packet may leave now, after revoking its lease if the group asks for that.
-func (s *supersession) release(old, successor *record.Valued) bool {
-	switch {
-	case !s.l.mayBeSuperseded(old):
-		return false
-	case !s.l.leaseCovers(old.Rank, old.Seq):
-		return true
-	case s.g.Cfg.StopSuperseded:
-		s.m.revokeLease(s.g, s.r, s.l, RevokedBySuccessor, old.Seq)
-		old.SinceMs = successor.SinceMs // the wait has ended once, so it starts again
+// linkPeers records the newest packets with one value.
+func (m *Machine) linkPeers(g *group, r *repo, peers []*record.Valued) {
+	slices.SortFunc(peers, func(a, b *record.Valued) int { return cmp.Compare(a.Seq, b.Seq) })
+	previous := &record.Valued{}
+	for _, v := range peers {
+		if v.PeerSeq != previous.Seq {
+			v.PeerRank, v.PeerSeq = previous.Rank, previous.Seq
+			m.storeValued(g, r, v)
+		}
+		previous = v
 	}
-	return s.g.Cfg.StopSuperseded
+	m.vbuf = previous.AppendPlace(m.vbuf[:0])
+	m.eff.set(m.keys.Newest(g.Cfg.ID, r.id, previous.Hash), m.vbuf)
 }
 
-// mayBeSuperseded is false for a packet that is, or was, the dead letter that blocks its lane.
-func (l *lane) mayBeSuperseded(v *record.Valued) bool {
-	return l.BlockedSeq != v.Seq && !l.isRedrivenInPlace(v.Rank, v.Seq)
-}
-
-// replace makes successor stand for old too, and records old's outcome.
-func (s *supersession) replace(old, successor *record.Valued) {
-	successor.Replaces += 1 + old.Replaces
-	successor.Oldest, successor.SinceMs = min(successor.Oldest, old.Oldest), min(successor.SinceMs, old.SinceMs)
-	s.gone[old.Rank] = append(s.gone[old.Rank], old.Seq)
-	s.m.storeUnprocessed(s.g, s.r, []Seq{old.Seq}, record.Outcome{Skipped: byte(skippedBySuccessor), Successor: successor.Seq})
-	s.m.wakeCallers(s.g, s.r, old.Seq)
-}
-
-// pair orders a waiting packet and the newest other one with its value, and records the later one as the newest. older
-// is nil if there is no other, as after a successor was cancelled.
-func (s *supersession) pair(v *record.Valued) (older, newer *record.Valued, err error) {
-	switch other, err := s.m.newestWith(s.g, s.r, s.l, v.Hash); {
-	case err != nil || other != nil && other.Seq == v.Seq:
-		return nil, nil, err
-	case other != nil && other.Seq > v.Seq:
-		return v, other, nil
-	default:
-		s.m.storeNewest(s.g, s.r, v)
-		return other, v, nil
+// supersede makes successor stand for old too, and records old's outcome, unless old has to stay for now.
+func (s *supersession) supersede(old, successor *record.Valued) {
+	m, g, r, l := s.m, s.g, s.r, s.l
+	leased := l.leaseCovers(old.Rank, old.Seq)
+	if s.deferred || leased && !g.Cfg.StopSuperseded || !m.mayBeSuperseded(l, old) {
+		return
 	}
-}
-
-// replaceWaiting is replace for two packets whose records are stored.
-func (s *supersession) replaceWaiting(old, successor *record.Valued) {
-	m := s.m
+	if leased {
+		m.revokeLease(g, r, l, RevokedBySuccessor, old.Seq)
+	} else if !s.afterLease && l.BlockedSeq != old.Seq { // after a delivery the wait starts again
+		successor.SinceMs = min(successor.SinceMs, old.SinceMs)
+	}
+	if l.BlockedSeq == old.Seq { // its dead letter stays
+		l.BlockedSeq = 0
+	}
 	if old.Oldest != successor.Oldest { // a seek can bring back the successor's oldest packet
-		m.eff.delete(m.keys.OldestMetadata(s.g.Cfg.ID, s.r.id, max(old.Oldest, successor.Oldest)))
+		m.eff.delete(m.keys.OldestMetadata(g.Cfg.ID, r.id, max(old.Oldest, successor.Oldest)))
 	}
-	s.replace(old, successor)
-	m.storeValued(s.g, s.r, successor)
-	m.deleteValued(s.g, s.r, s.l, old)
+	successor.Replaces, successor.Oldest = successor.Replaces+1+old.Replaces, min(successor.Oldest, old.Oldest)
+	m.deleteValued(g, r, l, old)
+	m.storeValued(g, r, successor)
+	m.noteWait(l, successor)
+	s.gone[old.Rank] = append(s.gone[old.Rank], old.Seq)
+	m.storeUnprocessed(g, r, []Seq{old.Seq}, record.Outcome{Skipped: byte(skippedBySuccessor), Successor: successor.Seq})
+	m.wakeCallers(g, r, old.Seq)
 }
 
-// store writes the records of an arrival that waits.
-func (s *supersession) store(x *newValue) {
-	m, id := s.m, s.g.Cfg.ID
-	m.storeValued(s.g, s.r, &x.Valued)
-	m.storeNewest(s.g, s.r, &x.Valued)
-	var p wire.Packet
-	if p.Parse(x.oldestRaw) == nil && p.MetadataPairs > 0 {
-		m.vbuf = record.AppendMetadata(m.vbuf[:0], &p, m.levelCombined())
-		m.eff.set(m.keys.OldestMetadata(id, s.r.id, x.Oldest), m.vbuf)
-	}
-	s.l.Valued++
-	s.l.dirty = true
-	m.touchLane(s.g, s.r, s.l)
+// mayBeSuperseded is false below LevelCombined for a packet that is, or was, the dead letter that blocks its lane.
+func (m *View) mayBeSuperseded(l *lane, v *record.Valued) bool {
+	return m.levelCombined() || l.BlockedSeq != v.Seq && !l.isRedrivenInPlace(v.Rank, v.Seq)
 }
 
 // finish takes the superseded packets out of the lane.
@@ -208,15 +200,14 @@ func (m *Machine) supersedeOutdated(g *group, r *repo, l *lane) error {
 	if err != nil {
 		return err
 	}
-	s := supersession{m: m, g: g, r: r, l: l}
+	s := supersession{m: m, g: g, r: r, l: l, afterLease: true}
 	for i := range list {
-		old, successor, err := s.pair(&list[i])
+		v, err := m.loadValued(g, r, l, l.LeaseRank, list[i].Seq) // an earlier comparison may have changed it
+		if v != nil {
+			err = s.compare(v)
+		}
 		if err != nil {
 			return err
-		}
-		if old != nil && l.mayBeSuperseded(old) {
-			old.SinceMs = successor.SinceMs
-			s.replaceWaiting(old, successor)
 		}
 	}
 	return s.finish()
@@ -242,17 +233,15 @@ func (m *Machine) storeValued(g *group, r *repo, v *record.Valued) {
 	m.eff.set(m.keys.Valued(g.Cfg.ID, r.id, v.Rank, v.Seq), m.vbuf)
 }
 
-func (m *Machine) storeNewest(g *group, r *repo, v *record.Valued) {
-	m.vbuf = v.AppendPlace(m.vbuf[:0])
-	m.eff.set(m.keys.Newest(g.Cfg.ID, r.id, v.Hash), m.vbuf)
-}
-
-// deleteNewest deletes the record that names v as the newest packet with its value, if there is one.
-func (m *Machine) deleteNewest(g *group, r *repo, v *record.Valued) error {
-	key, newest := m.keys.Newest(g.Cfg.ID, r.id, v.Hash), record.Valued{}
-	_, err := m.getRecord(key, newest.DecodePlace)
-	if newest.Seq == v.Seq {
-		m.eff.delete(key)
+// deleteNewest takes v out of the newest packets with its value.
+func (m *Machine) deleteNewest(g *group, r *repo, l *lane, v *record.Valued) error {
+	newest, err := m.newestWith(g, r, l, v.Hash)
+	switch at := slices.IndexFunc(newest, func(x *record.Valued) bool { return x.Seq == v.Seq }); {
+	case at < 0:
+	case len(newest) == 1:
+		m.eff.delete(m.keys.Newest(g.Cfg.ID, r.id, v.Hash))
+	default:
+		m.linkPeers(g, r, slices.Delete(newest, at, at+1))
 	}
 	return err
 }
@@ -260,7 +249,9 @@ func (m *Machine) deleteNewest(g *group, r *repo, v *record.Valued) error {
 // deleteValued deletes only the record.Valued. A successor takes over the other two records.
 func (m *Machine) deleteValued(g *group, r *repo, l *lane, v *record.Valued) {
 	m.eff.delete(m.keys.Valued(g.Cfg.ID, r.id, v.Rank, v.Seq))
-	l.Valued--
+	if l.Valued--; l.LongestWait[v.Rank].Seq == v.Seq {
+		l.LongestWait[v.Rank] = record.Wait{}
+	}
 	l.dirty = true
 	m.touchLane(g, r, l)
 }
@@ -270,26 +261,9 @@ func (m *Machine) forgetValues(g *group, r *repo, l *lane, rank Rank, after, upT
 	list, err := m.listValued(g, r, l, rank, after, upTo)
 	for i := 0; i < len(list) && err == nil; i++ {
 		v := &list[i]
-		err = m.deleteNewest(g, r, v)
+		err = m.deleteNewest(g, r, l, v)
 		m.eff.delete(m.keys.OldestMetadata(g.Cfg.ID, r.id, v.Oldest))
 		m.deleteValued(g, r, l, v)
 	}
 	return err
-}
-
-// pickNewest completes m.picked in a lane whose packets have values. It ends the list before the first debounced
-// packet; if that is the head, readyMs is the end of its wait.
-func (m *Machine) pickNewest(g *group, r *repo, l *lane, rank Rank) (readyMs int64, err error) {
-	for i := range m.picked {
-		x := &m.picked[i]
-		untilMs, err := m.debouncedUntil(g, r, l, rank, x.Seq, x.AcceptedMs)
-		if err != nil || untilMs > m.logTimeMs {
-			m.picked = m.picked[:i]
-			return untilMs, err
-		}
-		if x.Replaces, err = m.replacedBy(g, r, l, rank, x.Seq); err != nil {
-			return 0, err
-		}
-	}
-	return 0, nil
 }

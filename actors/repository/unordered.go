@@ -19,6 +19,24 @@ import (
 
 func (m *View) isUnordered(r *repo) bool { return wire.IsUnorderedRepo(r.id) && m.levelCostly() }
 
+// beginUnordered is for an unordered repository's first packet. Its name may have been used before, and workers take
+// name and sequence as a packet's key. So from LevelCombined on, it starts above all sequences that the partition has forgotten.
+func (m *Machine) beginUnordered(r *repo, packetID []byte) {
+	m.eff.set(m.keys.Expiry(m.logTimeMs+m.dedupWindowMs(r.id), 0, r.id, 0), packetID)
+	r.LastSeq = Seq(m.forgottenSeq)
+}
+
+// unrecordedSeqs stands for the sequences that were forgotten below LevelCombined. An unordered repository needs one
+// for its packet, and one for each next packet and redrive.
+const unrecordedSeqs = 1_000_000
+
+func (m *Machine) raiseForgottenSeq(seq Seq) {
+	if m.levelCombined() && uint64(seq) > m.forgottenSeq {
+		m.forgottenSeq = uint64(seq)
+		m.eff.set(m.keys.Meta(record.MetaForgottenSeq), record.AppendU64(m.vbuf[:0], m.forgottenSeq))
+	}
+}
+
 // Forgotten returns how many unordered repositories the Machine has forgotten since it was loaded.
 func (m *View) Forgotten() uint64 { return m.forgotten }
 
@@ -168,6 +186,7 @@ func (m *Machine) forgetRepo(ns *namespaceState, r *repo) error {
 		m.storeRemainingAges(&ageRecord{ns: ns.Cfg.ID, key: m.ageKey(ns, r.AgeIndexMs, unorderedAgeID(r))})
 	}
 	m.forgotten++
+	m.raiseForgottenSeq(r.LastSeq)
 	if err := m.deleteRepo(r); err != nil {
 		return err
 	}

@@ -41,6 +41,7 @@ type View struct {
 	lastErase         uint64
 	erasedIDs         record.ErasedIDs
 	forgotten         uint64 // see Forgotten
+	forgottenSeq      uint64 // see beginUnordered
 	spillSurvey       spillSurvey
 	laggards          laggardHints
 	suspects          map[GroupID][]suspect

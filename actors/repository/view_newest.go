@@ -38,28 +38,52 @@ func (m *View) listValued(g *group, r *repo, l *lane, rank Rank, after, upTo Seq
 	return list, err
 }
 
-// newestWith returns the record of the lane's newest waiting packet with a value, or nil.
-func (m *View) newestWith(g *group, r *repo, l *lane, hash record.ValueHash) (*record.Valued, error) {
-	if l.Valued == 0 {
-		return nil, nil
-	}
+// maxPeers bounds the work for one packet. It is twice the next packets of one settlement. Earlier peers are delivered.
+const maxPeers = 32
+
+// newestWith returns the records of the lane's newest waiting packet with a value and of its peers, latest first.
+func (m *View) newestWith(g *group, r *repo, l *lane, hash record.ValueHash) (list []*record.Valued, err error) {
 	var place record.Valued
 	if found, err := m.getRecord(m.keys.Newest(g.Cfg.ID, r.id, hash), place.DecodePlace); !found {
 		return nil, err
 	}
-	return m.loadValued(g, r, l, place.Rank, place.Seq)
+	for rank, seq := place.Rank, place.Seq; seq != 0 && len(list) < maxPeers; {
+		v, err := m.loadValued(g, r, l, rank, seq)
+		if v == nil || v.Hash != hash {
+			return list, err
+		}
+		list, rank, seq = append(list, v), v.PeerRank, v.PeerSeq
+	}
+	return list, nil
 }
 
-// debouncedUntil returns the log time before which the group's debounce keeps a packet back, or 0.
-func (m *View) debouncedUntil(g *group, r *repo, l *lane, rank Rank, seq Seq, acceptedMs int64) (int64, error) {
-	if g.Cfg.DebounceMs == 0 {
-		return 0, nil
+// successorIn returns the first of the packets that outdates v, or nil.
+func successorIn(list []*record.Valued, v *record.Valued) *record.Valued {
+	for _, x := range list {
+		if x.Outdates(v) {
+			return x
+		}
 	}
-	v, err := m.loadValued(g, r, l, rank, seq)
+	return nil
+}
+
+// isOutdated reports whether a packet of the lane's lease will be superseded instead of becoming a dead letter.
+func (m *View) isOutdated(g *group, r *repo, l *lane, seq Seq) (bool, error) {
+	if !m.supersedes(g) || !m.levelCombined() {
+		return false, nil
+	}
+	v, err := m.loadValued(g, r, l, l.LeaseRank, seq)
 	if v == nil {
-		return 0, err
+		return false, err
 	}
-	return g.Cfg.DebouncedUntil(acceptedMs, v), nil
+	list, err := m.newestWith(g, r, l, v.Hash)
+	return successorIn(list, v) != nil, err
+}
+
+// mayStopNewer reports whether the order policy must not apply to a dead letter, because it could stop a newer push. A
+// packet that was redriven to the end of its lane has no value, so no successor can supersede it.
+func (m *View) mayStopNewer(g *group, l *lane, p *record.Packet) bool {
+	return p.RedriveOf != 0 && m.supersedes(g) && m.levelCombined() && (g.Cfg.OrderPolicy == OrderBlock || l.Valued > 0)
 }
 
 // replacedBy describes what a waiting packet has superseded, or returns nil.

@@ -24,12 +24,21 @@ import (
 // WebhookIDMs is the least time for which a webhook's id is remembered. Senders retry for up to three days.
 const WebhookIDMs = 4 * day
 
-// rememberPacketID records the id of the packet that was just accepted.
-func (m *Machine) rememberPacketID(r *repo, p *commandPacket) error {
-	if m.levelInstantMarks() && wire.IsWebhook(p.fields) {
-		return m.storeWaitingID(r, p.id, record.ID{Seq: r.LastSeq, AtMs: m.logTimeMs + WebhookIDMs, CRC: p.contentCRC})
+// rememberPacketID records the id of the packet that was just accepted. known is the record that it replaces, or zero.
+func (m *Machine) rememberPacketID(r *repo, p *commandPacket, known *record.ID) error {
+	x, from := record.ID{Seq: r.LastSeq, AtMs: m.logTimeMs, CRC: p.contentCRC}, wire.ProvenanceOf(p.fields)
+	if m.levelCombined() {
+		x.Origin, x.ByContent = wire.ParsePlace(string(from.Origin)), from.IDByContent
 	}
-	m.rememberID(r.id, p.id, r.LastSeq, p.contentCRC)
+	switch {
+	case known.Seq != 0:
+		m.replaceID(r.id, p.id, x, known.AtMs)
+	case from.Webhook && m.levelInstantMarks():
+		x.AtMs += WebhookIDMs
+		return m.storeWaitingID(r, p.id, x)
+	default:
+		m.rememberID(r.id, p.id, x)
+	}
 	return nil
 }
 
@@ -38,7 +47,7 @@ func (m *Machine) storeWaitingID(r *repo, id []byte, x record.ID) error {
 	if old, err := m.loadWaitingID(r, id); err != nil || old.Seq >= x.Seq {
 		return err
 	}
-	m.eff.set(m.keys.WaitingID(r.id, id), m.encodeIDRecord(x.Seq, x.CRC, x.AtMs))
+	m.eff.set(m.keys.WaitingID(r.id, id), m.encodeIDRecord(x))
 	if !r.HasWaitingIDs {
 		r.HasWaitingIDs = true
 		m.touchRepo(r)

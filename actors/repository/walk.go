@@ -3,7 +3,6 @@ package repository
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/decode"
@@ -32,11 +31,11 @@ type laneMover struct {
 func (m *Machine) applyWalk(kind byte, body []byte) error {
 	d := decode.New(body)
 	var planned comparison
-	if kind == cmdCompare {
-		planned = comparison{d.Uvarint(), string(d.Bytes())}
+	if kind != cmdWalk {
+		planned = comparison{d.Uvarint(), string(d.Bytes()), kind == cmdCompareAges}
 	}
 	g, limit := m.group(GroupID(d.Uvarint())), max(readLimit(&d), 1)
-	kinds := readKindFindings(&d, kind == cmdCompare)
+	kinds := readKindFindings(&d, planned)
 	if d.Err() != nil {
 		return fmt.Errorf("decode walk: %w", d.Err())
 	}
@@ -46,7 +45,7 @@ func (m *Machine) applyWalk(kind byte, body []byte) error {
 	if err := m.storeTouched(); err != nil { // the scan must see the repositories that this entry has added
 		return err
 	}
-	if planned != g.comparison() {
+	if planned != m.comparisonOf(g) {
 		kinds = nil
 	}
 	w := g.Walk
@@ -229,11 +228,12 @@ func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 // packets.
 func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 	m, r, l, rank := x.m, x.r, x.l, x.rank
-	span, top := x.kinds.find(r.id, rank), l.Cursors[rank]
+	span, top := x.kinds.find(r.id, rank), m.unreadThrough(x.g, r, l, rank)
 	// The cursor may have risen since the leader's plan. In a lane without a record it follows every
-	// new packet, but the group has refused those since the mark.
+	// new packet, but the group has refused those since the mark. No packet that is newer than the mark has
+	// left the lane above the cursor.
 	above, err := m.listStored(r, rank, max(span.high, floor), top, 1)
-	if err != nil || len(above) > 0 && (!l.unstored || l.dirty || above[0].Ref.Index <= x.mark.Index) {
+	if err != nil || len(above) > 0 && ((!l.unstored || l.dirty) && above[0].Info.Seq <= l.Cursors[rank] || above[0].Ref.Index <= x.mark.Index) {
 		return false, err
 	}
 	low := max(span.low, floor)
@@ -242,14 +242,16 @@ func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 		return false, err
 	}
 	m.eff.Results.WorkDone += len(list) // bounded by the plan, which is lost unless all of it is used
-	list = slices.DeleteFunc(list, func(p record.Packet) bool { return !span.takes(p.Info.Seq) })
+	if list, err = x.selectMissing(list, &span); err != nil {
+		return false, err
+	}
 	more, err := m.hasStored(r, rank, floor, min(low, top))
 	switch {
 	case err != nil:
 		return false, err
 	case len(list) > 0:
-		err = x.rewind(low, list)
-	case more && low < top: // only the progress
+		err = x.rewind(min(low, l.Cursors[rank]), list)
+	case more && low < l.Cursors[rank]: // only the progress
 		x.revokeLease()
 		l.Cursors[rank], l.dirty = low, true
 		m.touchLane(x.g, r, l)
@@ -257,5 +259,23 @@ func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 	for i := range list {
 		m.take(x.g, r, l, rank, &list[i])
 	}
+	if x.g.Walk.Compared = 0; more && m.levelCombined() {
+		x.g.Walk.Compared = min(low, top)
+	}
 	return !more, err
+}
+
+// selectMissing returns the packets of a list that the group takes, and that do not wait for it.
+func (x *laneMover) selectMissing(list []record.Packet, span *kindSpan) (missing []record.Packet, err error) {
+	for _, p := range list {
+		if !span.takes(p.Info.Seq) {
+			continue
+		}
+		if waits, err := x.m.waitsFor(x.g, x.r, x.l, x.rank, p.Info.Seq); err != nil {
+			return nil, err
+		} else if !waits {
+			missing = append(missing, p)
+		}
+	}
+	return missing, nil
 }

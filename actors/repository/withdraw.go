@@ -91,7 +91,7 @@ func (m *Machine) applyWithdraw(kind byte, body []byte) error {
 		return err
 	}
 	out, revoked := WithdrawOutcome{Tag: w.Tag}, len(m.eff.Results.Revoked)
-	forgotten := kind == cmdErase && r.LastSeq == 0 && m.isUnordered(r) && m.levelCombined() // it may have had any sequence
+	forgotten := kind == cmdErase && r.LastSeq == 0 && m.isUnordered(r) && uint64(w.Seq) <= m.forgottenSeq
 	if m.levelManaged() && m.namespace(namespace.Of(r.id)) != nil && w.Seq != 0 && (w.Seq <= r.LastSeq || forgotten) {
 		x := withdrawal{m: m, r: r, cmd: &w, erase: kind == cmdErase}
 		if kind == cmdCancelInGroup {

@@ -90,7 +90,7 @@ func (m *Machine) storeResult(g *group, r *repo, rank Rank, l *lane, q *SettleRe
 		if n := len(before); n > 0 && m.levelCorrected() {
 			seq = before[n-1] // the original sequence, which all groups know
 		}
-		if err := m.extendID(r.id, x.ID, seq, x.ContentCRC, until); err != nil {
+		if err := cmp.Or(m.extendID(r.id, x.ID, seq, x.ContentCRC, until), m.limitReuse(r, x.ID, seq, until)); err != nil {
 			return err
 		}
 	}
@@ -118,7 +118,7 @@ func (m *Machine) seqsBeforeRedrive(g *group, r *repo, l *lane, rank Rank, seq S
 // later. If a newer packet has the same id, the id stays with that packet.
 func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, until int64) error {
 	windowMs := m.dedupWindowMs(repo)
-	at := until - windowMs
+	at, extras := until-windowMs, record.IDExtras{}
 	// Below LevelCorrected the stored id is checked only if its dedup window may outlast the
 	// result. A result can then take the id from a newer packet, or shorten the time that another
 	// group's result gave it.
@@ -130,10 +130,12 @@ func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, until in
 		case found && (known.Seq > seq || known.Seq == seq && known.AtMs >= at):
 			return nil
 		case found:
-			at = max(at, known.AtMs)
+			if at = max(at, known.AtMs); known.Seq == seq {
+				extras = known.IDExtras
+			}
 		}
 	}
-	if b := m.writeID(repo, id, seq, crc, at); m.levelCorrected() {
+	if b := m.writeID(repo, id, record.ID{Seq: seq, AtMs: at, CRC: crc, IDExtras: extras}); m.levelCorrected() {
 		m.keepBucketUntil(b, at+windowMs) // another result has set the later time
 	}
 	return nil

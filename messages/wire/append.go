@@ -35,6 +35,20 @@ func sizeWideUint(v uint64) int {
 	return 2 + protowire.SizeVarint(v)
 }
 
+func appendWideBytes(b []byte, key uint64, v string) []byte {
+	if v == "" {
+		return b
+	}
+	return protowire.AppendString(protowire.AppendVarint(b, key), v)
+}
+
+func sizeWideBytes(v string) int {
+	if v == "" {
+		return 0
+	}
+	return 2 + protowire.SizeBytes(len(v))
+}
+
 func appendBool(b []byte, key byte, v bool) []byte {
 	if !v {
 		return b

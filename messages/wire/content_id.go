@@ -8,6 +8,9 @@ import (
 	"slices"
 )
 
+// ContentIDLen is the length of a ContentID.
+const ContentIDLen = 2 * sha256.Size
+
 // ContentID returns the packet id that CodePacket.id_by_content stands for: a SHA-256 in hex. The hash covers
 // the encoding as one byte, the kind, the content, and the metadata's keys and values sorted by key. Each
 // string follows its length as eight big-endian bytes, so that no two packets give the same input.

@@ -41,7 +41,7 @@ func TestDerivedIDIgnoresHowThePacketWasEncoded(t *testing.T) {
 func TestGeneratedCodeReadsTheExtrasOfASettlement(t *testing.T) {
 	fields := &wire.PacketFields{Cost: 300, Unordered: true, IDByContent: true, Depth: 2}
 	next := wire.AppendPacket(nil, fields)
-	testkit.Prints(t, "size, cost, depth, default cost", "13 300 2 1", wire.SizePacket(fields), wire.CostOf(next), wire.DepthOf(next), wire.CostOf(nil))
+	testkit.Prints(t, "size, cost, depth, default cost", "13 300 2 1", wire.SizePacket(fields), wire.CostOf(next), wire.ProvenanceOf(next).Depth, wire.CostOf(nil))
 	var got waystationv1.WorkRequest
 	testkit.NoError(t, proto.Unmarshal(wire.AppendSettlement(nil, &wire.SettlementFields{HasCost: true, HoldGroup: true, Next: [][]byte{next, nil}}), &got))
 	want := &waystationv1.Settlement{Cost: proto.Uint32(0), HoldGroup: true, Next: []*waystationv1.CodePacket{{Cost: 300, Unordered: true, IdByContent: true, Depth: 2}, {}}}

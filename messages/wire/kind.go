@@ -15,14 +15,8 @@ func KindOf(raw []byte) (kind []byte) {
 	return kind
 }
 
-// IsWebhook reports whether raw, a CodePacket, has the field webhook. It checks no other field.
-func IsWebhook(raw []byte) bool { return lastVarint(raw, 15<<3|varint) != 0 }
-
 // CostOf returns what raw, a CodePacket, uses of a budget: its cost, and at least 1. It checks no other field.
 func CostOf(raw []byte) uint32 { return max(1, uint32(lastVarint(raw, costKey))) }
-
-// DepthOf returns the depth of raw, a CodePacket. It checks no other field.
-func DepthOf(raw []byte) uint32 { return uint32(lastVarint(raw, depthKey)) }
 
 func lastVarint(message []byte, key uint64) (v uint64) {
 	for s := scan(message); s.next(); {

@@ -17,6 +17,8 @@ const (
 	unorderedKey   = 17<<3 | varint
 	idByContentKey = 18<<3 | varint
 	depthKey       = 19<<3 | varint
+	originKey      = 20<<3 | bytes
+	rootKey        = 21<<3 | bytes
 )
 
 // Packet is a view of one encoded CodePacket. Its slices alias the encoded bytes, must not be
@@ -45,6 +47,8 @@ type Packet struct {
 	Cost, Depth uint32
 	// Unordered and IDByContent are as in CodePacket.
 	Unordered, IDByContent bool
+	// Inherits reports whether the packet has an origin or a root. ProvenanceOf reads them.
+	Inherits bool
 	// TTLMs and DeliverAfterMs are milliseconds, rounded away from zero; 0: not set.
 	TTLMs, DeliverAfterMs int64
 	// CreatedAtMs is milliseconds since the Unix epoch; 0: not set.
@@ -93,6 +97,8 @@ func (p *Packet) parse(raw []byte) *FieldError {
 			p.IDByContent = s.value != 0
 		case depthKey:
 			p.Depth = uint32(s.value)
+		case originKey, rootKey:
+			p.Inherits = true
 		default:
 			if s.key&7 == bytes {
 				err = p.parseBytes(s.key>>3, s.bytes, &m)
@@ -276,6 +282,8 @@ type PacketFields struct {
 	// Unordered, IDByContent, Cost and Depth are as in CodePacket.
 	Unordered, IDByContent bool
 	Cost, Depth            uint32
+	// Origin and Root are as in CodePacket.
+	Origin, Root string
 }
 
 // AppendPacket appends an encoded CodePacket to b. The encoding is deterministic.
@@ -304,7 +312,8 @@ func AppendPacket(b []byte, f *PacketFields) []byte {
 	b = appendWideUint(b, costKey, uint64(f.Cost))
 	b = appendWideUint(b, unorderedKey, protowire.EncodeBool(f.Unordered))
 	b = appendWideUint(b, idByContentKey, protowire.EncodeBool(f.IDByContent))
-	return appendWideUint(b, depthKey, uint64(f.Depth))
+	b = appendWideUint(b, depthKey, uint64(f.Depth))
+	return appendWideBytes(appendWideBytes(b, originKey, f.Origin), rootKey, f.Root)
 }
 
 // SizePacket returns the number of bytes that AppendPacket appends.
@@ -313,7 +322,8 @@ func SizePacket(f *PacketFields) int {
 		sizeUint(uint64(f.Priority)) + sizeUint(uint64(f.Encoding)) + sizeBytes(len(f.Kind)) +
 		sizeTime(protoDuration(f.TimeToLive)) + sizeTime(protoDuration(f.DeliverAfter)) + sizeTime(f.created()) +
 		sizeBytes(len(f.Traceparent)) + sizeBool(f.Webhook) + sizeWideUint(uint64(f.Cost)) + sizeWideUint(uint64(f.Depth)) +
-		sizeWideUint(protowire.EncodeBool(f.Unordered)) + sizeWideUint(protowire.EncodeBool(f.IDByContent))
+		sizeWideUint(protowire.EncodeBool(f.Unordered)) + sizeWideUint(protowire.EncodeBool(f.IDByContent)) +
+		sizeWideBytes(f.Origin) + sizeWideBytes(f.Root)
 	for k, v := range f.Metadata {
 		size += sizeLen(sizePair(k, v))
 	}

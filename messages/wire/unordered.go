@@ -15,8 +15,12 @@ const (
 	UnorderedSuffixLen = len(UnorderedMarker) + unorderedDigits
 )
 
-// UnorderedRepo returns the name under which an unordered packet is stored.
+// UnorderedRepo returns the name under which an unordered packet is stored. A packet that comes back under such a
+// name, from a mirror or a file, keeps it.
 func UnorderedRepo(repo, packetID string) string {
+	if IsUnorderedRepo(repo) {
+		return repo
+	}
 	sum := sha256.Sum256([]byte(packetID))
 	return repo + UnorderedMarker + hex.EncodeToString(sum[:unorderedDigits/2])
 }

@@ -102,7 +102,7 @@ var bugs = []bug{
 	{
 		name: "ids are not remembered", promise: "P3",
 		file: "actors/repository/waiting_id.go",
-		old:  "m.rememberID(r.id, p.id, r.LastSeq, p.contentCRC)", new: "_ = p.contentCRC",
+		old:  "m.rememberID(r.id, p.id, x)", new: "_ = p.contentCRC",
 		pkg: "actors/repository", test: "TestMachineAgainstModel",
 	},
 	{

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"hash/crc32"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -59,7 +60,7 @@ func (s settings) costly() settings {
 	if r.IntN(4) == 0 {
 		s.Nodes, s.Members, s.Replication = 1, 1, 1
 	}
-	s.Growing = r.IntN(2)
+	s.Growing, s.Combined = r.IntN(2), oneOf(r, 0, 1, 1, 1)
 	return s
 }
 
@@ -224,13 +225,14 @@ func (w *world) finishCostly(do func(op) error) error {
 	return w.expireAll(do)
 }
 
-// expireAll lets days pass until nothing is left that should expire. One record may only expire after another.
+// expireAll lets days pass until nothing is left that should expire. One record may only expire after another. A jump
+// does not count while records are being deleted, because each allows only a few steps of housekeeping.
 func (w *world) expireAll(do func(op) error) error {
 	const jumps, jump = 12, (repository.WebhookIDMs + 1) * time.Millisecond // the longest time that an id is kept
 	w.aging = true
 	defer func() { w.aging = false }()
-	why := ""
-	for range jumps {
+	why, fewest := "", math.MaxInt
+	for left := jumps; left > 0; left-- {
 		w.advanceClocks(jump)
 		if err := w.finish(do); err != nil {
 			return err
@@ -241,6 +243,13 @@ func (w *world) expireAll(do func(op) error) error {
 		}
 		if why == "" {
 			return nil
+		}
+		records := 0
+		for g := 1; g <= w.settings.Groups; g++ {
+			records += len(w.oracle.groups[g].kv)
+		}
+		if records < fewest {
+			fewest, left = records, left+1
 		}
 	}
 	return fmt.Errorf("after %v without work: %s", jumps*jump, why)

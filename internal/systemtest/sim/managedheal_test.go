@@ -170,7 +170,7 @@ func (t *groupModel) leftoverPacket(w *world, g storage.RaftGroupID) string {
 		return ""
 	}
 	for _, repo := range w.liveRepos(int(g)) {
-		for seq := repository.Seq(1); seq <= t.repos[repo].head; seq++ {
+		for seq := t.repos[repo].floor + 1; seq <= t.repos[repo].head; seq++ {
 			if f := t.repos[repo].fates[seq]; f.stored && f.passed {
 				return fmt.Sprintf("packet %d of %q is settled, and still stored", seq, repo)
 			}

@@ -125,6 +125,9 @@ func (d *partitionLeader) syncCatalog() {
 		if w.settings.Growing > 0 {
 			c.FeatureLevel = repository.LevelPacked
 		}
+		if w.settings.Combined > 0 {
+			c.FeatureLevel = repository.LevelCombined
+		}
 		submit(func(b *repository.EntryBuilder) { b.AddConfigure(&c) }, (*entryCheck).raiseLevel)
 	}
 	for _, c := range w.catalog.namespaces {

@@ -118,7 +118,7 @@ func (d *partitionLeader) choosePacket(r *rand.Rand) (*sentPacket, repository.Se
 		return nil, 0
 	}
 	if len(seqs) == 0 {
-		seqs = []repository.Seq{model.head, 1 + repository.Seq(r.IntN(int(model.head)))}
+		seqs = []repository.Seq{model.head, model.floor + 1 + repository.Seq(r.IntN(int(model.head-model.floor)))}
 	}
 	seq := model.origin(oneOf(r, seqs...))
 	return model.bySeq[seq], seq

@@ -46,6 +46,8 @@ type groupModel struct {
 	managed  *managedModel
 	// mustSurvive is true while every configuration must survive the loss of a zone: see noteSurvival.
 	mustSurvive bool
+
+	forgottenSeq repository.Seq // at level 13, the highest sequence of a forgotten repository
 }
 
 // appliedEntry is the fingerprint of an applied entry, with the state's checksum after it.

@@ -76,7 +76,7 @@ func (t *groupModel) recordNewGroup(w *world, m *repository.Machine, c *reposito
 		for _, it := range items {
 			kept[it.Seq] = true
 		}
-		for seq := repository.Seq(1); seq <= r.head; seq++ {
+		for seq := r.floor + 1; seq <= r.head; seq++ {
 			if t.isUnsettled(repo, seq) && !kept[seq] && !r.redriven[seq] {
 				w.violate("packet %d of %s is gone, and not settled", seq, repo)
 			}
@@ -113,7 +113,7 @@ func (t *groupModel) isUnsettled(repo string, seq repository.Seq) bool {
 // undelivered lists, in order, the lane's packets of one priority that have not ended.
 func (t *groupModel) undelivered(repo string, l *laneModel, rank repository.Rank) (list []repository.Seq) {
 	r := t.repos[repo]
-	for seq := repository.Seq(1); seq <= r.head; seq++ {
+	for seq := r.floor + 1; seq <= r.head; seq++ {
 		if r.bySeq[seq].rank == rank && !l.ended[seq] {
 			list = append(list, seq)
 		}
@@ -147,7 +147,7 @@ func (t *groupModel) checkExpired(w *world, part repository.PartitionID) {
 				continue
 			}
 			l := t.lane(id, repo)
-			for seq := repository.Seq(1); seq <= r.head; seq++ {
+			for seq := r.floor + 1; seq <= r.head; seq++ {
 				if l.ended[seq] || seq == l.blocked {
 					continue
 				}
@@ -258,7 +258,11 @@ func (t *groupModel) checkSettlement(w *world, part repository.PartitionID, s *r
 		if rejected := s.Kind == repository.SettleDead; !is && !dropped || is && rejected != (x.reason == repository.ReasonRejected) {
 			w.violate("lane %s of group %d: settlement %+v made a dead letter, and there is %v", repo, s.Group, *s, x)
 		}
-		t.recordDeadLetter(s.Group, repo, l, left[0], x)
+		if w.settings.Combined > 0 && t.couldStopNewer(laneKey{s.Group, repo}, left[0]) {
+			l.dead[left[0]], l.ended[left[0]] = x, true
+		} else {
+			t.recordDeadLetter(s.Group, repo, l, left[0], x)
+		}
 	}
 	if ends := len(left) == 0 || s.Kind != repository.SettleDone; ends != out.Ended {
 		w.violate("lane %s of group %d: settlement %+v left %v, ended is %v", repo, s.Group, *s, left, out.Ended)
@@ -310,7 +314,7 @@ func (o *oracle) checkDelivery(h *heldLease) {
 // firstUnsettled returns a packet that some group still has to settle, or "" if there is none.
 func (t *groupModel) firstUnsettled(w *world, g int) (repo string, seq repository.Seq) {
 	for _, repo := range w.repos(g) {
-		for seq := repository.Seq(1); seq <= t.repos[repo].head; seq++ {
+		for seq := t.repos[repo].floor + 1; seq <= t.repos[repo].head; seq++ {
 			if t.isUnsettled(repo, seq) {
 				return repo, seq
 			}

@@ -384,7 +384,7 @@ func (e *entryCheck) setGroup(c *repository.GroupConfig) {
 	for _, repo := range e.w.repos(int(e.partition)) {
 		delete(e.lanes, laneKey{c.ID, repo})
 		l, r := e.lane(c.ID, repo), e.repos[repo]
-		for seq := repository.Seq(1); seq <= r.head; seq++ {
+		for seq := r.floor + 1; seq <= r.head; seq++ {
 			l.ended[seq] = !past || g.isFiltered() || !g.takes(r.bySeq[seq]) || !e.stored[repo][seq] || r.atMs[seq] < c.StartMs
 		}
 		if past && g.isFiltered() && namespace.Of(repo) == g.ns { // it starts like a seek
@@ -403,7 +403,7 @@ func (e *entryCheck) dropGroup(id repository.GroupID) {
 	}
 	for _, repo := range e.w.reposIn(int(e.partition), g.ns) {
 		l, r := e.lane(id, repo), e.repos[repo]
-		for seq := repository.Seq(1); seq <= r.head; seq++ {
+		for seq := r.floor + 1; seq <= r.head; seq++ {
 			f := r.fates[seq]
 			f.taken = f.taken || !l.ended[seq] || g.takes(r.bySeq[seq]) && (g.since == e.index || l.seeks(r, seq, e.index+1))
 			f.passed = f.passed || !l.ended[seq] && len(l.marks) == 0

@@ -72,7 +72,7 @@ func (e *entryCheck) mark(x repository.Mark) {
 		if l.marks = append(l.marks, markModel{x, e.index}); e.w.settings.LevelInstantMarks > 0 {
 			e.restartLane(laneKey{g.id, repo}, x.Kind == repository.MarkSeek)
 		}
-		if x.Kind == repository.MarkSeek && len(g.kinds.patterns) > 0 {
+		if x.Kind == repository.MarkSeek && len(g.kinds.patterns) > 0 && e.w.settings.Combined == 0 {
 			l.mayStayOut()
 		}
 	}
@@ -122,7 +122,7 @@ func (e *entryCheck) checkPending(k laneKey) {
 	if slices.ContainsFunc(l.marks, func(x markModel) bool { return x.Kind == repository.MarkSeek }) {
 		return
 	}
-	for seq := repository.Seq(1); seq <= r.head; seq++ {
+	for seq := r.floor + 1; seq <= r.head; seq++ {
 		if l.ended[seq] || l.blocked == seq || len(r.seqsOf(r.origin(seq))) > 1 {
 			continue
 		}
@@ -168,7 +168,7 @@ func (e *entryCheck) checkLane(g *consumerModel, repo string, listed bool) (unse
 	} else if len(l.marks) > 0 && e.w.settings.LevelInstantMarks > 0 {
 		e.checkPending(laneKey{g.id, repo})
 	}
-	for seq := repository.Seq(1); seq <= e.repos[repo].head; seq++ {
+	for seq := e.repos[repo].floor + 1; seq <= e.repos[repo].head; seq++ {
 		if !l.ended[seq] {
 			unsettled++
 		}
@@ -186,7 +186,7 @@ func (e *entryCheck) checkLane(g *consumerModel, repo string, listed bool) (unse
 func (e *entryCheck) completeMarks(g *consumerModel, repo string, info *repository.LaneInfo) {
 	l, r := e.lane(g.id, repo), e.repos[repo]
 	open := l.openItems()
-	for seq := repository.Seq(1); seq <= r.head; seq++ {
+	for seq := r.floor + 1; seq <= r.head; seq++ {
 		p, waited := r.bySeq[seq], !l.ended[seq]
 		waits := e.waitsAfterMarks(g, l, r, seq)
 		if r.redriven[seq] {

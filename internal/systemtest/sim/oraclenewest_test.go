@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/binary"
 	"maps"
 	"slices"
@@ -90,7 +91,7 @@ func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 		switch {
 		case x.successor <= x.seq || valueOf(by, p) == "" || valueOf(by, p) != valueOf(by, successor):
 			e.w.violate("%s is superseded by %s in group %d, which compares by %q", p, successor, k.group, by)
-		case l.ended[x.seq] && !l.seeks(r, x.seq, e.index) || l.blocked == x.seq:
+		case l.ended[x.seq] && !l.seeks(r, x.seq, e.index) || l.blocked == x.seq && e.w.settings.Combined == 0:
 			e.w.violate("%s is superseded, and did not wait in group %d", p, k.group)
 		case l.ended[x.successor] && !l.seeks(r, x.successor, e.index) && !e.expiresNow(k, x.successor):
 			e.w.violate("%s is superseded by %s, which does not wait in group %d", p, successor, k.group)
@@ -99,6 +100,9 @@ func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 			v.replaces, v.oldest = v.replaces+1+old.replaces, min(v.oldest, old.oldest)
 		} else {
 			delete(l.valued, x.successor)
+		}
+		if l.blocked == x.seq {
+			l.blocked = 0
 		}
 		x.checked, e.reordered, l.takenOut[x.seq] = true, true, true
 		e.leave(l, k.repo, x.seq)
@@ -176,10 +180,21 @@ func (e *entryCheck) compareArrival(g *consumerModel, p *sentPacket, seq reposit
 	}
 }
 
-// mayBeSuperseded reports whether a packet certainly waits, and has never blocked its lane.
+// mayBeSuperseded reports whether a packet certainly waits, and below level 13 has never blocked its lane.
 func (e *entryCheck) mayBeSuperseded(k laneKey, seq repository.Seq) bool {
 	l := e.lane(k.group, k.repo)
-	return l.valued[seq] != nil && !l.ended[seq] && !e.expiresNow(k, seq) && l.blocked != seq && l.inPlace[e.repos[k.repo].bySeq[seq].rank].seq != seq
+	return l.valued[seq] != nil && !l.ended[seq] && !e.expiresNow(k, seq) &&
+		(e.w.settings.Combined > 0 || l.blocked != seq && l.inPlace[e.repos[k.repo].bySeq[seq].rank].seq != seq)
+}
+
+// couldStopNewer reports whether a dead letter is a redriven packet that would block its lane, or park a packet with a value.
+func (t *groupModel) couldStopNewer(k laneKey, dead repository.Seq) bool {
+	l, r, c := t.lane(k.group, k.repo), t.repos[k.repo], t.consumers[k.group]
+	stops := c.OrderPolicy == repository.OrderBlock
+	for seq := r.floor + 1; seq <= r.head; seq++ {
+		stops = stops || !l.ended[seq] && !r.redriven[seq] && valueOf(c.NewestBy, r.bySeq[seq]) != ""
+	}
+	return stops && r.redriven[dead] && c.NewestBy != ""
 }
 
 // checkNewest checks that a granted packet is neither outdated nor debounced, and says what it replaces.
@@ -195,8 +210,18 @@ func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 	if newest := l.newest[valueOf(c.NewestBy, p)]; newest != x.Seq && e.mayBeSuperseded(k, x.Seq) && e.mayBeSuperseded(k, newest) {
 		e.w.violate("%s is granted to group %d, while packet %d waits with its value", p, k.group, newest)
 	}
+	oldest := v.oldest
+	for seq := x.Seq + 1; seq <= r.head && e.w.settings.Combined > 0; seq++ { // an overdue packet ends the debounce of those before it
+		if later := l.valued[seq]; !l.ended[seq] && later != nil {
+			oldest = min(oldest, later.oldest)
+		} else if !l.ended[seq] && valueOf(c.NewestBy, r.bySeq[seq]) != "" { // it replaces packets from before a walk
+			oldest = r.floor + 1
+		}
+	}
+	ttlMs := cmp.Or(p.ttl, c.TimeToLiveMs)
+	expiresFirst := e.w.settings.Combined > 0 && ttlMs > 0 && ttlMs <= c.DebounceMs
 	quiet := e.timeMs >= r.atMs[x.Seq]+int64(c.DebounceMs)
-	if !quiet && (c.DebounceMaxMs == 0 || e.timeMs < r.atMs[v.oldest]+int64(c.DebounceMaxMs)) {
+	if !quiet && !expiresFirst && (c.DebounceMaxMs == 0 || e.timeMs < r.atMs[oldest]+int64(c.DebounceMaxMs)) {
 		e.w.violate("%s is granted to group %d after %d ms, its debounce is %d ms", p, k.group, e.timeMs-r.atMs[x.Seq], c.DebounceMs)
 	}
 	count, label, want := uint64(0), "", ""
@@ -246,7 +271,7 @@ func (e *entryCheck) cancelInGroup(x *repository.Withdraw) {
 	k, out := laneKey{x.Group, string(x.Repo)}, &e.res.Withdrawn[0]
 	l, r := e.lane(k.group, k.repo), e.repos[k.repo]
 	g, walking := e.managed.groups[k.group], len(l.marks) > 0
-	if g == nil || out.Walking && walking || x.Seq > r.head || g.ns != namespace.Of(k.repo) {
+	if g == nil || out.Walking && walking || x.Seq > r.head || x.Seq <= r.floor || g.ns != namespace.Of(k.repo) {
 		if out.Cancelled {
 			e.w.violate("packet %d of %q is cancelled in group %d, which is walking or cannot have it", x.Seq, k.repo, k.group)
 		}
@@ -276,6 +301,6 @@ func (e *entryCheck) cancelInGroup(x *repository.Withdraw) {
 	e.w.count(cancelledInGroup, waits)
 }
 
-// mayStayOut is for a seek in a lane that filters by kind. That brings back a packet which was superseded or cancelled
+// mayStayOut is for a seek in a lane that filters by kind. Below level 13 that brings back a packet which was superseded or cancelled
 // there only if the cursor has passed it.
 func (l *laneModel) mayStayOut() { maps.Copy(l.leftDuringWalk, l.takenOut) }

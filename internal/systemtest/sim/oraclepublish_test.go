@@ -8,6 +8,7 @@ import (
 
 type repoModel struct {
 	head      repository.Seq
+	floor     repository.Seq // an unordered repository that starts again has no sequence up to here
 	bySeq     map[repository.Seq]*sentPacket
 	atMs      map[repository.Seq]int64 // log time at which the packet was accepted
 	byID      map[string]packetIDModel
@@ -43,6 +44,9 @@ func (t *groupModel) checkPublish(w *world, p *sentPacket, r *repository.Publish
 	w.trace("%s: %+v", p, *r)
 	switch r.Code {
 	case repository.OK:
+		if x.head == 0 && isUnordered(p.repo) {
+			x.head, x.floor = t.forgottenSeq, t.forgottenSeq
+		}
 		switch {
 		case r.Seq != x.head+1:
 			w.violate("%s: number %d follows %d", p, r.Seq, x.head)

@@ -85,7 +85,7 @@ func (e *entryCheck) eachStored(visit func(groups []*consumerModel, r *repoModel
 			continue
 		}
 		groups := e.groupsIn(ns)
-		for seq := repository.Seq(1); seq <= r.head; seq++ {
+		for seq := r.floor + 1; seq <= r.head; seq++ {
 			if r.fates[seq].stored {
 				visit(groups, r, seq)
 			}
@@ -180,7 +180,7 @@ func (e *entryCheck) checkBacklog(repo string, packets int, evicted []repository
 		e.w.violate("%q refuses a packet with %d of %d stored", repo, len(e.stored[repo]), limit)
 	}
 	free := 0
-	for seq := repository.Seq(1); seq <= r.head; seq++ {
+	for seq := r.floor + 1; seq <= r.head; seq++ {
 		if !r.fates[seq].stored || e.claimOn(groups, r, seq, e.index) != unclaimed {
 			continue
 		}

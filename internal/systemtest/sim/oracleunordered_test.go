@@ -32,7 +32,7 @@ func (e *entryCheck) forget(repo string) {
 	}
 	e.noteReleased()
 	groups := e.groupsIn(ns)
-	for seq := repository.Seq(1); seq <= r.head; seq++ {
+	for seq := r.floor + 1; seq <= r.head; seq++ {
 		if r.fates[seq].stored && !e.mayEnd(groups, r, seq) {
 			e.w.violate("%s is forgotten, and should be kept", r.bySeq[seq])
 		}
@@ -46,7 +46,10 @@ func (e *entryCheck) forget(repo string) {
 		next := e.lane(g.id, repo)
 		next.marks, next.walking = l.marks, l.walking
 	}
-	r.head = 0
+	if e.w.settings.Combined > 0 {
+		e.forgottenSeq = max(e.forgottenSeq, r.head)
+	}
+	r.head, r.floor = 0, 0
 	clear(r.byID)
 	clear(r.fates)
 	clear(r.redriven)

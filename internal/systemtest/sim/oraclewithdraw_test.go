@@ -14,7 +14,7 @@ func (e *entryCheck) withdraw(x *repository.Withdraw, erase bool) {
 	w, repo, out := e.w, string(x.Repo), &e.res.Withdrawn[e.withdrawnSeen]
 	e.withdrawnSeen++
 	ns, r := namespace.Of(repo), e.repos[repo]
-	if !e.hasNamespace(ns) || out.Seq == 0 && (x.Seq > r.head || slices.Contains(e.forgotten, repo)) {
+	if !e.hasNamespace(ns) || x.Seq <= r.floor && !out.Cancelled || out.Seq == 0 && (x.Seq > r.head || slices.Contains(e.forgotten, repo)) {
 		return
 	}
 	f, p, groups := r.fates[x.Seq], r.bySeq[x.Seq], e.groupsIn(ns)

@@ -51,6 +51,7 @@ type settings struct {
 	LevelInstantMarks int // 1: a managed run goes to level 10 instead of 8
 	Costly            int // 1: it goes to level 11, and uses its features
 	Growing           int // 1: a costly run goes to level 12, and leases grow
+	Combined          int // 1: a costly run goes to level 13
 	// Zones is the number of zones; 0 means none. NearMs and FarMs are round trips between them.
 	Zones, NearMs, FarMs int
 }

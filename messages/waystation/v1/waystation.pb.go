@@ -687,7 +687,13 @@ type CodePacket struct {
 	IdByContent bool `protobuf:"varint,18,opt,name=id_by_content,json=idByContent,proto3" json:"id_by_content,omitempty"`
 	// Depth counts the settlements through which the packet descends from a sent one: see Settlement.next.
 	// The relay sets it.
-	Depth         uint32 `protobuf:"varint,19,opt,name=depth,proto3" json:"depth,omitempty"`
+	Depth uint32 `protobuf:"varint,19,opt,name=depth,proto3" json:"depth,omitempty"`
+	// Origin names the packet of which this one is a mirror's copy, as `CLUSTER/SEQUENCE`. A copy with a known
+	// packet_id is stored if its origin is later than that of the known packet. Other senders leave it out.
+	Origin []byte `protobuf:"bytes,20,opt,name=origin,proto3" json:"origin,omitempty"`
+	// Root names the sent packet from which this one descends, in the form of origin. CLUSTER is empty for this
+	// cluster. Under `newest_by` a packet is as old as its root. The relay sets it for next packets.
+	Root          []byte `protobuf:"bytes,21,opt,name=root,proto3" json:"root,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -853,6 +859,20 @@ func (x *CodePacket) GetDepth() uint32 {
 		return x.Depth
 	}
 	return 0
+}
+
+func (x *CodePacket) GetOrigin() []byte {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *CodePacket) GetRoot() []byte {
+	if x != nil {
+		return x.Root
+	}
+	return nil
 }
 
 // Receipt confirms that a packet is durably stored, and gives its sequence within the repository.
@@ -16552,7 +16572,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\bPosition\x12\x1a\n" +
 	"\bproducer\x18\x01 \x01(\tR\bproducer\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
-	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xc6\b\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\x82\t\n" +
 	"\n" +
 	"CodePacket\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x18\n" +
@@ -16577,7 +16597,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04cost\x18\x10 \x01(\rB\x06\xe2\xf3\x18\x02\b\x03R\x04cost\x12$\n" +
 	"\tunordered\x18\x11 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\tunordered\x12*\n" +
 	"\rid_by_content\x18\x12 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\vidByContent\x12\x1c\n" +
-	"\x05depth\x18\x13 \x01(\rB\x06\xe2\xf3\x18\x02\b\x03R\x05depth\x1a;\n" +
+	"\x05depth\x18\x13 \x01(\rB\x06\xe2\xf3\x18\x02\b\x03R\x05depth\x12\x1e\n" +
+	"\x06origin\x18\x14 \x01(\fB\x06\xe2\xf3\x18\x02\b\x05R\x06origin\x12\x1a\n" +
+	"\x04root\x18\x15 \x01(\fB\x06\xe2\xf3\x18\x02\b\x05R\x04root\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01:<\xd2\xf3\x188\n" +

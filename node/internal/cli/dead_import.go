@@ -143,7 +143,9 @@ func parseDeadLetter(text []byte, sameID bool) (client.Packet, error) {
 		}
 		line.PacketID = fmt.Sprintf("dead/%s/%s/%d", origin, line.Group, line.Sequence)
 	}
-	return line.Packet()
+	p, err := line.Packet()
+	p.Root = wire.UnknownRoot // newer packets may have been sent since
+	return p, err
 }
 
 // checkFields refuses a line that has neither content nor text, or that has a field twice, of which

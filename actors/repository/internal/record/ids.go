@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/enum"
+	"github.com/waystation/waystation/messages/wire"
 )
 
 // Bucket is an interval of log time whose packet ids and results are dropped together.
@@ -37,23 +39,43 @@ type ID struct {
 	Seq  Seq
 	AtMs int64
 	CRC  uint32
+	IDExtras
+}
+
+// IDExtras are the fields of an ID from LevelCombined on. Most ids have none.
+type IDExtras struct {
+	Origin        wire.Place // of a mirror's copy
+	ByContent     bool
+	ResultUntilMs int64 // with ByContent, when the first of the packet's results expires; 0: it has none
 }
 
 // Append appends the encoding to b.
 func (x ID) Append(b []byte) []byte {
 	b = binary.AppendUvarint(append(b, Version1), uint64(x.Seq))
-	return binary.LittleEndian.AppendUint32(binary.AppendUvarint(b, uint64(x.AtMs)), x.CRC)
+	b = binary.LittleEndian.AppendUint32(binary.AppendUvarint(b, uint64(x.AtMs)), x.CRC)
+	if x.IDExtras == (IDExtras{}) {
+		return b
+	}
+	return AppendUvarints(b, x.Origin.Cluster, x.Origin.Seq, uint64(enum.Bit[int](x.ByContent)), uint64(x.ResultUntilMs))
 }
 
 // Decode reads what Append wrote.
 func (x *ID) Decode(b []byte) error {
 	d := decode.New(b)
 	version := d.Byte()
-	*x = ID{Seq(d.Uvarint()), int64(d.Uvarint()), d.Little32()}
+	*x = ID{Seq: Seq(d.Uvarint()), AtMs: int64(d.Uvarint()), CRC: d.Little32()}
+	if d.More() {
+		x.IDExtras = IDExtras{ReadPlace(&d), d.Uvarint() != 0, int64(d.Uvarint())}
+	}
 	if d.Err() != nil || version != Version1 {
 		return fmt.Errorf("dedup id, version %d: %v", version, d.Err()) //nolint:errorlint // the error may be nil
 	}
 	return nil
+}
+
+// ReadPlace reads a cluster and a sequence.
+func ReadPlace(d *decode.Decoder) wire.Place {
+	return wire.Place{Cluster: d.Uvarint(), Seq: d.Uvarint()}
 }
 
 // IDCarry is the progress of moving the ids of waiting packets out of an expired bucket.

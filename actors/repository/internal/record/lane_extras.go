@@ -9,10 +9,26 @@ type LaneExtras struct {
 	Valued        uint32        // count of its Valued records
 	OutputThrough Seq           // no packet that was published after this one has output
 	Charge        *Charge       // of the lease; nil: none
+	LongestWait   [Ranks]Wait   // from LevelCombined on: see repository's debounce.go
 }
+
+// Wait is a waiting packet with its Valued.SinceMs.
+type Wait struct {
+	Seq     Seq
+	SinceMs int64
+}
+
+// longestWaitSection tags LongestWait in a lane's extras. The number is stored.
+const longestWaitSection = 0x40
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
+	if x.LongestWait != [Ranks]Wait{} {
+		b = append(b, longestWaitSection)
+		for _, w := range x.LongestWait {
+			b = AppendUvarints(b, uint64(w.Seq), uint64(w.SinceMs))
+		}
+	}
 	if c := x.Charge; c != nil {
 		return AppendUvarints(append(b, 1), uint64(c.AtMs), c.Packets, c.Cost, c.HoldEpoch)
 	}
@@ -25,6 +41,11 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 	readUvarints(d, x.GapFloors[:])
 	x.Valued, x.OutputThrough = uint32(d.Uvarint()), Seq(d.Uvarint())
+	if d.Tag(longestWaitSection) {
+		for rank := range x.LongestWait {
+			x.LongestWait[rank] = Wait{Seq(d.Uvarint()), int64(d.Uvarint())}
+		}
+	}
 	if d.Byte() != 0 {
 		x.Charge = &Charge{int64(d.Uvarint()), d.Uvarint(), d.Uvarint(), d.Uvarint()}
 	}

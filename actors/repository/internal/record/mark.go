@@ -46,7 +46,9 @@ type Walk struct {
 	SoughtMs       int64 // the group's time to live starts no earlier: the last step of the latest seek
 	SkippedUntilMs int64 // when its last skip record expires (see repository's skipped.go)
 
-	Compared Seq // how far MarkCompare has come in the priority Rank of At
+	// Compared says how far the payloads of the priority Rank of At were read: upwards by MarkCompare, and from
+	// LevelCombined on downwards by a seek of a group that filters by kind.
+	Compared Seq
 }
 
 // Flags of a stored Walk.

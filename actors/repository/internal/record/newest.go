@@ -2,7 +2,9 @@ package record
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
+	"slices"
 	"strings"
 
 	"github.com/waystation/waystation/internal/decode"
@@ -39,16 +41,12 @@ func (x *Newest) decodeNewest(d *decode.Decoder) {
 // before a change of that setting match no later one.
 type ValueHash [16]byte
 
-// ValueOf returns the hash of a packet's value. ok is false if the value is missing or empty.
-func (x *Newest) ValueOf(p *wire.Packet) (hash ValueHash, ok bool) {
+// ValueOf returns the hash of a packet's value. ok is false if the value is missing or empty. anyCase is as for
+// metadataValue.
+func (x *Newest) ValueOf(p *wire.Packet, anyCase bool) (hash ValueHash, ok bool) {
 	var value []byte
 	if name, isMeta := strings.CutPrefix(x.NewestBy, "meta:"); isMeta {
-		p.EachMetadata(func(k, v []byte) bool {
-			if string(k) == name {
-				value = v // the last occurrence counts
-			}
-			return true
-		})
+		value, _ = metadataValue(p, name, anyCase)
 	} else if x.NewestBy == "kind" {
 		value = p.Kind
 	}
@@ -58,6 +56,27 @@ func (x *Newest) ValueOf(p *wire.Packet) (hash ValueHash, ok bool) {
 	var buf [128]byte
 	sum := sha256.Sum256(append(AppendBytes(buf[:0], x.NewestBy), value...))
 	return ValueHash(sum[:len(hash)]), true
+}
+
+// metadataValue returns the last value under a name that a setting gives. With anyCase, a name in another letter case
+// counts if the packet lacks the exact one, because HTTP headers arrive in lower case.
+func metadataValue(p *wire.Packet, name string, anyCase bool) (value []byte, found bool) {
+	exact := false
+	p.EachMetadata(func(k, v []byte) bool {
+		if same := string(k) == name; same || anyCase && !exact && equalFoldASCII(k, name) {
+			value, found, exact = v, true, same
+		}
+		return true
+	})
+	return value, found
+}
+
+// equalFoldASCII avoids the tables of Unicode, which may differ between the builds of two replicas.
+func equalFoldASCII(a []byte, b string) bool {
+	return slices.EqualFunc(a, []byte(b), func(x, y byte) bool {
+		const lower = 'a' - 'A'
+		return x == y || x^y == lower && 'a' <= x|lower && x|lower <= 'z'
+	})
 }
 
 // DebouncedUntil returns the log time before which a packet with a value is not delivered, or 0.
@@ -76,15 +95,42 @@ type Valued struct {
 	Rank Rank // in the key, like Seq
 	Seq  Seq
 
-	Hash     ValueHash
-	Replaces uint64 // how many packets it has superseded, also through others
-	Oldest   Seq    // the first of them, or else Seq; its metadata is stored
-	SinceMs  int64  // the start of Newest.DebounceMaxMs
+	Hash     ValueHash // zero if a new NewestBy gives it no value, and the record only keeps Replaces
+	Replaces uint64    // how many packets it has superseded, also through others
+	Oldest   Seq       // the first of them, or else Seq; its metadata is stored
+	SinceMs  int64     // the start of Newest.DebounceMaxMs
+	ValuedExtras
+}
+
+// ValuedExtras are the fields of a Valued from LevelCombined on. Most packets have none.
+type ValuedExtras struct {
+	Age   wire.Place // the packet whose age it has inherited; zero: it was sent directly
+	TTLMs uint64
+	// PeerRank and PeerSeq name an earlier packet with the same value, if neither outdates the other.
+	PeerRank Rank
+	PeerSeq  Seq
+}
+
+// HasValue reports whether the packet takes part in comparisons and in the debounce.
+func (v *Valued) HasValue() bool { return v.Hash != ValueHash{} }
+
+// Outdates reports whether v is certainly newer than w. Neither outdates the other if they descend from one
+// packet, or if their ages are sequences of different clusters.
+func (v *Valued) Outdates(w *Valued) bool {
+	if v.Seq > w.Seq && v.Age.IsZero() || w.Seq > v.Seq && w.Age.IsZero() {
+		return v.Seq > w.Seq // a packet that is sent directly is newer than all before it
+	}
+	a, b := cmp.Or(v.Age, wire.Place{Seq: uint64(v.Seq)}), cmp.Or(w.Age, wire.Place{Seq: uint64(w.Seq)})
+	return a.Follows(b)
 }
 
 // Append appends the encoding to b.
 func (v *Valued) Append(b []byte) []byte {
-	return AppendUvarints(append(append(b, Version1), v.Hash[:]...), v.Replaces, uint64(v.Oldest), uint64(v.SinceMs))
+	b = AppendUvarints(append(append(b, Version1), v.Hash[:]...), v.Replaces, uint64(v.Oldest), uint64(v.SinceMs))
+	if v.ValuedExtras == (ValuedExtras{}) {
+		return b
+	}
+	return AppendUvarints(b, v.Age.Cluster, v.Age.Seq, v.TTLMs, uint64(v.PeerRank), uint64(v.PeerSeq))
 }
 
 // Decode reads what Append wrote.
@@ -93,6 +139,12 @@ func (v *Valued) Decode(b []byte) error {
 	d.Version(Version1)
 	copy(v.Hash[:], d.Take(uint64(len(v.Hash))))
 	v.Replaces, v.Oldest, v.SinceMs = d.Uvarint(), Seq(d.Uvarint()), int64(d.Uvarint())
+	if d.More() {
+		v.ValuedExtras = ValuedExtras{ReadPlace(&d), d.Uvarint(), Rank(d.Byte()), Seq(d.Uvarint())}
+	}
+	if v.PeerRank >= Ranks {
+		d.Fail()
+	}
 	return d.Err()
 }
 

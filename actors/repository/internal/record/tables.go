@@ -65,6 +65,7 @@ const (
 	MetaErasedIDs    = 'i'
 	MetaCarry        = 'k'
 	MetaNewRetention = 'r'
+	MetaForgottenSeq = 'u'
 )
 
 // The kinds of record that refer to a payload.

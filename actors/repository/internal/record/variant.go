@@ -60,17 +60,12 @@ func (c *GroupConfig) decodeVariant(d *decode.Decoder) error {
 	return nil
 }
 
-// MatchesPacket reports whether a payload has the variant's metadata pair.
-func (v *Variant) MatchesPacket(raw []byte) (found bool) {
+// MatchesPacket reports whether a payload has the variant's metadata pair. anyCase is as for metadataValue.
+func (v *Variant) MatchesPacket(raw []byte, anyCase bool) bool {
 	var p wire.Packet
 	if p.Parse(raw) != nil {
 		return false
 	}
-	p.EachMetadata(func(name, value []byte) bool {
-		if string(name) == v.MatchName {
-			found = string(value) == v.MatchValue // the last occurrence counts
-		}
-		return true
-	})
-	return found
+	value, found := metadataValue(&p, v.MatchName, anyCase)
+	return found && string(value) == v.MatchValue
 }

@@ -8,6 +8,7 @@ import copy
 import hashlib
 import logging
 import os
+import re
 import threading
 import unicodedata
 from collections.abc import Callable, Generator
@@ -51,7 +52,7 @@ class Pending(Entry):
             raise error
         r, repo = self._outcome.receipt, self.repo
         id = r.packet_id or self.id
-        if self._unordered:
+        if self._unordered and not re.search(r".~unordered-[0-9a-f]{32}\Z", repo):  # a long name is kept
             repo = f"{unicodedata.normalize('NFC', repo)}~unordered-{hashlib.sha256(id.encode()).hexdigest()[:32]}"
         return Receipt(repo, id, r.sequence, r.duplicate, r.content_differs, r.dead_group, r.dead_sequence, r.withdrawn)
 

@@ -21,14 +21,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var quiet = slog.New(slog.DiscardHandler)
 
 // serve runs a single-node cluster on a data folder.
-func serve(t *testing.T, dir string) (c *client.Client, addr string, stop func()) {
+func serve(t *testing.T, dir string, hooks server.Hooks) (c *client.Client, addr string, stop func()) {
 	t.Helper()
 	cfg := config.Default()
 	cfg.Name, cfg.ClusterName, cfg.Partitions, cfg.DataDir, cfg.Limits.DiskReserve = "one", "mirror-test", 2, dir, 0
 	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer, cfg.Join = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "none"
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- server.Run(ctx, cfg, io.Discard, quiet, server.Hooks{}) }()
+	go func() { ended <- server.Run(ctx, cfg, io.Discard, quiet, hooks) }()
 	stop = sync.OnceFunc(func() {
 		if c != nil {
 			_ = c.Close()

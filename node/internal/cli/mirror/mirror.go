@@ -4,10 +4,11 @@
 //
 // A mirror is a worker of a consumer group on the source. The group's cursors store the mirror's
 // progress, so it resumes there after a stop or a crash. It then resends the packets that it had
-// not settled, and the target recognizes them as duplicates by their ids.
+// not settled, and the target recognizes them as duplicates by their ids and origins.
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -138,6 +139,13 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 	}
 	receipts, err := m.cfg.Target.PublishBatch(ctx, send)
 	for i := range receipts {
+		if receipts[i].ContentDiffers && !strings.HasPrefix(receipts[i].Withdrawn, "erased") { // an erase removes the checksum
+			var failed error
+			if receipts[i], failed = m.resolveConflict(ctx, batch[indexes[i]], send[i]); failed != nil {
+				receipts, err = receipts[:i], failed
+				break
+			}
+		}
 		m.countReceipt(batch[indexes[i]], &receipts[i])
 	}
 	if err != nil {
@@ -147,19 +155,16 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 	return done, stop
 }
 
-// countReceipt counts a packet that the target accepted, and warns of gaps and id conflicts.
+// countReceipt counts a packet that the target accepted, and warns of gaps.
 func (m *Mirror) countReceipt(d *client.Delivery, r *client.Receipt) {
 	m.forwarded.Add(1)
 	if r.Duplicate {
 		m.duplicates.Add(1)
 	}
-	if r.Sequence == 1 && !r.Duplicate && d.Sequence%recoverySequenceJump > 1 && m.incomplete.Add(1) == 1 {
+	hasPredecessors := d.Sequence%recoverySequenceJump > 1 && !wire.IsUnorderedRepo(d.RepoID)
+	if r.Sequence == 1 && !r.Duplicate && hasPredecessors && m.incomplete.Add(1) == 1 {
 		m.cfg.Logger.Warn("the target gets this repository without its first packets: they were already settled by all groups, or by this group for another target. Further such repositories are only counted",
 			"repository", d.RepoID, "first_forwarded", d.Sequence)
-	}
-	if r.ContentDiffers {
-		m.cfg.Logger.Warn("the target already has different content under this packet id, and keeps that content",
-			"repository", d.RepoID, "sequence", d.Sequence, "packet_id", r.PacketID)
 	}
 }
 
@@ -181,6 +186,7 @@ func (m *Mirror) targetPacket(ctx context.Context, d *client.Delivery, route str
 		ContentEncoding: d.ContentEncoding, Kind: d.Kind, CreatedAt: d.CreatedAt, Traceparent: d.Traceparent, Cost: d.Cost,
 		Metadata: make(map[string]string, len(d.Metadata)+1),
 	}
+	p.Origin, p.Root = cmp.Or(d.Origin, wire.FormatPlace(m.cfg.SourceID, d.Sequence)), m.rootOf(d)
 	maps.Copy(p.Metadata, d.Metadata)
 	p.Metadata[Route] = m.cfg.SourceID
 	if route != "" {
@@ -198,6 +204,30 @@ func (m *Mirror) targetPacket(ctx context.Context, d *client.Delivery, route str
 		}
 	}
 	return p, nil
+}
+
+// rootOf returns the root that gives a packet the same age on the target as on the source.
+func (m *Mirror) rootOf(d *client.Delivery) string {
+	switch {
+	case strings.HasPrefix(d.Root, "/"):
+		return m.cfg.SourceID + d.Root
+	case d.Root == "" && d.Depth > 0:
+		return wire.UnknownRoot
+	case d.Root == "" && d.Origin == "" && d.FirstSequence != d.Sequence:
+		return wire.FormatPlace(m.cfg.SourceID, d.FirstSequence)
+	}
+	return d.Root
+}
+
+// resolveConflict is for a packet that a target below feature level 13 has taken for a duplicate of other content. It
+// sends the packet again under a generated id, behind the rest of its batch.
+func (m *Mirror) resolveConflict(ctx context.Context, d *client.Delivery, p *client.Packet) (r client.Receipt, err error) {
+	if p.PacketID, err = m.generatedID(ctx, d); err != nil {
+		return r, err
+	}
+	m.cfg.Logger.Warn("the target has different content under this packet id, so the packet gets a new id: run `waystation upgrade` on the target to keep ids",
+		"repository", d.RepoID, "sequence", d.Sequence, "packet_id", d.PacketID, "new_id", p.PacketID)
+	return m.cfg.Target.Publish(ctx, p)
 }
 
 // generatedID derives a stable id from the source cluster and the sequence. Two source repositories

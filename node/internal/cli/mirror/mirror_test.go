@@ -10,7 +10,9 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/client/clienttest"
+	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/node/internal/server"
 )
 
 func TestSameClusterIsRefused(t *testing.T) {
@@ -24,12 +26,14 @@ func TestPacketKeepsEveryField(t *testing.T) {
 		d := &client.Delivery{
 			RepoID: "a/b", PacketID: "id", Priority: client.PriorityLow, Content: []byte("x"), ContentEncoding: client.EncodingZstd,
 			Metadata: map[string]string{"k": "v", Route: "far"}, Kind: "diff", Traceparent: "trace", CreatedAt: time.Unix(5, 0), ExpiresAt: time.Now().Add(time.Hour),
+			Origin: "far/7", Root: "/3",
 		}
 		p, err := m.targetPacket(t.Context(), d, "far")
 		testkit.NoError(t, err)
 		testkit.Equal(t, "packet", p, &client.Packet{
 			RepoID: "a/b", PacketID: "id", Priority: client.PriorityLow, Content: []byte("x"), ContentEncoding: client.EncodingZstd,
 			Metadata: map[string]string{"k": "v", "waystation-route": "far,src"}, Kind: "diff", Traceparent: "trace", CreatedAt: time.Unix(5, 0), TimeToLive: time.Hour,
+			Origin: "far/7", Root: "src/3",
 		})
 		testkit.Equal(t, "route of the delivery", d.Metadata[Route], "far")
 		time.Sleep(time.Hour - time.Microsecond)
@@ -52,7 +56,7 @@ func TestReceiptsAreCountedAndWarnedOf(t *testing.T) {
 		{1<<40 + 1, client.Receipt{Sequence: 1}, Stats{Forwarded: 2}, 0},
 		{5, client.Receipt{Sequence: 2}, Stats{Forwarded: 2}, 0},
 		{2, client.Receipt{Sequence: 1}, Stats{Forwarded: 2, Incomplete: 2}, 1},
-		{2, client.Receipt{Sequence: 1, Duplicate: true, ContentDiffers: true}, Stats{Forwarded: 2, Duplicates: 2}, 2},
+		{2, client.Receipt{Sequence: 1, Duplicate: true}, Stats{Forwarded: 2, Duplicates: 2}, 0},
 	} {
 		var log strings.Builder
 		m := &Mirror{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
@@ -66,7 +70,7 @@ func TestReceiptsAreCountedAndWarnedOf(t *testing.T) {
 }
 
 func TestBatches(t *testing.T) {
-	target, _, stop := serve(t, t.TempDir())
+	target, _, stop := serve(t, t.TempDir(), server.Hooks{})
 	cfg := Config{Target: target, SourceID: "src", TargetID: "dst", Logger: quiet}
 	// A letter for each packet: forwarded, skipped, expired, refused.
 	for letters, want := range map[string]Stats{
@@ -181,10 +185,47 @@ func TestNoPacketReturns(t *testing.T) {
 func TestWarningsNameThePacket(t *testing.T) {
 	var log strings.Builder
 	m := &Mirror{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
-	m.countReceipt(&client.Delivery{RepoID: "r", Sequence: 5}, &client.Receipt{Sequence: 1, PacketID: "id", ContentDiffers: true})
-	for _, want := range []string{"repository=r first_forwarded=5\n", "repository=r sequence=5 packet_id=id\n"} {
-		testkit.Equal(t, want, strings.Contains(log.String(), want), true)
+	m.countReceipt(&client.Delivery{RepoID: "r", Sequence: 5}, &client.Receipt{Sequence: 1})
+	testkit.Equal(t, log.String(), strings.Contains(log.String(), "repository=r first_forwarded=5\n"), true)
+}
+
+// The target has no worker, so it still knows the id when the source has forgotten it.
+func TestEachPacketWithARepeatedIDIsForwarded(t *testing.T) {
+	for _, unordered := range []bool{false, true} {
+		testkit.Bubble(t, func(t *testing.T) {
+			source, target := clienttest.New(t).Client(t), clienttest.New(t).Client(t)
+			m := testkit.Must(New(Config{
+				Source: source, Target: target, SourceID: "src", TargetID: "dst", Group: "mirror", Options: []client.WorkOption{client.WithMaxPackets(1)}, Logger: quiet,
+			}))
+			var repo, stored string
+			for _, text := range []string{"a", "a", "b"} {
+				repo = testkit.Must(source.Publish(t.Context(), &client.Packet{RepoID: "r", PacketID: "nightly", Content: []byte(text), Unordered: unordered})).RepoID
+				testkit.NoError(t, m.Run(t.Context()))
+				time.Sleep(65 * time.Minute)
+			}
+			for p, err := range target.AllPackets(t.Context(), repo, 0) {
+				testkit.NoError(t, err)
+				stored += fmt.Sprintf("%s=%s ", p.PacketID, p.Content)
+			}
+			testkit.Equal(t, "stored, stats", []any{stored, m.Stats()}, []any{"nightly=a nightly=a nightly=b ", Stats{Forwarded: 3}})
+		})
 	}
+}
+
+func TestTargetOfAnEarlierLevelGetsOtherContentUnderANewID(t *testing.T) {
+	target, _, _ := serve(t, t.TempDir(), server.Hooks{FeatureLevel: meta.FeatureCombined - 1})
+	var log strings.Builder
+	m := &Mirror{cfg: Config{Target: target, SourceID: "src", TargetID: "dst", Logger: slog.New(slog.NewTextHandler(&log, nil))}}
+	for _, seq := range []uint64{1, 2, 2} {
+		testkit.Must(m.handle(t.Context(), []*client.Delivery{{RepoID: "r", Sequence: seq, PacketID: "id", Content: fmt.Append(nil, seq)}}))
+	}
+	var ids []string
+	for p, err := range target.AllPackets(t.Context(), "r", 0) {
+		testkit.NoError(t, err)
+		ids = append(ids, p.PacketID)
+	}
+	testkit.Equal(t, "ids", ids, []string{"id", "mirror/src/2"})
+	testkit.Equal(t, log.String(), strings.Contains(log.String(), "repository=r sequence=2 packet_id=id new_id=mirror/src/2\n"), true)
 }
 
 func TestForwardedBatchIsDoneAsAWhole(t *testing.T) {

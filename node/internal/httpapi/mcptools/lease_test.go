@@ -95,6 +95,8 @@ func TestWithdrawnWorkIsRefused(t *testing.T) {
 		synctest.Wait()
 		a.late(handle, "was cancelled")
 		a.outcome().want(t, "state", "cancelled")
+		a.send("acme/api", "work").advises(t, "is queued")
+		testkit.Must(r.ErasePacket(t.Context(), &waystationv1.ErasePacketRequest{RepoId: "acme/api", Sequence: 2}))
 		a.send("acme/api", "work").advises(t, "withdrawn")
 
 		testkit.Must(r.UpdateGroup(t.Context(), &waystationv1.UpdateGroupRequest{Name: "agents", Settings: &waystationv1.GroupSettings{NewestBy: new("repo"), StopSuperseded: new(true)}}))
@@ -103,7 +105,7 @@ func TestWithdrawnWorkIsRefused(t *testing.T) {
 		a.send("acme/api", "new")
 		synctest.Wait()
 		a.late(handle, "was superseded")
-		a.call("wait", args{"repo": "acme/api", "sequence": 2}).want(t, "state", "superseded").advises(t, "sequence 3")
+		a.call("wait", args{"repo": "acme/api", "sequence": 3}).want(t, "state", "superseded").advises(t, "sequence 4")
 		handle = a.take(5).want(t, "superseded", 1)["handle"]
 
 		testkit.Must(r.DeleteGroup(t.Context(), &waystationv1.DeleteGroupRequest{Name: "agents"}))

@@ -38,7 +38,7 @@ func (t *tools) send(ctx context.Context, in sendInput) (*sendOutput, error) {
 		out.Groups = append(out.Groups, g.GetGroup())
 	}
 	switch {
-	case r.GetContentDiffers():
+	case r.GetContentDiffers() && in.ID != "": // without an id, only an erase makes the checksums differ
 		return nil, invalid("id", "was used for other content, so nothing was sent. Give a new id, or none")
 	case r.GetWithdrawn() != "", r.GetDeadGroup() != "":
 		out.Next = "Nothing new was queued: this work was sent before, and was withdrawn or is a dead letter. To have it done, send it with a new id."

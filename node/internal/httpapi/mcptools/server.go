@@ -106,7 +106,7 @@ func (t *tools) server(life context.Context, version string) *mcp.Server {
 		Description: "Queue one piece of work for a repository. Every group whose filter matches gets it; the answer names them. " +
 			"Work for one repository is done in the order sent. Different repositories are worked on in parallel, in any order. " +
 			"So ask for work in this repository only, and if it needs another's result, wait for that before you send. " +
-			"Safe to repeat: an identical send is stored once.",
+			"Safe to repeat: an identical send is stored once, unless the first has failed or was cancelled.",
 	})
 	addTool(life, s, t.wait, &mcp.Tool{
 		Name: "wait", Title: "Wait for a result", Annotations: reads,

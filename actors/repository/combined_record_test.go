@@ -1,0 +1,36 @@
+package repository
+
+import (
+	"testing"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// combinedRecords returns the golden records of LevelCombined.
+func combinedRecords() []goldenRecord {
+	const at = 1_700_000_000_123
+	place, by := wire.ParsePlace("eu/300"), comparison{77, "kind", true}
+	span := kindSpan{repo: "acme/api", rank: RankNormal, low: 5, high: 9}
+	span.addValue(7, by, wire.AppendPacket(nil, &wire.PacketFields{Kind: "deploy", Root: "eu/300"}))
+	id := record.ID{Seq: 7, AtMs: at, CRC: 9, IDExtras: record.IDExtras{Origin: place, ByContent: true, ResultUntilMs: at + hour}}
+	v := record.Valued{Hash: span.values[0].hash, Oldest: 7, SinceMs: at, ValuedExtras: record.ValuedExtras{Age: place, TTLMs: hour, PeerRank: RankLow, PeerSeq: 6}}
+	l := record.Lane{LaneExtras: record.LaneExtras{Valued: 1, LongestWait: [Ranks]record.Wait{RankNormal: {Seq: 7, SinceMs: at}}}}
+	return []goldenRecord{
+		{"value/id-extras", id.Append(nil)},
+		{"value/valued-extras", v.Append(nil)},
+		{"value/lane-longest-wait", l.Append(nil)},
+		{"entry/compare-ages", entry(1, walkOf(&WalkStep{Group: 3, limit: 100, comparison: by, kinds: kindFindings{span}}))},
+	}
+}
+
+func TestCombinedRecordsRoundTrip(t *testing.T) {
+	list := combinedRecords()
+	for i, x := range []interface {
+		Append([]byte) []byte
+		Decode([]byte) error
+	}{&record.ID{}, &record.Valued{}, &record.Lane{}} {
+		testkit.Equal(t, list[i].name, answer(x.Decode(list[i].bytes), x.Append(nil)), answer(nil, list[i].bytes))
+	}
+}

@@ -1,0 +1,57 @@
+package repository
+
+import (
+	"cmp"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+)
+
+// A successor waits at the end of its lane. Under a steady flow it would never become the head, because younger
+// packets of other values are debounced before it. So from LevelCombined on, the end of its DebounceMaxMs also
+// ends the debounce of the packets before it.
+//
+// For that a lane names only the successor that has waited longest, which needs no index. When that packet leaves,
+// another one takes its place at its next push. Without a further push, its own debounce ends its wait.
+
+// debouncedUntil returns the log time before which the group's debounce keeps a packet back, or 0.
+func (m *View) debouncedUntil(g *group, r *repo, l *lane, rank Rank, seq Seq, acceptedMs int64) (int64, error) {
+	if g.Cfg.DebounceMs == 0 {
+		return 0, nil
+	}
+	v, err := m.loadValued(g, r, l, rank, seq)
+	if v == nil || !v.HasValue() {
+		return 0, err
+	}
+	if longest := l.LongestWait[rank]; longest.Seq > seq {
+		v.SinceMs = min(v.SinceMs, longest.SinceMs)
+	}
+	untilMs := g.Cfg.DebouncedUntil(acceptedMs, v)
+	if ttlMs := int64(cmp.Or(v.TTLMs, g.Cfg.TimeToLiveMs)); ttlMs > 0 && untilMs >= acceptedMs+ttlMs && m.levelCombined() {
+		return acceptedMs + ttlMs/2, nil // otherwise the packet would expire without a delivery
+	}
+	return untilMs, nil
+}
+
+// noteWait is for a packet that has just superseded another.
+func (m *Machine) noteWait(l *lane, v *record.Valued) {
+	if longest := &l.LongestWait[v.Rank]; m.levelCombined() && (longest.Seq == 0 || v.SinceMs <= longest.SinceMs) {
+		*longest = record.Wait{Seq: v.Seq, SinceMs: v.SinceMs}
+	}
+}
+
+// pickNewest completes m.picked in a lane whose packets have values. It ends the list before the first debounced
+// packet; if that is the head, readyMs is the end of its wait.
+func (m *Machine) pickNewest(g *group, r *repo, l *lane, rank Rank) (readyMs int64, err error) {
+	for i := range m.picked {
+		x := &m.picked[i]
+		untilMs, err := m.debouncedUntil(g, r, l, rank, x.Seq, x.AcceptedMs)
+		if err != nil || untilMs > m.logTimeMs {
+			m.picked = m.picked[:i]
+			return untilMs, err
+		}
+		if x.Replaces, err = m.replacedBy(g, r, l, rank, x.Seq); err != nil {
+			return 0, err
+		}
+	}
+	return 0, nil
+}

@@ -1,0 +1,171 @@
+package repository
+
+import (
+	"cmp"
+	"encoding/binary"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/messages/wire"
+)
+
+// A sender that repeats its own id says that the packet is a resend. Two kinds of packet can have a known id without
+// being one, and from LevelCombined on they are accepted under a new sequence:
+//
+//   - A mirror's copy. Its source has decided which packets differ, by its own dedup window.
+//   - A packet with an id by content. It asks for the earlier packet's result, and there may be none to give.
+
+// findDuplicate reports whether p is a duplicate by its id. It sets known to the id's record, if there is one.
+func (b *repoPublish) findDuplicate(p *commandPacket, known *record.ID) (found bool, err error) {
+	m := b.m
+	if *known, found, err = m.findID(b.r.id, p.id, m.logTimeMs); !found || !m.levelCombined() {
+		return found, err
+	}
+	from := wire.ProvenanceOf(p.fields)
+	if origin := wire.ParsePlace(string(from.Origin)); !origin.IsZero() {
+		return b.isKnownCopy(p, origin, known)
+	}
+	if !from.IDByContent {
+		return true, nil
+	}
+	return m.mayReuse(b.r, known, p.fields, known.Seq > b.lastStored, m.logTimeMs)
+}
+
+// isKnownCopy reports whether the repository has the packet of which a mirror sends a copy.
+func (b *repoPublish) isKnownCopy(p *commandPacket, origin wire.Place, known *record.ID) (bool, error) {
+	if !known.Origin.IsZero() && known.Origin.Cluster == origin.Cluster {
+		known.CRC = p.contentCRC // the id may belong to a later copy by now, which is no conflict
+		return !origin.Follows(known.Origin), nil
+	}
+	// After a takeover, a sender resends its packet to this cluster too. An erase removes the checksum.
+	c, err := b.m.loadCancelRecord(b.r.id, known.Seq)
+	if err != nil || known.CRC != p.contentCRC && c.ErasedAt == 0 {
+		return false, err
+	}
+	known.Origin, known.CRC = origin, p.contentCRC
+	if c.ErasedAt == 0 {
+		b.m.replaceID(b.r.id, p.id, *known, known.AtMs)
+	}
+	return true, nil
+}
+
+// originOf returns the origin of a payload, which may be packed.
+func originOf(payload []byte) wire.Place {
+	if v, err := wire.ParsePacked(payload); wire.IsPacked(payload) && err == nil {
+		payload = v.Fields
+	}
+	return wire.ParsePlace(string(wire.ProvenanceOf(payload).Origin))
+}
+
+// IsRenewed reports whether p, which has an id by content, would be accepted although its id is known. The argument
+// now is as for [View.ResultOf].
+func (m *View) IsRenewed(repo []byte, p *wire.Packet, now int64) (bool, error) {
+	defer m.repos.trim()
+	now = max(now, m.logTimeMs)
+	known, found, err := m.findID(string(repo), p.ID, now)
+	if !found || !m.levelCombined() {
+		return false, err
+	}
+	r, err := m.loadRepo(repo)
+	if err != nil {
+		return false, err
+	}
+	reuse, err := m.mayReuse(r, &known, p.Raw, false, now)
+	return !reuse, err
+}
+
+// mayReuse reports whether the known packet can stand for raw, which has the same content. justAccepted is true if the
+// current command has accepted the known packet, so that its run is not stored yet.
+func (m *View) mayReuse(r *repo, known *record.ID, raw []byte, justAccepted bool, now int64) (bool, error) {
+	c, err := m.loadCancelRecord(r.id, known.Seq)
+	if err != nil || c.ErasedAt != 0 { // a resend must not bring erased content back
+		return true, err
+	}
+	reuse := !c.Cancelled && (known.ResultUntilMs == 0 || known.ResultUntilMs > now)
+	for _, g := range m.groupsOf(r) {
+		if !reuse || err != nil {
+			break
+		}
+		if g.isFiltered() && (!g.takesRepo(r.id) || !g.Cfg.Filter.TakesKind(string(wire.KindOf(raw)))) {
+			continue
+		}
+		if reuse, err = m.isLatestWithValue(g, r, known.Seq, raw, now); reuse && !justAccepted {
+			reuse, err = m.waitsOrIsDone(g, r, known.Seq, now)
+		}
+	}
+	return reuse, err
+}
+
+// limitReuse notes when a packet's result expires, if its id is by content. The id may be known for longer.
+func (m *Machine) limitReuse(r *repo, id []byte, seq Seq, untilMs int64) error {
+	if !m.levelCombined() || len(id) != wire.ContentIDLen {
+		return nil
+	}
+	x, _, err := m.findID(r.id, id, m.logTimeMs)
+	if x.ByContent && x.Seq == seq && (x.ResultUntilMs == 0 || untilMs < x.ResultUntilMs) {
+		x.ResultUntilMs = untilMs
+		m.replaceID(r.id, id, x, x.AtMs)
+	}
+	return err
+}
+
+// waitsOrIsDone is false if a group has given up a packet or has lost it. A dead letter that blocks its lane still
+// waits: a second packet could only queue behind it.
+func (m *View) waitsOrIsDone(g *group, r *repo, seq Seq, now int64) (bool, error) {
+	if g.Dead == 0 && g.Walk == nil {
+		return true, nil
+	}
+	l, err := m.loadLane(g, r)
+	if err != nil {
+		return false, err
+	}
+	x := PacketStatus{State: StateDone, Seq: seq}
+	if err := m.waitingStatus(g, r, l, &x); err != nil || x.State == StateWaiting || x.Skipped != 0 {
+		return x.State == StateWaiting, err
+	}
+	if outcome, found, err := m.readOutcome(g.Cfg.ID, []byte(r.id), seq, now); found || err != nil {
+		return outcome.skipped == 0, err
+	}
+	dead, err := m.searchDead(m.scan, g, r.id, seq, maxRedrivenSearched)
+	return dead.Seq == 0 || dead.Seq == l.BlockedSeq, err
+}
+
+// With NewestBy, the contents A, B, A must end at A, also when the first two are settled. So the latest packet with
+// a value is remembered like a packet id, from the first packet with an id by content on.
+
+// latestID returns the id under which a group remembers the latest packet with p's value. Each step of a chain has its
+// own. No sender can use such an id, because it is not UTF-8.
+func latestID(g *group, hash record.ValueHash, p *wire.Packet) []byte {
+	id := append(binary.BigEndian.AppendUint32([]byte{0xff}, uint32(g.Cfg.ID)), hash[:]...)
+	if p.Depth > 0 {
+		id = append(append(id, byte(p.Depth)), p.Kind...)
+	}
+	return id
+}
+
+// rememberLatest is for the packet that was just accepted.
+func (m *Machine) rememberLatest(g *group, r *repo, hash record.ValueHash, p *wire.Packet) error {
+	if !m.levelCombined() || m.isUnordered(r) {
+		return nil
+	}
+	id := latestID(g, hash, p)
+	_, found, err := m.findID(r.id, id, m.logTimeMs)
+	if found || p.IDByContent {
+		m.writeID(r.id, id, record.ID{Seq: r.LastSeq, AtMs: m.logTimeMs})
+	}
+	return err
+}
+
+// isLatestWithValue is false if a packet with raw's value may have followed the packet seq.
+func (m *View) isLatestWithValue(g *group, r *repo, seq Seq, raw []byte, now int64) (bool, error) {
+	if !m.supersedes(g) || m.isUnordered(r) {
+		return true, nil
+	}
+	var p wire.Packet
+	_ = p.Parse(raw) // the leader has validated it
+	hash, ok := g.Cfg.ValueOf(&p, true)
+	if !ok {
+		return true, nil
+	}
+	latest, _, err := m.findID(r.id, latestID(g, hash, &p), now)
+	return cmp.Or(latest.Seq, r.LastSeq) == seq && err == nil, err
+}

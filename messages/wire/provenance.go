@@ -1,0 +1,89 @@
+package wire
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// Provenance holds the fields of a CodePacket that say where the packet and its id come from.
+type Provenance struct {
+	Webhook, IDByContent bool
+	Depth                uint32
+	Origin, Root         []byte
+}
+
+// ProvenanceOf reads raw, a CodePacket, and checks no other field. The result aliases raw.
+func ProvenanceOf(raw []byte) (x Provenance) {
+	for s := scan(raw); s.next(); {
+		switch s.key {
+		case 15<<3 | varint:
+			x.Webhook = s.value != 0
+		case idByContentKey:
+			x.IDByContent = s.value != 0
+		case depthKey:
+			x.Depth = uint32(s.value)
+		case originKey:
+			x.Origin = s.bytes
+		case rootKey:
+			x.Root = s.bytes
+		}
+	}
+	return x
+}
+
+// UnknownRoot is the root of a packet whose age is not known. Such a packet supersedes no other.
+const UnknownRoot = "unknown/0"
+
+// InheritedAge returns the place of the earlier packet whose age this packet has. It is empty for a packet
+// that was sent directly.
+func (x *Provenance) InheritedAge() string {
+	switch {
+	case len(x.Root) > 0:
+		return string(x.Root)
+	case x.Depth > 0: // an earlier version has published it
+		return UnknownRoot
+	}
+	return string(x.Origin)
+}
+
+// Place is a sequence in one cluster's copy of a repository. It is the parsed form of an origin or a root.
+type Place struct {
+	Cluster uint64 // a hash of the cluster's id; 0: this cluster
+	Seq     uint64
+}
+
+// FormatPlace returns an origin or a root. An empty cluster means the one that stores the packet.
+func FormatPlace(cluster string, seq uint64) string {
+	return cluster + "/" + strconv.FormatUint(seq, 10)
+}
+
+// ParsePlace reads what FormatPlace wrote. Any other text gives the zero Place.
+func ParsePlace(text string) Place {
+	cluster, digits, found := strings.Cut(text, "/")
+	if !found {
+		return Place{}
+	}
+	switch seq, err := strconv.ParseUint(digits, 10, 64); {
+	case err != nil:
+		return Place{}
+	case cluster == "":
+		return Place{0, seq}
+	default:
+		return Place{max(xxhash.Sum64String(cluster), 1), seq}
+	}
+}
+
+// IsZero reports whether p names no packet.
+func (p Place) IsZero() bool { return p == Place{} }
+
+// Follows reports whether p is a later packet of the same cluster.
+func (p Place) Follows(q Place) bool { return p.Cluster == q.Cluster && p.Seq > q.Seq }
+
+// WithRoot returns a copy of packet, a valid CodePacket, with the given root and without an origin.
+func WithRoot(packet []byte, root string) []byte {
+	out := make([]byte, 0, len(packet)+sizeWideBytes(root))
+	return appendWideBytes(appendWithout(out, packet, protowire.Number(originKey>>3), protowire.Number(rootKey>>3)), rootKey, root)
+}
