@@ -245,7 +245,7 @@ func (w *world) expireAll(do func(op) error) error {
 			return nil
 		}
 		records := 0
-		for g := 1; g <= w.settings.Groups; g++ {
+		for g := storage.RaftGroupID(1); int(g) <= w.settings.Groups; g++ {
 			records += len(w.oracle.groups[g].kv)
 		}
 		if records < fewest {
