@@ -15,10 +15,10 @@ import (
 )
 
 const fullPacketText = `packet{repo_id:"r" content:"123456789" metadata{key:"k" value:"v"} packet_id:"id" priority:LOW content_encoding:GZIP
-	kind:"kind" time_to_live{seconds:9} deliver_after{seconds:8} created_at{seconds:7} traceparent:"trace" content_crc32c:0xe3069283 cost:8}`
+	kind:"kind" time_to_live{seconds:9} deliver_after{seconds:8} created_at{seconds:7} traceparent:"trace" content_crc32c:0xe3069283 cost:8 origin:"c/2" root:"c/1"}`
 
 func fullPacket() *Packet {
-	return &Packet{"r", []byte("123456789"), map[string]string{"k": "v"}, "id", PriorityLow, EncodingGzip, "kind", 9 * time.Second, 8 * time.Second, unix(7), "trace", 8, false, false}
+	return &Packet{"r", []byte("123456789"), map[string]string{"k": "v"}, "id", PriorityLow, EncodingGzip, "kind", 9 * time.Second, 8 * time.Second, unix(7), "trace", 8, false, false, "c/2", "c/1"}
 }
 
 // The expected structs have no field names: a new field does not compile until it is tested here.
