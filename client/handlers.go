@@ -157,7 +157,7 @@ func (w *worker) runHandler(ctx context.Context, l *leasedLane, c *handlerCall) 
 			w.onHold(list[n-1].retryAfter)
 		}
 		w.flushOutputs(c.batch)
-		if n > 0 && list[n-1].outcome != outcomeDone && l.isStale(c.batch[n-1]) { // this settlement will not be sent
+		if n > 0 && list[n-1].outcome != outcomeDone && list[n-1].event != nil && l.isStale(c.batch[n-1]) { // this settlement will not be sent
 			e := list[n-1].event
 			list[n-1].event = nil
 			w.mu.Unlock()

@@ -116,3 +116,31 @@ func TestDeletedGroupEndsItsHandlers(t *testing.T) {
 		}
 	})
 }
+
+func TestInterruptedHandlerWithALostLeaseIsReportedOnce(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
+		ctx, stop := context.WithCancel(ctx)
+		defer stop()
+		var down atomic.Bool
+		r.OnOpen = func(string) error {
+			if down.Load() {
+				return status.Error(codes.Unavailable, "no leader")
+			}
+			return nil
+		}
+		fill(r, 1, "a")
+		var got []WorkOutcome
+		c := dial(t, r, WithObserver(Observer{OnWorked: func(e WorkEvent) { got = append(got, e.Outcome) }}))
+		err := c.Work(ctx, "ci", func(lease context.Context, _ *Delivery) error {
+			down.Store(true)
+			r.Cut()
+			<-lease.Done()
+			stop()
+			return lease.Err()
+		})
+		if err != nil || len(got) != 1 || got[0] != WorkInterrupted {
+			t.Errorf("work returned %v, and reported %v", err, got)
+		}
+	})
+}
