@@ -129,7 +129,7 @@ func packetFrom(p *waystationv1.CodePacket) Packet {
 		Priority: Priority(p.GetPriority()), ContentEncoding: ContentEncoding(p.GetContentEncoding()),
 		Kind: p.GetKind(), TimeToLive: p.GetTimeToLive().AsDuration(), DeliverAfter: p.GetDeliverAfter().AsDuration(),
 		CreatedAt: timeFrom(p.GetCreatedAt()), Traceparent: p.GetTraceparent(),
-		Cost: p.GetCost(), Origin: p.GetOrigin(), Root: p.GetRoot(),
+		Cost: p.GetCost(), Origin: string(p.GetOrigin()), Root: string(p.GetRoot()),
 	}
 }
 
