@@ -89,7 +89,7 @@ func testBadExports(t *testing.T, e groupExports) {
 		"fewer partitions": {head(func(h *waystationv1.GroupHead) { h.Partitions-- }), backup.ErrIncomplete},
 		"an earlier group": {e[0], backup.ErrIncomplete},
 		"newer format":     {head(func(h *waystationv1.GroupHead) { h.Format++ }), backup.ErrFormat},
-		"older format":     {head(func(h *waystationv1.GroupHead) { h.Format-- }), backup.ErrFormat},
+		"older format":     {head(func(h *waystationv1.GroupHead) { h.Format = storage.StateFormat - 1 }), backup.ErrFormat},
 		"no records":       {e[1][:1], io.ErrUnexpectedEOF},
 	} {
 		dir, data := t.TempDir(), t.TempDir()
