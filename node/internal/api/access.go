@@ -102,7 +102,7 @@ func (c *Calls) admitStreamWith(method string, credentials credentialSource, h g
 		}
 		if ref := namespace.FromContext(ctx); ref.ID != namespace.Default { // see package nsmeta
 			if err := stream.SetHeader(metadata.Pairs(namespace.MetadataKey, ref.Name)); err != nil {
-				return err
+				return GRPCError(context.Canceled) // gRPC reports a stream that its caller has closed as an internal error
 			}
 		}
 		err = h(srv, admittedStream{stream, ctx})
