@@ -64,7 +64,7 @@ func openNamedOutbox(dir string) (*outbox.Outbox, error) {
 	if near := config.Nearest(dir, namesOf(outboxCommands())); near != "" && near != dir {
 		return nil, fmt.Errorf("%w: did you mean `outbox %s`?", err, near)
 	}
-	return nil, fmt.Errorf("%w: `outbox` lists yours, and `send --outbox` creates one", err)
+	return nil, fmt.Errorf("%w: `outbox` lists yours, and `send --outbox DIR` creates one", err)
 }
 
 func runOutboxFlush(ctx context.Context, cmd *invocation) error {

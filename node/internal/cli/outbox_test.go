@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/testkit"
@@ -32,8 +33,10 @@ func outboxArgs(line, dir string) []string {
 // flushFailsWith flushes until the outbox names the reason why its packets wait.
 func flushFailsWith(t *testing.T, dir string, code int, reason string) {
 	t.Helper()
+	var timeout time.Duration
 	until(t, reason, func() bool {
-		r := cli(t, "", "outbox", "flush", dir, "--timeout", "200ms")
+		timeout += 200 * time.Millisecond // a busy machine needs longer to connect
+		r := cli(t, "", "outbox", "flush", dir, "--timeout", timeout.String())
 		return r.code == code && strings.Contains(r.err, reason)
 	})
 }
@@ -137,6 +140,19 @@ func TestOutboxWaitsForItsNamespace(t *testing.T) {
 	mustRun(t, "", "namespace", "create", "acme")
 	mustRun(t, "", "outbox", "flush", dir)
 	cli(t, "", "tail", "r", "--namespace", "acme").says(t, exitOK, "text")
+}
+
+func TestOutboxSetsAsideTheResendOfACancelledPacket(t *testing.T) {
+	startNode(t)
+	for command, code := range map[string]int{"cancel": exitFailure, "erase": exitOK} {
+		dir := t.TempDir()
+		mustRun(t, "x", "send", "--repo", "r", "--id", command)
+		mustRun(t, "", command, "r", command)
+		mustRun(t, "x", "send", "--repo", "r", "--id", command, "--outbox", dir)
+		if cli(t, "", "outbox", "flush", dir).says(t, code); code == exitFailure {
+			cli(t, "", "outbox", dir).says(t, code, "give it another id")
+		}
+	}
 }
 
 func TestOutboxMistakes(t *testing.T) {

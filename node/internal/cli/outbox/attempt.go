@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -107,7 +108,11 @@ func (s *sender) checkSupport(ctx context.Context, conn *grpc.ClientConn, packet
 func publish(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.CodePacket, limit time.Duration) outcome {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	_, err := waystationv1.NewWaystationClient(conn).Publish(ctx, &waystationv1.PublishRequest{Packet: packet})
+	resp, err := waystationv1.NewWaystationClient(conn).Publish(ctx, &waystationv1.PublishRequest{Packet: packet})
+	// Nobody reads the receipt, so a packet that will never run is set aside. An erased one must not stay on this disk.
+	if why := resp.GetReceipt().GetWithdrawn(); why != "" && !strings.HasPrefix(why, "erased") {
+		return outcome{verdict: refused, reason: why}
+	}
 	return outcomeOf(err, limit)
 }
 
