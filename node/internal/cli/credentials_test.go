@@ -182,6 +182,16 @@ func TestMirrorKeepsTheKeysOfItsTwoSidesApart(t *testing.T) {
 	root.run("", "tail", "a", "--namespace", "copy").says(t, exitOK, "mirrored")
 }
 
+func TestMirrorWithAKeyOfTheWholeClusterKeepsTheNamespace(t *testing.T) {
+	t.Parallel()
+	source, target := startTeamNode(t, "", "").withNewKey("admin", "--allow", "admin"), startTeamNode(t, "", "")
+	for name, key := range map[string]string{"acme": target.key(), "default": target.withNewKey("to", "--allow", "publish", "--namespace", "default").key()} {
+		source.run("for "+name, "send", "--repo", "a").says(t, exitOK)
+		source.with(config.TargetVariable(config.KeyVariable), key).run("", "mirror", "--exit-when-empty", "--to", target.GRPC).says(t, exitOK, "forwarded: 1")
+		target.run("", "tail", "a", "--namespace", name).says(t, exitOK, "for "+name)
+	}
+}
+
 func TestForwardedAddressCountsOnlyFromATrustedProxy(t *testing.T) {
 	t.Parallel()
 	for proxies, want := range map[string]string{"127.0.0.1": `"127.0.0.9"`, "127.0.0.2": `"127.0.0.1"`} {

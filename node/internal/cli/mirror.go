@@ -81,11 +81,7 @@ func runMirror(ctx context.Context, cmd *invocation) error {
 	if err := credentialsOf(toTarget).load(cmd.Streams, strings.Contains(o.to, "https://")); err != nil {
 		return err
 	}
-	if credentialsOf(toTarget).Key == nil {
-		o.toNamespace = cmp.Or(o.toNamespace, namespaceOf(ctx))
-	}
-	target, err := dialWithNamespace(withNamespace(toTarget, o.toNamespace), cmd.Streams, o.to,
-		client.WithRetry(retryForever()), client.WithWindow(o.credit()), (&refusalNotifier{stderr: cmd.Err, command: "mirror: the target"}).option())
+	target, err := o.dialTarget(toTarget, cmd, namespaceOf(ctx))
 	if err != nil {
 		return targetError(err)
 	}
@@ -98,7 +94,7 @@ func runMirror(ctx context.Context, cmd *invocation) error {
 	if o.exitWhenEmpty {
 		defer inBackground(drain, r.watch)()
 	}
-	p := &mirrorProgress{source: source, group: r.group, stats: m.Stats, stderr: cmd.Err}
+	p := &mirrorProgress{source: source, target: target, group: r.group, stats: m.Stats, stderr: cmd.Err}
 	defer inBackground(drain, p.watch)()
 	err = m.Run(drain)
 	if err != nil && drain.Err() == nil {
@@ -108,6 +104,34 @@ func runMirror(ctx context.Context, cmd *invocation) error {
 		return err
 	}
 	return mirrorExitError(r, m.Stats())
+}
+
+// dialTarget connects to --to-namespace, or else to the namespace of the target's key, or else to the one that has the source's name.
+func (o *mirrorOptions) dialTarget(ctx context.Context, cmd *invocation, from string) (*client.Client, error) {
+	dial := func(name string) (*client.Client, error) {
+		return dialWithNamespace(withNamespace(ctx, name), cmd.Streams, o.to,
+			client.WithRetry(retryForever()), client.WithWindow(o.credit()), (&refusalNotifier{stderr: cmd.Err, command: "mirror: the target"}).option())
+	}
+	if o.toNamespace != "" || credentialsOf(ctx).Key == nil {
+		return dial(cmp.Or(o.toNamespace, from))
+	}
+	ofKey, err := dial("")
+	if err != nil || ofKey.Namespace() != namespace.DefaultName || from == namespace.DefaultName {
+		return ofKey, err
+	}
+	// A node reports the default namespace for a key of the whole cluster too.
+	same, err := dial(from)
+	if err == nil {
+		if _, err = mirror.ID(ctx, same); err != nil {
+			_ = same.Close()
+		}
+	}
+	if code := client.ErrorCode(err); code == client.CodeNotFound || code == client.CodePermissionDenied {
+		fmt.Fprintf(cmd.Err, "waystation: mirror: forwarding into the namespace default, because the target's key reaches no namespace %s there; --to-namespace chooses one\n", from)
+		return ofKey, nil
+	}
+	_ = ofKey.Close()
+	return same, err
 }
 
 // targetError says that an error concerns the target. A node's remedy names the flags for the source, so

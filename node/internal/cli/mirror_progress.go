@@ -14,11 +14,13 @@ import (
 
 // mirrorProgress prints a mirror's progress whenever it has changed.
 type mirrorProgress struct {
-	source   *client.Client
-	group    string
-	stats    func() mirror.Stats
-	stderr   io.Writer
-	lastLine string
+	source        *client.Client
+	target        *client.Client
+	group         string
+	stats         func() mirror.Stats
+	stderr        io.Writer
+	lastLine      string
+	lastForwarded uint64
 }
 
 // watch prints until ctx ends.
@@ -29,7 +31,8 @@ func (p *mirrorProgress) watch(ctx context.Context) {
 }
 
 func (p *mirrorProgress) report(ctx context.Context) {
-	now := fmt.Sprintf("%d forwarded", p.stats().Forwarded)
+	forwarded := p.stats().Forwarded
+	now := fmt.Sprintf("%d forwarded", forwarded)
 	sum, err := remainingInCluster(ctx, p.source, p.group)
 	switch {
 	case ctx.Err() != nil:
@@ -39,8 +42,18 @@ func (p *mirrorProgress) report(ctx context.Context) {
 	default:
 		now += ", " + cmp.Or(sum.delayNotice(time.Now()), fmt.Sprintf("%d wait", sum.packets))
 	}
-	if now != p.lastLine {
+	if forwarded == p.lastForwarded && sum.packets > 0 && !p.targetAnswers(ctx) {
+		now += "; the target does not answer, retrying"
+	}
+	if p.lastForwarded = forwarded; now != p.lastLine {
 		p.lastLine = now
 		fmt.Fprintf(p.stderr, "waystation: mirror: %s\n", printable(now))
 	}
+}
+
+func (p *mirrorProgress) targetAnswers(ctx context.Context) bool {
+	limited, cancel := context.WithTimeout(ctx, progressInterval/2)
+	defer cancel()
+	_, err := p.target.Cluster(limited)
+	return err == nil || ctx.Err() != nil
 }

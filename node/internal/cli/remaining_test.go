@@ -97,7 +97,7 @@ func TestRestStepByStep(t *testing.T) {
 func TestProgressPrintsChangesOnly(t *testing.T) {
 	c, set := scriptedMetrics(t)
 	var notes strings.Builder
-	p := &mirrorProgress{source: c, group: `g"`, stderr: &notes, stats: func() mirror.Stats { return mirror.Stats{Forwarded: 4} }}
+	p := &mirrorProgress{source: c, target: c, group: `g"`, stderr: &notes, stats: func() mirror.Stats { return mirror.Stats{Forwarded: 4} }}
 	for metrics, want := range map[string]string{
 		metricDepth: "4 forwarded, 6 wait\n", "": "is unknown", metricDelayed: time.Unix(9e9, 0).Format(time.DateTime),
 	} {
@@ -108,6 +108,11 @@ func TestProgressPrintsChangesOnly(t *testing.T) {
 			t.Errorf("%q, want %q once", notes.String(), want)
 		}
 	}
+	p.target, _ = scriptedMetrics(t)
+	testkit.NoError(t, p.target.Close())
+	set("a", metricDepth)
+	p.report(t.Context())
+	testkit.Equal(t, notes.String(), strings.HasSuffix(notes.String(), "6 wait; the target does not answer, retrying\n"), true)
 }
 
 // Packets also wait beside an idle worker if their group has a rate limit.
