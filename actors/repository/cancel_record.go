@@ -39,6 +39,39 @@ func (m *Machine) rememberRedrive(r *repo, x *record.Redriven) {
 	}
 }
 
+// rememberDropped is for a packet that is deleted with a group which had not settled it. While its id is known, a resend
+// would otherwise look like that of a processed packet, also to a new group of the same name.
+func (m *Machine) rememberDropped(r *repo, seq Seq, acceptedMs int64) {
+	if !m.levelCombined() || acceptedMs+m.dedupWindowMs(r.id) <= m.logTimeMs {
+		return
+	}
+	c := record.Cancellation{Seq: seq, AtMs: acceptedMs, Dropped: true}
+	if groups := m.namespaceOf(r).groups; len(groups) > 0 {
+		c.LastGroup = groups[len(groups)-1].Cfg.ID
+	}
+	m.writeCancelRecord(r, seq, &c)
+}
+
+// rememberDroppedCopy is rememberDropped for a dead letter or a redriven packet. A new group can still get a packet that is stored.
+func (m *Machine) rememberDroppedCopy(name []byte, p *record.Packet) error {
+	if !m.levelCombined() || m.namespace(namespace.Of(name)) == nil {
+		return nil
+	}
+	r, err := m.loadRepo(name)
+	if err != nil {
+		return err
+	}
+	seq := publishedSeqOf(p)
+	if c, err := m.readCancelRecord(r.id, seq); c.AtMs != 0 || err != nil {
+		return err
+	}
+	stored, _, err := m.findPublished(r, seq)
+	if stored.Info.Seq == 0 {
+		m.rememberDropped(r, seq, p.AcceptedMs)
+	}
+	return err
+}
+
 // recheckCancelRecord deletes a cancellation whose dedup window has ended. The window may have been
 // lengthened since the check was scheduled.
 func (m *Machine) recheckCancelRecord(r *repo, seq Seq) error {

@@ -428,6 +428,10 @@ func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *m
 	} else if _, dead := l.dead[last.seq]; dead {
 		want = PacketStatus{State: StateDead, Seq: last.seq}
 	}
+	if how, _, _ := x.Withdrawn([]byte(r.name), p.seq, 0); how == "deleted" && got.State == StateCancelled && want.State == StateDone {
+		testkit.Equal(m.t, "deleted with another group: gone, settled here", answer(p.gone, l.settled[p.seq] == "done"), answer(true, false))
+		return err
+	}
 	want.State = m.withSelection(r, g, p, m.withCancel(r, g, p, want.State, got.State), got.State)
 	if err == nil && (got.State != want.State || got.Seq != want.Seq) {
 		m.t.Fatalf("%q/%d in group %d stands at %+v, want %+v", r.name, p.seq, g, got, want)

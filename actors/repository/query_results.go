@@ -76,7 +76,7 @@ func (m *View) readResult(id GroupID, repo []byte, seq Seq, x *Result) (moved Se
 }
 
 // Withdrawn says what has become of a packet that a resend is a duplicate of, if an operator has taken it
-// from any group: "cancelled", "erased", or the name of a [SkipCause] with the stored name of the first such
+// from any group: "cancelled", "erased", "deleted", or the name of a [SkipCause] with the stored name of the first such
 // group. Otherwise it returns "". The argument now is as for [View.ResultOf].
 func (m *View) Withdrawn(repo []byte, seq Seq, now int64) (how, group string, err error) {
 	if !m.levelManaged() {
@@ -89,6 +89,8 @@ func (m *View) Withdrawn(repo []byte, seq Seq, now int64) (how, group string, er
 		return "erased", "", nil
 	case c.Cancelled:
 		return "cancelled", "", nil
+	case c.Dropped:
+		return "deleted", "", nil
 	}
 	for _, g := range m.groupsIn(namespace.Of(repo)) {
 		if g.Walk == nil || !g.isWalking() && g.Walk.SkippedUntilMs <= now {

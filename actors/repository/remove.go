@@ -171,6 +171,7 @@ func (m *Machine) removeRecord(g *group, key, value []byte) error {
 			return corrupt(key, "dead letter")
 		}
 		m.deleteDeadLetter(g, string(name), seq, &x)
+		return m.rememberDroppedCopy(name, x.Packet(seq))
 	case record.RemoveRedriven:
 		name, rank, seq, ok := record.SplitRankSeq(key[7:])
 		x := record.Redriven{Seq: seq}
@@ -180,6 +181,7 @@ func (m *Machine) removeRecord(g *group, key, value []byte) error {
 		m.eff.delete(key)
 		m.eff.delete(m.keys.Deadline(x.DeadlineMs, string(name), rank, x.Seq))
 		m.dropPayloadRef(&x.Ref, record.PayloadRedriven, g.Cfg.ID, string(name), x.Seq)
+		return m.rememberDroppedCopy(name, new(x.Packet()))
 	default:
 		m.eff.delete(key)
 	}
@@ -294,6 +296,9 @@ func (m *Machine) removeRank(g *group, r *repo, l *lane, rank Rank, limit int) (
 		for i := lo; i < hi; i++ {
 			dropped.add(&x.Packets[i])
 			m.dropDeadline(r, rank, &x.Packets[i])
+			if x.Packets[i].Flags&record.PacketHasID != 0 {
+				m.rememberDropped(r, x.Packets[i].Seq, x.AcceptedMs)
+			}
 		}
 		n += hi - lo
 		l.Cursors[rank] = x.Packets[hi-1].Seq

@@ -351,3 +351,22 @@ func TestSettlementStoresTheStartOfEveryLaneInABackfill(t *testing.T) {
 	c.complete(1, "a", 1)
 	testkit.Equal(t, "records", c.keysOf(g)[record.TableLane], 1)
 }
+
+func TestPacketOfADeletedGroupDoesNotLookProcessed(t *testing.T) {
+	for _, filter := range []Filter{{}, ofKinds("q")} {
+		c := newCombinedCluster(t, func(g *GroupConfig) { g.Filter = filter })
+		c.ask("q done", "q redriven", "q dead", "q waiting")
+		c.complete(1, "r", 1)
+		c.fail(1, "r")
+		c.redriveAll(1)
+		c.fail(1, "r")
+		c.do(dropOf(1))
+		c.removeAll(9)
+		c.do(setGroupIn(0, 2, nil))
+		for i, want := range []string{"", "deleted", "deleted", "deleted"} {
+			how, _, err := c.first().Withdrawn([]byte("r"), Seq(i+1), c.now)
+			state := testkit.Must(c.first().PacketStatus(2, []byte("r"), Seq(i+1), c.now)).State
+			testkit.Equal(t, "receipt, cancelled in the new group", answer(how, err, state == StateCancelled), answer(want, nil, want != ""))
+		}
+	}
+}

@@ -62,7 +62,9 @@ func (m *Machine) releasePassed(g *group, r *repo, rank Rank, list []record.Pack
 			return err
 		case claimed:
 		case g.ns.limits.KeepMs == 0 && x.AcceptedMs < heldMs || m.isOverdue(g.ns, x) && m.heldExemptionMs(r, x) == 0:
-			gone = append(gone, x.Info.Seq)
+			if gone = append(gone, x.Info.Seq); g.Removal.Since != 0 && x.Info.Flags&record.PacketHasID != 0 {
+				m.rememberDropped(r, x.Info.Seq, x.AcceptedMs)
+			}
 		default:
 			adjacent := previous == i-1 && (!sparse || x.Info.Seq == kept.Last+1)
 			m.extendKept(r, &kept, x.Info.Seq, adjacent)

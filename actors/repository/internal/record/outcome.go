@@ -72,6 +72,7 @@ type Cancellation struct {
 	AtMs      int64   // the start of its id's dedup window
 	ErasedAt  uint64  // the index of the entry that erased the packet; 0: not erased
 	Cancelled bool    // false: the packet was erased after all groups had settled it
+	Dropped   bool    // it was deleted with a group that had not settled it
 	LastGroup GroupID // the namespace's newest group then; later groups never had the packet
 	// Groups lost the packet, and it was in flight in Leased. Both are sorted.
 	Groups, Leased []GroupID
@@ -82,6 +83,8 @@ func (c *Cancellation) Append(b []byte) []byte {
 	flags := byte(0)
 	if c.Cancelled {
 		flags = 1
+	} else if c.Dropped {
+		flags = 2
 	}
 	b = AppendUvarints(append(b, Version1, flags), uint64(c.Seq), uint64(c.AtMs), c.ErasedAt, uint64(c.LastGroup))
 	return appendGroups(appendGroups(b, c.Groups), c.Leased)
@@ -91,7 +94,8 @@ func (c *Cancellation) Append(b []byte) []byte {
 func (c *Cancellation) Decode(b []byte) error {
 	d := decode.New(b)
 	d.Version(Version1)
-	*c = Cancellation{Cancelled: d.Byte() == 1, Seq: Seq(d.Uvarint()), AtMs: int64(d.Uvarint()), ErasedAt: d.Uvarint(), LastGroup: GroupID(d.Uvarint())}
+	flags := d.Byte()
+	*c = Cancellation{Cancelled: flags == 1, Dropped: flags == 2, Seq: Seq(d.Uvarint()), AtMs: int64(d.Uvarint()), ErasedAt: d.Uvarint(), LastGroup: GroupID(d.Uvarint())}
 	c.Groups = readList[GroupID](&d, d.Uvarint())
 	c.Leased = readList[GroupID](&d, d.Uvarint())
 	return d.Err()
@@ -100,5 +104,5 @@ func (c *Cancellation) Decode(b []byte) error {
 // Covers reports whether the packet counts as cancelled in a group. It does not if the group had
 // settled it before.
 func (c *Cancellation) Covers(id GroupID) bool {
-	return c.Cancelled && (id > c.LastGroup || slices.Contains(c.Groups, id))
+	return (c.Cancelled || c.Dropped) && (id > c.LastGroup || slices.Contains(c.Groups, id))
 }
