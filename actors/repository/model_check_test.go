@@ -428,7 +428,7 @@ func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *m
 	} else if _, dead := l.dead[last.seq]; dead {
 		want = PacketStatus{State: StateDead, Seq: last.seq}
 	}
-	if how, _, _ := x.Withdrawn([]byte(r.name), p.seq, 0); how == "deleted" && got.State == StateCancelled && want.State == StateDone {
+	if c, _ := x.loadCancelRecord(r.name, p.seq); c.Dropped && got.State == StateCancelled && want.State == StateDone {
 		testkit.Equal(m.t, "deleted with another group: gone, settled here", answer(p.gone, l.settled[p.seq] == "done"), answer(true, false))
 		return err
 	}
