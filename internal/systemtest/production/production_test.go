@@ -34,7 +34,8 @@ func awaitAnswer(t *testing.T, u production.User, method, path, body, want strin
 	testkit.Until(t, time.Minute, 50*time.Millisecond, path+" with "+want, func() bool {
 		r := testkit.Must(http.NewRequestWithContext(t.Context(), method, "https://"+u.HTTP[0]+path, strings.NewReader(body)))
 		r.Header = http.Header{"Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"}, "Authorization": {"Bearer " + u.Key}}
-		resp := testkit.Must(web.RoundTrip(r))
+		resp, err := web.RoundTrip(r)
+		testkit.NoError(t, err)
 		defer resp.Body.Close()
 		got = testkit.Must(io.ReadAll(resp.Body))
 		return strings.Contains(string(got), want)

@@ -26,7 +26,7 @@ func serve() error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	service, err := production.Serve(context.Background(), dir)
 	if err != nil {
 		return err

@@ -192,6 +192,7 @@ func (c countingExporter) ExportSpans(ctx context.Context, spans []sdktrace.Read
 	}
 	if now := time.Now(); now.After(e.warnAfter[message]) {
 		e.warnAfter[message] = now.Add(warnEvery)
+		//nolint:sloglint // the message is one of two constants
 		e.logger.Warn(message, slog.String("endpoint", e.settings.url.String()), slog.Any("error", err), slog.String("remedy", remedy))
 	}
 	return nil
