@@ -118,7 +118,10 @@ func (d *Service) callHome(ctx context.Context, q *peerv1.BorrowRequest) (x leas
 	if err != nil {
 		return x, err
 	}
-	x = lease.ShareAnswer{Cap: amountOf(out.GetCap()), Served: out.GetServed(), ByPriority: out.GetByPriority(), Queued: out.GetQueued(), Lacks: repository.Resource(out.GetLacks())}
+	x = lease.ShareAnswer{
+		Cap: amountOf(out.GetCap()), Overdrawn: out.GetOverdrawn(), Served: out.GetServed(), ByPriority: out.GetByPriority(),
+		Queued: out.GetQueued(), Lacks: repository.Resource(out.GetLacks()),
+	}
 	if err := x.Loan.Decode(out.GetLoan()); err != nil {
 		return x, fmt.Errorf("read the home's answer: %w", err)
 	}
@@ -132,7 +135,7 @@ func (d *Service) homeOf(group uint32) *partitionLeader {
 func encodeRequest(q *lease.ShareRequest) *peerv1.BorrowRequest {
 	x := *q
 	return &peerv1.BorrowRequest{
-		Loan: x.Loan.Append(nil), Used: x.Used[:], Need: x.Need[:], Want: x.Want[:], Cap: x.Cap[:],
+		Loan: x.Loan.Append(nil), Used: x.Used[:], Need: x.Need[:], Want: x.Want[:], Cap: x.Cap[:], Overdrawn: x.Overdrawn,
 		Ticket: x.Ticket, Queued: x.Queued, Lacks: uint32(x.Lacks), Last: x.Last, Priority: uint32(x.Rank) + 1, More: x.More,
 	}
 }
@@ -142,6 +145,7 @@ func decodeRequest(q *peerv1.BorrowRequest) (x lease.ShareRequest, err error) {
 		Used: amountOf(q.GetUsed()), Need: amountOf(q.GetNeed()), Want: amountOf(q.GetWant()), Cap: amountOf(q.GetCap()),
 		Ticket: q.GetTicket(), Queued: q.GetQueued(), Lacks: repository.Resource(q.GetLacks()), Last: q.GetLast(),
 		Rank: repository.RankNormal, More: q.GetMore(),
+		Overdrawn: q.GetOverdrawn() || q.GetPriority() == 0, // an older node would never confirm it, and keeps to its cap
 	}
 	if p := q.GetPriority(); p > 0 && p <= repository.Ranks {
 		x.Rank = repository.Rank(p - 1)

@@ -376,7 +376,7 @@ func TestLimitsTogetherAmongFaults(t *testing.T) {
 					t.Fatalf("seed %d: %d packets that cost %d in a minute", seed, n, cost)
 				}
 			}
-			if len(log)*10 < 9*rate*minutes && spent*100 < 85*budget*minutes { // a part is saved up for the next packet
+			if len(log)*10 < 9*rate*minutes && spent*10 < 9*budget*minutes { // a part is saved up for the next packet
 				t.Fatalf("seed %d: only %d packets that cost %d", seed, len(log), spent)
 			}
 		})

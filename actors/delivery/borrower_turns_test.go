@@ -29,6 +29,7 @@ func (d *deliveryHarness) sendPriority(letter string, n int, partitions string) 
 type slowWorker struct {
 	*testWorker
 	each    time.Duration
+	cost    *uint32         // reported with each settlement
 	running []timedDelivery // at is the end of the work
 }
 
@@ -43,7 +44,9 @@ func (w *slowWorker) priorities(t *testing.T, n int) (letters string) {
 		case <-stalled:
 			t.Fatalf("only %d packets: %s", len(letters), letters)
 		case <-finished:
-			w.settle(done(&w.running[0].Delivery))
+			s := done(&w.running[0].Delivery)
+			s.Cost = w.cost
+			w.settle(s)
 			w.running = w.running[1:]
 		case <-w.Ready():
 			for _, x := range w.Take(n-len(letters), nil) {

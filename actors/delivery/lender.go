@@ -62,7 +62,7 @@ func (d *Service) Borrow(ctx context.Context, q *peerv1.BorrowRequest) (*peerv1.
 	}
 	select {
 	case x := <-answer:
-		return &peerv1.BorrowResponse{Loan: x.Loan.Append(nil), Cap: x.Cap[:], Served: x.Served, ByPriority: x.ByPriority, Queued: x.Queued, Lacks: uint32(x.Lacks)}, nil
+		return &peerv1.BorrowResponse{Loan: x.Loan.Append(nil), Cap: x.Cap[:], Overdrawn: x.Overdrawn, Served: x.Served, ByPriority: x.ByPriority, Queued: x.Queued, Lacks: uint32(x.Lacks)}, nil
 	case <-l.ctx.Done():
 		return nil, refuse.NotLeader
 	case <-ctx.Done():

@@ -28,6 +28,7 @@ type Borrower struct {
 	reserved  repository.Amount // for grants in flight
 	returning repository.Amount // by a command in flight
 	turn      repository.Amount // lent for a ticket and not used yet; the cap does not apply to it
+	overdrawn bool              // of the last answer
 
 	waiting, served Claim
 	servedAmong     [repository.Ranks]int // the priorities that were ready when the lane was served
@@ -83,6 +84,9 @@ func (b *Borrower) spare(a *repository.Allowance, r int) uint64 {
 
 // usable is the spare share that need not be given back.
 func (b *Borrower) usable(a *repository.Allowance, r int) uint64 {
+	if b.overdrawn {
+		return 0
+	}
 	return min(b.spare(a, r), max(minus(b.cap[r], a.Used[r]+b.reserved[r]), b.turn[r]))
 }
 
@@ -207,7 +211,7 @@ func (b *Borrower) Answered(a *repository.Allowance, q *ShareRequest, x *ShareAn
 	if x.ByPriority && !b.byPriority { // the rest was lent without regard to the other priorities
 		b.turn = b.served.need(a)
 	}
-	b.cap, b.byPriority = x.Cap, x.ByPriority
+	b.cap, b.byPriority, b.overdrawn = x.Cap, x.ByPriority, x.Overdrawn
 	if b.waiting.Repo == "" || q.Ticket != b.ticket {
 		return
 	}
@@ -248,6 +252,8 @@ func (b *Borrower) GiveBack(a *repository.Allowance, ready bool, now time.Durati
 		switch {
 		case a.Held, !ready && idle >= keepIdle:
 			n = 0
+		case b.cap[r] != noCap && !b.picked && n < b.waiting.need(a)[r]:
+			n = 0 // too little for a packet, but the remainders of all partitions may be enough for one
 		case !ready && b.cap[r] != noCap:
 			b.turn[r] = 0
 			n = min(b.usable(a, r), b.recent[r]+b.before[r])
@@ -264,7 +270,7 @@ func (b *Borrower) GaveBack() { b.returning = repository.Amount{} }
 
 // Request returns what the home should know. Call it when no GiveBack is due.
 func (b *Borrower) Request(a *repository.Allowance) ShareRequest {
-	q := ShareRequest{Loan: a.Loan, Cap: b.cap, Rank: b.rank, More: b.more}
+	q := ShareRequest{Loan: a.Loan, Cap: b.cap, Overdrawn: b.overdrawn, Rank: b.rank, More: b.more}
 	asks := b.waiting.Repo != "" && !b.picked && !a.Held
 	if asks {
 		q.Ticket, q.Need, q.Queued, q.Lacks = b.ticket, b.waiting.need(a), b.queued, b.lacks

@@ -73,14 +73,14 @@ type Reply struct {
 // Plan returns the commands to propose, which are none unless they change something, and the replies to
 // the partitions that need no command. Call it again once the commands are applied.
 func (l *Lender) Plan(h *Home) (lends []repository.Lend, replies []Reply) {
-	accounts, free := l.openAccounts(h)
+	accounts, free, overdrawn := l.openAccounts(h)
 	byPriority := l.hasMixedRanks()
 	if byPriority {
 		l.serveByPriority(accounts, free)
 	} else {
 		serveInOrder(accounts, free)
 	}
-	settled := setCaps(h, accounts, byPriority)
+	settled := setCaps(h, accounts, byPriority, overdrawn)
 	var raises []repository.Lend
 	for i := range accounts {
 		x := &accounts[i]
@@ -118,8 +118,9 @@ func (x *account) asks() bool { return x.lack != repository.Amount{} }
 func (x *account) waits() bool { return x.short != [repository.Resources]bool{} }
 
 // openAccounts returns the accounts in the queue's order, and the share that is free after all returns.
-func (l *Lender) openAccounts(h *Home) ([]account, repository.Amount) {
-	accounts, free := make([]account, len(l.askers)), h.Free
+// overdrawn includes the debts that are not applied yet, so that the other partitions stop one entry sooner.
+func (l *Lender) openAccounts(h *Home) (accounts []account, free repository.Amount, overdrawn bool) {
+	accounts, free, overdrawn = make([]account, len(l.askers)), h.Free, h.Overdrawn
 	var debts repository.Amount
 	for i := range accounts {
 		x := &accounts[i]
@@ -145,9 +146,10 @@ func (l *Lender) openAccounts(h *Home) ([]account, repository.Amount) {
 		x.target = x.share
 	}
 	for r := range free {
+		overdrawn = overdrawn || h.Limit[r] > 0 && debts[r] > free[r]
 		free[r] = minus(free[r], debts[r])
 	}
-	return accounts, free
+	return accounts, free, overdrawn
 }
 
 func serveInOrder(accounts []account, free repository.Amount) {
@@ -182,7 +184,7 @@ func (x *account) serve(free *repository.Amount, waiters int) {
 
 // setCaps sets the cap in each answer. It reports whether all partitions know their caps, and so have
 // given back what they can.
-func setCaps(h *Home, accounts []account, byPriority bool) (settled bool) {
+func setCaps(h *Home, accounts []account, byPriority, overdrawn bool) (settled bool) {
 	settled = true
 	for r := range h.Limit {
 		waiters, largest := 0, uint64(0)
@@ -193,7 +195,7 @@ func setCaps(h *Home, accounts []account, byPriority bool) (settled bool) {
 		}
 		for i := range accounts {
 			x := &accounts[i]
-			x.answer.Cap[r], x.answer.ByPriority = noCap, byPriority
+			x.answer.Cap[r], x.answer.ByPriority, x.answer.Overdrawn = noCap, byPriority, overdrawn
 			if byPriority && waiters > 0 {
 				x.answer.Cap[r] = 0
 			} else if h.isOverdrawn(r) || waiters > 1 || waiters == 1 && !x.short[r] {
@@ -206,7 +208,9 @@ func setCaps(h *Home, accounts []account, byPriority bool) (settled bool) {
 }
 
 // mustLearnCap reports whether the partition would keep too much. A raised cap can wait for the next answer.
-func (x *account) mustLearnCap(r int) bool { return x.answer.Cap[r] < min(x.Cap[r], x.share[r]) }
+func (x *account) mustLearnCap(r int) bool {
+	return x.answer.Cap[r] < min(x.Cap[r], x.share[r]) || x.answer.Overdrawn && !x.Overdrawn && x.share[r] > 0
+}
 
 func (x *account) reply(settled bool) Reply {
 	out := Reply{Partition: x.partition, ShareAnswer: x.answer}

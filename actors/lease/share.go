@@ -19,10 +19,11 @@ type ShareRequest struct {
 	// Rank is the highest priority among the partition's lanes. More means that another ticket will follow soon.
 	Rank repository.Rank
 	More bool
-	// Cap, Queued and Lacks repeat the last answer, so that the home answers only when it has news.
-	Cap    repository.Amount
-	Queued bool
-	Lacks  repository.Resource
+	// Cap, Overdrawn, Queued and Lacks repeat the last answer, so that the home answers only when it has news.
+	Cap       repository.Amount
+	Overdrawn bool
+	Queued    bool
+	Lacks     repository.Resource
 	// Last means that the partition has no share and wants none. The home answers once it has recorded that.
 	Last bool
 }
@@ -35,6 +36,9 @@ type ShareAnswer struct {
 	Cap repository.Amount
 	// Served means that the ticket's turn has come: the loan covers its need, whatever the cap.
 	Served bool
+	// Overdrawn means that the partitions together have more than a limit. All unused share must then be given
+	// back, whatever Cap and Served say, and the home lends again what is really left.
+	Overdrawn bool
 	// ByPriority means that the partitions differ in their Rank, so that the home divides the share by it.
 	ByPriority bool
 	// Queued means that the ticket must wait until charges of the resource Lacks end.

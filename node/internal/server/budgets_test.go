@@ -31,6 +31,10 @@ type providerCall struct {
 
 // serve runs a worker at f until the test ends. Each packet is one call, which handle answers.
 func (p *provider) serve(f *fixture, handle func(*client.Delivery) error) {
+	p.serveWith(f, 4, handle)
+}
+
+func (p *provider) serveWith(f *fixture, handlers int, handle func(*client.Delivery) error) {
 	c := testkit.Must(client.Dial(f.ctx, f.cfg.Listen, client.WithDialer(func(ctx context.Context, target string) (net.Conn, error) {
 		return f.run.hooks.Network.Dial(ctx, "tcp", target)
 	})))
@@ -44,7 +48,7 @@ func (p *provider) serve(f *fixture, handle func(*client.Delivery) error) {
 			p.mu.Unlock()
 			defer func() { p.mu.Lock(); p.inFlight--; p.mu.Unlock() }()
 			return handle(d)
-		}, client.WithConcurrency(4))
+		}, client.WithConcurrency(handlers))
 	})
 	f.t.Cleanup(func() { stop(); worker.Wait(); c.Close() })
 }
@@ -215,6 +219,69 @@ func TestRealCostIsRefundedOrCharged(t *testing.T) {
 			wantWaitsFor(nodes, repos[0], "budget", "budget")
 		})
 	}
+}
+
+func TestReportedCostStopsAllNodes(t *testing.T) {
+	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
+		f := nodes[0]
+		f.postOK("/v1/groups", `{"name":"g","budget":1000,"budget_period":"1m"}`)
+		f.sendCosts(1, 1, f.spreadRepos(10)...)
+		var p provider
+		p.serveWith(f, 1, func(d *client.Delivery) error {
+			if len(p.log()) == 6 { // the other partitions have share by now
+				d.SetCost(1000)
+			}
+			return takes(time.Second)(d)
+		})
+		advance(15 * time.Second)
+		if n := len(p.log()); n < 6 || n > 7 { // one may start while the report is on its way
+			t.Errorf("%d calls, of which the sixth cost the whole budget", n)
+		}
+	}, withOneCopy)
+}
+
+func TestPrioritiesShareSlotsOnAllNodes(t *testing.T) {
+	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
+		f := nodes[0]
+		f.postOK("/v1/groups", `{"name":"g","max_in_flight":4}`)
+		var p provider
+		// send returns the number of calls so far. A repository's name begins with its priority.
+		send := func(priority string, n int) int {
+			var list []string
+			for i := range n {
+				list = append(list, fmt.Sprintf(`{"repo_id":"%s%d","priority":%[1]q}`, priority, i))
+			}
+			f.postOK("/v1/packets", `{"packets":[`+strings.Join(list, ",")+`]}`)
+			return len(p.log())
+		}
+		letters := func(from, n int) (s string) {
+			for end := time.Now().Add(time.Minute); len(p.log()) < from+n; advance(100 * time.Millisecond) {
+				if time.Now().After(end) {
+					t.Fatalf("only %d calls of %d", len(p.log()), from+n)
+				}
+			}
+			for _, c := range p.log()[from : from+n] {
+				s += c.repo[:1]
+			}
+			return s
+		}
+		send("low", 400)
+		for _, f := range nodes {
+			p.serveWith(f, 2, takes(50*time.Millisecond))
+		}
+		letters(0, 20)
+		if got := letters(send("high", 1), 16); !strings.Contains(got, "h") {
+			t.Errorf("the calls after one urgent packet are %s", got)
+		}
+		send("high", 250)
+		got := letters(send("normal", 100)+20, 210) // 160, 40 and 10 would be exact
+		if h, n, l := strings.Count(got, "h"), strings.Count(got, "n"), strings.Count(got, "l"); h < 130 || n < 20 || l < 3 || l > 25 {
+			t.Errorf("%d high, %d normal and %d low: %s", h, n, l, got)
+		}
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		testkit.Equal(t, "the most calls at once", p.peak, 4)
+	}, withOneCopy) // otherwise one node leads all partitions
 }
 
 func TestHoldReachesAllNodesAndEndsWithOneTrial(t *testing.T) {

@@ -43,6 +43,7 @@ type BorrowRequest struct {
 	// Priority is the rank plus 1. Older nodes send 0, which counts as normal.
 	Priority      uint32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
 	More          bool   `protobuf:"varint,15,opt,name=more,proto3" json:"more,omitempty"`
+	Overdrawn     bool   `protobuf:"varint,16,opt,name=overdrawn,proto3" json:"overdrawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -182,6 +183,13 @@ func (x *BorrowRequest) GetMore() bool {
 	return false
 }
 
+func (x *BorrowRequest) GetOverdrawn() bool {
+	if x != nil {
+		return x.Overdrawn
+	}
+	return false
+}
+
 // BorrowResponse is lease.ShareAnswer.
 type BorrowResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -191,6 +199,7 @@ type BorrowResponse struct {
 	Queued        bool                   `protobuf:"varint,4,opt,name=queued,proto3" json:"queued,omitempty"`
 	Lacks         uint32                 `protobuf:"varint,5,opt,name=lacks,proto3" json:"lacks,omitempty"`
 	ByPriority    bool                   `protobuf:"varint,6,opt,name=by_priority,json=byPriority,proto3" json:"by_priority,omitempty"`
+	Overdrawn     bool                   `protobuf:"varint,7,opt,name=overdrawn,proto3" json:"overdrawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -263,6 +272,13 @@ func (x *BorrowResponse) GetLacks() uint32 {
 func (x *BorrowResponse) GetByPriority() bool {
 	if x != nil {
 		return x.ByPriority
+	}
+	return false
+}
+
+func (x *BorrowResponse) GetOverdrawn() bool {
+	if x != nil {
+		return x.Overdrawn
 	}
 	return false
 }
@@ -368,7 +384,7 @@ var File_waystation_peer_v1_loan_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\n" +
-	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\xdb\x02\n" +
+	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\xf9\x02\n" +
 	"\rBorrowRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
@@ -385,7 +401,8 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\x05lacks\x18\f \x01(\rR\x05lacks\x12\x12\n" +
 	"\x04last\x18\r \x01(\bR\x04last\x12\x1a\n" +
 	"\bpriority\x18\x0e \x01(\rR\bpriority\x12\x12\n" +
-	"\x04more\x18\x0f \x01(\bR\x04more\"\x9d\x01\n" +
+	"\x04more\x18\x0f \x01(\bR\x04more\x12\x1c\n" +
+	"\toverdrawn\x18\x10 \x01(\bR\toverdrawn\"\xbb\x01\n" +
 	"\x0eBorrowResponse\x12\x12\n" +
 	"\x04loan\x18\x01 \x01(\fR\x04loan\x12\x10\n" +
 	"\x03cap\x18\x02 \x03(\x04R\x03cap\x12\x16\n" +
@@ -393,7 +410,8 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\x06queued\x18\x04 \x01(\bR\x06queued\x12\x14\n" +
 	"\x05lacks\x18\x05 \x01(\rR\x05lacks\x12\x1f\n" +
 	"\vby_priority\x18\x06 \x01(\bR\n" +
-	"byPriority\"_\n" +
+	"byPriority\x12\x1c\n" +
+	"\toverdrawn\x18\a \x01(\bR\toverdrawn\"_\n" +
 	"\x15NotifyBorrowerRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +

@@ -1,0 +1,49 @@
+package delivery
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// The whole budget is used. Each handler may start one more packet while its report is on the way.
+func TestReportedCostStopsAllPartitions(t *testing.T) {
+	const minutes = 3
+	for _, c := range []struct {
+		budget, estimate, cost, handlers uint32
+		each                             time.Duration
+		urgent                           int
+	}{
+		{1000, 100, 500, 1, 2 * time.Second, 0},
+		{1000, 1, 300, 1, 2 * time.Second, 0},
+		{1000, 1, 300, 1, 20 * time.Millisecond, 0},
+		{1000, 1, 300, 1, 2 * time.Second, 20},
+		{10_000, 1, 500, 4, 2 * time.Second, 0},
+		{10_000, 400, 500, 4, 2 * time.Second, 0},
+		{10_000, 500, 500, 4, 2 * time.Second, 0},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			withLimits(t, time.Millisecond, func(g *repository.GroupConfig) {
+				g.Budget, g.BudgetPeriodMs = uint64(c.budget), 60_000
+			}, func(t *testing.T, d *deliveryHarness) {
+				for _, repo := range numbered(200) {
+					d.sendCost(repo, c.estimate, 1)
+				}
+				if c.urgent > 0 {
+					d.sendPriority("h", c.urgent, "35")
+				}
+				w := &slowWorker{testWorker: d.open(SessionConfig{Credit: c.handlers}), each: c.each, cost: &c.cost}
+				var log []timedDelivery
+				for start := time.Now(); w.priorities(t, 1) != "" && time.Since(start) < minutes*time.Minute; {
+					log = append(log, timedDelivery{at: time.Now()})
+				}
+				filling := int((c.budget + c.cost - 1) / c.cost)
+				if most := busiestWindow(log, time.Minute); most > filling+int(c.handlers) || len(log) < minutes*filling {
+					t.Fatalf("%d packets in %d minutes, at most %d in one; %d fill the budget", len(log), minutes, most, filling)
+				}
+			})
+		})
+	}
+}
