@@ -32,3 +32,15 @@ func TestBytesOfResumes(t *testing.T) {
 	loan, cfg := Loan{Hold: Hold{Epoch: 5, UntilMs: 6, Answers: 7, Resumes: 2}}, GroupConfig{Quota: record.Quota{Resumes: 2}}
 	testkit.Equal(t, "loan, and the settings' section", fmt.Sprintf("%x %x", loan.Append(nil), cfg.Append(nil)[len(new(GroupConfig).Append(nil)):]), "000000000000000005068780808020 1402")
 }
+
+func TestPacketsReturnSoonAfterALongOutage(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(func(c *Config) { c.FeatureLevel = LevelCombined }, func(g *GroupConfig) { g.JitterPercent = 0 }))
+	c.do(func(e *EntryBuilder) { e.AddBackfill(1, 1) })
+	c.do(publishOf("a", prioritized(RankNormal)))
+	for range 12 {
+		c.mustGrant(1, "a", 1)
+		c.settleLease("a", Settle{Kind: SettleRetry, Uncharged: true})
+		c.now += 32 * second
+	}
+}

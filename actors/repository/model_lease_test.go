@@ -210,9 +210,13 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	reason := ReasonAttempts
 	if s.Uncharged {
 		h.attempts--
-		h.notBefore = m.now + max(cfg.Backoff(uint32(min(h.failures, record.MaxFailuresKept)), uint64(l.over[0].Token)), min(int64(s.RetryAfterMs), 24*60*minute))
+		steps := uint32(min(h.failures, record.MaxFailuresKept))
+		if m.first().levelCombined() {
+			steps = min(steps, 6)
+		}
+		h.notBefore = m.now + max(cfg.Backoff(steps, uint64(l.over[0].Token)), min(int64(s.RetryAfterMs), 24*60*minute))
 		if s.HoldGroup && m.first().levelCombined() {
-			h.notBefore = m.now + cfg.Backoff(uint32(min(h.failures, record.MaxFailuresKept)), uint64(l.over[0].Token))
+			h.notBefore = m.now + cfg.Backoff(steps, uint64(l.over[0].Token))
 		}
 		return out
 	}

@@ -185,6 +185,9 @@ func errorText(b []byte) string {
 	return string(excerpt.Head(b, record.MaxErrorBytes))
 }
 
+// maxUnchargedSteps limits the growth of an uncharged back-off, so that work resumes soon after a long outage.
+const maxUnchargedSteps = 6
+
 // failUncharged starts a back-off for a failure that is not the packet's fault, and takes back the
 // attempt that the grant counted. The attempts do not grow, so the back-off grows with the number
 // of recorded failures instead.
@@ -196,7 +199,11 @@ func (m *Machine) failUncharged(g *group, l *lane, x *record.Packet, failure Fai
 		h.Attempts--
 	}
 	h.Failures = h.Failures.Add(failure)
-	h.NotBeforeMs = max(m.logTimeMs+g.Cfg.Backoff(uint32(len(h.Failures)), seed), 1)
+	steps := len(h.Failures)
+	if m.levelCombined() {
+		steps = min(steps, maxUnchargedSteps)
+	}
+	h.NotBeforeMs = max(m.logTimeMs+g.Cfg.Backoff(uint32(steps), seed), 1)
 }
 
 // failCharged records a failed attempt at a lane's head. It either starts a back-off, or turns the
