@@ -24,6 +24,9 @@ type CircuitBreaker struct {
 	// errors count as successes. By default all errors count except those from [Dead], which blame
 	// the packet and not the service.
 	IsFailure func(err error) bool
+	// Ignore, unless nil, selects the handler's errors that count neither as a failure nor as a success.
+	// After such a trial, the next packet is tried at once.
+	Ignore func(err error) bool
 }
 
 // WithCircuitBreaker pauses the worker when its handler keeps failing. This takes load off a
@@ -72,6 +75,9 @@ func (b CircuitBreaker) withDefaults() CircuitBreaker {
 	if b.IsFailure == nil {
 		b.IsFailure = notDead
 	}
+	if b.Ignore == nil {
+		b.Ignore = func(error) bool { return false }
+	}
 	return b
 }
 
@@ -107,7 +113,7 @@ func newBreaker(policy CircuitBreaker, fallback bool, changed func(to BreakerSta
 			b.lastErr = err
 			return false
 		},
-		IsExcluded: func(err error) bool { return errors.Is(err, errNotTried) },
+		IsExcluded: func(err error) bool { return errors.Is(err, errNotTried) || err != nil && b.Ignore(err) },
 		OnStateChange: func(_ string, _, to gobreaker.State) {
 			if to == gobreaker.StateOpen {
 				b.openUntil = time.Now().Add(b.Rest + time.Millisecond) // gobreaker is half-open after Rest, not at it
@@ -177,8 +183,8 @@ func (w *worker) recordHandlerResult(ctx context.Context, c *handlerCall, err er
 
 // recordFallbackResult counts the fallback's consecutive failures. Once they reach
 // CircuitBreaker.Failures, the worker takes no packets while the breaker is open.
-func (w *worker) recordFallbackResult(ctx context.Context, err error) {
-	if w.breaker == nil || err != nil && ctx.Err() != nil {
+func (w *worker) recordFallbackResult(ctx context.Context, primary, err error) {
+	if w.breaker == nil || err != nil && (ctx.Err() != nil || w.breaker.Ignore(primary)) {
 		return
 	}
 	w.mu.Lock()

@@ -360,3 +360,17 @@ func TestBreakerUsesTheCallersDefinitionOfFailure(t *testing.T) {
 		states.expect(t, "after a failure", BreakerOpen)
 	}, WithObserver(Observer{OnBreaker: func(_ string, to BreakerState, _ error, _ time.Time) { states.add(to) }}))
 }
+
+func TestAnIgnoredTrialIsFollowedByTheNext(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		r, ctx := bubbleRelay(t)
+		fill(r, 1, "a", "b", "c", "d")
+		var ch breakerLog
+		outcomes := []error{errors.New("away"), io.EOF, io.EOF, nil}
+		testkit.NoError(t, dial(t, r, WithObserver(ch.observer())).Work(ctx, "ci", func(context.Context, *Delivery) (err error) {
+			err, outcomes = outcomes[0], outcomes[1:]
+			return err
+		}, WithConcurrency(1), WithMaxPackets(4), WithCircuitBreaker(CircuitBreaker{Failures: 1, Ignore: func(err error) bool { return errors.Is(err, io.EOF) }})))
+		testkit.Equal(t, "changes", ch.all(), []string{"ci 0s open away", "ci 1m0s half-open <nil>", "ci 1m0s closed <nil>"})
+	})
+}

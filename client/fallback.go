@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"unicode/utf8"
 )
 
@@ -22,6 +23,11 @@ type fallbackResult struct {
 // in base64 otherwise. It is omitted if it is empty, or if the object would exceed the limit of 1
 // MiB.
 func FallbackResult(primary error, result []byte) []byte {
+	b, _ := wrapFallbackResult(primary, result)
+	return b
+}
+
+func wrapFallbackResult(primary error, result []byte) (_ []byte, whole bool) {
 	r := fallbackResult{FallbackUsed: true, PrimaryError: errorText(primary)}
 	switch {
 	case len(result) == 0:
@@ -32,12 +38,11 @@ func FallbackResult(primary error, result []byte) []byte {
 	default:
 		r.Result = result
 	}
-	b := r.encode()
-	if len(b) > maxResult {
-		r.Result = nil
-		b = r.encode()
+	if b := r.encode(); len(b) <= maxResult {
+		return b, true
 	}
-	return b
+	r.Result = nil
+	return r.encode(), false
 }
 
 func (r *fallbackResult) encode() []byte {
@@ -48,4 +53,39 @@ func (r *fallbackResult) encode() []byte {
 		panic(err) // cannot happen: every field is encodable
 	}
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
+}
+
+// maxPostponed limits worker.postponed, whose packets other workers may have finished.
+const maxPostponed = 10_000
+
+// postponeFallback returns the error that ends d's attempt, if the handler has written output before it failed
+// with err. Only a new lease starts the output anew.
+func (w *worker) postponeFallback(d *Delivery, err error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if d.output == nil {
+		return nil
+	}
+	if unsent, offset, _ := d.output.next(0); len(unsent) == 0 && offset == 0 {
+		return nil
+	}
+	if w.cfg.maxPackets == 1 { // no such worker gets the packet again, so free retries would never end
+		return err
+	}
+	if w.postponed == nil || len(w.postponed) >= maxPostponed {
+		w.postponed = map[string]error{}
+	}
+	w.postponed[d.Key()] = err
+	return Uncharged(fmt.Errorf("the fallback gets the next attempt, after: %s", errorText(err))) // not wrapped: its delay and hold do not apply
+}
+
+// takePostponed returns the handler's earlier error if d is due for the fallback, or nil.
+func (w *worker) takePostponed(d *Delivery) error {
+	if w.cfg.fallback == nil {
+		return nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	defer delete(w.postponed, d.Key())
+	return w.postponed[d.Key()]
 }

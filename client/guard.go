@@ -33,7 +33,10 @@ func WithPacketTimeout(d time.Duration) WorkOption {
 //
 // If h returns nil, the packet is done, and its result is the [FallbackResult] of the handler's
 // error and h's result. Otherwise the handler's error settles the packet, with h's error appended
-// to its text.
+// to its text. A result that fits only without that envelope is stored without it.
+//
+// If the handler has written to [Delivery.Output], readers must see a new attempt. The packet is then
+// retried uncharged, and goes straight to h when this worker gets it again.
 func WithFallback(h Handler) WorkOption {
 	return func(c *workConfig) { c.fallback = h }
 }
@@ -52,7 +55,9 @@ const minGracePeriod = 100 * time.Millisecond
 
 // callWithFallback calls the handler, and then the fallback, if any, for the packet that failed.
 func (w *worker) callWithFallback(ctx context.Context, c *handlerCall, batch []*Delivery) (done int, err error) {
-	if err = c.breakerErr; err == nil {
+	if err = w.takePostponed(batch[0]); err != nil {
+		w.recordHandlerResult(ctx, c, errNotTried)
+	} else if err = c.breakerErr; err == nil {
 		done, err = w.callWithTimeout(ctx, w.handler, batch)
 		w.recordHandlerResult(ctx, c, err)
 	}
@@ -66,13 +71,22 @@ func (w *worker) callWithFallback(ctx context.Context, c *handlerCall, batch []*
 		return done, err
 	}
 	d := batch[done]
+	if retry := w.postponeFallback(d, err); retry != nil {
+		return done, retry
+	}
 	d.discard()
 	_, second := w.callWithTimeout(ctx, asBatchHandler(w.cfg.fallback), batch[done:done+1])
-	w.recordFallbackResult(ctx, second)
+	w.recordFallbackResult(ctx, err, second)
+	if errors.Is(second, ErrResultTooLarge) { // a retry would pay for the same result again
+		return done, second
+	}
 	if second != nil {
 		return done, &fallbackError{primary: err, fallback: second}
 	}
-	d.result, c.primaryErr = FallbackResult(err, d.result), err
+	if wrapped, whole := wrapFallbackResult(err, d.result); whole {
+		d.result = wrapped
+	}
+	c.primaryErr = err
 	return done + 1, nil
 }
 

@@ -105,7 +105,8 @@ type worker struct {
 	slowStart       slowStart
 	lastActive      time.Duration // when the worker last had work
 
-	holdSpreadsUntil time.Duration // packets that arrive earlier are released; see onHold
+	holdSpreadsUntil time.Duration    // packets that arrive earlier are released; see onHold
+	postponed        map[string]error // by Delivery.Key: see postponeFallback
 
 	nextScan          time.Duration // when to check the leases for renewal and expiry
 	expiryTimer       *time.Timer   // calls expireLeases
