@@ -2,7 +2,7 @@
 // at fault for a failure. It knows the errors, headers and streams of OpenAI, Anthropic, vLLM, Ollama and
 // llama.cpp. `work --forward` and the reviewer example use it, and docs/guides/forward.md states its rules.
 //
-// [Send], [ReadError] and [ReadStream] describe a failed request as a [Failure]. A [Judge] compares it with the
+// [Send], [ReadError] and [Answer.Read] describe a failed request as a [Failure]. A [Judge] compares it with the
 // outcomes of other packets, and returns the error for the handler.
 //
 // The package follows the providers, so it may change between versions.

@@ -19,8 +19,6 @@ const DefaultGrace = 10 * time.Minute
 const (
 	// streakLength is how many packets must fail alike before a response that blames them is doubted.
 	streakLength = 3
-	// maxBreakerFailures limits how often a lone packet counts for the breaker, whose every trial it might be.
-	maxBreakerFailures = 10
 	// maxRemembered limits the failed packets that a Judge remembers.
 	maxRemembered = 10_000
 )
@@ -88,21 +86,28 @@ func (j *Judge) Settle(ctx context.Context, d *client.Delivery, began time.Time,
 	if why == "" && p.singledOut < 2 { // a packet that crashes the service would fail every probe
 		why = j.probe(ctx, f)
 	}
-	err := f.Err
-	if f.Cause == Rejected || why != "" && (j.HoldGroup || alone && p.failures > maxBreakerFailures) {
+	err, delay := f.Err, f.RetryAfter
+	if f.Cause == Rejected || why != "" && j.HoldGroup {
 		err = &breakerExemptError{err}
+	} else if p.failures > 1 {
+		err = &repeatedError{err}
 	}
+	// A request that times out or breaks off is slow and paid for, so its repeats must not be the group's only work.
+	wasteful := f.Cause == Unclear && f.Status == 0 && p.failures > 1
 	switch {
 	case why != "":
 		err = fmt.Errorf("%w (no attempt is charged: %s)", err, why)
-		if j.HoldGroup && why != closedWhileIdle && (p.singledOut == 0 || !alone) && j.takeHold(d) {
+		if wasteful && time.Since(p.first) > j.Grace {
+			delay = j.Grace / 2
+		}
+		if j.HoldGroup && !wasteful && why != closedWhileIdle && (p.singledOut == 0 || !alone) && j.takeHold(d) {
 			return client.HoldGroup(fmt.Errorf("%w; the group is held", err), f.RetryAfter)
 		}
 		err = client.Uncharged(err)
 	case f.Cause == Rejected && (!j.HoldGroup || p.failures > 1): // one retry lets other packets show an outage
 		return client.Dead(err)
 	}
-	return client.RetryAfter(err, f.RetryAfter)
+	return client.RetryAfter(err, delay)
 }
 
 func (j *Judge) recordSuccess(d *client.Delivery, began time.Time) {
@@ -241,3 +246,11 @@ func (e *breakerExemptError) Unwrap() error { return e.error }
 func CountsForBreaker(err error) bool {
 	return !client.IsDead(err) && !errors.As(err, new(*breakerExemptError))
 }
+
+type repeatedError struct{ error }
+
+func (e *repeatedError) Unwrap() error { return e.error }
+
+// IsRepeated is a client.CircuitBreaker.Ignore for the errors of a Judge. It reports whether the packet had failed
+// before. That says nothing new about the service, and such packets could be every trial of the breaker.
+func IsRepeated(err error) bool { return errors.As(err, new(*repeatedError)) }

@@ -1,6 +1,8 @@
 package provider_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -68,12 +70,16 @@ func TestBlame(t *testing.T) {
 	}
 }
 
-func TestALonePacketDoesNotKeepTheBreakerOpen(t *testing.T) {
-	j := new(provider.Judge)
-	for i := range 12 {
-		err := j.Settle(t.Context(), &client.Delivery{}, time.Now(), readError(429, "", ""))
-		testkit.Equal(t, fmt.Sprint("failure ", i+1), provider.CountsForBreaker(err), i < 10)
-	}
+func TestRepeatedTimeoutsHoldNoGroupAndSlowDown(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		j, f := &provider.Judge{HoldGroup: true, Grace: time.Hour}, &provider.Failure{Err: context.DeadlineExceeded}
+		settle := func(repo string) error { return j.Settle(t.Context(), &client.Delivery{RepoID: repo}, time.Now(), f) }
+		testkit.Equal(t, "verdicts", []string{verdict(settle("a")), verdict(settle("b")), verdict(settle("a"))}, []string{"held", "held", "free"})
+		<-time.After(2 * time.Hour)
+		if err := settle("b"); !reflect.DeepEqual(err, client.RetryAfter(errors.Unwrap(err), 30*time.Minute)) {
+			t.Errorf("%#v", err)
+		}
+	})
 }
 
 func TestASlowSuccessDoesNotEndAnOutage(t *testing.T) {

@@ -59,7 +59,7 @@ func FuzzReadError(f *testing.F) {
 }
 
 func readEvents(body io.Reader) (events []string, _ error) {
-	if f := provider.ReadStream(http.Header{"Content-Type": {"text/event-stream"}}, body, func(b []byte) { events = append(events, string(b)) }); f != nil {
+	if f := new(provider.Answer).Read(http.Header{"Content-Type": {"text/event-stream"}}, body, func(b []byte) { events = append(events, string(b)) }); f != nil {
 		return events, f.Err
 	}
 	return events, nil

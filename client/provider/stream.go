@@ -25,28 +25,33 @@ const StreamEnd = "[DONE]"
 
 // A stream is recognised by its type, or else by its first bytes, because a proxy may drop the type.
 var (
-	eventsStart = regexp.MustCompile(`^(data: ?\{|event: ?[\w.]+\r?\ndata:)`)
+	eventsStart = regexp.MustCompile(`^(:.*\s+)*(data: ?\{|event: ?[\w.]+\r?\ndata:)`)
 	linesStart  = regexp.MustCompile(`^\{"model":"[^"]*","created_at":`)
 	linesType   = regexp.MustCompile(`^application/(x-)?(ndjson|jsonl)`)
 )
 
-// ReadStream reads the body of a 2xx response, if it is a stream of server-sent events or of JSON lines. It
-// returns a failure if the stream reports an error, or if a model's answer lacks its last event. Of any other
-// body it reads only the beginning. each, unless nil, gets the data of every event, and must not keep it.
-func ReadStream(h http.Header, body io.Reader, each func(data []byte)) *Failure {
+// Read reads the body of a 2xx response: a stream of server-sent events or of JSON lines to its end, and of any
+// other body at most the first MiB. It returns a failure if the body reports an error, or if a model's answer is
+// incomplete. each, unless nil, gets the data of every event, and must not keep it.
+func (a *Answer) Read(h http.Header, body io.Reader, each func(data []byte)) *Failure {
 	plain := decompress(h, body)
 	defer plain.Close()
 	from, contentType := bufio.NewReader(plain), strings.ToLower(h.Get("Content-Type"))
-	s := stream{each: each, events: strings.HasPrefix(contentType, "text/event-stream")}
+	s := stream{Answer: a, each: each}
+	s.events = strings.HasPrefix(contentType, "text/event-stream")
 	if !s.events && !linesType.MatchString(contentType) {
 		start, err := from.Peek(128)
 		if err != nil && err != io.EOF { //nolint:errorlint // a reader returns io.EOF itself
 			return &Failure{Err: fmt.Errorf("read answer: %w", err)}
 		}
 		if s.events = eventsStart.Match(start); !s.events && !linesStart.Match(start) {
+			if start = bytes.TrimSpace(start); s.Asked || len(start) == 0 || start[0] == '{' {
+				return s.readPlain(from)
+			}
 			return nil
 		}
 	}
+	s.lines = !s.events
 	lines := bufio.NewScanner(from)
 	lines.Buffer(nil, maxEventBytes)
 	lines.Split(splitLines())
@@ -59,11 +64,13 @@ func ReadStream(h http.Header, body io.Reader, each func(data []byte)) *Failure 
 	}
 	cut := bytes.HasPrefix(s.data, []byte("{")) && !json.Valid(s.data)
 	s.endEvent()
-	if !s.finished && (s.fromModel || cut || s.events && !s.begun) {
+	if s.ended && s.FromModel {
+		err = nil // the answer is whole, however the connection ends
+	} else if !s.ended && (!s.finished || s.openChoices != 0) && (s.FromModel || cut || s.events && !s.begun) || s.Asked && !s.begun {
 		err = cmp.Or(err, fmt.Errorf("the stream ended before its last event: %w", io.ErrUnexpectedEOF))
 	}
 	if s.failure == nil && err != nil {
-		return &Failure{Err: fmt.Errorf("read answer: %w", err), fromProvider: s.fromModel}
+		return &Failure{Err: fmt.Errorf("read answer: %w", err), fromProvider: s.FromModel}
 	}
 	return s.failure
 }
@@ -89,13 +96,15 @@ func splitLines() bufio.SplitFunc {
 }
 
 type stream struct {
-	events bool // server-sent events, not JSON lines
-	each   func([]byte)
+	*Answer
+	each func([]byte)
 
 	name string // of the current event
 	data []byte
 
-	begun, fromModel, finished bool
+	begun, finished            bool
+	ended                      bool   // by StreamEnd
+	openChoices, closedChoices uint64 // one bit for each index
 	failure                    *Failure
 }
 
@@ -120,26 +129,35 @@ func (s *stream) addLine(line []byte) {
 func (s *stream) endEvent() {
 	name, data := s.name, bytes.TrimSpace(s.data)
 	s.name, s.data = "", s.data[:0]
-	s.begun = s.begun || name != "ping" && len(name)+len(data) > 0
-	if s.inspect(name, data) {
-		e := parseError(data)
-		s.failure = &Failure{Err: quote("the stream reported an error", data), Cause: e.cause(), fromProvider: true}
-		if s.failure.Cause == Unclear && (e.Type == "rate_limit_error" || slices.Contains([]string{"rate_limit_exceeded", "429", "503", "529"}, fmt.Sprint(e.Code))) {
-			s.failure.Cause = Limited
-		}
+	s.ended = s.ended || string(data) == StreamEnd
+	s.begun = s.begun || !s.ended && name != "ping" && len(name)+len(data) > 0
+	var v map[string]any
+	_ = json.Unmarshal(data, &v) // an event need not be JSON
+	// Other services list results as JSON lines, and one item's error is not the request's.
+	if s.inspect(name, v) && (s.events || s.FromModel || len(v) == 1) {
+		s.failure = reportedError("the stream reported an error", data)
 	} else if s.each != nil && len(data) > 0 {
 		s.each(data)
 	}
 }
 
+// reportedError describes an error within a 2xx response.
+func reportedError(text string, data []byte) *Failure {
+	e := parseError(data)
+	f := &Failure{Err: quote(text, data), Cause: e.cause(), fromProvider: true}
+	if f.Cause == Unclear && (e.Type == "rate_limit_error" || slices.Contains([]string{"rate_limit_exceeded", "402", "429", "503", "529"}, fmt.Sprint(e.Code))) {
+		f.Cause = Limited
+	}
+	return f
+}
+
 // inspect records whether an event begins or finishes a model's answer, and reports whether it is an error.
-func (s *stream) inspect(name string, data []byte) (failed bool) {
-	var v map[string]any
-	_ = json.Unmarshal(data, &v) // an event need not be JSON
+func (s *stream) inspect(name string, v map[string]any) (failed bool) {
+	s.countTokens(v)
 	kind, _ := v["type"].(string)
 	switch cmp.Or(kind, name) {
 	case "message_start", "content_block_delta", "response.created", "response.output_text.delta":
-		s.fromModel = true
+		s.FromModel = true
 	case "message_stop", "response.completed", "response.incomplete":
 		s.finished = true
 	case "error", "response.failed":
@@ -149,16 +167,25 @@ func (s *stream) inspect(name string, data []byte) (failed bool) {
 	for _, c := range choices {
 		choice, _ := c.(map[string]any)
 		reason, hasReason := choice["finish_reason"]
-		s.fromModel = s.fromModel || hasReason || choice["delta"] != nil
+		s.FromModel = s.FromModel || hasReason || choice["delta"] != nil
 		s.finished = s.finished || isSet(reason)
-		failed = failed || reason == "error" || reason == "abort"
+		failed = failed || reason == "error" || reason == "abort" || isSet(choice["error"])
+		index, _ := choice["index"].(float64)
+		if isSet(reason) {
+			s.closedChoices |= 1 << uint(index)
+		}
+		s.openChoices = (s.openChoices | 1<<uint(index)) &^ s.closedChoices
+	}
+	candidates, _ := v["candidates"].([]any) // Gemini
+	for _, c := range candidates {
+		candidate, _ := c.(map[string]any)
+		content, _ := candidate["content"].(map[string]any)
+		s.FromModel, s.finished = s.FromModel || content["parts"] != nil, s.finished || isSet(candidate["finishReason"])
 	}
 	if v["model"] != nil && v["done"] != nil || v["tokens_predicted"] != nil && v["stop"] != nil { // Ollama; llama.cpp
-		s.fromModel, s.finished = true, isSet(v["done"]) || isSet(v["stop"])
+		s.FromModel, s.finished = true, isSet(v["done"]) || isSet(v["stop"])
 	}
-	s.finished = s.finished || string(data) == StreamEnd
-	// Other services list results as JSON lines, and one item's error is not the request's.
-	return name == "error" || (failed || isSet(v["error"])) && (s.events || s.fromModel || len(v) == 1)
+	return failed || name == "error" || isSet(v["error"])
 }
 
 func isSet(v any) bool {

@@ -129,7 +129,7 @@ func (r *reviewer) ask(ctx context.Context, prompt string, maxTokens int, w io.W
 func readAnswer(resp *http.Response, w io.Writer) (tokens uint32, failure *provider.Failure) {
 	var err error
 	answered := false
-	failure = provider.ReadStream(resp.Header, resp.Body, func(data []byte) {
+	failure = new(provider.Answer).Read(resp.Header, resp.Body, func(data []byte) {
 		var chunk struct {
 			Choices []struct{ Delta struct{ Content string } }
 			Usage   struct {

@@ -163,3 +163,9 @@ func TestProgramIsBuiltIfItIsMissing(t *testing.T) {
 	j.inputs = map[string]string{"source": "file://" + source.dir}
 	r.start(t, j).ends(2, "error", "could not be built")
 }
+
+func TestTruncatedOutputStillPasses(t *testing.T) {
+	r := runner{github, newRelay(t), newForge(t)}
+	r.relay.newWorker("review").does("seq 200000")
+	r.start(t, job{event: push(mainRef, zeros, r.forge.commit("a.txt", "one\n"))}).ends(0, "passed")
+}

@@ -34,6 +34,7 @@ const (
 	response    = "event: response.created\n" + `data: {"type":"response.created","response":{"error":null}}` + "\n\n"
 	ollama      = `{"model":"s","created_at":"2026-01-01T00:00:00Z","response":"Yes","done":false}` + "\n"
 	llama       = `data: {"content":" is","stop":false,"tokens_predicted":1}` + "\n\n"
+	gemini      = `data: {"candidates":[{"content":{"parts":[{"text":"Yes"}],"role":"model"}}]}` + "\r\n\r\n"
 	overloaded  = `{"type":"error","error":{"type":"overloaded_error","message":"Overloaded"}}`
 	cacheFull   = `{"code":500,"message":"Context size has been exceeded.","type":"server_error"}`
 	cut         = "before its last event"
@@ -47,6 +48,7 @@ var Complete = map[string]Response{
 	"OpenAI responses":  {200, sse, response + `data: {"type":"response.completed"}` + "\n\n", ""},
 	"Ollama":            {200, ndjson, ollama + `{"model":"s","done":true}` + "\n", ""},
 	"llama.cpp":         {200, sse, llama + `data: {"stop":true,"tokens_predicted":2}` + "\n\n", ""},
+	"Gemini":            {200, sse, gemini + `data: {"candidates":[{"finishReason":"STOP"}]}` + "\r\n\r\n", ""},
 	"other events":      {200, sse, "data: an error\n\n", ""},
 	"a linter's lines":  {200, ndjson, `{"file":"a.go","type":"error","error":"unused","done":false}` + "\n", ""},
 	"no stream":         {200, "", `{"error":"a verdict"}`, ""},
@@ -64,6 +66,8 @@ var FailedStreams = map[string]Response{
 	"Ollama":              {200, ndjson, ollama + `{"error":"an error was encountered while running the model"}` + "\n", "running the model"},
 	"several data lines":  {200, sse, chat + "data:{\"error\":\ndata:\"split\"}\n\n" + done, "split"},
 	"cut chat":            {200, sse, chat, cut},
+	"cut second choice":   {200, sse, chat + `data: {"choices":[{"index":1,"finish_reason":"stop"}]}` + "\n\n", cut},
+	"cut Gemini":          {200, sse, gemini, cut},
 	"cut message":         {200, sse, message, cut},
 	"cut response":        {200, sse, response, cut},
 	"cut Ollama":          {200, ndjson, ollama, cut},

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/waystation/waystation/messages/apijson"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/messages/wire"
+	"github.com/waystation/waystation/node/internal/cli/forward"
 )
 
 // defaultCallWait is the default of call --wait.
@@ -59,19 +61,27 @@ func runCall(ctx context.Context, cmd *invocation) error {
 		return err
 	}
 	defer c.Close()
+	sent := packet
+	if sent.PacketID == "" && !sent.IDByContent {
+		sent.PacketID = rand.Text()
+	}
+	goesOn := leftRunning(ctx, &sent, *group)
+	if cmd.ofProcess {
+		defer printAtSignal(ctx, cmd.Err, "\nwaystation: call: interrupted. "+goesOn)()
+	}
 	limited, cancel := context.WithTimeout(ctx, *wait)
 	defer cancel()
 	f := &follower{cmd: cmd}
 	var x *client.PacketResult
 	if *follow {
-		x, err = f.follow(c.FollowCall(limited, &packet, *group))
+		x, err = f.follow(c.FollowCall(limited, &sent, *group))
 	} else {
-		x, err = outcomeOf(c.Call(limited, &packet, *group))
+		x, err = outcomeOf(c.Call(limited, &sent, *group))
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
 		f.endLine()
-		return noResultError(ctx, cmd, &packet, *group, *wait)
+		return fmt.Errorf("%w. %s", noResultError(ctx, cmd, &packet, *group, *wait), goesOn)
 	case err != nil:
 		return classifyClientError(err)
 	}
@@ -166,6 +176,9 @@ func runResult(ctx context.Context, cmd *invocation) error {
 // showResult prints a worker's result unchanged. It fails if the packet is dead, cancelled, superseded
 // or not settled yet.
 func showResult(cmd *invocation, x *client.PacketResult) error {
+	if n := len(x.Value); n == maxResultBytes || n == forward.DefaultConfig().MaxResult {
+		fmt.Fprintf(cmd.Err, "waystation: the result is probably truncated: it has exactly %d bytes, which is a limit of `work`. See the worker's log\n", n)
+	}
 	if cmd.json() {
 		if err := printJSON(cmd.Out, resultJSON(x)); err != nil {
 			return err

@@ -108,7 +108,7 @@ func (o *workOptions) clientOptions() []client.WorkOption {
 		opts = append(opts, client.WithRateLimit(o.rate, int(max(1, min(o.rate, 1e6)))))
 	}
 	if o.breaker > 0 {
-		opts = append(opts, client.WithCircuitBreaker(client.CircuitBreaker{Failures: o.breaker, Rest: o.breakerRest, IsFailure: provider.CountsForBreaker}))
+		opts = append(opts, client.WithCircuitBreaker(client.CircuitBreaker{Failures: o.breaker, Rest: o.breakerRest, IsFailure: provider.CountsForBreaker, Ignore: provider.IsRepeated}))
 	}
 	return opts
 }

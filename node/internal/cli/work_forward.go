@@ -17,9 +17,9 @@ import (
 
 // forwardOptions are the flags of work --forward, which posts packets to a service.
 type forwardOptions struct {
-	config     forward.Config
-	secretFile string
-	headers    []string
+	config                   forward.Config
+	secretFile               string
+	headers, fallbackHeaders []string
 	// exitWhenGone stops the worker once the service responds with 410.
 	exitWhenGone   bool
 	dependentFlags []string
@@ -30,14 +30,17 @@ func (o *forwardOptions) flags(fs *pflag.FlagSet) {
 	p := &o.config.Pool
 	add := func(name string) string { o.dependentFlags = append(o.dependentFlags, name); return name }
 	fs.StringVar(&o.config.URL, "forward", "", "POST each packet to `URL` instead of running a command: 2xx is done; 402, 408, 425, 429, 5xx, no response and --retry-status are retried; any other status makes a dead letter, unless all packets fail alike")
-	fs.StringVar(&o.config.Fallback, add("fallback"), "", "POST a packet to `URL` if --forward gives no response, a 5xx or a stream that fails, and while the --breaker is open")
+	fs.StringVar(&o.config.Fallback, add("fallback"), "", "POST a packet to `URL` if --forward gives no response, a 5xx or an answer that fails, if it fails the packet twice, and while the --breaker is open")
+	fs.Var(&o.config.FallbackStatus, add("fallback-status"), "comma-separated `LIST` of further statuses, such as 402,429, after which --fallback gets the packet at once")
+	fs.StringArrayVar(&o.fallbackHeaders, add("fallback-header"), nil, "like --header, but send `HEADER` to --fallback, which then gets no --header except Content-Type")
+	fs.StringVar(&o.config.UsageCost, add("usage-cost"), o.config.UsageCost, "`MODE` for charging the tokens that a model reports to the group's budget: always, never, or auto: if the sender gave no cost")
 	fs.StringVar(&o.secretFile, add("secret-file"), "", "`FILE` of keys that sign the requests as Standard Webhooks, one per line: whsec_… or base64")
 	fs.StringArrayVar(&o.headers, add("header"), nil, "send `HEADER` ('Name: value') with each request, or the lines of @FILE; repeatable. A Content-Type applies only to packets without their own")
 	fs.IntVar(&o.config.MaxHeaders, add("max-headers"), o.config.MaxHeaders, "limit a request's headers to `N` bytes; metadata that does not fit is left out and counted in Waystation-Metadata-Omitted")
 	fs.Var(&o.config.Retry, add("retry-status"), "comma-separated `LIST` of statuses (or 3xx, 4xx) that are retried and count for --breaker")
 	fs.DurationVar(&o.config.OutageGrace, add("outage-grace"), o.config.OutageGrace, "charge no attempt for `DURATION` while a failure may be either an outage or a bad packet")
 	fs.BoolVar(&o.exitWhenGone, add("exit-when-gone"), false, "exit with code 1 once the service responds with 410 Gone")
-	fs.IntVar(&o.config.MaxResult, add("max-result"), o.config.MaxResult, "store up to `N` bytes of a 2xx response as the packet's result, at most 1048576")
+	fs.IntVar(&o.config.MaxResult, add("max-result"), o.config.MaxResult, "store up to `N` bytes of a 2xx response as the packet's result, at most 1048576; a model's answer is never cut, and may have 1048576 unless this flag is given")
 	fs.IntVar(&p.KeepMin, add("connections-min"), p.KeepMin, "once opened, keep `N` connections to a service until the worker exits")
 	fs.IntVar(&p.KeepMax, add("connections-max"), p.KeepMax, "keep up to `N` connections open, as long as each is used at least every 90s")
 	fs.IntVar(&p.Burst, add("connections-burst"), p.Burst, "open up to `N` more connections, each closed after one request")
@@ -60,8 +63,14 @@ func (o *forwardOptions) firstGivenFlag(fs *pflag.FlagSet) string {
 }
 
 // run runs a worker that posts its packets.
-func (o *forwardOptions) run(ctx context.Context, cmd *invocation, work *workOptions) error {
+func (o *forwardOptions) run(ctx context.Context, cmd *invocation, work *workOptions) (err error) {
 	o.config.Group, o.config.Timeout, o.config.HoldGroup, o.config.StreamOutput = work.group, work.timeout, work.holdGroup, work.streamOutput
+	if cmd.Changed("max-result") {
+		o.config.MaxAnswer = o.config.MaxResult
+	}
+	o.config.Warn = func(d *client.Delivery, text string) {
+		fmt.Fprintf(cmd.Err, "waystation: %s #%d: %s\n", printable(d.RepoID), d.Sequence, text)
+	}
 	if work.thenKind != "" {
 		o.config.Next = func(d *client.Delivery, body []byte, truncated bool) error {
 			return publishNext(d, work.thenKind, body, truncated)
@@ -70,7 +79,10 @@ func (o *forwardOptions) run(ctx context.Context, cmd *invocation, work *workOpt
 	if err := o.readKeys(); err != nil {
 		return usagef("work: --secret-file: %v", err)
 	}
-	if err := o.readHeaders(); err != nil {
+	if o.config.FallbackHeader, err = readHeaders(o.fallbackHeaders); err != nil {
+		return usagef("work: --fallback-header: %v", err)
+	}
+	if o.config.Header, err = readHeaders(o.headers); err != nil {
 		return usagef("work: --header: %v", err)
 	}
 	f, err := forward.New(o.config)
@@ -78,6 +90,9 @@ func (o *forwardOptions) run(ctx context.Context, cmd *invocation, work *workOpt
 		return usagef("work: %v", err)
 	}
 	defer f.Close()
+	if most := o.config.Pool.KeepMax + o.config.Pool.Burst; work.concurrency > most {
+		fmt.Fprintf(cmd.Err, "waystation: work: only %d requests can run at a time: for more, give --connections-max %d\n", most, work.concurrency)
+	}
 	return work.run(ctx, cmd, func(w workerControl) (_ client.Handler, opts []client.WorkOption) {
 		if o.config.Fallback != "" {
 			opts = append(opts, client.WithFallback(withCancelOn(w.kill, f.Fallback)), client.WithFallbackFor(forward.IsServiceDown))
@@ -127,14 +142,14 @@ func (o *forwardOptions) readKeys() error {
 
 // readHeaders parses the values of --header. A value of @FILE names a file with one header per
 // line, which keeps secrets out of the process list.
-func (o *forwardOptions) readHeaders() error {
-	o.config.Header = http.Header{}
-	for _, given := range o.headers {
+func readHeaders(values []string) (http.Header, error) {
+	header := http.Header{}
+	for _, given := range values {
 		lines := []string{given}
 		if path, ok := strings.CutPrefix(given, "@"); ok {
 			text, err := config.ReadFile(path)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			lines = strings.Split(string(text), "\n")
 		}
@@ -144,10 +159,10 @@ func (o *forwardOptions) readHeaders() error {
 			}
 			name, value, ok := strings.Cut(line, ":")
 			if name = strings.TrimSpace(name); !ok || name == "" {
-				return errors.New("want a name and a value, such as 'Content-Type: application/json'") // do not quote the line: it may be a secret
+				return nil, errors.New("want a name and a value, such as 'Content-Type: application/json'") // do not quote the line: it may be a secret
 			}
-			o.config.Header.Add(name, strings.TrimSpace(value))
+			header.Add(name, strings.TrimSpace(value))
 		}
 	}
-	return nil
+	return header, nil
 }

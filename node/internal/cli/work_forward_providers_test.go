@@ -69,9 +69,10 @@ func TestAPacketThatAloneGets429Ends(t *testing.T) {
 
 func TestFollowersSeeTheFallbackAfterAFailedStream(t *testing.T) {
 	startNode(t)
-	line(t, "", "group create g").says(t, exitOK)
+	line(t, "", "group create g --max-attempts 1").says(t, exitOK)
 	failed, good := fakemodel.FailedStreams["Anthropic"], fakemodel.Complete["chat"]
 	startCommand(t, "work", "--group", "g", "--stream-output", "--forward", serveForward(t, failed.ServeHTTP), "--fallback", serveForward(t, good.ServeHTTP))
 	line(t, "x", "call --repo r --group g --follow").says(t, exitOK, good.Body)
+	testkit.Equal(t, "the last attempt", line(t, "", "result r 1 --group g --follow").out, good.Body)
 	line(t, "", "result r 1 --group g").says(t, exitOK, `"fallback_used":true`, "Overloaded")
 }

@@ -16,7 +16,7 @@ import (
 func publishNext(d *client.Delivery, kind string, output []byte, truncated bool) error {
 	switch {
 	case truncated: // a part would pass for the whole, and another attempt would cost as much again
-		return client.Dead(fmt.Errorf("the output for --then-kind has more than %d bytes: store it elsewhere, and print its address", maxResultBytes))
+		return client.Dead(fmt.Errorf("%w: the output for --then-kind has more than %d bytes: store it elsewhere, and print its address", client.ErrResultTooLarge, maxResultBytes))
 	case len(output) == 0:
 		return nil
 	}

@@ -92,12 +92,12 @@ func TestStartRetriesOnlyWhatPasses(t *testing.T) {
 }
 
 func TestHeadersFromFlagsAndFiles(t *testing.T) {
-	o := forwardOptions{headers: []string{"A: 1", "@" + file(t, "headers", "a : 2\r\n\nB: x:y\n")}}
-	if err := o.readHeaders(); err != nil || fmt.Sprint(o.config.Header) != "map[A:[1 2] B:[x:y]]" {
-		t.Errorf("%v, %v", o.config.Header, err)
+	h, err := readHeaders([]string{"A: 1", "@" + file(t, "headers", "a : 2\r\n\nB: x:y\n")})
+	if err != nil || fmt.Sprint(h) != "map[A:[1 2] B:[x:y]]" {
+		t.Errorf("%v, %v", h, err)
 	}
 	for _, bad := range []string{"", ": x", "x", "@" + t.TempDir()} {
-		if o.headers = []string{bad}; o.readHeaders() == nil {
+		if _, err := readHeaders([]string{bad}); err == nil {
 			t.Errorf("%q is accepted", bad)
 		}
 	}

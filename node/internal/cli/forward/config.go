@@ -1,8 +1,10 @@
 package forward
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -27,6 +29,10 @@ type Config struct {
 	Keys []Key
 	// Header is sent with each request. Its Content-Type applies only to packets that have none.
 	Header http.Header
+	// FallbackHeader, unless empty, replaces Header for Fallback, apart from a Content-Type that it lacks.
+	FallbackHeader http.Header
+	// FallbackStatus lists further statuses after which Fallback gets the packet.
+	FallbackStatus Statuses
 	// MaxHeaders limits a request's headers, in bytes. Metadata that does not fit is omitted.
 	MaxHeaders int
 	// Retry lists the statuses that cause a retry, in addition to 402, 408, 425, 429 and 5xx.
@@ -35,6 +41,12 @@ type Config struct {
 	Timeout time.Duration
 	// MaxResult limits how many bytes of a 2xx response become the result. The rest is dropped.
 	MaxResult int
+	// MaxAnswer replaces MaxResult for a model's answer, which is never cut.
+	MaxAnswer int
+	// UsageCost says when a model's usage is the packet's cost: always, never, or with auto if the sender gave none.
+	UsageCost string
+	// Warn reports what the operator should know about a packet.
+	Warn func(d *client.Delivery, text string)
 	// HoldGroup makes a 429 or an outage of URL hold the whole group.
 	HoldGroup bool
 	// OutageGrace is provider.Judge.Grace.
@@ -63,10 +75,13 @@ const (
 	maxConns       = 1 << 16
 )
 
+const usageAuto, usageAlways, usageNever = "auto", "always", "never"
+
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		Timeout: 30 * time.Second, MaxResult: 64 << 10, MaxHeaders: 15 << 10, Retry: defaultRetry(), OutageGrace: provider.DefaultGrace,
+		MaxAnswer: maxResultBytes, UsageCost: usageAuto, Warn: func(*client.Delivery, string) {},
 		Pool: PoolConfig{KeepMin: 5, KeepMax: 20, Burst: 10, Wait: 30 * time.Second},
 	}
 }
@@ -78,7 +93,9 @@ func (c *Config) Validate() error {
 	if c.Fallback != "" {
 		errs = append(errs, validateURL("fallback", c.Fallback))
 	}
-	errs = append(errs, c.validateHeader())
+	errs = append(errs, cmp.Or(c.validateHeader(), c.forFallback().validateHeader()))
+	errs.AddIf(c.Fallback == "" && len(c.FallbackHeader)+len(c.FallbackStatus) > 0, "fallback: its headers and statuses require its URL")
+	errs.AddIf(c.UsageCost != usageAuto && c.UsageCost != usageAlways && c.UsageCost != usageNever, "usage cost: %q: want auto, always or never", c.UsageCost)
 	errs.AddIf(c.MaxHeaders < minHeaderBytes || c.MaxHeaders > maxHeaderBytes, "headers: %d bytes are not between %d and %d", c.MaxHeaders, minHeaderBytes, maxHeaderBytes)
 	p := c.Pool
 	errs.AddIf(c.Timeout <= 0, "timeout: %v must be positive", c.Timeout)
@@ -89,6 +106,16 @@ func (c *Config) Validate() error {
 	errs.AddIf(p.Burst < 0 || p.Burst > maxConns || p.KeepMax+p.Burst < 1, "connections: a burst of %d, want at least one connection in total", p.Burst)
 	errs.AddIf(p.Wait <= 0, "connections: a wait of %v must be positive", p.Wait)
 	return errors.Join(errs...)
+}
+
+// forFallback returns the settings for requests to the fallback.
+func (c *Config) forFallback() *Config {
+	other := *c
+	if other.URL = c.Fallback; len(c.FallbackHeader) > 0 {
+		other.Header = http.Header{"Content-Type": c.Header["Content-Type"]}
+		maps.Copy(other.Header, c.FallbackHeader)
+	}
+	return &other
 }
 
 // validateHeader refuses headers that are invalid, or that are set separately for each request.

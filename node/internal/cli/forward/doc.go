@@ -2,7 +2,7 @@
 // its body, signed according to Standard Webhooks. Start with forwarder.go. Forwarder.Handler is a
 // client.Handler, so package client manages leases, renewals, order, concurrency and draining.
 //
-// The body of a successful response, truncated to Config.MaxResult, is the packet's result. Package
+// The body of a successful response is the packet's result, within the limits of result.go. Package
 // client/provider decides whether a response is a failure, and whether the packet is at fault.
 //
 // Redirects are not followed. A packet that arrived as a webhook is sent with that webhook's

@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strconv"
+	"sync"
 	"time"
 
 	"github.com/waystation/waystation/client"
@@ -17,6 +17,8 @@ type Forwarder struct {
 	cfg      Config
 	service  *connPool
 	fallback *connPool // unused without Config.Fallback
+
+	warnNoUsage, warnOwnCost sync.Once
 }
 
 // New returns a forwarder, or an error if cfg is invalid. Close closes its connections.
@@ -40,8 +42,12 @@ func (f *Forwarder) Handler() client.Handler {
 	judge := &provider.Judge{HoldGroup: f.cfg.HoldGroup, Grace: f.cfg.OutageGrace, Probe: f.probe}
 	return func(ctx context.Context, d *client.Delivery) error {
 		began := time.Now()
-		body, failure := f.post(ctx, f.service, f.cfg.URL, d)
-		if err := judge.Settle(ctx, d, began, markFailure(failure)); err != nil {
+		body, failure := f.post(ctx, f.service, &f.cfg, d)
+		switch err := judge.Settle(ctx, d, began, markFailure(failure)); {
+		case err == nil:
+		case f.cfg.FallbackStatus.Has(failure.Status), provider.IsRepeated(err): // repeats do not reach the fallback through the breaker
+			return &serviceDownError{err}
+		default:
 			return err
 		}
 		return f.finish(d, body)
@@ -51,7 +57,7 @@ func (f *Forwarder) Handler() client.Handler {
 // Fallback is like Handler, but posts to Config.Fallback, which must be set. Pass it to
 // client.WithFallback, and pass IsServiceDown to client.WithFallbackFor.
 func (f *Forwarder) Fallback(ctx context.Context, d *client.Delivery) error {
-	body, failure := f.post(ctx, f.fallback, f.cfg.Fallback, d)
+	body, failure := f.post(ctx, f.fallback, f.cfg.forFallback(), d)
 	switch {
 	case failure == nil:
 		return f.finish(d, body)
@@ -61,35 +67,24 @@ func (f *Forwarder) Fallback(ctx context.Context, d *client.Delivery) error {
 	return markFailure(failure).Err
 }
 
-// finish passes on the body of a successful response.
-func (f *Forwarder) finish(d *client.Delivery, body []byte) error {
-	d.SetResult(body[:min(len(body), f.cfg.MaxResult)])
-	if f.cfg.Next == nil {
-		return nil
-	}
-	return f.cfg.Next(d, body[:min(len(body), maxResultBytes)], len(body) > maxResultBytes)
-}
-
 // post sends the packet once, reads the response, and reports its cost.
-func (f *Forwarder) post(ctx context.Context, p *connPool, to string, d *client.Delivery) (body []byte, _ *provider.Failure) {
+func (f *Forwarder) post(ctx context.Context, p *connPool, to *Config, d *client.Delivery) (body *reply, _ *provider.Failure) {
 	c, release, err := p.acquire(ctx)
 	if err != nil {
 		return nil, &provider.Failure{Err: err, Cause: provider.Unreachable}
 	}
 	defer release()
-	ctx, cancel := context.WithTimeoutCause(ctx, f.cfg.Timeout, fmt.Errorf("no answer within %v", f.cfg.Timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, f.cfg.Timeout, fmt.Errorf("no answer within %v (--timeout)", f.cfg.Timeout))
 	defer cancel()
-	r, err := f.cfg.newRequest(ctx, to, d, time.Now())
+	r, err := to.newRequest(ctx, to.URL, d, time.Now())
 	if err != nil {
 		return nil, &provider.Failure{Err: err}
 	}
 	resp, failure := provider.Send(c, r)
 	if failure == nil {
 		defer resp.Body.Close()
-		body, failure = f.readBody(resp, d)
-		if n, err := strconv.ParseUint(cmp.Or(resp.Trailer.Get(costHeader), resp.Header.Get(costHeader)), 10, 32); err == nil {
-			d.SetCost(uint32(n))
-		}
+		body, failure = f.readBody(resp, d, cancel)
+		f.reportCost(d, resp, body, failure != nil)
 	}
 	if failure != nil && failure.Status == 0 {
 		failure.Err = cmp.Or(context.Cause(ctx), failure.Err)

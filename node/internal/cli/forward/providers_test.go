@@ -112,3 +112,45 @@ func TestOneAttemptIsOneRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestA200WithoutAnAnswerFails(t *testing.T) {
+	const question = `{"model":"m","messages":[]}`
+	for body, want := range map[string]string{ // from a plain service, and from a model
+		`{"error":{"message":"Provider returned error","code":502},"user_id":"u"}`: "retry retry",
+		strings.Repeat(" \n", 200) + `{"error":{"message":"bad role","code":400}}`: "dead dead",
+		`{"choices":[{"finish_reason":"error"}]}`:                                  "retry retry",
+		`{"jsonrpc":"2.0","error":{"message":"no","code":1}}`:                      "done retry",
+		`{"error":"a verdict"}`:       "done retry",
+		`{"choices":[]}`:              "done retry",
+		`{"choices":[{"mess`:          "done retry",
+		"":                            "done retry",
+		"\n<!DOCTYPE html><p>Sign in": "done retry",
+		"<think>Yes":                  "done done",
+		"{\"a\":1}\n{\"a\":2}\n":      "done done",
+		`{"error":null,"output":[]}`:  "done done",
+	} {
+		url, verdicts := service(t, fakemodel.Response{Status: 200, Body: body}.ServeHTTP), strings.Fields(want)
+		for i, x := range []struct{ path, content string }{{"", "diff"}, {"", question}, {"/v1/chat/completions", "diff"}} {
+			got, err := "done", forwarder(t, url+x.path, nil).Handler()(within(t), &client.Delivery{Content: []byte(x.content)})
+			if client.IsDead(err) {
+				got = "dead"
+			} else if IsServiceDown(err) {
+				got = "retry"
+			}
+			testkit.Equal(t, fmt.Sprint(body, x), got, verdicts[min(i, 1)])
+		}
+	}
+	acknowledges := service(t, func(http.ResponseWriter, *http.Request) {})
+	testkit.NoError(t, forwarder(t, acknowledges, nil).Handler()(within(t), &client.Delivery{Content: []byte(question)}))
+}
+
+func TestAStreamThatStaysOpenAfterItsEndIsComplete(t *testing.T) {
+	d, answer := delivery(), fakemodel.Complete["chat"]
+	url := service(t, func(w http.ResponseWriter, r *http.Request) {
+		answer.ServeHTTP(w, r)
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	})
+	testkit.NoError(t, forwarder(t, url, nil).Handler()(within(t), d))
+	testkit.Equal(t, "result", string(d.Result()), answer.Body)
+}

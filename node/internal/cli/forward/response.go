@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
+	"time"
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/client/provider"
@@ -16,35 +18,64 @@ const costHeader = "Waystation-Cost"
 // maxDiscardBytes limits how much more of a response is read, so that its connection can be reused.
 const maxDiscardBytes = 256 << 10
 
+// closeWait is how long a response may stay open after the last event of a chat completion.
+const closeWait = 2 * time.Second
+
+// reply is a response's body, up to one byte more than a result can have.
+type reply struct {
+	provider.Answer
+	body []byte
+}
+
 // readBody returns as much of a successful response as the settlement needs. It reads a stream to its end,
-// because any event may be an error.
-func (f *Forwarder) readBody(resp *http.Response, d *client.Delivery) ([]byte, *provider.Failure) {
+// because any event may be an error. abort ends the request.
+func (f *Forwarder) readBody(resp *http.Response, d *client.Delivery, abort func()) (*reply, *provider.Failure) {
+	r := new(reply)
 	switch {
 	case resp.StatusCode/100 != 2:
-		return nil, provider.ReadError(resp, f.cfg.Retry.Has)
+		return r, provider.ReadError(resp, f.cfg.Retry.Has)
 	case resp.StatusCode == http.StatusNoContent:
-		return nil, nil
+		return r, nil
 	}
-	kept := &prefixWriter{room: f.cfg.MaxResult}
-	if f.cfg.Next != nil {
-		kept.room = maxResultBytes + 1
-	}
-	from := io.TeeReader(resp.Body, kept)
+	r.Asked = (f.cfg.MaxResult > 0 || f.cfg.StreamOutput || f.cfg.Next != nil) && provider.AskedModel(resp, d.Content)
+	raw, joined := &prefixWriter{room: maxResultBytes + 1}, &prefixWriter{room: maxResultBytes + 1}
+	joiner := &provider.Joiner{To: joined, After: maxResultBytes / 2, Answer: &r.Answer}
 	if f.cfg.StreamOutput {
-		from = io.TeeReader(from, d.Output())
+		joiner.To = io.MultiWriter(joined, d.Output())
 	}
-	failure := provider.ReadStream(resp.Header, from, nil)
+	if resp.Header.Get("Content-Encoding") != "" {
+		joiner.After = math.MaxInt
+	}
+	from := io.TeeReader(resp.Body, io.MultiWriter(raw, joiner))
+	_, costFollows := resp.Trailer[costHeader]
+	var closing *time.Timer
+	failure := r.Read(resp.Header, from, func(data []byte) {
+		if closing == nil && !costFollows && r.FromModel && string(data) == provider.StreamEnd {
+			closing = time.AfterFunc(closeWait, abort)
+		}
+	})
 	var err error
-	if _, costFollows := resp.Trailer[costHeader]; costFollows || failure == nil && f.cfg.StreamOutput {
+	switch {
+	case closing != nil:
+		closing.Stop()
+	case costFollows || failure == nil && f.cfg.StreamOutput:
 		_, err = io.Copy(io.Discard, from)
-	} else if failure == nil {
-		_, err = io.Copy(io.Discard, io.LimitReader(from, int64(kept.room)))
+	case failure == nil:
+		needed := f.cfg.MaxResult - len(raw.bytes)
+		if f.cfg.Next != nil {
+			needed = raw.room
+		}
+		_, err = io.Copy(io.Discard, io.LimitReader(from, int64(needed)))
 		_, _ = io.CopyN(io.Discard, from, maxDiscardBytes) // on an error, the connection is just not reused
 	}
 	if failure == nil && err != nil {
 		failure = &provider.Failure{Err: fmt.Errorf("read answer: %w", err)}
 	}
-	return kept.bytes, failure
+	joiner.Flush()
+	if r.body = raw.bytes; raw.room == 0 || f.cfg.StreamOutput { // followers compare the result with the output
+		r.body = joined.bytes
+	}
+	return r, failure
 }
 
 // prefixWriter keeps the first bytes that are written to it.
@@ -65,7 +96,7 @@ type serviceDownError struct{ error }
 func (e *serviceDownError) Unwrap() error { return e.error }
 
 // IsServiceDown reports whether an error from Handler means that the service is down: it returned 5xx, no
-// response, or a stream that failed.
+// response, a 2xx without an answer or one of Config.FallbackStatus, or it has failed the packet repeatedly.
 func IsServiceDown(err error) bool {
 	return errors.As(err, new(*serviceDownError))
 }

@@ -1,0 +1,100 @@
+package provider
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Answer describes the body of a 2xx response. [Answer.Read] updates it as the body arrives.
+type Answer struct {
+	// FromModel is true once the body has the form of a model's answer.
+	FromModel bool
+	// Asked is set by the caller, if the body must be a model's answer: see [AskedModel].
+	Asked bool
+
+	events, lines        bool    // the body is a stream of server-sent events, or of JSON lines
+	input, output, total float64 // tokens
+}
+
+var (
+	modelPath  = regexp.MustCompile(`/chat/completions$|/v1/(completions|responses|embeddings)$|:(streamG|g)enerateContent$`)
+	sharedPath = regexp.MustCompile(`/v1/messages$|/api/(chat|generate)$`) // other services have these too
+	modelStart = regexp.MustCompile(`"object": ?"(chat\.completion|text_completion|response|embedding)"|"role": ?"assistant"`)
+	pageStart  = regexp.MustCompile(`(?i)^<(!doctype html|html|head|body)`)
+)
+
+// AskedModel reports whether resp must have a model's answer. request is the body that was sent.
+func AskedModel(resp *http.Response, request []byte) bool {
+	switch path := resp.Request.URL.Path; {
+	case resp.StatusCode != http.StatusOK:
+		return false
+	case modelPath.MatchString(path):
+		return true
+	case resp.ContentLength == 0 && !strings.Contains(resp.Header.Get("Content-Type"), "json") && !sharedPath.MatchString(path):
+		return false // a user's own service may take a prompt, and only acknowledge it
+	}
+	var v struct{ Model, Messages, Prompt, Input json.RawMessage }
+	return bytes.Contains(request, []byte(`"model"`)) && json.Unmarshal(request, &v) == nil && v.Model != nil && len(v.Messages)+len(v.Prompt)+len(v.Input) > 0
+}
+
+// Tokens returns the usage that the provider has reported, or 0.
+func (a *Answer) Tokens() uint32 { return uint32(min(max(a.total, a.input+a.output), math.MaxUint32)) }
+
+// countTokens reads the usage in an event or a whole answer. The providers' counts are cumulative. Anthropic's
+// reads from its cache are left out, as in its rate limits.
+func (a *Answer) countTokens(v map[string]any) {
+	n := func(name string) float64 { count, _ := v[name].(float64); return count }
+	a.input = max(a.input, n("prompt_tokens"), n("input_tokens")+n("cache_creation_input_tokens"), n("prompt_eval_count"), n("tokens_evaluated"), n("prompt_n"))
+	a.output = max(a.output, n("completion_tokens"), n("output_tokens"), n("eval_count"), n("tokens_predicted"), n("predicted_n"))
+	a.total = max(a.total, n("total_tokens"), n("totalTokenCount"))
+	for _, name := range []string{"usage", "usageMetadata", "timings", "message", "response"} {
+		if inner, ok := v[name].(map[string]any); ok {
+			a.countTokens(inner)
+		}
+	}
+}
+
+// maxPlainBytes limits how much of a body that is no stream is examined. It exceeds the size of a result.
+const maxPlainBytes = 1<<20 + 1
+
+// readPlain examines a body that is no stream.
+func (s *stream) readPlain(from io.Reader) *Failure {
+	body, err := io.ReadAll(io.LimitReader(from, maxPlainBytes))
+	if err != nil {
+		return &Failure{Err: fmt.Errorf("read answer: %w", err)}
+	}
+	whole := len(body) < maxPlainBytes
+	body = bytes.TrimSpace(body)
+	var v map[string]any
+	cut := json.NewDecoder(bytes.NewReader(body)).Decode(&v) != nil && whole && bytes.HasPrefix(body, []byte("{"))
+	failed := s.inspect("", v)
+	s.FromModel = s.FromModel || s.Tokens() > 0 || modelStart.Match(body[:min(len(body), 1024)])
+	switch choices, hasChoices := v["choices"]; {
+	case failed && (s.Asked || s.FromModel || isOnlyError(v)):
+		f := reportedError("the response has an error instead of an answer", body)
+		if f.Cause == Unclear && slices.Contains([]string{"400", "413", "422"}, fmt.Sprint(parseError(body).Code)) {
+			f.Cause = Rejected
+		}
+		return f
+	case s.Asked && (len(body) == 0 || cut || pageStart.Match(body) || hasChoices && !isSet(choices)):
+		return &Failure{Err: quote("the response lacks the model's answer; check the URL and any proxy", body), fromProvider: true}
+	}
+	return nil
+}
+
+// isOnlyError reports whether v has a provider's error object, and no other content.
+func isOnlyError(v map[string]any) bool {
+	e, _ := v["error"].(map[string]any)
+	isContent := func(name string) bool {
+		return !slices.Contains([]string{"error", "type", "id", "request_id", "user_id"}, name)
+	}
+	return e["message"] != nil && (e["code"] != nil || e["type"] != nil) && !slices.ContainsFunc(slices.Collect(maps.Keys(v)), isContent)
+}

@@ -1,0 +1,87 @@
+package provider_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"github.com/waystation/waystation/client/provider"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+func TestEveryProvidersUsage(t *testing.T) {
+	for _, body := range []string{
+		`{"usage":{"prompt_tokens":10,"completion_tokens":20,"total_tokens":30}}`,
+		`{"type":"response.completed","response":{"usage":{"input_tokens":10,"output_tokens":20}}}`,
+		`{"type":"message","usage":{"input_tokens":4,"cache_creation_input_tokens":6,"cache_read_input_tokens":99,"output_tokens":20}}`,
+		`{"message":{"usage":{"input_tokens":10,"output_tokens":1}}}` + "\n\ndata: " + `{"usage":{"output_tokens":20}}`,
+		`{"model":"s","created_at":"","done":true,"prompt_eval_count":10,"eval_count":20}`,
+		`{"stop":true,"tokens_evaluated":10,"tokens_predicted":20,"timings":{"prompt_n":1,"predicted_n":20}}`,
+		`{"timings":{"prompt_n":10,"predicted_n":20}}`,
+		`{"usageMetadata":{"totalTokenCount":30},"usage":{"total_tokens":-1,"input_tokens":"x"}}`,
+	} {
+		for _, prefix := range []string{"data: ", ""}[:2-strings.Count(body, "data: ")] {
+			var a provider.Answer
+			if f := a.Read(nil, strings.NewReader(prefix+body), nil); f != nil || a.Tokens() != 30 {
+				t.Errorf("%s%s: %d tokens, %v", prefix, body, a.Tokens(), f)
+			}
+		}
+	}
+}
+
+func join(body string) string {
+	var out strings.Builder
+	j, h := provider.Joiner{To: &out, Answer: &provider.Answer{FromModel: true}}, http.Header{"Content-Type": {"text/event-stream"}}
+	if strings.HasPrefix(body, "{") {
+		h.Set("Content-Type", "application/x-ndjson")
+	}
+	j.Answer.Read(h, io.TeeReader(iotest.OneByteReader(strings.NewReader(body)), &j), nil)
+	j.Flush()
+	return out.String()
+}
+
+// In each chunk, @ stands for its text, and # for its number.
+func TestWhichChunksAreJoined(t *testing.T) {
+	for chunk, joins := range map[string]bool{
+		`data: {"created":#,"choices":[{"delta":{"content":"","reasoning":"@","reasoning_content":"@"}}],"obfuscation":"#"}` + "\n\n": true,
+		"event: content_block_delta\r\n" + `data: {"index":1,"delta":{"partial_json":"@"}}` + "\r\n\r\n":                              true,
+		`data: {"sequence_number": #, "delta": "@", "logprobs": []}` + "\n\n":                                                         true,
+		`{"created_at":"#","message":{"content":"@"}}` + "\n":                                                                         true,
+		`{"function":{"name":"write","arguments":{"content":"@"}}}` + "\n":                                                            false,
+		`data: {"choices":[{"index":#,"delta":{"content":"@"}}]}` + "\n\n":                                                            false,
+	} {
+		with := func(text, n string) string { return strings.NewReplacer("@", text, "#", n).Replace(chunk) }
+		body := with("a", "1") + with("b", "2")
+		testkit.Equal(t, chunk, join(body), map[bool]string{true: with("ab", "2"), false: body}[joins])
+		body = with("a", "1") + with(strings.Repeat("long", 5000), "2") + with("b", "3")
+		testkit.Equal(t, "a large chunk is unchanged", join(body) == body, true)
+	}
+}
+
+// A reader assembles the same texts from the joined stream.
+func FuzzJoin(f *testing.F) {
+	f.Add(`a|\|"|é||"content":"x|$1|` + "\n\n|id: 1|b|c")
+	f.Fuzz(func(t *testing.T, texts string) {
+		join(texts)
+		(&provider.Answer{Asked: true}).Read(nil, strings.NewReader(texts), nil)
+		var body strings.Builder
+		for i, text := range strings.Split(texts, "|") {
+			delta := map[string]string{"content": "", "reasoning": ""}
+			delta[[]string{"content", "reasoning"}[i/3%2]] = text
+			fmt.Fprintf(&body, "data: %s\n\n", testkit.Must(json.Marshal(delta)))
+		}
+		assemble := func(stream string) (all [2]string) {
+			for _, event := range testkit.Must(readEvents(strings.NewReader(stream))) {
+				var delta struct{ Content, Reasoning string }
+				testkit.NoError(t, json.Unmarshal([]byte(event), &delta))
+				all = [2]string{all[0] + delta.Content, all[1] + delta.Reasoning}
+			}
+			return all
+		}
+		testkit.Equal(t, "texts", assemble(join(body.String())), assemble(body.String()))
+	})
+}
