@@ -252,7 +252,7 @@ choose_id() {
 
 conclude() { # EXIT_CODE of waystation
 	case $1:$state in
-	[05]:*) finish 0 passed "the group $group has passed the change" ;; # 5: only its output is truncated
+	0:*) finish 0 passed "the group $group has passed the change" ;;
 	2:*) misconfigured 'a setting is wrong: see the message above' ;;
 	3:*) finish 3 unreachable 'no node answered: check WAYSTATION_ADDR, TLS and the network of the runner, then run the job again' ;;
 	4:*) finish 4 superseded 'a newer change has replaced this one, which was not checked: see the job of the newer change' ;;

@@ -30,7 +30,6 @@ const (
 	exitUsage       = 2
 	exitUnreachable = 3
 	exitSuperseded  = 4 // call and result: the packet is finished, and its successor has the result
-	exitTruncated   = 5 // --follow: the packet is done, but the end of its output is missing
 )
 
 // Streams are a command's input, output and environment. Tests replace them and so need no process.
@@ -228,8 +227,6 @@ func Main(ctx context.Context, s Streams, args []string) int {
 	code := exitFailure
 	if errors.As(err, new(*client.SupersededError)) {
 		code = exitSuperseded
-	} else if errors.Is(err, errTruncated) {
-		code = exitTruncated
 	}
 	switch {
 	case err == nil:

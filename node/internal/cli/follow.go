@@ -19,10 +19,9 @@ func followFlag(fs *pflag.FlagSet) *bool {
 
 // follower prints a packet's live output.
 type follower struct {
-	cmd       *invocation
-	started   bool
-	truncated bool   // the latest attempt's output
-	shown     []byte // of the latest attempt; the node limits its size
+	cmd     *invocation
+	started bool
+	shown   []byte // of the latest attempt; the node limits its size
 }
 
 // outputLine is a line of --follow with --output json. The last line is the result, as without --follow.
@@ -42,10 +41,6 @@ func (f *follower) follow(events iter.Seq2[client.OutputEvent, error]) (*client.
 		if err := f.print(&e); err != nil {
 			return nil, err
 		}
-		if e.Start {
-			f.started, f.truncated, f.shown = true, false, f.shown[:0]
-		}
-		f.truncated, f.shown = f.truncated || e.Truncated, append(f.shown, e.Data...)
 	}
 	return nil, errors.New("the output ended before the packet was finished: follow it again")
 }
@@ -64,9 +59,11 @@ func (f *follower) print(e *client.OutputEvent) error {
 		if f.started {
 			f.note(fmt.Sprintf("attempt %d starts over: the output above is from an attempt that did not finish", e.Attempt))
 		}
+		f.started, f.shown = true, f.shown[:0]
 	case e.Truncated:
 		f.note("the live output is truncated: the worker wrote more than is stored, or it was erased or has expired")
 	default:
+		f.shown = append(f.shown, e.Data...)
 		if _, err := cmd.Out.Write(e.Data); err != nil {
 			return fmt.Errorf("write output: %w", err)
 		}
@@ -81,30 +78,19 @@ func (f *follower) note(text string) {
 }
 
 func (f *follower) endLine() {
-	if !f.cmd.json() && len(f.shown) > 0 && !bytes.HasSuffix(f.shown, []byte("\n")) {
+	if len(f.shown) > 0 && !bytes.HasSuffix(f.shown, []byte("\n")) {
 		fmt.Fprintln(f.cmd.Err)
 	}
 }
 
-var errTruncated = errors.New("the packet is done, but its output is truncated, and no result has the rest: let the worker write at most 1 MiB")
-
 // showResult is like the function of that name, but leaves out the part of the result that the live output has shown.
-// It fails if the output is truncated and the result adds nothing to it.
 func (f *follower) showResult(x *client.PacketResult) error {
-	err := f.showRest(x)
-	if err == nil && f.truncated && bytes.HasPrefix(f.shown, x.Value) {
-		return errTruncated
-	}
-	return err
-}
-
-func (f *follower) showRest(x *client.PacketResult) error {
 	var fallback struct {
 		PrimaryError string `json:"primary_error"`
 	}
 	rest := *x
 	switch {
-	case len(f.shown) == 0 || f.cmd.json():
+	case len(f.shown) == 0:
 	case x.State != client.ResultDone:
 		f.endLine()
 	case bytes.HasPrefix(f.shown, x.Value): // also without a result

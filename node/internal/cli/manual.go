@@ -46,7 +46,7 @@ The settings of waystation.service.
 .I /var/lib/waystation
 Its data folder.
 .SH EXIT STATUS
-0 success, 1 refused or failed, 2 usage error, 3 no node could be reached, 4 the packet of call or result was superseded, 5 its live output is truncated.
+0 success, 1 refused or failed, 2 usage error, 3 no node could be reached, 4 the packet of call or result was superseded.
 .SH EXAMPLES
 Start a node, send a packet, and process it:
 .PP

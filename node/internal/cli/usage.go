@@ -26,7 +26,7 @@ func usage() string {
 	}
 	b.WriteString("Each flag below can also be set by a variable (--data-dir: WAYSTATION_DATA_DIR) or in the\n")
 	b.WriteString("--config file (data-dir: DIR). A flag overrides its variable, and a variable overrides the file.\n")
-	b.WriteString("Exit codes: 0 success, 1 refused or failed, 2 usage error, 3 no node could be reached,\n4 the packet of call or result was superseded, 5 its live output is truncated.\n\n")
+	b.WriteString("Exit codes: 0 success, 1 refused or failed, 2 usage error, 3 no node could be reached,\n4 the packet of call or result was superseded.\n\n")
 	b.WriteString(config.Usage())
 	return b.String()
 }

@@ -33,14 +33,14 @@ func (o *forwardOptions) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&o.config.Fallback, add("fallback"), "", "POST a packet to `URL` if --forward gives no response, a 5xx or an answer that fails, if it fails the packet twice, and while the --breaker is open")
 	fs.Var(&o.config.FallbackStatus, add("fallback-status"), "comma-separated `LIST` of further statuses, such as 402,429, after which --fallback gets the packet at once")
 	fs.StringArrayVar(&o.fallbackHeaders, add("fallback-header"), nil, "like --header, but send `HEADER` to --fallback, which then gets no --header except Content-Type")
-	fs.StringVar(&o.config.UsageCost, add("usage-cost"), o.config.UsageCost, "`MODE` for charging the tokens that a model reports to the group's budget: always, never, or auto: if the sender gave no cost")
+	fs.BoolVar(&o.config.UsageCost, add("usage-cost"), false, "charge the tokens that a model reports to the group's budget")
 	fs.StringVar(&o.secretFile, add("secret-file"), "", "`FILE` of keys that sign the requests as Standard Webhooks, one per line: whsec_… or base64")
 	fs.StringArrayVar(&o.headers, add("header"), nil, "send `HEADER` ('Name: value') with each request, or the lines of @FILE; repeatable. A Content-Type applies only to packets without their own")
 	fs.IntVar(&o.config.MaxHeaders, add("max-headers"), o.config.MaxHeaders, "limit a request's headers to `N` bytes; metadata that does not fit is left out and counted in Waystation-Metadata-Omitted")
 	fs.Var(&o.config.Retry, add("retry-status"), "comma-separated `LIST` of statuses (or 3xx, 4xx) that are retried and count for --breaker")
 	fs.DurationVar(&o.config.OutageGrace, add("outage-grace"), o.config.OutageGrace, "charge no attempt for `DURATION` while a failure may be either an outage or a bad packet")
 	fs.BoolVar(&o.exitWhenGone, add("exit-when-gone"), false, "exit with code 1 once the service responds with 410 Gone")
-	fs.IntVar(&o.config.MaxResult, add("max-result"), o.config.MaxResult, "store up to `N` bytes of a 2xx response as the packet's result, at most 1048576; a model's answer is never cut, and may have 1048576 unless this flag is given")
+	fs.IntVar(&o.config.MaxResult, add("max-result"), o.config.MaxResult, "store up to `N` bytes of a 2xx response as the packet's result, at most 1048576; without this flag, a model's answer is never cut")
 	fs.IntVar(&p.KeepMin, add("connections-min"), p.KeepMin, "once opened, keep `N` connections to a service until the worker exits")
 	fs.IntVar(&p.KeepMax, add("connections-max"), p.KeepMax, "keep up to `N` connections open, as long as each is used at least every 90s")
 	fs.IntVar(&p.Burst, add("connections-burst"), p.Burst, "open up to `N` more connections, each closed after one request")
@@ -65,9 +65,7 @@ func (o *forwardOptions) firstGivenFlag(fs *pflag.FlagSet) string {
 // run runs a worker that posts its packets.
 func (o *forwardOptions) run(ctx context.Context, cmd *invocation, work *workOptions) (err error) {
 	o.config.Group, o.config.Timeout, o.config.HoldGroup, o.config.StreamOutput = work.group, work.timeout, work.holdGroup, work.streamOutput
-	if cmd.Changed("max-result") {
-		o.config.MaxAnswer = o.config.MaxResult
-	}
+	o.config.WholeAnswers = !cmd.Changed("max-result")
 	o.config.Warn = func(d *client.Delivery, text string) {
 		fmt.Fprintf(cmd.Err, "waystation: %s #%d: %s\n", printable(d.RepoID), d.Sequence, text)
 	}

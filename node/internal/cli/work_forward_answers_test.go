@@ -21,13 +21,13 @@ func TestAModelsAnswerIsWholeOrDead(t *testing.T) {
 	viaFallback := "--forward http://" + unusedAddr(t) + " --fallback"
 	for i, x := range []struct {
 		chunks, width int
-		flags, dead   string
+		flags, says   string
 	}{
 		{500, 1, "--forward", ""},
 		{6000, 1, "--forward", ""},
 		{6000, 1, "--stream-output --forward", ""},
 		{4500, 1, viaFallback, ""}, // it fits only without the fallback's envelope
-		{500, 1, "--max-result 65536 --forward", "--max-result"},
+		{500, 1, "--max-result 65536 --forward", "probably truncated"},
 		{20, 60_000, "--forward", "shorter answer"},
 		{20, 60_000, viaFallback, "shorter answer"},
 	} {
@@ -37,7 +37,7 @@ func TestAModelsAnswerIsWholeOrDead(t *testing.T) {
 		for _, follow := range []string{" --follow", ""} {
 			r := line(t, "x", "call --id a --repo "+g+" --group "+g+follow)
 			whole := r.code == exitOK && r.err == "" && strings.Count(r.out, "~") == x.chunks && strings.HasSuffix(r.out, "[DONE]\n\n")
-			if whole != (x.dead == "") || !strings.Contains(r.err, x.dead) || whole && len(answer.Body) <= maxResultBytes && r.out != answer.Body {
+			if whole != (x.says == "") || !strings.Contains(r.err, x.says) || whole && len(answer.Body) <= maxResultBytes && r.out != answer.Body {
 				t.Errorf("%+v%s: exit code %d, %d bytes, %s", x, follow, r.code, len(r.out), r.err)
 			}
 		}
@@ -49,10 +49,10 @@ func TestNoCutIsSilent(t *testing.T) {
 	mustRun(t, "", "group", "create", "g")
 	page := fakemodel.Response{Status: 200, Body: strings.Repeat("x", maxResultBytes+1)}
 	w := startCommand(t, "work", "--group", "g", "--stream-output", "--forward", serveForward(t, page.ServeHTTP))
-	for flags, code := range map[string]int{"": exitOK, "--follow": exitTruncated, "--follow --output json": exitTruncated} {
+	for _, flags := range []string{"", "--follow", "--follow --output json"} {
 		r := line(t, "x", "call --repo r --group g --id a "+flags)
 		r.out = ""
-		r.says(t, code, "truncated")
+		r.says(t, exitOK, "truncated")
 	}
 	w.stop().says(t, exitOK, "r #1: the result is truncated", "--max-result")
 }
@@ -60,16 +60,16 @@ func TestNoCutIsSilent(t *testing.T) {
 func TestUsageIsTheCost(t *testing.T) {
 	startNode(t)
 	url := serveForward(t, fakemodel.Response{Status: 200, Body: `{"choices":[{"finish_reason":"stop"}],"usage":{"total_tokens":500}}`}.ServeHTTP)
-	for mode, want := range map[string]uint32{"auto": 500, "never": 0} {
+	for mode, want := range map[string]uint32{"true": 500, "false": 0} {
 		n := startScripted(t)
 		sent := n.deliver("r")
-		mustRun(t, "", "work", "--group", "g", "--max", "1", "--addr", n.addr, "--forward", url, "--usage-cost", mode)
+		mustRun(t, "", "work", "--group", "g", "--max", "1", "--addr", n.addr, "--forward", url, "--usage-cost="+mode)
 		_, settled := sent.read()
 		testkit.Equal(t, mode, settled[0].GetCost(), want)
 	}
 	// The budget has room for each packet only if the earlier ones were charged 7 and 500.
 	mustRun(t, "", "group", "create", "g", "--budget", "1000/h")
-	for _, x := range []struct{ cost, flags, log string }{{"7", "", "--usage-cost always"}, {"993", "--usage-cost always", ""}, {"493", "", "cost of 493"}} {
+	for _, x := range []struct{ cost, flags, log string }{{"7", "", "--usage-cost"}, {"993", "--usage-cost", ""}, {"493", "", "cost of 493"}} {
 		mustRun(t, "x", "send", "--repo", "r", "--cost", x.cost)
 		line(t, "", "work --max 1 --group g --forward "+url+" "+x.flags).says(t, exitOK, x.log)
 	}

@@ -41,10 +41,10 @@ type Config struct {
 	Timeout time.Duration
 	// MaxResult limits how many bytes of a 2xx response become the result. The rest is dropped.
 	MaxResult int
-	// MaxAnswer replaces MaxResult for a model's answer, which is never cut.
-	MaxAnswer int
-	// UsageCost says when a model's usage is the packet's cost: always, never, or with auto if the sender gave none.
-	UsageCost string
+	// WholeAnswers exempts a model's answer from MaxResult.
+	WholeAnswers bool
+	// UsageCost makes a model's usage the packet's cost.
+	UsageCost bool
 	// Warn reports what the operator should know about a packet.
 	Warn func(d *client.Delivery, text string)
 	// HoldGroup makes a 429 or an outage of URL hold the whole group.
@@ -75,13 +75,11 @@ const (
 	maxConns       = 1 << 16
 )
 
-const usageAuto, usageAlways, usageNever = "auto", "always", "never"
-
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		Timeout: 30 * time.Second, MaxResult: 64 << 10, MaxHeaders: 15 << 10, Retry: defaultRetry(), OutageGrace: provider.DefaultGrace,
-		MaxAnswer: maxResultBytes, UsageCost: usageAuto, Warn: func(*client.Delivery, string) {},
+		WholeAnswers: true, Warn: func(*client.Delivery, string) {},
 		Pool: PoolConfig{KeepMin: 5, KeepMax: 20, Burst: 10, Wait: 30 * time.Second},
 	}
 }
@@ -95,7 +93,6 @@ func (c *Config) Validate() error {
 	}
 	errs = append(errs, cmp.Or(c.validateHeader(), c.forFallback().validateHeader()))
 	errs.AddIf(c.Fallback == "" && len(c.FallbackHeader)+len(c.FallbackStatus) > 0, "fallback: its headers and statuses require its URL")
-	errs.AddIf(c.UsageCost != usageAuto && c.UsageCost != usageAlways && c.UsageCost != usageNever, "usage cost: %q: want auto, always or never", c.UsageCost)
 	errs.AddIf(c.MaxHeaders < minHeaderBytes || c.MaxHeaders > maxHeaderBytes, "headers: %d bytes are not between %d and %d", c.MaxHeaders, minHeaderBytes, maxHeaderBytes)
 	p := c.Pool
 	errs.AddIf(c.Timeout <= 0, "timeout: %v must be positive", c.Timeout)

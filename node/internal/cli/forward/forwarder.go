@@ -18,7 +18,7 @@ type Forwarder struct {
 	service  *connPool
 	fallback *connPool // unused without Config.Fallback
 
-	warnNoUsage, warnOwnCost sync.Once
+	warnOfUsage sync.Once
 }
 
 // New returns a forwarder, or an error if cfg is invalid. Close closes its connections.

@@ -232,7 +232,6 @@ func TestConfig(t *testing.T) {
 		"fallback":         func(c *Config) { c.Fallback = "x" },
 		"timeout":          func(c *Config) { c.Timeout = 0 },
 		"result":           func(c *Config) { c.MaxResult = 1<<20 + 1 },
-		"usage":            func(c *Config) { c.UsageCost = "yes" },
 		"no fallback":      func(c *Config) { c.FallbackStatus = Statuses{"429"} },
 		"least":            func(c *Config) { c.Pool.KeepMin = 21 },
 		"no connection":    func(c *Config) { c.Pool = PoolConfig{Wait: 1} },
@@ -252,7 +251,7 @@ func TestConfig(t *testing.T) {
 
 func TestEveryFaultOfAConfigIsNamed(t *testing.T) {
 	cfg := Config{
-		URL: "a", Fallback: "b", Header: http.Header{"A": {"valid", "\n"}}, MaxHeaders: 1, Timeout: -2, MaxResult: -3, UsageCost: usageAuto,
+		URL: "a", Fallback: "b", Header: http.Header{"A": {"valid", "\n"}}, MaxHeaders: 1, Timeout: -2, MaxResult: -3,
 		Pool: PoolConfig{KeepMin: 5, KeepMax: 4, Burst: -6, Wait: -7},
 	}
 	want := `url: want http://… or https://…

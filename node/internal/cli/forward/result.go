@@ -9,24 +9,16 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// finish passes on the body of a successful response. It never stores a part of a model's answer.
+// finish passes on the body of a successful response.
 func (f *Forwarder) finish(d *client.Delivery, r *reply) error {
-	limit, fromModel, tooLarge := f.cfg.MaxResult, r.Asked || r.FromModel, len(r.body) > maxResultBytes
-	if fromModel {
-		limit = f.cfg.MaxAnswer
+	limit, tooLarge := f.cfg.MaxResult, len(r.body) > maxResultBytes
+	if f.cfg.WholeAnswers && (r.Asked || r.FromModel) {
+		if limit = maxResultBytes; tooLarge { // another attempt would cost as much again
+			return client.Dead(fmt.Errorf("%w: the model's answer has more than %d bytes: ask for a shorter answer, or store none with --max-result 0", client.ErrResultTooLarge, maxResultBytes))
+		}
 	}
-	switch {
-	case len(r.body) <= limit || limit == 0:
-		d.SetResult(r.body[:min(len(r.body), limit)])
-	case !fromModel:
-		d.SetResult(r.body[:limit])
+	if d.SetResult(r.body[:min(len(r.body), limit)]); len(r.body) > limit && limit > 0 {
 		f.cfg.Warn(d, fmt.Sprintf("the result is truncated to %d bytes: --max-result keeps up to %d, or with 0 no result", limit, maxResultBytes))
-	case tooLarge: // another attempt would cost as much again
-		return client.Dead(fmt.Errorf("%w: the model's answer has more than %d bytes: ask for a shorter answer, or store none with --max-result 0", client.ErrResultTooLarge, maxResultBytes))
-	case f.cfg.Next == nil && !f.cfg.StreamOutput:
-		return client.Dead(fmt.Errorf("%w: the model's answer has %d bytes: raise --max-result %d, or leave it out", client.ErrResultTooLarge, len(r.body), limit))
-	default:
-		f.cfg.Warn(d, "the model's answer is passed on, but is not stored as the result, because it exceeds --max-result")
 	}
 	if f.cfg.Next == nil {
 		return nil
@@ -40,14 +32,14 @@ func (f *Forwarder) reportCost(d *client.Delivery, resp *http.Response, r *reply
 	switch tokens := r.Tokens(); {
 	case err == nil:
 		d.SetCost(uint32(stated))
-	case f.cfg.UsageCost == usageNever, tokens == 0 && (failed || !r.FromModel):
+	case tokens == 0 && (failed || !r.FromModel || !f.cfg.UsageCost):
 	case tokens == 0:
-		f.warnNoUsage.Do(func() {
+		f.warnOfUsage.Do(func() {
 			f.cfg.Warn(d, `the model reported no usage: for a budget in tokens, add "stream_options":{"include_usage":true} to streamed requests`)
 		})
-	case f.cfg.UsageCost == usageAuto && d.Cost != 0:
-		f.warnOwnCost.Do(func() {
-			f.cfg.Warn(d, fmt.Sprintf("the model used %d tokens, but the sender's cost of %d is charged: if the budget is in tokens, give --usage-cost always", tokens, d.Cost))
+	case !f.cfg.UsageCost: // the budget may be in another unit
+		f.warnOfUsage.Do(func() {
+			f.cfg.Warn(d, fmt.Sprintf("the model used %d tokens, but a cost of %d is charged: if the group has a budget in tokens, give --usage-cost", tokens, max(d.Cost, 1)))
 		})
 	case failed: // the count may be incomplete
 		d.SetCost(max(tokens, d.Cost))
