@@ -67,8 +67,8 @@ func TestGitStatusFindsWhatInstallMends(t *testing.T) {
 	for _, fault := range [][2]string{
 		{"chmod -x .git/hooks/reference-transaction", "is not executable"},
 		{"echo : > .git/hooks/reference-transaction", "the hook of another program"},
-		{"git config core.hooksPath .husky", "core.hooksPath"},
-		{"git worktree add -q --detach linked", "linked/.husky/reference-transaction is missing"},
+		{"git config core.hooksPath .githooks", "core.hooksPath"},
+		{"git worktree add -q --detach linked", "linked/.githooks/reference-transaction is missing"},
 		{"git config waystation.program /gone", "cannot run the program"},
 		{"rm -r .git/waystation", "has no ledger"},
 	} {

@@ -31,12 +31,33 @@ waystation_is_push() {
 	esac
 }
 
-# With a relative core.hooksPath, a new worktree has no hooks. The creation of its branch is the last chance to say so.
+# Copies this hook into husky's folders in a new worktree. When `git worktree add` sets HEAD, that worktree is locked and still empty.
+waystation_prepare_worktree() {
+	case $ws_old in *[!0]*) return 0 ;; esac
+	[ "$waystation_hook" = reference-transaction ] || return 0
+	ws_common=.git
+	[ -d .git ] || ws_common=$(git rev-parse --git-common-dir)
+	for ws_lock in "$ws_common"/worktrees/*/locked; do
+		IFS= read -r ws_top <"${ws_lock%/*}/gitdir" || continue
+		case $ws_top in ../*) ws_top=${ws_lock%/*}/$ws_top ;; esac
+		ws_top=${ws_top%/.git}
+		[ "$(command -p ls -A "$ws_top")" = .git ] || continue
+		for ws_file in .husky/reference-transaction .husky/_/reference-transaction "$0"; do
+			case /$ws_file in //* | */../*) continue ;; */.husky/*) ;; *) continue ;; esac
+			command -p grep -q '^# >>> waystation hook' "$ws_file" && command -p mkdir -p "$ws_top/${ws_file%/*}" &&
+				command -p sed -n '1p; /^# >>> waystation hook/,/^# <<< waystation hook/p' "$0" >"$ws_top/$ws_file" && command -p chmod +x "$ws_top/$ws_file"
+		done
+	done
+}
+
+# Warns if a new worktree will have no hooks because core.hooksPath is relative. This runs when `git worktree add` creates a branch.
 waystation_warn_of_worktree() {
 	case $0 in /* | .git/* | hooks/*) return 0 ;; esac
 	case $ws_old in *[!0]*) return 0 ;; esac
 	ws_parent=$(command -p ps -o ppid= -p "$PPID" 2>/dev/null) || return 0
 	command -p ps -ww -o args= -p "$((ws_parent))" 2>/dev/null | command -p grep -Eq '^([^ ]*/)?git (.* )?worktree add ' || return 0
+	# From version 2.46, Git also runs this hook when it points HEAD to a branch, so waystation_prepare_worktree will run.
+	case "$(git version) /$0" in "git version 2."[23]?.* | "git version 2.4"[0-5].*) ;; */.husky/*) return 0 ;; esac
 	git -c help.autocorrect=never hook list reference-transaction 2>/dev/null | command -p grep -qx waystation ||
 		echo 'waystation: commits in the new worktree are not sent until you run "waystation git install" there' >&2
 }
@@ -50,6 +71,7 @@ waystation_send() {
 	while read -r ws_old ws_new ws_ref || return 0; do
 		case $ws_ref in
 		refs/heads/* | refs/tags/*) break ;;
+		HEAD) waystation_prepare_worktree 2>/dev/null || : ;;
 		refs/remotes/*) ;;
 		refs/*) # A mirror fetches thousands of refs, such as refs/pull/1/head, that are not sent.
 			ws_folder=${ws_ref#refs/}

@@ -222,12 +222,15 @@ func (r *Repository) Uninstall(ctx context.Context, s *Settings) (*Report, error
 	paths := []string{filepath.Join(r.GitDir, "hooks")}
 	for _, p := range places {
 		top := cmp.Or(p.worktree, r.GitDir)
-		paths = append(paths, filepath.Join(top, husky8Dir), filepath.Join(top, husky9Dir), p.dir)
+		paths = append(paths, filepath.Join(top, husky9Dir), p.dir)
 	}
 	var dirs []hookDir
 	for _, path := range append(paths, s.hookDirs...) {
-		if path, err := filepath.EvalSymlinks(path); err == nil && !slices.Contains(dirs, hookDir(path)) {
-			dirs = append(dirs, hookDir(path))
+		husky8 := strings.Replace(path, filepath.FromSlash(husky9Dir), husky8Dir, 1) // prepareForHusky writes into both folders
+		for _, path := range []string{husky8, path} {
+			if path, err := filepath.EvalSymlinks(path); err == nil && !slices.Contains(dirs, hookDir(path)) {
+				dirs = append(dirs, hookDir(path))
+			}
 		}
 	}
 	for _, d := range dirs {

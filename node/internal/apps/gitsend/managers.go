@@ -28,7 +28,12 @@ const (
 	huskyExclude = "\n# `waystation git uninstall` removes the next two lines.\n**/.husky/_/\n**/.husky/reference-transaction\n"
 )
 
-// prepareForManagers keeps the updates flowing if a hook manager is set up later, and warns where Git is too old for that.
+// prepareForManagers writes hooks where Git will look for them if a hook manager is set up later. Before Git 2.54, this protects only
+// against husky, so the report gets warnings. These alternatives were rejected:
+//   - A check in core.fsmonitor overrides the user's global monitor, and makes every `git status` rewrite the index.
+//   - Our own core.hooksPath makes pre-commit refuse to install.
+//   - A check in a rarely used hook does not survive simple-git-hooks, which deletes all hooks.
+//   - A nested repository in .husky/_ survives `git clean -x`, but husky's hooks then fail because node_modules is deleted.
 func (r *Repository) prepareForManagers(ctx context.Context, s *Settings, places []hookPlace, report *Report) error {
 	if err := r.configureHook(ctx); err != nil || r.runsConfiguredHook(ctx) {
 		return err
@@ -42,21 +47,33 @@ func (r *Repository) prepareForManagers(ctx context.Context, s *Settings, places
 		if strings.Contains(manifest, "simple-git-hooks") && !strings.Contains(manifest, `"preserveUnused": true`) {
 			report.notef(`simple-git-hooks deletes these hooks whenever it runs, unless its settings have "preserveUnused": true`)
 		}
-		if manifest == "" && !exists(filepath.Join(p.worktree, husky8Dir)) {
-			report.notef("after you set up husky or simple-git-hooks, commits are not sent until you install again")
-			continue
-		}
-		report.notef("with husky, install again after `git worktree add` and `git clean -x`, or commits in that worktree are not sent")
-		if p.dir == filepath.Join(p.worktree, husky9Dir) {
-			continue
-		}
-		if err := errors.Join(r.prepareForHusky(ctx, s, p.worktree), r.prepareForHusky(ctx, s, r.GitDir)); err != nil {
-			report.notef("if you set up husky later, install again: %v", err)
-		} else {
-			report.notef("%s has ignored copies of a hook, which Git runs once husky is set up", filepath.Join(p.worktree, husky8Dir))
+		report.notef("with husky, install again after `git clean -x`, and check the status after `git worktree add`")
+		for _, project := range huskyProjects(ctx, p.worktree) {
+			if p.dir == filepath.Join(project, husky9Dir) {
+				continue
+			}
+			if err := errors.Join(r.prepareForHusky(ctx, s, project), r.prepareForHusky(ctx, s, r.GitDir)); err != nil {
+				report.notef("if you set up husky later, install again: %v", err)
+			} else {
+				report.notef("%s has ignored copies of a hook, which Git runs if you set up husky", filepath.Join(project, husky8Dir))
+			}
 		}
 	}
 	return nil
+}
+
+// huskyProjects returns the folders in which husky may be set up: the worktree's top, and each subfolder with a tracked .husky folder.
+func huskyProjects(ctx context.Context, worktree string) []string {
+	projects := []string{worktree}
+	files, _ := gitIn(ctx, worktree, "ls-files", "-z", "--", "*/.husky/*").Output() // after an error, only the top is prepared
+	for file := range strings.SplitSeq(string(files), "\x00") {
+		project, _, found := strings.Cut(file, "/.husky/")
+		path := filepath.Join(worktree, project)
+		if resolved, _ := filepath.EvalSymlinks(path); found && resolved == path { // skip links, and folders outside a sparse checkout
+			projects = append(projects, path)
+		}
+	}
+	return slices.Compact(projects)
 }
 
 // configureHook adds the hook to Git's configuration. Git ignores the setting before version 2.54.

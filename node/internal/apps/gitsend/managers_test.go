@@ -47,10 +47,10 @@ func TestPushesAreSentAfterGitoliteHasReplacedTheHook(t *testing.T) {
 
 func TestCommitsAreSentAfterHuskyWasSetUp(t *testing.T) {
 	s := newSandbox(t)
-	s.sh("git init -q work; echo {} > work/package.json")
+	s.sh("git init -q work")
 	before := s.snapshot("work")
 	s.install("work")
-	testkit.Equal(t, "what Git sees", s.sh("git -C work status --porcelain"), "?? package.json")
+	testkit.Equal(t, "what Git sees", s.sh("git -C work status --porcelain"), "")
 	s.uninstall("work")
 	testkit.Equal(t, "files", s.snapshot("work"), before)
 
@@ -62,22 +62,48 @@ func TestCommitsAreSentAfterHuskyWasSetUp(t *testing.T) {
 // withoutConfiguredHook makes every Git behave like one before 2.54.
 const withoutConfiguredHook = "git config hook.waystation.enabled false"
 
-func TestNewWorktreeWithoutHooksIsReportedAndInstallLeavesItClean(t *testing.T) {
+func TestNewWorktreeGetsTheHookOrAWarning(t *testing.T) {
 	for name, husky := range map[string]string{"husky 8": husky8, "husky 9": husky9} {
 		t.Run(name, func(t *testing.T) {
 			s := newSandbox(t)
 			s.sh("git init -q work; cd work; commit a; " + withoutConfiguredHook)
-			s.contains(s.install("work"), "after you set up husky")
+			s.contains(s.install("work"), "older than 2.54")
 			testkit.Equal(t, "with shared hooks", s.sh("cd work; git worktree add -q ../early; "+husky), "")
-			s.contains(s.install("work"), "git worktree add")
 			testkit.Equal(t, "a plain branch", s.sh("cd work; git branch plain # git worktree add x"), "")
-			s.contains(s.sh("git -C work worktree add -q ../linked"), "waystation git install")
-			s.install("linked")
+			warning := s.sh("git -C work worktree add -q ../linked")
+			testkit.Equal(t, "warned", warning != "", s.sh("find linked -name reference-transaction") == "")
+			if warning != "" { // Git is older than 2.46
+				s.contains(warning, "waystation git install")
+				s.install("linked")
+			}
 			testkit.Equal(t, "untracked files", s.sh("git -C work status -s; git -C linked status -s"), "")
 			s.sh("cd linked; commit b")
 			s.contains(story(s.packets("work")), "linked:b")
 		})
 	}
+}
+
+func TestDetachedWorktreeGetsTheHook(t *testing.T) {
+	s := newSandbox(t)
+	s.sh("git init -q work; cd work; commit a; " + withoutConfiguredHook)
+	s.install("work")
+	got := s.sh("cd work; git worktree add -q --detach ../early; cd ../early; " + husky9 + `
+		git worktree add -q --detach ../late; cd ../late; git switch -qc topic; commit b; git ls-files`)
+	testkit.Equal(t, "tracked files", got, "a\nb")
+	testkit.Equal(t, "packets", story(s.packets("work")), "topic:a topic:b")
+	s.uninstall("work")
+	testkit.Equal(t, "remaining hooks", s.sh("find . -name reference-transaction"), "")
+}
+
+func TestCommitsAreSentAfterHuskyWasSetUpInASubfolder(t *testing.T) {
+	s := newSandbox(t)
+	s.sh("git init -q work; cd work; echo : | script web/.husky/pre-commit; commit a; " + withoutConfiguredHook)
+	before := s.snapshot("work/web")
+	s.install("work")
+	s.sh("cd work; git config core.hooksPath web/.husky; commit b; git config core.hooksPath web/.husky/_; commit c")
+	testkit.Equal(t, "packets", story(s.packets("work")), "main:b main:c")
+	s.uninstall("work")
+	testkit.Equal(t, "files", s.snapshot("work/web"), before)
 }
 
 func TestInstallWarnsOfSimpleGitHooks(t *testing.T) {
