@@ -21,7 +21,7 @@ func (s *Sender) Sync(ctx context.Context, makeRoom func() error) (held int, err
 
 // Backfill sends the updates that the hooks have missed, and then the history of each ref that existed at the
 // installation. It can be interrupted, and continues at the next call. makeRoom is called when the outbox is full,
-// and after every thousand packets, so that the hooks find room. No hook waits for it.
+// and after every thousand packets, so that the outbox has space for the hooks' packets. makeRoom does not block the hooks.
 func (s *Sender) Backfill(ctx context.Context, makeRoom func() error) error {
 	soon, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -54,7 +54,7 @@ type backfill struct {
 	packets  int
 }
 
-// withRoom changes the ledger with f. While the outbox is full, withRoom waits for space and retries. It gives up if
+// withRoom calls f with the ledger locked. While the outbox is full, withRoom waits for space and retries. It gives up if
 // waiting does not help, for example because a packet is larger than the outbox.
 func (b *backfill) withRoom(ctx context.Context, f func() error) error {
 	for fruitless := 0; ; fruitless++ {
@@ -73,9 +73,9 @@ func (b *backfill) withRoom(ctx context.Context, f func() error) error {
 }
 
 // refsInOrder returns the refs whose history must be sent. A ref whose backfill was interrupted is first, because its
-// updates are held back. The branch of HEAD is next, so that it gets the shared commits. Other branches precede the tags.
+// updates are held back. The branch of HEAD is next, so that shared commits are sent as its history. Other branches precede the tags.
 func (b *backfill) refsInOrder(ctx context.Context) ([]string, error) {
-	head, _ := b.repo.git(ctx, "symbolic-ref", "--quiet", "HEAD") // it fails if HEAD is detached
+	head, _ := b.repo.git(ctx, "symbolic-ref", "--quiet", "HEAD") // the command fails if HEAD is detached
 	rank := func(name string) int {
 		return slices.Index([]bool{b.ledger.refs[name].cursor != "", name+"\n" == head, isBranch(name), true}, true)
 	}
@@ -151,7 +151,7 @@ func (b *backfill) sendStep(ctx context.Context, name, id, base string) error {
 			return err
 		}
 	}
-	// Build the packet without the ledger's lock, so that hooks that poll for the lock can take it.
+	// Build the packet without the ledger's lock, so that waiting hooks can take the lock meanwhile.
 	p, err := b.packetFor(ctx, change{update{ref: name, id: id}, b.ledger.refs[name].sent}, func(*commit) (string, error) { return base, nil })
 	if err != nil {
 		return err

@@ -58,7 +58,7 @@ func TestUpdatesDuringABackfillFollowTheHistory(t *testing.T) {
 	testkit.IsError(t, "backfill", s.backfill("work", 1, away), errAway)
 	s.sh("cd work; commit f")
 	testkit.NoError(t, s.backfill("work", 2, func() error {
-		s.sh("cd work; test -e g || commit g") // it would hang if the backfill kept the ledger locked
+		s.sh("cd work; test -e g || commit g") // this commit would hang if the backfill kept the ledger locked
 		return nil
 	}))
 	testkit.Equal(t, "packets", story(s.packets("work")), "main:a main:b main:c main:d main:f main:g")

@@ -17,11 +17,11 @@ const (
 	backfillMark = " backfill"
 )
 
-// commitSet records the commits that were sent, whose trees the workers therefore have. The file has one commit per
+// commitSet records the sent commits, which can be the base of a later diff. The file has one commit per
 // line, and is read only for a new ref. The file is not synced, because a lost line only makes a later diff larger.
 type commitSet struct {
 	dir        string
-	backfilled map[string]bool // has a key for every commit; nil until it is loaded
+	backfilled map[string]bool // for each sent commit, whether a backfill sent it; nil before load
 }
 
 func (c *commitSet) load() error {
@@ -75,7 +75,7 @@ func (s *Sender) baseFor(ctx context.Context, old string, to *commit) (string, e
 	if err := s.commits.load(); err != nil || s.commits.has(to.id) {
 		return to.id, err
 	}
-	// The history from before the installation counts as known: --boundary prints its commits with a dash.
+	// Assume that workers have the commits from before the installation. With --boundary, Git prefixes those commits with a dash.
 	var revisions strings.Builder
 	revisions.WriteString(to.id + "\n")
 	for _, state := range s.ledger.refs {
@@ -95,9 +95,9 @@ func (s *Sender) baseFor(ctx context.Context, old string, to *commit) (string, e
 }
 
 // relatedBranch returns the last commit sent for the main branch, if it shares history with the given commit. The
-// result is the base for a ref that branches off between the commits of the main branch's first push.
+// result is the fallback base for a new ref if none of the ref's ancestors had a packet of its own.
 func (s *Sender) relatedBranch(ctx context.Context, id string) (string, error) {
-	head, _ := s.repo.git(ctx, "symbolic-ref", "--quiet", "HEAD") // it fails if HEAD is detached
+	head, _ := s.repo.git(ctx, "symbolic-ref", "--quiet", "HEAD") // the command fails if HEAD is detached
 	for _, name := range []string{strings.TrimSuffix(head, "\n"), "refs/heads/main", "refs/heads/master"} {
 		if sent := s.ledger.refs[name].sent; !isZero(sent) {
 			if _, err := s.repo.git(ctx, "merge-base", sent, id); err == nil {
@@ -108,7 +108,7 @@ func (s *Sender) relatedBranch(ctx context.Context, id string) (string, error) {
 	return "", ctx.Err()
 }
 
-// walk lists the commits that revisions select, newest first, until it has found a known one.
+// walk lists commits with git rev-list, newest first. It stops at the first commit for which the callback returns true.
 func (r *Repository) walk(ctx context.Context, revisions string, known func(string) bool, flags ...string) (passed []string, found string, err error) {
 	cmd := r.command(ctx, revisions, append([]string{"rev-list", "--ignore-missing", "--stdin"}, flags...)...)
 	err = stream(cmd, func(out io.Reader) (bool, error) {

@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/node/internal/apps/gitsend"
 )
 
-// checkOut acts as `work --checkout` without an origin. It returns what a script prints for each packet, joined by commas.
+// checkOut imitates `work --checkout` without an origin. It runs the script for each packet, and joins the outputs with commas.
 func (s *sandbox) checkOut(name, script string) string {
 	s.Helper()
 	cache := testkit.Must(checkout.Open(s.Context(), filepath.Join(s.dir, "cache"), "default", ""))

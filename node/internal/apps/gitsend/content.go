@@ -12,8 +12,8 @@ import (
 
 var errTooLarge = errors.New("the change is larger than a packet")
 
-// Git compresses or compares a whole file before it prints the file's diff, so the limit on the output can
-// take minutes to act. A diff that is not done after slowDiff is given up if it has a file above hugeFile.
+// Git compresses or compares a whole file before it prints the file's diff, so reaching the output limit can
+// take minutes. A diff that still runs after slowDiff is therefore cancelled if a changed file is larger than hugeFile.
 // Looking for such files first would cost every push two more processes.
 const (
 	slowDiff = time.Second
@@ -60,7 +60,7 @@ func (r *Repository) checkFileSizes(ctx context.Context, from, to string) error 
 	}
 	var ids strings.Builder
 	for line := range strings.Lines(changes) {
-		if f := strings.Fields(line); len(f) > 3 { // two modes, then two ids
+		if f := strings.Fields(line); len(f) > 3 { // the line starts with two file modes and two object ids
 			ids.WriteString(f[2] + "\n" + f[3] + "\n")
 		}
 	}
@@ -91,7 +91,7 @@ func (r *Repository) bundle(ctx context.Context, from string, to ref, limit int6
 	return append([]byte(header), pack...), nil
 }
 
-// readAtMost returns the output of cmd, or errTooLarge as soon as it has more than limit bytes.
+// readAtMost returns the output of cmd, or errTooLarge as soon as the output exceeds the limit in bytes.
 func readAtMost(cmd *exec.Cmd, limit int64) (content []byte, err error) {
 	err = stream(cmd, func(out io.Reader) (_ bool, err error) {
 		if content, err = io.ReadAll(io.LimitReader(out, limit+1)); int64(len(content)) > limit {

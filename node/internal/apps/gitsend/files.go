@@ -14,7 +14,7 @@ import (
 // lockWait limits the wait for a lock, because the hook that holds the lock may be suspended.
 const lockWait = time.Minute
 
-// lockFile waits for an exclusive lock on the file, which it creates. The system releases the lock if the process dies.
+// lockFile creates the file if necessary, and waits for an exclusive lock on it. The system releases the lock if the process dies.
 func lockFile(ctx context.Context, path string) (unlock func(), err error) {
 	f, err := openShared(path, os.O_RDWR)
 	if err != nil {
@@ -28,7 +28,7 @@ func lockFile(ctx context.Context, path string) (unlock func(), err error) {
 	return func() { _ = f.Close() }, nil
 }
 
-// modeIn returns the permissions for a file in dir: all users who may push to a shared repository must be able to write it.
+// modeIn returns file permissions that match the folder's, so that all users of a shared repository can write the file.
 func modeIn(dir string) os.FileMode {
 	if info, err := os.Stat(dir); err == nil {
 		return info.Mode().Perm() & 0o666

@@ -20,7 +20,7 @@ waystation_is_live() {
 	[ -x "$ws_dir/$1" ] && command -p grep -q '^# >>> waystation hook' "$ws_dir/$1"
 }
 
-# No variable tells a push from a fetch into a bare repository. A push that is not recognised is only slower.
+# Detects a push by the parent process, because a fetch into a bare repository has the same environment. An undetected push is still sent.
 waystation_is_push() {
 	[ "${GIT_DIR-}" = . ] || return 1
 	ws_parent=
@@ -85,7 +85,7 @@ waystation_send() {
 	fi
 	# post-receive sends a push, once for all of its refs.
 	if waystation_is_push && waystation_is_live post-receive; then return 0; fi
-	# Git may fetch each tag in a transaction of its own. Reported as a push, a tag does not cost a listing of all refs.
+	# Git may fetch each tag in a transaction of its own. Report a single tag as a push, so that the program need not list all refs.
 	if [ "${ws_ref#refs/tags/}" != "$ws_ref" ] && [ "${ws_new#ref:}" = "$ws_new" ] && ! read -r _; then
 		printf '%s\n' "$ws_new $ws_new $ws_ref" | waystation_run post-receive
 	else
@@ -94,9 +94,9 @@ waystation_send() {
 	fi
 }
 
-# The earlier hook keeps its name, and finds links to the files that were beside it.
+# Runs the user's saved hook under its original name. Links to the hook folder's other files keep its relative paths working.
 waystation_run_earlier() {
-	# pre-commit renames this file and runs it. If it is the earlier hook too, it must not run twice.
+	# pre-commit renames this file and runs it. If the saved hook is also pre-commit's script, skip it so that it does not run twice.
 	[ "${0##*/}" != "$waystation_hook" ] && command -p cmp -s "$ws_dir/$waystation_hook" "$ws_dir.waystation/$waystation_hook" && return 0
 	for ws_file in "$ws_dir"/* "$ws_dir"/.[!.]*; do
 		ws_link=$ws_dir.waystation/${ws_file##*/}

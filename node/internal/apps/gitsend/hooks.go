@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/atomicfile"
 )
 
-// The hooks. Only post-receive has input that [ReadPushes] reads.
+// The names of the Git hooks. [ReadPushes] parses the input of post-receive.
 const (
 	PostReceive          = "post-receive"
 	postCommit           = "post-commit"
@@ -32,10 +32,10 @@ const (
 	blockBegin = "# >>> waystation hook"
 	blockEnd   = "# <<< waystation hook\n"
 
-	// Files in the second folder; see hookDir.
+	// The names of our own files in the folder of saved hooks (see hookDir).
 	ignoreFile  = ".gitignore"
-	usersFile   = ".waystation-repositories" // the Git folders that use shared hooks, separated by NUL
-	createdFile = ".waystation-created"      // how many folders of the hook folder's path Install had to create
+	usersFile   = ".waystation-repositories" // lists the Git folders that share these hooks, separated by NUL
+	createdFile = ".waystation-created"      // stores the number of nested folders that Install created, so that Uninstall can remove them
 )
 
 // hookDir is a folder of hooks, with symbolic links resolved.
@@ -49,7 +49,7 @@ func (d hookDir) path(name string) string  { return filepath.Join(string(d), nam
 func (d hookDir) second() string           { return string(d) + ".waystation" }
 func (d hookDir) saved(name string) string { return filepath.Join(d.second(), name) }
 
-// prepareHookDir creates the folder at path, if it is missing, and the second folder.
+// prepareHookDir creates a hook folder and its sibling folder for saved hooks, if they are missing.
 func prepareHookDir(path string) (hookDir, error) {
 	created := 0
 	for dir := path; !exists(dir) && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
@@ -72,7 +72,7 @@ func prepareHookDir(path string) (hookDir, error) {
 	return d, errors.Join(err, atomicfile.Replace(d.saved(ignoreFile), strings.NewReader("*\n"), modeIn(path)))
 }
 
-// script returns the text before and after our lines, if the hook has them.
+// script reports whether a hook file contains Waystation's block, and returns the text before and after that block.
 func (d hookDir) script(name string) (before, after string, ours bool) {
 	if info, err := os.Lstat(d.path(name)); err != nil || !info.Mode().IsRegular() {
 		return "", "", false
@@ -109,22 +109,22 @@ func hookBlock(name string) string {
 	return strings.Replace(strings.TrimPrefix(hookScript, shebang), "@NAME@", name, 1)
 }
 
-// linkNeighbours links the hook folder's other files into the second folder. hook.sh does so too, but a pushing user may lack permission.
+// linkNeighbours links the hook folder's other files into the folder of saved hooks. hook.sh also creates these links, but may lack permission.
 func (d hookDir) linkNeighbours() {
 	links, _ := os.ReadDir(d.second())
-	for _, e := range links { // an outdated link would revive a hook that gitolite has removed
+	for _, e := range links { // remove old links, so that a hook that gitolite has deleted no longer runs
 		if e.Type() == os.ModeSymlink && !slices.Contains(HookNames(), e.Name()) {
 			_ = os.Remove(d.saved(e.Name()))
 		}
 	}
-	entries, _ := os.ReadDir(string(d)) // hook.sh tries again
+	entries, _ := os.ReadDir(string(d)) // after an error, hook.sh creates the links later
 	for _, e := range entries {
 		if name := e.Name(); !slices.Contains(HookNames(), name) && !exists(d.saved(name)) {
 			target, notLink := os.Readlink(d.path(name))
 			if notLink != nil {
 				target = filepath.Join("..", filepath.Base(string(d)), name)
 			}
-			_ = os.Symlink(target, d.saved(name)) // Windows may refuse
+			_ = os.Symlink(target, d.saved(name)) // ignore the error, because Windows may forbid symbolic links
 		}
 	}
 }
@@ -158,7 +158,7 @@ func (d hookDir) freeName(name string) string {
 	return path
 }
 
-// uninstall removes our scripts and the second folder, and puts the earlier hooks back.
+// uninstall removes our scripts and the folder of saved hooks, and restores the user's hooks.
 func (d hookDir) uninstall(report *Report) error {
 	for _, name := range HookNames() {
 		if err := errors.Join(d.restoreRenamed(name, report), d.restore(name, report)); err != nil {
@@ -168,22 +168,22 @@ func (d hookDir) uninstall(report *Report) error {
 	if !exists(d.second()) {
 		return nil
 	}
-	text, _ := os.ReadFile(d.saved(createdFile)) // it is missing if all folders existed
+	text, _ := os.ReadFile(d.saved(createdFile)) // the file is missing if Install created no folder
 	created, _ := strconv.Atoi(string(text))
 	if err := d.removeSecond(); err != nil {
 		return err
 	}
-	for dir := string(d); created > 0 && os.Remove(dir) == nil; dir = filepath.Dir(dir) { // only empty ones
+	for dir := string(d); created > 0 && os.Remove(dir) == nil; dir = filepath.Dir(dir) { // Remove fails at the first folder that is not empty
 		created--
 	}
 	return nil
 }
 
 func (d hookDir) removeSecond() error {
-	entries, _ := os.ReadDir(d.second()) // Remove reports the error
+	entries, _ := os.ReadDir(d.second()) // if the folder is unreadable, the final Remove reports an error
 	for _, e := range entries {
 		name := e.Name()
-		if e.Type() != os.ModeSymlink && name != ignoreFile && name != usersFile && name != createdFile { // an earlier hook wrote it
+		if e.Type() != os.ModeSymlink && name != ignoreFile && name != usersFile && name != createdFile { // keep files that the user's hook wrote
 			if err := os.Rename(d.saved(name), d.freeName(name)); err != nil {
 				return err
 			}
@@ -242,7 +242,7 @@ func (d hookDir) restore(name string, report *Report) error {
 	return os.Rename(d.saved(name), d.path(name))
 }
 
-// setUser records whether the repository in gitDir uses these hooks, and returns the others that do.
+// setUser records whether the repository in gitDir uses these hooks, and returns the other repositories that use them.
 func (d hookDir) setUser(gitDir string, uses bool) (others []string, err error) {
 	if isInside(string(d), gitDir) || !exists(d.second()) {
 		return nil, nil

@@ -35,15 +35,15 @@ func (r *Repository) CreateStateDir(ctx context.Context, s *Settings) error {
 	if err := mkdirLike(r.StateDir(), r.GitDir, os.ModePerm); err != nil {
 		return err
 	}
-	shared, _ := r.git(ctx, "config", "--get", "core.sharedRepository") // it fails if that is not set
+	shared, _ := r.git(ctx, "config", "--get", "core.sharedRepository") // the command fails if the key is not set
 	if slices.Contains([]string{"", "0", "false", "umask"}, strings.TrimSpace(shared)) && !owner.SharesOnlyByGroup(r.GitDir) {
 		return nil
 	}
 	return mkdirLike(r.OutboxDir(s), r.GitDir, 0o770)
 }
 
-// Install stores the settings and writes the hooks. It needs CreateStateDir first. Installing again keeps the
-// record of what was sent, unless s names another repository.
+// Install stores the settings and writes the hooks. Call CreateStateDir first. Installing again keeps the
+// record of sent updates, unless Settings.Repo has changed.
 func (r *Repository) Install(ctx context.Context, s *Settings) (*Report, error) {
 	earlier, err := r.Settings(ctx)
 	if err != nil && !errors.Is(err, ErrNotInstalled) {
@@ -75,7 +75,7 @@ func (r *Repository) Install(ctx context.Context, s *Settings) (*Report, error) 
 	if err := r.excludeHuskyFiles(s.hookDirs); err != nil {
 		report.notef("Git shows our hooks in .husky as untracked, but do not commit them: %v", err)
 	}
-	if unsent, _ := r.Unsent(ctx, s); len(unsent) > 0 { // recordRefs has just read the same data without an error
+	if unsent, _ := r.Unsent(ctx, s); len(unsent) > 0 { // ignore the error, because recordRefs has just read the same data
 		report.notef("some updates since the first installation were not sent: `%s` sends them", r.Command("sync"))
 	}
 	if len(places) > 1 {
@@ -99,7 +99,7 @@ func (r *Repository) lastingProgram(path string, report *Report) (string, error)
 	return copied, atomicfile.Replace(copied, f, 0o755)
 }
 
-// recordRefs notes the refs that were not watched before as history, which only a backfill sends.
+// recordRefs adds newly watched refs to the ledger. Their existing commits count as history, which only a backfill sends.
 func (r *Repository) recordRefs(ctx context.Context, s, earlier *Settings, report *Report) error {
 	watched := earlier.prefixes()
 	if s.Repo != earlier.Repo || !exists(filepath.Join(r.StateDir(), ledgerFile)) {
@@ -116,14 +116,14 @@ func (r *Repository) recordRefs(ctx context.Context, s, earlier *Settings, repor
 				err = l.set(ref.name, refState{tip: ref.id, had: ref.id})
 			}
 		}
-		if watched == nil && len(refs) > 0 { // first installation only: a later backfill would rewind branches that workers have seen
+		if watched == nil && len(refs) > 0 { // suggest a backfill only at the first installation, because a later backfill rewinds the workers' branches
 			report.notef("the history so far is not sent: if workers need it, `%s` sends each branch from its first commit", r.Command("backfill"))
 		}
 		return err
 	})
 }
 
-// hookPlace is the folder in which Git looks for the hooks of a worktree. Without a worktree, it is the folder for pushes.
+// hookPlace is the folder in which Git looks for the hooks of a worktree. If the worktree field is empty, Git uses the folder for pushes.
 type hookPlace struct{ dir, worktree string }
 
 // isBelowGitFile is true for core.hooksPath=.git/hooks in a linked worktree or a submodule. Git finds no hooks there.
@@ -137,7 +137,7 @@ func (r *Repository) gitFileProblem(p hookPlace) string {
 		"unset core.hooksPath or make it absolute, and run `%s`", p.worktree, r.Command("install"))
 }
 
-// hooksByFolder returns the hooks to write.
+// hooksByFolder returns the names of the hooks to write into each folder.
 func hooksByFolder(places []hookPlace) map[string][]string {
 	hooks := map[string][]string{places[0].dir: {PostReceive, referenceTransaction}}
 	for _, p := range places[1:] {
@@ -149,7 +149,7 @@ func hooksByFolder(places []hookPlace) map[string][]string {
 	return hooks
 }
 
-// hookPlaces returns the place for pushes, and then those of the worktrees. A relative core.hooksPath starts at the Git
+// hookPlaces returns the hook folder for pushes, followed by each worktree's hook folder. A relative core.hooksPath starts at the Git
 // folder during a push, and otherwise at each worktree.
 func (r *Repository) hookPlaces(ctx context.Context) ([]hookPlace, error) {
 	path, err := pathFrom(r.command(ctx, "", "rev-parse", "--git-path", "hooks"), r.GitDir)
@@ -161,7 +161,7 @@ func (r *Repository) hookPlaces(ctx context.Context) ([]hookPlace, error) {
 	if err != nil {
 		return nil, err
 	}
-	dirs := []string{r.openedAt} // the list lacks the main worktree if the Git folder is elsewhere
+	dirs := []string{r.openedAt} // `git worktree list` omits the main worktree if the Git folder is outside it
 	for line := range strings.Lines(list) {
 		if dir, ok := strings.CutPrefix(line, "worktree "); ok {
 			dirs = append(dirs, strings.TrimSuffix(dir, "\n"))
@@ -170,7 +170,7 @@ func (r *Repository) hookPlaces(ctx context.Context) ([]hookPlace, error) {
 	for _, dir := range dirs {
 		top, err := pathFrom(gitIn(ctx, dir, "rev-parse", "--show-toplevel"), dir)
 		if err != nil {
-			continue // it is bare, or was deleted
+			continue // the entry is a bare repository or a deleted worktree
 		}
 		if path, err = pathFrom(gitIn(ctx, dir, "rev-parse", "--git-path", "hooks"), dir); err != nil {
 			return nil, err
@@ -200,7 +200,7 @@ func (r *Repository) installHooks(ctx context.Context, s *Settings, path string,
 			report.notef("%s is left to %s: a commit of a program that runs no other hook is sent with the next update", d.path(name), claimant)
 		case ours || !isTracked(ctx, d, name):
 			err = errors.Join(err, d.install(name, report))
-		case name == referenceTransaction: // warn only for this hook, because it also covers the updates of the other two
+		case name == referenceTransaction: // warn only for this hook, because it can replace post-commit and post-receive
 			report.notef("%s is tracked by Git and was left alone: to send its updates, make it run `waystation git hook %s`", d.path(name), name)
 		}
 	}
@@ -249,8 +249,8 @@ func (r *Repository) Uninstall(ctx context.Context, s *Settings) (*Report, error
 			return nil, err
 		}
 	}
-	_, _ = r.git(ctx, "config", "--local", "--remove-section", configuredSection) // it fails if there is none
-	if unsent, _ := r.Unsent(ctx, s); len(unsent) > 0 {                           // uninstalling is the remedy for a damaged ledger
+	_, _ = r.git(ctx, "config", "--local", "--remove-section", configuredSection) // the command fails if the section is missing
+	if unsent, _ := r.Unsent(ctx, s); len(unsent) > 0 {                           // ignore the error, because Uninstall must work with a damaged ledger
 		report.notef("refs whose updates had not reached the outbox, and are not sent: %d", len(unsent))
 	}
 	return report, errors.Join(r.removeState(), r.excludeHuskyFiles(nil))
@@ -260,6 +260,6 @@ func (r *Repository) removeState() (err error) {
 	for _, name := range []string{ledgerFile, commitsFile, configuredFile, "lock", "backfill-lock", "waystation", "waystation.exe"} {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(r.StateDir(), name)))
 	}
-	_ = os.Remove(r.StateDir()) // it stays if the outbox is in it
+	_ = os.Remove(r.StateDir()) // the folder stays if it contains the outbox
 	return err
 }

@@ -95,7 +95,7 @@ reference-transaction:echo new
 reference-transaction.before-waystation:echo old`)
 }
 
-// wrap does what pre-commit does: it renames a hook to NAME.legacy, and runs it from there.
+// wrap imitates the tool pre-commit, which renames a hook to NAME.legacy and calls that file from its own hook.
 const wrap = `cd work/.git/hooks; mv post-commit post-commit.legacy; echo 'echo wrapper; "$0.legacy"' | script post-commit`
 
 func TestInstallingOverAProgramThatHasWrappedOurHook(t *testing.T) {

@@ -26,30 +26,30 @@ const (
 	ledgerMagic = "waystation-git-ledger 1"
 )
 
-// refState is what the ledger knows of a ref. Each field is an object id, or empty.
+// refState is the ledger's record of one ref. Each field is an object id, or empty.
 type refState struct {
 	tip    string // the newest known value, which may still be queued
-	sent   string // the new value of the last packet
-	had    string // the value at the installation, until a backfill has sent its history
-	cursor string // during a backfill: the last commit of that history that was sent, or zeros
+	sent   string // the ref's value in the last sent packet
+	had    string // the ref's value at installation; cleared once a backfill has sent the history
+	cursor string // the last commit that an unfinished backfill has sent; all zeros before its first packet
 }
 
-// update is a ref's new value that waits for its packet.
+// update is a queued change of a ref, whose packet is not yet in the outbox.
 type update struct {
 	// number is random, and not 0. With a counter, a restored or copied repository would repeat packet ids.
 	number  uint64
 	ref, id string
 }
 
-// ledger is a file with one record on each line, and the state that the records add up to:
+// ledger is a file with one record on each line, and the state that results from applying the records:
 //
 //	waystation-git-ledger 1 INSTALLATION GENERATION
 //	ref NAME TIP SENT HAD CURSOR    a refState, with - for an empty field
 //	update NUMBER NAME ID           an update joins the queue
-//	stored NUMBER                   its packet is in the outbox
+//	stored NUMBER                   the update's packet is in the outbox
 //
-// Records are appended, so that a packet costs the same however many refs there are. When most are
-// outdated, the file is replaced, with another generation.
+// Records are appended, so that a packet costs the same however many refs there are. When most records are
+// outdated, the file is rewritten with a new GENERATION.
 type ledger struct {
 	dir string
 
@@ -57,9 +57,9 @@ type ledger struct {
 	refs         map[string]refState
 	queue        []update
 
-	file    *os.File // open inside change
+	file    *os.File // the ledger file; open only during change and peek
 	header  string
-	size    int64 // of the complete records that were read or written
+	size    int64 // the file offset after the last complete record that was read or written
 	records int
 }
 
@@ -100,7 +100,7 @@ func (l *ledger) change(ctx context.Context, f func() error) (err error) {
 	return err
 }
 
-// peek reads the ledger without its lock, which a suspended hook may hold.
+// peek reads the ledger without locking it, because a suspended hook may hold the lock.
 func (l *ledger) peek() (err error) {
 	if l.file, err = os.Open(filepath.Join(l.dir, ledgerFile)); err != nil {
 		return l.cannotOpen(err)
@@ -131,7 +131,7 @@ func (l *ledger) read(truncate func(size int64) error) error {
 		return err
 	}
 	for line := range strings.Lines(string(added)) {
-		if !strings.HasSuffix(line, "\n") || strings.ContainsRune(line, 0) { // a write that a crash has cut short
+		if !strings.HasSuffix(line, "\n") || strings.ContainsRune(line, 0) { // a crash left this record incomplete
 			return truncate(l.size)
 		}
 		if err := l.apply(line); err != nil {
@@ -146,7 +146,7 @@ func (l *ledger) damaged(line string) error {
 }
 
 func (l *ledger) apply(line string) error {
-	f := strings.Split(strings.TrimSuffix(line, "\n"), " ") // a ref's name may have other kinds of space
+	f := strings.Split(strings.TrimSuffix(line, "\n"), " ") // split only at ASCII spaces, because a ref's name may contain Unicode spaces
 	if len(f) < 2 {
 		return l.damaged(line)
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/waystation/waystation/node/internal/apps/outbox"
 )
 
-// userConfig has the settings with which users spoil diffs. All tests run with it.
+// userConfig is the Git configuration of all tests. It includes user settings that change the output of git diff.
 const userConfig = `[user]
 name = Ada Lovelace
 email = ada@example.com
@@ -49,7 +49,7 @@ auto = false
 autogc = false
 `
 
-// TestMain makes the test binary the program that the hooks run.
+// TestMain lets the hooks run the test binary in place of waystation.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 4 && os.Args[1] == "git" {
 		if err := runHook(os.Args[3]); err != nil {
@@ -66,7 +66,7 @@ func TestMain(m *testing.M) {
 	home := testkit.Must(os.MkdirTemp("", "home"))
 	os.WriteFile(filepath.Join(home, ".gitconfig"), []byte(userConfig), 0o600)
 	os.Setenv("HOME", home)
-	os.Setenv("PATH", testkit.Must(searchpath.Without("git-lfs", home))) // Install would leave post-commit to Git LFS
+	os.Setenv("PATH", testkit.Must(searchpath.Without("git-lfs", home))) // hide Git LFS, because Install skips post-commit if Git LFS is installed
 	os.Setenv("GIT_CONFIG_NOSYSTEM", "1")
 	os.Setenv("GIT_DIFF_OPTS", "-u0")
 	code := testkit.RunTests(m)
@@ -88,7 +88,7 @@ func runHook(name string) (err error) {
 	return err
 }
 
-// storeIn returns an outbox that is the file "packets" in the Git folder. It is full while the file "full" exists.
+// storeIn returns a fake outbox that appends to the file "packets" in the Git folder. The outbox is full while the file "full" exists.
 func storeIn(r *gitsend.Repository) func(client.Packet) error {
 	return func(p client.Packet) error {
 		if _, err := os.Stat(filepath.Join(r.GitDir, "full")); err == nil {
@@ -128,7 +128,7 @@ func (s *sandbox) command(script string) *exec.Cmd {
 	return cmd
 }
 
-// sh runs a script, which must succeed, and returns both of its outputs.
+// sh runs a script, which must succeed, and returns its combined stdout and stderr.
 func (s *sandbox) sh(script string) string {
 	s.Helper()
 	out, err := s.command(script).CombinedOutput()
@@ -186,8 +186,8 @@ func (s *sandbox) contains(text, want string) {
 	}
 }
 
-// replay acts as a worker that has nothing but the packets of a repository. It must get each packet's tree, and end with the
-// repository's refs.
+// replay applies a repository's packets to an empty repository, as a worker would. It checks the tree after each packet, and
+// compares the final refs with the sender's refs.
 func (s *sandbox) replay(name string) {
 	s.Helper()
 	packets, ids, tips, trees := s.packets(name), map[string]bool{}, map[string]string{}, map[string]string{"": "--empty"}

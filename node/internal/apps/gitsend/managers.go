@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/atomicfile"
 )
 
-// From version 2.54, Git also runs hooks that its configuration names. No hook manager removes those.
+// From version 2.54, Git also runs hooks that its configuration names. No hook manager removes such hooks.
 const (
 	configuredSection = "hook.waystation"
 	configuredFile    = "hook.sh"
@@ -88,7 +88,7 @@ func (r *Repository) configureHook(ctx context.Context) error {
 }
 
 func (r *Repository) runsConfiguredHook(ctx context.Context) bool {
-	list, _ := r.git(ctx, "-c", "help.autocorrect=never", "hook", "list", referenceTransaction) // an older Git lacks the command
+	list, _ := r.git(ctx, "-c", "help.autocorrect=never", "hook", "list", referenceTransaction) // the command fails before Git 2.54
 	return slices.Contains(strings.Split(list, "\n"), "waystation") && exists(filepath.Join(r.StateDir(), configuredFile))
 }
 
@@ -96,7 +96,7 @@ func (r *Repository) runsConfiguredHook(ctx context.Context) bool {
 func (r *Repository) prepareForHusky(ctx context.Context, s *Settings, top string) error {
 	d := hookDir(filepath.Join(top, husky9Dir))
 	for _, path := range []string{filepath.Dir(string(d)), string(d), d.second(), d.saved(createdFile)} {
-		if _, err := os.Readlink(path); err == nil { // the project's files must not choose where we write
+		if _, err := os.Readlink(path); err == nil { // refuse links, because a committed link could redirect our writes to any folder
 			return fmt.Errorf("%s is a link", path)
 		}
 	}
@@ -110,7 +110,7 @@ func (r *Repository) prepareForHusky(ctx context.Context, s *Settings, top strin
 	return d.install(referenceTransaction, &Report{})
 }
 
-// excludeHuskyFiles adds huskyExclude to info/exclude if one of the folders is husky's, and otherwise removes it.
+// excludeHuskyFiles adds huskyExclude to info/exclude if one of the folders is husky's, and otherwise removes those lines.
 func (r *Repository) excludeHuskyFiles(hookDirs []string) error {
 	path := filepath.Join(r.GitDir, "info", "exclude")
 	old, err := os.ReadFile(path)

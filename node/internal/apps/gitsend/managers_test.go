@@ -112,7 +112,7 @@ func TestInstallWarnsOfSimpleGitHooks(t *testing.T) {
 	s.contains(s.install("work"), `"preserveUnused": true`)
 }
 
-// Before version 2.54 Git does not run the command, so the test does, in the same way.
+// The test runs hook.waystation.command itself, because Git ignores that setting before version 2.54.
 func TestConfiguredHookStandsInForDeletedOnes(t *testing.T) {
 	s := newSandbox(t)
 	s.sh("git init -q work")

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// maxObjectBytes limits how much of a commit or tag is kept. The rest is its message.
+// maxObjectBytes limits how much of a commit or tag is read into memory. The limit cuts off the end of a long message.
 const maxObjectBytes = 256 << 10
 
 // objectReader reads commits and tags through one git cat-file, which starts at the first read.
@@ -46,7 +46,7 @@ func (o *objectReader) ask(ctx context.Context, name string) (*commit, error) {
 	}
 	line, err := o.out.ReadString('\n')
 	f := strings.Fields(line)
-	if err != nil || len(f) != 3 { // "NAME missing"
+	if err != nil || len(f) != 3 { // Git answers "NAME missing" for an unknown object
 		return nil, err
 	}
 	size, err := strconv.Atoi(f[2])

@@ -18,7 +18,7 @@ func (r *Repository) AsOwner(ctx context.Context) (*Repository, error) {
 	if info, err := os.Lstat(r.StateDir()); err == nil && info.IsDir() && owner.LocksOut(r.StateDir(), r.GitDir) {
 		model = r.StateDir()
 	}
-	dir, err := filepath.Abs(r.openedAt) // the owner may not be allowed into the working directory
+	dir, err := filepath.Abs(r.openedAt) // use an absolute path, because the owner may lack access to the working directory
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 
 const (
 	kindPush = "push"
-	// These limits keep the metadata below its 16 KiB. A ref's name is in it twice.
+	// These limits keep the metadata below the maximum of 16 KiB. The metadata contains a ref's name twice.
 	maxRefBytes  = 4096
 	maxTextBytes = 256
 )
@@ -25,15 +25,15 @@ const (
 // change is the ref update that one packet describes. Its number is 0 in a backfill.
 type change struct {
 	update
-	old string // may be empty for a new ref
+	old string // the ref's previous value; may be empty for a new ref
 }
 
-// TooLarge returns the metadata that marks a packet whose content is left out for its size.
+// TooLarge returns the metadata that marks a packet whose content is omitted because it is too large.
 func TooLarge() map[string]string {
 	return map[string]string{"format": formatNone, "too_large": "true"}
 }
 
-// packetFor builds the packet of a change. base chooses the commit from which the content starts.
+// packetFor builds the packet of a change. The callback chooses the commit from which the content starts.
 func (s *Sender) packetFor(ctx context.Context, c change, base func(to *commit) (string, error)) (client.Packet, error) {
 	p := s.newPacket(c)
 	to, err := s.objects.read(ctx, c.id, "commit")
@@ -51,7 +51,7 @@ func (s *Sender) packetFor(ctx context.Context, c change, base func(to *commit) 
 	switch {
 	case errors.Is(err, errTooLarge):
 		maps.Copy(p.Metadata, TooLarge())
-	case exitCode(err) > 0: // an object is missing or damaged, which must not hold up all later updates
+	case exitCode(err) > 0: // a missing or damaged Git object must not block later updates
 		s.warn(fmt.Sprintf("the packet for %s has no content: %v", p.Metadata["ref"], err))
 	case err != nil:
 		return p, err
@@ -89,7 +89,7 @@ func (s *Sender) newPacket(c change) client.Packet {
 	return client.Packet{RepoID: s.settings.Repo, PacketID: fmt.Sprintf("git-%x", sum[:16]), Kind: kindPush, Metadata: meta, CreatedAt: time.Now()}
 }
 
-// addAuthor describes the annotated tag that the ref names, or else its commit, which may be nil.
+// addAuthor adds the author and subject to the metadata. It takes them from the annotated tag if there is one, and otherwise from the commit.
 func (s *Sender) addAuthor(ctx context.Context, p *client.Packet, c change, described *commit) (err error) {
 	if described == nil || described.id != c.id {
 		if described, err = s.objects.read(ctx, c.id, "tag"); described != nil {
@@ -118,7 +118,7 @@ func (s *Sender) addContent(ctx context.Context, p *client.Packet, c change, fro
 	return err
 }
 
-// printable writes control characters and bytes that are not UTF-8 as \xNN, and cuts the text at limit bytes.
+// printable writes control characters and bytes that are not UTF-8 as \xNN, and truncates the text to the byte limit.
 func printable(text string, limit int) string {
 	var b strings.Builder
 	for text != "" {

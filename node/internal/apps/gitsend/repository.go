@@ -46,7 +46,7 @@ func Open(ctx context.Context, dir string) (*Repository, error) {
 func OpenGitDir(ctx context.Context, gitDir string) (*Repository, error) {
 	r := newRepository(gitDir, gitDir)
 	r.openedAt = r.path()
-	// Git checks who owns a repository only if it has to find the repository.
+	// Run git once without GIT_DIR, because Git skips its ownership check when GIT_DIR is set.
 	check := gitIn(ctx, r.openedAt, "rev-parse")
 	check.Env = slices.DeleteFunc(slices.Clone(r.env), func(entry string) bool { return strings.HasPrefix(entry, "GIT_DIR=") })
 	_, err := outputOf(check)
@@ -64,7 +64,7 @@ func newRepository(gitDir, dir string) *Repository {
 	return r
 }
 
-// path returns the folder by which users know the repository.
+// path returns the repository's folder, without a final .git element.
 func (r *Repository) path() string {
 	if filepath.Base(r.GitDir) == ".git" {
 		return filepath.Dir(r.GitDir)
@@ -72,7 +72,7 @@ func (r *Repository) path() string {
 	return r.GitDir
 }
 
-// Command returns a subcommand of `waystation git` for this repository, for the user to copy.
+// Command returns a `waystation git` command line for this repository, for use in messages.
 func (r *Repository) Command(name string) string {
 	return "waystation git " + name + " -C " + shell.Quote(r.path())
 }
@@ -83,7 +83,7 @@ func IsInstalled(gitDir string) bool {
 }
 
 func findGitDir(ctx context.Context, dir string) (string, error) {
-	if dir == "." && os.Getenv("GIT_DIR") == "." && !exists("commondir") { // as during a push; this saves a git process
+	if dir == "." && os.Getenv("GIT_DIR") == "." && !exists("commondir") { // a push runs hooks in the Git folder, so no search is needed
 		return filepath.Abs(dir)
 	}
 	return pathFrom(gitIn(ctx, dir, "rev-parse", "--git-common-dir"), dir)
@@ -99,7 +99,7 @@ func gitIn(ctx context.Context, dir string, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, "git", append([]string{"-C", dir}, args...)...)
 }
 
-// pathFrom returns the path that cmd prints, which may be relative to dir, as an absolute one.
+// pathFrom runs a command that prints a path, and returns the absolute path. A relative path starts at the given folder.
 func pathFrom(cmd *exec.Cmd, dir string) (string, error) {
 	out, err := outputOf(cmd)
 	path := strings.TrimSuffix(out, "\n")
@@ -107,7 +107,7 @@ func pathFrom(cmd *exec.Cmd, dir string) (string, error) {
 		return filepath.Clean(path), err
 	}
 	if dir, err = filepath.Abs(dir); err == nil {
-		dir, err = filepath.EvalSymlinks(dir) // path may begin with ..
+		dir, err = filepath.EvalSymlinks(dir) // resolve links first, because the printed path may begin with ".."
 	}
 	return filepath.Join(dir, path), err
 }
@@ -135,7 +135,7 @@ func outputOf(cmd *exec.Cmd) (out string, err error) {
 	return out, err
 }
 
-// stream passes the output of cmd to read. If read stops before the end, cmd is killed.
+// stream passes the command's output to the callback. If the callback stops early, the command is killed.
 func stream(cmd *exec.Cmd, read func(io.Reader) (stopped bool, err error)) error {
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
@@ -147,7 +147,7 @@ func stream(cmd *exec.Cmd, read func(io.Reader) (stopped bool, err error)) error
 		return fmt.Errorf("run git: %w", err)
 	}
 	if stopped, err := read(out); stopped || err != nil {
-		_ = cmd.Process.Kill() // it may have ended
+		_ = cmd.Process.Kill() // ignore the error, because the process may have exited already
 		_ = cmd.Wait()
 		return err
 	}
@@ -172,7 +172,7 @@ func (e *gitError) Error() string {
 
 func (e *gitError) Unwrap() error { return e.cause }
 
-// exitCode returns the code with which git ended by itself, or -1.
+// exitCode returns git's exit code, or -1 if git was killed or the error has another cause.
 func exitCode(err error) int {
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return exit.ExitCode()

@@ -17,7 +17,7 @@ import (
 )
 
 // Sender makes the packets of one repository. It is not safe for concurrent use, but any number of
-// processes may have one.
+// processes may each have a Sender for the same repository.
 type Sender struct {
 	repo     *Repository
 	settings Settings
@@ -29,8 +29,8 @@ type Sender struct {
 	objects objectReader
 }
 
-// NewSender returns a Sender, which must be closed. store puts a packet into the outbox durably, and
-// must not wait for a node. warn gets a sentence for the user.
+// NewSender returns a Sender, which must be closed. The store callback puts a packet into the outbox durably, and
+// must not wait for a node. The warn callback receives warnings for the user.
 func (r *Repository) NewSender(s Settings, store func(client.Packet) error, warn func(string)) *Sender {
 	return &Sender{
 		repo: r, settings: s, store: store, warn: warn,
@@ -41,10 +41,10 @@ func (r *Repository) NewSender(s Settings, store func(client.Packet) error, warn
 // Close ends the git process that the Sender may have started.
 func (s *Sender) Close() { s.objects.close() }
 
-// Push is what post-receive is told about one ref.
+// Push holds a ref's old and new object ids, as Git passes them to post-receive.
 type Push struct{ Old, New string }
 
-// ReadPushes reads the input of post-receive, by ref.
+// ReadPushes parses the input of post-receive into a map keyed by ref name.
 func ReadPushes(in io.Reader) (map[string]Push, error) {
 	pushes := map[string]Push{}
 	lines := bufio.NewScanner(in)
@@ -58,8 +58,8 @@ func ReadPushes(in io.Reader) (map[string]Push, error) {
 	return pushes, lines.Err()
 }
 
-// Send stores a packet for each update since the last call. pushes may be nil. After an error, a later
-// call continues where this one stopped. held counts the updates that wait for a backfill.
+// Send stores a packet for each update since the last call. The map may be nil. After an error, a later
+// call continues where this call stopped. Send returns the number of updates that wait for a backfill.
 func (s *Sender) Send(ctx context.Context, pushes map[string]Push) (held int, err error) {
 	err = s.ledger.change(ctx, func() error { return s.catchUp(ctx, pushes) })
 	return len(s.ledger.queue), err
@@ -135,7 +135,7 @@ func stepsTo(now, tip string, p Push) []string {
 		return []string{now}
 	case sameID(p.Old, tip):
 		return []string{p.New}
-	case sameID(p.New, now): // the hook of the push before is late, or has died
+	case sameID(p.New, now): // the previous push's hook is late or was killed, so queue that push's value too
 		return []string{p.Old, p.New}
 	}
 	return nil
@@ -143,7 +143,7 @@ func stepsTo(now, tip string, p Push) []string {
 
 // drain stores the packets of the queued updates, except for refs that are being backfilled.
 func (s *Sender) drain(ctx context.Context) error {
-	// An update must be durable before its packet is, or after a power failure it would be sent again under another id.
+	// Sync the ledger before storing a packet. Otherwise, after a power failure, the update could be sent again with another packet id.
 	// The fsync overlaps with building the first packet.
 	var synced errgroup.Group
 	if len(s.ledger.queue) > 0 {

@@ -78,7 +78,7 @@ func TestHooksOfConcurrentPushesMayRunInAnyOrder(t *testing.T) {
 				git -c core.hooksPath=/dev/null fetch -q ../work main:main
 				for n in ` + order + `; do echo $(git rev-parse main~$((4-n)) main~$((3-n))) refs/heads/main | hooks/post-receive; done`)
 			want := "main:0 main:1 main:2 main:3"
-			if order[0] == '3' { // nothing tells the last hook about the value in between
+			if order[0] == '3' { // the third push's hook runs first, and its input does not include commit 1
 				want = "main:0 main:2 main:3"
 			}
 			testkit.Equal(t, "packets", story(s.packets("server")), want)
@@ -148,7 +148,7 @@ func TestTextThatIsNotUTF8(t *testing.T) {
 	s := newServer(t)
 	s.sh(`cd work; odd=$(printf 'a\377'); blob=$(echo x | git hash-object -w --stdin); tree=$(printf '100644 blob %s\t%s\n' $blob $odd | git mktree)
 		who="$odd <a@b> 1 +0000"; id=$(printf 'tree %s\nauthor %s\ncommitter %s\n\n%s\n' $tree "$who" "$who" "$(seq -s é 9000)" | git hash-object -w -t commit --stdin)
-		git push -q ../server $id:refs/heads/$odd 2>/dev/null || git push -q ../server $id:refs/heads/ascii`) // macOS refuses the name
+		git push -q ../server $id:refs/heads/$odd 2>/dev/null || git push -q ../server $id:refs/heads/ascii`) // macOS refuses the first branch name
 	m := s.packets("server")[0].Metadata
 	testkit.Prints(t, "metadata", `a\xff <a@b> true`, m["author"], len(m["subject"]) <= 256)
 	s.replay("server")
@@ -184,7 +184,7 @@ func TestWithoutSecrets(t *testing.T) {
 	}
 }
 
-// Whatever a crash or an editor does to the ledger, the hook reports an error or sends, and does not panic.
+// With a damaged ledger, the hook must either report an error or send the update. It must not panic.
 func TestDamagedLedger(t *testing.T) {
 	s := newServer(t)
 	s.sh("cd work; commit a; git push -q origin main; touch ../server/full; commit b; git tag v1; git push -q origin main v1 2>&1")
@@ -201,7 +201,7 @@ func TestDamagedLedger(t *testing.T) {
 	}
 }
 
-// The node would drop the second packet as a duplicate of the first, although other updates may lie between them.
+// A restored repository must use new packet ids, because the node drops a packet with a repeated id as a duplicate.
 func TestARestoredRepositoryRepeatsNoID(t *testing.T) {
 	s := newServer(t)
 	s.sh("cp -R server restored; cd work; commit a; git push -q origin main; git push -q ../restored main")

@@ -32,13 +32,13 @@ var ErrNotInstalled = errors.New("this repository sends nothing: run `waystation
 
 // Settings are the section "waystation" of a repository's own configuration.
 type Settings struct {
-	Repo     string // of the packets
-	Program  string // the absolute path that the hooks run
-	Outbox   string // empty for the default
-	URL      string // empty for the repository's path
+	Repo     string // the Waystation repository that receives the packets
+	Program  string // the absolute path of the program that the hooks run
+	Outbox   string // the outbox's folder; empty selects the default folder
+	URL      string // the fetch URL in packets; empty selects the repository's path
 	Format   string
-	Refs     string // prefixes, separated by commas
-	MaxBytes int64  // of a packet's content
+	Refs     string // the prefixes of the refs to send, separated by commas
+	MaxBytes int64  // the maximum size of a packet's content
 
 	hookDirs []string // the folders in which hooks were installed
 }
@@ -48,7 +48,7 @@ func DefaultSettings() Settings {
 	return Settings{Format: FormatDiff, Refs: "refs/heads,refs/tags", MaxBytes: maxContent}
 }
 
-// Validate checks the values that a user chooses. It names them by their flags.
+// Validate checks the values that a user chooses. Its errors name the command-line flags.
 func (s *Settings) Validate() error {
 	switch {
 	case s.Format != FormatDiff && s.Format != FormatBundle:
@@ -98,7 +98,7 @@ func (r *Repository) FetchURL(s *Settings) string {
 // such as one with a slash in its password.
 func WithoutSecrets(url string) string {
 	scheme, rest, ok := strings.Cut(url, "://")
-	if !ok { // a path, or user@host:path
+	if !ok { // without a scheme, the URL is a local path or user@host:path
 		return regexp.MustCompile(`^([^/@:]+):[^/]*@([^/@:]+:)`).ReplaceAllString(url, "$1@$2")
 	}
 	if scheme == "file" {
@@ -118,7 +118,7 @@ func WithoutSecrets(url string) string {
 	return scheme + "://" + user + rest
 }
 
-// texts returns the settings that are stored as they are, by their keys.
+// texts returns pointers to the string settings, keyed by their names in Git's configuration.
 func (s *Settings) texts() map[string]*string {
 	return map[string]*string{"repo": &s.Repo, "program": &s.Program, "outbox": &s.Outbox, "url": &s.URL, "format": &s.Format, "refs": &s.Refs}
 }
@@ -139,7 +139,7 @@ func (r *Repository) Settings(ctx context.Context) (Settings, error) {
 		case key == "hooks":
 			s.hookDirs = append(s.hookDirs, value)
 		case key == "maxbytes":
-			s.MaxBytes, _ = size.Parse(value) // Validate refuses 0
+			s.MaxBytes, _ = size.Parse(value) // an invalid size becomes 0, which Validate rejects
 		case key == "version" && value != settingsVersion:
 			return s, fmt.Errorf("the settings in %s have version %s: use a newer program", r.GitDir, value)
 		}
@@ -147,7 +147,7 @@ func (r *Repository) Settings(ctx context.Context) (Settings, error) {
 	return s, err
 }
 
-// writeSettings sets the program last, because the hooks do nothing without it.
+// writeSettings writes waystation.program last, because that setting activates the hooks.
 func (r *Repository) writeSettings(ctx context.Context, s *Settings) error {
 	changes := [][]string{{"waystation.version", settingsVersion}, {"waystation.maxBytes", strconv.FormatInt(s.MaxBytes, 10)}, {"--unset-all", "waystation.hooks"}}
 	for _, dir := range s.hookDirs {

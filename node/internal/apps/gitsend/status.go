@@ -25,7 +25,7 @@ type UnsentRef struct {
 	Held bool `json:"held,omitempty"`
 }
 
-// Unsent returns the refs whose updates [Sender.Sync] would send or hold, by name. It changes nothing.
+// Unsent returns the refs whose updates [Sender.Sync] would send or hold back, sorted by name. It changes nothing.
 func (r *Repository) Unsent(ctx context.Context, s *Settings) ([]UnsentRef, error) {
 	l := &ledger{dir: r.StateDir()}
 	current, err := r.refs(ctx, s.prefixes())
@@ -99,7 +99,7 @@ func (r *Repository) Hooks(ctx context.Context, s *Settings) (hooks []HookStatus
 			continue
 		}
 		check("pushes", p, PostReceive, referenceTransaction)
-		if remotes, _ := r.git(ctx, "config", "--get-regexp", `^remote\..*\.fetch$`); remotes != "" && len(places) == 1 { // it fails if there is none
+		if remotes, _ := r.git(ctx, "config", "--get-regexp", `^remote\..*\.fetch$`); remotes != "" && len(places) == 1 { // the command fails without remotes
 			check("fetches", p, referenceTransaction)
 		}
 	}
