@@ -63,7 +63,7 @@ func (t *batchHandler) filterPacket() {
 		view.Producer, view.Epoch, view.Sequence = producerOf(p), p.Epoch, p.Sequence
 		view.AssumeNext = t.assumeNext
 	} else if p.Inherits || p.IDByContent && t.mayBeRenewed(p) {
-		view.ID = nil // a known id does not prove a resend, so Apply decides
+		view.ID = nil // let Apply detect duplicates, because this packet may be new even if its id is known
 	}
 	v, err := a.filter.Offer(&view, a.r)
 	if err != nil {
@@ -98,11 +98,11 @@ func (t *batchHandler) filterPacket() {
 	}
 }
 
-// mayBeRenewed reports whether Apply may accept p although its id, which is derived from its content, is already known.
+// mayBeRenewed reports whether Apply may accept p as a new packet although its content-derived id is already known.
 func (t *batchHandler) mayBeRenewed(p *wire.Packet) (renewed bool) {
 	r, now := t.actor.r, int64(0)
 	if !p.Unordered && (len(t.queued) > 0 || r.packetsInFlight.Load() > 0) {
-		return true // a packet in flight may supersede the known one
+		return true // a packet in flight may supersede the earlier packet with this id
 	}
 	if clock := r.partition.relay.cfg.NowMs; clock != nil {
 		now = clock()

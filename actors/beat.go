@@ -18,7 +18,7 @@ import (
 type beatClock struct {
 	period     time.Duration // 0: never linger
 	wallOffset time.Duration // wall clock minus the relay's clock
-	minPackets int           // partitions linger only from this many packets per beat; at least steadyFlowPackets
+	minPackets int           // the minimum number of packets per beat at which partitions linger; at least steadyFlowPackets
 
 	mu              sync.Mutex
 	index           int64 // the current beat
@@ -68,8 +68,8 @@ func (b *beatClock) nextProposal(now time.Duration, last int64) time.Duration {
 	return time.Duration(b.index+1)*b.period - b.wallOffset
 }
 
-// beatAfter rounds gap up to whole beats, and returns the first multiple of the result after t. Partitions with the
-// same gap therefore propose on the same beats.
+// beatAfter returns the first multiple of an interval after t. The interval is the given gap, rounded up to whole
+// beats. Partitions with the same gap therefore propose on the same beats.
 func (b *beatClock) beatAfter(t, gap time.Duration) time.Duration {
 	if b.period == 0 {
 		return t

@@ -92,7 +92,7 @@ func testBeatGathers(t *testing.T, alone, sole bool) {
 			return p.batcher.Packets() == n && p.lingering
 		})
 	}
-	if alone { // this flow is too small, so a packet is proposed at once
+	if alone { // the packet rate is too low for lingering, so a packet is proposed at once
 		answered(send(1))
 		b.recordEntry(h.relay.now(), noFollowerFlowPackets)
 	}

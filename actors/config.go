@@ -27,8 +27,8 @@ type Config struct {
 	// MailboxPackets and MailboxBytes bound the mailbox of one repository's actor.
 	MailboxPackets int
 	MailboxBytes   int
-	// IntakeBytes bounds the packets that the node has received and not proposed yet. A partition proposes
-	// a second entry only while the node's entries in flight have less than half as many bytes.
+	// IntakeBytes limits the total size of the packets that the node has received but not yet proposed. A partition
+	// may have several entries in flight only while all entries in flight on the node total less than IntakeBytes/2.
 	IntakeBytes int
 	// InFlight bounds a producer's unanswered packets of one repository.
 	InFlight int
@@ -44,7 +44,7 @@ type Config struct {
 	SoleLeaderBeat time.Duration
 	// NoFollowerBeat replaces Beat for partitions without followers.
 	NoFollowerBeat time.Duration
-	// FarBeat is the minimum interval between entries in flight when a partition's majority is far. Such partitions do not linger.
+	// FarBeat is the minimum interval between entries in flight in a partition with a long round trip to its majority. It replaces the linger.
 	FarBeat time.Duration
 
 	// MaxActors bounds the active repositories. Above it, the least recently used actors are
@@ -86,7 +86,7 @@ type Config struct {
 	HasGroup func(name string) bool
 	// Namespaces names the namespaces in metrics and messages. It may be nil.
 	Namespaces namespace.Names
-	// Tracer gets the commit of each traced packet. Nil means that nothing is traced.
+	// Tracer receives the commit span of each traced packet. Nil disables tracing.
 	Tracer timing.Tracer
 	// ReportsForLeaderless reports whether this node reports the queue depth of a leaderless partition from its
 	// own replica. Nil means never.

@@ -199,10 +199,10 @@ func (e *entry) releaseFrames() {
 // proposalDone is called by the Proposer, once for each proposal.
 func (e *entry) proposalDone(result any, err error) {
 	e.result, e.err, e.times.done = result, err, e.partition.relay.now()
-	e.partition.reported <- e // never blocks: it has room for all entries in flight
+	e.partition.reported <- e // never blocks, because the channel has room for all entries in flight
 }
 
-// answerCommands answers all commands with err or, if that is nil, with the results of Apply.
+// answerCommands answers all commands with the results of Apply, or with err if err is not nil.
 func (e *entry) answerCommands(err error) {
 	var res *repository.Results
 	if err == nil {

@@ -17,10 +17,10 @@ func appendTraceparent(b []byte, traceparent string) []byte {
 	return protowire.AppendString(protowire.AppendTag(b, 12, protowire.BytesType), traceparent)
 }
 
-// tracedPacket is a packet of an entry whose trace is sampled.
+// tracedPacket is a packet in an entry that was sampled for tracing.
 type tracedPacket struct {
 	*timing.Packet
-	at   int // in entry.packets
+	at   int // the packet's index in entry.packets
 	repo string
 }
 
@@ -39,7 +39,7 @@ func (e *entry) trace(tracer timing.Tracer, repo []byte, p *wire.Packet) (field 
 	return field
 }
 
-// wallTime converts a recent time on the relay's clock.
+// wallTime converts a recent time on the relay's clock to wall-clock time.
 func (r *Relay) wallTime(t time.Duration) time.Time { return time.Now().Add(t - r.now()) }
 
 // commitSpan returns the commit span of a packet in e. The arrival time is on the relay's clock.
@@ -77,7 +77,7 @@ func (e *entry) tracePackets(failure intake.Failure, decided []repository.Publis
 // rememberCommit records the average commit time of an applied entry's packets. The parameter now is the time of their
 // receipts, and sinceArrival holds the durations from arrival to receipt.
 func (p *Partition) rememberCommit(e *entry, now time.Duration, sinceArrival *metric.Tally) {
-	took := e.times.done - e.times.filled // next packets arrive with their settlement
+	took := e.times.done - e.times.filled // the default, for an entry whose packets were all published by settlements
 	if packets, total := sinceArrival.Total(); packets > 0 {
 		took = total/time.Duration(packets) - (now - e.times.done)
 	} else if len(e.settles) == 0 {

@@ -6,10 +6,10 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// The leader must keep an erased packet's bytes out of all later entries, because a scrub cleans the log only up to the
-// erase, and Apply can refuse a command only after the log has stored it. So the leader builds no entry while an erase
-// is in flight (mayPropose), and checks each command that could carry such bytes. This file checks settlements and
-// resends. Live output and comparison steps are checked in the functions that are passed to Command.
+// The leader must keep an erased packet's bytes out of all later entries, because a scrub cleans the log only up to
+// the erase. Apply cannot do this, because it runs after the log has stored the entry. So the leader builds no entry
+// while an erase is in flight (mayPropose), and checks each command that could carry erased bytes. This file checks
+// settlements and resends. Live output and comparison steps are checked in the functions that are passed to Command.
 
 // filterSettle returns s without the results, next packets and error of packets that may have been erased.
 func (p *Partition) filterSettle(s *repository.Settle) *repository.Settle {
@@ -27,7 +27,7 @@ func (p *Partition) filterSettle(s *repository.Settle) *repository.Settle {
 	return &filtered
 }
 
-// filterPacket removes the payload of a resend, in a partition that has had an erase.
+// filterPacket removes the payload of a resent packet if the partition has had an erase, so that erased bytes do not enter the log again.
 func (p *Partition) filterPacket(repo []byte, x *repository.PublishPacket) {
 	if p.LastErase() == 0 {
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// With a far majority, the entry after an erase could be built before the erase is applied.
+// A long round trip allows several entries in flight. Even then, the entry after an erase must not be built until the erase is applied.
 func TestSettlementBehindAnEraseInFlight(t *testing.T) {
 	secret := []byte("the secret")
 	for name, s := range map[string]repository.Settle{

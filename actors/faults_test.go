@@ -69,7 +69,7 @@ func TestUnreadableStateIsLoggedAndRefusesPackets(t *testing.T) {
 		before := newHarness(t, nil)
 		before.publish(packets...)
 		db, store := actorstest.NewFaultyState()
-		h := startHarness(t, db, nil, nil) // it gets the same records, and has none of them in its caches
+		h := startHarness(t, db, nil, nil) // a second relay, which gets the same records but has empty caches
 		h.proposer.Hold(h.partition("r").Group(), true)
 		h.carry(before.state, before.partition("r"), h.partition("r"))
 		actorstest.Pass(0)

@@ -65,7 +65,7 @@ type PublishResult struct {
 	// group. DeadSeq is the dead letter's sequence.
 	DeadGroup string
 	DeadSeq   repository.Seq
-	// Withdrawn is as in the public API's receipt.
+	// Withdrawn has the same meaning as the field of this name in the public API's receipt.
 	Withdrawn string
 	// Refusal is nil for a receipt.
 	Refusal *refuse.Refusal

@@ -95,9 +95,9 @@ func (m *Mailbox) skipPost() {
 // the mailbox is closed.
 func (m *Mailbox) PostControl(message any) bool { return m.PostLazy(message, nil) }
 
-// PostLazy is like PostControl, but wakes the actor only if urgent is nil or positive. Otherwise the
-// message is handled before the next one that wakes the actor. urgent is read under the mailbox's
-// lock, so the value from the actor's last run is visible.
+// PostLazy is like PostControl, but wakes the actor only if the counter is nil or positive. Otherwise the message
+// waits until another message wakes the actor. The counter is read under the mailbox's lock, so that the value
+// from the actor's last run is visible.
 func (m *Mailbox) PostLazy(message any, urgent *atomic.Int32) bool {
 	m.mu.Lock()
 	if m.closed {

@@ -22,7 +22,7 @@ type relayMetrics struct {
 	publishDuration            *metric.Durations
 	stages                     *stageCounters
 	byReason                   map[string]*reasonCounter
-	refusals                   atomic.Uint64 // of all reasons
+	refusals                   atomic.Uint64 // the total number of refusals for all reasons
 	deduplicated               prometheus.Counter
 	packingSaved               prometheus.Counter
 	cancelled                  prometheus.Counter

@@ -14,7 +14,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Inheritance is what next packets get from the packet that is settled.
+// Inheritance holds the fields that next packets inherit from the settled packet.
 type Inheritance struct {
 	Depth       uint32
 	Root        string
@@ -87,7 +87,7 @@ func (p *Partition) validateNext(ns namespace.ID, view *wire.Packet) error {
 	return nil
 }
 
-// nextRefusal names the next packet and the field that err is about.
+// nextRefusal converts a validation error to a refusal that names the invalid next packet and its field.
 func nextRefusal(i int, err error) *refuse.Refusal {
 	field, message := fmt.Sprintf("next[%d]", i), err.Error()
 	if r, ok := errors.AsType[*refuse.Refusal](err); ok {

@@ -29,9 +29,9 @@ func (r *Relay) Answers() (receipts metric.Counts, refusals uint64) {
 type Full struct {
 	Repo   string // stored name
 	Group  string // plain name of the group that the backlog waits for, if any
-	Reason string // of the refusal
+	Reason string // the reason for the refusal
 
-	at time.Duration // of the last refusal
+	at time.Duration // the time of the last refusal
 }
 
 const (
@@ -62,8 +62,8 @@ func (r *Relay) noteFull(repo []byte, group, reason string) {
 	}
 }
 
-// FullRepositories lists the repositories that were refused for a full backlog or namespace within the last minute,
-// in no order. It must be called regularly, because it also forgets the older ones.
+// FullRepositories lists the repositories that were refused for a full backlog or namespace within the last minute.
+// The list is unsorted. The method must be called regularly, because it also deletes the records of older refusals.
 func (r *Relay) FullRepositories() []Full {
 	r.full.mu.Lock()
 	defer r.full.mu.Unlock()

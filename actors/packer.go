@@ -15,7 +15,7 @@ type packer struct {
 	// owed is the number of bytes that must still be packed to reach Config.PackShare. Packets are packed while owed is positive.
 	owed float64
 
-	// These fields last for one entry. They are set at its first compressible packet.
+	// These fields are reset for each entry, and are set at the entry's first compressible packet.
 	buf   *[]byte
 	share float64
 	saved int
@@ -63,7 +63,7 @@ func (k *packer) currentShare() float64 {
 	}
 }
 
-// endEntry releases the entry's buffer, and counts what was saved.
+// endEntry releases the entry's buffer, and counts the bytes that compression has saved.
 func (k *packer) endEntry() {
 	if k.buf != nil {
 		packBuffers.Put(k.buf)

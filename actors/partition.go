@@ -239,8 +239,8 @@ func (p *Partition) queuedPackets(r *activeRepo) int {
 	return r.flow.Len()
 }
 
-// notifyLocked releases p.mu, and wakes the loop if it is idle or should stop lingering. While the
-// loop may not propose, a finished entry or the next beat wakes it.
+// notifyLocked releases p.mu, and wakes the loop if the loop is idle or should stop lingering. A loop that may not
+// propose yet is woken later, by a finished entry or by the next beat.
 func (p *Partition) notifyLocked(urgent bool) {
 	notify := p.idle || p.lingering && (urgent || p.pendingLocked() >= noLingerPackets)
 	if notify {

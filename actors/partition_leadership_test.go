@@ -86,7 +86,7 @@ func TestTermThatHasEndedAlreadyIsNotBegun(t *testing.T) {
 	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		p := h.partition("r")
 		term, _ := p.Leading()
-		p.Command(func(e *repository.EntryBuilder) { // on the loop, which sees both changes only afterwards
+		p.Command(func(e *repository.EntryBuilder) { // this callback blocks the loop, so the loop sees both leadership changes together
 			p.LeaderStart(term + 1)
 			p.LeaderStop(term + 1)
 			expire(e)

@@ -163,8 +163,8 @@ func fillResult(res *PublishResult, repo, id []byte, index uint64, o *intake.Out
 	}
 }
 
-// explainDuplicate says in res if it is the duplicate of a dead letter or of a withdrawn packet. A user who
-// publishes the id again may wrongly expect the packet to run again.
+// explainDuplicate records in res whether the original packet is a dead letter or was withdrawn. Without this
+// hint, a user who publishes the id again may wrongly expect the packet to run again.
 func (p *Partition) explainDuplicate(repo []byte, res *PublishResult) {
 	if !res.Duplicate || len(res.ID) == 0 {
 		return // without an id, a duplicate is the client's automatic resend

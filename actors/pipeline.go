@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// maxEntriesInFlight limits a partition's entries in flight. At most entriesPerRoundTrip entries are proposed during
-	// one round trip. The remainder allows for the time of the fsyncs.
+	// maxEntriesInFlight limits a partition's entries in flight. It exceeds entriesPerRoundTrip, because a commit
+	// needs time for fsyncs in addition to the round trip.
 	maxEntriesInFlight  = 16
 	entriesPerRoundTrip = 12
 	// nearEntries is how many entries a partition uses on a local network: one is answered while the next is in flight.
 	nearEntries = 2
-	// roundTripRefresh is how long a partition uses one value of Config.QuorumRoundTrip.
+	// roundTripRefresh is how long a partition caches the result of Config.QuorumRoundTrip.
 	roundTripRefresh = 500 * time.Millisecond
 )
 
@@ -29,7 +29,7 @@ type pipeline struct {
 	spare      []*entry
 	roundTrip  time.Duration
 	refreshAt  time.Duration
-	proposedAt time.Duration // of the newest entry
+	proposedAt time.Duration // the time at which the newest entry was proposed
 }
 
 func (q *pipeline) isFar() bool { return distance.Far(q.roundTrip) }
@@ -49,7 +49,7 @@ func (p *Partition) emptyEntry() *entry {
 	return q.spare[len(q.spare)-1]
 }
 
-// addInFlight adds the entry that emptyEntry has returned.
+// addInFlight moves e, which emptyEntry has returned, to the entries in flight.
 func (p *Partition) addInFlight(e *entry) {
 	q := &p.loop.pipeline
 	q.spare = slices.Delete(q.spare, len(q.spare)-1, len(q.spare))
@@ -61,7 +61,6 @@ func (p *Partition) addInFlight(e *entry) {
 	}
 }
 
-// removeOldest removes the oldest entry in flight and returns it.
 func (p *Partition) removeOldest() *entry {
 	e := p.loop.pipeline.entries.Pop()
 	p.relay.bytesInFlight.Add(-int64(len(*e.data)))
@@ -86,9 +85,9 @@ func (p *Partition) mayPropose() bool {
 	case !q.isFar() || n >= maxEntriesInFlight || r.bytesInFlight.Load() >= int64(r.cfg.IntakeBytes/2):
 		return false
 	case q.entries.Peek(n - 1).erases:
-		return false // see erase_filter.go
+		return false // wait for the erase, so that the erased bytes can be kept out of later entries
 	case q.entries.Peek(0).term != p.term.Load():
-		return false // an earlier term's entries are answered before a new term proposes
+		return false // answer all entries of the earlier term before proposing in the new term
 	}
 	next := r.farBeat.beatAfter(q.proposedAt, q.roundTrip/entriesPerRoundTrip)
 	if r.now() >= next {

@@ -18,7 +18,7 @@ func majorityAt(roundTrip time.Duration) func(*Config) {
 	return func(c *Config) { c.QuorumRoundTrip = func(storage.RaftGroupID) time.Duration { return roundTrip } }
 }
 
-// offerOneByOne offers the positions 1 to n of the repository "r", each after the relay has come to rest.
+// offerOneByOne offers the positions 1 to n of the repository "r". It waits until the relay is idle between the packets.
 func (h *relayHarness) offerOneByOne(sink Sink, n uint64, content string) {
 	for i := range n {
 		h.offer(sink, i, actorstest.PositionedPacket("r", "p", 1, i+1, content))
@@ -26,7 +26,7 @@ func (h *relayHarness) offerOneByOne(sink Sink, n uint64, content string) {
 	}
 }
 
-// A packet waits for the entry before its own only if the majority is near, or the limits are reached.
+// A packet waits for the previous entry only if the round trip is short, or a limit on the entries in flight is reached.
 func TestEntriesInFlight(t *testing.T) {
 	for _, c := range []struct {
 		roundTrip     time.Duration
@@ -34,7 +34,7 @@ func TestEntriesInFlight(t *testing.T) {
 	}{
 		{time.Millisecond, 1, 1},
 		{20 * time.Millisecond, 1, 16},
-		{20 * time.Millisecond, 900 << 10, 10}, // half of the intake
+		{20 * time.Millisecond, 900 << 10, 10}, // ten such entries reach half of Config.IntakeBytes
 	} {
 		t.Run(fmt.Sprint(c.roundTrip, " ", c.bytes), func(t *testing.T) {
 			change := func(cfg *Config) { majorityAt(c.roundTrip)(cfg); cfg.IntakeBytes, cfg.NeverPack = 16<<20, true }

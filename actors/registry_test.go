@@ -73,7 +73,7 @@ func TestActorsWantedOnceMakeRoom(t *testing.T) {
 		}
 		for i := range 100 {
 			repo := fmt.Sprint("r", i)
-			// An actor that is still running when its entry is applied is not recycled, so hold the entry until it is idle.
+			// Delay the entry until the actor is idle, because an actor that is still running when its entry is applied is not recycled.
 			hold(true)
 			h.offer(sink, uint64(i), actorstest.PositionedPacket(repo, "p", 1, 1, "x"))
 			synctest.Wait()

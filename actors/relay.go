@@ -46,8 +46,8 @@ type Relay struct {
 	sharedBeat     beatClock
 	soleLeaderBeat beatClock // while this node leads all partitions
 	noFollowerBeat beatClock
-	farBeat        beatClock    // for partitions whose majority is far
-	bytesInFlight  atomic.Int64 // of the entries of all partitions
+	farBeat        beatClock    // the beat for partitions with a long round trip to their majority
+	bytesInFlight  atomic.Int64 // the total size of all partitions' entries in flight
 	ledPartitions  atomic.Int32
 	beatTimer      *beatTimer // nil if there are no beats
 
@@ -61,7 +61,7 @@ type Relay struct {
 	removedActors      atomic.Int64 // total since the start
 	passivatingActors  atomic.Int64 // with a pending passivateRequest
 	spareActors        spareActors
-	reusedIDQuietUntil atomic.Int64 // on the relay's clock; see logReusedID
+	reusedIDQuietUntil atomic.Int64 // logReusedID logs nothing before this time on the relay's clock
 	lru                actorLRU
 	full               fullRepos
 	actorRetries       struct { // spreads the retries of repositories that were refused for MaxActors

@@ -18,9 +18,8 @@ func (r *Relay) Spelling(repo string) (spelling repository.Spelling, err error) 
 	return spelling, refuse.OrInternal(err)
 }
 
-// mustExist reports whether Apply may accept packets under this name only if the repository exists.
-// It does not see settings that are still in flight, so a packet that overlaps the call which raises
-// the feature level may be accepted by the earlier rule.
+// mustExist reports whether this name is allowed only for a repository that already exists. It reads only the
+// applied settings. So while the feature level is being raised, a packet may still be accepted under the old rule.
 func (p *Partition) mustExist(repo []byte) (must bool) {
 	if reponame.IsCanonical(namespace.Plain(repo)) {
 		return false

@@ -61,9 +61,9 @@ func (s *State) StoredPayload(ref repository.Ref, dst []byte) ([]byte, error) {
 	return dst, err
 }
 
-// PayloadSpan reads several payloads of one run at once, as they are stored. refs are in ascending order. It appends the
-// bytes from the first payload to the end of the last to dst, including those in between. It returns
-// false unless all payloads are read and pass their checksums; Payload then gives the reason.
+// PayloadSpan reads several payloads of one run at once, without unpacking them. refs must be in ascending order.
+// PayloadSpan appends all bytes from the start of the first payload to the end of the last payload to dst. It
+// returns false if a payload is unreadable or fails its checksum. Call Payload to get the reason.
 func (s *State) PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool) {
 	start, all, last := len(dst), refs[0], refs[len(refs)-1]
 	all.Length = last.Offset + last.Length - all.Offset

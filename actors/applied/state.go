@@ -53,7 +53,7 @@ type State struct {
 	lastSpill atomic.Pointer[repository.SpillRecord] // see readSpillBesideApply
 	lastErase atomic.Uint64                          // a copy of the machine's LastErase, readable without the lock
 	watches   watchTable
-	nextApply chan struct{} // see NextApply; nil while nobody waits; guarded by mu
+	nextApply chan struct{} // the channel that NextApply returns, or nil if no caller waits; guarded by mu
 }
 
 // Open loads a partition's state from db. Damaged records do not fail Open, so that the other
@@ -202,7 +202,7 @@ func (s *State) View(f func(m *repository.View) error) error {
 	return f(&s.machine.View)
 }
 
-// Read is View for a read that cannot fail.
+// Read is like View, but for a function that cannot fail.
 func (s *State) Read(f func(m *repository.View)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

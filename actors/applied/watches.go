@@ -21,8 +21,8 @@ var refusedTooManyWatches = &refuse.Refusal{
 	Message: "too many calls wait for packets of this partition; call again later with the same packet id",
 }
 
-// Watch is a caller's wait for the settlement of a packet. Done is closed when the packet may be
-// settled or dead, when its group is deleted, sought or purged, or when this node stops leading the partition.
+// Watch lets a caller wait for the settlement of a packet. Done is closed when the packet may be settled or dead.
+// Done is also closed by a deletion, seek or purge of the group, and when this node stops leading the partition.
 type Watch struct {
 	Done <-chan struct{}
 
@@ -49,7 +49,7 @@ func (s *State) Watch(g repository.GroupID, repo string, priority repository.Pri
 	return s.watch(g, repo, priority, seq, false)
 }
 
-// WatchOutput is Watch for a wait that also ends when the packet's live output changes.
+// WatchOutput is like Watch, but the wait also ends when the packet's live output changes.
 func (s *State) WatchOutput(g repository.GroupID, repo string, priority repository.Priority, seq repository.Seq) (*Watch, error) {
 	return s.watch(g, repo, priority, seq, true)
 }
@@ -120,7 +120,7 @@ func (x *watchTable) notify(eff *repository.Effects) {
 	}
 	eff.EachLaneChange(func(key []byte, cursors [repository.Priorities]repository.Seq, dead bool) {
 		list := x.byKey[string(key)]
-		for i := len(list) - 1; i >= 0; i-- { // backwards, because endLocked moves the watches after i
+		for i := len(list) - 1; i >= 0; i-- { // iterate backwards, because endLocked shifts the later elements
 			if w := list[i]; dead || w.seq <= cursors[w.priority] {
 				x.endLocked(w)
 				list = list[:len(list)-1]
@@ -140,7 +140,7 @@ func (s *State) EndWatches() {
 // endWhere ends the watches that match. The caller holds x.mu.
 func (x *watchTable) endWhere(match func(*Watch) bool) {
 	for _, w := range slices.Concat(slices.Collect(maps.Values(x.byKey))...) {
-		if w.done != nil && match(w) { // each watch is listed under several keys
+		if w.done != nil && match(w) { // w may have ended already, because each watch is listed under several keys
 			x.endLocked(w)
 		}
 	}

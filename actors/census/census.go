@@ -25,7 +25,7 @@ type Census struct {
 	// LimitedBy returns the limit for which a group waits in a partition, and the time at which the group's hold ends. It
 	// is optional, and must be set before the first count.
 	LimitedBy func(repository.PartitionID, repository.GroupID) (limit string, heldUntilMs int64)
-	// OldestLeases, if set before the first Watch, returns the repositories of each group's longest leases.
+	// OldestLeases returns the repositories with each group's oldest leases. It is optional, and must be set before the first Watch.
 	OldestLeases func(p repository.PartitionID, limit int) map[repository.GroupID][]string
 
 	partitions []Partition
@@ -42,7 +42,7 @@ type Census struct {
 	mu       sync.Mutex
 	surveys  map[surveyKey]*survey
 	watched  map[repository.PartitionID]*WatchedPartition
-	watching chan struct{} // closed at the end of the running pass; nil: none runs
+	watching chan struct{} // closed when the current pass over the partitions ends; nil if no pass is running
 }
 
 // New returns a Census of partitions. nowMs returns the log time in Unix milliseconds.
@@ -91,7 +91,7 @@ func (c *Census) eachRepo(ctx context.Context, m *repository.View, s *repository
 	return nil
 }
 
-// inTurn calls read once no other page is being read, unless ctx ends or the Census stops before that.
+// inTurn waits until no other page is being read, and then calls the function. It returns early if ctx ends or the Census stops.
 func (c *Census) inTurn(ctx context.Context, read func() error) error {
 	select {
 	case c.turn <- struct{}{}:

@@ -13,13 +13,13 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// Add adds the counts of a group in another partition to sum.
+// Add adds x, a group's counts in one partition, to the group's total.
 func Add(sum, x *peerv1.CountedGroup) {
 	sum.Unsettled, sum.InFlight, sum.Delayed, sum.Dead = sum.Unsettled+x.Unsettled, sum.InFlight+x.InFlight, sum.Delayed+x.Delayed, sum.Dead+x.Dead
 	sum.OldestMs, sum.Counting = earlier(sum.OldestMs, x.OldestMs), sum.Counting || x.Counting
 	sum.Debounced, sum.HeldUntilMs = sum.Debounced+x.Debounced, max(sum.HeldUntilMs, x.HeldUntilMs)
 	sum.BackingOff += x.BackingOff
-	if sum.LimitedBy == "" || x.LimitedBy == repository.ResourceTrials.String() { // a hold explains the other limits
+	if sum.LimitedBy == "" || x.LimitedBy == repository.ResourceTrials.String() { // prefer to report a group hold, because it explains the other limits
 		sum.LimitedBy = x.LimitedBy
 	}
 }

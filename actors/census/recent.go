@@ -28,7 +28,7 @@ type Recent struct {
 
 	mu       sync.Mutex
 	sets     []recentSet             // allocated for the first packet; the length is a power of two
-	accepted map[namespace.ID]uint64 // see TakeAccepted
+	accepted map[namespace.ID]uint64 // the number of packets accepted since the last call of TakeAccepted
 }
 
 func setsPerPartition(partitions int) int {

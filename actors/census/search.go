@@ -53,7 +53,7 @@ func MergeSearches(all, other *peerv1.SearchReposResponse, limit int) {
 		return all.Through != "" && r.GetRepoId() > all.Through
 	})
 	slices.SortFunc(list, func(a, b *waystationv1.RepositoryMatch) int { return strings.Compare(a.GetRepoId(), b.GetRepoId()) })
-	// Two nodes answer for a partition whose leadership has just moved.
+	// Remove duplicates, because two nodes may answer for a partition whose leader has just changed.
 	all.Repos = slices.CompactFunc(list, func(a, b *waystationv1.RepositoryMatch) bool { return a.GetRepoId() == b.GetRepoId() })
 	if len(all.Repos) > limit {
 		all.Repos, all.Through = all.Repos[:limit], all.Repos[limit-1].GetRepoId()
@@ -90,7 +90,7 @@ func (s *repoSearch) readPage(m *repository.View) error {
 			if err := s.examine(m, &page[i], name); err != nil {
 				return err
 			}
-			if s.budget <= 0 || len(s.found.Repos) > int(s.q.GetLimit()) { // the extra match shows that there are more
+			if s.budget <= 0 || len(s.found.Repos) > int(s.q.GetLimit()) { // one match beyond the limit shows that another page exists
 				s.found.Through, s.done = name, true
 				return nil
 			}

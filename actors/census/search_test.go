@@ -20,7 +20,7 @@ func TestASearchEndsItsStepsOnlyAtNamesThatTheKeyReaches(t *testing.T) {
 	for i := range 1500 {
 		partitions[i%5%2].(*partition).publish(1, fmt.Sprintf("%02d/%02d", i/100, i%100), 1)
 	}
-	for len(partitions) < 1024 { // so that each has a small part of a step
+	for len(partitions) < 1024 { // add partitions, so that each partition reads only a few names per search step
 		partitions = append(partitions, follower{})
 	}
 	c := New(partitions, func() int64 { return 1 })

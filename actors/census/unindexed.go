@@ -12,7 +12,7 @@ import (
 // requires a pass over the repositories' records. One pass is usually enough, because the oldest lanes do not change
 // without a worker.
 
-// restPerRecord sets the pause after a pass. It is counted for each non-empty repository and each lane that the pass has read.
+// restPerRecord is added to the pause after a pass, once for each non-empty repository and each lane that the pass has read.
 const restPerRecord = 100 * time.Microsecond
 
 // minUnindexedRest is the minimum pause before a pass that can only add younger lanes. It covers the cost of reading
@@ -41,7 +41,7 @@ func (c *Census) findUnindexed(p Partition, last unindexedLanes, totals []reposi
 			continue
 		}
 		x, known := last.byGroup[t.ID]
-		hasRoom := len(x.repos) < limit || x.atMs[0] > c.nowMs() // a new packet may be due before the delayed ones
+		hasRoom := len(x.repos) < limit || x.atMs[0] > c.nowMs() // a new packet may be due before the listed lanes if they are delayed
 		outdated := t.Unsettled < x.unsettled || t.Unsettled > x.unsettled && hasRoom
 		if !known || outdated && time.Now().After(x.restUntil) {
 			due[namespace.Of(t.Name)] = append(due[namespace.Of(t.Name)], t)

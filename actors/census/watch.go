@@ -16,7 +16,7 @@ import (
 // queue. A partition is read again only if it has changed, and only after a pause. The pause depends on the number of
 // reads and not on their duration, because reads take longer on a busy machine.
 const (
-	// watchedLanes is divided among a node's groups and partitions. The result limits the lanes taken from each index and from the suspects.
+	// watchedLanes is divided among a node's groups and partitions. Each share limits the lanes read from one index or list of suspects.
 	watchedLanes  = 4096
 	maxWatchLimit = 32
 
@@ -31,11 +31,11 @@ const (
 type WatchedGroup struct {
 	repository.GroupTotal
 	Lanes []repository.WatchedLane
-	// Capped is true if more lanes may be stuck.
+	// Capped is true if the watch reached a limit, so that some stuck lanes may be missing.
 	Capped bool
 }
 
-// WatchedPartition is what a watch has seen of a partition. It must not be changed.
+// WatchedPartition is the result of Watch for one partition. It must not be changed.
 type WatchedPartition struct {
 	ID     repository.PartitionID
 	Groups []WatchedGroup

@@ -69,7 +69,7 @@ type Facts struct {
 	// GroupLimited is true if the group's rate limit is used up, and WorkerLimited if a worker
 	// waits for its own limit.
 	GroupLimited, WorkerLimited bool
-	// Limit is the limit or hold for which the group waits in the lane's partition.
+	// Limit is the limit or group hold that currently delays the group's packets in this partition.
 	Limit Limit
 }
 

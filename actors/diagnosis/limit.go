@@ -11,7 +11,7 @@ import (
 type Limit struct {
 	Waits    bool
 	Resource repository.Resource
-	// UntilMs is the end of a hold, or when one of the partition's charges leaves its window; 0: unknown.
+	// UntilMs is the time at which the hold ends, or at which a part of the used limit becomes free again. It is 0 if unknown.
 	UntilMs int64
 	// Unanswered is true if the partition that manages the group's limits does not answer.
 	Unanswered bool
@@ -81,7 +81,7 @@ func (f *Facts) debouncedStatus() Status {
 	return s
 }
 
-// formatPeriod returns the suffix of a limit, as the flags take it.
+// formatPeriod formats a limit's period as a suffix, in the syntax of the command-line flags.
 func formatPeriod(ms uint64) string {
 	text := formatDuration(int64(max(ms, 1000)))
 	if len(text) == 2 && text[0] == '1' {

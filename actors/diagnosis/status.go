@@ -213,7 +213,7 @@ func (f *Facts) expiryText() string {
 type workerCounts struct {
 	eligible, busy, connected int // may get the lane; of those: hold packets, have an open stream or pull
 	unresponsive              int // would be eligible, but their heartbeats have stopped
-	draining, breakerOpen     int // would be eligible, but take no packets
+	draining, breakerOpen     int // workers that would be eligible, but currently accept no packets
 	otherVariant              int // belong to a different variant than the lane
 }
 

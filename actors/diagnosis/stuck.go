@@ -60,12 +60,12 @@ func CauseOf(l *repository.WatchedLane, nowMs int64) (c Cause, sinceMs int64) {
 	return "", 0
 }
 
-// Given refines c with the reason from the lane's status.
+// Given returns a more exact cause than c, using the reason from the lane's status.
 func (c Cause) Given(r Reason) Cause {
 	switch {
 	case c == CauseQueued && (r == NoWorker || r == Unresponsive || r == VariantStopped):
 		return CauseNoWorker
-	case c == CauseFailing && r == Held: // the worker has blamed its service, not the packet
+	case c == CauseFailing && r == Held: // a group hold means that the worker's service has failed, not the packet
 		return CauseQueued
 	}
 	return c

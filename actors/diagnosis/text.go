@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/shell"
 )
 
-// maxQuotedError is how many bytes of an error a status quotes.
+// maxQuotedError is the maximum length in bytes of an error text within a status.
 const maxQuotedError = 160
 
 func formatFailure(x *repository.Failure) string {
@@ -22,9 +22,9 @@ func formatFailure(x *repository.Failure) string {
 	return fmt.Sprintf("Last error, from %s: %q", formatWorker(x.Worker), text)
 }
 
-// WithoutErrors returns a status's text without the errors of workers, which may quote a packet.
-// failed is true if the lane's next packet has an error. formatFailure puts every error in double
-// quotes. Names may contain quotes too, so everything from the first quote to the last is removed.
+// WithoutErrors removes workers' error texts from a status text, because they may quote a packet. The last
+// argument says whether the lane's next packet has an error. formatFailure puts every error in double quotes.
+// Names may contain quotes too, so everything from the first quote to the last is removed.
 func WithoutErrors(reason Reason, text string, failed bool) string {
 	first, last := strings.IndexByte(text, '"'), strings.LastIndexByte(text, '"')
 	if first == last || !failed && reason != Blocked && reason != Parked && reason != DeadLetters {
@@ -33,7 +33,7 @@ func WithoutErrors(reason Reason, text string, failed bool) string {
 	return text[:first] + "[hidden: showing errors needs the permission read]" + text[last+1:]
 }
 
-// formatDeadLetter says why a packet became a dead letter. The effect continues that sentence, before the last error.
+// formatDeadLetter returns a text with three parts: why the packet became a dead letter, the given effect, and the last error.
 func formatDeadLetter(x *repository.DeadLetter, effect string) string {
 	times := plural(int(x.Attempts), "time", "times")
 	cause := map[repository.Reason]string{

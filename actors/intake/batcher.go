@@ -35,7 +35,6 @@ func (f *Flow[T]) Reuse() {
 // many flows.
 const maxIdleCapacity = 64
 
-// dropPicked removes the picked items.
 func (f *Flow[T]) dropPicked() {
 	f.items.Drop(f.picked)
 	f.items.Shrink(maxIdleCapacity)
@@ -46,7 +45,7 @@ func (f *Flow[T]) dropPicked() {
 // gets the same number of bytes, whatever the sizes of its items, and saves the unused bytes for a
 // large item. The zero value is ready for use.
 type Batcher[T any] struct {
-	queue   fifo.Queue[*Flow[T]] // the non-empty flows, in the order of service
+	queue   fifo.Queue[*Flow[T]] // the non-empty flows, in the order in which they are served
 	packets int
 	bytes   int
 	touched []*Flow[T]

@@ -42,9 +42,8 @@ func NewSpiller(state State) *Spiller {
 	})
 }
 
-// SpillableIndex returns the index, at most upTo, up to which nearly all packets are settled. Spilling up
-// to that index copies very little. patient is the argument byPackets of
-// [repository.View.SpillableIndex].
+// SpillableIndex returns an index <= upTo through which nearly all packets are settled, so that a spill copies
+// very little. The arguments are passed to [repository.View.SpillableIndex].
 func (s *Spiller) SpillableIndex(upTo uint64, patient bool) (index uint64, err error) {
 	err = s.state.View(func(m *repository.View) (err error) {
 		index, err = m.SpillableIndex(upTo, patient)

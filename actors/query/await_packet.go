@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// pausePerWaiter spaces the checks of AwaitPacket, so that all waiters together make at most 10,000 a second.
+// pausePerWaiter is the pause between two checks of AwaitPacket, per waiting caller. It limits the total to 10,000 checks per second.
 const pausePerWaiter = 100 * time.Microsecond
 
 // AwaitPacket blocks until a repository reaches the given sequence, or the waiting time ends. The repository need not

@@ -14,8 +14,8 @@ import (
 const (
 	// MaxPreviewBytes limits LookupPacketRequest.preview.
 	MaxPreviewBytes = 8 << 20
-	// maxZstdWindow bounds the memory that a packet's header can demand. The zstd command stays below it, except with
-	// --ultra or --long.
+	// maxZstdWindow limits the memory that a zstd header can request for decompression. The zstd command exceeds this
+	// limit only with --ultra or --long.
 	maxZstdWindow = 16 << 20
 )
 

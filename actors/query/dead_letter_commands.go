@@ -145,7 +145,7 @@ func awaitWalkBelowLevelInstantMarks(ctx context.Context, p Partition, g reposit
 	}
 }
 
-// findCommandOutcome adds up the outcomes of the commands with a tag.
+// findCommandOutcome adds up the outcomes of all commands that have the given tag.
 func findCommandOutcome(res *repository.Results, tag uint64) (sum repository.DeadOutcome, err error) {
 	err = refuse.NotLeader // the entry was voided by a change of term
 	for _, x := range res.Dead {

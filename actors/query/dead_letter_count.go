@@ -19,7 +19,7 @@ const (
 	lettersPerStep = 25_000
 	// lettersPerView limits the dead letters that are read while Apply is blocked.
 	lettersPerView = 256
-	// maxClockWait is how long a count waits for this node's log time.
+	// maxClockWait limits how long a count waits for this node's log time to pass the end of the requested time range.
 	maxClockWait = time.Second
 )
 
@@ -28,9 +28,9 @@ var refusedClockBehind = &refuse.Refusal{
 	Message: "the clock of the partition's leader is behind, so later dead letters could not be told from the counted ones: see `waystation nodes`",
 }
 
-// CountDead counts the dead letters that q selects, from its cursor to the end of that partition at most. q.UntilMs must be
-// set, and this node must lead the partition. The response has plain names. CountDead blocks for a read barrier, and for
-// other scans.
+// CountDead counts the dead letters that q selects. It starts at q's cursor, and reads only the cursor's
+// partition, which this node must lead. q.UntilMs must be set. Names in the response have no namespace prefix.
+// CountDead waits for a read barrier, and also while too many other scans are running.
 func (h *Handler) CountDead(ctx context.Context, q DeadLetterQuery) (*waystationv1.CountDeadLettersResponse, error) {
 	if err := checkDeadLetterQuery(&q); err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (h *Handler) awaitLogTimeAfter(ctx context.Context, ms int64) error {
 	return nil
 }
 
-// errorGroupOf returns a group of one dead letter.
+// errorGroupOf returns an error group that contains only x.
 func errorGroupOf(x *repository.DeadLetter) *waystationv1.ErrorGroup {
 	reason, pattern, at := x.Reason.String(), errorgroup.Pattern(x.Error()), wire.TimestampOf(x.AtMs)
 	return &waystationv1.ErrorGroup{

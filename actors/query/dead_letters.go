@@ -110,7 +110,7 @@ func (q *DeadLetterQuery) filter() repository.DeadFilter {
 	}
 }
 
-// matcher returns a function that reports whether q's reason, times and errors select a dead letter.
+// matcher returns a function that reports whether a dead letter matches q's reason, time range and error filter.
 func (q *DeadLetterQuery) matcher() func(*repository.DeadLetter) bool {
 	filter, byError := q.filter(), q.Errors.Matcher()
 	return func(x *repository.DeadLetter) bool { return filter.Matches(x) && byError(x.Reason.String(), x.Error()) }

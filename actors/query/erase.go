@@ -19,7 +19,7 @@ func (h *Handler) Erase(ctx context.Context, repo string, name PacketName) (*pee
 	return h.erase(ctx, repo, name, false)
 }
 
-// EraseForgotten is Erase for an id of which the state may have no record. It requires repository.LevelCombined.
+// EraseForgotten is like Erase, but also accepts an id that the state no longer knows. It requires repository.LevelCombined.
 func (h *Handler) EraseForgotten(ctx context.Context, repo, id string) (*peerv1.CancelResponse, error) {
 	return h.erase(ctx, repo, PacketName{ID: id}, true)
 }
@@ -38,7 +38,7 @@ func (h *Handler) erase(ctx context.Context, repo string, name PacketName, forgo
 	return h.withdraw(ctx, p, w, (*repository.EntryBuilder).AddErase)
 }
 
-// eraseID erases all packets with an id. The parameter newest is the id's current packet. If it is nil, the last argument is the lookup's error.
+// eraseID erases all packets with the given id. The last two arguments are the result of looking up the id: its newest packet, or an error.
 func (h *Handler) eraseID(ctx context.Context, p Partition, repo, id []byte, forgotten bool, newest *repository.Withdraw, unknown error) (*peerv1.CancelResponse, error) {
 	var list []repository.Withdraw
 	incomplete := errors.Is(unknown, refusedSearchTooLong)

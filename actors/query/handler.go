@@ -90,10 +90,10 @@ type Handler struct {
 
 	decompressor  *resultcodec.Decompressor
 	results       *resultCache
-	scans         *semaphore.Weighted // see maxScans
+	scans         *semaphore.Weighted // limits the concurrent scans to maxScans
 	outputQueues  []outputQueue       // by partition
 	commandTag    atomic.Uint64       // distinguishes the commands that share an entry
-	packetWaiters atomic.Int64        // calls of AwaitPacket
+	packetWaiters atomic.Int64        // the number of callers that wait in AwaitPacket
 }
 
 // New returns a Handler for partitions, which are ordered by id. hash maps a repository to its
@@ -147,7 +147,7 @@ func runCommand[T any](ctx context.Context, p Partition, add func(*repository.En
 			done(err)
 		})
 	})
-	if err != nil { // the callback may still write to out
+	if err != nil { // do not read the outcome, because the callback may still be writing it
 		return none, refuse.OrUnavailable(err)
 	}
 	return out, nil

@@ -15,7 +15,7 @@ import (
 const (
 	defaultLanePage = 50
 	maxLanePage     = 200
-	// lanePacketsPerView limits the packets that are read while Apply is blocked. Each may need a search among the dead letters.
+	// lanePacketsPerView limits the packets that are read while Apply is blocked. It is low because each packet may need a dead letter search.
 	lanePacketsPerView = 16
 	// A packet's id and kind are stored only in its payload. Because consoles request a page every few seconds, a page
 	// reads only payloads of up to maxLabeledBytes each, and maxLabeledPageBytes in total.
@@ -30,8 +30,8 @@ type LaneQuery struct {
 	Limit       uint32
 }
 
-// Lane returns the states of consecutive packets in one group. It blocks for a read barrier. Apply continues
-// meanwhile, so a page may show a settled packet behind one that waits.
+// Lane returns the states of consecutive packets in one group. It waits for a read barrier first. Apply continues
+// while the page is read, so the page may show a settled packet after a waiting packet.
 func (h *Handler) Lane(ctx context.Context, q LaneQuery) (*waystationv1.ReadLaneResponse, error) {
 	if q.Limit > maxLanePage {
 		return nil, refuse.Invalid("limit", "must be at most 200")
@@ -79,7 +79,7 @@ func (h *Handler) optionalGroup(name string) (repository.GroupID, error) {
 	return h.delivery.GroupID(name)
 }
 
-// laneReader is one call of Lane.
+// laneReader holds the state of one call of Lane.
 type laneReader struct {
 	lane       diagnosis.Facts
 	head       repository.Seq
@@ -118,7 +118,7 @@ func (r *laneReader) describe(p Partition, seq repository.Seq, x *repository.Lan
 	}
 	labeled := out.Stored && r.addLabels(p, x.Ref, out)
 	switch at := &x.Status; {
-	case at.State == repository.StateUnknown && out.Stored: // there is no group
+	case at.State == repository.StateUnknown && out.Stored: // a stored packet has no state if there is no group
 		r.describeWaiting(x, out)
 	case at.State == repository.StateUnknown, at.State == repository.StatePassed && !labeled:
 		out.State = statePassed
@@ -140,7 +140,7 @@ func (r *laneReader) describe(p Partition, seq repository.Seq, x *repository.Lan
 	return out
 }
 
-// addLabels adds the packet's id and kind, and reports whether it could. The page is useful without them.
+// addLabels adds the packet's id and kind, and reports whether it succeeded. A failure is not an error, because both fields are optional.
 func (r *laneReader) addLabels(p Partition, ref repository.Ref, out *waystationv1.LanePacket) bool {
 	if int(ref.Size()) > min(maxLabeledBytes, r.labelBytes) {
 		return false

@@ -81,8 +81,8 @@ func (h *Handler) locateID(ctx context.Context, p Partition, w *repository.Withd
 	return nil
 }
 
-// searchID lists the stored packets with an id, oldest first. If it reaches a limit, it returns those that
-// it has seen, and refusedSearchTooLong.
+// searchID lists the stored packets with the given id, oldest first. If the search reaches a limit, it returns the
+// packets found so far and the error refusedSearchTooLong.
 func searchID(ctx context.Context, p Partition, repo, id []byte, packets, bytes int) (list []repository.Withdraw, err error) {
 	err = walkPayloads(ctx, p, &repository.PayloadWalk{Repo: repo}, func(x *repository.StoredPayload) (bool, error) {
 		if packets, bytes = packets-1, bytes-int(x.Ref.Size()); packets < 0 || bytes < 0 {

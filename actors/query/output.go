@@ -11,17 +11,17 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// outputPageBytes bounds the output in one response, and so the memory that a slow reader holds.
+// outputPageBytes limits the output in one response, so that a slow reader holds little memory.
 const outputPageBytes = 64 << 10
 
 // OutputQuery identifies a packet and a group like a ResultQuery, and adds the reader's position in the output.
 type OutputQuery struct {
 	ResultQuery
-	Run    repository.Token // 0: the reader has no output yet
+	Run    repository.Token // the lease token of the attempt being read; 0 if the reader has no output yet
 	Offset uint64
 }
 
-// HasNews reports whether a response has anything that the reader lacks.
+// HasNews reports whether a response contains anything that the reader has not received yet.
 func (q *OutputQuery) HasNews(x *waystationv1.ReadOutputResponse) bool {
 	return x.GetRun() != uint64(q.Run) || len(x.GetData()) > 0 || x.GetOutcome() != nil
 }
@@ -51,12 +51,12 @@ func (h *Handler) ReadOutput(ctx context.Context, q OutputQuery) (*waystationv1.
 	return a.run(ctx, over.C)
 }
 
-// outputCall is one call of ReadOutput.
+// outputCall holds the state of one call of ReadOutput.
 type outputCall struct {
 	*resultCall
 	reader *OutputQuery
 
-	// At the last read:
+	// These fields hold the results of the last read.
 	at   repository.PacketStatus
 	gone bool // neither the reader's run nor a later run is stored
 }
@@ -67,14 +67,14 @@ func (a *outputCall) isFollowing() bool {
 	return err == nil && x.Outcome == nil && !a.gone
 }
 
-// run reads the output, and watches it while there is no news.
+// run reads the output. If nothing is new, it waits for a change.
 func (a *outputCall) run(ctx context.Context, over <-chan time.Time) (*waystationv1.ReadOutputResponse, error) {
 	for {
 		x, err := a.read()
 		if err != nil {
 			return nil, err
 		}
-		a.q.Seq = repository.Seq(x.Sequence) // the id may be forgotten as soon as the packet is settled
+		a.q.Seq = repository.Seq(x.Sequence) // use the sequence from now on, because the id may expire when the packet is settled
 		if a.reader.HasNews(x) || a.q.WaitMs == 0 {
 			return x, nil
 		}
@@ -115,7 +115,7 @@ func (a *outputCall) read() (*waystationv1.ReadOutputResponse, error) {
 	a.at, a.gone = at, out.Run == 0 && q.Run != 0
 	x := &waystationv1.ReadOutputResponse{Sequence: state.Sequence, Run: uint64(out.Run), Attempt: out.Attempt, Data: out.Data, Offset: out.Offset}
 	switch {
-	case a.gone: // erased or expired, perhaps before the reader had all of it
+	case a.gone: // the output was erased or has expired, so the reader may have missed its end
 		x.Run, x.Offset, x.Truncated = uint64(q.Run), q.Offset, state.State != ResultPending
 	case out.Run < q.Run:
 		return nil, refuse.Invalid("run", "is not a run of this packet: start again without a run and an offset")

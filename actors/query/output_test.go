@@ -25,7 +25,7 @@ func readerAt(run repository.Token, offset uint64) OutputQuery {
 	return OutputQuery{ResultQuery{Repo: "r", Group: "g", Seq: 1, WaitMs: 1000}, run, offset}
 }
 
-// The write arrives between the reader's first look and its watch.
+// The write arrives after the reader's first read, but before its watch starts.
 func TestFollowingOutputNeedsNoBarrier(t *testing.T) {
 	h, p, w := newOutputHandler(t)
 	p.barrier = func(done func(error)) { done(refuse.NotLeader) }
@@ -66,7 +66,7 @@ func TestOutputWritesAreBounded(t *testing.T) {
 	})
 }
 
-// stalledPartition applies one command for each value in commit.
+// stalledPartition delays each command until it receives a value from the commit channel.
 type stalledPartition struct {
 	*stubPartition
 	commit chan struct{}

@@ -21,7 +21,7 @@ const (
 	// settlements. maxQueuedOutputBytes limits the writes that wait to be proposed.
 	maxProposedOutputBytes = 512 << 10
 	maxQueuedOutputBytes   = 8 << 20
-	// outputWriteOverhead is counted for each write, so that the bounds also limit the number of writes.
+	// outputWriteOverhead is added to the size of each write, so that the byte limits also restrict the number of writes.
 	outputWriteOverhead = 512
 )
 
@@ -30,7 +30,7 @@ type OutputWrite struct {
 	Group, Repo string
 	Seq         repository.Seq
 	Token       repository.Token
-	Offset      uint64 // the bytes written before under this lease
+	Offset      uint64 // the number of bytes already written under this lease
 	Data        []byte
 }
 
@@ -104,7 +104,7 @@ func (w *OutputWrite) check() error {
 	return refuse.CheckRepository(w.Repo)
 }
 
-// checkOutputLevel refuses output below its feature level. Only the refusal needs a read barrier.
+// checkOutputLevel refuses live output if the feature level is too low. It waits for a read barrier only before refusing.
 func checkOutputLevel(ctx context.Context, p Partition) error {
 	check := func(m *repository.View) error {
 		if m.Config().FeatureLevel < repository.LevelCostly {
@@ -133,12 +133,12 @@ func addPacketFields(ctx context.Context, p Partition, w *repository.OutputWrite
 	var packet wire.Packet
 	raw, err := readPayload(p, found.Ref)
 	if packet.Parse(raw) == nil {
-		w.Kind, w.ID = bytes.Clone(packet.Kind), bytes.Clone(packet.ID) // a queued write must not hold the payload
+		w.Kind, w.ID = bytes.Clone(packet.Kind), bytes.Clone(packet.ID) // copy, so that a queued write does not keep the payload in memory
 	}
 	return err
 }
 
-// releasing is a Partition that calls release when a command is finished, even if its caller has left before.
+// releasing is a Partition that calls its release function when a command finishes, even if the caller has stopped waiting.
 type releasing struct {
 	Partition
 	release func()

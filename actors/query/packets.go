@@ -71,7 +71,7 @@ func readPayload(p Partition, ref repository.Ref) ([]byte, error) {
 	return b, nil
 }
 
-// retainedPacket returns the retained packet with a sequence, or the zero value.
+// retainedPacket returns the retained packet with the given sequence, or the zero value.
 func retainedPacket(m *repository.View, repo []byte, seq repository.Seq) (repository.RetainedPacket, error) {
 	list, err := m.Packets(repo, seq, 1, nil)
 	if err != nil || len(list) == 0 || list[0].Seq != seq {
@@ -87,7 +87,7 @@ func (h *Handler) Lookup(ctx context.Context, repo string, name PacketName) (*Pa
 
 // LookupOptions changes what a lookup returns.
 type LookupOptions struct {
-	Group    string // the only group; empty: all
+	Group    string // restricts the lookup to this group; empty means all groups
 	Failures bool
 }
 
@@ -146,8 +146,8 @@ func (h *Handler) Inspect(ctx context.Context, repo string, name PacketName, o L
 	return info, nil
 }
 
-// addGroupStates adds the packet's state in each group, following redrives, and each group's filter to filters.
-// It calls found for each dead letter or redriven packet that still refers to the payload.
+// addGroupStates adds the packet's state in each group to info, following redrives. It also stores each group's
+// filter in the map. The callback is called for each dead letter or redriven packet that still refers to the payload.
 func (h *Handler) addGroupStates(m *repository.View, repo string, o LookupOptions, info *PacketInfo, filters map[string]*repository.Filter, found func(ref repository.Ref, acceptedMs int64)) error {
 	for _, g := range groupsOf(m, repo) {
 		if o.Group != "" && g.Name != o.Group {

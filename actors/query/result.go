@@ -17,8 +17,8 @@ const (
 	ResultPending = "pending"
 	ResultDone    = "done"
 	ResultDead    = "dead"
-	// ResultCancelled means that the packet was cancelled or erased before the group had settled it, or
-	// that the group has lost it for the reason in PacketResult.Reason.
+	// ResultCancelled means that the packet was cancelled or erased before the group had settled it, or that the
+	// packet was removed from this group for the reason in PacketResult.Reason.
 	ResultCancelled = "cancelled"
 	// ResultSuperseded means that the packet in PacketResult.SupersededBy has replaced this one.
 	ResultSuperseded = "superseded"
@@ -106,13 +106,13 @@ type resultCall struct {
 	group repository.GroupID
 	q     *ResultQuery
 
-	// At the last check:
-	lastErase uint64 // of the partition
-	sought    bool   // the group ever had a seek, so its results may be replaced and are not cached
+	// These fields hold the results of the last check.
+	lastErase uint64 // the index of the partition's last erase
+	sought    bool   // true if the group has had a seek; its results can then be replaced, so they are not cached
 }
 
-// run checks the packet, and watches its lane while it is pending. Only a final result needs no
-// read barrier.
+// run checks the packet's state, and watches the lane while the packet is pending. Every answer except a final
+// result needs a read barrier.
 func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*waystationv1.PacketResult, error) {
 	if x, _, err := a.check(); err == nil && x != nil && x.Result != nil && a.isFinal(x) {
 		return x, nil
@@ -198,7 +198,7 @@ func (a *resultCall) wait(ctx context.Context, w *applied.Watch, over <-chan tim
 	}
 }
 
-// check returns the packet's state. For a pending packet, at holds the priority and sequence to watch.
+// check returns the packet's state. For a pending packet, the second result holds the priority and sequence to watch.
 func (a *resultCall) check() (x *waystationv1.PacketResult, at repository.PacketStatus, err error) {
 	var kept repository.Result
 	var group repository.GroupConfig
@@ -225,7 +225,7 @@ func (a *resultCall) check() (x *waystationv1.PacketResult, at repository.Packet
 			return err
 		}
 		found = found && at.State == repository.StateDone
-		if at.State == repository.StateDone || at.State == repository.StatePassed { // resolvePassed may report done
+		if at.State == repository.StateDone || at.State == repository.StatePassed { // resolvePassed may turn StatePassed into StateDone
 			leased, err = m.WasLeased(a.group, nocopy.Bytes(a.q.Repo))
 		}
 		return err
@@ -245,7 +245,7 @@ func (a *resultCall) check() (x *waystationv1.PacketResult, at repository.Packet
 			return nil, at, err
 		}
 	}
-	if at.State == repository.StateDone && !leased { // done only means that the lane is past the packet
+	if at.State == repository.StateDone && !leased { // the cursor has passed the packet, but no worker ever leased the lane
 		return nil, at, refusedNeverDelivered
 	}
 	x, err = resultWithoutData(&at)

@@ -12,10 +12,9 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// resultCache holds recently requested results, decompressed. It needs no invalidation: a result
-// never changes unless its group is sought, and a deleted group's id is never reused. A cached result
-// is therefore valid until it expires. The sequence of an id can change, so the caller reads that
-// in the applied state. The cache is safe for concurrent use.
+// resultCache holds recently requested results, decompressed. A cached result is valid until it expires, because
+// only a seek can change a result, and a deleted group's id is never reused. The sequence of a packet id can
+// change, so the caller reads the sequence from the applied state. The cache is safe for concurrent use.
 type resultCache struct {
 	cache   weightedCache
 	lookups *prometheus.CounterVec

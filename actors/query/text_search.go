@@ -22,7 +22,7 @@ import (
 const (
 	// maxTextBytes limits the text of a search.
 	maxTextBytes = 256
-	// A step ends after the first packet that takes it over either limit.
+	// A search step ends as soon as it has exceeded one of these two limits.
 	textStepBytes = 32 << 20
 	textStepTime  = 500 * time.Millisecond
 	// maxSearchedContent limits the decompressed bytes of one packet. They are searched in chunks of textChunkBytes.
@@ -52,7 +52,7 @@ func (q *TextQuery) Check() error {
 	return nil
 }
 
-// SearchText does one step of a search in a repository's stored packets. It blocks for a read barrier, and for other scans.
+// SearchText does one step of a search in a repository's stored packets. It waits for a read barrier, and while too many scans are running.
 func (h *Handler) SearchText(ctx context.Context, q TextQuery) (*waystationv1.SearchPacketsResponse, error) {
 	if err := q.Check(); err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (h *Handler) SearchText(ctx context.Context, q TextQuery) (*waystationv1.Se
 	}
 }
 
-// storedFrom returns the next payloadsPerView payloads of a repository, by sequence, whichever group has them.
+// storedFrom returns up to payloadsPerView of a repository's payloads in order, starting at the given sequence. It covers all groups.
 func storedFrom(ctx context.Context, p Partition, repo string, from repository.Seq) (list []repository.StoredPayload, err error) {
 	keepLowest := func() {
 		slices.SortFunc(list, func(a, b repository.StoredPayload) int { return cmp.Compare(a.Seqs[0], b.Seqs[0]) })
@@ -116,12 +116,12 @@ func storedFrom(ctx context.Context, p Partition, repo string, from repository.S
 	return list, err
 }
 
-// textSearch is one step of a search.
+// textSearch holds the state of one search step.
 type textSearch struct {
 	text     *caseless.Finder
 	contents contentReader
 	window   []byte
-	bytes    int // read or decompressed so far
+	bytes    int // the number of bytes read or decompressed so far
 	out      *waystationv1.SearchPacketsResponse
 }
 
@@ -130,7 +130,7 @@ func (s *textSearch) searchStored(p Partition, x *repository.StoredPayload) {
 	s.bytes += int(x.Ref.Size())
 	var packet wire.Packet
 	switch b, err := readPayload(p, x.Ref); {
-	case err == nil && b == nil: // it was settled meanwhile
+	case err == nil && b == nil: // the packet was settled and deleted after it was listed
 	case err != nil || packet.Parse(b) != nil:
 		s.out.Incomplete++
 	default:

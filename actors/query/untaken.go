@@ -22,7 +22,7 @@ func findUntaken(p Partition, repo string, head repository.Seq, lanes []diagnosi
 		return
 	}
 	var oldest, newest []repository.RetainedPacket
-	_ = p.View(func(m *repository.View) (err error) { // the answer is useful without this detail
+	_ = p.View(func(m *repository.View) (err error) { // ignore an error, because the answer is useful without this search
 		if oldest, err = m.Packets(nocopy.Bytes(repo), 0, untakenSearchPackets, nil); len(oldest) == untakenSearchPackets {
 			newest, err = m.Packets(nocopy.Bytes(repo), head+1-untakenSearchPackets, untakenSearchPackets, nil)
 		}

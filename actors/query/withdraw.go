@@ -24,7 +24,7 @@ func (h *Handler) Cancel(ctx context.Context, repo string, name PacketName) (*pe
 	return h.withdraw(ctx, p, w, (*repository.EntryBuilder).AddCancel)
 }
 
-// CancelIn is Cancel for one group. The partition must be at repository.LevelCostly.
+// CancelIn is like Cancel, but affects only one group. The partition must be at repository.LevelCostly.
 func (h *Handler) CancelIn(ctx context.Context, g repository.GroupID, repo string, name PacketName) (*peerv1.CancelResponse, error) {
 	p, w, err := h.prepareWithdrawal(ctx, repo, name, repository.LevelCostly)
 	if err != nil {
@@ -73,7 +73,7 @@ func (h *Handler) Find(ctx context.Context, repo string, name PacketName) (seq r
 
 var refusedNoSequence = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "sequence", Message: "the repository has no packet with this number"}
 
-// prepareWithdrawal returns the partition and the command for a cancel or erase that needs a feature level.
+// prepareWithdrawal checks the given feature level, and returns the partition and the command for a cancel or erase.
 func (h *Handler) prepareWithdrawal(ctx context.Context, repo string, name PacketName, level uint64) (Partition, *repository.Withdraw, error) {
 	if err := name.check(); err != nil {
 		return nil, nil, err

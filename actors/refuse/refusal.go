@@ -28,7 +28,7 @@ type Refusal struct {
 	Expected uint64
 	// Leader is the public address of the partition's leader, if that is another node and is known.
 	Leader string
-	// HTTP overrides the HTTP status of Code, unless it is 0.
+	// HTTP, if not 0, replaces the HTTP status that is derived from Code.
 	HTTP int
 
 	Reason string // the label in waystation_refusals_total; empty: not counted

@@ -182,7 +182,7 @@ func (m *Machine) listOldestAges(from, until int64, limit int) ([]ageRecord, err
 	return list, err
 }
 
-// listAgeOrder returns at most limit records of record.TableAgeOrder in [from, until], without their names.
+// listAgeOrder returns up to the given number of record.TableAgeOrder records with a time in [from, until]. It omits the repository names.
 func (m *Machine) listAgeOrder(from, until int64, limit int) (out []ageRecord, err error) {
 	prefix := cloneKey(m.keys.Table(record.TableNamespaceAge))
 	var failed error

@@ -42,7 +42,7 @@ type GrantedPacket struct {
 	AcceptedMs int64     // log time
 	RedriveOf  Seq       // the dead letter that it was redriven from; 0: never redriven
 	FirstSeq   Seq       // the original sequence of a redriven packet; 0: never redriven
-	Replaces   *Replaced // nil: it has superseded no packet
+	Replaces   *Replaced // the packets that this packet has superseded, or nil
 }
 
 // GrantResult is the outcome of one grant.
@@ -81,7 +81,7 @@ type DeadLetterCount struct {
 	Count  int
 }
 
-// GroupCount counts something that an entry has done in one group, for metrics.
+// GroupCount is the number of events of one kind that an entry has caused in one group. It is used for metrics.
 type GroupCount struct {
 	Group GroupID
 	Count int
@@ -108,10 +108,10 @@ type Results struct {
 	Lanes          []LaneEvent
 	NewDeadLetters []DeadLetterCount
 	Deduped        int
-	Groups         int  // see View.GroupCount
-	ActiveGroups   int  // View.ActiveGroups, plus the most groups with a filter that one packet matched
+	Groups         int  // the value of View.GroupCount
+	ActiveGroups   int  // View.ActiveGroups, plus the largest number of group filters that a single packet matched
 	WorkDone       int  // work done by maintenance commands; reaching the limit means that more remains
-	Evicted        int  // packets that no group waited for, and that made room in a full backlog or under a disk limit
+	Evicted        int  // the number of packets evicted because of a full backlog or a disk limit
 	WalkStarted    bool // a mark or a new group needs walk commands: see View.PlanWalk
 	Revoked        []Revocation
 	Withdrawn      []WithdrawOutcome

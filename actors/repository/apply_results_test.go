@@ -51,7 +51,7 @@ func TestResultsAgreeWithTheWrites(t *testing.T) {
 				counts[DeadLetterCount{Group: x.Group, Reason: x.Reason}] = x.Count
 			}
 			for _, x := range res.Lanes {
-				if x.Matched || len(res.Grants) > 0 { // also announced when only its variant has changed, or after a grant
+				if x.Matched || len(res.Grants) > 0 { // a change of variant or a grant may also cause an event for the lane
 					x.Matched = false
 					ready[x] = true
 				}

@@ -167,8 +167,8 @@ func (b *repoPublish) storeFilteredLanes() error {
 	return nil
 }
 
-// offerToFiltered makes the packet that was just accepted wait for the groups whose filters take it,
-// and returns their number.
+// offerToFiltered queues the newly accepted packet for the groups whose filters match it. It returns the number of
+// these groups.
 func (b *repoPublish) offerToFiltered(p *commandPacket) (takers int, err error) {
 	m, a, priority := b.m, b.audience, Priority(p.flags&record.PacketPriorityMask)
 	lists := [3][]*group{a.byRepo}

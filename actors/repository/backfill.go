@@ -172,9 +172,9 @@ func (m *Machine) countPriority(g *group, r *repo, l *lane, limit int) (n int, f
 func (m *Machine) reindexLanes(g *group) {
 	switch {
 	case g.isDormant():
-	case g.Backfill != nil && g.StartCount.Until != 0: // a backfill that counts cannot start again, and a walk indexes too
+	case g.Backfill != nil && g.StartCount.Until != 0: // a backfill that counts packets cannot restart, so let a walk index the lanes
 		m.queueCompare(g)
-	default: // This name is below all of the namespace's. An empty one would make the group dormant.
+	default: // Start at a name that sorts before all of the namespace's repositories. An empty name would mark the group as dormant.
 		g.Backfill, g.StartCount = append(record.AppendEscapedPrefix(nil, g.ns.Cfg.ID), 0), record.StartCount{}
 	}
 }

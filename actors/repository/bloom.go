@@ -39,8 +39,8 @@ func newBloom(expected int) *bloom {
 	return &bloom{firstCapacity: min(max(expected, minSegmentKeys), maxSegmentKeys)}
 }
 
-// hashKeySuffix hashes the end of a key: from record.IDHashOffset for an id, from record.RepoHashOffset for a
-// repository.
+// hashKeySuffix hashes the end of a key. The suffix starts at record.IDHashOffset in an id's key, and at
+// record.RepoHashOffset in a repository's key.
 func hashKeySuffix(tail []byte) uint64 { return xxhash.Sum64(tail) }
 
 func newBloomSegment(ids int) bloomSegment {

@@ -52,7 +52,7 @@ func (m *Machine) rememberDropped(r *repo, seq Seq, acceptedMs int64) {
 	m.writeCancelRecord(r, seq, &c)
 }
 
-// rememberDroppedCopy is rememberDropped for a dead letter or redriven packet. It ignores stored packets, because a new group can receive them.
+// rememberDroppedCopy calls rememberDropped for a dead letter or redriven packet, unless the original is still stored for new groups.
 func (m *Machine) rememberDroppedCopy(name []byte, p *record.Packet) error {
 	if !m.levelCombined() || m.namespace(namespace.Of(name)) == nil {
 		return nil

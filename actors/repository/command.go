@@ -29,7 +29,7 @@ const (
 	cmdGrantInTurn = 15 // a separate kind, so that a node without Grant.InTurn stops instead of diverging
 	cmdDormant     = 16
 
-	// From LevelManaged on:
+	// These commands require LevelManaged.
 	cmdSetNamespace   = 17
 	cmdDropNamespace  = 18
 	cmdNamespaceUsage = 19
@@ -41,10 +41,10 @@ const (
 	cmdScheduled      = 36
 	cmdSyncSchedules  = 37
 
-	// From LevelInstantMarks on:
+	// This command requires LevelInstantMarks.
 	cmdReclaim = 32
 
-	// From LevelCostly on:
+	// These commands require LevelCostly.
 	cmdGrantCosted   = 40 // a cost, followed by the body of a grant
 	cmdSettleCosted  = 41 // a cost or a hold, followed by the body of a settlement
 	cmdNext          = 42
@@ -53,14 +53,14 @@ const (
 	cmdRecharge      = 45
 	cmdOutput        = 46
 	cmdCancelInGroup = 47 // a group, followed by the body of a cancel
-	cmdCompare       = 48 // a step of a walk, with values instead of kinds
+	cmdCompare       = 48 // a walk step that carries the packets' NewestBy values instead of their kinds
 
-	// From LevelPacked on:
-	cmdGrantAhead = 50 // a token and a sequence, followed by the body of a grant in turn
+	// This command requires LevelPacked.
+	cmdGrantAhead = 50 // a token and a sequence, followed by the body of a grant that has Grant.InTurn set
 
-	// From LevelCombined on:
+	// These commands require LevelCombined.
 	cmdEraseID     = 58
-	cmdCompareAges = 60 // cmdCompare whose values have an age
+	cmdCompareAges = 60 // like cmdCompare, but each value also carries its packet's age
 
 	commandHeader = 6
 )
@@ -125,8 +125,8 @@ type Settle struct {
 	// Uncharged makes a SettleRetry not count as an attempt. It requires LevelUncharged: see
 	// [View.AllowsUncharged].
 	Uncharged bool
-	// Cost, unless nil, replaces what the lease was charged to the group's budget. HoldGroup makes a SettleRetry
-	// uncharged, and holds the whole group for RetryAfterMs, or else for its first back-off. Both require LevelCostly.
+	// Cost, if not nil, replaces the lease's charge to the group's budget. HoldGroup makes a SettleRetry uncharged, and holds the whole
+	// group. The hold lasts for RetryAfterMs if set, and otherwise for the group's first back-off. Both fields require LevelCostly.
 	Cost      *uint32
 	HoldGroup bool
 	// Unstarted counts the lease's packets on which no work has begun. If the command ends the lease, their charges
@@ -139,7 +139,7 @@ const (
 	settleHasCost = 1 << 0
 	settleHolds   = 1 << 1
 
-	settleUnstartedShift = 4 // the bits from here on are Settle.Unstarted
+	settleUnstartedShift = 4 // Settle.Unstarted is stored in the flags, shifted left by this number of bits
 )
 
 // SettleResult is a worker's result for one packet. Result is an encoded [WorkerResult], or empty.

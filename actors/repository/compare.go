@@ -16,7 +16,7 @@ import (
 type comparison struct {
 	index         uint64
 	by            string
-	levelCombined bool // the values follow the rules of that level
+	levelCombined bool // true if the values follow the rules of LevelCombined
 }
 
 // comparisonOf returns the comparison of a group's first pending mark, or zero for another kind of mark.
@@ -64,13 +64,13 @@ func readFoundValue(d *decode.Decoder, c comparison) (v foundValue) {
 // addValue adds a packet to the span, if its payload has a value.
 func (s *kindSpan) addValue(seq Seq, c comparison, raw []byte) {
 	var p wire.Packet
-	_ = p.Parse(raw) // it was validated when it was published
+	_ = p.Parse(raw) // the packet was validated when it was published
 	if v, ok := findValue(&p, c.by, c.levelCombined); ok && raw != nil {
 		s.taken, s.values = append(s.taken, seq), append(s.values, v)
 	}
 }
 
-// startCompare compares a group's waiting packets, if it has NewestBy.
+// startCompare queues a comparison of the group's waiting packets, if the group has NewestBy set.
 func (m *Machine) startCompare(g *group) {
 	if m.supersedes(g) {
 		m.queueCompare(g)
@@ -124,7 +124,7 @@ func (s *supersession) revalue(priority Priority, p *record.Packet, found foundV
 	m, g, r, l, seq := s.m, s.g, s.r, s.l, p.Info.Seq
 	v, err := m.loadValued(g, r, l, priority, seq) // the packet may have a value from an earlier NewestBy
 	switch {
-	case err != nil || v == nil && slices.Contains(s.gone[priority], seq): // an earlier packet can be the newer one
+	case err != nil || v == nil && slices.Contains(s.gone[priority], seq): // a packet with a lower sequence may have just superseded this packet
 		return err
 	case found.hash == record.ValueHash{} && (v == nil || v.Replaces == 0 || !m.levelCombined()):
 		return m.forgetValues(g, r, l, priority, seq-1, seq)

@@ -10,8 +10,8 @@ import (
 
 func atCostlyLevel(c *Config) { c.FeatureLevel = LevelCostly }
 
-// newCostlyCluster returns a partition at LevelCostly, with one group for each change of the default settings. Its
-// records are checked when the test ends.
+// newCostlyCluster returns a partition at LevelCostly. Each function argument creates one group, and can edit its
+// default settings. The partition's records are checked when the test ends.
 func newCostlyCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
 	return newClusterAt(t, LevelCostly, groups...)
 }
@@ -47,7 +47,7 @@ func (c *testCluster) changeGroup(id GroupID, change func(*GroupConfig)) *Result
 	return c.do(func(e *EntryBuilder) { e.AddSetGroup(&g) })
 }
 
-// valued returns a packet with a kind, and with the metadata v and n. Empty ones are omitted.
+// valued returns a packet with the given kind and the metadata keys "v" and "n". Empty values are omitted.
 func valued(kind, v, n string) *PublishPacket {
 	f := wire.PacketFields{RepoID: "r", Kind: kind, Content: []byte("x"), Metadata: map[string]string{}}
 	for name, value := range map[string]string{"v": v, "n": n} {
@@ -58,8 +58,8 @@ func valued(kind, v, n string) *PublishPacket {
 	return packet(string(wire.AppendPacket(nil, &f)))
 }
 
-// push publishes one entry to the repository r. Each value is a packet's kind and its metadata v. Its metadata n is its
-// sequence.
+// push publishes one packet for each value to the repository "r", in one entry. The value is used as the packet's
+// kind and as its metadata "v". The metadata "n" holds the packet's sequence.
 func (c *testCluster) push(values ...string) *Results {
 	info, _, _ := c.first().Repo([]byte("r"))
 	var list []*PublishPacket
@@ -69,7 +69,7 @@ func (c *testCluster) push(values ...string) *Results {
 	return c.do(publishOf("r", list...))
 }
 
-// describeGranted returns a packet's sequence, and if it has superseded any, their count and the oldest one's metadata n.
+// describeGranted formats a packet's sequence. For a successor, it adds the number of superseded packets and the oldest packet's metadata "n".
 func describeGranted(p *GrantedPacket) string {
 	if p.Replaces == nil {
 		return fmt.Sprint(p.Seq)
@@ -83,7 +83,7 @@ func describeGranted(p *GrantedPacket) string {
 	return fmt.Sprintf("%d for %d from %s", p.Seq, p.Replaces.Count, from)
 }
 
-// deliver leases and settles all that is ready in the repository r.
+// deliver leases and settles all ready packets of the repository "r".
 func (c *testCluster) deliver(g GroupID) (list []string) {
 	for x := c.grant(g, "r", 32); x.Code == OK; x = c.grant(g, "r", 32) {
 		for i := range x.Packets {
@@ -110,7 +110,7 @@ func borrowOf(x Borrow) func(*EntryBuilder) { return func(e *EntryBuilder) { e.A
 
 func outputOf(x OutputWrite) func(*EntryBuilder) { return func(e *EntryBuilder) { e.AddOutput(&x) } }
 
-// costedGrantOf is grantOf with a cost for the packet that is next at the time now.
+// costedGrantOf is like grantOf, but includes a cost for the packet that would be granted next.
 func (c *testCluster) costedGrantOf(g GroupID, repo string, n, cost uint32) func(*EntryBuilder) {
 	next := testkit.Must(c.first().NextToGrant(g, []byte(repo), false, c.now))
 	return func(e *EntryBuilder) {

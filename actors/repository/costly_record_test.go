@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// costlyRecords is the part of goldenRecords from LevelCostly on. g is a group without any of its fields.
+// costlyRecords returns the golden records that require LevelCostly. g must have no LevelCostly fields set.
 func costlyRecords(g record.Group) []goldenRecord {
 	const at = 1_700_000_000_123
 	keys := record.Keys{Partition: 0x0102}
@@ -71,7 +71,7 @@ func TestCostlyGroupAndLaneRoundTrip(t *testing.T) {
 	testkit.Equal(t, "bytes", answer(g.Append(nil), l.Append(nil)), answer(list[0].bytes, list[1].bytes))
 }
 
-// costlyLog uses every command and table from LevelCostly on.
+// costlyLog builds a log that uses every command and table that LevelCostly added.
 func costlyLog(t testing.TB) *testCluster {
 	c, unordered := newCluster(t), wire.UnorderedRepo("r", "id")
 	c.do(together(settings(atCostlyLevel, nil, nil), keepFor(1, hour)))
@@ -126,7 +126,7 @@ func TestFailedReadsAndDamageAreReportedAtLevelCostly(t *testing.T) {
 		} {
 			what := fmt.Sprint(name, " at entry ", index)
 			failEachRead(t, what, rep, func(m *Machine) error { return call(m, &Effects{}) })
-			var unused []byte // tables whose records an entry may only list, or may have replaced itself
+			var unused []byte // tables in which damage may go unnoticed, because the entry may only list or overwrite their records
 			if name == "Apply" || name == "PlanWalk" {
 				unused = []byte{
 					record.TableRepo, record.TableRun, record.TableLane, record.TableDead, record.TableResult, record.TableLease, record.TableGap, record.TableNewest, record.TableBorrower,
@@ -138,7 +138,7 @@ func TestFailedReadsAndDamageAreReportedAtLevelCostly(t *testing.T) {
 	}
 }
 
-// FuzzCostlyCommands applies arbitrary commands at some point of costlyLog. The Machine never panics.
+// FuzzCostlyCommands applies arbitrary commands after a prefix of costlyLog. The Machine must not panic.
 func FuzzCostlyCommands(f *testing.F) {
 	log := costlyLog(f).log
 	for i, data := range log {

@@ -49,7 +49,7 @@ func (m *Machine) addDeadLetter(g *group, r *repo, priority Priority, x *record.
 	return nil
 }
 
-// endHead turns the head of a priority into a dead letter with its attempts, and advances the cursor.
+// endHead turns the first unsettled packet of a priority into a dead letter that records its attempts, and advances the cursor.
 func (m *Machine) endHead(g *group, r *repo, l *lane, priority Priority, h *record.Packet, reason Reason) error {
 	attempts := l.Heads[priority].ForPacket(h.Info.Seq)
 	if err := m.addDeadLetter(g, r, priority, h, reason, &attempts); err != nil {
@@ -93,7 +93,7 @@ func (m *Machine) sweepDead(limit int) error {
 		gid := GroupID(binary.BigEndian.Uint32(id))
 		if g := m.group(gid); g != nil {
 			_, err = m.discardDeadLetter(g, string(name), seq)
-		} else if g = m.deletedGroup(gid); g != nil { // its lanes need no update
+		} else if g = m.deletedGroup(gid); g != nil { // a deleted group's lanes need no update
 			err = m.deleteDeadIfAny(g, string(name), seq)
 		}
 		if err != nil {

@@ -6,14 +6,14 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 )
 
-// A successor waits at the end of its lane. Under a steady flow it would never become the head, because younger
-// packets of other values are debounced before it. So from LevelCombined on, the end of its DebounceMaxMs also
-// ends the debounce of the packets before it.
+// A successor waits at the end of its lane. If packets arrive steadily, it might never become the head, because
+// debounced packets with other values are ahead of it. So from LevelCombined on, when a successor has waited for
+// DebounceMaxMs, the debounce of all packets ahead of it ends too.
 //
 // To avoid an index, a lane records only the successor that has waited longest. When this packet leaves the lane, the next packet
 // that supersedes another is recorded instead. If no more packets arrive, the normal debounce ends each successor's wait.
 
-// debouncedUntil returns the log time before which the group's debounce keeps a packet back, or 0.
+// debouncedUntil returns the log time at which a packet's debounce ends, or 0 if the packet is not debounced.
 func (m *View) debouncedUntil(g *group, r *repo, l *lane, priority Priority, seq Seq, acceptedMs int64) (int64, error) {
 	if g.Cfg.DebounceMs == 0 {
 		return 0, nil

@@ -6,7 +6,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// dedupBucket is a bucket with the filter of its ids.
+// dedupBucket is a record.Bucket with a Bloom filter of its packet ids.
 type dedupBucket struct {
 	record.Bucket
 	keyFilter

@@ -19,10 +19,10 @@ type ImportedID struct {
 // It bypasses the log, so replicas would differ: it exists only for package actors/idfill, which
 // prepares a stopped node for a load test. It is here because keys and dedup buckets are private.
 //
-// ImportIDs calls ids once for each dedup bucket's part of the time range, oldest first. ids must
-// yield that part's ids sorted by repository and id, and may reuse their memory. write gets the
-// records in key order, all within [View.IDRange], and must not keep its arguments. The caller
-// must store those records first, then eff, and then discard m.
+// ImportIDs splits the time range by dedup bucket, and calls the ids function for each part, oldest first. That
+// function must yield the ids sorted by repository and id, and may reuse their memory. The write function receives
+// the records in key order, all within [View.IDRange], and must not keep its arguments. The caller must store
+// these records first, then eff, and then discard m.
 //
 // If the partition already has dedup buckets, ImportIDs does nothing and returns false.
 func (m *Machine) ImportIDs(

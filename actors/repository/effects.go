@@ -44,9 +44,9 @@ type overlay struct {
 	lookups int
 }
 
-// maxLinearLookups is how many lookups search the writes linearly before the index is built. The
-// index costs as much as several hundred writes, and the id filter has one false positive in five
-// hundred.
+// maxLinearLookups is the number of linear searches through the writes before the index is built. Building the
+// index costs as much as several hundred writes. The id filter's false positives, about one in five hundred,
+// should not cause that cost.
 const maxLinearLookups = 8
 
 // Reset empties e and keeps its memory.

@@ -39,7 +39,7 @@ func TestReadsOverOwnWritesAgreeWithTheWrittenState(t *testing.T) {
 	}
 }
 
-// writingTo returns a Machine in the middle of an entry.
+// writingTo returns a Machine that accepts writes, as if it were applying an entry.
 func writingTo(state Reader) *Machine {
 	m := &Machine{View: View{state: state}}
 	m.writeTo(&Effects{})

@@ -149,7 +149,6 @@ func (e *EntryBuilder) AddGrant(g *Grant) {
 	e.endCommand()
 }
 
-// beginSettle opens the command for a settlement.
 func (e *EntryBuilder) beginSettle(s *Settle) {
 	if s.Cost == nil && !s.HoldGroup && s.Unstarted == 0 {
 		e.beginCommand(cmdSettle)
@@ -166,7 +165,7 @@ func (e *EntryBuilder) beginSettle(s *Settle) {
 	e.b = record.AppendUvarints(e.b, flags|s.Unstarted<<settleUnstartedShift, cost)
 }
 
-// AddSettle adds a settlement, with its next packets.
+// AddSettle adds a settlement, and the next packets that it publishes.
 func (e *EntryBuilder) AddSettle(s *Settle) {
 	e.beginSettle(s)
 	b := binary.AppendUvarint(e.b, uint64(s.Group))

@@ -27,7 +27,7 @@ func EachPacket(entry []byte, visit func(ns namespace.ID, offset int, packet []b
 		case cmdScheduled:
 			readScheduledHeader(&d)
 		case cmdNext:
-			d.Uvarint() // the settled packet
+			d.Uvarint() // skip the sequence of the settled packet
 		}
 		var p commandPacket
 		for d.More() {
@@ -37,7 +37,7 @@ func EachPacket(entry []byte, visit func(ns namespace.ID, offset int, packet []b
 					break
 				}
 				if len(p.payload) == 0 && p.flags&(record.PacketHasID|record.PacketHasPosition) != 0 {
-					continue // see View.StripResend
+					continue // the leader has removed this resend's payload (View.StripResend)
 				}
 				packet, ok := p.intactPacket()
 				if !ok {

@@ -59,7 +59,7 @@ func (x *withdrawal) eraseResults(g *group) error {
 			switch o, _ := record.DecodeOutcome(v); o.Flags {
 			case record.ResultRedirect:
 				seqs = append(seqs, o.To)
-			case record.ResultSkipped: // it says nothing about the content
+			case record.ResultSkipped: // a skip record can stay, because it reveals nothing about the content
 				continue
 			}
 			m.eff.delete(key)
@@ -98,7 +98,7 @@ func (x *withdrawal) eraseChecksum() error {
 			return err
 		}
 		var id record.ID
-		_ = id.Decode(v) // a damaged record must lose its checksum too
+		_ = id.Decode(v) // ignore an error, because the checksum must be erased from a damaged record too
 		if ok && id.CRC != 0 && slices.Contains(x.seqs, id.Seq) {
 			id.CRC = 0
 			m.eff.set(key, m.encodeIDRecord(id))

@@ -7,17 +7,17 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// An id may have belonged to packets of which no record is left: they were settled long ago, or refused. Their bytes
-// can still be in the log, in old tables, and in the spill records of their neighbours. So an erase by id ends with
-// commands that need no sequence.
+// The state may have no record of some packets with an id, because they were refused or settled long ago. Their
+// bytes can still be in the log, in old database files, and in the spill records of neighbouring packets. So an
+// erase by id ends with commands that need no packet sequence.
 
 // EraseID is one step in erasing the remaining data of a packet id. [View.PlanEraseID] returns the steps.
 type EraseID struct {
-	repo, id []byte // the last step has the id, and makes the replicas scrub their files
-	runs     []Seq  // a packet of each run whose spill record is to be blanked
+	repo, id []byte // id is set only in the last step, which makes the replicas scrub their files
+	runs     []Seq  // the runs whose spill records must be blanked, each identified by one of its sequences
 }
 
-// AddEraseID adds a step, whose WithdrawOutcome has only the tag and the index. It requires [LevelCombined].
+// AddEraseID adds one step of an erase by id. Its WithdrawOutcome has only the tag and the index set. It requires [LevelCombined].
 func (e *EntryBuilder) AddEraseID(x *EraseID, tag uint64) {
 	e.add(cmdEraseID, record.AppendUvarints(record.AppendBytes(record.AppendBytes(record.AppendUvarints(nil, tag), x.repo), x.id), x.runs...))
 }

@@ -58,7 +58,7 @@ func TestEraseCachesNoLaneOfADeletedGroup(t *testing.T) {
 	testkit.Equal(t, "grant", c.grant(1, "a", 1).Code, Empty)
 }
 
-// eraseRecords is the part of goldenRecords that an erase by id needs.
+// eraseRecords returns the golden records that an erase by id uses.
 func eraseRecords() []goldenRecord {
 	id := []byte("push-81")
 	var erased record.ErasedIDs

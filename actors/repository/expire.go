@@ -101,7 +101,7 @@ func (m *Machine) expirePacket(r *repo, priority Priority, seq Seq, drops *dropB
 		return m.expireRedriven(r, priority, seq)
 	}
 	if m.isUnordered(r) && (h.Info.ExpireMs == 0 || h.Info.ExpireMs > m.logTimeMs) {
-		return 0, nil // a postponed check of the packet that had this sequence before the repository was forgotten
+		return 0, nil // the check is for an older packet, which had this sequence before the repository was deleted
 	}
 	exempt, err := m.longestExemption(r, priority, seq, (*lane).ttlExemptionMs)
 	if err != nil {
@@ -157,7 +157,7 @@ func (m *Machine) longestExemption(r *repo, priority Priority, seq Seq, exemptio
 			return 0, err
 		}
 		if ms := exemption(l, priority, seq); ms > forMs {
-			switch waits, err := m.waitsFor(g, r, l, priority, seq); { // a lease may span gaps, and packets of other kinds
+			switch waits, err := m.waitsFor(g, r, l, priority, seq); { // a lease's range may include packets that are not in this lane
 			case err != nil:
 				return 0, err
 			case waits || !l.isSparse(priority):

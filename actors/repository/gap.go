@@ -7,10 +7,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A packet that is superseded, or cancelled in one group, leaves the middle of one lane while other groups still
-// need it. A lane that filters by kind deletes its record in the taken table. Any other lane records a gap, which
-// every search for its packets skips. A gap reaches up to the next waiting packet and joins its neighbours, so a
-// million packets that leave behind one stuck head are one record.
+// A packet that is superseded, or cancelled in one group, is removed from the middle of one lane while other
+// groups still need it. A lane that filters by kind deletes the packet's record in the taken table. Any other lane
+// records a gap: a range of sequences that searches skip. A gap extends to the next waiting packet, and adjacent
+// gaps are merged. So even a million consecutive removed packets need only one record.
 //
 // The cursor of a lane with gaps does not show which packets the lane needs. So its group is listed in the
 // repository's Takers. A packet in a gap is then deleted as soon as no other lane needs the packet.
@@ -18,7 +18,7 @@ import (
 // isSparse reports whether the lane may exclude some of the stored packets above its cursor.
 func (l *lane) isSparse(priority Priority) bool { return l.byKind || l.Gaps[priority] > 0 }
 
-// listGaps returns at most limit of a lane's gaps that overlap [from, upTo].
+// listGaps returns the lane's gaps that overlap [from, upTo], up to the given limit.
 func (m *View) listGaps(g *group, r *repo, l *lane, priority Priority, from, upTo Seq, limit int) (list []record.Gap, err error) {
 	if limit = min(limit, int(l.Gaps[priority])); limit == 0 {
 		return nil, nil
@@ -35,7 +35,7 @@ func (m *View) listGaps(g *group, r *repo, l *lane, priority Priority, from, upT
 	return list, err
 }
 
-// listOutsideGaps is listStored without the packets in the lane's gaps.
+// listOutsideGaps is like listStored, but omits the packets in the lane's gaps.
 func (m *View) listOutsideGaps(g *group, r *repo, l *lane, priority Priority, after, upTo Seq, limit int) (list []record.Packet, err error) {
 	for after < upTo && len(list) < limit {
 		gaps, err := m.listGaps(g, r, l, priority, after+1, upTo, 1)
@@ -46,7 +46,7 @@ func (m *View) listOutsideGaps(g *group, r *repo, l *lane, priority Priority, af
 		if len(gaps) > 0 {
 			end, next = max(gaps[0].First-1, after), gaps[0].Last
 		}
-		// Reading ahead would step over the tombstones of the runs in the next gap.
+		// Limit the read-ahead, so that the scan does not iterate over the tombstones of the runs in the next gap.
 		stored, err := m.listStoredBy(r, priority, after, end, limit-len(list), min(limit-len(list), int(min(end-after, packetsPerScan))))
 		if err != nil {
 			return nil, err

@@ -22,7 +22,7 @@ type grantRequest struct {
 	costOf        Seq
 	grows         Token
 	after         Seq
-	maxAhead      int // maxItems before the group's settings lower it
+	maxAhead      int // the requested number of packets; unlike maxItems, it is not capped by the group's settings
 }
 
 // applyGrant leases a lane's next packets to a session.
@@ -141,8 +141,8 @@ func (m *Machine) grantPicked(g *group, r *repo, l *lane, priority Priority, q *
 	return res, err
 }
 
-// selectForGrant puts the deliverable packets of one priority into m.picked, after ending expired
-// heads. If the head is delayed or debounced, it returns when the head is ready.
+// selectForGrant removes expired heads, and then puts the deliverable packets of one priority into m.picked. If
+// the head is delayed or debounced, it returns the time at which the head becomes ready.
 func (m *Machine) selectForGrant(g *group, r *repo, l *lane, priority Priority, maxItems int, maxBytes uint64) (readyMs int64, err error) {
 	if readyMs, err = m.selectUnexpired(g, r, l, priority, maxItems, maxBytes); err != nil || l.Valued == 0 || len(m.picked) == 0 {
 		return readyMs, err
@@ -174,8 +174,8 @@ func (m *Machine) selectUnexpired(g *group, r *repo, l *lane, priority Priority,
 	}
 }
 
-// pickAfter fills m.picked with the packets above cursor. If the time to live of the first has passed, it
-// returns that packet's sequence instead.
+// pickAfter fills m.picked with the packets above the cursor. If the first of these packets has expired, pickAfter
+// returns its sequence instead.
 func (m *Machine) pickAfter(g *group, r *repo, l *lane, priority Priority, cursor Seq, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
 	m.picked = m.picked[:0]
 	if l.Redriven[priority] > 0 || l.isSparse(priority) {
@@ -213,7 +213,7 @@ func (m *Machine) pickAfter(g *group, r *repo, l *lane, priority Priority, curso
 	}
 }
 
-// pickWithRedriven is pickAfter for a lane that also has redriven packets, or is sparse.
+// pickWithRedriven is like pickAfter, for a lane that has redriven packets, has gaps, or filters by kind.
 func (m *Machine) pickWithRedriven(g *group, r *repo, l *lane, priority Priority, cursor Seq, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
 	list, err := m.listWaiting(g, r, l, priority, cursor, math.MaxUint64-1, maxItems)
 	if err != nil {
@@ -264,7 +264,7 @@ func (m *Machine) startLease(g *group, r *repo, l *lane, priority Priority, sess
 	m.touchLane(g, r, l)
 }
 
-// keepPicked returns a copy of m.picked that lasts as long as the entry's results.
+// keepPicked returns a copy of m.picked that stays valid as long as the entry's results.
 func (m *Machine) keepPicked() []GrantedPacket {
 	from := len(m.eff.Results.items)
 	m.eff.Results.items = append(m.eff.Results.items, m.picked...)

@@ -10,13 +10,13 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// group is a group's record, with what the Machine derives from it.
+// group is a group's stored record, plus derived fields that exist only in memory.
 type group struct {
 	record.Group
 	ns         *namespaceState
 	touched    bool // see touchGroup
 	summarised summarisedGroup
-	arrived    uint64 // packets of the current entry that its filter has taken: see countArrivals
+	arrived    uint64 // the number of packets in the current entry that matched the group's filter
 	// readyFloors holds, for each priority, a time before which the ready index is empty. A scan
 	// from there skips the tombstones of finished lanes. It is not stored; 0 is always valid.
 	readyFloors [Priorities]int64
@@ -87,7 +87,7 @@ func (m *Machine) applySetGroup(body []byte) error {
 	ns.addGroup(g)
 	if g.isFiltered() {
 		m.startFiltered(g)
-	} else if g.Backfill != nil { // it receives stored packets
+	} else if g.Backfill != nil { // the new group receives packets that are already stored
 		m.startCompare(g)
 	}
 	if len(ns.groups) == 1 {

@@ -35,7 +35,7 @@ type groupSummary struct {
 // summarisedGroup is what the summaries currently say about one group.
 type summarisedGroup struct {
 	active, unfiltered, maintained bool
-	dead                           uint64 // its part of View.deadLetters
+	dead                           uint64 // the group's share of View.deadLetters
 }
 
 // needsMaintenance reports whether maintenance must look at the group even without workers.
@@ -126,7 +126,7 @@ func (m *Machine) storeGroups() {
 	m.touchedGroups = m.touchedGroups[:0]
 }
 
-// compareDeleted is the order of View.deletedGroups.
+// compareDeleted defines the sort order of View.deletedGroups.
 func compareDeleted(a, b *group) int {
 	return cmp.Or(cmp.Compare(a.Removal.Since, b.Removal.Since), cmp.Compare(a.Cfg.ID, b.Cfg.ID))
 }

@@ -136,8 +136,8 @@ func countMoves(marks []Mark) (n int) {
 	return n
 }
 
-// willPass reports whether a pending mark takes a waiting packet out of its lane. From LevelInstantMarks on,
-// afterMarks decides that.
+// willPass reports whether a pending seek or purge will remove a waiting packet from its lane. From
+// LevelInstantMarks on, afterMarks is used instead.
 func (g *group) willPass(repo string, p *record.Packet) bool {
 	return slices.ContainsFunc(g.marksFor(repo), func(x Mark) bool { return x.Passes(p) })
 }

@@ -1,9 +1,9 @@
 package repository
 
-// A grant ahead (Grant.Grows) is proposed while the lane's lease is open, so that the next packets are under way
-// while the worker handles the current ones (ADR 0051). It adds them to that lease. The token and the holder stay
-// the same, so the lane still has one lease, which settles a prefix. If the lease has ended meanwhile, the command
-// is an ordinary grant. In both cases the group's MaxBatch does not bound a lane that mayGrow.
+// A grant ahead (Grant.Grows) adds packets to a lane's open lease, so that they are sent while the worker still
+// handles the earlier packets (ADR 0051). The token and the worker stay the same, so the lane still has one lease,
+// whose packets are settled in order. If the lease has ended meanwhile, the command is an ordinary grant. In both
+// cases the group's MaxBatch does not apply if mayGrow returns true.
 
 // AllowsGrowth reports whether the feature level allows [Grant.Grows].
 func (m *View) AllowsGrowth() bool { return m.cfg.FeatureLevel >= LevelPacked }
@@ -25,11 +25,11 @@ func (m *View) mayGrow(g *group, r *repo, l *lane) bool {
 // counted for the added packets, because a grant counts an attempt only for the first packet of a lease.
 func (m *Machine) growLease(g *group, r *repo, l *lane, q *grantRequest) (GrantResult, error) {
 	priority, refused := l.LeasePriority, GrantResult{Code: Leased}
-	// If the lease does not end at q.after, the leader has missed some of its packets, and would skip them.
+	// The lease must end at q.after. Otherwise the leader does not know all packets of the lease, and would skip some.
 	if l.Token != q.grows || l.LeaseLast != q.after || l.Heads[priority].NotBeforeMs != 0 || !m.mayGrow(g, r, l) {
 		return refused, nil
 	}
-	// An expired or delayed packet ends the list. The next ordinary grant deals with it.
+	// Picking stops at an expired or delayed packet, which the next ordinary grant handles.
 	if _, _, err := m.pickAfter(g, r, l, priority, l.LeaseLast, q.maxAhead, q.maxBytes); err != nil || len(m.picked) == 0 {
 		return refused, err
 	}

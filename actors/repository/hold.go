@@ -6,7 +6,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 )
 
-// A hold is one of a group's limits (limits.go). It allows no lease before UntilMs, then one trial lease, plus one for each finished trial.
+// A hold is a group limit (limits.go). It allows no lease before UntilMs, and then one trial lease at a time. Each finished trial raises that number by one.
 //
 // Resuming a group increments Quota.Resumes in every partition. Each hold records the value of this counter at its
 // start, and a higher value ends the hold. So a late or repeated message cannot restore a hold that has ended.
@@ -58,7 +58,7 @@ func (m *Machine) dropHeldDelays(g *group) error {
 			if err != nil {
 				return err
 			}
-			if at, ok := l.backoffPriority(m.logTimeMs); ok && int(l.Heads[at].Attempts) < len(l.Heads[at].Failures) { // uncharged
+			if at, ok := l.backoffPriority(m.logTimeMs); ok && int(l.Heads[at].Attempts) < len(l.Heads[at].Failures) { // the packet had an uncharged retry
 				l.Heads[at].NotBeforeMs, l.dirty = m.logTimeMs, true
 				m.touchLane(g, r, l)
 			}

@@ -14,9 +14,9 @@ func TestLateMessageDoesNotBringBackAHold(t *testing.T) {
 	c.mustGrant(1, "a", 1)
 	hold := Settle{Group: 1, Repo: []byte("a"), Token: c.lane(1, "a").Token, Kind: SettleRetry, Failed: 1, HoldGroup: true, RetryAfterMs: day}
 	c.do(settleOf(hold))
-	unseen := Loan{Hold: Hold{Epoch: uint64(c.now + hour), UntilMs: c.now + day}} // of a partition whose clock is ahead
+	unseen := Loan{Hold: Hold{Epoch: uint64(c.now + hour), UntilMs: c.now + day}} // a hold from a partition whose clock is ahead
 	c.changeGroup(1, func(g *GroupConfig) { g.Resumes++ })
-	for range 2 { // after the resume, and after a short hold that follows it
+	for range 2 { // check first after the resume, and then after a new short hold
 		c.do(settleOf(hold))
 		c.do(borrowOf(Borrow{1, unseen, KeepAll}))
 		c.do(lendOf(Lend{Group: 1, Partition: 1, Loan: unseen}))

@@ -18,8 +18,8 @@ func (m *Machine) storeCarry() {
 	m.eff.set(m.keys.Meta(record.MetaCarry), m.vbuf)
 }
 
-// bucketsFull reports whether the default namespace must extend its newest bucket instead of opening
-// one. From LevelManaged on, expired buckets wait for housekeeping, and up to maxBuckets of them do not count.
+// bucketsFull reports whether the default namespace must extend its newest bucket instead of opening a new bucket.
+// From LevelManaged on, it ignores up to maxBuckets expired buckets that housekeeping has not deleted yet.
 func (m *Machine) bucketsFull() bool {
 	n := len(m.buckets)
 	return n >= 2*maxBuckets || n >= maxBuckets && !m.bucketExpired(&m.buckets[n-maxBuckets], m.logTimeMs)

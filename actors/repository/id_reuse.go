@@ -11,10 +11,10 @@ import (
 // A packet with a known id is normally a resend. There are two exceptions, which are accepted under a new
 // sequence from LevelCombined on:
 //
-//   - A mirror's copy. Its source has decided which packets differ, by its own dedup window.
-//   - A packet with an id by content. It asks for the earlier packet's result, and there may be none to give.
+//   - A mirror's copy. The source cluster has already removed duplicates, using its own dedup window.
+//   - A packet with a content-derived id, if the earlier packet cannot provide the result that the sender wants.
 
-// findDuplicate reports whether p is a duplicate by its id. It sets known to the id's record, if there is one.
+// findDuplicate reports whether p's id makes p a duplicate. If the id has a record, the record is copied to *known.
 func (b *repoPublish) findDuplicate(p *commandPacket, known *record.ID) (found bool, err error) {
 	m := b.m
 	if *known, found, err = m.findID(b.r.id, p.id, m.logTimeMs); !found || !m.levelCombined() {
@@ -33,10 +33,10 @@ func (b *repoPublish) findDuplicate(p *commandPacket, known *record.ID) (found b
 // isKnownCopy reports whether a packet from a mirror is a duplicate of a packet in the repository.
 func (b *repoPublish) isKnownCopy(p *commandPacket, origin wire.Place, known *record.ID) (bool, error) {
 	if !known.Origin.IsZero() && known.Origin.Cluster == origin.Cluster {
-		known.CRC = p.contentCRC // the id may belong to a later copy by now, which is no conflict
+		known.CRC = p.contentCRC // report no content conflict, because a later copy may have reused the id
 		return !origin.Follows(known.Origin), nil
 	}
-	// After a takeover, a sender resends its packet to this cluster too. An erase removes the checksum.
+	// After a takeover, the sender may have resent the packet here directly. Compare the checksums, unless an erase has removed the stored checksum.
 	c, err := b.m.loadCancelRecord(b.r.id, known.Seq)
 	if err != nil || known.CRC != p.contentCRC && c.ErasedAt == 0 {
 		return false, err
@@ -56,8 +56,8 @@ func originOf(payload []byte) wire.Place {
 	return wire.ParsePlace(string(wire.ProvenanceOf(payload).Origin))
 }
 
-// IsRenewed reports whether p, which has an id by content, would be accepted although its id is known. The argument
-// now is as for [View.ResultOf].
+// IsRenewed reports whether p would be accepted as a new packet although its content-derived id is known. The last
+// argument is the caller's current time: see [View.ResultOf].
 func (m *View) IsRenewed(repo []byte, p *wire.Packet, now int64) (bool, error) {
 	defer m.repos.trim()
 	now = max(now, m.logTimeMs)
@@ -102,14 +102,14 @@ func (m *View) hasResult(groups []*group, r *repo, known *record.ID, now int64) 
 	}
 	for _, g := range groups {
 		_, found, err := m.ResultOf(g.Cfg.ID, []byte(r.id), known.Seq, now)
-		if found || err != nil || m.WasSought(g.Cfg.ID) { // after a seek the group makes the result again
+		if found || err != nil || m.WasSought(g.Cfg.ID) { // after a seek, the group will produce the result again
 			return true, err
 		}
 	}
 	return false, nil
 }
 
-// limitReuse notes when a packet's result expires, if its id is by content. The id may be known for longer.
+// limitReuse stores a result's expiry time in the record of a content-derived id, because the id may outlive the result.
 func (m *Machine) limitReuse(r *repo, id []byte, seq Seq, untilMs int64) error {
 	if !m.levelCombined() || len(id) != wire.ContentIDLen {
 		return nil
@@ -122,8 +122,8 @@ func (m *Machine) limitReuse(r *repo, id []byte, seq Seq, untilMs int64) error {
 	return err
 }
 
-// waitsOrIsDone is false if a group has given up a packet or has lost it. A dead letter that blocks its lane still
-// waits: a second packet could only queue behind it.
+// waitsOrIsDone returns false if the packet is a dead letter or was removed from the group. A dead letter that
+// blocks its lane counts as waiting, because a new copy of the packet would be blocked too.
 func (m *View) waitsOrIsDone(g *group, r *repo, seq Seq, now int64) (bool, error) {
 	if g.Dead == 0 && g.Walk == nil {
 		return true, nil
@@ -157,7 +157,7 @@ func latestID(g *group, hash record.ValueHash, p *wire.Packet) []byte {
 	return id
 }
 
-// rememberLatest records the packet that was just accepted as the latest with its value, once that value is used with ids by content.
+// rememberLatest records the newly accepted packet as the latest with its value. Recording starts at the value's first content-derived id.
 func (m *Machine) rememberLatest(g *group, r *repo, hash record.ValueHash, p *wire.Packet) error {
 	if !m.levelCombined() || m.isUnordered(r) {
 		return nil
@@ -176,7 +176,7 @@ func (m *View) isLatestWithValue(g *group, r *repo, seq Seq, raw []byte, now int
 		return true, nil
 	}
 	var p wire.Packet
-	_ = p.Parse(raw) // the leader has validated it
+	_ = p.Parse(raw) // the leader has validated the packet
 	hash, ok := g.Cfg.ValueOf(&p, true)
 	if !ok {
 		return true, nil

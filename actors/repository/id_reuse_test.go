@@ -15,12 +15,12 @@ func packetWith(f *wire.PacketFields) *PublishPacket {
 	return p
 }
 
-// question returns a packet with an id by content. Its kind is the first letter of the text.
+// question returns a packet with a content-derived id. Its kind is the first letter of the text.
 func question(text string) *PublishPacket {
 	return packetWith(&wire.PacketFields{Kind: text[:1], Content: []byte(text), IDByContent: true, PacketID: wire.ContentID(0, text[:1], []byte(text), nil)})
 }
 
-// ask publishes one entry of questions to the repository r, and returns their sequences.
+// ask publishes a question packet for each text to the repository "r", in one entry. It returns the packets' sequences.
 func (c *testCluster) ask(texts ...string) (seqs []Seq) {
 	var list []*PublishPacket
 	for _, text := range texts {
@@ -32,7 +32,7 @@ func (c *testCluster) ask(texts ...string) (seqs []Seq) {
 	return seqs
 }
 
-// answerQuestion settles the question q, which is the head, with a result.
+// answerQuestion settles the lane's first packet, which must be question("q"), with a result.
 func (c *testCluster) answerQuestion(g GroupID) {
 	x, q := c.mustGrant(g, "r", 1), question("q")
 	result := SettleResult{Seq: x.Packets[0].Seq, Result: (&WorkerResult{ID: q.ID, ContentCRC: q.ContentCRC, Data: []byte("42")}).Append(nil)}

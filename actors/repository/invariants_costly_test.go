@@ -9,14 +9,14 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// laneRecords are a lane's records in the tables from LevelCostly on.
+// laneRecords holds a lane's records from the tables that LevelCostly added.
 type laneRecords struct {
 	gaps     [Priorities][]record.Gap
 	valued   map[Seq]record.Valued
-	newest   map[record.ValueHash]record.Valued // only the place
+	newest   map[record.ValueHash]record.Valued // only Priority and Seq are set
 	metadata []Seq
 	outputs  map[Seq]record.Output
-	pages    map[Seq]uint64 // their bytes
+	pages    map[Seq]uint64 // the total size of each packet's output pages
 }
 
 func (c *stateRecount) recordsOf(g GroupID, repo string) *laneRecords {
@@ -29,7 +29,7 @@ func (c *stateRecount) recordsOf(g GroupID, repo string) *laneRecords {
 	return c.costly[key]
 }
 
-// costlyRecord notes a record of those tables.
+// costlyRecord collects a record from one of the tables that LevelCostly added.
 func (c *stateRecount) costlyRecord(table byte, k, v []byte) {
 	if table == record.TableExpiry {
 		name, seq, _ := record.SplitSeq(k[12:])
@@ -92,7 +92,7 @@ func (c *stateRecount) debouncedUntil(g *group, repo string, seq Seq) int64 {
 	return testkit.Must(c.m.debouncedUntil(g, r, l, v.Priority, seq, p.AcceptedMs))
 }
 
-// checkGaps checks that a lane's gaps are counted, apart, and above its cursor.
+// checkGaps checks that the lane's gap count is correct, and that the gaps are above the cursor and do not overlap.
 func (c *stateRecount) checkGaps(g *group, r *repo, l *lane) {
 	for priority, gaps := range c.recordsOf(g.Cfg.ID, r.id).gaps {
 		below, valid := l.Cursors[priority], len(gaps) == int(l.Gaps[priority]) && (len(gaps) == 0 || !l.byKind)
@@ -105,7 +105,7 @@ func (c *stateRecount) checkGaps(g *group, r *repo, l *lane) {
 	}
 }
 
-// checkValues checks that only waiting packets have values, and that the other records belong to one of them.
+// checkValues checks that only waiting packets have Valued records, and that each newest or metadata record belongs to such a packet.
 func (c *stateRecount) checkValues(g *group, r *repo, l *lane) {
 	x, oldest := c.recordsOf(g.Cfg.ID, r.id), map[Seq]bool{}
 	for seq, v := range x.valued {
@@ -166,8 +166,8 @@ func (c *stateRecount) checkAccount(g *group) {
 	}
 }
 
-// checkUnordered checks that every unordered repository will be forgotten. A sweep may have moved a forgotten one in the
-// age index, where it stays until the next sweep.
+// checkUnordered checks that every unordered repository is scheduled for deletion. A deleted repository may remain
+// in the age index until the next sweep, if an earlier sweep has moved its record.
 func (c *stateRecount) checkUnordered() {
 	for name := range c.repos {
 		if wire.IsUnorderedRepo(name) && !c.isDropped(name) && c.keys[record.TableExpiry][indexTarget{name: name}] == 0 {

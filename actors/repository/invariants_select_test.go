@@ -52,8 +52,8 @@ func (c *stateRecount) waitsIn(g *group, repo string, l *lane, priority Priority
 	return !g.byKind() || c.keys[record.TableTaken][takenTarget(g.Cfg.ID, repo, seq)] > 0
 }
 
-// checkTaken checks a lane's counts of taken packets, and that its repository lists the group exactly
-// while the lane has such packets, or gaps.
+// checkTaken checks a lane's counts of taken packets. It also checks that the repository's Takers include the
+// group if and only if the lane has taken packets or gaps.
 func (c *stateRecount) checkTaken(g *group, r *repo, l *lane) {
 	for priority, n := range l.Taken {
 		if want := c.keys[record.TableTaken|0x80][indexTarget{at: uint64(priority), g: g.Cfg.ID, name: r.id}]; int(n) != want {

@@ -91,8 +91,8 @@ func (m *Machine) listKeptKeys(lower, upper []byte, limit int) (keys [][]byte, e
 	return keys, err
 }
 
-// AddDropKept adds a command that deletes about limit of a namespace's settled packets that have been
-// kept for long enough. It requires [LevelManaged].
+// AddDropKept adds a command that deletes a namespace's settled packets whose keep time has passed. The limit on
+// their number is approximate. The command requires [LevelManaged].
 func (e *EntryBuilder) AddDropKept(id namespace.ID, limit uint32) {
 	e.addNumbers(cmdDropKept, uint64(id), uint64(limit))
 }
@@ -142,8 +142,8 @@ type keptDrop struct {
 	wanted uint64 // bytes that remain to be freed
 }
 
-// dropRanges deletes the kept ranges with these index keys, and stops at the work limit. The argument until
-// is the latest time that is due.
+// dropRanges deletes the kept ranges with the given index keys, and stops at the work limit. Packets are due for
+// deletion if their settlement time is <= until.
 func (d *keptDrop) dropRanges(keys [][]byte, until int64, limit int) error {
 	m := d.m
 	for i := 0; i < len(keys) && d.work < limit && d.wanted > 0; i++ {
@@ -154,7 +154,7 @@ func (d *keptDrop) dropRanges(keys [][]byte, until int64, limit int) error {
 		switch held, err := d.addRange(&x); {
 		case err != nil:
 			return err
-		case d.wanted == 0: // the range may have more packets
+		case d.wanted == 0: // enough bytes are freed; keep the range, because it may have more packets
 		case held:
 			m.eff.delete(keys[i])
 			m.indexKept(&x, until+heldRecheckMs)

@@ -7,13 +7,13 @@ import (
 	"github.com/waystation/waystation/internal/invariant"
 )
 
-// lane is a lane's record, with what the cache knows about it.
+// lane is a lane's stored record, plus fields that exist only in the cache.
 type lane struct {
 	record.Lane
 
 	reindexAtMs int64 // if not 0, the next updateReadyIndex moves the ready lane to this time
 	storedToken Token // the token in the lease table
-	granted     bool  // a grant has touched it, so the leader has forgotten that it is ready
+	granted     bool  // a grant was applied to the lane, so the leader no longer lists the lane as ready
 	unstored    bool  // it has no record, so its cursors are computed from the group's start
 	byKind      bool  // its group filters by kind, so only taken packets wait
 	dirty       bool
@@ -139,7 +139,7 @@ func (m *Machine) storeLane(g *group, r *repo, l *lane) error {
 	return nil
 }
 
-// keepStart makes the current entry store the result of initCursorsAtTime's search.
+// keepStart makes the current entry store the start cursors that initCursorsAtTime has found for a lane.
 func (m *Machine) keepStart(g *group, r *repo, l *lane) {
 	l.dirty = true
 	m.touchLane(g, r, l)
@@ -150,7 +150,7 @@ func (m *Machine) keepStart(g *group, r *repo, l *lane) {
 // priorities in the same ratio.
 const priorityTurns = 21
 
-// preferredPriority returns the priority that is served first at a turn of the cycle.
+// preferredPriority returns the priority that is served first for a given value of Lane.PriorityTurn.
 func preferredPriority(turn byte) Priority {
 	switch {
 	case turn == priorityTurns-1:
@@ -161,9 +161,9 @@ func preferredPriority(turn byte) Priority {
 	return PriorityHigh
 }
 
-// priorityOrder returns the order in which a grant tries the lane's priorities, and whether more than
-// one has packets. With inTurn, the current turn's priority is first. Otherwise a repository that
-// always has high-priority packets would starve its low ones.
+// priorityOrder returns the order in which a grant tries the lane's priorities, and whether several priorities
+// have packets. If inTurn is set, the priorities take turns at being first, so that a steady flow of high-priority
+// packets cannot starve the low-priority packets.
 func (l *lane) priorityOrder(r *repo, inTurn bool) (order [Priorities]Priority, mixed bool) {
 	waiting := 0
 	for priority := range Priority(Priorities) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// prioritized is a packet of a priority.
+// prioritized returns a packet with the given priority.
 func prioritized(priority Priority, change ...func(*PublishPacket)) *PublishPacket {
 	it := packet("content")
 	it.Priority = priority

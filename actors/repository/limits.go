@@ -9,11 +9,11 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A group's rate limit, budget and packets in flight are limits of all partitions together, and no entry spans
-// partitions. So each partition counts its own grants in a sliding window, and keeps that sum within a share of the
-// limit, which it borrows from the group's home partition (loan.go). The home never lends more than the limit in
-// total, and a partition gives back only what it does not use. No window can then have more than the limit, whichever
-// leaders fail, and no two clocks are compared (ADR 0041).
+// A group's limits on rate, budget and packets in flight apply to all partitions together, but an entry changes
+// only one partition. So each partition borrows a share of the limit from the group's home partition (loan.go). It
+// counts its own grants in a sliding window, and keeps the sum within its share. The home never lends more than
+// the limit in total, and a partition returns only unused amounts. So the limit holds even if leaders fail, and
+// the partitions never compare their clocks (ADR 0041).
 
 // openAccount makes sure that the group has an account. Call it before loading a lane.
 func (m *Machine) openAccount(g *group) error {
@@ -31,7 +31,7 @@ func (m *Machine) openAccount(g *group) error {
 	return err
 }
 
-// limitLease lowers a grant's number of packets to what the group's limits allow, but not to 0.
+// limitLease caps a grant's number of packets according to the group's limits. The result is at least 1.
 func (m *Machine) limitLease(g *group, maxItems int) int {
 	a := g.allowance(m.logTimeMs)
 	if a.OnePerLease {
@@ -78,7 +78,7 @@ func (m *Machine) chargeNow(g *group, l *lane, charge record.Charge) {
 	l.Charge, l.dirty = &charge, true
 }
 
-// endTooCostly turns a lane's head into a dead letter, because it could never be granted.
+// endTooCostly turns a lane's head into a dead letter, because its cost exceeds the group's whole budget.
 func (m *Machine) endTooCostly(g *group, r *repo, l *lane, priority Priority, cost uint64) error {
 	head, err := m.nextWaiting(g, r, l, priority, l.Cursors[priority])
 	if err != nil {
@@ -91,7 +91,7 @@ func (m *Machine) endTooCostly(g *group, r *repo, l *lane, priority Priority, co
 	if err := m.addDeadLetter(g, r, priority, &head, ReasonBudget, &attempts); err != nil {
 		return err
 	}
-	if m.levelCombined() { // the order policy is for packets that workers have failed
+	if m.levelCombined() { // skip the order policy, which applies only to packets that failed in a worker
 		return m.advanceCursor(g, r, l, priority, head.Info.Seq)
 	}
 	l.LeasePriority = priority // the priority that the order policy acts on
@@ -113,7 +113,7 @@ func (m *Machine) dischargeLease(g *group, l *lane, s *Settle) {
 	}
 	if charge != nil && s.Unstarted != 0 {
 		a.Packets.Refund(g.ratePeriod(), charge.AtMs, min(uint64(s.Unstarted), charge.Packets))
-		if s.Cost == nil { // a lease with a cost has one packet
+		if s.Cost == nil { // refund the whole cost, because a lease with a cost has only one packet
 			a.Cost.Refund(g.budgetPeriod(), charge.AtMs, charge.Cost)
 		}
 	}
@@ -152,7 +152,7 @@ func (m *Machine) applyRecharge(body []byte) error {
 	return nil
 }
 
-// loadLeasedLane returns a lane if it is leased under token, and nil otherwise. g may be nil.
+// loadLeasedLane returns the lane if its open lease has the given token, and nil otherwise. g may be nil.
 func (m *Machine) loadLeasedLane(g *group, name []byte, token Token) (*repo, *lane, error) {
 	if g == nil || token == 0 || !m.levelCostly() || !g.takesRepo(string(name)) {
 		return nil, nil, nil

@@ -16,7 +16,7 @@ func (c *testCluster) borrowAll(g GroupID) {
 	c.do(borrowOf(Borrow{g, testkit.Must(c.first().Lender(g, 0, c.now)).Loan, KeepAll}))
 }
 
-// limitedCluster has packets in the repositories a to e, and has borrowed all limits of its group.
+// limitedCluster returns a partition with packets in the repositories "a" to "e". The partition has borrowed its group's whole limits.
 func limitedCluster(t *testing.T, change func(*GroupConfig)) *testCluster {
 	c := newCostlyCluster(t, change)
 	for _, repo := range []string{"a", "b", "c", "d", "e"} {
@@ -34,7 +34,7 @@ func (c *testCluster) grantAtCost(repo string, cost uint32) Code {
 	return c.do(c.costedGrantOf(1, repo, 9, cost)).Grants[0].Code
 }
 
-// settleLease settles all of group 1's lease.
+// settleLease settles all packets of group 1's lease on the repository.
 func (c *testCluster) settleLease(repo string, s Settle) *Results {
 	l := c.lane(1, repo)
 	if s.Group, s.Repo, s.Token, s.Through = 1, []byte(repo), l.Token, l.Last; s.Kind.IsFailure() {
@@ -131,7 +131,7 @@ func TestHoldEndsGradually(t *testing.T) {
 	c.mustGrant(1, "a", 1)
 	c.mustGrant(1, "e", 1)
 	testkit.Equal(t, "held", c.settleLease("a", Settle{Kind: SettleRetry, HoldGroup: true, RetryAfterMs: minute}).Held, []GroupID{1})
-	c.settleLease("e", Settle{}) // not an answer: it was asked before the hold
+	c.settleLease("e", Settle{}) // this lease does not count as a trial, because it was granted before the hold
 	c.borrowAll(1)
 	testkit.Equal(t, "during the hold", answer(c.grant(1, "b", 1).Code, c.allowance().FreesAtMs), answer(Limited, c.now+minute))
 	c.now += minute
@@ -236,7 +236,7 @@ func TestPacketAboveTheBudgetStopsNoRepository(t *testing.T) {
 
 func TestUnstartedPacketsAreRefunded(t *testing.T) {
 	c := limitedCluster(t, func(g *GroupConfig) { g.RateLimit = 20 })
-	for _, want := range []uint64{7, 7 + 2} { // below the level, and at it
+	for _, want := range []uint64{7, 7 + 2} { // first below LevelCombined, then at LevelCombined
 		token := c.mustGrant(1, "a", 7).Token
 		for range 2 {
 			c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: token, Kind: SettleRelease, Unstarted: 5}))

@@ -16,13 +16,13 @@ import (
 type Lend struct {
 	Group     GroupID
 	Partition PartitionID
-	Loan      Loan   // as the partition has it
-	Used      Amount // see Allowance.Used
-	Want      Amount // the whole share, not the increase
+	Loan      Loan   // the borrowing partition's copy of the loan
+	Used      Amount // the partition's Allowance.Used
+	Want      Amount // the total share requested, including the current share
 }
 
-// AddLend adds a command for a group's home. It raises a partition's share towards Want, as far as the limits have
-// room: see [View.Lender]. It requires [LevelCostly].
+// AddLend adds a command for a group's home partition. The command increases a partition's share up to x.Want, if
+// enough of the limits is free: see [View.Lender]. It requires [LevelCostly].
 func (e *EntryBuilder) AddLend(x *Lend) {
 	e.add(cmdLend, x.Want.Append(x.Used.Append(x.Loan.Append(record.AppendUvarints(nil, uint64(x.Group), uint64(x.Partition))))))
 }
@@ -69,11 +69,11 @@ type Borrow struct {
 	Keep  Amount // how much of its unused share the partition keeps
 }
 
-// KeepAll is the Borrow.Keep that gives nothing back.
+// KeepAll is the value of Borrow.Keep with which a partition keeps its whole share.
 var KeepAll = Amount{math.MaxUint64, math.MaxUint64, math.MaxUint64, math.MaxUint64}
 
-// AddBorrow adds a command that merges a loan, and then gives back a part of the unused share. The home learns of that
-// with the next Lend. It requires [LevelCostly].
+// AddBorrow adds a command that merges a loan into the group's account, and then returns a part of the unused
+// share. The next Lend reports the returned amount to the home partition. The command requires [LevelCostly].
 func (e *EntryBuilder) AddBorrow(x *Borrow) {
 	e.add(cmdBorrow, x.Keep.Append(x.Loan.Append(record.AppendUvarints(nil, x.Group))))
 }

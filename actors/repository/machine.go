@@ -31,7 +31,7 @@ type Machine struct {
 
 	lastWorker         *Worker  // of the last grant
 	repoCacheThrashing bool     // the last publish command loaded several repositories into a full cache
-	delayedWrites      []func() // only where a bug is planted: see planted.go
+	delayedWrites      []func() // used only by the deliberate bugs in planted.go
 
 	// State of the entry that is being applied:
 	index             uint64

@@ -20,7 +20,7 @@ func (x *mixedRun) addCostlySettings(c *GroupConfig) {
 	c.RateLimit, c.RatePeriodMs, c.Budget, c.MaxInFlight = x.oneOf(0, 0, 0, 5), x.oneOf(0, minute), x.oneOf(0, 0, 0, 10), x.oneOf(0, 0, 0, 2)
 }
 
-// anyRepo returns one of a namespace's repositories. The unordered ones are rare, so that they are sometimes forgotten.
+// anyRepo returns a random repository of a namespace. It rarely picks unordered repositories, so that they have time to expire.
 func (x *mixedRun) anyRepo(id namespace.ID) string {
 	name := fmt.Sprint("r", x.rng.IntN(2))
 	if x.isCostly() && x.rng.IntN(5) == 0 {
@@ -65,7 +65,7 @@ func (x *mixedRun) addCostlySettlement(s *Settle) {
 	}
 }
 
-// addProvenance sometimes makes a packet a step, a mirror's copy, or one with an id by content.
+// addProvenance sometimes turns p into a next packet, a mirror's copy, or a packet with a content-derived id.
 func (x *mixedRun) addProvenance(p *PublishPacket) {
 	place := wire.FormatPlace([]string{"", "eu"}[x.rng.IntN(2)], 1+x.rng.Uint64N(20))
 	f := []wire.PacketFields{{}, {}, {Root: place}, {Origin: place}, {IDByContent: true}}[x.rng.IntN(5)]

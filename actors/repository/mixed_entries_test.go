@@ -263,8 +263,8 @@ func (x *mixedRun) endAll() {
 	for _, s := range x.leases {
 		x.do(settleOf(s))
 	}
-	// A blocked lane lasts as long as its dead letter, and its packets then become dead letters. Their skip records may
-	// last as long as the id of a webhook.
+	// Several rounds are needed. A lane stays blocked until its dead letter expires, and only then do its other
+	// packets become dead letters. Their skip records may be kept for as long as a webhook's id.
 	for range 12 {
 		x.now += day
 		for n := 0; x.dueIn(0).Any(); n++ {

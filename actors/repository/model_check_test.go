@@ -382,7 +382,7 @@ func (m *referenceModel) checkResults(x *Machine, r *modelRepo, g GroupID) error
 	for seq, want := range l.results {
 		got, ok, err := x.ResultOf(g, []byte(r.name), seq, 0)
 		if m.costly && l.group.sought && !ok && err == nil {
-			continue // a seek voids results
+			continue // a seek may have deleted the result
 		}
 		if err != nil || ok != (want.until > x.LogTime()) || ok && (string(got.Data) != want.text || got.UntilMs != want.until) {
 			m.t.Fatalf("result of %q/%d at %d: %+v, %v, want %+v", r.name, seq, x.LogTime(), got, err, want)
@@ -412,7 +412,7 @@ func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *m
 		return nil // after a seek, a packet and its copies each have a state
 	}
 	if len(m.groups[g].marksFor(r.name)) > 0 {
-		return nil // see TestPendingMarksLookComplete
+		return nil // TestPendingMarksLookComplete covers lanes with pending marks
 	}
 	got, err := x.PacketStatus(g, []byte(r.name), p.seq, 0)
 	want := PacketStatus{State: StateDone, Seq: p.seq}
@@ -421,7 +421,7 @@ func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *m
 	} else if m.costly && m.checkLoss(l, p, &got) {
 		return err
 	} else if m.costly && l.group.sought && l.results[p.seq].until > x.LogTime() {
-		return err // a seek may have voided the result
+		return err // a seek may have deleted the result
 	} else if m.first().group(g).Walk != nil && l.results[p.seq].until > x.LogTime() {
 		testkit.Equal(m.t, "state with a result", got.State, StateDone)
 		return err

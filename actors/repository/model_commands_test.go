@@ -158,7 +158,7 @@ func (m *referenceModel) packet(r *modelRepo) *PublishPacket {
 	if m.costly {
 		content = valued(string(wire.KindOf(content.Raw)), []string{"", "x", "y", "z"}[m.rng.IntN(4)], fmt.Sprint(m.n))
 	}
-	if m.n%3 == 0 { // long enough to be packed; the last content of a packet counts
+	if m.n%3 == 0 { // append a content that is long enough to be packed; it overrides the earlier content field
 		long := wire.AppendPacket(nil, &wire.PacketFields{Content: bytes.Repeat(fmt.Append(nil, m.n, " "), 30)})
 		if m.sel != nil || m.costly {
 			long = slices.Concat(content.Raw, long)

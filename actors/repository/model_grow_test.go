@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// This file models grants ahead, together with all of model_newest_test.go. A grant ahead only lengthens the list
-// of packets that a lease holds. Settlements, expiry, cancels and seeks therefore need no rule of their own for it.
+// This file extends the model of model_newest_test.go with grants ahead. A grant ahead only adds packets to an
+// open lease, so settlements, expiry, cancels and seeks need no new rules.
 
-// grantAhead returns a grant ahead: usually for the lane's open lease and its last packet.
+// grantAhead returns a command that adds packets to a lease. Usually the command names the open lease and its last packet correctly.
 func (m *referenceModel) grantAhead(r *modelRepo, g GroupID) modelCommand {
 	l := r.lanes[g]
 	c := Grant{
@@ -40,7 +40,7 @@ func (m *referenceModel) grantAhead(r *modelRepo, g GroupID) modelCommand {
 	}}
 }
 
-// mayGrow holds for a lane with packets of one priority, in a group without newest only, limits or a hold.
+// mayGrow reports whether the lane's packets all have one priority, and the group has no NewestBy, limit or hold.
 func (m *referenceModel) mayGrow(r *modelRepo, l *modelLane) bool {
 	g, priorities := l.group, 0
 	for priority := range Priority(Priorities) {
@@ -49,7 +49,7 @@ func (m *referenceModel) mayGrow(r *modelRepo, l *modelLane) bool {
 	return priorities <= 1 && g.cfg.NewestBy == "" && len(g.marksFor(r.name)) == 0 && !g.onePerLease() && m.now >= g.hold.UntilMs
 }
 
-// expectGrowth appends the packets that follow the lease's last one, unless its first packet has failed before.
+// expectGrowth adds the lane's following packets to the lease, unless the lease's first packet has failed before.
 func (m *referenceModel) expectGrowth(r *modelRepo, l *modelLane, c *Grant) (want GrantResult, items []*modelPacket) {
 	if c.Grows != l.lease || c.After != l.last || l.heads[l.priority].notBefore != 0 || !m.mayGrow(r, l) {
 		return GrantResult{Code: Leased}, nil

@@ -180,7 +180,7 @@ func (g *modelGroup) mayStandAt(p *modelPacket, l *modelLane, state PacketState)
 	case !g.filter.TakesRepo(namespace.Plain(p.repo)):
 		return state == StateNotTaken
 	case state == StateNotTaken:
-		_, lost := l.lost[p.seq] // its skip record has expired
+		_, lost := l.lost[p.seq] // a removed packet is reported as not taken once its skip record has expired
 		return byKind && (l.settled[p.seq] == before || lost && (l.settled[p.seq] == "superseded" || l.settled[p.seq] == "cancelled"))
 	case byKind:
 		return state == StatePassed

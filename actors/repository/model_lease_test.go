@@ -237,7 +237,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	}
 	policy := cfg.OrderPolicy
 	if p.only != 0 && cfg.NewestBy != "" && m.first().levelCombined() && (policy == OrderBlock || len(l.values) > 0) {
-		policy = OrderSkip // a redriven packet stops no newer push
+		policy = OrderSkip // a redriven packet must not block or park newer packets
 	}
 	m.applyOrderPolicy(r, l, p, reason, policy)
 	out.Dead = true

@@ -8,10 +8,10 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// This file continues model_newest_test.go with limits, holds, output and next packets. The partition borrows more than
-// any limit: TestLoansNeverExceedTheLimits has the home's side.
+// This file extends model_newest_test.go with limits, holds, output and next packets. Lending is not modelled: the
+// partition borrows more than any limit. TestLoansNeverExceedTheLimits tests the lending.
 
-// modelAccount is a group's use of its limits, whose periods are a minute.
+// modelAccount records a group's use of its limits. All limits have a period of one minute.
 type modelAccount struct {
 	funded, trialsFunded bool
 	packets, cost        modelWindow
@@ -33,7 +33,7 @@ func (w *modelWindow) add(at int64, n uint64) *modelCharge {
 	return x
 }
 
-// sum counts a charge for a little more than the period after the last charge of its step.
+// sum adds up the unexpired charges. All charges in a time step expire together, slightly more than a minute after the step's last charge.
 func (w *modelWindow) sum(now int64) (n uint64) {
 	const step, kept = minute / 64, minute + minute/32
 	for _, x := range *w {
@@ -44,13 +44,13 @@ func (w *modelWindow) sum(now int64) (n uint64) {
 	return n
 }
 
-// modelCharges is what a lease was charged.
+// modelCharges holds one lease's charges to the group's limits.
 type modelCharges struct {
 	packets, cost *modelCharge
-	trialOf       uint64 // the epoch of a hold
+	trialOf       uint64 // the hold's epoch, if the lease is a trial
 }
 
-// modelCost is the cost that a grant names.
+// modelCost is the packet cost in a grant command.
 type modelCost struct {
 	cost uint32
 	of   Seq
@@ -68,7 +68,7 @@ func (m *referenceModel) fund(id GroupID) modelCommand {
 	}}
 }
 
-// charge decides the grant of a packet by the group's limits.
+// charge checks a packet's grant against the group's limits, and returns the expected result code.
 func (m *referenceModel) charge(r *modelRepo, l *modelLane, p *modelPacket, x modelCost) Code {
 	g, cost := l.group, uint64(x.cost)*min(l.group.cfg.Budget, 1)
 	switch {
@@ -183,9 +183,9 @@ func (m *referenceModel) afterSettlement(r *modelRepo, s *Settle, held []*modelP
 type modelOutput struct {
 	run    Token
 	data   string
-	ttl    int64 // the least that it may have
+	ttl    int64 // a lower bound on the output's time to live
 	until  int64
-	lapsed bool // housekeeping may have deleted it
+	lapsed bool // housekeeping may have deleted the output
 }
 
 func (m *referenceModel) writeOutput(r *modelRepo, g GroupID, token Token, p *modelPacket) modelCommand {

@@ -13,7 +13,7 @@ import (
 
 const modelNamespace = namespace.ID(0x100) // its neighbours' numbers differ in the bytes that keys escape
 
-// configureNamespace sets a backlog limit that is never reached: from LevelManaged on, a full backlog evicts packets.
+// configureNamespace sets a backlog limit that is never reached, because a full backlog would evict packets from LevelManaged on.
 func (m *referenceModel) configureNamespace() modelCommand {
 	own := Limits{RetentionMs: modelRetention, DedupWindowMs: hour, BacklogPackets: 1 << 20}
 	return uncheckedCommand(together(

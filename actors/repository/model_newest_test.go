@@ -12,16 +12,16 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// This file models superseding and a cancel in one group, at LevelCostly and together with all of model_select_test.go.
-// Each walk ends before the next command. TestPendingMarksLookComplete and TestMixedEntries have pending walks.
+// This file extends the model of model_select_test.go with superseding and with cancels in one group, at LevelCostly. Here
+// each walk finishes before the next command. TestPendingMarksLookComplete and TestMixedEntries cover unfinished walks.
 
-// modelNewest is what a lane knows about its packets' values, and about the packets that it has lost.
+// modelNewest holds the NewestBy values of a lane's packets, and the packets that were removed from the lane unprocessed.
 type modelNewest struct {
-	values map[Seq]*modelValue // of waiting packets
+	values map[Seq]*modelValue // the values of the waiting packets
 	newest map[string]Seq
 	lost   map[Seq]modelLoss
 
-	combined bool            // at LevelCombined
+	combined bool            // the partition has reached LevelCombined
 	longest  [Priorities]Seq // the successor that has waited longest
 }
 
@@ -35,7 +35,7 @@ type modelValue struct {
 // modelLoss is a packet that was superseded, skipped, discarded or cancelled in one group.
 type modelLoss struct {
 	successor Seq
-	until     int64 // its state must say so at least until then
+	until     int64 // the packet's status must report the removal at least until this time
 }
 
 func TestCostlyWorkAgainstModel(t *testing.T) {
@@ -89,7 +89,7 @@ func (m *referenceModel) addCostlySettings(c *GroupConfig) {
 	c.RatePeriodMs, c.BudgetPeriodMs = minute, minute
 }
 
-// anyCostlyCommand returns one of the commands from LevelCostly on, or false for one of the others.
+// anyCostlyCommand returns a random command that requires LevelCostly or higher. It returns false if the caller should pick another command.
 func (m *referenceModel) anyCostlyCommand() (modelCommand, bool) {
 	r, g := m.anyRepo(), m.anyGroup()
 	for range 3 { // prefer a lane with a lease
@@ -129,7 +129,7 @@ func (p *modelPacket) metadata(name string) (value string) {
 	return value
 }
 
-// valueBy returns the packet's value under a setting, or "".
+// valueBy returns the packet's value for the given NewestBy setting, or "".
 func (p *modelPacket) valueBy(by string) string {
 	if value := map[string]string{"repo": "any", "kind": string(wire.KindOf([]byte(p.content))), "meta:v": p.metadata("v")}[by]; value != "" {
 		return by + "=" + value
@@ -168,7 +168,7 @@ func (l *modelLane) maySupersede(seq Seq) bool {
 	return l.combined || seq != l.blocked && l.renewed[seq] == 0
 }
 
-// isOutdated reports whether a packet that fails for the last time is superseded instead.
+// isOutdated reports whether a packet is superseded after its last failed attempt, instead of becoming a dead letter.
 func (l *modelLane) isOutdated(seq Seq) bool {
 	return l.combined && l.group.cfg.NewestBy != "" && l.values[seq] != nil && l.values[seq].value != "" && l.newest[l.values[seq].value] > seq
 }
@@ -182,7 +182,7 @@ func (m *referenceModel) compareFrom(r *modelRepo, first int) {
 	}
 }
 
-// compare gives a waiting packet its value. Of two packets with the same value, the older one leaves if it may.
+// compare records a waiting packet's value. If two packets have the same value, the older packet is superseded where the rules allow it.
 func (m *referenceModel) compare(r *modelRepo, l *modelLane, p *modelPacket) {
 	if l.group.cfg.NewestBy == "" || p.only != 0 || l.settled[p.seq] != "" {
 		return
@@ -243,12 +243,12 @@ func (m *referenceModel) supersedeOutdated(r *modelRepo) {
 	}
 }
 
-// checkReplaces checks what a delivery says about the packets that it stands for.
+// checkReplaces checks a granted packet's description of the packets that it has superseded.
 func (m *referenceModel) checkReplaces(r *modelRepo, l *modelLane, got *GrantedPacket) {
 	want, v := fmt.Sprint(got.Seq), l.values[got.Seq]
 	if v != nil && v.replaces > 0 {
 		want = fmt.Sprintf("%d for %d from ", got.Seq, v.replaces)
-		// After a seek and a change of the setting, two packets can share their oldest one's metadata.
+		// The metadata may be missing after a seek and a change of NewestBy, because two successors can then share one metadata record.
 		if mayLack := l.group.sought && describeGranted(got) == want; !mayLack && !slices.Contains(r.cancels.erased, v.oldest) {
 			want += r.packets[v.oldest-1].metadata("n")
 		}
@@ -268,7 +268,7 @@ func (m *referenceModel) checkLoss(l *modelLane, p *modelPacket, got *PacketStat
 	return says
 }
 
-// lose notes that a group has lost a packet, under all its sequences.
+// lose records under each of a packet's sequences that the packet was removed from the lane.
 func (r *modelRepo) lose(l *modelLane, p *modelPacket) {
 	for _, x := range r.copiesOf(cmp.Or(p.first, p.seq)) {
 		l.lost[x.seq] = modelLoss{successor: l.lost[x.seq].successor}
@@ -304,7 +304,7 @@ func (m *referenceModel) mayMark(g GroupID) bool {
 	})
 }
 
-// freeLanes ends at once what a new mark will end.
+// freeLanes applies the immediate effects of a new seek or purge, such as revoking leases and unblocking lanes.
 func (m *referenceModel) freeLanes(g *modelGroup) {
 	x := g.marks[0]
 	if x.Kind == MarkSeek {

@@ -171,7 +171,7 @@ func (m *referenceModel) release(_ *modelRepo, p *modelPacket) {
 	m.sel.seen["kept"]++
 }
 
-// evict makes room in a full backlog, if it can. Next packets may have taken the backlog beyond its limit.
+// evict tries to make room in a full backlog. The backlog may already exceed its limit, because next packets are never refused.
 func (m *referenceModel) evict(r *modelRepo) bool {
 	unclaimed := slices.DeleteFunc(slices.Clone(r.packets), func(p *modelPacket) bool { return p.gone || p.only != 0 || r.isClaimed(p) || m.isHeld(p) })
 	n := int(r.retained()) - modelBacklog + 1
@@ -225,7 +225,7 @@ func (m *referenceModel) startFiltered(g *modelGroup) {
 // anySelectionCommand returns one of this file's commands, or false for one of the others.
 func (m *referenceModel) anySelectionCommand() (modelCommand, bool) {
 	switch k := m.rng.IntN(200); {
-	case k < 3 && !m.costly: // otherwise a mark has its own entry
+	case k < 3 && !m.costly: // if m.costly is set, each mark gets a separate entry instead
 		return m.mark(), true
 	case k < 5:
 		return m.setKeep(m.anyOf(0, 0, 30*second, hour, 2*modelRetention)), true
@@ -346,7 +346,7 @@ func (m *referenceModel) adoptLane(g *modelGroup, r *modelRepo, finished Priorit
 		was := !p.gone && l.settled[p.seq] == ""
 		want := was && !modelPasses(x, p) || x.Kind == MarkSeek && !p.gone && p.only == 0 && p.acceptAt >= x.AtMs && g.takes(p)
 		if _, lost := l.lost[p.seq]; lost && !was && len(g.filter.Kinds) > 0 && !m.first().levelCombined() {
-			want = want && waiting[p.seq] // a seek takes no packet above the cursor again
+			want = want && waiting[p.seq] // below LevelCombined, a seek does not requeue removed packets above the cursor
 		}
 		if now := waiting[p.seq]; now != want && (p.priority < finished || now != was) {
 			m.t.Fatalf("entry %d: %q/%d waited for group %d: %v, and waits: %v, after %+v", m.index(), r.name, p.seq, g.cfg.ID, was, now, x)

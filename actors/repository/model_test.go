@@ -83,7 +83,7 @@ type modelLane struct {
 	turn     int // consecutive grants in turn
 	results  map[Seq]modelResult
 	renewed  map[Seq]int64 // when packets were redriven in place
-	inPlace  map[Seq]bool  // also the redriven packets among them
+	inPlace  map[Seq]bool  // all packets redriven in place, including packets that an earlier redrive had queued
 	group    *modelGroup
 	charges  modelCharges
 	outputs  map[Seq]*modelOutput // by the packet's first sequence
@@ -103,7 +103,7 @@ type modelGroup struct {
 	frees      bool   // blocked lanes are being unblocked after a change of policy
 	freed      string // the last repository that the unblocking has visited
 	soughtAt   int64
-	compares   bool // its waiting packets are compared after the walks
+	compares   bool // the group's waiting packets must be compared after the pending walks
 	modelWalk
 	modelAccount
 }
@@ -152,10 +152,10 @@ type referenceModel struct {
 	fails  bool   // packets fail so often that the failure history overflows
 	n      int
 
-	withdraws bool            // packets are cancelled and erased; it requires LevelManaged
+	withdraws bool            // the run cancels and erases packets, which requires LevelManaged
 	sel       *modelSelection // nil: the rules of model_select_test.go are not used
 	costly    bool            // the rules of model_newest_test.go are used too
-	grows     bool            // and those of model_grow_test.go; most groups and packets are then plain
+	grows     bool            // the rules of model_grow_test.go are used too; most groups and packets then use no special features
 	ahead     bool            // the grant that is being checked may exceed the group's MaxBatch
 }
 

@@ -76,7 +76,7 @@ func (m *Machine) applySetNamespace(body []byte) error {
 	old, isNew := ns.limits, ns.Counts.Accepted == [Priorities]uint64{}
 	ns.Cfg, ns.limits, m.settingsIndex = c, c.Or(&m.cfg), m.index
 	if c.DiskBytes == 0 {
-		ns.Usage = record.DiskUsage{Dead: ns.Usage.Dead} // nobody updates the rest any more
+		ns.Usage = record.DiskUsage{Dead: ns.Usage.Dead} // reset the other counts, because they are not updated without a disk limit
 	} else if old.DiskBytes == 0 {
 		m.presumeSpare(ns)
 	}

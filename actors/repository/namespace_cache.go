@@ -30,7 +30,7 @@ type namespaceSlot struct {
 	// packed is the namespace's record followed by those of its groups, each with its length. It is
 	// empty while the namespace is expanded.
 	packed   string
-	packedAt uint64 // the applied index at that time
+	packedAt uint64 // the applied index when the namespace was packed
 }
 
 func (c *namespaceCache) search(id namespace.ID) (at int, found bool) {

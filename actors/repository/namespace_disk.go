@@ -50,8 +50,8 @@ func (m *Machine) countDeadBytes(repo string, delta int64) {
 	}
 }
 
-// AddNamespaceUsage adds a command that reports how many bytes the other partitions store of a
-// namespace. Apply ignores a namespace without Limits.DiskBytes. It requires [LevelManaged].
+// AddNamespaceUsage adds a command that reports a namespace's stored bytes in all other partitions. Apply ignores
+// a namespace without Limits.DiskBytes. The command requires [LevelManaged].
 func (e *EntryBuilder) AddNamespaceUsage(id namespace.ID, elsewhere uint64) {
 	e.addNumbers(cmdNamespaceUsage, uint64(id), elsewhere)
 }
@@ -69,16 +69,16 @@ func (m *Machine) applyNamespaceUsage(body []byte) error {
 	return nil
 }
 
-// From LevelInstantMarks on, a namespace's unclaimed packets make room under Limits.DiskBytes, as they do in a full
-// backlog. But they may be in any repository of any partition, so Apply cannot evict them when a packet
-// arrives. Instead their bytes, the spare bytes, do not count for admission. When the namespace exceeds its
-// limit, the leaders propose reclaim commands (node/internal/admin/disklimit).
+// From LevelInstantMarks on, unclaimed packets are evicted to keep a namespace within Limits.DiskBytes. Apply
+// cannot evict them when a new packet arrives, because they may be in any repository of any partition. Instead,
+// the disk limit check ignores their bytes, which are called spare bytes. When the namespace exceeds its limit,
+// the leaders propose reclaim commands (node/internal/admin/disklimit).
 //
-// An exact count of the spare bytes would need a visit to every repository for each new group or seek. So
-// the count errs upwards: it grows with each packet that is kept or that no group takes, and shrinks when
-// such packets are deleted, or when a search through all repositories has not found them.
+// The count of spare bytes is an upper bound, because an exact count would have to visit every repository for each
+// new group or seek. The count grows with each packet that is kept or that no group takes. It shrinks when such
+// packets are deleted, or when a search through all repositories has not found them.
 
-// spare returns the bytes that do not count for admission.
+// spare returns the number of evictable bytes, which do not count against the disk limit when a packet arrives.
 func (ns *namespaceState) spare() uint64 { return min(ns.Usage.Spare.Count, ns.Counts.Bytes) }
 
 // countsSpare reports whether a namespace can have spare bytes. Without groups it has none, because all packets wait for the first group.
@@ -91,7 +91,7 @@ func (m *Machine) addSpare(ns *namespaceState, bytes uint32) {
 	if m.countsSpare(ns) {
 		s := &ns.Usage.Spare
 		s.Count += uint64(bytes)
-		m.subtractSpare(ns, s.Count-ns.spare()) // the count is too high by at least this amount
+		m.subtractSpare(ns, s.Count-ns.spare()) // cap the count at the namespace's stored bytes
 	}
 }
 
@@ -119,15 +119,15 @@ func (m *Machine) presumeSpare(ns *namespaceState) {
 	m.touchNamespace(ns)
 }
 
-// AddReclaim adds a command that evicts a namespace's unclaimed packets until it has freed bytes, or has
-// examined about limit packets and repositories. Results.Reclaimed says how much it has freed. It requires
-// [LevelInstantMarks].
+// AddReclaim adds a command that evicts a namespace's unclaimed packets until the given number of bytes is freed.
+// The last argument roughly limits how many packets and repositories are examined. Results.Reclaimed reports the
+// freed bytes. The command requires [LevelInstantMarks].
 func (e *EntryBuilder) AddReclaim(id namespace.ID, bytes uint64, limit uint32) {
 	e.addNumbers(cmdReclaim, uint64(id), bytes, uint64(limit))
 }
 
-// applyReclaim evicts kept packets first, in the order of their settlement: unlike the packets that no
-// group has taken, they have been processed.
+// applyReclaim evicts kept packets first, in the order of their settlement, because they have already been
+// processed. Packets that no group has taken are evicted afterwards.
 func (m *Machine) applyReclaim(body []byte) error {
 	d := decode.New(body)
 	ns, wanted, limit := m.namespace(namespace.ID(d.Uvarint())), d.Uvarint(), max(readLimit(&d), 1)
@@ -156,7 +156,7 @@ func (m *Machine) evictUntaken(ns *namespaceState, wanted uint64, limit int) err
 		s.Unfound = s.Count
 	}
 	if len(ns.selection.walking) > 0 {
-		s.Unfound = 0 // a walk hides packets from the search
+		s.Unfound = 0 // the search must not lower the count, because it can miss packets during a walk
 	}
 	m.touchNamespace(ns)
 	if err := m.storeTouched(); err != nil { // the scan must see the repositories that this entry has added

@@ -19,7 +19,7 @@ import (
 
 func (ns *namespaceState) isDropped() bool { return ns.Removal.Since != 0 }
 
-// compareDropped is the order of View.droppedNamespaces.
+// compareDropped defines the sort order of View.droppedNamespaces.
 func compareDropped(a, b *namespaceState) int {
 	return cmp.Or(cmp.Compare(a.Removal.Since, b.Removal.Since), cmp.Compare(a.Cfg.ID, b.Cfg.ID))
 }
@@ -95,7 +95,7 @@ func (m *Machine) removeNamespaceStep(ns *namespaceState, limit int) (n int, don
 	return 0, true, nil
 }
 
-// removeChecks examines at most limit records of the recheck index, and then of the expiry index.
+// removeChecks deletes a dropped namespace's records from the recheck index, then from the expiry index. The limit counts examined records.
 func (m *Machine) removeChecks(ns *namespaceState, limit int) (n int, done bool, err error) {
 	if done = true; ns.Removal.Found&record.FoundCancellations != 0 {
 		n, done, err = m.removeFromTimeIndex(ns, record.TableRecheck, math.MaxInt64, limit)
@@ -224,7 +224,7 @@ func (m *Machine) removeFromTimeIndex(ns *namespaceState, table byte, until int6
 	prefix := record.AppendEscapedPrefix(nil, ns.Cfg.ID)
 	nameAt := 3 + 8
 	if table == record.TableExpiry {
-		nameAt += 4 // the group
+		nameAt += 4 // skip the group id
 	}
 	for _, key := range keys {
 		if bytes.HasPrefix(key[min(len(key), nameAt):], prefix) {

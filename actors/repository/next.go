@@ -37,6 +37,6 @@ func (m *Machine) applyNext(body []byte, off int) error {
 	results := &m.eff.Results
 	n := len(results.Publish)
 	err := m.applyPublish(d.Rest(), off+d.Offset(), false)
-	results.Publish = results.Publish[:n] // the partition loop matches these to its own packets by index
+	results.Publish = results.Publish[:n] // drop the next packets' results, because the partition loop matches results to sent packets by index
 	return err
 }

@@ -60,7 +60,7 @@ func (m *Machine) applyPark(limit int) error {
 	return nil
 }
 
-// runParkingTask continues the task with a key in the parking table, and returns the work done.
+// runParkingTask continues the task that is stored under the given key of the parking table. It returns the amount of work done.
 func (m *Machine) runParkingTask(key []byte, limit int) (n int, err error) {
 	name, rest, ok := record.SplitRepo(key[7:])
 	g := m.group(GroupID(binary.BigEndian.Uint32(key[3:])))

@@ -21,11 +21,11 @@ type OutputWrite struct {
 	Repo   []byte
 	Token  Token
 	Seq    Seq
-	Offset uint64 // of Data within the attempt's output; bytes that are stored already are ignored
+	Offset uint64 // the offset of Data in the attempt's output; bytes that are already stored are ignored
 	Data   []byte
 	Kind   []byte // the packet's kind, which may have its own result time to live; needed only with offset 0
 	ID     []byte // the packet's id, by which an erase finds the output; needed only with offset 0
-	Tag    uint64 // identifies the outcome among those of the entry
+	Tag    uint64 // identifies this write's OutputOutcome in the entry's results
 }
 
 // OutputOutcome is the outcome of an OutputWrite. Code is OK, UnknownGroup, Stale if the lease does not cover the
@@ -37,13 +37,13 @@ type OutputOutcome struct {
 	Truncated bool
 }
 
-// AddOutput adds a write of output. It requires [LevelCostly].
+// AddOutput adds a command that appends to a packet's live output. It requires [LevelCostly].
 func (e *EntryBuilder) AddOutput(w *OutputWrite) {
 	e.beginCommand(cmdOutput)
 	e.b = record.AppendUvarints(e.b, uint64(w.Group), uint64(w.Token), uint64(w.Seq), w.Offset, w.Tag)
 	e.b = record.AppendBytes(record.AppendBytes(record.AppendBytes(e.b, w.Repo), w.Kind), w.Data)
 	if len(w.ID) > 0 {
-		e.b = record.AppendBytes(e.b, w.ID) // older builds ignore it
+		e.b = record.AppendBytes(e.b, w.ID) // older builds ignore this trailing field
 	}
 	e.endCommand()
 }
@@ -115,7 +115,7 @@ func (o *packetOutput) load() (found bool, err error) {
 	return o.m.getRecord(o.m.keys.Output(o.g, o.repo, o.seq), o.Decode)
 }
 
-// store writes the record, and starts its time to live anew.
+// store writes the output's record, and restarts its time to live.
 func (o *packetOutput) store() {
 	m := o.m
 	o.UntilMs = m.logTimeMs + int64(o.TTLMs)
@@ -123,7 +123,7 @@ func (o *packetOutput) store() {
 	m.eff.set(m.keys.Output(o.g, o.repo, o.seq), m.vbuf)
 }
 
-// restart empties the output for the attempt at seq under the lane's lease.
+// restart empties the output, and assigns it to the packet's attempt under the lane's current lease.
 func (o *packetOutput) restart(l *lane, seq Seq) {
 	o.deletePages()
 	o.Output = record.Output{Run: l.Token, Attempt: max(l.Heads[l.LeasePriority].ForPacket(seq).Attempts, 1), TTLMs: o.TTLMs, ID: o.ID}
@@ -167,7 +167,7 @@ func (o *packetOutput) delete() {
 // the new attempt even if the worker writes nothing.
 func (m *Machine) renewLeasedOutputs(g *group, r *repo, l *lane) error {
 	list, err := m.listWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast, maxLimit)
-	for i := 0; i < len(list) && list[i].Info.Seq <= l.LeaseLast && err == nil; i++ { // redriven packets may follow
+	for i := 0; i < len(list) && list[i].Info.Seq <= l.LeaseLast && err == nil; i++ { // the list may include redriven packets beyond the lease
 		o := packetOutput{m: m, g: g.Cfg.ID, repo: r.id, seq: publishedSeqOf(&list[i])}
 		if o.seq > l.OutputThrough {
 			continue
@@ -184,8 +184,8 @@ func (m *Machine) renewLeasedOutputs(g *group, r *repo, l *lane) error {
 	return err
 }
 
-// expireOutput deletes a packet's output if it has expired, or else returns when to check again. The output
-// is kept while the packet waits.
+// expireOutput deletes a packet's output if the output has expired. Otherwise it returns the time of the next
+// check. The output is kept while the packet waits.
 func (m *Machine) expireOutput(g *group, name []byte, seq Seq) (againMs int64, err error) {
 	o := packetOutput{m: m, g: g.Cfg.ID, repo: string(name), seq: seq}
 	if found, err := o.load(); !found || o.UntilMs > m.logTimeMs {

@@ -18,7 +18,7 @@ func (c *testCluster) output(seq Seq) Output {
 	return testkit.Must(c.first().Output(1, []byte("r"), seq, 0, 0, 2*MaxOutputBytes, c.now))
 }
 
-// writingCluster has leased the first of two packets, and has written its output.
+// writingCluster returns a partition with two packets. The first packet is leased and has the given output.
 func writingCluster(t *testing.T, data string) *testCluster {
 	c := newCostlyCluster(t, nil)
 	c.publishRun("r", 2)

@@ -25,8 +25,8 @@ type RetentionPreview struct {
 	Dead int
 
 	deadRetentionMs uint64
-	// ages describes the packets of each namespace, because its record follows theirs. It is nil below
-	// LevelManaged.
+	// ages collects the packet ages of each namespace, because the packets' records are read before the namespace's
+	// record. It is nil below LevelManaged.
 	ages map[namespace.ID]*packetAges
 }
 

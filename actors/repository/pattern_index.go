@@ -38,7 +38,7 @@ func newPatternIndex[T any](groups []*group, patternsOf func(*group) []string, n
 	for _, g := range groups {
 		open := true
 		for _, text := range patternsOf(g) {
-			p, _ := record.ParsePattern(text) // as in record.MatchesPatterns
+			p, _ := record.ParsePattern(text) // ignore the error, so that the index agrees with record.MatchesPatterns
 			node := patternNode[T]{name: p.Name}
 			if !p.Excludes {
 				node.includers, open = []*group{g}, false

@@ -13,10 +13,10 @@ import (
 // because moving them is unbounded work:
 //
 //   - The lane is not granted, so nothing new can start to depend on its cursors.
-//   - What the lane's marks will end (a lease, a block, parking, a back-off) is ended by freeLane: a lease
-//     by the mark's own entry, the others by the first command that would act on them.
-//   - Code that asks whether a packet waits gets the answer of afterMarks.
-//   - A packet that a seek holds does not expire before the walk has arrived (see heldExemptionMs).
+//   - freeLane ends a lease, block, parking or back-off that the walk would end later. The mark's own entry
+//     ends a lease. The other states end at the first command that would act on them.
+//   - afterMarks decides whether a packet counts as waiting.
+//   - A packet that a seek will queue again does not expire before the walk reaches it (see heldExemptionMs).
 
 // skipIfMarked writes a skip record and returns true if a pending mark would skip the packet. Call it before
 // a waiting packet leaves its lane for another reason.
@@ -58,7 +58,7 @@ func (m *Machine) freeLane(g *group, r *repo, l *lane) error {
 	return nil
 }
 
-// loadFreedLane returns a repository and the group's lane, for a command that acts on a block or on parking.
+// loadFreedLane loads a repository and the group's lane, and calls freeLane. Commands that act on blocked or parked lanes use it.
 func (m *Machine) loadFreedLane(g *group, name []byte) (r *repo, l *lane, err error) {
 	if r, l, err = m.loadRepoLane(g, name); err != nil || !g.isWalking() || invariant.Broken(invariant.MarkLeavesLane) {
 		return r, l, err
@@ -66,8 +66,8 @@ func (m *Machine) loadFreedLane(g *group, name []byte) (r *repo, l *lane, err er
 	return r, l, m.freeLane(g, r, l)
 }
 
-// freeLeasedLanes revokes the leases that a new mark ends. The workers' credit bounds the number of leases.
-// If this waited for the walk, the leader could keep renewing the leases, because a renewal is not a command.
+// freeLeasedLanes revokes the leases that a new mark ends. It cannot wait for the walk, because the leader renews leases
+// without a command and could keep them open. The work is bounded, because the workers' credit limits the number of leases.
 func (m *Machine) freeLeasedLanes(g *group) error {
 	if err := m.storeTouched(); err != nil { // the scan must see the leases that this entry has granted
 		return err

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// newClusterAt10 returns a partition at LevelInstantMarks that keeps settled packets, with one group for each change
-// of the default settings.
+// newClusterAt10 returns a partition at LevelInstantMarks that keeps settled packets. Each function argument
+// creates one group, and can edit its default settings.
 func newClusterAt10(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
 	c := newCluster(t)
 	c.do(together(settings(func(c *Config) { c.FeatureLevel = LevelInstantMarks }, groups...), keepFor(1, day)))
@@ -57,7 +57,7 @@ func (c *testCluster) outcome(g GroupID, seq Seq) string {
 	return "done " + string(result.Data)
 }
 
-// skipsOfAll returns a purge and a seek that skip all that waits for group 1.
+// skipsOfAll returns a purge and a seek. Each skips all waiting packets of group 1.
 func skipsOfAll() map[string]func(*testCluster) Mark {
 	return map[string]func(*testCluster) Mark{
 		"purged":  func(c *testCluster) Mark { c.now++; return c.purgeOfCount(1, 1) },
@@ -100,7 +100,7 @@ func TestRedrivesAfterTheCountOfAPurgeStayAcrossASeekBack(t *testing.T) {
 	c.finishFirst(1, "")
 	purge := c.purgeOfCount(1, 1)
 	c.now++
-	for done := 2; done >= 0; done-- { // the packets 3, 2 and 1 block in turn
+	for done := 2; done >= 0; done-- { // the lane is blocked by packet 3, then by packet 2, then by packet 1
 		c.markAndWalk(Mark{Group: 1, Request: uint64(10 + done), Kind: MarkSeek})
 		for range done {
 			c.finishFirst(1, "")
@@ -175,7 +175,7 @@ func TestSeekBackDeliversARepositoryThatIsBlockedAtItsFirstPacket(t *testing.T) 
 	testkit.Equal(t, "delivered, dead letters", answer(c.take(1, "r"), c.deadSeqs(1)), answer([]Seq{1, 2}, []Seq{1}))
 }
 
-// A mark that an older build has stored is treated alike once the level rises.
+// A mark that was stored below LevelInstantMarks also looks complete once the partition reaches that level.
 func TestMarkFromBeforeLevel10LooksComplete(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(func(c *Config) { c.FeatureLevel = LevelManaged }, withPolicy(OrderBlock)))
@@ -201,7 +201,7 @@ type markTwins struct {
 	t            *testing.T
 	rng          *rand.Rand
 	eager, lazy  *markTwin
-	kinds        map[Seq]string // of the published packets
+	kinds        map[Seq]string // the kind of each published packet
 	times        []int64
 	steps, marks int
 	// expiring gives some packets a time to live. Only one mark is then pending at a time, because a seek
@@ -210,7 +210,7 @@ type markTwins struct {
 	costly   bool // packets are also cancelled in one group, which leaves gaps
 }
 
-// TestPendingMarksLookComplete requires the same answers from both twins, for every command and query.
+// TestPendingMarksLookComplete checks that every command and query has the same answer, whether a mark's walk is finished or pending.
 func TestPendingMarksLookComplete(t *testing.T) {
 	for seed := *modelFirst; seed < *modelFirst+uint64(max(*modelSeeds, 15)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -231,7 +231,7 @@ func TestPendingMarksLookComplete(t *testing.T) {
 	}
 }
 
-// twinGroup returns the settings of a group. The second takes only one kind.
+// twinGroup returns the settings of a group. Group 2 takes only one kind of packet.
 func twinGroup(id GroupID, policy OrderPolicy) func(*GroupConfig) {
 	return func(g *GroupConfig) {
 		if g.OrderPolicy, g.MaxAttempts, g.BackoffBaseMs, g.BackoffMaxMs = policy, 2, 1, 1; id == 2 {
@@ -240,7 +240,7 @@ func twinGroup(id GroupID, policy OrderPolicy) func(*GroupConfig) {
 	}
 }
 
-// both runs a command on both twins, and logs it for the case of a failure.
+// both runs a command on both partitions, and records the command for the failure message.
 func (w *markTwins) both(what string, f func(c *markTwin) any) {
 	w.t.Logf("at %d: %s: %v", w.eager.now%hour, what, w.compare(what, f))
 }
@@ -258,7 +258,7 @@ func (w *markTwins) step(g GroupID) {
 	case k < 22:
 		w.publish()
 	case k < 42:
-		w.lazy.walkAll(3) // a worker waits for the walk
+		w.lazy.walkAll(3) // finish the walk first, because a lane is not granted until the walk reaches it
 		n := uint32(1 + w.rng.IntN(3))
 		w.both(fmt.Sprint("grant ", g), func(c *markTwin) any { return c.grant(g, n) })
 	case k < 62:
@@ -335,12 +335,12 @@ func (c *markTwin) setPolicy(id GroupID, policy OrderPolicy, version uint64) any
 	return len(c.do(together(func(e *EntryBuilder) { e.AddSetGroup(&g) }, parkOf(100))).NewDeadLetters)
 }
 
-// withdraw names only packets that both groups take, because a pending seek cannot know a packet's kind.
+// withdraw cancels or erases a random packet. It picks only packets that all affected groups take, because a pending seek does not know kinds.
 func (w *markTwins) withdraw() {
 	x := Withdraw{Repo: []byte("r"), Seq: Seq(1 + w.rng.IntN(len(w.kinds)+1)), Kind: []byte("a")}
 	add := []func(*EntryBuilder, *Withdraw){(*EntryBuilder).AddCancel, (*EntryBuilder).AddErase}[w.rng.IntN(2)]
 	if w.costly && w.rng.IntN(3) > 0 {
-		w.lazy.walkAll(3) // the caller repeats it until then
+		w.lazy.walkAll(3) // finish the walk first, because a cancel in one group has no effect during a walk
 		x.Group, x.Seq, add = 1, Seq(len(w.kinds)-w.rng.IntN(4)), (*EntryBuilder).AddCancel
 	}
 	if w.kinds[x.Seq] == "a" || x.Group != 0 {
@@ -351,7 +351,7 @@ func (w *markTwins) withdraw() {
 	}
 }
 
-// expire lets all times to live pass. The packets that a seek holds expire only after its walk.
+// expire advances the clock beyond every time to live. Packets that a seek will queue again expire only after the seek's walk.
 func (w *markTwins) expire() {
 	for range 2 {
 		w.both("expire", func(c *markTwin) any { c.now += minute; c.do(expireOf(100)); return nil })
@@ -376,12 +376,12 @@ func (w *markTwins) mark(g GroupID) {
 		return len(c.do(markOf(x)).Revoked)
 	})
 	before := head()
-	if w.eager.walkAll(100); head() != before { // a redriven packet has moved: both must give it the same sequence
+	if w.eager.walkAll(100); head() != before { // the walk gave a redriven packet a new sequence, which must be equal in both partitions
 		w.lazy.walkAll(3)
 	}
 }
 
-// anyCause hides why a group lost a packet, because either cause may be reported if two copies were lost in different ways.
+// anyCause replaces each cause of removal with "lost". If two copies of a packet were removed in different ways, either cause may be reported.
 var anyCause = strings.NewReplacer("skipped", "lost", "purged", "lost", "discarded", "lost", "cancelled cancelled", "cancelled lost")
 
 func (w *markTwins) compareStates() {

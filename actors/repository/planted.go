@@ -8,13 +8,13 @@ import (
 
 // These functions are deliberate bugs for tests: each delays a write until the entry after the packet's entry.
 
-// delayID is rememberID under invariant.DedupApart.
+// delayID replaces rememberID when the deliberate bug invariant.DedupApart is enabled.
 func (m *Machine) delayID(repo string, id []byte, x record.ID) {
 	kept := bytes.Clone(id)
 	m.delayedWrites = append(m.delayedWrites, func() { m.writeID(repo, kept, x) })
 }
 
-// delayScheduleTime is storeScheduleTime under invariant.ScheduleApart.
+// delayScheduleTime replaces storeScheduleTime when the deliberate bug invariant.ScheduleApart is enabled.
 func (m *Machine) delayScheduleTime(id uint64, at ScheduleTime) {
 	m.delayedWrites = append(m.delayedWrites, func() { m.storeScheduleTime(id, at) })
 }

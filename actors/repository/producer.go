@@ -36,7 +36,7 @@ func (m *Machine) addProducer(r *repo, id []byte, epoch uint64) *record.Producer
 	default:
 		p = &record.Producer{}
 		s.SetOther(m.producerName(id), p)
-		m.touchRepo(r) // to store HasOthers
+		m.touchRepo(r) // the repository's record must be stored, because it contains HasOthers
 		m.eff.set(m.keys.IdleProducer(m.logTimeMs, r.id, id), nil)
 	}
 	p.Epoch, p.Last, p.Ranges = epoch, 0, p.Ranges[:0]

@@ -22,7 +22,7 @@ type commandPacket struct {
 	ttlMs          uint64
 	deliverAfterMs uint64
 	offset         int // of the payload, within the command
-	size           int // of the packet as it was sent
+	size           int // the packet's size as it was sent, before packing
 	payload        []byte
 	fields         []byte // the CodePacket, without its content if the payload is packed
 }
@@ -61,8 +61,8 @@ func (p *commandPacket) decode(d *decode.Decoder) {
 	}
 }
 
-// applyPublish accepts or refuses the packets of a publish command. off is the offset of the
-// command's body in the entry. Unless limited is set, the limits of the backlog and the disk refuse no packet.
+// applyPublish accepts or refuses the packets of a publish command. The second argument is the offset of the command's
+// body in the entry. The last argument says whether the backlog limit and the disk limit may refuse packets.
 func (m *Machine) applyPublish(body []byte, off int, limited bool) error {
 	d := decode.New(body)
 	prefetcher := m.newRepoPrefetcher(body)
@@ -100,7 +100,7 @@ type repoPublish struct {
 	ns          *namespaceState // nil: unknown
 	audience    *audience       // nil: no group of the namespace has a filter
 	eviction    *eviction       // nil: the backlog was not full
-	lastStored  Seq             // the packets above it are in m.newRuns
+	lastStored  Seq             // the last sequence in a stored run; later packets are still in m.newRuns
 	off         int
 	producer    *record.Producer // of the current packet
 	limited     bool
@@ -193,7 +193,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 			return PublishResult{Seq: known.Seq, Code: Duplicate, ContentDiffers: known.CRC != p.contentCRC}, nil
 		}
 	}
-	if len(p.payload) == 0 && m.levelCombined() { // see View.StripResend
+	if len(p.payload) == 0 && m.levelCombined() { // the leader removed the payload because it expected a duplicate (View.StripResend)
 		return PublishResult{Code: Void}, nil
 	}
 	if b.isFull(p.size) {

@@ -94,8 +94,8 @@ func (m *View) Receipt(repo, producer []byte, epoch, position uint64) (Seq, Code
 	return res.Seq, res.Code, nil
 }
 
-// FindID looks up a packet id that is within the dedup window, or whose packet waits. The argument
-// now is as for [View.ResultOf].
+// FindID looks up a packet id. An id is found within the dedup window, and for as long as its packet waits. The
+// last argument is the caller's current time: see [View.ResultOf].
 func (m *View) FindID(repo, id []byte, now int64) (seq Seq, contentCRC uint32, found bool, err error) {
 	defer m.repos.trim()
 	x, found, err := m.findID(string(repo), id, max(now, m.logTimeMs))

@@ -130,7 +130,7 @@ func (m *View) readRepoPage(s *RepoScan, limit int) (page []RepoLoad, err error)
 			s.next, s.done = bytes.Clone(k), false
 			return false, nil
 		}
-		inlineName := r.Producers.InlineName // kept, to save an allocation
+		inlineName := r.Producers.InlineName // reuse the string to save an allocation
 		r = r.Emptied()
 		r.Producers.InlineName = inlineName
 		name, _, ok := record.SplitRepo(k[record.RepoHashOffset:])
@@ -158,10 +158,10 @@ func (m *View) RepoLoad(name string) (RepoLoad, error) {
 type LaneLoad struct {
 	Group      GroupID
 	Unsettled  uint64
-	OldestMs   int64 // log time at which the oldest was accepted, redriven or due; 0: none is due yet
-	Delayed    bool  // all of them wait for a delivery time, the debounce or the end of a back-off
-	Debounced  bool  // they are Delayed, and the debounce keeps a head back
-	BackingOff bool  // they are Delayed by a back-off
+	OldestMs   int64 // log time at which the oldest packet was accepted, redriven or due; 0 if no packet is due yet
+	Delayed    bool  // all packets wait for a delivery time, the debounce or the end of a back-off
+	Debounced  bool  // Delayed is true, and the first packet of some priority is debounced
+	BackingOff bool  // Delayed is true because of a back-off
 }
 
 // EachLaneLoad visits a repository's lanes that have unsettled packets at the log time now: that of

@@ -71,8 +71,8 @@ func (m *View) DeadLetters(id GroupID, repo, cursor []byte, limit int) (dead []D
 	return m.listDead(m.state.Scan, id, lower, upper, limit)
 }
 
-// listDead returns at most limit of a group's dead letters in [lower, upper). If it reaches the limit,
-// next is the cursor after the last one.
+// listDead returns a group's dead letters in [lower, upper), up to the given limit. If it reaches the limit, it
+// also returns the cursor for the next page.
 func (m *View) listDead(scan record.ScanFunc, id GroupID, lower, upper []byte, limit int) (dead []DeadLetter, next []byte, err error) {
 	err = m.scanDead(scan, id, lower, upper, func(k, v []byte) (bool, error) {
 		if len(dead) == limit {
@@ -137,8 +137,8 @@ func (m *View) FindDeadLetter(repo []byte, seq Seq) (group string, at Seq, err e
 	return "", 0, nil
 }
 
-// searchDead returns the group's dead letter that has or had the sequence seq, or the zero value. It
-// examines at most limit, from seq on, because a redrive only raises the sequence.
+// searchDead returns the group's dead letter whose current or earlier sequence is seq, or the zero value. The
+// search starts at seq, because a redrive only raises the sequence. The limit counts the examined dead letters.
 func (m *View) searchDead(scan record.ScanFunc, g *group, repo string, seq Seq, limit int) (DeadLetter, error) {
 	if g.Dead == 0 {
 		return DeadLetter{}, nil

@@ -12,7 +12,7 @@ type LaneDetail struct {
 	// Next is the packet that is leased, halts the lane, or will be delivered first. Its Seq is 0
 	// if nothing waits.
 	Next NextPacket
-	// Holder has the lease, since LeasedMs. Below LevelWorkerRecords only its session is known, and LeasedMs is 0.
+	// Holder is the worker that has held the lease since LeasedMs. Below LevelWorkerRecords only its session is known, and LeasedMs is 0.
 	Holder   Worker
 	LeasedMs int64
 	// PartlySettled is true if part of the lease is settled.
@@ -29,7 +29,7 @@ type NextPacket struct {
 	Seq          Seq
 	AcceptedMs   int64
 	DeliverAtMs  int64 // its delivery time; 0: it has no delay
-	DebounceMs   int64 // the end of the group's debounce for it; 0: none
+	DebounceMs   int64 // the end of the packet's debounce; 0 if it is not debounced
 	RetryMs      int64 // the end of its back-off; 0: it has not failed
 	ReadyIndexMs int64 // its time in the ready index; 0: not in the index
 	Attempts     uint32
@@ -154,7 +154,7 @@ func (m *View) beginCount(g *group, r *repo, l *lane) LaneCount {
 // packetsPerRecord is how many packets of a run take about as long to decode as one record takes to read.
 const packetsPerRecord = 32
 
-// maxCountedAtOnce bounds the memory of a step in a lane with gaps, which lists the packets to count them.
+// maxCountedAtOnce limits the memory of one counting step. In a lane with gaps, the packets must be listed to be counted.
 const maxCountedAtOnce = 4096
 
 // Count continues c by about limit records, at least one.

@@ -20,8 +20,8 @@ func (m *View) hashID(id []byte) record.IDHash {
 // IsErasedID reports whether an id was erased, and no data with this id has entered the log since.
 func (m *View) IsErasedID(repo, id []byte) bool { return m.erasedIDs.Index(string(repo), id) != 0 }
 
-// TracesOfID returns the sorted sequences under which the state has an id, or a result, output or superseded metadata of
-// a packet with that id. Expired records count too. It reads all such records of the repository, so use a snapshot.
+// TracesOfID returns the sorted sequences of all packets with the given id that still have a record: the id itself, a result, output,
+// or superseded metadata. Expired records are included. Call it on a snapshot, because it reads all such records of the repository.
 func (m *View) TracesOfID(repo, id []byte) (seqs []Seq, err error) {
 	name, want, ns := string(repo), record.HashID(id), m.namespace(namespace.Of(repo))
 	if ns == nil {
@@ -79,13 +79,13 @@ func (m *View) IDOf(repo []byte, seq Seq) (id []byte, err error) {
 	return id, err
 }
 
-// The limits of the runs in one EraseID.
+// These constants limit the number and the total size of the runs in one EraseID step.
 const (
 	maxBlankedRuns  = 256
 	maxBlankedBytes = 2 << 20
 )
 
-// PlanEraseID returns the steps that end an erase by id. It reads all runs of the repository, so use a snapshot.
+// PlanEraseID returns the final steps of an erase by id. Call it on a snapshot, because it reads all runs of the repository.
 func (m *View) PlanEraseID(repo, id []byte) (steps []EraseID, err error) {
 	r, err := m.loadRepo(repo)
 	step, size := EraseID{repo: repo}, uint32(0)
@@ -97,7 +97,7 @@ func (m *View) PlanEraseID(repo, id []byte) (steps []EraseID, err error) {
 			}
 			first, last := x.Packets[0], x.Packets[len(x.Packets)-1]
 			if first.Seq >= seq && first.Offset == x.Base && last.Offset+last.Length == x.End && int(last.Seq-first.Seq) < len(x.Packets) {
-				continue // it has lost no packet
+				continue // no packet was removed from this run, so there is nothing to blank
 			}
 			if step.runs, size = append(step.runs, last.Seq), size+x.End-x.Base; len(step.runs) == maxBlankedRuns || size >= maxBlankedBytes {
 				steps, step.runs, size = append(steps, step), nil, 0
@@ -108,9 +108,9 @@ func (m *View) PlanEraseID(repo, id []byte) (steps []EraseID, err error) {
 	return append(steps, step), err
 }
 
-// LostSinceErase reports whether a lease from before the partition's last erase no longer holds a packet. Apply then
-// stores nothing that the worker sends about the packet, and the leader must keep it out of the log. The answer never
-// changes back, so entries in flight do not matter.
+// LostSinceErase reports whether a lease began before the partition's last erase and no longer covers the packet.
+// If so, Apply ignores the worker's data about the packet, and the leader must keep this data out of the log. A
+// true result is permanent, so entries in flight cannot change it.
 func (m *View) LostSinceErase(id GroupID, repo []byte, token Token, seq Seq) bool {
 	g := m.group(id)
 	if earlier := uint64(token) <= m.lastErase; !earlier || g == nil {
@@ -118,12 +118,12 @@ func (m *View) LostSinceErase(id GroupID, repo []byte, token Token, seq Seq) boo
 	}
 	defer m.repos.trim()
 	_, l, err := m.loadRepoLane(g, repo)
-	return err == nil && (l.Token != token || seq <= l.Cursors[l.LeasePriority]) // Apply reports an error
+	return err == nil && (l.Token != token || seq <= l.Cursors[l.LeasePriority]) // a read error is left for Apply to report
 }
 
 // StripResend removes the payload and its checksums from a packet whose position is already used, or whose id
-// belongs to an erased packet. Apply needs only the position or the id to answer. If these have expired
-// meanwhile, Apply refuses the packet with Void. The argument now is as for [View.FindID].
+// belongs to an erased packet. Apply needs only the position or the id to answer. If their records have expired
+// meanwhile, Apply refuses the packet with Void. The last argument is the caller's current time.
 func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 	if !m.levelCombined() {
 		return
@@ -132,7 +132,7 @@ func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 	var id record.ID
 	var known bool
 	if len(p.ID) > 0 {
-		id, known, _ = m.findID(string(repo), p.ID, max(now, m.logTimeMs)) // Apply reports an error
+		id, known, _ = m.findID(string(repo), p.ID, max(now, m.logTimeMs)) // a read error is left for Apply to report
 	}
 	if known {
 		c, _ := m.loadCancelRecord(string(repo), id.Seq)
@@ -146,6 +146,6 @@ func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 		return
 	}
 	if p.Raw, p.Tail, p.RawCRC = nil, nil, 0; p.ContentCRC != id.CRC {
-		p.ContentCRC = ^id.CRC // the receipt still says that the content differs
+		p.ContentCRC = ^id.CRC // hide the real checksum, but keep a mismatch so that the receipt reports different content
 	}
 }

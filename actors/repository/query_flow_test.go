@@ -18,7 +18,7 @@ func TestFlowsCoverNamespacesThatWerePackedSinceTheLastCall(t *testing.T) {
 		c.do(func(e *EntryBuilder) { e.AddSetNamespace(&NamespaceConfig{ID: ns, Version: 1}) })
 		c.do(func(e *EntryBuilder) { e.AddSetGroup(&g) })
 	}
-	packing := c.replicas[1].m // it keeps one idle namespace expanded
+	packing := c.replicas[1].m // this replica packs all idle namespaces except one
 	applied := packing.GroupFlows(0, func(GroupFlow) {})
 	for ns := namespace.ID(1); ns <= namespaces; ns++ {
 		c.publishRun(ns.Qualify("taken"), 2)

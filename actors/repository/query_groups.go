@@ -14,8 +14,8 @@ type GroupProgress struct {
 	Unsettled uint64
 	// Final is false while maintenance has still to count or to move some of the group's lanes.
 	Final bool
-	// Walking is true until the group's seeks, purges and comparisons, or the start of a new group with a filter,
-	// have reached all repositories.
+	// Walking is true while a walk has not yet reached all repositories. A walk follows a seek, a purge, a comparison,
+	// or the creation of a group with a filter.
 	Walking bool
 	// Index and AtMs are the applied index and the log time. A purge of exactly the counted packets
 	// passes them as Mark.Index and Mark.AtMs.
@@ -40,7 +40,7 @@ func (m *View) HasMark(id GroupID, request uint64) bool {
 	return g != nil && g.Walk != nil && slices.Contains(g.Walk.Requests, request)
 }
 
-// WasSought reports whether a group ever had a seek. Only then can one of its results be replaced.
+// WasSought reports whether a group has ever had a seek. Without a seek, a group's results are never replaced.
 func (m *View) WasSought(id GroupID) bool {
 	g := m.group(id)
 	return g != nil && g.Walk != nil && g.Walk.Sought

@@ -8,7 +8,7 @@ import (
 type LanePacket struct {
 	// Status has StateUnknown if there is no such group.
 	Status PacketStatus
-	// Ref is zero unless the packet is stored under this sequence. Priority and AcceptedMs are set with it.
+	// Ref, Priority and AcceptedMs are set only if the packet is stored under this sequence.
 	Ref        Ref
 	Priority   Priority
 	AcceptedMs int64
@@ -21,7 +21,7 @@ type LanePacket struct {
 	Failures                         []Failure
 }
 
-// LanePackets appends the LanePacket of each sequence from first to last to dst. It reads a run once, not for each packet.
+// LanePackets appends a LanePacket to dst for each sequence in [first, last]. It reads each run only once.
 func (m *View) LanePackets(id GroupID, repo []byte, first, last Seq, now int64, dst []LanePacket) ([]LanePacket, error) {
 	m.listsLane = true
 	defer func() { m.listsLane, m.scratchOwner = false, runOwner{} }()
@@ -35,7 +35,7 @@ func (m *View) LanePackets(id GroupID, repo []byte, first, last Seq, now int64, 
 	return dst, nil
 }
 
-// LanePacket describes a sequence in a group. The argument now is as for [View.ResultOf].
+// LanePacket describes a sequence in a group. The last argument is the caller's current time: see [View.ResultOf].
 func (m *View) LanePacket(id GroupID, repo []byte, seq Seq, now int64) (x LanePacket, err error) {
 	if x.Status, err = m.PacketStatus(id, repo, seq, now); err != nil {
 		return x, err
@@ -105,13 +105,13 @@ func (m *View) describeEndedRedrive(g *group, r *repo, now int64, x *LanePacket)
 	return err
 }
 
-// A restore makes the sequences jump (seqFloor). An era is the sequences between two jumps. Nothing records where an
-// earlier era has ended, so its pages end with its last stored packet.
+// A restore makes the sequences jump (seqFloor). An era is the range of sequences between two jumps. The state
+// does not record the end of an earlier era, so the era's last page ends at its last stored packet.
 
-// LanePage is the sequences from First to Last.
+// LanePage is a range of sequences, [First, Last].
 type LanePage struct {
 	First, Last Seq
-	// Earlier starts the previous page; 0 if there is none.
+	// Earlier is the first sequence of the previous page, or 0 if there is no such page.
 	Earlier Seq
 }
 
@@ -173,7 +173,7 @@ func (m *View) nextStored(id GroupID, r *repo, from Seq) (next Seq, err error) {
 	return next, err
 }
 
-// lastStored is nextStored in the other direction. It bisects, because the state cannot be scanned backwards.
+// lastStored returns the lane's highest stored sequence <= through, or 0. It uses binary search, because the state cannot be scanned backwards.
 func (m *View) lastStored(id GroupID, r *repo, through Seq) (last Seq, err error) {
 	for probe := Seq(1); last < through; probe = through - (through-last)/2 {
 		switch next, err := m.nextStored(id, r, probe); {

@@ -20,7 +20,7 @@ type LaneInfo struct {
 	Heads    [Priorities]HeadInfo
 	Blocked  Seq  // the dead letter that blocks the lane; 0: none
 	Parking  bool // the lane's packets are being turned into dead letters
-	// AwaitsWalk is true until a seek, a purge, a comparison or the start of a group with a filter has reached the lane.
+	// AwaitsWalk is true if a walk has not yet reached the lane. A walk follows a seek, a purge, a comparison, or a new group with a filter.
 	AwaitsWalk bool
 	// HeadSeq, Attempts and LastError repeat the element of Heads for the packet that is leased,
 	// backs off, or will be delivered next.

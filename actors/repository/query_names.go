@@ -16,8 +16,8 @@ type NamedRepo struct {
 	hasWaitingIDs bool
 }
 
-// ReposByName returns at most limit repositories of a namespace, sorted by name, with or without packets.
-// Each plain name has the given prefix, and satisfies name > after.
+// ReposByName returns a namespace's repositories in name order, including empty ones, up to the given limit. Each
+// plain name has the given prefix, and satisfies name > after.
 func (m *View) ReposByName(ns namespace.ID, prefix, after string, limit int) (list []NamedRepo, err error) {
 	lower, upper := m.repoRange(ns, prefix)
 	if from := append(cloneKey(m.keys.Repo(ns.Qualify(after))), 0); bytes.Compare(from, lower) > 0 {
@@ -51,8 +51,8 @@ func (m *View) repoRange(ns namespace.ID, prefix string) (lower, upper []byte) {
 	return lower, storage.PrefixEnd(lower)
 }
 
-// FindIDIn is [View.FindID] for passes over many repositories; seq is 0 for an unknown id. It asks the filters first,
-// because FindID may load each repository into the cache, and so evict the active ones.
+// FindIDIn is like [View.FindID], for scans of many repositories. It returns 0 for an unknown id. It checks the
+// Bloom filters first, because FindID may load each repository into the cache and so evict active repositories.
 func (m *View) FindIDIn(r *NamedRepo, id []byte, now int64) (seq Seq, err error) {
 	possible, hash := r.hasWaitingIDs, hashKeySuffix(m.keys.ID(0, r.Name, id)[record.IDHashOffset:])
 	for b := range m.bucketsOf(m.namespace(namespace.Of(r.Name))) {

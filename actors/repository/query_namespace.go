@@ -65,8 +65,8 @@ func (m *View) EachGroupVersion(visit func(id GroupID, ns namespace.ID, version 
 // [View.GroupsOf].
 func (m *View) Groups() []GroupConfig { return m.GroupsSetAfter(0) }
 
-// GroupsSetAfter lists the groups whose settings may have changed since [View.SettingsIndex]
-// returned index.
+// GroupsSetAfter lists the groups whose settings may have changed after the given index, which is an earlier
+// result of [View.SettingsIndex].
 func (m *View) GroupsSetAfter(index uint64) []GroupConfig {
 	out := []GroupConfig{}
 	for g := range m.groupsSetAfter(index) {
@@ -109,7 +109,7 @@ func (m *View) GroupByID(id GroupID) (GroupConfig, bool) {
 	return GroupConfig{}, false
 }
 
-// GroupByName finds the newest group with a stored name: an older one may await its deletion.
+// GroupByName finds a group by its stored name. It returns the newest match, because an older group with that name may not be deleted yet.
 func (m *View) GroupByName(name string) (GroupConfig, bool) {
 	for _, g := range slices.Backward(m.groupsIn(namespace.Of(name))) {
 		if g.Cfg.Name == name {
@@ -177,8 +177,8 @@ func (m *View) EachDiskLimit(visit func(namespace.ID, NamespaceUsage)) {
 	}
 }
 
-// DemandOf is [View.Demands] for one group. It visits nothing if the partition does not know the group, or
-// if the group's namespace is packed and has no work: autoscalers keep asking about thousands of such groups.
+// DemandOf is like [View.Demands], for one group. It skips an unknown group. It also skips a group whose namespace
+// is packed and has no work, because autoscalers poll thousands of such groups.
 func (m *View) DemandOf(id GroupID, visit func(g *GroupConfig, waiting [Priorities]uint64, retains bool)) {
 	at, found := m.searchGroup(id)
 	if !found {

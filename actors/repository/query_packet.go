@@ -15,7 +15,7 @@ const (
 	StateWaiting                    // or leased
 	StateDone
 	StateDead
-	StateCancelled // or erased before the group had settled it, or skipped
+	StateCancelled // the packet was cancelled, erased or skipped before the group had settled it
 	StateNotTaken  // the group's filter does not take the packet
 	// StatePassed means that the packet is done or was not taken. Only its kind, which the state does
 	// not store, tells which.
@@ -29,9 +29,9 @@ type PacketStatus struct {
 	Priority Priority // set if the packet waits
 	Seq      Seq      // the packet's current sequence, which differs from the requested one after a redrive
 	Dead     DeadLetter
-	// Skipped is set with StateCancelled if only this group has lost the packet.
+	// Skipped is set for StateCancelled if the packet was removed only from this group.
 	Skipped SkipCause
-	// Successor is set with StateSuperseded.
+	// Successor is the packet that replaced this packet. It is set only for StateSuperseded.
 	Successor Seq
 	// Ref and AcceptedMs are set for a redriven packet that waits, and with StatePassed for a packet
 	// that is still stored.
@@ -43,8 +43,8 @@ type PacketStatus struct {
 // packet by an earlier sequence.
 const maxRedrivenSearched = 1024
 
-// PacketStatus returns a packet's state in a group, as it is once the group's seeks and purges have reached
-// the repository. For an unknown group that is StateUnknown. The argument now is as for [View.ResultOf].
+// PacketStatus returns a packet's state in a group, as if all pending seeks and purges were complete. It returns
+// StateUnknown for an unknown group. The last argument is the caller's current time: see [View.ResultOf].
 func (m *View) PacketStatus(id GroupID, repo []byte, seq Seq, now int64) (x PacketStatus, err error) {
 	g := m.group(id)
 	if g == nil || seq == 0 {
@@ -100,7 +100,7 @@ func (m *View) waitingStatus(g *group, r *repo, l *lane, x *PacketStatus) error 
 	return m.publishedStatus(g, r, l, x)
 }
 
-// publishedStatus is waitingStatus for the published packet.
+// publishedStatus is the part of waitingStatus that checks the original packet, not its redriven copies.
 func (m *View) publishedStatus(g *group, r *repo, l *lane, x *PacketStatus) error {
 	passed := true
 	for priority := range r.Priorities {
@@ -177,7 +177,7 @@ func (m *View) finalStatus(g *group, repo []byte, now int64, x *PacketStatus) er
 // findDeadByAnySeq finds a packet's dead letter under seq, or under a higher sequence if the packet
 // was redriven and failed again.
 func (m *View) findDeadByAnySeq(g *group, repo []byte, seq Seq) (x DeadLetter, ok bool, err error) {
-	if x, ok, err = m.DeadLetter(g.Cfg.ID, repo, seq); err != nil || ok { // cheaper than the search
+	if x, ok, err = m.DeadLetter(g.Cfg.ID, repo, seq); err != nil || ok { // try a direct lookup first, because it is cheaper than a search
 		return x, ok, err
 	}
 	x, err = m.searchDead(m.state.Scan, g, string(repo), seq, maxRedrivenSearched)

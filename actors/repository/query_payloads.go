@@ -26,12 +26,12 @@ type PayloadWalk struct {
 	From Seq
 	// SkipRetained omits the retained packets.
 	SkipRetained bool
-	// FirstPages lists only one page of each part. Together these pages have the lowest sequences.
+	// FirstPages lists only the first page of each kind of record. Together these pages include the lowest sequences.
 	FirstPages bool
 
 	groups []GroupID // still to visit, once SkipRetained is set
 	begun  bool
-	part   Priority // of the current group: a priority of redriven packets, or Priorities for the dead letters
+	part   Priority // the priority of the redriven packets being listed; the value Priorities selects the dead letters
 	next   Seq      // within the current part
 }
 

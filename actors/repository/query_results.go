@@ -21,17 +21,17 @@ type Result struct {
 // maxResultRedirects limits how many redirects ResultOf follows.
 const maxResultRedirects = 16
 
-// ResultOf returns a copy of the group's result for a packet. An expired result is not found, even
-// if it is still stored. now is the caller's current time, which is needed because log time stands
-// still while the partition has no entries. The later of now and the log time counts.
+// ResultOf returns a copy of the group's result for a packet. An expired result is not found, even if it is still
+// stored. The last argument is the caller's current time. Expiry uses this time if it is later than the log time,
+// because log time does not advance in an idle partition.
 //
-// The result is void if a seek has made the packet wait again: ask [View.PacketStatus] first.
+// Call [View.PacketStatus] first, because the result is outdated if a seek has queued the packet again.
 func (m *View) ResultOf(id GroupID, repo []byte, seq Seq, now int64) (x Result, ok bool, err error) {
 	x, ok, err = m.readOutcome(id, repo, seq, now)
 	return x, ok && x.skipped == 0, err
 }
 
-// readOutcome is ResultOf, and also finds a skip record.
+// readOutcome is like ResultOf, but also finds a skip record.
 func (m *View) readOutcome(id GroupID, repo []byte, seq Seq, now int64) (x Result, ok bool, err error) {
 	for range maxResultRedirects {
 		moved, err := m.readResult(id, repo, seq, &x)
@@ -132,10 +132,10 @@ func (m *View) LastErase() uint64 { return m.lastErase }
 
 // Output is a part of the live output of a packet's latest attempt.
 type Output struct {
-	Run       Token // the lease of that attempt; 0: no output is stored
+	Run       Token // the attempt's lease token; 0 if no output is stored
 	Attempt   uint32
 	Data      []byte
-	Offset    uint64 // at the end of Data
+	Offset    uint64 // the offset in the output at which Data ends
 	Size      uint64
 	Truncated bool
 }
@@ -171,8 +171,8 @@ func (m *View) Output(id GroupID, repo []byte, seq Seq, run Token, offset uint64
 	return x, nil
 }
 
-// OutputKey returns the key that [Effects.EachLaneChange] reports when a packet's output changes, in new memory.
+// OutputKey returns a copy of the key that [Effects.EachLaneChange] reports when a packet's output changes.
 func (m *View) OutputKey(id GroupID, repo []byte, seq Seq) []byte {
-	published, _ := m.PublishedSeq(repo, seq) // reading the output reports the damage
+	published, _ := m.PublishedSeq(repo, seq) // ignore an error, because View.Output reports it
 	return cloneKey(m.keys.Output(id, string(repo), published))
 }

@@ -25,7 +25,7 @@ type WalkStep struct {
 	limit      int
 	filter     Filter
 	comparison comparison
-	lastErase  uint64 // when the step was planned
+	lastErase  uint64 // the index of the partition's last erase when the step was planned
 	kinds      kindFindings
 	unread     [][]record.Packet // for each span, its packets in order
 }
@@ -45,7 +45,7 @@ type kindSpan struct {
 	priority  Priority
 	low, high Seq
 	taken     []Seq        // sorted
-	values    []foundValue // for a comparison, which takes the packets that have a value: one for each of taken
+	values    []foundValue // only in a comparison: the value of each packet in the taken list
 }
 
 func (s *kindSpan) takes(seq Seq) bool {
@@ -165,8 +165,8 @@ func (p *walkPlanner) planLane(name string) error {
 	return err
 }
 
-// unreadThrough returns the highest sequence that a seek has still to read in a lane that filters by kind. Packets above
-// the cursor count too, because those that were superseded or cancelled in this group have left no trace in the lane.
+// unreadThrough returns the highest sequence that a seek must still read in a lane that filters by kind. The result can
+// be above the cursor, because such a lane keeps no record of packets that were superseded or cancelled in this group.
 func (m *View) unreadThrough(g *group, r *repo, l *lane, priority Priority) Seq {
 	switch w := g.Walk; {
 	case !m.levelCombined():
@@ -219,7 +219,7 @@ func (p *walkPlanner) addSpan(s kindSpan, packets []record.Packet) {
 	p.step.kinds, p.step.unread = append(p.step.kinds, s), append(p.step.unread, packets)
 }
 
-// listUncompared returns at most limit of the packets of a priority that the current comparison has still to visit.
+// listUncompared returns the packets of a priority that the current comparison has not visited yet, up to the given limit.
 func (m *View) listUncompared(g *group, r *repo, l *lane, priority Priority, limit int) ([]record.Packet, error) {
 	w, after := g.Walk, l.Cursors[priority]
 	if w.At == r.id && w.Priority == priority {

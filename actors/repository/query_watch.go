@@ -16,7 +16,7 @@ func (m *View) GroupsToWatch() []GroupTotal {
 	for _, t := range list {
 		listed[t.ID] = true
 	}
-	for _, id := range slices.Sorted(maps.Keys(m.deadByGroup)) { // GroupTotals omits a namespace that has nothing else
+	for _, id := range slices.Sorted(maps.Keys(m.deadByGroup)) { // GroupTotals omits a namespace that has only dead letters
 		if _, exists := m.searchGroup(id); exists && !listed[id] {
 			list = append(list, GroupTotal{ID: id, Name: m.deadByGroup[id].group, Dead: m.deadByGroup[id].count})
 		}
@@ -92,16 +92,16 @@ func (m *View) reposReadyFrom(g *group, fromMs int64, limit int) (names []string
 	return names, err
 }
 
-// WatchedLane has what is needed to tell whether a lane is stuck, also at a later time. Times are log time.
+// WatchedLane holds the data for deciding whether a lane is stuck, now or at a later time. All times are log time.
 type WatchedLane struct {
 	Repo string // stored name
 	LaneDetail
-	// DueMs is when its oldest unsettled packet was accepted or becomes due; 0: it has none.
+	// DueMs is the time at which the lane's oldest unsettled packet was accepted or becomes due. It is 0 for an empty lane.
 	DueMs int64
-	// Failures counts the recorded failures of the next packet, of which the first was at FailedMs.
+	// Failures is the number of recorded failures of the lane's next packet. FailedMs is the time of the first failure.
 	Failures int
 	FailedMs int64
-	// BehindDueMs is when the first packet behind a delayed next packet is due; 0: there is no such packet.
+	// BehindDueMs is the due time of the packet that follows the lane's delayed head, or 0 if there is no such packet.
 	BehindDueMs int64
 }
 
@@ -116,7 +116,7 @@ func (m *View) WatchLane(id GroupID, repo string, now int64) (x WatchedLane, err
 		return x, err
 	}
 	err = m.watchPriorities(g, repo, &x)
-	// The first steps count the waiting packets, which a parked lane has few of.
+	// Run two steps, because Count reaches the dead letters only after the waiting packets. A parked lane has few waiting packets.
 	for step := 0; step < 2 && err == nil && (x.Failures > 0 || x.BehindDueMs != 0 || x.DeadLetter.Seq != 0); step++ {
 		err = m.Count(&x.Count, watchedRecords)
 	}
@@ -161,7 +161,7 @@ func (m *View) watchPriority(g *group, r *repo, l *lane, priority Priority, x *W
 	return err
 }
 
-// DueMs returns only WatchedLane.DueMs, which costs less.
+// DueMs returns a lane's WatchedLane.DueMs. It is cheaper than WatchLane.
 func (m *View) DueMs(id GroupID, repo string) (int64, error) {
 	g := m.group(id)
 	if g == nil || !g.takesRepo(repo) {

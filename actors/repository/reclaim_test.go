@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// largePacket has 100 bytes.
+// largePacket returns a packet of 100 bytes.
 func largePacket(kind string) *PublishPacket { return kinded(kind, strings.Repeat("x", 95)) }
 
 func (c *testCluster) setLimits(version uint64, l Limits) {
@@ -20,7 +20,7 @@ func (c *testCluster) limitDisk(version, bytes, keepMs uint64) {
 	c.setLimits(version, Limits{DiskBytes: bytes, KeepMs: keepMs})
 }
 
-// reclaim evicts in small steps, as a leader does, and returns the bytes that were freed.
+// reclaim evicts packets with several small commands, and returns the number of freed bytes.
 func (c *testCluster) reclaim(bytes uint64) (freed uint64) {
 	for steps := 0; freed < bytes && c.first().NamespaceUsage(namespace.Default).Spare > 0; steps++ {
 		if freed += uint64(c.do(func(e *EntryBuilder) { e.AddReclaim(namespace.Default, bytes-freed, 2) }).Reclaimed); steps > 100 {
@@ -115,7 +115,7 @@ func TestPacketsBehindAnUnfinishedSearchMakeRoom(t *testing.T) {
 	for _, repo := range []string{"m", "z", "z", "z", "z", "z", "z"} {
 		c.offer(repo, "t")
 	}
-	testkit.Equal(t, "freed", c.reclaim(300), uint64(300)) // the search rests after m
+	testkit.Equal(t, "freed", c.reclaim(300), uint64(300)) // the search stops after the repository "m", and later continues there
 	c.do(filteredGroup(2, ofKinds("t")))
 	c.walkAll(10)
 	c.take(2, "z")
@@ -134,7 +134,7 @@ func TestPacketsThatAWalkHidFromTheSearchMakeRoom(t *testing.T) {
 	for range 4 {
 		c.offer("b", "t")
 	}
-	c.do(filteredGroup(2, ofKinds("c"))) // its first walk holds all packets
+	c.do(filteredGroup(2, ofKinds("c"))) // no packet can be evicted until the new group's first walk has reached it
 	c.do(func(e *EntryBuilder) { e.AddReclaim(namespace.Default, 200, 2) })
 	c.walkAll(10)
 	testkit.Equal(t, "freed", c.reclaim(200), uint64(200))

@@ -111,7 +111,7 @@ func (m *Machine) expireRedriven(r *repo, priority Priority, seq Seq) (keepMs in
 			return keepMs, nil
 		}
 		if keepMs := m.retentionLeftMs(g, l, priority, x); keepMs > 0 && m.levelCorrected() {
-			return keepMs, nil // the retention is longer now, or a redrive in place has restarted it
+			return keepMs, nil // the retention was extended, or a redrive in place has restarted it
 		}
 		return 0, m.deadLetterRedriven(g, r, l, priority, x, ReasonRetention)
 	}
@@ -178,7 +178,7 @@ func (m *Machine) redriveInPlace(g *group, r *repo, l *lane, dead *record.Dead, 
 	return nil
 }
 
-// redrivenInPlaceAt returns the log time at which a waiting packet was redriven in place, if it was.
+// redrivenInPlaceAt returns the log time at which a waiting packet was redriven in place. ok is false for all other packets.
 func (l *lane) redrivenInPlaceAt(priority Priority, seq Seq) (atMs int64, ok bool) {
 	x := l.InPlace[priority].After(seq - 1)
 	return x.AtMs, x.Seq == seq && seq != 0
@@ -207,9 +207,9 @@ func (m *Machine) retentionExemptionMs(r *repo, l *lane, priority Priority, seq 
 	return max(atMs+int64(m.limitsOf(r).RetentionMs)-m.logTimeMs, 0)
 }
 
-// The retention of a published packet is checked against the current setting. A redriven packet has a
-// fixed deadline instead, so from LevelInstantMarks on, a change of any retention makes housekeeping compute all
-// those deadlines again. The task is a record whose value is the place in the table at which to continue.
+// The retention of a published packet is checked against the current setting. A redriven packet has a stored
+// deadline instead. So from LevelInstantMarks on, housekeeping recomputes all these deadlines when a retention
+// setting changes. A task record stores the key at which this work continues.
 
 // restartRetention sets a redriven packet's deadline to the given log time plus the retention.
 func (m *Machine) restartRetention(g *group, r *repo, priority Priority, x *record.Redriven, fromMs int64) {
@@ -244,7 +244,7 @@ func (m *Machine) retentionChanged() {
 	}
 }
 
-// updateRedrivenDeadlines continues the task for at most limit packets.
+// updateRedrivenDeadlines recomputes the deadlines of further redriven packets, up to the given limit.
 func (m *Machine) updateRedrivenDeadlines(limit int) error {
 	task, table := cloneKey(m.keys.Meta(record.MetaNewRetention)), cloneKey(m.keys.Table(record.TableRedriven))
 	from, pending, err := m.get(task)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestRedrivenPacketsFollowAChangeOfTheRetention(t *testing.T) {
-	for _, retentionMs := range []uint64{hour, 30 * day} { // the longer one needs no housekeeping, as after a restore
+	for _, retentionMs := range []uint64{hour, 30 * day} { // a longer retention must apply even without housekeeping
 		c := newClusterAt10(t, nil)
 		c.publishRun("r", 3)
 		for range 3 {

@@ -12,13 +12,13 @@ import (
 	"testing"
 )
 
-// TestReleasedEntries applies entries that released builds applied, and compares the state with theirs. In a
-// rolling update nodes of both builds apply the same log: at the older one's feature level they must come to the same state.
+// TestReleasedEntries replays logs that released builds have applied, and expects the same state. In a rolling
+// update, old and new builds apply the same log at the old feature level, so their states must be equal.
 //
-// Each file has logs of the model test's first seeds. Of each log: every entry as its length (uvarint) and its bytes, after
-// every sixteenth the first 8 bytes of the state's digest, and a 0 at the end. The grants that 70e6dce applied end
-// with a worker, as those of a newer leader do. The logs of b3535e6 are those of TestSelectionAgainstModel, and raise
-// their level to 8.
+// Each file holds the logs of the model test's first seeds. Each entry is stored as its length (uvarint) and its
+// bytes. The first 8 bytes of the state's digest follow every sixteenth entry, and a 0 ends a log. In the logs of
+// 70e6dce, each grant ends with a worker, as if a newer leader had proposed it. The logs of b3535e6 come from
+// TestSelectionAgainstModel, and raise the feature level to 8.
 func TestReleasedEntries(t *testing.T) {
 	for _, c := range []struct {
 		commit string

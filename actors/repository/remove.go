@@ -86,8 +86,8 @@ func (m *Machine) applyRemove(limit int) error {
 	return m.removeNamespaces(left)
 }
 
-// deleteCostlyRecords deletes a removed group's records in the tables from LevelCostly on. Nothing refers to them but
-// the expiry index, which checks the group, so range deletes are enough.
+// deleteCostlyRecords deletes a removed group's records in the tables that LevelCostly added. Range deletes are
+// safe, because only the expiry index refers to these records, and expiry checks skip deleted groups.
 func (m *Machine) deleteCostlyRecords(g *group) {
 	for table := byte(record.TableGap); table <= record.TableOutputPage && m.levelCostly(); table++ {
 		prefix := m.keys.GroupPrefix(table, g.Cfg.ID)
@@ -262,9 +262,9 @@ func (m *Machine) evictLane(r *repo, id GroupID) {
 	}
 }
 
-// removePriority deletes the packets of one priority that this group had not settled and all other
-// groups have. It keeps the packets that other groups still need, and those that the group never
-// received: from before its start or after its deletion.
+// removePriority deletes the packets of one priority that only the deleted group had not settled. It keeps the
+// packets that other groups still need. It also keeps packets from before the group's start or after its deletion,
+// because the group never received them.
 func (m *Machine) removePriority(g *group, r *repo, l *lane, priority Priority, limit int) (n int, done bool, err error) {
 	s := &r.Priorities[priority]
 	if s.Count == 0 {

@@ -13,7 +13,7 @@ type repo struct {
 	filterHash uint64 // of id, for the repository filter and the record cache
 	tableHash  uint64 // of id, for repoCache.byName
 	record.Repo
-	audience *audience // see audienceOf
+	audience *audience // the cached result of audienceOf
 
 	touched         bool
 	referenced      bool        // the CLOCK flag: used since the last eviction pass
@@ -58,7 +58,7 @@ const (
 	repoCost     = 464
 	laneCost     = 512
 	producerCost = 176
-	positionCost = 24 // one record.PositionRange
+	positionCost = 24 // the size of one record.PositionRange
 )
 
 // maxFreeRepos limits freeRepos to about the number of repositories in one entry.

@@ -36,8 +36,8 @@ type ScheduledResult struct {
 	Code Code
 }
 
-// AddScheduled adds a command that publishes a schedule's packet, if its time is after the
-// schedule's last time. It requires [LevelManaged].
+// AddScheduled adds a command that publishes a schedule's packet, unless the schedule has already run for the same
+// or a later time. It requires [LevelManaged].
 func (e *EntryBuilder) AddScheduled(s *Scheduled) {
 	e.beginCommand(cmdScheduled)
 	e.b = s.Time.Append(binary.AppendUvarint(binary.AppendUvarint(e.b, s.ID), s.Revision))
@@ -47,14 +47,14 @@ func (e *EntryBuilder) AddScheduled(s *Scheduled) {
 	e.endCommand()
 }
 
-// AddSyncSchedules adds a command that raises the partition's revision, and drops the last times of
-// the schedules that the partition does not have at that revision. Apply ignores it if the
-// partition's revision is higher. It requires [LevelManaged].
+// AddSyncSchedules adds a command that raises the partition's schedule revision, and deletes the ScheduleTime
+// records of the dropped schedules. Apply ignores the command if the partition's revision is higher. It requires
+// [LevelManaged].
 func (e *EntryBuilder) AddSyncSchedules(revision uint64, dropped []uint64) {
 	e.addNumbers(cmdSyncSchedules, append([]uint64{revision}, dropped...)...)
 }
 
-// readScheduledHeader reads the fields before the body of a publish command with one packet.
+// readScheduledHeader reads the header of a scheduled command. The rest of the command is a publish body with one packet.
 func readScheduledHeader(d *decode.Decoder) (id, revision uint64, at ScheduleTime) {
 	return d.Uvarint(), d.Uvarint(), record.ReadScheduleTime(d)
 }

@@ -169,7 +169,7 @@ func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, er
 	} else if g.Cfg.OrderPolicy != OrderSkip {
 		m.noteSuspect(g.Cfg.ID, r.id, lastingSuspect)
 	}
-	if s.HoldGroup && m.levelCombined() { // the hold delays the packet, and can be ended
+	if s.HoldGroup && m.levelCombined() { // only the hold delays the packet, so that resuming the group ends the delay
 		return dead, err
 	}
 	if after := m.logTimeMs + int64(min(s.RetryAfterMs, maxRetryAfterMs)); !dead && s.RetryAfterMs > 0 {
@@ -179,8 +179,8 @@ func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, er
 	return dead, err
 }
 
-// errorText truncates a worker's error text to record.MaxErrorBytes, at a character boundary. Invalid
-// UTF-8 could not be sent to clients.
+// errorText truncates a worker's error text to record.MaxErrorBytes. It cuts at a character boundary, because
+// invalid UTF-8 cannot be sent to clients.
 func errorText(b []byte) string {
 	return string(excerpt.Head(b, record.MaxErrorBytes))
 }

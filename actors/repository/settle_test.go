@@ -77,7 +77,7 @@ func TestGapInTheLogStops(t *testing.T) {
 }
 
 // A settlement whose reply was lost may be repeated, even after several newer leases of the lane.
-// After record.MaxEndedLeases it is stale.
+// After record.MaxEndedLeases newer leases, the repeat is refused as stale.
 func TestSettlementTwiceAfterOtherLeases(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))

@@ -6,9 +6,9 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 )
 
-// A packet below a lane's cursor counts as done. From LevelInstantMarks on, a packet that an operator took from the
-// group gets a record in place of a result, so that nobody is told that it was processed. The record
-// lasts for as long as a resend can be a duplicate of the packet.
+// A packet below a lane's cursor normally counts as done. From LevelInstantMarks on, a packet that an operator
+// removed from the group gets a skip record, so that queries do not report it as processed. The record is kept for
+// as long as a resend can be a duplicate of the packet.
 
 // SkipCause says why a group will not process a packet.
 type SkipCause uint8
@@ -17,8 +17,8 @@ type SkipCause uint8
 const (
 	SkippedBySeek      SkipCause = 1
 	SkippedByPurge     SkipCause = 2
-	SkippedByDiscard   SkipCause = 3 // its dead letter was discarded
-	SkippedByCancel    SkipCause = 4 // in this group alone
+	SkippedByDiscard   SkipCause = 3 // the packet's dead letter was discarded
+	SkippedByCancel    SkipCause = 4 // the packet was cancelled only in this group
 	skippedBySuccessor SkipCause = 5 // queries report StateSuperseded instead
 )
 
@@ -37,8 +37,8 @@ func (c SkipCause) String() string {
 	return ""
 }
 
-// longestIDMs returns for how long the id of a packet that no longer waits can be known: for the dedup
-// window, or for longer because of a webhook or of a result in any group.
+// longestIDMs returns the maximum time for which a finished packet's id is remembered. This is the dedup window,
+// unless a webhook or a result in any group keeps ids for longer.
 func (m *Machine) longestIDMs(r *repo) int64 {
 	ms := m.dedupWindowMs(r.id)
 	if r.HasWaitingIDs {
@@ -50,7 +50,7 @@ func (m *Machine) longestIDMs(r *repo) int64 {
 	return ms
 }
 
-// storeSkipped records that a group has lost a packet, under each of the packet's sequences.
+// storeSkipped writes a group's skip record under each of the packet's sequences.
 func (m *Machine) storeSkipped(g *group, r *repo, p *record.Packet, cause SkipCause) {
 	m.storeUnprocessed(g, r, p.Seqs(), record.Outcome{Skipped: byte(cause)})
 }
@@ -79,9 +79,9 @@ func (m *Machine) mayHaveOldOutcomes(g *group) bool {
 	return g.Walk != nil && m.levelInstantMarks() && (g.Walk.Sought || g.Walk.SkippedUntilMs > m.logTimeMs)
 }
 
-// forgetOutcomesOf is forgetOutcomes for all sequences of one packet.
+// forgetOutcomesOf calls forgetOutcomes for each sequence of one packet.
 func (m *Machine) forgetOutcomesOf(g *group, r *repo, p *record.Packet) error {
-	for _, seq := range p.Seqs() { // one by one, because any number of other records may lie between them
+	for _, seq := range p.Seqs() { // use a separate scan for each sequence, because many other records may lie between them
 		if err := m.forgetOutcomes(g, r, []Seq{seq}); err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ func (m *Machine) forgetOutcomes(g *group, r *repo, seqs []Seq) error {
 	var keys [][]byte
 	for b := range m.bucketsOf(g.ns) {
 		if b.UntilMs <= m.logTimeMs {
-			continue // it has no result that still counts
+			continue // all results in this bucket have expired
 		}
 		lower := cloneKey(m.keys.Result(b.ID, g.Cfg.ID, r.id, seqs[0]))
 		err := m.scan(lower, cloneKey(m.keys.Result(b.ID, g.Cfg.ID, r.id, seqs[len(seqs)-1]+1)), func(k, v []byte) bool {
@@ -121,7 +121,7 @@ func (m *Machine) forgetOutcomes(g *group, r *repo, seqs []Seq) error {
 				return true
 			}
 			keys = append(keys, cloneKey(k))
-			if x, _ := record.DecodeOutcome(v); x.Flags == record.ResultRedirect { // without it, no erase would find the result
+			if x, _ := record.DecodeOutcome(v); x.Flags == record.ResultRedirect { // delete the target too, because an erase could no longer find it
 				keys = append(keys, record.AppendU64(cloneKey(k[:len(k)-8]), uint64(x.To)))
 			}
 			return true

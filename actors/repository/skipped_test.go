@@ -74,7 +74,7 @@ func TestSeekVoidsTheResultOfARedrivenPacket(t *testing.T) {
 	c.publishRun("r", 1)
 	c.rejectFirst(1)
 	c.redriveAll(1)
-	c.finishFirst(1, "SECRET") // under sequence 2
+	c.finishFirst(1, "SECRET") // the redriven packet has sequence 2
 	c.markAndWalk(Mark{Group: 1, Request: 1, Kind: MarkSeek})
 	c.do(func(e *EntryBuilder) { e.AddErase(&Withdraw{Repo: []byte("r"), Seq: 1}) })
 	if got := c.outcome(1, 2); strings.Contains(got, "SECRET") {

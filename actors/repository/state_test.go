@@ -79,7 +79,7 @@ func packet(content string) *PublishPacket {
 	return &PublishPacket{Raw: []byte(content), RawCRC: c, ContentCRC: c, Priority: PriorityNormal}
 }
 
-// packed returns the packets as a leader proposes them: packed if that saves enough.
+// packed compresses each packet for which compression saves enough bytes, like a leader before it proposes.
 func packed(items []*PublishPacket) (all []*PublishPacket) {
 	for _, it := range items {
 		x := *it

@@ -17,13 +17,13 @@ import (
 // packet stays until the following comparison (compare.go). Packets with the same value that do not outdate each other
 // are peers. The latest peer counts as the newest packet, and each peer links to the previous peer.
 
-// arrival is a packet with a value that the current publish command has accepted for a group.
+// arrival is a packet that the current publish command has accepted, and that has a NewestBy value in one group.
 type arrival struct {
 	g *group
 	valuedPacket
 }
 
-// valuedPacket has what is needed for the records of a waiting packet.
+// valuedPacket holds the data from which a waiting packet's Valued and metadata records are built.
 type valuedPacket struct {
 	priority   Priority
 	seq        Seq
@@ -32,13 +32,13 @@ type valuedPacket struct {
 	foundValue
 }
 
-// supersession collects the packets that leave one lane together.
+// supersession collects the superseded packets of one lane, so that they can be removed together.
 type supersession struct {
 	m          *Machine
 	g          *group
 	r          *repo
 	l          *lane
-	deferred   bool // no packet leaves, because a comparison will follow
+	deferred   bool // no packet is superseded now, because a comparison walk will follow
 	afterLease bool // the packets were in a lease that has just ended
 	gone       [Priorities][]Seq
 }
@@ -49,7 +49,7 @@ func (m *Machine) noteArrival(g *group, r *repo, p *commandPacket) error {
 		return nil
 	}
 	var parsed wire.Packet
-	_ = parsed.Parse(p.fields) // the leader has validated it
+	_ = parsed.Parse(p.fields) // the leader has validated the packet
 	found, ok := findValue(&parsed, g.Cfg.NewestBy, m.levelCombined())
 	if !ok {
 		return nil
@@ -58,7 +58,7 @@ func (m *Machine) noteArrival(g *group, r *repo, p *commandPacket) error {
 	return m.rememberLatest(g, r, found.hash, &parsed)
 }
 
-// compareArrivals compares the noted packets of a repository with those that wait. Their runs must be stored.
+// compareArrivals compares the packets in m.arrivals with the repository's waiting packets. The new runs must already be stored.
 func (m *Machine) compareArrivals(r *repo) (err error) {
 	slices.SortStableFunc(m.arrivals, func(a, b arrival) int { return cmp.Compare(a.g.Cfg.ID, b.g.Cfg.ID) })
 	for rest := m.arrivals; len(rest) > 0 && err == nil; {
@@ -93,7 +93,7 @@ func (s *supersession) setValue(v *record.Valued, p *valuedPacket) *record.Value
 	return v
 }
 
-// compare supersedes v if it is outdated, and otherwise the packets that v outdates.
+// compare supersedes v if a newer packet has the same value. Otherwise it supersedes the older packets with that value.
 func (s *supersession) compare(v *record.Valued) error {
 	newest, err := s.m.newestWith(s.g, s.r, s.l, v.Hash)
 	if err != nil || !v.HasValue() {
@@ -119,7 +119,7 @@ func (s *supersession) compare(v *record.Valued) error {
 	return nil
 }
 
-// linkPeers records the newest packets with one value.
+// linkPeers stores the newest packets that share one value as a linked list.
 func (m *Machine) linkPeers(g *group, r *repo, peers []*record.Valued) {
 	slices.SortFunc(peers, func(a, b *record.Valued) int { return cmp.Compare(a.Seq, b.Seq) })
 	previous := &record.Valued{}
@@ -143,13 +143,13 @@ func (s *supersession) supersede(old, successor *record.Valued) {
 	}
 	if leased {
 		m.revokeLease(g, r, l, RevokedBySuccessor, old.Seq)
-	} else if !s.afterLease && l.BlockedSeq != old.Seq { // after a delivery the wait starts again
+	} else if !s.afterLease && l.BlockedSeq != old.Seq { // the successor inherits the waiting time only from an undelivered packet
 		successor.SinceMs = min(successor.SinceMs, old.SinceMs)
 	}
-	if l.BlockedSeq == old.Seq { // its dead letter stays
+	if l.BlockedSeq == old.Seq { // unblock the lane, but keep the dead letter
 		l.BlockedSeq = 0
 	}
-	if old.Oldest != successor.Oldest { // a seek can bring back the successor's oldest packet
+	if old.Oldest != successor.Oldest { // after a seek both packets can share one metadata record, which must then stay
 		m.eff.delete(m.keys.OldestMetadata(g.Cfg.ID, r.id, max(old.Oldest, successor.Oldest)))
 	}
 	successor.Replaces, successor.Oldest = successor.Replaces+1+old.Replaces, min(successor.Oldest, old.Oldest)
@@ -202,7 +202,7 @@ func (m *Machine) supersedeOutdated(g *group, r *repo, l *lane) error {
 	}
 	s := supersession{m: m, g: g, r: r, l: l, afterLease: true}
 	for i := range list {
-		v, err := m.loadValued(g, r, l, l.LeasePriority, list[i].Seq) // an earlier comparison may have changed it
+		v, err := m.loadValued(g, r, l, l.LeasePriority, list[i].Seq) // reload the record, because an earlier iteration may have changed it
 		if v != nil {
 			err = s.compare(v)
 		}
@@ -213,7 +213,7 @@ func (m *Machine) supersedeOutdated(g *group, r *repo, l *lane) error {
 	return s.finish()
 }
 
-// supersedeRevoked is supersedeOutdated for the leases that a cancel or an erase has just revoked.
+// supersedeRevoked calls supersedeOutdated for each lease that a cancel or an erase has just revoked.
 func (m *Machine) supersedeRevoked(r *repo, revoked []Revocation) error {
 	for _, x := range revoked {
 		g := m.group(x.Group)
@@ -233,7 +233,7 @@ func (m *Machine) storeValued(g *group, r *repo, v *record.Valued) {
 	m.eff.set(m.keys.Valued(g.Cfg.ID, r.id, v.Priority, v.Seq), m.vbuf)
 }
 
-// deleteNewest takes v out of the newest packets with its value.
+// deleteNewest removes v from the list of the newest packets with its value.
 func (m *Machine) deleteNewest(g *group, r *repo, l *lane, v *record.Valued) error {
 	newest, err := m.newestWith(g, r, l, v.Hash)
 	switch at := slices.IndexFunc(newest, func(x *record.Valued) bool { return x.Seq == v.Seq }); {
@@ -246,7 +246,7 @@ func (m *Machine) deleteNewest(g *group, r *repo, l *lane, v *record.Valued) err
 	return err
 }
 
-// deleteValued deletes only the record.Valued. A successor takes over the other two records.
+// deleteValued deletes only the record.Valued. The metadata and the newest-packet record remain, because a successor inherits them.
 func (m *Machine) deleteValued(g *group, r *repo, l *lane, v *record.Valued) {
 	m.eff.delete(m.keys.Valued(g.Cfg.ID, r.id, v.Priority, v.Seq))
 	if l.Valued--; l.LongestWait[v.Priority].Seq == v.Seq {

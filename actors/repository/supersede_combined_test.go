@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// pushFrom publishes a packet with the value a for each place. One that starts with @ is an origin, and any other a root.
+// pushFrom publishes a packet with the value "a" for each argument. An argument that starts with @ sets the packet's origin; others set its root.
 func (c *testCluster) pushFrom(places ...string) {
 	for _, place := range places {
 		f := wire.PacketFields{RepoID: "r", Kind: "a", Root: place}
@@ -194,7 +194,7 @@ func TestSeekBackRestoresPacketsBehindAWaitingOne(t *testing.T) {
 	}
 }
 
-// The leader forgets a lane after such a grant, and learns of it again only by an event.
+// After a grant, the leader no longer lists the lane as ready. If the same entry makes the lane ready again, the leader needs an event.
 func TestLaneThatIsReadyAgainInTheEntryOfItsGrantHasAnEvent(t *testing.T) {
 	for name, then := range map[string]func(*testCluster) func(*EntryBuilder){
 		"stopped": func(*testCluster) func(*EntryBuilder) { return publishOf("r", valued("a", "", "")) },

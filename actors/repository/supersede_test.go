@@ -80,7 +80,7 @@ func TestStopSupersededRevokesTheLease(t *testing.T) {
 	testkit.Equal(t, "attempt, packets", answer(x.Attempt, len(x.Packets), describeGranted(&open.Packets[1])), answer(uint32(1), 2, "3 for 1 from 2"))
 }
 
-// Otherwise a successor of a higher priority would be delivered first, and the outdated packet after it.
+// If the outdated packet stayed in the lane, it would be delivered after a successor that has a higher priority.
 func TestOutdatedPacketOfARevokedLeaseIsSuperseded(t *testing.T) {
 	c := newCostlyCluster(t, newestBy("kind"))
 	c.push("a", "b")

@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// No index lists the lanes that fail. Once its back-off has ended, such a lane stands in the ready index among
-// any number of others. So Apply remembers a few suspects for each group: lanes that have just failed, or
-// that have packets behind a long delay. They are only hints, and are not stored.
+// No index lists the failing lanes. After its back-off, a failing lane looks like any other lane in the ready
+// index. So Apply remembers a few suspects for each group: lanes that have just failed, or that have packets
+// behind a long delay. Suspects are only hints, and are kept only in memory.
 
 const (
 	maxSuspects = 32
-	// LongDelayMs is the remaining delay or back-off from which a lane may count as stuck.
+	// LongDelayMs is the minimum remaining delay or back-off at which a lane may count as stuck.
 	LongDelayMs = minute
 	// Each failure keeps a suspect for another suspectWeightMs, so that single failures do not displace a lane that
 	// keeps failing. A lane that waits for an operator is weighted as if it had lastingSuspect failures.
@@ -22,7 +22,7 @@ const (
 
 type suspect struct {
 	repo    string
-	untilMs int64 // the suspect with the earliest time makes room for a new one
+	untilMs int64 // when the list is full, the suspect with the lowest untilMs is replaced
 }
 
 func (m *View) noteSuspect(id GroupID, repo string, failures int) {
@@ -44,7 +44,7 @@ func (m *View) noteSuspect(id GroupID, repo string, failures int) {
 	}
 }
 
-// Suspects returns the repositories in which a group has lately failed or met a long delay, the likeliest to be stuck first.
+// Suspects returns the repositories in which a group recently had a failure or a long delay. Those most likely to be stuck are listed first.
 func (m *View) Suspects(id GroupID) (repos []string) {
 	for _, s := range slices.SortedFunc(slices.Values(m.suspects[id]), func(a, b suspect) int { return cmp.Compare(b.untilMs, a.untilMs) }) {
 		repos = append(repos, s.repo)

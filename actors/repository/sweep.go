@@ -140,8 +140,8 @@ func (m *Machine) sweepRepo(r *repo, at int64, limit int) (ended int, err error)
 	return ended, nil
 }
 
-// sweepPriority ends at most limit of a priority's oldest packets. It returns the age index time for
-// the first remaining packet, or the log time if there is none.
+// sweepPriority expires a priority's oldest packets, up to the given limit. It returns the age index time of the
+// first remaining packet, or the log time if no packet remains.
 func (m *Machine) sweepPriority(r *repo, priority Priority, limit int) (ended int, oldest int64, err error) {
 	s := &r.Priorities[priority]
 	if s.Count == 0 {
@@ -201,8 +201,8 @@ func (m *Machine) sweepPacket(r *repo, priority Priority, x *record.Run, i, limi
 	return ended + 1, 0, nil
 }
 
-// sweepInLanes ends a packet in the lanes in which it waits. Below LevelCorrected it also ends the
-// redriven packets before it.
+// sweepInLanes expires a packet in every lane in which it waits. Below LevelCorrected it also expires the redriven
+// packets ahead of that packet.
 func (m *Machine) sweepInLanes(r *repo, priority Priority, h *record.Packet) error {
 	for _, g := range m.groupsOf(r) {
 		l, waits, err := m.loadLaneAndWaits(g, r, priority, h.Info.Seq)

@@ -49,7 +49,7 @@ func hasAnyWaiting(r *repo, l *lane) bool {
 	return false
 }
 
-// takePublished makes the last packet of m.newRuns[priority] wait for a group that filters by kind.
+// takePublished queues the last packet of m.newRuns[priority] for a group that filters by kind.
 func (m *Machine) takePublished(g *group, r *repo, priority Priority) error {
 	l, err := m.loadLane(g, r)
 	if err != nil {
@@ -83,8 +83,8 @@ func (m *Machine) deleteTaken(g *group, r *repo, l *lane, priority Priority, seq
 	}
 }
 
-// leaveLane takes a waiting published packet that is not the head out of a lane. The caller must
-// remove the packet from its run, or add a gap.
+// leaveLane removes a waiting published packet from a lane. The packet must not be the lane's head. The caller
+// must also remove the packet from its run, or add a gap.
 func (m *Machine) leaveLane(g *group, r *repo, l *lane, priority Priority, h *record.Packet) error {
 	if g.hasCounted(r.id, priority, h.Info.Seq, h.Ref.Index) {
 		m.subtractWaiting(g, priority, 1)

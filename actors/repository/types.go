@@ -36,7 +36,7 @@ func (e *CorruptError) Error() string {
 // corrupt returns a CorruptError with a copy of key.
 func corrupt(key []byte, what string) error { return &CorruptError{bytes.Clone(key), what} }
 
-// corruptIf is corrupt for the result of decoding a record. It returns nil if cause is nil.
+// corruptIf converts a record's decoding error to a CorruptError. It returns nil for a nil error.
 func corruptIf(key []byte, cause error) error {
 	if cause == nil {
 		return nil

@@ -91,7 +91,7 @@ func (m *Machine) deleteUnclaimed(r *repo, priority Priority, seqs []Seq) error 
 		}
 		w := m.iterateRuns(r, nil, priority, s.First)
 		if seqs[0] > s.First+packetsPerScan {
-			w.perScan = 1 // the runs in between may be tombstones
+			w.perScan = 1 // do not read ahead, because the scan might iterate over the tombstones of deleted runs
 		}
 		x, err := w.next()
 		if err != nil || x == nil {
@@ -108,7 +108,7 @@ func (m *Machine) deleteUnclaimed(r *repo, priority Priority, seqs []Seq) error 
 	return m.flushDrops(&dropBatch{r, priority, seqs})
 }
 
-// removeAndRelease is removePriority for the general case.
+// removeAndRelease is like removePriority, but also handles filters, gaps and kept packets.
 func (m *Machine) removeAndRelease(g *group, r *repo, l *lane, priority Priority, limit int) (n int, done bool, err error) {
 	limit = max(limit, 1)
 	list, err := m.listPublished(g, r, l, priority, l.Cursors[priority], math.MaxUint64, limit)
@@ -122,9 +122,9 @@ func (m *Machine) removeAndRelease(g *group, r *repo, l *lane, priority Priority
 	return n, n < limit, m.releasePassed(g, r, priority, list[:n], l.isSparse(priority))
 }
 
-// From LevelManaged on, a full backlog makes room for a new packet: it evicts its oldest unclaimed packets,
-// which no group has taken or which are only kept. A namespace without groups evicts nothing, because
-// there all packets wait for the first group.
+// From LevelManaged on, a full backlog evicts its oldest unclaimed packets to make room for a new packet. A packet
+// is unclaimed if no group takes it, or if all its groups have settled it. A namespace without groups evicts
+// nothing, because all its packets wait for the first group.
 
 // An entry may examine evictionsPerEntry stored packets, and evictionsPerPacket more for each packet
 // that it publishes. If that is not enough, the packet is refused, and its next attempt continues.

@@ -37,14 +37,14 @@ func (m *Machine) raiseForgottenSeq(seq Seq) {
 	}
 }
 
-// Forgotten returns how many unordered repositories the Machine has forgotten since it was loaded.
+// Forgotten returns how many unordered repositories the Machine has deleted since it was loaded.
 func (m *View) Forgotten() uint64 { return m.forgotten }
 
 // unorderedAgeID identifies an unordered repository's own record in the age index. The record is not shared
 // with other repositories, because it must be found and deleted together with this repository.
 func unorderedAgeID(r *repo) ageID { return ageID{xxhash.Sum64String(r.id), math.MaxUint32} }
 
-// runExpiries does at most limit of the checks in the expiry index that are due.
+// runExpiries runs the due checks in the expiry index, up to the given limit.
 func (m *Machine) runExpiries(limit int) error {
 	list, err := m.listDue(record.TableExpiry, m.logTimeMs, limit)
 	for i := 0; i < len(list) && err == nil; i++ {
@@ -63,7 +63,7 @@ func (m *Machine) runExpiry(task *timeIndexRecord) error {
 	var err error
 	if seq == 0 {
 		againMs, err = m.expireUnordered(name, task.value)
-	} else if g := m.group(id); g != nil { // otherwise the group's removal deletes the output
+	} else if g := m.group(id); g != nil { // a deleted group's output is removed together with the group
 		againMs, err = m.expireOutput(g, name, seq)
 	}
 	if m.eff.delete(task.key); againMs != 0 {
@@ -72,18 +72,18 @@ func (m *Machine) runExpiry(task *timeIndexRecord) error {
 	return err
 }
 
-// expireUnordered forgets an unordered repository, or returns when to check again.
+// expireUnordered deletes an unordered repository that is no longer needed. Otherwise it returns the time of the next check.
 func (m *Machine) expireUnordered(name, packetID []byte) (againMs int64, err error) {
 	ns := m.namespace(namespace.Of(name))
 	if ns == nil {
-		return 0, nil // the namespace's removal deletes it
+		return 0, nil // the repository is deleted together with its dropped namespace
 	}
 	r, err := m.loadRepo(name)
 	if err != nil {
 		return 0, err
 	}
 	if used, err := m.isInUse(ns, r); used || err != nil {
-		// The checks become rarer with age. With a short window they would otherwise compete with a large backlog's workers.
+		// Check older repositories less often. Otherwise, with a short dedup window and a large backlog, the checks would slow the workers.
 		return m.logTimeMs + min(max(m.dedupWindowMs(r.id), (m.logTimeMs-r.AgeIndexMs)/2), hour), err
 	}
 	if againMs, err = m.rememberedUntil(ns, r, packetID); againMs > m.logTimeMs || err != nil {
@@ -94,7 +94,7 @@ func (m *Machine) expireUnordered(name, packetID []byte) (againMs int64, err err
 
 // isInUse reports whether a repository is still needed by records that have no known expiry time.
 func (m *Machine) isInUse(ns *namespaceState, r *repo) (used bool, err error) {
-	// A deleted group's removal finds its taken packets only through the repository.
+	// Keep the repository while a group is being removed, because the removal needs it to find the group's taken packets.
 	if r.RetainedPackets() > 0 || r.HasWaitingIDs || len(ns.selection.walking) > 0 || ns.deletedGroups > 0 {
 		return true, nil
 	}
@@ -105,7 +105,7 @@ func (m *Machine) isInUse(ns *namespaceState, r *repo) (used bool, err error) {
 	if r.Producers.HasOthers {
 		prefixes = append(prefixes, cloneKey(m.keys.Producer(r.id, nil)))
 	}
-	if _, keeps := m.oldestKeptMs[ns.Cfg.ID]; keeps { // a range may outlast its packets
+	if _, keeps := m.oldestKeptMs[ns.Cfg.ID]; keeps { // a KeptRange record may remain after its packets are deleted
 		prefixes = append(prefixes, record.AppendRepo(cloneKey(m.keys.Table(record.TableKept)), r.id))
 	}
 	for _, g := range ns.groups {
@@ -143,12 +143,12 @@ func (m *Machine) rememberedUntil(ns *namespaceState, r *repo, packetID []byte) 
 			})
 		}
 	}
-	for _, x := range r.lanes { // isInUse has loaded those of all groups
+	for _, x := range r.lanes { // isInUse has loaded the lanes of all groups
 		if x.lane.OutputThrough != 0 && m.group(x.group) != nil {
 			scan(m.keys.Output(x.group, r.id, 0), func(v []byte) (int64, bool) {
 				var o record.Output
 				ok := o.Decode(v) == nil
-				return max(o.UntilMs, m.logTimeMs) + 1, ok // after its own expiry
+				return max(o.UntilMs, m.logTimeMs) + 1, ok // the repository must expire after the output
 			})
 		}
 	}
@@ -163,7 +163,7 @@ func (m *Machine) rememberedUntil(ns *namespaceState, r *repo, packetID []byte) 
 	return untilMs, err
 }
 
-// forgetRepo deletes the last records of a repository: its own, its lanes, and its place in the age index.
+// forgetRepo deletes a repository's remaining records: the Repo record, the lanes, and the age index record.
 func (m *Machine) forgetRepo(ns *namespaceState, r *repo) error {
 	if err := m.storeTouched(); err != nil {
 		return err
@@ -173,7 +173,7 @@ func (m *Machine) forgetRepo(ns *namespaceState, r *repo) error {
 		if err != nil {
 			return err
 		}
-		for priority, at := range l.ReadyIndexMs { // a dormant group's index may be out of date
+		for priority, at := range l.ReadyIndexMs { // a dormant group's ready index may still list the lane
 			if at != 0 {
 				m.eff.delete(m.keys.Ready(g.Cfg.ID, Priority(priority), at, r.id))
 			}

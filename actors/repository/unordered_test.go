@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// maintainFor runs all maintenance that becomes due within a time.
+// maintainFor advances the clock by ms in steps of stepMs, and runs all maintenance that becomes due.
 func (c *testCluster) maintainFor(ms, stepMs int64) {
 	for end := c.now + ms; c.now < end; {
 		c.now += stepMs
@@ -62,7 +62,7 @@ func TestUnorderedPacketLeavesNoRecord(t *testing.T) {
 					setNamespaceOf(id, 1, Limits{}),
 					setGroupIn(id, 1, func(g *GroupConfig) { g.NewestBy, g.ResultTTLMs = "repo", 3*hour }),
 					setGroupIn(id, 2, func(g *GroupConfig) { g.Filter = Filter{Repos: []string{"r"}, Kinds: []string{"*"}} })))
-				for round := range uint64(2) { // the same id is a new packet afterwards
+				for round := range uint64(2) { // in round two the repository has expired, so the same id is accepted again
 					testkit.Equal(t, "receipt", c.do(publishOf(repo, packetOfKind("id", "a"))).Publish[0], PublishResult{Seq: 1})
 					testkit.Equal(t, "the group with a filter", c.take(2, repo), []Seq{1})
 					c.mustGrant(1, repo, 1)

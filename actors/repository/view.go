@@ -12,10 +12,10 @@ type View struct {
 	keys  record.Keys
 	state Reader
 
-	// While the Machine writes, its own reads come through the View too:
+	// The Machine also reads through the View while it writes. These fields support such reads.
 	pending    *overlay                   // the writes so far; nil in a query
-	applying   bool                       // they belong to an entry, not to a spill
-	foundStart func(*group, *repo, *lane) // see initCursorsAtTime; never called in a query
+	applying   bool                       // true if the pending writes belong to an entry, false for a spill
+	foundStart func(*group, *repo, *lane) // called when initCursorsAtTime has found a lane's start, except in a query
 
 	cfg               Config
 	groupSlots        []groupSlot // the groups of all namespaces, sorted by id
@@ -26,7 +26,7 @@ type View struct {
 	overview          namespaceIndex
 	deadLetters       uint64                      // of all groups, at the end of the last entry
 	deadByGroup       map[GroupID]heldDeadLetters // the parts of deadLetters that are not 0
-	filteredArrivals  map[GroupID]uint64          // see GroupFlow.Arrived; not stored, and no decision reads it
+	filteredArrivals  map[GroupID]uint64          // the counts for GroupFlow.Arrived; they are not stored, so Apply must not depend on them
 	settingsIndex     uint64
 	takersBound       takersBound
 	fences            map[string]record.Fence
@@ -40,8 +40,8 @@ type View struct {
 	carry             record.IDCarry
 	lastErase         uint64
 	erasedIDs         record.ErasedIDs
-	forgotten         uint64 // see Forgotten
-	forgottenSeq      uint64 // see beginUnordered
+	forgotten         uint64 // the number of unordered repositories deleted since the Machine was loaded
+	forgottenSeq      uint64 // an upper bound on the sequences of deleted unordered repositories
 	spillSurvey       spillSurvey
 	laggards          laggardHints
 	suspects          map[GroupID][]suspect
@@ -59,7 +59,7 @@ type View struct {
 	// Reused buffers:
 	scratchRuns    runCache // for an iteration that cannot use a lane's run cache
 	scratchOwner   runOwner
-	listsLane      bool // see resetScratch
+	listsLane      bool // true during LanePackets, which may reuse scratchRuns
 	readAheadNames []string
 	probedRun      record.Run // for probeRun
 	peekedRepo     repo
@@ -67,7 +67,7 @@ type View struct {
 	lower, upper   []byte
 }
 
-// Viewer calls f with its View, and returns f's error.
+// Viewer provides access to a View. Its method calls f with the View, and returns f's error.
 type Viewer interface {
 	View(f func(m *View) error) error
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// FilterLoader rebuilds one Bloom filter after a restart: that of the repositories, or that of a bucket's
-// ids. Filters are not stored, and without one each new id or repository costs a read.
+// FilterLoader rebuilds one Bloom filter after a restart, because filters are not stored. A filter covers either
+// the repositories or one bucket's ids. Until it is rebuilt, each new id or repository costs a read.
 //
 // Get a FilterLoader from [View.NextFilterLoader], call Read until it is done, and pass it to
 // [View.InstallFilter]. Read needs no lock on the Machine: keys that are written meanwhile go

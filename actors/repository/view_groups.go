@@ -42,9 +42,9 @@ func (m *View) group(id GroupID) *group {
 	return slot.group
 }
 
-// groupsSetAfter yields the groups of all namespaces by id, for queries. It omits those whose settings
-// have not changed since the entry at index, unless that is 0. It expands no namespace: for a packed
-// group it yields a read-only copy.
+// groupsSetAfter yields the groups whose settings changed after the given entry index, or all groups for index 0.
+// It covers all namespaces, in the order of the group ids. For a group in a packed namespace it yields a read-only
+// copy, so that queries do not expand the namespace.
 func (m *View) groupsSetAfter(index uint64) iter.Seq[*group] {
 	return func(yield func(*group) bool) {
 		copies := map[namespace.ID]*namespaceState{} // of those with more groups to come
@@ -132,10 +132,10 @@ func (m *View) groupsOf(r *repo) []*group {
 		}
 	}
 	sortGroups(list)
-	return slices.Compact(list) // a group whose lane has gaps is in both lists
+	return slices.Compact(list) // a group whose lane has gaps was added twice
 }
 
-// groupsTaking returns the groups whose filters take a repository's packets of one kind, whether or not any waits.
+// groupsTaking returns the groups whose filters match the repository and the kind, even if no such packet is waiting.
 func (m *View) groupsTaking(r *repo, kind []byte) []*group {
 	a := m.namespaceOf(r).audienceOf(r)
 	if a == nil {

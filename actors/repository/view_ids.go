@@ -163,7 +163,7 @@ func (m *View) anyBucketExpired(now int64) bool {
 		slices.ContainsFunc(m.sharedBuckets, func(b dedupBucket) bool { return m.bucketExpired(&b, now) })
 }
 
-// isRemembered reports whether a record of the table of waiting ids counts even if its packet does not wait.
+// isRemembered reports whether an id in the table of waiting ids is still valid even if its packet no longer waits.
 func (m *View) isRemembered(r *repo, x record.ID, now int64) bool {
 	return m.levelInstantMarks() && x.AtMs+m.dedupWindowMs(r.id) > now
 }

@@ -17,12 +17,12 @@ type Allowance struct {
 	// partition may use. Used can exceed Share after a packet has cost more than expected.
 	Limit, Share, Used Amount
 	Loan               Loan
-	Held               bool  // the time of Loan.Hold has not passed, so nothing is granted
+	Held               bool  // true until Loan.Hold.UntilMs; no lease is granted meanwhile
 	FreesAtMs          int64 // log time at which a charge next expires, or the hold ends; 0: never
 	OnePerLease        bool
 }
 
-// Room returns how much of a resource grants may still use: math.MaxUint64 without a limit.
+// Room returns the amount of a resource that is still available for grants, or math.MaxUint64 if the resource is unlimited.
 func (a *Allowance) Room(r Resource) uint64 {
 	switch most := min(a.Share[r], a.Limit[r]); {
 	case r == ResourceTrials && a.Held:
@@ -34,7 +34,7 @@ func (a *Allowance) Room(r Resource) uint64 {
 	}
 }
 
-// Lacks returns a resource that has too little room for one more packet of this cost. It checks the trials of a hold first.
+// Lacks returns a resource whose limit prevents the grant of one more packet with the given cost. It checks ResourceTrials first.
 func (a *Allowance) Lacks(cost uint64) (Resource, bool) {
 	need := Amount{ResourcePackets: 1, ResourceCost: cost, ResourceSlots: 1, ResourceTrials: 1}
 	for _, r := range [...]Resource{ResourceTrials, ResourcePackets, ResourceCost, ResourceSlots} {
@@ -45,8 +45,8 @@ func (a *Allowance) Lacks(cost uint64) (Resource, bool) {
 	return 0, false
 }
 
-// Allowance describes a group's limits at the later of now and the log time. limited is false if none is in force,
-// as below [LevelCostly]. The loan is set even then, because its share may have to be given back.
+// Allowance describes a group's limits at the given time, or at the log time if that is later. The second result is false if no limit
+// applies, which is always so below [LevelCostly]. The loan is set even then, because the partition may have to return its share.
 func (m *View) Allowance(id GroupID, now int64) (a Allowance, limited bool) {
 	g := m.group(id)
 	if g == nil || !m.levelCostly() {
@@ -56,7 +56,7 @@ func (m *View) Allowance(id GroupID, now int64) (a Allowance, limited bool) {
 	return a, a.Limit != Amount{} || a.Held
 }
 
-// mayBeLimited is a quick check for the path of every grant.
+// mayBeLimited reports whether a limit or a hold may apply to the group. It must be fast, because every grant calls it.
 func (m *View) mayBeLimited(g *group) bool {
 	return (g.Cfg.RateLimit|g.Cfg.Budget|g.Cfg.MaxInFlight != 0 || g.Account != nil) && m.levelCostly()
 }
@@ -88,20 +88,20 @@ func (g *group) allowance(now int64) Allowance {
 	return a
 }
 
-// Lender is what a group's home knows about one partition's loan.
+// Lender describes one partition's loan, as recorded by the group's home partition.
 type Lender struct {
-	Loan Loan   // with the home's Hold
-	Used Amount // as last reported, while that still counts
-	// Free is by how much the partition's share could grow. It is 0 for a resource that is not limited.
+	Loan Loan   // Loan.Hold is the home partition's own hold
+	Used Amount // the usage that the partition last reported, without the expired amounts
+	// Free is the amount by which the partition's share could grow. It is 0 for an unlimited resource.
 	Free Amount
-	// Overdrawn is true if the partitions together have more than a limit, so that none should keep a spare share.
+	// Overdrawn is true if the partitions together exceed a limit. Each partition should then return its unused share.
 	Overdrawn bool
 }
 
 // leaseReportMs is how long the home counts the leases that a partition has reported beyond its share.
 const leaseReportMs = minute
 
-// Lender describes a partition's loan at the later of now and the log time. This must be the group's home.
+// Lender describes a partition's loan at the given time, or at the log time if that is later. Call it only on the group's home partition.
 func (m *View) Lender(id GroupID, p PartitionID, now int64) (x Lender, err error) {
 	g := m.group(id)
 	if g == nil || !m.levelCostly() {
@@ -147,8 +147,8 @@ func (g *group) reportedUse(b *record.Borrower, now int64) (used Amount) {
 	return used
 }
 
-// NextToGrant returns the packet with which a grant of the lane would start at the log time now. Its sequence is 0
-// if none is ready.
+// NextToGrant returns the first packet that a grant of the lane would lease at the given log time. The result's
+// sequence is 0 if no packet is ready.
 func (m *View) NextToGrant(id GroupID, repo []byte, inTurn bool, now int64) (GrantedPacket, error) {
 	g := m.group(id)
 	if g == nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// skips reports whether a mark takes a waiting packet from its group. A packet that was redriven in its
-// place counts as arrived at that time, like any redriven packet.
+// skips reports whether a seek or purge removes a waiting packet from its group. For a packet that was redriven in
+// place, the time of the redrive counts as the arrival time.
 func (m *View) skips(x *Mark, l *lane, priority Priority, p *record.Packet) bool {
 	atMs, redriven := l.redrivenInPlaceAt(priority, p.Info.Seq)
 	if !m.levelInstantMarks() || !redriven {
@@ -38,8 +38,8 @@ func (m *View) afterMarks(g *group, r *repo, l *lane, priority Priority, p *reco
 	return waits, skipped
 }
 
-// passesHead reports whether a mark's walk moves the cursor of a priority forward. A head that was
-// redriven in its place after the mark's time moves only if the packets behind it are skipped.
+// passesHead reports whether a mark's walk moves the cursor of a priority forward. If the head was redriven in
+// place after the mark's time, the cursor moves only if the mark skips the packets behind the head.
 func (m *View) passesHead(x *Mark, g *group, r *repo, l *lane, priority Priority) (bool, error) {
 	if !hasWaiting(r, l, priority) {
 		return false, nil
@@ -70,8 +70,8 @@ func (m *View) seekEndsParking(g *group, r *repo) bool {
 	return m.levelInstantMarks() && g.heldFromMs(r.id) != notHeld
 }
 
-// waitsAfterMarks is afterMarks for a published packet in all groups of its repository. Both results are
-// false if no mark is pending.
+// waitsAfterMarks combines the results of afterMarks for a published packet over all groups of its repository.
+// Both results are false if no mark is pending.
 func (m *View) waitsAfterMarks(r *repo, priority Priority, p *record.Packet) (waits, skipped bool, err error) {
 	walking := m.namespaceOf(r).selection.walking
 	if !m.levelInstantMarks() || len(walking) == 0 {

@@ -5,12 +5,12 @@ import "github.com/waystation/waystation/actors/repository/internal/record"
 // Replaced describes the packets that a granted packet has superseded. It is never changed.
 type Replaced struct {
 	Count    uint64
-	Metadata record.Metadata // of the oldest; empty if that was erased
+	Metadata record.Metadata // the metadata of the oldest superseded packet; empty if that packet was erased
 }
 
-// EachMetadata visits the oldest packet's pairs in the order sent.
+// EachMetadata visits the metadata of the oldest superseded packet, in the order in which it was sent.
 func (x *Replaced) EachMetadata(visit func(k, v []byte)) {
-	_ = x.Metadata.Each(visit) // it was checked when it was read
+	_ = x.Metadata.Each(visit) // the metadata was validated when it was decoded
 }
 
 // loadValued returns the record of a waiting packet, or nil if the packet has no value.
@@ -41,7 +41,7 @@ func (m *View) listValued(g *group, r *repo, l *lane, priority Priority, after, 
 // maxPeers bounds the work for one packet. It is twice the limit on a settlement's next packets. Older peers are delivered, not superseded.
 const maxPeers = 32
 
-// newestWith returns the records of the lane's newest waiting packet with a value and of its peers, latest first.
+// newestWith returns the records of the lane's newest waiting packets with the given value, latest first. Several packets can be equally new.
 func (m *View) newestWith(g *group, r *repo, l *lane, hash record.ValueHash) (list []*record.Valued, err error) {
 	var place record.Valued
 	if found, err := m.getRecord(m.keys.Newest(g.Cfg.ID, r.id, hash), place.DecodePlace); !found {
@@ -57,7 +57,7 @@ func (m *View) newestWith(g *group, r *repo, l *lane, hash record.ValueHash) (li
 	return list, nil
 }
 
-// successorIn returns the first of the packets that outdates v, or nil.
+// successorIn returns the first packet in the list that is newer than v, or nil.
 func successorIn(list []*record.Valued, v *record.Valued) *record.Valued {
 	for _, x := range list {
 		if x.Outdates(v) {
@@ -86,7 +86,7 @@ func (m *View) mayStopNewer(g *group, l *lane, p *record.Packet) bool {
 	return p.RedriveOf != 0 && m.supersedes(g) && m.levelCombined() && (g.Cfg.OrderPolicy == OrderBlock || l.Valued > 0)
 }
 
-// replacedBy describes what a waiting packet has superseded, or returns nil.
+// replacedBy describes the packets that a waiting packet has superseded. It returns nil if there are none.
 func (m *View) replacedBy(g *group, r *repo, l *lane, priority Priority, seq Seq) (*Replaced, error) {
 	v, err := m.loadValued(g, r, l, priority, seq)
 	if v == nil || v.Replaces == 0 {

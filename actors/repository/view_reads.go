@@ -69,7 +69,7 @@ func (m *View) scan(lower, upper []byte, visit func(key, value []byte) bool) err
 	return err
 }
 
-// scanChecked is scan for a visit that may find damage. The visit's error ends the scan.
+// scanChecked runs a scan with a callback that can fail. The first error ends the scan and is returned.
 func scanChecked(scan record.ScanFunc, lower, upper []byte, visit func(k, v []byte) (more bool, err error)) error {
 	var failed error
 	err := scan(lower, upper, func(k, v []byte) (more bool) {
@@ -79,7 +79,7 @@ func scanChecked(scan record.ScanFunc, lower, upper []byte, visit func(k, v []by
 	return cmp.Or(failed, err)
 }
 
-// getRecord passes the value of key to decode, if there is one. An error of decode means damage.
+// getRecord reads and decodes the record with the given key, if it exists. A decoding error is reported as damage.
 func (m *View) getRecord(key []byte, decode func([]byte) error) (found bool, err error) {
 	v, found, err := m.get(key)
 	if err == nil && found {
@@ -100,7 +100,7 @@ func (m *View) hasPrefix(prefix []byte) (found bool, err error) {
 	return found, err
 }
 
-// listKeys returns copies of the keys in [lower, upper): at most limit, but at least one if there is any.
+// listKeys returns copies of the keys in [lower, upper), up to the given limit. A limit below 1 is treated as 1.
 func (m *View) listKeys(lower, upper []byte, limit int) (keys [][]byte, err error) {
 	err = m.scan(lower, upper, func(k, _ []byte) bool {
 		keys = append(keys, bytes.Clone(k))
@@ -109,8 +109,8 @@ func (m *View) listKeys(lower, upper []byte, limit int) (keys [][]byte, err erro
 	return keys, err
 }
 
-// scanDue visits a time index up to now with the given scan function, and updates the index's floor
-// in m.keys.TimeFloors.
+// scanDue visits the records of a time index that are due at the given time. It also updates the index's floor in
+// m.keys.TimeFloors.
 func (m *View) scanDue(scan func(lower, upper []byte, visit func(key, value []byte) bool) error, table byte, now int64, visit func(key, value []byte) bool) error {
 	from := max(m.keys.TimeFloors[table], 0)
 	if now < from {

@@ -36,9 +36,9 @@ func (m *View) iterateRuns(r *repo, l *lane, priority Priority, from Seq) runIte
 	return w
 }
 
-// runOwner identifies the runs in View.scratchRuns. r is nil if they are unknown or may have
-// changed. Reusing them matters for commands that end packets one by one: they visit the same run
-// for each packet, and it may have thousands.
+// runOwner identifies the runs in View.scratchRuns, so that they can be reused. r is nil if the runs are unknown
+// or may have changed. Without reuse, a command that removes packets one by one would decode a run again for each
+// of its possibly thousands of packets.
 type runOwner struct {
 	r        *repo
 	priority Priority
@@ -156,7 +156,7 @@ func (m *View) readSingleRun(w *runCache, r *repo, priority Priority) (bool, err
 func (m *View) setRunBounds(repo string, priority Priority, from Seq) {
 	m.lower = append(m.lower[:0], m.keys.Run(repo, priority, from)...)
 	m.upper = append(m.upper[:0], m.lower[:len(m.lower)-8]...)
-	m.upper[len(m.upper)-1]++ // the next priority
+	m.upper[len(m.upper)-1]++ // the upper bound is the start of the next priority's keys
 }
 
 // packetAfter returns the first published packet of a priority above seq. Its sequence is 0 if

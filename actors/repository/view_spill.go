@@ -43,7 +43,7 @@ type spillRange struct {
 	base     uint32
 	kind     byte
 	from, to uint32
-	packets  []record.RunPacket // of a record.SpillRun
+	packets  []record.RunPacket // the run's packets, if kind is record.SpillRun
 }
 
 // spillSearch finds the ranges of an entry that the state still refers to.
@@ -55,7 +55,7 @@ type spillSearch struct {
 	run   record.Run // findRun's result
 }
 
-// findAll skips the entry's runs if they are known to be settled.
+// findAll finds all ranges of the entry that are still needed. It skips the entry's runs if the caller knows that they are settled.
 func (s *spillSearch) findAll(settled bool) error {
 	if !settled {
 		if err := s.findRuns(); err != nil {

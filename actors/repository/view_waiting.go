@@ -25,7 +25,7 @@ func (m *View) listRedriven(g *group, r *repo, priority Priority, after Seq, lim
 	return list, err
 }
 
-// loadRedriven returns the lane's redriven packet with a sequence, or nil.
+// loadRedriven returns the lane's redriven packet with the given sequence, or nil.
 func (m *View) loadRedriven(g *group, r *repo, priority Priority, seq Seq) (*record.Redriven, error) {
 	list, err := m.listRedriven(g, r, priority, seq-1, 1)
 	if err != nil || len(list) == 0 || list[0].Seq != seq {
@@ -125,7 +125,7 @@ func (m *View) listStored(r *repo, priority Priority, after, upTo Seq, limit int
 	return m.listStoredBy(r, priority, after, upTo, limit, packetsPerScan)
 }
 
-// listStoredBy is listStored with scans that stop once they have read perScan packets.
+// listStoredBy is like listStored, but each scan stops once it has read perScan packets.
 func (m *View) listStoredBy(r *repo, priority Priority, after, upTo Seq, limit, perScan int) (list []record.Packet, err error) {
 	s := &r.Priorities[priority]
 	if s.Count == 0 {
@@ -211,7 +211,7 @@ func (m *View) findPublished(r *repo, seq Seq) (record.Packet, Priority, error) 
 }
 
 // publishedWaits reports whether a retained packet waits for a group, or for a group yet to be created.
-// That is false only for a packet that is merely kept, or that pending marks take from its last groups.
+// It returns false only for a kept packet, or if pending seeks or purges remove the packet from all remaining groups.
 func (m *View) publishedWaits(r *repo, priority Priority, x *record.Packet) (bool, error) {
 	if waits, skipped, err := m.waitsAfterMarks(r, priority, x); waits || skipped || err != nil {
 		return waits, err

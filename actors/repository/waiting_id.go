@@ -10,10 +10,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// From LevelManaged on, an id is known for as long as its packet waits. The id stays in its dedup bucket
-// until that expires. Housekeeping then moves the ids of the packets that still wait to the table of
-// waiting ids (id_carry.go), and later deletes those whose packets have gone. Every lookup checks the
-// packet itself, so the answer does not depend on how far housekeeping has come.
+// From LevelManaged on, an id is known for as long as its packet waits. The id stays in its dedup bucket until the
+// bucket expires. If the packet still waits then, housekeeping moves the id to the table of waiting ids
+// (id_carry.go), and deletes it after the packet is finished. Every lookup checks the packet itself, so the answer
+// does not depend on the progress of housekeeping.
 //
 // Writing each id to that table at once would cost a delete for every packet. Copying ids from bucket
 // to bucket would rewrite a stuck backlog's ids in every window.
@@ -21,10 +21,10 @@ import (
 // From LevelInstantMarks on, a webhook's id is stored directly in the table of waiting ids, and its dedup window starts
 // after WebhookIDMs. It is not stored in a bucket, because all other ids in the bucket would then be kept just as long.
 
-// WebhookIDMs is the least time for which a webhook's id is remembered. Senders retry for up to three days.
+// WebhookIDMs is the minimum time for which a webhook's id is remembered, because webhook senders retry for up to three days.
 const WebhookIDMs = 4 * day
 
-// rememberPacketID records the id of the packet that was just accepted. known is the record that it replaces, or zero.
+// rememberPacketID records the id of the newly accepted packet. The last argument is the id's previous record, or zero.
 func (m *Machine) rememberPacketID(r *repo, p *commandPacket, known *record.ID) error {
 	x, from := record.ID{Seq: r.LastSeq, AtMs: m.logTimeMs, CRC: p.contentCRC}, wire.ProvenanceOf(p.fields)
 	if m.levelCombined() {

@@ -8,11 +8,11 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// A mark costs one write, however many repositories there are. Walk commands then visit the
-// repositories in the order of their names, and move each lane: first forward over the packets that the
-// mark passes, then, for a seek, back over the stored packets that wait again. Both moves go in steps,
-// and the lane's cursors and the group's counts agree after each. pending_marks.go says how the other
-// commands treat a lane that the walk has not reached.
+// Storing a mark takes one write, for any number of repositories. Walk commands then visit the repositories in
+// name order, and move each lane's cursors. A cursor first moves forward over the packets that the mark skips. For
+// a seek, it then moves back over the stored packets that are queued again. Both moves take several steps, and the
+// group's counts match the cursors after each step. pending_marks.go describes how other commands treat a lane
+// that the walk has not reached.
 
 // laneMover applies one walk command.
 type laneMover struct {
@@ -137,8 +137,8 @@ func (x *laneMover) moveForward() (done bool, err error) {
 	return n < limit, err
 }
 
-// skip records that the group loses the packets which the cursor is about to pass. A head that was
-// redriven after the mark's time must stay, so it moves to the end of the lane.
+// skip writes skip records for the packets that the cursor is about to pass. A head that was redriven after the
+// mark's time must not be skipped, so it moves to the end of the lane.
 func (x *laneMover) skip(list []record.Packet) {
 	m, g, r, l := x.m, x.g, x.r, x.l
 	for i := 0; i < len(list) && m.levelInstantMarks(); i++ {
@@ -192,7 +192,7 @@ func (x *laneMover) moveBack() (done bool, err error) {
 	}
 }
 
-// waitAgain is rewind for a lane that does not filter by kind. It also counts the packets.
+// waitAgain moves the cursor back in a lane that does not filter by kind, and counts the listed packets as waiting again.
 func (x *laneMover) waitAgain(cursor Seq, list []record.Packet) error {
 	for i := range list {
 		if x.g.hasCounted(x.r.id, x.priority, list[i].Info.Seq, list[i].Ref.Index) {
@@ -229,9 +229,9 @@ func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 	m, r, l, priority := x.m, x.r, x.l, x.priority
 	span, top := x.kinds.find(r.id, priority), m.unreadThrough(x.g, r, l, priority)
-	// The cursor may have risen since the leader's plan. In a lane without a record it follows every
-	// new packet, but the group has refused those since the mark. No packet that is newer than the mark has
-	// left the lane above the cursor.
+	// Stop if the leader has not read all relevant packets, because the cursor may have advanced since the step was
+	// planned. Packets newer than the mark are irrelevant in two cases. In a lane without a record, the filter has
+	// rejected them. Above the cursor, none of them has been removed from the lane.
 	above, err := m.listStored(r, priority, max(span.high, floor), top, 1)
 	if err != nil || len(above) > 0 && ((!l.unstored || l.dirty) && above[0].Info.Seq <= l.Cursors[priority] || above[0].Ref.Index <= x.mark.Index) {
 		return false, err
@@ -265,7 +265,7 @@ func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 	return !more, err
 }
 
-// selectMissing returns the packets of a list that the group takes, and that do not wait for it.
+// selectMissing returns the listed packets that match the group's filter but are not waiting in its lane.
 func (x *laneMover) selectMissing(list []record.Packet, span *kindSpan) (missing []record.Packet, err error) {
 	for _, p := range list {
 		if !span.takes(p.Info.Seq) {

@@ -22,9 +22,9 @@ type Withdraw struct {
 	// Ref locates the payload, if the proposer knows it. Without it, Apply searches only the first
 	// 1,024 dead letters and redriven packets of each lane for a packet that has changed its sequence.
 	Ref Ref
-	// Kind is the packet's kind. It decides whether a group whose seek is under way loses the packet.
+	// Kind is the packet's kind. Apply needs it to decide whether a pending seek would have queued the packet for a group.
 	Kind []byte
-	// Group, unless 0, is the only group that a cancel takes the packet from. That requires [LevelCostly].
+	// Group, if not 0, restricts a cancel to this group. It requires [LevelCostly].
 	Group GroupID
 	// Tag identifies this command's outcome among those of the entry.
 	Tag uint64
@@ -45,7 +45,7 @@ type WithdrawOutcome struct {
 	// which it was in flight.
 	Groups, Leased []string
 	// Walking is true if a cancel in one group had no effect, because a seek, a purge or the group's start has not
-	// reached the repository yet. Repeat it.
+	// reached the repository yet. The caller should repeat the cancel.
 	Walking bool
 }
 
@@ -67,7 +67,7 @@ func (e *EntryBuilder) addWithdraw(kind byte, w *Withdraw, contentCRC uint32) {
 	ref := w.Ref
 	ref.CRC = 0 // Apply does not need it, and the log must not keep the checksum of erased content
 	if e.b = ref.Append(record.AppendBytes(e.b, w.ID)); len(w.Kind) > 0 {
-		e.b = record.AppendBytes(e.b, w.Kind) // older builds ignore it
+		e.b = record.AppendBytes(e.b, w.Kind) // older builds ignore this trailing field
 	}
 	e.endCommand()
 }
@@ -240,7 +240,7 @@ func (x *withdrawal) removePublished() error {
 	return m.flushDrops(&dropBatch{r: r, priority: priority, seqs: []Seq{x.seq}})
 }
 
-// noteIfSought records that a group loses the published packet, if a seek is about to make it wait there.
+// noteIfSought records the packet as withdrawn from the group if a pending seek would queue it for the group again.
 func (x *withdrawal) noteIfSought(g *group) error {
 	m, r := x.m, x.r
 	if x.published.AcceptedMs < g.heldFromMs(r.id) || g.byKind() && (!m.levelInstantMarks() || !g.Cfg.Filter.TakesKind(string(x.cmd.Kind))) {
@@ -251,7 +251,7 @@ func (x *withdrawal) noteIfSought(g *group) error {
 		return err
 	}
 	x.noteGroup(g, x.seq)
-	return m.forgetOutcomesOf(g, r, &x.published) // the walk cannot do this, because it will not find the packet
+	return m.forgetOutcomesOf(g, r, &x.published) // delete old results now, because the walk will not find the withdrawn packet
 }
 
 // removeFromGroup takes the published packet from a group, if it waits there.
@@ -292,7 +292,7 @@ func (x *withdrawal) noteGroup(g *group, seq Seq) {
 	x.record.Groups, x.removed = insertSorted(x.record.Groups, g.Cfg.ID), true
 }
 
-// wakeCallers notifies the callers that wait for a packet when it leaves a lane, because the cursor may not move (Effects.EachLaneChange).
+// wakeCallers notifies the callers that wait for a removed packet. They otherwise notice only a change of the cursor (Effects.EachLaneChange).
 func (m *Machine) wakeCallers(g *group, r *repo, seq Seq) {
 	m.eff.Results.withdrawnKeys = append(m.eff.Results.withdrawnKeys, cloneKey(m.keys.Dead(g.Cfg.ID, r.id, seq)))
 }
@@ -324,8 +324,8 @@ func (x *withdrawal) restartID() error {
 	return x.m.extendID(x.r.id, x.cmd.ID, x.seq, x.cmd.ContentCRC, x.m.logTimeMs+x.m.dedupWindowMs(x.r.id))
 }
 
-// outlastID makes the record last as long as the packet's id, which a result or a webhook keeps for longer
-// than the dedup window.
+// outlastID keeps the cancellation record for as long as the packet's id is known. A result or a webhook can
+// extend that time beyond the dedup window.
 func (x *withdrawal) outlastID() error {
 	if len(x.cmd.ID) == 0 {
 		return nil

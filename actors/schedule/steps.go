@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Normalize returns an expression in the form in which it is stored: with single spaces, and without steps that
-// span their whole range. So "*/60 * * * *" becomes "0 * * * *", which nodes of all versions can parse. A step
-// beyond its field, such as */90 for minutes, cannot keep its interval, and is left for Parse to refuse.
+// Normalize returns the stored form of a cron expression. It uses single spaces, and removes steps that span their
+// whole range. For example, "*/60 * * * *" becomes "0 * * * *", which nodes of all versions can parse. A larger
+// step, such as */90 for minutes, has no equivalent. It stays unchanged, so that Parse refuses it.
 func Normalize(expression string) string {
 	fields := strings.Fields(expression)
 	if len(fields) != 5 || len(expression) > MaxCronBytes {
@@ -22,7 +22,7 @@ func Normalize(expression string) string {
 			}
 			switch items[j], _, _ = strings.Cut(span, "-"); {
 			case items[j] != "*" && items[j] != "?":
-			case i == 2 && fields[4] != "*": // without its star, either of the two day fields could match
+			case i == 2 && fields[4] != "*": // keep the star, because without it cron matches the day of the month OR the weekday
 				items[j] = item
 			default:
 				items[j] = strconv.Itoa(f.first)
@@ -42,5 +42,5 @@ func spansItsRange(field int, item string) bool {
 }
 
 func isLargeStep(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "must be less than range size") // the library has no sentinel
+	return err != nil && strings.Contains(err.Error(), "must be less than range size") // match the text, because the library has no sentinel error
 }

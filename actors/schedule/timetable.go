@@ -82,7 +82,7 @@ func parseSpec(expression string) (*cron.SpecSchedule, error) {
 	return spec, nil
 }
 
-// parser follows Vixie cron.
+// parser returns a parser that follows the rules of Vixie cron.
 func parser() cron.Parser {
 	return cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.DowOrDom | cron.StepWildcard)
 }

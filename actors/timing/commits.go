@@ -11,20 +11,20 @@ const (
 	partitionCommits = 1 << 13
 )
 
-// Committed says when an entry was committed, and how long its packets had taken until then, on average.
+// Committed holds the time of an entry's commit, and its packets' average duration from arrival to commit.
 type Committed struct {
 	AtNs int64 // Unix time
 	Took time.Duration
 }
 
-// Commits remembers the latest entries with packets that this node has proposed for one partition. It is safe for
-// concurrent use.
+// Commits remembers the commit times of one partition's latest entries. It covers only entries that have packets
+// and were proposed by this node. It is safe for concurrent use.
 type Commits struct {
 	// Partitions is the cluster's number of partitions. Set it before the first use.
 	Partitions int
 
 	mu    sync.Mutex
-	slots []commitSlot // by raft index; nil until the first entry
+	slots []commitSlot // a ring buffer, indexed by raft index; nil until the first Add
 }
 
 type commitSlot struct {
@@ -32,7 +32,7 @@ type commitSlot struct {
 	Committed
 }
 
-// Add remembers the entry at a raft index.
+// Add records the commit of the entry with the given raft index.
 func (c *Commits) Add(index uint64, x Committed) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -42,7 +42,7 @@ func (c *Commits) Add(index uint64, x Committed) {
 	c.slots[index%uint64(len(c.slots))] = commitSlot{index, x}
 }
 
-// Find returns the entry at a raft index. ok is false if another node proposed it, or if it is forgotten.
+// Find returns the commit of the entry with the given raft index. ok is false if the entry is too old, or another node proposed it.
 func (c *Commits) Find(index uint64) (x Committed, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// SlowFrom is the total time from which a packet counts as slow.
+	// SlowFrom is the minimum total time of a slow packet.
 	SlowFrom = 100 * time.Millisecond
 	// RememberFor is how long a slow packet is listed.
 	RememberFor = 15 * time.Minute
-	// slowestKept is the number of repositories in a Slowest.
+	// slowestKept is the maximum number of repositories that Slowest lists.
 	slowestKept = 10
 )
 
@@ -35,8 +35,8 @@ type Attempt struct {
 // Total is the time from the packet's arrival to the end of the attempt.
 func (a *Attempt) Total() time.Duration { return a.Commit + a.Wait + a.Process + a.Settle }
 
-// Slowest holds one group's slowest attempts of the last RememberFor, at most one for each repository, so that
-// a repository with a backlog does not hide the others. The zero value is empty. It is safe for concurrent use.
+// Slowest holds one group's slowest attempts, each for the duration RememberFor. It keeps at most one attempt per repository,
+// so that a repository with a backlog does not hide the others. The zero value is empty. It is safe for concurrent use.
 type Slowest struct {
 	// bar is the minimum total time that an attempt needs to enter the full list. It is valid until barUntilNs.
 	bar, barUntilNs atomic.Int64

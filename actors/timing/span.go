@@ -14,7 +14,7 @@ import (
 
 // Tracer exports spans. Its methods are called concurrently, must not block, and do not keep their arguments.
 type Tracer interface {
-	// Follow returns nil unless p has a traceparent, and its trace is sampled.
+	// Follow returns p's trace attributes if p has the traceparent of a sampled trace. Otherwise it returns nil.
 	Follow(p *wire.Packet) *Packet
 	// Begin starts a trace for a packet without a traceparent, or returns nil. The caller must store the new
 	// traceparent with the packet.
@@ -28,10 +28,10 @@ type Packet struct {
 	// Begun is true if Traceparent names the packet's commit span, which is then the root of its trace.
 	Begun    bool
 	ID, Kind string
-	Bytes    int // of the content
+	Bytes    int // the size of the content
 }
 
-// Stage is a part of a packet's way that the leader sees.
+// Stage is a phase in the handling of a packet that the leader can measure.
 type Stage string
 
 // The stages. The packet is with its worker between Wait and Settle.
@@ -49,7 +49,7 @@ const (
 	Done    Outcome = "done"
 	Retry   Outcome = "retry"
 	Dead    Outcome = "dead"
-	Expired Outcome = "expired" // and the packet is retried
+	Expired Outcome = "expired" // the lease expired, and the packet is retried
 )
 
 // Span is one stage of a traced packet. Repo and Group are stored names. Unknown values are zero.
@@ -61,13 +61,13 @@ type Span struct {
 	Repo       string
 	Seq        repository.Seq
 
-	// Of Commit:
+	// These fields are set only for the Commit stage.
 	Duplicate bool
 	Refused   string // the refusal's code
 
-	// Of Wait and Settle:
+	// These fields are set only for the Wait and Settle stages.
 	Group, Worker string
 	Attempt       uint32
 	RedriveOf     repository.Seq
-	Outcome       Outcome // of Settle
+	Outcome       Outcome // set only for the Settle stage
 }

@@ -1,4 +1,4 @@
-// Package actorstest holds what the tests of the actors packages share: synctest bubbles with audits
-// (bubble.go), assertions and fixtures. It does not import those packages, so that their internal tests
-// can use it. Only tests import it.
+// Package actorstest holds shared test helpers for the actors packages: synctest bubbles with audits (bubble.go),
+// assertions and fixtures. It does not import the actors packages, so that their internal tests can use it. Only
+// tests import it.
 package actorstest

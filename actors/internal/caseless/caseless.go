@@ -1,5 +1,5 @@
-// Package caseless finds a text in any letter case. Unlike bytes.ToLower it keeps each byte at its offset, even in
-// invalid UTF-8, so that a match can be cut out of the original.
+// Package caseless implements case-insensitive search. Unlike bytes.ToLower, it preserves byte offsets, even in
+// invalid UTF-8, so that the offset of a match is valid in the original text.
 package caseless
 
 import (
@@ -26,7 +26,7 @@ func (f *Finder) Index(b []byte) int {
 	return bytes.Index(f.folded, f.text)
 }
 
-// appendFolded appends b in lower case. The few letters whose lower case has another length stay as they are.
+// appendFolded appends b in lower case. A letter stays unchanged if its lower case has a different length in bytes.
 func appendFolded(dst, b []byte) []byte {
 	i := len(dst)
 	for dst = append(dst, b...); i < len(dst); {
@@ -38,7 +38,7 @@ func appendFolded(dst, b []byte) []byte {
 			continue
 		}
 		r, size := utf8.DecodeRune(dst[i:])
-		if lower := unicode.ToLower(unicode.ToUpper(r)); lower != r && utf8.RuneLen(lower) == size { // ToUpper joins σ and ς
+		if lower := unicode.ToLower(unicode.ToUpper(r)); lower != r && utf8.RuneLen(lower) == size { // ToUpper makes σ and ς equal
 			utf8.EncodeRune(dst[i:], lower)
 		}
 		i += size

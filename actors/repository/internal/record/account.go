@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// Account is what a group has borrowed and used of its limits in one partition.
+// Account records one partition's share of a group's limits, and how much of the share is used.
 type Account struct {
 	Loan           Loan
 	Leases, Trials uint64 // the used amounts of ResourceSlots and ResourceTrials
@@ -41,8 +41,8 @@ type Period uint64
 // windowSteps is the number of steps in a period. The charges of one step expire together.
 const windowSteps = 64
 
-// KeptMs returns how long a charge counts. That is a little more than the period, because a provider sees the
-// request some time after the grant.
+// KeptMs returns how long a charge counts against the limit. The time is slightly longer than the period, because
+// the worker calls the rate-limited service some time after the grant.
 func (p Period) KeptMs() int64 {
 	ms := max(int64(p), Second)
 	return ms + min(ms/32, 2*Second)
@@ -57,11 +57,11 @@ func (p Period) sameStep(a, b int64) bool {
 type Window []windowStep
 
 type windowStep struct {
-	atMs int64 // of the step's last charge
+	atMs int64 // the log time of the step's last charge
 	n    uint64
 }
 
-// at returns the steps that still count at a log time.
+// at returns the steps that have not expired at the given log time.
 func (w *Window) at(p Period, nowMs int64) Window {
 	live := *w
 	for len(live) > 0 && live[0].atMs+p.KeptMs() <= nowMs {
@@ -70,7 +70,7 @@ func (w *Window) at(p Period, nowMs int64) Window {
 	return live
 }
 
-// Sum returns the charges that count at a log time, and when the first of them expires: 0 if there is none.
+// Sum returns the total of the unexpired charges, and the time at which the oldest charge expires. Both are 0 without charges.
 func (w *Window) Sum(p Period, nowMs int64) (sum uint64, freesAtMs int64) {
 	for _, x := range slices.Backward(w.at(p, nowMs)) {
 		if x.n > 0 {
@@ -80,7 +80,7 @@ func (w *Window) Sum(p Period, nowMs int64) (sum uint64, freesAtMs int64) {
 	return sum, freesAtMs
 }
 
-// Charge adds n at a log time, and drops the charges that have expired.
+// Charge records a charge of n at the given log time, and drops the expired charges.
 func (w *Window) Charge(p Period, nowMs int64, n uint64) {
 	*w = w.at(p, nowMs)
 	switch last := len(*w) - 1; {
@@ -120,5 +120,5 @@ func (w *Window) decode(d *decode.Decoder) {
 type Charge struct {
 	AtMs          int64
 	Packets, Cost uint64
-	HoldEpoch     uint64 // of the hold for which the lease is a trial; 0: none
+	HoldEpoch     uint64 // the hold's epoch if the lease is a trial after a group hold, otherwise 0
 }

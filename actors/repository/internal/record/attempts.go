@@ -21,7 +21,7 @@ type Failure struct {
 	// Silent is true if the lease expired without a settlement.
 	Silent bool
 	Error  string
-	// Worker held the lease. It is empty below LevelWorkerRecords.
+	// Worker is the worker that held the lease. It is empty below LevelWorkerRecords.
 	Worker Worker
 }
 
@@ -50,7 +50,7 @@ const (
 	MaxErrorBytes   = 512
 )
 
-// Add appends to a copy, because dead letters and lanes share the list.
+// Add returns a copy of the history with x appended. It copies because dead letters and lanes share the list.
 func (f FailureHistory) Add(x Failure) FailureHistory {
 	if n := len(f) - MaxFailuresKept + 1; n > 0 {
 		f = f[n:]

@@ -18,7 +18,7 @@ type Dead struct {
 	RedriveOf   Seq // the dead letter that it was redriven from; 0: never redriven
 	Ref         Ref
 	Failures    FailureHistory
-	EarlierSeqs []Seq // its sequences before RedriveOf, newest first
+	EarlierSeqs []Seq // the packet's sequences before RedriveOf, newest first
 	DeliverAtMs int64 // its delivery time, if that was still in the future; 0: none
 }
 
@@ -63,7 +63,7 @@ type Redriven struct {
 	AcceptedMs  int64
 	DeadlineMs  int64 // the end of its retention
 	Ref         Ref
-	EarlierSeqs []Seq // its sequences before RedriveOf, newest first
+	EarlierSeqs []Seq // the packet's sequences before RedriveOf, newest first
 	DeliverAtMs int64 // its delivery time, if that was in the future at the redrive; 0: none
 }
 
@@ -121,7 +121,7 @@ func (x *Redriven) Decode(b []byte) error {
 	return d.Err()
 }
 
-// Packet returns x as a packet of its lane.
+// Packet converts x to a Packet.
 func (x *Redriven) Packet() Packet {
 	return Packet{
 		Info:        RunPacket{Seq: x.Seq, Offset: x.Ref.Offset, Length: x.Ref.Length, Saved: x.Ref.Saved, CRC: x.Ref.CRC, DeliverAtMs: x.DeliverAtMs},

@@ -18,7 +18,7 @@ const (
 	Day    = 24 * Hour
 )
 
-// AppendBytes appends v after its length.
+// AppendBytes appends v with a length prefix.
 func AppendBytes[T ~[]byte | ~string](b []byte, v T) []byte {
 	b = binary.AppendUvarint(b, uint64(len(v)))
 	return append(b, v...)
@@ -32,14 +32,14 @@ func AppendUvarints[T ~uint32 | ~uint64](b []byte, list ...T) []byte {
 	return b
 }
 
-// readUvarints fills list with what AppendUvarints wrote.
+// readUvarints reads one uvarint into each element of the list.
 func readUvarints[T ~uint64](d *decode.Decoder, list []T) {
 	for i := range list {
 		list[i] = T(d.Uvarint())
 	}
 }
 
-// appendGroups appends a list of groups after its length.
+// appendGroups appends a list of groups with a length prefix.
 func appendGroups(b []byte, list []GroupID) []byte {
 	return AppendUvarints(binary.AppendUvarint(b, uint64(len(list))), list...)
 }
@@ -52,10 +52,10 @@ func readList[T ~uint32 | ~uint64](d *decode.Decoder, n uint64) (list []T) {
 	return list
 }
 
-// AppendU32 appends v big endian, as in keys.
+// AppendU32 appends v in big-endian order, which keys use.
 func AppendU32(b []byte, v uint32) []byte { return binary.BigEndian.AppendUint32(b, v) }
 
-// AppendU64 is like AppendU32.
+// AppendU64 appends v in big-endian order.
 func AppendU64(b []byte, v uint64) []byte { return binary.BigEndian.AppendUint64(b, v) }
 
 // DecodeIndex decodes the stored applied index or spilled index.

@@ -20,12 +20,11 @@ const (
 	SettleDead    SettleKind = 2 // the packet Settle.Failed can never succeed; the lease ends
 	SettleRelease SettleKind = 3 // the remaining packets are returned without counting an attempt
 	SettleExpire  SettleKind = 4 // the lease expired, which counts as a failure of its first packet
-	// SettleRetryAfter encodes SettleRetry with a delay in the log. It is a separate kind so that a
-	// node without delays stops, instead of computing a different ready time than the other
-	// replicas.
+	// SettleRetryAfter encodes SettleRetry with a delay in the log. It is a separate kind so that an older build,
+	// which does not support delays, stops instead of computing a different ready time than the other replicas.
 	SettleRetryAfter SettleKind = 5
-	// SettleUncharged encodes an uncharged SettleRetry with its delay. It is a separate kind for
-	// the same reason.
+	// SettleUncharged encodes an uncharged SettleRetry with its delay. It is a separate kind so that an older build
+	// stops instead of counting an attempt.
 	SettleUncharged SettleKind = 6
 )
 
@@ -37,8 +36,8 @@ type EndedLease struct {
 	Failed  Seq // 0 unless the settlement named a packet that failed
 }
 
-// MaxEndedLeases is how many ended leases a lane remembers. A worker repeats a settlement whose
-// reply was lost within one or two round trips, and a busy lane may be leased several times
+// MaxEndedLeases is how many ended leases a lane remembers, to recognise repeated settlements. If a reply is lost,
+// the worker repeats the settlement within one or two round trips. A busy lane may be leased several times
 // meanwhile. A later repeat is refused as stale.
 const MaxEndedLeases = 4
 

@@ -1,8 +1,8 @@
 package record
 
-// The feature levels that change what Apply decides or writes. Below a level, a node of an older
-// build may apply the same entries and must reach the same state. So each change is guarded by its
-// level, and the old rule stays beside it. Package meta has the same numbers under Feature….
+// These feature levels change the decisions or writes of Apply. Until a level is active, an older build may apply
+// the same entries and must reach the same state. So the code checks the level for each change, and keeps the old
+// rule too. The Feature constants of package meta have the same numbers.
 const (
 	// LevelCorrected makes Apply follow the corrected rules.
 	LevelCorrected = 5

@@ -71,8 +71,8 @@ type Pattern struct {
 	Excludes bool
 }
 
-// ParsePattern parses text. With an error, the result is still defined, because every replica must
-// treat a stored filter in the same way.
+// ParsePattern parses one pattern. It returns a well-defined Pattern even with an error, because every replica
+// must treat a stored filter in the same way.
 func ParsePattern(text string) (p Pattern, err error) {
 	text, p.Excludes = strings.CutPrefix(text, "!")
 	switch {
@@ -108,7 +108,7 @@ func (p *Pattern) matches(name string) bool {
 	return name == p.Name || p.Prefix && strings.HasPrefix(name, p.Name)
 }
 
-// ValidatePatterns returns the first fault of one list of a [Filter]. In a pattern, \*, \! and \\ stand
+// ValidatePatterns returns the first error in one pattern list of a [Filter]. In a pattern, \*, \! and \\ stand
 // for the character after the backslash.
 func ValidatePatterns(list []string) error {
 	if len(list) > MaxPatterns {
@@ -139,7 +139,7 @@ func (f *Filter) TakesRepo(plain string) bool {
 // empty one, which only the pattern * matches.
 func (f *Filter) TakesKind(kind string) bool { return MatchesPatterns(f.Kinds, kind) }
 
-// MatchesPatterns reports whether a list takes name. An exclusion overrides every inclusion.
+// MatchesPatterns reports whether the name matches a list of patterns. An exclusion overrides every inclusion.
 func MatchesPatterns(list []string, name string) bool {
 	restricted, included := false, false
 	for _, text := range list {

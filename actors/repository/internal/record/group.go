@@ -28,7 +28,7 @@ type Group struct {
 // groupVersionWithWalk is the version of a group's record that starts with its marks.
 const groupVersionWithWalk = 2
 
-// groupAccountTag starts the account, which precedes the version.
+// groupAccountTag marks an encoded Account in a group's record. The account is stored before the record's version.
 const groupAccountTag = 3
 
 // Append appends the encoding to b.

@@ -21,12 +21,12 @@ type Bucket struct {
 // IsShared reports whether the bucket serves the namespaces other than the default one.
 func (b *Bucket) IsShared() bool { return b.ClassMs != 0 }
 
-// AppendShared encodes a shared bucket. The others are part of the Stats.
+// AppendShared encodes a shared bucket. The default namespace's buckets are encoded by Stats.Append instead.
 func (b *Bucket) AppendShared(v []byte) []byte {
 	return AppendUvarints(append(v, Version1), uint64(b.ClassMs), uint64(b.StartMs), uint64(b.EndMs), uint64(b.UntilMs))
 }
 
-// DecodeShared reports whether v is a valid record.
+// DecodeShared decodes a shared bucket, and reports whether v is valid.
 func (b *Bucket) DecodeShared(v []byte) bool {
 	d := decode.New(v)
 	version := d.Byte()
@@ -42,11 +42,11 @@ type ID struct {
 	IDExtras
 }
 
-// IDExtras are the fields of an ID from LevelCombined on. Most ids have none.
+// IDExtras are the fields that LevelCombined added to ID. They are zero for most ids.
 type IDExtras struct {
-	Origin        wire.Place // of a mirror's copy
+	Origin        wire.Place // the source cluster and sequence, if a mirror copied the packet
 	ByContent     bool
-	ResultUntilMs int64 // with ByContent, when the first of the packet's results expires; 0: it has none
+	ResultUntilMs int64 // the earliest expiry time of the packet's results, or 0; set only if ByContent is true
 }
 
 // Append appends the encoding to b.

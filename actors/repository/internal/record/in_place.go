@@ -6,9 +6,8 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// InPlaceRedrive marks the packet of a priority that blocked its lane and was redriven under the same
-// sequence. As for a redrive to the end of the lane, no time to live applies to it any more, and
-// its retention restarts at AtMs.
+// InPlaceRedrive marks a packet that blocked its lane and was then redriven under the same sequence. Like every
+// redriven packet, it has no time to live. Its retention restarts at AtMs.
 type InPlaceRedrive struct {
 	Seq  Seq // 0: none
 	AtMs int64
@@ -17,7 +16,7 @@ type InPlaceRedrive struct {
 	Behind *InPlaceRedrive
 }
 
-// After returns the list without the packets up to a sequence.
+// After returns the part of the list with sequences above seq.
 func (x InPlaceRedrive) After(seq Seq) InPlaceRedrive {
 	for x.Seq <= seq {
 		if x.Behind == nil {
@@ -32,7 +31,7 @@ func (x *InPlaceRedrive) append(b []byte) []byte {
 	return AppendUvarints(b, uint64(x.Seq), uint64(x.AtMs))
 }
 
-// appendBehind appends the rest of the list, and a 0.
+// appendBehind encodes the list that starts at x.Behind, terminated by a 0.
 func (x *InPlaceRedrive) appendBehind(b []byte) []byte {
 	for x = x.Behind; x != nil; x = x.Behind {
 		b = x.append(b)

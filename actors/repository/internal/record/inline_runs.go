@@ -82,7 +82,7 @@ func (l *InlineRuns) Drop(priority Priority, seq Seq) bool {
 	return false
 }
 
-// Find copies the priority's first run at or above seq into to, and reports whether there is one.
+// Find copies the priority's first run with a sequence >= seq into the given Run, and reports whether such a run exists.
 func (l *InlineRuns) Find(priority Priority, seq Seq, to *Run) (found bool, err error) {
 	err = l.Each(func(x *InlineRun) bool {
 		if found = x.Priority == priority && x.Seq >= seq; found {

@@ -11,7 +11,7 @@ import (
 // built.
 type Keys struct {
 	Partition PartitionID
-	// TimeFloors holds, for each time index, a time before which it is empty. 0 is always valid.
+	// TimeFloors holds a lower bound on the times in each time index. 0 is always valid.
 	TimeFloors   [TableCount]int64
 	ParkingFloor ScanFloor // of the parking table
 	buf          []byte
@@ -38,8 +38,8 @@ func (k *Keys) Cancelled(repo string, seq Seq) []byte {
 	return k.keepKeyBuf(AppendU64(AppendRepo(k.Table(TableCancelled), repo), uint64(seq)))
 }
 
-// Recheck returns the key that makes housekeeping check a cancellation at a log time or, if seq is
-// 0, the repository's waiting ids.
+// Recheck returns the key of a check that housekeeping runs at the given log time. If seq is 0, the check covers
+// the repository's waiting ids. Otherwise it covers that packet's Cancellation.
 func (k *Keys) Recheck(at int64, repo string, seq Seq) []byte {
 	return k.keepKeyBuf(AppendU64(AppendRepo(k.timeKey(TableRecheck, at), repo), uint64(seq)))
 }
@@ -80,7 +80,7 @@ func (k *Keys) Repo(repo string) []byte {
 	return k.keepKeyBuf(AppendRepo(k.Table(TableRepo), repo))
 }
 
-// RepoBytes is Repo for a name in bytes.
+// RepoBytes is like Repo, but takes the name as a byte slice.
 func (k *Keys) RepoBytes(repo []byte) []byte {
 	return k.keepKeyBuf(AppendRepo(k.Table(TableRepo), repo))
 }
@@ -190,12 +190,12 @@ func (k *Keys) Parking(g GroupID, repo string) []byte {
 	return k.keepKeyBuf(key)
 }
 
-// GroupPrefix returns the prefix of a group's keys in a table that is sorted by group, in new memory.
+// GroupPrefix returns the prefix of a group's keys in a table that is sorted by group. The result is newly allocated.
 func (k *Keys) GroupPrefix(table byte, g GroupID) []byte {
 	return bytes.Clone(AppendU32(k.Table(table), uint32(g)))
 }
 
-// PayloadPrefix returns the prefix of all references to a payload, in new memory.
+// PayloadPrefix returns the key prefix of all references to a payload. The result is newly allocated.
 func (k *Keys) PayloadPrefix(ref *Ref) []byte {
 	return bytes.Clone(AppendU32(AppendU64(k.Table(TablePayload), ref.Index), ref.Offset))
 }
@@ -211,7 +211,7 @@ func (k *Keys) AgeOrder(key []byte) []byte {
 	return k.keepKeyBuf(append(k.timeKey(TableAgeOrder, int64(binary.BigEndian.Uint64(suffix))), suffix[8:]...))
 }
 
-// ScheduleTime returns the key of a schedule's last time.
+// ScheduleTime returns the key of a schedule's ScheduleTime record.
 func (k *Keys) ScheduleTime(id uint64) []byte {
 	return k.keepKeyBuf(AppendU64(k.Table(TableScheduleTime), id))
 }
@@ -221,7 +221,7 @@ func (k *Keys) Taken(g GroupID, repo string, r Priority, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(append(AppendU32(AppendRepo(k.Table(TableTaken), repo), uint32(g)), byte(r)), uint64(s)))
 }
 
-// WaitingID returns the key of a packet id outside the buckets.
+// WaitingID returns the key of a packet id in the table of waiting ids.
 func (k *Keys) WaitingID(repo string, id []byte) []byte {
 	return k.keepKeyBuf(append(AppendRepo(k.Table(TableWaitingID), repo), id...))
 }
@@ -236,17 +236,17 @@ func (k *Keys) Gap(g GroupID, repo string, r Priority, last Seq) []byte {
 	return k.keepKeyBuf(AppendU64(append(k.laneKey(TableGap, g, repo), byte(r)), uint64(last)))
 }
 
-// Valued returns the key of a Valued.
+// Valued returns the key of a packet's Valued record.
 func (k *Keys) Valued(g GroupID, repo string, r Priority, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(append(k.laneKey(TableNewest, g, repo), 'p', byte(r)), uint64(s)))
 }
 
-// Newest returns the key that names the newest packet with a value.
+// Newest returns the key of the record that points to the lane's newest packet with the given value.
 func (k *Keys) Newest(g GroupID, repo string, hash ValueHash) []byte {
 	return k.keepKeyBuf(append(append(k.laneKey(TableNewest, g, repo), 'v'), hash[:]...))
 }
 
-// OldestMetadata returns the key of the Metadata of a Valued.Oldest.
+// OldestMetadata returns the key of the stored Metadata of the packet that Valued.Oldest refers to.
 func (k *Keys) OldestMetadata(g GroupID, repo string, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(append(k.laneKey(TableNewest, g, repo), 'm'), uint64(s)))
 }
@@ -266,8 +266,8 @@ func (k *Keys) OutputPage(g GroupID, repo string, s Seq, page uint32) []byte {
 	return k.keepKeyBuf(AppendU32(AppendU64(k.laneKey(TableOutputPage, g, repo), uint64(s)), page))
 }
 
-// Expiry returns the key that makes housekeeping check an output at a log time or, if the group and the sequence are
-// 0, an unordered repository.
+// Expiry returns the key of an expiry check that housekeeping runs at the given log time. If the group and the
+// sequence are 0, the check covers an unordered repository. Otherwise it covers the packet's live output.
 func (k *Keys) Expiry(at int64, g GroupID, repo string, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(AppendRepo(AppendU32(k.timeKey(TableExpiry, at), uint32(g)), repo), uint64(s)))
 }

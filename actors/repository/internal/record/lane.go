@@ -19,17 +19,17 @@ type Lane struct {
 	Session         string
 	Ended           EndedLeases        // to recognise repeated settlements
 	Redriven        [Priorities]uint64 // counts of waiting redriven packets
-	BlockedSeq      Seq                // the dead letter that blocks the lane, of priority BlockedPriority; 0: none
+	BlockedSeq      Seq                // the dead letter that blocks the lane, or 0; BlockedPriority is its priority
 	ParkThrough     Seq                // waiting packets up to this sequence become dead letters; 0: none
 	MatchedEpoch    uint64             // the variant epoch that a packet matched; 0: none
 	DelayedRedriven uint64             // count of waiting redriven packets with a delivery time
 	InPlace         [Priorities]InPlaceRedrive
 	Taken           [Priorities]uint64 // counts of its records in the taken table
 
-	Worker   *Worker // holds the lease; nil: no lease, or granted below LevelWorkerRecords
+	Worker   *Worker // the holder of the lease; nil if there is no lease, or it was granted below LevelWorkerRecords
 	LeasedMs int64   // log time of the grant, if Worker is set
 
-	PriorityTurn byte // see priorityOrder
+	PriorityTurn byte // the position in the cycle that decides which priority is served first
 
 	BlockedPriority Priority
 	Heads           [Priorities]HeadAttempts
@@ -58,10 +58,10 @@ const (
 // Flags of the trailer of a lane's record. Older builds ignore the trailer.
 const (
 	trailerDelayed = 1 << 0
-	trailerInPlace = 1 << 1 // shifted left by the priority
+	trailerInPlace = 1 << 1 // the first of three bits, one for each priority
 	trailerWorker  = 1 << 4
 	trailerTaken   = 1 << 5
-	trailerBehind  = 1 << 6 // some priority has several redrives in place
+	trailerBehind  = 1 << 6 // set if InPlaceRedrive.Behind is not nil for some priority
 	trailerExtras  = 1 << 7
 )
 
@@ -301,7 +301,7 @@ func (l *Lane) AppendLease(b []byte) []byte {
 	return AppendBytes(b, l.Session)
 }
 
-// DecodeLease reads what AppendLease wrote.
+// DecodeLease decodes a record written by AppendLease.
 func (l *Lane) DecodeLease(b []byte) error {
 	d := decode.New(b)
 	d.Version(Version1)
@@ -312,7 +312,7 @@ func (l *Lane) DecodeLease(b []byte) error {
 // CursorsOf reads only the cursors of an encoded lane. They are 0 if b is empty.
 func CursorsOf(b []byte) (cursors [Priorities]Seq) {
 	d := decode.New(b)
-	d.Take(2) // the version and the flags
+	d.Take(2) // skip the version and the flags
 	readUvarints(&d, cursors[:])
 	return cursors
 }

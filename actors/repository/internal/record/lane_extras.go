@@ -2,23 +2,23 @@ package record
 
 import "github.com/waystation/waystation/internal/decode"
 
-// LaneExtras are the fields of a Lane from LevelCostly on. Most lanes have none.
+// LaneExtras are the fields of Lane that require LevelCostly or higher. They are zero for most lanes.
 type LaneExtras struct {
-	Gaps          [Priorities]uint32 // counts of its records in TableGap
-	GapFloors     [Priorities]Seq    // no gap ends below this; a scan from here skips the tombstones of a gap that has grown
-	Valued        uint32             // count of its Valued records
-	OutputThrough Seq                // no packet that was published after this one has output
-	Charge        *Charge            // of the lease; nil: none
-	LongestWait   [Priorities]Wait   // from LevelCombined on: see repository's debounce.go
+	Gaps          [Priorities]uint32 // the number of the lane's records in TableGap
+	GapFloors     [Priorities]Seq    // a lower bound on the gaps' last sequences; scans start here to avoid tombstones
+	Valued        uint32             // the number of the lane's Valued records
+	OutputThrough Seq                // an upper bound on the original sequences of the packets that have live output
+	Charge        *Charge            // the open lease's charge to the group's limits, or nil
+	LongestWait   [Priorities]Wait   // the successor that has waited longest; set from LevelCombined on
 }
 
-// Wait is a waiting packet with its Valued.SinceMs.
+// Wait identifies a waiting packet, and holds the start of its wait (Valued.SinceMs).
 type Wait struct {
 	Seq     Seq
 	SinceMs int64
 }
 
-// longestWaitSection tags LongestWait in a lane's extras. The number is stored.
+// longestWaitSection tags LongestWait in a lane's extras. The number is stored on disk, so it must not change.
 const longestWaitSection = 0x40
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
@@ -51,14 +51,14 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 }
 
-// Gap is a range of one priority's sequences above a lane's cursor, in which no published packet waits for the
-// lane. Its key has Last, and its value First.
+// Gap is a range of sequences above a lane's cursor whose published packets do not wait in this lane. A gap covers
+// one priority. Last is stored in the record's key, and First in its value.
 type Gap struct{ First, Last Seq }
 
 // Append appends the encoding to b.
 func (x *Gap) Append(b []byte) []byte { return AppendUvarints(b, x.First) }
 
-// Decode reads what Append wrote. Last must be set.
+// Decode decodes a record written by Append. The caller must set x.Last first.
 func (x *Gap) Decode(b []byte) error {
 	d := decode.New(b)
 	if x.First = Seq(d.Uvarint()); x.First == 0 || x.First > x.Last {

@@ -35,16 +35,16 @@ const (
 type Walk struct {
 	Requests []uint64 // of the latest marks, oldest first
 	Sought   bool     // the group had a seek, which replaces its start
-	Pending  []Mark   // for a seek, Index is the entry that stored the mark; for MarkCompare, the one that started its walk
-	// The walk of Pending[0] has finished the repositories before At, and the priorities of At below
-	// Priority.
+	Pending  []Mark   // Mark.Index is the entry that stored a seek, or the entry that started the walk of a MarkCompare
+	// At and Priority are the position of the walk for Pending[0]. The walk has finished all earlier repositories, and
+	// the earlier priorities of this repository.
 	At       string
 	Priority Priority
 	Moving   bool // the walk is being applied; not stored
 
-	// From LevelInstantMarks on:
-	SoughtMs       int64 // the group's time to live starts no earlier: the last step of the latest seek
-	SkippedUntilMs int64 // when its last skip record expires (see repository's skipped.go)
+	// These fields are set from LevelInstantMarks on.
+	SoughtMs       int64 // the time of the latest seek's last step, which restarts the group's time to live
+	SkippedUntilMs int64 // the time at which the group's last skip record expires
 
 	// Compared is the sequence that the walk has reached in reading the payloads of the current repository and priority.
 	// MarkCompare reads upwards. From LevelCombined on, a seek of a group that filters by kind reads downwards.
@@ -54,8 +54,8 @@ type Walk struct {
 // Flags of a stored Walk.
 const (
 	walkSought   = 1 << 0
-	walkTimes    = 1 << 1 // SoughtMs and SkippedUntilMs follow
-	walkCompared = 1 << 2 // Compared follows
+	walkTimes    = 1 << 1 // the record includes SoughtMs and SkippedUntilMs
+	walkCompared = 1 << 2 // the record includes Walk.Compared
 )
 
 // Append appends the encoding to b.
@@ -71,8 +71,8 @@ func (x *Mark) Decode(d *decode.Decoder) {
 	}
 }
 
-// Passes reports whether the mark takes a waiting packet out of its lane. Log time never decreases, so
-// those packets are the first ones of their priority.
+// Passes reports whether the mark removes a waiting packet from its lane. The removed packets are always at the
+// front of their priority's queue, because log time never decreases.
 func (x *Mark) Passes(p *Packet) bool {
 	switch {
 	case x.Kind == MarkCompare:

@@ -83,10 +83,10 @@ func (c *PacketCounts) Packets() (n uint64) {
 
 // DiskUsage holds the bytes that count towards Limits.DiskBytes besides the retained packets.
 type DiskUsage struct {
-	// Dead is the size of the dead letters and redriven packets, once for each group. In the default
-	// namespace it omits those from before LevelInstantMarks, or before the namespace first had settings.
+	// Dead is the size of the dead letters and redriven packets, counted once for each group. The default namespace
+	// starts counting only when it has settings and the partition has reached LevelInstantMarks.
 	Dead      uint64
-	Elsewhere uint64 // stored by the other partitions without their spare bytes, as last reported
+	Elsewhere uint64 // the bytes that the other partitions last reported as stored, excluding spare bytes
 	Spare     SpareBytes
 }
 
@@ -116,7 +116,7 @@ func (s *SpareBytes) decode(d *decode.Decoder) {
 type NamespaceRemoval struct {
 	Since uint64 // index of the entry that dropped the namespace; 0: not dropped
 	AtMs  int64  // log time of that entry
-	After []byte // the last finished key: an escaped name in RemoveRepos, later a key from its table on
+	After []byte // the last finished key: an escaped repository name in the step RemoveRepos, otherwise a key without the partition prefix
 	Step  NamespaceStep
 	Found byte // the time indexes that must be searched, because records that they refer to were found
 }

@@ -16,11 +16,11 @@ import (
 type Newest struct {
 	NewestBy       string // "repo", "kind" or "meta:NAME"; empty: no packet is superseded
 	DebounceMs     uint64
-	DebounceMaxMs  uint64 // 0: no bound
+	DebounceMaxMs  uint64 // the maximum total debounce delay; 0 means unlimited
 	StopSuperseded bool
 }
 
-// newestSection tags Newest in a group's settings. The number is stored.
+// newestSection tags Newest in a group's settings. The number is stored on disk, so it must not change.
 const newestSection = 15
 
 func (x *Newest) appendNewest(b []byte) []byte {
@@ -41,8 +41,8 @@ func (x *Newest) decodeNewest(d *decode.Decoder) {
 // from different settings never match.
 type ValueHash [16]byte
 
-// ValueOf returns the hash of a packet's value. ok is false if the value is missing or empty. anyCase is as for
-// metadataValue.
+// ValueOf returns the hash of the packet's field that NewestBy selects. ok is false if the field is missing or
+// empty. If anyCase is set, a metadata name may differ in letter case.
 func (x *Newest) ValueOf(p *wire.Packet, anyCase bool) (hash ValueHash, ok bool) {
 	var value []byte
 	if name, isMeta := strings.CutPrefix(x.NewestBy, "meta:"); isMeta {
@@ -71,7 +71,7 @@ func metadataValue(p *wire.Packet, name string, anyCase bool) (value []byte, fou
 	return value, found
 }
 
-// equalFoldASCII avoids the tables of Unicode, which may differ between the builds of two replicas.
+// equalFoldASCII compares two texts, ignoring ASCII case. It avoids the Unicode tables, because they may differ between replicas' builds.
 func equalFoldASCII(a []byte, b string) bool {
 	return slices.EqualFunc(a, []byte(b), func(x, y byte) bool {
 		const lower = 'a' - 'A'
@@ -79,7 +79,7 @@ func equalFoldASCII(a []byte, b string) bool {
 	})
 }
 
-// DebouncedUntil returns the log time before which a packet with a value is not delivered, or 0.
+// DebouncedUntil returns the log time at which a packet's debounce ends, or 0 if the packet is not debounced.
 func (x *Newest) DebouncedUntil(acceptedMs int64, v *Valued) int64 {
 	if x.DebounceMs == 0 {
 		return 0
@@ -90,21 +90,21 @@ func (x *Newest) DebouncedUntil(acceptedMs int64, v *Valued) int64 {
 	return min(acceptedMs+int64(x.DebounceMs), v.SinceMs+int64(x.DebounceMaxMs))
 }
 
-// Valued is the record of a waiting packet that has a value.
+// Valued is the record of a waiting packet that has a value in the field that the group's NewestBy selects.
 type Valued struct {
-	Priority Priority // in the key, like Seq
+	Priority Priority // Priority and Seq are stored in the record's key
 	Seq      Seq
 
-	Hash     ValueHash // zero if a new NewestBy gives it no value, and the record only keeps Replaces
-	Replaces uint64    // how many packets it has superseded, also through others
-	Oldest   Seq       // the first of them, or else Seq; its metadata is stored
-	SinceMs  int64     // the start of Newest.DebounceMaxMs
+	Hash     ValueHash // zero if the packet has no value after a change of NewestBy; the record then only preserves Replaces
+	Replaces uint64    // the number of packets that this packet has superseded, directly or indirectly
+	Oldest   Seq       // the oldest superseded packet, or Seq if there is none; that packet's metadata is stored
+	SinceMs  int64     // the log time from which Newest.DebounceMaxMs is measured
 	ValuedExtras
 }
 
-// ValuedExtras are the fields of a Valued from LevelCombined on. Most packets have none.
+// ValuedExtras are the fields that LevelCombined added to Valued. They are zero for most packets.
 type ValuedExtras struct {
-	Age   wire.Place // the packet whose age it has inherited; zero: it was sent directly
+	Age   wire.Place // the packet from which this packet inherits its age; zero if this packet was sent directly
 	TTLMs uint64
 	// PeerPriority and PeerSeq name an earlier packet with the same value, if neither outdates the other.
 	PeerPriority Priority
@@ -114,11 +114,11 @@ type ValuedExtras struct {
 // HasValue reports whether the packet takes part in comparisons and in the debounce.
 func (v *Valued) HasValue() bool { return v.Hash != ValueHash{} }
 
-// Outdates reports whether v is certainly newer than w. Neither outdates the other if they descend from one
-// packet, or if their ages are sequences of different clusters.
+// Outdates reports whether v is certainly newer than w. The order is unknown if both inherit their age from the
+// same packet, or from packets of different clusters.
 func (v *Valued) Outdates(w *Valued) bool {
 	if v.Seq > w.Seq && v.Age.IsZero() || w.Seq > v.Seq && w.Age.IsZero() {
-		return v.Seq > w.Seq // a packet that is sent directly is newer than all before it
+		return v.Seq > w.Seq // a packet that was sent directly is newer than all packets with a lower sequence
 	}
 	a, b := cmp.Or(v.Age, wire.Place{Seq: uint64(v.Seq)}), cmp.Or(w.Age, wire.Place{Seq: uint64(w.Seq)})
 	return a.Follows(b)
@@ -148,12 +148,12 @@ func (v *Valued) Decode(b []byte) error {
 	return d.Err()
 }
 
-// AppendPlace encodes the record that names the newest packet with a value.
+// AppendPlace encodes v's priority and sequence, for the record that points to the newest packet with v's value.
 func (v *Valued) AppendPlace(b []byte) []byte {
 	return AppendUvarints(append(b, byte(v.Priority)), v.Seq)
 }
 
-// DecodePlace reads what AppendPlace wrote.
+// DecodePlace decodes a record written by AppendPlace.
 func (v *Valued) DecodePlace(b []byte) error {
 	d := decode.New(b)
 	if v.Priority, v.Seq = Priority(d.Byte()), Seq(d.Uvarint()); v.Priority >= Priorities {
@@ -162,10 +162,10 @@ func (v *Valued) DecodePlace(b []byte) error {
 	return d.Err()
 }
 
-// Metadata is a packet's metadata: its keys and values in turn, each after its length.
+// Metadata is a packet's encoded metadata: alternating keys and values, each with a length prefix.
 type Metadata []byte
 
-// idPrefix precedes the hash of the packet's id. No pair starts like this, because keys are UTF-8.
+// idPrefix precedes the hash of the packet's id. It cannot be mistaken for a metadata key, because keys are valid UTF-8.
 const idPrefix = "\x01\xff"
 
 // AppendMetadata encodes a packet's metadata. withID requires LevelCombined.
@@ -180,7 +180,7 @@ func AppendMetadata(b []byte, p *wire.Packet, withID bool) []byte {
 	return b
 }
 
-// Decode checks what AppendMetadata wrote, and copies it.
+// Decode validates and copies a record written by AppendMetadata.
 func (x *Metadata) Decode(b []byte) error {
 	*x = bytes.Clone(b)
 	return x.Each(func(_, _ []byte) {})
@@ -200,7 +200,7 @@ func (x *Metadata) split() (id IDHash, pairs decode.Decoder) {
 	return id, pairs
 }
 
-// Each visits the pairs in the order sent.
+// Each visits the key-value pairs in the order in which they were sent.
 func (x *Metadata) Each(visit func(k, v []byte)) error {
 	_, d := x.split()
 	for d.More() {

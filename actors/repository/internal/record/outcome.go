@@ -11,10 +11,10 @@ import (
 type Outcome struct {
 	Flags     byte
 	UntilMs   int64  // log time at which it expires
-	To        Seq    // with ResultRedirect
-	Skipped   byte   // the cause, with ResultSkipped
-	Successor Seq    // with ResultSkipped, if the packet was superseded
-	ID        IDHash // with ResultHasID
+	To        Seq    // the sequence under which the result is stored, if ResultRedirect is set
+	Skipped   byte   // the cause of the skip, if ResultSkipped is set
+	Successor Seq    // the packet that superseded this packet, if any; requires ResultSkipped
+	ID        IDHash // the hash of the packet's id, if ResultHasID is set
 	Data      []byte // aliases the decoded record
 }
 
@@ -41,10 +41,10 @@ const (
 	ResultCompressed = 1 << 0
 	ResultHasID      = 1 << 1
 	ResultRedirect   = 1 << 2 // only in the state: the result is stored under another sequence
-	ResultSkipped    = 1 << 3 // only in the state: a SkipCause is stored instead of a result
+	ResultSkipped    = 1 << 3 // the record holds a SkipCause instead of a result; this flag never appears in the log
 )
 
-// DecodeOutcome returns all that it could read of v, and whether v is valid.
+// DecodeOutcome decodes v, and reports whether v is valid. For an invalid record it returns the fields that it could read.
 func DecodeOutcome(v []byte) (x Outcome, ok bool) {
 	d := decode.New(v)
 	version := d.Byte()
@@ -64,17 +64,17 @@ func DecodeOutcome(v []byte) (x Outcome, ok bool) {
 	return x, d.Err() == nil && version == Version1 && x.Flags&^(ResultCompressed|ResultHasID|ResultRedirect|ResultSkipped) == 0
 }
 
-// Cancellation remembers a cancel or erase for as long as the packet's id is known. It is stored under
-// each sequence of the packet, but only the record of the original sequence lists the groups. The others
-// only refer to that sequence, and a redrive writes one too.
+// Cancellation records a cancel or erase for as long as the packet's id is known. It is stored under each sequence
+// of the packet. Only the record of the original sequence lists the groups; the other records point to the
+// original sequence. A redrive also writes such a pointer record.
 type Cancellation struct {
 	Seq       Seq     // under which the packet was published
 	AtMs      int64   // the start of its id's dedup window
 	ErasedAt  uint64  // the index of the entry that erased the packet; 0: not erased
 	Cancelled bool    // false: the packet was erased after all groups had settled it
-	Dropped   bool    // it was deleted with a group that had not settled it
+	Dropped   bool    // the packet was deleted together with a group that had not settled it
 	LastGroup GroupID // the namespace's newest group then; later groups never had the packet
-	// Groups lists the groups that lost the packet, and Leased the groups in which it was in flight. Both are sorted.
+	// Groups lists the groups from which the packet was removed. Leased lists the groups in which it was in flight. Both are sorted.
 	Groups, Leased []GroupID
 }
 

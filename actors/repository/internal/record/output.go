@@ -8,12 +8,12 @@ import (
 // Output describes the live output of a packet's latest attempt in one group. The bytes are stored in pages of
 // OutputPageBytes, so that many small writes do not become many records.
 type Output struct {
-	Run       Token // the lease of that attempt
+	Run       Token // the lease token of the attempt that wrote the output
 	Attempt   uint32
 	Size      uint64
 	Truncated bool
 	TTLMs     uint64
-	UntilMs   int64 // log time before which it is not deleted
+	UntilMs   int64 // the output is kept at least until this log time
 	ID        IDHash
 }
 

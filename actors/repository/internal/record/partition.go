@@ -10,8 +10,8 @@ import (
 type Stats struct {
 	PacketCounts // of the default namespace
 	NextBucket   uint32
-	// SweptMs is the time in the age index at which a sweep by bytes continues. No packet before it
-	// can be ended at present.
+	// SweptMs is the time in the age index at which a sweep by bytes continues. No older packet can currently be
+	// removed.
 	SweptMs int64
 }
 
@@ -62,7 +62,7 @@ func (t ScheduleTime) Append(b []byte) []byte {
 	return AppendBytes(binary.AppendUvarint(b, uint64(t.AtMs)), t.Local)
 }
 
-// ReadScheduleTime reads what ScheduleTime.Append wrote.
+// ReadScheduleTime decodes a record written by ScheduleTime.Append.
 func ReadScheduleTime(d *decode.Decoder) ScheduleTime {
 	return ScheduleTime{int64(d.Uvarint()), string(d.Bytes())}
 }

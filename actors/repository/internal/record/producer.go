@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// PositionRange maps N consecutive positions from Pos on to the sequences from Seq on.
+// PositionRange maps N consecutive positions, starting at Pos, to consecutive sequences, starting at Seq.
 type PositionRange struct {
 	Pos uint64
 	Seq Seq
@@ -33,7 +33,7 @@ type ProducerSet struct {
 	Inline        *Producer
 	HasOthers     bool                 // some producer has, or had, its own record
 	Others        map[string]*Producer // cache of those records; a nil value: the record does not exist
-	InlineStorage Producer             // Inline points to it
+	InlineStorage Producer             // the memory that Inline points to
 }
 
 // Get returns a cached producer. It returns nil and true if the producer is known to have no
@@ -49,7 +49,7 @@ func (s *ProducerSet) Get(id []byte) (p *Producer, ok bool) {
 	return p, ok
 }
 
-// SetOther caches a producer that has its own record, or its absence.
+// SetOther caches a producer that has its own record. A nil p means that the record does not exist.
 func (s *ProducerSet) SetOther(id string, p *Producer) {
 	s.HasOthers = true
 	if s.Others == nil {
@@ -117,7 +117,7 @@ func (p *Producer) Advance(seq Seq) {
 	}
 }
 
-// Trim drops the receipts that are more than window positions old, where that is cheap.
+// Trim drops the sequences of positions that are older than the given window. It may keep some, to save work.
 func (p *Producer) Trim(window uint64) {
 	drop := 0
 	for drop < len(p.Ranges)-1 && p.Ranges[drop].Pos+p.Ranges[drop].N+window <= p.Last+1 {
@@ -130,7 +130,7 @@ func (p *Producer) Trim(window uint64) {
 	}
 }
 
-// SeqOf returns the sequence that a position got.
+// SeqOf returns the sequence that was assigned to a position.
 func (p *Producer) SeqOf(pos uint64) (Seq, bool) {
 	for i := len(p.Ranges) - 1; i >= 0; i-- {
 		if r := &p.Ranges[i]; pos >= r.Pos {

@@ -7,17 +7,17 @@ import (
 	"github.com/waystation/waystation/internal/enum"
 )
 
-// Quota holds the limits of all of a group's workers together, besides Dispatch.RateLimit. A limit of 0
-// means none, and a period of 0 means a second.
+// Quota holds limits that apply to all of a group's workers together. Dispatch.RateLimit is another such limit. A
+// limit of 0 means unlimited, and a period of 0 means one second.
 type Quota struct {
 	RatePeriodMs   uint64
-	Budget         uint64 // the sum of the costs per BudgetPeriodMs
+	Budget         uint64 // the maximum total cost per BudgetPeriodMs
 	BudgetPeriodMs uint64
 	MaxInFlight    uint64
-	Resumes        uint32 // how often the group was resumed from LevelCombined on: see Hold
+	Resumes        uint32 // the number of times that the group was resumed; counted from LevelCombined on
 }
 
-// quotaSection and resumesSection tag Quota in a group's settings. The numbers are stored.
+// quotaSection and resumesSection tag Quota in a group's settings. The numbers are stored on disk, so they must not change.
 const quotaSection, resumesSection = 16, 20
 
 func (x *Quota) appendQuota(b []byte) []byte {
@@ -39,19 +39,19 @@ func (x *Quota) decodeQuota(d *decode.Decoder) {
 	}
 }
 
-// Resource is something of which a group may use only a limited amount.
+// Resource identifies a quantity that one of a group's limits restricts.
 type Resource uint8
 
 // The resources. They are stored: never renumber.
 const (
 	ResourcePackets Resource = 0 // packets granted within the rate's period
-	ResourceCost    Resource = 1 // their cost within the budget's period
+	ResourceCost    Resource = 1 // the cost of the packets granted within the budget's period
 	ResourceSlots   Resource = 2 // open leases
 	ResourceTrials  Resource = 3 // open leases that were granted since the latest hold
 	Resources                = 4
 )
 
-// String returns the name by which the API says that the resource is used up.
+// String returns the name that the API reports when the resource is exhausted.
 func (r Resource) String() string {
 	return enum.Name(r, "resource", []string{ResourcePackets: "rate_limit", ResourceCost: "budget", ResourceSlots: "max_in_flight", ResourceTrials: "held"})
 }
@@ -62,14 +62,14 @@ type Amount [Resources]uint64
 // Append appends the encoding to b.
 func (a *Amount) Append(b []byte) []byte { return AppendUvarints(b, a[:]...) }
 
-// Read reads what Append wrote.
+// Read decodes an Amount written by Append.
 func (a *Amount) Read(d *decode.Decoder) { readUvarints(d, a[:]) }
 
-// Hold stops a whole group until a time, and then lets it start gradually.
+// Hold stops all deliveries of a group until UntilMs. Deliveries then resume gradually.
 type Hold struct {
-	Epoch   uint64 // a later hold has a higher one; 0: the group was not held since it was resumed
+	Epoch   uint64 // increases with each hold; 0 if the group has had no hold since it was last resumed
 	UntilMs int64  // log time
-	Answers uint64 // packets that were granted and finished since
+	Answers uint64 // the number of trial packets finished since the hold began
 	Resumes uint32 // Quota.Resumes at the start of the hold; a higher value ends the hold
 }
 
@@ -78,7 +78,7 @@ func (h *Hold) Follows(other Hold) bool {
 	return h.Resumes > other.Resumes || h.Resumes == other.Resumes && h.Epoch > other.Epoch
 }
 
-// HoldAnswers is the number of answers that end a hold.
+// HoldAnswers is the number of finished trial packets after which a hold ends.
 const HoldAnswers = 32
 
 // Trials returns how many packets may be in flight once the hold's time has passed, or 0 if the hold is over.
@@ -89,16 +89,16 @@ func (h *Hold) Trials() uint64 {
 	return 1 + h.Answers
 }
 
-// Loan is what the group's home has lent to one partition. Its counters only grow, and both sides keep the
-// highest values that they have seen. So a message with a Loan may be lost, repeated or late. The counters of
-// ResourceTrials start again with each hold.
+// Loan is the share of a group's limits that the home partition has lent to one partition. Its counters only grow,
+// and both sides keep the highest values that they have seen. So a lost, repeated or late message does no harm.
+// The counters of ResourceTrials restart with each hold.
 type Loan struct {
-	Lent     Amount // raised by the home
-	Returned Amount // raised by the partition
+	Lent     Amount // the total lent so far; only the home partition increases it
+	Returned Amount // the total returned so far; only the borrowing partition increases it
 	Hold     Hold
 }
 
-// Share returns what the partition may use.
+// Share returns the amount of each resource that the partition may use.
 func (l *Loan) Share() (share Amount) {
 	for i := range share {
 		share[i] = l.Lent[i] - min(l.Returned[i], l.Lent[i])
@@ -123,12 +123,12 @@ func (l *Loan) Merge(other Loan) {
 	}
 }
 
-// Append appends the encoding to b. Resumes shares a number with Answers, so that older records stay valid.
+// Append appends the encoding to b. Hold.Resumes and Hold.Answers are encoded as one integer, so that older records stay valid.
 func (l *Loan) Append(b []byte) []byte {
 	return AppendUvarints(l.Returned.Append(l.Lent.Append(b)), l.Hold.Epoch, uint64(l.Hold.UntilMs), uint64(l.Hold.Resumes)<<32|l.Hold.Answers)
 }
 
-// Read reads what Append wrote.
+// Read decodes a Loan written by Append.
 func (l *Loan) Read(d *decode.Decoder) {
 	l.Lent.Read(d)
 	l.Returned.Read(d)
@@ -136,7 +136,7 @@ func (l *Loan) Read(d *decode.Decoder) {
 	l.Hold = Hold{epoch, untilMs, uint64(uint32(counts)), uint32(counts >> 32)}
 }
 
-// Decode is Read for a whole message.
+// Decode decodes a message that contains only a Loan.
 func (l *Loan) Decode(b []byte) error {
 	d := decode.New(b)
 	if l.Read(&d); d.Err() != nil {
@@ -145,11 +145,11 @@ func (l *Loan) Decode(b []byte) error {
 	return nil
 }
 
-// Borrower is the home's record of one partition.
+// Borrower is the record that a group's home partition keeps about one borrowing partition.
 type Borrower struct {
 	Loan
-	// Used is what the partition has reported at the log time UsedMs. It can exceed the share: a packet
-	// may cost more than expected, and leases may be older than a limit.
+	// Used is the usage that the partition reported at the log time UsedMs. It can exceed the share, because a packet
+	// may cost more than expected, and leases may have started before the limit was set.
 	Used   Amount
 	UsedMs int64
 }

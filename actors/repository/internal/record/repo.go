@@ -25,7 +25,7 @@ type Repo struct {
 	Priorities    [Priorities]PriorityState
 	Inline        InlineRuns
 	Takers        *Takers // nil: no group with a filter by kind has unsettled packets
-	HasWaitingIDs bool    // it has records in the table of waiting ids
+	HasWaitingIDs bool    // the repository has records in the table of waiting ids
 	Producers     ProducerSet
 }
 
@@ -132,20 +132,20 @@ const (
 	repoHasOtherProducers = 1 << 0 // some producer has, or had, its own record
 	repoHasInlineProducer = 1 << 1 // the inline producer ends the record
 	repoHasInlineRuns     = 1 << 2 // inline runs precede the inline producer
-	repoHasPriority       = 1 << 3 // shifted left by the priority: its PriorityState is present
-	repoHasTakers         = 1 << 6 // the takers follow the priorityStates
+	repoHasPriority       = 1 << 3 // one bit for each priority, set if the record includes that PriorityState
+	repoHasTakers         = 1 << 6 // the record includes Takers, after the PriorityStates
 	repoHasWaitingIDs     = 1 << 7
 )
 
-// HasInline reports whether an encoded repository has inline runs, or is too short to tell.
+// HasInline reports whether an encoded repository has inline runs. It also returns true if the record is too short to have flags.
 func HasInline(record []byte) bool { return len(record) < 2 || record[1]&repoHasInlineRuns != 0 }
 
 // Takers is the part of a repository's record for lanes whose cursors do not show which packets they need.
 // These are lanes with gaps, and lanes of groups that filter by kind.
 type Takers struct {
 	Groups []GroupID // those whose lanes have unsettled packets, sorted; it may include deleted groups
-	// Searched is where the search for packets to evict continues: the stored packets up to here wait
-	// for one of the groups.
+	// Searched is the sequence after which the search for evictable packets continues. One of the groups still needs
+	// each stored packet up to this sequence.
 	Searched [Priorities]Seq
 }
 

@@ -40,7 +40,7 @@ type RunPacket struct {
 	DeliverAtMs int64 // 0: at once
 }
 
-// Size is as in Ref.
+// Size returns the length of the packet as it was sent, before packing.
 func (it *RunPacket) Size() uint32 { return it.Length + it.Saved }
 
 // appendFields encodes the fields that follow a packet's flags, sequence and offset.
@@ -152,13 +152,13 @@ type Packet struct {
 	Ref         Ref
 	AcceptedMs  int64
 	RedriveOf   Seq   // the dead letter that it was redriven from; 0: never redriven
-	EarlierSeqs []Seq // its sequences before RedriveOf, newest first
+	EarlierSeqs []Seq // the packet's sequences before RedriveOf, newest first
 }
 
-// Seqs lists the sequences that a packet has and had, newest first.
+// Seqs lists a packet's current and earlier sequences, newest first.
 func (p *Packet) Seqs() []Seq { return AllSeqs(p.Info.Seq, p.RedriveOf, p.EarlierSeqs) }
 
-// AppendTaken encodes a packet as a run of one.
+// AppendTaken encodes x as a Run with a single packet.
 func AppendTaken(b []byte, x *Packet) []byte {
 	one := Run{Index: x.Ref.Index, AcceptedMs: x.AcceptedMs, Base: x.Ref.Base, End: x.Info.Offset + x.Info.Length, Packets: []RunPacket{x.Info}}
 	return one.Append(b)
@@ -172,12 +172,12 @@ type KeptRange struct {
 	Packets     int // while the range is being built
 }
 
-// AppendKey appends the end of both keys of the range.
+// AppendKey appends the suffix that Keys.Kept and Keys.KeptSince use for the range.
 func (x *KeptRange) AppendKey(b []byte) []byte {
 	return AppendU64(AppendU64(append(AppendRepo(b, x.Repo), byte(x.Priority)), uint64(x.Last)), uint64(x.First))
 }
 
-// DecodeKeptRange reads what AppendKey wrote.
+// DecodeKeptRange decodes a key suffix written by AppendKey.
 func DecodeKeptRange(k []byte) (x KeptRange, ok bool) {
 	name, rest, ok := SplitRepo(k)
 	if !ok || len(rest) != 17 || rest[0] >= Priorities {

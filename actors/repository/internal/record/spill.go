@@ -71,8 +71,8 @@ func BlankGaps(record []byte, packets []RunPacket) {
 	clear(data[from:])
 }
 
-// isBlanked reports whether BlankGaps has zeroed a payload. A reader that still has its Ref must
-// find the payload gone. It would otherwise report the replica as damaged.
+// isBlanked reports whether BlankGaps has zeroed a payload. Such a payload must be treated as deleted, because a
+// reader that still has its Ref would otherwise report the replica as damaged.
 func isBlanked(data []byte, ref Ref) bool {
 	return len(data) > 0 && !slices.ContainsFunc(data, func(b byte) bool { return b != 0 }) &&
 		crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)) != ref.CRC

@@ -43,12 +43,12 @@ const (
 	TableRecheck          = 0x22 // when to check the records of those two tables for deletion
 	TableScheduleTime     = 0x25
 	TableScheduleRevision = 0x26
-	TableGap              = 0x27 // from here on, the tables are from LevelCostly
+	TableGap              = 0x27 // this table and the following tables require LevelCostly
 	TableNewest           = 0x28
 	TableBorrower         = 0x29
 	TableOutput           = 0x2a
 	TableOutputPage       = 0x2b
-	TableExpiry           = 0x2c // when to check an output or an unordered repository for deletion
+	TableExpiry           = 0x2c // the times of the expiry checks for live outputs and unordered repositories
 	TableCount            = 0x30 // above every table
 )
 
@@ -74,7 +74,7 @@ const (
 	PayloadRedriven = 1
 )
 
-// The kinds of spill record: the payloads of a run, or a single one.
+// A spill record holds either the payloads of a run or a single payload.
 const (
 	SpillRun    = 0
 	SpillSingle = 1
@@ -103,13 +103,13 @@ func AppendRepo[T ~[]byte | ~string](b []byte, repo T) []byte {
 	return append(append(b, repo[from:]...), 0, 1)
 }
 
-// AppendEscapedPrefix appends the bytes with which AppendRepo starts every name of a namespace.
+// AppendEscapedPrefix appends the prefix that all of a namespace's repository names share once AppendRepo has encoded them.
 func AppendEscapedPrefix(b []byte, id namespace.ID) []byte {
 	b = AppendRepo(b, id.AppendPrefix(nil))
 	return b[:len(b)-2] // without the terminator
 }
 
-// SplitRepo reads what AppendRepo wrote; ok is false when k is damaged.
+// SplitRepo decodes a name written by AppendRepo, and returns the rest of the key. ok is false if k is damaged.
 func SplitRepo(k []byte) (repo, rest []byte, ok bool) {
 	i := bytes.IndexByte(k, 0)
 	if i < 0 || i+1 >= len(k) {
@@ -150,7 +150,7 @@ func SplitSeq(k []byte) (repo []byte, seq Seq, ok bool) {
 	return repo, LastSeqOf(rest), true
 }
 
-// SplitPrioritySeq is SplitSeq with a priority before the sequence.
+// SplitPrioritySeq is like SplitSeq, for a key that has a priority before the sequence.
 func SplitPrioritySeq(k []byte) (repo []byte, priority Priority, seq Seq, ok bool) {
 	repo, rest, ok := SplitRepo(k)
 	if !ok || len(rest) != 9 || rest[0] >= Priorities {

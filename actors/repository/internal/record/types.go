@@ -36,8 +36,8 @@ const (
 	Priorities = wire.Priorities
 )
 
-// The stored flags have one bit for each priority, directly followed by other flags. With a further
-// priority these constants are negative and do not compile: the records first need a new version.
+// These constants are compile-time checks that fail if a priority is added. A new priority needs a new record
+// version, because the stored flags have one bit for each priority, directly followed by other flags.
 const (
 	_ uint = laneReady - laneHead<<Priorities
 	_ uint = laneLeased - laneReady<<Priorities
@@ -79,7 +79,7 @@ const (
 	ReasonRetention Reason = 4 // older than the retention, and not settled
 	ReasonPoison    Reason = 5 // failed max_attempts times, each time by lease expiry
 	ReasonParked    Reason = 6 // waited behind a dead letter in a group that parks
-	ReasonBudget    Reason = 7 // costs more than the group's whole budget
+	ReasonBudget    Reason = 7 // the packet costs more than the group's whole budget
 )
 
 // String returns the reason's name in the API.
@@ -111,12 +111,12 @@ type Ref struct {
 	Index  uint64 // raft index of the entry
 	Base   uint32 // offset in the entry at which the packet's run starts
 	Offset uint32 // offset in the entry at which the payload starts
-	Length uint32 // of the payload, as it is stored
+	Length uint32 // length of the stored payload
 	Saved  uint32 // the bytes that packing has saved; 0: the payload is not packed
 	CRC    uint32 // CRC-32C of the payload, as it is stored
 }
 
-// Size returns the length of the packet as it was sent. Limits and quotas count this.
+// Size returns the length of the packet as it was sent. Limits and quotas use this length.
 func (x *Ref) Size() uint32 { return x.Length + x.Saved }
 
 // appendLength encodes a payload's Length and Saved as one number. If the payload is not packed, the number

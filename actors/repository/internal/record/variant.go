@@ -60,7 +60,7 @@ func (c *GroupConfig) decodeVariant(d *decode.Decoder) error {
 	return nil
 }
 
-// MatchesPacket reports whether a payload has the variant's metadata pair. anyCase is as for metadataValue.
+// MatchesPacket reports whether a payload has the variant's metadata pair. If anyCase is set, the metadata name may differ in letter case.
 func (v *Variant) MatchesPacket(raw []byte, anyCase bool) bool {
 	var p wire.Packet
 	if p.Parse(raw) != nil {
