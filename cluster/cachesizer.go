@@ -16,10 +16,10 @@ const (
 	farReadDivisor  = 32
 )
 
-// cacheSizer is the goroutine that divides Config.ExtraCacheBytes among the entry caches. A cache
-// grows until it covers the oldest entries that its group reads, and shrinks when those reads end. So
-// a group without readers, or with readers that keep up, uses no extra memory. Neither does a backlog
-// that is too old to fit (ADR 0052). The goroutine sleeps while no cache is enlarged.
+// cacheSizer is the goroutine that divides Config.ExtraCacheBytes among the entry caches. A cache grows until it
+// covers the oldest entries that its group reads, and shrinks when those reads end. A cache does not grow for
+// readers of recent entries, or for a backlog that is too old to fit (ADR 0052). The goroutine sleeps while no
+// cache is enlarged.
 type cacheSizer struct {
 	engine *Engine
 	wakeup chan struct{}
@@ -28,7 +28,7 @@ type cacheSizer struct {
 // cacheDemand records a group's far reads: reads of entries that are too old for a cache of Config.CacheBytes.
 type cacheDemand struct {
 	mu        sync.Mutex
-	readBytes int64 // in this interval
+	readBytes int64 // the bytes of the far reads in the current interval
 	farthest  int64 // the extra cache bytes that would have covered all far reads
 	since     int64 // logSizes.totalBytes at the first far read
 	wanted    int64
@@ -38,7 +38,7 @@ type cacheDemand struct {
 func (s *cacheSizer) observeRead(g *raftGroup, index uint64, n int) {
 	cfg := &s.engine.cfg
 	extra := g.sizes.bytesAfter(index) - cfg.CacheBytes
-	if extra <= g.sizes.markSpacing || extra > cfg.ExtraCacheBytes { // bytesAfter rounds up to a mark
+	if extra <= g.sizes.markSpacing || extra > cfg.ExtraCacheBytes { // ignore an excess up to markSpacing, which is the rounding error of bytesAfter
 		return
 	}
 	d := &g.cacheDemand
@@ -74,8 +74,8 @@ func (s *cacheSizer) resize() bool {
 	return sum > 0
 }
 
-// endInterval returns the extra bytes that the group wants. That includes a margin for readers that fall further
-// behind. Without far reads the result halves in two seconds.
+// endInterval returns the extra cache bytes that the group needs, plus a margin for readers that fall further
+// behind. Without far reads, the result halves every two seconds.
 func (d *cacheDemand) endInterval(totalBytes int64) int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()

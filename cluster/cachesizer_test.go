@@ -13,7 +13,7 @@ func TestCacheGrowsOnlyForReadersThatItCanServe(t *testing.T) {
 	const entry, base, extra = 256 << 10, 1 << 20, 8 << 20
 	for name, c := range map[string]struct {
 		behind    uint64 // entries
-		readBytes int    // of each entry
+		readBytes int    // the number of bytes read from each entry
 		grows     bool
 	}{
 		"readers keep up":      {1, entry, false},

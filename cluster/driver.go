@@ -339,7 +339,7 @@ func (d *raftDriver) dispatchJobs(g *raftGroup, withProgress bool) {
 			d.engine.transport.Send(g.id, jobs.Send)
 		}
 		for _, m := range jobs.Snapshots {
-			g.publishStatus(true) // the snapshot sender chooses a delegate from the status
+			g.publishStatus(true) // publish first, because the snapshot sender uses the status to choose a delegate
 			d.engine.snapshotSender.request(g, m)
 		}
 		for _, r := range jobs.Reads {

@@ -49,7 +49,7 @@ type Engine struct {
 	mu      sync.Mutex
 	started bool
 	running sync.WaitGroup
-	ctx     context.Context // cancelled by Stop, under mu
+	ctx     context.Context // Stop cancels this context while it holds mu
 	cancel  context.CancelFunc
 	ended   chan struct{} // closed when shutdown has finished
 

@@ -15,19 +15,18 @@ import (
 )
 
 const (
-	// maxCatchUpBytes is how much all groups together may have fetched for other replicas without an
-	// acknowledgement, before paced fetches wait. That much can be ahead of a new entry on a connection,
-	// and in the receiver's log writer. Far replicas have a separate limit: this value plus the link's
-	// window.
+	// maxCatchUpBytes limits the unacknowledged bytes that all groups together have fetched for other replicas. Paced
+	// fetches wait at this limit, because a new entry may queue behind those bytes on the connection and in the
+	// receiver's log writer. Far replicas have a separate limit: this value plus the link's window.
 	maxCatchUpBytes = 4 << 20
 	// maxCatchUpWait ends that wait, so that a replica with a hung disk does not stop the others
 	// from catching up. Each group's own limit still applies.
 	maxCatchUpWait = 100 * time.Millisecond
 )
 
-// fetcher is a goroutine that reads uncached entries for the raft cores, so that no driver waits
-// for the disk. An engine has one for the paced jobs of near replicas, one for those of far replicas,
-// and one for all other jobs.
+// fetcher is a goroutine that reads uncached entries for the raft cores, so that no driver waits for the disk. An
+// engine has three fetchers: for paced jobs of near replicas, for paced jobs of far replicas, and for all other
+// jobs.
 type fetcher struct {
 	engine *Engine
 	wakeup chan struct{} // capacity 1: a request was queued, or catch-up bytes were acknowledged
@@ -134,7 +133,7 @@ func (f *fetcher) read(req fetchRequest) (result fetchResult, bytes int) {
 	return fetchResult{job, entries, err}, bytes
 }
 
-// catchUpBytes returns the unacknowledged bytes of the near or the far catch-ups of all running groups.
+// catchUpBytes returns the unacknowledged bytes that all running groups have fetched, either for far replicas or for near replicas.
 func (e *Engine) catchUpBytes(far bool) (n int64) {
 	for _, g := range e.allGroups() {
 		if g.failure.Load() == nil {
@@ -151,7 +150,7 @@ func (g *raftGroup) unackedCatchUp(far bool) *atomic.Int64 {
 	return &g.catchUpBytes
 }
 
-// publishCatchUpBytes makes the core's figures visible to the paced fetchers. It runs in the driver.
+// publishCatchUpBytes passes the core's counts of unacknowledged bytes to the paced fetchers. It runs in the driver.
 func (g *raftGroup) publishCatchUpBytes() {
 	g.engine.pacedFetcher.publish(&g.catchUpBytes, g.core.CatchUpBytes())
 	g.engine.farFetcher.publish(&g.farCatchUpBytes, g.core.FarCatchUpBytes())
@@ -164,7 +163,7 @@ func (f *fetcher) publish(unacked *atomic.Int64, n int64) {
 	}
 }
 
-// unwrittenPoll is how often Entries looks for an entry that has left the cache before it is written.
+// unwrittenPoll is how often Entries retries reading an entry that was evicted from the cache but is not yet in the log.
 const unwrittenPoll = 5 * time.Millisecond
 
 // Entries returns entries in [lo, hi) of group g, for a transport that could not keep them in memory.

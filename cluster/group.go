@@ -53,10 +53,10 @@ type raftGroup struct {
 	deferTicks      atomic.Bool   // ticks need not wake the driver; see tick
 	snapshotSends   atomic.Int32  // snapshots that are being sent, or whose receivers still catch up
 	bytesAtSnapshot atomic.Int64  // sizes.totalBytes when the newest of those snapshots was taken
-	snapshotTo      atomic.Uint64 // the receiver of the newest snapshot
+	snapshotTo      atomic.Uint64 // the id of the replica that receives the newest snapshot
 	logPinned       atomic.Bool   // a snapshot being sent reads the log: do not truncate
 	catchUpBytes    atomic.Int64  // the core's CatchUpBytes
-	farCatchUpBytes atomic.Int64  // the core's FarCatchUpBytes
+	farCatchUpBytes atomic.Int64  // a copy of the core's FarCatchUpBytes for other goroutines
 	applied         atomic.Uint64
 	applyTimer      applyTimer
 	truncateTo      atomic.Uint64 // the log is, or is about to be, truncated up to this index

@@ -59,7 +59,7 @@ func TestEveryLogReadErrorIsReturned(t *testing.T) {
 				s.Until = n
 				err = run(r, s, sm)
 				reached, s.Until = s.Until <= 0, 0
-				mayIgnore := err == nil && s.Failed == "iterator's Close" // everything was read
+				mayIgnore := err == nil && s.Failed == "iterator's Close" // this error is harmless, because all data was already read
 				if reached && !mayIgnore && !errors.Is(err, storagetest.ErrInjected) || !reached && err != nil || s.Held != 0 {
 					r.t.Errorf("%s, operation %d (%s): %v, %d not released", name, n, s.Failed, err, s.Held)
 				}

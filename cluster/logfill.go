@@ -46,7 +46,7 @@ func (t *truncator) fill() (fill float64, step int64) {
 	return max(float64(longest)/float64(share), float64(total)/float64(limit)), step
 }
 
-// updatePressure updates what Engine.LogFill and Engine.SpillPressure return.
+// updatePressure recomputes the values of Engine.LogFill and Engine.SpillPressure.
 func (t *truncator) updatePressure() {
 	fill, _ := t.fill()
 	t.lastFill.Store(math.Float64bits(fill))

@@ -23,7 +23,7 @@ var (
 	errDelegateDiffers = errors.New("this replica's state does not fit the leader's request")
 )
 
-// nearerBy is how many times nearer to the receiver a delegate must be than the leader, unless the delegate is in the receiver's zone.
+// A delegate outside the receiver's zone must be nearerBy times nearer to the receiver than the leader is.
 const nearerBy = 4
 
 // delegate asks a replica near the receiver to send the snapshot. It returns errNoDelegate if there is
@@ -97,7 +97,7 @@ func (s *snapshotSender) awaitDelegate(req *snapshotRequest, d replica.Delegatio
 	return s.soon(func() bool { return req.group.status.Load().matchOf(d.Delegate) >= d.Index })
 }
 
-// soon reports whether ok returns true within an election timeout.
+// soon reports whether the condition becomes true within an election timeout.
 func (s *snapshotSender) soon(ok func() bool) bool {
 	e := s.engine
 	for end := e.sinceOpen() + s.electionTimeout(); !ok(); {
@@ -108,7 +108,7 @@ func (s *snapshotSender) soon(ok func() bool) bool {
 	return true
 }
 
-// ask sends a delegation and waits until the receiver has installed the snapshot, or that has failed.
+// ask sends a delegation, and waits until the receiver has installed the snapshot or the transfer has failed.
 func (s *snapshotSender) ask(req *snapshotRequest, d replica.Delegation) (err error) {
 	e, g := s.engine, req.group
 	g.bytesAtSnapshot.Store(g.sizes.totalBytes() - g.sizes.bytesAfter(d.Index))
@@ -133,7 +133,7 @@ func (s *snapshotSender) setDelegate(req *snapshotRequest, id storage.ReplicaID)
 	req.progress.Sending, req.progress.Delegate = id != 0, id
 }
 
-// delegatedRequest is a snapshot to send in a leader's place. Its caller holds snapshotSender.turn.
+// delegatedRequest is a snapshot that this node sends for a leader. The goroutine that submits the request holds snapshotSender.turn.
 type delegatedRequest struct {
 	req  *snapshotRequest
 	done chan error // buffered for the one result

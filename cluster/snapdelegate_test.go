@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// geography places the nodes on a line. Node 1 is the only voter, so it always leads.
+// geography simulates distances by giving each node a position on a line. Node 1 is the only voter, so it always leads.
 type geography struct {
 	zones     [4]string
 	positions [4]time.Duration

@@ -32,7 +32,7 @@ type stagedSnapshot struct {
 // arrives, at the pace of background work. One snapshot is received at a time; another waits for
 // Config.SnapshotWait and then fails with ErrBusy.
 //
-// If m is a replica.Delegation, it sends a snapshot instead, and returns the result of that.
+// If m is a replica.Delegation, ReceiveSnapshot sends a snapshot instead, and returns the result of that transfer.
 func (e *Engine) ReceiveSnapshot(g storage.RaftGroupID, m *pb.Message, body io.Reader) error {
 	gr := e.group(g)
 	if gr == nil || gr.replica != storage.ReplicaID(m.GetTo()) {

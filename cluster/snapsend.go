@@ -16,20 +16,19 @@ import (
 
 // snapshotSender sends snapshots, one at a time, to replicas that need truncated entries.
 //
-// A request first waits in the queue. There it costs nothing: it has no view of the state, and the
-// log is kept only as for any lagging replica. If its receiver is busy with another snapshot, it
-// returns to the end of the queue, and raft does not notice. Otherwise a replica near the receiver
-// (snapdelegate.go) or a snapshotTransfer sends it, and the result is reported to raft. After a failure
-// raft repeats the request, which then waits for a back-off. After a success the log is kept until the
-// receiver has caught up.
+// A request first waits in the queue. A queued request has no view of the state, and keeps no more of the log than
+// any lagging replica does. If the receiver is busy with another snapshot, the request returns to the end of the
+// queue without a report to raft. Otherwise a replica near the receiver (snapdelegate.go) or a snapshotTransfer
+// sends the snapshot, and the result is reported to raft. After a failure raft repeats the request, which then
+// waits for a back-off. After a success the log is kept until the receiver has caught up.
 type snapshotSender struct {
 	engine *Engine
 	wakeup chan struct{}
 	// views is buffered for the one view that is being opened.
 	views chan viewResult
-	// turn has capacity 1, and is held while this node sends a snapshot: its own or a delegated one.
+	// turn is a lock (capacity 1) that is held while this node sends a snapshot, as a leader or as a delegate.
 	turn chan struct{}
-	// unanswered has an element for each attempt that is under way.
+	// unanswered is a semaphore with one element for each attempt in progress.
 	unanswered chan struct{}
 	// delegated passes a request from another node's leader to delegateLoop.
 	delegated chan delegatedRequest
@@ -60,10 +59,10 @@ type snapshotRequest struct {
 	// Guarded by snapshotSender.mu.
 	notBefore time.Duration // on the clock of Engine.sinceOpen
 	progress  replica.SnapshotProgress
-	started   bool // an attempt is under way
+	started   bool // true while an attempt is in progress
 }
 
-// leadershipLasts reports whether the leadership in which the snapshot was requested still lasts.
+// leadershipLasts reports whether the leadership is unchanged since the snapshot was requested.
 func (r *snapshotRequest) leadershipLasts() bool {
 	if r.leader == 0 {
 		return r.group.leaderTerm.Load() == r.term

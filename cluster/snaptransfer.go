@@ -33,7 +33,7 @@ const progressLogInterval = 10 * time.Second
 type snapshotTransfer struct {
 	sender *snapshotSender
 	req    *snapshotRequest
-	// onItsWay, if set, is called when all data is written for a far replica, and the view is closed.
+	// onItsWay, if set, is called after all data for a far replica has been written and the view has been closed.
 	onItsWay func()
 
 	// mu is held while the transport calls open or writeBody, and guards the fields below.

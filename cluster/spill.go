@@ -146,7 +146,7 @@ func (a *applier) endSpill(s *spillRequest, err error) {
 		s.done <- spillResult{s, err}
 	case err != nil:
 		s.view <- viewResult{err: err}
-	default: // directly after the last slice, so no entry is applied between the spill and the view
+	default: // open the view now, so that no entry is applied between the end of the spill and the view
 		s.view <- viewResult{view: a.openView(s.group)}
 	}
 }

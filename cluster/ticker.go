@@ -165,8 +165,8 @@ func (t *ticker) logSlowDisk(stuck time.Duration, handedOver int) {
 	t.engine.cfg.Logger.Warn("the disk is slow", slog.Int("leaderships", handedOver), event.DiskSlow.Of(subject, cause))
 }
 
-// measureDistance passes the round trip to the farthest voter to the core, once in each election timeout. The
-// driver calls it with the ticks of its pass.
+// measureDistance updates the core's round trip to the farthest voter, once per election timeout. The argument is
+// the number of ticks that the driver is processing.
 func (g *raftGroup) measureDistance(ticks int) {
 	cfg := &g.engine.cfg
 	if g.ticksToMeasure -= ticks; g.ticksToMeasure >= 0 {

@@ -12,7 +12,7 @@ const timedCheckInterval = 5 * time.Second
 // The thresholds of a timed check, as fractions of Config.SettledLogBytes.
 const (
 	quietGrowthDivisor = 1024 // logs that grow less between two checks are quiet
-	minDrainDivisor    = 8    // a backlog that shrinks by less between two checks is not draining
+	minDrainDivisor    = 8    // a backlog counts as draining if it shrinks by this much between two checks
 	minTimedLogDivisor = 4    // smaller logs are not worth a flush of the state
 )
 
@@ -25,7 +25,7 @@ type timedCheck struct {
 	armed     atomic.Bool // the timer runs, or the check is due
 	due       atomic.Bool
 
-	// Owned by the truncator's loop.
+	// Only the truncator's loop uses the following fields.
 	previous logCensus
 	// draining is set while the backlog shrinks by more bytes than are written.
 	draining bool
@@ -126,9 +126,9 @@ func (n *logCensus) differsFrom(before *logCensus) bool {
 
 // plan returns the truncations of a check, and the budget of their spills.
 //
-// While workers are reducing the live bytes, little or nothing is copied: they will soon settle the rest. Once
-// they have stopped and at most an eighth is live, all of it is copied, wherever it is. The groups
-// share the log's files, so even a small log that stays would keep the space of all others.
+// While workers are reducing the live bytes, little or nothing is copied, because the remaining packets will soon be
+// settled. Once the workers have stopped and at most an eighth of the log is live, the live bytes of all groups are
+// copied. The groups share the log's files, so even one small untruncated log would prevent freeing those files.
 func (c *timedCheck) plan(before, now *logCensus) (truncations []truncation, budget *int64) {
 	t := c.truncator
 	budget = t.cheapSpillBudget(false)

@@ -90,7 +90,7 @@ type tolerantPlanner struct{ *plannerMachine }
 
 func (tolerantPlanner) SpillableIndex(upTo uint64, _ bool) (uint64, error) { return upTo, nil }
 
-// The live bytes are original sizes, so with compression they exceed the log.
+// Live bytes are counted before compression, so they can exceed the size of the log.
 func TestNothingIsCopiedWhileABacklogIsWorkedOff(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		r.cfg.SettledLogBytes = 1 << 20

@@ -28,7 +28,7 @@ type truncator struct {
 	nextSettledCheck int64 // the totalBytes at which to look for settled entries again
 	nextFlush        int64 // the totalBytes at which to flush the state even if nothing can be truncated
 	diskFull         atomic.Bool
-	lastFill         atomic.Uint64 // the bits of Engine.LogFill
+	lastFill         atomic.Uint64 // the value of Engine.LogFill, as math.Float64bits
 	timed            *timedCheck
 }
 
@@ -266,10 +266,10 @@ func (t *truncator) heldBytes(g *raftGroup) int64 {
 	return held
 }
 
-// holdPressure returns how close the log that leader g keeps for a snapshot's receiver is to
-// holdLimit. It is 0 up to holdPressureFrom of the limit, and 1 at the limit, beyond which the
-// receiver will need another snapshot. It is 0 if no snapshot is being sent, or if the receiver is
-// far: its link must not set the pace of the other zones.
+// holdPressure measures how much log the leader keeps for a snapshot's receiver, on a scale from 0 to 1. The
+// result rises from 0 at the fraction holdPressureFrom of holdLimit to 1 at holdLimit. Beyond that limit the
+// receiver will need another snapshot. The result is 0 if no snapshot is being sent. It is also 0 for a far
+// receiver, so that a slow link does not slow the other zones.
 //
 // Only snapshots hold the log. Backups and other long reads that need payloads spill them first.
 func (t *truncator) holdPressure(g *raftGroup) float64 {
@@ -361,10 +361,10 @@ func (t *truncator) oversizeTruncations() []truncation {
 	return truncations
 }
 
-// cheapSpillBudget returns how many bytes the cheap spills of one round may copy. The limit is
-// needed because a few unsettled packets can be large. On a full disk it is Config.SpareBytes.
-// Otherwise it is also kept small compared with the bytes that are truncated. While a backlog is
-// worked off it is 0: the oldest packets are about to be settled, and copying them delays receipts.
+// cheapSpillBudget returns how many bytes the cheap spills of one round may copy. A budget is needed because a few
+// unsettled packets can be large. On a full disk the budget is Config.SpareBytes. Otherwise it is also small
+// compared with the truncated bytes. While a backlog shrinks, the budget is 0, because the oldest packets will
+// soon be settled and copying them delays receipts.
 func (t *truncator) cheapSpillBudget(diskFull bool) *int64 {
 	if t.timed.draining && !diskFull {
 		return new(int64)

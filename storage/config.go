@@ -57,7 +57,7 @@ func (c StateConfig) Validate() error {
 	return errors.Join(errs...)
 }
 
-// ValidateStore checks the settings that both stores have.
+// ValidateStore checks the settings that the log and the state have in common.
 func ValidateStore(dir string, logger *slog.Logger) (errs check.Faults) {
 	errs.AddIf(dir == "", "dir: must not be empty")
 	errs.AddIf(logger == nil, "logger: must not be nil")

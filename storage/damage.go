@@ -155,7 +155,7 @@ func (w *damageWatcher) investigate(ctx context.Context, db *pebble.DB, o sstabl
 		if ctx.Err() != nil {
 			return
 		}
-		if isPassingError(err) { // a reader reports the table again, but compactions are paused
+		if isPassingError(err) { // a failed read will trigger this check again, but a failed compaction will not, because compactions are paused
 			if e.background {
 				_ = w.faults.Set(fmt.Errorf("check table %s: %w", t.path, err))
 			}
@@ -228,8 +228,8 @@ func (w *damageWatcher) report(g RaftGroupID, t suspectTable) {
 	w.onDamage(Damage{Group: g, Err: err})
 }
 
-// findDamagedGroups reads a table and returns the groups whose records are damaged. It returns none
-// if the table is intact, if the damage cannot be confined to particular groups, or after a passing error.
+// findDamagedGroups reads a table and returns the groups whose records are damaged. It returns no groups if the
+// table is intact, if the damage cannot be confined to particular groups, or after a transient error.
 func (w *damageWatcher) findDamagedGroups(ctx context.Context, o sstable.ReaderOptions, t suspectTable) ([]RaftGroupID, error) {
 	within := w.overlappingGroups(t)
 	wholeTable := func(err error) ([]RaftGroupID, error) {

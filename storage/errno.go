@@ -21,8 +21,8 @@ func isSectorError(err error) bool {
 	return slices.ContainsFunc(sectorErrors, func(e error) bool { return errors.Is(err, e) })
 }
 
-// isPassingError reports whether the system refused an operation for a reason that says nothing about
-// the data, such as a lack of memory or of file descriptors.
+// isPassingError reports whether err is a transient system error that does not indicate damaged data, such as a
+// lack of memory or of file descriptors.
 func isPassingError(err error) bool {
 	_, fromSystem := errors.AsType[syscall.Errno](err)
 	return fromSystem && !isSectorError(err) && !errors.Is(err, fs.ErrNotExist)

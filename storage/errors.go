@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// The errors of both stores.
+// Both the log and the state return these errors.
 var (
 	// ErrNotFound means that a key does not exist.
 	ErrNotFound = errors.New("not found")
@@ -35,7 +35,7 @@ var (
 	// ErrClosed is returned by every call after Close.
 	ErrClosed = errors.New("store closed")
 
-	ErrChecksum = errors.New("checksum mismatch") // this and the next two are causes of a CorruptError
+	ErrChecksum = errors.New("checksum mismatch") // a CorruptError may wrap this error or one of the next two
 	ErrLength   = errors.New("wrong length")
 	ErrMissing  = errors.New("record missing")
 )

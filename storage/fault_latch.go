@@ -34,7 +34,7 @@ type FaultRecorder interface {
 	FaultOr(err error) error
 }
 
-// NewFaultRecorder returns the recorder of a store. It calls fatal only after Arm.
+// NewFaultRecorder returns a FaultRecorder for the named store. The callback is disabled until Arm is called.
 func NewFaultRecorder(store string, log *slog.Logger, fatal func(error)) FaultRecorder {
 	return &faultLatch{store: store, log: log, fatal: fatal}
 }
@@ -61,8 +61,8 @@ func (f *faultLatch) FaultOr(err error) error {
 	return err
 }
 
-// Set records err as the fault and calls fatal, unless there already is a fault. It returns the
-// first fault.
+// Set records err as the store's fault and calls the fatal callback, unless a fault is already recorded. It
+// returns the first recorded fault.
 func (f *faultLatch) Set(err error) error {
 	err = fmt.Errorf("%w: %s: %w", ErrSync, f.store, err)
 	if f.first.Load() != nil || !f.first.CompareAndSwap(nil, &err) {

@@ -91,6 +91,6 @@ func TestFaultOfTheStateReachesItsOwner(t *testing.T) {
 	s, err := OpenState(c)
 	testkit.NoError(t, err)
 	_ = s.kv.(*pebbleKV).faults.Set(io.EOF)
-	_ = s.Close() // returns the fault
+	_ = s.Close() // Close returns the fault that the test has caused
 	testkit.Equal(t, "fatal errors", fmt.Sprint(told), "[write not durable: state: EOF]")
 }

@@ -53,7 +53,7 @@ func readLimited(fs FS, path string, limit int64) (string, error) {
 // folder, it only opens the folder.
 func SyncDir(dir string) error { return SyncDirOn(vfs.Default, dir) }
 
-// SyncDirOn is SyncDir on any file system.
+// SyncDirOn is like SyncDir, but uses the given file system.
 func SyncDirOn(fs FS, dir string) error {
 	d, err := fs.OpenDir(dir)
 	if err != nil {
@@ -97,12 +97,12 @@ func (e *FileError) Error() string { return e.Op + " " + e.Name + ": " + e.Err.E
 
 func (e *FileError) Unwrap() error { return e.Err }
 
-// MaxRemovalStep is the most that is freed at a time. A file system that discards freed blocks
-// delays all writes meanwhile: on ext4, by 10 ms for this size.
+// MaxRemovalStep is the maximum number of bytes to free at a time. A file system delays all writes while it
+// discards freed blocks. On ext4, this size causes a delay of 10 ms.
 const MaxRemovalStep = 16 << 20
 
-// ShrinkFile cuts step bytes off a file's end and returns its new size. It returns 0 if the file
-// should be removed instead. The first block stays, because a segment without its header counts as damaged.
+// ShrinkFile shortens a file by the given number of bytes, and returns the new size. It returns 0 if the file
+// should be removed instead. It keeps the first block, because a segment without its header counts as damaged.
 func ShrinkFile(path string, step int64) int64 {
 	info, err := os.Stat(path)
 	if err != nil || info.Size()-step <= BlockSize || os.Truncate(path, info.Size()-step) != nil {

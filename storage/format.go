@@ -10,7 +10,7 @@ import (
 // misread the new layout of keys or values.
 const (
 	LogFormat   = 2
-	StateFormat = 6 // also the format of entries, and of exports without packed payloads
+	StateFormat = 6 // this version also applies to entries, and to exports without packed payloads
 
 	// PackedStateFormat is the format of a state, an export or a backup that may hold packed payloads.
 	PackedStateFormat = 14
@@ -25,8 +25,8 @@ const (
 
 const formatFile = "FORMAT"
 
-// CheckFormat checks that dir holds the named store, in a version from oldest to newest. In a new
-// folder it writes the FORMAT file with the oldest version, durably and before any other file.
+// CheckFormat checks that dir holds the named store, with a format version in [oldest, newest]. In a new folder it
+// durably writes the FORMAT file with the oldest version, before any other file exists.
 func CheckFormat(fs FS, dir, name string, oldest, newest int) error {
 	if err := mkdirDurable(fs, dir); err != nil {
 		return err

@@ -30,7 +30,7 @@ func (f *FreeList[T]) Get() *T {
 	return b
 }
 
-// Put reports whether the list kept the batch.
+// Put offers a batch for reuse, and reports whether the list has kept it.
 func (f *FreeList[T]) Put(b *T) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -32,7 +32,7 @@ func filledLog(t *testing.T, kv storage.LogKV) *raftlog.Log {
 	return l
 }
 
-// The keys are those of docs/internals/log-format.md.
+// The next two functions build keys in the layout that docs/internals/log-format.md describes.
 
 func keyOfRecord(field byte) []byte { return []byte{2, 0, 0, 0, 1, field} }
 

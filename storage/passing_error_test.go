@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/storage/internal/disktest"
 )
 
-// Each read of an intact table fails in turn for lack of memory.
+// Each read of an intact table fails in turn with an out-of-memory error. The watcher must not report damage.
 func TestWatcherTakesNoPassingErrorForDamage(t *testing.T) {
 	p := newProbed(t, writtenState(t, 100))
 	shared := p.w.groupRanges
@@ -37,7 +37,7 @@ func TestBlobFileThatCannotBeReadForNowIsNotDamaged(t *testing.T) {
 	testkit.Equal(t, "cause, damage", []bool{errors.Is(err, syscall.ENOMEM), errors.Is(err, ErrCorrupt)}, []bool{true, false})
 }
 
-// The memory runs out while the blocks of a failed read are tried one by one.
+// After a failed read, each block is retried separately. A block whose retry fails for lack of memory must not count as lost.
 func TestBlockThatCannotBeReadForNowIsNotLost(t *testing.T) {
 	disk := disktest.NewSpyFS(t)
 	disktest.Write(t, disk, "1.sst", make([]byte, 100))

@@ -23,8 +23,8 @@ type pebbleKV struct {
 	closed        atomic.Bool
 	freeBatches   FreeList[pebbleBatch] // Pebble's own pool drops buffers over 1 MiB
 
-	releasePending atomic.Bool // deleteReleasedTables is scheduled
-	releaseMu      sync.Mutex  // held while it runs, and while db is closed
+	releasePending atomic.Bool // true while a call of deleteReleasedTables is scheduled
+	releaseMu      sync.Mutex  // prevents closing db while deleteReleasedTables runs
 
 	// Commits are close to a stall above these values.
 	busyMemTableBytes uint64

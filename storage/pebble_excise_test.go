@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/storage/internal/disktest"
 )
 
-// groupBoundaryOffset returns an offset in the table's block that has the end of group g and the start of the next.
+// groupBoundaryOffset returns an offset in the table block that contains both the end of group g and the start of the next group.
 func groupBoundaryOffset(t *testing.T, fs *vfs.MemFS, table string, g RaftGroupID) int {
 	t.Helper()
 	data, err := fs.UnsafeGetFileDataBuffer(table)

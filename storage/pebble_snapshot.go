@@ -61,19 +61,19 @@ func (s *rangeSnapshot) Close() error {
 	return err
 }
 
-// releaseDelay is the time from the end of a range snapshot until deleteReleasedTables runs. A busy
-// node has flushed by then, and frequent snapshots share one run.
+// releaseDelay is the time from closing a range snapshot until deleteReleasedTables runs. The delay lets a busy
+// node flush by itself first, and lets one call cover several snapshots.
 const releaseDelay = time.Second
 
-// deleteReleasedTables deletes the replaced tables that range snapshots were the last to hold. Pebble
-// (2.1.7, EventuallyFileOnlySnapshot.Close) only lists them as obsolete. It deletes them after the next
-// flush or compaction, and a node that is idle or has a full disk may never have one.
+// deleteReleasedTables deletes the replaced tables that were kept only for range snapshots that are now closed.
+// Pebble (2.1.7, EventuallyFileOnlySnapshot.Close) deletes such tables only after the next flush or compaction,
+// which may never happen on an idle node or a full disk.
 func (p *pebbleKV) deleteReleasedTables() {
 	p.releaseMu.Lock()
 	defer p.releaseMu.Unlock()
 	p.releasePending.Store(false)
 	if !p.closed.Load() && p.faults.Get() == nil && p.db.Metrics().Table.ObsoleteCount > 0 {
-		_, _ = p.db.AsyncFlush() // a failure becomes the store's fault
+		_, _ = p.db.AsyncFlush() // a failed flush is reported separately, as a fault of the store
 	}
 }
 

@@ -42,7 +42,7 @@ type pebbleStage struct {
 	done    bool
 	table   *sstable.Writer
 	summary stageSummary
-	// onRealDisk means that ShrinkFile can reach the tables.
+	// onRealDisk is true if the tables are on the real file system, which ShrinkFile requires.
 	onRealDisk bool
 }
 

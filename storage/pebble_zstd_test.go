@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// With cgo, Pebble's zstd is internal/pebblezstd.
+// In a build with cgo, Pebble uses internal/pebblezstd for zstd compression.
 func TestPebbleReadsItsZstdTables(t *testing.T) {
 	options := &pebble.Options{FS: vfs.NewMem()}
 	options.Levels[0].Compression = func() *sstable.CompressionProfile { return sstable.ZstdCompression }

@@ -18,36 +18,36 @@ const (
 	// readAheadFactor limits the bytes that are read ahead for each byte that is read. Without it, read-ahead
 	// would fill the disk's queue at once, because the first lanes of a backlog touch all pieces.
 	readAheadFactor = 4
-	// maxSmallRead is the longest read that counts. Longer ones are efficient by themselves.
+	// maxSmallRead is the size of the largest read that can trigger read-ahead. Larger reads are efficient without it.
 	maxSmallRead = ReadAheadBytes / 4
 	// readAheadMemory is the time without reads after which a file's pieces are read ahead again,
 	// for example for another consumer group.
 	readAheadMemory = time.Minute
 )
 
-// ReadAhead has the kernel read a piece of a file into the page cache once several small reads have
-// hit that piece. The lanes of a backlog are interleaved, so the kernel sees no sequential reads,
-// although all of the file is read in the end.
+// ReadAhead asks the kernel to load a piece of a file into the page cache after several small reads of that piece.
+// The kernel's own read-ahead does not help with a backlog: the whole file is read, but lane by lane instead of
+// sequentially.
 //
 // Each piece is requested once. So even if the page cache drops the pieces before they are used, the
 // waste is one pass over the file. The request is only a hint: damage elsewhere in a piece fails no
 // read. A store has one ReadAhead, which is safe for concurrent use.
 type ReadAhead struct {
 	mu     sync.Mutex
-	credit int64 // the bytes that may be requested now
+	credit int64 // the number of bytes that may be read ahead now
 }
 
 // FilePieces counts the reads in the pieces of one file. ReadAhead.mu guards it.
 type FilePieces struct {
-	reads    map[int64]int // by the offset of the piece; negative once it was requested
+	reads    map[int64]int // the read count per piece offset; negative once the piece has been read ahead
 	lastRead time.Time
 }
 
-// Observe counts a read of n bytes at off. Pieces are cut from the range [from, to) of the file.
+// Observe counts a read of n bytes at the given offset. Any read-ahead stays within the range [from, to) of the file.
 func (r *ReadAhead) Observe(file vfs.File, pieces *FilePieces, off int64, n int, from, to int64) {
 	piece := off - (off-from)%ReadAheadBytes
 	if size := min(ReadAheadBytes, to-piece); n <= maxSmallRead && size > 0 && r.isDue(pieces, piece, size, n) {
-		_ = file.Prefetch(piece, size) // the reads themselves report errors
+		_ = file.Prefetch(piece, size) // ignore the error, because the actual reads report any disk error
 	}
 }
 

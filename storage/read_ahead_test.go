@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/storage/raftlog"
 )
 
-// hintFS models a page cache that only hints fill. It refuses each hint, which must fail no read.
+// hintFS simulates a page cache that only Prefetch calls (hints) fill. Each hint returns an error, which must not make any read fail.
 type hintFS struct {
 	vfs.FS
 	mu                  sync.Mutex
@@ -44,7 +44,7 @@ func (fs *hintFS) wrap(f vfs.File, err error) (vfs.File, error) {
 	return &hintFile{File: f, fs: fs}, nil
 }
 
-// take returns and resets the reads that no hint has covered, and the bytes of the hints.
+// take returns the number of reads that no hint covered and the number of hinted bytes, and resets both counters.
 func (fs *hintFS) take() (misses, hintedBytes int64) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -70,7 +70,7 @@ func (f *hintFile) ReadAt(p []byte, off int64) (int, error) {
 
 const backlogPackets, backlogPacketBytes, backlogLanes = 400, 10_000, 50
 
-// readBacklog reads lane by lane. The lanes take turns in the files.
+// readBacklog reads all packets of one lane before the next lane. In the files, the lanes' packets are interleaved.
 func readBacklog(t *testing.T, fs *hintFS, read func(packet int)) {
 	t.Helper()
 	fs.take()
@@ -90,7 +90,7 @@ func readBacklog(t *testing.T, fs *hintFS, read func(packet int)) {
 }
 
 func TestBacklogInTheLogIsReadAhead(t *testing.T) {
-	// Large entries alternate with those of a partition that is not read.
+	// In the second case, large entries alternate with the entries of another partition, which is not read.
 	for _, c := range []struct{ perEntry, groups int }{{1, 1}, {40, 2}} {
 		fs, cfg := &hintFS{FS: vfs.NewMem()}, raftlog.DefaultLogConfig("log")
 		cfg.FS, cfg.Logger = fs, slog.New(slog.DiscardHandler)

@@ -242,7 +242,7 @@ func FileHasLostBlock(f vfs.File, off, n int64) bool {
 	return ok && p.hasLostBlock(off, n)
 }
 
-// SegmentSuffix ends the names of the log's segment files.
+// SegmentSuffix is the file name extension of the log's segment files.
 const SegmentSuffix = ".seg"
 
 // BlockSize is the unit and alignment of writes. Every disk accepts it for direct IO.

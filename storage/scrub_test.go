@@ -136,7 +136,7 @@ func TestScrubOfTheStateWaitsForOlderReaders(t *testing.T) {
 	}
 }
 
-// Nothing is written after the reader has ended, and newer readers overlap without a gap.
+// A scrub must finish when the readers that predate it are closed, even if a newer reader is open and nothing more is written.
 func TestScrubOfTheStateEndsWithItsOlderReaders(t *testing.T) {
 	fs := vfs.NewMem()
 	s, _ := stateOn(t, fs)
@@ -155,7 +155,7 @@ func TestScrubOfTheStateEndsWithItsOlderReaders(t *testing.T) {
 	testkit.Equal(t, "found", fmt.Sprint(disktest.FilesWithSecret(t, fs, "state")), "[]")
 }
 
-// A full disk gets no write that would make Pebble delete the table.
+// The table must be deleted without further writes, because a node with a full disk writes nothing.
 func TestCompactedTableLeavesTheDiskAfterItsLastReader(t *testing.T) {
 	fs := vfs.NewMem()
 	s, _ := stateOn(t, fs)

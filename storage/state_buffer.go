@@ -99,8 +99,8 @@ func (b *writeBuffer) releaseMemory() {
 	}
 }
 
-// get looks a key up in both tables. If they know the key, it returns a copy of the value, or
-// ErrNotFound for a deleted key. The caller holds mu.
+// get looks up a key in both tables. If either table has the key, get returns a copy of the value, or ErrNotFound
+// for a deleted key. The caller holds mu.
 func (b *writeBuffer) get(key []byte) (value []byte, known bool, err error) {
 	if len(b.active.records) == 0 && b.draining == nil {
 		return nil, false, nil

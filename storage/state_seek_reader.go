@@ -38,7 +38,7 @@ func (n *SeekReader) refreshIter(b *writeBuffer) error {
 	return nil
 }
 
-// PrefixEnd returns the smallest key above all keys with this prefix, in new memory, or nil if there is none.
+// PrefixEnd returns the smallest key above all keys with this prefix, or nil if no such key exists. The result is a new slice.
 func PrefixEnd(prefix []byte) []byte {
 	k := bytes.Clone(prefix)
 	for i := len(k) - 1; i >= 0; i-- {

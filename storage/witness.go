@@ -35,7 +35,7 @@ type SyncWitness struct {
 
 const witnessSize = 8 + 4
 
-// OpenWitness opens or creates a folder's witness. Its number is zero if the file is new or torn.
+// OpenWitness opens or creates a folder's witness file. The recorded sequence number is zero if the file is new or torn.
 func OpenWitness(fs FS, dir string) (*SyncWitness, error) {
 	f, err := fs.OpenReadWrite(fs.PathJoin(dir, WitnessFile), vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -53,7 +53,7 @@ func OpenWitness(fs FS, dir string) (*SyncWitness, error) {
 	return w, nil
 }
 
-// Record raises the number to seq. Calls may arrive out of order.
+// Record raises the recorded sequence number to seq. Calls may arrive out of order.
 func (w *SyncWitness) Record(seq uint64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Rates are in bytes per second. A packet counts as its size plus packetCostBytes, because a small
-// one costs CPU time rather than bytes.
+// Rates are in bytes per second. A packet counts as its size plus packetCostBytes, because even a small packet
+// costs CPU time.
 const (
 	packetCostBytes  = 4 << 10
 	minBacklogRate   = 4 << 20
@@ -19,7 +19,7 @@ const (
 	// because they have the same cause.
 	backlogRateCut = 0.7
 	backlogCutGap  = 50 * time.Millisecond
-	// backlogDoublingTime is how long the rate takes to double. The rate grows only while it delays packets.
+	// backlogDoublingTime is how long the backlog's rate limit takes to double. The limit grows only while it delays packets.
 	backlogDoublingTime = 4 * time.Second
 )
 
@@ -45,8 +45,8 @@ const (
 
 func isProbing(now time.Duration) bool { return now%probeInterval < probeTime }
 
-// BacklogPacer makes the delivery of a backlog give way to new packets (ADR 0052). Workers that are
-// fast enough would otherwise fill the node's CPU and disk, and each receipt would queue behind them.
+// BacklogPacer slows the delivery of a backlog so that new packets are not delayed (ADR 0052). Without it, fast
+// workers would saturate the node's CPU and disk, and publishers would wait longer for receipts.
 //
 // It sets the rate at which each consumer group gets old packets from this node. A slow receipt cuts
 // the rate, which otherwise grows. Without new packets there is no limit. It is safe for concurrent
@@ -57,9 +57,9 @@ type BacklogPacer struct {
 	mu                   sync.Mutex
 	rate                 float64
 	cutAt                time.Duration
-	receiptAt, backlogAt time.Duration // the last receipt, and the last step of a backlog
+	receiptAt, backlogAt time.Duration // the times of the last receipt and of the last backlog step
 	usualPeak            float64       // a moving average of the peaks, in nanoseconds
-	arrivalRate          float64       // a moving average over about a second, as of receiptAt
+	arrivalRate          float64       // the rate of new packets, averaged over about a second before receiptAt
 	period               receiptPeriod
 }
 
@@ -76,7 +76,7 @@ func NewBacklogPacer(now func() time.Duration) *BacklogPacer {
 	return &BacklogPacer{now: now, rate: startBacklogRate, receiptAt: never, backlogAt: never}
 }
 
-// ObserveReceipts reports the receipts of one entry, and the time that its first packet has waited.
+// ObserveReceipts records the receipts of one entry, and how long the entry's first packet waited for its receipt.
 func (p *BacklogPacer) ObserveReceipts(packets, bytes int, took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,8 +113,8 @@ func (p *BacklogPacer) learnUsual(now, took time.Duration) {
 
 func backlogCost(packets, bytes int) int { return bytes + packets*packetCostBytes }
 
-// One Take hands out one step: as much as the rate allows in backlogStepTime, and at least minStepCost. Steps are small
-// because a new packet may have to wait for a whole step.
+// A step is the part of a backlog that one Take delivers: the rate times backlogStepTime, and at least
+// minStepCost. Steps are small because a new packet may have to wait for a whole step.
 const (
 	backlogStepTime = 2 * time.Millisecond
 	minStepCost     = 64 << 10
@@ -138,7 +138,7 @@ func (p *BacklogPacer) allowedRate(now time.Duration) float64 {
 	return p.rate + arrivalFactor*p.arrivalRate
 }
 
-// maxBacklogWait bounds the wait of one Take, which also delays the answers to the worker.
+// maxBacklogWait limits how long one Take waits, because that wait also delays the replies to the worker.
 const maxBacklogWait = 100 * time.Millisecond
 
 // reserve records a step of a group, and returns the time until the step may start. The step's cost delays only later

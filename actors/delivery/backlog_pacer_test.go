@@ -20,7 +20,7 @@ func withPacer(t *testing.T, f func(t *testing.T, d *deliveryHarness, pacer *Bac
 	}, func(t *testing.T, d *deliveryHarness) { f(t, d, pacer) })
 }
 
-// withBacklog is withPacer with packets that cost about 16 MiB.
+// withBacklog is like withPacer, but first publishes a backlog whose total cost is about 16 MiB.
 func withBacklog(t *testing.T, f func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer)) {
 	t.Helper()
 	withPacer(t, func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer) {
@@ -75,7 +75,7 @@ func TestBacklogGivesWayOnlyToNewPackets(t *testing.T) {
 	}
 }
 
-// A modelled node answers in its usual time until a backlog exceeds the capacity that is left.
+// The test simulates a node whose receipts become slow when the backlog's delivery rate exceeds the node's spare capacity.
 func TestBacklogRateFindsTheSpareCapacity(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
@@ -87,7 +87,7 @@ func TestBacklogRateFindsTheSpareCapacity(t *testing.T) {
 		var rate, delivered float64
 		slow, receipts := 0, 0
 		for ; now < 2*time.Minute; now += 2 * ms {
-			rate *= 0.98 // over the last 0.1 s
+			rate *= 0.98 // a moving average over about 0.1 s
 			took := c.before
 			for now > 5*time.Second && readyAt <= now+2*ms {
 				cost := pacer.stepCost()
@@ -113,7 +113,7 @@ func TestBacklogRateFindsTheSpareCapacity(t *testing.T) {
 	}
 }
 
-// Packets are not handed out before their wait is over, so a worker that leaves meanwhile does not hold them.
+// Packets stay queued while the pacer delays them, so a worker that disconnects during the delay does not hold them.
 func TestWorkerLeavesWhileItsBacklogWaits(t *testing.T) {
 	withBacklog(t, func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer) {
 		actorstest.Pass(time.Minute)
@@ -128,7 +128,7 @@ func TestWorkerLeavesWhileItsBacklogWaits(t *testing.T) {
 	})
 }
 
-// Settlements extend a long lease, but not the leases that wait behind it.
+// While a large lease is delivered slowly, the leases that are queued behind it must not expire.
 func TestLongLeaseOfABacklogLetsNoOtherExpire(t *testing.T) {
 	withPacer(t, func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer) {
 		d.update(func(c *repository.GroupConfig) { c.MaxBatch = 1024 })

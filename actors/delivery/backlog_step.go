@@ -20,7 +20,7 @@ func (h *Connection) awaitBacklogStep(limit, maxBytes int) int {
 		return limit
 	}
 	step := backlogStep{pacer: pacer, oldMs: g.service.cfg.NowMs() - backlogAge.Milliseconds(), maxPackets: limit, maxBytes: maxBytes}
-	if h.pull { // a pull takes its packets at once, and would release the rest
+	if h.pull { // do not split a pull into steps, because a pull releases the packets that it does not take at once
 		step.maxCost = math.MaxInt
 	}
 	step.measure(h.s)
@@ -37,7 +37,7 @@ func (h *Connection) awaitBacklogStep(limit, maxBytes int) int {
 	return step.packets
 }
 
-// backlogStep is the front of a session's queue that one Take hands out. Only old packets have a cost.
+// backlogStep measures the queued packets that one Take delivers. Only old packets count towards its cost.
 type backlogStep struct {
 	pacer *BacklogPacer
 	oldMs int64 // packets that were accepted before this log time are old

@@ -17,12 +17,12 @@ import (
 //
 // How a limited group gets a packet:
 //
-//  1. A session with credit picks a lane, and reserves share for the grant (session_limits.go). If there is
-//     enough, nothing else happens.
+//  1. A session with credit picks a lane, and reserves share for the grant (session_limits.go). If the partition
+//     has enough share, the remaining steps are skipped.
 //  2. Otherwise the lane waits, and the group's window is blocked: it shows no lanes, so the sessions sleep.
 //     A lane of another priority replaces it if that priority has the turn (borrower_turns.go).
 //  3. run sends the need to the leader of the group's home (borrower_call.go), where the lender queues it
-//     (lender.go). The call stays open until there is news.
+//     (lender.go). The call stays open until the lender's answer changes.
 //  4. The lender lowers the caps of the other partitions, which give back their unused share. It then lends
 //     that share, and answers.
 //  5. run applies the loan, and opens the window. The lane that waited is picked first.
@@ -32,24 +32,24 @@ import (
 type borrower struct {
 	pl      *partitionLeader
 	group   repository.GroupID
-	ctx     context.Context // ends with the term
+	ctx     context.Context // cancelled when the term ends
 	wakeup  chan struct{}
 	inForce atomic.Bool // the group had a limit or a hold at the last check
 
-	mu        sync.Mutex // may be taken in a View or under pl.mu
+	mu        sync.Mutex // may be locked inside Partition.View, or while pl.mu is held
 	core      *lease.Borrower
 	waitSince time.Duration // when the waiting lane was refused
 	held      bool          // the group is held, so no share is requested and the home sends no verdict
 	running   bool
 	woken     bool            // wake was called since the current step began
-	mustCall  bool            // the home may not know the loan
-	spread    repository.Hold // the newest hold that this or another partition has begun to spread
+	mustCall  bool            // true if the home may not know the loan's current state
+	spread    repository.Hold // the newest group hold that any partition has begun to send to the others
 }
 
 const (
-	// verdictWait bounds how long sessions keep their credit for a blocked window while the home is silent.
+	// verdictWait limits how long sessions keep their credit for a blocked window while the group's home has not answered.
 	verdictWait = time.Second
-	// recheckHead is how often the cost of a waiting lane is read again. Its packet may have been withdrawn.
+	// recheckHead is how often the cost of a waiting lane is read again, because the lane's first packet may have been withdrawn.
 	recheckHead = time.Second
 )
 
@@ -110,17 +110,17 @@ func (b *borrower) wake() {
 	}
 }
 
-// borrowStep is what the borrower does next.
+// borrowStep describes the borrower's next action.
 type borrowStep struct {
 	giveBack bool
 	keep     repository.Amount
 	request  lease.ShareRequest
 	wait     time.Duration
-	excess   bool // the share is above a limit that this partition knows
+	excess   bool // true if the share exceeds a limit in this partition's copy of the settings
 	idle     bool // there is no share, and no lane waits
 }
 
-// run gives back share and calls the home, until there is nothing left to do.
+// run returns unused share and sends requests to the group's home, until the borrower is idle.
 func (b *borrower) run() {
 	call := homeCall{b: b}
 	defer call.stop()
@@ -143,7 +143,7 @@ func (b *borrower) run() {
 			b.core.GaveBack()
 			b.mustCall = true
 			b.mu.Unlock()
-			if step.excess { // while a changed limit spreads, the home would lend the same share again at once
+			if step.excess { // pause, because a home that still has the old limit would lend the same share again at once
 				cadence.Sleep(b.ctx, repeatDelay)
 			}
 			if err == nil {
@@ -168,7 +168,7 @@ func (b *borrower) run() {
 	}
 }
 
-// plan passes the applied state and the home's latest answer to the core.
+// plan computes the next step from the applied state and the home's latest answer.
 func (b *borrower) plan(call *homeCall, ready bool) (step borrowStep, err error) {
 	var hold repository.Hold
 	now, nowMs := b.pl.service.mono(), b.pl.service.cfg.NowMs()
@@ -217,7 +217,7 @@ func (b *borrower) rest(call *homeCall, q *lease.ShareRequest) bool {
 	return true
 }
 
-// propose blocks until the command has ended.
+// propose proposes a borrow command, and blocks until the command is applied or fails.
 func (b *borrower) propose(x *repository.Borrow) error {
 	return b.pl.await(b.ctx, func(e *repository.EntryBuilder) { e.AddBorrow(x) })
 }
@@ -269,10 +269,10 @@ func (b *borrower) updateWindow() {
 	}
 	reroute, grown := w.blocked && !blocked && w.g.variants.route.Load() != nil, 0
 	if w.blocked != blocked {
-		if w.blocked = blocked; reroute { // the next page brings the variant's other lanes
+		if w.blocked = blocked; reroute { // the variant's lanes are reloaded from the ready index
 			w.clearVariantLanes()
 			if served != "" {
-				w.routeToVariant(served, repository.PriorityHigh) // so that it is picked first
+				w.routeToVariant(served, repository.PriorityHigh) // high priority, so that the served lane is picked first
 			}
 			w.WakeAt(pl.service.cfg.NowMs())
 		}
@@ -283,10 +283,10 @@ func (b *borrower) updateWindow() {
 	if reroute {
 		pl.wake()
 	}
-	w.g.wake(grown) // before the window counts as decided, as in markLoaded
+	w.g.wake(grown) // wake the sessions before w.undecided is cleared, as markLoaded does
 	if decided {
 		pl.mu.Lock()
-		w.undecided.Store(w.blocked && !blocked) // a session has been refused again
+		w.undecided.Store(w.blocked && !blocked) // true if a session has blocked the window again meanwhile
 		pl.mu.Unlock()
 		w.g.wake(wakeAll)
 	}

@@ -28,11 +28,11 @@ type homeCall struct {
 	b        *borrower
 	sent     lease.ShareRequest
 	sentAt   time.Duration
-	results  chan homeResult // nil: no call is open
+	results  chan homeResult // nil if no call is open
 	cancel   context.CancelFunc
 	calls    sync.WaitGroup
 	answered bool               // the last request has been answered
-	answer   *lease.ShareAnswer // an answer whose loan is applied, but which the core has not received yet
+	answer   *lease.ShareAnswer // the home's answer, kept from when its loan is applied until the core receives it
 }
 
 type homeResult struct {
@@ -75,7 +75,7 @@ func (pl *partitionLeader) nextRequest() (term, number uint64) {
 	return pl.term, pl.requests
 }
 
-// receive applies the loan of an answer. After an error, the request is sent again.
+// receive applies the loan in the home's answer. After an error, the request is sent again.
 func (c *homeCall) receive(x homeResult) {
 	c.results = nil
 	if x.err == nil && lease.HasNews(&x.answer.Loan, &c.sent.Loan) {
@@ -94,7 +94,7 @@ func (c *homeCall) takeAnswer() (x *lease.ShareAnswer) {
 	return x
 }
 
-// acknowledged reports whether the home knows the loan of q.
+// acknowledged reports whether the home has answered a final request with the same loan as q.
 func (c *homeCall) acknowledged(q *lease.ShareRequest) bool {
 	return c.answered && c.sent.Last && c.sent.Loan == q.Loan
 }
@@ -167,7 +167,7 @@ func (pl *partitionLeader) limitsChanged(id repository.GroupID) {
 	}
 }
 
-// holdStarted is called when a settlement has held the group in this partition.
+// holdStarted is called when a settlement in this partition has started a group hold.
 func (pl *partitionLeader) holdStarted(id repository.GroupID) {
 	pl.limitsChanged(id)
 	if g := pl.service.knownGroup(id); g != nil {
@@ -175,7 +175,7 @@ func (pl *partitionLeader) holdStarted(id repository.GroupID) {
 	}
 }
 
-// noteSpread records that another partition spreads the hold.
+// noteSpread records that another partition is already sending this hold to all partitions.
 func (b *borrower) noteSpread(h repository.Hold) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

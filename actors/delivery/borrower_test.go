@@ -18,8 +18,8 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// withLimits runs f with the limited group "g" in eight partitions. A call between them takes callTime,
-// and so does each command that moves share.
+// withLimits runs f with eight partitions and a group "g" that has limits. callTime is the latency of calls
+// between partitions, and of commands that move share.
 func withLimits(t *testing.T, callTime time.Duration, limits func(*repository.GroupConfig), f func(t *testing.T, d *deliveryHarness)) {
 	t.Helper()
 	withDelivery(t, func(s *harnessSettings) {
@@ -63,7 +63,7 @@ func (d *deliveryHarness) limitedBy(repo string) string {
 	return limit
 }
 
-// timedDelivery is a delivery, and when the worker took it.
+// timedDelivery is a delivery with the time at which the worker received it.
 type timedDelivery struct {
 	Delivery
 	at time.Time
@@ -85,7 +85,7 @@ func (w *testWorker) workFor(d time.Duration) (log []timedDelivery) {
 	}
 }
 
-// busiestWindow returns the most deliveries within any period.
+// busiestWindow returns the highest number of deliveries in any interval of the given length.
 func busiestWindow(log []timedDelivery, period time.Duration) (most int) {
 	first := 0
 	for i := range log {
@@ -187,11 +187,11 @@ func TestSlotsMoveBetweenPartitionsInTurn(t *testing.T) {
 }
 
 func TestExpensivePacketKeepsItsTurn(t *testing.T) {
-	for _, partition := range []repository.PartitionID{0, 5} { // with cheap packets, and without
+	for _, partition := range []repository.PartitionID{0, 5} { // partition 0 also has cheap packets, and partition 5 has none
 		withLimits(t, time.Millisecond, func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 100, 10_000 }, func(t *testing.T, d *deliveryHarness) {
 			workers := []*testWorker{d.open(SessionConfig{Credit: 2}), d.open(SessionConfig{Credit: 2})}
 			others := make(chan []timedDelivery, 1)
-			for i := range 10 { // so that the charges leave the window one by one
+			for i := range 10 { // send one packet per second, so that their charges expire one by one
 				d.sendCost(d.reposIn(repository.PartitionID(i%3), 4)[i/3], 10, 1)
 				actorstest.Pass(time.Second)
 				workers[0].allDone(workers[0].atOnce())
@@ -257,7 +257,7 @@ func TestPullWithoutWaitGetsItsPacket(t *testing.T) {
 	}
 }
 
-// The other partitions get the whole limit, although a partition's leader changed while it had all of it.
+// A partition's leader changes while the partition has borrowed the whole limit. The other partitions must still get that share.
 func TestNewLeaderGivesBackShare(t *testing.T) {
 	withLimits(t, time.Millisecond, perMinute(10), func(t *testing.T, d *deliveryHarness) {
 		w, first := d.open(SessionConfig{Credit: 10}), d.reposIn(3, 1)[0]
@@ -343,7 +343,7 @@ func TestMaxInFlightCapsTheDemand(t *testing.T) {
 	})
 }
 
-// All three limits hold, and the tightest is used, while leaders change and commands are refused.
+// While leaders change and commands are refused, the group must stay within all three limits and nearly reach the tightest limit.
 func TestLimitsTogetherAmongFaults(t *testing.T) {
 	const rate, budget, slots, minutes = 50, 40_000, 4, 10
 	for seed := range uint64(2) {
@@ -354,12 +354,12 @@ func TestLimitsTogetherAmongFaults(t *testing.T) {
 			for i := range 600 {
 				d.sendCost(fmt.Sprint("r", i%20), 100+random.Uint32N(1000+1500*uint32(seed%2)), 1)
 			}
-			var log, running []timedDelivery // for running deliveries, the field at is when the work ends
+			var log, running []timedDelivery // for a running delivery, timedDelivery.at is the end of its work
 			w, spent := d.open(SessionConfig{Worker: "w", Credit: 6}), uint32(0)
 			for end := time.Now().Add(minutes * time.Minute); time.Now().Before(end); <-time.After(100 * time.Millisecond) {
 				for _, x := range w.Take(10, nil) {
 					if slices.ContainsFunc(running, func(y timedDelivery) bool { return y.Repo == x.Repo }) {
-						continue // the entry node would drop it
+						continue // skip a repeated delivery, as a real entry node does
 					}
 					log, spent = append(log, timedDelivery{x, time.Now()}), spent+wire.CostOf(x.Packet)
 					running = append(running, timedDelivery{x, time.Now().Add(time.Duration(random.IntN(3000)) * time.Millisecond)})
@@ -393,7 +393,7 @@ func TestLimitsTogetherAmongFaults(t *testing.T) {
 					t.Fatalf("seed %d: %d packets that cost %d in a minute", seed, n, cost)
 				}
 			}
-			if len(log)*10 < 9*rate*minutes && spent*10 < 9*budget*minutes { // a part is saved up for the next packet
+			if len(log)*10 < 9*rate*minutes && spent*10 < 9*budget*minutes { // 90 % is enough, because some share is reserved for the next packet
 				t.Fatalf("seed %d: only %d packets that cost %d", seed, len(log), spent)
 			}
 		})

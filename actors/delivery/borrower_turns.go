@@ -25,7 +25,7 @@ func (b *borrower) chooseWaiting() (changed, ready bool) {
 		ready = w.blocked || len(w.variantLanes.names) > 0 || fronts.Repos != [repository.Priorities]string{}
 	}
 	pl.mu.Unlock()
-	_ = pl.partition.View(func(m *repository.View) error { // plan gets the same error
+	_ = pl.partition.View(func(m *repository.View) error { // ignore the error, because borrower.plan gets it too
 		a, _ := m.Allowance(b.group, pl.service.cfg.NowMs())
 		b.mu.Lock()
 		defer b.mu.Unlock()

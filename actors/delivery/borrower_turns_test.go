@@ -13,8 +13,8 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// sendPriority sends one packet to each of n repositories in the given partitions. Their names begin with the
-// letter of their priority.
+// sendPriority sends one packet to each of n repositories in the given partitions. Each repository's name begins
+// with the first letter of the priority.
 func (d *deliveryHarness) sendPriority(letter string, n int, partitions string) {
 	var list [][]byte
 	for i := 0; len(list) < n; i++ {
@@ -25,15 +25,15 @@ func (d *deliveryHarness) sendPriority(letter string, n int, partitions string) 
 	d.publish(list...)
 }
 
-// slowWorker needs the same time for each packet.
+// slowWorker is a test worker that takes a fixed time to process each packet.
 type slowWorker struct {
 	*testWorker
 	each    time.Duration
-	cost    *uint32         // reported with each settlement
-	running []timedDelivery // the field at is when the work ends
+	cost    *uint32         // the cost that the worker reports with each settlement
+	running []timedDelivery // timedDelivery.at is the time at which the work ends
 }
 
-// priorities returns the letters of the next n packets that the worker starts.
+// priorities returns the priorities of the next n packets that the worker starts, one letter per packet.
 func (w *slowWorker) priorities(t *testing.T, n int) (letters string) {
 	for stalled := time.After(time.Hour); len(letters) < n; {
 		var finished <-chan time.Time
@@ -59,7 +59,7 @@ func (w *slowWorker) priorities(t *testing.T, n int) (letters string) {
 
 const allPartitions = "01234567"
 
-// underEachLimit runs f with a worker that has begun a backlog of low priority.
+// underEachLimit runs f once for each kind of limit, with a worker that is processing a low-priority backlog.
 func underEachLimit(t *testing.T, lowIn string, f func(t *testing.T, d *deliveryHarness, w *slowWorker)) {
 	slots := func(n uint64) func(*repository.GroupConfig) {
 		return func(c *repository.GroupConfig) { c.MaxInFlight = n }
@@ -93,7 +93,7 @@ func underEachLimit(t *testing.T, lowIn string, f func(t *testing.T, d *delivery
 func TestUrgentPacketOvertakesUnderALimit(t *testing.T) {
 	underEachLimit(t, allPartitions, func(t *testing.T, d *deliveryHarness, w *slowWorker) {
 		d.sendPriority("h", 1, "3")
-		if got := w.priorities(t, 16); !strings.Contains(got, "h") { // some were granted or had share already
+		if got := w.priorities(t, 16); !strings.Contains(got, "h") { // low-priority packets that already have a grant or share may be first
 			t.Fatalf("the next packets are %s", got)
 		}
 	})
@@ -106,7 +106,7 @@ func TestPrioritiesShareALimit(t *testing.T) {
 				d.sendPriority("h", 300, in[0])
 				d.sendPriority("n", 200, in[1])
 				w.priorities(t, 30)
-				got := w.priorities(t, 210) // ideally 160, 40 and 10; in the last layout, normal and low may get up to twice their part
+				got := w.priorities(t, 210) // ideally 160 high, 40 normal and 10 low; in the last layout, normal and low may get twice as many
 				if h, n, l := strings.Count(got, "h"), strings.Count(got, "n"), strings.Count(got, "l"); h < 105 || n < 15 || l < 3 || l > 40 {
 					t.Fatalf("%d high, %d normal and %d low: %s", h, n, l, got)
 				}
@@ -137,13 +137,13 @@ func TestLaneThatNeedsNoShareLeavesWhenItHasTheTurn(t *testing.T) {
 	withLimits(t, time.Millisecond, func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 10, 60_000 }, func(t *testing.T, d *deliveryHarness) {
 		d.sendPriority("l", 3, fmt.Sprint(d.partition("huge").ID()))
 		w := d.open(SessionConfig{Credit: 2})
-		testkit.Equal(t, "packets at once", len(w.workFor(20*time.Second)), 1) // longer than unused share is kept
+		testkit.Equal(t, "packets at once", len(w.workFor(20*time.Second)), 1) // 20 s is longer than a partition keeps unused share
 		d.publish(actorstest.Packet(wire.PacketFields{RepoID: "huge", Cost: 11, Priority: 1}))
 		testkit.Equal(t, "later packets", len(w.workFor(3*time.Minute)), 2)
 	})
 }
 
-// One partition holds the remaining rate and waits for the slot. The home reserves the slot for a second partition, which waits for rate.
+// Two partitions must not deadlock when one has the remaining rate and needs the in-flight slot, while the other has the slot and needs rate.
 func TestWaitingPartitionsDoNotKeepEachOthersShare(t *testing.T) {
 	for before := range 8 {
 		withLimits(t, time.Millisecond, func(c *repository.GroupConfig) {

@@ -28,7 +28,7 @@ type commandBatch struct {
 	touched         []*openLease
 	continued       []*openLease
 	spans           []timing.Span
-	wall            time.Time // see wallTime
+	wall            time.Time // the cached result of wallTime
 }
 
 // preferOwnRepos makes takeLane prefer the repositories that s owns under the sticky strategy.

@@ -24,7 +24,7 @@ type Config struct {
 	TakeBytes int
 	// Buffers, if not nil, provides the memory for the packets of Take.
 	Buffers BufferPool
-	// Backlog, if not nil, makes the delivery of old packets give way to new ones.
+	// Backlog, if not nil, slows the delivery of old packets so that new packets are not delayed.
 	Backlog *BacklogPacer
 	// MaxCredit bounds the packets that one session holds.
 	MaxCredit int
@@ -43,7 +43,7 @@ type Config struct {
 	Groups func() []string
 	// Namespaces names the namespaces in metrics and messages. It may be nil.
 	Namespaces namespace.Names
-	// Tracer gets the waits and settlements of traced packets. Nil means that nothing is traced.
+	// Tracer records spans for the waiting time and the settlement of traced packets. If it is nil, tracing is off.
 	Tracer timing.Tracer
 	// Workers returns the workers of all nodes by group, at least for the given groups of one namespace,
 	// to explain why a repository waits. The Service does not modify the result.

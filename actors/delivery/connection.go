@@ -16,15 +16,15 @@ type Connection struct {
 	done        chan struct{}
 	err         *refuse.Refusal // why it ended; set before done is closed
 	pull        bool
-	packed      bool            // see SessionConfig.Packed
-	hidesStarts bool            // see SessionConfig.HidesStarts
+	packed      bool            // copied from SessionConfig.Packed
+	hidesStarts bool            // copied from SessionConfig.HidesStarts
 	redelivered int             // packets that the worker held before, and gets again
 	holdRefusal *refuse.Refusal // why the redelivered packets are held back; guarded by s.mu
 	direct      bool            // the worker is connected to this node
 	released    bool            // the worker called Release; guarded by s.mu
 	silent      bool            // see markSilent; guarded by s.mu
 	variant     string
-	concurrency int // see SessionConfig.Concurrency
+	concurrency int // copied from SessionConfig.Concurrency
 }
 
 // Name is the session's name: the worker's, or a random one.

@@ -25,7 +25,7 @@ type consumerGroup struct {
 	readyLanes       atomic.Int64                        // lanes in all windows
 	readyByPriority  [repository.Priorities]atomic.Int64 // readyLanes by priority
 	turns            priorityTurns
-	nextPartition    [repository.Priorities]atomic.Uint32 // see pickLanes
+	nextPartition    [repository.Priorities]atomic.Uint32 // for each priority, the partition at which pickLanes starts
 	onDemandSessions atomic.Int32                         // connected sessions that are on-demand
 	usedMs           atomic.Int64                         // when the group last had a connected worker, on the monotonic clock
 
@@ -37,12 +37,12 @@ type consumerGroup struct {
 
 	stableWork, variantWork workCounters
 
-	nextBacklogStep time.Duration // see BacklogPacer.reserve
+	nextBacklogStep time.Duration // the earliest time of the group's next backlog step; guarded by BacklogPacer.mu
 
 	slowest  timing.Slowest
 	variants *variantRouter
 	limiter  groupLimiter
-	everHeld atomic.Bool // a hold has reached this node, so limit metrics are exported for the group
+	everHeld atomic.Bool // true once this node has seen a group hold; enables the group's limit metrics
 
 	mu        sync.Mutex
 	stickySet atomic.Pointer[stickyWorkers] // nil: must be rebuilt
@@ -119,8 +119,8 @@ func (g *consumerGroup) ensureWindows() {
 	}
 }
 
-// windowsLoaded reports whether the group's windows in all led partitions have been loaded; see
-// markLoaded. A blocked window also needs its home's answer. Only then does an empty window mean that no lane is ready.
+// windowsLoaded reports whether the group's ready windows are loaded in all partitions that this node leads. Until then, an empty
+// window may still have ready lanes. A window that a limit blocks counts as loaded only after the group's home has answered.
 func (g *consumerGroup) windowsLoaded() bool {
 	for i, pl := range g.service.leaders {
 		w := g.windows[i].Load()

@@ -23,7 +23,7 @@ func TestLeaseOfADeletedGroupFreesItsMemoryWhenItExpires(t *testing.T) {
 		}
 		d.service.ForgetGroup(id, false)
 		actorstest.Pass(time.Minute)
-		for range 3 { // a sync.Pool keeps its objects for two collections
+		for range 3 { // repeat, because a sync.Pool keeps its objects for two garbage collections
 			runtime.GC()
 		}
 		testkit.Equal(t, "the worker's connection is collected", connection.Value() == nil, true)

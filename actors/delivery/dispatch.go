@@ -110,9 +110,9 @@ func (s *session) candidate() lease.Candidate {
 	return lease.Candidate{Held: s.credit.Held(), Weight: s.weight}
 }
 
-// pickLanes moves up to want lanes into cb.picked. Each priority gets its share, which is spread
-// over the partitions. The first partition rotates with each pick of that priority. A counter that
-// other events advance too could keep skipping the same partitions.
+// pickLanes moves at most the requested number of lanes into cb.picked. It divides them among the priorities, and
+// then among the partitions. Each priority has its own counter that rotates the starting partition, because a
+// shared counter could skip the same partitions every time.
 func (g *consumerGroup) pickLanes(cb *commandBatch, want int) {
 	cb.priorityShares = g.splitByPriority(want, cb.priorityShares[:0])
 	for _, x := range cb.priorityShares {
@@ -154,7 +154,7 @@ func (g *consumerGroup) splitByPriority(want int, dst []lease.PriorityShare) []l
 	case 1:
 		return append(dst, lease.PriorityShare{Priority: only, Lanes: min(want, ready[only])})
 	}
-	if hasLimits(g.cfg.Load()) { // a limit may refuse all picked lanes, but only one turn can be refunded
+	if hasLimits(g.cfg.Load()) { // pick one lane, because keepTurn can restore only one turn if a limit refuses the lanes
 		want = 1
 	}
 	g.turns.mu.Lock()

@@ -1,5 +1,5 @@
-// Package delivery is a packet's way out of a node: it leases ready lanes to workers, and proposes
-// their settlements. It works on the partitions that this node leads.
+// Package delivery delivers packets to workers: it leases ready lanes to them, and proposes their settlements. It
+// works on the partitions that this node leads.
 //
 // Read the comment on session in session.go first; it follows a worker from its connection to its
 // last settlement. Then:

@@ -10,10 +10,10 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// workCounters count what a group's stable workers, or those of its variant, did since the last sample.
+// workCounters count the work since the last sample, either of a group's stable workers or of its variant's workers.
 type workCounters struct {
 	done, failed atomic.Uint64
-	busy         atomic.Int64 // nanoseconds
+	busy         atomic.Int64 // the processing time in nanoseconds
 }
 
 func (s *session) workCounters() *workCounters {
@@ -39,7 +39,7 @@ func (l *openLease) countWork(now time.Duration, settled []lease.LeasedPacket, k
 	}
 }
 
-// take resets the counters, and returns their rates over some seconds. It returns nil if there was no work.
+// take resets the counters, and returns their values divided by the elapsed seconds. It returns nil if there was no work.
 func (c *workCounters) take(seconds float32) *peerv1.SampledWork {
 	done, failed, busy := c.done.Swap(0), c.failed.Swap(0), time.Duration(c.busy.Swap(0))
 	if done == 0 && failed == 0 && busy == 0 {
@@ -56,9 +56,9 @@ type FlowSampler struct {
 	partitions []sampledPartition // indexed like d.leaders
 }
 
-// sampledPartition is a partition at the end of the last sample.
+// sampledPartition is the state of a partition at the end of the last sample.
 type sampledPartition struct {
-	term, applied uint64 // term is 0 if this node did not lead it
+	term, applied uint64 // term is 0 if this node did not lead the partition
 	groups        map[repository.GroupID]*sampledGroup
 }
 
@@ -67,7 +67,7 @@ type sampledGroup struct {
 	leases, repositories uint64
 }
 
-// flowSample collects a sample's groups.
+// flowSample collects the rates of each group during one call of Sample.
 type flowSample struct {
 	seconds float32
 	groups  map[repository.GroupID]*peerv1.SampledFlow
@@ -175,8 +175,8 @@ func (p *sampledPartition) update(x repository.GroupFlow, leases uint64, s *flow
 	return g
 }
 
-// countRepositories counts the ready and leased repositories. If that needs more than limit reads, or the group's
-// lanes are not indexed, it takes the number of packets, which is an upper bound.
+// countRepositories counts the ready and leased repositories. It uses the number of packets as an upper bound
+// instead if counting would exceed the limit on reads, or if the group's lanes are not indexed.
 func (g *sampledGroup) countRepositories(pl *partitionLeader, limit int) {
 	if g.repositories = g.Unsettled; limit == 0 || g.Unsettled <= g.leases {
 		return

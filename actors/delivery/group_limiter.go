@@ -10,15 +10,15 @@ import (
 	"github.com/waystation/waystation/internal/metric"
 )
 
-// groupLimiter paces a group's limit of packets per second on this node. The borrowers keep that limit
-// exactly, so each node may use the full rate. Below feature level 11 there are no loans, and each node
-// gets a share by the number of partitions that it leads. A session takes one token for each
-// packet before it picks lanes, and refunds the unused tokens. A session that gets none is
-// throttled until there are some.
+// groupLimiter paces a group's deliveries on this node to the group's limit of packets per second. A session takes
+// one token per packet before it picks lanes, and refunds unused tokens. A session that gets no token is throttled
+// until tokens are available. Each node may use the full rate, because the borrowers enforce the limit across the
+// cluster. Below feature level 11 there are no loans, so a node's rate is proportional to the number of partitions
+// that it leads.
 type groupLimiter struct {
 	g     *consumerGroup
 	limit atomic.Uint64 // packets per second in the whole cluster; 0: no limit
-	exact atomic.Bool   // the borrowers enforce the limit
+	exact atomic.Bool   // true if the borrowers enforce the limit across the cluster
 
 	mu        sync.Mutex // may be taken under the service's lock; no session or group lock is taken under it
 	bucket    tokenBucket
@@ -65,8 +65,8 @@ func (p *groupLimiter) recheck() {
 	}
 }
 
-// take takes up to want tokens for s; want may be 0. If no token is available, ok is false, and s is
-// throttled and will be woken.
+// take takes at most the requested number of tokens, which may be 0. If no token is available, ok is false, and
+// the session is throttled and will be woken later.
 func (p *groupLimiter) take(s *session, want int) (n int, ok bool) {
 	if p.limit.Load() == 0 {
 		return want, true

@@ -340,7 +340,7 @@ func (w *testWorker) atOnce() []Delivery {
 	return w.Take(1000, nil)
 }
 
-// fill publishes n packets to each of a number of repositories, with few entries.
+// fill publishes n packets to each of the given number of repositories. It batches the packets into few raft entries.
 func (d *deliveryHarness) fill(repos, n int) {
 	d.t.Helper()
 	for some := range slices.Chunk(numbered(repos), 500) {

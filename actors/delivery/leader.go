@@ -20,7 +20,7 @@ import (
 // leases (leader_leases.go) and renewals (renew.go). It exists for every partition, and runs one
 // goroutine during each term in which this node leads.
 type partitionLeader struct {
-	hasCharged atomic.Bool // a group has had a limit in force, which implies LevelCostly
+	hasCharged atomic.Bool // true once a group has had an active limit, which proves that the feature level is at least LevelCostly
 
 	service   *Service
 	partition Partition
@@ -56,7 +56,7 @@ type partitionLeader struct {
 	revoked          map[laneKey]revokedLease
 	earlyRevocations []repository.Revocation // applied while the leases were being loaded
 
-	termCtx   context.Context // ends with the term, like the borrowers and lenders
+	termCtx   context.Context // cancelled when the term ends, which stops the borrowers and lenders
 	cancel    context.CancelFunc
 	borrowers map[repository.GroupID]*borrower
 	lenders   map[repository.GroupID]*lender

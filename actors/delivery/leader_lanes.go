@@ -204,7 +204,7 @@ func (pl *partitionLeader) addLanes(events []repository.LaneEvent) {
 	}
 	pl.mu.Unlock()
 	for _, x := range pl.wakeBuf {
-		if x.blocked { // a new lane may be more urgent than the one that waits
+		if x.blocked { // a new lane may have a higher priority than the lane that waits for share
 			x.w.borrower.Load().wake()
 		}
 		if x.n > 0 && !x.w.g.isPaused() {

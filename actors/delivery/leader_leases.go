@@ -88,9 +88,9 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	return true
 }
 
-// adoptLease attaches a stored lease to its worker's session. It resumes the lease object of an
-// earlier term if the token is the same and the lease has not grown since. Otherwise it creates one,
-// whose unsettled packets are all delivered again.
+// adoptLease attaches a stored lease to its worker's session. It reuses the openLease of an earlier term if the
+// token is the same and the lease has not grown. Otherwise it creates a new openLease, and all unsettled packets
+// are delivered again.
 func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository.GroupID]repository.GroupConfig, former map[laneKey]*openLease, holds *leaseHolds) *openLease {
 	var res repository.GrantResult
 	err := pl.partition.View(func(m *repository.View) error {
@@ -234,7 +234,7 @@ func (pl *partitionLeader) removeLease(l *openLease) {
 	pl.deadlines.Remove(&l.deadline)
 	b := pl.borrowers[l.s.g.id]
 	pl.mu.Unlock()
-	if b != nil && b.inForce.Load() { // a slot, a trial or a refund may be free
+	if b != nil && b.inForce.Load() { // the end of the lease may have freed share of the group's limits
 		b.wake()
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// withFilters runs f at LevelManaged, without a group.
+// withFilters runs f at the feature level that allows filters. It creates no group.
 func withFilters(t *testing.T, f func(t *testing.T, d *deliveryHarness)) {
 	t.Helper()
 	actorstest.Bubble(t, func(t *testing.T) {

@@ -38,7 +38,7 @@ type openLease struct {
 	batch       lease.Batch[settleTicket]
 	laneHasMore bool // the lane had more packets than were granted
 	growth      growthState
-	growsFrom   time.Duration // the time of the grant's result, plus the time that the grant took
+	growsFrom   time.Duration // the earliest time to grow the lease: the end of its grant plus the grant's duration
 	redelivered bool
 	promisedMs  int64         // wall-clock time until which the worker may rely on the lease
 	settledAt   time.Duration // when packets were last settled
@@ -169,8 +169,8 @@ func (l *openLease) refundable(unstarted uint32) uint32 {
 	return 0
 }
 
-// expiry returns the command that ends an expired lease. It counts no attempt if none of its unsettled
-// packets was ever handed out.
+// expiry returns the command that ends an expired lease. The command counts an attempt only if the worker has
+// received at least one of the unsettled packets.
 func (l *openLease) expiry() repository.Settle {
 	l.mu.Lock()
 	defer l.mu.Unlock()

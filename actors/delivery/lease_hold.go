@@ -18,9 +18,9 @@ type leaseHold struct {
 	leaseHoldKey
 	conn   *Connection // the connection of a worker that reconnected, or nil
 	leases []*openLease
-	err    error // of the read barrier, or of the recharge
+	err    error // the error from the read barrier or from the recharge command
 
-	recharged bool // see recharge
+	recharged bool // true once the recharge command has been applied
 }
 
 type leaseHoldKey struct {

@@ -11,22 +11,22 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// arrivals says when the first and the last settlement of a step arrived, on the monotonic clock.
+// arrivals holds the monotonic arrival times of the first and the last settlement in one settle command (a step).
 type arrivals struct{ first, last time.Duration }
 
 func (a *arrivals) add(now time.Duration) { a.first, a.last = cmp.Or(a.first, now), now }
 
-// take returns the arrivals of the step that is proposed now.
+// take returns the arrival times for the step that is being proposed, and starts recording the next step.
 func (a *arrivals) take() arrivals {
 	taken := arrivals{cmp.Or(a.first, a.last), a.last}
 	a.first = 0
 	return taken
 }
 
-// leaseTiming is what a lease needs to time its packets' stages. The lease's mu guards it.
+// leaseTiming holds the data for measuring the stages of a lease's packets. openLease.mu guards it.
 type leaseTiming struct {
-	arrivals  arrivals      // of the next step
-	busyUntil time.Duration // when the previous step's last settlement arrived, and so when the worker began the next packet
+	arrivals  arrivals      // the arrival times of the settlements that are not proposed yet
+	busyUntil time.Duration // the arrival of the previous step's last settlement, used as the start of work on the next packet
 	traced    map[repository.Seq]*timing.Packet
 }
 
@@ -36,11 +36,11 @@ func (d *Service) inheritedTraceparent(settled []byte) string {
 		return ""
 	}
 	var p wire.Packet
-	_ = p.Parse(settled) // a stored packet is valid
+	_ = p.Parse(settled) // cannot fail, because a stored packet is valid
 	return string(p.Traceparent)
 }
 
-// wallTime returns one reading of the clock for the whole batch.
+// wallTime returns the wall-clock time. It reads the clock only once per batch.
 func (cb *commandBatch) wallTime() time.Time {
 	if cb.wall.IsZero() {
 		cb.wall = time.Now()
@@ -61,7 +61,7 @@ func (d *Service) SlowAttempts(selected func(id repository.GroupID, name string)
 	return byGroup
 }
 
-// traceHandouts records the wait of the traced packets among those that are handed out.
+// traceHandouts records the waiting time of each traced packet in the list.
 func traceHandouts(tracer timing.Tracer, list []handout) {
 	var p wire.Packet
 	for i := range list {
@@ -82,7 +82,7 @@ func traceHandouts(tracer timing.Tracer, list []handout) {
 		}
 		l.timing.traced[x.item.Seq] = traced
 		l.mu.Unlock()
-		if !x.redelivered { // its wait ended with the first delivery
+		if !x.redelivered { // a redelivered packet's wait already ended at its first delivery
 			span := l.span(timing.Wait, traced, &x.item)
 			span.Start, span.End = l.waitingSince(&x.item), time.Now()
 			tracer.Record(&span)
@@ -155,7 +155,7 @@ func (op *settleOp) timeSettled(cb *commandBatch, settled []lease.LeasedPacket, 
 	}
 }
 
-// timeExpired is timeSettled for the packet that an expiry has charged with an attempt.
+// timeExpired records the stage times of a packet whose attempt failed because its lease expired.
 func (op *settleOp) timeExpired(cb *commandBatch, now time.Duration) {
 	op.l.mu.Lock()
 	defer op.l.mu.Unlock()
@@ -168,7 +168,7 @@ func (op *settleOp) noteIfSlow(wall time.Time, it *lease.LeasedPacket, now time.
 	l := op.l
 	stored, commit, known := l.storedAt(it)
 	age := wall.Sub(stored)
-	if it.DeliveredAt == 0 || !l.s.g.slowest.Wants(commit+age, wall) { // 0: an earlier leader handed it out
+	if it.DeliveredAt == 0 || !l.s.g.slowest.Wants(commit+age, wall) { // DeliveredAt is 0 if an earlier leader delivered the packet
 		return
 	}
 	began := max(it.DeliveredAt, l.timing.busyUntil)
@@ -191,7 +191,7 @@ func (op *settleOp) outcomeOf(it *lease.LeasedPacket) timing.Outcome {
 	return timing.Retry
 }
 
-// recordSpans passes the spans that were made under locks to the tracer.
+// recordSpans passes the batch's spans to the tracer. They were collected while locks were held.
 func (cb *commandBatch) recordSpans() {
 	for i := range cb.spans {
 		cb.service.cfg.Tracer.Record(&cb.spans[i])

@@ -14,33 +14,33 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// lender answers the borrowers of a group during one term of the group's home. Its goroutine runs only
-// while partitions call. See borrower for the whole story.
+// lender answers the requests of a group's borrowers. It runs on the leader of the group's home partition, for one
+// term. Its goroutine runs only while partitions send requests. The comment on borrower describes the protocol.
 type lender struct {
 	pl     *partitionLeader
 	group  repository.GroupID
-	ctx    context.Context // ends with the term
+	ctx    context.Context // cancelled when the term ends
 	wakeup chan struct{}
 
 	// accounts caches View.Lender, which reads the loans of all partitions. Only run uses it.
 	accounts map[repository.PartitionID]repository.Lender
 
-	mu      sync.Mutex // may be taken in a View
+	mu      sync.Mutex // may be locked inside Partition.View
 	queue   lease.Lender
 	callers map[repository.PartitionID]*caller
 	running bool
 }
 
-// caller is a partition's latest call.
+// caller describes the latest Borrow call from one partition.
 type caller struct {
 	term, number uint64
 	at           time.Duration
 	last         bool
-	answer       chan lease.ShareAnswer // nil once it is answered
+	answer       chan lease.ShareAnswer // nil once the call is answered
 }
 
 const (
-	// auditEvery is how often a lender looks at the loans of all partitions.
+	// auditEvery is how often a lender checks the loans of all partitions.
 	auditEvery = time.Second
 	// callerExpiry is how long a partition keeps its place in the queue without a new call.
 	callerExpiry = callTimeout + time.Second
@@ -101,7 +101,7 @@ func (l *lender) put(p repository.PartitionID, q *lease.ShareRequest, c *caller)
 	return true
 }
 
-// run lends and answers, until no partition calls any more.
+// run proposes loans and answers requests, until no partition sends requests any more.
 func (l *lender) run() {
 	var proposed []repository.Lend
 	l.accounts = map[repository.PartitionID]repository.Lender{}
@@ -154,7 +154,7 @@ func (l *lender) plan() (lends []repository.Lend, wait time.Duration, err error)
 			wait = min(wait, time.Duration(left)*time.Millisecond)
 		}
 		home := lease.Home{Group: l.group, Limit: limitsOf(m, l.group), Free: own.Free, Overdrawn: own.Overdrawn}
-		for r, share := range own.Loan.Share() { // Lender.Free includes the partition's own debt
+		for r, share := range own.Loan.Share() { // subtract the home partition's own debt, which own.Free still includes
 			home.Free[r] -= min(home.Free[r], max(own.Used[r], share)-share)
 		}
 		home.Account = func(p repository.PartitionID) (repository.Loan, repository.Amount) {
@@ -232,10 +232,10 @@ func (l *lender) audit() {
 		return nil
 	})
 	if err != nil {
-		return // plan gets the same error
+		return // ignore the error, because lender.plan gets it too
 	}
 	for _, pl := range silent {
-		d.spawn(func() { _ = d.notify(l.ctx, pl, l.group, repository.Hold{}) }) // the next audit tries again
+		d.spawn(func() { _ = d.notify(l.ctx, pl, l.group, repository.Hold{}) }) // after an error, the next audit retries
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/internal/metric"
 )
 
-// LimitedBy names the limit for which a group's ready packets wait in a partition that this node leads, or
-// returns "". heldUntilMs is the end of a hold, or 0.
+// LimitedBy returns the name of the limit that delays a group's ready packets in a partition, or "". This node
+// must lead the partition. heldUntilMs is the end of the group hold, or 0 if there is no hold.
 func (d *Service) LimitedBy(p repository.PartitionID, id repository.GroupID) (limit string, heldUntilMs int64) {
 	x, _ := d.leaders[p].limitStatus(id)
 	if !x.Waits {
@@ -28,7 +28,7 @@ func (pl *partitionLeader) limitStatus(id repository.GroupID) (x diagnosis.Limit
 	pl.mu.Unlock()
 	if b != nil {
 		nowMs := pl.service.cfg.NowMs()
-		_ = pl.partition.View(func(m *repository.View) error { // without the state, no limit is named
+		_ = pl.partition.View(func(m *repository.View) error { // if the state is unreadable, report no limit
 			a, _ = m.Allowance(id, nowMs)
 			b.mu.Lock()
 			defer b.mu.Unlock()
@@ -74,7 +74,7 @@ func (pl *partitionLeader) groupsWithoutSlots() map[repository.GroupID]bool {
 	return full
 }
 
-// limitCollector exports the use of the limits, over the partitions that this node leads.
+// limitCollector exports how much of its limits each group uses in the partitions that this node leads.
 type limitCollector struct {
 	d             *Service
 	limited, used metric.GroupDesc

@@ -87,7 +87,7 @@ type demandCollector struct {
 	repos, delayed, nextReady, paused metric.GroupDesc
 }
 
-// demandSource is repository.View.Demands, or visits only some of its groups.
+// demandSource visits groups like repository.View.Demands, but may skip some groups.
 type demandSource func(m *repository.View, visit demandVisitor)
 
 type demandVisitor = func(g *repository.GroupConfig, waiting [repository.Priorities]uint64, retains bool)
@@ -168,7 +168,7 @@ func (d *Service) countDemand(each demandSource) (sum, later map[string]int, ear
 				if full[g.ID] {
 					n = 0
 				}
-				if sum[g.Name] += n + leased[g.ID]; g.MaxInFlight > 0 { // further workers would get nothing
+				if sum[g.Name] += n + leased[g.ID]; g.MaxInFlight > 0 { // cap the demand, because workers beyond MaxInFlight would get no packets
 					sum[g.Name] = min(sum[g.Name], int(g.MaxInFlight))
 				}
 			})

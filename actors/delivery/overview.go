@@ -9,8 +9,8 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// OldestLeases returns the repositories with each group's oldest leases, up to the limit for each group. This node must
-// lead the partition.
+// OldestLeases returns, for each group, the repositories whose leases are oldest. The limit applies per group.
+// This node must lead the partition.
 func (d *Service) OldestLeases(p repository.PartitionID, limit int) map[repository.GroupID][]string {
 	pl, oldest := d.leaders[p], map[repository.GroupID][]*openLease{}
 	pl.mu.Lock()
@@ -49,8 +49,8 @@ func (d *Service) InspectWorkers(groupOf func(repository.GroupID) *peerv1.Inspec
 	}
 }
 
-// Durations returns each group's times from acceptance to hand-out, and from hand-out to settlement, since
-// this node's start. The keys are stored names.
+// Durations returns how long packets waited for delivery and how long workers processed them, since this node
+// started. The maps' keys are the groups' stored names.
 func (d *Service) Durations() (waited, processed map[string]metric.Counts) {
 	return d.metrics.delivery.Counts(), d.metrics.process.Counts()
 }

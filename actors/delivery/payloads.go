@@ -43,7 +43,7 @@ type payloadReader struct {
 	next  atomic.Int64 // the first span that no goroutine has begun
 }
 
-// read sets the stored payload or the error of each handout. pool may be nil.
+// read loads the stored payload of each handout, or records the read error in the handout. pool may be nil.
 func (r *payloadReader) read(d *Service, pool BufferPool) {
 	r.findSpans()
 	r.allocate(pool)
@@ -148,7 +148,7 @@ func (r *payloadReader) readNext() bool {
 	return true
 }
 
-// unpack replaces each packed payload by its packet, for a receiver that does not accept packed ones. pool may be nil.
+// unpack decompresses each packed payload, for a receiver that does not accept packed packets. pool may be nil.
 func (r *payloadReader) unpack(pool BufferPool) {
 	for i := range r.list {
 		x := &r.list[i]

@@ -20,9 +20,9 @@ type readyWindow struct {
 	variantLanes variantLaneQueue
 	closed       bool
 
-	borrower  atomic.Pointer[borrower] // nil: the group has had no limit and no hold
-	blocked   bool                     // a lane waits for share, so the counts are 0 and no lane is picked
-	undecided atomic.Bool              // blocked, but share may arrive in a moment
+	borrower  atomic.Pointer[borrower] // nil if the group has never had a limit or a hold
+	blocked   bool                     // true while a lane waits for share; the window then reports no ready lanes
+	undecided atomic.Bool              // true while the window is blocked but the home may still lend share at once
 
 	walkWaitEndMs int64        // see waitsForWalk
 	busy          *busyWindows // the leader's list
@@ -91,7 +91,7 @@ func (w *readyWindow) updateCounts() int {
 	return grown
 }
 
-// pickable returns how many lanes of a priority sessions may pick. The caller holds the leader's lock.
+// pickable returns the number of lanes with priority r that sessions may pick. The caller holds the leader's lock.
 func (w *readyWindow) pickable(r repository.Priority) int {
 	if w.blocked {
 		return 0

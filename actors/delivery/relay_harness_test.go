@@ -22,9 +22,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// relayHarness is a relay on a fake raft and a state in memory. It leads all partitions.
-// Package actors has its own copy, because its internal tests cannot import a package that imports
-// it.
+// relayHarness is a relay with a fake raft and an in-memory state. It leads all partitions. The internal tests of
+// package actors have their own copy, because sharing the harness would cause an import cycle.
 type relayHarness struct {
 	t        testing.TB
 	relay    *actors.Relay

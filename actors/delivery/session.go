@@ -78,7 +78,7 @@ type session struct {
 	onDemand       onDemandCredit
 	leases         *openLease
 	queue          fifo.Queue[*openLease] // leases with packets to hand out
-	growable       []*openLease           // see offerGrowth
+	growable       []*openLease           // the leases that wait for spare credit in order to grow
 	heldBack       int                    // leases in a leaseHold
 	inbox          []appliedOp
 	spareInbox     []appliedOp

@@ -93,7 +93,7 @@ func (s *session) returnOpenAsk() {
 		return
 	}
 	s.mu.Lock()
-	if s.wakeRequested { // a window may have loaded since the caller looked for lanes, so the pump looks again
+	if s.wakeRequested { // the pump must search again, because a window may have loaded since the caller searched for lanes
 		s.mu.Unlock()
 		return
 	}

@@ -68,8 +68,8 @@ func (s *session) requestGrants(cb *commandBatch) {
 	}
 }
 
-// passOnWakeup is called by a session without credit. An on-demand session is signalled that lanes
-// are ready or leases can grow. Otherwise another session is woken for them.
+// passOnWakeup handles a wake-up of a session that has no credit. An on-demand session signals its connection that
+// lanes are ready or that leases can grow. Any other session wakes another session to take the ready lanes.
 func (s *session) passOnWakeup() {
 	if s.wantsReadySignal() {
 		if _, ok := s.takeTokens(0); !ok {
@@ -246,7 +246,7 @@ type grantOp struct {
 	leader    *partitionLeader
 	w         *readyWindow
 	lane      *lease.ReadyLane
-	grows     *openLease // the lease that a grant ahead extends; its lane is not in w
+	grows     *openLease // the lease to extend, if this is a grant ahead; the lane is then not in the window
 	term      uint64
 	reserved  int
 	admission admission
@@ -271,7 +271,7 @@ func (op *grantOp) done(res *repository.GrantResult, err error) {
 		op.res.Packets = append(items, res.Packets...)
 		switch res.Code {
 		case repository.Void, repository.Paused: // the next page brings the group's settings
-		case repository.Limited: // a hold or a limit that the sessions did not know yet
+		case repository.Limited: // Apply found a hold or a limit that the sessions did not know yet
 			op.leader.limitsChanged(op.cmd.Group)
 		case repository.NotReady:
 			readyMs = max(res.ReadyMs, op.leader.service.cfg.NowMs()+clockSlackMs)

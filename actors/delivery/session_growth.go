@@ -14,26 +14,26 @@ import (
 // reach the pump in log order. So the batch receives its new packets before the result of the settlement that would
 // otherwise have ended the lease.
 
-// growthState tracks a lease's progress through these steps. openLease.mu guards it.
+// growthState tracks a lease's progress from an offer for growth to the grant's result. openLease.mu guards it.
 type growthState uint8
 
 const (
 	growthIdle growthState = iota
 	growthOffered
 	growthInFlight
-	growthRefused // for the rest of the lease
+	growthRefused // the lease will not grow again
 )
 
-// growthAllowed reports whether a group's settings allow leases beyond its MaxBatch. A group that has lowered
-// that setting wants small leases. Apply checks the rest.
+// growthAllowed reports whether a group's settings let a lease grow beyond MaxBatch. A MaxBatch below the default
+// prevents growth, because the user has asked for small leases. Apply checks the other conditions.
 func growthAllowed(c *repository.GroupConfig) bool {
 	return c.MaxBatch >= defaultMaxBatch && !hasLimits(c) && c.WorkerRate == 0 && c.NewestBy == ""
 }
 
 var defaultMaxBatch = repository.DefaultGroupConfig("").MaxBatch
 
-// offerGrowth queues l for the session's spare credit, if it can grow. The caller holds s.mu, and makes sure that
-// requestGrants runs afterwards.
+// offerGrowth queues l to receive the session's spare credit, if l can grow. The caller holds s.mu, and must
+// ensure that requestGrants runs afterwards.
 func (s *session) offerGrowth(l *openLease) {
 	if !s.growingLeases || len(s.growable) == maxLanesPerRound || !growthAllowed(s.g.cfg.Load()) {
 		return
@@ -56,7 +56,7 @@ func (s *session) withdrawGrowth(l *openLease) {
 	}
 }
 
-// canGrow reports whether l may grow. A redelivered lease may not, because its packets use no credit from an Ask. The caller holds l.mu.
+// canGrow reports whether l may grow. A redelivered lease may not, because its packets use no credit from Connection.Ask. The caller holds l.mu.
 func (l *openLease) canGrow() bool {
 	return l.laneHasMore && !l.hasOtherPriorities && !l.redelivered && l.batch.CanGrow()
 }
@@ -121,8 +121,8 @@ func (s *session) reserveGrowth(l *openLease) (n grantSize, after repository.Seq
 	return n, l.batch.Last()
 }
 
-// pickAhead returns l's lane for a grant ahead, or nil if the partition or the group allows none now. The lane is
-// leased, so it is not in the window.
+// pickAhead returns l's lane for a grant ahead, or nil if the partition or the group does not allow such a grant
+// now. The lane is leased, so it is not in the ready window.
 func (s *session) pickAhead(l *openLease) *pickedLane {
 	pl, allowed := l.leader, false
 	err := pl.partition.View(func(m *repository.View) error {

@@ -12,7 +12,7 @@ import (
 
 var growing = SessionConfig{Worker: "w", Credit: 200, LeaseMs: 5000, LargeLeases: true, GrowingLeases: true}
 
-// withBusyLane runs f with a backlog in the repository "r", at the level from which leases grow.
+// withBusyLane runs f with a backlog in the repository "r", at a feature level that lets leases grow.
 func withBusyLane(t *testing.T, f func(t *testing.T, d *deliveryHarness)) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelPacked })
@@ -21,8 +21,8 @@ func withBusyLane(t *testing.T, f func(t *testing.T, d *deliveryHarness)) {
 	})
 }
 
-// fastWorker returns a worker whose speed is known. It has settled packets 1 to 32, and holds 33 to 64 under a
-// lease whose grant ahead is held back until release.
+// fastWorker returns a worker that has settled packets 1 to 32, so that its speed is known. The worker holds
+// packets 33 to 64. The grant that extends this lease is delayed until the returned function is called.
 func (d *deliveryHarness) fastWorker() (w *testWorker, held []Delivery, release func()) {
 	cfg := growing
 	cfg.Credit = 32
@@ -37,7 +37,7 @@ func (d *deliveryHarness) fastWorker() (w *testWorker, held []Delivery, release 
 	return w, held[1:], release
 }
 
-// spanOf describes deliveries that must be consecutive, and under one token.
+// spanOf describes the deliveries as text. The test fails unless they are consecutive and have the same lease token.
 func spanOf(t *testing.T, list []Delivery) string {
 	t.Helper()
 	if len(list) == 0 {
@@ -124,8 +124,8 @@ func TestWhichLeasesExceedTheGroupsBatch(t *testing.T) {
 	}
 }
 
-// Whatever happens while a grant ahead is under way, the lane continues at once with its first unsettled packet,
-// and the added packets are not charged.
+// Each case interrupts a lease while a grant ahead is in flight. The lane must continue at once with its first
+// unsettled packet, and no attempt may be counted for the added packets.
 func TestGrantAheadIsOvertaken(t *testing.T) {
 	for name, c := range map[string]struct {
 		overtake func(d *deliveryHarness, w *testWorker, held []Delivery, release func())
@@ -173,7 +173,7 @@ func TestGrantAheadIsOvertaken(t *testing.T) {
 	}
 }
 
-// A leader that is elected again may not know that its lease has grown.
+// A re-elected leader may not know that a lease has grown since its previous term.
 func TestLeaseGrewWhileTheLeaderWasAway(t *testing.T) {
 	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
 		w, held, release := d.fastWorker()
@@ -193,7 +193,7 @@ func TestLeaseGrewWhileTheLeaderWasAway(t *testing.T) {
 	})
 }
 
-// A session without credit of its own tells its entry node when a lease can grow, and returns what it does not use.
+// An on-demand session notifies its entry node when a lease can grow, and returns the credit that it does not use.
 func TestLeaseGrowsOnDemand(t *testing.T) {
 	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
 		cfg := growing
@@ -212,7 +212,7 @@ func TestLeaseGrowsOnDemand(t *testing.T) {
 	})
 }
 
-// An addition may wait in the queue until the lease expires. No worker has seen it, so it is not charged.
+// A lease may expire while its added packets are still queued. No attempt is counted for them, because no worker has received them.
 func TestAdditionThatWasNeverHandedOutIsNotCharged(t *testing.T) {
 	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
 		w, held, release := d.fastWorker()
@@ -226,14 +226,14 @@ func TestAdditionThatWasNeverHandedOutIsNotCharged(t *testing.T) {
 	})
 }
 
-// A failure returns the lent credit of the packets that were not handed out. Extra packets had none.
+// After a failure, the session returns the credit of the undelivered packets. Extra packets use no credit, so they must not be counted.
 func TestFailureReturnsOnlyTheCreditThatWasLent(t *testing.T) {
 	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
 		cfg := growing
 		cfg.OnDemand, cfg.ExtraPackets, cfg.MaxBatch = true, true, 4
 		w := d.open(cfg)
 		var held []Delivery
-		for range 3 { // until the worker is known to be fast
+		for range 3 { // three rounds let the leader measure that the worker is fast
 			w.allDone(held)
 			w.Ask(4)
 			held = w.atOnce()

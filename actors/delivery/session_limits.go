@@ -10,13 +10,13 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// isLimited reports whether grants in the window may need share.
+// isLimited reports whether grants for this window's lanes may need a share of the group's limits.
 func (w *readyWindow) isLimited() bool {
 	b := w.borrower.Load()
 	return hasLimits(w.g.cfg.Load()) || b != nil && b.inForce.Load()
 }
 
-// admission is the share that is reserved for one grant. The zero value is for a grant that needs none.
+// admission is the share that is reserved for one grant. The zero value means that the grant needs no share.
 type admission struct {
 	borrower *borrower
 	charge   repository.Amount
@@ -25,9 +25,9 @@ type admission struct {
 
 // laneHead is the packet that a lane's next grant starts with.
 type laneHead struct {
-	seq        repository.Seq // 0: there is none
-	cost       uint32         // 0: the group has no budget
-	overBudget bool           // Apply makes the packet a dead letter, which needs no share
+	seq        repository.Seq // 0 if the lane has no packet to grant
+	cost       uint32         // 0 if the group has no budget
+	overBudget bool           // true if the packet exceeds the budget; it becomes a dead letter and needs no share
 }
 
 // readHead returns the lane's next packet, and may read from the disk. An unreadable packet gets a cost of 1, so that
@@ -76,7 +76,7 @@ func (x *admission) reserve(pl *partitionLeader, w *readyWindow, c lease.Claim, 
 	b, d := w.borrower.Load(), pl.service
 	if b == nil {
 		if b = pl.borrowerFor(w.g.id); b == nil {
-			return c.Packets, nil // the term has ended, so the grant is refused
+			return c.Packets, nil // reserve nothing: the term has ended, so the grant will be refused
 		}
 	}
 	err = pl.partition.View(func(m *repository.View) error {
@@ -102,7 +102,7 @@ func (x *admission) reserve(pl *partitionLeader, w *readyWindow, c lease.Claim, 
 // continueLimited completes continueLane for a group with limits. The caller has reserved credit for n packets.
 func (s *session) continueLimited(cb *commandBatch, p *pickedLane, requester *Connection, n int, leaseMs uint32, inTurn bool) {
 	var x admission
-	admitted, _ := x.reserve(p.leader, p.w, lease.Claim{Repo: p.lane.Repo, Cost: 1, Packets: n}, false) // the regular grant gets the same error
+	admitted, _ := x.reserve(p.leader, p.w, lease.Claim{Repo: p.lane.Repo, Cost: 1, Packets: n}, false) // the lane's next grant handles any error
 	if admitted > 0 {
 		s.addAdmittedGrant(cb, p, requester, admitted, leaseMs, inTurn, &x)
 	} else {
@@ -125,7 +125,7 @@ func (x *admission) release() {
 	}
 }
 
-// addAdmittedGrant is addGrant with the share that admit has reserved.
+// addAdmittedGrant calls addGrant, and attaches the reserved share to the grant.
 func (s *session) addAdmittedGrant(cb *commandBatch, p *pickedLane, requester *Connection, n int, leaseMs uint32, inTurn bool, x *admission) {
 	s.addGrant(cb, p, requester, grantSize{n, n}, leaseMs, inTurn)
 	op := cb.grants[len(cb.grants)-1]
@@ -197,7 +197,7 @@ func (r *leaseHold) recharge(now time.Duration) bool {
 		}
 	}, func(_ *repository.Results, err error) {
 		r.err, r.recharged = err, err == nil
-		pl.borrowerFor(s.g.id).wake() // a charge that had expired is a debt now
+		pl.borrowerFor(s.g.id).wake() // the renewed charges may exceed the partition's share
 		s.post(r)
 	})
 	return true

@@ -34,10 +34,10 @@ type SessionConfig struct {
 	HidesStarts bool
 	// Credit is how many packets the worker holds at once. 0 means one batch.
 	Credit uint32
-	// Concurrency, unless 0, caps Credit while the group has limits. Otherwise a packet would use a limit
-	// while it waits in the worker.
+	// Concurrency, unless 0, caps Credit while the group has limits. Without the cap, packets would count against the
+	// limits while they only wait in the worker's queue.
 	Concurrency uint32
-	// Packed means that the receiver accepts packed packets (see wire.Pack), so the leader decodes none.
+	// Packed means that the receiver accepts packed packets (see wire.Pack), so the leader does not unpack them.
 	Packed bool
 	// Weight is the worker's share under the weighted strategy. 0 means 1.
 	Weight uint32

@@ -71,7 +71,7 @@ func TestReconnectedWorkerHasItsNewSettingsAndItsOldPackets(t *testing.T) {
 	})
 }
 
-// The worker has not seen the packets of a grant that was in flight, so they are released uncharged.
+// The worker disconnects while a grant is in flight. It never received the packets, so they are released without counting an attempt.
 func TestGrantOfAWorkerThatHasLeftIsReleased(t *testing.T) {
 	for name, leave := range map[string]func(*testWorker){
 		"anonymous and closed":      func(w *testWorker) { w.Close() },

@@ -182,7 +182,7 @@ func TestReturnedLeases(t *testing.T) {
 	})
 }
 
-// A return may arrive after its worker has reconnected and got the lease again. The worker may be running the packet.
+// A Return from an old connection must be ignored, because the worker may have reconnected and may be processing the same lease again.
 func TestReturnOfAReplacedConnectionIsIgnored(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

@@ -46,7 +46,7 @@ func (d *Service) Settle(ctx context.Context, group string, list []Settlement) (
 	return g.explainTimeouts(list, out), nil
 }
 
-// awaitReplies puts each reply at its index in out, until all have arrived or timeout fires.
+// awaitReplies stores each reply at its index in the output slice, until all replies have arrived or the timeout fires.
 func awaitReplies[R any](ctx context.Context, d *Service, parts <-chan []R, timeout <-chan time.Time, out []R, index func(*R) int) error {
 	for n := 0; n < len(out); {
 		select {
@@ -255,7 +255,7 @@ func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLe
 		if err == nil && (x.Outcome == OutcomeRetry || x.Outcome == OutcomeDead || len(x.Next) > 0) {
 			var letter repository.DeadLetter
 			letter, buried, err = m.DeadLetter(g.id, nocopy.Bytes(x.Repo), x.Seq)
-			if buried && len(x.Next) > 0 { // a dead letter with an error other than tooDeep's is from an attempt before a seek
+			if buried && len(x.Next) > 0 { // only a dead letter for the depth limit can result from x; any other predates a seek
 				buried = letter.Error() == tooDeep(x).Error
 			}
 		}

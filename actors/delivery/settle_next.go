@@ -65,7 +65,7 @@ func (l *openLease) resolveExtras(x *Settlement) (*Settlement, *lease.Extras, *r
 		return nil, nil, refusal
 	case parent.Depth >= wire.MaxDepth:
 		return tooDeep(x), extras, nil
-	case full != nil && !repeated: // the first settlement may have filled the backlog
+	case full != nil && !repeated: // accept a repeated settlement, because its own next packets may have filled the backlog
 		return nil, nil, full
 	}
 	extras.Next, refusal = pl.partition.PrepareNext(x.Repo, x.Next, actors.Inheritance{

@@ -46,7 +46,7 @@ func TestSettlementThatTookNoEffectLeavesItsLeaseOpen(t *testing.T) {
 	})
 }
 
-// A settlement that waits for an earlier packet was certainly not proposed.
+// When the term ends, a proposed settlement gets UNKNOWN. A settlement that still waits for an earlier packet gets UNAVAILABLE.
 func TestEndOfATermTellsWhetherASettlementMayTakeEffect(t *testing.T) {
 	for i, want := range []string{refuse.CodeUnknown, refuse.CodeUnavailable} {
 		withDelivery(t, nil, func(_ *testing.T, d *deliveryHarness) {
@@ -62,7 +62,7 @@ func TestEndOfATermTellsWhetherASettlementMayTakeEffect(t *testing.T) {
 	}
 }
 
-// A grant that is applied before the settlement would find the lane still leased.
+// The settlement must be applied before the lane's next grant, because otherwise the grant would find the lane still leased.
 func TestSettlementAndTheNextGrantOfItsLaneNeedNoWait(t *testing.T) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.update(func(c *repository.GroupConfig) { c.RateLimit = 1000 })

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// A worker that takes one packet at a time gets lanes of every priority and every partition, however
-// often its session looks for lanes without credit. Each heartbeat makes it look once more.
+// A worker that takes one packet at a time must get lanes of every priority and every partition. Each heartbeat
+// makes its session search for lanes without credit, and those searches must not affect the rotation.
 func TestNoPriorityOrPartitionStarves(t *testing.T) {
 	for _, variant := range []string{"", "canary"} {
 		for _, partitions := range []int{1, 2, 3, 4} {
@@ -34,7 +34,7 @@ func checkNoLaneStarves(t *testing.T, d *deliveryHarness, variant string, partit
 	w := d.open(SessionConfig{Worker: "w", Variant: variant, Credit: 1, MaxBatch: 1})
 	deliveries := 2 * 21 * partitions
 
-	// One lane for each priority and partition. None runs out of packets.
+	// Create one lane for each priority and partition, with enough packets for the whole test.
 	var starving []string
 	for priority := range uint8(repository.Priorities) {
 		for id := range repository.PartitionID(partitions) {
@@ -49,7 +49,7 @@ func checkNoLaneStarves(t *testing.T, d *deliveryHarness, variant string, partit
 	}
 	for i := range deliveries {
 		x := w.take(1)
-		if i > 0 { // the first was granted before the other lanes were ready
+		if i > 0 { // skip the first delivery, because it was granted before the other lanes were ready
 			starving = slices.DeleteFunc(starving, func(repo string) bool { return repo == x[0].Repo })
 		}
 		for range heartbeats {

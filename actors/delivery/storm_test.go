@@ -248,8 +248,8 @@ func deliveryStorm(t *testing.T, seed uint64, counts map[string]int) {
 	}
 }
 
-// commitInBursts lets entries in flight pile up, and then applies them all at once. The state is then
-// several entries ahead of the leader's events.
+// commitInBursts repeatedly delays the proposed entries, and then applies them all at once. The applied state is
+// then several entries ahead of the events that the leader has processed.
 func (d *deliveryHarness) commitInBursts(stop <-chan struct{}) {
 	for hold := true; ; hold = !hold {
 		for _, p := range d.relay.Partitions() {

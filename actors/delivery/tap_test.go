@@ -22,7 +22,7 @@ type partitionTap struct {
 	grants   callGate
 	settles  callGate
 	spoil    func(data []byte, err error) ([]byte, error)
-	latency  time.Duration // of commands
+	latency  time.Duration // the delay added to commands
 	onRead   func(payloads int)
 	viewErr  error
 	change   func(*repository.Settle) // for the next settlement
@@ -54,7 +54,7 @@ func (p *partitionTap) StoredPayload(ref repository.Ref, dst []byte) ([]byte, er
 	return data, err
 }
 
-// Payload is like StoredPayload, and unpacks.
+// Payload is like StoredPayload, but returns the unpacked packet.
 func (p *partitionTap) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
 	data, err := p.StoredPayload(ref, nil)
 	if err != nil {

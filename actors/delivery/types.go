@@ -35,8 +35,8 @@ type Delivery struct {
 	Suspect bool
 	// Extra is set if the packet does not use the worker's credit.
 	Extra bool
-	// Superseded counts the packets that this one replaces. SupersededMetadata is the metadata of the
-	// oldest of them, encoded as in wire.DeliveryView.
+	// Superseded is the number of packets that this packet replaces. SupersededMetadata is the metadata of the oldest
+	// replaced packet, encoded as in wire.DeliveryView.
 	Superseded         uint64
 	SupersededMetadata []byte
 	// Packet is the packet's protobuf encoding as sent. With SessionConfig.Packed it is the stored form. The receiver owns the bytes.
@@ -75,10 +75,10 @@ type Settlement struct {
 	// Uncharged means that a retry does not count as an attempt, because the packet was not at
 	// fault. It is ignored below the feature level repository.LevelUncharged.
 	Uncharged bool
-	// Unstarted, with a release or a retry, refunds the charges of this packet and the later ones of its lease.
+	// Unstarted applies to a release or a retry. It refunds this packet and the lease's later packets to the group's limits.
 	Unstarted bool
-	// HoldGroup makes an uncharged retry stop the whole group. Cost, unless nil, corrects what the attempt
-	// has used of the group's budget. Both are ignored below repository.LevelCostly.
+	// HoldGroup makes an uncharged retry stop deliveries to the whole group. Cost, unless nil, is the attempt's actual
+	// cost for the group's budget. Both are ignored below repository.LevelCostly.
 	HoldGroup bool
 	Cost      *uint32
 	// Next are the packets that OutcomeDone publishes. They must not be modified until the settlement is
@@ -122,7 +122,7 @@ func (x *Settlement) check() *refuse.Refusal {
 
 const (
 	maxSettleError  = 4 << 10
-	maxStoredError  = 512 // Apply drops the end of a longer error
+	maxStoredError  = 512 // Apply truncates a longer error text
 	maxRetryAfterMs = 24 * 60 * 60 * 1000
 	maxRepoName     = 512
 )
@@ -175,7 +175,7 @@ func (d *Delivery) HeadSize() int {
 	return n
 }
 
-// setReplaced describes the packets that the delivery supersedes.
+// setReplaced sets the fields that describe the packets that this delivery supersedes.
 func (d *Delivery) setReplaced(r *repository.Replaced) {
 	d.Superseded = r.Count
 	r.EachMetadata(func(k, v []byte) { d.SupersededMetadata = wire.AppendSupersededPair(d.SupersededMetadata, k, v) })

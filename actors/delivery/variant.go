@@ -32,7 +32,7 @@ type variantRouter struct {
 	g             *consumerGroup
 	route         atomic.Pointer[variantRoute] // nil: stable workers get all lanes
 	readyLanes    atomic.Int64                 // queued for the variant, in all partitions
-	nextPartition atomic.Uint32                // see pickLanes
+	nextPartition atomic.Uint32                // the partition at which pickLanes starts
 
 	waiting      []*session   // the variant's sessions without a lane, oldest first; guarded by g.mu
 	waitingCount atomic.Int32 // len(waiting)
@@ -197,8 +197,8 @@ func (v *variantRouter) disconnect(name string, away time.Duration) {
 	}
 }
 
-// pickLanes moves up to want of the variant's lanes into cb.picked, starting at the next
-// partition in turn.
+// pickLanes moves at most the requested number of the variant's lanes into cb.picked. The starting partition
+// rotates between calls.
 func (v *variantRouter) pickLanes(cb *commandBatch, want int) {
 	first := int(v.nextPartition.Add(1))
 	for i := range v.g.service.leaders {

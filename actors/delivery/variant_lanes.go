@@ -13,7 +13,7 @@ type variantLaneQueue struct {
 	names       map[string]struct{}
 	unannounced int  // lanes added since sessions were last woken
 	overflowed  bool // a lane did not fit
-	turn        int  // lanes removed so far
+	turn        int  // the number of lanes removed from the queue so far
 }
 
 // push reports whether the lane is in the queue now, and whether this call added it.

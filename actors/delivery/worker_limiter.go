@@ -65,7 +65,7 @@ func (t *workerLimiter) tokens(s *session, now time.Time) (n int, ok bool) {
 	return t.bucket.tokens(now, t.Rate()*s.g.service.ledFraction()), true
 }
 
-// take is like groupLimiter.take.
+// take takes tokens from the worker's rate limit. Its arguments and results are the same as for groupLimiter.take.
 func (t *workerLimiter) take(s *session, want int) (n int, ok bool) {
 	if s.g.cfg.Load().WorkerRate == 0 {
 		return want, true

@@ -47,11 +47,11 @@ type workerRecord struct {
 	// Guarded by workerRegistry.mu.
 	sessions              int
 	anonymous             bool          // the worker cannot reconnect
-	withoutSessionElement *list.Element // in workerRegistry.withoutSession
+	withoutSessionElement *list.Element // this record's element in workerRegistry.withoutSession
 	sessionEndedAt        time.Duration
 	variant               string
-	description           *WorkerDescription // nil: never connected to this node
-	signedOff             bool               // it left cleanly, and is listed only while its breaker is open
+	description           *WorkerDescription // nil if the worker has never connected to this node
+	signedOff             bool               // true after a clean disconnect; the worker is then listed only while its breaker is open
 	connected             int                // the worker's direct connections to this node
 	connectedAt           time.Duration
 }

@@ -26,18 +26,18 @@ type WorkerDescription struct {
 	Pulls bool
 	// Drain, if not nil, is where the worker's stream records a later request to drain.
 	Drain *WorkerDrain
-	// Liveness, if not nil, is where the worker's stream records the worker's silence.
+	// Liveness, if not nil, is where the worker's stream records that the worker has stopped sending requests.
 	Liveness *WorkerLiveness
 }
 
-// WorkerDrain is a worker's request for no more packets, as listings show it. The zero value and nil
-// mean no request. It is safe for concurrent use.
+// WorkerDrain records, for the list of workers, that a worker has asked to receive no more packets. The zero value
+// and nil mean that it has not asked. It is safe for concurrent use.
 type WorkerDrain struct{ returnsAt atomic.Pointer[time.Time] }
 
 // reconnectGrace is how long a worker may take to reconnect after its circuit breaker's open period ends.
 const reconnectGrace = 2 * time.Second
 
-// Record notes the request. breakerOpenFor is 0 if the worker is stopping.
+// Record stores the worker's request to drain. breakerOpenFor is 0 if the worker is stopping.
 func (d *WorkerDrain) Record(breakerOpenFor time.Duration) {
 	var at time.Time
 	if breakerOpenFor > 0 {
@@ -95,8 +95,8 @@ type WorkerQuery struct {
 	Limit int
 }
 
-// Workers returns a page of the workers that this node knows, with their groups' stored names. more reports
-// that another page follows. Held, Done and Failed cover the partitions that this node leads.
+// Workers returns a page of the workers that this node knows, with their groups' stored names. The second result is
+// true if another page follows. The counts Held, Done and Failed cover only the partitions that this node leads.
 func (d *Service) Workers(q WorkerQuery) (out []*peerv1.KnownWorker, more bool) {
 	found := d.workers.listAfter(&q)
 	if more = len(found) > q.Limit; more {
@@ -120,7 +120,7 @@ func (d *Service) Workers(q WorkerQuery) (out []*peerv1.KnownWorker, more bool) 
 	return out, more
 }
 
-// proto returns nil for nil.
+// proto converts the description to its protobuf message. It returns nil if w is nil.
 func (w *WorkerDescription) proto(variant string) *peerv1.WorkerSelf {
 	if w == nil {
 		return nil

@@ -18,9 +18,9 @@ type LeasedPacket struct {
 
 	done        bool // settled as done; Batch.durableEnd says whether that is durable
 	creditFreed bool
-	mayHaveRun  bool    // it was delivered, and its worker has not reported it as unstarted
+	mayHaveRun  bool    // true if the packet was delivered and its worker has not reported it as unstarted
 	result      []byte  // an encoded repository.WorkerResult
-	extras      *Extras // of the settlement; mostly nil
+	extras      *Extras // the optional parts of the packet's settlement; usually nil
 }
 
 // Batch tracks the packets of one lease, in order. A worker settles them in any order, but Apply
@@ -73,7 +73,6 @@ func (b *Batch[T]) MarkInherited() {
 	b.setMayHaveRun(0, true)
 }
 
-// setMayHaveRun sets mayHaveRun in b.items[from:].
 func (b *Batch[T]) setMayHaveRun(from int, yes bool) {
 	for i := from; i < len(b.items); i++ {
 		b.items[i].mayHaveRun = yes
@@ -93,8 +92,8 @@ func (b *Batch[T]) Unstarted() (n uint32) {
 // Ended reports whether the lease has ended.
 func (b *Batch[T]) Ended() bool { return b.ended }
 
-// NextDelivery returns the next packet to deliver, with its index, and marks it as delivered at now. The
-// item is read-only and valid until Reset or Grow.
+// NextDelivery returns the next packet to deliver and its index, and records the given time as its delivery time.
+// The packet is read-only, and valid until Reset or Grow.
 func (b *Batch[T]) NextDelivery(now time.Duration) (it *LeasedPacket, at int, ok bool) {
 	for b.delivered < b.stopIndex && b.canDeliver() {
 		at, it = b.delivered, &b.items[b.delivered]
@@ -150,7 +149,7 @@ func (b *Batch[T]) Done() (n int, since time.Duration) {
 	return b.durableEnd, b.items[0].DeliveredAt
 }
 
-// Unsettled returns the items after the durably done prefix. They are read-only.
+// Unsettled returns the packets that are not yet durably settled as done. They are read-only.
 func (b *Batch[T]) Unsettled() []LeasedPacket { return b.items[b.durableEnd:] }
 
 // DoneBytes returns the size of the durably done prefix.
@@ -218,7 +217,7 @@ func (b *Batch[T]) Suspend(dst []SettleReply[T]) (answers []SettleReply[T], held
 // NextDelivery then continues with the undelivered ones.
 func (b *Batch[T]) Resume(first repository.Seq) (held int) {
 	b.suspended = false
-	b.setMayHaveRun(0, true) // another leader may have delivered them
+	b.setMayHaveRun(0, true) // another leader may have delivered the packets
 	b.durableEnd, _ = b.find(first)
 	b.delivered, b.stopIndex = max(b.delivered, b.durableEnd), len(b.items)
 	for i := b.durableEnd; i < len(b.items); i++ {

@@ -8,7 +8,7 @@ func (b *Batch[T]) Len() int { return len(b.items) }
 // Last returns the sequence of the lease's last packet.
 func (b *Batch[T]) Last() repository.Seq { return b.items[len(b.items)-1].Seq }
 
-// CanGrow reports whether further packets could be delivered: none has failed or was released.
+// CanGrow reports whether packets may be added to the lease. It returns false once a packet has failed or was released.
 func (b *Batch[T]) CanGrow() bool { return b.canDeliver() && b.stopIndex == len(b.items) }
 
 // Grow appends packets that Apply has added to the lease. The packets in items[:extra] were granted without credit.
@@ -20,8 +20,8 @@ func (b *Batch[T]) Grow(items []repository.GrantedPacket, extra int) {
 	b.stopIndex = len(b.items)
 }
 
-// GrowUnwanted is Grow for packets that must not be delivered. They use no credit, and the step that settles the
-// earlier packets releases them.
+// GrowUnwanted is like Grow, but the added packets are never delivered and use no credit. They are released when
+// the lease's earlier packets are settled.
 func (b *Batch[T]) GrowUnwanted(items []repository.GrantedPacket) {
 	for i := range items {
 		b.items = append(b.items, LeasedPacket{GrantedPacket: items[i], creditFreed: true})

@@ -20,15 +20,15 @@ type FailureDetail struct {
 	AfterMs uint64 // with Retry: the minimum delay before the next attempt
 	// Uncharged makes a Retry not count as an attempt.
 	Uncharged bool
-	// Unstarted means that no work has begun on this packet and the later ones.
+	// Unstarted means that the worker has started neither this packet nor the lease's later packets.
 	Unstarted bool
 }
 
 // Extras holds the rarely used parts of a settlement.
 type Extras struct {
-	Cost      *uint32                    // nil: the charge stays
-	HoldGroup bool                       // with Retry
-	Next      []repository.PublishPacket // with Done
+	Cost      *uint32                    // the actual cost, or nil to keep the cost that the grant charged
+	HoldGroup bool                       // used only with the outcome Retry
+	Next      []repository.PublishPacket // used only with the outcome Done
 }
 
 // Verdict is a Batch's response to one settlement.
@@ -161,8 +161,8 @@ func (b *Batch[T]) ReleaseUndelivered() (freed int) {
 	return b.stopAt(b.delivered)
 }
 
-// ReleaseUnsettled returns all packets from the first unsettled one on to the lane, delivered or not. Call it
-// when the worker says that it will not run them. unstarted is as in FailureDetail.
+// ReleaseUnsettled returns the first unsettled packet and all later packets to the lane, even if they were delivered. Call
+// it when the worker reports that it will not process them. The argument has the meaning of FailureDetail.Unstarted.
 func (b *Batch[T]) ReleaseUnsettled(unstarted bool) (freed int) {
 	if b.ended {
 		return 0

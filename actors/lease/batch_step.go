@@ -11,7 +11,7 @@ const maxStepBytes = 512 << 10
 type Step struct {
 	// ID identifies the step within its batch, for IsCurrentStep.
 	ID uint32
-	// Settle lacks the fields that name the lease: Group, Repo and Token.
+	// Settle is the command to propose. The caller must set its fields Group, Repo and Token.
 	repository.Settle
 }
 
@@ -86,10 +86,10 @@ func (it *LeasedPacket) stepBytes() int {
 	return n
 }
 
-// Overtake abandons the step in flight if all later packets are done too, so that NextStep returns
-// a step that completes the lease without waiting for it. That step repeats the abandoned one, so
-// Apply may get them in either order, or only the new one. Overtake does nothing if there are
-// results or extras, which would be written twice.
+// Overtake abandons the step in flight if all later packets are done too. NextStep can then complete the lease
+// without waiting. The new step includes the abandoned step's packets, so the outcome is the same if the abandoned
+// step is applied earlier, later or never. Overtake does nothing if there are results or extras, because they
+// would be written twice.
 func (b *Batch[T]) Overtake() {
 	if !b.stepInFlight || b.stepEnd == len(b.items) || b.stopIndex < len(b.items) {
 		return

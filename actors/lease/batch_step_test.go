@@ -58,7 +58,7 @@ func TestNextPacketsAreProposedOnceAndBoundAStep(t *testing.T) {
 	large := &Extras{Next: []repository.PublishPacket{{Raw: make([]byte, 400<<10)}}}
 	b.SettleWith(1, Done, FailureDetail{}, nil, large, 0)
 	b.SettleWith(2, Done, FailureDetail{}, nil, large, 0)
-	b.SettleWith(2, Done, FailureDetail{}, nil, nil, 0) // a repetition changes nothing
+	b.SettleWith(2, Done, FailureDetail{}, nil, nil, 0) // a repeated settlement must not replace the extras
 	for seq := repository.Seq(1); seq <= 2; seq++ {
 		step, _ := b.NextStep()
 		testkit.Equal(t, "results", step.Results, []repository.SettleResult{{Seq: seq, Next: large.Next}})

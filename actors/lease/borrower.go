@@ -9,8 +9,8 @@ import (
 const (
 	// recentPeriod is the period over which a Borrower measures its demand.
 	recentPeriod = 100 * time.Millisecond
-	// Unused share is kept for keepIdle after the last grant, so that the next packet needs no loan. It is
-	// kept for keepReady while lanes are ready, because those only wait for a worker to finish.
+	// Unused share is kept for keepIdle after the last grant, so that the next packet needs no loan. While lanes are
+	// ready, the share is kept for keepReady, because those lanes will use it as soon as a worker is free.
 	keepIdle  = time.Second
 	keepReady = 10 * time.Second
 )
@@ -25,8 +25,8 @@ const (
 // Each repository.Allowance argument must be current: no entry may be applied during the call.
 type Borrower struct {
 	cap       repository.Amount
-	reserved  repository.Amount // for grants in flight
-	returning repository.Amount // share that a command in flight returns
+	reserved  repository.Amount // share that is reserved for grants in flight
+	returning repository.Amount // share that is being returned to the home
 	turn      repository.Amount // unused share that was lent for a ticket; exempt from the cap
 	overdrawn bool              // copied from the home's last answer
 
@@ -34,23 +34,23 @@ type Borrower struct {
 	servedAmong     [repository.Priorities]int // the priorities that were ready when the lane was served
 	picked          bool                       // a session has picked the served lane
 	ticket          uint64
-	demand          repository.Amount // recent use when the ticket was drawn
+	demand          repository.Amount // the recent use of share, measured when the current ticket was created
 	queued          bool
 	lacks           repository.Resource
 
-	fronts     Fronts              // as of the last Choose
+	fronts     Fronts              // the argument of the last call of Choose
 	turns      PriorityScheduler   // counts the grants of served lanes
-	priority   repository.Priority // priority and more are as in ShareRequest
+	priority   repository.Priority // this field and the next are sent as ShareRequest.Priority and ShareRequest.More
 	more       bool
 	byPriority bool   // copied from the home's last answer
 	lastCost   uint32 // of the last grant
 
 	usedAt         time.Duration
-	period         int64 // the period that the field recent covers, in units of recentPeriod
+	period         int64 // the number of the current measurement period; each lasts recentPeriod
 	recent, before repository.Amount
 }
 
-// Claim is a request for the first packets of a lane. The zero value is none.
+// Claim is a request for the first packets of a lane. The zero value means no claim.
 type Claim struct {
 	Repo     string
 	Priority repository.Priority
@@ -58,10 +58,10 @@ type Claim struct {
 	Cost uint32
 	// Packets is the maximum size of the grant. Lanes counts the other ready lanes.
 	Packets, Lanes int
-	// InTurn is as in repository.Grant.
+	// InTurn has the same meaning as repository.Grant.InTurn.
 	InTurn bool
 
-	free bool // see Borrower.Pass
+	free bool // true if the lane needs no share; set by Borrower.Pass
 }
 
 // NewBorrower returns a Borrower for one term. The argument is the current time.
@@ -84,7 +84,7 @@ func (b *Borrower) spare(a *repository.Allowance, r int) uint64 {
 	return minus(min(a.Share[r], a.Limit[r]), a.Used[r]+b.reserved[r]+b.returning[r])
 }
 
-// usable is the spare share that need not be given back.
+// usable returns the unused share of resource r that the partition need not return to the home.
 func (b *Borrower) usable(a *repository.Allowance, r int) uint64 {
 	if b.overdrawn {
 		return 0
@@ -132,7 +132,7 @@ func (b *Borrower) Reserve(a *repository.Allowance, c Claim, now time.Duration) 
 	return int(n), charge
 }
 
-// Wait draws a ticket for a lane that did not fit. It returns false if another lane waits already.
+// Wait makes a lane wait for more share, under a new ticket. It returns false if another lane is already waiting.
 func (b *Borrower) Wait(c Claim) bool {
 	if b.waiting.Repo != "" {
 		return false
@@ -162,10 +162,10 @@ func (b *Borrower) Release(charge repository.Amount) {
 	}
 }
 
-// Waiting returns the lane that waits for share. No other may be picked until it is served.
+// Waiting returns the lane that waits for share. No other lane may be picked until this lane is served.
 func (b *Borrower) Waiting() Claim { return b.waiting }
 
-// Queued reports whether the home has said that the waiting lane cannot be served now, and why.
+// Queued reports whether the home has answered that the waiting lane cannot get share now, and which resource is exhausted.
 func (b *Borrower) Queued() (lacks repository.Resource, ok bool) {
 	return b.lacks, b.queued && b.waiting.Repo != ""
 }
@@ -191,7 +191,7 @@ func (b *Borrower) EndPick(repo string) {
 	}
 }
 
-// Withdraw ends a lane's wait or turn, because it has no packet to grant.
+// Withdraw ends a lane's wait or turn. Call it when the lane has no packet to grant.
 func (b *Borrower) Withdraw(repo string) {
 	if b.waiting.Repo == repo {
 		b.waiting = Claim{}
@@ -231,7 +231,7 @@ func (b *Borrower) Serve(a *repository.Allowance, now time.Duration) {
 	if b.waiting.Repo == "" || b.picked {
 		return
 	}
-	b.served = Claim{} // sessions no longer pick that lane
+	b.served = Claim{} // sessions no longer pick the served lane
 	if b.fitting(a, &b.waiting) > 0 {
 		b.served, b.waiting, b.usedAt, b.servedAmong = b.waiting, Claim{}, now, *b.readyPriorities()
 	} else {
@@ -256,7 +256,7 @@ func (b *Borrower) GiveBack(a *repository.Allowance, ready bool, now time.Durati
 		case a.Held, !ready && idle >= keepIdle:
 			n = 0
 		case b.cap[r] != noCap && !b.picked && n < b.waiting.need(a)[r]:
-			n = 0 // too little for a packet, but the remainders of all partitions may be enough for one
+			n = 0 // return a remainder that is too small for a packet, so that the home can combine the remainders
 		case queued && idle >= keepIdle: // avoid a deadlock: an earlier ticket may need this share while it reserves another resource
 			n = 0
 		case !ready && b.cap[r] != noCap:
@@ -285,7 +285,7 @@ func (b *Borrower) Request(a *repository.Allowance) ShareRequest {
 		}
 		for r, need := range q.Need {
 			if need > 0 {
-				q.Want[r] = max(need*packets, 2*b.demand[r]) // doubling reaches any rate in a few loans
+				q.Want[r] = max(need*packets, 2*b.demand[r]) // request twice the recent use, so that a few loans reach any rate
 			}
 		}
 	}

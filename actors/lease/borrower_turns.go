@@ -64,7 +64,7 @@ func (b *Borrower) readyPriorities() *[repository.Priorities]int {
 
 // patience returns how long share and turns stay reserved for ready lanes that no worker takes.
 func (b *Borrower) patience() time.Duration {
-	if b.fronts.Split { // the other kind of worker may be idle
+	if b.fronts.Split { // the ready lanes may be for the variant's workers while the stable workers are idle, or the reverse
 		return keepIdle
 	}
 	return keepReady

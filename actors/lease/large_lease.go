@@ -13,7 +13,7 @@ const (
 	// bytesPerCredit is the expected size of one packet that uses credit together with its extra
 	// packets. It bounds the worker's memory.
 	bytesPerCredit = 256 << 10
-	// maxGrownLease bounds a lease that grows, because the leader and the entry node remember all of its packets.
+	// maxGrownLease limits the packets of a growing lease, because the leader and the entry node keep a record of each packet.
 	maxGrownLease = 2048
 )
 
@@ -61,7 +61,7 @@ func (x *LargeLeaseLimit) Grown() int { return min(x.packets, maxGrownLease) }
 type Sizes struct {
 	Batch     int // of an ordinary lease
 	Large     int // of a large lease; not above Batch: the worker gets none
-	Grown     int // the maximum size to which a lease may grow; 0: leases do not grow
+	Grown     int // the maximum size to which a lease may grow, or 0 if leases do not grow
 	perCredit int // packets for each unit of credit; 0 or 1: no extra packets
 }
 

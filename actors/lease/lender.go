@@ -17,7 +17,7 @@ import (
 // These rules apply while all partitions have the same priority. See lender_priorities.go for mixed priorities.
 type Lender struct {
 	askers []asker
-	// As in PriorityScheduler.
+	// These two fields schedule the priorities' turns, like the fields of the same names in PriorityScheduler.
 	virtualTime uint64
 	due         [repository.Priorities]uint64
 }
@@ -25,7 +25,7 @@ type Lender struct {
 type asker struct {
 	partition repository.PartitionID
 	ShareRequest
-	lastNeed, lastWant repository.Amount // of the latest ticket
+	lastNeed, lastWant repository.Amount // Need and Want of the partition's latest ticket
 }
 
 // Put records a partition's latest request. A new ticket goes to the end of the queue.
@@ -50,7 +50,7 @@ func (l *Lender) Remove(p repository.PartitionID) {
 // Home is the applied state of a group's home.
 type Home struct {
 	Group repository.GroupID
-	// Limit is 0 for trials, which are never kept for reuse.
+	// Limit holds the group's limits. Its value for trial packets is 0, because a partition may not reuse that share.
 	Limit repository.Amount
 	// Free is the share that no partition has borrowed or used.
 	Free repository.Amount
@@ -60,7 +60,7 @@ type Home struct {
 	Account func(repository.PartitionID) (loan repository.Loan, debt repository.Amount)
 }
 
-// isOverdrawn reports whether a resource may be the one that is overdrawn.
+// isOverdrawn reports whether the partitions together may have exceeded the limit of resource r.
 func (h *Home) isOverdrawn(r int) bool { return h.Overdrawn && h.Free[r] == 0 && h.Limit[r] > 0 }
 
 // Reply is the current answer to a partition's request. Due means that the answer has new information and should be sent now.
@@ -104,7 +104,7 @@ func (l *Lender) Plan(h *Home) (lends []repository.Lend, replies []Reply) {
 	return append(lends, raises...), replies
 }
 
-// account is the scratch space of Plan for one partition.
+// account holds the intermediate results of Plan for one partition.
 type account struct {
 	*asker
 	answer  ShareAnswer
@@ -185,8 +185,8 @@ func (x *account) serve(free *repository.Amount, waiters int) {
 	}
 }
 
-// setCaps sets the cap in each answer. It reports whether all partitions know their caps, and so have
-// given back what they can.
+// setCaps sets the cap in each answer. It reports whether all partitions already know their caps, which means that
+// they have returned all the share that they can.
 func setCaps(h *Home, accounts []account, byPriority, overdrawn bool) (settled bool) {
 	settled = true
 	for r := range h.Limit {

@@ -7,14 +7,14 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// While the partitions differ in their highest priority, the Lender divides the free share among the
-// priorities in the ratio of strides, and within a priority among its partitions in turn. No partition may
-// reuse its share then, so that every packet is counted here.
+// When the partitions' highest priorities differ, the Lender divides the free share among the priorities by their
+// weights (see strides). Partitions with the same priority take turns. In this mode a partition may not reuse its
+// share, so that the Lender counts every packet.
 //
 // A partition has no ticket for a moment after it was served. If the partition has more packets, the Lender reserves
 // its priority's turns. Otherwise a single urgent partition would get no more share than any other partition.
 
-// planSteps is about the number of parts in which a large free share is lent.
+// planSteps is the approximate number of parts into which a large free share is divided for lending.
 const planSteps = 256
 
 // hasMixedPriorities reports whether the partitions that have or want share differ in their priority.
@@ -23,9 +23,9 @@ func (l *Lender) hasMixedPriorities() bool {
 	return first >= 0 && slices.ContainsFunc(l.askers, func(x asker) bool { return !x.Last && x.Priority != l.askers[first].Priority })
 }
 
-// serveByPriority is account.serve for all accounts.
+// serveByPriority divides the free share among all accounts by priority.
 func (l *Lender) serveByPriority(accounts []account, free repository.Amount) {
-	for r, stride := range strides { // the first turns
+	for r, stride := range strides { // a priority's first turn is due after one stride
 		l.due[r] = max(l.due[r], stride)
 	}
 	queues, due, all := queuesByPriority(accounts), l.due, free
@@ -76,7 +76,7 @@ func queuesByPriority(accounts []account) (queues [repository.Priorities][]*acco
 	return queues
 }
 
-// nextPart returns for how many more packets the account gets share in its next turn.
+// nextPart returns the number of packets for which the account gets share in its next turn.
 func (x *account) nextPart(free *repository.Amount) uint64 {
 	if x.packets == 0 {
 		return 1

@@ -19,7 +19,7 @@ type PriorityScheduler struct {
 	virtualTime uint64
 	due         [repository.Priorities]uint64
 	backlogged  [repository.Priorities]bool // the priority had ready lanes at the last check
-	kept        [repository.Priorities]bool // see KeepTurn
+	kept        [repository.Priorities]bool // the priorities whose next turn KeepTurn has preserved
 }
 
 // Split divides the next want lanes among the priorities, and appends the shares to dst in the

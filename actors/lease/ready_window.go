@@ -134,7 +134,7 @@ func (w *ReadyWindow) Take(priority repository.Priority) (*ReadyLane, bool) {
 // First returns the priority's longest-ready lane for which accept returns true, or "". The lane stays in the window.
 func (w *ReadyWindow) First(priority repository.Priority, accept func(repo string) bool) string {
 	q := &w.queues[priority]
-	for q.Len() > 0 && !q.Peek(0).isReady() { // Claim leaves its lane in the queue
+	for q.Len() > 0 && !q.Peek(0).isReady() { // drop stale elements, because Claim does not remove its lane from the queue
 		q.Pop()
 	}
 	for _, p := range q.Items() {

@@ -6,11 +6,11 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// ShareRequest is what a partition tells a group's home about the group's limits. It is the partition's
-// whole state, so a later request replaces an earlier one.
+// ShareRequest is a partition's request to a group's home for a share of the group's limits. It contains the
+// partition's whole state, so a later request replaces an earlier request.
 type ShareRequest struct {
 	Loan repository.Loan
-	// Used is set only with a ticket or a debt, so that ordinary grants cause no request.
+	// Used is the share in use. It is set only if the partition has a ticket or a debt, so that ordinary grants cause no new request.
 	Used repository.Amount
 	// Ticket identifies one wait for share, or is 0. Need is the unused share that the waiting lane's first packet
 	// requires. Want is the unused share that the partition could use soon.
@@ -19,27 +19,27 @@ type ShareRequest struct {
 	// Priority is the highest priority among the partition's lanes. More means that another ticket will follow soon.
 	Priority repository.Priority
 	More     bool
-	// Cap, Overdrawn, Queued and Lacks repeat the last answer, so that the home answers only when it has news.
+	// Cap, Overdrawn, Queued and Lacks repeat the home's last answer, so that the home can wait until its answer changes.
 	Cap       repository.Amount
 	Overdrawn bool
 	Queued    bool
 	Lacks     repository.Resource
-	// Last means that the partition has no share and wants none. The home answers once it has recorded that.
+	// Last means that the partition neither has nor wants share. The home answers as soon as it has recorded this request.
 	Last bool
 }
 
 // ShareAnswer is the home's answer to a ShareRequest.
 type ShareAnswer struct {
 	Loan repository.Loan
-	// Cap is the share that the partition may use again and again. Share above it must be given back once
-	// it is unused, because other partitions wait.
+	// Cap is the share that the partition may keep and reuse. The partition must return unused share above Cap,
+	// because other partitions are waiting.
 	Cap repository.Amount
-	// Served means that the ticket's turn has come: the loan covers its need, whatever the cap.
+	// Served means that the loan now covers the ticket's need, even if that need exceeds Cap.
 	Served bool
 	// Overdrawn means that the partitions together exceed a limit. They must then return all unused share, regardless of
 	// Cap and Served. The home then lends the remaining share again.
 	Overdrawn bool
-	// ByPriority means that the partitions differ in their Priority, so that the home divides the share by it.
+	// ByPriority means that the home divides the share by priority, because the partitions have requested different priorities.
 	ByPriority bool
 	// Queued means that the ticket must wait until earlier charges end. Lacks names the exhausted resource.
 	Queued bool
@@ -56,7 +56,7 @@ func noCaps() (x repository.Amount) {
 	return x
 }
 
-// minus subtracts, and stops at 0.
+// minus returns a-b, or 0 if b is larger than a.
 func minus(a, b uint64) uint64 { return a - min(a, b) }
 
 // HasNews reports whether merging the loan a into b would change b.

@@ -23,8 +23,8 @@ import (
 type Cache struct {
 	mu    sync.RWMutex
 	limit int64
-	extra int64                 // added to limit
-	ents  fifo.Queue[*pb.Entry] // with contiguous indexes
+	extra int64                 // the bytes that the cache may hold beyond its limit
+	ents  fifo.Queue[*pb.Entry] // the cached entries, whose indexes are contiguous
 	bytes int64
 }
 
@@ -39,7 +39,7 @@ func (c *Cache) SetLimit(limit int64) {
 	c.trim()
 }
 
-// SetExtra lets the cache hold that many bytes beyond its limit.
+// SetExtra sets the number of bytes that the cache may hold beyond its limit.
 func (c *Cache) SetExtra(extra int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

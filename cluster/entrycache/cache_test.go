@@ -125,7 +125,7 @@ func TestCacheKnowsTheTermsOfItsEntriesOnly(t *testing.T) {
 	}
 }
 
-// The raft loop writes while the apply loop and the readers of payloads read. The race detector checks this.
+// In a node, the raft loop writes to the cache while other goroutines read it. This test relies on the race detector.
 func TestCacheIsSafeForConcurrentUse(t *testing.T) {
 	c := New(100)
 	testkit.RunInPairs(

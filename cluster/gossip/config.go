@@ -146,7 +146,7 @@ func (c Config) profileConfig() *memberlist.Config {
 	// With the default of two transmissions, both may be piggybacked on pings to the same node. The
 	// other nodes would then miss the update until the next full state exchange.
 	m.RetransmitMult = 4
-	m.IndirectChecks = 3                      // as on a LAN; a single helper may share the broken link
+	m.IndirectChecks = 3                      // probe through three nodes, as on a LAN, because a single node may be behind the same broken link
 	m.GossipInterval = 300 * time.Millisecond // 200 ms on a LAN; each round wakes an idle node
 	m.ProbeInterval = 500 * time.Millisecond
 	m.ProbeTimeout = 250 * time.Millisecond

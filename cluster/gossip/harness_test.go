@@ -210,7 +210,7 @@ func count(t *testing.T, g *Gossip, name, label string) float64 {
 	return 0
 }
 
-// KeepJoining is KeepJoiningFrom with fixed addresses.
+// KeepJoining calls KeepJoiningFrom with a fixed list of addresses.
 func (g *Gossip) KeepJoining(addresses []string) {
 	g.KeepJoiningFrom(func(context.Context) []string { return addresses })
 }

@@ -35,7 +35,7 @@ func readable(text string, members []Member) string {
 		return named
 	}
 	return addressPattern.ReplaceAllStringFunc(text, func(address string) string {
-		at, _ := netip.ParseAddrPort(address) // no member has the zero address
+		at, _ := netip.ParseAddrPort(address) // a parse error yields the zero address, which matches no member
 		if name := nameOf(func(m Member) bool { return m.Address == at }); name != "" {
 			return name + " (" + address + ")"
 		}

@@ -25,7 +25,7 @@ func TestLinesNameMembers(t *testing.T) {
 	}
 }
 
-// The others still have the record of the node's previous start, which memberlist logs byte by byte.
+// After a restart, the other nodes still have the node's old record. memberlist logs that record as a list of bytes, which is unreadable.
 func TestRestartIsLoggedInWords(t *testing.T) {
 	a, at, log := start(t, 1), lasting(t), &testkit.Buffer{}
 	b := start(t, 2, at)

@@ -264,9 +264,9 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return t.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
-// WriteToAddress sends a packet. To a far node it sends the packet twice. On a local network, a lost
-// probe is repeated through other nodes and over TCP. A long round trip leaves too little time for
-// those retries, and memberlist's timers cannot change while it runs. The protocol ignores duplicates.
+// WriteToAddress sends a packet. It sends the packet twice to a far node, because a long round trip leaves
+// memberlist too little time to retry a lost probe. Longer timeouts are not an option, because they cannot change
+// while memberlist runs. The protocol ignores duplicates.
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	if n, err := identity.ParseNodeID(a.Name); err == nil && t.isFar != nil && t.isFar(n) {
 		_, _ = t.listener.WriteToAddress(b, a) // the second write returns any error

@@ -31,7 +31,7 @@ var (
 // between them are lost.
 type zonedNetwork struct {
 	ports          []*zonedPort
-	cut            atomic.Bool // zone 2 reaches no other zone
+	cut            atomic.Bool // true while zone 2 is disconnected from the other zones
 	bytes, packets atomic.Int64
 	suspicions     atomic.Int64
 }
@@ -142,7 +142,7 @@ func (n *zonedNetwork) start(t *testing.T, size int) (nodes []*Gossip) {
 	return nodes
 }
 
-// measure waits until done, and logs the time and the traffic until then.
+// measure waits until the condition is true, and logs the elapsed time and the network traffic.
 func (n *zonedNetwork) measure(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	began, bytes, packets, suspicions := time.Now(), n.bytes.Load(), n.packets.Load(), n.suspicions.Load()
@@ -153,7 +153,7 @@ func (n *zonedNetwork) measure(t *testing.T, what string, done func() bool) {
 		float64(n.bytes.Load()-bytes)/1000/each, float64(n.packets.Load()-packets)/each, n.suspicions.Load()-suspicions)
 }
 
-// haveSettled reports whether the nodes of the first zones list as many members as they can reach.
+// haveSettled reports whether each node lists as many members as it can reach. It checks only the given number of zones, starting at zone 0.
 func (n *zonedNetwork) haveSettled(nodes []*Gossip, zones int) bool {
 	for i, g := range nodes {
 		want := 0
@@ -172,7 +172,7 @@ func (n *zonedNetwork) haveSettled(nodes []*Gossip, zones int) bool {
 // `make sim-gossip` runs this test with 300 nodes, and prints its figures.
 func TestThreeZones(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(10 * time.Minute) }) // memberlist's timers must end before the bubble does
+		t.Cleanup(func() { time.Sleep(10 * time.Minute) }) // let memberlist's timers expire before the synctest bubble ends
 		n := new(zonedNetwork)
 		nodes := n.start(t, *zoneNodes)
 		settledIn := func(zones int) func() bool {

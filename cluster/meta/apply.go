@@ -32,7 +32,7 @@ type ApplyEffects struct {
 	Records []Record
 	Result  Result
 
-	readErr error // see readFailed
+	readErr error // set if the command could not read the state
 }
 
 // ApplyContext is the context in which a command is applied.
@@ -42,7 +42,7 @@ type ApplyContext struct {
 	// State has the records that are not in the view. Only AppendAudit and OpenProducer read it.
 	State storage.Reader
 
-	epoch func(name string) (uint64, error) // see Apply
+	epoch func(name string) (uint64, error) // returns a producer's current epoch, or 0
 }
 
 // unknownProducers is the reserved producer name that stores the highest epoch that a name without
@@ -65,8 +65,8 @@ func Apply(v *View, c Command, at ApplyContext, epoch func(name string) (uint64,
 	return out, out.readErr
 }
 
-// readFailed is the outcome of a command that could not read the state. It is not a refusal: the
-// replica stops.
+// readFailed returns the effects of a command that could not read the state. Unlike a refusal, this error stops
+// the replica.
 func readFailed(err error) ApplyEffects { return ApplyEffects{readErr: err} }
 
 func refused(v *View, err error) ApplyEffects { return ApplyEffects{View: v, Result: Result{Err: err}} }

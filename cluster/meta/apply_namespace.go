@@ -101,7 +101,7 @@ func (c *stateChange) dropGroupsOf(id namespace.ID) {
 	c.next.Groups, c.next.groupsByName = withRemoved(c.next.Groups, c.next.groupsByName, func(g *ConsumerGroup) bool { return namespace.Of(g.Name) == id })
 }
 
-// apply skips a name that has no record, or whose namespace was not deleted.
+// apply deletes the listed producers. It skips a producer that has no record, or whose namespace was not deleted.
 func (c *DropProducers) apply(v *View, at ApplyContext) ApplyEffects {
 	if err := v.checkNamespacesAllowed(); err != nil {
 		return refused(v, err)

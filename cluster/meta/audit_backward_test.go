@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// The audit has bursts that are larger than a window, and pauses of days.
+// The test's audit has bursts with more records than one scan window holds, and gaps of several days.
 func TestBackwardScanIsTheForwardScanReversed(t *testing.T) {
 	r, random := newAuditRunner(t), rand.New(rand.NewPCG(46, 2))
 	for i := range 60 {

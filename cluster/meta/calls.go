@@ -190,7 +190,7 @@ func (c *Calls) execute(ctx context.Context, cmd Command) (Result, error) {
 		switch {
 		case err == nil && !errors.Is(r.Err, ErrWrongTerm):
 			return r, r.Err
-		case errors.Is(err, cluster.ErrDropped): // most likely during a transfer of the leadership, which may also fail
+		case errors.Is(err, cluster.ErrDropped): // a leader usually drops proposals because it is transferring its leadership
 			if !cadence.SleepOrWake(ctx, delay.Next(), changed) {
 				return Result{}, fmt.Errorf("%w: %w", err, ctx.Err())
 			}

@@ -91,7 +91,7 @@ func TestCallIsRepeatedInTheNextTerm(t *testing.T) {
 	}
 }
 
-// A leader drops proposals while it hands the leadership over. The transfer may also fail, and the term go on.
+// A leader drops proposals during a leadership transfer. The call must succeed even if the transfer fails and the term does not change.
 func TestCallOutlastsATransferOfTheLeadership(t *testing.T) {
 	for succeeds, want := range map[bool]string{true: "9 <nil> 1s", false: "8 <nil> 1.12s"} {
 		testkit.Bubble(t, func(t *testing.T) {

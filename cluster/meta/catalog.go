@@ -10,10 +10,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Catalog holds all records of one kind, such as the schedules. Each is deleted with its namespace.
+// Catalog holds all records of one kind, such as the schedules. A record is deleted when its namespace is deleted.
 type Catalog[R catalogRecord] struct {
-	// Revision grows with the changes. It is at least the log time of the last change, so it also
-	// grows after a recovery from a copy of meta that has no revision yet.
+	// Revision increases with each change. It is at least the log time of the last change, so that it still increases
+	// after a recovery from an old copy of meta that has no revision.
 	Revision uint64
 	// List is sorted by name.
 	List []R
@@ -23,7 +23,7 @@ type Catalog[R catalogRecord] struct {
 type catalogRecord interface {
 	storedName() string
 	record() Record
-	// revisionTable returns the table of the catalog's revision. Its receiver is nil.
+	// revisionTable returns the table that stores the catalog's revision. It is called on a nil receiver.
 	revisionTable() byte
 }
 
@@ -52,7 +52,7 @@ func (c *Catalog[R]) find(name string) (int, bool) {
 	return slices.BinarySearchFunc(c.List, name, func(r R, name string) int { return strings.Compare(r.storedName(), name) })
 }
 
-// raiseRevision returns the new revision. Like put and drop, it is called on a catalog of ch.next.
+// raiseRevision increases the revision and returns it. The receiver must belong to ch.next, as for the methods put and drop.
 func (c *Catalog[R]) raiseRevision(ch *stateChange) uint64 {
 	var none R
 	c.Revision = max(c.Revision+1, uint64(max(ch.atMs, 0)))
@@ -60,7 +60,7 @@ func (c *Catalog[R]) raiseRevision(ch *stateChange) uint64 {
 	return c.Revision
 }
 
-// put adds or replaces a record. It changes the list in place, so the caller must have cloned it.
+// put adds or replaces a record. It modifies c.List in place, so the caller must have cloned the list.
 func (c *Catalog[R]) put(ch *stateChange, r R) {
 	if i, ok := c.find(r.storedName()); ok {
 		c.List[i] = r
@@ -70,7 +70,7 @@ func (c *Catalog[R]) put(ch *stateChange, r R) {
 	ch.addRecord(r.record())
 }
 
-// drop deletes the records that match and raises the revision. It writes nothing if there are none.
+// drop deletes the matching records and raises the revision. It writes nothing if no record matches.
 func (c *Catalog[R]) drop(ch *stateChange, match func(R) bool) {
 	var kept []R
 	for _, r := range c.List {

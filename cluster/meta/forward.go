@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// The delay between attempts doubles from minRetryDelay to maxRetryDelay. It starts
-// short because the leader may be unknown for just one election.
+// The delay between attempts doubles from minRetryDelay to maxRetryDelay. The first delay is short, because the
+// leader may be unknown only until an election ends.
 const (
 	minRetryDelay = 20 * time.Millisecond
 	maxRetryDelay = 500 * time.Millisecond
@@ -62,8 +62,8 @@ func (c *Calls) HandleForwarded(ctx context.Context, kind uint8, body []byte, ve
 	return r.append(nil), nil
 }
 
-// readCommand decodes and validates a forwarded command, and calls verify for the node that it
-// describes, if there is one. An error is the command's refusal.
+// readCommand decodes and validates a forwarded command. If the command describes a node, readCommand passes that
+// node to the callback. An error means that the command is refused.
 func readCommand(kind uint8, body []byte, verify func(n Node, fromSelf bool) error) (Command, error) {
 	cmd, err := decodeCommand(kind, body)
 	if err == nil {

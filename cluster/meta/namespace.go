@@ -129,7 +129,7 @@ func validStoredName(stored string, limit int) bool {
 	return len(plain) >= 1 && len(plain) <= limit && namespace.IsQualified(stored) == (id != namespace.Default)
 }
 
-// namespaceRecord has the layout of a consumer group's record.
+// namespaceRecord encodes a namespace in the same layout as a consumer group's record.
 func namespaceRecord(n Namespace) Record {
 	g := ConsumerGroup{Name: n.Name, Version: n.Version, Settings: n.Settings}
 	return Record{binary.BigEndian.AppendUint32(tablePrefix(tableNamespace), uint32(n.ID)), groupRecord(g).Value}

@@ -74,13 +74,13 @@ const (
 	FeatureManaged = 8
 	// FeatureKeys is required by keys, limits and the audit. It changes only meta.
 	FeatureKeys = 9
-	// FeatureInstantMarks makes a seek or a purge look complete at once (actors/repository,
-	// LevelInstantMarks). Nothing requires it.
+	// FeatureInstantMarks makes a seek or a purge appear complete at once (actors/repository, LevelInstantMarks). No
+	// request requires this level.
 	FeatureInstantMarks = 10
 	// FeatureCostly is required by superseding, exact limits, holds, live output, next packets, unordered
 	// packets and a cancel in one group (actors/repository, LevelCostly).
 	FeatureCostly = 11
-	// FeaturePacked lets leaders compress packets and add to open leases (actors/repository, LevelPacked). Nothing requires it.
+	// FeaturePacked lets leaders compress packets and grow open leases (actors/repository, LevelPacked). No request requires this level.
 	FeaturePacked = 12
 	// FeatureCombined corrects the rules for combinations of features (actors/repository, LevelCombined).
 	FeatureCombined = 13

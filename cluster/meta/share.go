@@ -19,9 +19,9 @@ const (
 	MaxScheduleShareBytes = 1 << 20
 )
 
-// hasShare reports whether a namespace may fill only a part of the tables that all namespaces use. That holds for
-// a namespace with limits, and for every namespace while keys are required, but never for the default one. It
-// depends only on access records, which do not exist below FeatureKeys, so older builds reach the same result.
+// hasShare reports whether a namespace is restricted to a part of the tables that all namespaces share. A namespace
+// is restricted if it has limits or if keys are required. The default namespace is never restricted. Older builds
+// reach the same result, because the result depends only on access records, which do not exist below FeatureKeys.
 func (v *View) hasShare(id namespace.ID) bool {
 	return id != namespace.Default && (v.Access.Named(RequireKeysAccessName) != nil || v.Access.Named(id.Qualify(LimitsAccessName)) != nil)
 }

@@ -14,7 +14,7 @@ const ZonesAccessName = ClusterAccessPrefix + "setting zones"
 
 // ZoneSettings selects the zones that should host the leaders. A listed zone need not have a node.
 type ZoneSettings struct {
-	// Preferred is in the order of preference.
+	// Preferred lists the preferred zones, best first.
 	Preferred []string
 	// Drained zones lead only the groups that no other zone can lead, even if they are preferred.
 	Drained []string
@@ -44,7 +44,7 @@ func (z ZoneSettings) Validate() error {
 	return nil
 }
 
-// encode returns the data of the access record. It is empty, which deletes the record, if z is zero.
+// encode returns the data for the access record. If z is zero, it returns no data, so that the record is deleted.
 func (z ZoneSettings) encode() []byte {
 	if z.IsZero() {
 		return nil
@@ -97,7 +97,7 @@ func (c *Calls) ChangeZones(ctx context.Context, edit func(*ZoneSettings)) error
 		if err := z.Validate(); err != nil {
 			return err
 		}
-		// An edit that changes nothing is proposed too, because this node's view may be old.
+		// Propose the edit even if it appears to change nothing, because this node's view may be outdated.
 		if _, err := c.PutAccess(ctx, v.PutZones(z)); !errors.Is(err, ErrAccessChanged) {
 			return err
 		}

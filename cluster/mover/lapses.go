@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// SteadyAfter is how long a node must have been reachable before leaders return to it.
+	// SteadyAfter is how long a node must have been reachable before leaderships are transferred back to it.
 	SteadyAfter = 20 * time.Second
-	// lapseAfter is the silence that counts as a lapse on a local network. It is longer than the pause between
-	// the pings of an idle connection, and about as long as it takes to elect another leader.
+	// lapseAfter is how long a node on a local network must be silent to count as unreachable. This is longer than the
+	// ping interval of an idle connection, and about as long as an election.
 	lapseAfter = 700 * time.Millisecond
 )
 
-// Lapses remembers when this node last could not reach each other node. Followers record lapses too, so a new
-// leader already knows them. The zero value is empty. It is not safe for concurrent use.
+// Lapses records when each other node was last unreachable. Followers record these times too, so that a new leader
+// already has them. The zero value is empty. It is not safe for concurrent use.
 type Lapses struct {
 	nodes map[identity.NodeID]nodeLapses
 }
@@ -26,7 +26,7 @@ type nodeLapses struct{ heardAt, steadyAt time.Duration }
 // Contact is the state of the connection to another node.
 type Contact struct {
 	Node identity.NodeID
-	// SinceHeard is the age of the node's last message, and negative if there was none.
+	// SinceHeard is the time since the node's last message. It is negative if no message has arrived.
 	SinceHeard, RoundTrip time.Duration
 }
 

@@ -54,8 +54,8 @@ type Input struct {
 	// Avoid lists the nodes that should not lead, for example because their clock is skewed or they
 	// are about to stop. It may include this node. Draining nodes need not be listed.
 	Avoid []identity.NodeID
-	// Unsteady lists the nodes that have been unreachable lately: see Lapses. They get a leadership only from a node
-	// that should not lead, or whose zone is drained. The list is ignored without zone settings.
+	// Unsteady lists the nodes that were recently unreachable (see Lapses). A leader transfers to such a node only if
+	// its own node should not lead or its own zone is drained. The list is ignored without zone settings.
 	Unsteady []identity.NodeID
 	// Now is the time since an arbitrary fixed moment.
 	Now time.Duration

@@ -18,7 +18,7 @@ import (
 type groupPlanner struct {
 	m  *Mover
 	in *Input
-	// desired, placement and zones come from meta's view.
+	// The next three fields are copied from meta's view.
 	desired   []meta.Replica
 	placement meta.Placement
 	zones     meta.ZoneSettings
@@ -81,8 +81,8 @@ func (g *groupPlanner) progress(id storage.ReplicaID) (replica.Progress, bool) {
 	return g.in.Progress[i], true
 }
 
-// caughtUp reports whether a replica needs no snapshot, and is at most MaxLag entries behind or keeps
-// up over a long round trip.
+// caughtUp reports whether a replica needs no snapshot and is at most MaxLag entries behind. A far replica may be
+// further behind if Progress.KeepsUp is set.
 func (g *groupPlanner) caughtUp(id storage.ReplicaID) bool {
 	p, ok := g.progress(id)
 	return id == g.in.Self || ok && !p.NeedsSnapshot && (p.KeepsUp || p.Match+g.m.cfg.MaxLag >= g.in.Commit)

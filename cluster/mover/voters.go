@@ -90,8 +90,8 @@ func (g *groupPlanner) nextVoters() []storage.ReplicaID {
 	return able
 }
 
-// resizeVoters truncates the given list to n replicas, or fills it up with current voters: this replica first,
-// then live ones, then any. It skips replicas that would give one zone a majority.
+// resizeVoters truncates the list to n replicas, or extends it with current voters. It prefers this replica, and
+// then live voters. It skips replicas that would give one zone a majority.
 func (g *groupPlanner) resizeVoters(able []storage.ReplicaID, n int) []storage.ReplicaID {
 	for _, fits := range []func(storage.ReplicaID) bool{
 		func(id storage.ReplicaID) bool { return id == g.in.Self },
@@ -165,8 +165,8 @@ func (g *groupPlanner) planLeader() (Step, bool) {
 	return s, ok
 }
 
-// planPreferredLeader transfers the leadership to the preferred leader. A node that may lead first
-// finishes the snapshot that it is sending, because the next leader would have to start it again.
+// planPreferredLeader transfers the leadership to the preferred leader. If this node may keep leading, it finishes
+// sending its snapshot first, because the next leader would have to restart the snapshot.
 func (g *groupPlanner) planPreferredLeader() (Step, bool) {
 	i := slices.IndexFunc(g.desired, func(r meta.Replica) bool { return r.Leader })
 	if i < 0 {

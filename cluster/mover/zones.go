@@ -9,14 +9,14 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// nodeOf returns the record of a replica's node. It is zero if the view does not have it.
+// nodeOf returns the record of a replica's node, or the zero value if the view has no such record.
 func (g *groupPlanner) nodeOf(id storage.ReplicaID) meta.Node {
 	on, _ := g.in.View.NodeOf(g.in.Group, id)
 	n, _ := g.in.View.Node(on)
 	return n
 }
 
-// unsteady reports whether a replica's node has been unreachable lately. That counts only while a zone is
+// unsteady reports whether a replica's node was recently unreachable. It always returns false if no zone is
 // preferred or drained.
 func (g *groupPlanner) unsteady(id storage.ReplicaID) bool {
 	return !g.zones.IsZero() && id != g.in.Self && slices.Contains(g.in.Unsteady, g.nodeOf(id).ID)
@@ -33,9 +33,9 @@ func (g *groupPlanner) byZone(a, b storage.ReplicaID) int {
 	)
 }
 
-// planBetterZone transfers the leadership to a voter in a better zone than this replica's, while the
-// preferred leader cannot take over. It needs no new map, so it does not wait for meta to elect a leader and
-// to notice a lost zone.
+// planBetterZone transfers the leadership to a voter in a better zone while the preferred leader cannot take over.
+// The transfer needs no new placement map, so it can start before meta has elected a leader and detected a lost
+// zone.
 func (g *groupPlanner) planBetterZone() (Step, bool) {
 	if g.zones.IsZero() || g.shouldLead(g.in.Self) {
 		return Step{}, false

@@ -19,7 +19,7 @@ func setZones(in *Input, z meta.ZoneSettings) {
 	in.View.Access.List = []*meta.AccessRecord{{Name: p.Name, Data: p.Data}}
 }
 
-// Replica 1 in zone c leads. The map wants replica 2 in zone a. Replica 3 is in zone b.
+// Replica 1 in zone c leads. The placement map prefers replica 2 in zone a as leader. Replica 3 is in zone b.
 func TestLeadershipGoesToTheBestZone(t *testing.T) {
 	a, b := []identity.NodeID{{2}}, []identity.NodeID{{3}}
 	both, drainC := slices.Concat(a, b), meta.ZoneSettings{Preferred: []string{"a", "b"}, Drained: []string{"c"}}
@@ -38,7 +38,7 @@ func TestLeadershipGoesToTheBestZone(t *testing.T) {
 		"b is catching up":       {func(in *Input) { in.Avoid, in.Progress[1].CatchingUp = a, true }, "none 0", "transfer 3"},
 		"no settings, no wait":   {func(in *Input) { in.Unsteady, in.View.Access.List = a, nil }, "transfer 2", "transfer 2"},
 		"no settings, a is lost": {func(in *Input) { in.Avoid, in.View.Access.List = a, nil }, "none 0", "transfer 3"},
-		// An older build that leads a group in zone a would hand it back.
+		// Plan must not transfer to zone a, because a node with an older build would follow the map and transfer the leadership back.
 		"an older build's map": {func(in *Input) { in.View.Replicas[0].Leader, in.View.Replicas[1].Leader = true, false }, "none 0", "transfer 2"},
 	} {
 		for want, step := range map[*string]func(*Mover, Input) Step{&c.plan: (*Mover).Plan, &c.leave: (*Mover).Leave} {
@@ -53,7 +53,7 @@ func TestLeadershipGoesToTheBestZone(t *testing.T) {
 	}
 }
 
-// Replica 2 in the preferred zone has handed over to replica 1, so that 4 can replace it. As leader, replica 2 would only hand over again.
+// Replica 2 is in the preferred zone, but replica 4 is replacing it. The leader must not transfer to replica 2, which would only transfer back.
 func TestLeadershipDoesNotReturnToALeavingVoter(t *testing.T) {
 	m, in := afterASecond(replicas(1, 2, 3), 1, 3, 4)
 	in.View.Nodes[1].Zone, in.Conf.Learners = "a", replicas(4)
@@ -86,7 +86,7 @@ func TestNodeIsSteadyTwentySecondsAfterItsLastLapse(t *testing.T) {
 	}
 }
 
-// The voters move among nine nodes in three zones, and the new ones catch up in any order.
+// The voters move among nine nodes in three zones, and the new replicas catch up in any order.
 func TestEveryStepOfAMoveSurvivesAZone(t *testing.T) {
 	zoneOf := func(id storage.ReplicaID) string { return fmt.Sprint(id % 3) }
 	survives := func(voters []storage.ReplicaID) bool {

@@ -28,8 +28,8 @@ func (p *planner) assignLeaders(targets []groupTarget) {
 	}
 }
 
-// leadershipOf returns a group's candidates for leader: its fit voters in the best zones. The result includes
-// the current leader, unless that leader must be replaced.
+// leadershipOf returns a group's candidates for leader: the voters that are able to lead and are in the best
+// zones. The result includes the current leader, unless that leader must be replaced.
 func (p *planner) leadershipOf(t *groupTarget) groupLeadership {
 	l := groupLeadership{target: t, fixed: t.moving && !t.change}
 	for _, w := range t.desired {
@@ -43,7 +43,7 @@ func (p *planner) leadershipOf(t *groupTarget) groupLeadership {
 	}
 	l.candidates = bestZonesOnly(l.candidates)
 	if l.leader != nil && len(l.candidates) > 0 && l.candidates[0].zone.rank < l.leader.zone.rank {
-		l.fixed = false // a move may take long, or be stuck
+		l.fixed = false // change the leader during the move, because the move may be slow or stuck
 	}
 	if !l.fixed && !slices.Contains(l.candidates, l.leader) {
 		l.leader = nil
@@ -111,7 +111,7 @@ func (b *leaderBalancer) spread(nodes []*memberNode) {
 	}
 	for again := true; again; {
 		again = false
-		fewest := len(b.groups) // a lower bound for the whole round, because no shift lowers it
+		fewest := len(b.groups) // the lowest leader count of any node; shifts in this round never lower it
 		for n := range b.shiftable {
 			fewest = min(fewest, b.leaderCount[n])
 		}

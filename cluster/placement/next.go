@@ -69,7 +69,7 @@ func Next(in Input) Result {
 	return p.result(targets)
 }
 
-// Voters returns the nodes on which each group, meta first, will have its voters once all moves are done.
+// Voters returns the nodes that will host each group's voters once all moves are done. The first element is for meta.
 func Voters(in Input) [][]identity.NodeID {
 	if !in.View.Created() {
 		return nil

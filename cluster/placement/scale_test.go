@@ -18,8 +18,8 @@ var (
 	partitionsFlag = flag.Int("partitions", 64, "TestLostZoneAtScale: partitions")
 )
 
-// largeCluster returns a cluster whose groups are all on its first node. The nodes beyond meta.MaxNodes,
-// which meta would refuse, are written into the view.
+// largeCluster returns a cluster whose groups are all on its first node. Nodes beyond meta.MaxNodes are added
+// directly to the view, because meta would refuse them.
 func largeCluster(t *testing.T, nodes, partitions int) *testCluster {
 	w := newWorld(t, uint16(partitions), "b")
 	for n := 2; n <= nodes; n++ {
@@ -36,7 +36,7 @@ func largeCluster(t *testing.T, nodes, partitions int) *testCluster {
 	return w
 }
 
-// settling is the cost of reaching the target placement. A round is one map, and the reports of all its groups.
+// settling measures the work needed to reach the target placement. In each round, one new map is applied and its groups report.
 type settling struct {
 	rounds, leaders, replicas int
 	// rescued is the round after which no partition has a replica on a lost node.
@@ -76,7 +76,7 @@ func (w *testCluster) measure(what string) (s settling) {
 	return s
 }
 
-// settleMoving is settle for the groups that move. Lost nodes confirm no deletion.
+// settleMoving is like settle, but only for the moving groups. Lost nodes do not confirm the deletion of their replicas.
 func (w *testCluster) settleMoving() {
 	w.term++
 	for _, p := range w.view.Placements {
@@ -91,8 +91,8 @@ func (w *testCluster) settleMoving() {
 	}
 }
 
-// TestLostZoneAtScale loses the preferred zone, replaces it and brings it back. `make sim-placement` runs it
-// with 300 nodes and 1,024 partitions, and prints the figures.
+// In TestLostZoneAtScale the preferred zone fails, its replicas are replaced, and the zone recovers. `make
+// sim-placement` runs the test with 300 nodes and 1,024 partitions, and prints the measurements.
 func TestLostZoneAtScale(t *testing.T) {
 	w := largeCluster(t, *nodesFlag, *partitionsFlag)
 	if testing.Verbose() {

@@ -16,7 +16,7 @@ type zoneOfNodes struct {
 	rank, preference int
 	// active counts the zone's active nodes, including lost nodes. eligible counts the nodes that may get replicas.
 	active, eligible int
-	// chosen counts its nodes in the current selection: see choose.
+	// chosen counts the nodes of this zone that the current call of choose has selected.
 	chosen int
 }
 
@@ -40,8 +40,8 @@ func choose(nodes []*memberNode, n int, compare func(a, b *memberNode) int) (cho
 	return chosen
 }
 
-// byZoneShare orders nodes for choose: first the zones with the fewest chosen nodes. The preference only orders
-// zones without a chosen node, so changing it moves nothing while every zone has a replica.
+// byZoneShare orders nodes so that the zones with the fewest chosen nodes are first. Zone preference applies only
+// between zones without a chosen node. So a changed preference moves no replica if every zone already has a replica.
 func byZoneShare(a, b *memberNode) int {
 	if a.zone.chosen+b.zone.chosen == 0 {
 		return cmp.Compare(a.zone.preference, b.zone.preference)
@@ -82,7 +82,7 @@ func (p *planner) metaVoterCount() int {
 	return min(meta.MaxVoters, p.activeCount)
 }
 
-// criticalZone is meta.CriticalZone for a group's replicas.
+// criticalZone returns a zone whose loss would leave these replicas without a majority of voters.
 func (p *planner) criticalZone(replicas []meta.DesiredReplica) (zone string, ok bool) {
 	var zones []string
 	for _, r := range replicas {

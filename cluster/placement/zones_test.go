@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// inZones returns a settled cluster with a node for each letter, in the zone of that name.
+// inZones returns a settled cluster with one node per letter of the string. The letter is the name of the node's zone.
 func inZones(t *testing.T, zones string, replication int) *testCluster {
 	w := newWorld(t, 12, zones[:1])
 	w.in.Replication = replication
@@ -32,7 +32,7 @@ func (w *testCluster) zoneOf(id identity.NodeID) string {
 	return n.Zone
 }
 
-// layouts returns the distinct zones of the groups' voters, such as "aab". Meta's come first.
+// layouts lists the zones of each group's voters as a string such as "aab", without duplicates. The first string is for meta.
 func (w *testCluster) layouts() (all []string) {
 	for _, g := range w.groups() {
 		var zones []string
@@ -84,7 +84,7 @@ func TestLeadersAreSpreadEvenlyOverThePreferredZone(t *testing.T) {
 		w.setZones("a", "")
 		w.run()
 		for n, led := range w.led() {
-			if share := 12 / strings.Count(zones, "a"); led != share && led != share+1 { // one also leads meta
+			if share := 12 / strings.Count(zones, "a"); led != share && led != share+1 { // one node also leads meta
 				t.Errorf("%s: node %d leads %d groups, want %d", zones, n, led, share)
 			}
 		}
@@ -103,7 +103,7 @@ func TestSingleLeaderStaysInThePreferredZone(t *testing.T) {
 func TestLeaderLeavesADrainedZoneDuringAMove(t *testing.T) {
 	w := inZones(t, "abc", 3)
 	w.join(4, "c")
-	w.step() // no group reports
+	w.step() // start the moves, but do not complete them
 	w.setZones("", "a")
 	w.step()
 	testkit.Prints(t, "groups led in a", "0", w.led()[1])
@@ -149,7 +149,7 @@ func TestMovesThatRestoreSurvivalComeFirst(t *testing.T) {
 	w.settle()
 	w.step()
 	w.settle()
-	w.join(6, "a") // the groups that have moved would now move again
+	w.join(6, "a") // this node changes the target of groups that have already moved
 	w.settle()
 	w.step()
 	testkit.Prints(t, "partitions", "[abc]", w.layouts()[1:])

@@ -16,8 +16,8 @@ const (
 	nearEntries = 16
 	// nearEntriesIfFar replaces nearEntries for a far replica, because a long round trip keeps many small entries in flight.
 	nearEntriesIfFar = 256
-	// unpacedMessages is how many full append messages may be unacknowledged before an unpaced
-	// catch-up waits. A paced one waits for each acknowledgement. Config.Window adds to both.
+	// unpacedMessages is how many full append messages may be unacknowledged before an unpaced catch-up waits. A paced
+	// catch-up waits for each acknowledgement. Config.Window raises both limits.
 	unpacedMessages = 4
 	// creditPercent is the credit for each new byte of the log. It is above 100, so that a replica
 	// gains on its leader at any rate of proposals, however slow the pace is.
@@ -214,14 +214,14 @@ func (r *Replica) window(id storage.ReplicaID) int64 {
 	return r.cfg.Window(id)
 }
 
-// markCommit records the commit index twice in an election timeout.
+// markCommit saves the commit index in pastCommits, twice per election timeout.
 func (r *Replica) markCommit() {
 	if r.ticks%uint64(max(1, r.cfg.ElectionTicks/2)) == 0 {
 		r.pastCommits = [2]uint64{r.pastCommits[1], r.hardState.Commit}
 	}
 }
 
-// keepsUp implements Progress.KeepsUp.
+// keepsUp computes the value of Progress.KeepsUp for a replica.
 func (r *Replica) keepsUp(id storage.ReplicaID, pr *tracker.Progress) bool {
 	past := r.pastCommits[0]
 	return past > 0 && pr.Match >= past && pr.State == tracker.StateReplicate && r.window(id) > 0
@@ -295,11 +295,10 @@ func (r *Replica) recordUnapplied(m *pb.Message) {
 	}
 }
 
-// CatchUpBytes returns the size of the entries that were fetched for near replicas and that these
-// have not acknowledged yet.
+// CatchUpBytes returns the size of the entries that were fetched for near replicas and are not yet acknowledged.
 func (r *Replica) CatchUpBytes() int64 { return r.catchUpBytes(false) }
 
-// FarCatchUpBytes is CatchUpBytes for the far replicas.
+// FarCatchUpBytes is like CatchUpBytes, but counts the entries for far replicas.
 func (r *Replica) FarCatchUpBytes() int64 { return r.catchUpBytes(true) }
 
 func (r *Replica) catchUpBytes(far bool) (n int64) {

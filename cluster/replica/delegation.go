@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Delegation is a leader's request that a follower, the delegate, send a snapshot in its place.
+// Delegation is a leader's request to a follower (the delegate) to send a snapshot instead of the leader.
 //
 // The request is sent as the header of a snapshot without data. Raft never sends its message type, and
 // earlier builds refuse that type in a snapshot header. The delegate's snapshot names the leader in
@@ -33,7 +33,7 @@ func (d Delegation) Message() *pb.Message {
 // IsDelegation reports whether m is the result of Delegation.Message.
 func IsDelegation(m *pb.Message) bool { return m.GetType() == pb.MsgSnapStatus }
 
-// DelegationOf is the reverse of Delegation.Message.
+// DelegationOf decodes a message that Delegation.Message has encoded.
 func DelegationOf(m *pb.Message) Delegation {
 	return Delegation{
 		Leader: storage.ReplicaID(m.GetFrom()), Delegate: storage.ReplicaID(m.GetTo()), Receiver: storage.ReplicaID(m.GetVote()),
@@ -41,7 +41,7 @@ func DelegationOf(m *pb.Message) Delegation {
 	}
 }
 
-// SnapshotMessage returns the message of the delegate's snapshot, still without its description.
+// SnapshotMessage returns the raft message for the delegate's snapshot. The caller adds the snapshot's description.
 func (d Delegation) SnapshotMessage() *pb.Message {
 	return &pb.Message{
 		Type: pb.MsgSnap.Enum(), From: new(uint64(d.Leader)), To: new(uint64(d.Receiver)), Vote: new(uint64(d.Delegate)), Term: &d.Term,

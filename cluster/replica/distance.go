@@ -24,7 +24,7 @@ func (r *Replica) SetRoundTrip(roundTrip, tick time.Duration) {
 	r.extraTicks = uint64((distance.Allow(0, roundTrip) + tick/2) / tick)
 }
 
-// electionTicks returns the election timeout, extended by the distance.
+// electionTicks returns the election timeout in ticks, including the extension for far voters.
 func (r *Replica) electionTicks() uint64 { return uint64(r.cfg.ElectionTicks) + r.extraTicks }
 
 // tickRaft advances raft's timers by one of the replica's ticks.
@@ -60,8 +60,8 @@ func (r *Replica) keepHeartbeatPace() {
 	}
 }
 
-// joinElection starts the election up to two round trips before the timeout, if another voter already campaigns.
-// Voters hear their leader's last message at different times, and the first turn would otherwise be wasted.
+// joinElection starts the election up to two round trips early if another voter is already campaigning. Otherwise
+// that voter's campaign would fail, because the voters' timeouts expire at different times.
 func (r *Replica) joinElection(m *pb.Message) {
 	if m.GetType() != pb.MsgPreVote || r.extraTicks == 0 || r.ticks-r.leaderHeardAt < r.electionTicks()-r.extraTicks/2 {
 		return
@@ -88,8 +88,8 @@ func (r *Replica) giveWay(m *pb.Message) bool {
 	return h.yielded && m.GetType() == pb.MsgPreVoteResp && !m.GetReject()
 }
 
-// markLeaderHeard records a message that only a leader sends. Other messages do not count: a leader that has stepped
-// down keeps asking for votes.
+// markLeaderHeard records the current tick if m has a type that only a leader sends. Other types do not count,
+// because a leader that has stepped down still sends vote requests.
 func (r *Replica) markLeaderHeard(m *pb.Message) {
 	t := m.GetType()
 	if (t == pb.MsgHeartbeat || t == pb.MsgApp || t == pb.MsgSnap) && m.GetTerm() >= r.hardState.Term {

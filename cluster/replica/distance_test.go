@@ -15,7 +15,7 @@ import (
 // farGroup is three voters whose messages take two ticks of 50 ms. Their election timeout is 26 ticks.
 type farGroup struct {
 	*scriptRunner
-	sent [2][]*pb.Message // in the last two ticks
+	sent [2][]*pb.Message // the messages sent in the last two ticks
 }
 
 func threeFar(t *testing.T) *farGroup {
@@ -44,7 +44,7 @@ func (g *farGroup) run(ticks int, lost func(*pb.Message) bool) {
 	}
 }
 
-// work does a replica's jobs, and leaves its messages in g.net.
+// work executes a replica's jobs, and queues its outgoing messages in g.net.
 func (g *farGroup) work(m *testReplica) {
 	for g.ready(m, new(strings.Builder)); len(m.appends)+len(m.applies) > 0; g.ready(m, new(strings.Builder)) {
 		for _, j := range m.appends {
@@ -81,7 +81,7 @@ func TestFarGroupElectsWithoutASplitVote(t *testing.T) {
 		g := threeFar(t)
 		g.run(phase, nil)
 		term := g.nodes[1].core.Status().Term
-		g.run(26+2+10+2, func(m *pb.Message) bool { return m.GetTo() == 1 || m.GetFrom() == 1 }) // timeout, last message, election, phase
+		g.run(26+2+10+2, func(m *pb.Message) bool { return m.GetTo() == 1 || m.GetFrom() == 1 }) // ticks for timeout + last message + election + phase
 		if got := g.leaders()[1:]; got != "22" && got != "33" {
 			t.Fatalf("the remaining voters follow %s", got)
 		}
@@ -89,7 +89,7 @@ func TestFarGroupElectsWithoutASplitVote(t *testing.T) {
 	}
 }
 
-// The leader's exit reaches the voters at different times, so that their turns can coincide.
+// The voters learn of the leader's exit at different times, so their turns to campaign can overlap.
 func TestFarVotersWhoseTurnsOverlapDoNotSplitTheVote(t *testing.T) {
 	for _, order := range [][2]storage.ReplicaID{{2, 3}, {3, 2}} {
 		for skew := range 16 {
@@ -122,7 +122,7 @@ func TestFarCandidateWithSlowAnswersKeepsItsTurn(t *testing.T) {
 	for i := 0; len(late) == 0 && i < 100; i++ {
 		g.run(1, lost)
 	}
-	g.run(16, lost) // longer than a turn
+	g.run(16, lost) // 16 ticks are longer than one voter's turn to campaign
 	g.sent[0] = append(g.sent[0], late...)
 	g.run(5, lost)
 	if got := g.leaders()[1:]; got != "22" && got != "33" {
@@ -131,9 +131,9 @@ func TestFarCandidateWithSlowAnswersKeepsItsTurn(t *testing.T) {
 	testkit.Equal(t, "term", g.nodes[2].core.Status().Term, term+1)
 }
 
-// The leader steps down, and its requests for votes must not keep the others from electing.
+// A leader that receives no messages steps down. Its vote requests must not prevent the other voters from electing a new leader.
 func TestFarLeaderThatHearsNothingIsReplaced(t *testing.T) {
-	for range 50 { // raft draws the times of those requests at random
+	for range 50 { // repeat, because raft randomizes the times of the vote requests
 		g := threeFar(t)
 		g.run(2*26+26+14, func(m *pb.Message) bool { return m.GetTo() == 1 })
 		if got := g.leaders(); got != "022" && got != "033" {

@@ -10,12 +10,12 @@ import (
 // without waiting for raft's election timeout.
 type fastElection struct {
 	formerLeader uint64
-	exited       bool   // false if that leader is only silent
+	exited       bool   // true if the former leader has exited, false if it is only silent
 	since        uint64 // the tick at which the election began
 	turnTicks    uint64 // the length of a turn in the first round
 	term         uint64 // the last term seen
-	pausedUntil  uint64 // the tick until which the turns wait for a candidate of that term
-	yielded      bool   // this replica's current pre-vote has given way to another voter's
+	pausedUntil  uint64 // the tick until which this replica lets another candidate finish its campaign
+	yielded      bool   // true if this replica has abandoned its pre-vote in favour of another voter
 	turn, voters uint64 // this replica's turn, and the number of remaining voters
 }
 
@@ -70,7 +70,7 @@ func (r *Replica) tickFastElection() {
 		s = r.rn.BasicStatus()
 	}
 	if s.GetTerm() != h.term {
-		// A far candidate needs a round trip and two fsyncs. The next turn would depose it just before it wins.
+		// Pause, because a far candidate needs a round trip and two fsyncs to win, and a new campaign would interrupt it.
 		h.term, h.pausedUntil = s.GetTerm(), r.ticks+2*r.extraTicks
 	}
 	switch {
@@ -84,9 +84,9 @@ func (r *Replica) tickFastElection() {
 	}
 }
 
-// isTurn reports whether this replica campaigns after the given number of ticks. Turns last two ticks
-// and two round trips in the first round, and twice as long in each further round. Simultaneous
-// candidates split the vote, and would do so again if messages or disks take longer than a turn.
+// isTurn reports whether this replica campaigns after the given number of ticks. Voters take turns, because
+// simultaneous candidates split the vote. A turn lasts two ticks plus two round trips. Its length doubles in each
+// further round, in case messages or disks are slower than that.
 func (h *fastElection) isTurn(waited uint64) bool {
 	length := h.turnTicks
 	for waited >= length*h.voters {

@@ -170,7 +170,7 @@ func (l *logView) append(ents []*pb.Entry) (from, to uint64) {
 	return from, to
 }
 
-// RaftEntries converts entries read from disk. Their payloads are shared.
+// RaftEntries converts stored entries to raft's type. It does not copy their payloads.
 func RaftEntries(ents []storage.Entry) []*pb.Entry {
 	type cell struct {
 		e           pb.Entry

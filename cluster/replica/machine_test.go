@@ -94,7 +94,7 @@ func (m *testReplica) start(cacheBytes int64, join, held bool) error {
 	return err
 }
 
-// quietConfig discards raft's log lines. Its assertions still panic.
+// quietConfig returns a Config that discards raft's log lines. Failed assertions in raft still panic.
 func quietConfig() Config {
 	c := DefaultConfig()
 	c.Logger = &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}

@@ -36,7 +36,7 @@ type Replica struct {
 	fetchJobs  []*FetchJob
 	applyFetch fetch
 	catchUps   catchUps
-	// pastCommits holds the commit index at the last two marks, oldest first. See markCommit.
+	// pastCommits holds the last two commit indexes that markCommit has saved, oldest first.
 	pastCommits [2]uint64
 	// inReady is set during raft's Ready.
 	inReady bool
@@ -61,7 +61,7 @@ type Replica struct {
 	// durableState is the highest index up to which the state is known to be durable.
 	// leaderTruncateBound is how far the leader allows its followers to truncate.
 	durableState, leaderTruncateBound uint64
-	// fastElection is set for a short time after the leader was found to be gone.
+	// fastElection is set for a short time after this replica has detected the loss of its leader.
 	fastElection *fastElection
 	// snapshotAfter is the tick before which no snapshot is requested.
 	snapshotAfter uint64

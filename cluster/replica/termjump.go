@@ -38,8 +38,8 @@ func (r *Replica) maybeJumpTerm(m *pb.Message) {
 	}
 }
 
-// jumpTermBeforeCandidacy raises the term if m grants a pre-vote, which shows that another voter has no leader
-// either. It then campaigns again, and reports that m must be dropped.
+// jumpTermBeforeCandidacy raises the term and campaigns again if m grants a pre-vote. Such a grant shows that
+// another voter has no leader either. The result is true if m must be dropped.
 func (r *Replica) jumpTermBeforeCandidacy(m *pb.Message) bool {
 	if m.GetType() != pb.MsgPreVoteResp || m.GetReject() || !r.needsTermJump() {
 		return false

@@ -50,7 +50,7 @@ func TestTermJumpWaitsForALeaderFirst(t *testing.T) {
 	}
 }
 
-// A node that restarts far from its leader, or cut off from it, must not return with a higher term.
+// A restarted node that is far from its leader, or disconnected from it, must not raise its term, because that would depose the leader.
 func TestTermJumpsOnlyWhenAnotherVoterHasNoLeaderEither(t *testing.T) {
 	r := restarted(t, func(c *Config) { c.HoldAtStart = true })
 	r.EndStartupHold()

@@ -18,15 +18,15 @@ const (
 	// appendFrameBytes is the size at which a frame accepts no more appends. It also limits how much of the log is
 	// read in one replica's turn.
 	appendFrameBytes = 256 << 10
-	// appendKeepalives is how many keepalives each end of an append connection sends in
+	// appendKeepalives is the number of keepalives that each end of an append connection sends per
 	// Config.WriteTimeout.
 	appendKeepalives = 5
 )
 
 var errOverwritten = errors.New("the entries were overwritten")
 
-// startAppends runs appendLoop beside a raft connection. The returned function does not wait for the loop to
-// end, because a handshake on a cut link would delay the next raft connection.
+// startAppends starts appendLoop for the lifetime of a raft connection. The returned function stops the loop
+// without waiting, because a handshake that hangs on a broken link would delay the next raft connection.
 func (p *peer) startAppends() (stop func()) {
 	ctx, stop := context.WithCancel(p.ctx)
 	p.t.running.Go(func() { p.appendLoop(ctx) })
@@ -169,7 +169,7 @@ func (w *appendWriter) nextFrame() (messages []queuedMessage) {
 			break
 		}
 		if run.entryTerm != 0 && w.readEntries(&run) != nil {
-			w.p.t.drop(run.queuedMessage, dropFull) // raft finds out what the replica needs now
+			w.p.t.drop(run.queuedMessage, dropFull) // raft resends the entries that the replica still needs
 			continue
 		}
 		messages, bytes = append(messages, run.queuedMessage), bytes+run.size

@@ -14,10 +14,10 @@ const clockSamples = 8
 const clockJump = 50 * time.Millisecond
 
 const (
-	// distanceSamples is how many pongs, about one minute of them, are kept. Their shortest round trip is the distance.
-	// clockSamples would be too few, because a busy CPU can delay that many pongs in a row, and a near peer would seem far.
+	// distanceSamples is the number of round trips to keep, which covers about a minute. The shortest of them is the
+	// peer's distance. With only clockSamples, a busy CPU could delay all samples and make a near peer seem far.
 	distanceSamples = 128
-	// busyDelay is the largest delay of clockSamples pongs in a row that a busy CPU explains. A larger delay raises the distance at once.
+	// If clockSamples pongs in a row are delayed by more than busyDelay, the distance rises at once. A smaller delay may be due to a busy CPU.
 	busyDelay = 50 * time.Millisecond
 )
 
@@ -38,7 +38,7 @@ type peerClock struct {
 	measuredAt    time.Duration   // monotonic time of the newest sample
 	ownWallOffset int64           // Transport.wallOffset at the newest sample
 	trips         []time.Duration // the last distanceSamples round trips
-	distance      time.Duration   // the shortest of them
+	distance      time.Duration   // the shortest of these round trips
 }
 
 // add records a pong. sent and now are this node's monotonic times of the ping and the pong. wall
@@ -76,7 +76,7 @@ func (c *peerClock) addTrip(rtt time.Duration) {
 	c.distance = slices.Min(c.trips)
 }
 
-// roundTrip returns the last known distance, however old, or 0.
+// roundTrip returns the last measured distance to the peer, regardless of its age. It returns 0 before the first measurement.
 func (c *peerClock) roundTrip() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()

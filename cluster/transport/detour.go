@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// maxRelays limits the nodes that one search for a detour asks. They are chosen at random: in a
-	// large cluster the nearest ones are all in this node's zone, and share its broken link.
+	// maxRelays limits how many nodes are tried in one search for a detour. The nodes are chosen at random, because in
+	// a large cluster the nearest nodes are all in this node's zone and share its broken link.
 	maxRelays = 4
 	// directProbes is how often the direct link is tested within Config.DetourHold.
 	directProbes = 10
-	// silenceChecks is how often the detour is checked between two such tests.
+	// silenceChecks is how often the detour is checked for missing pongs between two tests of the direct link.
 	silenceChecks = 20
 )
 
@@ -28,8 +28,8 @@ var direct identity.NodeID
 
 var errDetourEnded = errors.New("the detour has ended, because the direct link works again")
 
-// suggestsBrokenLink reports whether a detour could help after the failure of a connection, or of
-// an attempt to connect. It cannot if the peer itself has closed or refused the connection.
+// suggestsBrokenLink reports whether a detour could help after a connection or a dial has failed. A detour cannot
+// help if the peer itself has closed or refused the connection.
 func suggestsBrokenLink(err error, wasConnected bool) bool {
 	if wasConnected {
 		return isTimeout(err)
@@ -43,8 +43,8 @@ func isTimeout(err error) bool {
 	return ok && e.Timeout()
 }
 
-// tryDetour connects through another node, and writes until that connection fails or the direct link
-// works again. Searches that find no relay become rarer, because the peer is then most likely down.
+// tryDetour connects through another node, and writes until that connection fails or the direct link works again.
+// If no relay is found, the delay before the next search grows, because the peer is probably down.
 func (p *peer) tryDetour() {
 	if p.t.now() < p.nextSearch {
 		return
@@ -96,7 +96,7 @@ func (p *peer) hasSteadyLink() bool {
 		now-time.Duration(p.lastHeard.Load()) < t.cfg.Timeout/2
 }
 
-// closeOnceLinkWorks closes the connection of a detour once it is no longer needed, unless stop is called first.
+// closeOnceLinkWorks closes a detour's connection once the direct link works again. The returned function cancels this.
 func (p *peer) closeOnceLinkWorks(conn net.Conn) (stop func()) {
 	ctx, stop := context.WithCancel(p.ctx)
 	p.t.running.Go(func() {
@@ -116,7 +116,7 @@ func (p *peer) awaitDirectLink(ctx context.Context) bool {
 			if !cadence.Sleep(ctx, t.cfg.DetourHold/directProbes/silenceChecks) {
 				return false
 			}
-			// Only pongs count: the peer's own connection may be direct again already.
+			// Only pongs prove that the detour works, because the peer's other frames may already use the direct link.
 			if passed > 0 && t.now()-p.clock.lastPong() > t.cfg.Keepalive*3/2 {
 				return true
 			}
@@ -168,7 +168,7 @@ func (t *Transport) DialPort(ctx context.Context, _, address string) (net.Conn, 
 	return t.open(ctx, n, address, via)
 }
 
-// nodeAt returns the node that was last reached at an address, and its relay. Both are zero if there is none.
+// nodeAt returns the node that was last reached at an address, and its relay. Both are zero if no node was reached there.
 func (t *Transport) nodeAt(address string) (n, via identity.NodeID) {
 	for _, p := range *t.peers.Load() {
 		if relay, at := p.path(); at == address && via == direct {

@@ -18,7 +18,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// Node 1 cannot dial node 3. Messages, snapshots and gRPC pass through node 2, inside the TLS of the two ends.
+// Node 1 cannot dial node 3. Node 2 relays their messages, snapshots and gRPC calls, which stay encrypted end to end.
 func TestDetour(t *testing.T) {
 	w, ca := newWorld(t), newAuthority(t)
 	var mended atomic.Bool

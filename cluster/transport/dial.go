@@ -12,8 +12,8 @@ import (
 
 var errUnknownAddress = errors.New("address unknown")
 
-// dial connects to a node, on the path of its raft connection, and exchanges hellos. The connection is
-// tracked; close it with closeConn.
+// dial connects to a node and exchanges hellos. It uses the same relay as the raft connection, if any. The
+// transport tracks the connection, so close it with closeConn.
 func (t *Transport) dial(ctx context.Context, n identity.NodeID, kind ConnKind) (*dialledConn, string, error) {
 	return t.dialVia(ctx, n, kind, t.relayOf(n))
 }

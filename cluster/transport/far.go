@@ -29,8 +29,8 @@ const (
 type farness struct {
 	// supported is set if both ends of the current raft connection support the extra connection kinds for far peers.
 	supported  atomic.Bool
-	undialable atomic.Bool  // no append connection can be opened at present
-	farUntil   atomic.Int64 // monotonic time
+	undialable atomic.Bool  // true while attempts to open an append connection fail
+	farUntil   atomic.Int64 // the monotonic time until which the peer counts as far
 	sincePong  atomic.Int64 // the bytes written to the raft connection since the last pong
 }
 

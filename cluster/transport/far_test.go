@@ -19,13 +19,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// slowLink slows the connections that a node in a bubble dials. Each of them has the whole rate.
+// slowLink slows the connections that a node dials in a synctest bubble. The rate limit applies to each connection separately.
 type slowLink struct {
 	roundTrip time.Duration
 	rate      int // bytes per second
 	dials     atomic.Int32
 	cut       atomic.Bool
-	maxDials  atomic.Int32 // 0: no limit
+	maxDials  atomic.Int32 // 0 means no limit
 }
 
 type slowConn struct {
@@ -48,7 +48,7 @@ func (l *slowLink) use(c *Config) {
 func (c slowConn) Write(b []byte) (int, error) {
 	for part := range slices.Chunk(b, 16<<10) {
 		time.Sleep(time.Duration(len(part)) * time.Second / time.Duration(c.link.rate))
-		if c.link.cut.Load() && c.SetWriteDeadline(time.Time{}) == nil { // fails once it is closed
+		if c.link.cut.Load() && c.SetWriteDeadline(time.Time{}) == nil { // discard the data; SetWriteDeadline only checks that the connection is open
 			continue
 		}
 		if _, err := c.Conn.Write(part); err != nil {
@@ -68,7 +68,7 @@ const testEntryBytes = 64 << 10
 
 var testPayload = make([]byte, testEntryBytes)
 
-// entriesOfTerm is a log whose entries all have one term.
+// entriesOfTerm returns a Config.Entries function whose entries all have the given term.
 func entriesOfTerm(term uint64) func(storage.RaftGroupID, uint64, uint64, uint64) ([]*pb.Entry, error) {
 	return func(_ storage.RaftGroupID, lo, hi, maxBytes uint64) (entries []*pb.Entry, _ error) {
 		for i := lo; i < min(hi, lo+maxBytes/testEntryBytes); i++ {
@@ -78,7 +78,7 @@ func entriesOfTerm(term uint64) func(storage.RaftGroupID, uint64, uint64, uint64
 	}
 }
 
-// appendOf has n entries after index.
+// appendOf returns an append message with the n entries that follow the given index.
 func appendOf(index, n uint64) []*pb.Message {
 	m := message(pb.MsgApp, 1, 2, index)
 	m.LogTerm, m.Entries = ptr(uint64(1)), testkit.Must(entriesOfTerm(1)(0, index+1, index+1+n, n*testEntryBytes))
@@ -114,7 +114,7 @@ func TestNarrowLinkCarriesEverythingInBoundedMemory(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *testNetwork) {
 		a, b := farPair(w, &slowLink{roundTrip: 80 * time.Millisecond, rate: 1 << 20}, nil, nil)
 		testkit.Prints(t, "the window is open", "true", a.Window(1, 2) > 16<<20)
-		a.Send(1, appendOf(0, 128)) // one message that takes 8 s
+		a.Send(1, appendOf(0, 128)) // this message takes 8 s to transmit
 		for index := range uint64(100) {
 			a.Send(1, appendOf(128+index, 1))
 			a.Send(2, appendOf(2*index, 2))
@@ -137,7 +137,7 @@ func TestNarrowLinkCarriesEverythingInBoundedMemory(t *testing.T) {
 func TestMemoryForAFarPeerDoesNotGrowWithThePartitions(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *testNetwork) {
 		a, _ := farPair(w, &slowLink{roundTrip: 80 * time.Millisecond, rate: 1 << 20}, nil, nil)
-		for index := range uint64(16) { // 1 GiB in all
+		for index := range uint64(16) { // send 1 GiB in total
 			for g := range storage.RaftGroupID(1024) {
 				a.Send(g+1, appendOf(index, 1))
 			}
@@ -210,7 +210,7 @@ func TestQueueOfACutLinkIsDropped(t *testing.T) {
 	})
 }
 
-// Otherwise heartbeats would still arrive, and a leader that cannot commit would never be replaced.
+// Without this fallback, heartbeats would arrive but appends would not, so a leader that cannot commit would never be replaced.
 func TestAppendsUseTheRaftConnectionWhileNoOtherOpens(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *testNetwork) {
 		link := &slowLink{roundTrip: 80 * time.Millisecond, rate: 1 << 20}
@@ -224,7 +224,7 @@ func TestAppendsUseTheRaftConnectionWhileNoOtherOpens(t *testing.T) {
 
 		link.maxDials.Store(0)
 		elapse(10 * time.Second)
-		a.Send(1, appendOf(20, 128)) // would hold up the raft connection's pings for 8 s
+		a.Send(1, appendOf(20, 128)) // on the raft connection, this message would delay the pings for 8 s
 		elapse(10 * time.Second)
 		testkit.Prints(t, "with two: logs, breaks", "map[1:148] 0", logsOf(t, b), a.metric("disconnects_total"))
 	})
@@ -234,7 +234,7 @@ func TestSnapshotsToAFarPeerShareAConnection(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *testNetwork) {
 		var mu sync.Mutex
 		var sizes []int64
-		link := &slowLink{roundTrip: 80 * time.Millisecond, rate: 32 << 10} // a chunk takes longer than Config.Timeout
+		link := &slowLink{roundTrip: 80 * time.Millisecond, rate: 32 << 10} // at this rate, a chunk takes longer than Config.Timeout
 		a, b := farPair(w, link, nil, func(c *Config) {
 			c.ReceiveSnapshot = func(_ identity.NodeID, _ storage.RaftGroupID, _ *pb.Message, r io.Reader) error {
 				n, err := io.Copy(io.Discard, r)
@@ -283,7 +283,7 @@ func TestSnapshotFollowsWithoutWaitingForTheResult(t *testing.T) {
 	})
 }
 
-// pausingConn delays what it reads, as a busy CPU does.
+// pausingConn delays reads to simulate a busy CPU.
 type pausingConn struct {
 	net.Conn
 	pause *atomic.Int64

@@ -13,7 +13,7 @@ import (
 const (
 	// farQueueBytes limits the memory of a far queue. Beyond the limit, the queue stores only the indexes of entries.
 	farQueueBytes = 8 << 20
-	// runOverhead is about the memory of a run without its payloads.
+	// runOverhead is the approximate size of an appendRun in memory, excluding its payloads.
 	runOverhead = 256
 	// repeatAfter is the minimum time before the same append is written again. Raft repeats a probe for every
 	// heartbeat response, which happens several times in one long round trip.
@@ -25,8 +25,8 @@ const (
 // take turns, so that one busy partition does not delay the others. The outbox's lock guards it.
 type farQueue struct {
 	replicas map[replicaKey]*replicaAppends
-	turns    fifo.Queue[*replicaAppends] // the replicas that have runs
-	bytes    int                         // in memory
+	turns    fifo.Queue[*replicaAppends] // the replicas with queued appends, in the order of their turns
+	bytes    int                         // the memory that the queued appends use
 	unread   int                         // the number of runs whose entries are not in memory
 }
 
@@ -42,8 +42,8 @@ type replicaAppends struct {
 // appendSpan identifies an append by its leader's term and its range of entries, (index, last].
 type appendSpan struct{ term, index, last uint64 }
 
-// appendRun is one append message. If entryTerm is set, the message lacks its entries. The entries must then be
-// read from the log. They all have that term, and the field last is their highest index.
+// appendRun is one queued append message. If entryTerm is set, the entries are not in memory and must be read from
+// the log. They then all have the term entryTerm, and appendRun.last is their highest index.
 type appendRun struct {
 	queuedMessage
 	last, entryTerm uint64
@@ -51,7 +51,7 @@ type appendRun struct {
 
 func (r *appendRun) span() appendSpan { return appendSpan{r.m.GetTerm(), r.m.GetIndex(), r.last} }
 
-// appendAfter returns an empty append like m that follows the given entry.
+// appendAfter returns a copy of m without entries. The index and term identify the entry that precedes the new append.
 func appendAfter(m *pb.Message, index, term uint64) *pb.Message {
 	return &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Commit: m.Commit, Index: &index, LogTerm: &term}
 }
@@ -86,15 +86,15 @@ func (f *farQueue) appendsOf(it queuedMessage) *replicaAppends {
 	return q
 }
 
-// dropReplaced removes the runs that m makes needless: raft has gone back in its log, or has a new
-// term or commit index.
+// dropReplaced removes the queued appends that m makes obsolete. This happens when raft resends from an earlier
+// index, or has a new term or commit index.
 func (f *farQueue) dropReplaced(q *replicaAppends, m *pb.Message) {
 	for n := len(q.runs) - 1; n >= 0 && (q.runs[n].m.GetTerm() != m.GetTerm() || q.runs[n].m.GetIndex() >= m.GetIndex()); n-- {
 		f.remove(q, n)
 	}
 }
 
-// unreadTail returns the last run if it ends at index and its entries are not in memory, or nil.
+// unreadTail returns the last run if that run ends at the given index and its entries are not in memory. Otherwise it returns nil.
 func (q *replicaAppends) unreadTail(index uint64) *appendRun {
 	if n := len(q.runs) - 1; n >= 0 && q.runs[n].entryTerm != 0 && q.runs[n].last == index {
 		return &q.runs[n]

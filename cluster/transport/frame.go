@@ -40,7 +40,7 @@ const (
 	frameSnapAbort frameKind = 7
 	// frameSnapResult: code u8 (0 is success), text.
 	frameSnapResult frameKind = 8
-	// frameKeepalive: empty. It shows that the other end of a snapshot or append connection is alive.
+	// frameKeepalive has no body. It shows that the other end of a snapshot or append connection is alive.
 	frameKeepalive frameKind = 9
 	// frameSnapTurn: empty. The receiver is ready for the snapshot's header.
 	frameSnapTurn frameKind = 10

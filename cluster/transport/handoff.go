@@ -14,7 +14,7 @@ type handoff[T any] struct {
 	items  chan T
 	closed chan struct{}
 
-	mu  sync.Mutex // held while an item is added, so that close finds it
+	mu  sync.Mutex // held while an item is added, so that the close method cannot miss the item
 	err error      // set once closed
 }
 
@@ -37,7 +37,7 @@ func (q *handoff[T]) push(item T) error {
 	}
 }
 
-// close refuses further items with err, and releases the queued ones. It may be called twice.
+// close releases the queued items, and makes later pushes fail with err. It may be called twice.
 func (q *handoff[T]) close(err error, release func(T)) {
 	q.mu.Lock()
 	if q.err == nil {

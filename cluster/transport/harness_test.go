@@ -226,7 +226,7 @@ func appendMessage(from, to int, index uint64, size int) *pb.Message {
 
 func heartbeat(from, to int) *pb.Message { return message(pb.MsgHeartbeat, from, to, 0) }
 
-// dropped counts the dropped messages, also after the transport has stopped.
+// dropped returns the number of dropped messages. It also works after the transport has stopped.
 func (n *testNode) dropped() (sum float64) {
 	r := prometheus.NewRegistry()
 	r.MustRegister(n.metrics.dropped)

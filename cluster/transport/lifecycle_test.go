@@ -98,14 +98,14 @@ func TestOnlyAClearAnswerConfirmsASnapshot(t *testing.T) {
 	})
 }
 
-// A delegate's ReceiveSnapshot waits for a snapshot that it sends itself.
+// On a delegate, the ReceiveSnapshot callback sends a snapshot and waits for the result. Stop must end that wait.
 func TestStopFailsTheSnapshotThatACallbackWaitsFor(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *testNetwork) {
 		a, result := w.piped(1, nil), make(chan error, 1)
 		var delegate *testNode
 		delegate = w.piped(2, func(c *Config) {
 			c.ReceiveSnapshot = func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.Reader) error {
-				time.Sleep(time.Second) // for its turn to send
+				time.Sleep(time.Second) // simulate the delegate's wait for its turn to send
 				result <- <-delegate.offer(message(pb.MsgSnap, 2, 3, 0))
 				return nil
 			}

@@ -10,7 +10,7 @@ import (
 
 // LinkStats is the kernel's view of the raft and append connections that this node has dialled to one peer.
 type LinkStats struct {
-	// RTT is the smoothed round-trip time of the current raft connection, or 0 without one.
+	// RTT is the smoothed round-trip time of the current raft connection, or 0 if there is no connection.
 	RTT time.Duration
 	// Sent counts the TCP segments with data, including the Retransmitted ones. Both are totals over all
 	// connections so far.

@@ -24,7 +24,7 @@ func readTCPInfo(c net.Conn) (info tcpInfo, ok bool) {
 // count. Otherwise megabytes would queue in the socket, where the replicas cannot take turns.
 func limitUnsent(c net.Conn, bytes int) {
 	withSocket(c, func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) // only an optimisation
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) // ignore errors, because the limit is only an optimisation
 	})
 }
 

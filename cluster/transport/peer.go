@@ -23,7 +23,7 @@ type peer struct {
 	t          *Transport
 	node       identity.NodeID
 	outbox     *outbox
-	snapshots  *handoff[snapshotJob] // sent one at a time
+	snapshots  *handoff[snapshotJob] // the queued snapshots, which are sent one at a time
 	clock      peerClock
 	link       linkMeter
 	appendLink linkMeter
@@ -39,15 +39,15 @@ type peer struct {
 	// arrival, or 0.
 	headroom, lastPing atomic.Int64
 
-	// Only loop uses these. nextSearch is the earliest monotonic time of the next search for a detour.
-	// reachable is set from a connection until an attempt to connect times out.
+	// Only peer.loop uses these fields. nextSearch is the earliest monotonic time of the next search for a detour.
+	// reachable becomes true when a connection opens, and false when a dial times out.
 	nextSearch     time.Duration
 	failedSearches int
 	reachable      bool
 
 	mu        sync.Mutex
 	connected bool
-	// address, via and connectedAt describe the last successful connection. A change of path keeps connectedAt.
+	// The next three fields describe the last successful connection. Starting or ending a detour does not change connectedAt.
 	address     string
 	via         identity.NodeID
 	connectedAt time.Duration
@@ -183,8 +183,8 @@ func (p *peer) markFailed(err error) {
 	}
 }
 
-// isExpectedFailure reports whether a failure to connect needs no warning. That holds for a node
-// that is still joining or has no known address, at the end of a detour, and for repeated failures other than refusals.
+// isExpectedFailure reports whether a failure to connect needs no warning. A failure is expected if the node is still joining,
+// if its address is unknown, or if a detour has ended. Repeated failures are expected too, unless they are refusals.
 func isExpectedFailure(err error, first bool) bool {
 	var r *Refusal
 	switch {

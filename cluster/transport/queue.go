@@ -113,8 +113,8 @@ func (o *outbox) enqueue(it queuedMessage) (wake chan struct{}, ok bool) {
 	}
 }
 
-// enqueueAppend leaves meta's appends on the raft connection. They are small, and a node that is
-// behind in the partitions must still learn of changes to the cluster.
+// enqueueAppend queues an append. Meta's appends always use the raft connection, because they are small, and
+// because a node whose partitions lag must still learn of changes to the cluster.
 func (o *outbox) enqueueAppend(it queuedMessage) (wake chan struct{}, ok bool) {
 	if !o.far || it.group == meta.MetaGroup {
 		return o.wakeup, o.appends.push(it)
@@ -123,7 +123,7 @@ func (o *outbox) enqueueAppend(it queuedMessage) (wake chan struct{}, ok bool) {
 	return o.farWakeup, true
 }
 
-// setFar switches the far queue on or off. Switching on also moves the queued appends there. Switching off needs an empty far queue.
+// setFar enables or disables the far queue. Enabling moves the queued appends to the far queue. Disabling has no effect unless that queue is empty.
 func (o *outbox) setFar(far bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -216,7 +216,7 @@ func (o *outbox) close() (dropped []queuedMessage) {
 	return slices.Concat(o.control.drain(), o.appends.drain(), o.farQueue.drain())
 }
 
-// queued returns the number of messages for the raft connection, and the memory of all messages.
+// queued returns the number of messages queued for the raft connection, and the bytes in all queues.
 func (o *outbox) queued() (messages, bytes int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

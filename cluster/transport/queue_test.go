@@ -44,7 +44,7 @@ func TestControlGoesFirst(t *testing.T) {
 	}
 }
 
-// A peer that returns must not get the requests of an election that is long over.
+// A peer that reconnects must not receive vote requests from an election that ended long ago.
 func TestRequestsForVotesDoNotWaitForAnAbsentPeer(t *testing.T) {
 	o := smallOutbox()
 	for _, m := range []*pb.Message{message(pb.MsgPreVote, 1, 2, 1), heartbeat(1, 2), message(pb.MsgVote, 1, 2, 1)} {

@@ -19,10 +19,10 @@ const relayReady = 1
 
 var errNoRelay = errors.New("the relay has no link to the node")
 
-// tunnel is a connection through a relay. It hides the TLS session with the relay from withoutTLS.
+// tunnel is a connection through a relay. The wrapper prevents withoutTLS from unwrapping the TLS session with the relay.
 type tunnel struct{ net.Conn }
 
-// Close sends no TLS notification, which could block.
+// Close closes the connection without a TLS close notification, because sending the notification could block.
 func (c *tunnel) Close() error { return withoutTLS(c.Conn).Close() }
 
 // openTunnel connects to the port of node n through the given relay. The connection is not tracked.
@@ -52,7 +52,7 @@ func requestRelay(conn net.Conn, n identity.NodeID) error {
 	return conn.SetDeadline(time.Time{})
 }
 
-// admitRelay replies to the hello of a ConnRelay, and serves it. A peer may have several at once.
+// admitRelay replies to the hello of a ConnRelay connection, and then serves it. A peer may have several such connections at once.
 func (t *Transport) admitRelay(raw, conn net.Conn, h Hello) {
 	if err := t.checkInboundHello(h); err != nil {
 		t.refuse(conn, h, err)
@@ -61,8 +61,8 @@ func (t *Transport) admitRelay(raw, conn net.Conn, h Hello) {
 	}
 }
 
-// serveRelay connects a peer to another one, until either closes its connection. It dials only the known address
-// of a node to which it has a direct connection, so a detour never has a second relay.
+// serveRelay copies data between two peers until either closes its connection. It dials only the known address of
+// a directly connected node, so a detour never has a second relay.
 func (t *Transport) serveRelay(raw, conn net.Conn) {
 	var n identity.NodeID
 	if _, err := io.ReadFull(conn, n[:]); err != nil {
@@ -84,7 +84,7 @@ func (t *Transport) serveRelay(raw, conn net.Conn) {
 		return
 	}
 	pump := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from) // the ends notice and report any failure
+		_, _ = io.Copy(to, from) // ignore the error, because the two peers detect and report it
 		_, _ = raw.Close(), onward.Close()
 	}
 	var back sync.WaitGroup

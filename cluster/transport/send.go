@@ -78,7 +78,7 @@ func (s *connWriter) wait() error {
 	case <-s.pingTimer.C:
 		return s.sendPing()
 	case err := <-s.readErr:
-		s.readErr <- err // run may read it again
+		s.readErr <- err // put the error back, because the run method may read it again
 		return err
 	case <-s.p.ctx.Done():
 		return s.p.ctx.Err()
@@ -139,7 +139,7 @@ func (s *connWriter) write(pieces [][]byte, size int) error {
 	return s.writePieces(pieces, size)
 }
 
-// encode returns the pieces of one frame, which are valid until the next call, and their size.
+// encode encodes messages as one frame. It returns the frame's pieces and their total size. The pieces are valid until the next call.
 func (s *frameWriter) encode(messages []queuedMessage) (pieces [][]byte, size int, err error) {
 	s.enc.begin()
 	for _, it := range messages {
@@ -151,7 +151,7 @@ func (s *frameWriter) encode(messages []queuedMessage) (pieces [][]byte, size in
 	return pieces, s.enc.size, nil
 }
 
-// writePieces writes pieces in one call, vectored on a plain TCP connection.
+// writePieces writes all pieces in one call. On a plain TCP connection it uses a vectored write.
 func (s *frameWriter) writePieces(pieces [][]byte, size int) error {
 	if _, ok := s.conn.(*net.TCPConn); ok {
 		s.vec = pieces

@@ -14,8 +14,8 @@ type snapshotConn struct {
 	t            *Transport
 	conn         net.Conn
 	writeTimeout time.Duration
-	// writing has capacity 1 and guards writes, which two goroutines make. A write blocks while the
-	// other end pauses, and waiting for a mutex meanwhile would stop the clock of a synctest bubble.
+	// writing is a lock (capacity 1) for the two goroutines that write. It is a channel because a write can block for
+	// long, and a goroutine that waits for a mutex would stop synctest's fake clock.
 	writing chan struct{}
 	out     []byte
 }
@@ -35,13 +35,13 @@ func (c *snapshotConn) writeFrame(kind frameKind, body []byte) error {
 	return err
 }
 
-// keepAlive shows the other end that this one is alive, until ctx ends.
+// keepAlive sends keepalive frames until ctx ends.
 func (c *snapshotConn) keepAlive(ctx context.Context) { c.keepAliveEvery(ctx, c.t.cfg.Keepalive) }
 
 func (c *snapshotConn) keepAliveEvery(ctx context.Context, interval time.Duration) {
 	for cadence.Sleep(ctx, interval) {
 		if c.writeFrame(frameKeepalive, nil) != nil {
-			return // the transfer will fail too
+			return // no need to report the error, because the transfer will fail too
 		}
 	}
 }

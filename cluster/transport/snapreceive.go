@@ -27,7 +27,7 @@ var ErrSnapshot = errors.New("snapshot not taken")
 // itself.
 var errWithdrawn = errors.New("the sender has withdrawn the snapshot")
 
-// serveSnapshots receives one snapshot, or a series of them until one fails or the sender closes.
+// serveSnapshots receives a single snapshot or a series. A series ends when a snapshot fails or the sender closes the connection.
 func (t *Transport) serveSnapshots(conn net.Conn, h Hello) {
 	in := readerOf(steadyReader{conn, t.allow(h.Node, t.cfg.Timeout)})
 	for follows := false; !follows || h.Kind == ConnSnapshotSeries; follows = true {

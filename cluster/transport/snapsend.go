@@ -164,7 +164,7 @@ type snapshotWriter struct {
 	bodyErr error
 }
 
-// newSnapshotWriter starts a snapshot. previous is the one before it on the same connection, or nil.
+// newSnapshotWriter returns a writer for one snapshot. The last argument is the previous writer on the same connection, or nil.
 func newSnapshotWriter(p *peer, conn net.Conn, previous *snapshotWriter) *snapshotWriter {
 	w := &snapshotWriter{
 		snapshotConn: p.t.newSnapshotConn(conn, p.t.cfg.SnapshotStall),

@@ -12,9 +12,9 @@ import (
 // that they are retried.
 var errSeriesEnded = fmt.Errorf("%w: an earlier one has failed: %w", ErrSnapshot, replica.ErrBusy)
 
-// sendSeries sends j and the snapshots that follow it on one connection, each without waiting for the
-// result of the one before. A new connection to a far peer takes several round trips to open, and more
-// to reach the link's speed. The receiver still takes them one at a time.
+// sendSeries sends j and the following snapshots on one connection, without waiting for each result. It reuses the
+// connection because a new connection to a far peer needs many round trips to open and to reach full speed. The
+// receiver still processes one snapshot at a time.
 func (p *peer) sendSeries(j snapshotJob) {
 	dialled, _, err := p.t.dial(p.ctx, p.node, ConnSnapshotSeries)
 	if err != nil {
@@ -66,7 +66,7 @@ func (p *peer) nextInSeries(last *snapshotWriter) (j snapshotJob, ok bool) {
 	select {
 	case j = <-p.snapshots.items:
 		return j, true
-	case <-time.After(p.t.cfg.Timeout * 3 / 4): // before the receiver gives up
+	case <-time.After(p.t.cfg.Timeout * 3 / 4): // end the series before the receiver times out
 	case <-p.ctx.Done():
 	}
 	return j, false

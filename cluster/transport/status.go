@@ -53,8 +53,8 @@ func (t *Transport) Peer(n identity.NodeID) (s PeerStatus, ok bool) {
 	return p.status(), true
 }
 
-// RoundTrip returns the last known round trip to a node, or 0. Unlike PeerStatus.RoundTrip it does not
-// expire, so time limits stay the same while the node is away.
+// RoundTrip returns the last known round trip to a node, or 0. Unlike PeerStatus.RoundTrip, the value does not
+// expire, so timeouts stay the same while the node is unreachable.
 func (t *Transport) RoundTrip(n identity.NodeID) time.Duration {
 	if p := (*t.peers.Load())[n]; p != nil {
 		return p.clock.roundTrip()
@@ -70,7 +70,7 @@ func (t *Transport) FarthestRoundTrip() (longest time.Duration) {
 	return longest
 }
 
-// allow extends a time limit by the distance to a node.
+// allow extends a timeout for a local network to account for the round trip to node n.
 func (t *Transport) allow(n identity.NodeID, local time.Duration) time.Duration {
 	return distance.Allow(local, t.RoundTrip(n))
 }

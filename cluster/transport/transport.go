@@ -121,7 +121,7 @@ func (t *Transport) Stop(ctx context.Context) error {
 func (t *Transport) shutdown() {
 	defer close(t.ended)
 	for _, p := range *t.peers.Load() {
-		p.shutdown(ErrStopped) // first, because a delegate's ReceiveSnapshot waits for a queued snapshot
+		p.shutdown(ErrStopped) // stop the peers first, because a delegate's ReceiveSnapshot may be waiting for a queued snapshot
 	}
 	t.running.Wait()
 	_ = t.grpc.Close() // never fails

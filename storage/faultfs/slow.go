@@ -11,7 +11,7 @@ import (
 
 // SlowFS delays each sync of a file or folder. It is safe for concurrent use.
 type SlowFS struct {
-	vfs.FS // the underlying file system, with the delay
+	vfs.FS // the underlying file system, wrapped to add the delay
 	delay  atomic.Int64
 }
 

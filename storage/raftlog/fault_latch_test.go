@@ -17,6 +17,6 @@ func TestFaultOfTheLogReachesItsOwner(t *testing.T) {
 	s, err := OpenLog(c)
 	testkit.NoError(t, err)
 	_ = s.kv.(*segmentLog).faults.Set(io.EOF)
-	_ = s.Close() // returns the fault
+	_ = s.Close() // Close returns the fault that the test has caused
 	testkit.Equal(t, "fatal errors", fmt.Sprint(told), "[write not durable: log: EOF]")
 }

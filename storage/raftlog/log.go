@@ -19,7 +19,7 @@ type Log struct {
 	kv storage.LogKV
 
 	mu         sync.RWMutex
-	groups     map[storage.RaftGroupID]*atomic.Pointer[logBounds] // readers load a pointer, and commits replace it
+	groups     map[storage.RaftGroupID]*atomic.Pointer[logBounds] // each commit replaces a group's bounds atomically
 	damage     map[storage.RaftGroupID]error                      // the first known damage of each group
 	lostFrames error                                              // set if frames were lost that may have created unknown groups
 

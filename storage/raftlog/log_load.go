@@ -146,7 +146,7 @@ func (l *Log) Replicas() (all []storage.ReplicaRecord, _ error) {
 	return all, nil
 }
 
-// scanField visits one kind of record, which must have size bytes, in the order of the groups.
+// scanField visits the records of one kind, ordered by group. Each value must have the given size.
 func (l *Log) scanField(field byte, size int, visit func(g storage.RaftGroupID, value []byte)) error {
 	return scan(l.kv, []byte{prefixGroup}, []byte{prefixGroup + 1}, func(k, v []byte) error {
 		if k[5] != field {

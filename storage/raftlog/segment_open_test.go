@@ -123,7 +123,7 @@ func TestStartRewritesOnlyReadableFramesThatMayBeUnsynced(t *testing.T) {
 		return nil
 	})
 	tail.image.file = s.file
-	_, err = s.file.ReadAt(make([]byte, storage.BlockSize), 7*storage.BlockSize) // loses a block within frame 3
+	_, err = s.file.ReadAt(make([]byte, storage.BlockSize), 7*storage.BlockSize) // this read marks a block of frame 3 as lost
 	testkit.NoError(t, err)
 	testkit.Equal(t, "the header and two frames", writes(), 3)
 	tail.syncedSeq = 4

@@ -133,8 +133,8 @@ type nothingToClose struct{}
 
 func (nothingToClose) Close() error { return nil }
 
-// ReadAhead announces a ReadAt of a payload whose neighbours may be read soon. It does not wait for
-// them, and ignores invalid arguments.
+// ReadAhead hints that a payload is about to be read with ReadAt, and that adjacent payloads may be read soon. It
+// does not wait for the disk, and ignores invalid arguments.
 func (l *Log) ReadAhead(g storage.RaftGroupID, index uint64, off, n int) {
 	if kv, ok := l.kv.(*segmentLog); ok {
 		kv.observeRead(g, index, off, n)
@@ -149,7 +149,7 @@ func (l *segmentLog) observeRead(g storage.RaftGroupID, index uint64, off, n int
 		return
 	}
 	defer l.unpin(s)
-	from, to := int64(0), s.end.Load()&^(storage.BlockSize-1) // the last block is still being written
+	from, to := int64(0), s.end.Load()&^(storage.BlockSize-1) // exclude the last block, because it is still being written
 	if p.size >= storage.ReadAheadBytes/2 {
 		from, to = int64(p.off), min(to, int64(p.off)+int64(storedBytes(int(p.size))))
 	}

@@ -36,7 +36,7 @@ func Run(t *testing.T, fresh func(t *testing.T) Disk) {
 	t.Run("Discipline", func(t *testing.T) { eachSeed(t, fresh, 3, testDiscipline) })
 }
 
-// eachSeed runs a crash test on an empty disk for each seed. stream gives each test its own numbers.
+// eachSeed runs a crash test on an empty disk for each seed. The stream argument selects a separate random sequence for each test.
 func eachSeed(t *testing.T, fresh func(t *testing.T) Disk, stream uint64, test func(*testing.T, Disk, *rand.Rand)) {
 	for seed := range crashSeeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, fresh(t), rand.New(rand.NewPCG(seed, stream))) })

@@ -8,13 +8,13 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// ErrInjected is the error of the operation that a FailingKV fails.
+// ErrInjected is the error that a FailingKV returns from its failing operation.
 var ErrInjected = errors.New("the store fails")
 
-// FailingKV is a store in memory in which one operation fails. It is for one goroutine.
+// FailingKV is an in-memory store in which one operation fails. It is not safe for concurrent use.
 type FailingKV struct {
 	*memstore.Store
-	// Until counts down the operations up to and including the failing one. With 0, none fails.
+	// Until selects the operation that fails: 1 is the next operation. Each operation decrements it. If it is 0, no operation fails.
 	Until int
 	// Failed names the operation that failed.
 	Failed string

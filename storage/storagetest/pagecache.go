@@ -44,7 +44,7 @@ func (c *PageCache) OpenReadWrite(name string, k vfs.DiskWriteCategory, o ...vfs
 	return c.open(name, func(fs vfs.FS) (vfs.File, error) { return fs.OpenReadWrite(name, k, o...) })
 }
 
-// open makes sure that the file exists on the disk, and returns the one in memory.
+// open ensures that the file exists on the disk, and returns its in-memory copy.
 func (c *PageCache) open(name string, open func(vfs.FS) (vfs.File, error)) (vfs.File, error) {
 	below, err := open(c.Disk)
 	if err == nil {

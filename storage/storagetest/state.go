@@ -24,7 +24,7 @@ func runState(t *testing.T, fresh func(t *testing.T) Disk) {
 			s := openState(t, fresh(t))
 			test(t, s)
 			testkit.NoError(t, s.Close())
-			testkit.NoError(t, s.Close()) // a second call does nothing
+			testkit.NoError(t, s.Close()) // closing twice must succeed
 		})
 	}
 }

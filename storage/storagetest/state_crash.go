@@ -85,7 +85,7 @@ func wantState(t *testing.T, r storage.Reader, want map[string]string) {
 	}
 }
 
-// wantScan checks that a scan of [lower, upper) visits exactly the records of want in that range, in order.
+// wantScan checks that a scan of [lower, upper) visits exactly the expected records in that range, in order.
 func wantScan(t *testing.T, r storage.Reader, lower, upper []byte, want map[string]string) {
 	t.Helper()
 	left := slices.DeleteFunc(slices.Sorted(maps.Keys(want)), func(k string) bool { return k < string(lower) || upper != nil && k >= string(upper) })

@@ -49,7 +49,7 @@ func keyFile(t testing.TB, key string) string {
 	return path
 }
 
-// startKeyed starts a node that requires keys, and returns the holder of its --admin-key-file.
+// startKeyed starts a node that requires keys, and returns a client that uses the key in --admin-key-file.
 func startKeyed(t testing.TB, change ...func(*config.Config)) keyHolder {
 	t.Helper()
 	key := apikey.New()
@@ -97,7 +97,7 @@ func (h keyHolder) once(call, request string) keyedAnswer {
 }
 
 // callByName sends one message to a gRPC method of any kind, and returns the first answer.
-// Like any unary client, it waits for the status of a unary call, which follows its audit record.
+// For a unary method it also waits for the status, because the node sends the status only after it has recorded the call in the audit.
 func callByName(ctx context.Context, t testing.TB, conn *grpc.ClientConn, name, request string) keyedAnswer {
 	t.Helper()
 	if !strings.Contains(name, ".") {
@@ -139,7 +139,7 @@ func (h keyHolder) headers(all ...string) []string {
 	return all
 }
 
-// mustHTTP makes a request such as "GET /v1/keys" that must succeed, and reads its answer into out unless that is nil.
+// mustHTTP makes a request such as "GET /v1/keys", and fails the test on an error. It decodes the answer into the output argument, unless nil.
 func (h keyHolder) mustHTTP(request, body string, out any, headers ...string) {
 	h.t.Helper()
 	h.n.must(request, body, out, h.headers(headers...)...)
@@ -233,7 +233,7 @@ const (
 // packetFor returns a PublishRequest.
 func packetFor(repo string) string { return `{"packet":{"repo_id":"` + repo + `","content":"eA=="}}` }
 
-// newKey creates a key over HTTP from the JSON fields, and returns its holder.
+// newKey creates a key with the given JSON fields over HTTP, and returns a client that uses the key.
 func (h keyHolder) newKey(fields string) keyHolder {
 	h.t.Helper()
 	var made struct{ Secret string }
@@ -248,7 +248,7 @@ func (h keyHolder) newTeam(name string) keyHolder {
 	return h.in(name).newKey(`"name":"lead","allow":["admin"]`)
 }
 
-// records lists the audit without the attempts that were repeated.
+// records returns the audit's records, except those of failed calls, which the test client retries.
 func (h keyHolder) records(query string) []auditRecord {
 	h.t.Helper()
 	var page struct{ Records []auditRecord }

@@ -12,7 +12,7 @@ import (
 
 // accessHost implements access.Cluster for the gate, which is created before the node.
 type accessHost struct {
-	*admin.Access                      // set before the gate runs
+	*admin.Access                      // assigned later, before the gate starts
 	opened        atomic.Pointer[node] // set once the node has opened meta
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// pages follows a listing's cursor, and returns the names on each page. Records of the audit are named by their action.
+// pages reads all pages of a listing, and returns the names on each page. For an audit record it returns the action instead of a name.
 func (h keyHolder) pages(url string) (pages [][]string) {
 	for cursor := ""; ; {
 		var page struct {

@@ -44,7 +44,7 @@ func everyCall() []permitted {
 		{"any key", "GET /v1/namespaces", ""},
 		{"any key", "GET /v1/session", ""},
 		{"any key", "POST /v1/session", ""},
-		{"any key", "POST /mcp", "[0]"}, // mcp_test.go has the tools
+		{"any key", "POST /mcp", "[0]"}, // mcp_test.go tests the individual tools
 
 		{"publish", "Publish", packetFor("r")},
 		{"publish", "PublishStream", `{"packets":[{"repo_id":"r"}]}`},
@@ -71,7 +71,7 @@ func everyCall() []permitted {
 
 		{"read", "GetResult", `{"repo_id":"r","group":"ci","sequence":1}`},
 		{"read", "ReadOutput", `{"repo_id":"r","group":"ci","sequence":1}`},
-		{"read", "GET /v1/repos/{repo}/results/missing/output?group=ci", ""}, // the stream of a packet would stay open
+		{"read", "GET /v1/repos/{repo}/results/missing/output?group=ci", ""}, // use a missing packet, so that the stream ends
 		{"read", "LookupPacket", `{"repo_id":"r","sequence":1}`},
 		{"read", "ReadPackets", repo},
 		{"read", "ListDeadLetters", group},
@@ -239,8 +239,8 @@ func (p permitted) check(h keyHolder, role string) {
 	}
 }
 
-// Every gRPC method and HTTP route is called with each permission, and with no key. A method that the
-// node serves, or a route in docs/reference/http.md, fails the test until everyCall has it.
+// Every gRPC method and HTTP route is called with each permission, and without a key. The test fails if everyCall
+// lacks a method that the node serves, or a route in docs/reference/http.md.
 func TestEveryCallWithEveryPermission(t *testing.T) {
 	t.Parallel()
 	root := startKeyed(t)

@@ -120,7 +120,7 @@ func (s *apiServers) startAPI(l net.Listener, calls *api.GRPC, pages http.Handle
 	})
 }
 
-// livenessService is the name under which gRPC's health service ignores whether the node is ready.
+// livenessService is the service name for gRPC health checks that succeed even if the node is not ready.
 const livenessService = "liveness"
 
 // setReady makes gRPC's health service answer like /readyz. It has no effect once the node drains.
@@ -177,8 +177,8 @@ func (s *apiServers) awaitQuiet(ctx context.Context, over <-chan struct{}) bool 
 	return true
 }
 
-// awaitStreams waits until the work streams over HTTP have ended. Their workers need the port to settle, and
-// http.Server.Shutdown would close it. It returns false if ctx ends first.
+// awaitStreams waits until the HTTP work streams have ended, and returns false if ctx ends first. Call it before
+// http.Server.Shutdown closes the port, because the workers need the port to send their settlements.
 func (s *apiServers) awaitStreams(ctx context.Context) bool {
 	for s.streams.Len() > 0 {
 		if !cadence.Sleep(ctx, drainQuietPeriod/10) {
@@ -200,7 +200,7 @@ func (s *apiServers) wait() {
 	if s.calls != nil {
 		s.calls.Wait()
 	}
-	s.awaitStreams(context.Background()) // they end with their connections
+	s.awaitStreams(context.Background()) // needs no timeout, because the streams end when their connections close
 }
 
 func (s *apiServers) recoverUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (_ any, err error) {

@@ -257,7 +257,7 @@ func TestAuditIsInTheFileAfterARestartAndOnOtherNodes(t *testing.T) {
 	}
 }
 
-// auditRecord is a change in an HTTP answer or in the audit file.
+// auditRecord is the JSON form of an audit record, in an HTTP answer or in the audit file.
 type auditRecord struct {
 	At        string `json:"at"`
 	Kind      string `json:"kind"`

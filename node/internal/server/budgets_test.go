@@ -17,7 +17,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// provider stands for the service that the workers of the group "g" call.
+// provider simulates the external service that the workers of the group "g" call.
 type provider struct {
 	mu             sync.Mutex
 	calls          []providerCall
@@ -29,7 +29,7 @@ type providerCall struct {
 	at   time.Time
 }
 
-// serve runs a worker at f until the test ends. Each packet is one call, which handle answers.
+// serve runs a worker on node f until the test ends. For each packet, the worker records one call and runs the handler.
 func (p *provider) serve(f *fixture, handle func(*client.Delivery) error) {
 	p.serveWith(f, 4, handle)
 }
@@ -41,7 +41,7 @@ func (p *provider) serveWith(f *fixture, handlers int, handle func(*client.Deliv
 	ctx, stop := context.WithCancel(f.t.Context())
 	var worker sync.WaitGroup
 	worker.Go(func() {
-		_ = c.Work(ctx, "g", func(_ context.Context, d *client.Delivery) error { // ends with the test, or with its node
+		_ = c.Work(ctx, "g", func(_ context.Context, d *client.Delivery) error { // Work returns when the test ends or the node stops
 			p.mu.Lock()
 			p.calls, p.inFlight = append(p.calls, providerCall{d.RepoID, time.Now()}), p.inFlight+1
 			p.peak = max(p.peak, p.inFlight)
@@ -63,7 +63,7 @@ func (p *provider) log() []providerCall {
 	return slices.Clone(p.calls)
 }
 
-// busiest returns the most calls within any period.
+// busiest returns the highest number of calls in any interval of the given length.
 func (p *provider) busiest(period time.Duration) (most int) {
 	log, first := p.log(), 0
 	for i := range log {
@@ -75,7 +75,7 @@ func (p *provider) busiest(period time.Duration) (most int) {
 	return most
 }
 
-// sendCosts publishes n packets to each repository.
+// sendCosts publishes n packets with the given cost to each repository.
 func (f *fixture) sendCosts(cost, n int, repos ...string) {
 	f.t.Helper()
 	for _, repo := range repos {
@@ -83,7 +83,7 @@ func (f *fixture) sendCosts(cost, n int, repos ...string) {
 	}
 }
 
-// spreadRepos returns n repositories of each partition, in turn.
+// spreadRepos returns n repository names per partition. Consecutive names belong to different partitions.
 func (f *fixture) spreadRepos(n int) (list []string) {
 	for i, partitions := 0, len(f.relay.Partitions()); len(list) < n*partitions; i++ {
 		if repo := fmt.Sprint("s", i); int(f.relay.PartitionOf([]byte(repo))) == len(list)%partitions {
@@ -93,7 +93,7 @@ func (f *fixture) spreadRepos(n int) (list []string) {
 	return list
 }
 
-// wantWaitsFor checks what `repo` and `group list` say at f, and the metrics of all nodes.
+// wantWaitsFor checks that the repository's status, the group list and the metrics all name the limit for which the group waits.
 func wantWaitsFor(nodes []*fixture, repo, reason, limit string) {
 	f := nodes[0]
 	f.t.Helper()
@@ -124,7 +124,7 @@ func TestRateLimitIsExactWhenALeaderIsKilled(t *testing.T) {
 			}
 			advance(30 * time.Second)
 			wantWaitsFor(append(nodes, victim), repos[0], "rate_limited", "rate_limit")
-			advance(33 * time.Second) // the second window has begun, and packets are in flight
+			advance(33 * time.Second) // advance into the limit's second period, while packets are in flight
 			victim.stopLoops()
 			testkit.NoError(t, victim.engine.Stop(t.Context()))
 			advance(100 * time.Second)
@@ -204,7 +204,7 @@ func TestCheapPacketsDoNotStarveAnExpensiveOne(t *testing.T) {
 }
 
 func TestRealCostIsRefundedOrCharged(t *testing.T) {
-	for cost, calls := range map[uint32]int{10: 6, 50: 2} { // the last call needs room for its estimate
+	for cost, calls := range map[uint32]int{10: 6, 50: 2} { // a call starts only if its estimated cost fits into the remaining budget
 		withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 			f := nodes[0]
 			f.postOK("/v1/groups", `{"name":"g","budget":100,"budget_period":"1h"}`)
@@ -234,7 +234,7 @@ func TestReportedCostStopsAllNodes(t *testing.T) {
 			return takes(time.Second)(d)
 		})
 		advance(15 * time.Second)
-		if n := len(p.log()); n < 6 || n > 7 { // one may start while the report is on its way
+		if n := len(p.log()); n < 6 || n > 7 { // a seventh call may start before the reported cost takes effect
 			t.Errorf("%d calls, of which the sixth cost the whole budget", n)
 		}
 	}, withOneCopy)
@@ -245,7 +245,7 @@ func TestPrioritiesShareSlotsOnAllNodes(t *testing.T) {
 		f := nodes[0]
 		f.postOK("/v1/groups", `{"name":"g","max_in_flight":4}`)
 		var p provider
-		// send returns the number of calls so far. A repository's name begins with its priority.
+		// send publishes packets to repositories whose names begin with the priority. It returns the number of calls so far.
 		send := func(priority string, n int) int {
 			var list []string
 			for i := range n {
@@ -274,14 +274,14 @@ func TestPrioritiesShareSlotsOnAllNodes(t *testing.T) {
 			t.Errorf("the calls after one urgent packet are %s", got)
 		}
 		send("high", 250)
-		got := letters(send("normal", 100)+20, 210) // 160, 40 and 10 would be exact
+		got := letters(send("normal", 100)+20, 210) // ideally 160 high, 40 normal and 10 low
 		if h, n, l := strings.Count(got, "h"), strings.Count(got, "n"), strings.Count(got, "l"); h < 130 || n < 20 || l < 3 || l > 25 {
 			t.Errorf("%d high, %d normal and %d low: %s", h, n, l, got)
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		testkit.Equal(t, "the most calls at once", p.peak, 4)
-	}, withOneCopy) // otherwise one node leads all partitions
+	}, withOneCopy) // with more replicas, one node would lead all partitions
 }
 
 func TestHoldReachesAllNodesAndEndsWithOneTrial(t *testing.T) {

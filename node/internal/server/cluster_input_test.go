@@ -21,7 +21,7 @@ func TestClusterListsItsMembers(t *testing.T) {
 		d := f.describe()
 		testkit.Equal(t, "name, nodes, state of the silent node", []any{d.GetName(), len(d.GetNodes()), d.GetNodes()[0].GetState()}, []any{"fixture", 2, "down"})
 		self := d.GetNodes()[1]
-		self.Disk, self.ClockOffsetMs = nil, nil // see TestConsoleInACluster
+		self.Disk, self.ClockOffsetMs = nil, nil // TestConsoleInACluster checks these fields
 		testkit.Equal(t, "node", self, &waystationv1.Node{
 			Id: f.stores.id.Node.String(), Name: "self", Zone: "rack", State: "up", Version: config.Version(), Replicas: 2, Leaders: 2,
 			Addresses: &waystationv1.Addresses{Grpc: "127.0.0.1:1", Http: "127.0.0.1:2", Gossip: "127.0.0.1:3", Peer: "127.0.0.1:4"},

@@ -93,7 +93,7 @@ func (n *node) createCluster(ctx context.Context, b *member.Membership) {
 	}
 }
 
-// packShare returns actors.Config.PackShare for --compression.
+// packShare converts the value of --compression to the function for actors.Config.PackShare.
 func (n *node) packShare() func() float64 {
 	if n.cfg.Compression == "always" {
 		return nil
@@ -119,7 +119,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	if n.relay, err = actors.NewRelay(c, n.engine, n.stores.state, n.logger, in.registry); err != nil {
 		return err
 	}
-	for _, p := range n.relay.Partitions() { // log time must not go back, whatever the wall clock says
+	for _, p := range n.relay.Partitions() { // log time must never decrease, even if the wall clock was set back
 		n.clock.Raise(repository.Read(p, (*repository.View).LogTime))
 	}
 	if err := n.startAdmin(b, in); err != nil {
@@ -147,7 +147,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	return nil
 }
 
-// startAdmin creates the administration, and the parts that only it uses.
+// startAdmin creates the admin service and the components that only this service uses.
 func (n *node) startAdmin(b *member.Membership, in *instance) (err error) {
 	n.census = census.New(n.relay.Partitions(), n.clock.NowMs)
 	n.admin, err = admin.New(admin.Config{

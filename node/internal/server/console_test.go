@@ -20,20 +20,20 @@ import (
 	"github.com/waystation/waystation/node/internal/server"
 )
 
-// browser makes the console's requests. Like a real one, it sends its cookies to every port of a host.
+// browser makes the console's requests. Like a real browser, it sends its cookies to every port of a host.
 type browser struct {
 	t   *testing.T
 	jar *cookiejar.Jar
 }
 
-// signedIn returns a browser that has signed in with a key, at the key holder's node.
+// signedIn returns a browser that has signed in to h's node with h's key.
 func signedIn(t *testing.T, h keyHolder) browser {
 	b := browser{t, testkit.Must(cookiejar.New(nil))}
 	b.want(h.n, "POST /v1/session", "", 200, "", h.headers()...)
 	return b
 }
 
-// open repeats a request while the answer says to send it again.
+// open sends a request, and retries it while the node answers with a retryable error.
 func (b browser) open(n *node, route, body string, headers ...string) (resp *http.Response) {
 	b.t.Helper()
 	method, path, _ := strings.Cut(route, " ")
@@ -106,7 +106,7 @@ func sessionsEndWithTheirKeys(t *testing.T, root keyHolder, other *node) {
 }
 
 func readAll(body io.Reader) string {
-	answer, _ := io.ReadAll(body) // the caller checks what has arrived
+	answer, _ := io.ReadAll(body) // ignore the error, because the caller checks the received bytes
 	return string(answer)
 }
 
@@ -124,7 +124,7 @@ func nodesAreShownAndDrained(t *testing.T, admin browser, asked, third *node) {
 	awaitNodes := func(what string, ok func(second, third shownNode) bool) {
 		t.Helper()
 		await(t, what, func() bool {
-			var cluster struct{ Nodes []shownNode } // second, test, third
+			var cluster struct{ Nodes []shownNode } // sorted by name: "second", "test", "third"
 			testkit.NoError(t, json.Unmarshal(admin.want(asked, "GET /v1/cluster", "", 200, ""), &cluster))
 			return len(cluster.Nodes) == 3 && ok(cluster.Nodes[0], cluster.Nodes[2])
 		})
@@ -151,7 +151,7 @@ func nodesAreShownAndDrained(t *testing.T, admin browser, asked, third *node) {
 	})
 	admin.want(asked, "POST /v1/nodes/third/drain", `{"undo":true}`, 200, "")
 	awaitNodes("the undo", func(_, third shownNode) bool { return !third.DrainRequested })
-	// After the undo, the partitions wait for the node to vote again, and only a drain ends that wait.
+	// Drain the stopped node again, because undoing the first drain has made the partitions wait for it to become a voter.
 	admin.want(asked, "POST /v1/nodes/third/drain", "", 200, "")
 	admin.want(asked, "DELETE /v1/nodes/third", "", 200, "")
 	await(t, "the removal", func() bool {
@@ -172,7 +172,7 @@ func TestSessionOutlastsARestartAndAnotherClustersSignIn(t *testing.T) {
 	b.want(start(t, one.n.dir), "GET /v1/session", "", 200, `"key":"ada"`)
 }
 
-// everyCall is written from the documentation, and TestEveryCallWithEveryPermission checks the node against it.
+// The expected operations are taken from everyCall, which TestEveryCallWithEveryPermission verifies against the node.
 func TestSessionListsTheOperationsThatAreAllowed(t *testing.T) {
 	t.Parallel()
 	key := apikey.New()
@@ -223,7 +223,7 @@ func TestConsoleCanBeTurnedOff(t *testing.T) {
 	browser{t, testkit.Must(cookiejar.New(nil))}.want(root.n, "GET /v1/groups", "", 404, "--console=false")
 }
 
-// A browser must not run what a sender or a worker has written.
+// A browser must never execute content from a sender or a worker.
 func TestContentsAreNeverServedUnderTheirOwnType(t *testing.T) {
 	t.Parallel()
 	const markup = "<html><script>alert(1)</script>"

@@ -20,11 +20,11 @@ type deadCount struct {
 
 func (f *fixture) countDead(query string) deadCount {
 	f.t.Helper()
-	time.Sleep(10 * time.Millisecond) // on the bubble's clock: the nodes' log times may differ by a millisecond
+	time.Sleep(10 * time.Millisecond) // advance the fake clock, because the nodes' log times may differ by a millisecond
 	return answerTo[deadCount](f, request{route: "GET /v1/groups/ci/dead/count?" + query})
 }
 
-// deadErrors follows a list to its end, and returns the last errors, sorted.
+// deadErrors reads all pages of a list of dead letters, and returns their last errors, sorted.
 func (f *fixture) deadErrors(query string) (list []string) {
 	f.t.Helper()
 	for cursor, first := "", true; first || cursor != ""; first = false {
@@ -43,7 +43,7 @@ func (f *fixture) deadErrors(query string) (list []string) {
 	return list
 }
 
-// kill makes a dead letter of the group ci.
+// kill creates a dead letter with the given error in the group "ci".
 func (f *fixture) kill(repo, lastError string) {
 	f.t.Helper()
 	f.publishWith(repo, lastError)
@@ -103,7 +103,7 @@ func TestNamedDeadLetters(t *testing.T) {
 			`{"letters":[{"sequence":1}]}`:                               "letters[0]",
 			`{"letters":[{"repo_id":"a","sequence":1}],"repo_id":"b"}`:   "cannot be combined",
 
-			// An older node forwards these for a filter that it does not know.
+			// An older node forwards these reasons when a request has a filter that the node does not know.
 			`{"reason":"+"}`:         "must be attempts",
 			`{"reason":"+rejected"}`: "must be attempts",
 		} {

@@ -67,7 +67,7 @@ func TestSettlementsCorrectTheCostAndHoldTheGroup(t *testing.T) {
 	})
 }
 
-// The limit is set while the worker is connected. The pull would miss packets that the worker had been sent.
+// The limit is set while the worker is connected. A pull then checks that the packets beyond the worker's concurrency were not sent to it.
 func TestConcurrencyCapsTheCreditUnderALimit(t *testing.T) {
 	t.Parallel()
 	throughEachNode(t, func(t *testing.T, h keyHolder) {

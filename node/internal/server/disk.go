@@ -37,7 +37,7 @@ type diskMonitor struct {
 	reserve          int64 // bytes
 	measure          func(dir string) (free int64, known bool)
 	free             atomic.Int64 // bytes; -1: unknown
-	size             atomic.Int64 // bytes; 0: unknown
+	size             atomic.Int64 // the size of the file system in bytes, or 0 if unknown
 	belowReserve     atomic.Bool
 	belowHardReserve atomic.Bool
 	quotaReached     atomic.Bool // a quota allows less than is free; no ballast is created

@@ -17,11 +17,11 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// farCluster is a timed cluster whose nodes are in three zones: node i is in zone i%3.
+// farCluster is a cluster on a fake clock whose nodes are in three zones: node i is in zone i%3.
 type farCluster struct {
 	t     *testing.T
 	nodes []*fixture
-	cuts  [3][3]atomic.Bool // by zones, the lower one first
+	cuts  [3][3]atomic.Bool // cuts[a][b] is true while the link between zones a and b is broken, for a < b
 }
 
 func zoneOfAddress(address string) int { return int(address[len("127.0.1.")]-'1') % 3 }
@@ -42,7 +42,7 @@ func withFarCluster(t *testing.T, size int, between wan.Link, test func(*testing
 				return link.Dial(ctx, func() (net.Conn, error) { return dial(ctx, network, address) })
 			}
 		})
-		time.Sleep(30 * time.Second) // on the fake clock; the replicas and leaders reach their places
+		time.Sleep(30 * time.Second) // advance the fake clock until the replicas and leaders match the placement map
 		for _, p := range c.nodes[0].describe().GetPartitions() {
 			testkit.Prints(t, "copies, at rest", "3 true", p.GetDurableCopies(), p.GetMoving() == "")
 		}
@@ -74,7 +74,7 @@ func (c *farCluster) terms() (terms [4]uint64) {
 	return terms
 }
 
-// publishEverywhere gets a receipt from each partition through f, and returns the time that the first one took.
+// publishEverywhere publishes to each partition through node f, and returns how long the first receipt took.
 func (c *farCluster) publishEverywhere(f *fixture) (first time.Duration) {
 	c.t.Helper()
 	began := time.Now()
@@ -98,7 +98,7 @@ func TestLongLossyLinksCauseNoElection(t *testing.T) {
 			for zone := range 3 {
 				c.isolate(zone, true)
 			}
-			time.Sleep(400 * time.Millisecond) // all links lose a segment twice
+			time.Sleep(400 * time.Millisecond) // the outage is as long as losing a TCP segment twice
 			for zone := range 3 {
 				c.isolate(zone, false)
 			}
@@ -119,11 +119,11 @@ func TestReceiptsResumeSoonAfterAZoneIsCutOff(t *testing.T) {
 				c.publishEverywhere(f)
 			}
 		}
-		// A node without a replica learns of the election last.
+		// Publish through a node without a replica, because such a node is the last to learn of the new leader.
 		entry := others[slices.IndexFunc(others, func(f *fixture) bool { return f.engine.Status(1).Err != nil })]
 		c.isolate(lost, true)
 		began := time.Now()
-		_, _ = entry.rpc.GetRepository(entry.ctx, &waystationv1.GetRepositoryRequest{RepoId: entry.repoIn(0)}) // hangs on the lost leader
+		_, _ = entry.rpc.GetRepository(entry.ctx, &waystationv1.GetRepositoryRequest{RepoId: entry.repoIn(0)}) // this call hangs on the lost leader
 		took := time.Since(began) + c.publishEverywhere(entry)
 		if t.Log(took); took > 3*time.Second {
 			t.Errorf("the first receipt came after %v", took)
@@ -163,7 +163,7 @@ func TestBrokenLinkIsBypassed(t *testing.T) {
 	})
 }
 
-// The leader still uses a detour to follower A through follower B when its link to B breaks.
+// The leader reaches follower A by a detour through follower B. The direct link to A recovers, and then the link to B breaks.
 func TestSilentDetourIsLeftForAMendedLink(t *testing.T) {
 	withFarCluster(t, 3, wan.Link{RoundTrip: 80 * time.Millisecond}, func(t *testing.T, c *farCluster) {
 		leader := c.leader()
@@ -172,7 +172,7 @@ func TestSilentDetourIsLeftForAMendedLink(t *testing.T) {
 		c.cut(leader, (leader+1)%3, false)
 		time.Sleep(3 * time.Second)
 		c.cut(leader, (leader+2)%3, true)
-		if took := c.publishEverywhere(c.nodes[leader]); took > 4500*time.Millisecond { // if B is elected, a new detour is needed
+		if took := c.publishEverywhere(c.nodes[leader]); took > 4500*time.Millisecond { // allow time for a new detour, in case follower B is elected
 			t.Errorf("the first receipt came after %v", took)
 		}
 	})
@@ -189,7 +189,7 @@ func TestNodeThatRestartsWhileCutOffDeposesNoLeader(t *testing.T) {
 		c.nodes[away] = c.nodes[away].startAgain()
 		c.publishEverywhere(c.nodes[away])
 		for g, term := range c.terms() {
-			if term > before[g]+1 { // a leadership may be handed back
+			if term > before[g]+1 { // allow one more term, because a leadership may be transferred back
 				t.Errorf("group %d went from term %d to %d", g, before[g], term)
 			}
 		}

@@ -12,12 +12,12 @@ import (
 	"github.com/waystation/waystation/node/internal/server"
 )
 
-// eraseCase is a repository with its own group, whose packets with the id p1 have a secret.
+// eraseCase is a test case with its own repository and group. Its packets with the id "p1" contain a secret.
 type eraseCase struct {
 	*eraseCluster
 	name, secret string
 	worker       *outputWriter
-	args         []string // of the erase
+	args         []string // the arguments of the erase command
 }
 
 func (x *eraseCase) send(headers ...string) *eraseCase {
@@ -73,7 +73,7 @@ func (x *eraseCase) resendAtAPosition() {
 	})
 }
 
-// The secrets are random, so compression leaves them readable.
+// The secrets are random and therefore incompressible, so a search finds them even in compressed files.
 func TestConfirmedEraseHasLeftNothing(t *testing.T) {
 	t.Parallel()
 	const newest = `{"newest_by":"meta:branch"}`
@@ -121,7 +121,7 @@ func TestConfirmedEraseHasLeftNothing(t *testing.T) {
 			step(x)
 		}
 	}
-	for i, row := range slices.Backward(table) { // the spill must not clean up after the first cases
+	for i, row := range slices.Backward(table) { // reverse order, so that a later case's spill does not remove the first cases' secrets
 		cases[i] = eraseCase{eraseCluster: c, name: row.name, secret: newSecret(), args: []string{row.name, "p1"}}
 		c.nodes[0].must("POST /v1/groups", fmt.Sprintf(`{"name":%q,"repos":["%[1]s*"]}`, row.name), nil)
 		run(row.early, &cases[i])

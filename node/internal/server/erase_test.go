@@ -24,7 +24,7 @@ import (
 // newSecret returns text that no compression can shorten by matching.
 func newSecret() string { return rand.Text() + rand.Text() + rand.Text() }
 
-// inCode returns content with a secret that is stored compressed.
+// inCode surrounds a secret with source code, so that the node stores the content compressed.
 func inCode(secret string) string { return sourceFile(0) + secret + sourceFile(1) }
 
 // filesWith lists the files of a data folder that hold any sixth of a secret. A chunk's header or a
@@ -262,7 +262,7 @@ func TestEraseAsItsUserSeesIt(t *testing.T) {
 	}
 }
 
-// eraseInANamespace checks that an erase spares the packet with the same name in another namespace, and that it also removes a kept packet.
+// eraseInANamespace checks that an erase removes a kept packet, and does not affect a packet with the same name in another namespace.
 func (c *eraseCluster) eraseInANamespace() {
 	const id = "Waystation-Packet-Id"
 	t := c.t

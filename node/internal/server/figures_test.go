@@ -41,7 +41,7 @@ func (c team) figures(since string) (got figures) {
 	return got
 }
 
-// totals returns the packets that the points stand for.
+// totals converts the points' rates to the total numbers of accepted, settled and refused packets.
 func (x figures) totals() string {
 	var accepted, settled, refused float64
 	for _, p := range x.Points {
@@ -63,17 +63,17 @@ func TestTheFiguresOfAllNodesAreAddedAndSurviveANode(t *testing.T) {
 		if p := c.figures("").last(); p.Oldest < 14 || p.Oldest > 20 || p.Partial || p.NodesUp != 3 || p.Wait != nil || p.Receipt != nil {
 			t.Errorf("while a packet waits: %+v", p)
 		}
-		advance(time.Until(time.Now().Truncate(5 * time.Second).Add(5100 * time.Millisecond))) // the following is within one step
+		advance(time.Until(time.Now().Truncate(5 * time.Second).Add(5100 * time.Millisecond))) // start a new 5 s step, so that one point covers the next calls
 		for p := range repository.PartitionID(2) {
 			c.send(c.repoIn(p+1), 5)
 		}
 		c.send(c.repoIn(1), 2, "Waystation-Packet-Id", "resent")
-		c.post("/v1/packets", `{"packets":[{"repo_id":"r","position":{"producer":"p","epoch":1,"sequence":7}}]}`) // an unknown producer
+		c.post("/v1/packets", `{"packets":[{"repo_id":"r","position":{"producer":"p","epoch":1,"sequence":7}}]}`) // refused: the producer is unknown
 		testkit.Equal(t, "packets", c.workOff("g"), 12)
 		advance(10 * time.Second)
 		all := c.figures("")
 		testkit.Equal(t, "totals", all.totals(), "12 in, 12 out, 1 refused")
-		// One node has handed out a single old packet, and the others many new ones.
+		// One node has delivered a single old packet, and the other nodes have delivered many new packets.
 		if p := all.Points[slices.IndexFunc(all.Points, func(p figurePoint) bool { return p.Wait != nil })]; p.Wait.P50 > 1000 || p.Wait.P99 < 16_000 || p.Receipt == nil {
 			t.Errorf("waits: %+v, receipts: %+v", p.Wait, p.Receipt)
 		}
@@ -85,7 +85,7 @@ func TestTheFiguresOfAllNodesAreAddedAndSurviveANode(t *testing.T) {
 		advance(30 * time.Second)
 		nodes[0].shutDown()
 		advance(20 * time.Second)
-		got := team{fixture: nodes[2]}.figures("") // nobody has asked this node before
+		got := team{fixture: nodes[2]}.figures("") // this is the first request for figures to this node
 		testkit.Equal(t, "without a node", []any{got.totals(), got.Unanswered}, []any{all.totals(), []string{nodes[0].cfg.Name}})
 		if p := got.last(); p.Partial || p.Nodes != 3 || p.NodesUp != 2 || p.Lacking != 3 {
 			t.Errorf("two nodes lead all partitions: %+v", p)

@@ -17,13 +17,13 @@ import (
 	"github.com/waystation/waystation/node/internal/server/usage"
 )
 
-// The thresholds are those of deploy/prometheus/alerts.yaml, where a node can apply them.
+// These thresholds match the alerts in deploy/prometheus/alerts.yaml that a node can evaluate itself.
 const (
 	maxClockOffset    = 500 * time.Millisecond
 	certificateNotice = 14 * 24 * time.Hour
 	minHeadroom       = 0.15
 	strainedMinutes   = 15
-	slowWrites        = 3 // events; a single slow write needs no action
+	slowWrites        = 3 // the number of slow writes that causes a finding
 )
 
 // machineFindings implements overview.Config.MachineFindings.
@@ -57,13 +57,13 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 	}
 	damage := n.quarantineProblem()
 	for _, e := range n.events.journal.Latest() {
-		reason, _, _ := strings.Cut(e.Cause, ",") // see watchRefusals
+		reason, _, _ := strings.Cut(e.Cause, ",") // in an event from watchRefusals, the reason precedes the first comma
 		switch age := time.Since(e.At); {
 		case (e.Name == event.ReplicaQuarantined || e.Name == event.ReplicaStopped) && age < time.Hour && damage == "":
 			damage = "within the last hour: " + e.Cause
 		case e.Name == event.DiskSlow && age < 10*time.Minute && e.Count >= slowWrites:
 			add(overview.DiskSlow, "nodes", "%s", e.Cause)
-		case e.Name == event.Refused && age < time.Minute && reason != refuse.ReasonBacklog && reason != refuse.ReasonNamespaceDisk: // those name their repository
+		case e.Name == event.Refused && age < time.Minute && reason != refuse.ReasonBacklog && reason != refuse.ReasonNamespaceDisk: // other findings cover these two
 			add(overview.Refusals, "nodes", "refusals with the reason %s", e.Cause)
 		}
 	}
@@ -73,7 +73,7 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 	return list
 }
 
-// strain counts for how many minutes in a row the node has lacked headroom, and has exceeded its memory.
+// strain counts the consecutive minutes in which the node had too little headroom, and those in which it used too much memory.
 type strain struct{ busyMinutes, largeMinutes atomic.Int64 }
 
 // watchStrain updates n.strain until ctx ends.

@@ -34,7 +34,7 @@ func TestFindingsOnTheCommandLineNameTheCommandThatMends(t *testing.T) {
 	if got := run("status"); strings.Contains(got, "attention") {
 		t.Errorf("status for a script: %s", got)
 	}
-	if terminal, err := os.OpenFile("/dev/zero", os.O_WRONLY, 0); err == nil { // a character device, like a terminal
+	if terminal, err := os.OpenFile("/dev/zero", os.O_WRONLY, 0); err == nil { // /dev/zero passes as a terminal, because it is a character device
 		defer terminal.Close()
 		var notes bytes.Buffer
 		cli.Main(t.Context(), command.Streams{Out: terminal, Err: &notes}, []string{"--addr", n.Addresses.GRPC, "status"})

@@ -21,7 +21,7 @@ func TestEachProblemHasItsFinding(t *testing.T) {
 	for _, x := range []struct {
 		finding, reason string
 		cause           func(c team)
-		// endsAfter is the time after which the finding is gone by itself; 0: it stays.
+		// endsAfter is the time after which the finding disappears without any action. 0 means that the finding stays.
 		endsAfter time.Duration
 	}{
 		{"packets_lost self", "lost 3 acknowledged packets", func(c team) {

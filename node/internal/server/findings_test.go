@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// team makes HTTP requests with a key, in a namespace. Both may be empty.
+// team makes HTTP requests with an optional key and an optional namespace.
 type team struct {
 	*fixture
 	key, ns string
@@ -48,7 +48,7 @@ func (c team) send(repo string, packets int, headers ...string) {
 	}
 }
 
-// attempt pulls one packet, and settles it with these fields unless they are empty.
+// attempt pulls one packet, and settles it with the given JSON fields. If the string is empty, the packet stays leased.
 func (c team) attempt(group, settlement string) {
 	c.t.Helper()
 	var pulled struct{ Deliveries []map[string]any }
@@ -70,7 +70,7 @@ type findings struct {
 	Unknown []string
 }
 
-// awaitFindings waits for exactly these findings, each as its kind and subject.
+// awaitFindings waits until the node reports exactly the given findings. Each string holds a finding's kind and subject.
 func (c team) awaitFindings(want ...string) (got findings) {
 	c.t.Helper()
 	var subjects []string
@@ -120,10 +120,10 @@ type panickingSink struct{}
 
 func (panickingSink) Results([]actors.PublishResult) { panic("the sink is broken") }
 
-// parkActor makes a repository's actor panic until it is parked. No request can do that.
+// parkActor makes a repository's actor panic until the repository is parked. It bypasses the API, because no request can cause a panic.
 func parkActor(t *testing.T, nodes []*fixture, repo string) {
 	team{fixture: nodes[0]}.send(repo, 1, "Waystation-Packet-Id", "a")
-	var resend wire.Packet // the actor answers it
+	var resend wire.Packet // a duplicate packet, which the repository's actor answers
 	testkit.NoError(t, resend.Parse(wire.AppendPacket(nil, &wire.PacketFields{RepoID: repo, PacketID: "a"})))
 	leader := nodes[slices.IndexFunc(nodes, func(f *fixture) bool {
 		_, leads := f.relay.Partition(f.relay.PartitionOf([]byte(repo))).Leading()
@@ -199,7 +199,7 @@ func TestEachCauseOfAStuckRepositoryIsFoundAndMendedThroughAnyNode(t *testing.T)
 	})
 }
 
-// The lane is neither among the first of the ready index, nor among its first delayed lanes.
+// The stuck lane must be found even though many ready lanes and many delayed lanes precede it in the ready index.
 func TestAStuckRepositoryIsFoundBehindManyThatWait(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		c := team{fixture: f}
@@ -214,7 +214,7 @@ func TestAStuckRepositoryIsFoundBehindManyThatWait(t *testing.T) {
 		}
 		c.send("late", 1, "Waystation-Deliver-After", "2h")
 		c.send("late", 1)
-		advance(40 * time.Second) // the back-off ends, and the worker no longer counts
+		advance(40 * time.Second) // wait until the back-off has ended and the group counts as having no worker
 		c.awaitFindings("repository_failing default g bad", "repository_delayed default g late", "no_worker default g ready0")
 		line, _ := c.stuck("g", "?limit=2")
 		testkit.Equal(t, "stuck", line, "bad failing at 1 with 1 | late delayed at 1 with 2 | more: true")
@@ -272,7 +272,7 @@ func TestAGroupWhoseBacklogGrowsIsBehindAfterAMinute(t *testing.T) {
 			advance(2 * time.Second)
 		}
 		wantParts(t, c.awaitFindings("group_behind default g r").Findings[0].Reason, "100 unsettled packets, and their number is growing")
-		c.attempt("g", "") // a worker that is behind has the repository nearly always
+		c.attempt("g", "") // the finding must stay while the repository is leased, which is the usual state with a slow worker
 		advance(5 * time.Second)
 		c.awaitFindings("group_behind default g r")
 	})
@@ -301,7 +301,7 @@ func TestFindingsOfNodesAlsoWithoutAMajority(t *testing.T) {
 	})
 }
 
-// withTeams runs test with the cluster's admin, on a node with the namespaces shop and bank. keyOf creates a key.
+// withTeams runs a test on a node with the namespaces "shop" and "bank". The test gets an admin client and a function that creates keys.
 func withTeams(t *testing.T, test func(t *testing.T, root team, keyOf func(ns, grant string) team)) {
 	key, file := apikey.New(), filepath.Join(t.TempDir(), "admin.key")
 	testkit.NoError(t, os.WriteFile(file, []byte(key), 0o600))

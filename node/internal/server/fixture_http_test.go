@@ -73,7 +73,7 @@ func (f *fixture) postRefused(path, body string, status int, text string) {
 	}
 }
 
-// administer makes a change, and returns the secret in the answer, if any.
+// administer sends an administrative request, and returns the secret in the answer, if there is one.
 func (f *fixture) administer(key, route, body string) string {
 	f.t.Helper()
 	w := f.serve(request{route: route, body: body, key: key})

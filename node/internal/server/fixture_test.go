@@ -65,7 +65,7 @@ type fixture struct {
 	t    *testing.T
 	ctx  context.Context
 	run  *instance
-	rpc  waystationv1.WaystationClient // only on a network in memory
+	rpc  waystationv1.WaystationClient // set only if the node uses an in-memory network
 	log  testkit.Buffer
 	free atomic.Int64 // bytes on disk; the reserve is testReserve
 	// shutDown stops the node as a signal does, and waits for its end.
@@ -74,7 +74,7 @@ type fixture struct {
 
 const testReserve = 4000
 
-// startFixture starts the node "self" with two partitions. The changes adjust it before it starts.
+// startFixture starts the node "self" with two partitions. The given functions modify the instance before it starts.
 func startFixture(t *testing.T, changes ...func(*instance)) *fixture {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
@@ -82,7 +82,7 @@ func startFixture(t *testing.T, changes ...func(*instance)) *fixture {
 	f := &fixture{t: t, ctx: ctx, run: w.instance, shutDown: func() { cancel(); <-over }}
 	f.free.Store(1 << 40)
 	w.logger, w.hooks.DiskFree, w.cfg.Limits.DiskReserve = textLog(&f.log), f.free.Load, testReserve
-	w.hooks.HeapLimit = math.MaxInt64 // the node shares its process, so the process's size must not cause a finding
+	w.hooks.HeapLimit = math.MaxInt64 // other tests share this process, so its memory use must not cause a finding
 	w.onBanner = func() error { close(banner); return nil }
 	for _, change := range changes {
 		change(w.instance)
@@ -103,7 +103,7 @@ func startFixture(t *testing.T, changes ...func(*instance)) *fixture {
 	return f
 }
 
-// startAgain starts a node on a network in memory after it has stopped.
+// startAgain restarts a stopped node that uses an in-memory network.
 func (f *fixture) startAgain(changes ...func(*instance)) *fixture {
 	f.t.Helper()
 	return startFixture(f.t, append([]func(*instance){func(in *instance) {
@@ -120,7 +120,7 @@ func inBubble(t *testing.T, test func(*testing.T)) {
 	})
 }
 
-// withTimedFixture runs test in a bubble, once a single node is idle.
+// withTimedFixture starts a single node on a fake clock, waits until the node is idle, and runs the test.
 func withTimedFixture(t *testing.T, test func(*testing.T, *fixture), changes ...func(*instance)) {
 	t.Helper()
 	inBubble(t, func(t *testing.T) {
@@ -174,7 +174,7 @@ func awaitCopies(t *testing.T, nodes []*fixture) {
 	})
 }
 
-// withOneCopy leaves every node of a timed cluster with one partition, and no replica of the others.
+// withOneCopy turns replication off, so that each node of a timed cluster hosts exactly one partition.
 func withOneCopy(in *instance) { in.cfg.Replication = 1 }
 
 // stopLoops ends the node's maintenance loops.
@@ -183,7 +183,7 @@ func (f *fixture) stopLoops() {
 	f.tasks.Wait()
 }
 
-// describe returns the cluster as the node sees it, also while the node refuses clients.
+// describe returns the node's view of the cluster. It works even while the node refuses clients.
 func (f *fixture) describe() *waystationv1.DescribeClusterResponse { return f.admin.Describe(f.ctx) }
 
 // join records a node that never runs and has no address.

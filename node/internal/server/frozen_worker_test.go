@@ -16,9 +16,9 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// silentWorker has a stream over HTTP in the group "g", and sends only what its test says.
+// silentWorker is a worker of the group "g" with an HTTP work stream. It sends no requests automatically.
 type silentWorker struct {
-	via      *fixture // the node that gets its requests
+	via      *fixture // the node to which the worker sends its requests
 	response *httptest.ResponseRecorder
 	kill     func()
 	ended    chan struct{}
@@ -59,7 +59,7 @@ func (f *fixture) wantWorker(want string) {
 	testkit.Equal(f.t, "worker", fmt.Sprintf("%s for %v, holds %d, failed %d", w.GetState(), silence, w.GetHeld(), w.GetFailed()), want)
 }
 
-// withShortLeases runs test on a node that does not lead repo. The group "g" has a lease of 4 s.
+// withShortLeases runs a test against a node that does not lead the test's repository. The group "g" has leases of 4 s.
 func withShortLeases(t *testing.T, test func(c team, leader *fixture, repo string)) {
 	withTimedCluster(t, func(_ *testing.T, nodes []*fixture) {
 		c := team{fixture: nodes[1]}
@@ -121,7 +121,7 @@ func TestFrozenGRPCWorkerCostsItsPacketOneAttempt(t *testing.T) {
 		c.send(repo, 1)
 		advance(25 * time.Second)
 		leader.wantWorker("unhealthy for 25s, holds 0, failed 1")
-		disconnect() // as gRPC does when its pings get no answer
+		disconnect() // simulate gRPC, which closes a connection when its pings get no answer
 		c.attempt("g", `"outcome":"done"`)
 		advance(time.Second)
 		c.awaitFindings("worker_unresponsive default g")

@@ -19,7 +19,7 @@ import (
 	"github.com/waystation/waystation/node/internal/server"
 )
 
-// uncompressed is for tests that fill a disk with repetitive content.
+// uncompressed turns compression off, so that a test can fill a disk with repetitive content.
 func uncompressed(c *config.Config) { c.Compression = "never" }
 
 // refused says whether a packet of a repository is refused for now, and what for.
@@ -204,7 +204,7 @@ func TestSettledSpillIsGivenBack(t *testing.T) {
 		return bytes
 	}
 	n.backup(filepath.Join(t.TempDir(), "backup")) // copies them all
-	// The last copies may still be in memory, and a compaction can replace files while they are counted.
+	// Poll, because the last copies may still be in memory, and a compaction may replace files during the count.
 	await(t, "copies in the state's files", func() bool { return state() >= packets*size/2 })
 	n.workAll(packets)
 	free.Store(reserve - 1)

@@ -29,7 +29,7 @@ func (f *fixture) historyOf(group string) *waystationv1.GetGroupHistoryResponse 
 	return testkit.Must(f.rpc.GetGroupHistory(f.ctx, &waystationv1.GetGroupHistoryRequest{Group: group}))
 }
 
-// pageOfGroups returns the names and states on a page, and the total.
+// pageOfGroups returns the names and states of the groups on one page, and the total number of groups.
 func (f *fixture) pageOfGroups(q *waystationv1.ListGroupsRequest) string {
 	page, text := testkit.Must(f.rpc.ListGroups(f.ctx, q)), ""
 	for _, g := range page.GetGroups() {
@@ -55,7 +55,7 @@ func (f *fixture) lease(group string, n int) (settle func(waystationv1.Outcome))
 	}
 }
 
-// eachSecond calls step once a second. The functions that step returns are called at the end of its second.
+// eachSecond calls the callback once per second. At the end of each second, it calls the functions that the callback returned.
 func eachSecond(seconds int, step func() []func(waystationv1.Outcome)) {
 	start := time.Now()
 	for i := range seconds {
@@ -154,7 +154,7 @@ func TestAWorkersKeyGetsPagesOfItsOwnGroups(t *testing.T) {
 		for _, name := range []string{"a", "b", "c"} {
 			f.postOK("/v1/groups", fmt.Sprintf(`{"name":%q}`, name))
 		}
-		advance(2 * time.Second) // the cluster stores the first key
+		advance(2 * time.Second) // wait until the cluster has stored the first key
 		key := f.administer(admin, "POST /v1/keys", `{"name":"worker","allow":["work"],"groups":["c"]}`)
 		page := f.serve(request{route: "GET /v1/groups?limit=1", key: key}).Body.String()
 		testkit.Equal(t, page, captured(`"(?:name|total)":"?(\w+)`, page), []string{"1", "c"})
@@ -201,7 +201,7 @@ func TestEveryNodeHasTheWholeHistoryAfterRestarts(t *testing.T) {
 		}
 		firstMinute := func(f *fixture) string { return f.historyOf("ci").GetMinutes()[0].String() }
 		load(5)
-		nodes[0].shutDown() // a leader
+		nodes[0].shutDown() // this node leads a partition
 		load(60)
 		wantAbout(t, "arrived", f.historyOf("ci").GetMinutes()[0].GetArrived(), 3)
 		wantAbout(t, "demand", f.historyOf("ci").GetMinutes()[0].GetDemand(), 3)
@@ -224,8 +224,8 @@ func TestEveryNodeHasTheWholeHistoryAfterRestarts(t *testing.T) {
 	})
 }
 
-// recordNightlyJob leaves the history of the first group, "ci", in a data folder. From 00:20 to 00:50 of each day
-// its demand was 12.
+// recordNightlyJob writes a history for the first group, "ci", into a data folder. In that history, the group's
+// demand is 12 from 00:20 to 00:50 of each day.
 func recordNightlyJob(disk vfs.FS, dir string, d time.Duration) {
 	self := identity.NodeID{1}
 	ctx, cancel := context.WithTimeout(context.Background(), d)
@@ -264,7 +264,7 @@ func TestScalerStartsWorkersBeforeTheDailyPeak(t *testing.T) {
 		fmt.Sscan(u.poll(), &demand)
 		wantAbout(t, "almost 5 minutes before", demand, 12)
 
-		u.workOff("ci") // the group is then indexed
+		u.workOff("ci") // run a worker, so that the group's lanes are added to the ready index
 		u.sendCosts(1, 1, u.spreadRepos(10)...)
 		u.wantPoll("a present demand above the forecast", "30 true")
 		u.change("/v1/groups/ci", `{"paused":true}`)

@@ -129,7 +129,7 @@ func TestFailingVariantIsStopped(t *testing.T) {
 			}
 			return strings.Contains(f.get("/v1/groups/g").Body.String(), `"variant_stopped":"`)
 		})
-		advance(time.Second) // the group's page shows meta's record; the findings wait until the partitions have applied it
+		advance(time.Second) // the findings change only after the partitions have applied meta's record
 		wantText(t, f.get("/v1/findings").Body.String(), `"kind":"variant_stopped"`)
 	})
 }

@@ -79,8 +79,8 @@ func TestGroupStartsAtATime(t *testing.T) {
 	}
 }
 
-// An older node would stop at a group with a start time or a worker rate. So these settings are refused while an older
-// node is a member, and an older node cannot join once a group uses them.
+// An older node would stop if it read a group with a start time or a worker rate. So these settings are refused
+// while an older node is a member, and an older node cannot join once a group uses them.
 func TestNewSettingsWaitForOlderNodes(t *testing.T) {
 	t.Parallel()
 	for field, settings := range map[string]*waystationv1.GroupSettings{
@@ -92,7 +92,7 @@ func TestNewSettingsWaitForOlderNodes(t *testing.T) {
 		testkit.NoError(t, testkit.ErrorOf(n.startAt("g", "latest")))
 		create := &waystationv1.CreateGroupRequest{Name: "h", Settings: settings}
 		refusals := []error{testkit.ErrorOf(n.rpc.CreateGroup(t.Context(), create))}
-		if field != "start" { // which never changes
+		if field != "start" { // a group's start cannot be updated
 			refusals = append(refusals, testkit.ErrorOf(n.rpc.UpdateGroup(t.Context(), &waystationv1.UpdateGroupRequest{Name: "g", Settings: settings})))
 		}
 		for _, err := range refusals {

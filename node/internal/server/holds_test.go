@@ -18,10 +18,10 @@ import (
 
 const holdForADay = `"outcome":"retry","hold_group":true,"retry_after_ms":86400000`
 
-// resume returns what resuming the group "g" has done.
+// resume resumes the group "g", and returns the field "resumed" of the answer.
 func (f *fixture) resume() string { return fmt.Sprint(f.postOK("/v1/groups/g/resume", "")["resumed"]) }
 
-// leaseAll returns how many packets the group "g" delivers at once.
+// leaseAll pulls from the group "g" until a pull is empty, and returns the number of packets. It settles none of them.
 func (f *fixture) leaseAll() (n int) {
 	for {
 		list, _ := f.postOK("/v1/groups/g/pull", `{"wait_ms":2000}`)["deliveries"].([]any)
@@ -109,7 +109,7 @@ func (f *fixture) workOnce(handle func(stop func()) error) {
 	}, client.WithMaxPackets(1), client.WithConcurrency(3)))
 }
 
-// drainWithAPacket opens a stream, and leaves it after the first delivery.
+// drainWithAPacket opens a work stream, and drains it after the first delivery.
 func (f *fixture) drainWithAPacket(reportsStarted bool) {
 	s := testkit.Must(f.rpc.Work(f.ctx))
 	testkit.NoError(f.t, s.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: "g", Credit: 1, ReportsStarted: reportsStarted}}))
@@ -142,7 +142,7 @@ func TestOnlyStartedPacketsUseALimit(t *testing.T) {
 		} {
 			f := nodes[0]
 			f.postOK("/v1/groups", `{"name":"g","start":"latest","rate_limit":"6/h","budget":"60/h"}`)
-			advance(time.Second) // a node that still has the previous group would ask its workers to connect again
+			advance(time.Second) // wait until all nodes know the new group, so that no worker is asked to reconnect
 			f.sendCosts(10, 1, f.spreadRepos(4)...)
 			for _, entry := range nodes {
 				x.work(entry)

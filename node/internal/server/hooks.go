@@ -39,7 +39,7 @@ type Hooks struct {
 	LogPressure func() float64
 	// ReplaceAfter overrides --replace-after, and may be shorter than the flag allows.
 	ReplaceAfter time.Duration
-	// Reload makes the node read its TLS files and --admin-key-file at once. It stands for SIGHUP.
+	// Reload makes the node reread its TLS files and --admin-key-file at once, as SIGHUP does.
 	Reload <-chan struct{}
 	// OnEngineStart is called with the raft engine once it runs.
 	OnEngineStart func(*cluster.Engine)

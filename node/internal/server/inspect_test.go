@@ -33,7 +33,7 @@ func (f *fixture) getRefused(path string, status int, text string) {
 	}
 }
 
-// publishWith publishes a packet. fields are pairs of a header's name, without Waystation-, and its value.
+// publishWith publishes a packet with extra headers, given as pairs of name and value. The prefix "Waystation-" is added to each name.
 func (f *fixture) publishWith(repo, content string, fields ...string) {
 	f.t.Helper()
 	header := http.Header{}
@@ -47,7 +47,7 @@ func (f *fixture) publishWith(repo, content string, fields ...string) {
 	answerTo[any](f, request{route: "POST /v1/repos/" + repo + "/packets", body: content, header: header})
 }
 
-// settleNext pulls one packet of the group ci, and settles it with the fields that the callback returns for its content.
+// settleNext pulls one packet of the group "ci" and settles it. The callback maps the packet's content to the settlement's JSON fields.
 func (f *fixture) settleNext(how func(content string) string) {
 	f.t.Helper()
 	d := answerTo[struct {
@@ -74,7 +74,7 @@ func (f *fixture) lane(query string) lanePage {
 	return answerTo[lanePage](f, request{route: "GET /v1/lane?" + query})
 }
 
-// show lists the fields that each packet has, out of the given ones.
+// show formats the given fields of each packet. It skips fields that a packet does not have.
 func (p lanePage) show(fields ...string) string {
 	var rows []string
 	for _, x := range p.Packets {

@@ -21,7 +21,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// stall, while active, holds back all data that one node receives from the other nodes.
+// stall blocks all data that one node receives from the other nodes, until the test ends the stall.
 type stall struct{ over atomic.Pointer[chan struct{}] }
 
 func (s *stall) begin() (end func()) {
@@ -89,7 +89,7 @@ func (f *fixture) wantAnswers(resend bool, requests ...request) {
 	all.Wait()
 }
 
-// groupRequests are the requests that a partition's leader answers, for a group without packets.
+// groupRequests returns the requests about a group that a partition's leader answers. They assume that the group has no packets.
 func groupRequests(group, repo string) []request {
 	lease := fmt.Sprintf(`{"repo_id":%q,"lease_token":"1"`, repo)
 	return []request{
@@ -118,7 +118,7 @@ func TestNodeThatLagsSaysOfNothingThatItDoesNotExist(t *testing.T) {
 
 			end := link.begin()
 			defer end()
-			advance(10 * time.Second) // the others take its leaderships
+			advance(10 * time.Second) // wait until the other nodes have taken over the stalled node's leaderships
 			for _, name := range []string{"new", "changed", "deleted"} {
 				other.administer(admin, "POST /v1/groups", `{"name":"`+name+`"}`)
 			}
@@ -176,7 +176,7 @@ func TestWorkerOfARecreatedGroupIsNotToldThatItWasDeleted(t *testing.T) {
 		advance(time.Second)
 		end := link.begin()
 		defer end()
-		advance(10 * time.Second) // the others take its leaderships
+		advance(10 * time.Second) // wait until the other nodes have taken over the stalled node's leaderships
 		other.wantAnswers(true, request{route: "DELETE /v1/groups/g", want: 200})
 		other.postOK("/v1/groups", `{"name":"g"}`)
 
@@ -189,7 +189,7 @@ func TestWorkerOfARecreatedGroupIsNotToldThatItWasDeleted(t *testing.T) {
 	})
 }
 
-// The leader's replica of meta is replaced, so it learns of the group later than its partition does.
+// The leading node's replica of meta is being replaced, so the node's partition knows the new group before its copy of meta does.
 func TestLeaderThatLagsDoesNotSayThatAGroupIsMissing(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 		at := slices.IndexFunc(nodes, func(f *fixture) bool { term, _ := f.meta.Leading(); return term == 0 && len(f.led()) > 0 })

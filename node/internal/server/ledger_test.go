@@ -74,8 +74,8 @@ func (b *packetLedger) note(repo string, change func(*repoLedger)) {
 	b.repos[repo] = a
 }
 
-// contentOf returns the k-th packet of a repository. It is random, so that no other packet's bytes
-// can pass for it. Every other packet repeats itself, so that it is stored compressed.
+// contentOf returns the content of a repository's k-th packet. The content is random, so that it cannot be
+// confused with another packet's. Every second packet has repetitive content, so that it is stored compressed.
 func contentOf(repo string, k int) string {
 	seed := [32]byte{byte(k), byte(k >> 8)}
 	copy(seed[2:], repo)

@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/node/internal/access/audit"
 )
 
-// These tests write the requests of the protocol version 2025-11-25 by hand. The SDKs' clients are in
+// These tests build the requests for MCP version 2025-11-25 without an SDK. The tests with SDK clients are in
 // systemtest/clients/mcp.
 
 func mcpHeaders(more ...string) []string {
@@ -28,7 +28,7 @@ func toolCall(tool, arguments string) string {
 	return `{"jsonrpc":"2.0","id":7,"method":"tools/call","params":{"name":"` + tool + `","arguments":` + arguments + `}}`
 }
 
-// postMCP returns the status, and the text of the tool's answer or else the body. A tool's error begins with "error: ".
+// postMCP returns the HTTP status and the tool's answer, or the raw body if no tool has answered. A tool's error begins with "error: ".
 func postMCP(ctx context.Context, web http.RoundTripper, url, body string, headers ...string) string {
 	r := testkit.Must(http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(body)))
 	for pair := range slices.Chunk(mcpHeaders(headers...), 2) {
@@ -75,11 +75,11 @@ const (
 	oneAtOnce = `,"limits":{"requests":1}`
 )
 
-// beginWait returns once the tool "take" waits for work. h's key must allow one request at a time.
+// beginWait calls the tool "take", and returns once that call is waiting for work. h's key must be limited to one request at a time.
 func (h keyHolder) beginWait(ctx context.Context) <-chan string {
 	answer := make(chan string, 1)
 	go func() { answer <- h.tool(ctx, "take", takeLater) }()
-	for held := 0; held < 3; held++ { // the take makes short calls first
+	for held := 0; held < 3; held++ { // check several times, because "take" makes short requests before it waits
 		await(h.t, "the take to count as a request", func() bool { return h.once("GET /v1/groups", "").code == codes.ResourceExhausted })
 	}
 	return answer
@@ -200,7 +200,7 @@ func TestMCPCancellationEndsOnlyItsOwnCall(t *testing.T) {
 	acme.must("Publish", packetFor("r"), nil)
 	wantParts(t, <-waiting, `"taken":true`, `"attempt":1`)
 
-	acme.must("Publish", packetFor("s"), nil) // in case the cancellation arrived before the call of "take"
+	acme.must("Publish", packetFor("s"), nil) // end the wait of "take", in case the cancellation arrived before the call
 	wantParts(t, worker.tool(t.Context(), "take", takeLater, session, "other"), "202")
 	worker.wantTool("take", takeLater, `"taken":true`, `"attempt":1`)
 }

@@ -25,7 +25,7 @@ type metricsRegistry interface {
 	prometheus.Gatherer
 }
 
-// registerMetrics registers the metrics of the node's build and resources, and those that need several of its parts.
+// registerMetrics registers the metrics for the node's build and resources, and the metrics that combine several components.
 func (n *node) registerMetrics(reg prometheus.Registerer, plan resourcePlan) error {
 	var s metric.Set
 	s.GaugeFunc("waystation_build_info", "Always 1. The labels describe the build; feature_level is the highest that it supports.", func() float64 { return 1 },

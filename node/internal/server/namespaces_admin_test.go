@@ -20,7 +20,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// addNamespace creates a namespace, and returns the context of a gRPC call in it.
+// addNamespace creates a namespace, and returns a context for gRPC calls in that namespace.
 func (f *fixture) addNamespace(name string) context.Context {
 	f.t.Helper()
 	f.postOK("/v1/namespaces", `{"name":"`+name+`"}`)
@@ -94,7 +94,7 @@ func TestDeletedNamespaceLeavesNothingUnderItsName(t *testing.T) {
 func TestPartitionsFollowTheNamespacesInMeta(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, first *fixture) {
 		first.stopLoops()
-		const count = 300 // more than one broadcast takes
+		const count = 300 // more namespaces than fit into one broadcast
 		var last meta.Namespace
 		for i := range count {
 			last = first.recordNamespace(fmt.Sprint("n", i))
@@ -106,7 +106,7 @@ func TestPartitionsFollowTheNamespacesInMeta(t *testing.T) {
 		testkit.Equal(t, "few entries", f.engine.Status(1).Applied-before < 30, true)
 
 		testkit.NoError(t, f.calls.DropNamespace(f.ctx, last.ID))
-		advance(5 * time.Second) // the partitions forget the namespace
+		advance(5 * time.Second) // wait until the partitions have removed the namespace
 		f.eachPartition("after a deletion", fmt.Sprint(count-1, count-1), catalogSize)
 		f.relay.Partitions()[0].Command(func(b *repository.EntryBuilder) {
 			b.AddSetNamespace(&repository.NamespaceConfig{ID: last.ID, Version: 1})

@@ -31,7 +31,7 @@ func settlementOf(d *waystationv1.Delivery, more string) string {
 	return fmt.Sprintf(`{"repo_id":%q,"sequence":%d,"lease_token":"%d",%s}`, d.GetPacket().GetRepoId(), d.GetSequence(), d.GetLeaseToken(), more)
 }
 
-// settleWith settles d over gRPC, until the answer is final.
+// settleWith settles d over gRPC, and retries until the answer is final.
 func (h keyHolder) settleWith(group string, d *waystationv1.Delivery, more string) *waystationv1.SettlementResult {
 	h.t.Helper()
 	var got waystationv1.SettleResponse
@@ -52,7 +52,7 @@ func (h keyHolder) wantHead(repo string, want uint64) {
 
 const doneWithNext = `"outcome":"DONE","next":[{"kind":"summary"}]`
 
-// The second node has no voter, so it forwards everything.
+// The second node hosts no voter, so it forwards every request to the first node.
 func TestNextStep(t *testing.T) {
 	t.Parallel()
 	first := start(t, dataDir(t))
@@ -82,7 +82,7 @@ func nextOnce(t *testing.T, h keyHolder) {
 	a := h.pullOne("ci")
 	p := a.GetPacket()
 	testkit.Prints(t, "the first next packet", "r a summary 5 1 true", p.GetRepoId(), string(p.GetContent()), p.GetKind(), p.GetCost(), p.GetDepth(), p.GetContentCrc32C() == wire.ContentCRC([]byte("a")))
-	h.settleWith("ci", a, `"outcome":"DONE","next":[{"content":"Yg==","id_by_content":true}]`) // a duplicate of the second
+	h.settleWith("ci", a, `"outcome":"DONE","next":[{"content":"Yg==","id_by_content":true}]`) // a duplicate of the second next packet
 	h.wantHead("r", 3)
 	testkit.Equal(t, "the second's id", h.pullOne("ci").GetPacket().GetPacketId(), wire.ContentID(0, "", []byte("b"), nil))
 }
@@ -103,7 +103,7 @@ func nextOnAStream(t *testing.T, h keyHolder) {
 	stream := h.openWork()
 	h.must("Publish", `{"packet":{"repo_id":"r","packet_id":"push"}}`, nil)
 	s := done(receiveUntil(t, stream, (*waystationv1.WorkResponse).GetDeliveries)[0])
-	s.Result, s.Next = make([]byte, 1<<20), []*waystationv1.CodePacket{{Content: make([]byte, wire.MaxNextBytes-4)}} // the largest that are allowed
+	s.Result, s.Next = make([]byte, 1<<20), []*waystationv1.CodePacket{{Content: make([]byte, wire.MaxNextBytes-4)}} // both have the maximum size
 	testkit.NoError(t, stream.Send(&waystationv1.WorkRequest{Settlements: []*waystationv1.Settlement{s, s}}))
 	p := receiveUntil(t, stream, (*waystationv1.WorkResponse).GetDeliveries)[0].GetPacket()
 	testkit.Prints(t, "size and depth", "1048572 1", len(p.GetContent()), p.GetDepth())
@@ -172,7 +172,7 @@ func nextInAFullBacklog(t *testing.T, h keyHolder) {
 	h.wantHead("r", 5)
 }
 
-// One settlement is repeated at the new leader, and another one reaches only the new leader.
+// The leader is killed. One settlement is sent to both the old and the new leader, and another settlement only to the new leader.
 func TestNextStepAcrossAKilledLeader(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)

@@ -153,7 +153,7 @@ func openNode(ctx context.Context, in *instance, mc member.Config) (_ *node, err
 	return n, err
 }
 
-// openDisk starts to measure the free space, and opens the stores. If space is lacking, it deletes the ballast file.
+// openDisk starts monitoring the free space, and opens the stores. It deletes the ballast file if too little space is free.
 func (n *node) openDisk(in *instance) (err error) {
 	dir, reserve, measure := in.cfg.DataDir, int64(in.cfg.Limits.DiskReserve), in.hooks.freeSpaceFunc()
 	removeBallastIfFull(dir, reserve, measure, in.logger)
@@ -242,7 +242,7 @@ func (n *node) stop(ctx context.Context) error {
 	}
 	n.tasks.Wait()
 	if n.engine != nil {
-		// The earlier steps may have used up ctx, but the stores can be closed only after the engine has stopped.
+		// Wait for the engine even if ctx has already expired, because the stores can be closed only after the engine has stopped.
 		deadline, _ := ctx.Deadline()
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(time.Until(deadline), time.Second))
 		defer cancel()

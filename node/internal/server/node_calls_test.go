@@ -21,7 +21,7 @@ import (
 	"github.com/waystation/waystation/node/internal/httpapi/openapitest"
 )
 
-// request makes an HTTP request. headers has names and values in turn.
+// request makes an HTTP request. The headers are given as pairs of name and value.
 func (n *node) request(method, path, body string, headers ...string) (status int, answer []byte) {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(n.t.Context(), 2*time.Minute)
@@ -70,7 +70,7 @@ func (n *node) resend(method, path, body string, out any, headers ...string) (st
 	return status
 }
 
-// must is like the method resend, for a request such as "GET /v1/keys" that has to succeed.
+// must sends a request such as "GET /v1/keys" with retries, and fails the test unless the request succeeds.
 func (n *node) must(request, body string, out any, headers ...string) {
 	n.t.Helper()
 	method, path, _ := strings.Cut(request, " ")
@@ -95,7 +95,7 @@ func (n *node) metric(series string) string {
 	return value
 }
 
-// dial returns a Go client of the nodes at the addresses, which is closed when the test ends.
+// dial returns a Go client for the given addresses. The client is closed when the test ends.
 func dial(t testing.TB, addresses string, options ...client.Option) *client.Client {
 	t.Helper()
 	c, err := client.Dial(t.Context(), addresses, options...)
@@ -104,7 +104,7 @@ func dial(t testing.TB, addresses string, options ...client.Option) *client.Clie
 	return c
 }
 
-// openWork returns a worker's stream with a credit of 1, after its first response.
+// openWork opens a work stream with a credit of 1, and waits for the first response.
 func (n *node) openWork(group string) waystationv1.Waystation_WorkClient {
 	n.t.Helper()
 	return keyHolder{t: n.t, n: n}.openWorkFor(group)

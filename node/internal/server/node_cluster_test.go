@@ -18,8 +18,8 @@ func joining(first *node, name string) func(*config.Config) {
 	return func(c *config.Config) { c.Name, c.Join = name, first.Addresses.Gossip }
 }
 
-// startCluster starts the nodes test, second and third, and waits until each has all replicas. The hooks,
-// if any, are those of the first nodes.
+// startCluster starts three nodes named "test", "second" and "third", and waits until each has all replicas. Node
+// i uses hooks[i], if given.
 func startCluster(t testing.TB, hooks ...server.Hooks) (nodes [3]*node) {
 	t.Helper()
 	hooks = append(hooks, make([]server.Hooks, len(nodes))...)
@@ -42,7 +42,7 @@ func (n *node) awaitWhole() {
 	await(n.t, "three whole copies", func() bool { return replicated(n.describe(), 3) && len(faults(n.verify(), 3)) == 0 })
 }
 
-// member returns what the node knows of the node with that name, or nil.
+// member returns n's view of the named cluster member, or nil.
 func (n *node) member(name string) *waystationv1.Node {
 	n.t.Helper()
 	for _, x := range n.describe().GetNodes() {

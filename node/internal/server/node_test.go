@@ -35,14 +35,14 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(childNode); dir != "" {
 		os.Exit(child(dir))
 	}
-	// These tests mostly wait, so more of them run at once than there are processors.
+	// Run more tests in parallel than there are processors, because these tests spend most of their time waiting.
 	if err := flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))); err != nil {
 		panic(err)
 	}
 	testkit.Main(m)
 }
 
-// heapLimit is for the nodes of all tests that run at once. With one node's limit, the collector would stall them.
+// heapLimit is shared by the nodes of all parallel tests. With the limit of a single node, garbage collection would stall the tests.
 const heapLimit = 2 << 30
 
 func child(dir string) int {
@@ -83,7 +83,7 @@ type node struct {
 	rpc    waystationv1.WaystationClient
 	banner bytes.Buffer
 	said   testkit.Buffer // warnings
-	log    testkit.Buffer // everything, down to the debug level
+	log    testkit.Buffer // the node's whole log, including debug lines
 	web    http.Transport
 	cancel context.CancelFunc
 	ended  chan error

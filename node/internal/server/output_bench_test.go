@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// BenchmarkLiveOutput measures the time from the start of a write to its event at a reader of another node, with 100
-// streams at once on three nodes. An operation is one write of 64 bytes to each stream, ten times a second.
+// BenchmarkLiveOutput measures the latency from a write to a reader on another node, with 100 concurrent streams
+// on three nodes. One operation writes 64 bytes to each stream. There are ten operations per second.
 func BenchmarkLiveOutput(b *testing.B) {
 	const streams, interval, chunk = 100, 100 * time.Millisecond, "%63d\n"
 	nodes := startCluster(b)

@@ -18,7 +18,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// outputEvent has the name of a server-sent event, and the keys of all types of events.
+// outputEvent is a decoded server-sent event. It has the JSON fields of all event types.
 type outputEvent struct {
 	name string
 
@@ -31,7 +31,7 @@ type outputEvent struct {
 	SupersededBy string `json:"superseded_by"`
 }
 
-// outputReader reads a packet's output as an EventSource does.
+// outputReader reads a packet's live output like a browser's EventSource.
 type outputReader struct {
 	t      testing.TB
 	body   io.Closer
@@ -89,7 +89,7 @@ func (r *outputReader) want(name string) outputEvent {
 	return e
 }
 
-// wantOutput reads the events that have exactly these bytes, from an offset.
+// wantOutput reads output events, and checks that they contain exactly the expected bytes, starting at the given offset.
 func (r *outputReader) wantOutput(offset int, want string) {
 	r.t.Helper()
 	var got strings.Builder
@@ -103,7 +103,7 @@ func (r *outputReader) wantOutput(offset int, want string) {
 	}
 }
 
-// wantOutcome reads the last event.
+// wantOutcome reads the stream's final event, and checks that it reports the given state.
 func (r *outputReader) wantOutcome(state string) outputEvent {
 	r.t.Helper()
 	e := r.want("outcome")
@@ -120,7 +120,7 @@ type outputWriter struct {
 	size uint64
 }
 
-// lease waits for a group's next packet.
+// lease waits for a group's next packet, and returns a writer for the packet's output.
 func (n *node) lease(group string) *outputWriter {
 	n.t.Helper()
 	w := &outputWriter{n: n, group: group}
@@ -134,7 +134,7 @@ func (n *node) lease(group string) *outputWriter {
 	return w
 }
 
-// try writes at an offset, and repeats that while the leader changes.
+// try writes output at an offset. It retries during a change of leader.
 func (w *outputWriter) try(offset uint64, data string) (resp *waystationv1.WriteOutputResponse, err error) {
 	w.n.t.Helper()
 	await(w.n.t, "an answer to a write", func() bool {
@@ -161,7 +161,7 @@ func (w *outputWriter) wantStale() {
 	}
 }
 
-// settle settles the packet. fields are those of the settlement in JSON.
+// settle settles the packet. The argument holds the settlement's JSON fields.
 func (w *outputWriter) settle(fields string) {
 	w.n.t.Helper()
 	w.n.must("POST /v1/groups/"+w.group+"/settle", fmt.Sprintf(`{"settlements":[{"repo_id":%q,"sequence":%d,"lease_token":%d,%s}]}`,

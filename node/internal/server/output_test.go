@@ -18,11 +18,11 @@ import (
 
 const settleDone, settleWithResult = `"outcome":"done"`, `"outcome":"done","result_text":"verdict"`
 
-// outputCase has a group and a repository of its own, and a leased packet with the id p.
+// outputCase is a test case with its own group and repository, and one leased packet with the id "p".
 type outputCase struct {
 	nodes [3]*node
-	name  string // of both
-	path  string // of the stream
+	name  string // the name of both the group and the repository
+	path  string // the URL path of the packet's output stream
 	w     *outputWriter
 }
 
@@ -38,7 +38,7 @@ func newOutputCase(t testing.TB, nodes [3]*node, name, settings string) *outputC
 	return c
 }
 
-// begin writes the first bytes, and returns a reader that has them.
+// begin writes the first bytes of output, and returns a reader that has received them.
 func (c *outputCase) begin(first string) *outputReader {
 	r := c.nodes[2].follow(c.path)
 	c.w.write(first)
@@ -77,7 +77,7 @@ func outputKeepsAllBytes(t *testing.T, c *outputCase) {
 	testkit.Equal(t, "result", string(r.wantOutcome("done").Result), "verdict")
 	status, _ := c.nodes[0].request("GET", "/v1/repos/"+c.path, "", "Last-Event-ID", r.lastID)
 	testkit.Equal(t, "a reconnect after the outcome", status, http.StatusNoContent)
-	for _, n := range c.nodes { // late readers
+	for _, n := range c.nodes { // readers that connect after the settlement get the whole output too
 		r := n.follow(c.path)
 		r.want("attempt")
 		r.wantOutput(0, lines+"café\xff\n\xe2\x82")
@@ -90,7 +90,7 @@ func outputResumes(t *testing.T, c *outputCase) {
 	for i, n := range c.nodes {
 		r.body.Close()
 		c.w.write("missed")
-		testkit.NoError(t, testkit.ErrorOf(c.w.try(c.w.size-3, "sed"))) // a repeated write
+		testkit.NoError(t, testkit.ErrorOf(c.w.try(c.w.size-3, "sed"))) // repeating a write must succeed
 		r = n.follow(c.path, "Last-Event-ID", r.lastID)
 		r.wantOutput(1+6*i, "missed")
 	}
@@ -124,7 +124,7 @@ func outputOfSilentAttempt(t *testing.T, c *outputCase) {
 	r.wantOutcome("done")
 }
 
-// JSON needs six bytes for a control character, so the stream is more than the sockets hold.
+// The output consists of control characters, which take six bytes each in JSON, so that the stream overflows the socket buffers.
 func outputForSlowReader(t *testing.T, c *outputCase) {
 	slow, fast, part := c.nodes[2].follow(c.path), c.begin("x"), strings.Repeat("\x01", 256<<10)
 	for i := range 5 {
@@ -156,7 +156,7 @@ func outputEndsWithCancelInGroup(t *testing.T, c *outputCase) {
 	for query, want := range map[string]int{"group=typo": 404, "group=": 400, "group=cancel&erase=true": 400} {
 		testkit.Equal(t, query, n.resend("DELETE", "/v1/repos/cancel/packets/p?"+query, "", nil), want)
 	}
-	for _, n := range c.nodes { // a repetition has the same answer
+	for _, n := range c.nodes { // repeating the request at any node must return the same answer
 		var x struct{ Groups []string }
 		n.must("DELETE /v1/repos/cancel/packets/p?group=cancel", "", &x)
 		testkit.Prints(t, "groups", "[cancel]", x.Groups)
@@ -181,7 +181,7 @@ func outputRefusals(t *testing.T, c *outputCase) {
 	testkit.Equal(t, "after the group's deletion", r.want("interrupted").Code, "NOT_FOUND")
 }
 
-// The id 1 is also the sequence of the ordered packet, which must stay as it is.
+// An unordered packet has the id "1", and an ordered packet has the sequence 1. Requests for that id must not affect the ordered packet.
 func outputOfUnordered(t *testing.T, c *outputCase) {
 	c.w.settle(settleWithResult)
 	for i, n := range c.nodes {
@@ -214,7 +214,7 @@ func outputOfUnordered(t *testing.T, c *outputCase) {
 	n := c.nodes[0]
 	testkit.Equal(t, "the ordered packet", string(n.follow("unordered/results/1/output?group=unordered&by=sequence").wantOutcome("done").Result), "verdict")
 	n.must("POST /v1/repos/unordered/packets", `{"unordered":true,"packet_id":"p"}`, nil, "Content-Type", "application/json")
-	n.follow(c.path).wantOutcome("done") // the repository's own packet comes first
+	n.follow(c.path).wantOutcome("done") // the ordered packet takes precedence over an unordered packet with the same id
 	n.must("DELETE /v1/repos/unordered/packets/p?erase=true", "", nil)
 	n.follow(wire.UnorderedRepo(c.name, "p") + "/results/p/output?group=unordered").wantOutcome("cancelled")
 }
@@ -258,7 +258,7 @@ func TestLiveOutputSurvivesAKilledLeader(t *testing.T) {
 	moves.want("attempt")
 	moves.wantOutput(0, "before")
 	m.killNode(c.nodes[0])
-	moves = c.nodes[1].follow(c.path, "Last-Event-ID", moves.lastID) // during the election
+	moves = c.nodes[1].follow(c.path, "Last-Event-ID", moves.lastID) // reconnect during the election
 	c.w.write("after")
 	c.w.settle(settleDone)
 	for _, r := range []*outputReader{stays, moves} {
@@ -278,7 +278,7 @@ func TestLiveOutputContinuesAfterADrain(t *testing.T) {
 	c.nodes[0].follow(c.path, "Last-Event-ID", r.lastID).wantOutput(len("before"), "after")
 }
 
-// A worker's write does not raise the feature level. A cancel in one group does, unless it is refused.
+// Writing live output does not raise the feature level. Cancelling a packet in one group raises the level, unless the request is refused.
 func TestLiveOutputNeedsItsLevel(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
@@ -292,7 +292,7 @@ func TestLiveOutputNeedsItsLevel(t *testing.T) {
 	c.begin("x")
 }
 
-// The second node has no voter, so it forwards each call with its key and its namespace.
+// The second node hosts no voter, so it forwards each call together with the caller's key and namespace.
 func TestLiveOutputWithKeys(t *testing.T) {
 	t.Parallel()
 	root := startKeyed(t)

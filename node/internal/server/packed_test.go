@@ -25,7 +25,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// sourceFile returns about 12 KB of code, which differ with n.
+// sourceFile returns about 12 KB of source code. Each n yields different content.
 func sourceFile(n int) string {
 	var b strings.Builder
 	for i := range 150 {
@@ -50,7 +50,7 @@ func (n *node) number(series string) int {
 
 const savedBytes = "waystation_compression_saved_bytes_total"
 
-// wantSource takes and settles the first files that publishSource has sent, as a generated gRPC client does.
+// wantSource uses the generated gRPC client to receive and settle the first files that publishSource has sent.
 func (n *node) wantSource(group string, files int) {
 	n.t.Helper()
 	next := 0
@@ -130,7 +130,7 @@ func TestBacklogLimitCountsTheOriginalBytes(t *testing.T) {
 	testkit.Equal(t, "status", n.http("POST", "/v1/repos/acme/api/packets", file, nil), http.StatusTooManyRequests)
 }
 
-// The node must not store a sender's packed bytes in place of a packet that it has changed.
+// If the node modifies a packet that the sender has packed, it must store the modified packet instead of the sender's bytes.
 func TestPacketsThatASenderPackedAreRenamedAndErased(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t))
@@ -170,7 +170,7 @@ func TestPacketsThatASenderPackedAreRenamedAndErased(t *testing.T) {
 	testkit.Equal(t, "files with the secret", len(filesWith(n.dir, secret)), 0)
 }
 
-// An earlier version could not read a compressed packet.
+// Packets must stay uncompressed until the upgrade, because earlier versions cannot read compressed packets.
 func TestNothingIsCompressedBeforeTheUpgradeOrIfTurnedOff(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
@@ -196,7 +196,7 @@ func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) 
 	startWith(t, dir, server.Hooks{FeatureLevel: meta.FeaturePacked - 1}).stop()
 	n := start(t, dir)
 	formats := func() (list []uint32) {
-		for group := range uint32(2) { // meta and a partition
+		for group := range uint32(2) { // raft group 0 is meta, and raft group 1 is a partition
 			testkit.NoError(t, n.export(t.Context(), group, func(r *waystationv1.ExportGroupResponse) error {
 				if head := r.GetHead(); head != nil {
 					list = append(list, head.GetFormat())
@@ -211,7 +211,7 @@ func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) 
 	testkit.Equal(t, "after", formats(), []uint32{storage.CombinedStateFormat, storage.CombinedStateFormat})
 }
 
-// The leader reads a stored packet's fields for a group that starts late, and for a budget.
+// The leader must read the fields of a stored, compressed packet when a group is created after the packet, or has a budget.
 func TestGroupsSeeTheFieldsOfCompressedPackets(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t), func(c *config.Config) { c.Compression = "always" })

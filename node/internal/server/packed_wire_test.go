@@ -34,7 +34,7 @@ func (c meteredConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// metered wraps a Network.Dial.
+// metered wraps a dial function so that its connections count their bytes.
 func metered(dial func(context.Context, string, string) (net.Conn, error), bytes *atomic.Int64) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial(ctx, network, address)
@@ -111,7 +111,7 @@ func TestNodeThatNeverCompressesStoresTheOriginalOfAPackedPacket(t *testing.T) {
 	}, func(in *instance) { in.cfg.Compression = "never" })
 }
 
-// firstDelivery works with generated code, which knows nothing of packing.
+// firstDelivery receives one delivery with the generated gRPC client, which does not support packed packets.
 func firstDelivery(f *fixture, group string) *waystationv1.Delivery {
 	ctx, cancel := context.WithCancel(f.ctx)
 	defer cancel()

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// A node that loses its power closes no connection. Its workers' sessions on other nodes end with the connection.
+// A node that loses power does not close its connections. The other nodes must close them, so that the sessions of that node's workers end.
 func TestConnectionOfASilentNodeIsClosed(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		l, server := bufconn.Listen(1<<16), grpc.NewServer(peerOptions(wire.DefaultLimits(), 0)...)

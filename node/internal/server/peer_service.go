@@ -22,7 +22,7 @@ import (
 // routeService gives route.Service a second name, so that it can be embedded beside member.Service.
 type routeService = route.Service
 
-// peerService implements peerv1.PeerServer. Compilation fails if a method is missing from all embedded parts.
+// peerService implements peerv1.PeerServer by embedding several services. Compilation fails if none of them implements a required method.
 type peerService struct {
 	peerv1.UnsafePeerServer
 	*member.Service
@@ -47,12 +47,12 @@ func (s loanService) NotifyBorrower(ctx context.Context, q *peerv1.NotifyBorrowe
 	return out, api.GRPCError(err)
 }
 
-// callLeader is route.Router.CallLeader for delivery, which is created before the router.
+// callLeader forwards to route.Router.CallLeader. The delivery service needs this wrapper, because it is created before the router.
 func (n *node) callLeader(ctx context.Context, p repository.PartitionID, method string, q proto.Message, answer any) (local bool, err error) {
 	return n.router.CallLeader(ctx, p, method, q, answer)
 }
 
-// cancelToolCall notifies all nodes. A tool call on an unreachable node keeps waiting.
+// cancelToolCall asks all nodes to cancel an MCP tool call. If the call runs on an unreachable node, it is not cancelled.
 func (n *node) cancelToolCall(ctx context.Context, q *peerv1.CancelToolCallRequest) {
 	ctx, cancel := n.member.WithReportTimeout(ctx)
 	defer cancel()
@@ -68,8 +68,8 @@ func (n *node) registerPeerServices(s *grpc.Server) {
 	peers.Register(keyChecker{s, n, access.NewRules()}, peerService{Service: n.member.Service(), routeService: n.peers, PeerService: n.admin.Peer, ToolWaits: &n.toolWaits, loanService: loanService{n.delivery}})
 }
 
-// keyChecker registers the peer service so that the methods with the option permission_of check the key of a
-// forwarded call again. The calling node must use api.Forwarding.
+// keyChecker registers the peer service, and checks the client's key again in each forwarded call. The check
+// applies to methods with the proto option permission_of. The forwarding node must use api.Forwarding.
 type keyChecker struct {
 	server grpc.ServiceRegistrar
 	node   *node

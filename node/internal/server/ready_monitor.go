@@ -39,7 +39,7 @@ type readyMonitor struct {
 	node    *node
 	unready atomic.Pointer[error] // nil: ready
 
-	mu      sync.Mutex       // orders the calls of watcher
+	mu      sync.Mutex       // serializes the calls of the watcher function
 	watcher func(ready bool) // may be nil
 
 	// Only step uses these.

@@ -29,9 +29,8 @@ const (
 	forgottenBytes = 400
 )
 
-// spillReclaimer frees the space of settled payloads in the state. Pebble does that by itself as
-// more data is written, but after a backlog or on a full disk nothing may be written. The same goes
-// for the records of forgotten unordered packets.
+// spillReclaimer frees the state's disk space for settled payloads and for forgotten unordered packets. Pebble
+// frees such space only as more data is written, and writes may stop after a backlog or on a full disk.
 type spillReclaimer struct {
 	state      *storage.State
 	partitions []*actors.Partition
@@ -146,7 +145,7 @@ func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
 			return err
 		}
 	}
-	for i := 0; i < len(r.partitions) && minGain == minReclaimBytes; i++ { // a busy node compacts these by itself
+	for i := 0; i < len(r.partitions) && minGain == minReclaimBytes; i++ { // skipped on a busy node, where Pebble's own compactions free the space
 		if err := r.reclaimForgotten(ctx, r.partitions[i], diskFull); err != nil {
 			return err
 		}
@@ -154,11 +153,11 @@ func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
 	return nil
 }
 
-// reclaimForgotten compacts a partition if forgotten unordered packets appear to take an eighth of its space.
-// The estimate is low: it omits their tombstones, and the copies in the tables of several levels.
+// reclaimForgotten compacts a partition if forgotten unordered packets use an estimated eighth of its space. The
+// real share is higher, because the estimate omits tombstones and copies in several Pebble levels.
 func (r *spillReclaimer) reclaimForgotten(ctx context.Context, p *actors.Partition, diskFull bool) error {
 	n := repository.Read(p, (*repository.View).Forgotten)
-	if n < r.forgotten[p.ID()] { // a snapshot has replaced the state
+	if n < r.forgotten[p.ID()] { // the count decreases when a snapshot replaces the state
 		r.forgotten[p.ID()] = 0
 	}
 	gain := int64(n-r.forgotten[p.ID()]) * forgottenBytes

@@ -24,7 +24,7 @@ func TestJoinIsRefused(t *testing.T) {
 	key := filepath.Join(t.TempDir(), "key")
 	testkit.NoError(t, os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString([]byte("sixteen bytes .."))+"\n"), 0o600))
 	own := freePort(t)
-	var tries sync.WaitGroup // each waits for some seconds
+	var tries sync.WaitGroup // the cases run concurrently, because each waits for several seconds
 	for name, x := range map[string]struct {
 		hooks       server.Hooks
 		flags, want []string
@@ -92,8 +92,8 @@ func TestRemovedNodeComesBack(t *testing.T) {
 	}
 }
 
-// A node with a wrong clock that led everything says so, hands its leaderships over once other nodes
-// exist, and gets none back while its clock is wrong.
+// A node with a wrong clock leads all groups. Once other nodes join, it must report the problem and transfer its
+// leaderships. It must not lead again while its clock is wrong.
 func TestWrongClock(t *testing.T) {
 	t.Parallel()
 	wrong := startWith(t, dataDir(t), server.Hooks{ClockOffset: 2 * time.Hour})

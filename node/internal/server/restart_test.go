@@ -25,7 +25,7 @@ type localMachine struct {
 	dir   string // of the first; the others take dir-2 and dir-3
 	ports string
 	runs  []*exec.Cmd
-	said  testkit.Buffer // the standard error of all
+	said  testkit.Buffer // the combined standard error of all processes
 }
 
 // newMachine starts three nodes.
@@ -34,7 +34,7 @@ func newMachine(t *testing.T) *localMachine {
 	m := &localMachine{t: t, home: filepath.Join(root, "home"), dir: filepath.Join(root, "waystation-data")}
 	m.ports = strings.Join([]string{freePort(t), freePort(t), freePort(t), freePort(t)}, ",")
 	t.Cleanup(func() {
-		if m.kill(); strings.Contains(m.said.String(), "DATA RACE") { // a killed process has no exit code to say so
+		if m.kill(); strings.Contains(m.said.String(), "DATA RACE") { // check the output, because a killed process cannot report a race by its exit code
 			t.Error("the race detector has found something in a node")
 		}
 	})

@@ -223,7 +223,7 @@ func TestExampleScalesFromZeroThroughEveryNode(t *testing.T) {
 	}
 }
 
-// KEDA before 2.20 finds a trigger's connection by the text of scalerAddress alone, and never closes one.
+// KEDA before 2.20 shares one connection among all triggers with the same scalerAddress, and never closes that connection.
 func TestExampleSharesNoConnectionAndRefusalsNameTheSharedOne(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)

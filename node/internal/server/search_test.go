@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// searchRepos follows a search to its end. It returns the matches, and each cursor.
+// searchRepos reads all pages of a repository search. It returns the matches and each page's cursor.
 func (f *fixture) searchRepos(key, query string) (matches string, cursors []string) {
 	f.t.Helper()
 	for cursor := ""; len(cursors) == 0 || cursor != ""; cursors = append(cursors, cursor) {
@@ -66,7 +66,7 @@ func TestRepositoriesAreFoundByNameAndPacketID(t *testing.T) {
 	})
 }
 
-// searchText follows a search to its end. It returns the matches, and the number of steps and of incomplete packets.
+// searchText reads all pages of a text search. It returns the matches, the number of requests, and the number of incompletely searched packets.
 func (f *fixture) searchText(query string) (matches []string, steps, incomplete int) {
 	f.t.Helper()
 	for cursor := ""; steps == 0 || cursor != ""; steps++ {
@@ -120,7 +120,7 @@ func TestTextSearchCrossesChunksAndPagesAndLimitsItsSteps(t *testing.T) {
 	t.Parallel()
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		var packets, want []string
-		for i := range 300 { // more than a page, with the text at each offset around the end of the first 64 KiB
+		for i := range 300 { // the packets fill more than a page, and place the text at each offset near the 64 KiB boundary
 			content := gzipped(strings.Repeat("-", 64<<10-50+i) + "Größe" + strings.Repeat("+", 1000))
 			packets = append(packets, fmt.Sprintf(`{"repo_id":"r","content_encoding":"gzip","content":%q}`, base64.StdEncoding.EncodeToString([]byte(content))))
 			want = append(want, fmt.Sprintf("%d content %s[Größe]%s", i+1, strings.Repeat("-", 60), strings.Repeat("+", 60)))

@@ -26,7 +26,7 @@ type security struct {
 	audit     *audit.Recorder
 	strangers *edge.Strangers
 	clientTLS *reloaded[edge.TLSFiles]    // nil without --tls-cert
-	expiries  map[string]func() time.Time // of the certificates, by flag
+	expiries  map[string]func() time.Time // the expiry time of each certificate, keyed by the name of its flag
 	polls     []func()                    // read the files again
 }
 
@@ -86,7 +86,7 @@ func (s *security) watchPeerTLS(p *peerTLS, reg prometheus.Registerer) error {
 	return errors.Join(
 		s.watchExpiry(reg, "peer-cert", func() time.Time {
 			chain := p.current.Load().chain
-			return pemfile.Expiry(chain[:max(1, len(chain)-1)]) // a certificate may be its own CA
+			return pemfile.Expiry(chain[:max(1, len(chain)-1)]) // omit the CA, unless it is the only certificate in the chain
 		}),
 		s.watchExpiry(reg, "peer-ca", func() time.Time {
 			chain := p.current.Load().chain

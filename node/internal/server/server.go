@@ -81,7 +81,7 @@ type instance struct {
 	events     eventRecorder
 	health     *api.Health
 	security   *security
-	traces     *otlp.Exporter // nil: tracing is off
+	traces     *otlp.Exporter // nil if tracing is off
 	servers    *apiServers
 	bootstrap  *bootstrapper
 	node       *node
@@ -106,7 +106,7 @@ func (in *instance) run(ctx context.Context) error {
 		return err
 	}
 	defer in.security.audit.Close()
-	if in.hooks.OnEmbeddedReady == nil { // otherwise the OTEL_ variables belong to the embedding program
+	if in.hooks.OnEmbeddedReady == nil { // an embedded node ignores the OTEL_ variables, because they belong to the embedding program
 		in.traces, err = otlp.Open(otlp.Config{Endpoint: in.cfg.OTLPEndpoint, Service: "waystation", Instance: in.cfg.Name, Logger: in.logger, Registerer: in.registry})
 		if err != nil {
 			return err

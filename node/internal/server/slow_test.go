@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// slow returns the slow packets with their stages in whole seconds, and then the nodes that did not answer.
+// slow returns one row per slow packet, with its stage times in whole seconds. The nodes that did not answer are listed last.
 func (f *fixture) slow(query string) (rows []string) {
 	f.t.Helper()
 	var answer struct {
@@ -34,7 +34,7 @@ func (f *fixture) slow(query string) (rows []string) {
 	return append(rows, answer.Unanswered...)
 }
 
-// attempt pulls packets of a group, and settles one after the other, each after its time of work.
+// attempt pulls packets of a group and settles them in order. Each duration is the simulated processing time of one packet.
 func (f *fixture) attempt(group, outcome string, work ...time.Duration) {
 	f.t.Helper()
 	list, _ := f.postOK("/v1/groups/"+group+"/pull", fmt.Sprintf(`{"wait_ms":20000,"max":%d,"lease_ms":20000}`, len(work)))["deliveries"].([]any)

@@ -41,11 +41,11 @@ func (h keyHolder) publishFrame(packets ...*waystationv1.CodePacket) *waystation
 // splitWorker is a worker of the group ci with a work stream over HTTP.
 type splitWorker struct {
 	keyHolder
-	path string // of the stream
+	path string // the URL path of the work stream
 	body io.ReadCloser
 }
 
-// openSplit opens a stream with the fields of a WorkOpen.
+// openSplit opens a work stream over HTTP. The argument holds the JSON fields of the WorkOpen message.
 func (h keyHolder) openSplit(fields string) *splitWorker {
 	h.t.Helper()
 	first := new(waystationv1.WorkRequest)
@@ -79,7 +79,7 @@ func (w *splitWorker) send(req *waystationv1.WorkRequest) {
 	}
 }
 
-// frame returns the next response, or else the error of the last frame.
+// frame returns the stream's next response. At the end of the stream it returns the error in the final frame.
 func (w *splitWorker) frame() (*waystationv1.WorkResponse, *waystationv1.Error) {
 	w.t.Helper()
 	var head [5]byte
@@ -125,7 +125,7 @@ func (w *splitWorker) settle(d *waystationv1.Delivery) string {
 	return cmp.Or(w.until(func(r *waystationv1.WorkResponse) bool { return len(r.GetSettlements()) > 0 }).GetSettlements()[0].GetError().GetCode(), "OK")
 }
 
-// end returns the code in the last frame.
+// end returns the error code in the stream's final frame.
 func (w *splitWorker) end() string {
 	w.t.Helper()
 	for {

@@ -24,7 +24,7 @@ func TestProtobufFrameGetsItsResultsInOrder(t *testing.T) {
 		for i := range 1024 {
 			packets = append(packets, &waystationv1.CodePacket{RepoId: fmt.Sprint("r", i%16), PacketId: fmt.Sprint(i)})
 		}
-		packets[1023].RepoId = "" // refused at once, so its result is the first to arrive
+		packets[1023].RepoId = "" // this packet is refused at once, so its result arrives first
 		var resp *waystationv1.PublishStreamResponse
 		await(t, "a receipt for each valid packet", func() bool {
 			resp = h.publishFrame(packets...)
@@ -86,7 +86,7 @@ func TestSplitStreamTakesMessagesAtAnyNode(t *testing.T) {
 	}
 	for _, n := range []*node{root.n, other} {
 		w := worker.openSplit(`"worker":"w","large_messages":true`)
-		w.keyHolder = worker.at(n) // the stream holds the key's only request
+		w.keyHolder = worker.at(n) // the worker's requests must succeed although the stream uses the key's only request slot
 		w.until((*waystationv1.WorkResponse).GetReady)
 		for _, size := range []int{1, 5 << 20} {
 			acme.publishFrame(&waystationv1.CodePacket{RepoId: "r", Content: make([]byte, size)})
@@ -117,7 +117,7 @@ func TestSplitStreamTakesMessagesAtAnyNode(t *testing.T) {
 	wantAnswer(t, "two groups", status, answer, 400, `"field":"open.group"`)
 
 	w = worker.openSplit("")
-	for range 2 { // the second one is a keep-alive
+	for range 2 { // the second empty response is a keep-alive
 		w.until(func(r *waystationv1.WorkResponse) bool { return proto.Size(r) == 0 })
 	}
 	acme.must("RevokeKey", `{"name":"worker"}`, nil)
@@ -133,13 +133,13 @@ func TestDrainingNodeWaitsForASplitStream(t *testing.T) {
 	h.n.conn.Close()
 	h.n.cancel()
 	w.until((*waystationv1.WorkResponse).GetDraining)
-	w.until(func(r *waystationv1.WorkResponse) bool { return proto.Size(r) == 0 }) // the rest of the drain takes less than a keep-alive
+	w.until(func(r *waystationv1.WorkResponse) bool { return proto.Size(r) == 0 }) // wait for a keep-alive, so that the drain's other steps have ended
 	status, answer := h.postProtobuf("/v1/groups/ci/work", &waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{}})
 	wantAnswer(t, "a new stream", status, answer, 503, "draining")
 	testkit.Prints(t, "result and end", "OK UNAVAILABLE", w.settle(d), w.end())
 }
 
-// A load balancer stops sending requests to a node that drains.
+// The worker must be able to settle through another node, because a load balancer sends no requests to a draining node.
 func TestWorkerOfADrainingNodeSettlesThroughAnotherNode(t *testing.T) {
 	t.Parallel()
 	first := start(t, dataDir(t))
@@ -194,7 +194,7 @@ func TestWaitForAPacketEndsWithItsKey(t *testing.T) {
 	reader := acme.create("reader", `"grant":{"allow":["read"],"repos":["*"]},"limits":{"requests":1}`)
 	ended := make(chan codes.Code, 1)
 	go func() {
-		code := codes.ResourceExhausted // while the probe below has the slot
+		code := codes.ResourceExhausted // retry while the probe below uses the key's only request slot
 		for code == codes.ResourceExhausted {
 			code = reader.once("GET /v1/repos/log/packets?wait_ms=60000", "").code
 		}

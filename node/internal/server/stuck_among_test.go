@@ -20,7 +20,7 @@ import (
 
 var stuckAmong = flag.Int("stuck.among", 0, "the number of repositories for TestOneStuckRepositoryAmongMany; 0 skips it")
 
-// workUnlessStuck settles the packets of group g, except those whose repository's name asks for a failure.
+// workUnlessStuck settles the packets of group "g". The repository's name decides whether a packet fails instead.
 func (n *node) workUnlessStuck(ctx context.Context, batch *atomic.Uint32) {
 	for cadence.Sleep(ctx, 20*time.Millisecond) {
 		pulled, _ := n.rpc.Pull(ctx, &waystationv1.PullRequest{Group: "g", Max: batch.Load(), WaitMs: 5000, LeaseMs: 3000})
@@ -38,7 +38,7 @@ func (n *node) workUnlessStuck(ctx context.Context, batch *atomic.Uint32) {
 	}
 }
 
-// timeFinding sends two packets of high priority, the first with a delay, and logs how soon a finding names their repository.
+// timeFinding sends a delayed packet and a second packet, both of high priority. It logs how long it takes until a finding names their repository.
 func (n *node) timeFinding(kind, repo, delay string) {
 	packet := fmt.Sprintf(`{"repo_id":%q,"priority":"high"`, repo)
 	n.must("POST /v1/packets", fmt.Sprintf(`{"packets":[%s,"deliver_after":%q},%s}]}`, packet, delay, packet), nil)
@@ -58,7 +58,7 @@ func (n *node) timeUntil(kind string, names func(*waystationv1.Finding) bool) {
 
 func (n *node) timeCauses(others string) {
 	n.t.Logf("the others %s:", others)
-	n.timeFinding("repository_failing", "failing-"+others, "0s") // includes the lease of 3 s
+	n.timeFinding("repository_failing", "failing-"+others, "0s") // the measured time includes the lease of 3 s
 	n.must("DELETE /v1/repos/failing-"+others+"/packets/1?by=sequence", "", nil)
 	n.must("DELETE /v1/repos/failing-"+others+"/packets/2?by=sequence", "", nil)
 	n.timeFinding("repository_delayed", "delayed-"+others, "1h")
@@ -71,7 +71,7 @@ func (n *node) timeCauses(others string) {
 	}
 }
 
-// logCostOfAsking measures the process's CPU time while ten pages ask every two seconds, and without them.
+// logCostOfAsking logs the process's CPU time with and without ten clients that poll every two seconds.
 func (n *node) logCostOfAsking() {
 	const rounds = 10
 	var percent [2]float64
@@ -90,7 +90,7 @@ func (n *node) logCostOfAsking() {
 	n.t.Logf("  CPU of one core: %.2f%% without pages, %.2f%% with ten and their HTTP client", percent[0], percent[1])
 }
 
-// This is a measurement: see `make stuck`.
+// This test measures how quickly a stuck repository is found. Run it with `make stuck`.
 func TestOneStuckRepositoryAmongMany(t *testing.T) {
 	if *stuckAmong == 0 {
 		t.Skip("needs -stuck.among")

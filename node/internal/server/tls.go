@@ -31,7 +31,7 @@ type peerTLS struct {
 type peerFiles struct {
 	cert   tls.Certificate
 	config *tls.Config
-	// chain leads from cert to the CA in --peer-ca that has signed it.
+	// chain is the certificate chain from cert to its CA in --peer-ca.
 	chain []*x509.Certificate
 }
 
@@ -129,9 +129,9 @@ func readKeyPair(cfg *config.Config, certFlag, certPath, keyFlag, keyPath string
 	return *cert, nil
 }
 
-// chainOf returns the certificates of a pair from readKeyPair.
+// chainOf returns the certificate chain of a key pair that readKeyPair has loaded.
 func chainOf(cert *tls.Certificate) []*x509.Certificate {
-	issuers, _ := x509.ParseCertificates(slices.Concat(cert.Certificate[1:]...)) // they were parsed when they were read
+	issuers, _ := x509.ParseCertificates(slices.Concat(cert.Certificate[1:]...)) // cannot fail, because readKeyPair has already parsed them
 	return slices.Insert(issuers, 0, cert.Leaf)
 }
 

@@ -149,7 +149,7 @@ func TestUnusableTLSForClientsFailsTheStart(t *testing.T) {
 	}
 }
 
-// below returns an intermediate CA, in the same folder, that expires at the given time.
+// below returns an intermediate CA that this CA has signed. The new CA uses the same folder, and expires at the given time.
 func (a *testCA) below(name string, end time.Time) *testCA {
 	b := &testCA{t: a.t, dir: a.dir}
 	b.cert, b.key = a.sign(name, &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: end, IsCA: true, BasicConstraintsValid: true})

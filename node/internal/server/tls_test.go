@@ -108,7 +108,7 @@ func TestMutualTLSBetweenNodes(t *testing.T) {
 	unknown := other.node("unknown", nil)
 	both := filepath.Join(t.TempDir(), "both.pem")
 	testkit.NoError(t, os.WriteFile(both, []byte(fileText(t, ca.file("ca.pem"))+fileText(t, other.file("ca.pem"))), 0o600))
-	var tries sync.WaitGroup // each waits for some seconds
+	var tries sync.WaitGroup // the cases run concurrently, because each waits for several seconds
 	for name, x := range map[string]struct {
 		seed        *node
 		flags, want []string

@@ -24,7 +24,7 @@ func spansOf(c *otlptest.Collector, repo string) []otlptest.Span {
 	return slices.DeleteFunc(c.Spans(), func(s otlptest.Span) bool { return s.Attributes["messaging.destination.name"] != repo })
 }
 
-// story returns a line for each span. The order of a step's spans is not defined, so the lines are sorted.
+// story formats each span as one line. The lines are sorted, because the order of the spans within a step is undefined.
 func story(spans []otlptest.Span) (lines []string) {
 	for _, s := range spans {
 		line := s.Name
@@ -50,7 +50,7 @@ func TestOneTraceHasRetriesRedrivesAndNextSteps(t *testing.T) {
 	h.mustHTTP("POST /v1/groups/ci/dead/redrive", `{"repo_id":"r"}`, nil)
 	h.settleWith("ci", h.pullOne("ci"), doneWithNext)
 	h.settleWith("ci", h.pullOne("ci"), `"outcome":"DONE"`)
-	n.stop() // which exports the rest
+	n.stop() // stopping the node exports the remaining spans
 
 	spans := c.Spans()
 	testkit.Equal(t, "spans", story(spans), []string{
@@ -73,7 +73,7 @@ func TestOneTraceHasRetriesRedrivesAndNextSteps(t *testing.T) {
 			waits = append(waits, s)
 		}
 	}
-	// Log time is in whole milliseconds.
+	// Compare whole milliseconds, because that is the resolution of log time.
 	testkit.Equal(t, "a retry's wait begins after the first", waits[1].Start.UnixMilli() >= waits[0].End.UnixMilli(), true)
 }
 
@@ -108,8 +108,8 @@ func TestOnlyTheLeaderMakesACommitSpan(t *testing.T) {
 	nodes := []*node{first, start(t, dataDir(t), exportingTo(c), joining(first, "second")), start(t, dataDir(t), exportingTo(c), joining(first, "third"))}
 	first.awaitCopies(3)
 	var stored []string
-	for i, n := range nodes { // at most one of them leads the repository's partition
-		for again := 0; len(stored) == i; again++ { // a resend after a change of leader may find its first outcome unknown
+	for i, n := range nodes { // publish through every node, so that some packets are forwarded to the leader
+		for again := 0; len(stored) == i; again++ { // retry with a new id if a change of leader has caused a duplicate
 			if id := fmt.Sprint(i, "-", again); !n.publish("r", "x", "Waystation-Packet-Id", id).Duplicate {
 				stored = append(stored, id)
 			}

@@ -45,7 +45,7 @@ func TestUnorderedPackets(t *testing.T) {
 			partitions[state.Partition] = true
 		}
 		testkit.Equal(t, "partitions", len(partitions), 4)
-		for range packets { // none is settled, so each needs a lane of its own
+		for range packets { // the packets stay unsettled, so they are all delivered only if each has its own lane
 			h.pullOne("ci")
 		}
 		imported := wire.UnorderedRepo("q", "ask-0")
@@ -104,8 +104,8 @@ func TestKeysMatchTheShortNameOfAnUnorderedPacket(t *testing.T) {
 }
 
 // BenchmarkUnordered publishes unordered packets, settles them with results, and waits until they have expired.
-// It reports the size of the data folder before, at its peak and afterwards. It takes some minutes, so give
-// the number of packets: -benchtime 1000000x.
+// It reports the initial, peak and final size of the data folder. One run takes several minutes, so set a fixed
+// number of packets, for example with -benchtime 1000000x.
 func BenchmarkUnordered(b *testing.B) {
 	n := start(b, dataDir(b), func(c *config.Config) { c.Seed.DedupWindow = time.Minute })
 	n.must("POST /v1/groups", `{"name":"ci","result_ttl":"1m"}`, nil)
@@ -139,7 +139,7 @@ func BenchmarkUnordered(b *testing.B) {
 	testkit.Until(b, time.Hour, time.Second, "the packets to be worked and forgotten", func() bool {
 		peak = peak.atLeast(measureFolder(n.dir))
 		forgotten := worked.Load() >= int64(packets)
-		for id := packets; forgotten && id > max(packets-100, 0); id-- { // the last ones of every partition
+		for id := packets; forgotten && id > max(packets-100, 0); id-- { // check the last 100 packets, which cover all partitions
 			forgotten = n.read("/v1/repos/"+wire.UnorderedRepo("q", fmt.Sprint(id)), nil) == http.StatusNotFound
 		}
 		return forgotten || b.Failed()

@@ -111,7 +111,7 @@ func TestFlippedBitIsRebuilt(t *testing.T) {
 	wantRebuilt(t, nodes, want)
 }
 
-// wantContents reads a repository through the node.
+// wantContents reads a repository through the node, and checks the contents of its packets.
 func (n *node) wantContents(repo string, want []string) {
 	n.t.Helper()
 	var r *waystationv1.ReadPacketsResponse
@@ -127,8 +127,8 @@ func (n *node) wantContents(repo string, want []string) {
 	}
 }
 
-// wantRebuilt starts the third node, whose folder is damaged. A reader or verify must find the damage,
-// the replica must be rebuilt, and every node must serve the contents by repository.
+// wantRebuilt starts the third node, whose folder is damaged. It checks that a read or `verify` detects the
+// damage, and that the replica is rebuilt. Every node must then serve the expected contents of each repository.
 func wantRebuilt(t *testing.T, nodes [3]*node, contents map[string][]string) {
 	t.Helper()
 	nodes[2] = start(t, nodes[2].dir, joining(nodes[0], "third"))

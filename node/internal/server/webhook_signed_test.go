@@ -140,7 +140,7 @@ func TestWebhookSecretCountsWithoutRequiredKeys(t *testing.T) {
 	n.wantSigned("revoked", "POST /v1/repos/api/webhook", "x", nil, "")
 }
 
-// In a burst, all connections are open before the node has checked the first signature.
+// In a burst of webhooks, all connections open before the node has verified any signature. The node must not close them.
 func TestWebhooksOfABurstKeepTheirConnections(t *testing.T) {
 	t.Parallel()
 	operator := startKeyed(t)

@@ -1,4 +1,4 @@
-// Package disktest has the disks and helpers that the tests of the log and of the state share.
+// Package disktest provides test disks and helpers for the tests of the log and the state.
 package disktest
 
 import (
@@ -82,8 +82,8 @@ func Rounds[N int | uint64](n N) N {
 	return max(n/4, 1)
 }
 
-// FlipStep returns the distance between two bytes that a test damages: step with -long, and otherwise
-// more. Race runs use -short, and gain nothing from these loops, which have one goroutine.
+// FlipStep returns the distance between the bytes that a test damages. With -long it returns its argument, and otherwise
+// a larger distance. Race runs use -short, because the race detector finds nothing in these single-goroutine loops.
 func FlipStep(step int) int {
 	switch { // odd distances still cover every bit position
 	case *long:
@@ -94,7 +94,7 @@ func FlipStep(step int) int {
 	return 4*step + 1
 }
 
-// RecordingLogger returns a logger, and a function that returns the lines since its last call.
+// RecordingLogger returns a logger and a function. Each call of the function returns the lines logged since the previous call.
 func RecordingLogger() (*slog.Logger, func() string) {
 	var text strings.Builder
 	untimed := func(_ []string, a slog.Attr) slog.Attr {
@@ -109,7 +109,7 @@ func RecordingLogger() (*slog.Logger, func() string) {
 	}
 }
 
-// ScrubPacer is a Pacer with a limit on space; nil means none.
+// ScrubPacer is a Pacer that also limits disk space. If Room is nil, the space is unlimited.
 type ScrubPacer struct {
 	Pacer
 	Room func(bytes int64) bool
@@ -176,7 +176,7 @@ func SomeOf[T any](all []T, n int) (some []T) {
 	return some
 }
 
-// Pacer never waits. It calls the functions that are set.
+// Pacer is a pacer for tests that never waits. It only calls its non-nil callbacks.
 type Pacer struct {
 	Copying func(bytes int) bool
 	Removed func(bytes int64) bool

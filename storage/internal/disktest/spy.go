@@ -16,8 +16,8 @@ import (
 
 var Quiet = slog.New(slog.DiscardHandler)
 
-// SpyFS is a disk in memory that shows each operation to a hook, which may fail it.
-// The test fails if a file is still open at its end.
+// SpyFS is an in-memory disk that calls a hook for each operation. The hook can make the operation fail.
+// The test fails if a file is still open when the test ends.
 type SpyFS struct {
 	*vfs.MemFS
 	Hook      atomic.Pointer[func(op, name string) error]
@@ -46,7 +46,7 @@ func (s *SpyFS) Fail(kind string, err error) {
 	})
 }
 
-// Changes calls run, and lists the operations that changed the disk. Nothing else may use the disk meanwhile.
+// Changes calls the given function, and lists the operations that changed the disk. No other goroutine may use the disk meanwhile.
 func (s *SpyFS) Changes(run func()) string {
 	var list []string
 	s.On(func(op, name string) error {
@@ -162,14 +162,14 @@ func (s *SpyFS) FailNth(n int) *string {
 			return nil
 		}
 		if *failed = op + " " + name; op == "read" {
-			retries = 3 // as often as RetryFS repeats a read
+			retries = 3 // the number of times that RetryFS retries a read
 		}
 		return syscall.ENOMEM
 	})
 	return failed
 }
 
-// Reads counts the reads of the disk during run.
+// Reads calls the given function, and returns the number of disk reads during the call.
 func (s *SpyFS) Reads(run func()) (n int) {
 	s.On(func(op, _ string) error {
 		if op == "read" {

@@ -1,4 +1,4 @@
-// Package otlp exports traces to an OpenTelemetry collector, for a node and for the commands that send and work.
+// Package otlp exports traces to an OpenTelemetry collector, for a node and for the CLI commands that send or process packets.
 // settings.go reads the OTEL_ variables, exporter.go queues and sends spans, and tracer.go makes a node's spans.
 package otlp
 
@@ -27,7 +27,7 @@ import (
 const (
 	// flushTimeout is how long Close waits for the collector.
 	flushTimeout = 2 * time.Second
-	// warnEvery is the least time between two warnings about failed exports.
+	// warnEvery is the minimum time between two warnings about failed exports.
 	warnEvery = time.Minute
 	// notExported is the warning about a setting that turns tracing off.
 	notExported = "no spans are exported"
@@ -35,13 +35,13 @@ const (
 
 // Config configures an Exporter, together with the process's OTEL_ variables.
 type Config struct {
-	Endpoint string // of --otlp-endpoint; it overrides the variables
-	Service  string // the default of service.name
-	Instance string // the default of service.instance.id; may be empty
-	// NoRetries gives up a batch at its first failure, so that a command's end does not wait for a retry.
+	Endpoint string // the value of --otlp-endpoint, which overrides the OTEL_ variables
+	Service  string // the default value of the attribute service.name
+	Instance string // the default value of the attribute service.instance.id; may be empty
+	// NoRetries drops a batch after its first failed export, so that retries do not delay a command's exit.
 	NoRetries bool
 	Logger    *slog.Logger
-	// Registerer gets the metrics, also if tracing is off. It may be nil.
+	// Registerer registers the exporter's metrics, even if tracing is off. It may be nil.
 	Registerer prometheus.Registerer
 }
 
@@ -51,17 +51,17 @@ type Exporter struct {
 	settings settings
 	logger   *slog.Logger
 	provider *sdktrace.TracerProvider
-	queued   atomic.Int64 // spans that no export has taken yet
+	queued   atomic.Int64 // the number of spans that wait for export
 
-	flushing  context.Context // ends when Close stops waiting
+	flushing  context.Context // cancelled when Close stops waiting for the collector
 	abandon   context.CancelFunc
-	warnAfter map[string]time.Time // by message; only the exporting goroutine uses it
+	warnAfter map[string]time.Time // the earliest time to repeat each warning; used only by the exporting goroutine
 
 	exported, queueFull, failed prometheus.Counter
 }
 
-// Open returns an Exporter, or nil if tracing is off. It does not connect. It only warns about wrong variables, and
-// fails only if c.Registerer does.
+// Open returns an Exporter, or nil if tracing is off. It does not connect to the collector. Invalid OTEL_
+// variables cause only warnings. Open fails only if the metrics cannot be registered.
 func Open(c Config) (*Exporter, error) {
 	e := &Exporter{logger: c.Logger, warnAfter: map[string]time.Time{}}
 	if err := e.registerMetrics(c.Registerer); err != nil {
@@ -103,7 +103,7 @@ func newClient(s *settings, noRetries bool) otlptrace.Client {
 	return otlptracehttp.NewClient(options...)
 }
 
-// describe returns the attributes of the process. The variables override the defaults.
+// describe returns the resource attributes of the process. The OTEL_ variables override the defaults in c.
 func describe(c Config) *resource.Resource {
 	defaults := []attribute.KeyValue{attribute.String("service.name", c.Service), attribute.String("service.version", config.Version())}
 	if c.Instance != "" {
@@ -138,13 +138,13 @@ func (e *Exporter) Close() {
 	}
 	defer e.abandon()
 	defer time.AfterFunc(flushTimeout, e.abandon).Stop()
-	// With a deadline, Shutdown would return and leave its goroutine waiting for the collector.
+	// Pass no deadline, because at a deadline Shutdown returns while its goroutine still waits for the collector.
 	if err := e.provider.Shutdown(context.Background()); err != nil {
 		e.logger.Warn("stop exporting traces", slog.Any("error", err))
 	}
 }
 
-// boundedQueue drops spans before the SDK's queue would, because the SDK does not report its drops.
+// boundedQueue drops and counts spans before the SDK's queue is full, because the SDK does not report the spans that it drops.
 type boundedQueue struct {
 	sdktrace.SpanProcessor
 	e *Exporter

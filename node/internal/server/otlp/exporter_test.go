@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	sampled   = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-03" // with the flag for a random id, as from Python
+	sampled   = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-03" // the flags 03 mean "sampled" and "random id", as Python sends them
 	unsampled = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00"
 )
 
@@ -66,7 +66,7 @@ func (x opened) record(n int) {
 	}
 }
 
-// counts returns the spans that were exported, or dropped for each reason.
+// counts returns the number of exported spans, and the number of dropped spans for each reason.
 func (x opened) counts() map[string]int {
 	out := map[string]int{}
 	for _, family := range testkit.Must(x.registry.Gather()) {
@@ -127,7 +127,7 @@ func TestVariablesShapeTheRequest(t *testing.T) {
 	}
 }
 
-// The variables may be meant for another program, so none of them may keep a node from starting.
+// Invalid OTEL_ variables must not prevent a node from starting, because they may be meant for another program.
 func TestWrongVariablesTurnTracingOff(t *testing.T) {
 	plain := otlptest.Start(t).URL
 	secure, empty := strings.Replace(plain, "http:", "https:", 1), filepath.Join(t.TempDir(), "empty")
@@ -170,13 +170,13 @@ func TestWrongVariablesWithADefaultAreIgnored(t *testing.T) {
 
 func TestSamplers(t *testing.T) {
 	url := otlptest.Start(t).URL
-	for sampler, want := range map[string]string{ // of a sampled packet, an unsampled one, a malformed one, and one without a traceparent
+	for sampler, want := range map[string]string{ // whether a packet is traced if its traceparent is sampled, unsampled, malformed or missing
 		"parentbased_always_on":      "true false false true",
 		"parentbased_always_off":     "true false false false",
 		"parentbased_traceidratio 0": "true false false false",
 		"always_on":                  "true true false true",
 		"always_off":                 "false false false false",
-		"traceidratio 0.6":           "true true false", // the trace's id lies at 0.517
+		"traceidratio 0.6":           "true true false", // the test's trace id is sampled at ratios above 0.517
 		"traceidratio 0.5":           "false false false",
 	} {
 		name, ratio, _ := strings.Cut(sampler, " ")
@@ -190,8 +190,8 @@ func TestSamplers(t *testing.T) {
 	}
 }
 
-// The collector never answers, and the exporter's own timeouts are an hour. So the test ends only if neither
-// recording nor closing waits for it.
+// The collector never answers, and the exporter's timeouts are one hour. So the test hangs if recording a span or
+// closing the exporter waits for the collector.
 func TestSilentCollectorDelaysNothing(t *testing.T) {
 	asked := make(chan struct{}, 100)
 	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -20,15 +20,15 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// settings are the OTEL_ variables that this package checks. The libraries read them too, but continue without a
-// certificate that they cannot read, print a malformed header with its secret, and panic at a negative queue size.
+// settings holds the OTEL_ variables that this package validates, because the SDK handles bad values poorly. The SDK
+// ignores an unreadable certificate, prints a malformed header with its secret, and panics if the queue size is negative.
 type settings struct {
-	url             *url.URL // of the traces
+	url             *url.URL // the URL to which traces are sent
 	grpc            bool
 	sampler         sdktrace.Sampler
-	queue, batch    int // spans
+	queue, batch    int // the maximum numbers of spans in the queue and in a batch
 	delay, deadline time.Duration
-	timeout         time.Duration // of one request
+	timeout         time.Duration // the timeout of one export request
 }
 
 // maxQueue bounds OTEL_BSP_MAX_QUEUE_SIZE. A span takes up to about 3 KiB.
@@ -113,7 +113,7 @@ func (e *environment) duration(name string, defaultMs, leastMs int) time.Duratio
 	return time.Duration(e.number(name, "milliseconds", defaultMs, leastMs, math.MaxInt32)) * time.Millisecond
 }
 
-// exportsOTLP reads OTEL_TRACES_EXPORTER, which is a list. If the list has only other exporters, the collector is not meant for traces.
+// exportsOTLP reports whether OTEL_TRACES_EXPORTER allows OTLP. It returns false if that variable lists only other exporters.
 func (e *environment) exportsOTLP() bool {
 	const name = "OTEL_TRACES_EXPORTER"
 	list := cmp.Or(strings.ToLower(strings.ReplaceAll(variable(name), " ", "")), "otlp")
@@ -124,7 +124,7 @@ func (e *environment) exportsOTLP() bool {
 	return exports
 }
 
-// endpoint returns the URL that gets the traces. Only the variable for traces has the whole path.
+// endpoint returns the URL to which traces are sent. Only the trace-specific variable contains the full path; the other sources are base URLs.
 func (e *environment) endpoint(flag, name string, grpc bool) *url.URL {
 	if flag != "" {
 		name = "--otlp-endpoint"
@@ -140,7 +140,7 @@ func (e *environment) endpoint(flag, name string, grpc bool) *url.URL {
 	return u
 }
 
-// checkHeaders never logs the value, because headers carry secrets.
+// checkHeaders validates a variable that lists headers. It never logs the value, because headers may contain secrets.
 func (e *environment) checkHeaders(name string) {
 	if variable(name) == "" {
 		return

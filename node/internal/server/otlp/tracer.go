@@ -27,8 +27,8 @@ func (e *Exporter) Tracer(names namespace.Names) timing.Tracer {
 	return &tracer{e: e, spans: e.provider.Tracer("github.com/waystation/waystation/node"), names: names}
 }
 
-// tracer implements timing.Tracer. Each leader decides anew whether a packet is sampled, and all agree, because a
-// sampler reads only the traceparent.
+// tracer implements timing.Tracer. Each leader decides independently whether a packet is sampled. The decisions
+// agree, because a sampler reads only the packet's traceparent.
 type tracer struct {
 	e     *Exporter
 	spans trace.Tracer
@@ -60,8 +60,8 @@ func (t *tracer) Follow(p *wire.Packet) *timing.Packet {
 	return traced(p, traceparent, false)
 }
 
-// Begin implements timing.Tracer. It leaves half of the queue to the traces that have begun, so that overload
-// yields fewer traces and not only fragments.
+// Begin implements timing.Tracer. It starts no trace while the queue is half full, so that overload produces fewer
+// complete traces instead of many incomplete traces.
 func (t *tracer) Begin(p *wire.Packet) *timing.Packet {
 	id := newTraceID()
 	if !t.samples(context.Background(), id) || !t.hasRoom((t.e.settings.queue+1)/2) {
@@ -70,7 +70,7 @@ func (t *tracer) Begin(p *wire.Packet) *timing.Packet {
 	return traced(p, "00-"+id.String()+"-"+newSpanID().String()+"-01", true)
 }
 
-// hasRoom reports whether fewer than limit spans are queued. If not, it counts a dropped span.
+// hasRoom reports whether the number of queued spans is below the limit. If not, it counts a dropped span.
 func (t *tracer) hasRoom(limit int) bool {
 	if t.e.queued.Load() < int64(limit) {
 		return true
@@ -95,7 +95,7 @@ func (t *tracer) Record(s *timing.Span) {
 		kind = trace.SpanKindInternal
 	}
 	start := s.Start
-	if start.After(s.End) { // it may be from another node's clock
+	if start.After(s.End) { // the start time may be from another node's clock
 		start = s.End
 	}
 	_, span := t.spans.Start(ctx, name, trace.WithSpanKind(kind), trace.WithTimestamp(start), trace.WithAttributes(t.attributes(s)...))
@@ -106,7 +106,7 @@ func (t *tracer) Record(s *timing.Span) {
 	span.End(trace.WithTimestamp(s.End))
 }
 
-// failureOf returns a span's error.type, or "". A retry is the failure of the worker's span, not of its settlement.
+// failureOf returns a span's error.type, or "". A settlement with the outcome retry is no error, because the worker's span records that failure.
 func failureOf(s *timing.Span) string {
 	if s.Outcome == timing.Dead || s.Outcome == timing.Expired {
 		return string(s.Outcome)
@@ -117,7 +117,7 @@ func failureOf(s *timing.Span) string {
 func (t *tracer) attributes(s *timing.Span) []attribute.KeyValue {
 	ns, repo, _ := t.names.Split(s.Repo)
 	operation := ""
-	if s.Stage == timing.Settle { // the conventions have no type for the other stages
+	if s.Stage == timing.Settle { // OpenTelemetry's conventions define no operation type for the other stages
 		operation = "settle"
 	}
 	return slices.DeleteFunc([]attribute.KeyValue{
@@ -144,7 +144,7 @@ func isZero(a attribute.KeyValue) bool {
 	return a.Value == attribute.StringValue("") || a.Value == attribute.Int64Value(0) || a.Value == attribute.BoolValue(false)
 }
 
-// rootKey is the context's key for the ids that a root span must get, because a packet already has them.
+// rootKey is the context key for the ids of a root span. The span must use these ids, because the packet already contains them.
 type rootKey struct{}
 
 // idGenerator implements sdktrace.IDGenerator.
@@ -168,6 +168,6 @@ func newTraceID() (id trace.TraceID) {
 }
 
 func newSpanID() (id trace.SpanID) {
-	binary.BigEndian.PutUint64(id[:], max(rand.Uint64(), 1)) // 0 is invalid
+	binary.BigEndian.PutUint64(id[:], max(rand.Uint64(), 1)) // a span id must not be 0
 	return id
 }

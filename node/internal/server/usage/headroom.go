@@ -47,7 +47,7 @@ func (w *window) advance(now sample) sample {
 	return w.older
 }
 
-// Headroom returns what Collect would send as the headroom. known is false if the system does not report its CPU time.
+// Headroom returns the current value of the headroom metric. The second result is false if the system does not report CPU time.
 func (c *Collector) Headroom() (ratio float64, known bool) {
 	c.mu.Lock()
 	now := c.takeSample()
@@ -61,7 +61,7 @@ func (c *Collector) Headroom() (ratio float64, known bool) {
 	return 1 - max(cpu, log, apply), true
 }
 
-// utilizations returns the used share of each resource between two samples of different times.
+// utilizations returns the utilization of each resource between two samples. The samples must have different times.
 func utilizations(before, now sample, limit cpuLimit) (log, apply, cpu float64) {
 	elapsed := now.at.Sub(before.at)
 	return logUtilization(before.work, now.work, elapsed), share(now.work.ApplyTime-before.work.ApplyTime, elapsed, 1),

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Compression trades CPU for bytes on the disk and the network. The share that is compressed falls while the
-// CPU is nearly full and more utilized than the log writer, and rises otherwise. Under a load that could fill both,
-// it settles where both are equally utilized. A full network, or a follower's full disk, leaves the leader's CPU
-// idle, so it needs no measurement of its own.
+// Compression uses CPU time to save disk and network bytes. The compressed share decreases while the CPU is nearly
+// saturated and busier than the log writer, and increases otherwise. Under heavy load, the two utilizations
+// therefore become equal. The network and the followers' disks are not measured, because the leader's CPU is idle
+// when they are the bottleneck.
 const (
 	packInterval = 100 * time.Millisecond
 	packStep     = 1.0 / 8
@@ -20,18 +20,18 @@ const (
 	fullLog = 0.5
 )
 
-// PackShare decides how much a node compresses. It measures when it is asked, so it costs nothing
-// without compressible packets. It is safe for concurrent use.
+// PackShare decides how much a node compresses. It measures the load only in calls of Share, so it costs nothing
+// while no compressible packets arrive. It is safe for concurrent use.
 type PackShare struct {
 	meter   *Collector
 	logFill func() float64
 	skipped atomic.Uint64 // 1 minus the share, as math.Float64bits
 
-	mu   sync.Mutex // held during a measurement; others do not wait for it
+	mu   sync.Mutex // held during a measurement; concurrent callers skip the measurement
 	last sample
 }
 
-// NewPackShare returns a PackShare that starts at 1. logFill is cluster.Engine.LogFill.
+// NewPackShare returns a PackShare whose initial share is 1. Pass cluster.Engine.LogFill as logFill.
 func NewPackShare(cfg Config, logFill func() float64) *PackShare {
 	meter := NewCollector(cfg)
 	return &PackShare{meter: meter, logFill: logFill, last: meter.window.newer}
@@ -56,7 +56,7 @@ func (s *PackShare) adjust() {
 	if cpu > max(log, busyCPU) && s.logFill() < fullLog {
 		skipped += packStep
 	} else {
-		skipped -= packStep * float64(now.at.Sub(s.last.at)/packInterval) // a pause restores the share
+		skipped -= packStep * float64(now.at.Sub(s.last.at)/packInterval) // one step per elapsed interval, so that the share recovers during idle time
 	}
 	s.last = now
 	s.skipped.Store(math.Float64bits(min(max(skipped, 0), 1)))

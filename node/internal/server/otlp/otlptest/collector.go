@@ -1,4 +1,4 @@
-// Package otlptest has a stand-in for an OpenTelemetry collector.
+// Package otlptest provides a fake OpenTelemetry collector for tests.
 package otlptest
 
 import (
@@ -33,7 +33,7 @@ type Span struct {
 type Collector struct {
 	collectorpb.UnimplementedTraceServiceServer
 	*httptest.Server
-	// Partial is part of each answer. Set it before the start.
+	// Partial is included in each response. Set it before starting the collector.
 	Partial *collectorpb.ExportTracePartialSuccess
 
 	mu    sync.Mutex
@@ -127,7 +127,7 @@ func texts(list []*commonpb.KeyValue) map[string]string {
 	return out
 }
 
-// Spans returns the spans so far, in the order of their ends.
+// Spans returns the spans received so far, sorted by end time.
 func (c *Collector) Spans() []Span {
 	c.mu.Lock()
 	defer c.mu.Unlock()
