@@ -81,7 +81,7 @@ def send(url, options, tasks, results):
 
 
 def measure(url, options, results, counter, flags):
-    """Return the rates of the COLUMNS. A sender counts until it has ended, so it has all of its receipts."""
+    """Return one rate for each of the COLUMNS. A sender is timed until it exits, to include the wait for receipts."""
 
     def send_from(count):
         start = time.monotonic()
@@ -129,7 +129,7 @@ def main():
             "Redis, fsync always": (synced_redis, {}),
         }
         for url, _ in brokers.values():
-            with make_app(url) as app:  # so that the senders inherit the imports
+            with make_app(url) as app:  # triggers the imports here, so that the senders inherit them
                 app.send_task("warm-up", queue="unused").forget()
         for results in (False, True):
             print(f"{'with results' if results else 'without results':24}", *(f"{name:>11}" for name in COLUMNS))

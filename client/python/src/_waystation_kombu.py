@@ -1,7 +1,7 @@
 """Registers the URL scheme `waystation` with kombu, which has no entry points for transports.
 
-The file _waystation_kombu.pth imports this module at each start of Python. So it stands outside the package and
-imports nothing: it waits until the program imports kombu.transport.
+The file _waystation_kombu.pth imports this module at each start of Python. To keep that fast, the module is outside
+the package, and does nothing until the program imports kombu.transport.
 
 PYTEST_DONT_REWRITE keeps pytest from warning that this module is imported before its plugins.
 """
@@ -18,7 +18,7 @@ def register(kombu_transport: "Any") -> None:
 
 
 class _Hook:
-    """A finder for sys.meta_path, and the loader of the one module that it looks for."""
+    """An import hook for sys.meta_path. It is both the finder and the loader of kombu.transport."""
 
     def __init__(self) -> None:
         self._searching = False

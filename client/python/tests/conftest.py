@@ -9,7 +9,7 @@ from production import Nodes, Team
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Start the service that runs the clusters, unless `go test` has."""
+    """Start the service that runs the clusters, unless `go test` has already started it."""
     if "TEST_CLUSTERS" not in os.environ:
         command, root = ["go", "run", "./systemtest/production/serve"], Path(__file__).parents[3]
         service = subprocess.Popen(command, cwd=root, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
@@ -24,6 +24,6 @@ def team() -> Team:
 
 @pytest.fixture
 def nodes() -> Iterator[Nodes]:
-    """For a test that kills nodes. They run again afterwards."""
+    """Let a test kill nodes, and restart them after the test."""
     yield Nodes()
     Nodes().start()

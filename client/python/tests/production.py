@@ -17,7 +17,7 @@ from waystation import TLS, AsyncClient, Client
 
 @dataclass
 class User:
-    """The holder of a key. With only `http`, it is the user of a plain node."""
+    """A user with a key. If only `http` is set, the user connects to a node without keys or TLS."""
 
     http: list[str]
     grpc: str = ""
@@ -32,7 +32,7 @@ class User:
 
     @property
     def settings(self) -> dict[str, Any]:
-        """The options of a client. As in the guides, only the key names the namespace."""
+        """The options for a client. They omit the namespace, because the key implies it."""
         return {"key": self.key, "namespace": "", "tls": TLS(self.ca) if self.ca else False}
 
     def client(self, **options: Any) -> Client:
@@ -55,7 +55,7 @@ class User:
 
 
 class Team(User):
-    """The administrator of a new namespace. `root` is that of the whole cluster."""
+    """The administrator of a new namespace. `root` is the administrator of the whole cluster."""
 
     def __init__(self) -> None:
         users = _order("team")

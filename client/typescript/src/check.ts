@@ -1,7 +1,7 @@
-// Checks of arguments. Callers in plain JavaScript have no compiler that finds a misspelled option.
+// Run-time checks of arguments. They are needed because no compiler checks the calls from plain JavaScript.
 import { invalid } from "./errors.js";
 
-/** Refuses an option that is not among the known ones. */
+/** Throws if an option has an unknown name. */
 export function checkOptions(options: unknown, known: ReadonlySet<string>): void {
   if (typeof options !== "object" || options === null) throw invalid("options", `must be an object, not ${typeName(options)}`);
   for (const name in options) {
@@ -9,7 +9,7 @@ export function checkOptions(options: unknown, known: ReadonlySet<string>): void
   }
 }
 
-/** Refuses a value that has none of these ways to iterate. Text and bytes are contents, not lists of packets. */
+/** Throws unless the value has one of the iterator symbols in `ways`. Strings and bytes are rejected, because they are not lists of packets. */
 export function checkIterable(field: string, value: unknown, ways: symbol[]): void {
   if (typeof value === "object" && value !== null && !isBytes(value) && ways.some((way) => way in value)) return;
   throw invalid(field, `must be an array or another iterable of packets, not ${isBytes(value) ? "bytes" : typeName(value)}`);
@@ -29,7 +29,7 @@ export function checkInteger(field: string, value: unknown, min: number, max = N
   return n;
 }
 
-/** Returns whether an optional flag is set. The string "false", as from a variable, must not count as true. */
+/** Returns whether an optional flag is set. Other types than boolean are rejected, so that the string "false" does not count as true. */
 export function checkFlag(field: string, value: unknown): boolean {
   if (value === undefined || typeof value === "boolean") return value === true;
   throw invalid(field, `must be true or false, not ${typeName(value)}`);
@@ -55,7 +55,7 @@ export function utf8Length(text: string): number {
   return bytes;
 }
 
-/** Like `instanceof Uint8Array`, but also true for an array of another realm, as test runners create them. */
+/** Like `instanceof Uint8Array`, but also true for arrays from another JavaScript realm, such as a test runner's sandbox. */
 export function isBytes(value: unknown): value is Uint8Array {
   return value instanceof Uint8Array || (ArrayBuffer.isView(value) && Object.prototype.toString.call(value) === "[object Uint8Array]");
 }

@@ -1,4 +1,4 @@
-// The public surface. It loads in any runtime with fetch. Node.js gets node.ts instead.
+// The package's public API, for any runtime with fetch. Node.js loads node.ts instead.
 export type * from "./admin/generated.js";
 export { Client, type BatchItem, type ClientOptions, type GroupOptions, type PublishOptions, type RepoPacket } from "./client.js";
 export {

@@ -22,7 +22,7 @@ export function threads(module: string | URL, options: PoolOptions = {}): Pooled
   return pooled(startThread, module, options);
 }
 
-/** Like `threads`, with child processes. They also contain a crash or a hang in native code, and running out of memory. */
+/** Like `threads`, but with child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
 export function processes(module: string | URL, options: PoolOptions = {}): PooledHandler {
   return pooled(startProcess, module, options);
 }
@@ -39,7 +39,7 @@ function pooled(start: typeof startThread, module: string | URL, options: PoolOp
   return Object.assign((input: Packet | Packet[]) => pool.call(input as BatchPacket | BatchPacket[]), { [OPEN]: (calls: number) => pool.open(calls) });
 }
 
-/** The workers' concurrency bounds the pool: a call takes an idle member, or starts one in place of one that has ended. */
+/** A pool of threads or processes. A call uses an idle member or starts a new one, so the workers' concurrency limits the pool's size. */
 class Pool {
   private readonly members = new Set<Member>();
   private idle: Member[] = [];
@@ -69,7 +69,7 @@ class Pool {
     }
   }
 
-  /** Starts a member for a call that is waiting. Loading a model may take longer than the time limit of a call. */
+  /** Starts a member for a waiting call. The call's time limit restarts afterwards, because loading the handler may be slow. */
   private async replace(packets: (Packet & Limited)[]): Promise<Member> {
     try {
       for (const packet of packets) packet[RESTART_LIMIT]?.(LOAD_ALLOWANCE_MS);

@@ -22,7 +22,7 @@ function removeAll(): void {
   for (const node of running) node.remove();
 }
 
-/** What keeps this process alive while the child runs. */
+/** Returns the child's handles that keep this process alive. */
 function handlesOf(child: ChildProcess): (ChildProcess | Socket)[] {
   return [child, ...child.stdio.filter((pipe) => pipe instanceof Socket)];
 }
@@ -44,7 +44,7 @@ export async function temporaryNode(options: TemporaryNodeOptions = {}): Promise
 class TemporaryNode {
   /** The HTTP address, such as `http://127.0.0.1:40123`. It stays the same after a restart. */
   address = "";
-  /** The end of what the node has printed. */
+  /** The most recent output of the node. */
   log = "";
   readonly #folder = mkdtempSync(join(tmpdir(), "waystation-"));
   readonly #clients: Client[] = [];
@@ -73,7 +73,7 @@ class TemporaryNode {
     const free = "127.0.0.1:0";
     const http = this.address.replace(/^https?:\/\//, "") || free;
     const flags = ["--data-dir", this.#folder, "--http", http, "--listen", free, "--gossip", free, "--peer", free, "--join", "none"];
-    // The variables of a real cluster must not configure this node.
+    // Remove the WAYSTATION_ variables, because they may be meant for a real cluster.
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("WAYSTATION_")));
     const child = (this.#child = spawn(this.binary, [...flags, ...this.args], { env, stdio: ["ignore", "pipe", "pipe"] }));
     child.once("close", () => (this.#child = undefined));

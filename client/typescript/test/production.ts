@@ -22,13 +22,13 @@ async function order(cluster: string, action: string): Promise<{ team: User; roo
 
 /** The administrator of a namespace. */
 export class Team {
-  /** One node. Clients discover the others. */
+  /** The address of one node. Clients discover the other nodes. */
   readonly address: string;
   readonly namespace: string;
   readonly key: string;
   readonly #clients: Client[] = [];
 
-  /** `rootKey` is that of the whole cluster's administrator. */
+  /** `rootKey` is the key of the whole cluster's administrator. */
   constructor(private readonly cluster: string, user: User, readonly rootKey: string) {
     this.address = `https://${user.http[0]!}`;
     this.namespace = user.namespace;
@@ -74,7 +74,7 @@ export class Team {
 }
 
 export interface TeamOptions {
-  /** For tests that kill the nodes. */
+  /** Whether to use a separate cluster. Tests that kill nodes need this. */
   ownCluster?: boolean;
   /** Groups to create. */
   groups?: string[];

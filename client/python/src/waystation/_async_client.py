@@ -18,7 +18,7 @@ from .admin import AsyncAdmin, CancelPacketResponse, DeadLetter
 
 
 class AsyncClient(AsyncWorkMethods):
-    """Client for asyncio: see there for the details of each method.
+    """The asyncio version of Client. See Client for the details of each method.
 
     It belongs to no event loop, so several loops may use it, in turn or in threads.
     """
@@ -32,7 +32,7 @@ class AsyncClient(AsyncWorkMethods):
     async def publish(
         self, repo: str, content: Content, *, timeout: float | None = None, **options: Unpack[PacketOptions]
     ) -> Receipt:
-        """Publish a packet, and wait until it is stored durably. Cancelling withdraws it, unless it was sent."""
+        """Publish a packet, and wait until it is stored durably. Cancelling the call withdraws an unsent packet."""
         packet, limit = self._prepare(repo, content, options), self._limit(timeout)
         packet._seen = True
         try:
@@ -72,21 +72,21 @@ class AsyncClient(AsyncWorkMethods):
         return bulk.stored
 
     async def flush(self, timeout: float | None = None) -> None:
-        """Wait until the packets that are queued now have their outcomes."""
+        """Wait until each currently queued packet is stored or has failed."""
         await run_async(self._flush(timeout))
 
     async def close(self, timeout: float | None = None) -> None:
-        """Send what is queued and close the connections."""
+        """Send the queued packets and close the connections."""
         await run_async(self._close(timeout))
 
     async def call(
         self, repo: str, content: Content, *, group: str, timeout: float | None = None, **options: Unpack[PacketOptions]
     ) -> Result:
-        """Publish a packet, and wait until a worker of `group` has done it."""
+        """Publish a packet, and wait until a worker of `group` has processed it."""
         return await run_async(self._call(repo, content, group, timeout, options))
 
     async def result(self, repo: str, packet: int | str, *, group: str, wait: float = 0.0) -> Result:
-        """Return a packet's state in a group, and its result. While it is pending, wait for up to `wait`."""
+        """Return a packet's state and result in a group. If the packet is pending, wait up to `wait` seconds."""
         return await run_async(get_result(self._transport, repo, packet, group, wait, self._timeout))
 
     async def follow(self, repo: str, packet: int | str, *, group: str) -> AsyncIterator[OutputEvent]:

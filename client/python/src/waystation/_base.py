@@ -1,4 +1,4 @@
-"""What Client and AsyncClient share. The coroutines run on the IO thread."""
+"""The base class of Client and AsyncClient. Its coroutines run on the IO thread."""
 
 from __future__ import annotations
 
@@ -49,11 +49,11 @@ class BaseClient:
         address: the HTTP addresses of nodes, as a list or separated by commas. The default is WAYSTATION_ADDR, or
             else 127.0.0.1:7401. The client finds the other nodes by itself.
         key, key_file: the default is WAYSTATION_KEY or WAYSTATION_KEY_FILE. The file is read again when in use.
-        namespace: the default is WAYSTATION_NAMESPACE, or else that of the key.
-        tls: the default follows WAYSTATION_TLS and its relatives. It is on for https://, and for a key beyond loopback.
+        namespace: the default is WAYSTATION_NAMESPACE, or else the key's namespace.
+        tls: the default follows the WAYSTATION_TLS* variables. TLS is on for https://, or if a key leaves this host.
         producer: a stable name. From the first publish on, it fences other processes that publish under that name.
             A child of fork uses a random name.
-        compression: "gzip" or "zstd", for contents from 1 KiB on, if it saves an eighth.
+        compression: "gzip" or "zstd". Content of 1 KiB or more is compressed if that saves an eighth of its size.
         timeout: the seconds for which a blocking method retries, or None for no limit.
         window, window_bytes: how many packets, and how many bytes, may wait for their receipts.
         tracing: True makes spans with OpenTelemetry's global TracerProvider; or pass a provider. It needs the extra
@@ -99,7 +99,7 @@ class BaseClient:
         if options:
             id, unordered = options.get("id") or "", bool(options.get("unordered"))
             if unordered and not id and not options.get("id_by_content"):
-                id = random_name()  # without a position, only an id makes a resend safe
+                id = random_name()  # the node needs an id to recognize a resent unordered packet
                 options = {**options, "id": id}
         if self._tracing is None:
             data = encode_packet(repo, content, options, self._compression)
@@ -113,7 +113,7 @@ class BaseClient:
         return send.pending(self._publishers.get().window, repo, id, data, unordered)
 
     def _prepare_batch(self, repo: str, packets: Iterable[BatchPacket]) -> tuple[list[Pending], WaystationError | None]:
-        """Return the packets up to the first invalid one, and its error."""
+        """Return the packets that precede the first invalid packet, and the error of the invalid packet."""
         if isinstance(packets, str | bytes):
             raise InvalidArgumentError("is one content: pass a list", field="packets")
         prepared = []
@@ -138,7 +138,7 @@ class BaseClient:
         self._publishers.get().abandon([packet])
 
     async def _await_admission(self, packet: Pending, admission: Admission, timeout: float | None) -> None:
-        """Wait until a packet is inside the window, or else withdraw it and raise WindowFullError."""
+        """Wait until the window admits a packet. On a timeout, withdraw the packet and raise WindowFullError."""
         await asyncio.wait([admission], timeout=timeout)
         if packet._window.is_outside(packet):
             packet._seen = True
@@ -157,7 +157,7 @@ class BaseClient:
     def _call(
         self, repo: str, content: Content, group: str, timeout: float | None, options: Mapping[str, Any]
     ) -> Coroutine[Any, Any, _results.Result]:
-        """Return the coroutine of a call. Its span starts here, where the caller's span is current."""
+        """Return the coroutine of a call. The span starts before the coroutine, while the caller's span is current."""
         if self._tracing is None:
             return self._send_call(repo, content, group, timeout, options)
         send = self._tracing.send(repo, content := to_bytes(content), options)
@@ -195,7 +195,7 @@ class BaseClient:
                 transport.close()
 
     async def _leave(self, error: BaseException | None) -> None:
-        """End a `with` block. Its own exception is not replaced, and Ctrl-C is not kept waiting."""
+        """Close the client after a `with` block, without hiding the block's exception. Wait less after Ctrl-C."""
         interrupted = error is not None and not isinstance(error, Exception | SystemExit)
         try:
             await self._close(INTERRUPTED_TIMEOUT if interrupted else None)

@@ -1,9 +1,9 @@
-"""`publish_many`: packets of many repositories, without an object, a lock or a queue entry for each.
+"""Implements `publish_many`. For speed, it avoids creating an object, a lock and a queue entry for each packet.
 
 The caller's thread encodes the packets and sorts them into a few tracks by repository. Each track has one Bundle in
 flight while the next one fills, which keeps each repository's order. The publisher sends a bundle as one request, if
-none of its lanes has other packets. Only if that is not so, or if the request needs a second try, do its packets become
-ordinary Pendings. So there is no second way of recovering from failures.
+none of its lanes has other packets. Otherwise, or if the request must be retried, the packets become ordinary
+Pending objects. Failures are therefore handled by the same code as for single packets.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ if TYPE_CHECKING:
 
 BulkPacket = tuple[str, Content] | tuple[str, Content, PacketOptions]
 
-_TRACKS = 6  # with the default window, a bundle of 1 KiB packets then fills a request
+_TRACKS = 6  # chosen so that, with the default window, a bundle of 1 KiB packets fills a request
 _NO_OPTIONS: PacketOptions = {}
 
 
 class Bulk:
-    """One call of `publish_many`."""
+    """The state of one call of `publish_many`."""
 
     def __init__(self, client: BaseClient, timeout: float | None) -> None:
         if client._closed:
@@ -42,15 +42,15 @@ class Bulk:
         self._failures: list[Failure] = []
 
     def run(self, packets: Iterable[BulkPacket]) -> Generator[Job[Any]]:
-        """Yield the jobs that the caller must wait for. Closing the iterator withdraws what is in flight."""
+        """Yield the jobs that the caller must wait for. Closing the iterator withdraws the packets in flight."""
         interruption = None
         try:
             try:
                 for track in self._fill(packets):
                     yield from self._send(track)
-            except Exception as error:  # an invalid packet, or an error of the iterable: the earlier packets still go
+            except Exception as error:  # a packet is invalid or the iterable failed; earlier packets are still sent
                 interruption = error
-            for track in [*range(_TRACKS)] * 2:  # the second round only waits
+            for track in [*range(_TRACKS)] * 2:  # the first round sends the last bundles, and the second awaits them
                 yield from self._send(track)
         finally:
             for job, _ in self._in_flight.values():
@@ -61,9 +61,9 @@ class Bulk:
             raise interruption
 
     def _fill(self, packets: Iterable[Any]) -> Iterator[int]:
-        """Add packets to their tracks' bundles. Yield each track whose bundle must be sent before it can go on."""
+        """Add each packet to the bundle of its track. Yield a track when its bundle is full and must be sent."""
         window, filling, compression = self._publisher.window, self._filling, self._client._compression
-        # One window may be in flight, and a second one fills.
+        # Each track gets an equal share of the window, so that all bundles in flight fit into the window.
         max_count = min(window.max_packets // _TRACKS, MAX_IN_FLIGHT)
         max_size = min(window.max_size // _TRACKS, TARGET_BYTES)
         traced = self._client._tracing is not None
@@ -94,7 +94,7 @@ class Bulk:
                 return
 
     def _send(self, track: int) -> Iterator[Job[Any]]:
-        """Wait for a track's bundle in flight, and send its next one unless a packet has failed."""
+        """Wait for the track's bundle that is in flight. Then send the next bundle, unless a packet has failed."""
         if track in self._in_flight:
             job, count = self._in_flight[track]
             yield job
@@ -108,7 +108,7 @@ class Bulk:
             for packet in bundle.pendings(self._publisher.window):
                 self._failures.append((packet.repo, packet.id, error))
                 packet._outcome = error
-                packet._run_callbacks()  # ends its span
+                packet._run_callbacks()  # ends the packet's tracing span
         elif bundle.repos:
             sending = self._publisher.publish_bundle(bundle, self._timeout)
             self._in_flight[track] = Job(sending), len(bundle.repos)

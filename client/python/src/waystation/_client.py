@@ -35,8 +35,8 @@ class Client(WorkMethods):
     ) -> Receipt:
         """Publish a packet, and block until it is stored durably.
 
-        Temporary failures are retried for `timeout`, or else for the client's timeout. After that, OutcomeUnknownError
-        means that the packet may be stored, and any other error that it is not.
+        Temporary failures are retried for `timeout` seconds (default: the client's timeout). After OutcomeUnknownError,
+        the packet may have been stored. After any other error, it was not stored.
         """
         check_may_block()
         packet, limit = self._prepare(repo, content, options), self._limit(timeout)
@@ -72,7 +72,7 @@ class Client(WorkMethods):
     ) -> list[Receipt]:
         """Publish contents, or pairs of content and options, and block until all are stored.
 
-        If a packet is refused, no later ordered packet is stored. The error's `receipts` are those of the earlier ones.
+        If a packet is refused, no later ordered packet is stored. The error's `receipts` cover the earlier packets.
         """
         return run(self._publish_batch(*self._prepare_batch(repo, packets), timeout))
 
@@ -92,7 +92,7 @@ class Client(WorkMethods):
         return bulk.stored
 
     def flush(self, timeout: float | None = None) -> None:
-        """Block until the packets that are queued now have their outcomes.
+        """Block until each currently queued packet is stored or has failed.
 
         Raises UnsentError for failed packets whose Pending the program has not looked at. After TimeoutError, the
         remaining packets stay queued.
@@ -100,22 +100,22 @@ class Client(WorkMethods):
         run(self._flush(timeout))
 
     def close(self, timeout: float | None = None) -> None:
-        """Send what is queued and close the connections. Raises UnsentError like `flush`, also for what is left."""
+        """Send the queued packets and close the connections. Raises UnsentError like `flush`, or if packets remain."""
         run(self._close(timeout))
 
     def call(
         self, repo: str, content: Content, *, group: str, timeout: float | None = None, **options: Unpack[PacketOptions]
     ) -> Result:
-        """Publish a packet, and block until a worker of `group` has done it.
+        """Publish a packet, and block until a worker of `group` has processed it.
 
         Raises NoResultError if it becomes a dead letter, is cancelled or is superseded, and TimeoutError after
         `timeout`, which has no default. Repeating a call with the same id returns the stored result. The packet is
-        not ordered with those that are still queued.
+        not guaranteed to be stored after packets that are still queued.
         """
         return run(self._call(repo, content, group, timeout, options))
 
     def result(self, repo: str, packet: int | str, *, group: str, wait: float = 0.0) -> Result:
-        """Return a packet's state in a group, and its result. While it is pending, block for up to `wait`."""
+        """Return a packet's state and result in a group. If the packet is pending, block up to `wait` seconds."""
         return run(get_result(self._transport, repo, packet, group, wait, self._timeout))
 
     def follow(self, repo: str, packet: int | str, *, group: str) -> Iterator[OutputEvent]:

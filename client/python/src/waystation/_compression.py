@@ -15,7 +15,7 @@ IDENTITY, GZIP, ZSTD = 0, 1, 2
 
 # Without a limit, a few KiB of compressed zeros could exhaust a worker's memory.
 MAX_DECODED = 64 << 20
-# zstandard cannot limit its output. A piece of this size expands to at most 32 MiB.
+# Input is decompressed in pieces because zstandard cannot limit its output. One piece expands to at most 32 MiB.
 _PIECE = 1024
 
 
@@ -30,7 +30,7 @@ def _zstd() -> Any:
 
 
 def compressor(name: str) -> tuple[int, Callable[[bytes], bytes]]:
-    """Return the number of an encoding and its function."""
+    """Return an encoding's number in the protocol, and its compression function."""
     if name == "gzip":
         return GZIP, functools.partial(gzip.compress, compresslevel=1, mtime=0)
     if name == "zstd":
@@ -54,7 +54,7 @@ def decompress(content: bytes, encoding: int) -> bytes:
                     raise EOFError("it is cut off")
                 decoded += decoder.decompress(piece)
                 at += len(piece) - len(decoder.unused_data)
-    except Exception as error:  # each module has errors of its own
+    except Exception as error:  # each compression module raises different exception types
         raise InvalidArgumentError(f"decompress: {error}", field="content") from None
     if len(decoded) > MAX_DECODED:
         raise InvalidArgumentError("is larger than 64 MiB when decompressed", field="content")

@@ -18,9 +18,9 @@ from ._settings import split_address
 
 _CONNECT_TIMEOUT = 3.0
 _MAX_BUFFERED = 4 << 20
-_MAX_JOINED = 32 << 10  # copying a larger body costs more than a second write
-# Silence is counted in ticks, and not read from the clock. A process that was stalled loses at most one tick, so it
-# does not mistake its own pause for the node's.
+_MAX_JOINED = 32 << 10  # larger bodies are written separately from the head, which is cheaper than copying them
+# A node's silence is measured by counting ticks, not by reading the clock. A pause of this process then counts as
+# one tick at most, and is not mistaken for a silent node.
 _TICK = 0.25
 
 
@@ -33,7 +33,7 @@ class Connection(asyncio.Protocol):
         self.address = address
         self.response = ResponseParser()
         self.failure = ""
-        self.node: Node | None = None  # learns of the traffic; None during a probe
+        self.node: Node | None = None  # the Node in which traffic is recorded; None during a probe
         self._loop = asyncio.get_running_loop()
         self._parts: list[memoryview] = []
         self._buffered = 0
@@ -60,7 +60,7 @@ class Connection(asyncio.Protocol):
             await self._wait(timeout)
 
     async def read(self, timeout: float | None) -> bytes:
-        """Return the next part of the body, or b"" at its end. `timeout` limits the node's silence."""
+        """Return the next part of the body, or b"" at its end. Fail if the node is silent for `timeout` seconds."""
         while not self._parts and not self.response.done:
             await self._wait(timeout)
         data = b"".join(self._parts)
@@ -128,7 +128,7 @@ class Connection(asyncio.Protocol):
 
 
 async def connect(address: str, tls: ssl.SSLContext | None) -> Connection:
-    """Open a connection. Raises UnavailableError, or UnauthenticatedError if TLS cannot work as it is set up."""
+    """Open a connection. Raises UnavailableError, or UnauthenticatedError if TLS is misconfigured."""
     host, port = split_address(address)
     try:
         *others, last = await _resolve(host, port)
@@ -160,7 +160,7 @@ async def _connect_to(address: str, target: Any, tls: ssl.SSLContext | None) -> 
     connected = False
     try:
         sock.setblocking(False)
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)  # ends a long wait for a host that has rebooted
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)  # detects a host that has rebooted
         if hasattr(socket, "TCP_KEEPIDLE"):
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 15)
         async with asyncio.timeout(_CONNECT_TIMEOUT):
@@ -171,17 +171,17 @@ async def _connect_to(address: str, target: Any, tls: ssl.SSLContext | None) -> 
                 lambda: Connection(address), sock=sock, ssl=tls, server_hostname=name
             )
     except BaseException:
-        if connected:  # its transport closes it. A closed socket that is still registered would make `select` fail.
+        if connected:  # asyncio closes the socket; closing it here, while it is registered, would break `select`
             with contextlib.suppress(OSError):
                 sock.shutdown(socket.SHUT_RDWR)
         else:
-            runtime.loop.call_soon(sock.close)  # after the loop has unregistered it
+            runtime.loop.call_soon(sock.close)  # deferred, so that the loop unregisters the socket first
         raise
     return made[1]
 
 
 async def _resolve(host: str, port: int) -> list[Any]:
-    """Look a name up without the loop's executor, which refuses work while the program exits."""
+    """Resolve a host name. The loop's executor is not used, because it refuses work while the program exits."""
     try:
         return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
     except socket.gaierror:

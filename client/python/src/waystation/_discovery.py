@@ -1,7 +1,7 @@
 """Finds the other nodes of a cluster, so that a client with one address survives the loss of that node.
 
 Behind a NAT, an advertised address is unreachable or belongs to another cluster. So an address is used only after
-the node there has named the same cluster, and after a failure it has to do so again.
+the node there has reported the same cluster id. After a failure, the address is checked again.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from . import _proto, _runtime
 from ._errors import WaystationError
 from ._settings import is_address, split_address
 
-Ask = Callable[[str, str, str, Mapping[str, str], float], Awaitable[bytes]]  # the method Transport.ask
+Ask = Callable[[str, str, str, Mapping[str, str], float], Awaitable[bytes]]  # the signature of Transport.ask
 ROUTES_HEADERS = {"Content-Type": _proto.CONTENT_TYPE, "Waystation-Routes": "true"}
 
 _REFRESH_INTERVAL = 15.0
@@ -27,10 +27,10 @@ _MAX_ADDRESSES = 64
 
 
 class Discovery:
-    """Adds to the addresses of a transport. It works only while the client makes requests."""
+    """Adds discovered nodes to a transport's address list. Discovery runs only while the client makes requests."""
 
     def __init__(self, given: Sequence[str], addresses: list[str], ask: Ask) -> None:
-        self._ask = weakref.WeakMethod(ask)  # no cycle, so a dropped client closes its connections at once
+        self._ask = weakref.WeakMethod(ask)  # avoids a cycle, which would keep a dropped client's connections open
         self._given, self._addresses = given, addresses
         self._trusted = set(self._given)
         self._cluster = ""
@@ -39,13 +39,13 @@ class Discovery:
         self._next_check: dict[str, float] = {}
 
     def refresh(self, address: str) -> None:
-        """Ask a node that has just answered for the list of nodes, if that is due."""
+        """If a refresh is due, request the list of nodes from a node that has just answered."""
         if time.monotonic() >= self._next_refresh:
             self._next_refresh = time.monotonic() + _REFRESH_INTERVAL
             _runtime.current().spawn(self._refresh(address))
 
     def is_usable(self, address: str) -> bool:
-        """Report whether a node of this cluster is known to answer there. If not, find out in the background."""
+        """Report whether an address is known to belong to this cluster. If not, check it in the background."""
         if address in self._trusted:
             return True
         due = time.monotonic() >= self._next_check.get(address, 0.0)
@@ -55,12 +55,12 @@ class Discovery:
         return False
 
     def doubt(self, address: str) -> None:
-        """Record a failure. The node's replacement may have another address."""
+        """Stop trusting a failed address. Refresh soon, because a replacement node may have another address."""
         self._trusted.discard(address)
         self._next_refresh = min(self._next_refresh, time.monotonic() + _RETRY_INTERVAL)
 
     def learn_routes(self, address: str, routes: Any) -> None:
-        """Take the Routes in a publish answer. They cost a node less than a description of the cluster."""
+        """Learn addresses from the Routes in a publish answer, which is cheaper than a cluster description."""
         self._publishes, self._next_refresh = True, time.monotonic() + _REFRESH_INTERVAL
         self._learn(address, routes.cluster_id, [node.http for node in routes.nodes])
 

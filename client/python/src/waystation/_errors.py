@@ -95,7 +95,7 @@ class PermissionDeniedError(WaystationError):
 
 
 class TooLateError(WaystationError):
-    """The packet no longer waited, so nothing was cancelled."""
+    """The packet was no longer waiting, so it could not be cancelled."""
 
     code = "TOO_LATE"
 
@@ -107,7 +107,7 @@ class ClosedError(WaystationError):
 
 
 class UnsentError(WaystationError):
-    """Packets of `publish_many` have failed, or those of `publish_nowait` whose errors the program has not seen."""
+    """Packets of `publish_many` or `publish_nowait` have failed, and the program has not seen their errors yet."""
 
     code = "UNSENT"
     count = 0
@@ -132,18 +132,18 @@ def make_error(code: str, message: str, field: str = "", retry_after: float = 0.
 
 
 def error_from_proto(error: Any) -> WaystationError:
-    """Convert the protobuf message Error."""
+    """Convert a protobuf Error message to an exception."""
     return make_error(error.code, error.message, error.field, error.retry_after_ms / 1000)
 
 
 def error_from_json(error: dict[str, Any]) -> WaystationError:
-    """Convert the JSON form of the message Error."""
+    """Convert the JSON form of an Error message to an exception."""
     delay = int(error.get("retry_after_ms") or 0) / 1000
     return make_error(str(error["code"]), error.get("message", ""), error.get("field", ""), delay)
 
 
 def error_from_response(address: str, status: int, body: bytes) -> WaystationError:
-    """Convert an HTTP refusal, which may also come from a proxy or from another program."""
+    """Convert an HTTP error response to an exception. The response may come from a proxy or another program."""
     try:
         return error_from_json(json.loads(body)["error"])
     except (ValueError, LookupError, TypeError, AttributeError):

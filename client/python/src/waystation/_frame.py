@@ -15,7 +15,7 @@ from ._lane import MAX_IN_FLIGHT, Entry, Lane
 from ._proto import varint
 from ._window import Pending, Window
 
-TARGET_BYTES = 768 << 10  # with the positions, this stays below the 1 MiB that proxies often allow
+TARGET_BYTES = 768 << 10  # leaves room for the packets' positions below 1 MiB, a common limit of proxies
 
 
 class Frame:
@@ -29,7 +29,7 @@ class Frame:
         self._producer = producer
 
     def add(self, lane: Lane) -> bool:
-        """Take packets from a lane. Return False if none fits. An empty frame takes a packet of any size."""
+        """Add a lane's next packets, and return False if none fits. An empty frame accepts a packet of any size."""
         entries, self._room = lane.take(MAX_IN_FLIGHT - self.count, self._room, at_least_one=not self.count)
         if not entries:
             return False
@@ -55,7 +55,7 @@ class Bundle:
         self.prepared: dict[int, Pending] = {}  # the packets with options, by their index
 
     def pendings(self, window: Window) -> list[Pending]:
-        """Return a Pending for each packet. Those of a repository form a batch, so none is stored after a failure."""
+        """Return a Pending for each packet. A repository's packets form a batch, which stops at its first failure."""
         pendings: list[Pending] = []
         batches: dict[str, list[Pending]] = {}
         for at, (repo, data) in enumerate(zip(self.repos, self.packets, strict=True)):
@@ -68,14 +68,14 @@ class Bundle:
 
 
 class BundleFrame(Frame):
-    """A bundle's first try. It has numbered its packets, but their lanes get entries only at `expand`."""
+    """The frame for a bundle's first try. Its packets have positions, but only `expand` adds them to their lanes."""
 
     def __init__(self, producer: str, bundle: Bundle, lanes: list[Lane]) -> None:
-        """`lanes` has the lane of each packet. They must be idle, and have an epoch."""
+        """`lanes` lists the lane of each packet. Each lane must be idle and have an epoch."""
         super().__init__(producer)
         self.count, self.lanes = len(lanes), set(lanes)
         self.pendings: list[Pending] = []
-        self.stored = False  # at the first try, without `expand`
+        self.stored = False  # true if the first try stored all packets, so that `expand` is not needed
         self._bundle, self._lane_of = bundle, lanes
         chunks = self._chunks
         for lane, data in zip(lanes, bundle.packets, strict=True):
@@ -85,7 +85,7 @@ class BundleFrame(Frame):
             chunks += (_header(len(data) + len(position)), data, position)
 
     def expand(self, window: Window) -> None:
-        """Put the packets into their lanes and the window, as if `add` had taken them from there."""
+        """Add the packets to their lanes and to the window, in the same state as packets of an ordinary Frame."""
         if self.pendings or self.stored:
             return
         self.pendings = self._bundle.pendings(window)
@@ -119,6 +119,6 @@ def _position(producer: str, epoch: int, sequence: int) -> bytes:
 
 @functools.lru_cache(64)
 def _position_prefix(producer: str, epoch: int) -> bytes:
-    """Return a Position up to the value of its sequence."""
+    """Return the start of an encoded Position. The caller appends the value of the sequence."""
     name = producer.encode()
     return b"\x0a" + varint(len(name)) + name + b"\x10" + varint(epoch) + b"\x18"

@@ -3,7 +3,7 @@
 Asyncio records the running loop for each real thread. Other greenlets would see ours there, so Django would refuse
 their queries and `asyncio.run` would not start. The loop is therefore recorded only while its own greenlet runs.
 
-A real thread is no way out: the IO thread shares locks with its callers, and eventlet's do not work across threads.
+A real thread cannot be used, because the IO thread shares locks with callers, and eventlet's locks fail across threads.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ def run_loop(loop: asyncio.AbstractEventLoop, selector: selectors.BaseSelector) 
 
 
 class _Switcher:
-    """Exchanges asyncio's record at each switch to and from the greenlet that has created this object.
+    """Swaps asyncio's running loop and task whenever control enters or leaves the greenlet that created this object.
 
-    Most switches happen in `select`. A tracer catches the others, as at a lock or in a log handler. It is removed
+    Most switches happen in `select`. A greenlet tracer catches the others, such as at a lock. The tracer is removed
     during `select`, so that it does not slow the application's own switches.
     """
 
@@ -46,7 +46,7 @@ class _Switcher:
         try:
             return self._select(timeout)
         finally:
-            if self._pid != os.getpid():  # a greenlet survives a fork, and would go on with the parent's work
+            if self._pid != os.getpid():  # in a forked child, block for ever so as not to repeat the parent's work
                 threading.Event().wait()
             self._switch(inside=True)
             self._untrace = self._trace()

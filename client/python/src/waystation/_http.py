@@ -51,7 +51,7 @@ class ResponseParser:
         return self._state is _State.DONE
 
     def feed(self, data: bytes) -> list[memoryview]:
-        """Take the next bytes of the connection, and return the parts of the body in them."""
+        """Parse the next bytes of the connection, and return the parts of the body that they contain."""
         data, at, parts = self._rest + data, 0, []
         while at < len(data):
             if self._state is _State.DONE:
@@ -129,13 +129,13 @@ class EventParser:
         self._fields: dict[str, str] = {}
 
     def feed(self, data: bytes) -> list[tuple[str, str]]:
-        """Take the next bytes, and return the name and the data of each event that they complete."""
+        """Parse the next bytes, and return the name and data of each completed event."""
         *lines, self._rest = (self._rest + data).split(b"\n")
         events = []
         for line in lines:
             if text := line.removesuffix(b"\r").decode(errors="replace"):
                 name, _, value = text.partition(":")
-                self._fields[name] = value.removeprefix(" ")  # a node writes its data on one line
+                self._fields[name] = value.removeprefix(" ")  # a node never splits a field over several lines
                 continue
             fields, self._fields = self._fields, {}
             self.last_id = fields.get("id", self.last_id)

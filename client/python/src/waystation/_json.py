@@ -21,18 +21,18 @@ class Request(NamedTuple):
     """One call of a route. Arguments that are None are left out."""
 
     method: str
-    path: str  # with {} for each of the variables
+    path: str  # a template with one {} for each of the variables
     variables: tuple[str | int, ...]
     query: dict[str, Any]
     body: dict[str, Any] | None
-    shape: str  # of the query and the body
+    shape: str  # the name of the Shapes entry that describes the query and the body
     answer: str
     idempotent: bool
     lasts: bool
 
 
 def to_json(value: Any, kind: str, shapes: Shapes) -> Any:
-    """Convert an argument. Text is passed on, because the node also reads forms such as "7d"."""
+    """Convert an argument to JSON. Strings stay unchanged, because the node itself parses forms such as "7d"."""
     if isinstance(value, Mapping):
         return {k: to_json(v, _kind_of(k, kind, shapes), shapes) for k, v in value.items() if v is not None}
     if isinstance(value, list | tuple):

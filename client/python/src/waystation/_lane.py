@@ -5,8 +5,8 @@ gives each packet its position when it is first sent. The node accepts positions
 repeated one with the original receipt. So after any failure the lane can resend everything that has no receipt.
 
 A position is never reused for another packet. If a numbered packet ends without a receipt, no later number can be
-accepted, and the lane needs a new epoch, under which it numbers the remaining packets from 1. Before that, each packet
-that may have been stored is resent under its old number to find out. Otherwise it could be stored twice.
+accepted. The lane then needs a new epoch, and renumbers the remaining packets from 1. First, each packet with an
+unknown outcome is resent under its old number to learn the outcome. Otherwise that packet could be stored twice.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from ._errors import OutcomeUnknownError, UnavailableError, WaystationError
 
-# A node remembers the receipts of this many positions, so every resend finds its own.
+# A node remembers the receipts of this many positions. Within this limit, a resent packet gets its original receipt.
 MAX_IN_FLIGHT = 1024
 _MIN_IN_FLIGHT = 16
 
@@ -26,7 +26,7 @@ _PERMANENT = frozenset(
 
 
 class Refusal(NamedTuple):
-    """Any answer other than a receipt. `expected` is the position that the node expects, with the code GAP."""
+    """Any answer other than a receipt. If the code is GAP, `expected` is the position that the node expects next."""
 
     error: WaystationError
     expected: int = 0
@@ -40,9 +40,9 @@ class Entry:
 
     _data: bytes  # the encoded packet, without a position
     _sequence: int  # 0 until it is first sent in this epoch
-    _doubts: int  # the tries that may have stored it
-    _withdrawn: bool  # it leaves the lane as soon as it is known not to be stored
-    _batch: Sequence[Entry]  # no later packet of its batch may be stored if this one is refused
+    _doubts: int  # the number of tries that may have stored the packet
+    _withdrawn: bool  # if true, the packet leaves the lane once it is certain that no try has stored it
+    _batch: Sequence[Entry]  # the packet's batch; if the packet is refused, the later packets must not be stored
     _lane: Lane | None
 
     def _withdraw(self) -> None:
@@ -71,16 +71,16 @@ class Lane:
         self.fenced = False
         self.has_withdrawn = False
         self.limit = MAX_IN_FLIGHT
-        self.failures = 0  # answers in a row that called for a back-off
+        self.failures = 0  # the number of consecutive answers that required a back-off
         self.delay = 0.0  # the longest delay that the last answer asked for
         self.last_error: WaystationError | None = None
-        # These belong to the publisher and the router.
+        # The publisher and the router manage the following fields.
         self.busy = False
         self.leader = ""
         self.hash: tuple[int, int] | None = None
 
     def take(self, count: int, size: int, *, at_least_one: bool) -> tuple[list[Entry], int]:
-        """Return the next packets to send, within `count` packets and `size` bytes, and the rest of `size`."""
+        """Return the next packets to send, at most `count` packets and `size` bytes, and the unused byte count."""
         entries = [e for e in self.entries if e._doubts] if self.needs_epoch else self.entries
         last = (entries[0]._sequence or self.next) + MAX_IN_FLIGHT - 1
         taken: list[Entry] = []
@@ -98,7 +98,7 @@ class Lane:
         return taken, size
 
     def answer(self, sent: list[Entry], answers: Sequence[Any], refused: bool) -> list[Ended]:
-        """Process the answers to `take`. `refused` is False if none of them is a Refusal."""
+        """Process the node's answers for the packets from `take`. `refused` says whether any answer is a Refusal."""
         if not refused and not self.needs_epoch:
             del self.entries[: len(sent)]
             self.failures, self.delay, self.last_error = 0, 0.0, None
@@ -116,13 +116,13 @@ class Lane:
                 oldest = oldest or entry._sequence
                 self._keep(entry, answer, oldest, len(sent))
         self.failures = (0 if ended else self.failures) + bool(oldest)
-        if self.fenced:  # the node no longer answers for this epoch
+        if self.fenced:  # the node refuses this epoch, so a resend cannot resolve unknown outcomes
             gone = {entry for entry, _ in ended}
             ended += [(e, self.unanswered_error(e)) for e in self.entries if e._doubts and e not in gone]
         return self._remove(ended)
 
     def sweep(self) -> list[Ended]:
-        """Remove the withdrawn packets that are known not to be stored. Nothing may be in flight."""
+        """Remove withdrawn packets that were certainly not stored. Call this only while no request is in flight."""
         gone = [entry for entry in self.entries if entry._withdrawn and not entry._doubts]
         self.needs_epoch |= bool(self.repo) and any(entry._sequence for entry in gone)
         ended = self._remove([(entry, self.unanswered_error(entry)) for entry in gone])
@@ -139,7 +139,7 @@ class Lane:
             entry._sequence = 0
 
     def fail(self, error: WaystationError) -> list[Ended]:
-        """End all packets of a lane that awaits an epoch and cannot get one."""
+        """Fail all packets, because the lane cannot get the new epoch that it needs."""
         return self._remove([(entry, error) for entry in self.entries])
 
     def unanswered_error(self, entry: Entry) -> WaystationError:
@@ -165,7 +165,7 @@ class Lane:
         if code in ("GAP", "UNKNOWN_PRODUCER") and self.repo:
             expected = refusal.expected if code == "GAP" else 1
             entry._doubts = 0 if expected <= entry._sequence else entry._doubts - 1
-            # A node that expects a position which has its receipt has lost state, as in a restore.
+            # If the node expects a position that it has already confirmed, it has lost state, as after a restore.
             self.needs_epoch |= expected < oldest
             return
         self.last_error = refusal.error

@@ -1,8 +1,8 @@
-"""Which nodes are near, and which have fallen silent. Everything but `pick` runs on the IO thread.
+"""Tracks which nodes are near and which have stopped answering. Everything but `pick` runs on the IO thread.
 
-Nodes are probed with /readyz, and the shortest answer is a node's round trip. Behind a cut link, a connection hangs
+Nodes are probed with /readyz. The fastest probe gives a node's round trip. If a link breaks, a connection hangs
 without an error. So a node counts as silent when it answers neither its requests nor a probe for about a second, while
-another node does answer. Without that witness the fault may be the client's own, and there would be nowhere to go.
+another node, the witness, does answer. Without a witness, the fault may be in the client's own network.
 
 There are no probes while the client knows only one address, or makes no requests. internal/nearby has the same rules
 for the Go client.
@@ -21,15 +21,15 @@ from typing import Protocol
 from . import _runtime
 from ._errors import WaystationError
 
-# Silence is counted in ticks, so that a process that was stalled does not mistake its own pause for the node's.
+# A node's silence is measured by counting ticks, so that a pause of this process is not mistaken for a silent node.
 _TICK = 0.2
-_CHECK_INTERVAL = 2.0  # for a node in use
-_MAX_RETRY_INTERVAL = 5.0  # for a node that has failed
+_CHECK_INTERVAL = 2.0  # the longest time between probes of a node that is in use
+_MAX_RETRY_INTERVAL = 5.0  # the longest time between probes of a node that has failed
 _PROBE_TIMEOUT = 3.0
-_GRACE = 0.025  # once a node has answered, those that take longer than this are far or dead
-_MAX_MEASURING_TIME = 1.0  # the first requests wait at most this long for any answer
-_AVOID_TIME = 5.0  # a node that is cut off from its cluster needs this long before /readyz says so
-_FIRST_SAMPLES, _CERTAIN_SAMPLES = 3, 10  # a busy machine makes a node look far
+_GRACE = 0.025  # how long to wait for other nodes after the first answer; slower nodes are far or down
+_MAX_MEASURING_TIME = 1.0  # how long the first requests wait for any node to answer a probe
+_AVOID_TIME = 5.0  # how long a failed node is avoided; /readyz needs this long to report an isolated node
+_FIRST_SAMPLES, _CERTAIN_SAMPLES = 3, 10  # a node that seems far gets more probes, because it may only be busy
 _ASSUMED_ROUND_TRIP = 0.25
 _MARGIN = 0.005
 
@@ -42,18 +42,18 @@ class _State(enum.Enum):
 
 
 class Node:
-    """What is known about one address. Connections set `sent` and `heard`, and each tick resets them."""
+    """The state of the node at one address. Connections set `sent` and `heard`, and each tick resets both flags."""
 
     sent = heard = False
-    active = False  # requests have sent or received since the last probe began
+    active = False  # whether any request has sent or received data since the last probe began
     state = _State.UNKNOWN
-    round_trip = 0.0  # the shortest since the node was last down
+    round_trip = 0.0  # the shortest round trip since the node was last down
     samples = failures = 0
-    failed_at = -math.inf  # of a request
+    failed_at = -math.inf  # when a request to this node last failed
     probing = False
     probed_at = answered_at = waiting_since = -math.inf
-    waited = 0.0  # for the answer to a probe
-    should_leave = False  # a lasting stream should move: this node is certainly far, or is not ready
+    waited = 0.0  # seconds spent waiting for the answer to the current probe
+    should_leave = False  # whether long-lived streams should move, because this node is far or not ready
 
     def has_waited(self, seconds: float, round_trips: int) -> bool:
         return self.waited >= seconds + round_trips * (self.round_trip if self.samples else _ASSUMED_ROUND_TRIP)
@@ -63,7 +63,7 @@ class Node:
         return self.has_waited(2 * _TICK, 2)
 
     def on_tick(self, now: float, in_use: bool, limit: float) -> bool:
-        """Take note of the requests' activity, and return whether a probe is due. Above `limit`, a node is far."""
+        """Record recent traffic, and return whether a probe is due. A round trip above `limit` counts as far."""
         sent, heard, self.sent, self.heard = self.sent, self.heard, False, False
         self.active = self.active or sent or heard
         if heard:
@@ -81,13 +81,13 @@ class Node:
         if state is not _State.DOWN:
             self.samples = 1 if self.state is _State.DOWN else self.samples + 1
             self.round_trip = took if self.samples == 1 else min(self.round_trip, took)
-            self.answered_at = self.waiting_since  # a late answer to an earlier probe is no witness
+            self.answered_at = self.waiting_since  # not `now`, because a link may have broken since the probe began
         self.failures = 0 if state is _State.SERVING else self.failures + 1
         self.state, self.probing, self.probed_at, self.waited = state, False, now, 0.0
 
 
 class Prober(Protocol):
-    """The part of a transport that watching its nodes needs."""
+    """The part of a transport that is needed to probe its nodes."""
 
     closed: bool
 
@@ -117,7 +117,7 @@ class Nodes:
         return min(self._near()[0] or answering or self._addresses, key=lambda address: self[address].failed_at)
 
     def _near(self) -> tuple[list[str], float]:
-        """Return the near nodes that are in order, and the longest round trip that counts as near."""
+        """Return the near, healthy nodes, and the longest round trip that counts as near."""
         recently = monotonic() - _AVOID_TIME
         in_order = {
             address: node.round_trip
@@ -170,10 +170,10 @@ class Nodes:
                 self._find_witness(transport, address)
 
     def _find_witness(self, transport: Prober, address: str) -> None:
-        """Give a node up if another has answered meanwhile. The probes also show which of its neighbours are lost."""
+        """Mark a silent node as down if another node has answered meanwhile. Otherwise probe the other nodes."""
         node, others = self[address], [self[at] for at in self._addresses]
         witnessed = any(other.answered_at > node.waiting_since and not other.overdue for other in others)
-        if witnessed and node.has_waited(0.9, 4):  # TCP has had the time to send the probe three times
+        if witnessed and node.has_waited(0.9, 4):  # long enough for TCP to send the probe three times
             node.state = _State.DOWN
             transport.hang_up(address)
             return

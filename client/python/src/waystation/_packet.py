@@ -15,7 +15,7 @@ Content = bytes | bytearray | memoryview | str
 
 _MAX_CONTENT = 8 << 20
 _MAX_REPO = 512
-_MAX_OVERHEAD = 60 << 10  # a node allows 64 KiB beside the content, with the position
+_MAX_OVERHEAD = 60 << 10  # a node allows 64 KiB for all fields other than the content, including the position
 _MAX_DURATION = 315_576_000_000  # seconds, as in google.protobuf.Duration
 _COMPRESS_FROM = 1024
 _PRIORITIES = {"normal": 0, "high": 1, "low": 2}
@@ -80,7 +80,7 @@ def to_bytes(content: Content, field: str = "content") -> bytes:
 
 
 def build_packet(repo: str, content: Content, options: Mapping[str, Any], compression: str | None = None) -> Any:
-    """Return a CodePacket. The node checks the limits that it can be configured with."""
+    """Build a CodePacket. Configurable limits are checked by the node, not here."""
     data, encoding = content if type(content) is bytes else to_bytes(content), 0
     if compression and len(data) >= _COMPRESS_FROM and not options.get("id_by_content"):
         if len(data) > MAX_DECODED:
@@ -108,9 +108,9 @@ def build_packet(repo: str, content: Content, options: Mapping[str, Any], compre
 
 
 def encode_packet(repo: str, content: Content, options: Mapping[str, Any], compression: str | None) -> bytes:
-    """Return an encoded CodePacket, and refuse one for which a node would refuse the whole frame."""
+    """Return an encoded CodePacket. Raise an error if the packet would make a node refuse the whole frame."""
     if not options and not compression and type(content) is bytes and len(content) <= _MAX_CONTENT:
-        # Joining bytes takes a quarter of the time that a message object does.
+        # Encoding by hand is four times as fast as building a protobuf message.
         return _repo_field(repo) + _proto.varint(len(content)) + content
     _repo_field(repo)
     packet = build_packet(repo, content, options, compression)
@@ -122,7 +122,7 @@ def encode_packet(repo: str, content: Content, options: Mapping[str, Any], compr
 
 @functools.lru_cache(1 << 14)
 def _repo_field(repo: str) -> bytes:
-    """Check a name. Return its field, followed by the key of the field content."""
+    """Validate a repository name. Return its encoded field, followed by the protobuf tag of the content field."""
     if not isinstance(repo, str):
         raise InvalidArgumentError(f"is {type(repo).__name__}: pass a str", field="repo")
     name = to_bytes(repo, "repo")

@@ -28,8 +28,8 @@ def columns(name: str, *paths: str) -> Any:
     """Return a class that decodes a message of waystation.proto into one list for each path, such as "a.b".
 
     Reading a field of each element of a repeated message is slow in Python. Here the repeated message is declared as a
-    single one, so the parser merges its elements, and their fields are declared as repeated, so it collects them. An
-    element without the field, which includes a zero or empty value, adds nothing to the list.
+    singular message with repeated fields. The parser then merges all elements, and collects each field in a list. An
+    element adds nothing to the list if its field is absent, zero or empty.
     """
     field_type = descriptor_pb2.FieldDescriptorProto
     file = descriptor_pb2.FileDescriptorProto(name=name + ".columns", package="columns." + name, syntax="proto3")
@@ -62,7 +62,7 @@ WorkResponse = message("WorkResponse")
 
 @functools.lru_cache(1 << 14)
 def varint(n: int) -> bytes:
-    """Encode a number, for the few fields that are written by hand. The cache is several times faster than the loop."""
+    """Encode a number as a protobuf varint. Results are cached, because a lookup is several times faster."""
     encoded = bytearray()
     while n >= 0x80:
         encoded.append(n & 0x7F | 0x80)

@@ -60,14 +60,14 @@ class Publisher:
         self.window = Window(window, window_bytes, self._pump, self._exit)
         self._runtime = _runtime.current()
         self._transport, self._router, self._timeout = transport, Router(transport), timeout
-        # Only the cluster issues the epochs of a stable name. With a random name, each lane counts its own.
+        # The cluster issues the epochs of a stable producer name. With a random name, each lane raises its own epoch.
         self._stable, self._producer = bool(producer), producer or random_name()
-        self._epoch = 0 if producer else 1  # of new lanes
+        self._epoch = 0 if producer else 1  # the epoch with which new lanes start
         self._epoch_waiters: list[Lane] = []
         self._fenced = False
         self._lanes: dict[str, Lane] = {}
         self._evict_at = _MAX_IDLE_LANES
-        self._ready: defaultdict[str, deque[Lane]] = defaultdict(deque)  # by the leader's address, or "" for any node
+        self._ready: defaultdict[str, deque[Lane]] = defaultdict(deque)  # keyed by leader address; "" means any node
         self._in_flight: Counter[str] = Counter()
         self._stopped = False
 
@@ -116,7 +116,8 @@ class Publisher:
         self._take_new()
         known = self._lanes
         lanes = [known.get(repo) or self._lane_for(repo) for repo in bundle.repos]
-        if known is not self._lanes or any(lane.busy or lane.needs_epoch for lane in set(lanes)):  # or some are evicted
+        # `_lane_for` replaces `self._lanes` when it evicts lanes, and `lanes` may then contain evicted lanes.
+        if known is not self._lanes or any(lane.busy or lane.needs_epoch for lane in set(lanes)):
             return None
         return BundleFrame(self._producer, bundle, lanes)
 
@@ -147,7 +148,7 @@ class Publisher:
     def abandon(self, packets: Sequence[Pending]) -> None:
         """End packets that the caller no longer waits for.
 
-        A packet that may have been stored stays in its lane until that is known, because later positions depend on it.
+        A packet with an unknown outcome stays in its lane until the node answers, because later positions depend on it.
         """
         self._take_new()
         packets = [packet for packet in packets if not packet.done()]
@@ -169,7 +170,7 @@ class Publisher:
                 return
 
     def _exit(self) -> None:
-        """Send what is queued when the program ends, and report the rest. This runs on the exiting thread."""
+        """Send the queued packets at program exit, and report any unsent packets. Runs on the exiting thread."""
         interrupted = isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)
         try:
             try:
@@ -209,7 +210,7 @@ class Publisher:
                 self._schedule(lane)
 
     def _lane_for(self, repo: str) -> Lane:
-        repo = unicodedata.normalize("NFC", repo)  # all spellings of a name share its positions
+        repo = unicodedata.normalize("NFC", repo)  # all Unicode spellings of a name must share one lane
         if repo not in self._lanes:
             if len(self._lanes) >= self._evict_at and not self._stable:
                 # If an evicted repository is used again, it starts under a higher epoch.
@@ -230,13 +231,14 @@ class Publisher:
         self._pump()
 
     def _repair(self, lane: Lane) -> bool:
-        """Remove a lane's withdrawn packets, and find it an epoch if it needs one. Return whether it can send."""
+        """Remove a lane's withdrawn packets, and get a new epoch if needed. Return whether the lane can send."""
         self.window.finish(lane.sweep())
         if lane.entries and lane.awaits_epoch:
             if not self._stable or self._epoch > lane.epoch:
                 lane.set_epoch(max(self._epoch, lane.epoch + 1))
-            elif self._fenced or (lane.fenced and not self._epoch_waiters):  # else the higher epoch may be our own
-                self._fenced = True  # opening the name again would fence its new owner
+            # A fenced lane means that another process has the name, unless this client is requesting a new epoch.
+            elif self._fenced or (lane.fenced and not self._epoch_waiters):
+                self._fenced = True  # final, because a new epoch would fence the process that now has the name
                 message = f"another process opened the producer name {self._producer!r}: give each its own name"
                 self.window.finish(lane.fail(FencedError(message, field="position.producer")))
             else:
@@ -282,7 +284,7 @@ class Publisher:
             results = frame.by_part(results)
         results = list(results)
         errors = [result.error for result in results if isinstance(result, Refusal)] if refused else []
-        # A node that is cut off from the others answers like this, so the next try goes to another node.
+        # These errors may mean that the node is cut off from its cluster, so the next try uses another node.
         unreachable = any(isinstance(error, UnavailableError | OutcomeUnknownError) for error in errors)
         if unreachable:
             self._transport.failed(address)
@@ -339,5 +341,5 @@ def _cause(packets: list[Pending]) -> str:
 
 
 def report_unsent(unsent: UnsentError) -> None:
-    """Report to the user where raising is not possible. Logging may be shut down or not set up by then."""
+    """Report unsent packets when no exception can be raised. This must work even if logging is unavailable."""
     print(f"waystation: {unsent.message}", file=sys.stderr, flush=True)

@@ -17,8 +17,8 @@ from ._errors import NoResultError, OutcomeUnknownError, WaystationError, error_
 from ._http import EventParser
 from ._transport import Stream, Transport, path_of
 
-_MAX_WAIT = 20.0  # of one request
-_MAX_SILENCE = 25.0  # a quiet stream of events has a heartbeat every 15 s
+_MAX_WAIT = 20.0  # the longest time for which one request waits for a result
+_MAX_SILENCE = 25.0  # longer than the 15 s between the heartbeats of an idle event stream
 
 
 @dataclass(frozen=True)
@@ -53,7 +53,7 @@ class Result:
 class OutputEvent:
     """One step of a packet's live output.
 
-    "attempt" begins an attempt's output: discard what came before. "output" has the next `data`. "truncated" means
+    "attempt" starts a new attempt: discard the earlier output. "output" has the next `data`. "truncated" means
     that the attempt's output may lack its end. "outcome" is the last event, and has the `result`.
     """
 
@@ -84,7 +84,7 @@ def _result_from(answer: dict[str, Any]) -> Result:
 
 
 def selector(packet: int | str) -> str:
-    """Return the parameter `by`: a number is a sequence, and a text is an id."""
+    """Return the query parameter `by`, which says whether a packet is named by sequence (int) or by id (str)."""
     return "id" if isinstance(packet, str) else "sequence"
 
 
@@ -102,7 +102,7 @@ async def get_result(
         result = _result_from(await transport.call("GET", path, timeout=timeout, lasts=wait > 0))
         if not result.pending or time.monotonic() >= deadline:
             return result
-        repo, packet = result.repo, result.sequence  # an id may be forgotten once its packet is settled
+        repo, packet = result.repo, result.sequence  # ask by sequence, because a settled packet's id may expire
 
 
 async def call(transport: Transport, packet: Any, group: str, wait: float | None, timeout: float | None) -> Result:

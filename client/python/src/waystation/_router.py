@@ -27,7 +27,7 @@ class Router:
         self._next_request.clear()
 
     def merge(self, address: str, routes: Any) -> None:
-        """Take a node's Routes. The higher term wins, because a node that was paused reports former leaders."""
+        """Merge a node's Routes. The leader with the higher term wins, because a node may report outdated leaders."""
         self._next_request[address] = time.monotonic() + _ROUTES_INTERVAL
         self._transport.discovery.learn_routes(address, routes)
         if (routes.cluster_id, routes.hash_seed, len(routes.partitions)) != (
@@ -43,7 +43,7 @@ class Router:
     def leader_of(self, lane: Lane) -> str:
         """Return the address of the lane's leader, or "" to use any node."""
         address = lane.leader
-        # Finding the partition of an unordered packet would take longer in Python than forwarding takes in the node.
+        # Unordered packets go to any node, because hashing each name in Python is slower than forwarding by the node.
         if not address and lane.repo and len(self._addresses) > 1 and self._leaders:
             if lane.hash is None or lane.hash[0] != self._seed:
                 lane.hash = (self._seed, xxhash64(lane.repo.encode(), self._seed))

@@ -4,7 +4,7 @@ The thread runs a private event loop. Plain callers block on its futures, and as
 loop. So each protocol is written once, no socket belongs to a caller's loop, and a blocked caller delays no IO.
 
 A child of `fork` inherits the loop's objects but not its thread. The child closes its copies of the sockets, never
-touches the rest again, and starts a runtime of its own. State that is bound to the loop stands in a `PerProcess`.
+uses the other objects, and starts its own runtime. State that is bound to the loop is kept in a `PerProcess`.
 """
 
 from __future__ import annotations
@@ -40,16 +40,16 @@ class Runtime:
         self.sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
         self.exit_hooks: list[Callable[[], None]] = []
         self._tasks: set[asyncio.Task[Any]] = set()
-        # An epoll set would be shared with a child of fork, which could then unregister the parent's sockets.
+        # Avoid epoll: a forked child would share the epoll set, and could unregister the parent's sockets.
         selector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
         self.loop = asyncio.SelectorEventLoop(selector)
         self.thread = threading.Thread(target=run_loop, args=(self.loop, selector), name="waystation-io", daemon=True)
         self.thread.start()
-        if util := sys.modules.get("multiprocessing.util"):  # its children end without running atexit
+        if util := sys.modules.get("multiprocessing.util"):  # children of multiprocessing exit without running atexit
             util.Finalize(None, self._exit, exitpriority=100)
 
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
-        """Start a task from the IO thread, and keep it from being collected."""
+        """Start a task from the IO thread, and keep a reference so that the task is not garbage-collected."""
         task = self.loop.create_task(coroutine)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -62,7 +62,7 @@ class Runtime:
 
 _current: Runtime | None = None
 _starting = threading.Lock()
-# The objects of a parent process. Their finalizers must not run, because they would use the parent's loop.
+# Keeps objects inherited from the parent process alive, because their finalizers would use the parent's loop.
 _inherited: list[object] = []
 
 
@@ -82,19 +82,19 @@ def _after_fork() -> None:
     parent, _current, _starting = _current, None, threading.Lock()
     if parent is not None:
         _inherited.append(parent)
-        for inherited in list(parent.sockets):  # or a node would not notice the parent's end
+        for inherited in list(parent.sockets):  # open copies would keep the parent's connections alive after it exits
             with contextlib.suppress(OSError):
                 inherited.close()
 
 
-# Registered at the import, so that it runs after the application's own handlers, which may publish.
+# atexit runs hooks in reverse order, so this early hook runs after the application's hooks, which may publish.
 atexit.register(lambda: _current._exit() if _current else None)
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_after_fork)
 
 
 class PerProcess(Generic[T]):
-    """A value that each process makes for itself at its first use."""
+    """A value that is created separately in each process, on first use."""
 
     def __init__(self, make: Callable[[], T]) -> None:
         self._make = make
@@ -131,7 +131,7 @@ def submit(coroutine: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
 class Job(Generic[T]):
     """A coroutine on the IO thread, for a caller that Ctrl-C may interrupt at any point.
 
-    A concurrent Future is not safe for that: its lock can stay taken, and would then block the IO thread for ever.
+    A concurrent.futures.Future is unsafe here: Ctrl-C can leave its lock held, which would block the IO thread.
     """
 
     _task: asyncio.Task[T]
@@ -165,7 +165,7 @@ class Job(Generic[T]):
 
 
 def acquire(lock: threading.Lock, timeout: float | None) -> bool:
-    """Wait for a lock in steps. Python handles a signal that arrives just before a wait only after that wait."""
+    """Acquire a lock with repeated short waits, because a signal that arrives just before a wait is handled late."""
     deadline = math.inf if timeout is None else time.monotonic() + timeout
     while not lock.acquire(timeout=min(max(deadline - time.monotonic(), 0), _SIGNAL_INTERVAL)):
         if time.monotonic() >= deadline:

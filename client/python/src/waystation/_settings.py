@@ -1,4 +1,4 @@
-"""Addresses, key, TLS and namespace, from arguments or else from the command line's variables."""
+"""The settings for addresses, key, TLS and namespace. They come from arguments or from environment variables."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ class Settings:
         if self._key_file and time.monotonic() - self._key_read_at > _KEY_REREAD_INTERVAL:
             self._key_read_at = time.monotonic()
             if os.path.isfile(self._key_file):  # a pipe can be read only once
-                with contextlib.suppress(InvalidArgumentError):  # the file is being replaced
+                with contextlib.suppress(InvalidArgumentError):  # keep the old key while the file is being replaced
                     self._key = _read_key(self._key_file)
         headers = {"Authorization": "Bearer " + self._key} if self._key else {}
         if self.namespace:
@@ -85,13 +85,13 @@ class Settings:
         return headers
 
     def tls_files(self) -> TLS | None:
-        """Return the files behind `tls_for`, or None if the application has given its own context."""
+        """Return the TLS files that `tls_for` uses, or None if the application has passed its own SSL context."""
         if isinstance(self._tls, ssl.SSLContext):
             return None
         return self._tls if isinstance(self._tls, TLS) else TLS()
 
     def tls_for(self, address: str) -> ssl.SSLContext | None:
-        """Return the context for a connection, or None. A key leaves the machine in the clear only with tls=False."""
+        """Return a connection's TLS context, or None. A key is sent to other hosts over TLS, unless tls=False."""
         if isinstance(self._tls, ssl.SSLContext):
             return self._tls
         if self._tls is False or (self._tls is None and (not self._key or is_loopback(address))):
@@ -102,7 +102,7 @@ class Settings:
             if self._context is None or version != self._context_version:
                 self._context, self._context_version = _load_tls(files), version
         except OSError as error:
-            if self._context is None:  # otherwise the files are being replaced
+            if self._context is None:  # an existing context stays in use, because the files may be in mid-update
                 raise InvalidArgumentError(f"load {files}: {error}", field="tls") from None
         return self._context
 
@@ -133,7 +133,7 @@ def _parse_addresses(given: str | Sequence[str]) -> tuple[list[str], bool]:
         match = _ADDRESS.fullmatch(text.strip())
         port = match and (match[3] or (443 if match[1] == "https" else _DEFAULT_PORT))
         if not match or not is_address(f"{match[2]}:{port}"):
-            shown = text.rpartition("@")[2]  # what precedes an @ may be a key
+            shown = text.rpartition("@")[2]  # hide the text before an @, because it may be a key
             raise InvalidArgumentError(f"{shown!r} is not valid: write host:port, as 127.0.0.1:7401", field="address")
         addresses.append(f"{match[2]}:{port}")
         https |= match[1] == "https"
@@ -141,7 +141,7 @@ def _parse_addresses(given: str | Sequence[str]) -> tuple[list[str], bool]:
 
 
 def _check_key(key: str) -> str:
-    """Keep a header from being forged. The node explains what else is wrong with a key."""
+    """Reject a key that could inject an HTTP header. All other checks of the key are left to the node."""
     if not re.fullmatch(r"[!-~]+", key.strip()):
         raise InvalidArgumentError("this is not a key: give the secret that `key create` printed", field="key")
     return key.strip()

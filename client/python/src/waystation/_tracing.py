@@ -23,8 +23,8 @@ from ._work.packet import Packet
 
 _ID = "messaging.message.id"
 _SEQUENCE = "messaging.waystation.sequence"
-_FLUSH_TIMEOUT_MS = 3000  # a handler's process is killed 5 s after it was asked to exit
-_W3C = TraceContextTextMapPropagator()  # the application's global propagator may write another format
+_FLUSH_TIMEOUT_MS = 3000  # shorter than the 5 s that a handler's process gets to exit before it is killed
+_W3C = TraceContextTextMapPropagator()  # used instead of the global propagator, which may write another format
 
 
 class Tracing:
@@ -37,7 +37,7 @@ class Tracing:
         self.tracer = trace.get_tracer("waystation", tracer_provider=self._provider)
 
     def __reduce__(self) -> tuple[type[Tracing], tuple[bool]]:
-        return Tracing, (True,)  # a provider cannot be pickled, so a spawned process uses its own global one
+        return Tracing, (True,)  # a provider cannot be pickled, so a spawned process uses its global provider
 
     def send(self, repo: str, content: bytes, options: Mapping[str, Any]) -> Send:
         return Send(self.tracer, repo, content, options)
@@ -52,11 +52,11 @@ class Tracing:
 
 
 class Send:
-    """The span of one packet's publishing, which starts on the caller's thread. Send the packet with `options`."""
+    """The span for publishing one packet. It starts on the caller's thread. The packet must be sent with `options`."""
 
     def __init__(self, tracer: trace.Tracer, repo: str, content: bytes, options: Mapping[str, Any]) -> None:
         attributes = _attributes("send", repo) | _packet_attributes(options.get("id"), options.get("kind"), content)
-        if own := options.get("traceparent"):  # it stays, so this span is not the packet's origin
+        if own := options.get("traceparent"):  # the packet keeps the user's traceparent, and the span links to it
             origin = _extract(own)
             parent = None if trace.get_current_span().get_span_context().is_valid else origin
             self._span = tracer.start_span("send", parent, SpanKind.CLIENT, attributes, _links(origin))
@@ -66,13 +66,13 @@ class Send:
             self.options = {**options, "traceparent": _traceparent_of(self._span)}
 
     def pending(self, window: Window, repo: str, id: str, data: bytes, unordered: bool) -> Pending:
-        """Return the packet's Pending, whose outcome ends the span."""
+        """Return a Pending for the packet. The span ends when the packet is stored or fails."""
         packet = _TracedPending(window, repo, id, data, unordered)
         packet._callbacks = (self._finished,)
         return packet
 
     async def call(self, result: Awaitable[Result]) -> Result:
-        """End the span with a call. Its answer is also its receipt, and a dead letter has been sent successfully."""
+        """Await a call's result and end the span. NoResultError counts as success, because the packet was stored."""
         try:
             done = await result
         except NoResultError as error:
@@ -116,7 +116,7 @@ class WorkerTracing:
 
     @contextlib.contextmanager
     def process(self, packets: list[Packet]) -> Iterator[Verdicts]:
-        """Make a handler call's span current. The block adds the call's verdicts to the list that it gets."""
+        """Run a `with` block in a handler call's span. The block must add the call's verdicts to the yielded list."""
         span = self._start(packets)
         own = _traceparent_of(span) if len(packets) == 1 else None
         for packet in packets:
@@ -160,12 +160,12 @@ def _present(attributes: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _extract(traceparent: object) -> Context:
-    """Return a context with only the span of a traceparent. It is empty if that is invalid."""
+    """Return a context that contains only a traceparent's span, or an empty context if the traceparent is invalid."""
     return _W3C.extract({"traceparent": str(traceparent)}, Context())
 
 
 def _links(context: Context | None, attributes: Mapping[str, Any] | None = None) -> list[Link]:
-    """Return the link to a context's span, if it has one. None is the current context."""
+    """Return a link to the context's span, if there is a span. Passing None selects the current context."""
     target = trace.get_current_span(context).get_span_context()
     return [Link(target, attributes)] if target.is_valid else []
 
@@ -178,4 +178,4 @@ def _traceparent_of(span: Span) -> str | None:
 
 def _mark_failed(span: Span, type: str, text: str) -> None:
     span.set_attribute("error.type", type)
-    span.set_status(StatusCode.ERROR, text.partition("\n")[0])  # a traceback may follow
+    span.set_status(StatusCode.ERROR, text.partition("\n")[0])  # keep only the first line, to omit any traceback

@@ -31,12 +31,12 @@ from ._http import request_head
 from ._nodes import Node, Nodes
 from ._settings import Settings
 
-_MAX_IDLE_CONNECTIONS = 16  # for each node
-_MAX_IDLE_TIME = 30.0  # nodes close a connection after two minutes, and proxies often after one
+_MAX_IDLE_CONNECTIONS = 16  # the limit applies to each node separately
+_MAX_IDLE_TIME = 30.0  # nodes close an idle connection after two minutes, and proxies often after one minute
 _MAX_BODY = 256 << 20
 _MIN_TRY_TIME = 0.5
 _PROBE_INTERVAL = 1.0
-_PROBE_TIMEOUT = 20.0  # `Nodes` is much faster if another node answers
+_PROBE_TIMEOUT = 20.0  # a last resort: while other nodes answer, `Nodes` detects a silent node much sooner
 _SILENT = "it has stopped answering, while other nodes answer"
 
 
@@ -55,7 +55,7 @@ class Stream:
     def __init__(self, transport: Transport, connection: Connection) -> None:
         self.address = connection.address
         self.status = connection.response.status
-        self.headers = connection.response.headers  # names in lower case
+        self.headers = connection.response.headers  # header names are in lower case
         self._transport = transport
         self._connection: Connection | None = connection
 
@@ -88,7 +88,7 @@ class Transport:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        self.addresses = list(settings.addresses)  # the given ones, and then those that were discovered
+        self.addresses = list(settings.addresses)  # the configured addresses, followed by the discovered addresses
         self.closed = False
         self.nodes = Nodes(self.addresses)
         self._connecting: dict[asyncio.Timeout, str] = {}
@@ -99,12 +99,12 @@ class Transport:
         weakref.finalize(self, _close_forgotten, _runtime.current(), self._idle).atexit = False
 
     async def pick(self) -> str:
-        """Return the address of a near node. The first call waits for the round trips."""
+        """Return the address of a near node. The first call waits until the round trips are measured."""
         await self.nodes.measure(self)
         return self.nodes.pick()
 
     def failed(self, address: str) -> None:
-        """Make `pick` prefer the other addresses. Failures of connections are recorded without this call."""
+        """Make `pick` avoid an address. Connection failures are recorded automatically, and do not need this call."""
         self.nodes[address].failed_at = time.monotonic()
         self.discovery.doubt(address)
 
@@ -166,8 +166,8 @@ class Transport:
     ) -> Any:
         """Make a JSON request on any node, and retry it for up to `timeout` seconds.
 
-        A request that is not idempotent is not repeated once it may have taken effect. If the request `lasts`, the
-        node may take any time for it, and the timeout counts from the first failure.
+        A request that is not idempotent is not repeated once it may have taken effect. If `lasts` is true, the
+        node may take unlimited time to answer, and the timeout counts from the first failure.
         """
         deadline = None if timeout is None or lasts else time.monotonic() + timeout
         worst: WaystationError | None = None
@@ -217,7 +217,7 @@ class Transport:
                 limit.reschedule(0)
 
     async def probe(self, address: str, timeout: float) -> tuple[int, float]:
-        """Return the status of a node's /readyz, and the seconds that it took without connecting."""
+        """Return the status of a node's /readyz, and the response time in seconds, excluding the time to connect."""
         connection = self._take_idle(address) or await self._connect(address)
         began = time.monotonic()
         self._start(connection, None, request_head("GET", "/readyz", {"Host": address}), b"")
@@ -304,14 +304,14 @@ class Transport:
             del self._awaited[address]
 
     async def ask(self, address: str, method: str, path: str, headers: Mapping[str, str], timeout: float) -> bytes:
-        """Return the body of an answer with any status. A failure does not count against the node."""
+        """Return the response body, whatever the status. A failure does not mark the node as failed."""
         return await Stream(self, await self._send(address, method, path, b"", headers)).read_all(timeout)
 
     async def _is_alive(self, address: str) -> bool:
         try:
             await self.ask(address, "GET", "/healthz", {}, _PROBE_TIMEOUT)
         except WaystationError as error:
-            return "connection refused" in error.message  # a stopping node still answers the requests that it has
+            return "connection refused" in error.message  # a stopping node refuses connections but finishes requests
         return True
 
 

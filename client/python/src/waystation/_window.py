@@ -1,4 +1,4 @@
-"""The packets between their publish call and their outcome. This is where callers' threads meet the IO thread."""
+"""Tracks packets from their publish call until their outcome, and passes them from callers to the IO thread."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _log = logging.getLogger("waystation")
 
 _MAX_FAILURES = 10_000
 
-Admission = asyncio.Future[None]  # of the IO thread's loop
+Admission = asyncio.Future[None]  # this future belongs to the IO thread's loop
 Failure = tuple[str, str, WaystationError]  # a packet's repository, id and error
 
 
@@ -37,13 +37,13 @@ class Pending(Entry):
     """
 
     __slots__ = ("_callbacks", "_outcome", "_seen", "_unordered", "_window", "id", "repo")
-    _traced = False  # the first callback ends the packet's span
+    _traced = False  # if true, the first callback ends the packet's tracing span
 
     def __init__(self, window: Window, repo: str, id: str, data: bytes, unordered: bool) -> None:
         self.repo, self.id = repo, id
         self._window, self._data, self._unordered = window, data, unordered
         self._sequence = self._doubts = 0
-        self._withdrawn = self._seen = False  # seen: the program knows of its failure, if it has one
+        self._withdrawn = self._seen = False  # _seen: the program knows the outcome, so `flush` need not report it
         self._batch, self._lane = (), None
         self._outcome: Any = None  # the node's PublishResult, or a WaystationError
         self._callbacks: tuple[Callable[[Pending], object], ...] = ()
@@ -52,12 +52,12 @@ class Pending(Entry):
         return self._outcome is not None
 
     def result(self, timeout: float | None = None) -> Receipt:
-        """Block until the packet has its receipt, or raise its error. After a TimeoutError it is still being sent."""
+        """Block until the packet has its receipt, or raise its error. A TimeoutError does not stop the sending."""
         if error := self.exception(timeout):
             raise error
         r, repo = self._outcome.receipt, self.repo
         id = r.packet_id or self.id
-        if self._unordered and not re.search(r".~unordered-[0-9a-f]{32}\Z", repo):  # a long name is kept
+        if self._unordered and not re.search(r".~unordered-[0-9a-f]{32}\Z", repo):  # do not add a second suffix
             repo = f"{unicodedata.normalize('NFC', repo)}~unordered-{hashlib.sha256(id.encode()).hexdigest()[:32]}"
         return Receipt(repo, id, r.sequence, r.duplicate, r.content_differs, r.dead_group, r.dead_sequence, r.withdrawn)
 
@@ -66,7 +66,7 @@ class Pending(Entry):
         if self._outcome is None and not self._wait(timeout):
             raise TimeoutError(f"no receipt for a packet of {self.repo} within {timeout} s")
         self._seen = True
-        # Packets share an error, and raising it would add to the traceback that all of them have.
+        # Return a copy, because several packets share one error, and raising an error changes its traceback.
         return copy.copy(self._outcome) if isinstance(self._outcome, WaystationError) else None
 
     def add_done_callback(self, callback: Callable[[Pending], object]) -> None:
@@ -140,15 +140,15 @@ def unsent_error(failures: list[Failure], count: int) -> UnsentError:
 
 
 class Window:
-    """Bounds the unfinished packets by count and by bytes, and admits the others in the order of their calls.
+    """Limits the number and total size of unfinished packets. Further packets wait, and are admitted in call order.
 
-    `admit` may be called from any thread, and the other methods only from the IO thread. `wake` is called there when
-    `take` has packets, and `on_exit` when the program ends while there is something to send or to report.
+    Any thread may call `admit`. The other methods and the `wake` callback run on the IO thread. `wake` signals that
+    `take` has packets. `on_exit` is called if the program exits with unsent packets or unreported failures.
     """
 
     def __init__(self, packets: int, size: int, wake: Callable[[], None], on_exit: Callable[[], None]) -> None:
         self.runtime = _runtime.current()
-        self.lock = threading.RLock()  # a signal handler may publish
+        self.lock = threading.RLock()  # reentrant, because a signal handler may publish
         self.closed = False
         self.max_packets, self.max_size = packets, size
         self._wake, self._on_exit, self._hooked = wake, on_exit, False
@@ -160,7 +160,7 @@ class Window:
         self._failed_beyond = 0
 
     def admit(self, packet: Pending) -> Admission | None:
-        """Queue a packet. If the window is full, return a future that is done once the packet is inside or ended."""
+        """Queue a packet. If the window is full, return a future that resolves when the packet is admitted or ends."""
         with self.lock:
             if self.closed:
                 raise ClosedError("the client is closed")
@@ -170,7 +170,7 @@ class Window:
         return None
 
     def adopt(self, packets: list[Pending]) -> None:
-        """Count packets that are in their lanes already, even beyond the limits."""
+        """Add packets that are already in their lanes to the window, even if they exceed its limits."""
         with self.lock:
             self._inside.update(dict.fromkeys(packets))
             self._size += sum(len(packet._data) for packet in packets)
@@ -188,7 +188,7 @@ class Window:
         return packet in self._outside
 
     def finish(self, ended: list[Ended], *, release: bool = True) -> None:
-        """Give packets their outcome unless they have one. With `release`, they also leave the window."""
+        """Set the outcome of each unfinished packet. If `release` is true, also remove the packets from the window."""
         admitted = []
         with self.lock:
             for packet, outcome in ended:
@@ -213,7 +213,7 @@ class Window:
         self._unhook_if_idle()
 
     def take_failures(self) -> UnsentError | None:
-        """Return an error for the failures that the program has not seen, once."""
+        """Return an error for the failures that the program has not seen. Each failure is reported only once."""
         failures = [(p.repo, p.id, p._outcome) for p in self._failed if not p._seen]
         count, self._failed, self._failed_beyond = len(failures) + self._failed_beyond, [], 0
         self._unhook_if_idle()
@@ -223,7 +223,7 @@ class Window:
         size = self._size + len(packet._data)
         if self._inside and (len(self._inside) >= self.max_packets or size > self.max_size):
             return False
-        # The loop is woken first, so that Ctrl-C between two of these lines cannot leave packets that nobody takes.
+        # Wake the loop before adding the packet. In the other order, Ctrl-C in between would leave the packet unsent.
         if not self._new:
             self.runtime.loop.call_soon_threadsafe(self._wake)
         if not self._hooked:
@@ -235,7 +235,7 @@ class Window:
 
     def _note_failure(self, packet: Pending) -> None:
         awaited = len(packet._callbacks) > packet._traced
-        if not self._failed and not awaited and not packet._withdrawn:  # a server may never flush
+        if not self._failed and not awaited and not packet._withdrawn:  # warn, as the program may never call `flush`
             _log.warning("a packet of %s has failed; flush() reports all failures: %s", packet.repo, packet._outcome)
         if len(self._failed) >= _MAX_FAILURES and self._failed[0]._seen:
             self._failed = [p for p in self._failed if not p._seen]
@@ -245,7 +245,7 @@ class Window:
             self._failed_beyond += 1
 
     def _unhook_if_idle(self) -> None:
-        """Let an idle client be collected."""
+        """Remove the exit hook of an idle client, so that the client can be garbage-collected."""
         with self.lock:
             if self._hooked and not self._inside and not self._failed:
                 self._hooked = False

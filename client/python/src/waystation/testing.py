@@ -118,14 +118,14 @@ class TemporaryNode:
     def _is_ready(self) -> bool:
         try:
             endpoints = json.loads((self.data_dir / "endpoints.json").read_text())
-            if endpoints["pid"] != self.pid:  # left by a node that was killed
+            if endpoints["pid"] != self.pid:  # the file is from an earlier process that was killed
                 return False
             self._addresses = endpoints["addresses"]
             self.address, self.grpc_address = self._addresses["http"], self._addresses["grpc"]
             direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
             direct.open(f"http://{self.address}/readyz", timeout=5).close()
         except OSError as error:
-            return getattr(error, "code", 503) != 503  # a port with TLS refuses the question
+            return getattr(error, "code", 503) != 503  # any other status means ready, as a TLS port refuses plain HTTP
         return True
 
 

@@ -61,7 +61,7 @@ def make_app(url, **settings):
 
 
 def note(label, gate=None, seconds=0):
-    """Write to the journal at the start and at the end. In between, wait for the file `gate`."""
+    """Write a start line to the journal, wait until the file `gate` exists, and write an end line."""
     _write(f"start {label}")
     time.sleep(seconds)
     while gate and not os.path.exists(gate):

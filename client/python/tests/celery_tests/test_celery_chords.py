@@ -1,4 +1,4 @@
-"""Chords that outlast what the node stores for them."""
+"""Tests of chords whose stored data expires or is deleted before they finish."""
 
 import pytest
 from celery import chord, group, states

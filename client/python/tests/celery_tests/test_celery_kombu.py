@@ -110,7 +110,7 @@ def test_a_key_without_admin_sends_and_is_told_which_group_it_needs(tmp_path):
             Connection(f"waystation://:{key[:-4]}@{node.address}").ensure_connection()
         with Connection(f"waystation://:{key}@{node.address}") as connection:
             send(connection, "mail", "early")
-            assert key not in str({**connection.info(), "password": None})  # as `celery inspect stats` shows it
+            assert key not in str({**connection.info(), "password": None})  # `celery inspect stats` prints this data
             with connection.clone() as clone:
                 assert key in clone.connect().client.as_uri(include_password=True)
             with pytest.raises(
@@ -289,7 +289,7 @@ def test_a_burst_is_delivered_once_and_its_acknowledgements_outlast_the_connecti
             drain(connection, 1)
             got[-1].ack()
             if n < 250:
-                time.sleep(0.001)  # so that the burst lasts until the transport batches
+                time.sleep(0.001)  # slow down, so that the transport has time to start batching
     assert sorted(message.payload for message in got) == list(range(300))
     with Connection(url) as connection:
         assert Queue("q")(connection).get() is None

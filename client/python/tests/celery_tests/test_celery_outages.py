@@ -53,7 +53,7 @@ def test_running_tasks_wait_for_the_cluster(team, nodes, tmp_path):
 
 
 def test_a_producer_that_has_given_up_sends_again(team, nodes):
-    """Beat keeps one producer for its whole life."""
+    """This matters for Celery beat, which never replaces its producer."""
     with Connection(team.url, connect_timeout=0.5) as connection:
         producer = connection.Producer()
 
@@ -82,7 +82,7 @@ def silent(nodes, team):
 
 
 def test_callers_keep_to_their_own_timeouts(team, nodes):
-    """Each call has one short timeout. If it kept to the other, the test would not end."""
+    """Each call has a short timeout and a one-hour timeout. The test hangs if a call uses the long timeout."""
     patient = functools.partial(make_app, team.url, broker_connection_timeout=3600)
     calls = [
         (patient(), {"timeout": 0.5}),
@@ -137,6 +137,6 @@ def test_beat_chains_and_chords_outlast_an_outage_of_two_minutes(nodes, tmp_path
             each.check()
         assert [result.get(WAIT) for result in chains] == [2] * 4
         eventually(lambda: len(main.journal("end beat")) > beats + 20)
-        assert "Message Error" not in main.log()  # beat has dropped no task
+        assert "Message Error" not in main.log()  # Celery beat logs this text when it drops a task
         for pool, site in sites.items():
             assert site.app.control.ping([f"{pool}@test"], timeout=WAIT)

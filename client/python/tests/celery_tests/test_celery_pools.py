@@ -1,4 +1,4 @@
-"""Celery with the programs around it: every pool, Django and Flower."""
+"""Tests of Celery with each worker pool, with Django and with Flower."""
 
 import contextlib
 import http.client
@@ -87,7 +87,7 @@ def test_flower_shows_the_lengths_of_queues(team, tmp_path):
             contextlib.suppress(ConnectionError),
             contextlib.closing(http.client.HTTPConnection("127.0.0.1", port)) as c,
         ):
-            c.request("GET", path, headers={"Authorization": "Basic YTpi"})  # a:b
+            c.request("GET", path, headers={"Authorization": "Basic YTpi"})  # user "a", password "b"
             answer = c.getresponse()
             assert answer.status == 200
             return answer.read().decode()

@@ -1,4 +1,4 @@
-"""What an application does, against one prefork worker."""
+"""Tests of the Celery features that applications use, with one prefork worker."""
 
 import threading
 import time
@@ -110,7 +110,7 @@ def test_a_failed_part_fails_the_chord(site):
 
 
 def test_routing_by_topic_and_broadcast(site):
-    # This sender knows nothing of the queue `europe`: the worker has bound it.
+    # This sender does not declare the queue `europe`, so routing must use the binding that the worker has stored.
     with site.app.connection_for_write() as connection:
         for key in ("us.ny", "eu.de.berlin"):
             route = {"exchange": "orders", "routing_key": key, "declare": [], "connection": connection}
@@ -163,7 +163,7 @@ def test_events_reach_a_monitor(site):
             connection, {"task-succeeded": lambda event: succeeded.append(event["uuid"])}
         )
         events = receiver.itercapture(timeout=WAIT)
-        next(events)  # a heartbeat: the receiver listens on a connection of its own, which only now exists
+        next(events)  # wait for a heartbeat event, which proves that the receiver is connected
         result = site.task("add", 1, 2).delay()
         for _ in events:
             if result.id in succeeded:

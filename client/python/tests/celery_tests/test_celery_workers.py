@@ -1,4 +1,4 @@
-"""Workers that stop, die, or outlast their leases, and nodes that do."""
+"""Tests in which workers or nodes stop or crash, or tasks run longer than their leases."""
 
 import pytest
 from celery import chord
@@ -43,7 +43,7 @@ def test_a_task_outlasts_its_lease_and_a_restart_of_the_node_but_not_its_worker(
 
 @pytest.mark.timeout(300)
 def test_three_nodes_lose_no_task_when_a_node_and_a_worker_are_killed(team, nodes, tmp_path):
-    team.http.reverse()  # the node that is killed comes first
+    team.http.reverse()  # put the node that will be killed first in the address list
     with Site(team.url, tmp_path, lease=5) as site:
         workers = [site.worker(name) for name in ("first", "second")]
         header = [site.task("note_late", f"part {n}", seconds=0.5) for n in range(20)]
@@ -56,7 +56,7 @@ def test_three_nodes_lose_no_task_when_a_node_and_a_worker_are_killed(team, node
             if n == 200:
                 nodes.kill_last()
             if n == 400:
-                # More than one worker can prefetch, so the first is sure to die in the midst of one.
+                # Send more blocking tasks than a worker can prefetch, so that the first worker dies during a task.
                 results += [site.task("note_late", f"held {k}", str(gate)).delay() for k in range(10)]
                 inspect = site.app.control.inspect(["first@test"], timeout=WAIT)
                 eventually(lambda inspect=inspect: "held" in str(inspect.active()))

@@ -18,14 +18,14 @@ def no_settings_from_outside(monkeypatch):
 
 @pytest.fixture(scope="module")
 def node():
-    """A plain node, for the tests that are about one."""
+    """A single node without keys or TLS."""
     with TemporaryNode() as node:
         yield node
 
 
 @pytest.fixture
 def team(team):
-    """Its group "keep" holds on to all packets."""
+    """A namespace with the group "keep", which has no workers, so that all packets stay stored."""
     team.request("POST", "/v1/groups", {"name": "keep"})
     return team
 
@@ -76,7 +76,7 @@ def eventually():
 
 
 class JSONWorker:
-    """Works with the JSON routes, so these tests do not depend on the package's worker."""
+    """A worker that uses the JSON routes directly, so that these tests do not depend on the package's worker."""
 
     def __init__(self, team, group):
         self._team, self._group = team, group

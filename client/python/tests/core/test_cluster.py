@@ -30,7 +30,7 @@ def test_a_client_with_one_address_survives_a_paused_and_a_killed_node(nodes, st
                 relay.publish_nowait(repo, b"%d" % n)
 
     with nodes[0].client(timeout=50) as relay:
-        eventually(lambda: relay.admin.describe_cluster()["update"]["safe"])  # a new cluster is not yet replicated
+        eventually(lambda: relay.admin.describe_cluster()["update"]["safe"])  # wait until the cluster is replicated
         relay.admin.create_group("keep")
         relay.publish("first", b"")
         eventually(lambda: len(relay._transport.addresses) == 3)

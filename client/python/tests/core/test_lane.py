@@ -1,4 +1,4 @@
-"""A lane against a model of a node that refuses, forgets to answer and loses requests at random."""
+"""Tests a lane against a simulated node that randomly refuses packets and loses requests or answers."""
 
 import random
 

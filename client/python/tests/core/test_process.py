@@ -16,7 +16,7 @@ address, repo = sys.argv[1:3]
 
 @pytest.fixture
 def team(team, monkeypatch):
-    """The programs get their key and authority from the environment."""
+    """Pass the key and the certificate authority to the test programs through the environment."""
     monkeypatch.setenv("WAYSTATION_KEY", team.key)
     monkeypatch.setenv("WAYSTATION_TLS_CA", team.ca)
     return team

@@ -174,7 +174,7 @@ def test_a_callback_can_neither_block_nor_end_the_client(waystation_node):
 
     with waystation_node.client() as relay:
         os.kill(waystation_node.pid, signal.SIGSTOP)
-        os.waitpid(waystation_node.pid, os.WUNTRACED)  # its threads run until then
+        os.waitpid(waystation_node.pid, os.WUNTRACED)  # wait until all threads of the node have stopped
         relay.publish_nowait("r", b"").add_done_callback(callback)
         os.kill(waystation_node.pid, signal.SIGCONT)
         assert "must not wait" in str(errors.get(timeout=60))
@@ -205,7 +205,7 @@ def test_a_packet_that_timed_out_does_not_double_or_block_the_next(waystation_no
         relay.admin.create_group("keep")
         relay.publish("r", b"0")
         os.kill(waystation_node.pid, signal.SIGSTOP)
-        os.waitpid(waystation_node.pid, os.WUNTRACED)  # its threads run until then
+        os.waitpid(waystation_node.pid, os.WUNTRACED)  # wait until all threads of the node have stopped
         with pytest.raises(OutcomeUnknownError):
             relay.publish("r", b"1", timeout=0.5)
         with pytest.raises(UnavailableError, match="not sent"):

@@ -112,7 +112,7 @@ def test_a_crash_or_a_timeout_loses_and_doubles_nothing(waystation_node, stored)
         assert relay.publish_many(packets()) == 3000
         assert [stored(relay, f"r/{n}") for n in range(10)] == [numbers(300)] * 10
         os.kill(waystation_node.pid, signal.SIGSTOP)
-        os.waitpid(waystation_node.pid, os.WUNTRACED)  # its threads run until then
+        os.waitpid(waystation_node.pid, os.WUNTRACED)  # wait until all threads of the node have stopped
         with pytest.raises(UnsentError, match="may have been stored"):
             relay.publish_many(in_turn("s", 1, 3), timeout=0.3)
         os.kill(waystation_node.pid, signal.SIGCONT)
@@ -124,7 +124,7 @@ def test_closing_the_client_ends_a_call_without_a_timeout(nowhere):
     relay = Client(nowhere, timeout=None, window=8)
 
     def packets():
-        yield from [("r", "")] * 2  # the first one is now on its way
+        yield from [("r", "")] * 2  # the second packet makes the client send the first
         threading.Thread(target=lambda: relay.close(0.05)).start()
 
     with pytest.raises((UnsentError, ClosedError)):

@@ -1,4 +1,4 @@
-"""What the worker's tests share. They watch the node through its JSON routes, independently of the client."""
+"""Fixtures for the worker tests. They inspect the node through its JSON routes, independently of the client."""
 
 import base64
 import json
@@ -43,7 +43,7 @@ class Queue:
             self.until(lambda batch=batch: self._is_stored(batch))
 
     def _is_stored(self, packets):
-        """Send packets with ids. On a busy machine a leader may change, and then they must be sent again."""
+        """Publish packets. They have ids, so that they can be resent safely if a leader changes."""
         results = self.http("POST", "/v1/packets", {"packets": packets})["results"]
         errors = [result["error"] for result in results if result.get("error")]
         assert all(int(error["retry_after_ms"]) for error in errors), errors
@@ -66,7 +66,7 @@ class Queue:
         return self.http("GET", "/v1/groups/g/dead")["dead"]
 
     def pull(self, wait_ms=10_000):
-        """Take what another worker would get now, as (repository, sequence, attempt)."""
+        """Pull the available packets as another worker, and return them as (repository, sequence, attempt)."""
         answer = self.http("POST", "/v1/groups/g/pull", {"max": 1000, "wait_ms": wait_ms})
         return sorted((d["repo_id"], int(d["sequence"]), d["attempt"]) for d in answer["deliveries"])
 
@@ -89,7 +89,7 @@ class Queue:
         return future
 
     def program(self, source):
-        """Run a program that has `relay`, and `say` to print a line. Its `line()` reads one."""
+        """Run a program in which the client `relay` and `say()` are defined. Read its output with `line()`."""
         path = self.folder / f"program{len(self._processes)}.py"
         head = f"""
             import asyncio, os, signal, sys, time
@@ -127,7 +127,7 @@ class Queue:
 
 @pytest.fixture
 def queue(request, tmp_path):
-    """A test that suspends a node's process also asks for `waystation_node`, to get a plain one of its own."""
+    """A Queue in the shared cluster, or on a private node if the test also uses the fixture `waystation_node`."""
     own = "waystation_node" in request.fixturenames
     queue = Queue(User([request.getfixturevalue("waystation_node").address]) if own else Team(), tmp_path)
     yield queue

@@ -1,4 +1,4 @@
-"""What differs with AsyncClient."""
+"""Tests of the worker behaviour that is specific to AsyncClient."""
 
 import asyncio
 import threading

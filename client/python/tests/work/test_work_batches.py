@@ -1,4 +1,4 @@
-"""work_batch and work_across."""
+"""Tests of `work_batch` and `work_across`."""
 
 from waystation import Dead, Retry
 

@@ -1,4 +1,4 @@
-"""The layer below handlers, on which the Celery transport stands."""
+"""Tests of Consumer, the pull interface that the Celery transport uses."""
 
 import threading
 

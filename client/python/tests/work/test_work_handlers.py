@@ -1,4 +1,4 @@
-"""What a handler gets, and what its outcome does to the packet."""
+"""Tests of the packets that a handler receives, and of how its outcome settles them."""
 
 import gzip
 import os
@@ -122,7 +122,7 @@ def test_next_steps_output_and_cost(queue):
     queue.send("a", "first", cost=1000)
 
     def handler(packet):
-        packet.set_cost(1)  # without the refund, the budget would hold the next packet for an hour
+        packet.set_cost(1)  # lowers the cost from 1000, so that the budget does not delay the next packet for an hour
         if packet.depth:
             return f"{packet.kind} {packet.text}"
         packet.then(f"of attempt {packet.attempt}", kind="summary")

@@ -1,4 +1,4 @@
-"""A worker leaves the signals, context and children of its program as it found them."""
+"""Tests that a worker does not disturb its program's signal handlers, context variables and child processes."""
 
 import asyncio
 import contextvars

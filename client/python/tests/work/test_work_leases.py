@@ -12,7 +12,7 @@ from waystation import CircuitBreaker, ClosedError, NotFoundError, OutcomeUnknow
 
 
 def test_a_handler_keeps_its_lease(queue):
-    cases = {  # they run at once, each with a group of its own
+    cases = {  # the cases run concurrently, each with its own group
         "blocks": ("relay.work({})", "time.sleep(3)"),
         "holds-the-lock": ("relay.work({})", "ctypes.PyDLL(None).sleep(3)"),  # PyDLL keeps the interpreter lock
         "blocks-the-loop": ("asyncio.run(AsyncClient(**SETTINGS).work({}))", "time.sleep(3)"),
@@ -146,7 +146,7 @@ def test_a_drain_says_which_settlements_got_no_answer(queue, waystation_node, mo
 
     def handler(packet):
         os.kill(waystation_node.pid, signal.SIGSTOP)
-        os.waitpid(waystation_node.pid, os.WUNTRACED)  # its threads run until then
+        os.waitpid(waystation_node.pid, os.WUNTRACED)  # wait until all threads of the node have stopped
         paused.set()
 
     worker = queue.start(handler, drain_timeout=1)

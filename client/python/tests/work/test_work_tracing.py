@@ -17,7 +17,7 @@ FOREIGN = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
 
 class Traced:
-    """Gives a queue's client a provider, and reads the finished spans."""
+    """Sets up a queue's client with a tracer provider, and reads the finished spans."""
 
     def __init__(self, queue: Any) -> None:
         self.queue, self._exporter, self.provider = queue, InMemorySpanExporter(), TracerProvider()
@@ -48,7 +48,7 @@ def traced(queue: Any) -> Iterator[Traced]:
 
 
 def ids(context: Any) -> str:
-    """Return the middle of a traceparent."""
+    """Return the trace id and span id, formatted as in a traceparent."""
     return f"{context.trace_id:032x}-{context.span_id:016x}"
 
 
@@ -111,7 +111,7 @@ def test_a_refusal_is_an_error_of_the_send(traced: Traced, caplog: pytest.LogCap
     with pytest.raises(InvalidArgumentError):
         traced.relay.publish("", "refused by the client")
     traced.relay.publish_nowait("a", "refused by the node", kind="k" * 100)
-    traced.queue.until(lambda: "flush() reports all failures" in caplog.text)  # the span is no caller that waits
+    traced.queue.until(lambda: "flush() reports all failures" in caplog.text)  # tracing must not suppress this warning
     with pytest.raises(UnsentError):
         traced.relay.flush()
     for span in traced.spans("send", 2):

@@ -62,7 +62,7 @@ def test_each_settlement_is_resent_until_it_has_one_final_answer():
     for seed in range(200):
         rng, session = random.Random(seed), Idle(StreamOptions("g"))
         session.report_all = True
-        packets = [(repo, sequence) for repo in "ab" for sequence in range(120, 135)]  # 128 takes a second byte
+        packets = [(repo, sequence) for repo in "ab" for sequence in range(120, 135)]  # varints grow at 128
         session.on_response(response(deliveries=[delivery(*packet) for packet in packets]), 0)
         received, answered, reported = [], [], []
         for step in range(300):

@@ -13,7 +13,7 @@ export interface AdminRoute {
   method: string;
   path: string;
   body?: Record<string, unknown>;
-  /** The request may be repeated although it may have taken effect. */
+  /** Whether the request is safe to repeat when its outcome is unknown. */
   idempotent: boolean;
   /** The node may need longer than the client's timeout. */
   lasts: boolean;
@@ -78,7 +78,7 @@ function toJson(value: unknown, kind: string, shapes: Shapes): unknown {
   for (const [name, element] of Object.entries(value)) {
     const field = fields.find((f) => f[0] === name);
     if (!field) throw invalid(name, `is not a field: use ${fields.map((f) => f[0]).join(", ")}`);
-    // JSON would write null, which some fields take for "no change".
+    // Reject NaN, Infinity and invalid dates, because JSON turns them into null, which some fields treat as "no change".
     if ((typeof element === "number" || element instanceof Date) && !Number.isFinite(Number(element))) throw invalid(name, `must not be ${String(element)}`);
     if (element !== undefined) out[field[1]] = toJson(element, field[2], shapes);
   }
@@ -109,5 +109,5 @@ function mapValues(map: object, convert: (value: unknown) => unknown): object {
 function parseDuration(text: string): number {
   let total = 0;
   for (const [, count, unit] of text.matchAll(/([0-9.]+)([a-zµ]+)/g)) total += Number(count) * (MILLISECONDS[unit ?? ""] ?? NaN);
-  return (Math.round(total * 1e6) / 1e6) * (text.startsWith("-") ? -1 : 1); // 1.005 * 1000 is not 1005
+  return (Math.round(total * 1e6) / 1e6) * (text.startsWith("-") ? -1 : 1); // rounding removes floating-point errors, as in 1.005 * 1000
 }

@@ -7,10 +7,10 @@ import { Nodes, type NodeState } from "./nodes.js";
 import type { HttpResponse, Platform, Pulses, Transport } from "./platform.js";
 import { isLoopback, type Settings } from "./settings.js";
 
-/** One request to one node. */
+/** The description of one HTTP request to a node. */
 export interface Request {
   method: "GET" | "POST" | "DELETE";
-  /** Escaped, with its query. */
+  /** The escaped path, including the query. */
   path: string;
   /** Bytes are sent as protobuf, and an object as JSON. */
   body?: Uint8Array | object | undefined;
@@ -18,22 +18,22 @@ export interface Request {
   signal?: AbortSignal | undefined;
   /** The request fails if the node sends nothing for this long while the client waits for it. Default: 10 s. */
   silenceMs?: number;
-  /** The request does not keep the process alive, nor count as the use of its node. */
+  /** If true, the request does not keep the process alive, and does not mark its node as in use. */
   background?: boolean;
-  /** A status from 300 on whose body is an answer, not an error. */
+  /** An HTTP status of 300 or higher that is treated as a success. */
   accept?: number | undefined;
 }
 
-/** Ends a call early. */
+/** Options that end a call early. */
 export interface CallOptions {
-  /** Makes the call reject with the signal's reason. What was already sent may still take effect. */
+  /** Makes the call reject with the signal's reason. A request that was already sent may still take effect. */
   signal?: AbortSignal | undefined;
   /** How long to keep trying. Default: the client's `timeoutMs`. */
   timeoutMs?: number | undefined;
 }
 
 export interface RetryOptions extends CallOptions {
-  /** The request may be sent again although its outcome is unknown. */
+  /** Whether the request is safe to repeat when its outcome is unknown. */
   repeatable?: boolean;
   tries?: number;
 }
@@ -49,9 +49,9 @@ export const SILENCE_MS = 10_000;
 const MAX_ANSWER = 256 << 20;
 const PROBE: Request = { method: "GET", path: "/readyz", accept: 503, silenceMs: 3000, background: true };
 
-/** The client's way to its cluster: requests to a chosen node, and calls that continue at another node if one fails. */
+/** The client's connection to its cluster. It sends requests to a chosen node, and can retry them at other nodes. */
 export class Connection {
-  /** The given addresses, and after them the nodes that were discovered. */
+  /** The configured addresses, followed by the discovered addresses. */
   readonly addresses: string[];
   readonly nodes: Nodes;
   private readonly transport: Transport;
@@ -74,7 +74,7 @@ export class Connection {
     return this.transport.pulses;
   }
 
-  /** The node to use, until it is reported as failed or a nearer one answers. Await `nodes.measure` first. */
+  /** The address of the node to use. It changes when that node fails or a nearer node answers. Await `nodes.measure` first. */
   get address(): string {
     return this.nodes.pick(this.current % this.addresses.length);
   }
@@ -91,26 +91,26 @@ export class Connection {
       await readAll(body, MAX_ANSWER);
       return status === PROBE.accept ? "unready" : "serving";
     } catch (error) {
-      // A proxy may refuse the route, which is an answer too.
+      // An HTTP refusal still counts as serving, because a proxy may block only the probe's route.
       return error instanceof WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code) ? "serving" : "down";
     }
   }
 
-  /** Adds a node that has identified itself as a member of the cluster. The oldest discovered one makes room. */
+  /** Adds the address of a confirmed cluster member. If the list is full, the oldest discovered address is removed. */
   add(address: string): void {
     if (this.addresses.includes(address)) return;
     const given = this.settings.addresses.length;
     if (this.addresses.push(address) > given + MAX_ADDRESSES) this.addresses.splice(given, 1);
   }
 
-  /** Completes an address that the node at `from` has advertised, unless it is of no use to this client. */
+  /** Returns the full form of an address that the node at `from` has advertised, or undefined if this client cannot use the address. */
   advertised(host: string, from: string): string | undefined {
     try {
       const address = this.settings.origin(`${new URL(from).protocol}//${host}`);
       const unspecified = ["0.0.0.0", "[::]"].includes(new URL(address).hostname);
       return unspecified || (isLoopback(address) && !isLoopback(from)) ? undefined : address;
     } catch {
-      return undefined; // it has no host, or would expose the key
+      return undefined; // the address is invalid, or using it would send the key without TLS
     }
   }
 
@@ -131,7 +131,7 @@ export class Connection {
 
   /**
    * Sends a request once, and resolves when the headers of a successful answer have arrived. The caller must read the
-   * body. This and the reading throw a WaystationError, or the reason of the request's signal.
+   * body. Both this method and reading the body can throw a WaystationError, or the reason of the request's signal.
    */
   async stream(address: string, request: Request): Promise<HttpResponse> {
     const { method, path, body, signal, silenceMs = SILENCE_MS } = request;
@@ -221,8 +221,8 @@ export class Connection {
   }
 
   /**
-   * Runs attempt with one node after another, until it succeeds, fails for good, or the time is up. After an unknown
-   * outcome it is run again only if it is repeatable.
+   * Calls `attempt` with one node after another, until it succeeds, fails permanently or times out. After an unknown
+   * outcome, `attempt` is called again only if `options.repeatable` is true.
    */
   async retry<T>(options: RetryOptions, attempt: (address: string, leftMs: number) => Promise<T>): Promise<T> {
     const deadline = performance.now() + (options.timeoutMs ?? this.timeoutMs);
@@ -235,7 +235,7 @@ export class Connection {
         return await attempt(address, Math.max(deadline - performance.now(), 1));
       } catch (error) {
         if (!(error instanceof WaystationError) || options.signal?.aborted) throw error;
-        const ofNode = error.cause !== undefined; // another node may have a better certificate or port
+        const ofNode = error.cause !== undefined; // a network error, such as a bad certificate, may affect only this node
         if (ofNode || error.code === "UNAVAILABLE" || error.code === "UNKNOWN") this.failed(address);
         if (!error.retriable && !(ofNode && failures < this.addresses.length)) throw error;
         if (error.code === "UNKNOWN") unknown = error;
@@ -250,18 +250,18 @@ export class Connection {
   json<T>(request: Request, options: RetryOptions = {}): Promise<T> {
     const { signal = request.signal, repeatable = request.method === "GET" } = options;
     return this.retry({ ...options, signal, repeatable }, (address, leftMs) => {
-      // A request that cannot be repeated gains nothing from leaving a slow node early.
+      // A request that cannot be retried at another node waits for the whole remaining time.
       const silenceMs = request.silenceMs ?? Math.min(leftMs, repeatable ? SILENCE_MS : Infinity);
       return this.jsonAt<T>(address, { ...request, signal, silenceMs });
     });
   }
 
-  /** How much longer than on a local network a request of this size may take. TCP carries 16 KiB in each round trip if 1 % is lost. */
+  /** Returns the extra time to allow for sending to a distant node. It assumes 16 KiB per round trip, which TCP achieves at 1 % loss. */
   transitMs(address: string, bytes: number): number {
     return (4 + bytes / (16 << 10)) * this.nodes.at(address).roundTripMs;
   }
 
-  /** How long a node may take for a worker's request. A healthy one answers at once, but a slow link needs time for a large body. */
+  /** Returns the timeout for a worker's request. It grows with the size of the body, because the link may be slow. */
   answerLimitMs(address: string, bytes: number): number {
     return (this.addresses.length > 1 ? 2000 : 10_000) + bytes / 100 + this.transitMs(address, 0);
   }

@@ -3,7 +3,7 @@ import { errorOf, messageOf, type WaystationError } from "../errors.js";
 import { decodeText } from "../wire/reader.js";
 import type { HttpResponse } from "./platform.js";
 
-/** An error as JSON answers have it. */
+/** The JSON form of an error. */
 export interface JsonError {
   code?: string;
   field?: string;
@@ -20,7 +20,7 @@ export function errorFromJson(error: JsonError): WaystationError {
   });
 }
 
-/** The codes of answers that are not a node's, but a proxy's or another server's. */
+/** Maps HTTP statuses to error codes, for responses that come from a proxy or another server instead of a node. */
 const CODE_OF_STATUS = new Map([
   [401, "UNAUTHENTICATED"], [403, "PERMISSION_DENIED"], [404, "NOT_FOUND"], [408, "UNAVAILABLE"], [429, "RESOURCE_EXHAUSTED"],
 ]);
@@ -39,7 +39,7 @@ export function errorFromResponse(address: string, response: HttpResponse, body:
   return errorOf(code, message, { retryAfterMs: Number(response.header("retry-after")) * 1000 || 0 });
 }
 
-/** Failures that a retry does not mend, by their code in Node.js. */
+/** Configuration errors, which a retry cannot fix. Each pattern matches error codes of Node.js. */
 const MISCONFIGURATIONS: [RegExp, string, string, string][] = [
   [/ALTNAME/, "UNAUTHENTICATED", "tls", "use a name that the node's certificate has"],
   [/ALERT_(CERTIFICATE_|BAD_CERTIFICATE|UNKNOWN_CA)/, "UNAUTHENTICATED", "tls", "set tls.certFile and tls.keyFile to a client certificate that the node trusts"],

@@ -22,7 +22,7 @@ function printExitWarnings(): void {
   for (const message of exitWarnings) writeSync(2, `${message()}\n`);
 }
 
-/** The platform of Node.js. Its HTTP client is faster than its fetch, and takes certificates. */
+/** The platform for Node.js. It uses node:http, which is faster than fetch and accepts custom certificates. */
 export const nodePlatform: Platform = {
   env: process.env,
   processName: () => `${hostname().replace(/[^!-~]/g, "?").slice(0, 64)}-${process.pid}`,
@@ -32,7 +32,7 @@ export const nodePlatform: Platform = {
   },
   zstd: zstdCompressSync && zstdDecompressSync && {
     compress: (content) => zstdCompressSync(content),
-    // Each result keeps a whole chunk alive, so small frames get small chunks.
+    // Small frames get a small `chunkSize`, because each result keeps its whole chunk in memory.
     decompress: (content, maxBytes) => decodeFrames(content, maxBytes, (frame, maxOutputLength) =>
       zstdDecompressSync(frame, { maxOutputLength, chunkSize: Math.min(8 * frame.length, zlib.constants.Z_DEFAULT_CHUNK) })),
   },
@@ -51,7 +51,7 @@ export const nodePlatform: Platform = {
 };
 
 // An idle connection does not keep the process alive. It is closed long before a node or a proxy would close it, because
-// a request that meets their close has an unknown outcome.
+// a request that is sent just as the peer closes the connection has an unknown outcome.
 const POOL = { keepAlive: true, timeout: 4000, noDelay: true };
 
 class NodeTransport implements Transport {
@@ -97,7 +97,7 @@ class NodeTransport implements Transport {
       }));
     });
     request.end(body);
-    // With an error, destroy would throw it at a socket without a listener if the response has just ended.
+    // `destroy` gets no error argument. If the response has just ended, the socket has no listener, and that error would be uncaught.
     return { response, mayHaveArrived: () => connected, abort: () => request.destroy() };
   }
 

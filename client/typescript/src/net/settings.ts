@@ -1,4 +1,4 @@
-// Where the nodes are, and how the client identifies itself. The variables are those of the command line.
+// The settings for addresses, key, TLS and namespace. The client reads the same environment variables as the command line.
 import { checkOptions, checkText } from "../check.js";
 import { invalid, messageOf } from "../errors.js";
 import type { Platform, TlsOptions } from "./platform.js";
@@ -11,8 +11,8 @@ export interface AccessOptions {
   /** Default: `WAYSTATION_NAMESPACE`, or else the key's namespace, or else `default`. */
   namespace?: string | undefined;
   /**
-   * `true` or certificates turn TLS on, and `false` sends a key without it. Default: the `WAYSTATION_TLS…` variables, or
-   * else TLS for `https://` addresses, and for a key beyond loopback.
+   * `true` or certificates turn TLS on. `false` turns it off, even with a key. Default: the `WAYSTATION_TLS…` variables.
+   * Without those, TLS is used for `https://` addresses, and whenever a key is sent to another host.
    */
   tls?: boolean | TlsOptions | undefined;
 }
@@ -21,11 +21,11 @@ const TLS_OPTIONS = new Set(["ca", "caFile", "cert", "certFile", "key", "keyFile
 const KEY_FILE_TTL_MS = 1000;
 
 export class Settings {
-  /** The given nodes, each like `http://127.0.0.1:7401`. */
+  /** The configured addresses, in the form `http://127.0.0.1:7401`. */
   readonly addresses: readonly string[];
   readonly namespace: string;
   readonly certificates: TlsOptions;
-  /** Undefined lets each address decide. */
+  /** Whether to use TLS. If undefined, this is decided separately for each address. */
   private readonly tls: boolean | undefined;
   private readonly keyFile: string | undefined;
   private key: string;
@@ -53,7 +53,7 @@ export class Settings {
     if (this.addresses.length === 0) throw invalid("address", "is empty: name a node's HTTP port, such as 127.0.0.1:7401");
   }
 
-  /** Completes an address with its scheme and port. A key leaves the machine without TLS only if the user has said so. */
+  /** Adds the scheme and port to an address. Sending a key to another host requires TLS, unless `tls` is false. */
   origin(address: string): string {
     const [, scheme, host] = /^(?:(https?):\/\/)?([^/?#@\s]+)\/?$/i.exec(address) ?? [];
     if (host === undefined || !URL.canParse(`http://${host}`)) {
@@ -90,7 +90,7 @@ export class Settings {
     try {
       bytes = this.platform.readFile(path);
     } catch (error) {
-      // The message of a system error has the path, which may be a key that was passed in the wrong option.
+      // Show only the error code. The full message contains the path, which may be a key that was passed in the wrong option.
       throw invalid("keyFile", `cannot be read (${(error as { code?: string }).code ?? messageOf(error)}): name a file that this user may read`);
     }
     const text = new TextDecoder(bytes[0] === 0xff ? "utf-16le" : "utf-8").decode(bytes); // PowerShell writes UTF-16

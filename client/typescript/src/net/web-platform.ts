@@ -19,7 +19,7 @@ export const webPlatform: Platform = {
   readFile() {
     throw new Error("this runtime has no files");
   },
-  // Browsers delay timers by milliseconds, or by a second in a hidden tab.
+  // Use a microtask, because browsers delay timers by milliseconds, or by a second in a hidden tab.
   defer: (task) => queueMicrotask(task),
   warnAtExit: () => () => undefined,
 };
@@ -43,7 +43,7 @@ function send({ address, method, path, headers, body }: HttpRequest): Exchange {
   };
 }
 
-/** Not every runtime can iterate over a stream. */
+/** Yields a stream's chunks. This is needed because ReadableStream is not iterable in every runtime. */
 async function* chunks(stream: ReadableStream<Uint8Array> | null): AsyncGenerator<Uint8Array> {
   if (!stream) return;
   const reader = stream.getReader();

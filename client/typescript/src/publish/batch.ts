@@ -4,19 +4,19 @@ import type { Receipt } from "../wire/publish.js";
 import type { Encoded } from "./encoder.js";
 import type { Pending, Publisher } from "./publisher.js";
 
-/** A packet of a batch has failed. It has the code of its `cause`, and is the packet at the index `receipts.length`. */
+/** A packet of a batch has failed. The packet's index is `receipts.length`. The error code is copied from `cause`. */
 export class BatchError extends WaystationError {
   override name = "BatchError";
 
-  /** @param receipts Those of the packets before the failed one. */
+  /** @param receipts The receipts of the packets before the failed packet. */
   constructor(cause: WaystationError, readonly receipts: Receipt[]) {
     super(cause.code, `packet ${receipts.length} of the batch: ${messageOf(cause)}`, { retryAfterMs: cause.retryAfterMs, cause });
   }
 }
 
 /**
- * Publishes packets of one repository. A failure withdraws the later packets at once. Those in flight cannot be accepted,
- * because their positions follow a hole.
+ * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later packets
+ * that were already sent, because it accepts positions only without gaps.
  */
 export function publishBatch(publisher: Publisher, packets: Encoded[], options: CallOptions): Promise<Receipt[]> {
   return new Promise((resolve, reject) => {
@@ -27,7 +27,7 @@ export function publishBatch(publisher: Publisher, packets: Encoded[], options: 
     const ended = () => {
       if (--left > 0) return;
       if (!failure) resolve(receipts);
-      else if (!(failure.error instanceof WaystationError)) reject(failure.error); // the reason of the signal
+      else if (!(failure.error instanceof WaystationError)) reject(failure.error); // an abort signal's reason is passed on unchanged
       else reject(new BatchError(failure.error, receipts.slice(0, failure.index)));
     };
     const failed = (error: Error, { index }: Pending) => {

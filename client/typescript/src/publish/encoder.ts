@@ -5,18 +5,18 @@ import { randomName, toBytes } from "../wire/bytes.js";
 import { checkContent, checkRepo, writePacket, type Content, type PacketOptions } from "../wire/packet.js";
 import { Writer } from "../wire/writer.js";
 
-/** Small packets share a buffer of this size, because allocating one costs more than encoding a packet. */
+/** Small packets share a buffer of this size, because allocating a buffer is slower than encoding a packet. */
 const SLAB = 64 << 10;
 const MIN_COMPRESSED = 1024;
 const NOT_ASCII = /[^ -~]/;
 
 export interface Encoded {
   repo: string;
-  /** A promise only if the runtime's codec is asynchronous. */
+  /** The encoded packet. It is a promise only if the runtime's codec is asynchronous. */
   bytes: Uint8Array | Promise<Uint8Array>;
   size: number;
   unordered: boolean;
-  /** The packet's span, which its outcome must end. */
+  /** The packet's tracing span. It must be ended when the packet is stored or fails. */
   send: Send | undefined;
 }
 
@@ -29,10 +29,10 @@ export class Encoder {
   encode(repo: string, content: Content, options: PacketOptions): Encoded {
     checkRepo(repo, options.unordered);
     checkContent(content);
-    // An unordered packet has no position, so only an id makes its resend safe.
+    // An unordered packet has no position, so the node needs an id to recognize a resend.
     if (options.unordered && !options.id && !options.idByContent) options = { ...options, id: randomName() };
     const send = this.tracing?.send(repo, content, options);
-    // The node stores all spellings of a name in one repository, but counts the positions of each one separately.
+    // Normalize the name, because the node stores all Unicode spellings in one repository but counts their positions separately.
     if (NOT_ASCII.test(repo)) repo = repo.normalize("NFC");
     try {
       const bytes = this.compressAndWrite(repo, content, send?.options ?? options);
@@ -45,11 +45,11 @@ export class Encoder {
 
   private compressAndWrite(repo: string, content: Content, options: PacketOptions): Encoded["bytes"] {
     const { encoding } = this.compression;
-    // With idByContent, all senders must get the same id, whatever their compression.
+    // Content with idByContent is not compressed, so that its id does not depend on the sender's compression setting.
     if (!encoding || content.length < MIN_COMPRESSED || options.idByContent || (options.contentEncoding ?? "identity") !== "identity") {
       return this.write(repo, content, options);
     }
-    this.write(repo, "", options); // refuses an invalid option within the call, even if the codec is asynchronous
+    this.write(repo, "", options); // a trial write, so that an invalid option throws now and not after asynchronous compression
     const plain = typeof content === "string" ? toBytes(content) : new Uint8Array(content);
     if (plain.length > MAX_DECODED) throw invalid("content", `${plain.length} bytes, but workers decompress at most ${MAX_DECODED}`);
     const kept = { ...options, metadata: { ...options.metadata } };
@@ -68,7 +68,7 @@ export class Encoder {
       writePacket(writer, repo, content, options);
       return writer.buffer.subarray(start, writer.length);
     } finally {
-      if (writer === this.slab && writer.buffer !== buffer) this.slab = new Writer(0); // the guess was too low: do not keep growing
+      if (writer === this.slab && writer.buffer !== buffer) this.slab = new Writer(0); // drop a shared buffer that has grown, to limit its size
     }
   }
 }

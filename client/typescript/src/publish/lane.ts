@@ -19,14 +19,14 @@ const MIN_IN_FLIGHT = 16;
 
 /** A packet that waits for its receipt. */
 export interface Entry extends Outgoing {
-  /** Empty while the content is being compressed. */
+  /** The encoded packet. It is empty while the content is being compressed. */
   bytes: Uint8Array;
   epoch: number;
   position: number;
   inFlight: boolean;
   /** An earlier try may have been accepted, or may still be on its way. */
   maybeAccepted: boolean;
-  /** The caller has its receipt or error. The entry stays while its position is needed for the packets behind it. */
+  /** Whether the caller has received a receipt or an error. An ended entry stays in the lane while later packets depend on its position. */
   ended: boolean;
 }
 
@@ -37,7 +37,7 @@ export class Lane<E extends Entry> {
   entries: E[] = [];
   /** Counts the consecutive answers without a receipt. */
   failures = 0;
-  /** The cause of the last answer's first failure. */
+  /** The first refusal in the most recent answer. */
   refusal: Refusal | undefined;
   /** The longest delay that the last answer asked for. */
   askedMs = 0;
@@ -49,17 +49,17 @@ export class Lane<E extends Entry> {
   private sent = 0;
   private untidy = false;
 
-  /** With the epoch 0, the lane needs an epoch first. The lane of an unordered packet is not `positioned`. */
+  /** Epoch 0 means that the lane must get an epoch before it sends. `positioned` is false for the lane of an unordered packet. */
   constructor(public epoch: number, readonly positioned: boolean) {
     this.hole = positioned && epoch === 0;
   }
 
-  /** Reports that an entry has ended without an answer. */
+  /** Notifies the lane that one of its entries was withdrawn. */
   withdrawn(): void {
     this.untidy = true;
   }
 
-  /** What the lane needs next, while it has no request in flight. */
+  /** Returns the lane's next action. Call it only while the lane has no request in flight. */
   step(): "nothing" | "epoch" | "send" {
     if (this.untidy) this.tidy();
     const first = this.entries[0];
@@ -76,7 +76,7 @@ export class Lane<E extends Entry> {
     for (const entry of this.entries) entry.position = 0;
   }
 
-  /** Appends the next packets to a frame, as far as they fit, and returns their size. The first one of a frame always fits. */
+  /** Appends as many packets to a frame as fit, and returns their size. An empty frame accepts a packet of any size. */
   take(frame: E[], maxPackets: number, maxBytes: number): number {
     const start = frame.length;
     let bytes = 0;
@@ -97,7 +97,7 @@ export class Lane<E extends Entry> {
     return bytes;
   }
 
-  /** Processes the results of the packets that `take` has put into the frame at start, and returns where they end. */
+  /** Processes the results of this lane's packets, which begin at index `start` of the frame. Returns the index after the last of them. */
   answer(frame: readonly E[], results: readonly (Receipt | Refusal)[], start: number, finish: Finish<E>): number {
     const end = start + this.sent;
     const wasSent = (position: number) => frame.some((entry, i) => entry.position === position && i >= start && i < end);
@@ -113,7 +113,7 @@ export class Lane<E extends Entry> {
         continue;
       }
       accepted++;
-      entry.position = 0; // it leaves no hole
+      entry.position = 0; // cleared so that removing this accepted entry does not count as a gap in the positions
       entry.maybeAccepted = false;
       if (!entry.ended) finish(entry, result);
     }
@@ -136,8 +136,8 @@ export class Lane<E extends Entry> {
         return;
       case "GAP":
       case "UNKNOWN_PRODUCER": {
-        // If the expected position was in this frame, a resend fills the gap, and so may an earlier try that is still on its
-        // way. Otherwise nothing can: it is a hole, or the node has lost its record, as in a restore.
+        // If the expected position was in this frame, a resend or an earlier try that is still in flight can fill the gap.
+        // Otherwise the gap is permanent: a packet was dropped, or the node has lost its state, as after a restore.
         const expected = refusal.code === "GAP" ? refusal.expectedSequence : 1;
         if (wasSent(expected) || expected > entry.position) return;
         entry.maybeAccepted = false;
@@ -147,7 +147,7 @@ export class Lane<E extends Entry> {
       case "FENCED":
         this.hole = this.fenced = true;
         if (!entry.maybeAccepted) return;
-        // The node no longer answers for the old epoch, and a resend under a new one could store the packet twice.
+        // The outcome stays unknown. The node refuses the old epoch, and a resend under a new epoch could store the packet twice.
         if (!entry.ended) finish(entry, undefined, errorOf("UNKNOWN", `the packet may have been accepted before its producer was fenced: ${refusal.detail}`));
         break;
       default:
@@ -156,13 +156,13 @@ export class Lane<E extends Entry> {
     entry.maybeAccepted = false;
   }
 
-  /** Sends fewer packets at once while they are refused for load. */
+  /** Adjusts the number of packets in a request. The number falls while the node refuses packets because of load. */
   private adaptLimit(accepted: number): void {
     if (this.refusal?.code === "RESOURCE_EXHAUSTED") this.limit = Math.max(MIN_IN_FLIGHT, accepted, this.sent >> 1);
     else if (accepted === this.limit) this.limit = Math.min(MAX_IN_FLIGHT, this.limit + (this.limit >> 1));
   }
 
-  /** Removes the entries that have ended, except those whose outcome a later packet with an unknown outcome depends on. */
+  /** Removes ended entries. An entry that may have been accepted stays until the outcomes of all later packets are known. */
   private tidy(): void {
     this.untidy = false;
     const lastUnknown = this.entries.findLastIndex((entry) => entry.maybeAccepted && !entry.ended);
@@ -171,7 +171,7 @@ export class Lane<E extends Entry> {
       if (entry.position !== 0) this.hole = true;
       return false;
     });
-    // An ended entry that was kept must be looked at again.
+    // If an ended entry remains, `tidy` must run again later.
     this.untidy = this.entries.some((entry) => entry.ended);
   }
 }

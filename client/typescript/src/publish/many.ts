@@ -6,16 +6,16 @@ import type { Pending, Publisher } from "./publisher.js";
 import type { Window } from "./window.js";
 
 export interface PublishManyOptions extends CallOptions {
-  /** Gets each receipt, with the index of its packet. Only the receipts of one repository arrive in order. */
+  /** Called with each receipt and the index of its packet. Receipts arrive in order within a repository, but not across repositories. */
   onReceipt?: ((receipt: Receipt, index: number) => void) | undefined;
 }
 
-/** Packets of `publishMany` have failed. It has the code of the first one's error, which is also its `cause`. */
+/** Packets of `publishMany` have failed. `cause` and `code` come from the first failed packet. */
 export class UnsentError extends WaystationError {
   override name = "UnsentError";
 
   /**
-   * @param failures In the order of their indexes.
+   * @param failures The failed packets, sorted by index.
    * @param taken How many packets were read from the source. Those that are not among the failures are stored.
    */
   constructor(readonly failures: { index: number; error: Error }[], readonly taken: number) {
@@ -25,7 +25,7 @@ export class UnsentError extends WaystationError {
   }
 }
 
-/** Publishes what a source yields, as the window has room. All packets share two callbacks, which is cheaper than their promises. */
+/** Publishes a source's packets, and pauses while the window is full. It uses two shared callbacks, which is cheaper than a promise per packet. */
 export async function publishMany<T>(
   publisher: Publisher,
   window: Window,
@@ -35,7 +35,7 @@ export async function publishMany<T>(
 ): Promise<number> {
   const { signal, onReceipt } = options;
   const failures: UnsentError["failures"] = [];
-  let thrown: { error: unknown } | undefined; // by the source, or by onReceipt
+  let thrown: { error: unknown } | undefined; // an exception from the source or from onReceipt
   let taken = 0;
   let ended = 0;
   let allEnded: (() => void) | undefined;
@@ -47,7 +47,7 @@ export async function publishMany<T>(
   const failed = (error: Error, { index, lane }: Pending) => {
     record(error, index);
     if (withdrawing) return;
-    // As in a batch, the later packets that are in flight cannot be accepted.
+    // Withdraw the repository's later packets. Even if they were already sent, the node refuses them after this failure.
     withdrawing = true;
     for (const later of lane.entries) if (later.reject === failed && later.index > index) publisher.withdraw(later, error);
     withdrawing = false;
@@ -60,12 +60,12 @@ export async function publishMany<T>(
     }
     if (++ended === taken) allEnded?.();
   };
-  /** Returns whether to continue. */
+  /** Queues one item, and returns whether to continue reading the source. */
   const push = (item: T): boolean => {
     const index = taken++;
     try {
       signal?.throwIfAborted();
-      if (failures.length > 0) throw failures[0]!.error; // it came while this item waited
+      if (failures.length > 0) throw failures[0]!.error; // an earlier packet failed while this item was waiting
       publisher.push(encode(item), options, accepted, failed, index);
     } catch (error) {
       record(error as Error, index);
@@ -74,7 +74,7 @@ export async function publishMany<T>(
   };
 
   try {
-    // Awaiting each item of a plain iterable would cost as much as a promise for each packet.
+    // A synchronous iterable has its own loop, because `for await` would create a promise for each packet.
     if (Symbol.iterator in source) {
       for (const item of source) {
         if (window.full) await window.room(signal);

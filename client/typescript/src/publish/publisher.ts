@@ -28,10 +28,10 @@ const MAX_REQUESTS_PER_NODE = 8;
 const MAX_REQUESTS_PER_FAR_NODE = 32;
 const FAR_ROUND_TRIP_MS = 10;
 const MAX_FRAME_BYTES = 4 << 20;
-/** A frame takes no further lane beyond these, so that several frames are in flight. */
+/** No further lane is added to a frame that has reached one of these limits, so that several frames can be in flight. */
 const FULL_FRAME_PACKETS = 512;
 const FULL_FRAME_BYTES = 1 << 20;
-/** A new leader is elected within about a second, so only load justifies a longer back-off. */
+/** The longest back-off after failures other than overload. It is short because a new leader is elected within about a second. */
 const MAX_RECONNECT_MS = 400;
 const MAX_LANES = 1 << 16;
 const NO_BYTES = new Uint8Array();
@@ -42,7 +42,7 @@ export interface Pending extends Entry {
   readonly serial: number;
   readonly size: number;
   readonly deadline: number;
-  /** The packet's place among those of its call, which share the callbacks. */
+  /** The packet's index within its publish call. All packets of a call share the same callbacks. */
   readonly index: number;
   readonly resolve: (receipt: Receipt, index: number) => void;
   readonly reject: (error: Error, entry: Pending) => void;
@@ -51,7 +51,7 @@ export interface Pending extends Entry {
 }
 
 class RepoLane extends Lane<Pending> implements Routed {
-  /** The lane is queued for a node, in flight, or waiting. Whatever ends that calls `advance`. */
+  /** Whether the lane is queued for a node, in flight, or waiting. The code that ends this state must call `advance`. */
   busy = false;
   partition = 0;
   layout = "";
@@ -64,7 +64,7 @@ class RepoLane extends Lane<Pending> implements Routed {
 export class Publisher {
   private readonly producer: Producer;
   private readonly sender: Sender;
-  /** An idle lane is kept for its next position. */
+  /** The lane of each repository. Idle lanes are kept, because they store the repository's next position. */
   private readonly lanes = new Map<string, RepoLane>();
   private evictAt = MAX_LANES;
   private readonly active = new Set<RepoLane>();
@@ -136,7 +136,7 @@ export class Publisher {
     return lane;
   }
 
-  /** Their repositories start again under a higher epoch. Only the cluster can issue one for a stable name, whose lanes stay. */
+  /** Removes idle lanes. Their repositories later restart under a higher epoch. A stable name keeps its lanes, as it cannot raise its own epoch. */
   private evictIdleLanes(): void {
     for (const [name, lane] of this.producer.stableName === undefined ? this.lanes : []) {
       if (this.active.has(lane)) continue;
@@ -163,7 +163,7 @@ export class Publisher {
       lane.startEpoch(producer.stableName === undefined ? lane.epoch + 1 : producer.epoch);
       this.advance(lane);
     } else if (lane.fenced && !producer.awaitsEpoch) {
-      // While an epoch is being opened, the fencing one may be this client's own.
+      // This client is not waiting for a new epoch, so the higher epoch belongs to another process.
       this.connection.platform.defer(() => this.fail(lane, producer.fencedError()));
     } else {
       producer.open(this.requests.signal).then(
@@ -231,7 +231,7 @@ export class Publisher {
     }
   }
 
-  /** Takes one frame from the first lanes of a queue. */
+  /** Builds one frame from the first lanes of a queue. */
   private gather(queue: RepoLane[]): { frame: Pending[]; lanes: RepoLane[] } {
     const frame: Pending[] = [];
     const lanes: RepoLane[] = [];
@@ -240,7 +240,7 @@ export class Publisher {
     for (; taken < queue.length && frame.length < FULL_FRAME_PACKETS && bytes < FULL_FRAME_BYTES; taken++) {
       const lane = queue[taken]!;
       if (lane.step() !== "send") {
-        this.advance(lane); // its packets were withdrawn meanwhile
+        this.advance(lane); // the lane's packets were withdrawn while it was queued
         continue;
       }
       const size = lane.take(frame, this.sender.maxPackets, MAX_FRAME_BYTES - bytes);
@@ -303,7 +303,7 @@ export class Publisher {
   }
 }
 
-/** The error of a packet that was given up. It says whether the packet may be stored, and what held it up. */
+/** Returns the error for an abandoned packet. The error says whether the packet may be stored, and why it was delayed. */
 function unsentError(entry: Pending, when: string, code?: string): WaystationError {
   const { refusal } = entry.lane;
   const packet = `the packet for ${JSON.stringify(entry.repo)}`;

@@ -1,6 +1,6 @@
 // The router sends each repository to the leader of its partition, which saves a hop. Any node forwards, so that is only
 // an optimisation. An address is used for a leader once the node there has identified itself. Behind a NAT, where the
-// advertised addresses are not reachable, the packets therefore stay with the given addresses.
+// advertised addresses are not reachable, the client therefore keeps using the configured addresses.
 import type { Connection, Request } from "../net/connection.js";
 import { backoffMs } from "../timing.js";
 import { toBytes } from "../wire/bytes.js";
@@ -9,15 +9,14 @@ import { xxhash64 } from "./xxhash.js";
 
 /** A repository, and the cache of its hash. */
 export interface Routed {
-  /** "" for a packet that may go to any node. */
+  /** The repository's name, or "" for a packet that may go to any node. */
   readonly repo: string;
   partition: number;
   layout: string;
 }
 
-/** What the router knows about one address. */
 interface Target {
-  /** The node that answers there, or "" if none has since the last failure. */
+  /** The id of the node at this address, or "" if no node has answered since the last failure. */
   nodeId: string;
   failures: number;
   probeAt: number;
@@ -61,9 +60,9 @@ export class Router {
     return this.targets.get(address)?.nodeId || nodes.at(address).inOrder ? address : (this.addressOfNode.values().next().value ?? address);
   }
 
-  /** Takes the routes that the node at an address has sent. */
+  /** Records the routes that the node at `address` has sent. */
   learn(address: string, routes: Routes): void {
-    // A given address defines which cluster is meant. An advertised one may belong to another cluster, seen from here.
+    // Only configured addresses may change the cluster id. From this network, an advertised address may lead to another cluster.
     const given = this.connection.settings.addresses.includes(address);
     if (routes.clusterId !== this.clusterId && !given) {
       this.failed(address);
@@ -77,7 +76,7 @@ export class Router {
     if (routes.nodes.length > this.addressOfNode.size) this.probe((target) => target.nodeId === "");
   }
 
-  /** Reports that no node answers at an address. It gets no packets until it answers a probe, unless no other node is known. */
+  /** Marks an address as unreachable. The address is not used until it answers a probe, unless no other node is known. */
   failed(address: string): void {
     const target = this.target(address);
     this.identify(address, "");
@@ -86,14 +85,14 @@ export class Router {
     this.version++;
   }
 
-  /** Reports that a node had no leader for a packet. It may be cut off from the others, and not know their new leader. */
+  /** Records that a node could not reach a packet's leader. The node may be cut off from the cluster, so its routes may be outdated. */
   doubt(address: string): void {
     this.refreshAt = 0;
     this.connection.failed(address);
     this.probe((target) => target !== this.targets.get(address));
   }
 
-  /** For each partition the higher term wins, because a node that was paused reports former leaders. */
+  /** Keeps the leader with the higher term for each partition, because a node may report outdated leaders. */
   private mergeLeaders(routes: Routes): void {
     const layout = `${routes.clusterId} ${routes.hashSeed} ${routes.partitions.length}`;
     if (layout !== this.layout) {
@@ -118,7 +117,7 @@ export class Router {
     this.version++;
   }
 
-  /** Sends an empty frame, whose answer has the routes, to the selected addresses. */
+  /** Requests the routes from the selected addresses, by sending an empty frame to each. */
   private probe(select: (target: Target) => boolean): void {
     for (const address of new Set([...this.connection.addresses, ...this.advertised])) {
       const target = this.target(address);

@@ -7,7 +7,7 @@ import { decodeText } from "../wire/reader.js";
 import { serverEvents } from "./events.js";
 import { resultOf, type Result, type ResultJson } from "./result.js";
 
-/** One step of a packet's live output. An attempt that was not charged is followed by one with the same number. */
+/** One event of a packet's live output. An attempt's number is reused if that attempt did not count against the limit. */
 export type OutputEvent =
   /** An attempt's output begins. Discard the output before it. */
   | { type: "attempt"; attempt: number }
@@ -18,7 +18,7 @@ export type OutputEvent =
   /** The last event. A packet that is dead, cancelled or superseded is an outcome, not an error. */
   | { type: "outcome"; attempt: number; result: Result };
 
-/** A quiet stream has a heartbeat every 15 s. */
+/** The timeout for a silent stream. The node sends a heartbeat every 15 s. */
 const SILENCE_MS = 25_000;
 
 /** Reads the events at a path. After a failure it continues at any node, from the last event, so each byte arrives once. */
@@ -47,7 +47,7 @@ export async function* follow(connection: Connection, path: string, options: Cal
           const bytes = output.data ? fromBase64(output.data) : toBytes(output.text ?? "");
           yield { type: name, attempt, data: bytes, text: output.text ?? decodeText(bytes) };
         } else if (name === "truncated" && !truncated) {
-          truncated = true; // the node repeats this event after a reconnect
+          truncated = true; // report this event only once, although the node repeats it after a reconnect
           yield { type: name, attempt };
         } else if (name === "outcome") {
           yield { type: name, attempt, result: resultOf(parseJson(data) as ResultJson) };

@@ -1,4 +1,4 @@
-// The header `traceparent` of W3C Trace Context. OpenTelemetry's own reader is in the SDK, not in the API.
+// Parses and formats the W3C header `traceparent`. OpenTelemetry's parser is part of its SDK, which this package does not use.
 import type { Context, OpenTelemetry, SpanContext } from "./api.js";
 
 /** Version 00 has exactly these fields, and later versions may add some. Neither id may be zero. */
@@ -11,7 +11,7 @@ export function parseTraceparent(text: string): SpanContext | undefined {
   return { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true };
 }
 
-/** Returns undefined for no span, and for the invalid one that the API makes without an SDK. */
+/** Formats a span as a traceparent. Returns undefined if the span is missing or invalid, as it is when no SDK is installed. */
 export function formatTraceparent(span: SpanContext | undefined): string | undefined {
   const text = span && `00-${span.traceId}-${span.spanId}-${(span.traceFlags & 0xff).toString(16).padStart(2, "0")}`;
   return text !== undefined && TRACEPARENT.test(text) ? text : undefined;

@@ -17,7 +17,7 @@ const SEQUENCE = "messaging.waystation.sequence";
 export interface TracingOptions {
   /** Turns on spans. Pass the module "@opentelemetry/api". */
   tracing?: OpenTelemetry | undefined;
-  /** With `tracing`, replaces the global provider. */
+  /** The provider to use instead of the global provider. It needs the option `tracing`. */
   tracerProvider?: TracerProvider | undefined;
 }
 
@@ -41,7 +41,7 @@ export class Tracing {
       const span = this.tracer.startSpan("send", { kind: PRODUCER, attributes }, active);
       return new Send(span, { ...options, traceparent: formatTraceparent(span.spanContext()) });
     }
-    // The user's traceparent stays, so this span is not the packet's origin.
+    // The packet keeps the user's traceparent, and the new span links to it.
     const origin = parseTraceparent(options.traceparent);
     const parent = this.activeSpan() === undefined ? contextOf(this.api, origin) : active;
     return new Send(this.tracer.startSpan("send", { kind: CLIENT, attributes, links: linkTo(origin) }, parent), options);
@@ -49,7 +49,7 @@ export class Tracing {
 
   /** Returns a handler that runs each call of `handler` inside its span. */
   wrap<Input extends Packet | Packet[]>(handler: (input: Input) => unknown, config: WorkConfig): (input: Input) => unknown {
-    // It is read only now, because the context of a later call is that of some socket or timer.
+    // Read the active span now, because handler calls later run in the context of an unrelated socket or timer.
     const ambient = this.activeSpan();
     return (input) => {
       const packets: (Packet & Traced)[] = Array.isArray(input) ? input : [input];
@@ -86,7 +86,7 @@ export class Tracing {
 
 /** The span of one packet's publishing. */
 export class Send {
-  /** @param options Those to send the packet with. */
+  /** @param options The options with which the packet must be sent. */
   constructor(private readonly span: Span, readonly options: PacketOptions) {}
 
   stored({ id, sequence, duplicate }: { id: string; sequence: number; duplicate?: boolean }): void {
@@ -98,7 +98,7 @@ export class Send {
     endFailed(this.span, error instanceof WaystationError ? error.code.toLowerCase() : error instanceof Error ? error.name : "_OTHER", error);
   }
 
-  /** Ends the span with a call. Its answer is also its receipt, and a dead letter has been sent successfully. */
+  /** Awaits a call's result and ends the span. A NoResultError counts as success, because the packet was stored. */
   async call(answer: Promise<Result>): Promise<Result> {
     try {
       this.stored(await answer);
@@ -110,7 +110,7 @@ export class Send {
   }
 }
 
-/** Runs a handler, and ends its span when it returns or is abandoned. A handler that is not async stays so. */
+/** Runs a handler, and ends its span when the handler returns or is abandoned. A synchronous result is not wrapped in a promise. */
 function endWithCall(span: Span, packets: Packet[], batch: boolean, run: () => unknown): unknown {
   const signals = new Set(packets.map(({ signal }) => signal));
   let ended = false;
@@ -123,7 +123,7 @@ function endWithCall(span: Span, packets: Packet[], batch: boolean, run: () => u
   };
   const onAbort = (event: Event): void => {
     const error: unknown = (event.target as AbortSignal).reason;
-    if (!(error instanceof LeaseLost)) end({ error }); // the worker waits no longer, and the handler may never return
+    if (!(error instanceof LeaseLost)) end({ error }); // end the span now, because an abandoned handler may never return
   };
   const returned = (value: unknown): unknown => {
     const error: unknown = (batch && Array.isArray(value) ? value : [value]).find((each) => each instanceof Error);
@@ -145,7 +145,7 @@ function endWithCall(span: Span, packets: Packet[], batch: boolean, run: () => u
 
 function endFailed(span: Span, type: string, error: unknown): void {
   span.setAttributes({ "error.type": type });
-  span.setStatus({ code: ERROR, message: describe(error).split("\n", 1)[0]! }); // a stack may follow
+  span.setStatus({ code: ERROR, message: describe(error).split("\n", 1)[0]! }); // keep only the first line, to omit any stack trace
   span.end();
 }
 

@@ -1,5 +1,5 @@
-// The message CodePacket, and the limits that no node setting raises. The client checks them before it sends, because a
-// refusal by the node costs the following packets a round trip and a new epoch.
+// Encodes and decodes the message CodePacket. The client checks the fixed limits before it sends a packet, because after a
+// refusal by the node, the following packets need another round trip and a new epoch.
 import { checkFlag, checkInteger, checkNumber, checkText, isBytes, typeName, utf8Length } from "../check.js";
 import { invalid } from "../errors.js";
 import { crc32c } from "./crc32c.js";
@@ -23,7 +23,7 @@ export interface PacketOptions {
   priority?: Priority | undefined;
   /** Declares that the content is already compressed. */
   contentEncoding?: ContentEncoding | undefined;
-  /** After this time from its acceptance, the packet becomes a dead letter. */
+  /** The packet becomes a dead letter if it still waits this long after the cluster accepted it. */
   timeToLiveMs?: number | undefined;
   /** Delays delivery by this time from acceptance. */
   deliverAfterMs?: number | undefined;
@@ -31,7 +31,7 @@ export interface PacketOptions {
   createdAt?: Date | undefined;
   /** A W3C Trace Context header value. */
   traceparent?: string | undefined;
-  /** What the packet is expected to use of a group's budget. */
+  /** The packet's estimated cost, which counts against a group's budget. */
   cost?: number | undefined;
   /** Makes the packet a repository of its own, so that it waits for no other packet. */
   unordered?: boolean | undefined;
@@ -87,8 +87,8 @@ export function checkContent(content: Content): void {
 }
 
 /**
- * Writes the fields of a packet, without a position. The caller checks repo, which is empty in a
- * next step. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
+ * Writes the fields of a packet, without a position. The caller must validate `repo`, which is empty for packets from
+ * `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
  */
 export function writePacket(writer: Writer, repo: string, content: Content, options: PacketOptions): void {
   checkContent(content);
@@ -102,7 +102,7 @@ export function writePacket(writer: Writer, repo: string, content: Content, opti
   writeOptions(writer, options);
 }
 
-/** The size of a field's bytes, given its size with a tag of one byte and its length. */
+/** Returns the size of a field's value. `fieldSize` also includes the one-byte tag and the length prefix. */
 function payloadSize(fieldSize: number): number {
   let size = Math.max(fieldSize - 2, 0);
   while (size > 0 && 1 + varintSize(size) + size > fieldSize) size--;
@@ -156,7 +156,7 @@ function checkDate(date: Date): number {
   return Math.floor(ms);
 }
 
-/** Reads a packet. A right guess of its repository saves decoding the name. */
+/** Reads a packet. If its repository equals `repoGuess`, that string is reused instead of decoding the name. */
 export function readPacket(reader: Reader, repoGuess = ""): WirePacket {
   const p: WirePacket = {
     repo: "", content: NO_BYTES, metadata: {}, id: "", priority: "normal", contentEncoding: "identity", kind: "",

@@ -6,15 +6,15 @@ export interface BreakerOptions {
   restMs?: number;
   /** The number of trial packets that must succeed to close the breaker. The default is 1. */
   trials?: number;
-  /** Selects the errors that count. Others count as successes. By default all count except `Dead`. */
+  /** Decides which errors count as failures. Other errors count as successes. By default, every error except `Dead` is a failure. */
   isFailure?: (error: unknown) => boolean;
-  /** Is called at each change of state. It replaces the warning. */
+  /** Called at each change of state, instead of the default warning. */
   onChange?: (state: BreakerState, error: unknown) => void;
 }
 
 export type BreakerState = "closed" | "half-open" | "open";
 
-/** The circuit breaker's state machine. It has no clock. */
+/** The circuit breaker's state machine. The caller passes in the current time. */
 export class Breaker {
   /** Counts the changes of state. The outcome of a call that began in an earlier state is ignored. */
   generation = 0;
@@ -43,7 +43,7 @@ export class Breaker {
     this.trialsStarted++;
   }
 
-  /** Records a call that says nothing about the service, such as one whose lease was lost. */
+  /** Records a call that counts as neither success nor failure, such as a call whose lease was lost. */
   onIgnored(generation: number): void {
     if (generation === this.generation) this.trialsStarted--;
   }

@@ -12,7 +12,7 @@ import { Retry } from "./outcomes.js";
 import { OutputWriter } from "./output.js";
 import { type BatchPacket, type Limited, type NextOptions, type Output, RESTART_LIMIT, TRACE, type Traced } from "./packet.js";
 
-/** What all parts of one worker share. */
+/** The state that all parts of one worker share. */
 export interface WorkContext {
   connection: Connection;
   compression: Compression;
@@ -27,10 +27,10 @@ const UNORDERED_SUFFIX = /(?<=.)~unordered-[0-9a-f]{32}$/s;
 const NO_BYTES: Uint8Array = new Uint8Array();
 const NO_PAIRS = Object.freeze({});
 
-/** The message `Delivery`, and what the handler has set for its settlement. Handlers see it as a `Packet`. */
+/** A decoded `Delivery` message, plus the values that the handler sets for the settlement. Handlers see it as a `Packet`. */
 export class Delivery implements BatchPacket, Limited {
   readonly repo: string;
-  /** Set by `prepare`. */
+  /** The verified, decompressed content. It is empty until `prepare` has run. */
   content = NO_BYTES;
   sequence = 0;
   attempt = 0;
@@ -41,7 +41,7 @@ export class Delivery implements BatchPacket, Limited {
   supersededMetadata: Record<string, string> = NO_PAIRS;
 
   leaseMs = 0;
-  /** By the node's clock. */
+  /** When the lease expires, according to the node's clock. */
   leaseExpiresAt = 0;
   redelivered = false;
   /** The packet uses no credit. */
@@ -52,9 +52,9 @@ export class Delivery implements BatchPacket, Limited {
   reportedCost: number | undefined;
   nextPackets: Uint8Array[] | undefined;
 
-  // These are private, so that printing or serialising a packet shows neither the client's key nor a cycle.
+  // These fields are private, so that printing or serialising a packet does not reveal the client's key or follow a reference cycle.
   readonly #context: WorkContext;
-  /** It is decoded only for its handler. Otherwise the garbage collector would copy all that while the packet waits. */
+  /** The encoded packet. It is decoded only when the handler needs it, so that waiting packets cause less garbage collection work. */
   readonly #encoded: Reader;
   #decoded: WirePacket | undefined;
   #call: Call | undefined;
@@ -143,7 +143,7 @@ export class Delivery implements BatchPacket, Limited {
     this.#call!.limitFrom = performance.now() + delayMs;
   }
 
-  /** Joins a handler call. A packet that a call leaves unsettled joins another one later. */
+  /** Attaches the packet to a handler call. If the call does not settle the packet, it is attached to another call later. */
   join(call: Call): void {
     this.#call = call;
     this.discardReply();
@@ -168,7 +168,7 @@ export class Delivery implements BatchPacket, Limited {
     return undefined;
   }
 
-  /** A missing codec is the worker's fault, so the packet waits uncharged for a worker that has it. */
+  /** Decompresses the content. If this worker lacks the codec, the packet is retried without counting an attempt. */
   #decompress(content: Uint8Array, encoding: ContentEncoding): Uint8Array | Promise<Uint8Array> {
     try {
       return this.#context.compression.decompress(content, encoding);
@@ -179,13 +179,13 @@ export class Delivery implements BatchPacket, Limited {
     }
   }
 
-  /** Drops what is valid only if the packet is done. The cost was incurred in any case. */
+  /** Discards the result and the next packets. The reported cost stays, because it also applies to a failed attempt. */
   discardReply(): void {
     this.finished = false;
     this.result = this.nextPackets = undefined;
   }
 
-  /** Returns a promise if live output is still on its way. */
+  /** Returns a promise if live output is still being sent. */
   flushOutput(): Promise<void> | undefined {
     return this.#output?.flush();
   }

@@ -8,22 +8,22 @@ import { isDead, isHold, isRetry, LeaseLost, TimeLimitExceeded } from "./outcome
 import { ReadAhead } from "./readahead.js";
 import { doneSettlement, failedSettlement, releaseSettlement } from "./settlement.js";
 
-/** Calls the user's handler. Unless it marks some of the packets as done, its value is the first one's result. */
+/** Calls the user's handler. The return value is the first packet's result, unless the runner itself marks packets as done. */
 export type Runner = (call: Call) => unknown;
 
-/** What the dispatcher needs from the worker. */
+/** The worker's methods that the dispatcher calls. */
 export interface DispatcherHost {
-  /** Reports whether handlers may start before the event loop has had a turn. */
+  /** Reports whether another handler may start now, without first yielding to the event loop. */
   hasTime(now: number): boolean;
-  /** Schedules a turn, in which the worker sends what is new. */
+  /** Schedules the worker to send its pending messages. */
   wake(): void;
 }
 
-/** How long a lease waits for a handler before it is returned, and a suspect packet for its isolation. */
+/** How long a lease waits for a free handler before it is returned. It also limits how long a suspect packet waits to run alone. */
 const MAX_WAIT_MS = 1000;
-/** After this many packets in a row, a lane lets the others go first. */
+/** After this many consecutive packets, a lane yields to the other lanes. */
 const PACKETS_PER_TURN = 32;
-/** For this long after a hold, new deliveries are released: their partition may not have known of the hold. */
+/** For this long after a HoldGroup, new deliveries are released, because their partition may not know of the hold yet. */
 const HOLD_SPREAD_MS = 250;
 
 /** Starts handler calls for the ledger's lanes, and turns their outcomes into settlements. */
@@ -32,9 +32,9 @@ export class Dispatcher {
   readonly breaker: Breaker | undefined;
   /** The number of calls whose settlements are not in the ledger yet. */
   running = 0;
-  /** No handler starts any more. */
+  /** If true, no further handler calls start. */
   draining = false;
-  /** The node accepts returned leases. */
+  /** Whether the node accepts returned leases. */
   canReturn = false;
   unconfirmedReturns = 0;
   /**
@@ -89,7 +89,7 @@ export class Dispatcher {
       while (this.runnable.length > 0 && this.mayStart()) {
         const lane = this.takeNext();
         if (lane === undefined) break;
-        if (!lane.canStart(this.now)) continue; // a confirmed renewal schedules it again
+        if (!lane.canStart(this.now)) continue; // the lane is scheduled again when its lease is renewed
         if (this.mustRelease(lane)) this.release(lane);
         else this.start(lane);
       }
@@ -120,7 +120,7 @@ export class Dispatcher {
     return lane;
   }
 
-  /** The group is held, or the handler has turned slow in the middle of a large lease. */
+  /** Reports whether to release a lane's remaining packets, because the group is held or the handler is too slow for a large lease. */
   private mustRelease(lane: Lane): boolean {
     if (lane.heldToken === lane.token) return true;
     return this.config.largeLeases && lane.handled >= this.config.maxBatch && lane.handlerMs > MAX_WAIT_MS;
@@ -171,7 +171,7 @@ export class Dispatcher {
     if (outputs === undefined) {
       this.finish(lane, call, failed, value);
     } else {
-      // The node refuses output after the settlement.
+      // Send the live output first, because the node refuses output after the settlement.
       void Promise.all(outputs).then(() => this.finish(lane, call, failed, value));
     }
   }
@@ -184,7 +184,7 @@ export class Dispatcher {
     let succeeded = true;
     lane.call = undefined;
     for (const packet of packets) {
-      // If a batch fails after all its packets are marked, the last one takes the failure.
+      // If the handler throws after marking all packets as done, the last packet fails.
       const fails = failed && (!packet.finished || settled === packets.length - 1);
       if (fails && interrupted && !(call.reason instanceof LeaseLost)) this.ledger.settle(lane, packet, releaseSettlement(packet, true));
       if (fails ? interrupted : !packet.finished) break;
@@ -216,7 +216,7 @@ export class Dispatcher {
     if (call.reason instanceof LeaseLost) return true;
     if (call.reason !== undefined) return !(call.reason instanceof TimeLimitExceeded);
     if (!this.draining) return false;
-    // Handlers often use the signal that was passed to `work`, which aborts before their own.
+    // Also check the signal that was passed to `work`. Handlers often use it, and it aborts earlier than `packet.signal`.
     const { signal } = this.config;
     return (signal?.aborted === true && error === signal.reason) || (error as Partial<Error> | null | undefined)?.name === "AbortError";
   }
@@ -235,7 +235,7 @@ export class Dispatcher {
     }
   }
 
-  /** Aborts a lane's call and frees its place, whether or not the handler returns. */
+  /** Aborts a lane's call. The call stops counting against the concurrency, even if the handler never returns. */
   abandon(lane: Lane, reason: Error): void {
     const { call } = lane;
     if (call === undefined || call.ended) return;
@@ -244,7 +244,7 @@ export class Dispatcher {
     this.end(lane, call, true, reason);
   }
 
-  /** Takes out the leases that should go to other workers: all waiting ones, or those that wait in vain. */
+  /** Removes the leases that should go back to the node, such as those that have waited too long. If `all` is true, it removes every waiting lease. */
   takeReturns(now: number, all: boolean): LeaseRef[] {
     const returns: LeaseRef[] = [];
     if (!this.canReturn) return returns;

@@ -22,12 +22,12 @@ export interface Settlement extends LeaseRef {
   retryAfterMs: number;
   uncharged: boolean;
   holdGroup: boolean;
-  /** With a release: a handler had begun, so the packet stays charged to its group's limits. */
+  /** Whether a handler had started on a released packet. If so, the packet still counts against its group's limits. */
   started: boolean;
   cost: number | undefined;
-  /** Encoded packets. */
+  /** The encoded packets that this settlement publishes. */
   next: Uint8Array[] | undefined;
-  /** It was sent on the current stream. */
+  /** Whether the settlement was sent on the current stream. */
   sent: boolean;
   sentAt: number;
 }
@@ -40,7 +40,7 @@ export interface SettlementResult {
 }
 
 export interface RenewResult extends LeaseRef {
-  /** By the node's clock. */
+  /** When the lease expires, according to the node's clock. */
   expiresAt: number;
   error: WaystationError | undefined;
 }
@@ -55,7 +55,7 @@ export interface WorkResponse {
   returned: number;
 }
 
-/** A WorkRequest with `pulse`. */
+/** An encoded WorkRequest with only the field `pulse` set. */
 export const PULSE = new Uint8Array([0x40, 1]);
 
 /** Builds one WorkRequest after another. */
@@ -83,7 +83,7 @@ export class WorkRequestWriter {
     if (s.result !== undefined) w.bytes(6, s.result);
     w.uint(7, s.retryAfterMs).bool(8, s.uncharged).bool(10, s.holdGroup).bool(12, s.started);
     if (s.cost !== undefined) w.presentUint(9, s.cost);
-    if (s.next !== undefined) for (const packet of s.next) w.header(11, packet.length).raw(packet); // also if it is empty
+    if (s.next !== undefined) for (const packet of s.next) w.header(11, packet.length).raw(packet); // `header` writes the field even for an empty packet
     w.end(start);
   }
 
@@ -116,11 +116,11 @@ export class WorkRequestWriter {
   }
 }
 
-/** The deliveries' content is a view of the payload. */
+/** Decodes a WorkResponse. The content of each delivery is a view of `payload`, not a copy. */
 export function readWorkResponse(payload: Uint8Array, context: WorkContext): WorkResponse {
   const r: WorkResponse = { deliveries: [], settlements: [], renewals: [], ready: false, draining: false, returnable: false, returned: 0 };
   const reader = new Reader(payload);
-  let repo = ""; // neighbours mostly have the same repository
+  let repo = ""; // the previous delivery's repository, which the next delivery usually shares
   for (let field; (field = reader.next()); ) {
     if (field === 1) {
       const delivery = new Delivery(reader.message(), repo, context);
@@ -170,13 +170,13 @@ const MAX_FRAME_BYTES = 32 << 20;
 /** Splits a stream's body into frames: a byte of type, four bytes of big-endian length, and the payload. */
 export class FrameSplitter {
   private readonly header = new Uint8Array(HEADER_BYTES);
-  /** The header, or a payload that spans chunks. */
+  /** The buffer being filled: either the header, or a payload that spans several chunks. */
   private part: Uint8Array = this.header;
   private filled = 0;
 
   constructor(private readonly onFrame: (type: number, payload: Uint8Array) => void) {}
 
-  /** A payload within one chunk is a view of that chunk. */
+  /** Parses the next chunk. A payload that lies entirely within the chunk is passed on without a copy. */
   push(chunk: Uint8Array): void {
     for (let at = 0; at < chunk.length; ) {
       const taken = chunk.subarray(at, at + this.part.length - this.filled);

@@ -26,7 +26,7 @@ export function isHold(error: unknown): error is HoldGroup {
   return markOf(error) === "HoldGroup";
 }
 
-/** The global type of this name is missing in programs whose target is older than ES2022. */
+/** A copy of the global type ErrorOptions, which is missing in programs whose target is older than ES2022. */
 interface ErrorOptions {
   cause?: unknown;
 }
@@ -106,7 +106,7 @@ export class TimeLimitExceeded extends Error {
   }
 }
 
-/** The reason of `packet.signal` when a stopping worker waits no longer. The packet is released, uncharged. */
+/** The reason of `packet.signal` when the drain timeout has passed. The packet is released, and the attempt does not count. */
 export class DrainTimedOut extends Error {
   override readonly name = "DrainTimedOut";
 

@@ -28,12 +28,12 @@ function newSettlement(packet: Delivery, outcome: Outcome): Settlement {
   };
 }
 
-/** Settles a packet as done. If its result cannot be stored it is dead, because another attempt would end the same way. */
+/** Settles a packet as done. If the result cannot be stored, the packet becomes a dead letter, because a retry would fail the same way. */
 export function doneSettlement(packet: Delivery): Settlement {
   const settlement = newSettlement(packet, Outcome.Done);
   try {
     settlement.result = encodeResult(packet.result);
-    // The node checks the depth too, but by then the lease's next packet would run.
+    // The node also checks the depth, but its refusal would arrive after the following packet of the lease has started.
     if (packet.nextPackets !== undefined && packet.depth >= MAX_DEPTH) {
       throw new Dead(`a packet of depth ${packet.depth} cannot have next packets: check that the chain does not feed itself`);
     }
@@ -55,12 +55,12 @@ export function failedSettlement(packet: Delivery, error: unknown): Settlement {
   return settlement;
 }
 
-/** Returns the packet and the later ones of its lease, uncharged. */
+/** Builds a settlement that releases this packet and the later packets of its lease, without counting an attempt. */
 export function releaseSettlement(packet: Delivery, started: boolean): Settlement {
   return { ...newSettlement(packet, Outcome.Release), started };
 }
 
-/** Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
+/** Encodes a handler's result. Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
 export function encodeResult(value: unknown): Uint8Array | undefined {
   if (value === undefined || value === null) return undefined;
   let bytes: Uint8Array;
@@ -79,7 +79,7 @@ function toJSON(value: unknown): string {
   }
 }
 
-/** Cuts an error's text to the node's limit, between two characters. */
+/** Truncates an error's text to the node's limit, without splitting a character. */
 export function excerpt(text: string): string {
   if (text.length * 3 <= MAX_ERROR_BYTES) return text;
   return text.slice(0, encoder.encodeInto(text, new Uint8Array(MAX_ERROR_BYTES)).read);

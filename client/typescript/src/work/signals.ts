@@ -1,13 +1,13 @@
 const SIGNALS = ["SIGTERM", "SIGINT"] as const;
 
-/** A terminal and a wrapper such as npm may both deliver the same Ctrl-C. */
+/** Signals within this time count as one, because a terminal and a wrapper such as npm may both deliver the same Ctrl-C. */
 const SAME_SIGNAL_MS = 500;
 
 const CLEANUP_MS = 5000;
 
 const host = (globalThis as { process?: Partial<NodeJS.Process> }).process;
 
-/** All workers share one listener, because Node.js warns of more than ten. */
+/** All workers share one signal listener, because Node.js warns if there are more than ten listeners. */
 const subscribers = new Set<() => void>();
 
 /** The signal that would have ended the process if no worker had listened. */
@@ -29,7 +29,7 @@ export function onStopSignal(drain: () => void, hurry: () => void, flush: () => 
     if (performance.now() - firstAt < SAME_SIGNAL_MS) drain();
     else hurry();
   };
-  // As the first listener, it still counts those that the program has added with `once`.
+  // `notify` counts the program's listeners, so it must run first, before listeners added with `once` are removed.
   if (subscribers.size === 0) for (const name of SIGNALS) host?.prependListener?.(name, notify);
   subscribers.add(subscriber);
   return () => {
@@ -41,7 +41,7 @@ export function onStopSignal(drain: () => void, hurry: () => void, flush: () => 
   };
 }
 
-/** Ends a server that has not learned of the signal. Any other program may be cleaning up after `work`, which must not be cut short. */
+/** Raises the signal again if the program is a server, which would otherwise keep running. Other programs are left to finish their cleanup. */
 function repeatForServer(signal: NodeJS.Signals, flush: () => Promise<void>): void {
   const repeat = (): void => {
     if (host?.getActiveResourcesInfo?.().includes("TCPServerWrap")) host.kill?.(host.pid!, signal);

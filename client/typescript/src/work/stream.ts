@@ -5,11 +5,11 @@ import { malformed, Reader } from "../wire/reader.js";
 import { readError } from "../wire/refusal.js";
 import { FrameSplitter, PULSE } from "./messages.js";
 
-/** The node sends a frame at least every 5 s. */
+/** The timeout for a silent stream. A healthy node sends a frame at least every 5 s. */
 const SILENCE_MS = 12_000;
 /** How long to wait for the last frame of a stream that is ending. */
 const LAST_FRAME_MS = 1000;
-/** How long the first packets wait for the first pulse, before which the node cannot tell that the process is frozen. */
+/** How long the first packets wait for the first pulse. Until that pulse arrives, the node cannot detect a frozen worker. */
 const FIRST_PULSE_MS = 1000;
 const FRAME_RESPONSE = 0;
 const FRAME_END = 1;
@@ -18,15 +18,15 @@ export interface StreamListener {
   /** A node has answered on an earlier stream. */
   readonly everServed: boolean;
   onResponse(payload: Uint8Array): void;
-  /** The stream has become idle, or is over. */
+  /** Called when the stream becomes idle or ends. */
   wake(): void;
 }
 
-/** One work stream: a long response with the node's messages, and one short request for each of the worker's. */
+/** One work stream. The node's messages arrive in one long response. The worker sends each of its messages as a separate request. */
 export class WorkStream {
-  /** The stream can take the next message. */
+  /** Whether the stream is ready to send the next message. */
   idle = false;
-  /** Why the stream is over; undefined while it lasts. */
+  /** The reason why the stream has ended, or undefined while it is open. */
   failure: Error | undefined;
   private path = "";
   private closing = false;
@@ -51,7 +51,7 @@ export class WorkStream {
     });
   }
 
-  /** Says that no message follows. The node then takes back the unstarted packets, uncharged, and ends the stream. */
+  /** Tells the node that no more messages follow. The node then takes back the unstarted packets without counting an attempt, and ends the stream. */
   halfClose(): void {
     this.closing = true;
     this.endIn(2 * LAST_FRAME_MS, "does not end the stream");

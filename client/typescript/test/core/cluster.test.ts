@@ -14,7 +14,7 @@ test("three nodes", LIMIT, async (t) => {
   const nodes = await Promise.all([0, 1, 2].map((n) => temporaryNode({ args: [...flags, "--name", `n${n}`, ...(n === 0 ? ["--gossip", seed] : [])] })));
   t.after(() => Promise.all(nodes.map((node) => node.stop())));
   const { admin } = nodes[2]!.client();
-  await eventually(async () => (await admin.describeCluster()).update.safe); // a new cluster is not yet replicated
+  await eventually(async () => (await admin.describeCluster()).update.safe); // wait until the new cluster is replicated
   await admin.createGroup({ name: "keep" });
 
   await t.test("the client's hash selects the partition that the nodes do", async () => {

@@ -27,7 +27,7 @@ for (const [seed, producer] of [[1], [2], [3, "stable"]] as const) {
       switch (network(10)) {
         case 0: return undefined;
         case 1: return pass().then(() => undefined);
-        // A request for an epoch that arrives late cannot be told from another process's.
+        // Never delay a request for an epoch, because a late request would fence the client as if another process had sent it.
         case 2: if (!body.includes('{"producer"')) delayed.push(pass); return undefined;
         case 3: return { status: 429, body: "slow down" };
         default: return pass();
@@ -57,7 +57,7 @@ for (const [seed, producer] of [[1], [2], [3, "stable"]] as const) {
       assert.deepEqual(texts, numbers(500).filter((text) => texts.includes(text)), "doubled or reordered");
       for (const { text, sequence, error } of packets.filter((packet) => packet.repo === repo)) {
         if (sequence) assert.equal(texts[sequence - 1], text);
-        else if (error instanceof OutcomeUnknownError) assert.ok(producer, error.message); // its own new epoch can hide an outcome
+        else if (error instanceof OutcomeUnknownError) assert.ok(producer, error.message); // a stable producer's new epoch can leave an outcome unknown
         else if (error instanceof WaystationError) assert.deepEqual([error.code, texts.includes(text)], ["INVALID_ARGUMENT", false], error.message);
         else assert.equal((error as Error).name, "AbortError");
       }
@@ -98,7 +98,7 @@ test("frames shrink to what a proxy accepts", LIMIT, async (t) => {
 test("an error says whether the packet may be stored", LIMIT, async (t) => {
   const nowhere = new Client(await freeAddress(), { timeoutMs: 200 });
   await assert.rejects(nowhere.admin.listGroups(), /cannot be reached.*check that a node runs there/);
-  // If the time ends during an attempt, the client cannot know yet that it will be refused.
+  // If the timeout expires during a connection attempt, the outcome is unknown. Retry until it expires between two attempts.
   const publishBetweenAttempts = (tries: number): Promise<unknown> =>
     nowhere.publish("r", "x").catch((error: unknown) => {
       if (error instanceof OutcomeUnknownError && tries > 1) return publishBetweenAttempts(tries - 1);

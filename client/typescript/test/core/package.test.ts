@@ -82,7 +82,7 @@ test("a pool loads TypeScript under tsx", LIMIT, async () => {
     const folder = join(app, type);
     mkdirSync(folder);
     writeFileSync(join(folder, "package.json"), JSON.stringify({ type }));
-    // The type stripping of Node.js handles neither the enum nor the import without an extension.
+    // These files need tsx, because Node.js alone supports neither enums nor imports without an extension.
     writeFileSync(join(folder, "verdict.ts"), 'export enum Verdict { Good = "good" }');
     writeFileSync(join(folder, "x.ts"), 'import { Verdict } from "./verdict"; export default (): Verdict => Verdict.Good;');
     const { stdout, stderr } = await run("main.mts", `
@@ -99,7 +99,7 @@ test("a pool loads TypeScript under tsx", LIMIT, async () => {
   }
 });
 
-/** Calls a worker of its own, and follows the output. */
+/** Returns the source of a program that starts a worker, calls it, and follows the live output. */
 const roundTrip = (name: string) => `
   import { Client } from "waystation";
   export async function activate(address, key) {
@@ -154,10 +154,10 @@ test("the root's package.json, which git installs use, equals the client's", () 
   type Manifest = Record<string, unknown>;
   const client = JSON.parse(readFileSync(join(source, "package.json"), "utf8")) as Manifest;
   const root = JSON.parse(readFileSync(join(source, "..", "..", "package.json"), "utf8").replaceAll("client/typescript/prebuilt", "dist")) as Manifest;
-  // With scripts, pnpm refuses a git install.
+  // The root manifest has no scripts, because pnpm refuses to install a package with scripts from Git.
   delete client.scripts;
   delete client.devDependencies;
-  // The root is no ES module, because the repository has other scripts. Each folder of dist names its own type.
+  // The root manifest omits `type: "module"`, because that would affect the repository's other scripts. Each folder of dist sets its own type.
   assert.deepEqual({ ...root, type: "module" }, { ...client, "//": root["//"] });
   for (const path of JSON.stringify(client).match(/(?<=")\.\/dist\/[^"]+/g)!) assert.ok(existsSync(join(app, "node_modules", "waystation", path)), path);
 });

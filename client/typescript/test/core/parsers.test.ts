@@ -14,7 +14,7 @@ const random = seeded(45);
 const pick = <T>(values: readonly T[]) => values[random(values.length)]!;
 const times = <T>(count: number, make: () => T) => Array.from({ length: count }, make);
 const bytes = (size: number) => Uint8Array.from(times(size, () => random(256)));
-/** Often next to a power of two, where a varint grows. */
+/** Returns a random integer. It is often near a power of two, because the length of a varint changes there. */
 const whole = (bits: number) => Math.max(2 ** random(bits + 1) - pick([1, 1, 2, random(1000) + 1]), 0) + (bits > 32 ? 0 : random(2));
 const text = (length: number) => {
   const alphabet = pick([["a", "/"], ["a", "é", "日", "🙂", "\ufeff", "\0"]]);

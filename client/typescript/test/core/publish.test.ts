@@ -6,13 +6,13 @@ import { BatchError, Client, ClosedError, FencedError, InvalidArgumentError, typ
 import { LIMIT, numbers, sharedTeam, stored, storedPackets } from "./support.js";
 
 const team = sharedTeam();
-/** It passes the client's checks, and this node refuses it. */
+/** An id that passes the client's checks, but is too long for the test node. */
 const LONG_ID = "i".repeat(101);
 
 test("pipelined packets are stored in the order of the calls", LIMIT, async () => {
   const relay = team().client();
   const repos = ["order/a", "order/b", "order/c"];
-  const texts = numbers(2500); // more than a frame holds
+  const texts = numbers(2500); // more packets than fit into one frame
   const receipts = await Promise.all(texts.flatMap((text) => repos.map((repo) => relay.publish(repo, text))));
   assert.deepEqual(receipts.map(({ repo, sequence }) => `${repo} ${sequence - 1}`), texts.flatMap((text) => repos.map((repo) => `${repo} ${text}`)));
   for (const repo of repos) assert.deepEqual(await stored(relay, repo), texts);

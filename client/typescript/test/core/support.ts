@@ -14,7 +14,7 @@ for (const name of Object.keys(process.env)) {
   if (name.startsWith("WAYSTATION_") && name !== "WAYSTATION_BIN") Reflect.deleteProperty(process.env, name);
 }
 
-/** A namespace for the tests of one file. Its group "keep" holds on to all packets. */
+/** Creates a namespace for the tests of one file. Its group "keep" has no workers, so that all packets stay stored. */
 export function sharedTeam(options: TeamOptions = {}): () => Team {
   return useTeam({ ...options, groups: ["keep"] });
 }
@@ -74,8 +74,8 @@ export interface Answer {
 }
 
 /**
- * Puts a proxy before a node. `decide` gets a function that passes the request on, and returns the answer, or nothing to
- * break the connection. The proxy removes the request for routes, so the client does not find its way around it.
+ * Starts a proxy in front of a node. `decide` can forward a request by calling `pass`. It returns the answer, or undefined to
+ * break the connection. The proxy hides the cluster's routes, so that the client cannot connect to the nodes directly.
  */
 export function proxy(t: TestContext, team: Team, decide: (pass: () => Promise<Answer>, body: Buffer) => Promise<Answer | undefined>): Promise<string> {
   return listen(t, (incoming, outgoing) => {
@@ -93,7 +93,7 @@ export function proxy(t: TestContext, team: Team, decide: (pass: () => Promise<A
   });
 }
 
-/** Returns a generator of whole numbers below a limit, which repeats itself for a seed. */
+/** Returns a generator of random integers below a limit. The same seed gives the same sequence. */
 export function seeded(seed: number): (below: number) => number {
   let state = Math.imul(seed, 0x9e3779b9) | 1;
   return (below) => {

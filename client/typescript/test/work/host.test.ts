@@ -1,4 +1,4 @@
-// A worker leaves the signals, context and children of its program as it found them.
+// Tests that a worker does not disturb its program's signal handlers, async context and child processes.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -9,7 +9,7 @@ import { type Group, groups, LIMIT } from "./support.js";
 
 const MODULE = new URL("programs/handlers.js", import.meta.url);
 
-/** Runs a program that has `work(handler, options)`. `closed` also waits for its children, which share its output. */
+/** Runs a program in which `work(handler, options)` is defined. `closed` resolves when the program and its child processes have exited. */
 function start(t: TestContext, g: Group, source: string) {
   const script = `
     import { createServer } from "node:http";

@@ -37,7 +37,7 @@ describe("a worker's leases", LIMIT, () => {
     await g.publish("a", ...Array.from({ length: 1000 }, String));
     let calls = 0;
     await g.client.work(g.name, () => {
-      if (++calls > 10) blockEventLoop(30); // after quick packets, the worker gets a full lease
+      if (++calls > 10) blockEventLoop(30); // the first ten calls are fast, so that the worker is granted a full-size lease
       return Promise.resolve();
     }, g.until(11, { maxBatch: 256, credit: 256 }));
     assert.ok(calls < 250, "the first slow packet was answered only after the whole lease");
@@ -95,7 +95,7 @@ describe("a worker's leases", LIMIT, () => {
       seen.push(`${packet.text}@${packet.attempt}`);
       if (packet.text !== "2") return;
       await g.team.kill();
-      restarted = g.team.start(); // the settlement finds no node
+      restarted = g.team.start(); // not awaited, so that the nodes are still down when the worker tries to settle
     }, g.until(3));
     await restarted;
     assert.deepEqual(seen, ["1@1", "2@1", "3@1"]);
@@ -108,7 +108,7 @@ describe("a worker's leases", LIMIT, () => {
     let restarted: Promise<void> | undefined;
     let warnings = 0;
     const onWarning = () => {
-      if (++warnings === 3) restarted = g.team.start(); // after 32 attempts to connect, which take more than five seconds
+      if (++warnings === 3) restarted = g.team.start(); // the third warning follows 32 failed connects, which take more than five seconds
     };
     await g.client.work(g.name, async () => {
       await g.team.kill();

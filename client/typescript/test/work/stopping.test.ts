@@ -124,7 +124,7 @@ describe("a stopping worker", { ...LIMIT, concurrency: 3 }, () => {
     const g = await newGroup({ max_attempts: 2 });
     await g.publish("a", "crash");
     await g.publish("b", "harmless");
-    // A first worker has died with both packets.
+    // Simulate a worker that died with both packets: pull them and never settle them.
     let pulled = 0;
     await eventually(async () => {
       const pull = { worker: `dead-${pulled}`, lease_ms: 1000, max: 2 };

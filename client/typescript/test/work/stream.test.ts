@@ -9,7 +9,7 @@ import { Settings } from "../../src/net/settings.js";
 import { webPlatform } from "../../src/net/web-platform.js";
 import { blockEventLoop, LIMIT } from "./support.js";
 
-const SILENCE_MS = 3000; // it also limits the connecting, which is slow on a busy machine
+const SILENCE_MS = 3000; // generous, because this timeout also covers connecting, which is slow on a busy machine
 
 for (const [name, platform] of Object.entries({ "node:http": nodePlatform, fetch: webPlatform })) {
   test(`a stream over ${name} fails if the node is silent, but not if the worker was blocked`, LIMIT, async (t) => {

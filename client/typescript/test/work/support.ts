@@ -38,7 +38,7 @@ export class Group {
     });
   }
 
-  /** Options for a worker that stops after so many answered settlements. */
+  /** Returns options that stop a worker once the node has answered the given number of settlements. */
   until(settlements: number, options: WorkOptions = {}): WorkOptions {
     return {
       signal: this.stopper.signal,
@@ -64,7 +64,7 @@ export class Group {
     return groups.find(({ name }) => name === this.name)!.counts!;
   }
 
-  /** Works off so many packets with a new worker, and returns each as "text@attempt", sorted. */
+  /** Processes `count` packets with a new worker, and returns them as a sorted list of "text@attempt". */
   async remaining(count: number): Promise<string[]> {
     const seen: string[] = [];
     const stop = new AbortController();
@@ -88,13 +88,13 @@ export function groups(options?: TeamOptions): (settings?: object) => Promise<Gr
   let count = 0;
   return async (settings = {}) => {
     const group = new Group(team(), `g${++count}`);
-    // A lease that is left to expire makes its test time out.
+    // The lease is long, so that a test times out if a worker fails to release its lease.
     await group.api("POST", "/v1/groups", { name: group.name, repos: [group.repo("*")], lease: "10m", backoff_base: "10ms", ...settings });
     return group;
   };
 }
 
-/** Content that starts like gzip, which is all that the node checks. */
+/** Truncated gzip content. The node accepts it, because it checks only the first bytes. */
 export const BROKEN_GZIP = { content: gzipSync("some text").subarray(0, 20).toString("base64"), content_encoding: "gzip" };
 
 export const LIMIT = { timeout: 240_000 };

@@ -95,7 +95,7 @@ describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
     const request = await t.inside(async () => {
       await t.relay.publishBatch(repo, ["1", Object.freeze({ content: "2", id: "x" })]);
       await t.relay.publishMany([{ repo, content: "3" }]);
-      const rejected = assert.rejects(t.relay.call(repo, "4", { group: t.g.name }), NoResultError); // it is sent all the same
+      const rejected = assert.rejects(t.relay.call(repo, "4", { group: t.g.name }), NoResultError); // the call rejects, but its packet is stored
       await eventually(async () => (stored = await t.stored("a")).length === 4);
       await t.g.client.work(t.g.name, ({ text }) => (text === "4" ? new Dead() : undefined), t.g.until(4));
       await rejected;

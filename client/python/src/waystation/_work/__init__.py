@@ -1,4 +1,4 @@
-"""The worker: a packet's way from a node to a handler, and its settlement's way back.
+"""The worker. It passes packets from a node to a handler, and sends their settlements back.
 
     stream.py     on the IO thread: opens one Work stream after another, reads responses and sends requests
     response.py   decodes a response and verifies its contents

@@ -1,4 +1,4 @@
-"""The three forms of a handler: what each gets, and what its return value or exception means for the packets."""
+"""The three kinds of handler. Each class builds the handler's argument, and converts its outcome to verdicts."""
 
 from __future__ import annotations
 
@@ -21,14 +21,13 @@ log = logging.getLogger("waystation")
 class Single:
     """The handler of `work`, which gets one packet."""
 
-    size = 1  # the most packets of one call
+    size = 1  # the maximum number of packets in one call
     spans: WorkerTracing | None = None
 
     def __init__(self, handler: Callable[[Any], object]) -> None:
         self.handler = handler
 
     def call(self, packets: list[Packet]) -> Verdicts:
-        """Run a plain handler."""
         if self.spans is None:
             return self._call(packets)
         with self.spans.process(packets) as verdicts:
@@ -38,7 +37,7 @@ class Single:
     def _call(self, packets: list[Packet]) -> Verdicts:
         try:
             value = copy_context().run(self.handler, self.argument(packets))
-        except BaseException as error:  # SystemExit too, which would end only this thread
+        except BaseException as error:  # includes SystemExit, which would otherwise end only this thread
             return self.raised(packets, error)
         if value is not None and inspect.iscoroutine(value):
             value.close()
@@ -59,7 +58,7 @@ class Single:
         return [_reported(packets[0], error)]
 
     def unpack(self, packets: list[Packet]) -> Verdicts | None:
-        """Verify and decompress the contents. Return None if the handler can be called, and else what to settle."""
+        """Verify and decompress the contents. Return None on success, or else verdicts that replace the call."""
         for packet in packets:
             try:
                 if not packet._unpacked:
@@ -81,7 +80,7 @@ class Batch(Single):
 
     def argument(self, packets: list[Packet]) -> Any:
         for packet in packets:
-            if packet._next or packet._done:  # it has been in a call before
+            if packet._next or packet._done:  # clear the state left by an earlier handler call
                 packet._next, packet._done = (), None
         return packets.copy()
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 _POLYNOMIAL = 0x1_1EDC_6F41
 _REFLECTED = 0x82F6_3B78
 _ONES = 0xFFFF_FFFF
-_SMALLEST_FOLD = 8  # leaves 2**8 + 32 bits
+_SMALLEST_FOLD = 8  # a fold at this level shortens the value to 2**8 + 32 bits
 
 
 def crc32c(data: bytes) -> int:
@@ -22,8 +22,8 @@ def crc32c(data: bytes) -> int:
 def all_match(contents: Iterable[tuple[bytes, int]]) -> bool:
     """Check many small contents against their CRCs, at a tenth of the cost of checking each.
 
-    A content with its CRC appended is a multiple of the polynomial, and so is the sum of many. Each is shifted by
-    one more bit, so that equal errors in two contents do not cancel each other.
+    A content with its CRC appended is a multiple of the polynomial, and so is a sum of such values. Each value is
+    shifted one bit further than the last, so that equal errors in two contents do not cancel each other.
     """
     total, starts, from_bytes = 0, 0, int.from_bytes
     for content, crc in contents:
@@ -58,7 +58,7 @@ def _shifts(level: int) -> list[int]:
     """Return the shifts that multiply by x ** (2**level + 32), modulo the polynomial, in reflected bit order."""
     power = 0b10
     for _ in range(level):
-        power = _reduce(int("0".join(f"{power:b}"), 2))  # squaring spreads the bits
+        power = _reduce(int("0".join(f"{power:b}"), 2))  # squaring in GF(2) inserts a 0 between the bits
     power = _reduce(power << 32)
     return [32 - degree for degree in range(32) if power >> degree & 1]
 

@@ -1,4 +1,4 @@
-"""Packets for a caller that takes them when it likes, and settles them later from any thread."""
+"""A pull interface: the caller takes packets at its own pace, and settles them later from any thread."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 class Consumer(Session):
     """A worker without handlers. It renews the leases of all packets that it holds, whether taken or not.
 
-    It belongs to the process that opened it. All methods from `take` on may be called from any thread.
+    Only the process that opened it may use it. `take` and the methods below `take` may be called from any thread.
     """
 
     def __init__(self, client: BaseClient, options: StreamOptions, on_ready: Callable[[], object] | None) -> None:
@@ -46,7 +46,7 @@ class Consumer(Session):
     ) -> Self:
         """Start a consumer without waiting for a node.
 
-        After a `take` that returned None, `on_ready` is called once when another is worthwhile. It must neither
+        After `take` has returned None, `on_ready` is called once when it is time to try again. `on_ready` must neither
         block nor call the consumer.
         """
         consumer = cls(client, options, on_ready)
@@ -120,7 +120,7 @@ class Consumer(Session):
         self._conclude(packet, failure(error, packet._cost))
 
     def give_back(self, packet: Packet, *, started: bool = True) -> None:
-        """Release a packet for any worker, without charging an attempt. An unstarted one uses no limit either."""
+        """Release a packet without counting an attempt. With started=False, the group's limits are not charged."""
         self._conclude(packet, RELEASED if started else UNSTARTED)
 
     def _conclude(self, packet: Packet, verdict: Verdict) -> None:
@@ -135,7 +135,7 @@ class Consumer(Session):
                     self.offer(now)
 
     def set_credit(self, credit: int) -> None:
-        """Set how many packets are held at once, including taken ones. 0 pauses, and resuming takes a new stream."""
+        """Set how many packets may be held, including taken packets. 0 pauses, and resuming opens a new stream."""
         credit = min(credit, MAX_CREDIT)
         check_count("credit", credit, 0, MAX_CREDIT)
         with self.lock:
@@ -149,19 +149,19 @@ class Consumer(Session):
             return self.ready
 
     def flush(self, timeout: float | None = None) -> bool:
-        """Wait until all settlements are answered, and return whether they are."""
+        """Wait until the node has answered all settlements. Return False if some remain unanswered."""
         with self.lock:
             self._changed.wait_for(lambda: not self.ledger.unanswered or self._has_ended(), timeout)
             return not self.ledger.unanswered
 
     def drain(self) -> None:
-        """Stop the deliveries, and return the packets that were not taken. Taken ones can still be settled."""
+        """Stop deliveries, and give untaken packets back to the node. Taken packets can still be settled."""
         with self.lock:
             self.draining = True
             self.notify_sender()
 
     def close(self, timeout: float = 5.0) -> None:
-        """Drain, give back the taken packets, and wait for the answers. Raises if some settlements get none."""
+        """Drain, release the taken packets, and wait for the node. Raises if a settlement remains unanswered."""
         if os.getpid() != self._pid:
             return
         self._stream.settle_timeout = timeout

@@ -1,4 +1,4 @@
-"""What a worker holds: leases, their packets, and unanswered settlements. There is no clock, thread or IO here.
+"""Tracks a worker's leases, their packets, and unanswered settlements. There is no clock, thread or IO here.
 
 - The packets of a repository run one call at a time, in the order of their grant.
 - A failure ends its grant. The remaining packets are dropped, and the node grants them again, uncharged.
@@ -31,15 +31,15 @@ class Lane:
     granted_at = 0.0
     valid_until = 0.0
     renew_at = 0.0
-    renewals_sent: tuple[float, ...] = ()  # the times of those without an answer
-    refused_for: float | None = None  # how long this stream has refused renewals; late answers do not count
+    renewals_sent: tuple[float, ...] = ()  # the send times of the unanswered renewals
+    refused_for: float | None = None  # how long renewals have been refused (not just delayed) on this stream
     suspect = False
     failed = False
     lost = False
-    may_regain = False  # lost for lack of a stream, so the node may deliver the grant again
-    runnable = False  # listed in Session.runnable
+    may_regain = False  # the lease was given up while disconnected, so the node may deliver the grant again
+    runnable = False  # whether the lane is listed in Session.runnable
     waiting_since = 0.0
-    handled = 0  # packets that handlers have finished, and the time that they took
+    handled = 0  # the number of packets that handlers have finished
     handler_time = 0.0
 
     def __init__(self, repo: str) -> None:
@@ -51,7 +51,7 @@ class Lane:
 
 
 class Settlement:
-    """One verdict for consecutive packets of a grant. Only "done" without any fields is shared by several."""
+    """One verdict for consecutive packets of a grant. Only a plain "done" verdict can cover more than one packet."""
 
     __slots__ = ("lane", "sent", "sent_at", "sequences", "token", "verdict")
 
@@ -74,15 +74,15 @@ class Ledger:
         self._on_expired = on_expired
         self.lanes: dict[str, Lane] = {}
         self.unsent: deque[Settlement] = deque()
-        self.refused: list[tuple[float, Settlement]] = []  # with the time at which to send each again
+        self.refused: list[tuple[float, Settlement]] = []  # pairs of resend time and refused settlement
         self.unanswered = 0
         self.round_trip = RoundTrip()
-        # The newest grant of each repository that has failed, or was lost or returned, on this stream. Its late
-        # deliveries must not run, because an earlier packet was not done.
+        # For each repository, the token of the newest grant that failed, was lost or was returned on this stream. Late
+        # deliveries of that grant must not run, because they would overtake an unfinished packet.
         self._ended: dict[str, int] = {}
 
     def lane_for(self, repo: str, token: int, grant: Grant, now: float, age: float) -> Lane | None:
-        """Return the lane that takes a grant's packets, or None if it has ended. `age` is its time in transit."""
+        """Return the lane for a grant's packets, or None if the grant has ended. `age` is the grant's transit time."""
         lane = self.lanes.get(repo)
         if token <= self._ended.get(repo, 0) or (lane is not None and token < lane.token):
             return None
@@ -102,7 +102,7 @@ class Ledger:
         return lane
 
     def settle(self, lane: Lane, packet: Packet, verdict: Verdict) -> None:
-        """Record the end of an attempt. "Done" is sent even under a lost lease, as it may still save a second run."""
+        """Record the end of an attempt. "Done" is sent even if the lease is lost, because that may avoid a rerun."""
         if verdict.outcome != DONE:
             if packet.lease_token != lane.token:
                 return
@@ -115,7 +115,7 @@ class Ledger:
         self._add(lane, packet.lease_token, [packet.sequence], verdict)
 
     def settle_done(self, lane: Lane, packets: list[Packet]) -> None:
-        """Like `settle` with PLAIN_DONE for each of the packets, which belong to one grant."""
+        """Settle several packets of one grant with the verdict PLAIN_DONE."""
         self._add(lane, packets[0].lease_token, [packet.sequence for packet in packets], PLAIN_DONE)
 
     def _add(self, lane: Lane, token: int, sequences: list[int], verdict: Verdict) -> None:
@@ -135,7 +135,7 @@ class Ledger:
     def on_answers(
         self, repo: str, sequences: list[int], error: WaystationError | None, now: float
     ) -> list[Settlement]:
-        """Process the same answer for several packets. Return the settlements for which it is final."""
+        """Process an answer that applies to several packets. Return the settlements that need no resend."""
         lane = self.lanes.get(repo)
         if lane is None:
             return []
@@ -153,7 +153,7 @@ class Ledger:
         return final
 
     def _answered(self, lane: Lane, sequences: list[int]) -> Settlement | None:
-        """Return the sent settlement with which `sequences` begins. One that is answered only in part is split."""
+        """Return the sent settlement that matches the start of `sequences`. Split it if only a part is answered."""
         for at, settlement in enumerate(lane.unanswered):
             if not settlement.sent or sequences[0] not in (own := settlement.sequences):
                 continue
@@ -167,12 +167,12 @@ class Ledger:
         return None
 
     def _on_refusal(self, settlement: Settlement, error: WaystationError, now: float) -> bool:
-        """Return whether the refusal is final. Otherwise the settlement is sent again."""
+        """Process a refused settlement. Return True if the refusal is final, or else schedule a resend."""
         lane, fields = settlement.lane, settlement.verdict.fields
         if not error.retriable and settlement.token == lane.token:
             self._end(lane)
         if error.code in ("INVALID_ARGUMENT", "PERMISSION_DENIED") and fields.get("next"):
-            # The packet is still leased, and its dead letter should name the cause.
+            # The packet is still leased. Report a failure instead, so that a later dead letter shows the cause.
             settlement.verdict = failure(Retry(f"publish next packets: {error}"), fields["cost"])
         elif not error.retriable:
             return True
@@ -184,7 +184,7 @@ class Ledger:
         """Process the answer to a renewal, or the notice of a revocation. Return the lane if its lease was extended."""
         lane = self.lanes.get(repo)
         if error is not None and error.field == "revoked":
-            self._mark_ended(repo, token)  # the notice may overtake the grant's deliveries
+            self._mark_ended(repo, token)  # the revocation may arrive before the grant's deliveries
             if lane is not None and token >= lane.token:
                 self.lose(lane)
             return None
@@ -202,8 +202,8 @@ class Ledger:
         return None
 
     def on_reconnect(self, now: float) -> None:
-        """Make all unanswered settlements and all renewals due."""
-        self._ended.clear()  # the node delivers each open grant again, completely
+        """Schedule all unanswered settlements and all renewals for sending on the new stream."""
+        self._ended.clear()  # after a reconnect, the node redelivers each open grant in full
         self.unsent.clear()
         self.refused.clear()
         for lane in self.lanes.values():
@@ -220,7 +220,7 @@ class Ledger:
         self.drop_if_unused(lane)
 
     def suspend(self, lane: Lane) -> None:
-        """Like `lose`, for a lease that has probably expired. A node that delivers it again proves otherwise."""
+        """Like `lose`, for a lease that has probably expired. The lease is regained if the node delivers it again."""
         self.lose(lane, f"no node was reachable for {lane.lease:g} s")
         if not lane.failed:
             lane.may_regain = True
@@ -228,12 +228,12 @@ class Ledger:
 
     def drop_if_unused(self, lane: Lane) -> None:
         if lane.renewals_sent and not (lane.lost or lane.failed):
-            return  # more of the grant may follow, and a new lane would take an old renewal's answer for its own
+            return  # keep the lane, so that the pending renewal's answer is not applied to a new lane of the same grant
         if not (lane.queue or lane.running or lane.unanswered) and self.lanes.get(lane.repo) is lane:
             del self.lanes[lane.repo]
 
     def _end(self, lane: Lane, expiry: str = "") -> None:
-        """`expiry` is the cause, if the lease has run out."""
+        """End a lane's grant and cancel its running packets. If the lease has expired, `expiry` is the reason."""
         if expiry and lane.running and not lane.lost:
             self._on_expired(lane.running[0], expiry)
         lane.known.difference_update(packet.sequence for packet in lane.queue)
@@ -245,5 +245,5 @@ class Ledger:
 
     def _mark_ended(self, repo: str, token: int) -> None:
         if len(self._ended) >= _MAX_ENDED_GRANTS:
-            self._ended.clear()  # bounds the memory; the node still refuses stale tokens
+            self._ended.clear()  # limits memory use, and is safe because the node refuses stale tokens
         self._ended[repo] = max(token, self._ended.get(repo, 0))

@@ -16,8 +16,8 @@ class WorkMethods(BaseClient):
     def work(self, group: str, handler: Callable[[Packet], object], **options: Unpack[WorkOptions]) -> None:
         """Call `handler` for each packet of a group, in each repository's order, and block until the worker stops.
 
-        The handler's return value is the packet's result: bytes, str, None, or a value for JSON. An exception has
-        the packet retried: see Retry, Dead and HoldGroup. The worker renews its leases, and reconnects for ever.
+        The handler's return value is the packet's result: bytes, str, None, or a value for JSON. After an exception,
+        the packet is retried: see Retry, Dead and HoldGroup. The worker renews its leases, and reconnects for ever.
 
         On SIGTERM, Ctrl-C, `stop` or `exit_when_empty`, it drains and returns. It raises a WaystationError if a node
         refuses it for good, the group is deleted, the client is closed, settlements stay unanswered in the drain,
@@ -55,7 +55,7 @@ class AsyncWorkMethods(BaseClient):
     async def work(self, group: str, handler: Callable[[Packet], object], **options: Unpack[WorkOptions]) -> None:
         """Like Client.work, for an async handler, which runs on the caller's event loop.
 
-        A handler's task is cancelled when its packet is. Cancelling this call drains the worker first.
+        Cancelling a packet cancels its handler's task. Cancelling this call drains the worker first.
         """
         await Worker(self, group, Single(handler), options).run_async()
 

@@ -14,10 +14,10 @@ from .._errors import InvalidArgumentError
 from .._packet import random_name
 from .outcomes import Settled
 
-MAX_CREDIT = 16_384  # a node's limit
+MAX_CREDIT = 16_384  # the highest credit that a node accepts
 HEARTBEAT = 10.0
 _FLAGS = ("handle_signals", "slow_start", "verify_checksums", "existing_group")
-_MAX_STALL = 4_294_967.0  # fits 32 bits of milliseconds
+_MAX_STALL = 4_294_967.0  # seconds; the longest time that fits into 32 bits as milliseconds
 
 
 class StopEvent(Protocol):
@@ -84,12 +84,12 @@ class WorkOptions(TypedDict, total=False):
 
 @dataclass
 class StreamOptions:
-    """What a worker declares when it opens a stream."""
+    """The settings that a worker sends to the node when it opens a stream."""
 
     group: str
     lease: float | None = None
     max_batch: int = 0
-    concurrency: int = 0  # packets that run at once; 0 if that is not known
+    concurrency: int = 0  # the number of packets that run at once, or 0 if unknown
     stall: float = 3600.0  # how long the node renews the leases of a busy worker
     existing_group: bool = False
     variant: str = ""
@@ -99,13 +99,13 @@ class StreamOptions:
     metadata: Mapping[str, str] = field(default_factory=dict)
 
     def to_request(self) -> Any:
-        """Return the first WorkRequest of each stream, under a new worker id. The node checks the texts' lengths."""
+        """Build the WorkRequest that opens each stream, with a new worker id. The node checks the string lengths."""
         if not isinstance(self.group, str) or not self.group:
             raise InvalidArgumentError(f"{self.group!r} is not the name of a group", field="group")
         if self.lease is not None:
             check_seconds("lease", self.lease, 1, 43_200)
         host = socket.gethostname().encode("ascii", "replace")[:64].decode()
-        worker = f"{host}-{os.getpid()}-{random_name()[:12]}"  # a restarted container has the same host and pid
+        worker = f"{host}-{os.getpid()}-{random_name()[:12]}"  # host and pid alone repeat after a container restart
         values = {
             **vars(self),
             "name": self.name or worker,

@@ -61,11 +61,11 @@ class Settled(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """A settlement without its packet."""
+    """The outcome and fields of a settlement, without a reference to the packet."""
 
     outcome: int
     fields: dict[str, Any]  # further fields of the message Settlement
-    size: int = 0  # about the bytes of those fields
+    size: int = 0  # the approximate size of `fields`, in bytes
     tried: bool = True  # the handler has run, so the circuit breaker counts the verdict
     unexpected: bool = False  # the handler raised neither Retry nor Dead
 
@@ -76,7 +76,7 @@ Verdicts = list[Verdict]
 
 PLAIN_DONE = Verdict(DONE, {})
 RELEASED = Verdict(RELEASE, {"started": True}, tried=False)
-UNSTARTED = Verdict(RELEASE, {}, tried=False)  # the packet uses none of its group's limits
+UNSTARTED = Verdict(RELEASE, {}, tried=False)  # releases a packet without charging its group's limits
 
 
 def success(packet: Packet, value: object) -> Verdict:
@@ -121,8 +121,8 @@ def _encode_result(value: object) -> bytes:
 
 
 def _describe(error: BaseException, unexpected: bool) -> str:
-    """Return at most 4 KiB of UTF-8. Listings show the first line, so it names the exception."""
-    text = "".join(traceback.format_exception_only(error)).strip()  # which survives a broken __str__
+    """Describe an error in at most 4 KiB of UTF-8. The summary comes first, because listings show only one line."""
+    text = "".join(traceback.format_exception_only(error)).strip()  # works even if the error's __str__ raises
     if not unexpected:
         text = text.partition(": ")[2] or text
     elif error.__traceback__:

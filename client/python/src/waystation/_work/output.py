@@ -18,11 +18,11 @@ log = logging.getLogger("waystation")
 
 MAX_OUTPUT = (1 << 20) + 1  # one byte beyond the limit makes the node mark the output as truncated
 _MAX_WRITE = 256 << 10
-_FLUSH_TIMEOUT = 10.0  # outlasts an election
+_FLUSH_TIMEOUT = 10.0  # longer than a leader election takes
 
 
 class NodeOutput(Output):
-    """Keeps one write in flight. The node ignores bytes that it has, so a write is repeated after any failure."""
+    """Sends live output, one write at a time. Repeating a failed write is safe: the node ignores duplicate bytes."""
 
     def __init__(self, client: BaseClient, group: str, packet: Packet) -> None:
         self._client = client

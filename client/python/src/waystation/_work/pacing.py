@@ -9,16 +9,16 @@ from .options import CircuitBreaker
 log = logging.getLogger("waystation")
 
 # A packet that waits in a worker is withheld from other workers, and is charged an attempt if the process is killed.
-# So a worker holds only what it can start within _READ_AHEAD_TIME. By default it goes beyond _CALLS_AHEAD for each
-# handler only as far as fast handlers need it to cover a round trip.
+# So a worker holds only as many packets as it can start within _READ_AHEAD_TIME. By default it holds _CALLS_AHEAD
+# calls for each handler, or more if fast handlers would otherwise be idle during a round trip.
 _READ_AHEAD_TIME = 0.5
-_ROUND_TRIP_TIME = 0.05  # at least; far from the leaders it is measured
+_ROUND_TRIP_TIME = 0.05  # the minimum time that the read-ahead covers; long measured round trips raise it
 _ROUND_TRIP_PERIOD = 10.0
 _CALLS_AHEAD = 3
 
 
 class RoundTrip:
-    """The shortest recent time in which a settlement was answered. It includes the node's way to the leader."""
+    """The shortest recent time from a settlement to its answer, including the hop from the node to the leader."""
 
     seconds = _current = _previous = _period_end = 0.0
 
@@ -30,7 +30,7 @@ class RoundTrip:
 
 
 class ReadAhead:
-    """Measures the handlers. Nothing is read ahead until the first one has returned."""
+    """Sizes the read-ahead from the handlers' speed. No packet is read ahead until a handler call has returned."""
 
     def __init__(self, handlers: int, packets_per_call: int, credit_is_given: bool) -> None:
         self.stalled = False  # leases were returned, and no handler has finished since
@@ -52,16 +52,17 @@ class ReadAhead:
         rate = self._handlers / self._time_per_packet
         if self._usual is None:
             return int(rate * _READ_AHEAD_TIME)
-        in_transit = rate * max(_ROUND_TRIP_TIME, 3 * round_trip)  # the wait for a request, the settlement, a grant
+        # A new packet needs three round trips: the request already in flight, the settlement, and the next grant.
+        in_transit = rate * max(_ROUND_TRIP_TIME, 3 * round_trip)
         return int(min(rate * _READ_AHEAD_TIME, max(self._usual, min(in_transit, self._packets))))
 
 
 class SlowStart:
-    """A credit that begins at 1, and doubles each time that many packets are done."""
+    """A credit that starts at 1, and doubles whenever the number of newly done packets reaches the credit."""
 
     def __init__(self, since: float = 0.0) -> None:
         self.credit = 1
-        self.since = since  # calls that began earlier do not count against the credit
+        self.since = since  # calls that began before this time do not count against the credit
         self._done = 0
 
     def record(self, done: int) -> None:
@@ -71,7 +72,7 @@ class SlowStart:
 
 
 class Breaker:
-    """Closed, open until `open_until`, or half-open after that while `trials_left` is not 0."""
+    """A circuit breaker. It is open until `open_until`, then half-open while `trials_left` is not 0, then closed."""
 
     def __init__(self, policy: CircuitBreaker, group: str) -> None:
         self.open_until = 0.0
@@ -81,7 +82,7 @@ class Breaker:
         self._failures = 0
 
     def record(self, started: float, now: float, error: str | None) -> bool:
-        """Count a handler call, which has failed unless `error` is None. Return whether that opened the breaker."""
+        """Record a handler call; `error` is None for a success. Return whether this call opened the breaker."""
         if started < self.open_until:
             return False  # the call began before the breaker opened
         if error is None:

@@ -39,7 +39,7 @@ class Output:
         raise NotImplementedError
 
     def _stored(self) -> concurrent.futures.Future[None] | None:
-        """Return a future that ends when the bytes so far are stored or given up, or None if nothing is pending."""
+        """Return a future that resolves when all written bytes are stored or dropped, or None if none are pending."""
         return None
 
 
@@ -47,7 +47,7 @@ class Origin(Protocol):
     """Where a packet came from: a stream, or the parent of a handler's process."""
 
     compression: str | None
-    verifies: bool  # the contents against their checksums
+    verifies: bool  # whether contents are verified against their checksums
 
     def open_output(self, packet: Packet) -> Output: ...
 
@@ -62,7 +62,7 @@ class Source:
 
     @property
     def message(self) -> Any:
-        if self._message is None:  # cached_property has a lock in Python 3.11, which a fork could inherit
+        if self._message is None:  # not a cached_property, whose lock (Python 3.11) a fork could inherit while held
             self._message = _proto.WorkResponse.FromString(self._payload)
         return self._message
 
@@ -85,11 +85,11 @@ class Packet:
     _metadata: dict[str, str] | None = None
     _cost: int | None = None
     _next: tuple[bytes, ...] = ()
-    _next_traceparent = ""  # set by tracing, for the next packets that have none
+    _next_traceparent = ""  # the default traceparent for packets published with `then`; set by tracing
     _done: tuple[object] | None = None  # the result that was passed to `done`
 
     def __init__(self, source: Source, index: int, repo: str, sequence: int, token: int, content: bytes | None) -> None:
-        """Without `content`, `_unpack` must be called before a handler gets the packet."""
+        """If `content` is None, `_unpack` must be called before a handler gets the packet."""
         self._source = source
         self._index = index
         self.repo = repo
@@ -110,7 +110,7 @@ class Packet:
 
     @property
     def attempt(self) -> int:
-        """Counts from 1."""
+        """The number of this attempt, starting at 1."""
         return int(self._delivery.attempt)
 
     @property
@@ -119,7 +119,7 @@ class Packet:
 
     @property
     def key(self) -> str:
-        """Identifies the packet through all attempts and redrives. Store it with an effect that must happen once."""
+        """An id that stays the same across attempts and redrives. Use it to deduplicate side effects."""
         return f"{self.repo}#{self._delivery.first_sequence or self._delivery.redrive_of or self.sequence}"
 
     @property
@@ -156,7 +156,7 @@ class Packet:
 
     @property
     def depth(self) -> int:
-        """The number of steps before this packet: see `then`."""
+        """The number of `then` steps that led to this packet."""
         return int(self._message.depth)
 
     @property
@@ -186,7 +186,7 @@ class Packet:
 
     def wait_cancelled(self, timeout: float | None = None) -> bool:
         """Block until the packet is cancelled, for at most `timeout` seconds. Return `cancelled`."""
-        event = vars(self).setdefault("_cancellation", threading.Event())  # atomic, and no lock to inherit in a fork
+        event = vars(self).setdefault("_cancellation", threading.Event())  # setdefault is atomic, so no lock is needed
         return self._cancelled or event.wait(timeout)
 
     @property
@@ -196,7 +196,7 @@ class Packet:
         return output
 
     def set_cost(self, cost: int) -> None:
-        """Report what the attempt has really used of the group's budget, however the handler ends."""
+        """Report the attempt's actual cost to the group's budget. The cost applies even if the handler fails."""
         if not isinstance(cost, int) or not 0 <= cost < 1 << 32:
             raise InvalidArgumentError(f"{cost!r} is not an int between 0 and 4294967295", field="cost")
         self._cost = int(cost)
@@ -230,7 +230,7 @@ class Packet:
         return self._delivery.packet
 
     def _unpack(self) -> None:
-        """Set `content`. Raises InvalidArgumentError if it is damaged."""
+        """Verify and decompress the content, and set `content`. Raises InvalidArgumentError for damaged content."""
         message = self._message
         content = message.content
         checked = self._source.origin.verifies and message.HasField("content_crc32c")

@@ -33,7 +33,7 @@ from .slots import ThreadSlot
 
 _POLL_INTERVAL = 0.05
 _EXIT_TIMEOUT = 5.0
-_starting = threading.Lock()  # or a fork would inherit the child's end of another slot's pipe
+_starting = threading.Lock()  # children start one at a time, so that none inherits another child's end of a pipe
 
 
 class ProcessSlot(ThreadSlot):
@@ -81,7 +81,7 @@ class ProcessSlot(ThreadSlot):
     def _end_process(self) -> None:
         if self._process is None:
             return
-        if not self._working:  # let it run its exit hooks, which send what it has published
+        if not self._working:  # an idle child exits normally, so that its exit hooks send its queued packets
             with contextlib.suppress(OSError):
                 self._pipe.send(("exit", None))
             self._process.join(_EXIT_TIMEOUT)
@@ -95,15 +95,15 @@ class ProcessSlot(ThreadSlot):
         self._process.join()
 
     def _receive(self) -> tuple[str, Any]:
-        """Return the child's next message, ("ended", cause) if it is gone, or ("", None) after a short wait.
+        """Return the child's next message, ("ended", cause) if the child has exited, or ("", None) on a timeout.
 
-        ("unread", None) means that it is gone without having read the last message.
+        ("unread", None) means that the child has exited without reading the last message.
         """
         readable = wait([self._pipe, self._process.sentinel], _POLL_INTERVAL)
         if not readable and self._process.is_alive():
             return "", None
         if self._pipe not in readable:
-            self._process.join(_EXIT_TIMEOUT)  # its end of the pipe may close a little later
+            self._process.join(_EXIT_TIMEOUT)  # the child's end of the pipe may stay open until its exit is complete
         if self._pipe in readable or self._pipe.poll():
             try:
                 message: tuple[str, Any] = self._pipe.recv()
@@ -120,7 +120,7 @@ class ProcessSlot(ThreadSlot):
         call = _proto.WorkResponse(deliveries=[packet._delivery for packet in packets])
         try:
             self._pipe.send(("call", call.SerializeToString()))
-        except OSError:  # it died while it was idle, so the packets are not at fault
+        except OSError:  # the child died while idle, so the packets are not at fault
             return self._retire(None)
         self._working, uncancelled = True, dict(enumerate(packets))
         while not self.retired:
@@ -131,9 +131,9 @@ class ProcessSlot(ThreadSlot):
                 return verdicts
             if kind == "output":
                 packets[detail[0]].output.write(detail[1])
-            elif kind == "unread":  # it was dying when the call was sent
+            elif kind == "unread":  # the child died before it read the call
                 return self._retire(None)
-            elif kind == "ended" and len(packets) > 1:  # find the packet at fault
+            elif kind == "ended" and len(packets) > 1:  # split the batch to find the packet that caused the crash
                 self._end_process()
                 self._start_process()
                 return []
@@ -158,7 +158,7 @@ class ProcessSlot(ThreadSlot):
 
 
 def _descendants(pid: int) -> list[int]:
-    """Return the programs of a handler, on Linux. They must not run on beside the packet's next attempt.
+    """Return a handler's descendant processes (Linux only), so that they can be killed before the next attempt.
 
     A process group would be simpler, but would hide them from the terminal's and the supervisor's signals.
     """
@@ -182,7 +182,7 @@ class _Parent:
 
     def __init__(self, pipe: Connection, compression: str | None, verifies: bool) -> None:
         self.compression, self.verifies = compression, verifies
-        self.calls: queue.SimpleQueue[list[Packet]] = queue.SimpleQueue()  # an empty call ends the child
+        self.calls: queue.SimpleQueue[list[Packet]] = queue.SimpleQueue()  # an empty list tells the child to exit
         self.packets: list[Packet] = []
         self._pipe = pipe
         self._sending = threading.Lock()
@@ -199,7 +199,7 @@ class _Parent:
                 self._pipe.send((kind, (self.packets.index(about), detail)))
 
     def listen(self) -> None:
-        """Read the parent's messages. The child dies with its parent, whose leases will expire."""
+        """Read the parent's messages. If the parent dies, exit too, because the parent's leases will expire."""
         parent: Any = multiprocessing.parent_process()
         with contextlib.suppress(EOFError, OSError):
             while parent.sentinel not in wait([self._pipe, parent.sentinel]):

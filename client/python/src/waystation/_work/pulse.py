@@ -1,7 +1,7 @@
 """Pulses show a node that a silent worker is busy, and not frozen. Everything here runs on the IO thread.
 
-No thread can send them while a handler holds the interpreter lock, so one small process does, for all streams of
-this one. If it cannot run, the node gets no first pulse, and takes every silence for a busy handler.
+No thread can send pulses while a handler holds the interpreter lock, so a helper process sends them for all streams.
+If the helper cannot run, the node never gets a pulse, and then assumes that a silent worker is busy.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from .. import _proto, _runtime
 from .._settings import Settings
 
 if sys.platform != "win32":
-    import posix  # gevent and eventlet replace the functions of `os` with some that need the application's thread
+    import posix  # used instead of `os`, whose functions need the application's thread under gevent and eventlet
 
 log = logging.getLogger("waystation")
 
@@ -29,15 +29,16 @@ _RESTART_DELAY = 0.2
 
 
 class Pulses:
-    """The process that sends the pulses. It is replaced if it is killed, and ends with this process."""
+    """Manages the helper process that sends pulses. The helper is restarted if killed, and exits with the worker."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._started = asyncio.Event()
-        self._streams: dict[str, tuple[dict[str, Any], asyncio.Event]] = {}  # by path; the event is the first pulse
+        # Maps a stream's path to its connection settings, and to an event that is set after its first pulse.
+        self._streams: dict[str, tuple[dict[str, Any], asyncio.Event]] = {}
         self._input: int | None = None
         self._unsent = self._unread = b""
-        self._starter = 0  # the process that forks the program, until the program is ready
+        self._starter = 0  # the pid of the intermediate process that forks the helper; 0 once the helper is ready
         self._warned = False
         self._loop.call_later(_START_TIMEOUT, self._started.set)
         self._start()
@@ -46,7 +47,7 @@ class Pulses:
         await self._started.wait()
 
     async def add(self, settings: Settings, address: str, path: str, interval: float, *, wait: bool) -> None:
-        """Begin the pulses of a stream. With `wait`, give the first one a moment to arrive."""
+        """Start sending pulses for a stream. If `wait` is true, wait briefly for the first pulse."""
         tls = None
         if settings.tls_for(address):
             if (files := settings.tls_files()) is None:
@@ -81,7 +82,7 @@ class Pulses:
             self._flush(self._input)
 
     def _flush(self, pipe: int) -> None:
-        with contextlib.suppress(OSError):  # the pipe is full, or `_read` is about to see its end
+        with contextlib.suppress(OSError):  # a full pipe is retried below, and `_read` handles a closed pipe
             self._unsent = self._unsent[posix.write(pipe, self._unsent) :]
         if self._unsent:
             self._loop.add_writer(pipe, self._flush, pipe)
@@ -92,7 +93,7 @@ class Pulses:
         data = posix.read(output, 1 << 16)
         starter, self._starter = self._starter, 0
         if starter:
-            with contextlib.suppress(ChildProcessError):  # the application collects all children
+            with contextlib.suppress(ChildProcessError):  # the application may have reaped the child already
                 posix.waitpid(starter, 0)
             self._started.set()
         *paths, self._unread = (self._unread + data).split(b"\n")
@@ -121,7 +122,7 @@ class Pulses:
 def _spawn() -> tuple[int, int, int]:
     """Start the program. Return its process id, and the pipes to its input and from its output."""
     python = sys.executable or ""
-    if not os.path.basename(python).lower().startswith(("python", "pypy")):  # uWSGI names itself
+    if not os.path.basename(python).lower().startswith(("python", "pypy")):  # under uWSGI, sys.executable is not Python
         python = os.path.join(sys.base_exec_prefix, "bin", f"python3.{sys.version_info.minor}")
     with contextlib.ExitStack() as theirs, contextlib.ExitStack() as ours:
         stdin, to_input = posix.pipe()

@@ -18,12 +18,12 @@ import threading
 import time
 from typing import Any
 
-_PULSE = b"\x40\x01"  # a WorkRequest with `pulse`
+_PULSE = b"\x40\x01"  # an encoded WorkRequest with only the field `pulse` set
 _RETRY_INTERVAL = 0.25
 
 
 def _is_running(pid: int) -> bool:
-    """Report that no signal or debugger has stopped a process. A paused container stops this program too."""
+    """Report whether a process is alive, and not stopped by a signal or a debugger."""
     if sys.platform == "linux":
         with open(f"/proc/{pid}/stat", "rb") as file:
             state = file.read().rpartition(b")")[2]
@@ -53,7 +53,7 @@ def _send_pulses(worker: int, path: str, target: dict[str, Any], ended: threadin
         began = time.monotonic()
         due = began + _RETRY_INTERVAL
         try:
-            if not _is_running(worker) and not first:  # only the first pulse makes the node expect more
+            if not _is_running(worker) and not first:  # always send the first pulse: it enables the node's check
                 continue
             connection = connection or _connect(target["address"], target["tls"], target["interval"] + 2)
             connection.request("POST", path, _PULSE, target["headers"])
@@ -68,7 +68,7 @@ def _send_pulses(worker: int, path: str, target: dict[str, Any], ended: threadin
 
 
 def _exit_after(worker: int) -> None:
-    """The end of the input is not enough, because the worker's forked children keep the pipe open."""
+    """Exit when the worker exits. Waiting for EOF is not enough, as the worker's forked children keep stdin open."""
     with contextlib.suppress(OSError):
         while True:
             os.kill(worker, 0)
@@ -78,14 +78,14 @@ def _exit_after(worker: int) -> None:
 
 def _main() -> None:
     worker = int(sys.argv[1])
-    if os.fork():  # the application must not find a child that it has not started
+    if os.fork():  # detach, so that the application does not see an unexpected child process
         os._exit(0)
     os.setsid()
     os.chdir("/")
     os.closerange(3, max(map(int, os.listdir("/dev/fd"))) + 1)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT):
-        signal.signal(number, signal.SIG_IGN)  # systemd signals all processes of a service, whose worker then drains
-    _is_running(worker)  # fails if the system does not tell
+        signal.signal(number, signal.SIG_IGN)  # systemd signals the whole service, but a drain still needs pulses
+    _is_running(worker)  # fail early if this system does not expose process states
     threading.Thread(target=_exit_after, args=[worker], daemon=True).start()
     os.write(1, b"\n")
     streams: dict[str, threading.Event] = {}

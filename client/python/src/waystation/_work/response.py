@@ -1,4 +1,4 @@
-"""A WorkResponse. What every packet needs is decoded as lists (see `_proto.columns`), and the rest on demand."""
+"""Decodes a WorkResponse. Fields that every packet needs are decoded at once, and the other fields on demand."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .. import _proto
 from .checksum import all_match
 from .packet import Origin, Packet, Source
 
-_MAX_CHECKED_TOGETHER = 16 << 10  # a content of this size slows the check of all others
+_MAX_CHECKED_TOGETHER = 16 << 10  # larger contents are verified separately, as they would slow the combined check
 _Columns = _proto.columns(
     "WorkResponse",
     *("ready", "draining", "returnable", "returned", "renewals"),
@@ -32,7 +32,7 @@ class Grant(NamedTuple):
 
 
 class Response:
-    """Decoding takes no lock, so handlers continue meanwhile. Raises DecodeError."""
+    """A decoded WorkResponse. Decoding needs no lock, so it does not block handlers. Raises DecodeError."""
 
     def __init__(self, payload: bytes, origin: Origin) -> None:
         self._source = Source(payload, origin)
@@ -67,7 +67,7 @@ class Response:
         return [Grant(packets[run], first.lease_ms, first.suspect, first.redelivered) for run, first in firsts]
 
     def _contents(self, columns: Any, count: int) -> list[bytes | None]:
-        """Return the small, uncompressed contents, which are checked at once. None leaves one to `Packet._unpack`."""
+        """Verify and return the small, uncompressed contents. None marks a content that is left to `Packet._unpack`."""
         contents, crcs = columns.content[:], columns.content_crc32c
         plain = len(contents) == count and not columns.content_encoding
         if plain and not self._source.origin.verifies:
@@ -94,7 +94,7 @@ def _small_content(message: Any) -> bytes | None:
 
 
 def _runs(keys: Iterable[object]) -> Iterator[slice]:
-    """Yield the ranges in which the keys are equal."""
+    """Yield the index range of each run of equal keys."""
     end = 0
     for _, equal in itertools.groupby(keys):
         start, end = end, end + len(list(equal))

@@ -27,18 +27,18 @@ log = logging.getLogger("waystation")
 _MAX_SLOT_WAIT = 1.0
 _DEFAULT_CREDIT = 4096
 _MAX_HELD_BYTES = 64 << 20
-_CALLS_PER_TURN = 32  # of one lane, before the next lane runs
-_ORDINARY_LEASE = 4  # packets that a slow handler finishes before it releases the rest of a lease
+_CALLS_PER_TURN = 32  # the most consecutive calls for one lane before another lane runs
+_ORDINARY_LEASE = 4  # how many packets a slow handler finishes before the rest of its lease is released
 _HOLD_SPREAD_TIME = 0.25  # packets may still be granted for this long after a HoldGroup
-_KILL_TIME = 2.0  # a slot with a process enforces the time limit itself, so that the retry starts after the kill
+_KILL_TIME = 2.0  # extra time for a process slot to kill its handler at the time limit, before the packet is retried
 
 
 class Slot:
     """The scheduler's view of a thread, task or process."""
 
     def __init__(self) -> None:
-        self.packets: list[Packet] = []  # of the current call
-        self.halves: list[list[Packet]] = []  # further calls, after a batch across repositories was split
+        self.packets: list[Packet] = []  # the packets of the current call
+        self.halves: list[list[Packet]] = []  # the parts of a split `work_across` batch that have yet to run
         self.started = 0.0
         self.timeout: float | None = None  # how long to wait for `wake` if there are no packets
         self.retired = False  # the slot must end; the result of a call that still runs is ignored
@@ -72,17 +72,17 @@ class Scheduler(Session):
         self._busy: dict[Slot, None] = {}
         self._idle: dict[Slot, None] = {}
         self._woken: Slot | None = None
-        self._held_until = 0.0  # grants that arrived earlier are released, because of a HoldGroup
-        self._isolated: Lane | None = None  # its suspect packet waits for everything else
-        self._after_suspect = False  # more suspect packets may follow, which were lost together with the last one
+        self._held_until = 0.0  # after a HoldGroup, grants that arrive before this time are released
+        self._isolated: Lane | None = None  # the lane whose suspect packet is waiting to run alone
+        self._after_suspect = False  # whether the last packet was suspect, in which case more suspects may follow
 
     def advance(self, slot: Slot, verdicts: Verdicts | None, now: float) -> list[Packet]:
-        """Record the end of a slot's call, if it had one, and return the packets of its next. It takes the lock.
+        """Record the end of the slot's call, if any, and return the packets for its next call. Acquires the lock.
 
-        Without packets, the slot waits for `wake` or its `timeout`.
+        If the list is empty, the slot must wait for `wake` or for its `timeout`.
         """
-        # A thread that blocked here would get the lock before it gets the interpreter lock, and so block the next
-        # one. That convoy would cost two thread switches for each packet, and never dissolve.
+        # Spin instead of blocking. A blocked thread would acquire this lock while it still lacks the interpreter lock,
+        # and so block the next thread. Such a lock convoy persists, and costs two thread switches for each packet.
         while not self.lock.acquire(False):
             sleep(0)
         try:
@@ -137,15 +137,15 @@ class Scheduler(Session):
             self.schedule(lane, now)
 
     def _split(self, slot: Slot) -> None:
-        """Call the handler again with the first half. Within a repository, the second half returns to its queue."""
+        """Retry the first half of a failed batch. For a single repository, the second half returns to the queue."""
         middle = len(slot.packets) // 2
         if self._across:
             slot.halves.append(slot.packets[middle:])
         slot.halves.append(slot.packets[:middle])
 
     def _learn_from(self, slot: Slot, verdicts: Verdicts, now: float) -> Verdicts:
-        """Apply a call's verdicts to the hold, the slow start and the breaker. Return those to send."""
-        if self.signalled:  # the signal may have reached the programs that the handler runs
+        """Update the group hold, slow start and breaker from a call's verdicts. Return the verdicts to send."""
+        if self.signalled:  # do not count failures, because the signal may have killed the handler's subprocesses
             verdicts = [RELEASED if verdict.unexpected else verdict for verdict in verdicts]
         for verdict in verdicts:
             if verdict.outcome == RETRY and verdict.fields.get("hold_group"):
@@ -225,7 +225,7 @@ class Scheduler(Session):
             self._wake_one()
 
     def _wake_one(self) -> None:
-        """Wake one idle slot. If that gets packets and more wait, it wakes the next."""
+        """Wake one idle slot. If packets remain after that slot has taken its share, it wakes the next slot."""
         if self._woken is None and self._idle:
             self._woken, _ = self._idle.popitem()
             self._woken.wake()
@@ -277,7 +277,7 @@ class Scheduler(Session):
         return TimeoutError(f"the handler exceeded its time limit of {self.time_limit:g} s")
 
     def abandon(self, slot: Slot, verdicts: Verdicts | None, now: float) -> None:
-        """Retire a slot and settle its call without it. The packets that get no verdict are released."""
+        """Retire a slot, and settle its call without waiting for the handler. Packets with no verdict are released."""
         calls = [slot.packets, *slot.halves]
         if verdicts:
             self._conclude(slot, verdicts, now)

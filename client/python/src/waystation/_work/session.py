@@ -25,17 +25,17 @@ from .response import Grant, Response
 
 log = logging.getLogger("waystation")
 
-_MAX_REQUEST_BYTES = 1 << 20  # the last settlement may exceed it
-_ENTRY_BYTES = 128  # also limits the entries of a request, to half of what a node leaves unanswered
+_MAX_REQUEST_BYTES = 1 << 20  # a soft limit: the last settlement of a request may exceed it
+_ENTRY_BYTES = 128  # an entry's assumed size; it keeps a request within half of a node's limit on unanswered entries
 _TICK = 0.1
-_RENEWAL_PATIENCE = 2.5  # longer than an election
+_RENEWAL_PATIENCE = 2.5  # how long renewals may be refused before another node is tried; longer than an election
 
 
 class Ending(enum.Enum):
-    """Why the worker ends a stream that works."""
+    """The reason why the worker ends a healthy stream."""
 
     RELEASE = enum.auto()  # half-close, so that the node takes back all unsettled packets, uncharged
-    RESUME = enum.auto()  # a new stream takes over the leases: this one is drained, or another node is better
+    RESUME = enum.auto()  # move the leases to a new stream, because this stream is drained or another node is better
 
 
 class Session:
@@ -48,16 +48,16 @@ class Session:
         self.lock = threading.Lock()
         self.ledger = Ledger(self._on_expired)
         self.runnable: deque[Lane] = deque()  # may also list lanes that have since lost their packets
-        self.running = 0  # lanes
+        self.running = 0  # the number of lanes with running packets
         self.draining = False
         self.ready = False
         self.served = False  # a node has answered on some stream
-        self.renewal_overdue = False  # on this stream, so another node should be tried while the lease lasts
+        self.renewal_overdue = False  # true if renewals keep failing on this stream, so another node should be tried
         self.sender_idle = False
-        self.report_all = False  # `on_response` also returns the answers that are not refusals
+        self.report_all = False  # if true, `on_response` returns all answers to settlements, not only refusals
         self.tick_interval = _TICK
         self.last_active = 0.0
-        self.packet_size = 1.0  # a recent size, which rises at once and falls slowly
+        self.packet_size = 1.0  # an estimate of the packet size in bytes, which rises at once and falls slowly
         self.returnable = False
         self.unconfirmed_returns = 0
         self._open = options.to_request()
@@ -65,9 +65,9 @@ class Session:
         self._renewals: dict[Lane, None] = {}
         self._credit_sent = 0
         self._drain_sent = False
-        self._released = False  # the stream is half-closed, so the node takes back what it still delivers
+        self._released = False  # true once the stream is half-closed; the node then takes back all deliveries
         self._last_sent = 0.0
-        self._offline: float | None = 0.0  # how long there has been no stream
+        self._offline: float | None = 0.0  # seconds without a stream, or None while connected
         self._clock_offset = math.inf
 
     def credit(self) -> int:
@@ -75,15 +75,15 @@ class Session:
         raise NotImplementedError
 
     def paused_for(self, now: float) -> float:
-        """Return how much longer the worker wants no packets: 0 if it wants some, infinity if it cannot say."""
+        """Return the remaining seconds of the worker's pause: 0 if it is not paused, infinity if the end is unknown."""
         raise NotImplementedError
 
     def offer(self, now: float) -> None:
-        """Notify whoever waits for packets that the state has changed."""
+        """Notify the callers that wait for packets of a change of state."""
         raise NotImplementedError
 
     def awaits_answers(self, now: float) -> bool:
-        """Report whether a drain has unanswered settlements, and time left for them."""
+        """Report whether a drain should keep waiting for the answers to settlements."""
         return False
 
     def _on_expired(self, packet: Packet, cause: str) -> None:
@@ -98,7 +98,7 @@ class Session:
     def first_request(self, now: float) -> bytes:
         """Return the first request of a new stream."""
         self.ledger.on_reconnect(now)
-        self._returns.clear()  # the node delivers those that it has not received again
+        self._returns.clear()  # if the node has missed the return of a lease, it delivers that lease again
         self._renewals.clear()
         self.renewal_overdue = False
         self.unconfirmed_returns, self._drain_sent, self._released, self._last_sent = 0, False, False, now
@@ -155,11 +155,11 @@ class Session:
         self.schedule(lane, now)
 
     def _age(self, response: Response, now: float) -> float:
-        """Estimate a delivery's time in transit, by comparing it with the fastest one so far."""
+        """Estimate a delivery's time in transit, relative to the fastest delivery so far."""
         if not response.expiry:
             return 0.0
         offset = now - (response.expiry - response.grants[0].lease_ms / 1000)
-        # The estimate creeps up, so that a node's clock that was set back does not make all deliveries look old.
+        # Let the offset rise slowly. Otherwise all deliveries would look old after the node's clock is set back.
         self._clock_offset = min(offset, self._clock_offset + 0.001)
         return offset - self._clock_offset
 
@@ -170,7 +170,7 @@ class Session:
             self.runnable.append(lane)
 
     def pop_runnable(self, now: float) -> Lane | None:
-        """Return the next lane that may start. A lane whose lease is in doubt is scheduled again by its renewal."""
+        """Return the next lane that may start. A lane whose lease may have expired is skipped until it is renewed."""
         while self.runnable:
             lane = self.runnable.popleft()
             lane.runnable = False
@@ -189,7 +189,7 @@ class Session:
         for verdict in verdicts:
             packet, count = packets[count], count + 1
             if verdict.outcome not in (DONE, RELEASE) and packet._cancelled:
-                verdict = RELEASED  # the packet is not at fault; this matters if the lease was regained
+                verdict = RELEASED  # a cancelled packet must not be charged, even if its lease was regained
             self.ledger.settle(lane, packet, verdict)
             if verdict.outcome != DONE:
                 break
@@ -209,10 +209,9 @@ class Session:
             self.wake_sender()
 
     def tick(self, now: float) -> None:
-        """Run the timers."""
         ledger = self.ledger
         if self._offline is not None:
-            self._offline += self.tick_interval  # not the clock's difference, which would count this process's stalls
+            self._offline += self.tick_interval  # count ticks, not clock time, to exclude pauses of this process
         for lane in list(ledger.lanes.values()):
             if lane.lost:
                 continue
@@ -279,7 +278,7 @@ class Session:
             repo, (outcome, fields, size, _, _) = settlement.lane.repo, settlement.verdict
             first, *others = settlement.sequences
             entry = add(repo_id=repo, lease_token=settlement.token, outcome=outcome)
-            if others:  # protobuf appends encoded entries faster than it builds them
+            if others:  # copying the encoded entry is faster than building a message for each sequence
                 request.MergeFromString(_with_each_sequence(entry.SerializeToString(), others))
             entry.sequence = first
             if fields:

@@ -21,13 +21,13 @@ _CLEANUP_TIME = 5.0
 
 
 class _Handler:
-    """Wraps the former handler of a signal. It must also work without listeners: the program may have kept it."""
+    """Wraps a signal's previous handler. It also works without listeners, because the program may call it later."""
 
     def __init__(self, former: Any) -> None:
         self.former = former
         self.listeners: list[Callable[[], bool]] = []
         self.on_error: Callable[[BaseException], None] | None = None
-        self.withheld = False  # a signal has not had its default action
+        self.withheld = False  # true if a signal arrived and its default action was suppressed
         self.pid = os.getpid()
 
     def __call__(self, number: int, frame: object) -> None:
@@ -51,12 +51,12 @@ def listening(listener: Callable[[], bool], on_error: Callable[[BaseException], 
     """Call `listener` at each signal, and restore the former handlers afterwards. Only the main thread can do that.
 
     The listener interrupts code that may hold any lock, so it must only set attributes. If all listeners return
-    False, the signal has its default action. `on_error` takes what the program's handler raises, such as SystemExit.
+    False, the signal has its default action. `on_error` receives exceptions of the program's handler, like SystemExit.
     """
     handlers: dict[int, _Handler] = {}
     for number in SIGNALS if threading.current_thread() is threading.main_thread() else ():
         found = signal.getsignal(number)
-        if found not in (None, signal.SIG_IGN):  # None is a handler in C, which could not be restored
+        if found not in (None, signal.SIG_IGN):  # None means a handler written in C, which Python cannot restore
             handler = handlers[number] = _installed(number) or _Handler(found)
             handler.listeners.append(listener)
             handler.on_error = on_error
@@ -74,8 +74,8 @@ def listening(listener: Callable[[], bool], on_error: Callable[[BaseException], 
 
 
 def leave_to_parent() -> None:
-    """Ignore the signals in a handler's process. Unlike with SIG_IGN, its own children do not inherit that."""
-    signal.set_wakeup_fd(-1)  # after a fork, it would report this process's signals to the parent's event loop
+    """Ignore the stop signals in a handler's process. SIG_IGN is not used, because subprocesses would inherit it."""
+    signal.set_wakeup_fd(-1)  # an inherited wakeup fd would report this process's signals to the parent's event loop
     handler = _Handler(signal.SIG_DFL)
     handler.listeners.append(lambda: True)
     for number in SIGNALS:
@@ -87,14 +87,14 @@ def _installed(number: int) -> _Handler | None:
 
 
 def _is_default(handler: Any) -> bool:
-    owner = getattr(getattr(handler, "func", None), "__self__", None)  # asyncio.run has its own default for Ctrl-C
+    owner = getattr(getattr(handler, "func", None), "__self__", None)  # detects the Ctrl-C handler of asyncio.run
     return handler in (signal.SIG_DFL, signal.default_int_handler) or isinstance(owner, asyncio.Runner)
 
 
 def _repeat_for_server(number: int) -> None:
-    """End a server that ran the worker as a task beside it, and so has not learned of the signal.
+    """Raise the signal again if the program is a server, which would otherwise keep running after its worker stops.
 
-    Any other program may be cleaning up after `work`, which must not be cut short.
+    Other programs do not get the signal again, because it could interrupt their cleanup after `work`.
     """
 
     def repeat() -> None:
@@ -114,7 +114,7 @@ def _accepts_connections() -> bool:
                 if found.family != socket.AF_UNIX and found.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
                     return True
             finally:
-                os.set_blocking(found.detach(), blocking)  # a default timeout changes the mode
+                os.set_blocking(found.detach(), blocking)  # restore the mode, which socket() may have changed
     return False
 
 

@@ -13,14 +13,14 @@ from .outcomes import Verdicts
 from .packet import Packet
 from .scheduler import Scheduler, Slot
 
-_YIELD_INTERVAL = 0.002  # handlers that never wait must not starve the event loop
+_YIELD_INTERVAL = 0.002  # how often a slot yields, so that handlers that never await do not starve the event loop
 
 
 class Runner(Slot):
-    """A slot with the means to run."""
+    """The base class of the slots that run a handler in a thread, task or process."""
 
-    ready = True  # it can take packets
-    error: BaseException | None = None  # ends the worker
+    ready = True  # whether the slot can take packets
+    error: BaseException | None = None  # if set, the worker stops with this error
 
     def __init__(self, scheduler: Scheduler) -> None:
         super().__init__()
@@ -34,14 +34,14 @@ class Runner(Slot):
         raise NotImplementedError
 
     def interrupt(self) -> None:
-        """Stop the handler if that is possible, because its packets are cancelled or the slot is retired."""
+        """Try to stop the handler. This is called when its packets are cancelled or the slot is retired."""
 
     def join(self) -> None:
-        """Wait until the retired slot has freed what must not outlive the worker."""
+        """Wait until the retired slot has released its resources, such as a child process."""
 
 
 class ThreadSlot(Runner):
-    """A thread cannot be stopped. After the time limit it is left behind, and a new one takes its place."""
+    """Runs the handler in a thread. A thread cannot be killed, so at the time limit it is abandoned and replaced."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         super().__init__(scheduler)
@@ -140,7 +140,7 @@ class TaskSlot(Runner):
                 await asyncio.sleep(0)
                 yield_at = monotonic() + _YIELD_INTERVAL
             if (verdicts := form.unpack(packets)) is None:
-                # A task for each call, so that neither ContextVars nor state bound to the task reach the next one.
+                # Each call runs in a new task, so that ContextVars and other task state do not leak into the next call.
                 verdicts = await self._loop.create_task(self._traced_call(packets), name="waystation-call")
             for packet in packets:
                 if packet._output and (stored := packet._output._stored()):

@@ -29,9 +29,9 @@ _HEADERS = {"Content-Type": _proto.CONTENT_TYPE}
 _RESPONSE_FRAME, _LAST_FRAME = 0, 1
 _HEAD_SIZE = 5
 _MAX_FRAME = 32 << 20
-_SILENCE_LIMIT = 12.0  # a node sends a frame every 5 s
+_SILENCE_LIMIT = 12.0  # a healthy node sends a frame at least every 5 s
 _CLOSE_TIMEOUT = 2.0
-_SETTLE_TIMEOUT = 5.0  # the least that a drain waits for answers after the last handler has returned
+_SETTLE_TIMEOUT = 5.0  # the minimum time that a drain waits for answers after the last handler has returned
 _WARNING_INTERVAL = 30.0
 
 
@@ -39,7 +39,7 @@ class FrameParser:
     """Splits a body into frames: one byte of type, four of length, and the payload."""
 
     def __init__(self) -> None:
-        self._kind: int | None = None  # None while the head is read
+        self._kind: int | None = None  # the type of the current frame, or None while its header is being read
         self._missing = _HEAD_SIZE
         self._parts: list[memoryview] = []
 
@@ -60,7 +60,7 @@ class FrameParser:
 
 
 class WorkStream:
-    """Serves a session until it has drained, or until a node refuses it for good."""
+    """Serves a session until it has drained, or until a node refuses it permanently."""
 
     finished: concurrent.futures.Future[None]
 
@@ -89,7 +89,7 @@ class WorkStream:
         return NodeOutput(self._client, self._session.group, packet)
 
     async def _run(self) -> None:
-        """Run the timers. They have their own task, because a silent node can block the others for seconds."""
+        """Run the timers. They need a separate task, because a silent node can block the other tasks for seconds."""
         session, streams = self._session, asyncio.create_task(self._open_streams())
         waited = 0.0
         try:
@@ -138,7 +138,7 @@ class WorkStream:
             await asyncio.sleep(delay)
 
     async def _serve(self, transport: Transport, address: str) -> None:
-        """Serve one stream. Return if the worker has ended it, and otherwise raise the reason for its end."""
+        """Serve one stream. Return normally if the worker ends the stream, and raise an error if the stream fails."""
         await PULSES.get().wait_started()
         with self._session.lock:
             request = self._session.first_request(monotonic())
@@ -158,7 +158,7 @@ class WorkStream:
                 raise receiver.result()
             failure = sender.exception()
             if isinstance(failure, NotFoundError) or (failure is None and sender.result() is Ending.RELEASE):
-                await asyncio.wait([receiver], timeout=1.0)  # for the last frame, which has the reason
+                await asyncio.wait([receiver], timeout=1.0)  # the last frame says why the stream ended
             if isinstance(failure, WaystationError):
                 raise receiver.result() if receiver.done() else UnavailableError(f"send to {address}: {failure}")
             sender.result()
@@ -195,7 +195,7 @@ class WorkStream:
         self._wakeup.clear()
 
     async def _receive(self, transport: Transport, stream: Stream) -> WaystationError:
-        """Read responses, and return the reason for their end."""
+        """Read responses until the stream ends, and return the reason why it ended."""
         parser = FrameParser()
         try:
             if (ms := stream.headers.get("waystation-pulse-ms", "")).isdecimal():

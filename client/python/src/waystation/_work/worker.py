@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from .._base import BaseClient
 
 _POLL_INTERVAL = 0.05
-_REPEATED_SIGNAL = 0.5  # a signal that arrives sooner after the first is its duplicate, as from a wrapper script
+_REPEATED_SIGNAL = 0.5  # a second signal within this time counts as a duplicate, such as from a wrapper script
 _DEFAULT_BATCH = 32
 _MAX_ACROSS = 4096
 _DECLARED = ("lease", "existing_group", "variant", "name", "version", "weight", "metadata")
@@ -62,7 +62,7 @@ class Worker:
         self._error: BaseException | None = None
 
     def run(self) -> None:
-        """Work with threads or processes, and block until the end."""
+        """Run handlers in threads or processes, and block until the worker stops."""
         _runtime.check_may_block()
         self._refuse_coroutines("use AsyncClient")
         if not self._use_processes() and (warm_up := self._options.get("warm_up")):
@@ -74,7 +74,7 @@ class Worker:
                         concurrent.futures.wait([self._stream.finished], _POLL_INTERVAL)
                     else:
                         sleep(_POLL_INTERVAL / 10)
-            except BaseException:  # a signal handler of the application has raised it
+            except BaseException:  # raised by one of the application's signal handlers
                 self._end_now()
                 if self._streaming:
                     concurrent.futures.wait([self._stream.finished])
@@ -82,7 +82,7 @@ class Worker:
         self._join()
 
     async def run_async(self) -> None:
-        """Work with tasks or processes. Cancelling it drains first, and cancelling it again cuts the drain short."""
+        """Run handlers in tasks or processes. The first cancellation starts a drain, and the second aborts it."""
         if self._use_processes():
             self._refuse_coroutines("with processes, pass a plain function")
         else:
@@ -98,7 +98,7 @@ class Worker:
                         self._end_now()
                     self._error, self._scheduler.draining = error, True
         if tasks := [slot.task for slot in self._retired if isinstance(slot, TaskSlot)]:
-            await asyncio.wait(tasks, timeout=1.0)  # for the `finally` blocks of cancelled handlers
+            await asyncio.wait(tasks, timeout=1.0)  # let cancelled handlers run their `finally` blocks
             self._join()
         else:
             await asyncio.to_thread(self._join)
@@ -130,7 +130,7 @@ class Worker:
                     self._dismiss(slot)
 
     def _on_signal(self) -> bool:
-        """Return False if the drain is over but the worker cannot return, as when a handler blocks the event loop."""
+        """Start or abort the drain. Return False if the worker is stuck after its drain, to let the signal end it."""
         self._scheduler.draining = self._scheduler.signalled = True
         self._stopping_since = min(self._stopping_since, monotonic())
         if monotonic() - self._stopping_since < _REPEATED_SIGNAL:
@@ -146,7 +146,7 @@ class Worker:
         self._scheduler.draining, self._scheduler.drain_timeout, self._stream.settle_timeout = True, 0.0, 1.0
 
     def _supervise(self) -> bool:
-        """Keep the slots and the stream going. Return False once the worker has ended."""
+        """Supervise the slots and the stream. Return False once the worker has ended."""
         scheduler = self._scheduler
         for slot in self._slots.copy():
             if slot.error is not None:
@@ -167,7 +167,7 @@ class Worker:
         if self._streaming:
             if not self._stream.finished.done():
                 return True
-            # After a final refusal, the cancelled handlers get the time of a drain.
+            # If the node has refused the worker, wait up to the drain timeout for the cancelled handlers to return.
             self._stopping_since = min(self._stopping_since, monotonic())
             return scheduler.running > 0 and monotonic() - self._stopping_since < scheduler.drain_timeout
         if not scheduler.draining and all(slot.ready for slot in self._slots):
@@ -192,10 +192,10 @@ class Worker:
 def _stream_options(group: str, form: Single, options: WorkOptions) -> StreamOptions:
     concurrency, max_batch = options.get("concurrency") or 1, options.get("max_batch") or 0
     if isinstance(form, Batch):
-        # A batch across repositories fills best if each unit of credit brings another repository.
+        # `work_across` defaults to one packet per lease, because its batches need many different repositories.
         max_batch = max_batch or (1 if isinstance(form, Across) else form.size)
     elif not max_batch and (credit := options.get("credit")):
-        max_batch = max(credit // concurrency, 1)  # so that each handler gets a repository
+        max_batch = max(credit // concurrency, 1)  # divide the credit, so that each handler can get a repository
     declared: dict[str, Any] = {name: value for name, value in options.items() if name in _DECLARED and value}
     stall = options.get("time_limit", 3600.0) or math.inf
     return StreamOptions(group, max_batch=max_batch, concurrency=concurrency * form.size, stall=stall, **declared)

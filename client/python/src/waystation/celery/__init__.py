@@ -20,4 +20,4 @@ from ._transport import Transport
 
 __all__ = ["Backend", "Transport", "UnsupportedError"]
 
-register(kombu.transport)  # for programs that start without .pth files
+register(kombu.transport)  # needed if Python did not run the .pth file that normally registers the transport

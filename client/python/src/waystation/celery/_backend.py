@@ -26,16 +26,16 @@ from ._log import Entry, Log
 Meta = dict[str, Any]
 
 _FORGOTTEN = "forgotten"
-_LAST_STATES = 16  # of a task that reports its progress often, only this many states are read
+_LAST_STATES = 16  # only this many of a task's newest states are read, because a task may report progress often
 _LONGEST_WAIT = 5.0
-_SHORTEST_READ = 2.0  # even `get(timeout=0)` returns a result that is ready
-_OPENED = "waystation_opened"  # an option of a chord's callback. Older senders do not open their chords.
+_SHORTEST_READ = 2.0  # the minimum timeout of a read, so that even `get(timeout=0)` returns a finished result
+_OPENED = "waystation_opened"  # a callback option that says that `Chord.open` was called; older senders omit both
 
 logger = get_logger("waystation.celery")
 
 
 def _limited(method: Callable[..., Any]) -> Callable[..., Any]:
-    """Make a method's requests keep to the backend's timeout."""
+    """Decorate a method so that its requests use the backend's timeout."""
 
     @functools.wraps(method)
     def limited(backend: Backend, *args: Any, **kwargs: Any) -> Any:
@@ -70,7 +70,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         return isinstance(exc, WaystationError) and exc.retriable
 
     def mark_as_failure(self, task_id: str, *args: Any, **kwargs: Any) -> None:
-        # A worker's main process reports a killed or revoked task. A chord or an error callback may depend on that.
+        # A worker waits through an outage to store a failure, because a chord or an error callback may depend on it.
         if not _worker.has_overrun(task_id):
             with _outage.policy(wait=True if kwargs.get("request") else None):
                 super().mark_as_failure(task_id, *args, **kwargs)
@@ -119,7 +119,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         for _, meta in self.get_many([result.id], **options):
             result._maybe_set_cache(meta)
         if on_interval := options.get("on_interval"):
-            on_interval()  # raises the error of a failed parent, which goes first, as with Redis
+            on_interval()  # raises a failed parent task's error, which takes precedence, as with Redis
         return result.maybe_throw(propagate=propagate, callback=callback)
 
     def get_many(
@@ -132,7 +132,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         max_iterations: int | None = None,
         **_: Any,
     ) -> Iterator[tuple[str, Meta]]:
-        """Yield each task once it is ready. A round reads all logs, and waits at them for `interval` in all.
+        """Yield each task once it is ready. Each round polls all tasks' logs, and waits `interval` seconds in total.
 
         An outage does not end the wait: only `timeout` does.
         """
@@ -154,7 +154,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
                 if not pending or rounds == max_iterations:
                     return
                 if on_interval:
-                    with _outage.policy(limit, wait=False):  # it reads the states of a chain's earlier tasks
+                    with _outage.policy(limit, wait=False):  # on_interval reads the states of parent tasks
                         on_interval()
             except WaystationError as error:
                 if not error.retriable or rounds == max_iterations:
@@ -184,7 +184,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         group_id, results = header_result_args[:2]
         self._chord(group_id).open()
         body.options[_OPENED] = True
-        # The parts' results are a flat list, so a header with groups in it is saved. A lazy list is not unrolled.
+        # Save a header with nested groups, to restore the nesting of results later. Do not evaluate a lazy UserList.
         if not isinstance(results, UserList) and any(isinstance(result, GroupResult) for result in results):
             header = {"result": self.app.GroupResult(*header_result_args).as_tuple()}
             self._log("group", group_id).append(ensure_bytes(self.encode(header)), None, "state")
@@ -228,7 +228,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         return list(values.values()) if header is None else self._arrange(header, values)
 
     def _arrange(self, result: Any, values: dict[str, Any]) -> Any:
-        """Give the parts' values the shape of the header. The tasks' own results may have expired by now."""
+        """Nest the parts' values like the chord's header. The tasks' own results are not read, as they may expire."""
         if isinstance(result, GroupResult):
             return [self._arrange(child, values) for child in result.results]
         if result.id in values:

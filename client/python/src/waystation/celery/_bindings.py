@@ -18,7 +18,7 @@ MAX_AGE = 0.5
 CHECK_INTERVAL = 5.0
 """A consumer checks this often that its bindings are still stored. A namespace at its disk limit deletes them."""
 
-# Entries expire, so the processes that use a binding write it again.
+# A process rewrites its bindings at this interval, because log entries expire.
 _REWRITE_AFTER = 6 * 3600.0
 _LISTENER_LIFETIME = 900.0
 _EVENT_PAUSE = 15.0
@@ -38,7 +38,7 @@ class Binding(NamedTuple):
         return self.type == "fanout" or self.key == routing_key
 
     def for_listeners(self) -> Binding:
-        """Return the binding that all listeners like this one share. Only a topic's patterns are told apart."""
+        """Return the binding that the exchange's listeners share. A topic exchange has one for each pattern."""
         if self.type == "topic":
             return self._replace(queue="")
         return Binding(self.exchange, "fanout", "", "")
@@ -61,7 +61,7 @@ class Bindings:
         return list({b.queue or b: b for b in matching}.values())
 
     def route_event(self, exchange: str, routing_key: str) -> list[Binding]:
-        """Like `route`, but use the last copy in an outage. Otherwise each heartbeat would stall the worker's loop."""
+        """Like `route`, but use cached bindings in an outage, so that heartbeats do not block the worker's loop."""
         if time.monotonic() - self._failed_at > _EVENT_PAUSE:
             try:
                 return self.route(exchange, routing_key)
@@ -86,7 +86,7 @@ class Bindings:
             return [b for b, entry in self._written.items() if b.queue or entry.accepted_at > oldest]
 
     def add(self, binding: Binding) -> bool:
-        """Bind, and report whether the binding is new."""
+        """Add a binding, and report whether it is new."""
         new = binding not in self.all()
         if new or self._is_old(binding):
             self._write("bind", binding)
@@ -119,7 +119,7 @@ class Bindings:
 
 def _topic_matches(pattern: list[str], words: list[str]) -> bool:
     """As in AMQP, `*` is one word, and `#` is any number of words."""
-    ends = {0}  # how many words the pattern so far can stand for
+    ends = {0}  # the possible numbers of words that the pattern has matched so far
     for part in pattern:
         if part == "#":
             ends = set(range(min(ends), len(words) + 1))

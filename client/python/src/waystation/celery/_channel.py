@@ -1,4 +1,4 @@
-"""AMQP's methods, as kombu calls them."""
+"""The kombu channel, which implements the AMQP methods."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from ._link import Link, UnsupportedError
 from ._queues import Declaration, Queues
 
 EXCHANGE_TYPES = frozenset({"direct", "topic", "fanout"})
-_TRANSIENT = 1  # a delivery mode
+_TRANSIENT = 1  # AMQP's delivery mode for non-persistent messages
 
 logger = logging.getLogger("waystation.celery")
 
 
 class Connection(Protocol):
-    """What the channels of one transport share."""
+    """The state that the channels of one transport share."""
 
     link: Link
     queues: Queues
@@ -42,7 +42,7 @@ class Connection(Protocol):
 
 
 def _sending(method: Callable[..., Any]) -> Callable[..., Any]:
-    """Make a step of sending keep to the call's own timeouts, or else to the connection's."""
+    """Decorate a sending method so that it uses the call's timeouts, or by default the connection's timeouts."""
 
     @functools.wraps(method)
     def limited(channel: Channel, *args: Any, **kwargs: Any) -> Any:
@@ -69,9 +69,9 @@ class Channel(base.StdChannel):  # type: ignore[misc]
     def close(self) -> None:
         if not self.closed:
             self.closed = True
-            self.connection = None  # by this, kombu knows that a producer needs a new channel
+            self.connection = None  # tells kombu that a producer needs a new channel
             self._transport.channels.remove(self)
-            if self._pid == os.getpid():  # a child of fork closes the connections that it has inherited
+            if self._pid == os.getpid():  # a forked child must not close the inbox of its parent
                 self._inbox.close()
 
     def exchange_declare(self, exchange: str = "", type: str = "direct", passive: bool = False, **kwargs: Any) -> None:
@@ -105,7 +105,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         arguments: Mapping[str, Any] | None = None,
         **_: Any,
     ) -> Any:
-        """Only a passive declaration counts the messages, because that is costly."""
+        """Declare a queue. Counting its messages is expensive, so only a passive declaration counts them."""
         queue = queue or "amq.gen-" + random_name()
         if not passive:
             self._queues.declare(queue, Declaration(exclusive, auto_delete, arguments or {}))
@@ -122,14 +122,14 @@ class Channel(base.StdChannel):  # type: ignore[misc]
     def queue_bind(self, queue: str, exchange: str = "", routing_key: str = "", **_: Any) -> None:
         binding = self._binding(queue, exchange, routing_key)
         declared = self._queues.declared.get(queue, Declaration())
-        # Any other temporary queue may be shared by several consumers, of which one gets each message.
+        # Only exclusive and broadcast queues become listeners. Other queues may have consumers that share the messages.
         broadcast = binding.type == "fanout" or "x-expires" in declared.arguments
         if not (declared.exclusive or (declared.auto_delete and broadcast)):
             self._bindings.add(binding)
             return
         self._listeners.setdefault(queue, _listener.Listener(self._link, self._transport.wake)).bind(binding)
         if self._bindings.add(binding.for_listeners()):
-            time.sleep(_bindings.MAX_AGE)  # until all senders know of it
+            time.sleep(_bindings.MAX_AGE)  # wait until all senders have refreshed their cached bindings
 
     def queue_unbind(self, queue: str, exchange: str = "", routing_key: str = "", **_: Any) -> None:
         if listener := self._listeners.get(queue):
@@ -164,7 +164,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
     ) -> _message.Envelope:
         properties = {} if properties is None else properties
         properties["priority"] = priority
-        # Kombu's retries pass the same properties again, so a retry after an unknown outcome is stored once.
+        # The tag stays the same when kombu retries, so that the node can deduplicate the message.
         properties.setdefault("delivery_tag", random_name())
         return {
             "body": body,
@@ -197,7 +197,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         for binding in targets:
             if binding.queue:
                 self._queues.put(binding.queue, envelope, message_id)
-            elif transient and binding.type == "topic":  # an event, which must not slow the worker's loop
+            elif transient and binding.type == "topic":  # send events in the background, to not block the worker
                 _listener.log_of(self._link, binding).append_nowait(_message.encode(envelope), _listener.LIFETIME)
             else:
                 _listener.log_of(self._link, binding).append(_message.encode(envelope), _listener.LIFETIME)
@@ -258,7 +258,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
 
     def _binding(self, queue: str, exchange: str, routing_key: str | None) -> Binding:
         types = self._transport.exchange_types
-        if exchange not in types:  # another process has declared it
+        if exchange not in types:  # another process has declared the exchange
             types[exchange] = next((b.type for b in self._bindings.all() if b.exchange == exchange), "direct")
         return Binding(exchange, types[exchange], routing_key or "", queue)
 

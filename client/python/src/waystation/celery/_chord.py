@@ -1,4 +1,4 @@
-"""The barrier of a chord. The node numbers the entries of a log, so exactly one part finds that it is the last."""
+"""Detects when a chord is complete. The node numbers a log's entries, so exactly one part sees that it is the last."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ _LOST = "the node has deleted the chord's state before its end: raise the namesp
 
 
 class Chord:
-    """One log has the finished parts. A second, short one has the size, so that only the last part reads them all.
+    """A chord's two logs: its finished parts, and its size. Knowing the size, only the last part must read all parts.
 
-    Nobody knows how long a chord will take, and an entry's lifetime cannot be extended. So both last for the retention.
+    Entries are kept for the whole retention, because a chord's duration is unknown and a lifetime cannot be extended.
     """
 
     def __init__(self, link: Link, group_id: str) -> None:
@@ -23,11 +23,11 @@ class Chord:
         self._control = Log.temporary(link, "celery/chord", group_id)
 
     def open(self) -> None:
-        """Make the first entry, so that an empty log means a deleted one, and not one whose size is still to come."""
+        """Write a first entry to the control log. If the log is empty later, it must have been deleted."""
         self._control.append(b"0", None, "open")
 
     def set_size(self, size: int) -> None:
-        """Celery calls this before it sends the header's last task."""
+        """Store the number of parts. Celery calls this before it sends the header's last task."""
         self._control.append(b"%d" % size, None, "size")
 
     def grow(self) -> None:

@@ -1,4 +1,4 @@
-"""What a channel consumes: the work streams of its queues, the prefetch count, and the unacknowledged messages.
+"""The consuming side of a channel: its queues' work streams, the prefetch count, and the unacknowledged messages.
 
 Kombu gets a message only while fewer than the prefetch count are unacknowledged. The streams may hold more: each has
 the whole count as its credit, and more while tasks are quick, because a lease takes a round trip through the node's
@@ -35,11 +35,11 @@ from ._queues import Queues, group_of
 _TICK = 0.1
 _ACK_INTERVAL = 0.02
 _SPARE_WAIT = 1.0
-_OUTAGE_AFTER = 2.0  # a stream that is merely replaced is back sooner
-_QUICK = 8  # tasks in a tick
+_OUTAGE_AFTER = 2.0  # seconds without a stream that count as an outage; a normal reconnect is faster
+_QUICK = 8  # read-ahead starts when at least this many tasks finish in one tick
 _MAX_SPARE = 256
 _UNLIMITED_CREDIT = 64
-_HOP_ABOVE = 10.0  # a task that is due sooner waits in the worker, so the clocks need not agree
+_HOP_ABOVE = 10.0  # a task that is due later than this is published again; the margin allows for clock differences
 
 logger = logging.getLogger("waystation.celery")
 
@@ -72,7 +72,7 @@ class Delivery:
 
 
 class Inbox:
-    """Threads may share an inbox."""
+    """The messages that one channel consumes. It is thread-safe."""
 
     def __init__(self, link: Link, queues: Queues, bindings: Bindings, wake: Callable[[], None]) -> None:
         self._link, self._queues, self._bindings, self._wake = link, queues, bindings, wake
@@ -139,7 +139,7 @@ class Inbox:
         return None
 
     def get(self, queue: str, listener: Listener | None, no_ack: bool) -> Delivery | None:
-        """Return one message without a consumer."""
+        """Fetch a single message from a queue, without registering a consumer."""
         feed = Feed(queue, listener or self._open(queue, 1), no_ack)
         try:
             if isinstance(feed.source, Consumer):
@@ -155,7 +155,7 @@ class Inbox:
             if (delivery := self._unacked.get(tag)) is None:
                 return
             if outcome == "done" and _is_running_in_order(delivery):
-                # Without acks_late, Celery acknowledges as a task starts. Its repository's next task would start too.
+                # The task is still running. Delay its settlement, so that the repository's next task does not start.
                 self._running.append(delivery)
                 self._started_at = time.monotonic()
                 self._started.set()
@@ -169,14 +169,14 @@ class Inbox:
             self._wake()
 
     def requeue(self, tag: int) -> None:
-        """Return a message that its consumer has rejected.
+        """Requeue a message that its consumer has rejected.
 
-        The node keeps no record of a release, so a marked copy replaces the message, unless it has a place in an order.
+        An unordered message is replaced by a copy marked as redelivered, because the node does not record a release.
         """
         delivery = self._unacked.get(tag)
         if delivery is None or delivery.packet is None or _message.repo_of(delivery.envelope) is not None:
             return self.settle(tag, "release")
-        envelope = _message.decode(delivery.packet.content)  # the consumer may have changed the delivered one
+        envelope = _message.decode(delivery.packet.content)  # decode again, as the consumer may have changed its copy
         envelope["delivery_info"]["redelivered"] = True
         try:
             self._put_again(delivery.feed, envelope, delivery.packet)
@@ -189,7 +189,7 @@ class Inbox:
         return list(self._unacked)
 
     def close(self) -> None:
-        """Return all unacknowledged messages, uncharged, and wait for the node's answers."""
+        """Release all unacknowledged messages without counting an attempt, and wait for the node's answers."""
         self._closed = True
         for feed in list(self._feeds):
             self.cancel(feed.tag)
@@ -204,14 +204,14 @@ class Inbox:
 
     def _open(self, queue: str, credit: int) -> Consumer:
         self._queues.create(queue)
-        # Celery has its own time limits, so the node renews the leases of a busy process for as long as it can.
+        # `stall` lets the node renew a busy worker's leases for a whole day, because Celery has its own time limits.
         options = StreamOptions(
             group_of(queue), lease=self._queues.lease, max_batch=1, existing_group=True, stall=86400
         )
         return Consumer.open(self._link.client, options, credit=credit, on_ready=self._wake)
 
     def _reopen(self, feed: Feed) -> None:
-        """Create a deleted queue again. A connection error would return the running tasks of all other queues."""
+        """Recreate a deleted queue. Raising a connection error instead would requeue the tasks of all other queues."""
         if self.cancel(feed.tag):
             logger.warning("the queue %s was deleted, and is created again", feed.queue)
             self.consume(feed.queue, None, feed.no_ack, feed.tag)
@@ -251,7 +251,7 @@ class Inbox:
                 info = envelope["delivery_info"]
                 info["redelivered"] = info.get("redelivered") or packet.attempt > 1
                 return envelope, packet
-            # The eta is further away than one packet can wait.
+            # The task is not due yet, because its eta exceeded the longest delay of a packet. Publish it again.
             try:
                 self._put_again(feed, envelope, packet)
             except WaystationError as error:
@@ -260,7 +260,7 @@ class Inbox:
                 source.settle(packet)
 
     def _put_again(self, feed: Feed, envelope: _message.Envelope, packet: Packet) -> None:
-        """Publish a packet's successor. The derived id makes a repetition harmless."""
+        """Publish a replacement for a packet. Its id is derived from the old id, so that a repeat is deduplicated."""
         self._queues.put(feed.queue, envelope, hashlib.sha256(packet.id.encode()).hexdigest(), confirm=True)
 
     def _finish(self, delivery: Delivery, outcome: str) -> None:
@@ -272,7 +272,7 @@ class Inbox:
             source.fail(packet, TimeoutError("the task reached its time limit after it had met an outage"))
         elif outcome == "done":
             self._settled += 1
-            # An ordered task's successor waits for the settlement.
+            # Only unordered tasks are acknowledged in batches, because an unsettled ordered task blocks the next task.
             if self._read_ahead and not delivery.feed.cancelled and _message.repo_of(delivery.envelope) is None:
                 self._acknowledged.append((source, packet))
                 if 2 * len(self._acknowledged) >= self._read_ahead:
@@ -323,7 +323,7 @@ class Inbox:
     def _keep_house(self) -> None:
         next_tick = 0.0
         while not self._closed:
-            # Celery's main process has no signal for the end of a task. The checks become rarer as it runs.
+            # Poll for finished tasks, because Celery does not notify its main process. Poll less often for long tasks.
             age = time.monotonic() - self._started_at
             longest = _ACK_INTERVAL if self._read_ahead else _TICK
             self._started.wait(min(max(age / 8, 0.001), longest) if self._running else longest)
@@ -337,12 +337,12 @@ class Inbox:
                 self._notice_outage(now)
                 try:
                     self._balance(now)
-                except WaystationError as error:  # a stream's own error also reaches kombu, through `take`
+                except WaystationError as error:  # logging is enough, because `take` passes stream errors to kombu
                     logger.debug("housekeeping: %s", error)
                     self._wake()
 
     def _keep_bindings(self) -> None:
-        """This waits for the node, so it must not share a thread with the acknowledgements."""
+        """Keep the bindings alive. This needs its own thread, as waiting for the node would delay acknowledgements."""
         time.sleep(_bindings.CHECK_INTERVAL)
         while not self._closed:
             try:

@@ -1,4 +1,4 @@
-"""From a URL and transport options to the client that a process shares among its connections."""
+"""Builds a client from a URL and transport options. The connections of a process share that client."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from .._settings import TLS, tls_files_from_environment
 from ._outage import TIMEOUT, TIMEOUT_OPTIONS, request
 from ._shortcut import Shortcut
 
-_SLOW_UPLOAD = 256 << 10  # bytes a second. A large packet gets that much more time.
+_SLOW_UPLOAD = 256 << 10  # the upload rate, in bytes a second, by which the timeout is extended for large packets
 _DAY = 86400.0
 _TLS_FILES = ("tls_ca", "tls_cert", "tls_key")
 _CLIENT_OPTIONS = ("key", "key_file", "namespace", "tls", *_TLS_FILES)
 _SSL_OPTIONS = dict(zip(("ca_certs", "certfile", "keyfile"), _TLS_FILES, strict=True))
-# Kombu's own options, and those that tune another broker's connections and have no meaning here.
+# Options that kombu handles itself, or that apply only to other brokers.
 _IGNORED_OPTIONS = re.compile(
     r"max_retries|interval_\w+|connect_retries_timeout|errback|callback|retry_\w+|on_revive|visibility_timeout|sep"
     r"|socket_\w+|health_check_interval|max_connections|polling_interval|fanout_\w+|result_chord_ordered"
@@ -36,7 +36,7 @@ class UnsupportedError(NotImplementedError):
 
 
 class Link:
-    """A client, and what it has learned about its cluster. It survives a fork, so it has no locks."""
+    """A client and cached facts about its cluster. It has no locks, because it must stay usable after a fork."""
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -62,14 +62,14 @@ class Link:
     def publish(self, repo: str, content: bytes, delay: float, **options: Any) -> int:
         """Publish a packet that has an id, and return its sequence.
 
-        It gets as much of `delay` as the namespace's retention allows, and at most a day.
+        `delay` is shortened to fit the namespace's retention, and to at most a day.
         """
         while True:
             allowed = min(delay, self._longest_delay)
             try:
                 return self.publish_exactly(repo, content, deliver_after=allowed or None, **options)
             except InvalidArgumentError as error:
-                # Asking for the retention would need the permission `monitor`.
+                # Find an allowed delay by trial, because reading the retention needs the permission `monitor`.
                 if error.field != "deliver_after" or allowed < 1:
                     raise
                 self._longest_delay = allowed / 4
@@ -80,7 +80,7 @@ class Link:
 
     def _publish(self, repo: str, content: bytes, options: dict[str, Any], timeout: float) -> int:
         packet = encode_packet(repo, content, options, None)
-        frame = b"\x0a" + _proto.varint(len(packet)) + packet  # a PublishStreamRequest
+        frame = b"\x0a" + _proto.varint(len(packet)) + packet  # encodes a PublishStreamRequest with one packet
         if body := self._writes.request("POST", "/v1/packets", timeout, frame):
             with contextlib.suppress(_proto.DecodeError, IndexError):
                 if sequence := _proto.PublishStreamResponse.FromString(body).results[0].receipt.sequence:
@@ -115,7 +115,7 @@ def hide_key(url: str) -> str:
 
 
 def split_key(url: str) -> tuple[str, str]:
-    """Return a URL without its user and password, and the key that they hold."""
+    """Split a URL into the URL without credentials, and the key from those credentials."""
     if not (match := re.search(r"(?<=://)([^/?]*)@", url)):
         return url, ""
     return url[: match.start()] + url[match.end() :], unquote(match[1].rpartition(":")[2])
@@ -147,7 +147,7 @@ def _parse_url(url: str, settings: dict[str, Any]) -> str:
 
 
 def _tls_settings(ssl: Any) -> dict[str, Any]:
-    """Translate broker_use_ssl, in the spellings of both RabbitMQ and Redis."""
+    """Convert broker_use_ssl to TLS settings. The option names of both RabbitMQ and Redis are accepted."""
     settings: dict[str, Any] = {"tls": True} if ssl else {}
     for name, value in ssl.items() if isinstance(ssl, Mapping) else ():
         if file := _SSL_OPTIONS.get(name.removeprefix("ssl_")):

@@ -1,4 +1,4 @@
-"""A private, temporary queue, as for remote control and events. It follows its exchange's log, and has no group."""
+"""A private, temporary queue for remote control and events. It reads its exchange's log, without a consumer group."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def log_of(link: Link, shared: Binding) -> Log:
 
 
 class Listener:
-    """Receives what is sent from its first binding on. It reads the next page once the last is taken."""
+    """Receives the messages sent after it was bound. It reads another page only when the previous page is consumed."""
 
     def __init__(self, link: Link, wake: Callable[[], None]) -> None:
         self._link, self._wake = link, wake
@@ -101,5 +101,5 @@ class Listener:
                 continue
             key = envelope["delivery_info"].get("routing_key", "")
             matching = [b.for_listeners() for b in self.bindings if b.exchange == shared.exchange and b.matches(key)]
-            if matching and min(matching) == shared:  # a message that matches two patterns is in two logs
+            if matching and min(matching) == shared:  # deliver only once if the message matches several patterns
                 self._messages.append(envelope)

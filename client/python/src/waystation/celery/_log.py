@@ -1,4 +1,4 @@
-"""A log: a repository that no group takes, whose entries any number of processes read until they expire."""
+"""A log is a repository without a consumer group. Any number of processes can read its entries until they expire."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Entry(NamedTuple):
 
 
 class Log:
-    """`position` is the last sequence that this object has read."""
+    """Reads and appends to one log. `position` is the last sequence that this object has read."""
 
     def __init__(self, link: Link, repo: str, *, unordered: bool = False) -> None:
         self._link, self._repo, self._unordered = link, repo, unordered
@@ -34,15 +34,15 @@ class Log:
     def temporary(cls, link: Link, repo: str, key: str) -> Log:
         """Return a log that leaves nothing behind once its entries have expired.
 
-        A repository's record stays for ever, unless it has the long name of an unordered packet. The node accepts
-        further packets under such a name, and numbers them as in any repository.
+        The repository is named like that of an unordered packet, because the node forgets only such repositories. It
+        still accepts further packets under that name, and numbers them as usual.
         """
         return cls(link, f"{repo}~unordered-{hashlib.sha256(key.encode()).hexdigest()[:32]}", unordered=True)
 
     def append(self, content: bytes, lifetime: float | None, kind: str | None = None) -> int:
-        """Store an entry for `lifetime` seconds, or else for the retention. Return its sequence."""
-        # A group without a filter takes these packets too, and its settlement would delete them. The delay keeps
-        # them from its workers for as long as they are needed.
+        """Store an entry and return its sequence. It expires after `lifetime` seconds, or else with the retention."""
+        # Delay delivery for almost the whole lifetime. Otherwise a consumer group without a filter would receive the
+        # packet, and delete it by settling it.
         delay = lifetime * 0.99 if lifetime else float("inf")
         return self._link.publish(
             self._repo, content, delay, id=random_name(), kind=kind, time_to_live=lifetime, unordered=self._unordered

@@ -23,7 +23,7 @@ def encode(envelope: Envelope) -> bytes:
 
 
 def decode(content: bytes) -> Envelope:
-    """Raises ValueError if the content is not a message."""
+    """Decode a packet's content. Raises ValueError if the content is not a kombu message."""
     head, _, body = content.partition(b"\n")
     try:
         envelope: Envelope = json.loads(head)
@@ -38,7 +38,7 @@ def decode(content: bytes) -> Envelope:
 
 
 def seconds_until_due(envelope: Envelope) -> float:
-    """Return the time until a task's `eta`. Only the worker knows the zone of an eta without one, so that is 0."""
+    """Return the seconds until a task's `eta`. Return 0 if it has no time zone, as only the worker knows the zone."""
     if not (eta := envelope["headers"].get("eta")):
         return 0
     try:
@@ -49,18 +49,18 @@ def seconds_until_due(envelope: Envelope) -> float:
 
 
 def has_expired(envelope: Envelope, queue_ttl_ms: float | None) -> bool:
-    """Report whether a message is to be dropped. A task's own expiry is left to Celery, which marks it as revoked."""
+    """Report whether a message has expired. A task's own expiry is left to Celery, which marks the task as revoked."""
     own = None if "task" in envelope["headers"] else envelope["properties"].get("expiration")
     return any(ms and time.time() > envelope["sent_at"] + float(ms) / 1000 for ms in (own, queue_ttl_ms))
 
 
 def repo_of(envelope: Envelope) -> str | None:
-    """Return the repository whose order the message asks for."""
+    """Return the repository in which the message is ordered, or None for an unordered message."""
     repo = envelope["headers"].get("repo")
     return None if repo is None else str(repo)
 
 
 def traceparent_of(envelope: Envelope) -> str | None:
-    """Return the header of OpenTelemetry's Celery instrumentation, by which the node's spans join the trace."""
+    """Return the traceparent set by OpenTelemetry's Celery instrumentation, so that node spans join the same trace."""
     header = envelope["headers"].get("traceparent")
     return header if isinstance(header, str) and header.isascii() and len(header) <= _MAX_TRACEPARENT else None

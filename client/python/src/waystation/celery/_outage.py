@@ -1,6 +1,6 @@
 """How long a request is repeated while the cluster does not accept it.
 
-A sender gets an error within its own timeouts, because it can tell its user. A running task and beat wait until the
+A sender gets an error after its timeout, because it can tell its user. Running tasks and Celery beat wait until the
 cluster is back: after an error, Celery would drop the next step of a chain, a retry, a result or a scheduled task.
 """
 
@@ -41,7 +41,7 @@ logger = logging.getLogger("waystation.celery")
 
 @contextlib.contextmanager
 def policy(timeout: float | None = None, *, wait: bool | None = None) -> Iterator[None]:
-    """Set the timeout of a block's requests, or whether they wait instead. None keeps what applies now."""
+    """Set the timeout for requests in a `with` block, and whether they wait out an outage. None changes nothing."""
     outer_timeout = _timeout.set(timeout or _timeout.get())
     outer_waits = _waits.set(_waits.get() if wait is None else wait)
     try:
@@ -60,7 +60,7 @@ def shortest(*timeouts: Any) -> float | None:
 
 
 def must_wait() -> bool:
-    """Report whether the caller's work would be lost with its request."""
+    """Report whether the caller must wait through an outage, because a failed request would lose work."""
     if (waits := _waits.get()) is False:
         return False
     task = get_current_worker_task()

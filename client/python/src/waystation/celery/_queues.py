@@ -21,7 +21,7 @@ from ._link import Link, UnsupportedError
 
 OPTIONS = ("confirm_publish", "eta_lead", "lease", "priority_steps", "queue_order_strategy")
 
-# A killed worker costs each task that it has prefetched an attempt, so the node's default of 5 is tight.
+# Higher than the node's default of 5, because all prefetched tasks lose an attempt when their worker is killed.
 _MAX_ATTEMPTS = 10
 _MAX_NAME = 128 - len("celery.")  # a group's name has at most 128 bytes
 _ARGUMENTS = ("x-max-priority", "x-message-ttl", "x-queue-type", "x-queue-mode", "x-ha-policy")
@@ -66,7 +66,7 @@ class Queues:
             if name not in _ARGUMENTS and not (name == "x-expires" and declaration.temporary):
                 raise UnsupportedError(f"Waystation does not support the argument {name} of the queue {queue!r}")
         if not declaration.temporary:  # a temporary queue may turn out to be a listener, which needs no group
-            with contextlib.suppress(PermissionDeniedError):  # a sender's packets wait for the group
+            with contextlib.suppress(PermissionDeniedError):  # a sender can publish before the group exists
                 self.create(queue)
         self.declared[queue] = declaration
 
@@ -81,7 +81,7 @@ class Queues:
                 self._link.call("POST", "/v1/groups", {"name": group, "repos": repos, "max_attempts": _MAX_ATTEMPTS})
             except PermissionDeniedError:
                 remedy = f"an admin must run: waystation group create {_shell_word(group)} {flags}"
-                if named := re.search(r"\(in namespace (\S+)\)$", str(missing)):  # only the node knows that of the key
+                if named := re.search(r"\(in namespace (\S+)\)$", str(missing)):  # the error names the key's namespace
                     remedy += f" --namespace {named[1]}"
                 raise PermissionDeniedError(f"this key may not create the queue {queue!r}: {remedy}") from None
             self._warn_of_unfiltered_groups()
@@ -91,7 +91,7 @@ class Queues:
                 raise InvalidArgumentError(f"the group {group!r} does not take just the queue {queue!r}: {remedy}")
         if queue in self.declared and self.declared[queue].temporary:
             if not self._temporary:
-                atexit.register(self.delete_temporary)  # few programs close their connections
+                atexit.register(self.delete_temporary)  # needed because most programs never close their connections
             self._temporary.add(queue)
 
     def counts(self, queue: str) -> tuple[int, int]:
@@ -101,7 +101,7 @@ class Queues:
         return counts.waiting, counts.consumers
 
     def count_all(self, queues: Iterable[str]) -> dict[str, Counts]:
-        """Count with one request. A queue without a group counts as empty."""
+        """Count the messages of several queues with one request. A queue without a group counts as empty."""
         groups = {g["name"]: g.get("counts", {}) for g in self._link.call("GET", "/v1/groups?counts=true")["groups"]}
 
         def count(queue: str, *fields: str) -> int:
@@ -146,7 +146,7 @@ class Queues:
         }
         content, delay, client = _message.encode(envelope), self.delay_of(envelope), self._link.client
         if (repo := _message.repo_of(envelope)) is not None:
-            # The whole delay or a refusal: a second hop would lose the task's place in the order.
+            # Do not shorten the delay of an ordered task, because publishing it again later would change the order.
             self._link.publish_exactly(f"{_prefix(queue)}repo/{repo}", content, deliver_after=delay or None, **options)
         elif confirm or self._confirm or delay or _outage.must_wait():
             self._link.publish(_prefix(queue) + "any", content, delay, unordered=True, **options)

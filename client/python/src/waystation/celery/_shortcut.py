@@ -15,13 +15,13 @@ from .._client import Client
 from .._http import ProtocolError, ResponseParser, request_head
 from .._settings import split_address
 
-_OPEN_FOR = 1.0  # seconds. The client makes a request this often, so it keeps its knowledge of the nodes current.
+_OPEN_FOR = 1.0  # seconds until a request must use the client again, which keeps the client's node list current
 _PATIENCE = 2.0
 _MAX_IDLE = 16
 
 
 class Shortcut:
-    """Threads may share it. Use it only for requests that are safe to repeat."""
+    """Sends requests on blocking sockets, from any thread. Use it only for requests that are safe to repeat."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
@@ -30,7 +30,7 @@ class Shortcut:
         self._idle = _runtime.PerProcess(list[tuple[str, socket.socket]])
 
     def open(self) -> None:
-        """Follow the client, which has just had a success, to its node."""
+        """Enable the shortcut to the client's current node. Call this after a request of the client has succeeded."""
         self._address = self._client._transport.nodes.pick()
         self._open_until = time.monotonic() + _OPEN_FOR
 
@@ -56,7 +56,7 @@ class Shortcut:
                     idle.append((address, connection))
                     connection = None
                 return b"".join(parts)
-        except TimeoutError:  # or the client would wait for the same node
+        except TimeoutError:  # mark the node as failed, so that the client's retry uses another node
             _runtime.current().loop.call_soon_threadsafe(self._client._transport.failed, address)
         except (OSError, ProtocolError):
             pass
@@ -82,5 +82,5 @@ class Shortcut:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls := self._client._settings.tls_for(address):
             connection = tls.wrap_socket(connection, server_hostname=host)
-        _runtime.current().sockets.add(connection)  # a child of fork closes these
+        _runtime.current().sockets.add(connection)  # registered so that a forked child closes its copy
         return connection

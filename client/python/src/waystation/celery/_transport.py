@@ -22,9 +22,9 @@ from ._link import Link, hide_key, open_link, split_key
 from ._listener import Listener
 from ._queues import OPTIONS, Queues
 
-# Those of Celery and kombu. They are too short for a send to an overloaded cluster, so they limit only connecting.
+# The defaults of Celery and kombu. They apply only to connecting, because sending to a busy cluster can take longer.
 _DEFAULT_CONNECT_TIMEOUTS = (4, 5)
-_TURN = 0.005  # seconds of deliveries, after which the event loop does its other work
+_TURN = 0.005  # how many seconds to deliver messages before yielding to the event loop
 
 
 class Transport(base.Transport):  # type: ignore[misc]
@@ -61,7 +61,7 @@ class Transport(base.Transport):  # type: ignore[misc]
 
     def establish_connection(self) -> Transport:
         client = self.client
-        # `celery inspect stats` shows the host name, which is the whole URL, and leaves out the password.
+        # Move the key from the URL to the password, because `celery inspect stats` shows the URL but not the password.
         client.hostname, key = split_key(client.hostname or "")
         client.password = key or client.password
         options = {**({"key": client.password} if client.password else {}), **client.transport_options}
@@ -103,7 +103,7 @@ class Transport(base.Transport):  # type: ignore[misc]
     def wake(self) -> None:
         """Make the connection look for messages. Any thread may call this."""
         if alarm := self._alarm:
-            with contextlib.suppress(OSError):  # it is full of such calls, or closed
+            with contextlib.suppress(OSError):  # the socket is closed, or already full of wake-up bytes
                 alarm[1].send(b"!")
 
     def drain_events(self, connection: Transport, timeout: float | None = None) -> None:
@@ -144,13 +144,13 @@ class Transport(base.Transport):  # type: ignore[misc]
                 if channel.deliver():
                     self.channels.sort(key=lambda other: other is channel)
                     return True
-            except NotFoundError as error:  # after a connection error, a worker declares its queues again
+            except NotFoundError as error:  # raise a connection error, so that the worker declares its queues again
                 raise UnavailableError(f"a queue or its namespace was deleted: {error}") from error
         return False
 
 
 def _allow_mingle_and_gossip() -> None:
-    """Celery uses them only with brokers that it knows. Through mingle, a new worker learns the revoked tasks."""
+    """Enable Celery's Mingle and Gossip steps for this broker. Mingle tells a new worker which tasks are revoked."""
     for step in ("Mingle", "Gossip"):
         if module := sys.modules.get("celery.worker.consumer." + step.lower()):
             getattr(module, step).compatible_transports.add(Transport.driver_type)

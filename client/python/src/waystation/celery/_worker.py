@@ -1,4 +1,4 @@
-"""What the main process of a Celery worker knows of its tasks. Other processes have no such tasks."""
+"""Tracks the tasks in the main process of a Celery worker. In other processes, this state is empty."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _failures: deque[tuple[str, str]] = deque(maxlen=256)  # task id and exception, 
 
 def is_stopping() -> bool:
     state = sys.modules.get("celery.worker.state")
-    # Both hold an exit code, which may be 0.
+    # should_stop and should_terminate can hold the exit code 0, so a plain truth test is not enough.
     return state is not None and any(
         c is not None and c is not False for c in (state.should_stop, state.should_terminate)
     )
@@ -44,7 +44,7 @@ def note_outage(task_id: str) -> None:
 
 
 def has_overrun(task_id: str) -> bool:
-    """Report whether a task with acks_late has met an outage and then its hard time limit. It must run again."""
+    """Report whether a task with acks_late reached its hard time limit after an outage. Such a task must run again."""
     return time.time() >= _deadlines.get(task_id, math.inf)
 
 
@@ -58,7 +58,7 @@ def describe_rejection(headers: Mapping[str, Any]) -> str:
         return "the consumer rejected the message"
     name, task_id = str(headers["task"]), headers.get("id")
     cause = next((error for failed, error in _failures.copy() if failed == task_id), "see the worker's log")
-    if _registered is not None and name not in _registered:  # the signal task_unknown comes after the rejection
+    if _registered is not None and name not in _registered:  # Celery's task_unknown signal arrives too late for this
         cause = "the worker has no task of this name"
     return f"the task {name}[{task_id}] was rejected: {cause}"
 

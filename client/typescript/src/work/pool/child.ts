@@ -16,7 +16,6 @@ type Input = BatchPacket | BatchPacket[];
 /** Calls the module's handler. `span` is the traceparent of the call's span, which the worker has started. */
 type ModuleHandler = (input: Input, span: string | undefined) => unknown;
 
-/** The controllers of the current call's packets. */
 let controllers: AbortController[] = [];
 
 function report(message: Report): void {
@@ -30,14 +29,14 @@ async function load(url: string, name: string): Promise<ModuleHandler> {
   const exported = (key: string): unknown[] => [module[key], (module.default as Record<string, unknown> | undefined)?.[key]];
   const handler = exported(name).find((f) => typeof f === "function") as ((input: Input) => unknown) | undefined;
   if (handler === undefined) throw new Error(`it exports no function as "${name}"`);
-  // The worker's copy of the OpenTelemetry API cannot be sent here, so the module exports its own.
+  // The handler's module must export the OpenTelemetry API, because the worker cannot pass its copy to another thread or process.
   const api = exported("tracing").find(isOpenTelemetry);
   return (input, span) => (api && span ? api.context.with(contextOf(api, parseTraceparent(span)), () => handler(input)) : handler(input));
 }
 
 function remotePacket(data: PacketData, index: number, controller: AbortController): BatchPacket {
   const send = (message: Report): void => {
-    if (controllers[index] === controller) report(message); // else the call has ended
+    if (controllers[index] === controller) report(message); // messages from a call that has ended are dropped
   };
   return {
     ...data,
@@ -86,7 +85,7 @@ async function call(handler: ModuleHandler, data: PacketData[], batch: boolean, 
 
 async function main([url = "", name = ""]: string[]): Promise<void> {
   if (parentPort === null) {
-    // A terminal or a supervisor may signal the whole process group. The worker decides when a handler ends.
+    // Ignore signals that a terminal or supervisor sends to the whole process group, because the worker decides when a handler ends.
     for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => undefined);
     process.on("disconnect", () => {
       killAll(descendants(process.pid));

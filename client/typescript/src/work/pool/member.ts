@@ -17,7 +17,7 @@ export interface Child {
   /** Emits "message", "error" and "exit". */
   events: EventEmitter;
   send(command: Command): void;
-  /** A process that is busy takes the programs that it has started with it. */
+  /** Kills the thread or process. If `busy` is true, the subprocesses of a process are killed too. */
   kill(busy: boolean): void;
 }
 
@@ -27,7 +27,7 @@ export function childProgram(): string {
   throw invalid("handler", "waystation/pool starts a file of its own, so it cannot be bundled: mark it as external (--external:waystation/pool), and ship the package");
 }
 
-/** Returns the flags of Node.js, such as a loader, without those that replace the program or take the debugger's port. */
+/** Returns the Node.js flags that a child inherits. It omits flags that would replace the child's program or reuse the debugger's port. */
 function inheritedFlags(): string[] {
   const hasValue = /^(-e|-p|-pe|--eval|--print|--input-type|--inspect-port)$/;
   return process.execArgv.filter((flag, i, flags) => !hasValue.test(flag) && !hasValue.test(flags[i - 1] ?? "") && !/^--(inspect|(eval|print|input-type)=)/.test(flag));
@@ -51,7 +51,7 @@ interface Pending {
   packets: BatchPacket[];
   resolve: (value: unknown) => void;
   reject: (error: unknown) => void;
-  /** An invalid cost, output or next packet. It fails the call when the handler returns. */
+  /** The error from an invalid cost, output or next packet. The call fails with this error when the handler returns. */
   fault?: unknown;
 }
 
@@ -139,7 +139,7 @@ function unpackValue(value: SentValue): unknown {
   return "error" in value ? unpackError(value.error) : value.result;
 }
 
-/** The content is copied, because cloning a view would clone the whole frame. */
+/** Returns a packet's plain fields. The content is copied, because cloning a view would clone the whole underlying buffer. */
 function dataOf(packet: PacketData): PacketData {
   const { repo, baseRepo, sequence, key, attempt, leaseToken, id, kind, metadata, priority, traceparent } = packet;
   const { createdAt, acceptedAt, cost, depth, superseded, supersededMetadata, redriveOf, suspect } = packet;

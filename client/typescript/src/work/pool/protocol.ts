@@ -1,9 +1,9 @@
 import { Dead, describe, HoldGroup, isDead, isHold, isRetry, LeaseLost, Retry } from "../outcomes.js";
 import type { NextOptions, PacketData } from "../packet.js";
 
-/** A message from the worker to one of its threads or processes. `index` counts the packets of the current call. */
+/** A message from the worker to one of its threads or processes. `index` selects a packet of the current call. */
 export type Command =
-  | { type: "call"; packets: PacketData[]; batch: boolean; span: string | undefined } // the traceparent of the call's span
+  | { type: "call"; packets: PacketData[]; batch: boolean; span: string | undefined } // `span` is the traceparent of the call
   | { type: "abort"; index: number; reason: SentError };
 
 /** A message from a thread or process. It sends "returned" or "threw" once when it has loaded the module, and once for each call. */

@@ -1,4 +1,4 @@
-// Handlers for threads and processes. Each does what its packet's text says.
+// Handlers for threads and processes. The packet's text selects the handler's behaviour.
 import { AsyncLocalStorage } from "node:async_hooks";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -60,7 +60,7 @@ export function batch(packets: BatchPacket[]): unknown {
     if (packet.text === "dead") throw new Dead();
     packet.done(packet.text.toUpperCase());
   }
-  return 1n; // it has no JSON, but the value of a batch is ignored
+  return 1n; // a BigInt cannot be encoded as JSON, so this checks that a batch handler's return value is ignored
 }
 
 export function across(packets: Packet[]): unknown[] {

@@ -1,4 +1,4 @@
-// A worker in a process of its own. Its handler prints the packet's attempt, and then does what its text says.
+// A worker in a separate process. Its handler prints the attempt number, and then performs the action named in the packet's text.
 import { once } from "node:events";
 import { Client, type WorkOptions } from "../../../src/node.js";
 import { processes } from "../../../src/pool.js";
