@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// AcrossHandler processes packets of different repositories together. The result each[i] settles batch[i],
-// like the error of a [Handler]. That slice is nil if all packets are done, and otherwise has one element
-// per packet. If err is not nil, it settles all packets instead. The handler may keep or change the batch.
+// AcrossHandler processes packets of different repositories together. It returns a slice with one error per
+// packet, or nil if all packets are done. Each error settles its packet, like the error of a [Handler]. If err
+// is not nil, err settles all packets instead. The handler may keep or change the batch.
 //
 // ctx ends once the contexts of all packets have ended. After a panic the handler is called again with each half
 // of the batch, and so on, so that only a packet that panics alone is charged an attempt.
@@ -36,7 +36,7 @@ func (c *Client) WorkAcross(ctx context.Context, group string, size int, wait ti
 	}
 	b := &batcher{ctx: ctx, handler: h, size: size, wait: wait, filling: make(chan struct{}, 1), arrivals: make(chan *batchMember)}
 	inPackets := func(c *workConfig) {
-		if c.batchWait = wait; c.concurrency > 0 { // Work reports an invalid concurrency
+		if c.batchWait = wait; c.concurrency > 0 { // Work rejects other values later
 			b.slots = make(chan struct{}, c.concurrency)
 			c.concurrency, c.minConcurrency = c.concurrency*size, c.minConcurrency*size
 		}
@@ -47,9 +47,9 @@ func (c *Client) WorkAcross(ctx context.Context, group string, size int, wait ti
 // maxAcross limits the size of a batch, because each packet in it needs a goroutine.
 const maxAcross = 4096
 
-// batcher turns concurrent calls of a Handler into one call of an AcrossHandler. The worker sees only
-// slow handlers, so order, leases, timeouts and drains need no second implementation. The first
-// packet's goroutine fills and runs the batch, and the other packets' goroutines wait for the result.
+// batcher turns concurrent calls of a Handler into one call of an AcrossHandler. To the worker these calls look
+// like slow handlers, so its code for order, leases, timeouts and drains works unchanged. The first packet's
+// goroutine fills and runs the batch, and the other packets' goroutines wait for the result.
 type batcher struct {
 	ctx      context.Context // the context of Work
 	handler  AcrossHandler
@@ -65,12 +65,12 @@ type batcher struct {
 type batchMember struct {
 	ctx      context.Context
 	delivery *Delivery
-	hold     *error // batcher.hold when the packet arrived
-	err      error  // valid once done is closed
+	hold     *error // the value of batcher.hold when the packet arrived
+	err      error  // the packet's outcome; read it only after the done channel is closed
 	done     chan struct{}
 }
 
-// join is the worker's Handler.
+// join is the worker's Handler. It adds d to a batch, and returns d's outcome.
 func (b *batcher) join(ctx context.Context, d *Delivery) error {
 	m := &batchMember{ctx: ctx, delivery: d, hold: b.hold.Load(), err: errGoexit, done: make(chan struct{})}
 	due := time.Now().Add(b.wait)
@@ -105,21 +105,21 @@ func (b *batcher) whyNotStart(m *batchMember) error {
 	case m.ctx.Err() != nil:
 		return unstartedError{Uncharged(context.Cause(m.ctx))}
 	case b.ctx.Err() != nil:
-		return unstartedError{context.Canceled} // the worker counts this as interrupted
+		return unstartedError{context.Canceled} // the worker treats this error as an interruption, and charges no attempt
 	case hold != m.hold:
 		return unstartedError{*hold}
 	}
 	return nil
 }
 
-// unstartedError marks a packet that has used none of its group's limits.
+// unstartedError marks a packet that never reached the handler, and so does not count against its group's limits.
 type unstartedError struct{ error }
 
 func (e unstartedError) Unwrap() error { return e.error }
 
 func isUnstarted(err error) bool { return errors.As(err, new(unstartedError)) }
 
-// fill collects packets until the batch is full or due. Packets that already wait join in any case.
+// fill collects packets until the batch is full or its deadline has passed. Packets that are already waiting join even after the deadline.
 func (b *batcher) fill(first *batchMember, due time.Time) []*batchMember {
 	timer := time.NewTimer(time.Until(due))
 	defer timer.Stop()
@@ -167,7 +167,7 @@ func (b *batcher) run(members []*batchMember) {
 				return
 			}
 			if cancel(context.Cause(m.ctx)); errors.Is(context.Cause(ctx), ErrPacketTimeout) {
-				free() // the worker may abandon the handler
+				free() // free the slot now, because the worker may abandon a handler that has timed out
 			}
 		})()
 	}

@@ -13,7 +13,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// acrossWorker is a WorkAcross call for batches of three that wait 30 s.
+// acrossWorker is a running WorkAcross call with a batch size of 3 and a wait time of 30 s.
 type acrossWorker struct {
 	*scriptedWorker
 	batches recorder[string]

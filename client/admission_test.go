@@ -109,7 +109,7 @@ func TestCallThatWaitsForTokensTakesNoTrial(t *testing.T) {
 		w.send(grantOf("x", 1))
 		w.started.one(t).finish(io.EOF)
 		elapse(2 * time.Second)
-		w.scriptedRPC = w.s.calls.one(t) // the stream after the breaker's rest period
+		w.scriptedRPC = w.s.calls.one(t) // the worker opens a new stream after the breaker's rest period
 		w.send(grantOf("y", 1))
 		w.started.expect(t, "started without a token")
 		elapse(9 * time.Second)

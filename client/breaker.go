@@ -24,7 +24,7 @@ type CircuitBreaker struct {
 	// errors count as successes. By default all errors count except those from [Dead], which blame
 	// the packet and not the service.
 	IsFailure func(err error) bool
-	// Ignore, unless nil, selects the handler's errors that count neither as a failure nor as a success. If a trial
+	// Ignore is optional. It selects the handler errors that count neither as a failure nor as a success. If a trial
 	// packet ends with such an error, the next packet is tried at once.
 	Ignore func(err error) bool
 }

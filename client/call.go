@@ -57,8 +57,8 @@ type PacketResult struct {
 	SupersededBy uint64
 }
 
-// Err returns a [*DeadError], [*CancelledError] or [*SupersededError] for those states, and nil for a
-// packet that is done or pending.
+// Err returns a [*DeadError], [*CancelledError] or [*SupersededError] if the packet is dead, cancelled or
+// superseded. It returns nil if the packet is done or pending.
 func (x *PacketResult) Err() error {
 	switch x.State {
 	case ResultDead:
@@ -170,7 +170,7 @@ func (c *Client) awaitResult(ctx context.Context, repo, group string, x *PacketR
 	return x, err
 }
 
-// storedRepo returns the name under which later requests find the packet that was sent to repo.
+// storedRepo returns the repository name to use in later requests about the packet. It differs from repo for an unordered packet.
 func (x *PacketResult) storedRepo(repo string) string {
 	if wire.IsUnorderedRepo(x.RepoID) {
 		return x.RepoID

@@ -26,7 +26,7 @@ type Cancellation struct {
 	// Groups lists the groups that lost the packet. Leased lists those of them in which a worker
 	// had it, and may have processed it in part or in full.
 	Groups, Leased []string
-	// UnorderedRepoID is as in [PacketInfo].
+	// UnorderedRepoID is the name of the packet's own repository, if the packet is unordered.
 	UnorderedRepoID string
 }
 
@@ -54,8 +54,8 @@ func (c *Client) CancelIDInGroup(ctx context.Context, repo, packetID, group stri
 	return c.cancelInGroup(ctx, &waystationv1.CancelPacketRequest{RepoId: repo, PacketId: packetID, Group: group})
 }
 
-// cancelInGroup fails if the group name is empty or an older node would ignore it, because the packet would then
-// be cancelled for all groups.
+// cancelInGroup cancels a packet in one group. It fails if the group name is empty, or if an older node would
+// ignore the name, because the packet would then be cancelled for all groups.
 func (c *Client) cancelInGroup(ctx context.Context, req *waystationv1.CancelPacketRequest) (*Cancellation, error) {
 	err := invalidArgument("group", "is empty: name a group, or use Cancel for all groups")
 	if req.GetGroup() != "" {

@@ -24,8 +24,8 @@ import (
 // with the same packet id therefore set Receipt.ContentDiffers.
 func WithCompression(minBytes int) Option { return func(c *config) { c.compressFrom = minBytes } }
 
-// newEncoder is called at a client's first compression, because an encoder takes several MiB. Each client has its own
-// encoder, because an encoder contains a channel, which must not be used outside the synctest bubble that created it.
+// newEncoder is not called until a client first compresses a packet, because an encoder takes several MiB.
+// Clients share no encoder, because its internal channel may be used only in the synctest bubble that created it.
 func newEncoder() (*zstd.Encoder, error) {
 	return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithLowerEncoderMem(true))
 }

@@ -40,9 +40,9 @@ type connSet struct {
 	mu       sync.Mutex
 	targets  []string // seeds, followed by discovered addresses
 	current  int      // index into targets
-	picked   int      // the target that conn has last returned
+	picked   int      // the index of the target that the conn method returned last
 	conns    map[string]*grpc.ClientConn
-	silences map[string]int // Monitor.Silences when each connection was created
+	silences map[string]int // for each address, the value of Monitor.Silences when its connection was created
 	closing  sync.WaitGroup // the goroutines that close replaced connections
 	closed   bool
 }
@@ -106,7 +106,7 @@ func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
 			MinConnectTimeout: 2 * time.Second,
 		}),
 		// A node behind a network partition sends no TCP reset. The keepalive timeout closes the
-		// connection when sent data stays unacknowledged. Package nearby is faster, but needs a second node.
+		// connection when sent data stays unacknowledged. Package nearby detects this sooner, but only if there is a second node.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(codec.NewClient(pool)),

@@ -49,11 +49,11 @@ type Delivery struct {
 	// FirstSequence is the sequence under which the packet was published. A redrive may change
 	// Sequence, but never FirstSequence. See [Delivery.Key].
 	FirstSequence uint64
-	// Cost is Packet.Cost; 0 counts as 1.
+	// Cost is the sender's estimate from Packet.Cost. A cost of 0 counts as 1.
 	Cost uint32
 	// Depth is 0 for a packet from a sender. A packet from [Delivery.Then] has its parent's depth plus 1.
 	Depth uint32
-	// Origin and Root are as in [Packet].
+	// Origin and Root have the same meaning as in [Packet].
 	Origin, Root string
 	// Superseded counts the packets that this one replaces (see GroupSettings.NewestBy), and
 	// SupersededMetadata is the metadata of the oldest of them.
@@ -69,17 +69,17 @@ type Delivery struct {
 	age    time.Duration // time from the grant to the delivery's arrival
 	extra  bool          // the packet uses no credit at the relay
 
-	processTraceparent string // from the Tracer; may be empty
+	processTraceparent string // the traceparent that Tracer.StartProcess returned; may be empty
 }
 
-// reply is what a handler has set for its packet's settlement.
+// reply holds the values that a handler has set for its packet's settlement.
 type reply struct {
 	result []byte
 	cost   *uint32
-	next   [][]byte // encoded packets
+	next   [][]byte // the encoded packets from Delivery.Then
 }
 
-// discard drops the result and the next packets, which only a done packet may have. It keeps the cost, because a failed attempt costs too.
+// discard drops the result and the next packets after a failure. It keeps the cost, because a failed attempt also uses the budget.
 func (r *reply) discard() { r.result, r.next = nil, nil }
 
 // BaseRepoID returns the RepoID that the sender gave. It differs from Delivery.RepoID only for an

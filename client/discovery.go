@@ -114,8 +114,8 @@ func (c *Client) fetchNodes() error {
 	return nil
 }
 
-// trustNearerNodes lets the client prefer the discovered nodes that are nearer than the given ones. It first checks
-// each node's cluster id, because in the client's network an advertised address may belong to another cluster.
+// trustNearerNodes lets the client prefer discovered nodes that are nearer than the nodes passed to Dial. It first
+// checks each node's cluster id, because in the client's network an advertised address may belong to another cluster.
 func (c *Client) trustNearerNodes(ctx context.Context, cs *connSet, cluster string) {
 	for _, addr := range c.nodes.Candidates() {
 		conn, err := cs.connTo(addr)

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/client/clienttest"
 )
 
-// connect returns a client of a new in-memory relay that has the group, and a function that ends both.
+// connect starts an in-memory relay and creates the group. It returns a client, and a function that stops the client and the relay.
 func connect(group string, settings client.GroupSettings) (*client.Client, func()) {
 	relay, err := clienttest.Start()
 	check(err)

@@ -69,17 +69,17 @@ func (w *worker) postponeFallback(d *Delivery, err error) error {
 	if unsent, offset, _ := d.output.next(0); len(unsent) == 0 && offset == 0 {
 		return nil
 	}
-	if w.cfg.maxPackets == 1 { // this worker ends after one packet and never runs the fallback, so uncharged retries would never end
+	if w.cfg.maxPackets == 1 { // charge the attempt: the worker exits before it can run the fallback, so uncharged retries would repeat forever
 		return err
 	}
 	if w.postponed == nil || len(w.postponed) >= maxPostponed {
 		w.postponed = map[string]error{}
 	}
 	w.postponed[d.Key()] = err
-	return Uncharged(fmt.Errorf("the fallback gets the next attempt, after: %s", errorText(err))) // not wrapped: its delay and hold do not apply
+	return Uncharged(fmt.Errorf("the fallback gets the next attempt, after: %s", errorText(err))) // %s drops err's retry delay and group hold
 }
 
-// takePostponed returns the handler's earlier error if d is due for the fallback, or nil.
+// takePostponed returns the handler's earlier error if d's fallback was postponed to this attempt, and nil otherwise.
 func (w *worker) takePostponed(d *Delivery) error {
 	if w.cfg.fallback == nil {
 		return nil

@@ -2,10 +2,10 @@ package client
 
 import "time"
 
-// A worker receives at most its credit in packets per round trip to the leader. The default credit suits a local
-// network, so a far worker multiplies it. The rules of readahead.go still apply, so only fast handlers get more packets.
+// A worker's credit limits how many packets it receives per round trip to the leader. The default credit suits a local
+// network, so a distant worker raises its credit. Slow handlers still get no more packets, because readahead.go limits them.
 const (
-	// minFarRoundTrip is longer than a settlement takes on a local network, with its fsync.
+	// minFarRoundTrip is the round trip from which a leader counts as far. A settlement on a local network is faster, even with its fsync.
 	minFarRoundTrip = 40 * time.Millisecond
 	// usualRoundTrip is the round trip for which the default credit is enough.
 	usualRoundTrip = 5 * time.Millisecond
@@ -16,12 +16,12 @@ const (
 	roundTripPeriod = 10 * time.Second
 )
 
-// leaderDistance measures how long the relay takes to answer a settlement. That includes the way from the worker's node
-// to the leader, which probes do not show.
+// leaderDistance measures how long the relay takes to answer a settlement. Unlike the round trip of a probe,
+// this time includes the hop from the worker's node to the leader.
 type leaderDistance struct {
-	current, previous time.Duration // the shortest round trips of two periods; 0 if there was none
+	current, previous time.Duration // the shortest round trip in the current and in the previous period; 0 if none was measured
 	periodEnd         time.Duration
-	packetBytes       int // a recent size, which rises at once and falls slowly
+	packetBytes       int // the largest recent packet size; it decays slowly while packets are smaller
 }
 
 func (d *leaderDistance) recordRoundTrip(now, took time.Duration) {

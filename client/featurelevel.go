@@ -29,8 +29,8 @@ func (c *Client) checkSupport(ctx context.Context, p *Packet) error {
 	return nil
 }
 
-// requireSupport returns an error unless all nodes support wire.LevelCostly. Until they do, it blocks for a
-// call to the relay.
+// requireSupport returns an error unless all nodes support wire.LevelCostly. It blocks to ask the relay, unless
+// an earlier call has confirmed the support.
 func (c *Client) requireSupport(ctx context.Context, feature string) error {
 	return c.requireLevel(ctx, &c.levels.supported, feature, "update all nodes")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// atLevel lets the client learn the cluster's feature levels.
+// atLevel makes the scripted node report the given feature levels to the client.
 func (s *scriptedClient) atLevel(inUse, supported int) {
 	s.t.Helper()
 	s.describe.Store(true)
@@ -46,7 +46,7 @@ func TestTheLevelIsAskedForUntilItIsReached(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.describe.Store(true)
 		go s.CancelIDInGroup(t.Context(), "r", "id", "g")
-		s.next("a:1", 0).send(``) // a node that is starting
+		s.next("a:1", 0).send(``) // a node that is still starting gives an empty answer
 		s.next("a:1", 100*time.Millisecond).send(`cluster_id:"c" feature_level:10 supported_feature_level:11`)
 		s.next("a:1", 0).expect(`repo_id:"r" packet_id:"id" group:"g"`).end(codes.NotFound)
 		go s.CancelInGroup(t.Context(), "r", 1, "g")

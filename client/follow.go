@@ -54,7 +54,7 @@ func (c *Client) FollowOf(ctx context.Context, repo, packet, group string) iter.
 // publishes p when it begins.
 func (c *Client) FollowCall(ctx context.Context, p *Packet, group string) iter.Seq2[OutputEvent, error] {
 	return func(yield func(OutputEvent, error) bool) {
-		first, err := c.startCall(ctx, p, group, func(context.Context) uint32 { return 1 }) // 0 would mean 30 s
+		first, err := c.startCall(ctx, p, group, func(context.Context) uint32 { return 1 }) // wait only 1 ms; 0 would select the default of 30 s
 		if err != nil {
 			yield(OutputEvent{}, fmt.Errorf("call %s: %w", p.RepoID, err))
 			return
@@ -84,7 +84,7 @@ func (c *Client) follow(ctx context.Context, req *waystationv1.ReadOutputRequest
 			yield(OutputEvent{}, fmt.Errorf("follow a packet in %s: %w", req.GetRepoId(), err))
 			return
 		}
-		if resp.GetSequence() != 0 { // an id may be forgotten once its packet is settled
+		if resp.GetSequence() != 0 { // use the sequence from now on, because the relay may forget the id of a settled packet
 			req.RepoId, req.Sequence, req.PacketId, req.OrSequence = resp.GetRepoId(), resp.GetSequence(), "", false
 		}
 		var events []OutputEvent

@@ -125,8 +125,8 @@ func (s *GroupSettings) checkKnown(answer *waystationv1.GroupSettings) error {
 	return errors.New("the node runs a version that ignores Repos, Kinds and Paused, and has applied only the other settings: update all nodes")
 }
 
-// checkSupport returns an error if s has a setting of wire.LevelCostly that a node would ignore. It asks
-// beforehand, because a rate limit without its period would take effect as one per second.
+// checkSupport returns an error if s has a setting that an older node would ignore. The check must precede the
+// update, because a node that ignores RatePeriod would apply RateLimit per second.
 func (s *GroupSettings) checkSupport(ctx context.Context, c *Client) error {
 	if isSet(s.NewestBy) || isSet(s.Debounce) || isSet(s.DebounceMax) || isSet(s.StopSuperseded) ||
 		isSet(s.Budget) || isSet(s.MaxInFlight) || s.RatePeriod != nil && *s.RatePeriod > time.Second {

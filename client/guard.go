@@ -65,7 +65,7 @@ func (w *worker) callWithFallback(ctx context.Context, c *handlerCall, batch []*
 		return done, err
 	}
 	w.mu.Lock()
-	w.ledger.expireIfDue(w.now()) // as in runLane
+	w.ledger.expireIfDue(w.now()) // the lease may have expired although its timer has not fired yet
 	w.mu.Unlock()
 	if ctx.Err() != nil || w.interrupted(ctx, err) || c.breakerErr == nil && !w.cfg.fallbackFor(err) {
 		return done, err
@@ -77,7 +77,7 @@ func (w *worker) callWithFallback(ctx context.Context, c *handlerCall, batch []*
 	d.discard()
 	_, second := w.callWithTimeout(ctx, asBatchHandler(w.cfg.fallback), batch[done:done+1])
 	w.recordFallbackResult(ctx, err, second)
-	if errors.Is(second, ErrResultTooLarge) { // a retry would pay for the same result again
+	if errors.Is(second, ErrResultTooLarge) { // do not retry, because the result would be too large again
 		return done, second
 	}
 	if second != nil {
@@ -143,7 +143,7 @@ func (w *worker) callWithTimeout(ctx context.Context, h BatchHandler, batch []*D
 	}
 	w.mu.Lock()
 	for _, d := range batch {
-		d.ensureOutput() // otherwise the abandoned handler could set the field while the fallback reads the delivery
+		d.ensureOutput() // create d.output now, so that an abandoned handler cannot set it while the fallback reads d
 	}
 	w.mu.Unlock()
 	d := batch[0]

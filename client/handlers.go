@@ -91,7 +91,7 @@ const maxCallsPerTurn = 32
 func (w *worker) runLane(l *leasedLane) {
 	now := w.now()
 	for range maxCallsPerTurn {
-		w.ledger.expireIfDue(now) // the expiry timer may be late, as after a pause of the process
+		w.ledger.expireIfDue(now) // the expiry timer may be late, for example after the process was paused
 		n := l.available()
 		if n == 0 || !w.mayStart() {
 			return
@@ -132,7 +132,7 @@ func (w *worker) runLane(l *leasedLane) {
 			w.handlerCond.Signal() // unblockHandlers wakes one goroutine, and each wakes the next
 		}
 		w.runHandler(l.ctx, l, &c)
-		now = w.lastActive // when the call ended; reading the clock again would cost more than most checks above
+		now = w.lastActive // reuse the end time of the handler call, because reading the clock is expensive here
 	}
 }
 

@@ -29,9 +29,9 @@ func HoldGroup(err error, delay time.Duration) error {
 
 func holdsGroup(err error) bool { return errors.As(err, new(*holdError)) && !IsDead(err) }
 
-// holdSpreadTime is how long a worker releases new deliveries after a hold, because a partition may have
-// granted them before it learned of the hold. The time is shorter than the hold's delay, because an
-// older relay without holds keeps delivering, and the worker would release the same packets repeatedly.
+// holdSpreadTime is how long a worker releases new deliveries after it has requested a hold. Other partitions
+// may have granted them before learning of the hold. The worker does not do this for the whole hold, because an
+// older relay ignores holds and would deliver the same packets again and again.
 const holdSpreadTime = 250 * time.Millisecond
 
 // onHold prevents the worker's queued packets, and the packets still in transit, from starting. runLane releases them.

@@ -11,8 +11,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// When a paused process resumes, its handlers may run before its overdue timers. The worker here has no stream, and
-// an expiry timer that does nothing, so only the clock says that the lease has ended.
+// When a paused process resumes, its handlers may run before its overdue timers. To simulate this, the test
+// disables the expiry timer and opens no stream. The worker must notice from the clock that the lease has ended.
 func TestNothingStartsAfterTheLeaseEvenIfTheTimerIsLate(t *testing.T) {
 	for name, result := range map[string]error{"next packet": nil, "fallback": errors.New("failed")} {
 		t.Run(name, func(t *testing.T) {

@@ -44,7 +44,7 @@ type leaseLedger struct {
 type leasedLane struct {
 	repo          string
 	token         uint64 // lease token of the newest grant
-	highest       uint64 // no delivery with a higher sequence was queued
+	highest       uint64 // an upper bound on the sequences of the deliveries queued so far
 	queue         []*Delivery
 	running       []*Delivery // in the handler; they precede queue
 	failed        bool        // a packet of the grant failed
@@ -52,7 +52,7 @@ type leasedLane struct {
 	mayRegain     bool        // lost on an earlier stream, so the relay may redeliver the grant
 	awaitsRenewal bool        // the lease may have expired in transit: nothing runs until it is renewed
 
-	heldToken uint64 // the grant whose queued packets must not start because of HoldGroup
+	heldToken uint64 // the token of the grant whose queued packets must not start because of HoldGroup
 
 	handled     int           // packets of the newest grant that handlers have finished
 	handlerTime time.Duration // the time that they took
@@ -61,7 +61,7 @@ type leasedLane struct {
 	expiresAt     time.Duration   // just before the earliest time at which the relay may expire the lease
 	renewAt       time.Duration   // when to send the next renewal
 	renewalsSent  []time.Duration // send times of the unanswered renewals
-	refusedSince  time.Duration   // send time of the first renewal in the current series of refusals on this stream, or 0
+	refusedSince  time.Duration   // since when this stream's renewals have been refused (a send time), or 0
 
 	settlements  []settlement // unanswered, in the order in which the packets finished
 	resendAt     time.Duration
@@ -287,7 +287,7 @@ func (ld *leaseLedger) markGrantEnded(l *leasedLane) {
 		clear(ld.endedGrants) // bound the memory; the relay still refuses stale tokens
 	}
 	ld.endedGrants[l.repo] = l.token
-	l.renewalsSent, l.refusedSince = nil, 0 // their answers no longer matter
+	l.renewalsSent, l.refusedSince = nil, 0 // the grant has ended, so answers to its renewals no longer matter
 }
 
 func (ld *leaseLedger) markDirty(l *leasedLane) {
@@ -408,8 +408,8 @@ func (ld *leaseLedger) onReconnect(now time.Duration) {
 	}
 }
 
-// dropIfUnused removes and recycles l if it has no deliveries, settlements or unanswered renewals. Renewals
-// count because a later delivery could recreate the lane, which would then match an old answer to a new renewal.
+// dropIfUnused removes and recycles l if it has no deliveries, settlements or unanswered renewals. It waits for
+// renewals because a recreated lane could mistake an old answer for the answer to its own renewal.
 func (ld *leaseLedger) dropIfUnused(l *leasedLane) {
 	if ld.lanes[l.repo] != l {
 		return // already removed

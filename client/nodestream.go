@@ -33,7 +33,7 @@ type nodeStream struct {
 	retryAt   time.Time // do not reopen before this time
 	failures  int       // consecutive streams that ended without an answer
 	outage    outageLog
-	shunned   bool // this node is not ready, or another is nearer; it gets only packets of the partitions it leads
+	shunned   bool // the node is not ready or is far, so it gets only packets of the partitions that it leads
 	// cluster and node are the ids that the other end reported. They are "" until it has, and
 	// always with older nodes. everIdentified stays set after the stream ends.
 	cluster, node  string
@@ -43,7 +43,7 @@ type nodeStream struct {
 	inFlight         inflight.Table[sentTry]
 	newPackets       int       // packets pushed since the last gather
 	unansweredFrames int       // frames sent since the last answer
-	waitingSince     time.Time // the last answer, or when inFlight last became non-empty
+	waitingSince     time.Time // the time of the last answer, or the time when inFlight last became non-empty
 	largestFrame     int       // size in bytes of the largest frame since inFlight last became non-empty
 	senderIdle       bool      // the sender goroutine is asleep
 

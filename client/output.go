@@ -11,7 +11,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// outputFlushTimeout limits how long a settlement waits for the packet's output. It outlasts an election.
+// outputFlushTimeout limits how long a settlement waits until the packet's output is stored. It is longer than a leader election.
 const outputFlushTimeout = 10 * time.Second
 
 var errOutputFlush = errors.New("the relay did not store it in time")
@@ -19,8 +19,8 @@ var errOutputFlush = errors.New("the relay did not store it in time")
 // Output returns the writer of the attempt's live output, which [Client.Follow] shows as it is written. The
 // writer is safe for concurrent use, and does not keep the slices that it is given.
 //
-// Write never blocks and never fails. The bytes are sent at once, or together with later ones while an earlier
-// write is on its way, and again after a change of leader. The settlement waits up to 10 s for the last of them.
+// Write never blocks and never fails. The bytes are sent at once, or buffered while an earlier write is in
+// flight. They are resent after a change of leader. The settlement waits up to 10 s until all bytes are stored.
 // Bytes are dropped beyond 1 MiB, after the handler has returned, and once the lease is lost. If the relay
 // refuses the output, the client logs a warning, and the packet is not affected.
 func (d *Delivery) Output() io.Writer {
@@ -34,12 +34,12 @@ func (d *Delivery) Output() io.Writer {
 	if l == nil {
 		return io.Discard
 	}
-	for _, own := range l.running { // d may be a copy
+	for _, own := range l.running { // find the worker's own Delivery, because d may be a copy
 		if own.Sequence != d.Sequence || own.LeaseToken != d.LeaseToken {
 			continue
 		}
 		if own.ensureOutput(); own.output.sent == nil {
-			if l.isStale(own) || l.ctx == nil { // nil: the lease was lost and regained during this call
+			if l.isStale(own) || l.ctx == nil { // l.ctx is nil if the lease was lost and regained during this handler call
 				break
 			}
 			w.startOutput(own)
@@ -49,25 +49,25 @@ func (d *Delivery) Output() io.Writer {
 	return io.Discard
 }
 
-// ensureOutput creates d's writer, without a sender. The caller holds worker.mu.
+// ensureOutput creates d's output writer if needed, but does not start its sending goroutine. The caller holds worker.mu.
 func (d *Delivery) ensureOutput() {
 	if d.output == nil {
 		d.output = &outputWriter{wakeup: make(chan struct{}, 1)}
 	}
 }
 
-// outputWriter buffers one attempt's output for its sender, a goroutine with one write in flight. The relay's
-// limit on the output also bounds the buffer.
+// outputWriter buffers one attempt's output. A sender goroutine passes it to the relay, one request at a time.
+// The buffer is bounded, because the relay limits the size of the output.
 type outputWriter struct {
 	wakeup chan struct{}
 
-	// Guarded by worker.mu. sent is closed when the sender ends, and is nil between two handler calls: a
-	// BatchHandler may get the packet again under the same lease, and its output then continues.
+	// Guarded by worker.mu. The sent channel is closed when the sender goroutine ends. It is reset to nil after each
+	// handler call, because a BatchHandler may get the packet again and continue its output.
 	sent  chan struct{}
 	abort context.CancelCauseFunc
 
 	mu     sync.Mutex
-	unsent []byte // written, and not known to be stored
+	unsent []byte // the bytes that the relay has not confirmed yet
 	offset uint64 // position of the first unsent byte in the output
 	open   bool
 }
@@ -101,8 +101,8 @@ func (o *outputWriter) next(stored int) (data []byte, offset uint64, open bool) 
 
 // startOutput starts the sender of d's output. The caller holds w.mu.
 //
-// The sender goes on after the lease has expired by the worker's clock, because "done" is still sent then, and may
-// be accepted. The relay refuses the output of a lease that has really ended.
+// The sender continues after the lease has expired by the worker's clock, because the relay may still accept the
+// packet's settlement. If the lease has really ended, the relay refuses the output.
 func (w *worker) startOutput(d *Delivery) {
 	ctx, abort := context.WithCancelCause(w.handlerCtx)
 	o, sent := d.output, make(chan struct{})
@@ -124,7 +124,7 @@ func (w *worker) startOutput(d *Delivery) {
 // already stored, so a write is simply repeated after any temporary failure.
 func (c *Client) sendOutput(ctx context.Context, o *outputWriter, req *waystationv1.WriteOutputRequest) error {
 	write := func(ctx context.Context, s waystationv1.WaystationClient) error {
-		if c.connSets[0].hasAlternatives() { // a frozen node must not hold the output back
+		if c.connSets[0].hasAlternatives() { // use a timeout, so that another node is tried if this node hangs
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, c.patience(c.nodes.Pick(c.connSets[0].seeds[0]), len(req.GetData())))
 			defer cancel()
@@ -167,6 +167,6 @@ func (w *worker) flushOutputs(batch []*Delivery) {
 		timer.Stop()
 		w.mu.Lock()
 		o.sent = nil
-		i = -1 // an abandoned handler may have opened an earlier output meanwhile
+		i = -1 // restart the loop, because an abandoned handler may have opened another output during the wait
 	}
 }

@@ -92,7 +92,7 @@ func TestHandlerThatLostItsLeaseWritesNoOutput(t *testing.T) {
 	})
 }
 
-// The lease may still be valid, as after an election. The packet is then done, and must have all its output.
+// The lease may still be valid at the relay, for example after an election. The settlement is then accepted, so the output must be complete.
 func TestOutputGoesOnWhileTheLeaseIsInDoubt(t *testing.T) {
 	withOutput(t, func(_ *testing.T, w *scriptedWorker, h *runningHandler) {
 		io.WriteString(h.Output(), "a")

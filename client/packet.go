@@ -133,7 +133,7 @@ func packetFrom(p *waystationv1.CodePacket) Packet {
 	}
 }
 
-// The limits of a packet's fields, like those in limits.go.
+// The limits of a packet's fields.
 const (
 	maxRepoID      = 512
 	maxContent     = 8 << 20

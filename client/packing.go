@@ -9,9 +9,9 @@ import (
 	"github.com/waystation/waystation/internal/protocol/codec"
 )
 
-// A node's first response says whether it accepts packed packets, and arrives one round trip after the stream has
-// opened. A first frame of largeFrameBytes needs several round trips anyway, so it waits for that response, at most
-// for maxPackingWait. Otherwise a program that sends one large file would never compress it.
+// A node's first response says whether the node accepts packed (compressed) packets. If the first frame has at
+// least largeFrameBytes, the sender waits up to maxPackingWait for that response. Otherwise a program that sends
+// one large file would never compress it. The wait is cheap, because such a frame needs several round trips anyway.
 const (
 	largeFrameBytes = 64 << 10
 	maxPackingWait  = 250 * time.Millisecond
@@ -20,14 +20,14 @@ const (
 // packingSupport records whether a node accepts packed packets. A publish stream's receiver sets it, and the sender reads it.
 type packingSupport struct {
 	once    sync.Once
-	known   chan struct{} // closed once accepts is set
+	known   chan struct{} // closed once the accepts field is set
 	accepts bool
-	waited  bool // used only by the sender
+	waited  bool // the sender has already waited for the first response; only the sender uses this field
 }
 
 func newPackingSupport() *packingSupport { return &packingSupport{known: make(chan struct{})} }
 
-// learn is called after each response.
+// learn records whether the stream's node accepts packed packets. It is called after each response.
 func (p *packingSupport) learn(stream grpc.ClientStream) {
 	p.once.Do(func() {
 		p.accepts = codec.ServerAcceptsPacked(stream)

@@ -15,7 +15,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // pendingPacket is one packet from the publish call until its callback has run.
 type pendingPacket struct {
 	fields     wire.PacketFields
-	laneName   string // the repository; for an unordered packet, see routeUnordered
+	laneName   string // the repository's name, or the name of a shared lane for an unordered packet
 	size       int    // encoded size in a frame, without the position
 	cost       int64
 	enqueuedAt time.Time // set only with RetryPolicy.GiveUpAfter
@@ -38,7 +38,7 @@ func (pkt *pendingPacket) setPacket(p *Packet, producer string) {
 	if p.Unordered {
 		producer = ""
 		if p.PacketID == "" && !p.IDByContent {
-			pkt.fields.PacketID = randomName() // made once, so that the relay recognises a resend
+			pkt.fields.PacketID = randomName() // every resend keeps this id, so that the relay detects duplicates
 		}
 	}
 	pkt.size = wire.SizePacket(&pkt.fields) + elementOverhead

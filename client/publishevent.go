@@ -45,8 +45,8 @@ type openEvent struct {
 	endSpan func(PublishEvent) // nil without a Tracer
 }
 
-// newPublishEvent starts a packet's event, which is nil without OnPublished and a Tracer. It also returns the
-// packet to send: p, or a copy with the Tracer's traceparent.
+// newPublishEvent starts a packet's event. The event is nil if the client has neither OnPublished nor a Tracer.
+// The second result is the packet to send: p, or a copy with the Tracer's traceparent.
 func (c *Client) newPublishEvent(ctx context.Context, p *Packet) (*openEvent, *Packet) {
 	if c.cfg.observer.OnPublished == nil && c.cfg.tracer == nil {
 		return nil, p

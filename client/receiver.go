@@ -143,8 +143,8 @@ func (s *nodeStream) handleRoutes(routes []byte) error {
 	return nil
 }
 
-// startWatchdog returns a timer that cancels the stream if tries stay unanswered for silenceLimit. After half
-// that time the client asks another node for the leaders, because the stream's node may be cut off from them.
+// startWatchdog returns a timer that cancels the stream if sent packets stay unanswered for silenceLimit. After half
+// that time the client asks another node who the leaders are, because this stream's node may be unable to reach them.
 func (s *nodeStream) startWatchdog(cancel context.CancelCauseFunc) *time.Timer {
 	var t *time.Timer
 	t = time.AfterFunc(time.Hour, func() {

@@ -34,7 +34,7 @@ func (c *Client) resolveName(ctx context.Context, p *Packet, done func(Receipt, 
 	}
 	out, as := *p, p.RepoID
 	out.RepoID = name
-	if done == nil || p.Unordered { // the suffix belongs to the resolved name
+	if done == nil || p.Unordered { // an unordered packet's receipt keeps the resolved name, because its suffix is valid only with that name
 		return &out, done, nil
 	}
 	return &out, func(r Receipt, err error) {

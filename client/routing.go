@@ -15,8 +15,8 @@ import (
 // disconnected node never answers. After that it resends, and the positions let the relay recognise
 // the packets that it already accepted.
 
-// switchTimeout is far longer than a healthy node takes to accept or refuse a packet. A lane waits for this time
-// plus two round trips to its node.
+// switchTimeout, plus two round trips, is how long a lane waits for answers from its old node before it switches
+// to another node. A healthy node answers much sooner.
 const switchTimeout = 150 * time.Millisecond
 
 // updateLeaderMap adopts the client's current leader map and reroutes the lanes.
@@ -34,7 +34,7 @@ func (p *publisher) updateLeaderMap() {
 	p.wakeSupervisor()
 }
 
-// updateShunned reroutes the forwarded lanes if a probe has changed which nodes should forward.
+// updateShunned updates which nodes the publisher avoids for forwarding, according to the latest probes. After a change it reroutes the forwarded lanes.
 func (p *publisher) updateShunned() {
 	changed := false
 	for _, s := range p.streams {

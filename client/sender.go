@@ -29,12 +29,12 @@ const (
 	// node refuses at once what it cannot accept, and a node that has lost its majority or its
 	// leader reports that within about a second.
 	failoverTimeout = 2 * time.Second
-	// lossyBytesPerRoundTrip is about what TCP carries on a link that loses 1 % of its segments.
+	// lossyBytesPerRoundTrip is the approximate throughput of TCP on a link that loses 1 % of its segments.
 	lossyBytesPerRoundTrip = 16 << 10
 )
 
-// patience returns failoverTimeout plus the time that a request of the given size may need for the way
-// to addr and back.
+// patience returns how long to wait for an answer from addr: failoverTimeout plus the network time for a request
+// of the given size.
 func (c *Client) patience(addr string, bytes int) time.Duration {
 	return c.cfg.failoverTimeout + time.Duration(4+bytes/lossyBytesPerRoundTrip)*c.nodes.RoundTrip(addr)
 }
@@ -49,7 +49,7 @@ var (
 type publishFrame struct {
 	tries    []order.Try[*pendingPacket]
 	maxBytes int     // upper bound of the encoded size
-	encoded  *[]byte // from the client's pool
+	encoded  *[]byte // the encoded frame, in a buffer from the client's pool
 }
 
 // run is the sender goroutine. It lives as long as one gRPC stream.

@@ -26,9 +26,9 @@ type settlement struct {
 	reply
 	retryAfter time.Duration // with outcomeRetry: the minimum delay
 	uncharged  bool          // with outcomeRetry: the attempt does not count
-	holdGroup  bool          // with outcomeRetry
+	holdGroup  bool          // with outcomeRetry: the whole group is held
 	started    bool          // with outcomeRelease: the handler was interrupted
-	unstarted  bool          // with outcomeRetry
+	unstarted  bool          // with outcomeRetry: the packet never reached the handler
 	sent       bool
 	sentAt     time.Duration
 	event      *WorkEvent // reported when the answer arrives; may be nil
@@ -97,8 +97,8 @@ func (s *settlement) appendTo(b []byte, repo string) []byte {
 	return wire.AppendSettlement(b, &f)
 }
 
-// failIfNextRefused turns s into a failure if the relay has refused its next packets permanently, and reports
-// whether it did. The packet is still leased then, and its dead letter should name the cause.
+// failIfNextRefused turns s into a failure if the relay has permanently refused the packets from Delivery.Then. It reports
+// whether it changed s. The delivery is still leased after such a refusal, and the failure records the cause for its dead letter.
 func (s *settlement) failIfNextRefused(refusal *Error) bool {
 	if s.next == nil || refusal == nil || refusal.Code != CodeInvalidArgument && refusal.Code != CodePermissionDenied {
 		return false
@@ -112,8 +112,8 @@ func (s *settlement) failIfNextRefused(refusal *Error) bool {
 	return true
 }
 
-// checkResult rejects a packet whose result is too large, or whose chain is too deep. Another attempt would
-// repeat the work and fail again. The relay checks the depth too, but by then the lease's next packet would run.
+// checkResult rejects a packet whose result is too large, or whose chain of next packets is too deep. A retry would fail in
+// the same way. The relay also checks the depth, but its answer would arrive after the lease's following packet has started.
 func checkResult(d *Delivery) error {
 	if d.next != nil && d.Depth >= wire.MaxDepth {
 		return Dead(fmt.Errorf("a packet of depth %d cannot have next packets: check that the chain does not feed itself", d.Depth))

@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// links are the network paths from a scripted client to its nodes. They delay what the client sends.
+// links simulates the network between a scripted client and its nodes, by delaying the client's messages.
 type links struct {
 	mu     sync.Mutex
 	delays map[string]time.Duration
@@ -22,7 +22,7 @@ type links struct {
 
 const (
 	farAway = 80 * time.Millisecond
-	severed = -1 // nothing arrives, and no error either
+	severed = -1 // the delay of a link that delivers nothing and reports no error
 )
 
 func (l *links) set(addr string, delay time.Duration) {
@@ -37,7 +37,7 @@ func (l *links) delay(addr string) time.Duration {
 	return l.delays[addr]
 }
 
-// withLinks is withScript for nodes at a distance.
+// withLinks is like withScript, but adds a network delay for each node.
 func withLinks(t *testing.T, targets string, delays map[string]time.Duration, test func(*testing.T, *scriptedClient, *links), opts ...Option) {
 	t.Helper()
 	l := &links{delays: delays}
@@ -56,7 +56,7 @@ func withLinks(t *testing.T, targets string, delays map[string]time.Duration, te
 	})...)
 }
 
-// cross waits until the time of arrival, and then for as long as the link is severed.
+// cross blocks until the arrival time has passed and the link is not severed.
 func cross(ctx context.Context, arrival time.Time, delay func() time.Duration) error {
 	err := sleep(ctx, time.Until(arrival))
 	for err == nil && delay() == severed {
@@ -207,7 +207,7 @@ func TestWorkerStaysThroughADelayOrItsOwnOutage(t *testing.T) {
 	withLinks(t, "a:1,b:1", map[string]time.Duration{"a:1": 150 * time.Millisecond, "b:1": 150 * time.Millisecond}, func(t *testing.T, s *scriptedClient, l *links) {
 		go s.Work(t.Context(), "g", succeed)
 		r := s.nextWithin("a:1", time.Second)
-		for range 20 { // as long as TCP needs for two retransmissions
+		for range 20 { // each interruption is long enough for two TCP retransmissions
 			l.set("a:1", severed)
 			elapse(1200 * time.Millisecond)
 			l.set("a:1", 150*time.Millisecond)

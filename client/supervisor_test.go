@@ -19,7 +19,7 @@ func TestHangingSeedsAreTriedOneDelayApart(t *testing.T) {
 		start := time.Now()
 		hang := WithDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			mu.Lock()
-			dialedAfter[addr] = time.Since(start) // each is probed at once, and then dialed for its stream
+			dialedAfter[addr] = time.Since(start) // keep the last dial, because the first dial of each address is only a probe
 			mu.Unlock()
 			<-ctx.Done()
 			return nil, ctx.Err()

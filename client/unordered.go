@@ -12,14 +12,14 @@ import (
 // Instead the unordered packets of one partition share a lane, which assigns no positions. Every such
 // packet has an id, which makes a resend safe.
 
-// unorderedLanePrefix starts the name of such a lane, and the partition's number follows. It is not UTF-8,
-// so no repository has such a name.
+// unorderedLanePrefix, followed by a partition's number, names the lane for that partition's unordered packets.
+// The prefix is invalid UTF-8, so it cannot collide with a repository's name.
 const unorderedLanePrefix = "\xff"
 
 func isUnorderedLane(name string) bool { return name != "" && name[0] == unorderedLanePrefix[0] }
 
 func unorderedPartition(lane string) int {
-	n, _ := strconv.Atoi(lane[len(unorderedLanePrefix):]) // routeUnordered wrote it
+	n, _ := strconv.Atoi(lane[len(unorderedLanePrefix):]) // cannot fail, because routeUnordered has formatted the number
 	return n
 }
 

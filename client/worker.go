@@ -75,7 +75,7 @@ type worker struct {
 	cfg            workConfig
 	handler        BatchHandler
 	conns          *connSet
-	addr           string          // of the stream's node; used only by Work's goroutine
+	addr           string          // the address of the stream's node; used only by Work's goroutine
 	ctx            context.Context // Work's context; no handler starts after it ends
 	handlerCtx     context.Context // parent of all handlers' contexts
 	cancelHandlers context.CancelCauseFunc
@@ -106,8 +106,8 @@ type worker struct {
 	slowStart       slowStart
 	lastActive      time.Duration // when the worker last had work
 
-	holdSpreadsUntil time.Duration    // packets that arrive earlier are released; see onHold
-	postponed        map[string]error // by Delivery.Key: see postponeFallback
+	holdSpreadsUntil time.Duration    // after a group hold, packets that arrive before this time are released
+	postponed        map[string]error // the handler's error for each packet (by Delivery.Key) whose next attempt goes to the fallback
 
 	nextScan          time.Duration // when to check the leases for renewal and expiry
 	expiryTimer       *time.Timer   // calls expireLeases

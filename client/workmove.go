@@ -30,9 +30,9 @@ func (ld *leaseLedger) isRenewing() bool {
 	return false
 }
 
-// renewalOverdue reports whether a lease's renewals have been refused for longer than the given timeout. For
-// a short lease the timeout is reduced, so that another node can still renew the lease in time. A late answer
-// does not count, because it may be queued behind deliveries that a new stream would have to receive again.
+// renewalOverdue reports whether a lease's renewals have been refused for longer than the given timeout. For a
+// short lease the timeout is reduced, so that another node can still renew the lease in time. A missing answer
+// is not treated as a refusal, because the answer may only be queued behind deliveries.
 func (ld *leaseLedger) renewalOverdue(now, patience time.Duration) bool {
 	for _, l := range ld.lanes {
 		if l.refusedSince > 0 && now-l.refusedSince >= max(min(patience, l.leaseDuration/4), patience/2) {

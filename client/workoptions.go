@@ -36,7 +36,7 @@ type workConfig struct {
 	variant        string
 	warmUp         func(context.Context) error
 	packetTimeout  time.Duration
-	batchWait      time.Duration // set by WorkAcross
+	batchWait      time.Duration // how long WorkAcross waits for a batch to fill
 	fallback       Handler
 	fallbackFor    func(error) bool
 	slowStart      bool
@@ -48,7 +48,7 @@ type workConfig struct {
 	batches        bool // set by WorkBatch
 	largeLeases    bool // a lease may exceed maxBatch
 	extraPackets   bool // it may do so without credit
-	creditGrows    bool // see fullCredit
+	creditGrows    bool // the credit may grow when the leaders are far away
 }
 
 func defaultWorkConfig(group string) workConfig {

@@ -20,7 +20,7 @@ import (
 type workResponse struct {
 	wire.WorkResponseView
 	parsed  []parsedDelivery
-	notices []settledNotice // memory for handleResponse
+	notices []settledNotice // a buffer that handleResponse reuses
 }
 
 // parsedDelivery is a delivery whose RepoID is not set yet. It gets its lane's string, which saves

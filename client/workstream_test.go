@@ -273,7 +273,7 @@ func TestLeasesEndOnTimeWithoutAStream(t *testing.T) {
 		w.says()
 		w.refuse(time.Hour)
 		for i, h := range []*runningHandler{short, long} {
-			elapse(millis([]int64{999, 58_200}[i]) - 1) // each ends a millisecond before it can end at the relay
+			elapse(millis([]int64{999, 58_200}[i]) - 1) // the worker ends each lease 1 ms before the relay can
 			testkit.Equal(t, "ended early", h.ctx.Err(), nil)
 			elapse(1)
 			testkit.Equal(t, "cause", context.Cause(h.ctx), ErrLeaseLost)

@@ -12,15 +12,15 @@ import (
 type ZonesInfo struct {
 	// Zones are sorted by name.
 	Zones []ZoneInfo
-	// Preferred is as given to [Client.PreferZones].
+	// Preferred lists the zones that should host the leaders, as set by [Client.PreferZones].
 	Preferred []string
-	// Survives is true if the cluster, as it is now, survives the loss of any one zone. Reason says so
-	// in words, or names the cause and the remedy.
+	// Survives is true if the cluster would currently survive the loss of any one zone. Reason explains the verdict,
+	// and includes a remedy if Survives is false.
 	Survives bool
 	Reason   string
 }
 
-// ZoneInfo describes the nodes that have one --zone.
+// ZoneInfo describes one zone: the nodes that have the same --zone value.
 type ZoneInfo struct {
 	// Name is empty for the nodes without a zone.
 	Name string
@@ -30,7 +30,7 @@ type ZoneInfo struct {
 	Drained         bool
 	// RoundTrips maps the name of each zone that is reachable from this zone to the measured round trip.
 	RoundTrips map[string]time.Duration
-	// LossSurvived is true if the cluster would go on without the zone. LossEffect says what would happen.
+	// LossSurvived is true if the cluster would keep working without this zone. LossEffect describes the effect of that loss.
 	LossSurvived bool
 	LossEffect   string
 }

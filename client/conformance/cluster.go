@@ -15,19 +15,19 @@ import (
 	pb "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// cluster is two scripted nodes with one partition. They accept packets in the order of their positions,
-// and confirm settlements and renewals, unless a rule of the script says otherwise. They deliver only
-// what the script tells them to. A packet's content is its name in the script.
+// cluster is two scripted nodes with one partition. By default the nodes accept packets in the order of their
+// positions, and confirm settlements and renewals. A script can override these answers with rules. The nodes
+// deliver packets only on the script's command. A packet's content is its name in the script.
 type cluster struct {
 	events *eventLog
 	nodes  []*node
 
 	mu        sync.Mutex
 	rules     []rule
-	notBefore map[string]time.Time // the end of a refusal's delay, by the first two words of the event
-	leader    int                  // counted from 1
+	notBefore map[string]time.Time // the earliest allowed retry of each refused request; the key is the first two words of its event
+	leader    int                  // the number of the leading node, starting at 1
 	term      uint64
-	sequences map[string][]string // the packets' names by repository, in sequence
+	sequences map[string][]string // the names of each repository's packets, in sequence order
 	producers map[[2]string]*producerRecord
 	epoch     uint64   // the last epoch assigned to a producer name
 	workers   []string // the workers' ids in order of appearance
@@ -39,7 +39,7 @@ type rule struct {
 	pattern words
 	always  bool
 	action  string    // one of the constants below, or empty
-	refusal *pb.Error // if action is empty
+	refusal *pb.Error // the error to answer with, if action is empty
 }
 
 const (
@@ -78,7 +78,7 @@ func (c *cluster) step(line string) error {
 	verb, rest, _ := strings.Cut(line, " ")
 	number, _ := strconv.Atoi(verb)
 	if rest == "dies" && number >= 1 && number <= len(c.nodes) {
-		c.nodes[number-1].stop() // waits for requests, which need the lock
+		c.nodes[number-1].stop() // called without the lock, because stop waits for requests that need the lock
 		return nil
 	}
 	if number >= 1 && number <= len(c.nodes) && c.nodes[number-1].link.step(rest) {
@@ -127,7 +127,7 @@ func (c *cluster) observe(format string, args ...any) rule {
 	if !r.always {
 		c.rules = slices.Delete(c.rules, i, i+1)
 	}
-	// Timers may fire a little early.
+	// Require only 90 % of the delay, because the client's timer may fire a little early.
 	c.notBefore[subject] = time.Now().Add(time.Duration(r.refusal.GetRetryAfterMs()) * time.Millisecond * 9 / 10)
 	return r
 }

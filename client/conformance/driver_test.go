@@ -33,7 +33,7 @@ func TestGo(t *testing.T) {
 	conformance.Run(t, conformance.Driver{Command: []string{os.Args[0], "driver"}, GRPC: true})
 }
 
-// outcomes has a channel for each running handler, by the packet's name.
+// outcomes maps a packet's name to the channel on which its running handler waits for an outcome.
 var outcomes sync.Map
 
 func drive(addresses string, producer []string) error {

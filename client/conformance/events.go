@@ -38,11 +38,11 @@ func (w words) number(key string, otherwise uint64) uint64 {
 	return otherwise
 }
 
-// incidental lists the events whose number depends on a client's batching and timers. A script must expect or
-// allow all others.
+// incidental lists the events that a script need not mention, because their number depends on a client's
+// batching and timers. A script must expect or allow every other event.
 var incidental = []words{{"publish"}, {"renew"}, {"drain"}}
 
-// eventLog collects what the nodes and the driver observe. It is safe for concurrent use.
+// eventLog collects the events from the nodes and the driver. It is safe for concurrent use.
 type eventLog struct {
 	added chan struct{}
 
@@ -72,7 +72,7 @@ func (l *eventLog) allow(pattern words) {
 	l.allowed = append(l.allowed, pattern)
 }
 
-// await takes the oldest open event that matches. It gives up early if the driver has ended.
+// await waits for an event that matches the pattern, and removes the oldest match from l.open. It fails early if the driver has exited.
 func (l *eventLog) await(ctx context.Context, pattern words) error {
 	for {
 		switch found, exited := l.take(pattern); {

@@ -12,7 +12,7 @@ const farDelay = 250 * time.Millisecond
 // link is the network between the client and one node.
 type link struct{ far, cut atomic.Bool }
 
-// step runs the end of a line such as `node 1 is far`, and reports whether the text is a known step.
+// step executes a script step that changes the link, such as the "is far" in `node 1 is far`. It returns false for an unknown step.
 func (l *link) step(text string) bool {
 	switch text {
 	case "is far":

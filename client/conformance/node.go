@@ -20,7 +20,7 @@ import (
 	pb "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// node offers the cluster over gRPC, and over the protobuf routes of docs/guides/http.md.
+// node is one scripted node. It serves gRPC, and the HTTP routes for protobuf (docs/guides/http.md).
 type node struct {
 	pb.UnimplementedWaystationServer
 	cluster *cluster
@@ -57,7 +57,7 @@ func (n *node) OpenProducer(_ context.Context, r *pb.OpenProducerRequest) (*pb.O
 }
 
 func (n *node) PublishStream(stream pb.Waystation_PublishStreamServer) error {
-	frame := new(pb.PublishStreamRequest) // the answer to this empty frame has the routes
+	frame := new(pb.PublishStreamRequest) // start with an empty frame, so that the first response tells the client the routes
 	for index := uint64(0); ; {
 		response, err := n.cluster.publish(n, frame, index)
 		if err != nil || stream.Send(response) != nil {
@@ -78,7 +78,7 @@ func (n *node) Work(stream pb.Waystation_WorkServer) error {
 	s := n.cluster.openStream(n, first)
 	go func() {
 		for {
-			request, err := stream.Recv() // nil after the half-close
+			request, err := stream.Recv() // request is nil once the client has closed its side of the stream
 			if err != nil && !errors.Is(err, io.EOF) || !s.receive(request) {
 				return
 			}
@@ -127,7 +127,7 @@ func (n *node) servePublish(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Waystation-Routes") != "true" {
 		response.Routes = nil
 	}
-	body, _ := proto.Marshal(response) // its strings come from parsed messages, so they are valid
+	body, _ := proto.Marshal(response) // cannot fail: all strings come from parsed messages, so they are valid UTF-8
 	w.Header().Set("Content-Type", protobuf)
 	_, _ = w.Write(body)
 }
@@ -154,7 +154,7 @@ func (n *node) serveWork(w http.ResponseWriter, r *http.Request) {
 }
 
 func (n *node) serveStream(w http.ResponseWriter, r *http.Request) {
-	var request *pb.WorkRequest // nil is the half-close
+	var request *pb.WorkRequest // stays nil if the client closes its side of the stream
 	if r.Method == http.MethodPost {
 		if request = new(pb.WorkRequest); !readProtobuf(w, r, request) {
 			return

@@ -8,7 +8,7 @@ import (
 	pb "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// producerRecord is what the cluster knows about one producer in one repository.
+// producerRecord is the cluster's state for one producer in one repository.
 type producerRecord struct {
 	epoch     uint64
 	sequences []uint64 // the packets' sequences, by position

@@ -1,6 +1,6 @@
-// Package conformance holds the contract that every client keeps: scripts of what a node says and what
-// a client must do. [Run] plays them against a driver, a small program around one client. README.md
-// describes the scripts and the drivers. The package is for this repository's tests, and may change.
+// Package conformance tests that all clients behave alike. Each script lists a node's messages and the required
+// reactions of a client. [Run] plays the scripts against a driver, which is a small program that wraps one client.
+// README.md describes the scripts and the drivers. The package is for this repository's tests, and may change.
 package conformance
 
 import (
@@ -27,13 +27,13 @@ var scripts embed.FS
 const (
 	// patience is the timeout of one script. Only a failing script reaches it.
 	patience = 90 * time.Second
-	// silence is how long `expect nothing` watches. On a busy machine the step may miss a fault, but never fails wrongly.
+	// silence is how long the step `expect nothing` waits for events. On a busy machine the step may miss a late event, but a correct client still passes.
 	silence = 300 * time.Millisecond
 	// scriptsAtOnce is more than the number of cores, because scripts mostly wait.
 	scriptsAtOnce = 6
 )
 
-// Driver describes the program around a client.
+// Driver describes the program that wraps the client under test.
 type Driver struct {
 	// Command starts the program. Run appends the nodes' addresses, and a producer name if the script has one.
 	Command []string
@@ -148,13 +148,13 @@ func (p *player) start(ctx context.Context, options words) error {
 		for lines := bufio.NewScanner(stdout); lines.Scan(); {
 			p.events.add("%s", lines.Text())
 		}
-		_ = cmd.Wait() // the event has the exit code
+		_ = cmd.Wait() // the exit code is logged as an event below
 		p.events.add("exited code=%d", cmd.ProcessState.ExitCode())
 	}()
 	return nil
 }
 
-// finish ends the driver in the normal way, and checks that the script has accounted for everything.
+// finish stops the driver normally, and checks that the script has expected or allowed every event.
 func (p *player) finish(ctx context.Context) error {
 	steps := []string{"client exit", "expect exited code=0"}
 	if p.working {

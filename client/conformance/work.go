@@ -14,17 +14,17 @@ import (
 	pb "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// workStream is the stream Work, on either transport. The cluster's lock guards it.
+// workStream is a worker's stream over gRPC or HTTP. The cluster's lock guards it.
 type workStream struct {
 	cluster *cluster
-	number  int // counted from 1
+	number  int // streams are numbered from 1
 	at      *node
 	lease   time.Duration // the lease duration of the last delivery
 	out     chan *pb.WorkResponse
-	ended   error // io.EOF or errBroken, once out is closed
+	ended   error // why the out channel was closed: io.EOF or errBroken
 }
 
-// maxResponses is far more than a script sends. A client that does not read them loses its stream.
+// maxResponses is the size of a stream's response buffer, far more than any script needs. The stream breaks if the buffer overflows.
 const maxResponses = 1024
 
 func (c *cluster) openStream(at *node, first *pb.WorkRequest) *workStream {
@@ -83,7 +83,7 @@ func (s *workStream) receive(request *pb.WorkRequest) bool {
 		s.answer(r, &pb.WorkResponse{Renewals: []*pb.RenewResult{result}})
 	}
 	for _, lease := range request.GetReturns() {
-		c.events.add("return %s", lease.GetRepoId()) // a fault: the nodes never set returnable
+		c.events.add("return %s", lease.GetRepoId()) // this is a client bug, because these nodes never mark a lease as returnable
 	}
 	if request.GetDrain() {
 		c.events.add("drain stream=%d", s.number)
@@ -119,7 +119,7 @@ func (s *workStream) step(verb, rest string) error {
 	return nil
 }
 
-// deliver sends packets under one lease. A new name gets its repository's next sequence.
+// deliver sends the named packets under one lease. A packet that is not stored yet gets its repository's next sequence.
 func (s *workStream) deliver(args words) {
 	repo, response := args[0], new(pb.WorkResponse)
 	s.lease = time.Duration(args.number("lease_ms", 600_000)) * time.Millisecond
@@ -162,7 +162,7 @@ func (s *workStream) forward(ctx context.Context, write func(*pb.WorkResponse) e
 		response, open := new(pb.WorkResponse), true
 		select {
 		case response, open = <-s.out:
-		case <-time.After(time.Second): // the empty response that shows a live node
+		case <-time.After(time.Second): // send an empty response as a heartbeat
 		case <-ctx.Done():
 			return errBroken
 		}

@@ -17,23 +17,23 @@ import (
 type Answer struct {
 	// FromModel is true once the body has the form of a model's answer.
 	FromModel bool
-	// Asked is set by the caller, if the body must be a model's answer: see [AskedModel].
+	// Asked means that the request went to a model, so the body must be a model's answer. The caller sets it from [AskedModel].
 	Asked bool
 
 	events, lines        bool    // the body is a stream of server-sent events, or of JSON lines
-	input, output, total float64 // tokens
+	input, output, total float64 // the reported token counts
 	written              float64 // input tokens that were written to a cache
 	cached, free         float64 // input tokens read from a cache; free is the part that rate limits ignore
 }
 
 var (
 	modelPath  = regexp.MustCompile(`/chat/completions$|/v1/(completions|responses|embeddings)$|:(streamG|g)enerateContent$`)
-	sharedPath = regexp.MustCompile(`/v1/messages$|/api/(chat|generate)$`) // other services have these too
+	sharedPath = regexp.MustCompile(`/v1/messages$|/api/(chat|generate)$`) // paths that both model providers and other services use
 	modelStart = regexp.MustCompile(`"object": ?"(chat\.completion|text_completion|response|embedding)"|"role": ?"assistant"`)
 	pageStart  = regexp.MustCompile(`(?i)^<(!doctype html|html|head|body)`)
 )
 
-// AskedModel reports whether resp must have a model's answer. request is the body that was sent.
+// AskedModel reports whether the request went to a model, so that resp must contain a model's answer. The second argument is the request's body.
 func AskedModel(resp *http.Response, request []byte) bool {
 	switch path := resp.Request.URL.Path; {
 	case resp.StatusCode != http.StatusOK:
@@ -41,7 +41,7 @@ func AskedModel(resp *http.Response, request []byte) bool {
 	case modelPath.MatchString(path):
 		return true
 	case resp.ContentLength == 0 && !strings.Contains(resp.Header.Get("Content-Type"), "json") && !sharedPath.MatchString(path):
-		return false // a user's own service may take a prompt, and only acknowledge it
+		return false // an empty response is valid here, because a user's own service may only acknowledge a prompt
 	}
 	var v struct{ Model, Messages, Prompt, Input json.RawMessage }
 	return bytes.Contains(request, []byte(`"model"`)) && json.Unmarshal(request, &v) == nil && v.Model != nil && len(v.Messages)+len(v.Prompt)+len(v.Input) > 0
@@ -61,9 +61,9 @@ func wholeTokens(n float64) uint32 { return uint32(min(max(n, 0), math.MaxUint32
 // countTokens reads the usage in an event or a whole answer. The providers' counts are cumulative.
 func (a *Answer) countTokens(v map[string]any) {
 	n := func(name string) float64 { count, _ := v[name].(float64); return count }
-	if read := n("cache_read_input_tokens"); read > 0 && n("prompt_tokens") >= read { // Anthropic, through a gateway
+	if read := n("cache_read_input_tokens"); read > 0 && n("prompt_tokens") >= read { // a gateway has included Anthropic's cache reads in prompt_tokens
 		a.free = read
-	} else if read > 0 && v["input_tokens"] != nil { // an earlier count may have included these reads
+	} else if read > 0 && v["input_tokens"] != nil { // reset the input count, because an earlier event may have included the cache reads
 		a.input = 0
 	}
 	a.written = max(a.written, n("cache_creation_input_tokens"))
@@ -94,7 +94,7 @@ func (s *stream) readPlain(from io.Reader) *Failure {
 	body = bytes.TrimSpace(body)
 	var v map[string]any
 	cut := json.NewDecoder(bytes.NewReader(body)).Decode(&v) != nil && whole && bytes.HasPrefix(body, []byte("{"))
-	var chunks []map[string]any // Gemini streams a list, unless it is asked for events
+	var chunks []map[string]any // Gemini streams a JSON array unless the request asks for server-sent events
 	if s.Asked && json.Unmarshal(body, &chunks) == nil && len(chunks) > 0 {
 		v = chunks[len(chunks)-1]
 	}

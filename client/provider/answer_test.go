@@ -144,7 +144,7 @@ func TestWhichChunksAreJoined(t *testing.T) {
 	}
 }
 
-// A reader assembles the same texts from the joined stream.
+// Joining chunks must not change the texts that a reader assembles from the stream.
 func FuzzJoin(f *testing.F) {
 	f.Add(`a|\|"|é||"content":"x|$1|` + "\n\n|id: 1|b|c")
 	f.Fuzz(func(t *testing.T, texts string) {

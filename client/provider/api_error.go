@@ -15,7 +15,7 @@ import (
 type apiError struct {
 	Type, Message string
 	ErrorType     string `json:"error_type"`
-	Code, Status  any    // each a name, or an HTTP status
+	Code, Status  any    // each field holds an error name or an HTTP status number
 	StatusCode    any    `json:"http_status_code"`
 	Details       []struct{ RetryDelay string }
 }
@@ -26,7 +26,7 @@ func parseError(body []byte) apiError {
 		Error    json.RawMessage
 		Response struct{ Error json.RawMessage }
 	}
-	// A body of another form leaves the fields empty. Gemini may put its error into a list.
+	// Decoding errors are ignored, and leave the fields empty. A leading "[" is skipped, because Gemini may wrap its error in an array.
 	_ = json.NewDecoder(bytes.NewReader(bytes.TrimLeft(body, "[ \r\n"))).Decode(&v)
 	for _, inner := range []json.RawMessage{v.Response.Error, v.Error} {
 		if bytes.HasPrefix(inner, []byte("{")) {
@@ -80,11 +80,11 @@ func (e apiError) delay() time.Duration {
 	return min(d, maxResetDelay) // capped, because the message may quote a delay from the packet
 }
 
-// An error within a 2xx response has a type or a code instead of a status.
+// These patterns classify an error inside a 2xx response, which has no HTTP status of its own.
 var (
 	limitedCode  = regexp.MustCompile(`(?i)^(402|429|503|529|rate_?limit\w*|too_many_requests|resource_exhausted|\w*overloaded|throttlingException)$`)
 	rejectedCode = regexp.MustCompile(`(?i)^(400|413|422|invalid_(request\w*|prompt|argument)|validation\w*|content_(filter|policy_violation))$`)
-	crashText    = regexp.MustCompile(`(?i)engine|background loop|out of memory|cuda error`) // vLLM reports these with 400
+	crashText    = regexp.MustCompile(`(?i)engine|background loop|out of memory|cuda error`) // vLLM reports these crashes with status 400
 )
 
 // reportedError describes an error within a 2xx response.

@@ -25,7 +25,7 @@ func (s *stream) readAWS(from io.Reader) *Failure {
 		case bytes.Contains(headers, []byte(":exception-type")), bytes.Contains(headers, []byte(":error-code")):
 			return reportedError("the stream reported an error", payload)
 		}
-		var chunk struct{ Bytes []byte } // the model's own event
+		var chunk struct{ Bytes []byte } // Bedrock wraps the model's own event in this object
 		if json.Unmarshal(payload, &chunk) == nil && chunk.Bytes != nil {
 			payload = chunk.Bytes
 		}
@@ -34,7 +34,7 @@ func (s *stream) readAWS(from io.Reader) *Failure {
 		if s.inspect("", v) {
 			return reportedError("the stream reported an error", payload)
 		}
-		// Bedrock's other services have no last event.
+		// Only a stream with a start event must have a stop event, because Bedrock's other services send neither.
 		s.begun = s.begun || bytes.Contains(headers, []byte("messageStart")) || v["type"] == "message_start"
 		s.ended = s.ended || bytes.Contains(headers, []byte("messageStop")) || v["type"] == "message_stop"
 	}

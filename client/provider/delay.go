@@ -23,7 +23,7 @@ func retryDelay(resp *http.Response, now time.Time) (longest time.Duration) {
 	if d, ok := ParseRetryAfter(h.Get("Retry-After"), now); ok || resp.StatusCode != http.StatusTooManyRequests {
 		return d
 	}
-	for name := range h { // such as X-Ratelimit-Remaining-Tokens or Anthropic-Ratelimit-Tokens-Remaining
+	for name := range h { // look for headers such as X-Ratelimit-Remaining-Tokens or Anthropic-Ratelimit-Tokens-Remaining
 		if !strings.Contains(name, "Ratelimit-") || h.Get(name) != "0" {
 			continue
 		}

@@ -33,11 +33,11 @@ const (
 type Failure struct {
 	Err        error
 	Cause      Cause
-	Status     int           // 0 without a response, and for a failure within a 2xx response
+	Status     int           // the HTTP status; 0 if there was no response, or if a 2xx response failed
 	RetryAfter time.Duration // 0 if the service named no delay
 
 	fromProvider bool // the error has a model provider's form
-	reusedConn   bool // a connection that had been idle closed without a response
+	reusedConn   bool // a reused idle connection was closed before a response arrived
 }
 
 // RefusesPacket reports whether the response says that another attempt is useless.
@@ -46,8 +46,8 @@ func (f *Failure) RefusesPacket() bool { return f.Cause == Rejected || f.Cause =
 // Send is like c.Do, but a POST reaches the service at most once. It modifies r. The failure omits the URL,
 // which may contain a password.
 func Send(c *http.Client, r *http.Request) (*http.Response, *Failure) {
-	// After a reused connection drops, net/http repeats a request that has one of these headers, if it can rewind the
-	// body. An empty body is always rewindable, so the header then gets a lower-case name, which net/http does not check.
+	// net/http resends a request with one of these headers if a reused connection drops and the body can be rewound. An
+	// empty body can always be rewound. In that case, write the header's name in lower case to hide it from net/http.
 	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
 		if values, ok := r.Header[name]; ok {
 			if r.GetBody = nil; r.ContentLength == 0 {
@@ -73,15 +73,15 @@ func Send(c *http.Client, r *http.Request) (*http.Response, *Failure) {
 	return nil, &Failure{Err: err, reusedConn: reused.Load() && r.Context().Err() == nil}
 }
 
-// How much of a failed response is read, and how much its error quotes.
+// Size limits for reading a failed response, and for quoting its body and its Location header in an error.
 const maxErrorBytes, maxQuotedBytes, maxLocationBytes = 256 << 10, 512, 256
 
-// ReadError reads a response whose status is not 2xx. retries, unless nil, selects the statuses below 500 that are retried
-// besides 402, 408, 425 and 429. By default these are the statuses that indicate a wrong address or wrong credentials.
+// ReadError reads a response whose status is not 2xx. The statuses 402, 408, 425 and 429 are retried. The optional function selects
+// further statuses below 500 to retry. Its default selects the statuses that indicate a wrong address or wrong credentials.
 func ReadError(resp *http.Response, retries func(status int) bool) *Failure {
 	from := decompress(resp.Header, resp.Body)
 	defer from.Close()
-	body, _ := io.ReadAll(io.LimitReader(from, maxErrorBytes)) // the status counts even if the body breaks off
+	body, _ := io.ReadAll(io.LimitReader(from, maxErrorBytes)) // a read error is ignored, because the status alone is enough
 	status, hint := resp.StatusCode, resp.Header.Get("X-Should-Retry")
 	text := strings.TrimSpace(fmt.Sprintf("answered %d %s", status, http.StatusText(status)))
 	if status/100 == 3 {

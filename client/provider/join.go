@@ -6,13 +6,13 @@ import (
 	"regexp"
 )
 
-// A stream spends some 200 bytes on each token, so a few pages of text exceed the size of a result. Joining
-// neighbouring chunks keeps the provider's format, which the reader's parser expects.
+// A model's stream uses about 200 bytes per token, so a few pages of text exceed the size limit of a result. Joining
+// neighbouring chunks shrinks the stream. It also keeps the provider's format, so that readers can still parse the stream.
 
 const (
 	// joinedTextBytes limits the text of a joined chunk, so that live output is not delayed for long.
 	joinedTextBytes = 1 << 10
-	// maxChunkBytes limits the events that are considered for joining.
+	// maxChunkBytes is the size of the largest event that may be joined.
 	maxChunkBytes = 16 << 10
 )
 
@@ -29,10 +29,10 @@ var (
 type Joiner struct {
 	To     io.Writer
 	After  int
-	Answer *Answer // must read the same body
+	Answer *Answer // the Answer that reads the same response body
 
 	event      []byte // the incomplete event received so far
-	held, form []byte // held is the buffered chunk; form is that chunk without texts and stamps
+	held, form []byte // the buffered chunk, and a copy without its texts and chunkStamp fields for comparison
 	texts      [][]byte
 }
 

@@ -26,8 +26,8 @@ const (
 // Judge decides whether the packet or the service caused a failure. It trusts the response unless other packets contradict it. If
 // all packets fail in the same way, the service is at fault. If one packet fails while others succeed, that packet is at fault.
 //
-// A repository's later packets wait behind the failed one, so there may be no others to compare with. Grace limits the
-// wait for them. The Judge does not resend a successful packet as a test, because that would repeat the packet's effect.
+// There may be no other packets to compare with, because a repository's later packets wait behind the failed packet. Grace limits
+// the wait for other packets. The Judge does not resend a successful packet as a test, because that would repeat its effect.
 //
 // A Judge is safe for concurrent use. Its fields must not change after its first use.
 type Judge struct {
@@ -35,16 +35,16 @@ type Judge struct {
 	HoldGroup bool
 	// Grace is how long a packet's attempts stay uncharged while it is unclear whether the packet or the service is at fault.
 	Grace time.Duration
-	// Probe, unless nil, is called before a packet is blamed on little evidence. It reports whether the service
-	// answers a request without the packet.
+	// Probe is optional. It reports whether the service answers a test request that does not contain the packet. The
+	// Judge calls it before blaming a packet on weak evidence.
 	Probe func(context.Context, *Failure) bool
 
 	mu          sync.Mutex
-	failed      map[string]failedPacket // by packetKey
-	streaks     map[string]*streak      // by the text of a rejection; "" has all other failures
+	failed      map[string]failedPacket // the packets that have failed, indexed by packetKey
+	streaks     map[string]*streak      // one streak per rejection text; all other failures share the key ""
 	succeededAt time.Time               // start of the latest request that succeeded
-	recoveredAt [TooLarge + 1]time.Time // by cause: when a packet that had failed succeeded
-	lastHolder  string                  // the packet that held the group last
+	recoveredAt [TooLarge + 1]time.Time // for each Cause, when a packet last succeeded after such a failure
+	lastHolder  string                  // the packet that caused the latest group hold
 	probeFailed bool
 }
 
@@ -52,7 +52,7 @@ type failedPacket struct {
 	cause       Cause
 	first, last time.Time
 	failures    int
-	singledOut  int // how often another packet succeeded between two of the failures
+	singledOut  int // how often another packet succeeded between two failures of this packet
 }
 
 // packetKey identifies a packet. Unlike Delivery.Key it changes with a redrive, so that earlier failures no longer count.
@@ -83,7 +83,7 @@ func (j *Judge) Settle(ctx context.Context, d *client.Delivery, began time.Time,
 	why := j.excuse(f, p, s)
 	alone := len(s.repos) < 2
 	j.mu.Unlock()
-	if why == "" && p.singledOut < 2 { // a packet that crashes the service would fail every probe
+	if why == "" && p.singledOut < 2 { // stop probing once the packet alone keeps failing, because it may be crashing the service
 		why = j.probe(ctx, f)
 	}
 	err, delay := f.Err, f.RetryAfter
@@ -100,12 +100,12 @@ func (j *Judge) Settle(ctx context.Context, d *client.Delivery, began time.Time,
 		if wasteful && time.Since(p.first) > j.Grace {
 			delay = j.Grace / 2
 		}
-		confirmed := !alone && f.RetryAfter > 0 && time.Since(p.first) < j.Grace // others fail too, and the service names a delay
+		confirmed := !alone && f.RetryAfter > 0 && time.Since(p.first) < j.Grace // other repositories fail too, and the service asks for a delay
 		if j.HoldGroup && !wasteful && why != closedWhileIdle && (p.singledOut == 0 || !alone) && (j.takeHold(d) || confirmed) {
 			return client.HoldGroup(fmt.Errorf("%w; the group is held", err), f.RetryAfter)
 		}
 		err = client.Uncharged(err)
-	case f.Cause == Rejected && (!j.HoldGroup || p.failures > 1): // retry once, because other packets may reveal an outage meanwhile
+	case f.Cause == Rejected && (!j.HoldGroup || p.failures > 1): // with HoldGroup the first rejection is retried, in case it is an outage
 		return client.Dead(err)
 	}
 	return client.RetryAfter(err, delay)
@@ -126,14 +126,14 @@ func (j *Judge) recordSuccess(d *client.Delivery, began time.Time) {
 	j.probeFailed = false
 }
 
-// requestID matches the part in which two responses with the same meaning may differ.
+// requestID matches a request id, which differs between otherwise identical error responses.
 var requestID = regexp.MustCompile(`(?i)req(uest)?[-_ ]?id\W+[\w-]+|\breq_\w+`)
 
 func (j *Judge) recordFailure(d *client.Delivery, f *Failure) (failedPacket, *streak) {
 	if f.Cause == Unreachable { // a failed connection is no evidence against the packet
 		return failedPacket{}, &streak{}
 	}
-	if j.failed == nil || len(j.failed) >= maxRemembered { // most of them are probably settled
+	if j.failed == nil || len(j.failed) >= maxRemembered { // forget all packets, because most are probably settled by now
 		j.failed = map[string]failedPacket{}
 	}
 	if j.streaks == nil || len(j.streaks) >= maxRemembered {
@@ -141,8 +141,8 @@ func (j *Judge) recordFailure(d *client.Delivery, f *Failure) (failedPacket, *st
 	}
 	key, now := packetKey(d), time.Now()
 	p, again := j.failed[key]
-	// If another packet has recovered from such a failure, the service is unsteady. Other packets' successes then
-	// count only once as evidence against this packet, and never if the cause is Limited.
+	// The service is unsteady if another packet has succeeded after the same kind of failure. Successes of other packets
+	// are then weak evidence against this packet: they count at most once, and not at all if the cause is Limited.
 	unsteady := j.recoveredAt[f.Cause].After(p.first)
 	if !again || p.cause != f.Cause && (p.cause == Limited || f.Cause == Limited) || unsteady && f.Cause == Limited {
 		p = failedPacket{first: now, last: now}
@@ -164,7 +164,7 @@ func (j *Judge) recordFailure(d *client.Delivery, f *Failure) (failedPacket, *st
 		s = &streak{since: now}
 		j.streaks[text] = s
 	}
-	if p.singledOut == 0 || f.Cause == Limited && !justSingledOut { // several bad packets must not look like an outage
+	if p.singledOut == 0 || f.Cause == Limited && !justSingledOut { // leave known bad packets out of the streak, so that they do not look like an outage
 		s.packets, s.repos = addToStreak(s.packets, key), addToStreak(s.repos, d.RepoID)
 	}
 	return p, s
@@ -205,7 +205,7 @@ func (j *Judge) excuseRejection(p failedPacket, s *streak) string {
 	case !alike || p.singledOut > 0:
 	case time.Since(s.since) < j.Grace:
 		return "the service rejects other packets with the same words"
-	case j.HoldGroup: // blame only this packet, so that the next one of its repository is tried
+	case j.HoldGroup: // blame this packet, but restart the grace period for the repository's next packet
 		s.since = time.Now()
 	}
 	return ""
@@ -228,8 +228,8 @@ func (j *Judge) probe(ctx context.Context, f *Failure) (excuse string) {
 	return ""
 }
 
-// takeHold reports whether d may hold the group. No packet may do so twice in a row, because a bad packet could
-// be the trial after every hold. No other packet could then show that the service works.
+// takeHold reports whether d's failure may hold the group. The same packet may not cause two holds in a row.
+// Otherwise a bad packet could fail the trial after every hold, and no other packet would ever be tried.
 func (j *Judge) takeHold(d *client.Delivery) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -242,8 +242,8 @@ type breakerExemptError struct{ error }
 
 func (e *breakerExemptError) Unwrap() error { return e.error }
 
-// CountsForBreaker is a client.CircuitBreaker.IsFailure for the errors of a Judge. It keeps the breaker closed
-// where the Judge needs the outcomes of other packets, and where holds pause the workers.
+// CountsForBreaker reports whether a Judge's error should count towards opening the breaker. Use it as client.CircuitBreaker.IsFailure.
+// It returns false if the Judge still needs the outcomes of other packets, or if a hold already pauses the workers.
 func CountsForBreaker(err error) bool {
 	return !client.IsDead(err) && !errors.As(err, new(*breakerExemptError))
 }
@@ -252,6 +252,6 @@ type repeatedError struct{ error }
 
 func (e *repeatedError) Unwrap() error { return e.error }
 
-// IsRepeated is a client.CircuitBreaker.Ignore for the errors of a Judge. It reports whether the packet had failed
-// before. The breaker should ignore such failures, because the same bad packets could otherwise fail every trial.
+// IsRepeated reports whether a Judge's error is for a packet that has failed before. Use it as
+// client.CircuitBreaker.Ignore, so that the same bad packets cannot fail every trial of the breaker.
 func IsRepeated(err error) bool { return errors.As(err, new(*repeatedError)) }

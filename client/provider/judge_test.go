@@ -29,7 +29,7 @@ func verdict(err error) string {
 	return "charged"
 }
 
-// A step is a packet (repository and sequence), its status and the verdict. "wait" lets the grace period pass.
+// Each step names a packet (repository and sequence), its HTTP status and the expected verdict. The step "wait" lets the grace period pass.
 func TestBlame(t *testing.T) {
 	for name, steps := range map[string]string{
 		"one sender's bad packets":       "a1 422 dead, a2 422 dead, a3 422 dead, a4 422 dead",

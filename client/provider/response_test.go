@@ -65,7 +65,7 @@ func readEvents(body io.Reader) (events []string, _ error) {
 	return events, nil
 }
 
-// Neither the line endings nor the sizes of the reads matter, and an error is found after any events.
+// The result must not depend on line endings or read sizes. An error event must be detected, whatever events precede it.
 func FuzzReadStream(f *testing.F) {
 	for _, r := range fakemodel.FailedStreams {
 		f.Add(r.Body)

@@ -17,13 +17,13 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// maxEventBytes limits one event of a stream. The last one may repeat the whole prompt and answer.
+// maxEventBytes limits the size of one event. It is large because a stream's last event may repeat the whole prompt and answer.
 const maxEventBytes = 16 << 20
 
 // StreamEnd is the data of the last event of a chat completion.
 const StreamEnd = "[DONE]"
 
-// A stream is recognised by its type, or else by its first bytes, because a proxy may drop the type.
+// A stream is recognised by its Content-Type header or by its first bytes, because a proxy may drop the header.
 var (
 	eventsStart = regexp.MustCompile(`^(:.*\s+)*(data: ?\{|event: ?[\w.]+\r?\ndata:)`)
 	linesStart  = regexp.MustCompile(`^\{"model":"[^"]*","created_at":`)
@@ -84,7 +84,7 @@ func splitLines() bufio.SplitFunc {
 	return func(b []byte, atEOF bool) (int, []byte, error) {
 		i := bytes.IndexAny(b[searched:], "\r\n")
 		end := searched + i
-		if i < 0 || string(b[end:]) == "\r" { // an LF may follow
+		if i < 0 || string(b[end:]) == "\r" { // a final CR may be the first half of a CRLF
 			if searched = 0; atEOF {
 				return bufio.ScanLines(b, true)
 			}
@@ -102,12 +102,12 @@ type stream struct {
 	*Answer
 	each func([]byte)
 
-	name string // of the current event
+	name string // the name of the current event
 	data []byte
 
 	begun, finished            bool
 	ended                      bool   // StreamEnd has arrived
-	openChoices, closedChoices uint64 // one bit for each index
+	openChoices, closedChoices uint64 // bit sets, indexed by the number of the choice in the answer
 	failure                    *Failure
 }
 
@@ -119,7 +119,7 @@ func (s *stream) addLine(line []byte) {
 		s.endEvent()
 	case string(field) == "event":
 		s.name = string(value)
-	case string(field) == "error": // older versions of llama.cpp
+	case string(field) == "error": // older versions of llama.cpp send errors in this field
 		s.name = "error"
 		fallthrough
 	case string(field) == "data":
@@ -136,7 +136,7 @@ func (s *stream) endEvent() {
 	s.begun = s.begun || !s.ended && name != "ping" && len(name)+len(data) > 0
 	var v map[string]any
 	_ = json.Unmarshal(data, &v) // an event need not be JSON
-	// Other services list results as JSON lines, and one item's error does not fail the request.
+	// Ignore an error inside a JSON line that is not from a model, because it may concern only one item of a list.
 	if s.inspect(name, v) && (s.events || s.FromModel || len(v) == 1) {
 		s.failure = reportedError("the stream reported an error", data)
 	} else if s.each != nil && len(data) > 0 {
@@ -153,7 +153,7 @@ func (s *stream) inspect(name string, v map[string]any) (failed bool) {
 		s.FromModel = true
 	case "message_stop", "response.completed", "response.incomplete":
 		s.finished = true
-	case "message-end": // Cohere
+	case "message-end": // Cohere's last event
 		delta, _ := v["delta"].(map[string]any)
 		s.finished, failed = true, delta["finish_reason"] == "ERROR"
 	case "error", "response.failed":
@@ -173,13 +173,13 @@ func (s *stream) inspect(name string, v map[string]any) (failed bool) {
 		}
 		s.openChoices = (s.openChoices | 1<<uint(index)) &^ s.closedChoices
 	}
-	candidates, _ := v["candidates"].([]any) // Gemini
+	candidates, _ := v["candidates"].([]any) // Gemini's name for choices
 	for _, c := range candidates {
 		candidate, _ := c.(map[string]any)
 		content, _ := candidate["content"].(map[string]any)
 		s.FromModel, s.finished = s.FromModel || content["parts"] != nil, s.finished || isSet(candidate["finishReason"])
 	}
-	if v["model"] != nil && v["done"] != nil || v["tokens_predicted"] != nil && v["stop"] != nil { // Ollama; llama.cpp
+	if v["model"] != nil && v["done"] != nil || v["tokens_predicted"] != nil && v["stop"] != nil { // the formats of Ollama and llama.cpp
 		s.FromModel, s.finished = true, isSet(v["done"]) || isSet(v["stop"])
 	}
 	return failed || name == "error" || isSet(v["error"])
@@ -189,8 +189,8 @@ func isSet(v any) bool {
 	return v != nil && !slices.Contains([]string{"", "false", "0", "[]", "map[]"}, fmt.Sprint(v))
 }
 
-// Decompress replaces the body of a response that is compressed although its request did not ask for that. The
-// caller closes both bodies.
+// Decompress replaces a compressed resp.Body with a decompressing reader. Some servers compress a response
+// without being asked. The caller closes both the old and the new body.
 func Decompress(resp *http.Response) {
 	if resp.Request.Header.Get("Accept-Encoding") == "" && slices.Contains([]string{"gzip", "deflate", "zstd"}, strings.ToLower(resp.Header.Get("Content-Encoding"))) {
 		resp.Body = decompress(resp.Header, resp.Body)
@@ -203,7 +203,7 @@ func decompress(h http.Header, body io.Reader) io.ReadCloser {
 	encoding := strings.ToLower(h.Get("Content-Encoding"))
 	if first, known := map[string]byte{"gzip": 0x1f, "deflate": 0x78, "zstd": 0x28}[encoding]; known {
 		buffered := bufio.NewReader(body)
-		if start, _ := buffered.Peek(1); len(start) == 0 || start[0] != first { // a proxy has decompressed it, and left the header
+		if start, _ := buffered.Peek(1); len(start) == 0 || start[0] != first { // a proxy has decompressed the body but kept the header
 			encoding = ""
 		}
 		body = buffered

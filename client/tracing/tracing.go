@@ -74,7 +74,7 @@ func (t tracer) StartProcess(ctx context.Context, group, worker string, batch []
 		operation("process", d.RepoID), trace.WithSpanKind(trace.SpanKindConsumer), trace.WithLinks(links(ctx, batch)...),
 		trace.WithAttributes(attribute.String("messaging.consumer.group.name", group), attribute.String("messaging.client.id", worker)),
 	}
-	var parent trace.SpanContext // if it stays invalid, the span is a root
+	var parent trace.SpanContext // without a valid parent, the span starts a new trace
 	if len(batch) == 1 {
 		parent = parse(d.Traceparent)
 		opts = append(opts, packet(d.PacketID, d.Kind, len(d.Content)),
@@ -83,7 +83,7 @@ func (t tracer) StartProcess(ctx context.Context, group, worker string, batch []
 		opts = append(opts, trace.WithAttributes(attribute.Int("messaging.batch.message_count", len(batch))))
 	}
 	ctx, span := t.spans.Start(trace.ContextWithRemoteSpanContext(ctx, parent), "process "+group, opts...)
-	if len(batch) == 1 { // the next packets of a batch stay in their own traces
+	if len(batch) == 1 { // for a larger batch, each packet's follow-up work stays in that packet's own trace
 		traceparent = format(ctx)
 	}
 	return ctx, traceparent, func(err error) {
@@ -96,7 +96,7 @@ func (t tracer) StartProcess(ctx context.Context, group, worker string, batch []
 	}
 }
 
-// links links a handler call to its packets, and to the span in which Work was called.
+// links returns span links to the traces of the batch's packets, and to the span in which Work was called.
 func links(ctx context.Context, batch []*client.Delivery) (list []trace.Link) {
 	for _, d := range batch {
 		link := trace.Link{SpanContext: parse(d.Traceparent), Attributes: []attribute.KeyValue{sequenceKey.Int64(int64(d.Sequence))}}
@@ -134,7 +134,7 @@ func fail(span trace.Span, errorType string, err error) {
 	span.SetStatus(codes.Error, text(err.Error()))
 }
 
-// text shortens s and makes it valid UTF-8, because invalid text in an unvalidated packet would fail the export of a whole batch of spans.
+// text shortens s and makes it valid UTF-8, because one invalid string makes the export of a whole batch of spans fail.
 func text(s string) string { return excerpt.Of(s, maxTextBytes) }
 
 // parse and format ignore the global propagator, because the nodes read only the W3C format.

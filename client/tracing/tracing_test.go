@@ -36,7 +36,7 @@ func start(t *testing.T) traced {
 	return traced{clienttest.New(t).Client(t, tracing.Option(provider)), spans, provider.Tracer("test")}
 }
 
-// tree describes the ended spans. #N is the span in line N, and "foreign" any other.
+// tree returns one line for each ended span. A line refers to the span of line N as #N, and to an unlisted span as "foreign".
 func (c traced) tree() (lines []string) {
 	ended := c.spans.Ended()
 	name := func(x trace.SpanContext) string {

@@ -4,7 +4,7 @@ import { assertAccessible, button, dialogOf, hostile, open, row, see, shownComma
 
 test("the map of 1,024 partitions puts the problems first", async (t) => {
   const node = await production();
-  // Starting that many would take minutes, so the test multiplies the node's answer.
+  // The test fakes a large cluster by copying entries of the node's answer, because starting one would take minutes.
   const json = await node.api<{ nodes: object[]; partitions: object[] }>("GET", "/v1/cluster");
   const problems: Record<number, object> = { 700: { moving: hostile.text }, 800: { durable_copies: 2 }, 900: { leader: "", voters: [] } };
   json.partitions = Array.from({ length: 1024 }, (_, id) => ({
@@ -27,7 +27,7 @@ test("the map of 1,024 partitions puts the problems first", async (t) => {
 });
 
 test("a node is drained, taken back, lost and removed", async (t) => {
-  // The shared cluster must keep its nodes.
+  // Use a separate cluster, because this test must not remove a node from the shared cluster.
   const [node, , third] = await startCluster(3, secured);
   t.after(() => Promise.all([node, ...node.peers].map((one) => one.kill())));
   const page = await open(t, node, "#/cluster");

@@ -1,4 +1,4 @@
-// Measures what ten open pages cost three nodes: `make console-cost`. It needs Linux and a quiet machine, and asserts nothing.
+// Measures the load that ten open pages put on three nodes. Run `make console-cost` on an idle Linux machine. It asserts nothing.
 import { execFile } from "node:child_process";
 import { setMaxListeners } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
@@ -18,7 +18,7 @@ const [first] = nodes;
 await first.cli("group", "create", "ci", "--repos", "acme/*");
 await first.api("POST", "/v1/packets", { packets: Array.from({ length: 100 }, (_, i) => ({ repo_id: `acme/r${i % 20}`, text: "x" })) });
 
-/** Returns the CPU time of all nodes so far. Unlike stat, schedstat counts nanoseconds. */
+/** Returns the CPU time of all nodes so far. It reads /proc/PID/schedstat, which has nanosecond precision. */
 function cpuSeconds(): number {
   const threads = nodes.flatMap(({ pid }) => readdirSync(`/proc/${pid}/task`).map((id) => `/proc/${pid}/task/${id}/schedstat`));
   return threads.reduce((sum, path) => sum + parseInt(readFileSync(path, "utf8")) / 1e9, 0);
@@ -36,8 +36,8 @@ async function openPages(t: TestContext): Promise<Page[]> {
 const closeAll = (pages: Page[]) => Promise.all(pages.map((page) => page.close()));
 
 /**
- * Records the pages' requests, to repeat them at the same pace. Browsers on this machine would take cores from the
- * load test, whose smaller batches would then cost the nodes more.
+ * Records the pages' requests, so that they can be replayed at the same pace without a browser. Browsers would distort
+ * the measurement: they take CPU time from the load test, which then sends smaller and less efficient batches.
  */
 async function recordedPages(t: TestContext): Promise<Viewers> {
   const [pages, periodMs] = [await openPages(t), 20_000];
@@ -61,14 +61,14 @@ async function recordedPages(t: TestContext): Promise<Viewers> {
   };
 }
 
-/** Measures in turn without pages and with pages, spread over the nodes, and prints the medians. */
+/** Measures alternately with and without open pages, and prints the medians. The pages are spread over the nodes. */
 async function compare(t: TestContext, unit: string, viewers: Viewers, measure: () => Promise<number>): Promise<void> {
   const results: [number[], number[]] = [[], []];
   for (let round = 0; round < rounds; round++) {
-    // The order alternates, so that a drift favours neither.
+    // Alternate the order, so that a gradual change in the machine's speed affects both cases equally.
     for (const withPages of round % 2 ? [true, false] : [false, true]) {
       const leave = withPages ? await viewers() : undefined;
-      // Pages finish loading, and the nodes end the work that they do only while somebody watches.
+      // Wait until new pages have loaded, or until the nodes have stopped their background work for closed pages.
       await pause(10_000);
       results[withPages ? 1 : 0].push(await measure());
       await leave?.();

@@ -103,7 +103,7 @@ test("a long action stops between two steps, and says how far it came", async (t
   await createGroup(node, "stopped", { repos: ["stopped/*"] });
   await kill(node, "stopped", "stopped", 4, "error");
   const page = await open(t, node, "#/dead?group=stopped");
-  // Each step takes one dead letter, and the second lasts until Stop is pressed.
+  // Limit each step to one dead letter, and block the second step until Stop is pressed.
   let steps = 0;
   await page.route("**/dead/discard", async (route) => {
     if (++steps === 2) await button(dialogOf(page), "Stop").click();

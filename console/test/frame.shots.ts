@@ -1,4 +1,4 @@
-// Screenshots of the frame, Overview, Cluster and Access. Nothing is asserted: look at them.
+// Takes screenshots of the frame and the pages Overview, Cluster and Access, for manual review. It asserts nothing.
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { button, go, hostile, open, see, shoot, startCluster, startNode } from "./harness";

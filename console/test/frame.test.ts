@@ -1,4 +1,4 @@
-// What all pages share.
+// Tests of the behaviour that all pages share.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
@@ -65,7 +65,7 @@ test("a hidden tab asks nothing, and asks at once when it is shown", async (t) =
   const node = await production();
   const page = await open(t, node, "#/", { prepare: (fresh) => fresh.clock.install() });
   await see(page, "Oldest waiting");
-  // A browser without windows never hides a tab. Counting in the page keeps out the requests that began before.
+  // Fake a hidden tab, because a headless browser never hides one. Count requests inside the page, to exclude earlier requests.
   const setHidden = (hidden: boolean) =>
     page.evaluate((value) => {
       const send = window.fetch.bind(window);

@@ -53,7 +53,7 @@ test("a group shows its stuck repositories, limits, variants, workers and foreca
   await see(page, "120 of 500 in 1 h");
   await see(page.getByRole("table", { name: "Variants" }), "<b>v2");
 
-  // A history takes minutes to grow, so it is added to the node's answer.
+  // Add a fake history to the node's answer, because a real history takes minutes to collect.
   await page.route("**/history", async (route) => {
     const at = (minute: number) => new Date((Math.floor(Date.now() / 60_000) + minute) * 60_000).toISOString();
     const minutes = [-2, -1].map((n) => ({ at: at(n), arrived: 5, done: 4, failed: 1, unsettled: 9, demand: 3 }));

@@ -1,4 +1,4 @@
-// What the tests of groups, repositories, dead letters and searches do beside the browser.
+// API helpers for the tests of groups, repositories, dead letters and searches.
 import type { Page } from "playwright-core";
 import type { Schemas } from "../src/api/call";
 import { button, dialogOf, shownCommand, type TestNode } from "./harness";
@@ -46,7 +46,7 @@ export async function settle(node: TestNode, group: string, deliveries: Schemas[
   await node.api("POST", `${groupPath(group)}/settle`, { settlements });
 }
 
-/** Pulls and settles this many packets. */
+/** Pulls and settles the given number of packets. */
 export async function work(node: TestNode, group: string, count: number, verdict: Verdict, more: Schemas["PullBody"] = {}): Promise<void> {
   for (let left = count; left > 0;) {
     const deliveries = await pull(node, group, Math.min(left, 1000), more);
@@ -61,7 +61,7 @@ export async function confirm(page: Page, verb: string): Promise<void> {
   await dialogOf(page).waitFor({ state: "detached" });
 }
 
-/** Runs the dialog's command in a shell instead, and closes the dialog. */
+/** Runs the dialog's command in a shell, and closes the dialog without confirming it. */
 export async function runShown(page: Page, node: TestNode): Promise<string> {
   const output = await node.paste(await shownCommand(page));
   await page.keyboard.press("Escape");

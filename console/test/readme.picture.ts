@@ -17,7 +17,7 @@ test("the demo's overview", async (t) => {
       });
       demo.once("exit", () => reject(new Error("the demo has ended")));
     });
-    // The charts need some history.
+    // Wait until the charts have enough data.
     await pause(Number(process.env.DURATION || 200) * 1000);
     const page = await open(t, { address, key: "" }, "#/", { viewport: { width: 1280, height: 688 } });
     await see(page, "Needs attention");

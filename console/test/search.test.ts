@@ -39,7 +39,7 @@ test("text is searched in steps that can be stopped and continued", async (t) =>
   await see(row(page, "Packet 11").first(), hostile.controlsShown);
   await assertAccessible(page);
 
-  // The next step gets no answer, as if it took long.
+  // Leave the next search request unanswered, to simulate a slow search.
   await page.route("**/search/packets*", () => undefined, { times: 1 });
   await Promise.all([page.waitForRequest("**/search/packets*"), button(page, "Continue").click()]);
   await Promise.all([page.waitForEvent("requestfailed"), button(page, "Stop").click()]);

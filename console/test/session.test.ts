@@ -1,4 +1,4 @@
-// Signing in, and what a viewer may do.
+// Tests of signing in and of the viewer's permissions.
 import assert from "node:assert/strict";
 import http from "node:http";
 import { test } from "node:test";
@@ -121,7 +121,7 @@ test("a key with few rights is offered only what it may do", async (t) => {
 
 for (const keys of ["required", undefined] as const) {
   test(`a page of another origin cannot make the browser act, ${keys ? "with a console session" : "on a node without keys"}`, async (t) => {
-    // A form cannot name a namespace, and the other page is only of the same site if neither has TLS.
+    // Use the default namespace, because a form cannot select another. Use no TLS, so that both pages count as the same site.
     const target = await singleNode(t, { keys });
     await target.cli("group", "create", "victim");
     const page = await open(t, target, "#/groups");

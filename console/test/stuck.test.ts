@@ -14,7 +14,7 @@ interface Case {
   cause: string;
   group: string;
   settings?: object;
-  /** The packet that gets the repository stuck. A harmless one follows it. */
+  /** The packet that blocks the repository. The test sends a harmless packet after it. */
   packet: object;
   explanation: RegExp;
   mend: (page: Page, click: (target: Locator) => Promise<void>, node: TestNode) => Promise<unknown>;
@@ -64,7 +64,7 @@ const cases: Case[] = [
     group: "notify",
     packet: { text: "fine" },
     explanation: /No worker is connected/,
-    // A browser cannot start a program. It offers the command.
+    // The console cannot start a worker, so it shows a command for the user to run.
     async mend(page, click, node) {
       const why = page.getByRole("region", { name: "Why" });
       await click(button(why, "Copy the command"));

@@ -97,7 +97,7 @@ var exceptions = map[string]string{
 // libraries lists the packages that may import each third-party library.
 var libraries = map[string][]string{
 	"google.golang.org/grpc":              {"messages", "internal/protocol", "internal/credential", "internal/nearby", "internal/noreplay", "client", "node", "cluster/transport", "loadtest", "internal/testkit/fakenode"},
-	"github.com/cockroachdb/pebble":       {"storage", "internal/host"}, // host: free space, outside Linux
+	"github.com/cockroachdb/pebble":       {"storage", "internal/host"}, // internal/host uses it to read the free disk space on systems other than Linux
 	"go.etcd.io/raft":                     {"cluster"},
 	"github.com/hashicorp/memberlist":     {"cluster/gossip"},
 	"github.com/asynkron/protoactor-go":   {"actors"},

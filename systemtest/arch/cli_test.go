@@ -6,24 +6,24 @@ import (
 	"testing"
 )
 
-// commandLineImports lists what the rooms cli, apps and command may import from node, actors, cluster and storage.
-// An entry with a file, or a room, is for that one alone.
+// commandLineImports lists the packages of node, actors, cluster and storage that cli, apps and command may
+// import. If an entry names a file or a folder, only that file or folder may use the import.
 var commandLineImports = []struct{ prefix, file string }{
 	{"node/internal/cli", "cli"},
 	{"node/internal/apps", "cli"},
 	{"node/internal/apps", "apps"},
 	{prefix: "node/internal/command"},
 	{prefix: "node/config"},
-	{prefix: "node/internal/httpapi/webhook"},         // the providers' signatures
+	{prefix: "node/internal/httpapi/webhook"},         // for the signature formats of webhook providers
 	{"node/internal/httpapi/mcptools", "cli/mcp.go"},  // the tools use only the public API
-	{"node/internal/backup", "cli"},                   // backups and data folders are files
-	{"node/internal/access/certs", "cli/cert.go"},     // certificates are files
-	{"cluster/discovery", "command/discover.go"},      // the list of this machine's nodes is in files
+	{"node/internal/backup", "cli"},                   // commands access backups and data folders without a node
+	{"node/internal/access/certs", "cli/cert.go"},     // the command handles certificate files without a node
+	{"cluster/discovery", "command/discover.go"},      // reads the files that list this machine's nodes
 	{"node/internal/server", "cli/serve.go"},          // runs a node
-	{"docs", "cli/demo/samples.go"},                   // JSON for the demo to send
+	{"docs", "cli/demo/samples.go"},                   // provides sample JSON that the demo sends
 	{"node/internal/server/otlp", "command/trace.go"}, // exports spans as a node does
 	{"actors/schedule", "cli/schedule.go"},            // parses a cron expression before standard input is read
-	{"actors/repository", "cli/tail.go"},              // the gap that a recovery leaves
+	{"actors/repository", "cli/tail.go"},              // recognises the sequence gap after a recovery
 	{"actors/repository", "cli/tail_print.go"},        // matches the groups' filters
 	{"actors/repository", "apps/work/group.go"},       // matches its group's filter
 }

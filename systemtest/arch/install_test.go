@@ -19,7 +19,7 @@ func TestNoProgramHasADefaultProfile(t *testing.T) {
 	}
 }
 
-// A library in C can add a minute to the first build. See internal/pebblezstd.
+// A dependency with C files can add a minute to the first build. internal/pebblezstd shows how to avoid one.
 func TestNoDependencyHasCFiles(t *testing.T) {
 	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-test", "-f", "{{if and .CFiles (not .Standard)}}{{.ImportPath}}{{end}}", module+"/...")
 	list.Env = append(list.Environ(), "CGO_ENABLED=1")

@@ -61,7 +61,7 @@ func (f *forge) advance(n int) string {
 	return f.git("rev-parse", "main")
 }
 
-// clone makes the shallow clone that a runner would.
+// clone makes a shallow clone of a commit, as a CI runner does.
 func (f *forge) clone(t *testing.T, commit string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -72,7 +72,7 @@ func (f *forge) clone(t *testing.T, commit string) string {
 	return dir
 }
 
-// checkDiff fails unless a diff leads from base, or the empty tree, to the tree of commit.
+// checkDiff checks that applying the diff to the base commit gives the tree of the given commit. Without a base, it starts from the empty tree.
 func (f *forge) checkDiff(t *testing.T, base, diff, commit string) {
 	t.Helper()
 	if base == "" {

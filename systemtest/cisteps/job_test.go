@@ -36,10 +36,10 @@ func TestGitLabFileHasTheScript(t *testing.T) {
 	}
 }
 
-// event is the cause of a job. Its name is GitHub's.
+// event is the trigger of a CI job. The name field uses GitHub's event names.
 type event struct {
 	name, ref, commit, before string
-	// Of a pull request or a merge queue:
+	// These fields are set only for a pull request or a merge queue.
 	merge, target, mergeBase string
 	fork                     bool
 }
@@ -51,12 +51,12 @@ func push(ref, before, commit string) event {
 // job is one run of the step.
 type job struct {
 	event
-	inputs    map[string]string // by their names in the action
-	variables map[string]string // these override all others
+	inputs    map[string]string // the step's inputs, named as in the GitHub action
+	variables map[string]string // environment variables that override the runner's variables
 	prepare   func(clone string)
 }
 
-// A system returns the step's script for a job, the commit to check out, and the runner's variables.
+// system simulates a CI system. It returns the step's script for a job, the commit to check out, and the runner's variables.
 type system func(t *testing.T, j job) (script, checkout string, variables map[string]string)
 
 var systems = map[string]system{"github": github, "gitlab": gitlab}
@@ -145,7 +145,7 @@ func gitlab(t *testing.T, j job) (script, checkout string, variables map[string]
 	for name, value := range file.Variables {
 		variables[name] = os.Expand(value, func(name string) string { return variables[name] })
 	}
-	// This is how runners before 19.1 start a script. If set -e ends it, Bash exits with 1, whatever the command's code.
+	// Start the script like GitLab runners before 19.1. If set -e stops the script, Bash then exits with 1 instead of the failed command's code.
 	return ": | eval " + shell.Quote(strings.Join(file.Job.Script, "\n")) + "\nexit 0", j.commit, variables
 }
 
@@ -170,7 +170,7 @@ func forEachSystem(t *testing.T, test func(t *testing.T, name string, r runner))
 	}
 }
 
-// started is a job that runs.
+// started is a running job.
 type started struct {
 	t   *testing.T
 	cmd *exec.Cmd

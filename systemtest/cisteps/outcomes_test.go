@@ -48,7 +48,7 @@ func TestChildPipelineGetsItsParentsVerdict(t *testing.T) {
 	for _, e := range []event{push(mainRef, first, last), push(mainRef, zeros, last), {name: "schedule", ref: mainRef, commit: last}} {
 		parent.start(t, job{event: e}).ends(1, "rejected", "sending packet")
 		child.start(t, job{event: e}).ends(1, "rejected", "not sent again")
-		if e.name == "push" { // also if the parent passes no variables on
+		if e.name == "push" { // a push must be deduplicated even if the parent pipeline passes no variables to the child
 			child.start(t, job{event: e, variables: map[string]string{"WAYSTATION_CI_EVENT": "parent_pipeline"}}).ends(1, "rejected", "not sent again")
 		}
 	}
@@ -83,7 +83,7 @@ func TestGroupsShareAPacketButNotItsVerdict(t *testing.T) {
 	r.start(t, j).ends(1, "rejected")
 	testkit.Prints(t, "runs", "1 1", review.runs(), lint.runs())
 
-	// A group that was created after the packet needs a new packet.
+	// The job must send a new packet for a group that was created after the first packet.
 	r.relay.run("group create late --start latest")
 	r.relay.newWorker("late").does("exit 65")
 	j.inputs = map[string]string{"group": "late"}

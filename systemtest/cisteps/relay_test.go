@@ -37,7 +37,7 @@ type relay struct {
 	t         *testing.T
 	dir       string
 	admin     production.User
-	variables map[string]string // those that the guide tells a job to set
+	variables map[string]string // the environment variables that the guide requires for a job
 }
 
 func newRelay(t *testing.T) *relay {

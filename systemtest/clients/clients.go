@@ -30,8 +30,8 @@ type Language struct {
 	Find func(context.Context) (*clientenv.Env, error)
 }
 
-// Main is the TestMain of a language's package. Without the flags that `go test` passes, the test binary is
-// the waystation program. That saves linking a second binary, and ties cached results to the node's code.
+// Main is the TestMain of a language's package. When started without the flags of `go test`, the test binary acts as the
+// waystation program. This avoids linking a second binary, and a change to the node invalidates cached test results.
 func (l Language) Main(m *testing.M) {
 	production.RunIfNode()
 	if !slices.ContainsFunc(os.Args[1:], func(arg string) bool { return strings.HasPrefix(arg, "-test.") }) {
@@ -43,13 +43,13 @@ func (l Language) Main(m *testing.M) {
 			os.Exit(1)
 		}
 		l.announceSkip(err)
-		return // without m.Run, the go command does not cache the result
+		return // skip m.Run, so that the go command does not cache the result
 	}
 	testkit.Main(m)
 }
 
-// announceSkip works around `go test ./...`, which hides the output of a package that passes. The warning below makes the go
-// command mark the package with "[no tests to run]". The reason for the skip is written straight to the terminal.
+// announceSkip makes a skipped suite visible, although `go test ./...` hides the output of passing packages. The warning below
+// makes the go command mark the package with "[no tests to run]". The reason for the skip is written straight to the terminal.
 func (l Language) announceSkip(why error) {
 	notice := fmt.Sprintf("SKIPPED: the tests of the %s client: %v\n", l.Name, why)
 	fmt.Print(notice, "testing: warning: no tests to run\n")
@@ -59,7 +59,7 @@ func (l Language) announceSkip(why error) {
 	}
 }
 
-// Install sets the client up, and makes the test's cached result depend on the files that other processes read.
+// Install installs the client. It also lists the client's source files, so that changing one invalidates the cached test result.
 func (l Language) Install(t *testing.T) *clientenv.Env {
 	t.Helper()
 	env, err := l.Find(t.Context())
@@ -71,8 +71,8 @@ func (l Language) Install(t *testing.T) *clientenv.Env {
 	return env
 }
 
-// skipGenerated lets a walk list the source folders. The go command notes each folder that a test lists,
-// with the sizes and times of its files.
+// skipGenerated is a WalkDir callback that skips generated folders. Listing the other folders is enough to make
+// the go command's test cache depend on their files.
 func skipGenerated(_ string, entry fs.DirEntry, err error) error {
 	if err == nil && entry.IsDir() && (entry.Name()[0] == '.' || slices.Contains([]string{"node_modules", "dist", "build", "__pycache__"}, entry.Name())) {
 		return fs.SkipDir
@@ -80,13 +80,13 @@ func skipGenerated(_ string, entry fs.DirEntry, err error) error {
 	return err
 }
 
-// RunSuite runs a client's own tests in its folder, with this test binary as their node, and a production.Service.
+// RunSuite runs a client's own test suite in the client's folder. The suite gets this test binary as the waystation program, and a production.Service.
 func RunSuite(t *testing.T, env *clientenv.Env, command ...string) {
 	t.Helper()
 	self, err := os.Executable()
 	testkit.NoError(t, err)
 	ctx := t.Context()
-	if deadline, ok := t.Deadline(); ok { // end a suite that hangs while its output can still be shown
+	if deadline, ok := t.Deadline(); ok { // stop a hanging suite before the test's deadline, so that its output is still shown
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-15*time.Second))
 		defer cancel()

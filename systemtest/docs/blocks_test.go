@@ -49,7 +49,7 @@ func checkFlags(t *testing.T, place, args, usage string) {
 	}
 }
 
-// checkCommands checks each call of the load test and make in a shell snippet.
+// checkCommands checks each `make` command and each load test command in a shell snippet.
 func checkCommands(t *testing.T, place, text string) {
 	t.Helper()
 	const arguments = "( [^|&;#)`\n]*)"
@@ -78,7 +78,7 @@ func TestLoadTestFlagsAndMakeTargetsExist(t *testing.T) {
 	}
 }
 
-// commandSpans returns a page's inline code, unless the page quotes wrong commands, or files that begin with "waystation".
+// commandSpans returns a page's inline code. It skips the changelog and the format pages, whose inline code may look like an invalid command.
 func commandSpans(p page) []string {
 	if p.path == "CHANGELOG.md" || strings.HasSuffix(p.path, "-format.md") {
 		return nil
@@ -86,7 +86,7 @@ func commandSpans(p page) []string {
 	return spans(strings.NewReplacer("\n", " ", `\|`, "|").Replace(p.prose))
 }
 
-// `go test -run` succeeds if no test matches, so a page would not show that its tests have moved.
+// The docs contain `go test -run` commands. An outdated one would go unnoticed, because the command succeeds if no test matches.
 func TestTestsThatPagesRunExist(t *testing.T) {
 	command := regexp.MustCompile("`go test ((?:\\./\\S+ )+)(?:-run '\\^\\$' )?-(run|bench) ['\"]?([^ '\"`]+)")
 	for _, p := range pages(t) {

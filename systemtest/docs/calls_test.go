@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	// programName matches the program where a shell would take it for a command.
+	// programName matches "waystation" in the positions where a shell would run it as a command.
 	programName = regexp.MustCompile(`(?m)(?:^\s*|[|&;$!{] +|\(|bin/|: |-- |\b[A-Z_]+=\S* +|\b(?:sudo(?: -u \S+)?|if|then|do|until|while|docker (?:compose )?exec \S+) )` +
 		`(?:waystation|go run \./node)(?: |$)`)
 	shellWord   = regexp.MustCompile(`^ *((?:\d?[<>]+&? *)?(?:'[^']*'|"(?:\\.|[^"\\])*"|\$\([^)]*\)+|\\.|[^\s|&;()<>'"` + "`])+)")
@@ -30,7 +30,7 @@ func words(text string) (all []string) {
 	return all
 }
 
-// checkSnippet checks each call of waystation in a block or a span.
+// checkSnippet checks each waystation command in a code block or in inline code.
 func (c checker) checkSnippet(text string, mention bool) (faults []error) {
 	text = strings.ReplaceAll(text, "\\\n", " ")
 	for _, at := range programName.FindAllStringIndex(text, -1) {
@@ -42,7 +42,7 @@ func (c checker) checkSnippet(text string, mention bool) (faults []error) {
 	return faults
 }
 
-// checkSpan also checks what prose names without the program, such as `dead list --group G` and `--replication 3`.
+// checkSpan checks inline code, including commands and flags without the program's name, such as `dead list --group G` and `--replication 3`.
 func (c checker) checkSpan(span string) []error {
 	args := words(span)
 	switch {
@@ -69,7 +69,7 @@ func (c checker) isCommand(word string) bool {
 }
 
 func TestCommandsHaveRightFlagsValuesAndOperands(t *testing.T) {
-	all := slices.DeleteFunc(pages(t), func(p page) bool { return p.path == "docs/reference/commands.md" }) // it is the help itself
+	all := slices.DeleteFunc(pages(t), func(p page) bool { return p.path == "docs/reference/commands.md" }) // that page is generated from the help
 	c := newChecker(t)
 	for _, p := range all {
 		for _, b := range p.blocks {

@@ -46,8 +46,8 @@ func linkTargets(p page) (files []string) {
 	return files
 }
 
-// signposts are pages that only link to other pages. Released builds, charts and dashboards name them, some with a
-// heading, so these paths and anchors must stay.
+// signposts are pages that only link to other pages. Their paths and anchors must stay, because released builds,
+// charts and dashboards link to them.
 var signposts = map[string][]string{
 	"docs/backups.md":         nil,
 	"docs/commands.md":        nil,

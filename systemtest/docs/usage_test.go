@@ -16,14 +16,14 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// usage is what a command's help states.
+// usage is the parsed help text of a command.
 type usage struct {
-	name     string // such as "group set"; empty for a node
+	name     string // the subcommand, such as "group set"; empty for the command that starts a node
 	synopsis string
-	flags    map[string]flagUsage // by each spelling, such as -f and --file
+	flags    map[string]flagUsage // has an entry for each spelling of a flag, such as -f and --file
 }
 
-type flagUsage struct{ name, value string } // such as --file and FILE; a switch has no value
+type flagUsage struct{ name, value string } // for example --file and FILE; value is empty for a boolean flag
 
 // checker checks command lines. It starts no node and connects to none.
 type checker struct {
@@ -31,7 +31,7 @@ type checker struct {
 	usages map[string]usage
 }
 
-// newChecker reads the help of all commands, and enters an empty folder.
+// newChecker reads the help of all commands, and changes the working directory to an empty folder.
 func newChecker(t *testing.T) checker {
 	t.Helper()
 	c := checker{t, make(map[string]usage)}
@@ -61,9 +61,9 @@ type call struct {
 
 var isPlaceholder = regexp.MustCompile(`[$…]|\.\.\.|(^|[=:/@,])[A-Z][A-Z_]*($|[=:/,])`).MatchString
 
-// check checks the arguments of waystation. A mention in prose may leave out operands, flags and values.
+// check validates the arguments of a waystation command. If mention is true, the command is from prose and may omit operands, flags and values.
 func (c checker) check(args []string, mention bool) error {
-	common := 0 // the flags for connecting may precede the command
+	common := 0 // counts the connection arguments that precede the subcommand
 	for common+2 < len(args) && c.usages["nodes"].flags[args[common]].value != "" {
 		common += 2
 	}
@@ -77,7 +77,7 @@ func (c checker) check(args []string, mention bool) error {
 	}
 	if n == 0 && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		if code, _ := command(c.t, "help", args[0]); code == 0 && mention && (len(args) == 1 || args[1] == "--help" || isPlaceholder(args[1])) {
-			return nil // a family, such as `waystation group`
+			return nil // the text names a family of commands, such as `waystation group`
 		}
 		return errors.New("there is no such command")
 	}
@@ -133,8 +133,8 @@ func (u usage) parse(args []string, mention bool) (call, error) {
 
 var synopsisWord = regexp.MustCompile(`\[flags\]|-- CMD \[ARG…\]|--?[a-z][a-z-]*( [A-Z]+)?|[A-Z]+|-`)
 
-// fitsSynopsis turns the synopsis into a regular expression, in which each operand is an x. A flag
-// that the call has matches the empty text, and any other flag matches nothing.
+// fitsSynopsis reports whether the call matches the command's synopsis. It converts the synopsis to a regular expression.
+// Each operand becomes "x". A flag becomes "()" if the call has it, and otherwise "(missing)", which never matches.
 func (c call) fitsSynopsis(mention bool) bool {
 	pattern := synopsisWord.ReplaceAllStringFunc(c.synopsis, func(word string) string {
 		flag, _, _ := strings.Cut(word, " ")
@@ -153,7 +153,7 @@ func (c call) fitsSynopsis(mention bool) bool {
 	return regexp.MustCompile("^(" + pattern + ")$").MatchString(strings.Repeat("x", len(c.operands)))
 }
 
-// The reader has files and programs that the test lacks.
+// isAboutAbsentFile matches errors about missing files. They are ignored, because examples refer to files that only the reader has.
 var isAboutAbsentFile = regexp.MustCompile(`no such file|file not found|does not exist`).MatchString
 
 // checkSettings checks a node's flags. If the list is partial, it checks each value separately.
@@ -170,7 +170,7 @@ func checkSettings(flags []string, partial bool) error {
 	return nil
 }
 
-// checkGroupSettings checks the ranges and choices, which the command leaves to the node.
+// checkGroupSettings validates the values of a group's flags. The command does not do this itself, because the node normally does.
 func checkGroupSettings(flags []string) error {
 	for _, s := range setting.Listed(&waystationv1.GroupSettings{}) {
 		for _, flag := range flags {
@@ -186,12 +186,12 @@ func checkGroupSettings(flags []string) error {
 	return nil
 }
 
-// connectsFirst matches the commands that change nothing before they have a connection, unless a flag names a folder.
+// connectsFirst matches the commands that have no side effects before they connect, as long as no flag names a folder.
 var connectsFirst = regexp.MustCompile(`^(send|work|call|result|cancel|erase|status|findings|repos?|search|tail|dead|group|slow|workers|` +
 	`schedule|namespace|nodes|zones|drain|remove|key|audit|verify)\b`).MatchString
 
-// checkValues lets the program judge the values. With --help it stops after parsing them. With a
-// malformed address it also makes its remaining checks, and stops when it wants to connect.
+// checkValues runs the real program to validate the flag values. With --help, the program only parses them. With
+// a malformed address, it runs all its checks and then fails to connect.
 func (c checker) checkValues(call call, mention bool) error {
 	args := slices.Concat(strings.Fields(call.name), call.literal)
 	if code, out := command(c.t, append(args, "--help")...); code != 0 {
@@ -212,8 +212,8 @@ func (c checker) checkValues(call call, mention bool) error {
 	return nil
 }
 
-// checkLoneFlags checks flags that prose names without a command. One of the commands that have the first flag must
-// accept them. If no command has it, the flag is assumed to belong to another program.
+// checkLoneFlags checks flags that appear in prose without a command. At least one command must accept all of
+// them. If no command knows the first flag, the flags are assumed to belong to another program.
 func (c checker) checkLoneFlags(args []string) (err error) {
 	first, _, _ := strings.Cut(args[0], "=")
 	for name, u := range c.usages {

@@ -11,7 +11,7 @@ import (
 const versionsPage = "docs/reference/versions.md"
 
 func TestPagesNameReleasesByNumber(t *testing.T) {
-	// A hash is a word of its own, unlike the hexadecimal part of a name. Fenced examples may show a user's commits.
+	// hash matches a commit hash only as a separate word, not inside a name. Code blocks are not checked, because they may show a user's commits.
 	const hash = "(?m)(?:^|[\\s(\\[`=@/*])([0-9a-f]{7,40})\\b"
 	const nodeID = "`n3 (76929bfb)`"
 	vague := regexp.MustCompile(`(?i)\bthis\s+version\b`)

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// `make planted` runs only now and then, so a change that outdates a bug is reported here at once.
+// This test fails as soon as a code change makes a planted bug outdated. `make planted` would notice too, but runs rarely.
 func TestEveryBugStillHasItsCodeAndItsTest(t *testing.T) {
 	t.Chdir("../..")
 	if err := checkPatterns(); err != nil {
@@ -26,7 +26,7 @@ func TestEveryBugStillHasItsCodeAndItsTest(t *testing.T) {
 }
 
 func TestEveryGuaranteeHasABug(t *testing.T) {
-	// For each row of the page, in its order: words of the guarantee, and one bug that breaks it.
+	// One entry for each guarantee in the page's table, in order: a phrase from the guarantee, and a planted bug that violates it.
 	covered := []struct{ words, bug string }{
 		{"A receipt means durable", "the log is written without a sync"},
 		{"stored once", "ids are not remembered"},

@@ -1,5 +1,5 @@
-// Package production is the set-up of the tests of the whole product: three node processes that require keys, with
-// TLS on every port, a namespace that is not "default", and a restart. docs/internals/testing.md says who uses it.
+// Package production starts production-like clusters for system tests (see docs/internals/testing.md). A cluster has
+// three node processes that require keys and TLS. It has been restarted once, and has a namespace other than "default".
 //
 // The nodes are copies of the calling program, so its main function or TestMain must begin with [RunIfNode].
 package production
@@ -32,7 +32,7 @@ const (
 	adminKeyFile = "admin.key"
 )
 
-// Cluster is safe for concurrent use. Tests that share one each take a namespace of their own.
+// Cluster is a running test cluster. It is safe for concurrent use. Tests that share a cluster use separate namespaces.
 type Cluster struct {
 	*fleet.Fleet
 	// Root is the administrator of the whole cluster.
@@ -105,8 +105,8 @@ func (c *Cluster) NewTeam(ctx context.Context) (User, error) {
 	return creator.NewKey(ctx, "--allow", "admin")
 }
 
-// RunIfNode does not return if this process was started as a node. The node stops when its standard input is
-// closed, so it does not outlive its test.
+// RunIfNode runs a node and exits, if this process was started as a node. The node stops when its standard input
+// is closed, so it does not outlive its test.
 func RunIfNode() {
 	if len(os.Args) != 3 || os.Args[1] != fleet.NodeArgument {
 		return
@@ -117,7 +117,7 @@ func RunIfNode() {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin) // an error ends the input too
+		_, _ = io.Copy(io.Discard, os.Stdin) // a read error is treated like the end of the input
 		stop()
 	}()
 	at := spec.Addresses
@@ -127,7 +127,7 @@ func RunIfNode() {
 	}, spec.Flags)))
 }
 
-// run runs a command line in this process, and returns both of its outputs.
+// run runs a command line in this process, and returns its combined standard output and standard error.
 func run(ctx context.Context, args []string) (string, error) {
 	var out testkit.Buffer
 	if code := program.Run(ctx, strings.NewReader(""), &out, args); code != 0 {

@@ -44,8 +44,8 @@ func Serve(ctx context.Context, dir string) (*Service, error) {
 	return s, nil
 }
 
-// Variables returns the environment variables by which tests find the service. They include the CA file, because fetch
-// in Node.js accepts a CA only from a variable, which it reads when the process starts.
+// Variables returns the environment variables that tests need to reach the service. They include the CA file,
+// because Node.js reads additional CAs for fetch only from the environment at startup.
 func (s *Service) Variables() map[string]string {
 	return map[string]string{"TEST_CLUSTERS": s.server.URL, "NODE_EXTRA_CA_CERTS": filepath.Join(s.dir, caFile)}
 }
@@ -75,7 +75,7 @@ func (s *Service) starter(ctx context.Context, name string) func() (*Cluster, er
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.clusters[name] == nil {
-		// The clients' tests need a packet that only a node refuses, so they get a limit below the usual one.
+		// Lower the limit on packet ids, so that tests can send a packet that the client accepts and the node refuses.
 		flags := []string{"--partitions", "2", "--max-packet-id-bytes", "100"}
 		s.clusters[name] = sync.OnceValues(func() (*Cluster, error) { return startWithSecrets(ctx, s.dir, flags) })
 	}
@@ -84,7 +84,7 @@ func (s *Service) starter(ctx context.Context, name string) func() (*Cluster, er
 
 // Stop ends the service and its clusters.
 func (s *Service) Stop() {
-	s.server.Close() // waits for the requests
+	s.server.Close() // blocks until the running requests have finished
 	for _, started := range s.clusters {
 		if c, err := started(); err == nil {
 			c.Stop()

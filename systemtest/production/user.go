@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// User has all that the holder of one key needs to reach a cluster.
+// User holds a key and the settings for connecting to a cluster with it.
 type User struct {
 	// GRPC has the nodes' addresses, separated by commas.
 	GRPC string `json:"grpc"`
@@ -33,12 +33,12 @@ func (u User) Flags() []string {
 	return []string{"--addr", u.GRPC, "--tls-ca", u.CA, "--key-file", u.KeyFile}
 }
 
-// Variables returns the same settings as environment variables.
+// Variables returns the user's connection settings as environment variables.
 func (u User) Variables() []string {
 	return []string{"WAYSTATION_ADDR=" + u.GRPC, "WAYSTATION_TLS_CA=" + u.CA, "WAYSTATION_KEY=" + u.Key}
 }
 
-// Run runs a command in this process, and returns both of its outputs. Any exit code but 0 is an error.
+// Run runs a command in this process, and returns its combined standard output and standard error. A non-zero exit code is an error.
 func (u User) Run(ctx context.Context, args ...string) (string, error) {
 	return run(ctx, slices.Concat(args, u.Flags()))
 }
@@ -48,7 +48,7 @@ func (u User) Dial(ctx context.Context, options ...client.Option) (*client.Clien
 	return client.Dial(ctx, u.GRPC, append(options, client.WithKey(u.Key), client.WithTLSFiles(u.CA, "", ""))...)
 }
 
-// NewKey runs `key create` with flags in the user's namespace, and returns the holder of that key.
+// NewKey runs `key create` with the given flags in the user's namespace, and returns a User with the new key.
 func (u User) NewKey(ctx context.Context, flags ...string) (User, error) {
 	name := fmt.Sprint("key-", u.cluster.names.Add(1))
 	out, err := u.Run(ctx, append([]string{"key", "create", name, "--namespace", u.Namespace, "--output", "json"}, flags...)...)

@@ -1,4 +1,4 @@
-// Package pushes has the trial of the Git hook: a generated history is pushed commit by commit into a repository
-// with `waystation git install`, while nodes and the outbox's sending process are killed. `make pushes` runs it in
-// full, and `go test` at a small size. It needs Linux.
+// Package pushes tests the Git hook of `waystation git install`. It pushes a generated history commit by commit,
+// while it kills nodes and the outbox's sending process. `make pushes` runs the full test, and `go test` runs a
+// small version. It needs Linux.
 package pushes

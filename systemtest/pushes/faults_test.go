@@ -26,8 +26,8 @@ type faults struct {
 	nodeKills, leaderKills, senderKills int
 }
 
-// killNodes kills a node for each value that it receives: first the repository's leader, and then any node, in turn.
-// It kills all nodes instead if the value is true.
+// killNodes kills and restarts nodes, once for each value from the channel. The value true kills all nodes. The
+// value false kills one node, alternating between the repository's leader and a random node.
 func (f *faults) killNodes(ctx context.Context, all <-chan bool) error {
 	random := rand.New(rand.NewPCG(*seed, 1))
 	restart := func(i int, away time.Duration) error {

@@ -13,7 +13,7 @@ import (
 
 const mainRef = "refs/heads/main"
 
-// mark numbers an object of the history for git fast-import. 0 is no object.
+// mark is the number by which git fast-import identifies an object. 0 means no object.
 type mark int
 
 // push moves a ref to an object, or deletes it.
@@ -26,15 +26,15 @@ type push struct {
 type history struct {
 	stream bytes.Buffer
 	pushes []push
-	counts map[string]int // of the kinds of step
+	counts map[string]int // the number of generated steps of each kind
 
 	random  *rand.Rand
 	last    mark
 	commits int
-	head    mark // of main
+	head    mark // the latest commit on main
 }
 
-// fileNames are hard for a diff. "lib" is a file in some commits, and a folder in others.
+// fileNames are edge cases for a diff. "lib" is a file in some commits, and a folder in others.
 var fileNames = []string{
 	"main.go", "lib", "lib/a/b.go", "größe.txt", "文件/名前.txt", "with space ", "-rf", `quote"back\slash`, "tab\tand\nnewline", "latin1-\xe9", "$(x)*?", "a/b/a", "b/dev/null",
 }
@@ -89,7 +89,7 @@ func (h *history) merge() {
 	h.pushes = append(h.pushes, push{ref, 0})
 }
 
-// forceBackAndForth pushes A, B, A, B, where B replaces A. The last update then equals an earlier one.
+// forceBackAndForth force-pushes two commits in the order A, B, A, B, so that the same update from A to B occurs twice.
 func (h *history) forceBackAndForth() {
 	h.counts["forced A-B-A-B"]++
 	a, b := h.commit(h.changes(), h.head), h.commit(h.changes(), h.head)
@@ -139,7 +139,7 @@ func (h *history) changes() (commands string) {
 
 func (h *history) write(name string) string {
 	mode, content := "100644", ""
-	for i := range 40 { // most lines stay, so that a diff has context
+	for i := range 40 { // most lines are the same in every version, so that a diff has context lines
 		content += fmt.Sprintf("line %d: %d\n", i, h.random.IntN(20)/19*h.random.Int())
 	}
 	switch h.random.IntN(10) {

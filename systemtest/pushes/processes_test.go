@@ -19,7 +19,7 @@ import (
 	"github.com/waystation/waystation/systemtest/production"
 )
 
-// TestMain lets the test binary be a node, and the waystation program unless -program names a build.
+// TestMain lets the test binary run as a node. It also runs as the waystation program, unless -program names another binary.
 func TestMain(m *testing.M) {
 	production.RunIfNode()
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") {
@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	testkit.Main(m)
 }
 
-// sandbox is the trial's folder. Its commands see none of the user's settings.
+// sandbox is the test's folder. Commands that run in it are isolated from the user's settings.
 type sandbox string
 
 func (s sandbox) path(name string) string { return filepath.Join(string(s), name) }

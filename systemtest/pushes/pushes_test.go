@@ -32,7 +32,7 @@ const (
 	outboxDir = "outbox"
 	// killEvery is the number of pushes between two kills of a node.
 	killEvery = 100
-	// patience is how long the workers may make no progress.
+	// patience is how long the test waits for progress by the workers before it fails.
 	patience = 3 * time.Minute
 )
 
@@ -58,7 +58,7 @@ func TestEveryPushArrivesOnceAndInOrder(t *testing.T) {
 
 	hooked, plain := pushAll(t, f, want)
 	awaitWorkers(t, f.client, a, len(want))
-	box.must(t, program, "outbox", "flush", outboxDir) // so that a copy that still waited would be counted
+	box.must(t, program, "outbox", "flush", outboxDir) // send any duplicate that is still in the outbox, so that the count below includes it
 	stored := testkit.Must(f.client.Repository(t.Context(), repo)).Head
 	testkit.Equal(t, "packets", int(stored), len(want))
 	a.mu.Lock()
@@ -72,9 +72,9 @@ func TestEveryPushArrivesOnceAndInOrder(t *testing.T) {
 	reportTimes(t, hooked, plain)
 }
 
-// createRepositories imports the history, creates the two repositories to push to, and returns what each push must do.
+// createRepositories imports the history and creates the two target repositories. It returns the expected update of each push.
 func createRepositories(t *testing.T, box sandbox, h *history) (updates []update) {
-	box.must(t, "git", "config", "--global", "receive.autoGC", "false") // it would run in the background
+	box.must(t, "git", "config", "--global", "receive.autoGC", "false") // prevent garbage collection in the background
 	for _, name := range []string{"source.git", "hooked.git", "plain.git"} {
 		box.must(t, "git", "init", "--quiet", "--bare", "--initial-branch", "main", name)
 	}
@@ -114,7 +114,7 @@ func startCluster(t *testing.T, box sandbox, groups ...string) *faults {
 // returns when all nodes are back.
 func pushAll(t *testing.T, f *faults, updates []update) (hooked, plain []time.Duration) {
 	var nodeFaults, senderFaults sync.WaitGroup
-	kills := make(chan bool, 2) // room for the first kill and the outage, which are never skipped
+	kills := make(chan bool, 2) // buffered, so that the first kill and the kill of all nodes are never skipped
 	nodeFaults.Go(func() {
 		if err := f.killNodes(t.Context(), kills); err != nil {
 			t.Error(err)
@@ -133,11 +133,11 @@ func pushAll(t *testing.T, f *faults, updates []update) (hooked, plain []time.Du
 		case i%killEvery == 3 && len(kills) == 0:
 			kills <- false
 		}
-		if i == len(updates)-1 { // only a push starts the sending process again
+		if i == len(updates)-1 { // stop killing the sending process before the last push, because only a push restarts it
 			spareSender()
 			senderFaults.Wait()
 		}
-		if i%2 == 0 { // the second push of a pair competes with the work that the first has caused
+		if i%2 == 0 { // alternate the order, because background work from the first push slows the second
 			hooked, plain = append(hooked, timePush(t, f.box, "hooked.git", u)), append(plain, timePush(t, f.box, "plain.git", u))
 		} else {
 			plain, hooked = append(plain, timePush(t, f.box, "plain.git", u)), append(hooked, timePush(t, f.box, "hooked.git", u))
@@ -154,7 +154,7 @@ func timePush(t *testing.T, box sandbox, to string, u update) time.Duration {
 	return time.Since(began)
 }
 
-// awaitWorkers waits until the applier has as many packets as there were pushes, and the other group has none left.
+// awaitWorkers waits until the applier has processed one packet per push, and the group "checkouts" has no packets left.
 func awaitWorkers(t *testing.T, c *client.Client, a *applier, pushes int) {
 	for last, done := "", false; !done; {
 		testkit.Until(t, patience, 100*time.Millisecond, "progress after "+last, func() bool {
@@ -171,7 +171,7 @@ func awaitWorkers(t *testing.T, c *client.Client, a *applier, pushes int) {
 	}
 }
 
-// checkLastTrees compares the refs and trees that the applier ends with to the repository's.
+// checkLastTrees checks that the applier's final refs and trees equal those of the Git repository.
 func checkLastTrees(t *testing.T, box sandbox, applied []update) {
 	trees := map[string]string{}
 	for _, u := range applied {
@@ -186,9 +186,9 @@ func checkLastTrees(t *testing.T, box sandbox, applied []update) {
 	testkit.Equal(t, "the refs' last trees", trees, pushed)
 }
 
-// checkCheckouts checks that the command has found the tree of each push, in order, and returns their number.
+// checkCheckouts checks that `work --checkout` saw the tree of each push, in order. It returns the number of checkouts.
 func checkCheckouts(t *testing.T, output string, want []update) (n int) {
-	seen := map[string]bool{} // a kill can cause a redelivery
+	seen := map[string]bool{} // used to skip duplicates, because killing a node can cause a redelivery
 	lines := slices.DeleteFunc(slices.Collect(strings.Lines(output)), func(line string) (again bool) {
 		again, seen[line] = seen[line], true
 		return again

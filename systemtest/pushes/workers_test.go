@@ -16,18 +16,18 @@ import (
 	"github.com/waystation/waystation/systemtest/production"
 )
 
-// update describes one push, and so the expected packet and the resulting tree. A deletion has no tree.
+// update describes one push and its resulting tree. The tree is empty if the push deletes the ref.
 type update struct{ ref, old, new, tree string }
 
-// applier is a worker that knows nothing but the packets. It applies each diff to the tree that it has computed for
-// the diff's base. Each result is compared with the push of the same number.
+// applier is a worker that rebuilds the Git trees from the packets alone. It applies each diff to the tree that
+// it has computed for the diff's base. It compares the result of packet N with push N.
 type applier struct {
 	box   sandbox
 	want  []update
-	trees map[string]string // by commit
+	trees map[string]string // the computed tree of each commit
 
 	mu          sync.Mutex
-	applied     []update // by sequence
+	applied     []update // the applied updates, in sequence order
 	redelivered int
 	err         error
 }
@@ -40,7 +40,7 @@ func (a *applier) handle(_ context.Context, d *client.Delivery) error {
 	switch {
 	case err != nil:
 		a.err = cmp.Or(a.err, fmt.Errorf("apply packet %d, %v: %w", d.Sequence, d.Metadata, err))
-	case int(d.Sequence) <= next: // a kill has lost the settlement
+	case int(d.Sequence) <= next: // a redelivery, because a killed node has lost the settlement
 		a.redelivered++
 	case int(d.Sequence) > next+1:
 		a.err = cmp.Or(a.err, fmt.Errorf("packet %d was delivered after packet %d", d.Sequence, next))

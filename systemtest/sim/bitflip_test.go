@@ -144,9 +144,9 @@ func (o *oracle) probeForDamage(g *raftGroup, m *repository.Machine) {
 	}
 }
 
-// rememberDurable records which of a replica's entries are durable on a majority, before the replica is lost. Such
-// entries may still be acknowledged afterwards. The same holds for entries that the replica has synced and that reach a
-// majority later, because the leader still counts the replica's answers.
+// rememberDurable is called before a replica is lost. It records the entries that the replica has synced,
+// because the leader still counts the replica's earlier answers. Those entries may therefore be acknowledged
+// after the loss, even if they reach a majority only then.
 func (o *oracle) rememberDurable(n *node, g storage.RaftGroupID) {
 	m, t := n.logModels[g], o.groups[g]
 	if m == nil {

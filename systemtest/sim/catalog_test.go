@@ -12,16 +12,16 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// The values of settings.Managed. A managed run uses the features of level 8, and most use the rules of level 10: an operator changes the
-// catalog and sends commands (operator_test.go), the leaders bring their partitions up to date
-// (managedleader_test.go), and oraclemanaged_test.go judges each entry.
+// The values of settings.Managed. In a managed run, a simulated operator changes the catalog and sends commands
+// (operator_test.go). The leaders apply the changes to their partitions (managedleader_test.go), and
+// oraclemanaged_test.go checks each entry. Such a run needs feature level 8, and most runs use level 10.
 const (
 	managedFromStart = 1
 	managedMidRun    = 2 // the run starts at level 7
 )
 
-// seedSettings returns the settings of a seed in TestSeeds. Every other seed is managed, and a third of those are
-// costly. The oracle of a managed run reads so much that it cannot be combined with flipped bits.
+// seedSettings returns the settings of a seed in TestSeeds. Every second seed gives a managed run, and a third of the
+// managed runs are also costly runs. Managed runs flip no bits on disk, because their oracle reads much of the stored state.
 func seedSettings(seed uint64) settings {
 	s := newSettings(seed)
 	switch {
@@ -110,7 +110,7 @@ func (s *groupSpec) isFiltered() bool { return len(s.repos.patterns)+len(s.kinds
 // takes reports whether a packet is for the group.
 func (s *groupSpec) takes(p *sentPacket) bool {
 	ns, plain := namespace.Split(p.repo)
-	plain, _, _ = strings.Cut(plain, "~") // an unordered packet counts under its sender's name
+	plain, _, _ = strings.Cut(plain, "~") // filters ignore the suffix of an unordered packet's repository
 	return ns == s.ns && s.repos.takes(plain) && s.kinds.takes(p.kind)
 }
 

@@ -16,8 +16,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A costly run is a managed run at level 11. This file has its settings and its packets. loan_test.go has the
-// limits, output_test.go the live output, and oraclenewest_test.go and oracleunordered_test.go the other checks.
+// A costly run is a managed run that uses the features for costly work (feature level 11). This file has its settings and
+// packets. See also loan_test.go (limits), output_test.go (live output), oraclenewest_test.go and oracleunordered_test.go.
 
 // costlyState is the part of the world that only costly runs use.
 type costlyState struct {
@@ -26,7 +26,7 @@ type costlyState struct {
 	loans     []loanMessage
 	readers   []*outputReader
 	charges   map[repository.GroupID][]*chargeModel
-	aging     bool // all work is done, and the clocks jump until everything has expired
+	aging     bool // true in the final phase, in which the clocks jump forward until all records have expired
 }
 
 type leaseID struct {
@@ -34,11 +34,11 @@ type leaseID struct {
 	token repository.Token
 }
 
-// workPlan is what workers add to the settlements of one lease. Stale and repeated settlements carry it too.
+// workPlan holds the extra fields that a worker adds to every settlement of one lease, including stale and repeated settlements.
 type workPlan struct {
 	next   []nextPacket
 	cost   *uint32
-	holdMs uint64 // 0: a retry does not hold the group
+	holdMs uint64 // how long a retry holds the group; 0 means no hold
 }
 
 type nextPacket struct {
@@ -67,7 +67,7 @@ func (s settings) costly() settings {
 // costlyLevel reports whether the leader's partition has reached level 11.
 func (d *partitionLeader) costlyLevel() bool { return d.g.w.settings.Costly > 0 && d.levelManaged() }
 
-// isCostly reports whether a group gets settings of level 11. The first group of a run may be older than that level.
+// isCostly reports whether a group gets the settings of feature level 11. A run's first group may be created before that level is reached.
 func (w *world) isCostly(id repository.GroupID) bool {
 	return w.settings.Costly > 0 && (id > 1 || w.settings.Managed == managedFromStart)
 }
@@ -76,7 +76,7 @@ func (w *world) isCostly(id repository.GroupID) bool {
 func (w *world) completeCostly(c *repository.GroupConfig) {
 	r := newRand(w.settings.Seed ^ uint64(c.ID)<<48)
 	if w.settings.Growing > 0 && (w.settings.Seed+uint64(c.ID))%3 > 0 {
-		return // these settings keep leases from growing
+		return // skip the settings below, because they would prevent leases from growing
 	}
 	if c.NewestBy = oneOf(r, "", "", "", "repo", "kind", "meta:branch", "meta:branch"); c.NewestBy != "" {
 		c.StopSuperseded = r.IntN(2) == 0
@@ -90,7 +90,7 @@ func (w *world) completeCostly(c *repository.GroupConfig) {
 	}
 }
 
-// addCostlyFields gives a packet a cost and metadata. The metadata repeats the label, which an erase must remove.
+// addCostlyFields gives a packet a cost and metadata. The metadata contains the packet's label, to test that an erase also removes metadata.
 func (p *sentPacket) addCostlyFields(r *rand.Rand) {
 	const metadataField, costField = 3, 16
 	p.branch, p.cost = oneOf(r, "", "a", "a", "b"), oneOf[uint32](r, 1, 1, 1, 2, 2, 3, 3, 5, 8, 12)
@@ -114,8 +114,8 @@ func (w *world) newCostlyPacket(g storage.RaftGroupID, repo, sender string, r *r
 	return p
 }
 
-// planWork decides what the settlements of a new lease will carry. A next packet has no successor of its own,
-// because several groups would multiply them without end.
+// planWork chooses the workPlan of a new lease. A packet that a settlement has published gets no next packets
+// itself, because with several groups the number of packets would grow without limit.
 func (d *partitionLeader) planWork(h *heldLease) {
 	w, id := d.g.w, leaseID{laneKey{h.group, h.repo}, h.token}
 	if !d.costlyLevel() || w.plans[id] != nil {
@@ -138,7 +138,7 @@ func (w *world) planOf(s *repository.Settle) *workPlan {
 	return w.plans[leaseID{laneKey{s.Group, string(s.Repo)}, s.Token}]
 }
 
-// addPlan adds the lease's workPlan to a settlement, including the next packets of packets that the settlement does not cover.
+// addPlan adds the lease's workPlan to a settlement. It adds all planned next packets, even if their parent packet is not part of this settlement.
 func (w *world) addPlan(s *repository.Settle) {
 	plan := w.planOf(s)
 	if plan == nil || s.Kind == repository.SettleExpire {
@@ -170,10 +170,10 @@ func (e *entryCheck) publishNext(s *repository.Settle, settled []repository.Seq)
 	}
 }
 
-// unorderedID is the id of every unordered packet. Its repositories differ in the sender's name.
+// unorderedID is the id of every unordered packet. The packets are still distinct, because they are sent to different repository names.
 const unorderedID = "question"
 
-// unorderedNames returns the plain names of a partition's unordered packets.
+// unorderedNames returns the repository names of a partition's unordered packets, without a namespace.
 func unorderedNames(g int) []string {
 	return []string{wire.UnorderedRepo(fmt.Sprintf("g%d/r0", g), unorderedID), wire.UnorderedRepo(fmt.Sprintf("g%d/r1", g), unorderedID)}
 }
@@ -183,8 +183,8 @@ func isUnordered(repo string) bool { return strings.Contains(repo, wire.Unordere
 // orderedRepos is liveRepos without the unordered packets.
 func (w *world) orderedRepos(g int) []string { return slices.DeleteFunc(w.liveRepos(g), isUnordered) }
 
-// sendUnordered sends an unordered packet, chosen by n. There are few, so each is also resent before and after its
-// repository is forgotten.
+// sendUnordered sends the unordered packet that n selects. The set of packets is small, so that each packet is
+// resent both before and after its repository is forgotten.
 func (d *partitionLeader) sendUnordered(n uint64) bool {
 	if !d.costlyLevel() {
 		return false
@@ -202,12 +202,12 @@ func (d *partitionLeader) sendUnordered(n uint64) bool {
 func (w *world) advanceClocks(by time.Duration) {
 	for _, n := range w.nodes[1:] {
 		if n.clockOffset += by; n.proc != nil {
-			n.proc.clock.Raise(n.proc.wallNow()) // a sole voter would follow a jump only slowly
+			n.proc.clock.Raise(n.proc.wallNow()) // raise the log clock directly, because a sole voter follows a clock jump only slowly
 		}
 	}
 }
 
-// finishCostly ends a healed run. It lets everything expire, sends the unordered packets again, and does so once more.
+// finishCostly is the last phase of a costly run. It lets all records expire, resends the unordered packets, and lets all records expire again.
 func (w *world) finishCostly(do func(op) error) error {
 	if err := w.expireAll(do); err != nil {
 		return err
@@ -225,10 +225,10 @@ func (w *world) finishCostly(do func(op) error) error {
 	return w.expireAll(do)
 }
 
-// expireAll advances the clocks by days until all expiring records are gone. Some records expire only after others.
-// Jumps that delete records do not count towards the limit, because each jump allows only a few steps of housekeeping.
+// expireAll advances the clocks in jumps of several days until all expiring records are gone. A jump that deletes
+// records does not count towards the limit on jumps, because maintenance deletes only a few records per jump.
 func (w *world) expireAll(do func(op) error) error {
-	const jumps, jump = 12, (repository.WebhookIDMs + 1) * time.Millisecond // the longest time that an id is kept
+	const jumps, jump = 12, (repository.WebhookIDMs + 1) * time.Millisecond // each jump exceeds the longest time that an id is kept
 	w.aging = true
 	defer func() { w.aging = false }()
 	why, fewest := "", math.MaxInt

@@ -85,8 +85,8 @@ func newDriver(w *world) *driver {
 	}
 	if w.settings.Costly > 0 {
 		d.weights[opDeliverLoan], d.weights[opWriteOutput], d.weights[opFollow], d.weights[opSendUnordered] = 30, 6, 4, 0.3
-		// A grant may need a loan first, and a seek a comparison. Without more turns, few packets would be
-		// granted among the faults.
+		// Run these ops more often, because grants and seeks take extra steps in a costly run. Otherwise few packets
+		// would be granted between the faults.
 		for _, k := range []opKind{opPull, opRequest, opReply, opPropose, opApply, opWrite, opSync, opMaintain} {
 			d.weights[k] *= 2.5
 		}
@@ -96,7 +96,7 @@ func newDriver(w *world) *driver {
 	}
 	if z := rand.New(rand.NewPCG(w.settings.Seed, 21)); w.settings.Zones > 0 {
 		d.weights[opZoneFault], d.weights[opSetZones] = 0.5*math.Exp(-3*z.Float64()), 0.3*math.Exp(-2*z.Float64())
-		d.weights[opTick] *= 4 // messages wait for their time
+		d.weights[opTick] *= 4 // tick more often, because messages between zones arrive only after a delay
 	}
 	d.weights[opReconnect] = 2 * d.weights[opCut]
 	if d.weights[opTruncate] > 0 {

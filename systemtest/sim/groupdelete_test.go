@@ -79,13 +79,13 @@ func groupOf(key string) repository.GroupID {
 		at = 3
 	case tableGap, tableNewest, tableBorrower, tableOutput, tableOutputPage:
 		at = 3
-	case tableResult: // the group follows the bucket
+	case tableResult: // in the key, the group id follows the bucket
 		at = 7
 	case 0x0d: // dead letters by age: the group follows the time
 		at = 11
 	case 0x12: // payload: the group follows the location
 		at = 16
-	case tableTaken: // the group precedes the priority and the sequence
+	case tableTaken: // in the key, the group id precedes the priority and the sequence
 		at = len(key) - 13
 	}
 	if at == 0 || len(key) < at+4 {

@@ -6,8 +6,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// growLeases proposes a grant ahead for each lease of a worker that pulls, as a session does with spare credit.
-// The leader leaves every further check to Apply.
+// growLeases proposes to add packets to each lease of the worker, like a real session that has spare credit. It
+// relies on Apply to refuse the grants that are not allowed.
 func (d *partitionLeader) growLeases(x *worker, give func(h *heldLease)) {
 	if !d.g.part.machine.AllowsGrowth() {
 		return
@@ -22,8 +22,8 @@ func (d *partitionLeader) growLeases(x *worker, give func(h *heldLease)) {
 	}
 }
 
-// onGrown adds packets to a tracked lease, and delivers them unless the lease is ending. They do not extend the
-// time for which the worker may rely on it.
+// onGrown adds packets to a tracked lease, and delivers them unless the lease is ending. The lease's deadline at
+// the worker stays the same.
 func (d *partitionLeader) onGrown(key laneKey, res *repository.GrantResult, give func(h *heldLease)) {
 	l := d.leases[key]
 	switch {
@@ -46,7 +46,8 @@ func (h *heldLease) add(seqs []repository.Seq) {
 	}
 }
 
-// grow checks that the added packets directly follow the packets of the live lease (P2, P4), and that the lane has no rule that counts leases.
+// grow checks a grant that extends a live lease. The added packets must directly follow the leased packets (promises P2
+// and P4). The lane must have no rule that counts leases.
 func (e *entryCheck) grow(c *repository.Grant, r *repository.GrantResult) {
 	w, repo, cfg := e.w, string(c.Repo), e.consumers[c.Group]
 	l := e.lane(c.Group, repo)

@@ -63,8 +63,8 @@ func (w *world) heal() error {
 	return nil
 }
 
-// finish runs fault-free rounds until no work is left. It fails after 300 rounds without progress, and
-// the time that leaders take to return to a zone.
+// finish runs fault-free rounds until no work is left. It fails after 300 rounds without progress. A run with
+// zones gets extra rounds, because leaders wait before they return to a zone.
 func (w *world) finish(do func(op) error) error {
 	patience := 300
 	if w.settings.Zones > 0 {
@@ -171,7 +171,7 @@ func (w *world) tickAll(do func(op) error) error {
 				return err
 			}
 		}
-		if w.settings.Zones > 0 { // otherwise every delay would last a whole tick
+		if w.settings.Zones > 0 { // deliver the due messages now, so that a short network delay does not last a whole tick
 			if err := w.drainAll(do); err != nil {
 				return err
 			}
@@ -213,7 +213,7 @@ func (w *world) healRound(round int, do func(op) error) error {
 	}
 	w.cancelDrains()
 	if w.settings.Costly > 0 && w.unsettledPacket() != "" {
-		w.advanceClocks(200 * time.Millisecond) // this shortens the waits for a limit's window
+		w.advanceClocks(200 * time.Millisecond) // skip ahead, so that rate limits and budgets free up sooner
 	}
 	if err := w.tickAll(do); err != nil {
 		return err

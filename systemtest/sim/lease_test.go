@@ -168,7 +168,7 @@ func (d *partitionLeader) grant(x *worker, key laneKey, give func(h *heldLease))
 	d.granting[key] = true
 	name := x.name // the worker may be replaced before the grant is applied
 	cost, costOf := d.nextCost(key)
-	open := d.leases[key] // not nil: see growLeases
+	open := d.leases[key] // non-nil if this grant extends an existing lease
 	d.grants = append(d.grants, grantCommand{
 		cmd: repository.Grant{
 			Group: key.group, Repo: []byte(key.repo), Session: []byte(name),

@@ -8,31 +8,31 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Apply must keep the limits whatever the leaders propose. So these leaders are careless: they propose grants
-// without a share, and ask for and give back random amounts.
+// Apply must enforce a group's limits regardless of the leaders' proposals. To test this, the simulated leaders
+// propose grants without having borrowed a share of the limit. They also borrow and return random amounts.
 
-// loanMessage is a request to a group's home or, if lend is nil, an answer or a hold for a partition.
+// loanMessage is a request to a group's home partition. If the lend field is nil, it instead carries an answer or a hold to a partition.
 type loanMessage struct {
 	to     storage.RaftGroupID
 	lend   *repository.Lend
 	borrow repository.Borrow
 }
 
-// What happens to a loan message.
+// The possible outcomes of delivering a loan message.
 const (
 	loanArrives = iota
 	loanLost
 	loanRepeated
 )
 
-// maxLoanMessages limits the messages in transit. The oldest is lost.
+// maxLoanMessages limits the loan messages in transit. Beyond the limit, the oldest message is dropped.
 const maxLoanMessages = 24
 
 func (w *world) sendLoan(x loanMessage) {
 	w.loans = append(w.loans[max(len(w.loans)+1-maxLoanMessages, 0):], x)
 }
 
-// deliverLoan delivers a message to the given node if that node acts as leader, even a deposed one. Otherwise the newest leader gets it.
+// deliverLoan delivers a loan message to the given node if that node believes that it is the leader. Otherwise the newest leader gets the message.
 func (w *world) deliverLoan(at, fate, node int) bool {
 	if at >= len(w.loans) {
 		return false
@@ -71,7 +71,7 @@ func (d *partitionLeader) borrow(x *repository.Borrow, done func(*repository.Res
 	d.submit(func(b *repository.EntryBuilder) { b.AddBorrow(x) }, func(e *entryCheck) { e.learnHold(x.Group, x.Loan.Hold) }, done)
 }
 
-// askHome reports the partition's loan, and asks for the share of some more packets of one cost.
+// askHome reports the partition's current loan to the group's home partition, and asks to borrow enough for more packets of the given cost.
 func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 	w := d.g.w
 	a, limited := d.g.part.machine.Allowance(id, w.logNow(d.g))
@@ -89,7 +89,7 @@ func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 func (d *partitionLeader) giveBack() {
 	w, m := d.g.w, d.g.part.machine
 	if w.catalog.healing && w.unsettledPacket() == "" {
-		return // otherwise the log would never rest
+		return // stop proposing once all work is done, so that the run can end
 	}
 	r := newRand(w.hash)
 	for _, c := range m.Groups() {
@@ -132,7 +132,7 @@ func (d *partitionLeader) nextCost(key laneKey) (cost uint32, of repository.Seq)
 	return wire.CostOf(data), next.Seq
 }
 
-// recharge moves the charge of a lease that is delivered again.
+// recharge proposes to count a redelivered lease against the group's limits at the current time, instead of the time of its grant.
 func (d *partitionLeader) recharge(l *openLease) {
 	if d.costlyLevel() {
 		d.submit(func(b *repository.EntryBuilder) { b.AddRecharge(l.key.group, []byte(l.key.repo), l.token) }, func(e *entryCheck) { e.recharge(l.key, l.token) }, nil)

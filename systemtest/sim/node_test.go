@@ -78,7 +78,7 @@ func (n *node) self() meta.Node {
 	}
 }
 
-// metaLevel is the feature level in meta. The partitions have their own.
+// metaLevel returns the feature level of the meta raft group. Each partition has its own level.
 func (w *world) metaLevel() uint32 {
 	if w.settings.Zones > 0 {
 		return meta.FeatureKeys

@@ -59,12 +59,12 @@ const (
 	opRestore                       // the stopped node a starts on an old copy of its data folder
 	opFetch                         // node a reads the entries of its fetch job b, or reports them if they are read
 	opManage                        // an operator acts through the leader of group b on node a, chosen by n
-	opDeliverLoan                   // b decides what happens to the loan message at index a; node c gets it if it leads
+	opDeliverLoan                   // deliver the loan message at index a, to node c if it is a leader; b selects the outcome
 	opWriteOutput                   // worker a writes output, chosen by n
 	opFollow                        // a reader of output, chosen by n, reads from node a
 	opSendUnordered                 // the leader of group b on node a gets an unordered packet, chosen by n
-	opZoneFault                     // fault c hits zone a, towards zone b; n chooses the unsynced writes that survive
-	opSetZones                      // node a asks meta to prefer the zones b and to drain the zones c, a decimal digit each
+	opZoneFault                     // inject fault c into zone a; b is the other zone of a cut link; n selects the unsynced writes that survive
+	opSetZones                      // node a asks meta to prefer the zones in b and drain the zones in c; each decimal digit is one zone
 	opKindCount
 )
 

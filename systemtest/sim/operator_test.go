@@ -150,12 +150,12 @@ func (d *partitionLeader) withdraw(erase bool, r *rand.Rand) bool {
 		t := d.g.w.oracle.groups[d.g.id]
 		x.Group = d.chooseGroup(r)
 		for _, g := range t.groupsIn(namespace.Of(p.repo)) {
-			if !t.lane(g.id, p.repo).ended[seq] && r.IntN(3) > 0 { // prefer one where it waits
+			if !t.lane(g.id, p.repo).ended[seq] && r.IntN(3) > 0 { // prefer a group in which the packet is still waiting
 				x.Group = g.id
 			}
 		}
 	}
-	if x.Group != 0 { // a walk in the same entry could reach the lane before or after the cancel
+	if x.Group != 0 { // use a separate entry, because the order of a cancel and a walk within one entry is unknown
 		d.filterCommands = append(d.filterCommands, leaderCommand{add: add, check: func(e *entryCheck) { e.cancelInGroup(x) }, done: func(*repository.Results, bool) {}})
 		return true
 	}

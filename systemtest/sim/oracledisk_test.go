@@ -35,7 +35,7 @@ func (o *oracle) majority(g storage.RaftGroupID, voters []storage.ReplicaID, ind
 	return have > len(voters)/2 || len(voters) == 0
 }
 
-// hasSynced reports whether a replica has synced an entry, or had before it was lost.
+// hasSynced reports whether a replica has synced an entry. For a lost replica, it uses the log from before the loss.
 func (o *oracle) hasSynced(g storage.RaftGroupID, id storage.ReplicaID, index, term uint64) bool {
 	holds := func(m logModel) bool { return m.id == id && m.synced.has(index, term) }
 	if i := o.w.machineWith(id); i != 0 {

@@ -7,31 +7,31 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// The oracle knows no shares. It lists each group's grants in all partitions, and adds them up at every grant. A
-// charge counts until the log time of its own partition has advanced by the period. That is at least the period in
-// real time, unless a clock jumps.
+// The oracle does not model how partitions share a limit. It records each group's grants in all partitions, and
+// checks their sum at every grant. A grant counts for one period of the limit, measured in its own partition's
+// log time. Unless a clock jumps, this is at least one period of real time.
 
-// chargeModel is one lease, or what a packet has cost beyond its estimate.
+// chargeModel is one charge against a group's limits: a lease, or the amount by which a packet exceeded its estimated cost.
 type chargeModel struct {
 	partition     storage.RaftGroupID
 	atMs          int64
 	packets, cost uint64
 	// A debt counts only in its own partition, because other partitions may have used their shares before they learned of the debt.
 	packetsOwed, costOwed bool
-	lane                  *laneModel // nil: not a lease
+	lane                  *laneModel // the leased lane; nil if the charge is not for a lease
 	token                 repository.Token
-	epoch                 uint64 // of the partition's hold at the grant
+	epoch                 uint64 // the partition's hold epoch at the time of the grant
 	answered              bool
 }
 
-// holdAnswers is the number of finished packets after which a hold no longer limits a group.
+// holdAnswers is how many packets must finish after a hold before the group runs at full speed again.
 const holdAnswers = 32
 
 func (e *entryCheck) correctsLimits() bool {
 	return e.m.Config().FeatureLevel >= repository.LevelCombined
 }
 
-// learnResumes updates the model for a group's new settings.
+// learnResumes updates the model's hold from the resume counter in a group's new settings.
 func (e *entryCheck) learnResumes(c *repository.GroupConfig) {
 	if e.correctsLimits() {
 		e.learnHold(c.ID, repository.Hold{Resumes: c.Resumes})
@@ -58,7 +58,7 @@ func (e *entryCheck) charge(g *consumerModel, l *laneModel, repo string) {
 	}
 	w.charges[g.id] = append(w.charges[g.id], l.charge)
 	if w.deletedGroups[g.id] != 0 {
-		return // its home may have forgotten the loans
+		return // skip the check, because the home partition of a deleted group may have forgotten its loans
 	}
 	var packets, cost, leases, trials, answers uint64
 	shared := false
@@ -133,7 +133,7 @@ func (e *entryCheck) recharge(k laneKey, token repository.Token) {
 	}
 }
 
-// endTooCostly models a refused grant that has made a dead letter. Its packet must be next, and exceed the budget.
+// endTooCostly models a grant that made a dead letter instead of a lease. The packet must be next in its lane, and must cost more than the budget.
 func (e *entryCheck) endTooCostly(c *repository.Grant) {
 	k := laneKey{c.Group, string(c.Repo)}
 	if !slices.Contains(e.deadWrites, deadLetterWrite{k, c.CostOf, repository.ReasonBudget}) {

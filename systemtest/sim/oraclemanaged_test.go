@@ -56,7 +56,7 @@ type consumerModel struct {
 	requests []uint64 // of its marks
 	// The epoch of the newest hold that the partition knows of, and the latest end of all its holds.
 	holdEpoch   uint64
-	holdResumes uint32 // the most that the partition has heard of
+	holdResumes uint32 // the highest resume counter that the partition has seen
 	heldUntilMs int64
 }
 
@@ -106,7 +106,7 @@ type entryCheck struct {
 	scheduledSeen int
 	outputsSeen   int
 	supersessions []supersession
-	forgotten     []string // repositories
+	forgotten     []string // the repositories whose records the entry deletes
 	reordered     bool     // a packet was superseded, or published by a settlement
 }
 
@@ -312,7 +312,7 @@ func (e *entryCheck) revoke(x *repository.Revocation) {
 func (e *entryCheck) checkRevocations() {
 	for _, x := range e.res.Revoked {
 		if x.Cause == repository.RevokedBySuccessor {
-			continue // checkLane finds a lease that no successor has ended
+			continue // checkLane verifies this kind of revocation
 		}
 		r, l, byCancel := e.repos[x.Repo], e.lane(x.Group, x.Repo), x.Cause == repository.RevokedByCancel
 		if byCancel && !r.fates[r.origin(x.Seq)].withdrawn && !l.cancelled[r.origin(x.Seq)] || !byCancel && e.managed.groups[x.Group] != nil && len(l.marks) == 0 {
@@ -377,7 +377,7 @@ func (e *entryCheck) setGroup(c *repository.GroupConfig) {
 	if _, exists := e.m.GroupByID(c.ID); !e.hasNamespace(g.ns) || e.managed.dropped[c.ID] && !exists {
 		return
 	}
-	e.noteReleased() // a group that this entry has deleted may have released the packets that the new one takes
+	e.noteReleased() // this entry may also have deleted a group, and so released packets that match the new group
 	e.consumers[c.ID], e.managed.groups[c.ID] = *c, g
 	e.learnResumes(c)
 	past := c.Start != repository.StartLatest && c.StartMs <= e.timeMs

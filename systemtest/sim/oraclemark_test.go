@@ -15,14 +15,14 @@ type markModel struct {
 	entry uint64 // the index of its entry
 }
 
-// redriveModel is a redrive that has left a packet in its place.
+// redriveModel describes a redrive in which the packet kept its sequence.
 type redriveModel struct {
 	seq  repository.Seq
 	atMs int64
 }
 
-// passes reports whether the mark takes a packet out of a lane. A packet that was redriven in its place has
-// arrived anew.
+// passes reports whether this purge or seek removes a packet from a lane. For a packet that was redriven in
+// place, the time of the redrive counts as its arrival time.
 func (x *markModel) passes(l *laneModel, r *repoModel, seq repository.Seq) bool {
 	switch purge, again := x.Kind == repository.MarkPurge, l.inPlace[r.bySeq[seq].priority]; {
 	case again.seq == seq && !l.ended[seq]:
@@ -80,8 +80,8 @@ func (e *entryCheck) mark(x repository.Mark) {
 	e.w.trace("marked %+v", x)
 }
 
-// restartLane ends a lane's lease, block and parking at its mark, as docs/guides/control.md promises. A seek ends all
-// three. A purge affects only the packets that it removes.
+// restartLane applies a seek or purge to a lane's lease, block and parked state (docs/guides/control.md). A seek
+// ends all three. A purge ends them only for the packets that it removes.
 func (e *entryCheck) restartLane(k laneKey, seek bool) {
 	l, r := e.lane(k.group, k.repo), e.repos[k.repo]
 	if open := l.openItems(); len(open) > 0 && (seek || l.passes(r, open[0])) {
@@ -105,7 +105,7 @@ func (e *entryCheck) moveRedriven(eff *repository.Effects) {
 		k, seq := laneKey{groupOf(string(key)), unescapeRepo(key[7 : len(key)-11])}, repository.Seq(binary.BigEndian.Uint64(key[len(key)-8:]))
 		l, r := e.lane(k.group, k.repo), e.repos[k.repo]
 		if seq <= r.head {
-			return // a command about dead letters has made it
+			return // the record comes from a dead-letter command, not from the walk
 		}
 		from, _ := binary.Uvarint(value[1:])
 		if old := repository.Seq(from); l.inPlace[r.bySeq[old].priority].seq != old || l.ended[old] || len(l.marks) == 0 {

@@ -10,18 +10,18 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// The oracle reads from an entry's writes which packets it has superseded, and checks that each was allowed. It also
-// knows which packets must be superseded, and what each delivery replaces. It cannot know this for packets that wait
-// for a walk, because the outcome depends on the walk's progress.
+// The oracle finds the superseded packets in an entry's writes, and checks that superseding them was allowed. It
+// also predicts which packets must be superseded, and which packets each delivery replaces. It makes no
+// prediction while a lane waits for a walk, because the outcome depends on the walk's progress.
 
 // costlyLane is the part of a lane's model that only costly runs use.
 type costlyLane struct {
 	valued    map[repository.Seq]*valueModel
-	newest    map[string]repository.Seq // by value
-	cancelled map[repository.Seq]bool   // in this group alone
-	takenOut  map[repository.Seq]bool   // superseded, or cancelled in this group alone
+	newest    map[string]repository.Seq // the newest packet for each NewestBy value
+	cancelled map[repository.Seq]bool   // the packets that were cancelled only in this group
+	takenOut  map[repository.Seq]bool   // the packets that were superseded, or cancelled only in this group
 	outputs   map[repository.Seq]*outputModel
-	charge    *chargeModel // of the latest lease
+	charge    *chargeModel // the charge of the latest lease
 	walking   bool         // the lane waits for a walk, possibly a walk that compares its packets
 }
 
@@ -32,7 +32,7 @@ func newCostlyLane() costlyLane {
 	}
 }
 
-// valueModel is what a packet with a value stands for.
+// valueModel records how many packets a packet has superseded, and the oldest of them.
 type valueModel struct {
 	replaces uint64
 	oldest   repository.Seq
@@ -64,7 +64,7 @@ func (e *entryCheck) readSupersessions(eff *repository.Effects) {
 		if key[2] != tableResult || kind != repository.OpSet || value[1] != skipRecord {
 			return
 		}
-		_, n := binary.Uvarint(value[2:]) // the expiry
+		_, n := binary.Uvarint(value[2:]) // skip the expiry time
 		if rest := value[2+n:]; rest[0] == bySuccessor {
 			successor, _ := binary.Uvarint(rest[1:])
 			k, seq := laneKey{groupOf(string(key)), unescapeRepo(key[11 : len(key)-10])}, binary.BigEndian.Uint64(key[len(key)-8:])
@@ -78,8 +78,8 @@ func (e *entryCheck) expiresNow(k laneKey, seq repository.Seq) bool {
 	return slices.ContainsFunc(e.expiries, func(y expiry) bool { return y.laneKey == k && y.seq == seq })
 }
 
-// supersede applies a lane's supersessions to the model, if the successor is accepted and has at least the given
-// sequence. It postpones a leased packet, unless the successor has revoked the lease.
+// supersede applies a lane's supersessions to the model. It applies only those whose successor is already accepted,
+// with at least the given sequence. A leased packet is left for later, unless its successor has revoked the lease.
 func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 	for i := range e.supersessions {
 		x := &e.supersessions[i]
@@ -112,7 +112,7 @@ func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 	}
 }
 
-// supersedeByWalk models maintenance, which compares the packets of a new group, and the packets that a seek restores.
+// supersedeByWalk models the superseding that maintenance does after a group is created, or after a seek has restored packets.
 func (e *entryCheck) supersedeByWalk() {
 	for _, x := range e.supersessions {
 		if l := e.lane(x.group, x.repo); !x.checked && l.walking {
@@ -121,7 +121,7 @@ func (e *entryCheck) supersedeByWalk() {
 	}
 }
 
-// supersedeRevoked models the outdated packets whose lease has ended because another of its packets was cancelled.
+// supersedeRevoked supersedes outdated packets that lost their lease when another packet of that lease was cancelled.
 func (e *entryCheck) supersedeRevoked() {
 	for _, x := range e.res.Revoked {
 		if x.Cause == repository.RevokedByCancel {
@@ -180,14 +180,14 @@ func (e *entryCheck) compareArrival(g *consumerModel, p *sentPacket, seq reposit
 	}
 }
 
-// mayBeSuperseded reports whether a packet certainly waits, and below level 13 has never blocked its lane.
+// mayBeSuperseded reports whether a packet is certainly waiting. Below feature level 13, the packet must also never have blocked its lane.
 func (e *entryCheck) mayBeSuperseded(k laneKey, seq repository.Seq) bool {
 	l := e.lane(k.group, k.repo)
 	return l.valued[seq] != nil && !l.ended[seq] && !e.expiresNow(k, seq) &&
 		(e.w.settings.Combined > 0 || l.blocked != seq && l.inPlace[e.repos[k.repo].bySeq[seq].priority].seq != seq)
 }
 
-// couldStopNewer reports whether a dead letter is a redriven packet that would block its lane, or park a packet with a value.
+// couldStopNewer reports whether a redriven packet that has failed again could block or park newer packets in a group with NewestBy.
 func (t *groupModel) couldStopNewer(k laneKey, dead repository.Seq) bool {
 	l, r, c := t.lane(k.group, k.repo), t.repos[k.repo], t.consumers[k.group]
 	stops := c.OrderPolicy == repository.OrderBlock
@@ -197,7 +197,7 @@ func (t *groupModel) couldStopNewer(k laneKey, dead repository.Seq) bool {
 	return stops && r.redriven[dead] && c.NewestBy != ""
 }
 
-// checkNewest checks that a granted packet is neither outdated nor debounced, and says what it replaces.
+// checkNewest checks that a granted packet is neither outdated nor debounced, and that the grant correctly reports the packets it replaces.
 func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 	l, r, c := e.lane(k.group, k.repo), e.repos[k.repo], e.consumers[k.group]
 	p, v := r.bySeq[x.Seq], l.valued[x.Seq]
@@ -211,10 +211,10 @@ func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 		e.w.violate("%s is granted to group %d, while packet %d waits with its value", p, k.group, newest)
 	}
 	oldest := v.oldest
-	for seq := x.Seq + 1; seq <= r.head && e.w.settings.Combined > 0; seq++ { // an overdue packet ends the debounce of those before it
+	for seq := x.Seq + 1; seq <= r.head && e.w.settings.Combined > 0; seq++ { // an overdue later packet also ends this packet's debounce
 		if later := l.valued[seq]; !l.ended[seq] && later != nil {
 			oldest = min(oldest, later.oldest)
-		} else if !l.ended[seq] && valueOf(c.NewestBy, r.bySeq[seq]) != "" { // it replaces packets from before a walk
+		} else if !l.ended[seq] && valueOf(c.NewestBy, r.bySeq[seq]) != "" { // this packet replaces packets from before a walk, so assume the oldest
 			oldest = r.floor + 1
 		}
 	}
@@ -227,9 +227,9 @@ func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 	count, label, want := uint64(0), "", ""
 	if x.Replaces != nil {
 		count = x.Replaces.Count
-		x.Replaces.EachMetadata(func(_, v []byte) { label = string(v) }) // the last pair
+		x.Replaces.EachMetadata(func(_, v []byte) { label = string(v) }) // the label is the last metadata value
 	}
-	if oldest := r.bySeq[v.oldest]; v.replaces > 0 && oldest.cost != 0 && !r.fates[v.oldest].erased { // a schedule sets no metadata
+	if oldest := r.bySeq[v.oldest]; v.replaces > 0 && oldest.cost != 0 && !r.fates[v.oldest].erased { // scheduled packets have no cost or metadata
 		want = string(oldest.label())
 	}
 	if count != v.replaces || label != want {
@@ -276,7 +276,7 @@ func (e *entryCheck) cancelInGroup(x *repository.Withdraw) {
 		}
 		return
 	}
-	// The model moves a lane only after the comparison that follows a seek or purge, and cancels need not wait for that.
+	// During a walk the model may lag behind the real lane, so accept a cancel that had no effect.
 	if walking && !out.Cancelled {
 		return
 	}

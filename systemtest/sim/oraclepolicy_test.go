@@ -92,7 +92,7 @@ func (e *entryCheck) removeDeadLetter(_ *world, action repository.DeadAction, g 
 	}
 }
 
-// addRedriven queues a packet at the end of a lane. Its retention counts from now, like a time to live.
+// addRedriven queues a redriven packet at the end of a lane. Its retention period restarts now.
 func (e *entryCheck) addRedriven(k laneKey, seq repository.Seq) {
 	r := e.repos[k.repo]
 	r.head++
@@ -115,7 +115,7 @@ func (e *entryCheck) hasRedriven(g repository.GroupID, p *sentPacket, seq reposi
 	return ok
 }
 
-// checkPolicy checks a lane's block and its parking. Below level 10, a walk ends them when it moves their packets.
+// checkPolicy checks whether a lane is correctly blocked or parked. Below feature level 10, a walk ends these states when it moves the packets.
 func (e *entryCheck) checkPolicy(k laneKey, l *laneModel, info *repository.LaneInfo) {
 	if len(l.marks) > 0 && info.Blocked == 0 && e.w.settings.LevelInstantMarks == 0 {
 		l.blocked = 0

@@ -174,7 +174,7 @@ func (e *entryCheck) checkBacklog(repo string, packets int, evicted []repository
 	e.w.acted[packetEvicted] += len(evicted)
 	groups := e.groupsIn(ns)
 	if len(e.res.Scheduled) > 0 || e.reordered || len(evicted) == 0 && !e.refused[repo] {
-		return // other commands may have followed a scheduled or next packet, and superseding follows eviction
+		return // skip the check, because the stored packets may have changed again after the eviction
 	}
 	if e.refused[repo] && len(e.stored[repo]) < limit {
 		e.w.violate("%q refuses a packet with %d of %d stored", repo, len(e.stored[repo]), limit)

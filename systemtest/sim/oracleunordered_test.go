@@ -20,8 +20,8 @@ func (e *entryCheck) readForgotten(eff *repository.Effects) {
 	})
 }
 
-// forget checks that nothing needs a repository whose record is deleted, and starts its model again. The model keeps
-// the packets by sequence, because replicas that lag still serve them.
+// forget checks that a deleted repository record was no longer needed, and resets the repository's model. The
+// model keeps the old packets, because lagging replicas still serve them.
 func (e *entryCheck) forget(repo string) {
 	ns, r := namespace.Of(repo), e.repos[repo]
 	if !e.hasNamespace(ns) {
@@ -59,10 +59,10 @@ func (e *entryCheck) forget(repo string) {
 	e.w.acted[repoForgotten]++
 }
 
-// leftoverCostly describes a record that should have expired: a gap, a value, an output, or anything about an
-// unordered packet that is neither stored nor a dead letter.
+// leftoverCostly describes a record that should have expired. It looks for lane gaps, NewestBy values and
+// outputs, and for records of unordered packets that are neither stored nor dead letters.
 func (t *groupModel) leftoverCostly(w *world, g storage.RaftGroupID) string {
-	// A plain name is a substring of its stored form in another namespace, so search for it only if both repositories are gone.
+	// Search for a name only if it is gone from both namespaces, because the plain name is a substring of the namespaced name.
 	gone := slices.DeleteFunc(w.liveRepos(int(g)), func(repo string) bool {
 		_, plain := namespace.Split(repo)
 		return !isUnordered(repo) || t.holdsPacket(repo) || t.holdsPacket(w.catalog.second().Qualify(plain))

@@ -61,8 +61,8 @@ func (e *entryCheck) withdraw(x *repository.Withdraw, erase bool) {
 	}
 }
 
-// pendingFate reports whether a pending mark takes a packet from a group, and whether a pending seek goes back to it.
-// Below level 10 a cancel ignores the first case.
+// pendingFate reports whether an unfinished purge or seek will skip a packet, and whether an unfinished seek
+// will restore it. Below feature level 10, a cancel ignores a pending skip.
 func (e *entryCheck) pendingFate(groups []*consumerModel, r *repoModel, seq repository.Seq) (skipped, sought bool) {
 	for _, g := range groups {
 		l := e.lane(g.id, r.bySeq[seq].repo)

@@ -9,10 +9,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// zoneOfReplica also knows the replicas of wiped folders, because a node's id begins with its machine.
+// zoneOfReplica returns a replica's zone. It works even after a data folder is wiped, because the first byte of a node's id is its machine number.
 func (w *world) zoneOfReplica(id storage.ReplicaID) int { return w.zoneOf(int(w.replicaNodes[id][0])) }
 
-// survivesZones reports whether each half of a configuration keeps its majority without any one zone.
+// survivesZones reports whether a raft configuration keeps its majority after the loss of any one zone. In a joint configuration, both voter sets must.
 func (w *world) survivesZones(c replica.Conf) bool {
 	for zone := range w.settings.Zones + 1 {
 		for _, voters := range [][]storage.ReplicaID{c.Voters, c.Outgoing} {
@@ -40,8 +40,8 @@ func (o *oracle) noteSurvival(v *meta.View) {
 	}
 }
 
-// unsettledZones describes a group that could survive the loss of any zone and does not, or whose leader
-// is not in the best zone. It returns "" if there is none. All nodes must be running.
+// unsettledZones describes a raft group that is not yet placed as well as possible, or returns "". Such a group
+// would needlessly fail with one zone, or has its leader outside the best zone. All nodes must be running.
 func (w *world) unsettledZones() string {
 	if w.settings.Zones == 0 {
 		return ""

@@ -97,8 +97,8 @@ type outputReader struct {
 	got []byte
 }
 
-// follow lets a recent reader, chosen by n, read from a node. It must get each byte once. A replica that is up to
-// date must have all that was written, for as long as a result would be kept.
+// follow lets the reader that n selects read live output from a node. The reader must get each byte exactly
+// once. An up-to-date replica must return the complete output until the packet's result expires.
 func (w *world) follow(node int, n uint64) bool {
 	if len(w.readers) == 0 {
 		return false

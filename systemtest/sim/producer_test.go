@@ -24,7 +24,7 @@ type sentPacket struct {
 	id       []byte
 	kind     string
 	branch   string
-	cost     uint32 // 0: the packet has neither a cost nor metadata
+	cost     uint32 // if 0, the packet also has no metadata
 	producer string
 	epoch    uint64
 	position uint64 // 0: none
@@ -185,7 +185,7 @@ func (p *producer) send(r *rand.Rand) bool {
 func (p *producer) newPacket(l *repoOutbox, r *rand.Rand) *sentPacket {
 	p.w.serial++
 	s := &sentPacket{serial: p.w.serial, repo: l.repo, group: p.group, producer: p.name, epoch: p.epoch, priority: repository.PriorityNormal}
-	if r.IntN(4) == 0 && (p.w.settings.Growing == 0 || s.serial%8 == 0) { // only a lane with one priority grows
+	if r.IntN(4) == 0 && (p.w.settings.Growing == 0 || s.serial%8 == 0) { // vary priorities less if leases should grow, which needs a single priority
 		s.priority = repository.Priority(r.IntN(repository.Priorities))
 	}
 	if most := p.w.settings.TTLMs; most > 0 && r.IntN(3) == 0 {

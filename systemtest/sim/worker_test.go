@@ -42,7 +42,7 @@ type heldLease struct {
 	sent       []repository.Settle
 	ended      bool // ended by a settlement or deletion; the worker may not know yet
 	outcomes   map[repository.Seq]lease.SettleOutcome
-	written    map[repository.Seq]uint64 // bytes of output
+	written    map[repository.Seq]uint64 // the number of output bytes written for each packet
 }
 
 func newWorker(w *world, i int) *worker {

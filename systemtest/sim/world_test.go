@@ -25,7 +25,7 @@ type settings struct {
 	Producers int
 	Window    int // packets in flight per producer and repository
 	Entry     int // maximum packets per entry
-	Pipelined int // entries that may be in flight behind the first
+	Pipelined int // how many entries may be in flight in addition to the first
 	Cache     int // bytes of the entry cache
 	WindowMs  int // dedup window
 	Workers   int
@@ -48,10 +48,10 @@ type settings struct {
 	Restores          int // 1: data folders are rolled back
 	Fetches           int // 1: fetch jobs wait for an op; 0: they run at once
 	Managed           int // managedFromStart or managedMidRun; 0: the run stays at level 7
-	LevelInstantMarks int // 1: a managed run goes to level 10 instead of 8
-	Costly            int // 1: it goes to level 11, and uses its features
-	Growing           int // 1: a costly run goes to level 12, and leases grow
-	Combined          int // 1: a costly run goes to level 13
+	LevelInstantMarks int // if 1, a managed run uses feature level 10 instead of 8
+	Costly            int // if 1, a managed run uses level 11 and its features for costly work
+	Growing           int // if 1, a costly run uses level 12, at which leases grow
+	Combined          int // if 1, a costly run uses level 13
 	// Zones is the number of zones; 0 means none. NearMs and FarMs are round trips between them.
 	Zones, NearMs, FarMs int
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/distance"
 )
 
-// zoned returns s for a run whose machines stand in several zones, with delays between them.
+// zoned returns a copy of s that spreads the machines over several zones, with network delays between the zones.
 func (s settings) zoned() settings {
 	r := rand.New(rand.NewPCG(s.Seed, 20))
 	s.Nodes, s.Zones, s.NearMs, s.FarMs = oneOf(r, 3, 5, 6, 6), oneOf(r, 3, 3, 3, 4), oneOf(r, 2, 20), oneOf(r, 20, 80, 150)
@@ -58,12 +58,12 @@ func (w *world) arrived(q []raftMessage) (n int) {
 	return n
 }
 
-// The argument c of opZoneFault.
+// The kinds of zone fault, passed as argument c of opZoneFault.
 const (
 	zoneKilled = iota
 	zoneCutOff
-	zoneLinkCut // only the link to zone b
-	zoneMended  // its links work, and its nodes run
+	zoneLinkCut // cuts only the link to the zone in argument b
+	zoneMended  // restores the zone's links and restarts its nodes
 	zoneFaultCount
 )
 
@@ -116,13 +116,13 @@ func (d *driver) fillZones(o *op) bool {
 	return true
 }
 
-// zoneState is what a node knows about its links to the others.
+// zoneState is a node's view of its links to the other nodes.
 type zoneState struct {
 	lapses          mover.Lapses
 	avoid, unsteady []identity.NodeID
 }
 
-// ping stands in for the transport's pings, and for what the member concludes from them.
+// ping simulates the transport's pings, and updates the node's view of its links.
 func (l *process) ping() {
 	const silentAfter = 400 * time.Millisecond
 	w := l.w

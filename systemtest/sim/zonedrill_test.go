@@ -20,8 +20,8 @@ func TestZones(t *testing.T) {
 	}
 }
 
-// drill is a cluster in the zones a, b and c that prefers a, then b. It has no faults but those of the test, so
-// its simulated times have a meaning.
+// drill is a cluster in the zones a, b and c that prefers leaders in a, then in b. It has no random faults, so
+// tests can assert how much simulated time a step takes.
 type drill struct {
 	*world
 	t *testing.T
@@ -86,7 +86,7 @@ func (d drill) allLedIn(zone string) bool {
 	return true
 }
 
-// await returns the time until a zone leads all groups.
+// await runs the cluster until the given zone leads all raft groups, and returns the elapsed time.
 func (d drill) await(zone string, limit time.Duration) time.Duration {
 	d.t.Helper()
 	began := d.now
@@ -104,13 +104,13 @@ func TestLeadersLeaveALostZoneAndReturnOnceItIsSteady(t *testing.T) {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			d := newDrill(t, uint64(i), c.nodes, c.replication, 600_000)
 			d.run(op{kind: opZoneFault, a: 1, c: c.fault})
-			d.await("b", 4*time.Second) // sooner than a new map could say so
+			d.await("b", 4*time.Second) // the leaders must move without waiting for a new placement map
 			d.run(op{kind: opZoneFault, a: 1, c: zoneMended})
 			d.pass(5 * time.Second)
 			d.run(op{kind: opZoneFault, a: 1, c: c.fault})
 			d.pass(2 * time.Second)
 			d.run(op{kind: opZoneFault, a: 1, c: zoneMended})
-			d.run(op{kind: opTransfer, a: d.leaderOf(0), c: 3}) // another leader of meta, in zone c
+			d.run(op{kind: opTransfer, a: d.leaderOf(0), c: 3}) // move meta's leadership to zone c
 			d.pass(mover.SteadyAfter - time.Second)
 			testkit.Equal(t, "b still leads", d.allLedIn("b"), true)
 			d.await("a", 4*time.Second)
@@ -119,7 +119,7 @@ func TestLeadersLeaveALostZoneAndReturnOnceItIsSteady(t *testing.T) {
 	}
 }
 
-// The simulated network has no tunnels, so zones a and c do not hear each other at all.
+// The simulated network has no detours through a third node, so zones a and c cannot communicate at all.
 func TestLeadersRestWhileALinkIsCut(t *testing.T) {
 	d := newDrill(t, 1, 3, 3, 600_000)
 	d.run(op{kind: opZoneFault, a: 1, b: 3, c: zoneLinkCut})

@@ -49,7 +49,7 @@ func background(t *testing.T, cmd *exec.Cmd) {
 	cmd.Stdout, cmd.Stderr = &log, &log
 	testkit.NoError(t, cmd.Start())
 	t.Cleanup(func() {
-		_ = cmd.Wait() // the test's context has killed it
+		_ = cmd.Wait() // an error is expected, because the end of the test kills the process
 		if t.Failed() {
 			t.Logf("%v:\n%s", cmd.Args, &log)
 		}
@@ -106,7 +106,7 @@ func startNodes(t *testing.T, collector string) (followers []node) {
 	return followers
 }
 
-// review fails once, and then publishes a next step, which it also works off.
+// review runs a worker that fails its first attempt. The second attempt publishes a next packet, which the worker also processes.
 func review(t *testing.T, addr, collector string) {
 	exporter := testkit.Must(otlptracehttp.New(t.Context(), otlptracehttp.WithEndpointURL(collector+"/v1/traces")))
 	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(resource.NewSchemaless(attribute.String("service.name", "go-worker"))))
@@ -139,7 +139,7 @@ type trace struct {
 	Processes map[string]struct{ ServiceName string }
 }
 
-// draw returns the spans below parent as a tree. It orders siblings by their ends, which the nodes know exactly.
+// draw formats the descendants of a span as a tree. It sorts siblings by end time, because the nodes know the end times exactly.
 func (x *trace) draw(t *testing.T, parent, indent string) (text string) {
 	for _, s := range slices.SortedFunc(slices.Values(x.Spans), func(a, b span) int { return cmp.Compare(a.StartTime+a.Duration, b.StartTime+b.Duration) }) {
 		if len(s.References) == 0 && parent != "" || len(s.References) > 0 && s.References[0].SpanID != parent {

@@ -20,7 +20,7 @@ func (u *randomUser) createGroups() {
 	w := u.newJSONClient(u.random)
 	for _, policy := range []string{"skip", "block", "park"} {
 		g := u.newGroupLedger("g-" + policy)
-		g.since, g.plain = time.Time{}, u.brisk && policy != "block" // leases do not grow under limits
+		g.since, g.plain = time.Time{}, u.brisk && policy != "block" // a plain group has no limits, so that its leases can grow
 		g.settings.everParked = policy == "park"
 		w.request("POST", "/v1/groups", map[string]any{"name": g.name, "order_policy": policy}, &struct{}{}, http.StatusConflict, http.StatusBadRequest)
 		u.groups = append(u.groups, g)
@@ -136,7 +136,7 @@ func (u *randomUser) redrive(rng *rand.Rand, c *client.Client, q client.DeadLett
 	g.redriven = true
 	g.mu.Unlock()
 	rate := pick(rng, 0, 0, 10)
-	if rate > 0 && q.Limit == 0 { // thousands of dead letters would rightly take longer than callTimeout
+	if rate > 0 && q.Limit == 0 { // limit the count, because at this rate thousands of dead letters would exceed callTimeout
 		q.Limit = 1000
 	}
 	_ = u.withTimeout(fmt.Sprintf("redrive %+v", q), func(ctx context.Context) error {

@@ -93,7 +93,7 @@ func (h *pipe) freeze(yes bool) {
 	h.notify()
 }
 
-// lag waits for d, or until the pipe is closed: gRPC holds a lock while it waits for the reader of a closed connection.
+// lag sleeps for d. It returns early if the pipe is closed, because gRPC holds a lock while it waits for the reader of a closed connection.
 func (h *pipe) lag(d time.Duration) {
 	var end pipeDeadline
 	h.setDeadline(&end, time.Now().Add(d))

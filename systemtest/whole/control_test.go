@@ -13,14 +13,14 @@ import (
 	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
-// The operator purges and seeks a group whose walk takes many steps, and uses every other operation while
-// the walk is under way. It acts alone in its namespace, one request at a time, so docs/guides/control.md says
-// exactly what each answer must be: see controlModel.
+// This file simulates an operator who purges and seeks a large group, and runs other operations before the purge
+// or seek has reached all lanes. The operator is alone in its namespace and sends one request at a time. So
+// controlModel can predict each answer from the rules in docs/guides/control.md.
 
 const (
-	// fillerRepos sort before the operator's repository, in the same partition.
+	// fillerRepos is the number of repositories that only make a walk slow. They sort before the tested repository, in the same partition.
 	fillerRepos = 3000
-	// episodeTime limits an episode. Its leases are as long, so none expires.
+	// episodeTime limits the duration of an episode. It is also the lease duration, so that no lease expires during an episode.
 	episodeTime = 3 * time.Minute
 )
 
@@ -37,8 +37,8 @@ func (u *randomUser) controlLoop(rng *rand.Rand, a account) {
 	}
 }
 
-// fillPartition publishes to the filler repositories. It returns a source of further names in their
-// partition, or nil after an error.
+// fillPartition publishes to the filler repositories. It returns a function that generates more repository names
+// in the same partition, or nil after an error.
 func (u *randomUser) fillPartition(a account) (nextName func(prefix string) string) {
 	c, _, err := u.dialTo(u.cluster.addresses(), a)
 	if err == nil {
@@ -72,17 +72,17 @@ type episode struct {
 	controlModel
 	script
 	lease     jsonDelivery
-	mark      string // of a count that no purge has used yet
+	mark      string // the mark from the last count, until a purge uses it
 	countedAt time.Time
 }
 
 func (e *episode) run() {
-	// The walk passes the fillers, and the group takes none of their packets.
+	// With this filter, a walk must visit the filler repositories, but the group receives none of their packets.
 	settings := map[string]any{"name": e.group, "order_policy": e.policy, "start": "latest", "repos": []string{"f*", "!fi*", e.repo}}
 	e.deleteGroups()
 	e.do("POST", "/v1/groups", settings, &struct{}{})
 	operations := []func(){e.send, e.send, e.work, e.work, e.work, e.redrive, e.control}
-	for range e.w.rng.IntN(4) { // each episode has its own mix
+	for range e.w.rng.IntN(4) { // random additions give each episode a different mix of operations
 		operations = append(operations, pick(e.w.rng, e.work, e.redrive, e.control, e.other, e.other))
 	}
 	for n := pick(e.w.rng, 15, 15, 60); n > 0 && !e.ended; n-- {
@@ -116,7 +116,7 @@ func (e *episode) publish(p *controlledPacket, duplicate bool) {
 	e.require((cause != "") == (state == "cancelled") && (reason == "" || p.mayName(cause, reason)), "the resend of %s (%s %s) has the receipt %+v", p.id, state, reason, got)
 }
 
-// work settles the packet that the worker holds, or else pulls one.
+// work settles the leased packet. If no packet is leased, it pulls a packet.
 func (e *episode) work() {
 	if e.lease.LeaseToken != 0 {
 		e.settle(pick(e.w.rng, "done", "dead"))
@@ -136,7 +136,7 @@ func (e *episode) pull() {
 		e.require(len(got.Deliveries) == 0, "nothing waits, and %+v is delivered", got.Deliveries)
 		return
 	}
-	for try := 0; try < 6 && len(got.Deliveries) == 0 && !e.ended; try++ { // a pull that meets a fault may come back empty
+	for try := 0; try < 6 && len(got.Deliveries) == 0 && !e.ended; try++ { // retry, because a pull may return nothing during a fault
 		pull(15_000)
 	}
 	e.require(len(got.Deliveries) == 1, "%s is never delivered", want)
@@ -162,7 +162,7 @@ func (e *episode) settle(outcome string) {
 	behind := len(e.waiting) - 1
 	e.settleHead(outcome, string(s.Result))
 	if outcome == "dead" && e.policy == "park" && behind > 16 {
-		sleep(20 * time.Second) // further packets are parked in the background: see docs/guides/retries.md
+		sleep(20 * time.Second) // wait until the node has parked the later packets in the background
 	}
 }
 
@@ -180,7 +180,7 @@ func (e *episode) redrive() {
 	e.endDeadLetters(action == "redrive", time.Now())
 }
 
-// control seeks, counts or purges. No time passes afterwards, so the next operations meet the walk.
+// control seeks, counts or purges. It does not wait afterwards, so that the next operations run while the walk is in progress.
 func (e *episode) control() {
 	now, head := e.separate(), e.head
 	if to := pick(e.w.rng, now, pick(e.w.rng, e.times...)); chance(e.w.rng, 2) {
@@ -191,7 +191,7 @@ func (e *episode) control() {
 		e.purge(now)
 	}
 	if e.head != head {
-		sleep(20 * time.Second) // the walk assigns the sequence of a packet that it moves
+		sleep(20 * time.Second) // wait for the walk, which assigns the new sequence of a moved packet
 	}
 }
 
@@ -211,7 +211,7 @@ func (e *episode) purge(now time.Time) {
 	e.skipBefore(e.countedAt.Add(time.Nanosecond), "purged")
 }
 
-// other cancels, resends or asks for the result of a random packet.
+// other picks a random packet, and cancels it, resends it or requests its result.
 func (e *episode) other() {
 	if len(e.packets) == 0 {
 		return

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// controlModel is one group's lane as docs/guides/control.md and docs/guides/retries.md describe it, in a namespace that
-// keeps settled packets. It knows no walk: a seek or a purge is complete when it returns.
+// controlModel models one group's lane by the rules of docs/guides/control.md and docs/guides/retries.md. It
+// assumes that the namespace keeps settled packets. In the model, a seek or a purge takes effect at once.
 type controlModel struct {
 	policy  string
 	packets []*controlledPacket
 	head    uint64
 	// waiting and dead are sorted by sequence.
 	waiting, dead   []queuedPacket
-	leased, blocked bool // both describe waiting[0]
+	leased, blocked bool // whether the first waiting packet is leased, and whether it blocks the lane
 }
 
 // controlledPacket is a packet as it was sent, with its latest outcome.
@@ -24,10 +24,10 @@ type controlledPacket struct {
 	seq        uint64
 	acceptedAt time.Time
 	result     string
-	lostBy     string // a purge, a seek or a discard
-	markedBy   string // the last purge or seek that took a copy of it
+	lostBy     string // the operation that removed the packet: a purge, a seek or a discard
+	markedBy   string // the last purge or seek that removed a queued copy of the packet
 	cancelled  bool
-	push       // only in a pushLane
+	push       // used only by pushLane
 }
 
 // mayName reports whether an answer names an acceptable cause. If a packet was lost in two ways, either cause is acceptable.
@@ -140,7 +140,7 @@ func (m *controlModel) seek(to time.Time) {
 	slices.SortFunc(m.waiting, bySeq)
 }
 
-// cancel reports whether the packet is cancelled, now or before.
+// cancel cancels p if possible. It also returns true if p was already cancelled.
 func (m *controlModel) cancel(p *controlledPacket) bool {
 	is := func(q queuedPacket) bool { return q.controlledPacket == p }
 	if len(m.waiting) > 0 && is(m.waiting[0]) {
@@ -168,7 +168,7 @@ func (m *controlModel) outcome(p *controlledPacket) (state, reason, result strin
 	switch {
 	case m.waits(p):
 		return "pending", "", ""
-	case p.result != "": // also if a redriven copy was cancelled afterwards
+	case p.result != "": // the result stays valid even if a redriven copy was cancelled afterwards
 		return "done", "", p.result
 	case slices.ContainsFunc(m.dead, func(q queuedPacket) bool { return q.controlledPacket == p }):
 		return "dead", "", ""

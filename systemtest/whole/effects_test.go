@@ -9,7 +9,7 @@ import (
 // seedsForAllEffects is the minimum number of seeds for which a run must see every effect.
 const seedsForAllEffects = 20
 
-// effects lists what the random user must see happen. A promise about something that never happens cannot fail.
+// effects lists the events that must occur during the random runs. Otherwise the checks for these events would pass without testing anything.
 var effects = []string{
 	"secured cluster", "fault", "cancelled", "seek", "purge", "redrive",
 	"superseded", "superseded: in flight", "superseded: blocking", "superseded: last attempt", "superseded: next step",
@@ -38,7 +38,7 @@ func (c *tally) countIf(happened bool, effect string) {
 	}
 }
 
-// report prints to standard output, because -v would also show the logs of all nodes.
+// report prints the counts to standard output. It avoids t.Log, because that needs -v, which also shows the logs of all nodes.
 func (c *tally) report(t *testing.T) {
 	for _, effect := range effects {
 		if *heavy {

@@ -17,7 +17,7 @@ type erasable struct {
 	send client.Packet
 }
 
-// newSecret returns a text that is too random for compression to shorten.
+// newSecret returns a random text. Compression leaves such a text unchanged, so a search of the disks can find it.
 func newSecret(rng *rand.Rand) string {
 	b := make([]byte, 16)
 	for i := range b {
@@ -26,7 +26,7 @@ func newSecret(rng *rand.Rand) string {
 	return string(b)
 }
 
-// erase erases the packet in flight, or one of any episode, and searches all disks for it. It ends the episode.
+// erase erases the leased packet or a packet of any episode, and checks that no disk still contains its secret. It ends the episode.
 func (e *pushEpisode) erase() {
 	if e.ended || len(e.erasable) == 0 {
 		return
@@ -68,12 +68,12 @@ func (e *pushEpisode) erase() {
 func (c *cluster) filesWith(text []byte) (found []string) {
 	for _, m := range c.machines {
 		for paths := []string{m.dir}; len(paths) > 0; paths = paths[1:] {
-			names, _ := m.fs.List(paths[0]) // a file has none
+			names, _ := m.fs.List(paths[0]) // the list is empty if the path is a file
 			for _, name := range names {
 				paths = append(paths, m.fs.PathJoin(paths[0], name))
 			}
-			if f, err := m.fs.Open(paths[0]); err == nil { // the node may have deleted it
-				content, _ := io.ReadAll(f) // a folder has none
+			if f, err := m.fs.Open(paths[0]); err == nil { // the node may have deleted the file meanwhile
+				content, _ := io.ReadAll(f) // the content is empty if the path is a folder
 				if _ = f.Close(); bytes.Contains(content, text) {
 					found = append(found, paths[0])
 				}

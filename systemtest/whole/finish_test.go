@@ -65,7 +65,7 @@ func (u *randomUser) finish() {
 
 // finished redrives all dead letters. It reports whether there were none and no packet waits.
 func (u *randomUser) finished(c *client.Client) bool {
-	all := u.idle(c) // first, because a waiting packet can still expire
+	all := u.idle(c) // check this first, because a waiting packet can still expire and become a dead letter
 	for _, g := range u.groups {
 		letters, _, err := c.DeadLetters(context.Background(), client.DeadLetterQuery{Group: g.name, Limit: 1000})
 		if err != nil {
@@ -134,7 +134,7 @@ func (g *groupLedger) maybeDiscarded(p *sentPacket) bool {
 	return false
 }
 
-// checkHistory checks the promises that need all of a group's calls.
+// checkHistory checks the guarantees that can be verified only with the complete list of a group's handler calls.
 func (u *randomUser) checkHistory(g *groupLedger) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

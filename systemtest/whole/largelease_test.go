@@ -53,14 +53,14 @@ func TestBacklogArrivesInLargeLeases(t *testing.T) {
 	}
 }
 
-// The leases of a busy repository outgrow the group's batch size, also through another node. A failure in the
-// middle of one charges only its own packet, and no later packet overtakes it.
+// The leases of a busy repository grow beyond the group's batch size, even if the worker is not connected to the leader.
+// If a packet fails in the middle of a lease, only that packet is charged an attempt, and no later packet overtakes it.
 func TestLeasesOfABusyRepositoryGrow(t *testing.T) {
 	withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) {
 		const depth, failing = 600, 400
 		sender := c.dial(c.net.card(clientHost), 0)
 		defer sender.Close()
-		for node := range 3 { // the leader is one of them
+		for node := range 3 { // connect through each node, to cover the leader and the followers
 			for range depth {
 				testkit.Equal(t, "publish", sender.PublishAsync(t.Context(), &client.Packet{RepoID: "acme/busy", Content: []byte("x")}, func(client.Receipt, error) {}), nil)
 			}

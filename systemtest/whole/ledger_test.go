@@ -33,7 +33,7 @@ type sentPacket struct {
 	firstSentAt time.Time
 	sequence    uint64      // 0 until the first receipt
 	acceptedAt  time.Time   // an upper bound
-	parent      *sentPacket // of a next packet
+	parent      *sentPacket // the packet whose settlement published this packet, or nil
 	bulk        bool
 	cancelled   bool // a cancel in all groups was requested
 }
@@ -145,13 +145,13 @@ type groupLedger struct {
 	*ledger
 	name      string
 	since     time.Time // the group must receive all packets sent after this time
-	temporary bool      // it is deleted during the run
-	plain     bool      // it has no limits, holds or newest only
+	temporary bool      // the group is deleted during the run
+	plain     bool      // the group uses no limits, holds or NewestBy
 
 	resumes  timeline
-	stopping timeline // when it may have stopped superseded packets
+	stopping timeline // the periods in which StopSuperseded may have been on
 
-	// Owned by featureLoop, and afterwards by finish.
+	// Only featureLoop uses these fields during the run. The finish method uses them afterwards.
 	limits      []limits
 	endStopping func()
 
@@ -160,7 +160,7 @@ type groupLedger struct {
 	states         map[*sentPacket]*packetState
 	lastCallByRepo map[string]*handlerCall // the latest call under the newest lease seen
 	calls          map[deliveryKey]*handlerCall
-	leases         map[leaseKey]*handlerCall // the first call under each
+	leases         map[leaseKey]*handlerCall // the first handler call of each lease
 	readings       []*reading
 	redriven       bool
 	discards       []client.DeadLetterQuery
@@ -187,7 +187,7 @@ type deliveryKey struct {
 // packetState records what happened to a packet in one group.
 type packetState struct {
 	calls        []*handlerCall
-	outcome      client.ResultState // as the relay reports it at the end
+	outcome      client.ResultState // the state that the relay reports at the end of the run
 	cancelled    bool               // a cancel in this group was requested
 	done         bool               // a handler reported done
 	settled      *handlerCall       // the call whose done the relay accepted
@@ -204,11 +204,11 @@ type handlerCall struct {
 	packet       *sentPacket
 	worker       string
 	d            client.Delivery // without its content
-	leasedFrom   time.Time       // the lease was not granted earlier, unless it is redelivered
+	leasedFrom   time.Time       // the earliest possible time of the grant; not valid for a redelivered lease
 	redelivered  bool
 	begun, ended time.Time
 	answered     time.Time // when the relay accepted the settlement; zero if it did not
-	leaseLost    bool      // before its output began
+	leaseLost    bool      // the lease was lost before the handler began its output
 	hold         time.Duration
 	steps        []*sentPacket
 	outcome      string // empty while the handler runs
@@ -276,7 +276,7 @@ func (g *groupLedger) begin(ctx context.Context, worker string, lease time.Durat
 	return r
 }
 
-// recordLease works out when a call's lease was granted. Later packets of a lease may have a renewed expiry.
+// recordLease computes when a call's lease was granted. It uses the lease's first call, because later calls may see a renewed expiry time.
 func (g *groupLedger) recordLease(r *handlerCall, length time.Duration) {
 	key := leaseKey{r.d.RepoID, r.d.LeaseToken}
 	first := cmp.Or(g.leases[key], r)

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// The promises of docs/guides/budgets.md are about the moment of a lease's grant. A worker knows only that the grant lies between
-// handlerCall.leasedFrom and handlerCall.begun, so a call counts for a window only if both times are in it.
+// The limits in docs/guides/budgets.md apply at the time of a lease's grant. The test knows only that this time lies between
+// handlerCall.leasedFrom and handlerCall.begun. So a call counts for a time window only if the window contains both times.
 
 // limits holds a group's limits, and the period in which they certainly applied. 0 means no limit.
 type limits struct {
@@ -64,7 +64,7 @@ func (w *jsonClient) resume(g *groupLedger) {
 // realCost is the cost that workers report for a packet. It is at most the estimate.
 func (p *sentPacket) realCost() uint32 { return max(p.send.Cost>>(hashOf("cost", p.key)%2), 1) }
 
-// checkLimits checks every window that starts with a grant. The caller holds g.mu.
+// checkLimits checks the group's limits in every time window that starts at a grant. The caller holds g.mu.
 func (u *randomUser) checkLimits(g *groupLedger, l limits) {
 	var calls []*handlerCall
 	for _, r := range g.calls {
@@ -126,7 +126,7 @@ func (u *randomUser) checkHolds(g *groupLedger) {
 	}
 }
 
-// checkNotBlockedByCost checks that no packet above a budget blocks a repository.
+// checkNotBlockedByCost checks that the repository is not blocked by a packet that costs more than the group's budget.
 func (u *randomUser) checkNotBlockedByCost(c *client.Client, repo string) {
 	u.checkError("ask for "+repo, u.withTimeout("ask for "+repo, func(ctx context.Context) error {
 		info, err := c.Repository(ctx, repo)

@@ -26,7 +26,7 @@ import (
 
 // machine is a host with a disk. One node at a time runs on it.
 type machine struct {
-	drainTimeout time.Duration // 0: the default
+	drainTimeout time.Duration // 0 selects the default timeout
 
 	t       *testing.T
 	net     *network
@@ -135,7 +135,7 @@ func (m *machine) config() config.Config {
 	return c
 }
 
-// processMemory is for all nodes and their disks together. With one node's limit, the collector would run all the time.
+// processMemory is the memory limit for all nodes and their in-memory disks. With a single node's limit, the garbage collector would run constantly.
 const processMemory = 1536 << 20
 
 // start starts a node on the machine's disk.
@@ -209,7 +209,7 @@ func (m *machine) awaitReady() {
 	m.abort(errors.New("not ready after a minute"))
 }
 
-// abort ends the process. t.Fatal would end only the goroutine of a fault, and the test would wait for the node for ever.
+// abort panics to end the process. t.Fatal would end only the goroutine that injects a fault, and the test would then wait for the node forever.
 func (m *machine) abort(err error) { panic(fmt.Sprintf("%s: %s: %v", m.t.Name(), m.name, err)) }
 
 // clientHost is the address of all clients.

@@ -31,7 +31,7 @@ type networkCard struct {
 
 	unplugged, frozen, inboundBlocked bool // guarded by net.mu
 
-	lagsUntil atomic.Int64 // in Unix nanoseconds; until then each read takes time
+	lagsUntil atomic.Int64 // each read is delayed until this time, in Unix nanoseconds
 }
 
 func newNetwork() *network {

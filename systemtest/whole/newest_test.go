@@ -10,10 +10,10 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// byBranch has a capital letter, which the name of an HTTP header loses.
+// byBranch contains a capital letter on purpose, because metadata names become lower case when they are sent as HTTP headers.
 const byBranch = "meta:Branch"
 
-// newest holds a group's settings of docs/guides/newest.md.
+// newest holds a group's settings for superseding packets (docs/guides/newest.md).
 type newest struct {
 	by                    string
 	debounce, debounceMax time.Duration
@@ -56,7 +56,8 @@ func (w *jsonClient) setNewest(g *groupLedger, n newest) {
 	w.request("POST", "/v1/groups/"+g.name, n.settings(), &struct{}{})
 }
 
-// maySupersede reports whether successor is a newer push with p's value, or a next packet of such a push. The caller holds g.mu.
+// maySupersede reports whether the successor may replace p. It must be a newer push with the same NewestBy value, or
+// descend from such a push. The caller holds g.mu.
 func (g *groupLedger) maySupersede(successor, p *sentPacket) bool {
 	return successor != nil && successor.root().sequence > p.root().sequence && slices.ContainsFunc(g.settings.newest, func(n newest) bool {
 		return n.valueOf(&p.send) != "" && n.valueOf(&p.send) == n.valueOf(&successor.send)
@@ -78,7 +79,7 @@ func (u *randomUser) cancel(rng *rand.Rand, c *client.Client, g *groupLedger) {
 	}
 	g.mu.Lock()
 	p := g.bySequence[packetKey{repo, sequence}]
-	everywhere := p.parent == nil && chance(rng, 2) // stepsGroup must get every step
+	everywhere := p.parent == nil && chance(rng, 2) // never cancel a next packet in all groups, because stepsGroup must receive it
 	p.cancelled, g.stateOf(p).cancelled = p.cancelled || everywhere, true
 	g.cancels[repo] = cmp.Or(g.cancels[repo], &timeline{})
 	end := g.cancels[repo].begin()
@@ -91,7 +92,7 @@ func (u *randomUser) cancel(rng *rand.Rand, c *client.Client, g *groupLedger) {
 		}
 		return err
 	})
-	if u.checkError("cancel", err); err == nil { // otherwise it may still take effect
+	if u.checkError("cancel", err); err == nil { // after an error the period stays open, because the cancel may still take effect
 		end()
 	}
 }

@@ -13,7 +13,8 @@ import (
 
 const (
 	stepKind = "deploy"
-	// stepsGroup takes only next packets, and works on them at the end. It shows which next packets exist, even if all other groups have lost them.
+	// stepsGroup receives only the packets that settlements publish, and processes them at the end of the run. This reveals
+	// all such packets, even if the other groups have dropped them.
 	stepsGroup = "g-steps"
 )
 
@@ -53,8 +54,8 @@ func (g *groupLedger) nextSteps(r *handlerCall) (next []client.Packet) {
 	return next
 }
 
-// checkSteps checks that a done packet has published all next packets of one settlement, and that other packets have
-// published none. The caller holds g.mu.
+// checkSteps checks the packets that settlements have published. For a done packet, exactly one settlement must
+// have published all its next packets. For any other packet, no next packet may exist. The caller holds g.mu.
 func (u *randomUser) checkSteps(g *groupLedger) {
 	published := map[*sentPacket]int{}
 	for _, r := range g.calls {

@@ -18,9 +18,9 @@ import (
 // outputFlushTime is how long the Go client's settlement waits for the output.
 const outputFlushTime = 10 * time.Second
 
-// outputFor returns the live output of a call, or nil. No two of its lines are equal, and each names the lease.
+// outputFor returns the live output that a handler call writes, or nil. Each line is unique and contains the lease token.
 func outputFor(group string, r *handlerCall) (b []byte) {
-	lines := []int{3, 3, 10, 10, 100, 3000} // the last is more than one read
+	lines := []int{3, 3, 10, 10, 100, 3000} // 3000 lines need more than one read request
 	n := int(r.packet.draw(200, "output", group))
 	for i := 0; n < len(lines) && i < lines[n]; i++ {
 		b = fmt.Appendf(b, "%d: 行 %d of %s\n", r.d.LeaseToken, i, r.packet.key)
@@ -28,7 +28,7 @@ func outputFor(group string, r *handlerCall) (b []byte) {
 	return b
 }
 
-// writeOutput writes in pieces, which may end within a character.
+// writeOutput writes the call's live output in chunks, which may end in the middle of a character.
 func (w *worker) writeOutput(r *handlerCall, d *client.Delivery) {
 	output := outputFor(w.g.name, r)
 	if output == nil || w.g.temporary {
@@ -43,7 +43,7 @@ func (w *worker) writeOutput(r *handlerCall, d *client.Delivery) {
 	}
 }
 
-// writeOutput writes pieces that overlap, as after a lost answer. It reports whether all are stored.
+// writeOutput writes the live output in overlapping chunks, like a client that retries. It reports whether all chunks were stored.
 func (w *jsonClient) writeOutput(ctx context.Context, g *groupLedger, r *handlerCall) bool {
 	output := outputFor(g.name, r)
 	if output != nil {
@@ -51,7 +51,7 @@ func (w *jsonClient) writeOutput(ctx context.Context, g *groupLedger, r *handler
 	}
 	for stored := 0; stored < len(output); {
 		from, to := w.rng.IntN(stored+1), min(stored+len(output)/2, len(output))
-		body, _ := json.Marshal(map[string]any{ // plain values
+		body, _ := json.Marshal(map[string]any{ // marshalling these types cannot fail
 			"repo_id": r.d.RepoID, "sequence": r.d.Sequence, "lease_token": r.d.LeaseToken, "offset": from, "data": output[from:to],
 		})
 		status, err := w.try(ctx, "POST", "/v1/groups/"+g.name+"/output", body, nil, &struct{}{})
@@ -65,11 +65,11 @@ func (w *jsonClient) writeOutput(ctx context.Context, g *groupLedger, r *handler
 	return true
 }
 
-// reading is what one reader has seen of a packet's output.
+// reading records the output that one reader has received for a packet.
 type reading struct {
 	packet   *sentPacket
 	attempts [][]byte
-	outcome  client.ResultState // empty if the reader left before it
+	outcome  client.ResultState // empty if the reader stopped before the outcome arrived
 }
 
 func (x *reading) add(e client.OutputEvent) error {
@@ -86,7 +86,7 @@ func (x *reading) add(e client.OutputEvent) error {
 	return nil
 }
 
-// startReader follows a packet's output, at once or later, until its outcome or the end of the faults.
+// startReader starts a reader of a packet's output, possibly after a delay. The reader stops at the packet's outcome, or when the fault phase ends.
 func (u *randomUser) startReader(g *groupLedger, p *sentPacket) {
 	if u.ctx.Err() != nil {
 		return
@@ -117,7 +117,7 @@ func (u *randomUser) follow(g *groupLedger, x *reading) error {
 	return nil
 }
 
-// follow reads like an EventSource whose connections often break.
+// follow reads live output as server-sent events. It often disconnects, and resumes like a browser's EventSource.
 func (w *jsonClient) follow(g *groupLedger, x *reading) error {
 	path := fmt.Sprintf("/v1/repos/%s/results/%d/output?by=sequence&group=%s", x.packet.repo(), x.packet.sequence, g.name)
 	headers := http.Header{"Accept": {"text/event-stream"}}
@@ -132,7 +132,7 @@ func (w *jsonClient) follow(g *groupLedger, x *reading) error {
 	return nil
 }
 
-// readEvents reads some events, and notes the last one's id in headers.
+// readEvents reads some events. It stores the id of the last event in the headers for the next request.
 func (w *jsonClient) readEvents(resp *http.Response, x *reading, headers http.Header) error {
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("an EventSource gives up at %s", resp.Status)
@@ -169,17 +169,17 @@ func (w *jsonClient) readEvents(resp *http.Response, x *reading, headers http.He
 	return nil
 }
 
-// checkReading checks that a reader got the attempts in order, each byte once, and all of the attempt that
-// finished the packet. The caller holds g.mu.
+// checkReading checks that a reader received the attempts in order, and each byte once. The output of the
+// attempt that finished the packet must be complete. The caller holds g.mu.
 func (u *randomUser) checkReading(g *groupLedger, x *reading) {
 	w := g.stateOf(x.packet)
 	var last []byte
 	token := uint64(0)
 	for _, last = range x.attempts {
-		if len(last) == 0 { // a lease that no handler has started is an attempt too
+		if len(last) == 0 { // an attempt has no output if its handler never started
 			continue
 		}
-		var writer *handlerCall // the earliest that fits
+		var writer *handlerCall // the earliest call whose output matches
 		for _, r := range w.calls {
 			if r.d.LeaseToken > token && (writer == nil || r.d.LeaseToken < writer.d.LeaseToken) && bytes.HasPrefix(outputFor(g.name, r), last) {
 				writer = r
@@ -192,7 +192,7 @@ func (u *randomUser) checkReading(g *groupLedger, x *reading) {
 		token = writer.d.LeaseToken
 	}
 	u.countIf(len(x.attempts) > 1, "output of a further attempt")
-	// docs/reference/costly-work.md states the two cases in which a worker drops its last bytes.
+	// The output must be complete, unless the worker lost its lease or timed out while flushing the output.
 	if r := w.settled; x.outcome == client.ResultDone && r != nil && !r.leaseLost && r.answered.Sub(r.ended) < outputFlushTime {
 		if u.count("output read to its end"); !bytes.Equal(last, outputFor(g.name, r)) {
 			u.violate("%s: %s was done by %s under token %d at %v (lease: %v), and a reader got %d of %d bytes: %.200q",

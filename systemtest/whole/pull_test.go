@@ -66,7 +66,7 @@ func (s *jsonSettlement) then(next ...client.Packet) {
 func (u *randomUser) httpWorkerLoop(rng *rand.Rand, g *groupLedger) {
 	w := u.newJSONClient(rng)
 	name := "curl-" + g.name
-	var longest time.Duration // a pull can get a lease that an earlier pull of the same name has asked for
+	var longest time.Duration // the longest lease requested so far; a pull may receive a lease that an earlier pull requested
 	for u.pause(rng, 30*time.Second) {
 		lease := pick(rng, time.Second, 10*time.Second)
 		longest = max(longest, lease)
@@ -119,7 +119,7 @@ func (w *jsonClient) work(ctx context.Context, g *groupLedger, name string, leas
 	if err != nil {
 		panic(err)
 	}
-	if chance(w.rng, 4) { // as if the answer were lost
+	if chance(w.rng, 4) { // sometimes repeat the request, as a client does after a lost answer
 		_, _ = w.try(ctx, "POST", "/v1/groups/"+g.name+"/settle", body, nil, &struct{}{})
 	}
 	var got struct {

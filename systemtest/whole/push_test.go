@@ -15,22 +15,22 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// Among many clients, the ledger can only say what may happen. The pusher also knows what must happen: which packet
-// is superseded, which is a duplicate, and how much of a limit is left. Like the operator, it acts alone in its
-// namespace, and mixes all features in one group. This file has its sender and administrator, and
-// pushwork_test.go its worker.
+// The pusher is a simulated user who mixes all features in one group. It is alone in its namespace, so it can
+// predict exact outcomes: which packet is superseded, which is a duplicate, and how much of a limit is left. The
+// ledger cannot predict these, because its clients run concurrently. This file has the pusher's sender and
+// administrator. pushwork_test.go has its worker.
 
 const (
 	pushDedupWindow = time.Minute
 	pushResultTTL   = 20 * time.Second
-	// questions gets the unordered packets of all episodes, so that their names return after they were forgotten.
+	// questions is the repository name for the unordered packets of all episodes. Sharing it tests the reuse of forgotten repository names.
 	questions = "questions"
 )
 
 // pusher holds the state that is kept between episodes.
 type pusher struct {
 	c        *client.Client
-	keys     map[packetKey]bool // of all packets with a receipt
+	keys     map[packetKey]bool // the keys of all packets that have a receipt
 	erasable []erasable
 }
 
@@ -41,7 +41,7 @@ type pushEpisode struct {
 	policy string
 	newest newest
 	byKind bool
-	lanes  []*pushLane // the first is the ordered repository
+	lanes  []*pushLane // lanes[0] belongs to the ordered repository
 	sought bool
 	copies uint64
 
@@ -67,7 +67,7 @@ func (u *randomUser) pushLoop(rng *rand.Rand, a account) {
 	for n := 0; u.ctx.Err() == nil; n++ {
 		e := &pushEpisode{script: newScript(w, fmt.Sprint("web", n), broken), pusher: p}
 		e.deleteGroups()
-		keep("0s") // so that unordered repositories are forgotten
+		keep("0s") // keep no settled packets, so that the node forgets unordered repositories
 		u.awaitCalm()
 		keep("1d")
 		e.run()
@@ -78,7 +78,7 @@ func (e *pushEpisode) run() {
 	rng := e.w.rng
 	e.createGroup()
 	operations := []func(){e.push, e.push, e.push, e.push, e.work, e.work, e.work, e.work, e.redrive}
-	for range 1 + rng.IntN(5) { // each episode has its own mix
+	for range 1 + rng.IntN(5) { // random additions give each episode a different mix of operations
 		operations = append(operations, pick(rng, e.work, e.workOnce, e.ask, e.ask, e.copy, e.cancel, e.control, e.change, func() { e.w.u.pause(rng, 5*time.Second) }))
 	}
 	for n := pick(rng, 20, 50); n > 0 && !e.ended; n-- {
@@ -137,7 +137,7 @@ func (e *pushEpisode) newPacket(branch string) client.Packet {
 	}
 }
 
-// byContent turns a packet into one of a few that recur.
+// byContent makes a packet use IDByContent, with one of a few fixed contents so that duplicates occur.
 func (e *pushEpisode) byContent(s *client.Packet) {
 	s.PacketID, s.IDByContent, s.Content, s.Metadata = "", true, []byte(pick(e.w.rng, "A", "B")), map[string]string{"branch": "main"}
 }
@@ -162,7 +162,7 @@ func (e *pushEpisode) ask() {
 	e.send(s, age{})
 }
 
-// copy sends a packet as a mirror or `dead import` does. The mirror's source has accepted one id many times.
+// copy sends a packet as a mirror or `dead import` does. All mirrored packets have the same id, but different origins.
 func (e *pushEpisode) copy() {
 	s := e.newPacket("main")
 	if chance(e.w.rng, 2) {
@@ -193,11 +193,11 @@ func (e *pushEpisode) publish(s *client.Packet) (r client.Receipt) {
 		r, err = e.c.Publish(ctx, s)
 		return err
 	})
-	e.ended = e.ended || r.Duplicate && !e.w.u.calm(from, time.Now()) // the client may have resent it
+	e.ended = e.ended || r.Duplicate && !e.w.u.calm(from, time.Now()) // during a fault, the client's own resend may have caused the duplicate
 	return r
 }
 
-// call is like the method do, but uses the Go client.
+// call runs one request with the Go client. Like script.do, it ends the episode if there is no answer.
 func (e *pushEpisode) call(f func(context.Context) error) {
 	ctx, cancel := context.WithDeadline(context.Background(), e.end)
 	defer cancel()
@@ -243,7 +243,7 @@ func (e *pushEpisode) send(s client.Packet, a age) {
 	e.supersede()
 }
 
-// isForgotten reports whether a repository had a packet, and is unknown now.
+// isForgotten reports whether the node no longer knows a repository that once had a packet.
 func (e *pushEpisode) isForgotten(repo string) bool {
 	for key := range e.keys {
 		if key.repo == repo {
@@ -253,7 +253,7 @@ func (e *pushEpisode) isForgotten(repo string) bool {
 	return false
 }
 
-// accept adds a packet to the model. It returns nil if the group does not take it.
+// accept adds a packet to the model. It returns nil if the group's filter excludes the packet.
 func (e *pushEpisode) accept(l *pushLane, s client.Packet, a age, at time.Time) *controlledPacket {
 	key := packetKey{l.repo, l.head + 1}
 	e.require(!e.keys[key], "two packets have the key %v", key)
@@ -301,7 +301,7 @@ func (e *pushEpisode) setNewest(n newest) {
 	e.note("set %+v", n)
 	e.do("POST", "/v1/groups/"+e.group, n.settings(), &struct{}{})
 	e.newest = n
-	e.w.u.awaitCalm() // the waiting packets are compared
+	e.w.u.awaitCalm() // wait until the node has applied the new setting to the waiting packets
 	e.supersede()
 }
 
@@ -316,12 +316,12 @@ func (e *pushEpisode) cancel() {
 	e.do("DELETE", fmt.Sprintf("/v1/repos/%s/packets/%d?by=sequence%s", l.repo, p.seq, where), nil, &struct{}{})
 	before := p.cancelled
 	l.cancel(p)
-	p.cancelled = before || where == "" // otherwise a seek brings it back
+	p.cancelled = before || where == "" // only a cancel in all groups is final; a seek undoes a cancel in one group
 	e.count(true, "cancelled")
 	e.supersede()
 }
 
-// control seeks or purges.
+// control runs a random seek or purge on the group.
 func (e *pushEpisode) control() {
 	now, purges := e.separate(), chance(e.w.rng, 5)
 	to := pick(e.w.rng, e.times...)

@@ -14,7 +14,7 @@ type pushLane struct {
 	byID map[string]*controlledPacket
 }
 
-// push is what a pushLane knows about a packet, besides its outcome.
+// push holds the additional state that a pushLane needs for each packet.
 type push struct {
 	send      client.Packet
 	age       age
@@ -24,18 +24,18 @@ type push struct {
 	returned bool
 }
 
-// age identifies a packet's original push: the packet itself, or its root.
+// age determines which of two packets is newer. It identifies the originally sent packet: the packet itself, or its root.
 type age struct {
-	source string // of a copy or an import
+	source string // the origin of a mirrored or imported packet; empty for other packets
 	seq    uint64
 }
 
-// isNewer reports whether p is certainly a newer push than q. A packet that is sent directly is newer than all before it.
+// isNewer reports whether p is certainly a newer push than q. A directly sent packet is newer than all packets with a lower sequence.
 func (p *controlledPacket) isNewer(q *controlledPacket) bool {
 	return p.seq > q.seq && p.age == age{seq: p.seq} || p.age.source == q.age.source && p.age.seq > q.age.seq
 }
 
-// value is empty for a packet that was redriven to the end.
+// value returns the packet's NewestBy value. It returns "" for a packet that a redrive has moved to the end of the lane.
 func (q queuedPacket) value(n newest) string {
 	if q.seq != q.controlledPacket.seq {
 		return ""
@@ -43,7 +43,7 @@ func (q queuedPacket) value(n newest) string {
 	return n.valueOf(&q.send)
 }
 
-// successors returns the waiting packets that outdate q.
+// successors returns the waiting packets that can supersede q.
 func (l *pushLane) successors(q queuedPacket, n newest) (list []*controlledPacket) {
 	outdates := func(a, b queuedPacket) bool {
 		return b.value(n) != "" && a.value(n) == b.value(n) && a.isNewer(b.controlledPacket)
@@ -90,7 +90,7 @@ func (l *pushLane) replaced(p *controlledPacket) (n uint64, oldest *controlledPa
 	return n, oldest
 }
 
-// fail ends the last attempt at the first packet. It returns false if the packet is outdated, and makes no dead letter.
+// fail models a failed last attempt at the first waiting packet. It returns false if the packet is outdated, and so does not become a dead letter.
 func (l *pushLane) fail(n newest) bool {
 	head, policy := l.waiting[0], l.policy
 	if l.leased = false; l.successors(head, n) != nil {
@@ -116,7 +116,7 @@ func (l *pushLane) reuse(p *controlledPacket, n newest, from, to time.Time) (may
 	})
 	waits := slices.ContainsFunc(l.waiting, func(q queuedPacket) bool { return q.controlledPacket == p })
 	may = !followed && (waits || p.result != "" && from.Sub(p.doneAt) <= pushResultTTL)
-	// After a change to the group, any later packet counts.
+	// A duplicate is certain only if no packet follows p, because after a change to the group any later packet may prevent the reuse.
 	alone := n.valueOf(&p.send) == "" || l.head == p.seq
 	return may, may && alone && !p.returned && (waits || to.Sub(p.acceptedAt) < pushResultTTL-logTimeUnit)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// allowance is a limit for an hour, so no charge leaves its window during an episode. A limit of 0 is none.
+// allowance tracks the use of an hourly limit. An episode is shorter than an hour, so no charge expires. A limit of 0 means unlimited.
 type allowance struct{ limit, used int }
 
 func (a *allowance) lacks(n int) bool { return a.limit > 0 && a.used+n > a.limit }
@@ -20,7 +20,7 @@ func (e *pushEpisode) limitSettings() map[string]any {
 	return map[string]any{"rate_limit": fmt.Sprint(e.rate.limit, "/h"), "budget": fmt.Sprint(e.budget.limit, " per hour")}
 }
 
-// highestCost returns the highest cost among the packets that are next in their lanes, or 0 without one.
+// highestCost returns the highest cost among the packets that are next in their lanes, or 0 if there is no such packet.
 func (e *pushEpisode) highestCost() (cost int) {
 	for _, l := range e.lanes {
 		if q := l.next(); q != nil {
@@ -30,12 +30,12 @@ func (e *pushEpisode) highestCost() (cost int) {
 	return cost
 }
 
-// work settles the packet that the worker holds, or else gets one.
+// work settles the leased packet. If no packet is leased, it gets a packet.
 func (e *pushEpisode) work() {
 	if e.lease != nil {
 		e.settle(pick(e.w.rng, "done", "done", "done", "next", "next", "next", "dead", "retry", "release", "release", "hold"))
 	} else if e.makeRoom() {
-		for try := 0; try < 6 && e.lease == nil && !e.ended; try++ { // a pull that meets a fault may come back empty
+		for try := 0; try < 6 && e.lease == nil && !e.ended; try++ { // retry, because a pull may return nothing during a fault
 			e.pull(15 * time.Second)
 		}
 		e.require(e.lease != nil || !e.resumed, "nothing is delivered after the resume")
@@ -81,7 +81,7 @@ func (e *pushEpisode) pull(wait time.Duration) {
 	}
 }
 
-// take checks a delivery, and charges it.
+// take checks a delivery against the model, and counts it against the model's limits.
 func (e *pushEpisode) take(d *client.Delivery) {
 	l, cost := e.lane(d.RepoID), max(int(d.Cost), 1)
 	q := l.next()
@@ -92,7 +92,7 @@ func (e *pushEpisode) take(d *client.Delivery) {
 	if e.ended {
 		return
 	}
-	if n, oldest := l.replaced(q.controlledPacket); d.RedriveOf == 0 && !e.sought { // a seek counts packets again
+	if n, oldest := l.replaced(q.controlledPacket); d.RedriveOf == 0 && !e.sought { // after a seek, the node may count superseded packets again
 		e.require(d.Superseded == n && (n == 0 || maps.Equal(d.SupersededMetadata, oldest.send.Metadata)),
 			"it replaces %d packets from %v, instead of %d from #%d", d.Superseded, d.SupersededMetadata, n, oldest.seq)
 		e.count(n > 0, "replaced packets counted")
@@ -106,7 +106,7 @@ func (e *pushEpisode) take(d *client.Delivery) {
 	e.rate.used, e.budget.used = e.rate.used+1, e.budget.used+cost
 }
 
-// settlement returns a settlement whose texts repeat the packet's content, for erase to find.
+// settlement builds a settlement whose texts contain the packet's content, to test that an erase also removes these texts.
 func (e *pushEpisode) settlement(how string) (s jsonSettlement, next []client.Packet) {
 	d := e.lease
 	s = jsonSettlement{RepoID: d.RepoID, Sequence: d.Sequence, LeaseToken: d.LeaseToken, Outcome: how}
@@ -135,7 +135,7 @@ func (e *pushEpisode) settle(how string) {
 	s, next := e.settlement(how)
 	l, cost, from := e.lane(s.RepoID), max(int(e.lease.Cost), 1), time.Now()
 	e.note("%s (%d steps, cost %d, started %v)", how, len(next), s.Cost, s.Started != nil)
-	for range pick(e.w.rng, 1, 1, 1, 2) { // a repetition changes nothing
+	for range pick(e.w.rng, 1, 1, 1, 2) { // sometimes send the settlement twice, which must have no further effect
 		status := e.do("POST", "/v1/groups/"+e.group+"/settle", map[string]any{"settlements": []jsonSettlement{s}}, &struct{}{}, http.StatusConflict)
 		e.require((status == http.StatusOK) == l.leased || how == "release", "the settlement has the status %d", status)
 	}
@@ -161,7 +161,7 @@ func (e *pushEpisode) settle(how string) {
 		}
 	default:
 		if e.count(!l.fail(e.newest), "superseded: last attempt"); len(l.dead) > 16 {
-			sleep(20 * time.Second) // further packets are parked in the background
+			sleep(20 * time.Second) // wait until the node has parked the later packets in the background
 			e.w.u.awaitCalm()
 		}
 	}
@@ -173,7 +173,7 @@ func (e *pushEpisode) done(l *pushLane) {
 	l.settleHead("done", "result")
 }
 
-// workOnce is `work --max 1`. The worker may lease further packets, which must not count against any limit.
+// workOnce processes one packet, like `work --max 1`. Further packets that the worker leases but does not start must not count against any limit.
 func (e *pushEpisode) workOnce() {
 	from := time.Now()
 	if e.lease != nil || !e.w.u.calm(from, from) || !e.makeRoom() {
@@ -190,7 +190,7 @@ func (e *pushEpisode) workOnce() {
 			return nil
 		}, client.WithMaxPackets(1))
 	})
-	e.ended = e.ended || !e.w.u.calm(from, time.Now()) // a lease that is lost stays charged
+	e.ended = e.ended || !e.w.u.calm(from, time.Now()) // a fault may lose a lease, which still counts against the limits
 	if e.require(got != nil, "a worker gets nothing, with the rate %+v and the budget %+v", e.rate, e.budget); !e.ended {
 		e.take(got)
 	}
@@ -199,7 +199,7 @@ func (e *pushEpisode) workOnce() {
 	}
 }
 
-// workOff requires every packet that still waits to be delivered, and no other.
+// workOff processes the remaining packets, and checks that exactly the waiting packets are delivered.
 func (e *pushEpisode) workOff() {
 	for e.redrive(); !e.ended && (e.lease != nil || e.highestCost() > 0); {
 		if e.lease != nil {
@@ -213,7 +213,7 @@ func (e *pushEpisode) workOff() {
 	e.pull(e.newest.debounce + 100*time.Millisecond)
 }
 
-// pushSteadily pushes one branch faster than its debounce, and other branches once each, beside an idle worker.
+// pushSteadily pushes to one branch at intervals shorter than the debounce time, while a worker waits. It also pushes once to each of some other branches.
 func (e *pushEpisode) pushSteadily() {
 	n := newest{by: byBranch, debounce: 2 * time.Second, debounceMax: 4 * time.Second, stop: e.newest.stop}
 	e.setNewest(n)

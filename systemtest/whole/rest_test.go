@@ -8,22 +8,21 @@ import (
 	"time"
 )
 
-// These checks look for leaks. A counter that one path fails to decrement does no harm until it
-// reaches a limit, long after a test has ended. So once all work is done, the gauges of what a node
-// holds must return to zero.
+// These checks look for leaks: once all work is done, a node's resource gauges must return to zero. Other tests
+// would miss a leaking counter, because it does no harm until it reaches a limit.
 var (
-	// zeroWhenIdle are zero while workers are connected and all packets are settled.
+	// zeroWhenIdle lists the gauges that must be zero when all packets are settled, even with workers connected.
 	zeroWhenIdle = []string{
 		"waystation_intake_bytes", "waystation_route_unanswered_packets", "waystation_transport_queued_bytes",
 		"waystation_actors_parked", "waystation_actors_demand_repositories", "waystation_queue_depth",
 		"waystation_dead_letters_held", "waystation_cluster_pending_scrubs",
 	}
-	// zeroWhenAlone are zero once all clients have disconnected.
+	// zeroWhenAlone lists the gauges that must be zero once all clients have disconnected.
 	zeroWhenAlone = []string{"waystation_actors_workers"}
 )
 
-// checkZero requires each gauge to be zero on each node at some moment within five minutes, because
-// periodic work raises some of them.
+// checkZero checks that each gauge reaches zero on each node within five minutes. A single reading is not
+// enough, because periodic work briefly raises some gauges.
 func (u *randomUser) checkZero(when string, gauges []string) {
 	for _, m := range u.cluster.machines {
 		left := slices.Clone(gauges)

@@ -31,7 +31,7 @@ func (u *randomUser) checkResult(g *groupLedger, p *sentPacket, r *client.Packet
 func (u *randomUser) checkCallError(g *groupLedger, p *sentPacket, err error) {
 	var superseded *client.SupersededError
 	var cancelled *client.CancelledError
-	if errors.As(err, &superseded) || errors.As(err, &cancelled) { // checkOutcomes asks again
+	if errors.As(err, &superseded) || errors.As(err, &cancelled) { // checkOutcomes verifies these outcomes at the end of the run
 		return
 	}
 	var dead *client.DeadError
@@ -70,11 +70,11 @@ func (u *randomUser) checkReason(g *groupLedger, p *sentPacket, reason string, a
 	}
 }
 
-// checkOutcomes asks what became of each durable packet for which a group has no accepted settlement, once
-// nothing waits. Each must be done, replaced by a newer push, or withdrawn at the user's request.
+// checkOutcomes runs when no packet is waiting. It queries the outcome of each durable packet that a group has not
+// settled successfully. The packet must be done, superseded by a newer push, or withdrawn at the user's request.
 func (u *randomUser) checkOutcomes(c *client.Client) {
 	for _, p := range u.allPackets() {
-		if p.sequence == 0 && p.send.PacketID != "" { // a call that timed out may still be a successor
+		if p.sequence == 0 && p.send.PacketID != "" { // a packet without a receipt may still be stored, and may have superseded others
 			if info, err := c.LookupID(context.Background(), p.repo(), p.send.PacketID); err == nil {
 				u.ledger.recordReceipt(p, client.Receipt{Sequence: info.Sequence})
 			}

@@ -17,10 +17,10 @@ type script struct {
 	w           *jsonClient
 	group, repo string
 	broken      map[string]bool // the promises that earlier episodes have found broken
-	times       []time.Time     // between operations, to seek to
+	times       []time.Time     // points in time between the operations, used as targets for seeks
 	history     []string
 	end         time.Time
-	ended       bool // a fault has hidden an outcome, or a promise is broken
+	ended       bool // the episode is over, because a fault made an outcome unknown or a check failed
 }
 
 func newScript(w *jsonClient, repo string, broken map[string]bool) script {
@@ -40,19 +40,19 @@ func (e *script) deleteGroups() {
 func (e *script) do(method, path string, body, out any, statuses ...int) int {
 	var b []byte
 	if body != nil {
-		b, _ = json.Marshal(body) // maps of plain values
+		b, _ = json.Marshal(body) // marshalling these maps cannot fail
 	}
 	return e.doRaw(method, path, b, http.Header{"Content-Type": {"application/json"}}, out, statuses...)
 }
 
 func (e *script) doRaw(method, path string, body []byte, headers http.Header, out any, statuses ...int) int {
 	if e.ended {
-		return 0 // a pull would create the group without its filter, if the creation has failed
+		return 0 // send nothing more: if creating the group has failed, a pull would create it without its filter
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), e.end)
 	defer cancel()
 	status, err := e.w.try(ctx, method, path, body, headers, out)
-	for err != nil && ctx.Err() == nil && (method == "GET" || errors.Is(err, syscall.ECONNREFUSED)) { // it had no effect
+	for err != nil && ctx.Err() == nil && (method == "GET" || errors.Is(err, syscall.ECONNREFUSED)) { // retry only requests that had no effect
 		sleep(time.Second)
 		status, err = e.w.try(ctx, method, path, body, headers, out)
 	}
@@ -68,8 +68,8 @@ func (e *script) note(format string, args ...any) {
 	e.history = append(e.history, fmt.Sprintf(format, args...))
 }
 
-// require ends the episode if a promise is broken. It reports each promise once, with the operations.
-// The run goes on, so that a frequent fault does not hide a rare one.
+// require ends the episode if ok is false. It reports each kind of failure only once, with the episode's
+// operations. The run continues, so that a frequent failure does not hide a rare failure.
 func (e *script) require(ok bool, format string, args ...any) {
 	if !ok && !e.ended && !e.broken[format] {
 		e.broken[format] = true

@@ -23,14 +23,14 @@ import (
 // secrets are the certificates and the first key of a cluster. The zero value means neither TLS nor keys.
 type secrets struct {
 	dir, ca, cert, key string
-	tls                *tls.Config // for clients
+	tls                *tls.Config // the TLS configuration for clients
 	root               account
 }
 
 // account is a namespace and the key of its administrator. Either may be empty.
 type account struct{ namespace, key string }
 
-// newSecrets must run in the bubble, so that the certificates are valid by its clock.
+// newSecrets creates the certificates and the key. Call it inside the synctest bubble, so that the certificates are valid at the simulated time.
 func newSecrets(t *testing.T) *secrets {
 	t.Helper()
 	s := &secrets{dir: t.TempDir(), root: account{key: apikey.New()}}
@@ -100,7 +100,7 @@ func (a account) signCall(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+a.key)
 }
 
-// createNamespace also creates a key for the namespace, if the cluster requires keys.
+// createNamespace creates a namespace. If the cluster requires keys, it also creates a key for the namespace.
 func (w *jsonClient) createNamespace(name string, settings map[string]any) account {
 	root := w.u.cluster.secrets.root
 	settings["name"] = name

@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// Leaving gossip can take all the time that the drain has left.
+// A stopping node must close its stores even if leaving the gossip group uses up the rest of the drain timeout.
 func TestNodeClosesItsStoresAfterTheDrainTimeout(t *testing.T) {
 	withCluster(t, 3, config.Default().Seed, func(_ *testing.T, c *cluster) {
 		for i := range 20 {

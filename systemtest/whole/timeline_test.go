@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// span is a stretch of time. Its end is zero while it lasts.
+// span is a time interval. Its end time is zero while the interval is still open.
 type span struct{ from, to time.Time }
 
-// timeline records when something may have taken place, such as a request from its start to its answer.
+// timeline records the intervals in which an event may have happened, such as the time between a request and its answer.
 type timeline struct {
 	mu    sync.Mutex
 	spans []*span
@@ -37,12 +37,12 @@ func (l *timeline) overlaps(from, to time.Time) bool {
 // recoveryTime is how long a cluster may take after a fault to elect leaders and to reconnect.
 const recoveryTime = 10 * time.Second
 
-// calm reports whether no fault of a node can have had an effect between two times.
+// calm reports whether the given interval was free of node faults and of the recovery from them.
 func (u *randomUser) calm(from, to time.Time) bool {
 	return !u.faults.overlaps(from.Add(-recoveryTime), to)
 }
 
-// awaitCalm waits for a calm second, in which the nodes finish their background work.
+// awaitCalm waits until one second has passed without faults, so that the nodes can finish their background work.
 func (u *randomUser) awaitCalm() {
 	for sleep(time.Second); !u.calm(time.Now().Add(-time.Second), time.Now()); {
 		sleep(time.Second)

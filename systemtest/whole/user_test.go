@@ -25,10 +25,10 @@ type randomUser struct {
 	team    account
 	repos   []string
 	groups  []*groupLedger
-	brisk   bool // mostly fast handlers, one priority and bursts, so that leases grow
+	brisk   bool // the run favours growing leases: it uses mostly fast handlers, one priority and bursts
 
 	faults timeline
-	reader *client.Client // follows live output
+	reader *client.Client // the client that reads live output
 
 	ctx   context.Context // canceled when the faults end
 	stop  context.CancelFunc
@@ -82,7 +82,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	u.startTask(u.publishLoop)
 	u.startTask(u.httpPublishLoop)
 	if *heavy {
-		u.startTask(func(rng *rand.Rand) { u.bulkPublishLoop(rng, 10, bulkSize) }) // more than fits into one message to a worker
+		u.startTask(func(rng *rand.Rand) { u.bulkPublishLoop(rng, 10, bulkSize) }) // together these packets exceed one message to a worker
 	}
 	u.startTask(u.callLoop)
 	u.startTask(u.adminLoop)
@@ -164,7 +164,7 @@ func (u *randomUser) dial(opts ...client.Option) (*client.Client, *networkCard, 
 	return u.dialTo(u.cluster.addresses(), u.team, opts...)
 }
 
-// dialTo is dial with given targets, for any account.
+// dialTo is like dial, but takes the target addresses and the account.
 func (u *randomUser) dialTo(targets string, a account, opts ...client.Option) (*client.Client, *networkCard, error) {
 	at := u.cluster.net.card(clientHost)
 	opts = append(opts, client.WithDialer(func(ctx context.Context, addr string) (net.Conn, error) { return at.dial(ctx, "tcp", addr) }))

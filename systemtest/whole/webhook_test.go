@@ -22,7 +22,7 @@ func TestWebhookIsStoredOnceBeyondTheDedupWindow(t *testing.T) {
 			if _, err := w.try(t.Context(), "POST", path, []byte("event"), http.Header{header: {"7"}}, &r); err != nil {
 				t.Fatal(err)
 			}
-			w.request("POST", "/v1/groups/g/seek", map[string]any{"to": "now"}, &struct{}{}) // so that it does not wait
+			w.request("POST", "/v1/groups/g/seek", map[string]any{"to": "now"}, &struct{}{}) // skip the packet, because the id of a waiting packet never expires
 			return r
 		}
 		w.request("POST", "/v1/groups", map[string]any{"name": "g"}, &struct{}{})

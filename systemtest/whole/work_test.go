@@ -20,7 +20,7 @@ type worker struct {
 	g          *groupLedger
 	name       string
 	card       *networkCard  // of its client; nil if the worker is never suspended
-	lease      time.Duration // 0: the group's
+	lease      time.Duration // the requested lease duration; 0 selects the group's setting
 	neverFails bool
 
 	mu  sync.Mutex
@@ -158,7 +158,7 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 	}
 	d.SetCost(r.packet.realCost())
 	w.writeOutput(r, d)
-	if next := w.g.nextSteps(r); next != nil { // also before a failure, which must not publish them
+	if next := w.g.nextSteps(r); next != nil { // add next packets even if the handler will fail, to test that they are then dropped
 		if err := d.Then(next...); err != nil {
 			w.g.end(r, "retry", nil)
 			return err
@@ -182,7 +182,7 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 		w.g.end(r, "retry", nil)
 		return errWork
 	case w.card != nil && choice < 2 && !w.g.plain && ctx.Err() == nil:
-		// The worker now briefly returns every packet. Add network delay, because simulated time would otherwise never advance.
+		// After a hold, the worker briefly releases every packet in a busy loop. Add network delay, so that simulated time still advances.
 		w.card.lagsUntil.Store(time.Now().Add(time.Second).UnixNano())
 		r.hold = []time.Duration{time.Second, 5 * time.Second, 24 * time.Hour}[w.intN(3)]
 		w.g.end(r, "retry", nil)

@@ -1,4 +1,4 @@
-"""What the two Python drivers share."""
+"""Helpers for both Python drivers."""
 
 import os
 import sys
@@ -10,7 +10,7 @@ PRODUCER = sys.argv[2] if len(sys.argv) > 2 else None
 
 
 def report(event):
-    os.write(sys.stdout.fileno(), f"{event}\n".encode())  # one write, because several threads report
+    os.write(sys.stdout.fileno(), f"{event}\n".encode())  # a single write, so that threads cannot mix their lines
 
 
 def report_receipt(name, pending):

@@ -9,7 +9,7 @@ from common import ADDRESSES, PRODUCER, conclude, report, report_handling, repor
 
 from waystation import Client
 
-outcomes = {}  # for each running handler, by the packet's name
+outcomes = {}  # each running handler waits here for its outcome; the key is the packet's name
 
 
 def handle(packet):
@@ -25,7 +25,7 @@ def handle(packet):
 
 
 def read_commands(commands):
-    """Runs beside the main thread, which must call work() to get SIGTERM."""
+    """Runs in a second thread, because work() handles SIGTERM only in the main thread."""
     for line in sys.stdin:
         match line.split():
             case ["finish", name, how]:
@@ -38,7 +38,7 @@ def read_commands(commands):
 def main():
     commands = queue.SimpleQueue()
     threading.Thread(target=read_commands, args=[commands], daemon=True).start()
-    relay = Client(ADDRESSES, producer=PRODUCER)  # never closed: the program's end must send the queue
+    relay = Client(ADDRESSES, producer=PRODUCER)  # not closed, to test that queued packets are sent at exit
     for command in iter(commands.get, None):
         match command:
             case ["publish", repo, *names]:

@@ -8,7 +8,7 @@ from common import ADDRESSES, PRODUCER, conclude, report, report_handling, repor
 
 from waystation import AsyncClient
 
-outcomes = {}  # for each running handler, by the packet's name
+outcomes = {}  # each running handler waits here for its outcome; the key is the packet's name
 
 
 async def handle(packet):

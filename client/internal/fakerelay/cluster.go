@@ -35,7 +35,7 @@ type Cluster struct {
 	leaders []leadership  // the true leaders, by partition
 	changed chan struct{} // closed when a node's view changes
 
-	direct, forwarded int // see Counts
+	direct, forwarded int // how many packets reached their leader directly, and how many were forwarded
 }
 
 // leadership is a partition's leader, -1 for none, and its term.

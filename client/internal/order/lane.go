@@ -53,7 +53,7 @@ type Lane[T any] struct {
 	next  uint64 // the next number to assign
 
 	packets  fifo.Queue[queuedPacket[T]]
-	firstKey uint64 // key of the oldest packet; the others follow without gaps
+	firstKey uint64 // the key of the oldest packet; later packets have consecutive keys
 	cursor   uint64 // key of the next packet to consider for sending
 	inFlight int
 
@@ -105,7 +105,7 @@ func (l *Lane[T]) nextKey() uint64 { return l.firstKey + uint64(l.packets.Len())
 
 func (l *Lane[T]) at(key uint64) *queuedPacket[T] { return &l.packets.Items()[key-l.firstKey] }
 
-// find is like at, but returns nil for a packet that has left the lane.
+// find returns the packet with the given key, or nil if that packet has left the lane.
 func (l *Lane[T]) find(key uint64) *queuedPacket[T] {
 	if packets := l.packets.Items(); key-l.firstKey < uint64(len(packets)) {
 		return &packets[key-l.firstKey]
@@ -222,7 +222,7 @@ func (l *Lane[T]) startResolving() {
 	}
 }
 
-const maxIdleCapacity = 16 // an empty lane frees a larger queue
+const maxIdleCapacity = 16 // an empty lane frees its queue if the capacity exceeds this
 
 // dropEnded removes ended packets from the head of the queue.
 func (l *Lane[T]) dropEnded() {

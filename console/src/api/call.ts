@@ -1,4 +1,4 @@
-// The only way to the node. Calls have the names and types of docs/openapi.json.
+// All requests to the node go through this module. The names and types of the calls come from docs/openapi.json.
 import { currentNamespace } from "../routes/location";
 import { away, observeClock, rejection } from "./connection";
 import { ApiError } from "./errors";
@@ -24,7 +24,7 @@ export interface Options<N extends CallName> {
   /** The default is the namespace of the page's link. */
   namespace?: string;
   signal?: AbortSignal;
-  /** For call, the time until the whole answer is read. For request, the time until its headers arrive. */
+  /** In call(), the timeout covers the whole response. In request(), it covers only the wait for the headers. */
   timeoutMs?: number;
 }
 
@@ -46,7 +46,7 @@ async function exchange<N extends CallName, T>(name: N, options: Options<N>, rea
   const timeout = new AbortController();
   const signal = AbortSignal.any(options.signal ? [options.signal, timeout.signal] : [timeout.signal]);
   const body = options.raw ?? (options.body === undefined ? undefined : JSON.stringify(options.body));
-  // Built outside the try block: a name that no URL or header can hold says nothing about the node.
+  // This is outside the try block, so that a name that is invalid in a URL or header is not reported as an unreachable node.
   const target = url(path, options.path, options.query);
   const init: RequestInit = { method, headers: headers(options), body, signal, cache: "no-store" };
   const timer = setTimeout(() => timeout.abort(), options.timeoutMs ?? (method === "GET" ? readTimeoutMs : changeTimeoutMs));
@@ -74,7 +74,7 @@ async function exchange<N extends CallName, T>(name: N, options: Options<N>, rea
 function url(template: string, path: object = {}, query: object = {}): string {
   const filled = template.slice(1).replace(/\{(\w+)\}/g, (_, name: string) => {
     const value = String((path as Record<string, unknown>)[name]);
-    // Browsers resolve these segments even if they are escaped, so the call would reach another route.
+    // Reject "", "." and "..", because the request would reach another route. Browsers resolve dots even if they are escaped.
     if (/^\.{0,2}$/.test(value))
       throw new ApiError("INVALID_ARGUMENT", `A browser cannot ask for the name "${value}". Use the command line.`);
     return encodeURIComponent(value);
@@ -104,7 +104,7 @@ async function refusal(response: Response): Promise<ApiError> {
   const answer = (await response.json().catch(() => undefined)) as Partial<Schemas["ErrorResponse"]> | null | undefined;
   const error = answer?.error;
   if (error?.code) return new ApiError(error.code, error.message, error.field, Number(error.retry_after_ms));
-  // The answer is a proxy's.
+  // A response without an error code comes from a proxy, not from the node.
   const code = response.status >= 500 ? "AWAY" : "INTERNAL";
   return new ApiError(code, `A proxy in front of the node answered with status ${response.status}.`);
 }

@@ -1,10 +1,10 @@
-// What the answers of all calls say about the node: whether it is there, its clock, and whether it accepts the viewer.
+// Connection state that every call updates: whether the node is reachable, its clock offset, and whether it accepts the viewer.
 import { Store } from "../lib/store";
 
-/** True from a call without an answer until the next answer. */
+/** True while the node is unreachable. A call without a response sets it, and the next response clears it. */
 export const away = new Store(false);
 
-/** The message of the first answer with status 401 since the console session was last found valid, or empty. */
+/** The message of the first 401 response since the last successful session check. It is empty if there was none. */
 export const rejection = new Store("");
 
 let clockOffset = 0;
@@ -14,10 +14,10 @@ export function nodeNow(): number {
   return Date.now() + clockOffset;
 }
 
-/** Corrects nodeNow by the Date header of an answer to a request that left at sentAt, by the browser's clock. */
+/** Adjusts nodeNow to a response's Date header. sentAt is the browser's time when the request was sent. */
 export function observeClock(header: string | null, sentAt: number): void {
   const stamped = Date.parse(header ?? "");
   if (Number.isNaN(stamped)) return;
-  // The header is rounded down to a second, and was written between the request and now. Any offset in this range fits it.
+  // Clamp the offset to the possible range: the node wrote the header between sentAt and now, and rounded it down to a second.
   clockOffset = Math.min(Math.max(clockOffset, stamped - Date.now()), stamped + 1000 - sentAt);
 }

@@ -3,7 +3,7 @@ import { test, type TestContext } from "node:test";
 import { ApiError } from "./errors";
 import { Poller, type PollState } from "./poller";
 
-/** Starts a poller whose requests the test answers, on a clock that the test moves. */
+/** Starts a poller with a fake clock. The test answers the poller's requests. */
 function start(t: TestContext, everyMs = 2000) {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
   const asked: { signal: AbortSignal; resolve: (value: string) => void; reject: (error: Error) => void }[] = [];

@@ -1,7 +1,7 @@
 import { ApiError, asError, hasCode } from "./errors";
 
 export interface PollState<T> {
-  /** The last answer. It stays after an error that may pass, and is dropped after a refusal. */
+  /** The last answer. It is kept after a temporary error, and dropped after a refusal. */
   data?: T;
   /** Why the last attempt failed. */
   error?: Error;
@@ -16,7 +16,7 @@ const retryMs = 2000;
 
 /**
  * Loads a value again and again. It has at most one request in flight, waits everyMs after each answer,
- * and starts no request while it is paused. With everyMs = Infinity it only repeats a load whose error may pass.
+ * and starts no request while it is paused. With everyMs = Infinity it reloads only after a temporary error.
  */
 export class Poller<T> {
   #state: PollState<T> = { stale: false };

@@ -17,8 +17,8 @@ export function refreshAll(): void {
 }
 
 /**
- * Loads a value, and again everyMs after each answer while the tab is visible. With Infinity it loads again only after an action.
- * When one of the inputs changes, it drops the old value and starts anew. So the inputs must list all that load depends on.
+ * Loads a value, and reloads it everyMs after each answer while the tab is visible. With Infinity it reloads only after an action.
+ * When an input changes, it drops the old value and restarts. The inputs must include every value that the load function uses.
  */
 export function usePoll<T>(load: Load<T>, inputs: unknown[], everyMs = 2000): Poll<T> {
   return usePoller(load, inputs, everyMs, true);

@@ -1,9 +1,9 @@
-// Counts and searches have no bounded cost, so the node does them in steps. Each answer has the cursor of the next step.
+// The node runs counts and searches in steps, because they can take long. Each answer contains the cursor of the next step.
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { asError } from "./errors";
 
 export interface Steps<T> {
-  /** What the steps so far have found. */
+  /** The combined result of the steps so far. */
   value: T;
   state: "running" | "stopped" | "finished";
   /** Why the last step failed. Resuming repeats that step. */
@@ -12,12 +12,12 @@ export interface Steps<T> {
   resume: () => void;
 }
 
-/** Returns the value with one more step added, and the next cursor, which is empty at the end. The first cursor is empty too. */
+/** Runs one step, and returns the updated value and the next cursor. The cursor is empty before the first step and after the last. */
 export type Step<T> = (value: T, cursor: string, signal: AbortSignal) => Promise<[T, string]>;
 
 /**
  * Takes one step after another while the tab is visible, and starts anew when one of the inputs changes.
- * It stops by itself when enough returns true for the value and for that at the last start or resume.
+ * It stops when enough(value, atStart) returns true, where atStart is the value at the last start or resume.
  */
 export function useSteps<T>(initial: T, step: Step<T>, inputs: unknown[], enough?: (value: T, atStart: T) => boolean): Steps<T> {
   const [, setRenders] = useState(0);

@@ -20,13 +20,13 @@ export function App() {
 
 function Screen() {
   const current = useStore(session);
-  // While the node is away, this poll also notices its return. A viewer who must sign in is not checked again: each refusal is audited.
+  // Poll faster while the node is unreachable. Do not poll for a signed-out viewer, because each refusal is written to the audit.
   const everyMs = useStore(away) ? 2000 : 15_000;
-  // Any call with status 401 makes the console ask at once.
+  // A 401 response to any call triggers an immediate session check.
   const check = usePoll(checkSession, [useStore(rejection)], current?.viewer ? everyMs : Infinity);
   if (!current) return <Gate title="Connecting">{check.error ? <Failure error={check.error} retry={check.refresh} /> : <Loading />}</Gate>;
   if (!current.viewer) return <SignIn ended={current.ended} />;
   const { key, namespace, operations, repos, groups } = current.viewer;
-  // Nothing that was loaded with other rights may stay on the screen.
+  // The key remounts the frame when the viewer's rights change, so that data loaded with the old rights disappears.
   return <Frame key={JSON.stringify([key, namespace, operations, repos, groups])} viewer={current.viewer} />;
 }

@@ -24,11 +24,11 @@ import { pageAt } from "./pages";
 import { SearchBox } from "./SearchBox";
 import { SignInDialog } from "./SignIn";
 
-/** What surrounds each page. */
+/** The layout that surrounds every page. */
 export function Frame({ viewer }: { viewer: Viewer }) {
   const here = useStore(place);
   const main = useRef<HTMLElement>(null);
-  // A page keeps its state while only its query changes.
+  // The key omits the query, so that a page keeps its state when only the query changes.
   const pageKey = JSON.stringify([here.segments, currentNamespace()]);
   const shownKey = useRef(pageKey);
   useEffect(() => {
@@ -114,7 +114,7 @@ function Account({ viewer }: { viewer: Viewer }) {
 
 function AwayBanner() {
   const [since] = useState(Date.now);
-  // Each poll then notices the outage, and later the return, without waiting for its turn.
+  // Refresh all polls when the outage begins and when it ends, so that they show the change at once.
   useEffect(() => {
     refreshAll();
     return refreshAll;

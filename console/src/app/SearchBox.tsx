@@ -3,7 +3,7 @@ import { Icon } from "../components/Icon";
 import { navigate } from "../routes/location";
 import { searchRoute } from "../routes/search";
 
-/** Leads to the Search page. The keys / and Ctrl-K focus it. */
+/** A search field that opens the Search page. Pressing / or Ctrl-K focuses it. */
 export function SearchBox() {
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {

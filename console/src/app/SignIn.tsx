@@ -10,7 +10,7 @@ import { sentence } from "../lib/format";
 import { signIn } from "../services/session";
 import { Logo } from "./Logo";
 
-/** The page of a viewer who is not known yet. */
+/** The page layout that is shown until the viewer is identified. */
 export function Gate({ title, children }: { title: string; children: ComponentChildren }) {
   useEffect(() => {
     document.title = `${title} · Waystation`;
@@ -26,7 +26,7 @@ export function Gate({ title, children }: { title: string; children: ComponentCh
   );
 }
 
-/** It leaves the link as it is, so the viewer arrives at the page that they asked for. */
+/** The sign-in page. It keeps the URL, so that the requested page appears after signing in. */
 export function SignIn({ ended }: { ended?: string }) {
   return (
     <Gate title="Sign in">
@@ -45,7 +45,7 @@ export function SignIn({ ended }: { ended?: string }) {
   );
 }
 
-/** For a cluster that does not require keys, where only managing keys needs one. */
+/** The sign-in dialog for a cluster where keys are optional. There, a viewer must sign in only to manage keys. */
 export function SignInDialog() {
   return (
     <Dialog title="Sign in">

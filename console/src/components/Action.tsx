@@ -13,10 +13,10 @@ import { Failure, Notice } from "./States";
 import { toast } from "./Toast";
 
 interface ButtonProps {
-  /** The answer of can(). Without it there is no button. */
+  /** Whether the viewer may perform the action, from can(). If false, the button is hidden. */
   allowed: boolean;
   dialog: () => VNode;
-  /** Primary is for the one main action of a page, and quiet for the rows of a table. */
+  /** Use "primary" for the main action of a page, and "quiet" in table rows. */
   look?: "primary" | "quiet";
   /** The name for screen readers, if the text alone is ambiguous: "Revoke ci". */
   label?: string;
@@ -43,26 +43,26 @@ export function ActionButton({ allowed, dialog, look, label, disabled, children 
 
 interface DialogProps<T> {
   title: ComponentChildren;
-  /** The text of the button that acts: a verb. */
+  /** The verb on the confirmation button. */
   confirm: string;
   /** Replaces Cancel on the button that closes the dialog, if the action itself cancels something. */
   dismiss?: string;
-  /** For an action that destroys something. */
+  /** Marks the action as destructive. */
   danger?: boolean;
-  /** A name that the user must type first, for an action that destroys much. */
+  /** A name that the user must type to confirm a very destructive action. */
   typeToConfirm?: string;
   /** True while the form is incomplete. */
   disabled?: boolean;
-  /** The command that does the same. */
+  /** The equivalent command line. */
   command: Command | Command[];
   run: () => Promise<T>;
-  /** Returns a sentence for a toast, which closes the dialog, or an element that the dialog shows until the user closes it. */
+  /** Describes the outcome. A string closes the dialog and appears as a toast. An element is shown inside the dialog. */
   done: (answer: T) => string | VNode;
-  /** What will happen, and the form's fields. */
+  /** The explanation of the action, and the form's fields. */
   children?: ComponentChildren;
 }
 
-/** Asks before an action, runs it, and shows the node's refusal or the outcome. Afterwards each poll loads again. */
+/** Asks for confirmation, runs the action, and shows its outcome or error. It then refreshes all polls. */
 export function ActionDialog<T>({
   title,
   confirm,

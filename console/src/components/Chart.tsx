@@ -8,19 +8,19 @@ export interface Series {
   label: string;
   /** One value for each time. Null is a gap. */
   values: (number | null)[];
-  /** The default follows the series' position. */
+  /** By default, the position of the series in the list selects its colour. */
   color?: "blue" | "teal" | "violet" | "amber" | "red";
   dashed?: boolean;
 }
 
 interface Props {
-  /** What the chart shows, for its text alternative. */
+  /** A description of the chart for screen readers. */
   label: string;
   /** Milliseconds since 1970, ascending. */
   times: number[];
   series: Series[];
   format: (value: number) => string;
-  /** The first and last time of the axis. The default fits the times. */
+  /** The first and last time on the axis. By default the axis covers the data. */
   span?: [number, number];
   height?: number;
   /** The values are whole numbers, so the axis has no fractions. */
@@ -33,7 +33,7 @@ scheme.addEventListener("change", () => dark.set(scheme.matches));
 
 const colorOf = (series: Series, index: number) => series.color ?? (["blue", "teal", "violet", "amber"] as const)[index % 4]!;
 
-/** Lines over time. The legend has the values under the pointer, or else the latest. */
+/** A line chart over time. The legend shows the values under the pointer, or the latest values if the pointer is elsewhere. */
 export function Chart(props: Props) {
   const { label, times, series, format, height = 160 } = props;
   const box = useRef<HTMLDivElement>(null);
@@ -94,7 +94,7 @@ const durationSteps = [
   ...[1, 2, 6, 12, 24, 48, 240, 720, 2400, 24_000].map((hours) => hours * 3_600_000),
 ];
 
-/** Returns the positions of values between two gaps, which no line would show. */
+/** Returns the indexes of the values that have a gap on both sides, and so are not part of any line. */
 function lonePoints(chart: uPlot, series: number): number[] {
   const values = chart.data[series] as (number | null)[];
   const known = (i: number) => typeof values[i] === "number";

@@ -4,7 +4,7 @@ import { currentNamespace } from "../routes/location";
 import { Icon } from "./Icon";
 import { Text } from "./Text";
 
-/** Isolates the text beyond ASCII, so that a right-to-left script cannot reorder the rest of the line. Flags do not wrap. */
+/** Puts non-ASCII text into separate elements, so that right-to-left text cannot reorder the line. Also keeps each flag on one line. */
 function words(line: string) {
   return line
     .split(/(\P{ASCII}+(?: \P{ASCII}+)*|--[a-z-]{1,30})/u)
@@ -22,7 +22,7 @@ export function Copyable({ label, children }: { label: string; children: string 
       await navigator.clipboard.writeText(children);
       setOutcome("Copied");
     } catch {
-      // A page has no clipboard over plain HTTP, except on loopback.
+      // Fall back to selecting the text, because the clipboard API needs HTTPS or a loopback address.
       getSelection()?.selectAllChildren(code.current!);
       setOutcome("Selected");
     }

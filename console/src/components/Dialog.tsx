@@ -1,4 +1,4 @@
-// A dialog is drawn by App, not by the row that opened it. So it stays open when a poll removes that row.
+// App renders all dialogs, so that a dialog stays open when a poll removes the table row that opened it.
 import type { ComponentChildren, VNode } from "preact";
 import { useId, useLayoutEffect, useRef } from "preact/hooks";
 import { Store, useStore } from "../lib/store";
@@ -18,7 +18,7 @@ export function closeDialog(): void {
 
 let precious = false;
 
-/** Closes a dialog because its page is gone. A new secret stays, even if its rotation has ended the console session. */
+/** Closes the dialog when its page disappears. A dialog that shows a new secret stays open, even if the console session has ended. */
 export function dismissDialog(): void {
   if (!precious) closeDialog();
 }

@@ -74,7 +74,7 @@ export function CheckField({ label, hint, value, onChange }: FieldProps<boolean>
   );
 }
 
-/** A box that narrows a list. It calls onChange when the user pauses, so that not every key causes a request. */
+/** A text field that filters a list. It calls onChange only when the user stops typing, to avoid a request per keystroke. */
 export function Filter({ label, value, onChange }: FieldProps<string>) {
   const [typed, setTyped] = useState<string>();
   const latest = useRef(onChange);

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 
-/** Use danger only for what needs attention now. */
+/** Use "danger" only for problems that need attention now. */
 export type Tone = "neutral" | "good" | "info" | "warning" | "danger";
 
 export function Badge({ tone = "neutral", title, children }: { tone?: Tone; title?: string; children: ComponentChildren }) {
@@ -11,7 +11,7 @@ export function Badge({ tone = "neutral", title, children }: { tone?: Tone; titl
   );
 }
 
-/** A row of Figure. */
+/** A row of Figure components. */
 export function Figures({ children }: { children: ComponentChildren }) {
   return <dl class="figures">{children}</dl>;
 }
@@ -33,7 +33,7 @@ export function Figure({ label, hint, tone = "neutral", children }: FigureProps)
   );
 }
 
-/** A list of Fact: labels on the left, values on the right. */
+/** A list of Fact components, with labels on the left and values on the right. */
 export function Facts({ children }: { children: ComponentChildren }) {
   return <dl class="facts">{children}</dl>;
 }
@@ -47,7 +47,7 @@ export function Fact({ label, children }: { label: ComponentChildren; children: 
   );
 }
 
-/** A bar for a share from 0 to 1. The children say the same in words. */
+/** A bar that shows a fraction from 0 to 1. The children give the same value as text. */
 export function Meter({ share, tone = "info", children }: { share: number; tone?: Tone; children: ComponentChildren }) {
   return (
     <span class={`meter ${tone}`}>

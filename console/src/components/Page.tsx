@@ -5,9 +5,9 @@ import { Icon } from "./Icon";
 import { Text } from "./Text";
 
 interface PageProps {
-  /** It may be a user's text. */
+  /** The title may contain untrusted text. */
   title: string;
-  /** The page above this one. */
+  /** The link to the parent page. */
   parent?: { label: string; href: string };
   badges?: ComponentChildren;
   lead?: ComponentChildren;
@@ -15,7 +15,7 @@ interface PageProps {
   children: ComponentChildren;
 }
 
-/** The root of each page. It also names the browser's tab. */
+/** The root component of every page. It also sets the title of the browser tab. */
 export function Page({ title, parent, badges, lead, actions, children }: PageProps) {
   useEffect(() => {
     document.title = `${visible(title)} · Waystation`;
@@ -52,7 +52,7 @@ interface CardProps {
   children: ComponentChildren;
 }
 
-/** A section of a page. A table inside it reaches its edges. */
+/** A section of a page. A table inside the card fills its whole width. */
 export function Card({ title, hint, actions, children }: CardProps) {
   const id = useId();
   return (
@@ -79,7 +79,7 @@ interface TabsProps {
   small?: boolean;
 }
 
-/** Tabs are links, so that each can be shared. */
+/** Each tab is a link, so that users can share its URL. */
 export function Tabs({ label, tabs, small }: TabsProps) {
   return (
     <nav class={small ? "switch" : "tabs"} aria-label={label}>

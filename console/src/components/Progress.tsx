@@ -5,9 +5,9 @@ import { Text } from "./Text";
 
 interface Props {
   steps: Steps<unknown>;
-  /** From 0 to 1, if it is known. */
+  /** The completed fraction from 0 to 1, if it is known. */
   share?: number;
-  /** How far the steps have come, in words. */
+  /** A text that describes the progress. */
   children: ComponentChildren;
 }
 
@@ -32,7 +32,7 @@ export function Progress({ steps, share, children }: Props) {
   );
 }
 
-/** Says that an answer lacks some partitions or nodes. */
+/** Warns that the data is incomplete, because some partitions or nodes did not answer. */
 export function Unanswered({ what = "partitions", names = [] }: { what?: string; names: (number | string)[] | undefined }) {
   if (names.length === 0) return null;
   return (

@@ -8,7 +8,7 @@ import type { Tone } from "./Figures";
 import { Icon } from "./Icon";
 import { Text } from "./Text";
 
-/** Says that there is nothing to show. The children say what to do first. */
+/** A placeholder for an empty view. The children tell the user how to get started. */
 export function Empty({ title, children }: { title: ComponentChildren; children?: ComponentChildren }) {
   return (
     <div class="empty">
@@ -35,9 +35,9 @@ export function Notice({ tone = "info", children }: { tone?: Tone; children: Com
   );
 }
 
-/** Shows why a call failed, in the node's words. */
+/** Shows the error message of a failed call. */
 export function Failure({ error, retry }: { error: Error; retry?: () => void }) {
-  // A message about one field, such as "must be 1 to 1000", may not name it.
+  // Prefix the name of the invalid field if the message lacks it, as in "must be 1 to 1000".
   const field = hasCode(error, "INVALID_ARGUMENT") && !error.message.includes(error.field) ? `${error.field}: ` : "";
   return (
     <Notice tone={hasCode(error, "NOT_FOUND", "PERMISSION_DENIED") ? "warning" : "danger"}>
@@ -54,11 +54,11 @@ export function Failure({ error, retry }: { error: Error; retry?: () => void }) 
 interface LoadedProps<T> {
   poll: Poll<T>;
   children: (data: T) => ComponentChildren;
-  /** Replaces the error NOT_FOUND. */
+  /** The content to show instead of a NOT_FOUND error. */
   missing?: ComponentChildren;
 }
 
-/** Shows a poll's value, or that it is loading, or its error. A value that may be out of date is grey, and says how old it is. */
+/** Shows a poll's value, a loading indicator or an error. A stale value is shown in grey, with its age. */
 export function Loaded<T>({ poll, children, missing }: LoadedProps<T>) {
   const nodeAway = useStore(away);
   if (poll.at === undefined) {

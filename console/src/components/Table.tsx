@@ -5,9 +5,9 @@ import { navigate } from "../routes/location";
 export interface Column<Row> {
   title: string;
   cell: (row: Row) => ComponentChildren;
-  /** A number is aligned right. A name or prose takes the spare width. Actions and select have no visible title. */
+  /** "number" aligns right. "name" and "prose" take the spare width. "actions" and "select" hide the column's title. */
   kind?: "number" | "name" | "prose" | "actions" | "select";
-  /** Replaces the title in the head, for example with a link that sorts. */
+  /** Replaces the title in the table header, for example with a link that sorts. */
   head?: ComponentChildren;
   sorted?: "ascending" | "descending";
 }
@@ -20,11 +20,11 @@ interface Props<Row> {
   rows: readonly Row[];
   rowKey: (row: Row, index: number) => string | number;
   current?: (row: Row) => boolean;
-  /** Replaces a table without rows. */
+  /** The content to show instead of the table if there are no rows. */
   empty?: ComponentChildren;
 }
 
-/** On a phone each row becomes a block, with the titles above its values. Give it one page of rows, not all. */
+/** A table for one page of rows. On a phone, each row becomes a block with the column titles above the values. */
 export function Table<Row>({ label, columns, rows, rowKey, current, empty }: Props<Row>) {
   if (rows.length === 0 && empty) return <>{empty}</>;
   const shown = columns.filter((column) => column !== false);
@@ -58,7 +58,7 @@ export function Table<Row>({ label, columns, rows, rowKey, current, empty }: Pro
 }
 
 interface PagerProps {
-  /** The cursor of this page, and that of the next. Each is empty at its end of the list. */
+  /** The cursor of this page; empty on the first page. `next` is empty on the last page. */
   cursor: string;
   next: string | undefined;
   /** The number of rows on this page. */
@@ -66,7 +66,7 @@ interface PagerProps {
   link: (cursor: string) => string;
 }
 
-/** The API's cursors only lead forward. The browser's Back button leads to the previous page. */
+/** Pagination links. The API's cursors only go forward, so users return to the previous page with the browser's Back button. */
 export function Pager({ cursor, next, rows, link }: PagerProps) {
   // A list can shrink until it ends before this page. Showing the empty page would suggest that the whole list is empty.
   const pastTheEnd = Boolean(cursor) && !next && rows === 0;

@@ -19,7 +19,7 @@ export function Text({ children = "", cut, multiline, mono }: Props) {
   );
 }
 
-/** Shows a name in a list. A very long one loses its middle, because names often differ only at their ends. */
+/** Shows a name in a list. A very long name is shortened in the middle, because names often differ only at their ends. */
 export function Name({ children }: { children: string }) {
   const characters = Array.from(children);
   if (characters.length <= 110) return <Text>{children}</Text>;

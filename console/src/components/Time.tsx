@@ -8,7 +8,7 @@ setInterval(() => {
   if (!document.hidden) seconds.set(seconds.value + 1);
 }, 1000);
 
-/** Returns describe(the node's time), and renders the component again when that text changes. */
+/** Calls `describe` with the node's current time and returns the text. The component renders again when the text changes. */
 export function useClock(describe: (now: number) => string): string {
   const [, setShown] = useState("");
   useEffect(() => seconds.subscribe(() => setShown(describe(nodeNow()))), [describe]);

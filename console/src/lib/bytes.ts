@@ -14,7 +14,7 @@ export function toBase64(bytes: Bytes): string {
   return btoa(binary);
 }
 
-/** Hands data to the browser as a download. The type keeps the browser from ever displaying it as a page. */
+/** Saves data as a download. The generic MIME type prevents the browser from displaying the data as a page. */
 export function save(name: string, parts: BlobPart[]): void {
   const href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
   Object.assign(document.createElement("a"), { href, download: name.replace(/[^\p{L}\p{N}.]+/gu, "-").slice(-100) }).click();

@@ -4,10 +4,10 @@ type FlagValue = string | number | boolean | string[] | undefined;
 
 /** A command line of waystation. */
 export interface Command {
-  /** Such as "group set". */
+  /** The subcommand, such as "group set". */
   verb: string;
   args?: string[];
-  /** By name, without dashes. An undefined flag is left out, and a list repeats its flag. */
+  /** The flags, indexed by name without the leading dashes. Undefined values are omitted, and a list repeats its flag. */
   flags?: Record<string, FlagValue>;
   /** Text for the command's standard input. */
   input?: string;
@@ -21,7 +21,7 @@ export interface Command {
 export function quote(word: string): string {
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
   if (visible(word) === word) return `'${word.replaceAll("'", "'\\''")}'`;
-  // Octal escapes have a fixed length, so a digit may follow them.
+  // Use octal escapes, because their fixed length keeps a following digit from becoming part of the escape.
   const octal = (character: string) => Array.from(new TextEncoder().encode(character), (byte) => `\\${byte.toString(8).padStart(3, "0")}`);
   const escape = (character: string) => {
     if (character === "\n") return "\\n";

@@ -1,4 +1,4 @@
-// Figures are written the same way in every browser, because the console's text is English.
+// Numbers are formatted in English regardless of the browser's locale, to match the console's text.
 
 /** The API writes 64-bit integers as strings, and may leave out a zero. */
 export type Numeric = number | string | undefined;
@@ -7,12 +7,12 @@ const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const threeDigits = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 
-/** 1,234,567 */
+/** Formats a count, such as "1,234,567". */
 export function count(value: Numeric): string {
   return whole.format(typeof value === "string" && /^\d+$/.test(value) ? BigInt(value) : Number(value ?? 0));
 }
 
-/** 0.25, 12.3, 1,234, 12.3K */
+/** Formats a number briefly, such as "0.25", "12.3", "1,234" or "12.3K". */
 export function compact(value: Numeric): string {
   const n = Number(value ?? 0);
   if (n > 0 && n < 0.01) return "<0.01";
@@ -20,22 +20,22 @@ export function compact(value: Numeric): string {
   return Math.abs(n) >= 100 ? whole.format(n) : threeDigits.format(Math.round(n * 100) / 100);
 }
 
-/** 12.3/s */
+/** Formats a rate, such as "12.3/s". */
 export function rate(perSecond: Numeric): string {
   return `${compact(perSecond)}/s`;
 }
 
-/** 1 packet, 2 packets */
+/** Formats a count with its noun, such as "1 packet" or "2 packets". */
 export function plural(value: Numeric, one: string, many = `${one}s`): string {
   return `${count(value)} ${Number(value) === 1 ? one : many}`;
 }
 
-/** 0.123 is 12%. */
+/** Formats a fraction as a percentage: 0.123 becomes "12%". */
 export function percent(share: number): string {
   return share > 0 && share < 0.01 ? "<1%" : `${whole.format(share * 100)}%`;
 }
 
-/** 1.5 MiB */
+/** Formats a size, such as "1.5 MiB". */
 export function bytes(value: Numeric): string {
   const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
   let n = Number(value ?? 0);
@@ -44,7 +44,7 @@ export function bytes(value: Numeric): string {
   return `${compact(n)} ${units[unit]!}`;
 }
 
-/** 4.2 ms, 12 s, 3 min 20 s, 2 h 5 min, 3 d 4 h */
+/** Formats a duration, such as "4.2 ms", "12 s", "3 min 20 s" or "3 d 4 h". */
 export function duration(milliseconds: Numeric): string {
   const ms = Math.abs(Number(milliseconds ?? 0));
   if (ms === 0) return "0 s";
@@ -61,14 +61,14 @@ export function duration(milliseconds: Numeric): string {
 
 const unitMs: Record<string, number> = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 
-/** Returns the milliseconds of a duration of the API, such as 1h30m0s. */
+/** Converts a duration from the API, such as "1h30m0s", to milliseconds. */
 export function parseDuration(text: string | undefined): number {
   let ms = 0;
   for (const [, amount, unit] of (text ?? "").matchAll(/([\d.]+)(ns|us|µs|ms|s|m|h)/g)) ms += Number(amount) * unitMs[unit!]!;
   return text?.startsWith("-") ? -ms : ms;
 }
 
-/** 3 min 20 s ago, 14 min ago, in 1 h 53 min. From ten minutes on, the seconds would only distract. */
+/** Formats a relative time, such as "3 min 20 s ago" or "in 1 h 53 min". Seconds are omitted for ten minutes or more. */
 export function relative(at: number, now: number): string {
   const distance = Math.abs(at - now);
   if (distance < 1000) return "now";
@@ -78,19 +78,19 @@ export function relative(at: number, now: number): string {
 
 const pad = (n: number) => String(n).padStart(2, "0");
 
-/** 14:03:09, in the browser's time zone. */
+/** Formats a time as "14:03:09", in the browser's time zone. */
 export function timeOfDay(at: number): string {
   const date = new Date(at);
   return [date.getHours(), date.getMinutes(), date.getSeconds()].map(pad).join(":");
 }
 
-/** 2026-03-01 14:03:09, in the browser's time zone. */
+/** Formats a time as "2026-03-01 14:03:09", in the browser's time zone. */
 export function dateTime(at: number): string {
   const date = new Date(at);
   return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())} ${timeOfDay(at)}`;
 }
 
-/** Makes a sentence of one of the node's messages, which begin in lower case and have no full stop. */
+/** Turns a message from the node into a sentence, by capitalising it and adding a full stop. */
 export function sentence(message: string): string {
   const capital = message.replace(/^[a-z]+(?=[ ,:]|$)/, (word) => word[0]!.toUpperCase() + word.slice(1));
   return /[.!?]$|^$/.test(capital) ? capital : `${capital}.`;

@@ -1,4 +1,4 @@
-/** Reports whether a key's patterns take a name. Each is a name or a prefix that ends in *. A leading ! excludes, and \ escapes. */
+/** Reports whether a name matches a key's patterns. In a pattern, a final * matches any suffix, a leading ! excludes, and \ escapes. */
 export function matchesPatterns(patterns: string[], name: string): boolean {
   const matches = (pattern: string) => {
     const tokens = pattern.match(/\\?./gsu) ?? [];

@@ -1,4 +1,4 @@
-// Settings, as the OpenAPI file describes them. A setting is edited as the text that its flag takes.
+// Form support for the settings in the OpenAPI file. Users enter each value in the syntax of its command-line flag.
 import { described } from "../api/generated/settings";
 import type { Command } from "./command";
 import { parseDuration } from "./format";
@@ -8,16 +8,16 @@ export interface Setting {
   flag: string;
   label: string;
   help: string;
-  /** The property's format, or else its type. */
+  /** The OpenAPI format of the setting, or its type if it has no format. */
   kind: string;
   choices?: string[];
-  /** It can only be set at the creation. */
+  /** True if the setting cannot be changed after creation. */
   fixed?: boolean;
   /** The setting that holds the period of this rate. */
   period?: string;
 }
 
-/** The texts of some settings, by name. */
+/** Maps the name of a setting to the text in its form field. */
 export type Texts = Record<string, string>;
 
 export const groupSettings: Setting[] = described.map((setting) => {
@@ -26,7 +26,7 @@ export const groupSettings: Setting[] = described.map((setting) => {
   return { ...setting, label: words[0]!.toUpperCase() + words.slice(1), help };
 });
 
-/** 1h0m0s becomes 1h. */
+/** Drops trailing zero units: "1h0m0s" becomes "1h". */
 function shortDuration(text: string): string {
   return text.replace(/(?<=[hm])0s$/, "").replace(/(?<=h)0m$/, "");
 }
@@ -67,7 +67,7 @@ function splitPair(text: string): [string, string] {
   return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + 1)];
 }
 
-/** Returns the request's body and the command's flags for the texts that differ from an answer. An emptied text removes its setting. */
+/** Returns the request body and the command flags for the settings that the user has changed. Clearing a field removes its setting. */
 export function changesOf(settings: Setting[], answer: object, texts: Texts, now: number) {
   const body: Record<string, unknown> = {};
   const flags: NonNullable<Command["flags"]> = {};
@@ -85,7 +85,7 @@ export function changesOf(settings: Setting[], answer: object, texts: Texts, now
       body[name] = Object.fromEntries(pairs);
       flags[flag] = [...pairs].map((pair) => pair.join("="));
     } else if (zeros[kind] === "0" && /^\d+$/.test(text)) body[name] = Number(text);
-    // These two flags of a group take more than their fields do.
+    // The next two flags use a syntax that the API does not accept, so their values are converted.
     else if (name === "variant" && text.includes("=")) [body.variant, body.variant_share] = splitPair(text);
     else if (name === "start" && /^-(\d+[smhd])+$/.test(text)) {
       body.start = new Date(now + parseDuration(text.replace(/(\d+)d/, (_, days: string) => `${24 * Number(days)}h`))).toISOString();

@@ -1,10 +1,10 @@
 // Characters that are invisible, or that reorder the text around them, could make one name look like another.
-// Joiners and variation selectors are left alone between characters beyond ASCII, where emoji and several scripts need them.
+// Joiners and variation selectors are not escaped after a non-ASCII character, because emoji and several scripts need them.
 const hidden = /(?!(?<=\P{ASCII})[\u200c\u200d]|(?<=\P{ASCII})[\ufe0e\ufe0f])[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/gu;
 
 export interface Piece {
   text: string;
-  /** True if text stands for hidden characters. */
+  /** True if this piece is the escaped form of hidden characters. */
   escaped: boolean;
 }
 
@@ -15,7 +15,7 @@ function escape(character: string): string {
   return short[character] ?? (code < 0x100 ? `\\x${code.toString(16).padStart(2, "0")}` : `\\u{${code.toString(16)}}`);
 }
 
-/** Splits text into plain pieces and escapes. With multiline, line ends and tabs are plain. */
+/** Splits text into plain and escaped pieces. If `multiline` is true, line ends and tabs are not escaped. */
 export function pieces(text: string, multiline = false): Piece[] {
   const result: Piece[] = [];
   let from = 0;

@@ -1,4 +1,4 @@
 import { Route, text } from "./route";
 
-/** Node marks a node's row. From is the position of the first partition in the list. */
+/** `node` selects the node whose row is highlighted. `from` is the index of the first listed partition. */
 export const clusterRoute = new Route("/cluster", { node: text, from: text });

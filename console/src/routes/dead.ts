@@ -1,8 +1,8 @@
 import { Route, text } from "./route";
 
-/** The parameters from repo to until are the API's filter. */
+/** The parameters from `repo` through `until` are passed to the API as the dead-letter filter. */
 export const deadRoute = new Route("/dead", {
-  /** Narrows the list of groups, which is shown without a group. */
+  /** Filters the list of groups that is shown while no group is selected. */
   q: text,
   group: text,
   repo: text,

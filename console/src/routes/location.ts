@@ -1,11 +1,11 @@
-// The page's place is in the URL's fragment, such as #/groups/ci?namespace=shop. So the node needs no route for it.
+// The current location is kept in the URL's fragment, such as #/groups/ci?namespace=shop, so the node needs no route per page.
 import { Store } from "../lib/store";
 
 export interface Place {
   /** The path's segments, decoded. */
   segments: string[];
   query: URLSearchParams;
-  /** The page has adjusted its own link, and the user has not left it. */
+  /** True if the page has replaced its own URL, and false if the user has navigated. */
   replaced?: boolean;
 }
 
@@ -18,28 +18,28 @@ function decode(segment: string): string {
   try {
     return decodeURIComponent(segment);
   } catch {
-    // Somebody typed a name with a percent sign.
+    // Keep a segment that cannot be decoded, such as a typed name with a percent sign.
     return segment;
   }
 }
 
 export const place = new Store(parsePlace(""));
 
-/** Keeps place equal to the address bar. */
+/** Keeps the `place` store in sync with the address bar. */
 export function followLocation(): void {
   const read = () => place.set(parsePlace(location.hash));
   addEventListener("hashchange", read);
   read();
 }
 
-/** The namespace of a link that names none: that of the viewer's key, or else default. */
+/** The namespace for links that specify none. It is the namespace of the viewer's key, or "default". */
 export const homeNamespace = new Store("");
 
 export function currentNamespace(): string {
   return place.value.query.get("namespace") || homeNamespace.value;
 }
 
-/** Goes to a link. With replace, the Back button skips the current place: use it while the user types. */
+/** Navigates to a link. The option `replace` avoids a new history entry, which is useful while the user types. */
 export function navigate(link: string, { replace = false } = {}): void {
   if (replace) history.replaceState(null, "", link);
   else history.pushState(null, "", link);

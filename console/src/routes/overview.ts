@@ -1,4 +1,4 @@
 import { flag, Route } from "./route";
 
-/** With all, the page lists each finding, not only the worst few problems. */
+/** If `all` is set, the page lists every finding instead of only the worst few. */
 export const overviewRoute = new Route("/", { all: flag });

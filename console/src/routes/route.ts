@@ -1,6 +1,6 @@
 import { navigate, place, type Place } from "./location";
 
-/** Reads one parameter of a link. It gets null if the parameter is absent, and must then return the default. */
+/** Parses one parameter of a link. For an absent parameter the function receives null, and must return the default. */
 export type Parameter<T> = (text: string | null) => T;
 
 export const text: Parameter<string> = (value) => value ?? "";
@@ -17,7 +17,7 @@ type Value = string | number | boolean;
 export class Route<P extends Record<string, Value>> {
   readonly #pattern: string[];
 
-  /** A segment of the pattern such as :group holds that parameter. The other parameters are in the query. */
+  /** In the pattern, a segment such as :group is a path parameter. All other parameters go into the query. */
   constructor(
     pattern: string,
     private readonly schema: { [K in keyof P]: Parameter<P[K]> },
@@ -36,7 +36,7 @@ export class Route<P extends Record<string, Value>> {
     return Object.fromEntries(entries) as P;
   }
 
-  /** Returns an href without the parameters that have their default. It stays in the current namespace unless it is given one. */
+  /** Returns an href, omitting parameters that have their default value. The namespace defaults to the current namespace. */
   link(params: Partial<P> = {}, namespace = place.value.query.get("namespace") ?? ""): string {
     const query = new URLSearchParams();
     const path = [...this.#pattern];

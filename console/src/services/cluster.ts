@@ -5,7 +5,7 @@ export type ClusterNode = Schemas["Node"];
 export type Partition = Schemas["Partition"];
 export type Zone = Schemas["Zone"];
 
-/** It asks every node, so only the Cluster page calls it. */
+/** This call is expensive because it queries every node, so only the Cluster page uses it. */
 export function describeCluster(signal: AbortSignal) {
   return call("DescribeCluster", { signal, namespace: "" });
 }

@@ -7,14 +7,14 @@ export type ErrorGroup = Schemas["ErrorGroup"];
 export type Letter = Pick<DeadLetter, "repo_id" | "sequence"> & { at?: string };
 export type Filter = Partial<Record<"repo" | "reason" | "error_group" | "error_text" | "since" | "until", string>>;
 
-/** Some dead letters of a group: those that a filter matches, or named ones. */
+/** Selects dead letters of a group, either by a filter or by an explicit list. */
 export type Scope = { filter: Filter; letters?: undefined } | { letters: Letter[]; filter?: undefined };
 
 export interface Tally {
   count: number;
-  /** Largest first. Their counts add up to less than count if there are too many different errors. */
+  /** The error groups, largest first. If there are too many different errors, some dead letters are in no group. */
   groups: ErrorGroup[];
-  /** Selects the dead letters that were counted, and no later ones. It is empty before the first step. */
+  /** A filter bound that excludes dead letters created after the count. It is empty before the first step. */
   until: string;
   unanswered: number[];
 }
@@ -49,7 +49,7 @@ export function countStep(group: string, filter: Filter): Step<Tally> {
 
 export type Action = "redrive" | "discard" | "export";
 
-/** A dead letter that blocks its repository keeps its sequence if it is redriven and fails again. Its time tells the two apart. */
+/** Returns the newest dead letter's time. This bound excludes a redriven packet that has failed again under the same sequence. */
 function untilOf(letters: Letter[]): string | undefined {
   return letters.toSorted((a, b) => Date.parse(b.at ?? "") - Date.parse(a.at ?? ""))[0]?.at;
 }
@@ -87,7 +87,7 @@ export async function* settleLetters(action: "redrive" | "discard", group: strin
 
 /** Yields the lines that `dead export` writes, a page at a time. */
 export async function* exportLetters(group: string, { filter, letters }: Scope): AsyncGenerator<string[]> {
-  // A named dead letter is among those of its repository that died in the same moment.
+  // To find a listed dead letter, filter by its repository and its exact time.
   for (const letter of letters ?? [undefined]) {
     const query = letter ? { repo: letter.repo_id, since: letter.at, until: letter.at } : filter;
     let cursor = "";

@@ -8,7 +8,7 @@ export type GroupHistory = Schemas["GetGroupHistoryResponse"];
 export const groupsOnPage = 50;
 
 function marked(group: Group, { unanswered = [] }: { unanswered?: number[] }): Group {
-  // Its rates would be those from before the outage.
+  // Drop the rates if some partitions did not answer, because the rates date from before the outage.
   return unanswered.length > 0 ? { ...group, partial: true, flow: group.flow && { ...group.flow, rates: undefined } } : group;
 }
 
@@ -17,7 +17,7 @@ export async function listGroups(query: Query<"ListGroups">, signal: AbortSignal
   return { ...page, groups: page.groups.map((group) => marked(group, page)) };
 }
 
-/** A viewer who may not monitor the group gets its settings alone. */
+/** Loads a group with its history. A viewer without the monitor permission gets only the settings. */
 export async function loadGroup(group: string, signal: AbortSignal): Promise<GroupHistory> {
   if (can("GetGroupHistory", { group })) {
     const history = await call("GetGroupHistory", { path: { group }, signal });

@@ -2,7 +2,7 @@ import { call, type Body, type Query, type Schemas } from "../api/call";
 
 export type Key = Schemas["Key"];
 
-/** Selects the keys of a namespace, or with "" those of the whole cluster. */
+/** Selects the keys of a namespace. An empty name selects the cluster-wide keys. */
 function scope(namespace: string) {
   return { namespace, query: { cluster: namespace === "" || undefined } };
 }

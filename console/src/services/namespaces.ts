@@ -3,7 +3,7 @@ import { call, type Body, type Query, type Schemas } from "../api/call";
 export type Namespace = Schemas["Namespace"];
 export type NamespaceUse = Schemas["GetNamespaceResponse"];
 
-// The page's own namespace may not exist, and these calls do not need it.
+// These calls send no namespace, because they need none and the page's namespace may not exist.
 const namespace = "";
 
 export function listNamespaces(query: Query<"ListNamespaces">, signal: AbortSignal) {

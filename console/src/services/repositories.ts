@@ -6,14 +6,14 @@ export type GroupCursor = Schemas["GroupCursor"];
 export type Lane = Schemas["ReadLaneResponse"];
 export type LanePacket = Schemas["LanePacket"];
 
-/** One packet, as one group sees it. The group is empty if no group takes the repository. */
+/** Identifies a packet within a consumer group. `group` is empty if no group consumes the repository. */
 export interface PacketRef {
   repo: string;
   group: string;
   sequence: string;
 }
 
-/** Returns the page of a lane that begins at from. Without from, that is the page with the wanted packet, or else with the next one. */
+/** Reads a page of a lane, starting at `from`. By default it reads the page with the `wanted` packet, or with the lane's next packet. */
 export async function readLane(repo: string, group: string, from: string, wanted: string, signal: AbortSignal): Promise<Lane> {
   const read = (first: string) => call("ReadLane", { query: { repo, group, from: first, limit: 30 }, signal });
   const lane = await read(from);
@@ -21,12 +21,12 @@ export async function readLane(repo: string, group: string, from: string, wanted
   return elsewhere ? read(wanted) : lane;
 }
 
-/** With preview, the answer has that many bytes of the content, decompressed. Without, it has the content as it was sent. */
+/** Looks up a packet. If `preview` is set, the content is decompressed and cut to that many bytes. Otherwise it is returned as sent. */
 export function lookUp({ repo, group, sequence }: PacketRef, preview: number | undefined, signal?: AbortSignal) {
   return call("LookupPacket", { path: { repo, packet: sequence }, query: { by: "sequence", group, preview }, signal, timeoutMs: 60_000 });
 }
 
-/** Finds a packet by its id, or else by its sequence. An unordered packet is in a repository of its own. */
+/** Finds a packet by its id or sequence. The result includes the repository, because an unordered packet has its own. */
 export async function findPacket(
   repo: string,
   packet: string,

@@ -39,11 +39,11 @@ async function findRepository(name: string, signal: AbortSignal): Promise<string
   }
 }
 
-/** Returns the repository that a text names, or the packet that it names as in acme/api#17. A colon or a space may replace the #. */
+/** Resolves a text to a repository ("acme/api") or a packet ("acme/api#17"). A colon or a space may replace the #. */
 export async function findExactly(text: string, signal: AbortSignal): Promise<{ repo: string; packet?: string } | undefined> {
   const whole = await findRepository(text, signal);
   if (whole) return { repo: whole };
-  // Both the name and the id may contain such characters, so a few divisions are tried.
+  // Try several split positions, because the repository name and the packet id may also contain separators.
   for (const { 0: gap, index } of [...text.matchAll(/(?<=\S)(?: ?#|[: ])(?=\S)/g)].slice(-4).reverse()) {
     const [name, packet] = [text.slice(0, index), text.slice(index + gap.length)];
     const found = can("LookupPacket", { repo: name }) && (await findPacket(name, packet, signal));

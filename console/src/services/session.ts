@@ -8,10 +8,10 @@ import { homeNamespace } from "../routes/location";
 
 export type Viewer = Schemas["ConsoleSession"];
 
-/** Either who the viewer is, or that they must sign in. Ended says why their console session is over, if they had one. */
+/** Has no viewer if the user must sign in. `ended` then explains why the previous console session ended, if there was one. */
 export type Session = { viewer: Viewer } | { viewer?: undefined; ended?: string };
 
-/** It is undefined until the node has answered. */
+/** The current console session. It is undefined until the node has answered. */
 export const session = new Store<Session | undefined>(undefined);
 
 function accept(viewer: Viewer): void {
@@ -32,10 +32,10 @@ export async function checkSession(signal: AbortSignal): Promise<void> {
   }
 }
 
-/** Exchanges a key for the cookie. The page does not keep the key. */
+/** Exchanges a key for a session cookie. The page does not keep the key. */
 export async function signIn(key: string): Promise<void> {
   await call("SignIn", { headers: { Authorization: `Bearer ${key}` }, namespace: "" });
-  // Asking again shows whether the browser has kept the cookie.
+  // Read the session back, to check that the browser has stored the cookie.
   const viewer = await call("GetConsoleSession", { namespace: "" }).catch((error: unknown) => {
     if (!hasCode(error, "UNAUTHENTICATED")) throw error;
   });
@@ -48,12 +48,12 @@ export async function signOut(): Promise<void> {
   session.set({});
 }
 
-/** Returns the viewer. Pages are only drawn while there is one, and are drawn anew when the viewer's rights change. */
+/** Returns the current viewer. Pages render only while a viewer exists, and are remounted when the viewer's rights change. */
 export function viewer(): Viewer | undefined {
   return session.value?.viewer;
 }
 
-/** A key's patterns apply to the name under which an unordered packet was sent. */
+/** Matches the suffix of an unordered packet's repository. A key's patterns apply to the name without this suffix. */
 export const unorderedSuffix = /~unordered-[0-9a-f]{32}$/;
 
 /** Reports whether the viewer may make a call, by its name in docs/openapi.json. The node checks it again. */

@@ -16,7 +16,7 @@ interface Props {
   bytes: Bytes;
   /** A packet's metadata may name its file or language. */
   metadata?: Record<string, string>;
-  /** The form that the reader has chosen, if any, and the link to another one. */
+  /** The display format that the user has chosen, or empty. `link` returns the URL for another format. */
   form: string;
   link: (form: Form) => string;
   /** Shown at the right end of the toolbar. */
@@ -25,7 +25,7 @@ interface Props {
 
 const titles: Record<Form, string> = { json: "JSON", diff: "Diff", text: "Text", hex: "Hex" };
 
-/** Shows bytes in the form that suits them, and lets the reader choose another. */
+/** Shows bytes in an automatically detected format, and lets the user choose another format. */
 export function Content({ label, bytes, metadata = {}, form: chosen, link, tools }: Props) {
   const detected = useMemo(() => charsetOf(bytes), [bytes]);
   const [picked, setPicked] = useState<string>();

@@ -6,7 +6,7 @@ import { membersOf, type Member, type Span } from "./json";
 
 const membersAtOnce = 100;
 const charactersAtOnce = 2000;
-/** A nested value this short is unfolded at first, down to the third level. */
+/** Nested values up to this length start expanded, down to the third level. */
 const smallValue = 600;
 
 /** Shows valid JSON as a tree. A value is read when it is unfolded, and numbers and strings appear as they were written. */
@@ -79,7 +79,7 @@ function summary(text: string, { start, end }: Span): string {
   return end - start > 60 ? `${head.replace(/\p{Cs}$/u, "")} … ${text[end - 1]!}` : head;
 }
 
-/** The next members are another Members, so that showing more does not read the earlier ones again. */
+/** Shows a batch of members. A nested Members component shows the next batch, so that earlier members are not parsed again. */
 function Members({ text, member, depth, after }: Props & { after?: Span }) {
   const { members, more } = useMemo(() => membersOf(text, member, membersAtOnce, after), [text, member, after]);
   const [continued, setContinued] = useState(false);

@@ -5,7 +5,7 @@ import { count } from "../lib/format";
 interface Props {
   label: string;
   pages: number;
-  /** Shows the end, also as it grows, until the reader goes elsewhere. */
+  /** Keeps the end of a growing content in view, until the user moves away from the end. */
   follow?: boolean;
   /** Draws one page, counted from 0. */
   children: (page: number) => ComponentChildren;

@@ -1,11 +1,11 @@
-// Decides how content is shown at first. A packet has no content type, so this is a guess that the reader can change.
+// Guesses the initial display format, because a packet has no content type. The user can choose another format.
 
 export type Form = "json" | "diff" | "text" | "hex";
 
 /** The character sets that the reader can choose, by their labels for TextDecoder. */
 export const charsets = ["utf-8", "utf-16le", "utf-16be", "windows-1252", "gb18030", "shift_jis"];
 
-/** Only the beginning of a text is searched for signs of its form. */
+/** The number of characters at the start of a text that are used to detect its format. */
 const sampleLength = 4096;
 
 /** Returns the character set of bytes, or undefined if they do not look like text. */
@@ -16,7 +16,7 @@ export function charsetOf(bytes: Uint8Array): string | undefined {
   const controls = sample.filter((byte) => byte < 9 || (byte > 13 && byte < 0x20 && byte !== 0x1b)).length;
   if (controls > sample.length / 10) return undefined;
   try {
-    new TextDecoder("utf-8", { fatal: true }).decode(bytes, { stream: bytes.length > sampleLength }); // long content may have been cut
+    new TextDecoder("utf-8", { fatal: true }).decode(bytes, { stream: bytes.length > sampleLength }); // long content may end mid-character
     return "utf-8";
   } catch {
     return undefined;
@@ -40,7 +40,7 @@ const signs: [language: string, sign: RegExp][] = [
   ["json", /^[[{]\s*["{]/],
 ];
 
-/** Returns the extension of a file that the metadata names, or else the language that the text looks like, or "". */
+/** Returns the extension of the file named in the metadata. Otherwise it guesses the language from the text, or returns "". */
 export function languageOf(text: string, metadata: Record<string, string>): string {
   const sample = text.slice(0, sampleLength);
   const named = metadata["language"] ?? /\.(\w+)$/.exec(metadata["path"] ?? metadata["file"] ?? metadata["filename"] ?? "")?.[1];

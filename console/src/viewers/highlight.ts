@@ -1,7 +1,7 @@
 // Highlights code. This module is loaded when the first code is shown.
 //
-// The content security policy allows no worker, so the tokenizer runs on the page's thread. For some inputs its time grows
-// with the square of their length. It therefore gets short blocks, and the page can respond between them.
+// The tokenizer runs on the main thread, because the content security policy forbids web workers. Some inputs
+// take quadratic time. The text is therefore tokenized in short blocks, so that the page stays responsive.
 
 import { parse } from "sugar-high/core";
 import { lang, languages } from "sugar-high/lang";
@@ -21,14 +21,14 @@ export async function highlight(lines: string[], language: string, signal?: Abor
     await new Promise((resolve) => setTimeout(resolve));
     signal?.throwIfAborted();
   }
-  // A line stays plain if it was too long, or if its tokens do not add up to it.
+  // A line is not highlighted if it was too long, or if its tokens do not reproduce its text.
   return lines.map((text, i) => {
     const tokens = result[i] ?? [];
     return tokens.map((token) => token.text).join("") === text ? tokens : [{ kind: "plain", text }];
   });
 }
 
-/** A block ends at an empty line if it has one, because a comment or a string rarely continues there. */
+/** Splits lines into blocks, preferably at empty lines, because comments and strings rarely span an empty line. */
 function* blocksOf(lines: string[]): Generator<string[]> {
   for (let start = 0; start < lines.length;) {
     let [end, size] = [start, 0];

@@ -1,12 +1,12 @@
-// Reads JSON in place. JSON.parse would round large numbers, reorder and merge keys, and build millions of objects that nobody unfolds.
+// Parses JSON lazily. JSON.parse is unsuitable: it rounds large numbers, reorders and merges keys, and builds all objects at once.
 
-/** Span is a JSON value: the text from start up to end. */
+/** Span is the position of a JSON value in the text. */
 export interface Span {
   start: number;
   end: number;
 }
 
-/** Member is an element of an array, or of an object, whose key has its quotes. */
+/** Member is an element of an array or a property of an object. A property's key includes its quotes. */
 export interface Member extends Span {
   key?: Span;
 }
@@ -25,7 +25,7 @@ export function rootOf(text: string): Span | undefined {
   return end !== invalid && skipSpace(text, end) === text.length ? { start, end } : undefined;
 }
 
-/** Returns up to limit members of an array or object in valid JSON, after the given one, and whether more follow. */
+/** Returns up to `limit` members of an array or object, starting behind the member `after`. The text must be valid JSON. */
 export function membersOf(text: string, parent: Span, limit: number, after?: Span): { members: Member[]; more: boolean } {
   const members: Member[] = [];
   let at = skipSpace(text, after ? skipSpace(text, after.end) + 1 : parent.start + 1);
@@ -39,7 +39,7 @@ export function membersOf(text: string, parent: Span, limit: number, after?: Spa
   return { members, more: at < parent.end - 1 };
 }
 
-/** The open brackets are in a list and not on the call stack, so any depth is safe. */
+/** Finds the end of a value without recursion, so that deep nesting cannot overflow the stack. */
 function endOfValue(text: string, start: number): number {
   let closers = new Uint8Array(16);
   let depth = 0;
@@ -69,7 +69,7 @@ function doubled(list: Uint8Array): Uint8Array<ArrayBuffer> {
   return larger;
 }
 
-/** The pattern is slow to start, so whole numbers do without it: 8 MiB can hold four million of them. */
+/** Finds the end of a literal. Integers bypass the slow regular expression, because 8 MiB can hold four million integers. */
 function endOfLiteral(text: string, start: number): number {
   let at = start;
   while (text.charCodeAt(at) >= zero && text.charCodeAt(at) <= zero + 9) at++;
@@ -77,7 +77,7 @@ function endOfLiteral(text: string, start: number): number {
   return whole && text.charCodeAt(at) === comma ? at : endOfMatch(literal, text, start);
 }
 
-/** Returns where the value begins that follows a key and its colon. */
+/** Skips a key and its colon, and returns the position of the value. */
 function afterKey(text: string, start: number): number {
   const end = text[start] === '"' ? endOfString(text, start) : invalid;
   if (end === invalid) return invalid;

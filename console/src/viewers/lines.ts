@@ -17,7 +17,7 @@ export interface Token {
   text: string;
 }
 
-/** Divides a text into at least one page. */
+/** Splits a text into pages. Even an empty text has one page. */
 export function pagesOf(text: string): Page[] {
   const pages: Page[] = [];
   let [start, line] = [0, 1];
@@ -40,7 +40,7 @@ function isLowSurrogate(code: number): boolean {
   return code >= 0xdc00 && code <= 0xdfff;
 }
 
-/** Returns the lines without their ends. */
+/** Splits a text into lines, without the line endings. */
 export function linesOf(text: string): string[] {
   const lines = text.split(/\r?\n/);
   return lines.length > 1 && lines.at(-1) === "" ? lines.slice(0, -1) : lines;
@@ -52,7 +52,7 @@ export function diffTokens(lines: string[]): Token[][] {
 }
 
 function diffKind(before: string, line: string, after: string): string {
-  // "--- x" alone is the removal of "-- x".
+  // A file header needs both a "---" and a "+++" line, because "--- x" alone is a removed line with the text "-- x".
   const namesFile = (line.startsWith("--- ") && after.startsWith("+++ ")) || (line.startsWith("+++ ") && before.startsWith("--- "));
   if (namesFile || line.startsWith("diff ") || line.startsWith("index ")) return "file";
   if (line.startsWith("@@")) return "hunk";

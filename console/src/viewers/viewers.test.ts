@@ -5,13 +5,13 @@ import { highlight } from "./highlight";
 import { membersOf, rootOf, type Span } from "./json";
 import { diffTokens, hexLines, linesOf, pagesOf } from "./lines";
 
-/** Returns a function that picks from a list, the same way in each run. */
+/** Returns a function that picks a pseudo-random list element. The seed makes the picks reproducible. */
 function picker(seed: number) {
   let state = seed;
   return <T>(choices: readonly T[]): T => choices[((state = (Math.imul(state, 1664525) + 1013904223) >>> 0) >>> 8) % choices.length]!;
 }
 
-/** Builds a value as the tree does when the reader unfolds everything, two members at a time. */
+/** Rebuilds a JSON value by reading two members at a time, like a user who expands the whole tree. */
 function unfold(text: string, span: Span): unknown {
   const source = (part: Span): unknown => JSON.parse(text.slice(part.start, part.end));
   if (!"[{".includes(text[span.start]!)) return source(span);

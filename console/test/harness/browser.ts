@@ -8,15 +8,15 @@ import { chromium, type Browser, type BrowserContextOptions, type Locator, type 
 import type { TestNode } from "./node";
 import { startProxy } from "./proxy";
 
-// Long enough for a busy machine. A test that passes never waits for it.
+// The timeout of each wait, long enough for a busy machine. Only a failing test reaches it.
 const patienceMs = 45_000;
 const desktop = { width: 1360, height: 850 };
 const phone = { width: 390, height: 844 };
 
 const disabledFeatures = [
-  // Chromium would draw the address bar's popups for each profile, which takes a second of CPU time.
+  // Disable the address bar's popups, because Chromium spends a second of CPU time on them for each profile.
   "WebUIOmniboxPopup,WebUIOmniboxAimPopup",
-  // This list replaces Playwright's, so it repeats the features that make requests of their own or disturb tests.
+  // This list overrides Playwright's list, so it must also disable the features that send requests or disturb tests.
   "AimEnabled,MediaRouter,NetworkTimeServiceQuerying,OptimizationHints,PreconnectToSearch,HttpsUpgrades,HttpsFirstBalancedModeAutoEnable",
   "AvoidUnnecessaryBeforeUnloadCheckSync,DestroyProfileOnBrowserClose,LensOverlay,PaintHolding,ThirdPartyStoragePartitioning",
 ];
@@ -30,14 +30,14 @@ function launch(): Promise<Browser> {
   );
   const executablePath = process.env.CHROMIUM || onPath.find((path) => existsSync(path));
   assert.ok(executablePath, "no Chromium: install it, or set CHROMIUM to its path");
-  // Playwright's own flags turn off updates, sync and background requests. Without names, nothing else can leave the machine.
+  // Disable name resolution, so that no request leaves the machine. Playwright already disables updates, sync and background requests.
   const args = ["--disable-gpu", "--disable-quic", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"];
   return chromium.launch({ executablePath, args: [...args, `--disable-features=${disabledFeatures.join(",")}`] });
 }
 
 const namespaces = new WeakMap<Page, string | undefined>();
 
-/** Adds the test's namespace to a link that names none. */
+/** Adds the test's namespace to a link, unless the link already has a namespace. */
 function inNamespace(page: Page, link: string): string {
   const namespace = namespaces.get(page);
   return !namespace || /[?&]namespace=/.test(link) ? link : `${link}${link.includes("?") ? "&" : "?"}namespace=${namespace}`;
@@ -67,13 +67,13 @@ export async function open(
   const context = await (await (browser ??= launch())).newContext({ viewport: desktop, ignoreHTTPSErrors: true, ...settings });
   context.setDefaultTimeout(patienceMs);
   const page = await context.newPage();
-  // The proxy ends before the page does, and what fails to load then is no problem.
+  // Ignore load errors during cleanup, because the proxy stops before the page closes.
   t.after(() => void page.removeAllListeners("console"));
   const base = given ?? (process.env.CONSOLE_DIST ? await startProxy(t, node) : `${node.address}/`);
   const problems = watch(page, base);
   t.after(async () => {
     await context.close();
-    // A test that has failed already reports no second failure.
+    // Also print the problems, because the assertion below is not reported if the test has already failed.
     for (const problem of problems) t.diagnostic(problem);
     assert.deepEqual(problems, []);
   });
@@ -95,7 +95,7 @@ function watch(page: Page, base: string): string[] {
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(`exception: ${error.stack ?? error.message}`));
   page.on("console", (message) => {
-    // Chromium logs each refused call, which the console handles. It also logs each violation of the policy as an error.
+    // Ignore Chromium's log of refused calls, because the console handles them. Content security policy violations still count.
     const refusedCall =
       message.location().url.startsWith(`${base}v1/`) && /^Failed to load resource(?!.*status of 500)/.test(message.text());
     if (message.type() === "error" && !refusedCall) problems.push(`console: ${message.text()} ${message.location().url}`);
@@ -161,7 +161,7 @@ export async function eventually<T>(check: () => T | Promise<T>): Promise<T> {
   }
 }
 
-/** Fails on a serious finding of axe-core, in light or dark, and if the page is wider than a phone. It takes a second or two. */
+/** Fails if axe-core finds a serious problem in the light or dark theme, or if the page overflows a phone's screen. Takes 1 to 2 s. */
 export async function assertAccessible(page: Page): Promise<void> {
   if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
   const findings = (options: axe.RunOptions) =>
@@ -197,9 +197,9 @@ export async function shoot(page: Page, name: string): Promise<void> {
   ] as const) {
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize(size);
-    // Charts are drawn again in the frame after a change of size.
+    // Wait two animation frames, because charts are redrawn one frame after a resize.
     await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
-    // Hiding the caret would need an inline style.
+    // Leave the caret visible, because hiding it needs an inline style, which the content security policy forbids.
     await page.screenshot({
       path: join(process.env.SCREENSHOTS || "build/screenshots", `${name}-${look}.png`),
       fullPage,

@@ -1,4 +1,4 @@
-// Text that must stay text. If any of it runs or loads something, the content security policy reports it, and the test fails.
+// Malicious inputs that the console must show as plain text. If one is executed, the content security policy fails the test.
 
 export const markup = `<img src=x onerror=alert(1)><script>alert(2)</script>"'&amp;`;
 export const shell = "$(touch pwned) `id` ; it's \\ !*";
@@ -11,14 +11,14 @@ export const german = "Donaudampfschifffahrtsgesellschaft/Rindfleischetikettieru
 export const chinese = "支付平台/订单服务-华东区域";
 export const long = `acme/${"a-very-long-name-".repeat(25)}end`;
 
-/** A repository's name with all that the node accepts in one. It refuses the control characters of ASCII there. */
+/** A repository name with every kind of hostile text except ASCII control characters, which the node refuses in names. */
 export const repo = `${markup}/${shell}?#%2F\u200b\u202egnp.exe`;
 export const repoShown = `${markup}/${shell}?#%2F\\u{200b}\\u{202e}gnp.exe`;
 
-/** A group's name has at most 128 bytes. */
+/** A shorter hostile name, because a group's name is limited to 128 bytes. */
 export const group = `<img src=x onerror=alert(1)> it's $(id) \u202egnp.exe`;
 export const groupShown = `<img src=x onerror=alert(1)> it's $(id) \\u{202e}gnp.exe`;
 
-/** For errors, metadata and contents. */
+/** Hostile text for errors, metadata and contents. */
 export const text = `${markup} ${shell} ${controls} ${chinese}`;
 export const textShown = `${markup} ${shell} ${controlsShown} ${chinese}`;

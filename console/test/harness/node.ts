@@ -11,7 +11,7 @@ import { promisify } from "node:util";
 
 const run = promisify(execFile);
 export const binary = process.env.WAYSTATION_BIN ? resolve(process.env.WAYSTATION_BIN) : "waystation";
-// The variables of a real cluster must not reach the tests.
+// Remove the user's WAYSTATION_ variables, so that the tests cannot connect to a real cluster.
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("WAYSTATION_")));
 
 const certs = "waystation-certs";
@@ -28,16 +28,16 @@ interface CallOptions {
 
 /** A real node on loopback. It is removed at the latest when the process ends. */
 export class TestNode {
-  /** Such as http://127.0.0.1:40123. It stays the same after a restart. */
+  /** The node's URL, such as http://127.0.0.1:40123. It stays the same after a restart. */
   address = "";
   grpc = "";
   gossip = "";
   pid = 0;
-  /** The namespace of api, cli, spawn and the links that a test opens. Empty means default. */
+  /** The namespace used by api(), cli(), spawn() and opened links. Empty selects the default namespace. */
   namespace = "";
   /** The CA's certificate, if the node has TLS. */
   ca: Buffer | undefined;
-  /** The first node of a cluster has the others here. */
+  /** The other nodes of the cluster. Only the first node has this list. */
   peers: TestNode[] = [];
   /** The node's files, and the working folder of commands. */
   readonly folder = mkdtempSync(join(tmpdir(), "waystation-console-"));
@@ -125,7 +125,7 @@ export class TestNode {
     return (await run(binary, args, this.#commandOptions())).stdout;
   }
 
-  /** Starts a command that does not end by itself, such as a worker. It returns the function that ends it. */
+  /** Starts a long-running command, such as a worker. Returns a function that stops the command. */
   spawn(...args: string[]): () => void {
     const child = spawn(binary, args, { ...this.#commandOptions(), stdio: "ignore" });
     const end = () => void child.kill("SIGKILL");
@@ -156,9 +156,9 @@ export class TestNode {
 }
 
 export interface NodeOptions {
-  /** With required, calls without a key are refused. With optional, the node only has an administrator's key. */
+  /** "required" refuses calls without a key. "optional" allows them, but still creates an administrator's key. */
   keys?: "required" | "optional";
-  /** For clients and between the nodes. */
+  /** Enables TLS for clients and between the nodes. */
   tls?: boolean;
   args?: string[];
 }

@@ -7,7 +7,7 @@ import { extname, join } from "node:path";
 import type { TestContext } from "node:test";
 import type { TestNode } from "./node";
 
-// The node's policy, for a fresh build that the node does not serve.
+// A copy of the node's content security policy, for development builds that the proxy serves itself.
 const policy =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; " +
   "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
@@ -15,7 +15,7 @@ const types: Record<string, string> = { ".html": "text/html", ".js": "text/javas
 
 /** Serves on a free loopback port until the test ends, and returns the origin. */
 export async function listen(t: TestContext, server: http.Server): Promise<string> {
-  // A hook that fails keeps the later ones from running. The process must end all the same.
+  // unref() lets the process exit even if the cleanup hook is skipped because an earlier hook has failed.
   await once(server.listen(0, "127.0.0.1").unref(), "listening");
   t.after(() => server.close().closeAllConnections());
   return `${server instanceof https.Server ? "https" : "http"}://127.0.0.1:${(server.address() as AddressInfo).port}`;

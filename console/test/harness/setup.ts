@@ -1,4 +1,4 @@
-// The set-ups of the tests. A test uses production, unless it is about another set-up.
+// Cluster set-ups for the tests. Use production(), unless the test is about another set-up.
 import type { TestContext } from "node:test";
 import { startCluster, startNode, type NodeOptions, type TestNode } from "./node";
 
@@ -8,8 +8,8 @@ let shared: Promise<[TestNode, ...TestNode[]]> | undefined;
 let tests = 0;
 
 /**
- * Returns one of three nodes with keys and TLS, which have been restarted, and gives it a new namespace.
- * The tests share these nodes, one test after the other. A test may leave nodes down.
+ * Returns a node of the shared cluster, with a new namespace. The cluster has three nodes, uses keys and TLS,
+ * and has been restarted. Tests use it one at a time, and need not restart the nodes that they kill.
  */
 export async function production(): Promise<TestNode> {
   const [node] = await (shared ??= startCluster(3, secured).then(async (nodes) => {
@@ -18,7 +18,7 @@ export async function production(): Promise<TestNode> {
   }));
   await revive(node);
   node.namespace = "";
-  // The overview would show the findings of earlier tests.
+  // Delete the namespaces of earlier tests, so that the overview does not show their findings.
   const { namespaces } = await node.api<{ namespaces: { name: string }[] }>("GET", "/v1/namespaces");
   await Promise.all(namespaces.filter(({ name }) => name !== "default").map(({ name }) => node.api("DELETE", `/v1/namespaces/${name}`)));
   const name = `test-${++tests}`;
@@ -35,7 +35,7 @@ export async function revive(node: TestNode): Promise<void> {
   await node.cli("status", "--wait", "120s", "--copies", "3", "--safe-to-update");
 }
 
-/** Starts a node without TLS for one test, which uses the namespace default. */
+/** Starts a node without TLS for a single test. The test uses the default namespace. */
 export async function singleNode(t: TestContext, options?: NodeOptions): Promise<TestNode> {
   const node = await startNode(options);
   t.after(() => node.kill());

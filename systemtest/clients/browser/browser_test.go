@@ -1,4 +1,4 @@
-// Package browser_test runs the tests of the console: those of its modules, and those in Chromium against real nodes.
+// Package browser_test runs the console's unit tests, and its browser tests in Chromium against real nodes.
 package browser_test
 
 import (
@@ -33,7 +33,7 @@ func TestModules(t *testing.T) {
 	clients.RunSuite(t, console.Install(t), "npm", "test", "--", "unit")
 }
 
-// TestPages drives the build that the node embeds. With CONSOLE_DEV=1 it drives a fresh one.
+// TestPages tests the console build that is embedded in the node. With CONSOLE_DEV=1 it tests a fresh build.
 func TestPages(t *testing.T) {
 	clients.RunSuite(t, console.Install(t), "npm", "test", "--", "browser")
 }

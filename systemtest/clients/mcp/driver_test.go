@@ -29,7 +29,7 @@ import (
 // line of its input, and writes the result as a line. If the client throws an error, the driver writes that as
 // "failed", and exits. The TypeScript driver also takes a call's "timeout" in milliseconds, and continues after it.
 
-// target says where a driver connects: to URL, or else to a child process.
+// target says where a driver connects. If URL is empty, the driver starts a child process and connects to it.
 type target struct {
 	URL     string   `json:"url"`
 	Command []string `json:"command"`
@@ -47,7 +47,7 @@ type reply struct {
 	StructuredContent answer
 }
 
-// answer has the fields of all tools' answers that the tests read.
+// answer combines the result fields of all tools, as far as the tests need them.
 type answer struct {
 	Taken               bool
 	Handle, Repo, State string
@@ -56,7 +56,7 @@ type answer struct {
 	Untrusted           struct{ Content, Result, Output struct{ Text string } }
 }
 
-// text returns the error, or what a model would read.
+// text returns the reply's error, or the text content that a model would see.
 func (r reply) text() string {
 	if len(r.Content) > 0 {
 		return r.Content[0].Text
@@ -66,7 +66,7 @@ func (r reply) text() string {
 
 func (r reply) ok() bool { return r.Failed == "" && !r.IsError }
 
-// kind is a client and its transport. For TypeScript and Python, an earlier version selects the SDK's earlier release.
+// kind selects an SDK, a protocol version and a transport. For TypeScript and Python, an older protocol version selects an older SDK release.
 type kind struct {
 	language, version string
 	overHTTP          bool
@@ -78,12 +78,12 @@ func (k kind) String() string {
 	return k.language + " " + k.version + map[bool]string{true: " HTTP", false: " stdio"}[k.overHTTP]
 }
 
-// driver is a running driver.
+// driver is a running process that wraps an SDK's client.
 type driver struct {
 	cmd      *exec.Cmd
 	in       io.WriteCloser
 	out      *bufio.Reader
-	childPID string // the file with the process id of its `waystation mcp`
+	childPID string // the path of the file with the process id of the driver's `waystation mcp` child
 	hello    reply
 }
 
@@ -104,7 +104,7 @@ func (c *cluster) start(t *testing.T, k kind, key string, flags ...string) *driv
 	if k.version != newest {
 		d.cmd.Env = append(d.cmd.Env, "PYTHONPATH="+filepath.Join(c.python.Dir, ".venv", "earlier"))
 	}
-	d.cmd.Stderr, d.cmd.WaitDelay = t.Output(), time.Minute // a child keeps that pipe open, so Wait also waits for the child
+	d.cmd.Stderr, d.cmd.WaitDelay = t.Output(), time.Minute // Wait also waits for the driver's child, which inherits the stderr pipe
 	d.in, d.out = testkit.Must(d.cmd.StdinPipe()), bufio.NewReader(testkit.Must(d.cmd.StdoutPipe()))
 	if err := d.cmd.Start(); err != nil {
 		panic(err)
@@ -121,7 +121,7 @@ func (d *driver) call(tool string, args arguments) reply {
 }
 
 func (d *driver) write(tool string, args arguments) {
-	json.NewEncoder(d.in).Encode(mcp.CallToolParams{Name: tool, Arguments: args}) // read notices a driver that has ended
+	json.NewEncoder(d.in).Encode(mcp.CallToolParams{Name: tool, Arguments: args}) // if the write fails, the next read reports that the driver has exited
 }
 
 func (d *driver) read() (r reply) {
@@ -132,7 +132,7 @@ func (d *driver) read() (r reply) {
 	return r
 }
 
-// signal sends a signal to the driver. With withChild, its `waystation mcp` gets the signal first, if it has one.
+// signal sends a signal to the driver. If withChild is true and the driver has a `waystation mcp` child, the child gets the signal first.
 func (d *driver) signal(s syscall.Signal, withChild bool) {
 	if text, _ := os.ReadFile(d.childPID); withChild && len(text) > 0 {
 		syscall.Kill(testkit.Must(strconv.Atoi(strings.TrimSpace(string(text)))), s)
@@ -140,7 +140,7 @@ func (d *driver) signal(s syscall.Signal, withChild bool) {
 	d.cmd.Process.Signal(s)
 }
 
-// stop kills the driver, and waits until its child has noticed that.
+// stop kills the driver, and waits until its child process has exited too.
 func (d *driver) stop() {
 	d.cmd.Process.Kill()
 	d.cmd.Wait()

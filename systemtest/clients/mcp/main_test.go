@@ -40,15 +40,15 @@ func TestMain(m *testing.M) {
 	}}.Main(m)
 }
 
-// cluster is behind a load balancer, which connects to the nodes with TLS.
+// cluster is a test cluster behind a load balancer, which connects to the nodes with TLS.
 type cluster struct {
 	*production.Cluster
 	admin              *client.Client
 	python, typeScript *clientenv.Env
 
-	// url has a path prefix. Each request to it goes to the next node, even if that node is down.
+	// url is the load balancer's address, with a path prefix. The balancer uses the nodes in turn, including nodes that are down.
 	url string
-	// begun and ended count its POST requests.
+	// begun and ended count the POST requests to the load balancer.
 	begun, ended atomic.Int64
 }
 
@@ -67,7 +67,7 @@ func startCluster(t *testing.T) *cluster {
 				c.begun.Add(1)
 				context.AfterFunc(r.In.Context(), func() { c.ended.Add(1) })
 			}
-			if r.Out.Body != nil { // the server closes it when the answer begins, and a late read would then break the connection
+			if r.Out.Body != nil { // buffer the body, because the server closes it when the response starts, and a later read would break the connection
 				body, _ := io.ReadAll(r.Out.Body)
 				r.Out.Body = io.NopCloser(bytes.NewReader(body))
 			}

@@ -41,7 +41,7 @@ func TestOfficialClients(t *testing.T) {
 			testkit.Equal(t, "the tools that were called", callEveryTool(t, d, name), slices.Sorted(slices.Values(d.hello.Tools)))
 		})
 	}
-	// The current client for TypeScript and the earlier one for Python show only the status.
+	// The current TypeScript client and the older Python client are left out, because they show only the HTTP status.
 	for _, k := range []kind{{"Go", newest, true}, {"TypeScript", "2025-11-25", true}, {"Python", newest, true}} {
 		t.Run(k.String()+" shows why a key is refused", func(t *testing.T) {
 			t.Parallel()
@@ -54,7 +54,7 @@ func TestOfficialClients(t *testing.T) {
 	}
 }
 
-// cancelTake uses the client that keeps a cancelled request open. The call and its cancellation reach different nodes.
+// cancelTake tests cancelling a call with a client that keeps the cancelled request open. The call and its cancellation reach different nodes.
 func cancelTake(t *testing.T, c *cluster, key string) {
 	testkit.Must(c.admin.CreateGroup(t.Context(), "later", client.GroupSettings{Repos: []string{"later"}}))
 	d := c.start(t, kind{"TypeScript", "2025-11-25", true}, key)
@@ -69,8 +69,8 @@ func cancelTake(t *testing.T, c *cluster, key string) {
 	testkit.Equal(t, "taken", d.call("take", arguments{"group": "later"}).StructuredContent.Taken, true)
 }
 
-// callEveryTool takes a piece of work through its life, and returns the names of the tools that it has called.
-// name is that of the group, and of its only repository.
+// callEveryTool uses every tool on a piece of work, and returns the names of the called tools. The name argument
+// is used for both the group and its only repository.
 func callEveryTool(t *testing.T, d *driver, name string) []string {
 	called := map[string]bool{}
 	call := func(tool string, args arguments) reply {

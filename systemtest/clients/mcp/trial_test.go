@@ -25,10 +25,10 @@ const (
 	group        = "agents"
 	repositories = 20
 	leaseSeconds = 3
-	workTime     = 30 * time.Millisecond // twice for each piece
+	workTime     = 30 * time.Millisecond // an agent waits this long twice for each piece of work
 )
 
-// mishap is what happens to an agent while it holds a piece.
+// mishap is a failure that the test injects while an agent holds a piece of work.
 type mishap string
 
 const (
@@ -39,7 +39,7 @@ const (
 	nodeKilled      mishap = "at work while a node is killed"
 )
 
-// fault is a planned mishap. After fault.due pieces were taken, it hits the next agent that takes a piece over its transport.
+// fault is a scheduled mishap. Once fault.due pieces have been taken, it affects the next agent that takes a piece over the fault's transport.
 type fault struct {
 	mishap
 	overHTTP bool
@@ -67,7 +67,7 @@ func plannedFaults() (faults []fault) {
 	return faults
 }
 
-// trial is what the agents share.
+// trial is the state that all agents share.
 type trial struct {
 	*cluster
 	t        *testing.T
@@ -77,14 +77,14 @@ type trial struct {
 	over     atomic.Bool // all pieces are settled
 
 	mu     sync.Mutex
-	faults []fault // that have not begun
+	faults []fault // the faults that have not started yet
 	takes  int
-	taker  map[piece]string // the name of the latest hold
-	holds  []hold           // that have ended
-	late   int              // refusals of paused agents
+	taker  map[piece]string // the name of the latest hold on each piece
+	holds  []hold           // the holds that have ended
+	late   int              // how many paused agents were refused when they tried to finish
 }
 
-// Ten clients work off pieces of work in twenty repositories of three nodes, while clients and a node are killed.
+// Ten clients process pieces of work from twenty repositories on three nodes, while the test kills clients and a node.
 func TestTenClients(t *testing.T) {
 	t.Parallel()
 	tr := &trial{cluster: startCluster(t), t: t, faults: plannedFaults(), taker: map[piece]string{}}
@@ -131,7 +131,7 @@ func (tr *trial) startAgents(ctx context.Context) {
 	connected.Wait()
 }
 
-// send returns the pieces, with empty results.
+// send publishes all pieces of work, and returns a map with an empty result for each piece.
 func (tr *trial) send(ctx context.Context) map[piece]string {
 	sent := map[piece]string{}
 	for i := range *pieces {
@@ -172,7 +172,7 @@ func (tr *trial) begin(a *agent, p piece) (hold, mishap) {
 	return h, m
 }
 
-// mustYield reports whether the agent must pause, so that an overdue fault of the other transport happens before the work runs out.
+// mustYield reports whether the agent must pause because a fault for the other transport is overdue. Otherwise no piece might be left for that fault.
 func (tr *trial) mustYield(a *agent) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -214,7 +214,7 @@ func (a *agent) restart() {
 	a.driver = a.start(a.t, a.kind, a.key, "--lease", fmt.Sprint(leaseSeconds, "s"))
 }
 
-// call makes a call once. A client that fails, as on the balancer's 502, is restarted.
+// call calls a tool without retrying. It restarts the client after a failure, such as a 502 from the load balancer.
 func (a *agent) call(tool string, args arguments) reply {
 	r := a.driver.call(tool, args)
 	if !r.ok() {
@@ -245,7 +245,7 @@ func (a *agent) workOnce(ctx context.Context) {
 	finish := arguments{"handle": taken.Handle, "result": h.name}
 	switch m {
 	case killed, killedWithChild:
-		if a.overHTTP { // the repository stays the agent's until its lease ends
+		if a.overHTTP { // over HTTP, a killed agent keeps the repository until its lease expires
 			h.until = taken.ReportBy
 		}
 		a.driver.signal(syscall.SIGKILL, m == killedWithChild)
@@ -285,7 +285,7 @@ func (a *agent) finish(ctx context.Context, h *hold, args arguments) {
 			h.finish, h.until = finishAccepted, sent
 			return
 		case strings.HasPrefix(r.text(), refusedAsLate):
-			return // no earlier attempt has succeeded, because repeating a successful call also succeeds
+			return // no earlier try has succeeded either, because the node would then have accepted this repetition
 		case !cadence.Sleep(ctx, workTime):
 			h.finish = finishUnknown
 			return

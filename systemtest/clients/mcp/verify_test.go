@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// piece is a piece of work.
+// piece identifies a piece of work, which is the MCP tools' term for a packet.
 type piece struct {
 	repo     string
 	sequence uint64
@@ -19,7 +19,7 @@ type piece struct {
 // hold is one agent's claim on a piece, as that agent has seen it.
 type hold struct {
 	piece
-	// name is unique. It is also the result with which the agent finishes.
+	// name identifies the hold. The agent also submits it as the piece's result.
 	name string
 	// The period in which the agent certainly held the repository. It begins with the answer to "take", and ends at the
 	// start of the agent's last accepted call, or at the promised deadline.
@@ -30,12 +30,12 @@ type hold struct {
 type finishState int
 
 const (
-	notFinished finishState = iota // or refused
+	notFinished finishState = iota // the agent did not try to finish, or its call was refused
 	finishUnknown
 	finishAccepted
 )
 
-// verify returns the broken promises. results has the stored result of each piece that was sent, or "".
+// verify returns the violated guarantees. The results map has an entry for each sent piece: its stored result, or "".
 func verify(holds []hold, results map[piece]string) (faults []string) {
 	holds = slices.SortedFunc(slices.Values(holds), func(a, b hold) int { return a.from.Compare(b.from) })
 	for i, a := range holds {

@@ -15,7 +15,7 @@ import (
 
 func main() {
 	production.RunIfNode()
-	signal.Ignore(os.Interrupt) // Ctrl-C ends the tests, which closes the input
+	signal.Ignore(os.Interrupt) // Ctrl-C stops the tests, and this process then stops because its standard input closes
 	if err := serve(); err != nil {
 		log.Fatal(err)
 	}

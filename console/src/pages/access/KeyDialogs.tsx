@@ -16,7 +16,7 @@ function keyCommand(verb: string, { name, namespace }: Pick<Key, "name" | "names
 }
 
 const lifetimeHint = "From now, such as 90d, or never";
-// A provider's secret is not shown in the command: it would end up in the shell's history.
+// The command reads a provider's secret from a file, so that the secret stays out of the shell's history.
 const secretFlag = (secret: string) => ({ "secret-file": secret ? "secret.txt" : undefined });
 
 /** The namespace is empty for a key of the whole cluster. */

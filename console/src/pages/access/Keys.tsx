@@ -29,7 +29,7 @@ export function Keys(props: ListProps) {
 
 function KeyList({ q, cluster, cursor }: ListProps) {
   const namespace = cluster ? "" : currentNamespace();
-  // Listings of keys count against a team's limit on changes, so the page does not repeat them.
+  // The page does not poll this list, because each listing counts against the team's rate limit for changes.
   const query = { prefix: q.trim().toLowerCase(), cursor, limit: pageSize };
   const poll = usePoll((signal) => listKeys(namespace, query, signal), [namespace, q, cursor], Infinity);
   const actions = (

@@ -3,7 +3,7 @@ import { tiers, withTier, type Limit, type Texts } from "./limits";
 
 interface Props {
   limits: Limit[];
-  /** Adds the choice of a tier. Before has the texts with which the form began. */
+  /** If set, the form also has a tier selector. `before` holds the form's initial values. */
   tier?: { before: Texts };
   texts: Texts;
   onChange: (texts: Texts) => void;

@@ -10,7 +10,7 @@ import { createNamespace, deleteNamespace, getNamespace, updateNamespace, type N
 import { LimitFields } from "./LimitFields";
 import { changes, namespaceRates, storageLimits, textsOf } from "./limits";
 
-/** Creates a namespace, or changes the limits of an old one. */
+/** Creates a namespace, or changes the limits of an existing namespace. */
 export function NamespaceDialog({ old }: { old?: Namespace }) {
   const before = textsOf(old);
   const [name, setName] = useState(old?.name ?? "");

@@ -1,7 +1,7 @@
 import type { Body } from "../../api/call";
 import type { Command } from "../../lib/command";
 
-/** The form of a new key. Repos and groups are comma-separated, as on the command line. */
+/** The form fields for a new key. `repos` and `groups` are comma-separated, as on the command line. */
 export interface GrantForm {
   name: string;
   allow: string[];
@@ -19,7 +19,7 @@ export const permissions = {
   admin: "Everything, including keys",
 };
 
-/** Reports which further fields apply to the chosen permissions. A key of the whole cluster has none. */
+/** Reports which restricting fields apply to the chosen permissions. No such field applies to a cluster-wide key. */
 export function narrowing({ allow }: GrantForm, cluster: boolean) {
   const narrow = !cluster && !allow.includes("admin");
   return {
@@ -29,12 +29,12 @@ export function narrowing({ allow }: GrantForm, cluster: boolean) {
   };
 }
 
-/** Returns the API's form of a lifetime: a duration, "never", or empty for the default. */
+/** Converts a key's lifetime to the API's format. The input is a duration, "never", or empty for the default. */
 export function lifetime(text: string): string | undefined {
   return text.trim() === "never" ? "0s" : text.trim() || undefined;
 }
 
-/** Returns the request's body and the command's flags. Fields that do not apply are left out, whatever they still hold. */
+/** Returns the request body and the command flags. Fields that do not apply are omitted, even if they contain text. */
 export function grantOf(form: GrantForm, cluster: boolean): { body: Body<"CreateKey">; flags: Command["flags"] } {
   const applies = narrowing(form, cluster);
   const list = (field: "repos" | "groups") => {

@@ -11,7 +11,7 @@ export interface Limit {
   flag: string;
   label: string;
   unit: "duration" | "size" | "count";
-  /** What applies if the limit is not set. */
+  /** Describes the default that applies if the limit is not set. */
   unset: string;
 }
 
@@ -49,7 +49,7 @@ export function valueOf(settings: Schemas["NamespaceSettings"], limit: Limit): s
   return value === "0" || value === "0s" ? undefined : value;
 }
 
-/** Returns a limit's value for reading. It may be rounded. */
+/** Formats a limit's value for display. The value may be rounded. */
 export function display(settings: Schemas["NamespaceSettings"], limit: Limit): string | undefined {
   const value = valueOf(settings, limit);
   return value && { duration: duration(parseDuration(value)), size: bytes(value), count: count(value) }[limit.unit];
@@ -61,7 +61,7 @@ const exactUnits: Record<Limit["unit"], [string, number][]> = {
   count: [],
 };
 
-/** Returns the form's texts, each in the largest unit that is exact. */
+/** Returns the texts of the form's fields. Each value uses the largest unit that needs no rounding. */
 export function textsOf(settings: Schemas["NamespaceSettings"] = {}): Texts {
   const texts: Texts = { tier: settings.limits?.tier };
   for (const limit of all) {
@@ -74,12 +74,12 @@ export function textsOf(settings: Schemas["NamespaceSettings"] = {}): Texts {
   return texts;
 }
 
-/** Empties the rates, because a tier sets those that a request leaves out. */
+/** Selects a tier and clears the rate fields, because explicit rates would override the tier's rates. */
 export function withTier(texts: Texts, tier: string | undefined): Texts {
   return { ...texts, ...Object.fromEntries(namespaceRates.map(({ field }) => [field, ""])), tier };
 }
 
-/** Returns the request's body and the command's flags for what the user has changed. */
+/** Returns the request body and the command flags for the changed fields. */
 export function changes(before: Texts, after: Texts): { body: Body<"UpdateNamespace">; flags: Record<string, string> } {
   const newTier = after.tier && after.tier !== before.tier ? { tier: after.tier } : undefined;
   const base = newTier ? withTier(before, newTier.tier) : before;

@@ -1,4 +1,4 @@
-// What the lists of the Access page share.
+// Shared components for the lists on the Access page.
 import { Filter } from "../../components/Fields";
 import { Tabs } from "../../components/Page";
 import { Pager } from "../../components/Table";
@@ -18,7 +18,7 @@ export function ListPager({ cursor, next, rows }: { cursor: string; next: string
   return <Pager cursor={cursor} next={next} rows={rows} link={(to) => accessRoute.with({ cursor: to })} />;
 }
 
-/** Switches between the page's namespace and the whole cluster, if the viewer reaches it. */
+/** Switches between the page's namespace and the whole cluster, if the viewer has cluster-wide access. */
 export function ScopeSwitch({ cluster }: { cluster: boolean }) {
   if (viewer()?.namespace) return null;
   const tab = (label: string, whole: boolean) => ({

@@ -2,7 +2,7 @@ import type { Body } from "../../api/call";
 import type { Command } from "../../lib/command";
 import type { Schedule } from "../../services/schedules";
 
-/** The form of a schedule. Its fields have the names of the command's flags. Meta has one KEY=VALUE on each line. */
+/** The form fields of a schedule, named after the command's flags. `meta` has one KEY=VALUE pair per line. */
 export interface ScheduleForm {
   name: string;
   cron: string;
@@ -12,7 +12,7 @@ export interface ScheduleForm {
   kind: string;
   ttl: string;
   meta: string;
-  /** It is undefined if the content is not text. The schedule then keeps it. */
+  /** The packet's content. It is undefined for binary content, which the form leaves unchanged. */
   text: string | undefined;
 }
 
@@ -43,17 +43,17 @@ function textOf({ content, content_encoding }: Schedule["packet"]): string | und
 
 const pairsOf = (meta: string) => meta.split("\n").filter((line) => line.trim());
 
-/** Returns the first line of the metadata that is no KEY=VALUE. */
+/** Returns the first metadata line that does not have the form KEY=VALUE. */
 export function badPair(form: ScheduleForm, old?: Schedule): string | undefined {
   return form.meta === formOf(old).meta ? undefined : pairsOf(form.meta).find((line) => line.indexOf("=") < 1);
 }
 
-/** Returns the whole definition. What the user has not touched keeps its exact bytes, even those that a form cannot hold. */
+/** Returns the schedule's whole definition. Unedited fields keep their exact bytes, even if the form cannot display them. */
 export function definitionOf(form: ScheduleForm, old?: Schedule): Body<"UpdateSchedule"> {
   const before = formOf(old);
   const split = (line: string): [string, string] => [line.slice(0, line.indexOf("=")), line.slice(line.indexOf("=") + 1)];
   const packet = {
-    ...(old?.packet as Body<"UpdateSchedule">["packet"]), // a node also accepts the upper-case enums of its answers
+    ...(old?.packet as Body<"UpdateSchedule">["packet"]), // the cast is safe, because requests may also use upper-case enums
     repo_id: form.repo,
     priority: form.priority,
     kind: form.kind || undefined,
@@ -64,7 +64,7 @@ export function definitionOf(form: ScheduleForm, old?: Schedule): Body<"UpdateSc
   return { cron: form.cron, time_zone: form["time-zone"], packet };
 }
 
-/** Returns the command, which names only what has changed. */
+/** Returns the equivalent command, with flags only for the changed fields. */
 export function commandOf(form: ScheduleForm, old?: Schedule): Command {
   const before = formOf(old);
   const flags: Command["flags"] = {};

@@ -16,7 +16,7 @@ import { Zones } from "./Zones";
 
 export function ClusterPage({ node, from }: Params<typeof clusterRoute>) {
   const poll = usePoll(describeCluster, [], 5000);
-  // A namespace's key only learns what a client needs.
+  // The node hides most details of the cluster from a key that is limited to a namespace.
   const full = !viewer()?.namespace;
   return (
     <Page title="Cluster" lead={!full && "A key of the whole cluster also sees zones, disks, clocks, versions and moves."}>

@@ -50,7 +50,7 @@ export function Partitions({ cluster: { nodes, partitions }, from }: { cluster: 
   );
 }
 
-/** One square for each partition. The legend says the same in words. */
+/** Shows one coloured square for each partition, and a legend with the same information as text. */
 function Tiles({ partitions }: { partitions: Partition[] }) {
   const states = partitions.map(partitionState);
   return (

@@ -6,10 +6,10 @@ import { Text } from "../../components/Text";
 import { count, sentence } from "../../lib/format";
 import type { Cluster, Zone } from "../../services/cluster";
 
-/** The verdict and its texts are the node's, as in `waystation zones`. */
+/** Shows the zones, and the node's verdict on whether the cluster survives the loss of a zone. */
 export function Zones({ cluster: { zones = [], preferred_zones: preferred = [], zone_survival: verdict } }: { cluster: Cluster }) {
   if (!verdict) return null;
-  // A cluster in one zone is not meant to survive it.
+  // Do not warn about a cluster with a single zone, because it is not expected to survive the loss of that zone.
   const atRisk = !verdict.survives && zones.filter(({ name }) => name).length > 1;
   const text = <Text>{sentence(`the cluster ${verdict.reason}`)}</Text>;
   return (

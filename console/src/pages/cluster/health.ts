@@ -1,7 +1,7 @@
 import type { Tone } from "../../components/Figures";
 import type { Cluster, ClusterNode, Partition } from "../../services/cluster";
 
-/** A node's state is a word, or else the description of a problem. */
+/** Returns the colour for a node's state. The state is either a single keyword or the description of a problem. */
 export function nodeTone({ state }: ClusterNode): Tone {
   if (state === "up") return "good";
   return ["starting", "joining", "draining"].includes(state) ? "info" : "danger";
@@ -13,7 +13,7 @@ export function diskTone({ disk }: ClusterNode): Tone {
   return free <= reserve ? "danger" : free <= 2 * reserve ? "warning" : "neutral";
 }
 
-/** A node whose clock is further off than this leads no partition. */
+/** A node may not lead partitions if its clock offset exceeds this limit. */
 export const maxClockOffsetMs = 1000;
 
 /** The states of a partition, worst first. */
@@ -33,21 +33,21 @@ export function worstFirst(partitions: Partition[]): Partition[] {
   return partitions.toSorted((a, b) => rank(a) - rank(b) || a.id - b.id);
 }
 
-/** Counts the partitions that have a replica on the node. Node.replicas is 0 while the node is down. */
+/** Counts the partitions that have a replica on the node. Node.replicas alone is not enough, because it is 0 while the node is down. */
 export function partitionsOn({ partitions }: Cluster, { id, replicas }: ClusterNode): number {
   const listed = partitions.filter(({ voters, learners }) => voters.includes(id) || learners.includes(id)).length;
   // A partition without a leader lists no replicas.
   return partitions.every(({ leader }) => leader) ? listed : Math.max(listed, replicas);
 }
 
-/** Returns the number of voters that each partition has without the node, if that is fewer than now. A partition has 1, 3 or 5. */
+/** Returns the number of voters per partition (1, 3 or 5) after the node is removed, or undefined if the number would not drop. */
 export function votersWithout(cluster: Cluster, node: ClusterNode): number | undefined {
   const staying = cluster.nodes.filter((other) => other.id !== node.id && !other.drain_requested).length;
   const now = Math.max(0, ...cluster.partitions.map(({ voters }) => voters.length));
   return staying > 0 && staying < now ? staying - ((staying + 1) % 2) : undefined;
 }
 
-/** Returns what commands call the node: its name, unless another node has that name too. */
+/** Returns the node's identifier for commands: its name if that is unique, and otherwise its id. */
 export function handleOf({ nodes }: Cluster, { id, name }: ClusterNode): string {
   return nodes.some((other) => other.name === name && other.id !== id) ? id : name;
 }

@@ -34,11 +34,11 @@ interface Props {
   action: Action;
   group: string;
   scope: Scope;
-  /** The number of dead letters that the filter matches, if they were counted. The filter's until must then be that of the count. */
+  /** The number of matching dead letters, if they are already counted. `filter.until` must then come from the same count. */
   counted?: number;
 }
 
-/** The button's text is the action's verb and the object. */
+/** A button for an action on dead letters. Its text is the action's verb, followed by `object` if given. */
 export function DeadButton({
   object,
   look,
@@ -54,14 +54,14 @@ export function DeadButton({
   );
 }
 
-/** Counts first, and then acts only on the dead letters of that count. */
+/** Counts the matching dead letters, and then applies the action only to the counted ones. */
 function DeadDialog({ action, group, scope: asked, counted = asked.letters?.length }: Props) {
   const { verb, past, effect } = words[action];
   const given = { ...noTally, count: counted ?? 0, until: asked.filter?.until ?? "" };
   const steps = useSteps(given, counted === undefined ? countStep(group, asked.filter!) : (tally) => Promise.resolve([tally, ""]), []);
   const { count: total, until, unanswered } = steps.value;
   const scope = asked.filter ? { filter: { ...asked.filter, until } } : asked;
-  // After an incomplete count, the action would reach dead letters that were not counted.
+  // Require a complete count, because the action would otherwise affect dead letters that were not counted.
   const ready = steps.state === "finished" && unanswered.length === 0;
   const { handled, running, run, stop } = useRun(action, group, scope);
 
@@ -112,7 +112,7 @@ function DeadDialog({ action, group, scope: asked, counted = asked.letters?.leng
   );
 }
 
-/** Runs an action's steps. It stops between two steps, so that the number handled is exact, and also when the dialog is gone. */
+/** Runs an action in steps, until the user stops it or the dialog closes. A running step always finishes, so the count is exact. */
 function useRun(action: Action, group: string, scope: Scope) {
   const [progress, setProgress] = useState({ handled: 0, running: false });
   const latest = useRef<AbortController>(undefined);
@@ -121,7 +121,7 @@ function useRun(action: Action, group: string, scope: Scope) {
 
   async function run() {
     const { signal } = (latest.current = new AbortController());
-    // After an error, a redrive or discard goes on with the dead letters that are left, while an export starts anew.
+    // After an error, a redrive or discard continues with the remaining dead letters, but an export restarts.
     let number = action === "export" ? 0 : progress.handled;
     const file: Blob[] = [];
     try {

@@ -72,7 +72,7 @@ function GroupsWithLetters({ contains }: { contains: string }) {
   );
 }
 
-/** The page shows one count. It is repeated after an action and on request, and not by itself, because it reads every dead letter. */
+/** Shows a group's dead letters. They are recounted only after an action or on request, because a count reads every dead letter. */
 function OfGroup({ group, filter, cursor }: { group: string; filter: DeadFilter; cursor: string }) {
   const [recounts, setRecounts] = useState(0);
   const steps = useSteps(noTally, countStep(group, filter), [JSON.stringify(filter), recounts, useStore(changes)]);
@@ -165,7 +165,7 @@ function ErrorGroups({ group, filter, tally, finished }: { group: string; filter
           {
             title: "Actions",
             kind: "actions",
-            // A row's count is a lower bound if there are very many different errors, so the dialog counts again.
+            // The dialog counts again, because a row's count can be too low if there are very many different errors.
             cell: ({ id, pattern, reason }) => (
               <DeadButton
                 action="redrive"

@@ -5,7 +5,7 @@ import { deadRoute } from "../../routes/dead";
 import type { Group } from "../../services/groups";
 import { can } from "../../services/session";
 
-/** A figure that the node does not know is a dash, not 0. A zero is grey, so that the other figures stand out. */
+/** Shows an unknown value as a dash. Shows a zero in grey, so that the other values stand out. */
 export function known<T extends number | string>(value: T | undefined, format: (value: T) => string) {
   return value !== undefined && Number(value) !== 0 ? (
     format(value)
@@ -14,7 +14,7 @@ export function known<T extends number | string>(value: T | undefined, format: (
   );
 }
 
-/** Shows a figure that may lack the share of some partitions. It is then only a lower bound, and a zero says nothing. */
+/** Shows a value as a lower bound if some partitions did not answer. In that case a zero is shown as unknown. */
 export function atLeast<T extends number | string>(value: T | undefined, format: (value: T) => string, partial: boolean | undefined) {
   if (!partial) return known(value, format);
   return Number(value) ? `≥\u00a0${format(value!)}` : <span class="muted">unknown</span>;

@@ -40,7 +40,7 @@ export function SettingsCard({ group }: { group: Group }) {
   );
 }
 
-/** Changes a group's settings, or only the named ones. It sends only those that the user has edited. */
+/** Edits a group's settings. `only` restricts the form to the listed settings. Unchanged settings are not sent. */
 export function SettingsDialog({ name, only }: { name: string; only?: string[] }) {
   const group = useOnce((signal) => call("GetGroup", { path: { group: name }, signal }), [name]);
   const [texts, setTexts] = useState<Texts>({});

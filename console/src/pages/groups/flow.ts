@@ -1,4 +1,4 @@
-// What the pages say about whether a group keeps up.
+// Texts and chart data that show whether a group keeps up with its incoming packets.
 import type { Tone } from "../../components/Figures";
 import { duration, parseDuration, plural, rate } from "../../lib/format";
 import type { Group, GroupHistory } from "../../services/groups";
@@ -17,7 +17,7 @@ const limits: Record<string, string> = {
   max_in_flight: "at its limit in flight",
 };
 
-/** Counts the packets that are due and not in flight. The API counts those that wait for a retry among the delayed ones. */
+/** Counts the waiting packets. It adds the packets that wait for a retry, because the API counts those as delayed. */
 export function waitingOf({ counts }: Group): number | undefined {
   return counts && Number(counts.waiting) + Number(counts.backing_off ?? 0);
 }
@@ -55,7 +55,7 @@ export function outlookOf({ flow, counts, paused, partial }: Group): Outlook {
 
 const minuteMs = 60_000;
 
-/** Returns the history on a grid of minutes, with null for what was not measured. The forecast begins at the last demand. */
+/** Returns one value per minute, or null for a minute without data. The forecast curve starts at the last measured demand. */
 export function curvesOf({ minutes, forecast }: Pick<GroupHistory, "minutes" | "forecast">) {
   const byTime = <T extends { at?: string }>(points: T[]) => new Map(points.map((point) => [Date.parse(point.at ?? ""), point]));
   const [past, future] = [byTime(minutes), byTime(forecast)];

@@ -5,7 +5,7 @@ import { groupRoute } from "../../routes/groups";
 import { repositoryRoute } from "../../routes/repository";
 import type { Finding } from "../../services/findings";
 
-/** Returns the page on which a finding is mended. Dead letters have contents, which not every viewer may read. */
+/** Returns the page on which the viewer can fix a finding. It links to dead letters only if the viewer may read them. */
 export function whereToMend(finding: Finding, readsDeadLetters: boolean): { label: string; href: string } {
   const { kind, namespace, group, repo_id: repo, node } = finding;
   if (repo) return { label: "Open repository", href: repositoryRoute.link({ repo, group }, namespace) };

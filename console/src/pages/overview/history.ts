@@ -5,7 +5,7 @@ const hourMs = 3_600_000;
 
 const timeOf = (point: FigurePoint) => Date.parse(point.at ?? "");
 
-/** Adds an answer to the earlier ones. Its points replace those of the same time, and points older than an hour are dropped. */
+/** Merges a new answer into the history. New points replace old points with the same time. Points older than an hour are dropped. */
 export function merge(before: FiguresAnswer | undefined, answer: FiguresAnswer): FiguresAnswer {
   const byTime = new Map([...(before?.points ?? []), ...answer.points].map((point) => [timeOf(point), point]));
   const oldest = Date.parse(answer.now ?? "") - hourMs;
@@ -13,13 +13,13 @@ export function merge(before: FiguresAnswer | undefined, answer: FiguresAnswer):
   return { ...answer, points: points.sort((a, b) => timeOf(a) - timeOf(b)) };
 }
 
-/** Returns the newest point, unless it is too old to stand for the present. */
+/** Returns the newest point, or undefined if that point is outdated. */
 export function current({ points, now, step_ms }: FiguresAnswer): FigurePoint | undefined {
   const last = points.at(-1);
   return last && Date.parse(now ?? "") - timeOf(last) <= 3 * step_ms ? last : undefined;
 }
 
-/** Returns the times of a chart, with a function that gives a value for each. Missing steps get a null, so no line crosses an outage. */
+/** Returns a chart's times, and a function that returns its values. Missing points become null, so that an outage appears as a gap. */
 export function timeline({ points, step_ms }: FiguresAnswer) {
   const slots = points.flatMap((point, i): { at: number; point?: FigurePoint }[] => {
     const at = timeOf(point);
@@ -28,19 +28,19 @@ export function timeline({ points, step_ms }: FiguresAnswer) {
   });
   return {
     times: slots.map(({ at }) => at),
-    // A zero that lacks a node's share is not known to be one.
+    // If a node's data is missing, treat a zero as unknown.
     values: (read: (point: FigurePoint) => number | undefined) =>
       slots.map(({ point }) => (point?.partial ? read(point) || null : ((point && read(point)) ?? null))),
   };
 }
 
-/** Returns the first and the last time at which a node's share is missing. */
+/** Returns the first and the last time for which some node's data is missing. */
 export function incomplete({ points }: FiguresAnswer): [number, number] | undefined {
   const times = points.filter((point) => point.partial).map(timeOf);
   return times.length > 0 ? [times[0]!, times.at(-1)!] : undefined;
 }
 
-/** Says since when no packet has arrived. The nodes' figures are in memory, so after a restart they do not cover the hour. */
+/** Returns a title that says how long no packet has arrived. The history may be shorter than an hour, because a restart clears it. */
 export function quietTitle({ points: [first], now, step_ms }: FiguresAnswer): string {
   if (!first) return "No figures yet";
   const whole = Date.parse(now ?? "") - timeOf(first) >= hourMs - 2 * step_ms;

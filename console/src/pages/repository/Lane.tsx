@@ -18,9 +18,9 @@ import { Why } from "./Why";
 
 const laneLifetimeMs = 10_000;
 
-/** A lane costs the node more than the repository's description does. While that stays the same, the lane is read less often. */
+/** Polls a lane. Reading a lane is expensive, so it is read less often while the repository's description is unchanged. */
 function useLane({ repo, group, from, packet }: Params<typeof repositoryRoute>, about: Repository) {
-  // These are no inputs of the poll, so that a change does not blank the lane.
+  // These values are in a ref, because changing an input of the poll would clear the displayed lane.
   const latest = useRef({ packet, about });
   latest.current = { packet, about };
   const kept = useRef<{ key: string; at: number; lane: Lane }>(undefined);
@@ -37,14 +37,14 @@ function useLane({ repo, group, from, packet }: Params<typeof repositoryRoute>, 
   );
 }
 
-/** One group's view of a repository: why it waits, its packets, and one of them in full. */
+/** Shows a repository for one group: its status, its list of packets, and the details of the selected packet. */
 export function LaneView({ about, ...params }: Params<typeof repositoryRoute> & { about: Repository }) {
   const { repo, from, packet } = params;
   const poll = useLane(params, about);
   const cursor = about.groups[0];
   const lane = poll.data;
   const next = lane?.next === "0" ? undefined : lane?.next;
-  // Without a choice, the packet that was next at first stays open while the lane moves on.
+  // Remember which packet was next when the page loaded. That packet stays open until the user selects another.
   const first = useRef<string>(undefined);
   first.current ??= next ?? lane?.head;
   const following = !from && !packet;
@@ -85,13 +85,13 @@ function Totals({ repo, cursor }: { repo: string; cursor: GroupCursor }) {
   );
 }
 
-/** Opens the packet with an id or a sequence. Anything else is searched as text. */
+/** Opens the packet whose id or sequence the user enters. Any other input starts a text search. */
 function Find({ repo }: { repo: string }) {
   const input = useRef<HTMLInputElement>(null);
   async function submit(event: Event) {
     event.preventDefault();
     const q = input.current!.value.trim();
-    // The Search page repeats a lookup that has failed, and shows the error.
+    // Errors are ignored here, because the Search page repeats the lookup and shows its error.
     const found = q ? await findPacket(repo, q).catch(() => undefined) : undefined;
     if (input.current) navigate(found ? repositoryRoute.with({ ...found, from: "", form: "" }) : searchRoute.link({ repo, q }));
   }

@@ -29,7 +29,7 @@ function useOutput({ repo, group, sequence }: PacketRef) {
 
   useLayoutEffect(() => {
     const poller = new Poller(follow, Infinity, (state) => setError(state.error));
-    // A browser has only six connections to a node, so a hidden tab must not keep one.
+    // Close the stream in a hidden tab, because a browser allows only six connections to a node.
     const followTab = () => (document.hidden ? poller.stop() : poller.refresh());
     followTab();
     document.addEventListener("visibilitychange", followTab);

@@ -51,7 +51,7 @@ export function Metadata({ packet }: { packet: Schemas["LookupPacketResponse"] }
   );
 }
 
-/** A lookup reads the whole packet, so it is only repeated when the lane shows a change. */
+/** Shows a packet's attempts. They are reloaded only when the packet's state changes, because a lookup reads the whole packet. */
 export function Attempts({ packet, state }: { packet: PacketRef; state: LanePacket | undefined }) {
   const poll = useOnce((signal) => lookUp(packet, 1, signal), [state?.state, state?.attempts, state?.last_error]);
   return (

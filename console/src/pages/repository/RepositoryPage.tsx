@@ -74,7 +74,7 @@ export function RepositoryPage(params: Params<typeof repositoryRoute>) {
   );
 }
 
-/** Describing a repository costs more with each group, so the names are only loaded again after an action. */
+/** Lets the user choose a group. The list reloads only after an action, because the request is expensive with many groups. */
 function GroupChoice({ repo, group }: { repo: string; group: string }) {
   const all = usePoll((signal) => call("GetRepository", { path: { repo }, signal }), [repo], Infinity);
   const names = all.data?.groups.map((one) => one.group) ?? [group];

@@ -22,7 +22,7 @@ interface Props {
   next: string | undefined;
 }
 
-/** What a status's since and until are the times of. */
+/** For each reason, the labels of the status's `since` and `until` times. */
 const timeWords: Record<string, [string, string]> = {
   leased: ["leased", "lease ends"],
   backoff: ["last failure", "next attempt"],

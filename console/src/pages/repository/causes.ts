@@ -7,9 +7,9 @@ export type Remedy = "redrive" | "discard" | "letters" | "cancel" | "resume" | "
 export interface Cause {
   tone: Tone;
   label: string;
-  /** What to do. The node's text says what has happened. */
+  /** Advice for the user. It complements the node's description of the problem. */
   advice?: string;
-  /** The first one is the usual one. */
+  /** The remedies to offer, with the most common remedy first. */
   remedies?: Remedy[];
   /** The settings that the remedy "settings" offers. */
   settings?: string[];
@@ -17,7 +17,7 @@ export interface Cause {
 
 const limit = (label: string, ...settings: string[]): Cause => ({ tone: "warning", label, remedies: ["settings"], settings });
 
-/** In the order of urgency. */
+/** The known causes, most urgent first. */
 const causes = new Map<string, Cause>(
   Object.entries({
     stopped: { tone: "danger", label: "Stopped" },
@@ -91,7 +91,7 @@ const causes = new Map<string, Cause>(
   } satisfies Record<string, Cause>),
 );
 
-/** A reason of a newer node is shown by its name. */
+/** Returns the description of a reason. An unknown reason, which a newer node may send, is shown by its name. */
 export function causeOf(reason: string): Cause {
   return causes.get(reason) ?? { tone: "neutral", label: reason.replaceAll("_", " ") };
 }

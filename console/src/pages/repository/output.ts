@@ -16,7 +16,7 @@ export interface Output {
 
 export const noOutput: Output = { attempt: 0, text: "", truncated: false, lastId: "" };
 
-/** Yields the output after each chunk of a stream. An event that is cut off is dropped, so that the next stream repeats it. */
+/** Yields the output after each chunk of a stream. An incomplete last event is dropped, because the next stream repeats it. */
 export async function* readOutput(stream: ReadableStream<Uint8Array>, before: Output): AsyncGenerator<Output> {
   const [reader, decoder] = [stream.getReader(), new TextDecoder()];
   let [output, rest] = [before, ""];

@@ -14,7 +14,7 @@ import { RepositoryMatches } from "./RepositoryMatches";
 import "./search.css";
 
 export function SearchPage({ q, repo }: Params<typeof searchRoute>) {
-  // Submitting the same search again repeats it.
+  // Count the submissions, so that submitting the same query again restarts the search.
   const [submits, setSubmits] = useState(0);
   const key = JSON.stringify([q, repo, submits]);
   return (
@@ -60,7 +60,7 @@ function Form({ q, repo, onSubmit }: Params<typeof searchRoute> & { onSubmit: ()
   );
 }
 
-/** Goes to what the text names exactly. Only otherwise it walks through the repositories. */
+/** Opens the repository or packet that matches the query exactly. Without an exact match, it searches all repositories. */
 function Anywhere({ q }: { q: string }) {
   const exact = useOnce(async (signal) => (q ? findExactly(q, signal) : undefined), []);
   useLayoutEffect(() => {

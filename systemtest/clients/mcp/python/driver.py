@@ -1,4 +1,4 @@
-"""Drives a client of the official Python SDK, current or earlier. ../driver_test.go has the rules."""
+"""Drives a client of the official Python SDK, in either release. ../driver_test.go describes the protocol."""
 
 import asyncio
 import json
