@@ -45,7 +45,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if !fleet.CanPause && o.Has(options.Pause) {
 		return printError(stderr, errors.New("--fault pause: this system cannot pause a process"), "remove pause from --fault", exitUsage)
 	}
-	// Install first: a network namespace reaches no package registry.
+	// Install the client before entering a network namespace, where no package registry is reachable.
 	var program *driver.Program
 	if o.Client != options.Go {
 		if program, err = driver.Install(ctx, o.Client); err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// runInNamespace runs the test again in a network namespace. If that is not permitted and proxies
-// can stand in, it says so and returns false.
+// runInNamespace restarts the test in a network namespace. If namespaces are unavailable and the test can use proxies
+// instead, it prints a notice and returns false.
 func runInNamespace(ctx context.Context, o *options.Options, args []string, stdout, stderr io.Writer) (code int, ran bool) {
 	var err error
 	if o.Sites.Given() {
@@ -39,7 +39,7 @@ func runInNamespace(ctx context.Context, o *options.Options, args []string, stdo
 	return 0, false
 }
 
-// describeSites says what the links are, and what they cannot show.
+// describeSites prints how the links between the sites are simulated, and the limitations of that method.
 func describeSites(s *options.Sites, nodes *fleet.Fleet, stderr io.Writer) {
 	if !fleet.InNamespace() {
 		fmt.Fprintln(stderr, "proxies delay and limit only the traffic between nodes, and hide the distance from TCP: "+
@@ -49,14 +49,14 @@ func describeSites(s *options.Sites, nodes *fleet.Fleet, stderr io.Writer) {
 	for site, name := range s.Names {
 		fmt.Fprintf(stderr, "to run a command in site %s: nsenter --net=%s COMMAND\n", name, nodes.Entrance(site))
 	}
-	// Under loss, the algorithm decides the throughput.
+	// Print TCP's congestion control algorithm, because it determines the throughput when packets are lost.
 	if algorithm, err := os.ReadFile("/proc/sys/net/ipv4/tcp_congestion_control"); err == nil {
 		fmt.Fprintf(stderr, "the links carry packets of up to 1,500 bytes; TCP uses %s\n", strings.TrimSpace(string(algorithm)))
 	}
 }
 
-// runWithBaseline runs the test without the links' delay and then with it. Each run has new nodes,
-// so that their timing has never seen other round trips.
+// runWithBaseline runs the test twice: first without the links' delay, and then with it. Each run starts new nodes, so
+// that round trips measured in the first run do not affect the second.
 func runWithBaseline(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.Report, error) {
 	near := cfg
 	near.Options.Sites.RTT = nil

@@ -42,7 +42,7 @@ const modest = " --workload synthetic --repos 20 --rate 100 --target "
 // A finished test must leave no consumer group, for which the target would keep later packets.
 func TestTargetKeepsNoGroup(t *testing.T) {
 	addr, api := startTarget(t)
-	for range 2 { // with one seed: the second test must not see the first test's packets
+	for range 2 { // even with the same seed, the second test must not see the first test's packets
 		stdout, _ := passes(t, "--seed 1"+modest+addr)
 		if r := decode(t, stdout); r.RSSMb != nil || r.CPUSPerMillion != nil || r.DiskBytesPerPacket != nil {
 			t.Errorf("figures of somebody else's node: %+v", r)

@@ -1,5 +1,5 @@
 // Package atomicfile replaces files so that a reader, or a crash, finds either the old or the new content.
-// It uses the real disk. storage.ReplaceFile is for the file systems on which tests inject faults.
+// It uses the real disk. Use storage.ReplaceFile instead where tests must inject disk faults.
 package atomicfile
 
 import (
@@ -16,15 +16,15 @@ import (
 type Options struct {
 	Mode        os.FileMode
 	IgnoreUmask bool
-	// Temp is the temporary file; the default is a new name beside the target. A fixed name suits a single writer,
-	// whose next write then replaces what a crash has left.
+	// Temp is the temporary file's path; the default is a new name in the target's folder. A fixed name suits a single
+	// writer, because the next write replaces a temporary file left by a crash.
 	Temp      string
 	Exclusive bool // fail if Temp exists
-	// NoSync is for a file that need not survive a power loss. NoDirSync leaves the folder's sync to the caller.
+	// NoSync skips all syncs, so the file may not survive a power loss. NoDirSync skips only the folder's sync.
 	NoSync, NoDirSync bool
 }
 
-// Content fills a new file.
+// Content is a function that writes the content of a new file.
 type Content func(*os.File) error
 
 // Bytes returns data as Content.
@@ -69,10 +69,10 @@ func Stage(content Content, o Options) error {
 	return nil
 }
 
-// Replace is Write for a file in a user's folder, which may be on any file system. It ignores the umask.
+// Replace is like Write, but also works on file systems that cannot sync a folder. It ignores the umask.
 func Replace(path string, content io.Reader, mode os.FileMode) error {
 	err := Write(path, func(f *os.File) error { _, err := io.Copy(f, content); return err }, Options{Mode: mode, IgnoreUmask: true, NoDirSync: true})
-	_ = SyncDir(filepath.Dir(path)) // not every file system can
+	_ = SyncDir(filepath.Dir(path)) // some file systems cannot sync a folder
 	return err
 }
 

@@ -43,7 +43,7 @@ func TestLoopsWakeTogether(t *testing.T) {
 	})
 }
 
-// A loop that sleeps until a time that has passed must still end with its context.
+// Sleep must report a canceled context even if there is no time to wait. Otherwise a loop around it might never end.
 func TestSleepWithoutAWaitNoticesTheEnd(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	testkit.Equal(t, "before the end", Sleep(ctx, 0), true)

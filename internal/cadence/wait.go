@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Sleep waits for d. It returns false if ctx ends first, or if d is not positive and ctx has ended.
+// Sleep waits for the given duration. It returns false if ctx ends first, or has already ended when there is no time to wait.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
@@ -37,7 +37,7 @@ func Next(ctx context.Context, period time.Duration, wake <-chan struct{}) bool 
 	return SleepOrWake(ctx, Until(time.Now(), period), wake)
 }
 
-// Repeat calls f at once, and then after each Next, until ctx ends.
+// Repeat calls f immediately, and then at each tick or wake signal, until ctx ends.
 func Repeat(ctx context.Context, period time.Duration, wake <-chan struct{}, f func()) {
 	for f(); Next(ctx, period, wake); {
 		f()
@@ -89,7 +89,7 @@ func (b Backoff) Doubled(n int) time.Duration {
 	return b.Max
 }
 
-// Next returns Min, and twice as much at each further call.
+// Next returns the next delay. The first delay is Min, and each later delay is twice as long, up to Max.
 func (b *Backoff) Next() time.Duration {
 	b.used++
 	return b.Doubled(b.used - 1)

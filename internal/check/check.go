@@ -22,7 +22,7 @@ func (f *Faults) AddIf(bad bool, format string, args ...any) {
 // Need adds a fault unless ok is true.
 func (f *Faults) Need(ok bool, format string, args ...any) { f.AddIf(!ok, format, args...) }
 
-// Positive returns a fault for each value that is not above 0, joined in the order of the names.
+// Positive returns an error that lists all values that are zero or negative, sorted by name.
 func Positive(values map[string]int) error {
 	var faults Faults
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -31,7 +31,7 @@ func Positive(values map[string]int) error {
 	return errors.Join(faults...)
 }
 
-// MaxZones limits a list of zones, and MaxZoneBytes is the limit of --zone.
+// MaxZones is the maximum number of zones in a list. MaxZoneBytes is the maximum length of a zone's name.
 const (
 	MaxZones     = 64
 	MaxZoneBytes = 64

@@ -1,5 +1,5 @@
-// Package clientenv installs what the Python and the TypeScript client and the console need, inside the checkout,
-// for the tests and the load test. Several processes may use it at the same time.
+// Package clientenv installs the dependencies of the Python client, the TypeScript client and the console inside the
+// checkout. The tests and the load test use it. Several processes may use it at the same time.
 package clientenv
 
 import (
@@ -19,7 +19,7 @@ var ErrMissing = errors.New("no usable interpreter")
 type Env struct {
 	// Root is the checkout, and Dir the client's folder. Both are absolute.
 	Root, Dir string
-	// Interpreter is the virtual environment's python, or node. It may not exist before Install.
+	// Interpreter is the path of Node.js, or of the virtual environment's Python. The file may not exist before Install.
 	Interpreter string
 
 	steps []step
@@ -27,7 +27,7 @@ type Env struct {
 
 // Python finds Python 3.11 or later. After Install, Interpreter imports waystation from the sources.
 func Python(ctx context.Context) (*Env, error) {
-	inputs := []string{"pyproject.toml", "requirements-dev.txt", "src/*.pth", "src/*.py"} // even an editable install copies the last two
+	inputs := []string{"pyproject.toml", "requirements-dev.txt", "src/*.pth", "src/*.py"} // even an editable install copies the files directly in src
 	return pythonEnv(ctx, "client/python", inputs, []string{"-r", "requirements-dev.txt", "-e", "."})
 }
 
@@ -102,7 +102,7 @@ func nodeEnv(ctx context.Context, folder string) (*Env, error) {
 	return env, nil
 }
 
-// newEnv finds a client's folder in the checkout around the working directory.
+// newEnv finds a client's folder in the checkout that contains the working directory.
 func newEnv(folder string) (*Env, error) {
 	start, err := os.Getwd()
 	if err != nil {
@@ -119,7 +119,7 @@ func newEnv(folder string) (*Env, error) {
 	}
 }
 
-// findProgram returns the first of the programs that succeeds with args, and its output.
+// findProgram runs each named program with the given arguments. It returns the path and output of the first program that succeeds.
 func findProgram(ctx context.Context, names []string, args ...string) (path, output string, err error) {
 	for _, name := range names {
 		cmd := exec.CommandContext(ctx, name, args...)
@@ -130,8 +130,8 @@ func findProgram(ctx context.Context, names []string, args ...string) (path, out
 	return "", "", ErrMissing
 }
 
-// Install installs the pinned dependencies and builds the client, unless their files are unchanged since
-// the last time. It waits for another process that does the same. The first time it needs a package registry.
+// Install installs the pinned dependencies and builds the client, unless the input files are unchanged since the last
+// installation. It waits while another process is installing. The first installation needs a package registry.
 func (e *Env) Install(ctx context.Context) error {
 	unlock, err := lock(e.Dir)
 	if err != nil {

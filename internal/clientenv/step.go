@@ -17,8 +17,8 @@ import (
 type step struct {
 	commands [][]string
 	inputs   []string // patterns of files and folders
-	version  string   // of the interpreter
-	output   string   // the step also runs if this is missing; may be empty
+	version  string   // the interpreter's version
+	output   string   // an optional path; the step also runs if this path does not exist
 	stamp    string   // the file with the digest of the last successful run
 }
 
@@ -28,11 +28,11 @@ func (s step) run(ctx context.Context, dir string) error {
 		return err
 	}
 	stamp := filepath.Join(dir, s.stamp)
-	last, _ := os.ReadFile(stamp) // missing before the first run
+	last, _ := os.ReadFile(stamp) // the file does not exist before the first run
 	if _, err := os.Stat(filepath.Join(dir, s.output)); err == nil && bytes.Equal(last, digest) {
 		return nil
 	}
-	if err := os.RemoveAll(stamp); err != nil { // a failed run must not look finished once its inputs are reverted
+	if err := os.RemoveAll(stamp); err != nil { // so that the step always runs again after a failure
 		return err
 	}
 	for _, args := range s.commands {
@@ -45,7 +45,7 @@ func (s step) run(ctx context.Context, dir string) error {
 	return os.WriteFile(stamp, digest, 0o600)
 }
 
-// digest includes dir, because a virtual environment stops working when it is moved.
+// digest hashes the step's inputs. The hash includes the folder's path, because a virtual environment breaks when it is moved.
 func (s step) digest(dir string) ([]byte, error) {
 	hash, files := sha256.New(), os.DirFS(dir)
 	fmt.Fprintln(hash, dir, s.version)

@@ -28,7 +28,7 @@ type Config struct {
 	// Plain is set if the user has asked for no TLS.
 	Plain bool
 
-	roots func() *x509.CertPool // if not nil, the current value of TLS.RootCAs
+	roots func() *x509.CertPool // returns the reloaded CAs that replace TLS.RootCAs; may be nil
 }
 
 // TLSFor returns the configuration for a connection to addr, or nil for one without TLS. A key never leaves
@@ -64,7 +64,7 @@ func (c *Config) Transport(addr string) credentials.TransportCredentials {
 	return insecure.NewCredentials()
 }
 
-// currentTLS asks for the configuration at each handshake, because gRPC reconnects by itself.
+// currentTLS rebuilds the TLS configuration for each handshake, so that gRPC uses renewed certificates when it reconnects.
 type currentTLS struct {
 	credentials.TransportCredentials
 	config Config
@@ -131,8 +131,8 @@ func ExplainTLS(text string, r Remedies) string {
 	return ""
 }
 
-// Get requests a path from a node's HTTP port, with the key and header. proxy is as in http.Transport. The
-// caller closes the response's body, which closes the connection.
+// Get sends a GET request with the key and the given headers to a node's HTTP port. The proxy argument works like
+// http.Transport.Proxy. The caller must close the response's body, which also closes the connection.
 func (c *Config) Get(ctx context.Context, addr, path string, header http.Header, proxy func(*http.Request) (*url.URL, error)) (*http.Response, error) {
 	transport, scheme := &http.Transport{Proxy: proxy, DisableKeepAlives: true, TLSClientConfig: c.TLSFor(addr)}, "http://"
 	if transport.TLSClientConfig != nil {

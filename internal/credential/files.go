@@ -16,8 +16,8 @@ import (
 // rereadInterval is how often a key's file is read at most.
 const rereadInterval = time.Second
 
-// reread reads files once, and returns a function that returns their content and reloads it after the given interval. If a
-// reload fails, for example while the files are being replaced, the last good content stays in use. A pipe is read only once.
+// reread returns a function that caches the content of files for the given interval. If a reload fails, for example
+// while the files are being replaced, the last good content stays in use. A pipe is read only once.
 func reread[T any](interval time.Duration, read func() (T, error), paths ...string) (current func() T, _ error) {
 	var mu sync.Mutex
 	content, err := read()

@@ -1,5 +1,5 @@
 // Package decode reads the fields of a binary record in order, in place and without allocating.
-// The records of the state, of meta, of gossip and of a staged snapshot all use it.
+// It is used for the state database, the meta group, gossip messages and staged snapshots.
 package decode
 
 import (
@@ -76,7 +76,7 @@ func (d *Decoder) Tag(tag byte) bool {
 	return false
 }
 
-// Uvarint reads what binary.AppendUvarint wrote.
+// Uvarint reads an unsigned integer in the format of binary.AppendUvarint.
 func (d *Decoder) Uvarint() uint64 {
 	if d.off < len(d.b) && d.b[d.off] < 0x80 { // fast path: most values take one byte
 		v := d.b[d.off]
@@ -92,7 +92,7 @@ func (d *Decoder) Uvarint() uint64 {
 	return v
 }
 
-// UvarintUpTo is like Uvarint, but fails above limit.
+// UvarintUpTo is like Uvarint, but fails if the value exceeds the limit.
 func (d *Decoder) UvarintUpTo(limit uint64) uint64 {
 	v := d.Uvarint()
 	if v > limit {
@@ -102,7 +102,7 @@ func (d *Decoder) UvarintUpTo(limit uint64) uint64 {
 	return v
 }
 
-// Varint reads what binary.AppendVarint wrote.
+// Varint reads a signed integer in the format of binary.AppendVarint.
 func (d *Decoder) Varint() int64 {
 	v, n := binary.Varint(d.b[d.off:])
 	if n <= 0 {

@@ -5,12 +5,12 @@ package distance
 import "time"
 
 const (
-	// farFrom is the shortest round trip that changes any timing. Zones of one region are nearer.
+	// farFrom is the shortest round trip for which time limits are extended. Round trips within one region are shorter.
 	farFrom = 5 * time.Millisecond
 	// maxRoundTrip exceeds the round trip between any two places on earth. A longer measurement comes from a stall,
 	// which must not delay the detection of failures.
 	maxRoundTrip = 500 * time.Millisecond
-	// spareRoundTrips covers a new connection with TLS, or a segment that TCP has to send three times.
+	// spareRoundTrips is enough time to open a TLS connection, or for TCP to send a segment three times.
 	spareRoundTrips = 4
 )
 

@@ -19,10 +19,10 @@ func Bit[T ~int | ~int32 | ~int64](b bool) T {
 	return 0
 }
 
-// CompareBool orders false before true, as cmp.Compare does numbers.
+// CompareBool is like cmp.Compare for booleans. It orders false before true.
 func CompareBool(a, b bool) int { return Bit[int](a) - Bit[int](b) }
 
-// Convert returns a list of numbers in another type; nil if it is empty.
+// Convert converts each number in a list to another type. It returns nil for an empty list.
 func Convert[To, From ~uint16 | ~uint32 | ~uint64](list []From) (out []To) {
 	for _, n := range list {
 		out = append(out, To(n))

@@ -17,7 +17,7 @@ const (
 	// maxPatternBytes is well below the size limit of a stored error, so that a pattern ends before the place where
 	// a long error was cut. That place varies with the lengths of the numbers in the error.
 	maxPatternBytes = 240
-	// minHexIDBytes is the length from which a word of the letters a to f counts as an id, such as a commit's.
+	// minHexIDBytes is the minimum length at which a word with only the letters a to f counts as an id, such as a commit hash.
 	minHexIDBytes = 7
 	// IDLen is the number of hexadecimal digits of an id.
 	IDLen = 16
@@ -62,7 +62,7 @@ func ID(reason, pattern string) string {
 // Tally adds up error groups, by their ids.
 type Tally map[string]*waystationv1.ErrorGroup
 
-// Add adds g, which it may keep and change. A full tally ignores new groups.
+// Add adds an error group's count to the tally. It may retain and modify g. A full tally ignores new groups.
 func (t Tally) Add(g *waystationv1.ErrorGroup) {
 	sum := t[g.GetId()]
 	if sum == nil {

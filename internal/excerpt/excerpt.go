@@ -10,8 +10,8 @@ import (
 // gap stands for the omitted middle.
 const gap = " … "
 
-// Of returns text as valid UTF-8 of at most limit bytes, which must be at least 5. A longer text loses its
-// middle. The end gets two thirds, because a log usually ends with the failure.
+// Of shortens a text to valid UTF-8 within the byte limit, which must be at least 5. It removes the middle of the
+// text. Two thirds of the result are from the end, because a log usually ends with the failure.
 func Of(text string, limit int) string {
 	if text = strings.ToValidUTF8(text, "\uFFFD"); len(text) <= limit {
 		return text
@@ -24,7 +24,7 @@ func Of(text string, limit int) string {
 	return Head(text, head) + gap + text[tail:]
 }
 
-// Head returns at most the first limit bytes of text. It does not split a character.
+// Head truncates a text to the given number of bytes. It does not split a character.
 func Head[T string | []byte](text T, limit int) T {
 	if len(text) <= limit {
 		return text

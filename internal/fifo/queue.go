@@ -1,5 +1,5 @@
-// Package fifo has a first-in, first-out queue. It has no lock, clock or limit, so the cores can use it.
-// The queue's owner bounds it.
+// Package fifo has a first-in, first-out queue. It uses no lock or clock, so deterministic code can use it. The caller
+// must limit the queue's length.
 package fifo
 
 import "slices"
@@ -34,7 +34,7 @@ func (q *Queue[T]) Peek(n int) (v T) {
 
 // Push adds v as the newest item.
 func (q *Queue[T]) Push(v T) {
-	if len(q.items) == cap(q.items) && 2*q.head >= len(q.items) { // moves no more items than were removed
+	if len(q.items) == cap(q.items) && 2*q.head >= len(q.items) { // compact only if at least half is unused, so that copying stays cheap
 		n := copy(q.items, q.items[q.head:])
 		clear(q.items[n:])
 		q.items, q.head = q.items[:n], 0
@@ -72,7 +72,7 @@ func (q *Queue[T]) Drop(n int) {
 // Clear removes all items.
 func (q *Queue[T]) Clear() { q.Drop(q.Len()) }
 
-// TakeAll removes all items, and returns them together with the queue's memory.
+// TakeAll removes and returns all items. The caller then owns the slice.
 func (q *Queue[T]) TakeAll() []T {
 	items := q.Items()
 	*q = Queue[T]{}

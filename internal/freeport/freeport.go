@@ -1,6 +1,6 @@
-// Package freeport finds loopback ports for tests, the load test and the demo. The ports stay free until they
-// are used, and while a node restarts. A port that the system picks for port 0 does not: once it is
-// closed, any outgoing connection on the machine may take it.
+// Package freeport finds loopback ports for tests, the load test and the demo. The ports stay free until they are
+// used, and while a node restarts. Listening on port 0 would not guarantee that, because any outgoing connection may
+// take such a port once it is closed.
 package freeport
 
 import (

@@ -27,7 +27,7 @@ type Hangups struct {
 
 // WatchHangups handles SIGHUP until Stop.
 func WatchHangups() Hangups {
-	attached := !signal.Ignored(syscall.SIGHUP) && hasTerminal() // nohup ignores the signal
+	attached := !signal.Ignored(syscall.SIGHUP) && hasTerminal() // under nohup, closing the terminal must not stop the process
 	signals, notify := make(chan os.Signal, 1), make(chan struct{}, 1)
 	signal.Notify(signals, syscall.SIGHUP)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -40,8 +40,8 @@ func WatchHangups() Hangups {
 	}}
 }
 
-// watchHangups polls the terminal, because a process can outlive it without a signal, as after `disown`. A
-// SIGHUP that arrives much later must then have another sender.
+// watchHangups turns a SIGHUP into a SIGTERM if the terminal closed at about the same time. It polls to learn when the
+// terminal closed, because a terminal can close without a signal, as after `disown`.
 func watchHangups(ctx context.Context, signals <-chan os.Signal, notify chan<- struct{}, attached bool) {
 	var signalledAt, closedAt time.Time
 	for {
@@ -64,9 +64,9 @@ func watchHangups(ctx context.Context, signals <-chan os.Signal, notify chan<- s
 			attached, closedAt = false, time.Now()
 		}
 		if !closedAt.IsZero() && closedAt.Sub(signalledAt).Abs() < hangupWindow {
-			closedAt = time.Time{} // only once: a second SIGTERM would cut the drain short
+			closedAt = time.Time{} // send only one SIGTERM, because a second would abort the graceful shutdown
 			if self, err := os.FindProcess(os.Getpid()); err == nil {
-				_ = self.Signal(syscall.SIGTERM) // a process may signal itself
+				_ = self.Signal(syscall.SIGTERM)
 			}
 		}
 	}
@@ -76,7 +76,7 @@ func watchHangups(ctx context.Context, signals <-chan os.Signal, notify chan<- s
 func hasTerminal() bool {
 	tty, err := os.OpenFile("/dev/tty", os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err == nil {
-		_ = tty.Close() // nothing was written
+		_ = tty.Close()
 	}
 	return err == nil || errors.Is(err, syscall.EMFILE) // without free descriptors, assume that the terminal still exists
 }

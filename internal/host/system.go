@@ -79,7 +79,7 @@ type ProcessUse struct {
 	Resident, PeakResident int64
 	// CPU is the user plus system time.
 	CPU time.Duration
-	// Written is what the process has written to storage, or -1 if unknown, as for another user's process.
+	// Written is the number of bytes written to storage. It is -1 if unknown, for example for another user's process.
 	Written int64
 }
 
@@ -87,11 +87,11 @@ type ProcessUse struct {
 func (s System) Process(pid int) (use ProcessUse, ok bool) {
 	const (
 		userHertz    = 100    // the unit of times in /proc, on every architecture that Go runs on
-		user, system = 11, 12 // the fields of stat, counted after the program's name
+		user, system = 11, 12 // the indexes of the CPU times in /proc/PID/stat, after the program's name
 	)
 	dir := "proc/" + strconv.Itoa(pid)
 	kib, stat := s.table(dir+"/status"), s.text(dir+"/stat")
-	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]) // the name may contain any character
+	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]) // skip the program's name, which may contain spaces and parentheses
 	if kib["VmHWM"] == 0 || len(fields) <= system {
 		return use, false
 	}

@@ -13,7 +13,7 @@ func (d *Durations) Counts() (c Counts) {
 	return c
 }
 
-// Counts returns each group's buckets. The set must have no further label.
+// Counts returns each consumer group's buckets. The metric must have no labels except the namespace and the group.
 func (v *DurationsVec) Counts() map[string]Counts {
 	byGroup := map[string]Counts{}
 	for key, d := range v.all() {
@@ -33,7 +33,7 @@ func (c Counts) Since(earlier Counts) (more Counts) {
 	return more
 }
 
-// Plus returns the sum of c and the first buckets of another histogram.
+// Plus returns the sum of c and another histogram's buckets. Missing buckets at the end count as 0.
 func (c Counts) Plus(buckets []uint64) Counts {
 	for i := range min(len(c), len(buckets)) {
 		c[i] += buckets[i]
@@ -49,8 +49,8 @@ func (c Counts) Total() (n uint64) {
 	return n
 }
 
-// Quantile estimates a quantile as Prometheus does: it interpolates within a bucket, and returns the last bound for
-// anything longer. It returns 0 without durations.
+// Quantile estimates a quantile by interpolating within a bucket, as Prometheus does. The result never exceeds the
+// highest bucket bound. It is 0 for an empty histogram.
 func (c Counts) Quantile(q float64) time.Duration {
 	rank, lower := q*float64(c.Total()), time.Duration(0)
 	if rank == 0 {

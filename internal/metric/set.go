@@ -28,7 +28,7 @@ func (s *Set) Counter(name, help string) prometheus.Counter {
 	return Add(s, prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help}))
 }
 
-// Counters adds a counter with one label. It exports each of the values at 0, so that an alert
+// Counters adds a counter with one label. It initializes the series of each given label value to 0, so that an alert
 // sees the first increase.
 func (s *Set) Counters(name, help, label string, values ...string) *prometheus.CounterVec {
 	vec := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})
@@ -68,7 +68,7 @@ func fromPairs(pairs []string) prometheus.Labels {
 
 // Register registers all metrics, or none if it returns an error.
 func (s *Set) Register(reg prometheus.Registerer) error {
-	// Unregister only the accepted metrics. A registry matches by name, so unregistering a refused metric would remove another owner's.
+	// Never unregister a refused metric: the registry matches by name, and would remove another component's metric.
 	remove := func(registered []prometheus.Collector) {
 		for _, c := range registered {
 			reg.Unregister(c)

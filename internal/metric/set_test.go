@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// gather returns the value of each series, or its count if it is a histogram, by name and labels.
+// gather returns a map from each series' name and labels to its value. For a histogram, the value is the sample count.
 func gather(reg prometheus.Gatherer) map[string]float64 {
 	all := map[string]float64{}
 	for _, f := range testkit.Must(reg.Gather()) {

@@ -45,7 +45,7 @@ func (d GroupDesc) labels(group string, more []string) (values []string, ok bool
 	return append([]string{ns, plain}, more...), ok
 }
 
-// SendFunc takes one sample of a group, with the values of the other labels.
+// SendFunc reports one sample for a consumer group. The last arguments are the values of any additional labels.
 type SendFunc func(value float64, group string, more ...string)
 
 // Gauge returns a collector that calls read at each scrape.

@@ -13,9 +13,9 @@ import (
 // errSilent has the prefix of gRPC's connection errors, because callers must treat it as a connection error.
 var errSilent = status.Error(codes.Unavailable, "connection error: the node has stopped answering, while other nodes answer")
 
-// DialOptions returns the options of a connection to addr whose calls fail with codes.Unavailable while the node is
-// silent. Such a call may have taken effect, like one whose connection broke. The options must come before other
-// interceptors that make calls. It calls Add.
+// DialOptions calls Add, and returns gRPC options for connecting to addr. With these options, calls fail with
+// codes.Unavailable while the node is silent. Such a failed call may still have taken effect. The options must precede
+// other interceptors that make calls.
 func (m *Monitor) DialOptions(addr string) []grpc.DialOption {
 	m.Add(addr)
 	m.mu.Lock()
@@ -43,7 +43,7 @@ func (n *node) beginCall(ctx context.Context) (_ context.Context, end func()) {
 	return ctx, func() { cancel(nil) }
 }
 
-// explain replaces the error of a call that the node's silence has canceled.
+// explain returns errSilent if the call was canceled because the node stopped answering. Otherwise it returns err.
 func explain(ctx context.Context, err error) error {
 	if err != nil && errors.Is(context.Cause(ctx), errSilent) {
 		return errSilent

@@ -1,9 +1,9 @@
 // Package nearby tells a client which nodes are near, and ends its calls to a node that has fallen silent. The Go
 // client and the command line use it.
 //
-// A [Monitor] probes nodes with gRPC's health check, which needs no key and which all versions answer. The shortest
-// answer is a node's round trip. After the first measurements, only three kinds of nodes are probed: those in use,
-// those that have failed, and all others when a probe is overdue.
+// A [Monitor] probes nodes with gRPC's health check, which needs no key and which all versions answer. A node's round trip is its
+// shortest response time. After the first measurements, the monitor probes only nodes that are in use or have failed.
+// When a probe is overdue, it probes all other nodes too.
 //
 // Behind a cut link, a connection hangs without an error. A node therefore counts as silent when it
 // answers neither its calls nor a probe for about a second, while another node does answer. If no node
@@ -26,17 +26,17 @@ import (
 const (
 	// A node counts as near if its round trip is at most 1.5 times the shortest round trip, plus margin.
 	margin = 5 * time.Millisecond
-	// Grace is how long to wait for the other nodes once one has answered. Those that take longer are far or dead.
+	// Grace is how long to wait for the other nodes after the first answer. Slower nodes are assumed to be far or down.
 	Grace = 25 * time.Millisecond
 	// avoidTime is how long a node is avoided after it has failed a call. A node that is cut off from its cluster needs
-	// that long before its health check says so.
+	// this long to report the problem in its health check.
 	avoidTime = 5 * time.Second
 	// maxNodes limits the addresses that are probed.
 	maxNodes = 64
 )
 
-// Monitor watches the nodes of one cluster. It does nothing while it knows only one address, and before its first
-// use. It is safe for concurrent use.
+// Monitor watches the nodes of one cluster. It sends probes only after its first use, and only if it knows several
+// addresses. It is safe for concurrent use.
 type Monitor struct {
 	dial    func(addr string) []grpc.DialOption
 	ctx     context.Context
@@ -105,7 +105,7 @@ func (m *Monitor) startIfNeeded() {
 	}
 }
 
-// Await calls Start, and blocks until the first measurements allow Pick(usual) to choose, or ctx ends.
+// Await calls Start, and blocks until Pick has enough measurements for the given address, or ctx ends.
 func (m *Monitor) Await(ctx context.Context, usual string) {
 	m.Start()
 	for ctx.Err() == nil && m.ctx.Err() == nil {
@@ -122,7 +122,7 @@ func (m *Monitor) Await(ctx context.Context, usual string) {
 	}
 }
 
-// pendingMeasurement returns how long Await waits at most before it looks again.
+// pendingMeasurement returns the longest time that Await should wait for the next probe result. It is not positive if Await can return.
 func (m *Monitor) pendingMeasurement(usual string) (changed <-chan struct{}, wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -190,7 +190,7 @@ func (m *Monitor) ShouldLeave(addr string) bool {
 	return n != nil && len(near) > 0 && near[0].trusted && (n.state == unready || n.samples >= certainSamples && n.roundTrip > limit)
 }
 
-// Candidates returns the addresses that are not trusted, but clearly nearer than all that Pick would return.
+// Candidates returns the addresses of untrusted nodes that are clearly nearer than every node that Pick could return.
 func (m *Monitor) Candidates() (addrs []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -210,10 +210,10 @@ func (m *Monitor) Avoid(addr string) {
 	defer m.mu.Unlock()
 	if n := m.find(addr); n != nil {
 		n.avoidUntil = time.Now().Add(avoidTime)
-		n.sent.Store(true) // so it is probed, even if no call of the monitor has used it
+		n.sent.Store(true) // mark the node as in use, so that it is probed
 	}
 	for _, n := range m.nodes {
-		n.failures = 0 // a node that failed earlier may be needed now
+		n.failures = 0 // reset the back-off of the probes, because the client may need a failed node now
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// client/sites_test.go tests distances and silence, through the Go client.
+// The handling of far and silent nodes is tested through the Go client, in client/sites_test.go.
 func TestMain(m *testing.M) { testkit.Main(m) }
 
 func TestNodeThatIsNotReadyIsLeftUnlessAllAre(t *testing.T) {
@@ -38,7 +38,7 @@ func TestNodeThatIsNotReadyIsLeftUnlessAllAre(t *testing.T) {
 		m := nearby.New([]string{"a:1", "b:1"}, dial)
 		defer m.Close()
 		m.Await(t.Context(), "a:1")
-		for addr := range nodes { // only nodes in use are watched
+		for addr := range nodes { // the monitor watches only nodes that are in use
 			conn := testkit.Must(grpc.NewClient("passthrough:///"+addr, append(m.DialOptions(addr), dial(addr)...)...))
 			defer conn.Close()
 			testkit.Must(healthv1.NewHealthClient(conn).Watch(t.Context(), &healthv1.HealthCheckRequest{}))

@@ -27,11 +27,11 @@ type state int
 const (
 	unknown state = iota
 	serving
-	unready // it starts, drains, or is cut off from its cluster
+	unready // the node is starting, draining, or cut off from its cluster
 	down
 )
 
-// node is what a Monitor knows about one address. Monitor.mu guards the fields that are not atomic.
+// node holds a Monitor's state for one address. Monitor.mu guards the fields that are not atomic.
 type node struct {
 	addr    string
 	trusted bool
@@ -41,9 +41,9 @@ type node struct {
 	life        atomic.Pointer[life]
 
 	state      state
-	roundTrip  time.Duration // the shortest since the node was last down
+	roundTrip  time.Duration // the shortest round trip since the node was last down
 	samples    int
-	failures   int // consecutive probes that found it down or unready
+	failures   int // the number of consecutive probes that found the node down or unready
 	silences   int
 	avoidUntil time.Time
 
@@ -52,7 +52,7 @@ type node struct {
 	askedAt      time.Time     // when the last probe began
 	probedAt     time.Time     // when the last probe ended
 	answeredAt   time.Time     // when a call was last answered, or the last answered probe began
-	active       bool          // calls have sent or received since the last probe began
+	active       bool          // a call has sent or received a message since the last probe began
 	waited       time.Duration // how long the current probe has been unanswered
 	waitingSince time.Time
 }
@@ -87,15 +87,15 @@ func (n *node) expectedRoundTrip() time.Duration {
 	return n.roundTrip
 }
 
-// overdue reports whether a probe is so late that the other nodes are asked too.
+// overdue reports whether the node's answer is so late that the other nodes should be probed too.
 func (n *node) overdue() bool { return n.waited >= 2*tick+2*n.expectedRoundTrip() }
 
-// outOfPatience reports whether the node is silent, provided that another one answers. The limit leaves TCP the time
-// to send a probe three times.
+// outOfPatience reports whether a probe has been unanswered long enough for the node to count as silent. The limit
+// allows TCP to send the probe three times.
 func (n *node) outOfPatience() bool { return n.waited >= 900*time.Millisecond+4*n.expectedRoundTrip() }
 
-// onTick takes note of the calls' activity, and reports whether the node should be probed now. Round trips above limit
-// are far.
+// onTick records the activity of the node's calls, and reports whether the node should be probed now. A node whose
+// round trip exceeds the given limit is measured more times.
 func (n *node) onTick(now time.Time, limit time.Duration) (due bool) {
 	sent, heard, open := n.sent.Swap(false), n.heard.Swap(false), n.openCalls.Load() > 0
 	n.active = n.active || sent || heard
@@ -117,7 +117,7 @@ func (n *node) onTick(now time.Time, limit time.Duration) (due bool) {
 	return n.samples < firstSamples || n.samples < certainSamples && n.roundTrip > limit
 }
 
-// record takes the result of a probe.
+// record updates the node's state from the result of a probe.
 func (n *node) record(r probeResult, now time.Time) {
 	if n.failures++; r.state == serving {
 		n.failures = 0
@@ -137,7 +137,7 @@ func (n *node) record(r probeResult, now time.Time) {
 	if r.timedOut {
 		return
 	}
-	if n.waited = 0; n.isSilent() { // even a refused connection ends the silence: calls then get their own error
+	if n.waited = 0; n.isSilent() { // a refused connection also ends the silence, because calls then fail instead of hanging
 		n.beginLife()
 	}
 }

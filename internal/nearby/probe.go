@@ -78,7 +78,7 @@ func (m *Monitor) startProbe(n *node, now time.Time) {
 	if n.probing, n.active, n.askedAt = true, false, now; n.waited == 0 {
 		n.waitingSince = now
 	}
-	n.wakeup <- struct{}{} // it is empty while no probe runs
+	n.wakeup <- struct{}{} // never blocks, because the channel is empty between probes
 }
 
 // probeLoop is the goroutine that probes n.
@@ -112,8 +112,8 @@ type probeResult struct {
 	timedOut  bool
 }
 
-// prober checks one node's health. It closes its connection after a failure, so that neither gRPC's back-off nor
-// TCP's delays the next probe.
+// prober checks one node's health. It closes its connection after a failure, so that the next probe is not delayed by
+// the back-off of gRPC or TCP.
 type prober struct {
 	addr string
 	dial func(addr string) []grpc.DialOption
@@ -125,7 +125,7 @@ func (p *prober) probe(ctx context.Context) probeResult {
 	defer cancel()
 	reused := p.conn != nil
 	r := p.check(ctx)
-	if r.state == down && reused && ctx.Err() == nil { // a node may close a connection that has shown no key
+	if r.state == down && reused && ctx.Err() == nil { // retry, because a node may close an unauthenticated connection
 		p.close()
 		r = p.check(ctx)
 	}

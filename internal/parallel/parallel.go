@@ -12,7 +12,7 @@ func Each[T, R any](items []T, f func(T) R) []R {
 	return Times(len(items), func(i int) R { return f(items[i]) })
 }
 
-// Times is Each for the numbers from 0 to n-1.
+// Times calls f concurrently for each number from 0 to n-1, and returns the results in order.
 func Times[R any](n int, f func(int) R) []R {
 	results := make([]R, n)
 	var calls sync.WaitGroup

@@ -14,10 +14,10 @@ var (
 	boundary = regexp.MustCompile(`-----(BEGIN|END) ([A-Z0-9 ]+)-----`)
 )
 
-// decode returns the blocks of a file. Unlike pem.Decode, it tolerates the changes of encoding and line breaks
-// that joining or pasting files causes. A damaged block is an error.
+// decode returns the PEM blocks of a file. Unlike pem.Decode, it tolerates mixed encodings and changed line breaks,
+// which occur in joined or pasted files. A damaged block is an error.
 func decode(data []byte) (blocks []*pem.Block, _ error) {
-	// PEM is ASCII. Dropping all else removes byte order marks and UTF-16, in any part of the file.
+	// PEM is ASCII. Dropping zero bytes and non-ASCII bytes removes byte order marks, and converts UTF-16 to ASCII.
 	ascii := slices.DeleteFunc(data, func(b byte) bool { return b == 0 || b > '~' })
 	text := strings.NewReplacer(`\n`, "\n", `\r`, "\n").Replace(comment.ReplaceAllString(string(ascii), ""))
 	for pair := range slices.Chunk(boundary.FindAllStringSubmatchIndex(text, -1), 2) {
@@ -33,7 +33,7 @@ func decode(data []byte) (blocks []*pem.Block, _ error) {
 			return nil, damaged("its END line is missing")
 		}
 		body := text[begin[1]:end[0]]
-		if strings.Contains(body, "Proc-Type: 4,ENCRYPTED") { // OpenSSL's older form
+		if strings.Contains(body, "Proc-Type: 4,ENCRYPTED") { // OpenSSL's older format for encrypted keys
 			blocks = append(blocks, &pem.Block{Type: encryptedKey})
 			continue
 		}

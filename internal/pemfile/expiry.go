@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Expiry returns when the first of some certificates expires. There must be at least one.
+// Expiry returns the earliest expiry time of the certificates. The list must not be empty.
 func Expiry(list []*x509.Certificate) time.Time {
 	return slices.MinFunc(list, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
 }

@@ -25,7 +25,7 @@ const (
 // Error is the type of all errors of this package.
 type Error struct {
 	Path string
-	// Err says what is wrong with the file and what to do, without its path.
+	// Err describes the problem and its remedy. It does not repeat the file's path.
 	Err error
 }
 
@@ -53,8 +53,8 @@ func Pool(list []*x509.Certificate) *x509.CertPool {
 	return pool
 }
 
-// KeyPair returns the first certificate in certPath that belongs to the key in keyPath, followed by its
-// issuers and then by the file's other certificates. Both may be in one file.
+// KeyPair loads a private key and the first certificate that matches it. The returned chain continues with the
+// issuers, and then with the file's other certificates. The two paths may name the same file.
 func KeyPair(certPath, keyPath string) (*tls.Certificate, error) {
 	list, err := readCertificates(certPath, wantPair)
 	if err != nil {
@@ -70,7 +70,7 @@ func KeyPair(certPath, keyPath string) (*tls.Certificate, error) {
 			pair.Leaf, pair.Certificate = c, chain(c, slices.Delete(list, i, i+1))
 			return &pair, nil
 		}
-		if strings.Contains(err.Error(), "parse private key") { // crypto/tls has no sentinel
+		if strings.Contains(err.Error(), "parse private key") { // crypto/tls exports no error value for this case
 			return nil, &Error{keyPath, errors.New("a key that TLS cannot use: want RSA, ECDSA or Ed25519, as PKCS #8, PKCS #1 or SEC 1")}
 		}
 	}
@@ -99,7 +99,7 @@ func readCertificates(path, want string) (list []*x509.Certificate, _ error) {
 			c, err := x509.ParseCertificate(b.Bytes)
 			if err == nil {
 				list = append(list, c)
-			} else if len(blocks) == 1 || !strings.Contains(err.Error(), "negative serial number") { // older systems' bundles have such a CA
+			} else if len(blocks) == 1 || !strings.Contains(err.Error(), "negative serial number") { // older CA bundles contain a negative serial number
 				return nil, &Error{path, fmt.Errorf("an invalid certificate in block %d: %w; replace or remove it", i+1, err)}
 			}
 		case "TRUSTED CERTIFICATE", "X509 CERTIFICATE":
@@ -149,7 +149,7 @@ func readBlocks(path string) ([]*pem.Block, error) {
 		return nil, err
 	case len(data) > maxFileBytes:
 		return nil, fmt.Errorf("more than %d MiB: want a PEM file", maxFileBytes>>20)
-	case len(data) > 1 && data[0] == 0x30 && (data[1] >= 0x80 || int(data[1]) == len(data)-2): // an ASN.1 sequence
+	case len(data) > 1 && data[0] == 0x30 && (data[1] >= 0x80 || int(data[1]) == len(data)-2): // binary (DER) files start with an ASN.1 sequence
 		return nil, errors.New("binary DER or PKCS #12 instead of PEM: convert it with `openssl x509 -inform der`, `openssl pkey -inform der` or `openssl pkcs12 -nodes`")
 	}
 	return decode(data)

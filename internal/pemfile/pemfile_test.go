@@ -16,7 +16,7 @@ import (
 	"unicode/utf16"
 )
 
-// issued is a certificate and its key, also as PEM.
+// issued holds a certificate and its key, both parsed and as PEM text.
 type issued struct {
 	*x509.Certificate
 	signer    ed25519.PrivateKey
@@ -61,7 +61,7 @@ func asUTF16(text string) string {
 	return string(out)
 }
 
-// forms are the ways in which a PEM file is saved or pasted.
+// forms has functions that change a PEM file in the ways that saving or pasting it can.
 var forms = map[string]func(string) string{
 	"as it is":            func(s string) string { return s },
 	"byte order mark":     func(s string) string { return "\ufeff" + s },
@@ -150,7 +150,7 @@ func TestBundleMayHaveACAWithANegativeSerialNumber(t *testing.T) {
 	}
 }
 
-// Whatever surrounds a block, it is either found or the file is refused.
+// With any text around a certificate, decode must return the certificate or an error.
 func FuzzDecode(f *testing.F) {
 	a := issue(f, "a", nil)
 	for _, seed := range []string{"", "\ufeff", "-----BEGIN X-----", "-----END CERTIFICATE-----", "#", a.key} {

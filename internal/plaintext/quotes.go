@@ -5,11 +5,11 @@ import (
 	"unicode/utf8"
 )
 
-// quotes includes the typographic ones, which word processors and chats substitute.
+// quotes includes typographic quotation marks, because word processors and chat programs insert them.
 const quotes = "\"'`“”„‘’"
 
-// Quoted reports whether text begins and ends with a quote. That happens where no shell removes them, as in
-// `docker run --env-file` or with single quotes in cmd.exe.
+// Quoted reports whether a text begins and ends with a quotation mark. Such marks remain in a value if no shell
+// removes them, as with `docker run --env-file`, or with single quotes in cmd.exe.
 func Quoted(text string) bool {
 	first, n := utf8.DecodeRuneInString(text)
 	last, _ := utf8.DecodeLastRuneInString(text[n:])

@@ -48,7 +48,7 @@ func parseTargets(list string) ([]target, error) {
 	return slices.DeleteFunc(all, func(t target) bool { return len(names) > 0 && !slices.Contains(names, t.String()) }), nil
 }
 
-// profile guides the compiler. It is not named default.pgo, which every build of the program would use.
+// profile is the input for profile-guided optimization. It is not named default.pgo, so that only release builds use it.
 const profile = "internal/release/cpu.pgo"
 
 func main() {

@@ -11,7 +11,7 @@ const wordPart = `'[^']*'|\\.|[^'\\ \x60]`
 
 var (
 	words = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:` + wordPart + `)+`) })
-	// hints also matches text in double quotes, so that backquotes in a user's name or error are skipped.
+	// hints matches suggested commands in backquotes. It also matches double-quoted text, so that backquotes in a user's text are skipped.
 	hints = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\x60(?:waystation )?` +
 			`(?:agent|call|cancel|dead|erase|git (?:install|backfill)|group|key (?:create|list|revoke|rotate|set)|mcp|mirror|repos?|result|schedule|search|send|slow|tail|work|workers)` +
@@ -19,8 +19,8 @@ var (
 	})
 )
 
-// InNamespace adds a flag to a suggested command. The flag is " --namespace NAME" or empty. The flag goes before a
-// double dash, after which it would be an operand. A command that names a namespace or the cluster stays as it is.
+// InNamespace adds a flag, " --namespace NAME" or "", to a suggested command. It inserts the flag before any "--", because
+// later words are not parsed as flags. A command that already has --namespace or --cluster is returned unchanged.
 func InNamespace(command, flag string) string {
 	if command == "" || flag == "" {
 		return command
@@ -36,7 +36,7 @@ func InNamespace(command, flag string) string {
 	return command + flag
 }
 
-// HintsInNamespace applies InNamespace to the commands that text has between backquotes, if they act in a namespace.
+// HintsInNamespace applies InNamespace to each backquoted command in a text. It skips commands that do not use a namespace.
 func HintsInNamespace(text, flag string) string {
 	if flag == "" || !strings.Contains(text, "`") {
 		return text

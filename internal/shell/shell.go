@@ -29,7 +29,7 @@ func Quote(s string) string {
 	return string(b) + "'"
 }
 
-// Literal quotes s as one word of a script. It escapes nothing, because an older sh does not know $'…'.
+// Literal quotes s as one word of a script. Unlike Quote, it never uses the $'…' syntax, which older shells lack.
 func Literal(s string) string {
 	if s != "" && strings.Trim(s, safe) == "" {
 		return s

@@ -25,7 +25,7 @@ var units = []struct {
 	{"mib", MiB},
 	{"gib", GiB},
 	{"tib", TiB},
-	{"ki", KiB}, // as in Kubernetes
+	{"ki", KiB}, // Kubernetes writes sizes with this suffix
 	{"mi", MiB},
 	{"gi", GiB},
 	{"ti", TiB},

@@ -49,7 +49,7 @@ func IsError(t testing.TB, what string, err, want error) {
 	}
 }
 
-// Must returns the result of a call that has no reason to fail, and panics if it does.
+// Must returns v, or panics if err is not nil.
 func Must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
@@ -60,5 +60,5 @@ func Must[T any](v T, err error) T {
 // ErrorOf returns the error of a call, and drops its result.
 func ErrorOf[T any](_ T, err error) error { return err }
 
-// Values returns its arguments, so that one call of Equal can compare several.
+// Values returns its arguments as a slice, so that one call of Equal can compare several values.
 func Values(v ...any) []any { return v }

@@ -1,8 +1,7 @@
 // Package tokenbucket has the token bucket behind the limits on packets and bytes per second.
 //
-// It differs from golang.org/x/time/rate in that any amount may be taken, which leaves a debt. A quota
-// needs debt to count what other nodes have already accepted. A reader needs debt for a record that is
-// larger than the burst.
+// Unlike in golang.org/x/time/rate, any amount may be taken, even if the balance becomes negative (a debt). Quotas use
+// debt to count the packets that other nodes have already accepted. Readers use it for a record that is larger than the burst.
 package tokenbucket
 
 import (
@@ -23,7 +22,7 @@ func Empty(rate, capacity float64, now time.Time) Bucket {
 	return Bucket{rate: rate, capacity: capacity, at: now}
 }
 
-// Set changes the limit. A capacity of 0 removes it, and a bucket that had no limit starts full.
+// Set changes the limit. A capacity of 0 means no limit. A bucket that had no limit before starts full.
 func (b *Bucket) Set(rate, capacity float64, now time.Time) {
 	b.refill(now)
 	switch {
@@ -50,7 +49,7 @@ func (b *Bucket) Tokens(now time.Time) float64 {
 	return b.tokens
 }
 
-// Until returns the time until the bucket has n tokens, or is full if n exceeds its capacity.
+// Until returns the time until the bucket has n tokens. If n exceeds the capacity, it returns the time until the bucket is full.
 func (b *Bucket) Until(n float64, now time.Time) time.Duration {
 	missing := min(n, b.capacity) - b.Tokens(now)
 	if missing <= 0 {

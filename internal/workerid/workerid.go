@@ -1,4 +1,4 @@
-// Package workerid makes the id of a worker that its user has not named.
+// Package workerid generates the default id of a worker.
 package workerid
 
 import (
@@ -12,10 +12,10 @@ import (
 
 const maxHostBytes = 64
 
-// New returns HOST-PID-RANDOM. Errors show the id, so users can find the process. The random part keeps the
-// leases of two workers apart: a restarted container has the same host and process id again.
+// New returns HOST-PID-RANDOM. Errors show the id, so users can find the process. The random part makes the id unique,
+// because a restarted container has the same host name and process id.
 func New() string {
-	host, _ := os.Hostname() // the id is unique without it
+	host, _ := os.Hostname() // the id is unique even without the host name
 	var random [6]byte
 	_, _ = rand.Read(random[:]) // documented never to fail
 	return fmt.Sprintf("%s-%d-%x", excerpt.Head(cmp.Or(host, "unknown"), maxHostBytes), os.Getpid(), random)

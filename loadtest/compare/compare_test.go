@@ -57,8 +57,8 @@ func TestWorkIsDone(t *testing.T) {
 	}
 }
 
-// With each setting, every file must reach its worker in order. One file is above JetStream's default
-// limit for a message, and there are fewer repositories than connections.
+// With each setting, every file must reach its worker in order. The test covers two edge cases: a file above
+// JetStream's default message size limit, and fewer repositories than connections.
 func TestSourceFilesAreWorkedOff(t *testing.T) {
 	o := options{duration: 200 * time.Millisecond, sourceDir: t.TempDir()}
 	for name, lines := range map[string]int{"a/empty.go": 0, "a/small.go": 1, "b/c/d.go": 100, "large.go": 110_000} {

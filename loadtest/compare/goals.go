@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// goal is one line of the table that --goals prints. Each goal is a ratio within one run, so any
-// machine can show it.
+// goal is one line of the table that --goals prints. Each goal compares two results of the same run, so it can be
+// checked on any machine.
 type goal struct {
 	setting
 	title string
@@ -20,13 +20,13 @@ type goal struct {
 	rival bool
 }
 
-// verdict holds the cells that judge a row. ratio is empty if the other figure was not measured.
+// verdict holds the table cells that say whether a goal is met. The ratio is empty if the baseline was not measured.
 type verdict struct {
 	beside, ratio, goal string
 	met                 bool
 }
 
-// manyRepos is the load with which one busy repository is compared.
+// manyRepos is the baseline for the load that uses only one repository.
 var manyRepos = setting{workers: true, nodes: 1, size: kib}
 
 var goals = []goal{
@@ -53,7 +53,7 @@ func againstJetStream(g goal, ours *row, m *measured) verdict {
 	return v
 }
 
-// coresFull is the share of busy cores that meets the goal for incompressible packets.
+// coresFull is the CPU utilisation at which the goal for incompressible packets counts as met.
 const coresFull = 0.95
 
 func againstDisk(g goal, ours *row, m *measured) verdict {
@@ -119,7 +119,7 @@ func (v verdict) result() string {
 	return "**missed**"
 }
 
-// change returns the earlier build's figure, and how this build differs.
+// change formats the earlier build's result, and the percentage by which this build is better or worse.
 func change(before, now *row) string {
 	if before == nil {
 		return ""

@@ -29,7 +29,7 @@ func goalsTable(t *testing.T, flags ...string) string {
 			if g.setting == r.setting {
 				speed := float64(i+1) * map[string]float64{systemWaystation: 5000, systemBefore: 6250, systemNATS: 2500}[r.system]
 				if r.system == systemNATS && r.nodes == 3 && strings.Contains(r.method, "sender") {
-					speed /= 2 // the other settings win
+					speed /= 2 // make compression in the sender slower than JetStream's other settings
 				}
 				r.results = []load.Result{{AckedPerS: speed, SettledPerS: speed, Ack: report.Quantiles{P50: 52500 / speed}, Machine: uses[i]}}
 			}

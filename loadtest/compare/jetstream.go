@@ -35,7 +35,7 @@ func (o *options) candidates(s setting, fsync bool) (all []load.Settings) {
 	switch {
 	case len(changes) > 0:
 	case o.goals && s.nodes > 1:
-		// For these two loads, also run without the best setting, because it gains most here but needs extra work in the application.
+		// In this case and the next, the fastest setting needs extra application code, so also measure without that setting.
 		changes = []string{"", "compress=none"}
 	case o.goals && s == manyRepos:
 		changes = []string{"", "ack=1"}
@@ -51,9 +51,9 @@ func (o *options) candidates(s setting, fsync bool) (all []load.Settings) {
 		c := bestSettings(s, fsync)
 		c.Streams = cmp.Or(o.streams, c.Streams)
 		if change != "" {
-			_ = c.Change(change) // parse has checked the variants
+			_ = c.Change(change) // the variants were validated with the flags
 		}
-		// The server refuses async persist with replicas or atomic batches, and it would turn fsync off.
+		// The server refuses AsyncPersist with replicas or atomic batches. AsyncPersist also disables fsync.
 		c.AsyncPersist = c.AsyncPersist && s.nodes == 1 && c.Method != load.Atomic && !fsync
 		all = append(all, c)
 	}

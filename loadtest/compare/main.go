@@ -64,7 +64,7 @@ func (o *options) prepare(ctx context.Context, all []*row) (err error) {
 		if info, err := os.Stat(o.data); err != nil || !info.IsDir() {
 			return fmt.Errorf("--data %s: must be an existing folder", o.data)
 		}
-		// The load tests inherit the variable.
+		// The load test processes inherit TMPDIR, and create their data folders there.
 		if err := os.Setenv("TMPDIR", o.data); err != nil {
 			return fmt.Errorf("--data: %w", err)
 		}
@@ -76,8 +76,8 @@ func (o *options) prepare(ctx context.Context, all []*row) (err error) {
 	return err
 }
 
-// measure measures the disk and each row once per round, and returns the disk's speeds. Every second
-// round runs backwards, so that no row always follows the same one.
+// measure measures the disk and each row once per round, and returns the disk's speeds. Every second round runs in
+// reverse order, so that a row does not always have the same predecessor.
 func measure(ctx context.Context, rounds int, all []*row, progress io.Writer) (speeds []disk.Speed, err error) {
 	order := slices.Clone(all)
 	for round := range rounds {
@@ -92,7 +92,7 @@ func measure(ctx context.Context, rounds int, all []*row, progress io.Writer) (s
 		for i, r := range order {
 			fmt.Fprintf(progress, "round %d of %d, %d of %d: %s: ", round+1, rounds, i+1, len(all), r.name())
 			begin := time.Now()
-			result, err := r.measure(ctx) // deletes its data
+			result, err := r.measure(ctx)
 			if err != nil {
 				fmt.Fprintln(progress)
 				return speeds, fmt.Errorf("%s: %w", r.name(), err)

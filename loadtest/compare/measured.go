@@ -41,8 +41,8 @@ func (m *measured) best(s setting, system string) (best *row) {
 	return best
 }
 
-// figure returns the median of what the row's load measures: the p50 of the receipts in ms at a
-// fixed rate, and otherwise packets per second.
+// figure returns the row's median result. For a load with a fixed rate, this is the p50 receipt latency in ms. For
+// other loads, it is packets per second.
 func (r *row) figure() float64 { return median(r.results, r.figureOf) }
 
 func (r *row) figureOf(result load.Result) float64 {
@@ -61,7 +61,7 @@ func (r *row) format(figure float64) string {
 	return report.Count(figure) + "/s"
 }
 
-// gainOver returns the share by which r is faster than other. It is negative if r is slower.
+// gainOver returns how much faster r is than the other row, as a fraction. It is negative if r is slower.
 func (r *row) gainOver(other *row) float64 {
 	if r.rate > 0 {
 		return 1 - r.figure()/other.figure()
@@ -77,7 +77,7 @@ func (r *row) busy() float64 {
 	return median(r.results, func(r load.Result) float64 { return r.Machine.Busy })
 }
 
-// bound names what limited the row, with the measurements that show it.
+// bound describes the row's bottleneck, with the measurements that show it.
 func (r *row) bound(d disk.Speed) string {
 	written := median(r.results, func(r load.Result) float64 { return r.Machine.Written })
 	read := median(r.results, func(r load.Result) float64 { return r.Machine.Read })

@@ -16,14 +16,14 @@ import (
 type options struct {
 	// loadtest is the path of Waystation's load test binary. build is its version, for the report.
 	loadtest, build string
-	// before is the load test of an earlier build, or empty.
+	// before is the path of an earlier build's load test program, or empty.
 	before string
 	// data is the folder for both systems' files, or empty for the temporary folder.
 	data string
-	// sourceDir is the folder to replay. source has its files, if a row needs them.
+	// sourceDir is the folder whose files are sent as packets. They are loaded into the source field only if a row needs them.
 	sourceDir string
 	source    *workload.Source
-	// goals selects the loads of goals.go instead of sizes.
+	// goals selects the fixed loads in goals.go instead of the loads for each packet size.
 	goals    bool
 	rounds   int
 	warmup   time.Duration
@@ -91,7 +91,7 @@ func (o *options) validate(rest int) error {
 	return errors.Join(errs...)
 }
 
-// work returns JetStream's side of a load.
+// work returns the configuration with which JetStream runs a load.
 func (o *options) work(s setting, settings load.Settings) load.Work {
 	w := load.Work{
 		Settings: settings, Workers: s.workers, Repos: s.repos(), Size: int(s.size), Window: s.size.window(), Connections: connections,

@@ -15,7 +15,7 @@ type setting struct {
 	size    packetSize
 	// oneRepo sends all packets to one repository.
 	oneRepo bool
-	// rate is in packets per second; 0 is a closed loop.
+	// rate is in packets per second; 0 means as fast as possible.
 	rate int
 }
 
@@ -26,7 +26,7 @@ func (s setting) repos() int {
 	return repos
 }
 
-// packets describes what is sent.
+// packets describes the load's packets for the report.
 func (s setting) packets() string {
 	switch {
 	case s.oneRepo:

@@ -15,7 +15,7 @@ type packetSize int
 const (
 	kib packetSize = 1 << 10
 	mib packetSize = 1 << 20
-	// sourceFiles stands for the files of a source tree, which have all sizes.
+	// sourceFiles is a special value that selects the files of a source tree instead of a fixed size.
 	sourceFiles packetSize = math.MaxInt32
 )
 

@@ -45,7 +45,7 @@ func measureWaystation(ctx context.Context, o *options, program string, s settin
 	return result, err
 }
 
-// loadTestArgs uses only flags that earlier builds have too.
+// loadTestArgs returns the load test's arguments. It uses only flags that earlier builds also accept.
 func loadTestArgs(o *options, s setting, ids string) []string {
 	phases := "publish"
 	if s.workers {
@@ -62,8 +62,8 @@ func loadTestArgs(o *options, s setting, ids string) []string {
 	return append(args, "--workload", "synthetic", "--repos", strconv.Itoa(s.repos()), "--size", strconv.Itoa(int(s.size)))
 }
 
-// progressLog keeps a load test's standard error. The first progress line, such as "   1s load",
-// shows when the load started, and causes the one call of onStart.
+// progressLog stores a load test's standard error. It calls onStart once, when the first progress line shows that the
+// load has started.
 type progressLog struct {
 	text    []byte
 	onStart func(time.Time)

@@ -21,7 +21,7 @@ type Credentials struct {
 	credential.Config
 	// KeyFile is the file that Key reads, if any.
 	KeyFile string
-	// CAFile is the authority of the nodes that --secure tls has started.
+	// CAFile is the path of the CA certificate for nodes that were started with --secure tls.
 	CAFile string
 }
 

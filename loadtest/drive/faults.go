@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/loadtest/options"
 )
 
-// faultInjector is the part of a fleet.Fleet that a faultScheduler needs. Each method calls began with
-// a description when the fault or change starts.
+// faultInjector is the part of a fleet.Fleet that a faultScheduler needs. Each method passes a description to its
+// callback when the fault or change starts.
 type faultInjector interface {
 	Do(ctx context.Context, f options.Fault, began func(what string)) error
 	RollingRestart(ctx context.Context, turn func(i, n int) bool, began func(what string)) error

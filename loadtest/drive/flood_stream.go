@@ -68,8 +68,7 @@ func (t *floodingTeam) countResults(stream grpc.ClientStream) {
 	}
 }
 
-// The numbers of the fields that a flood reads. It skips the rest, because wire.ScanResults would allocate
-// the texts of each refusal.
+// A flood parses only these protobuf fields. It does not use wire.ScanResults, which allocates strings for each refusal.
 const (
 	answerResultsField = 1 // of PublishStreamResponse
 	resultErrorField   = 3 // of PublishResult

@@ -12,7 +12,7 @@ import (
 // unsent data is dropped, the peer sees only a reset, and the client cannot reconnect.
 type killableDialer struct {
 	mu     sync.Mutex
-	conns  []net.Conn // including the closed ones, which are few
+	conns  []net.Conn // all connections; closed connections are not removed, because there are few
 	killed bool
 }
 

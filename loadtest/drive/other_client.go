@@ -10,14 +10,14 @@ import (
 	"github.com/waystation/waystation/loadtest/driver"
 )
 
-// loadSender publishes the load: the Go client, or a driver of another one.
+// loadSender publishes the load. It is the Go client, or a driver process for the Python or TypeScript client.
 type loadSender interface {
 	Sender
 	Flush(ctx context.Context) error
 }
 
-// startDrivers starts the sender and the workers' processes of --client, before the clock starts. The
-// Go client still reads packets back, looks them up, and resends them by position.
+// startDrivers starts the sender and worker processes for --client, before the test's clock starts. The test still
+// uses the Go client to read packets back, look them up, and resend them by position.
 func (r *testRun) startDrivers(ctx context.Context) error {
 	if len(r.httpTargets) == 0 {
 		return errors.New("--client: the nodes have no HTTP port, which this client needs; start them with --http")
@@ -41,7 +41,7 @@ func (r *testRun) startDrivers(ctx context.Context) error {
 	return nil
 }
 
-// driverCredentials returns the variables with the load's credentials. With --target the user has set them.
+// driverCredentials returns the environment variables with the load's credentials. With --target, the user sets them instead.
 func (r *testRun) driverCredentials() []string {
 	if r.cfg.Fleet == nil {
 		return nil
@@ -64,7 +64,7 @@ func (r *testRun) driverWorker(i int) func(context.Context) error {
 			LeaseMs: r.o.Lease.Milliseconds(), MaxBatch: r.o.Batch,
 		}
 		return r.driverWorkers[i].Run(ctx, work, driver.Observer{
-			OnDelivery: func(d *client.Delivery) { _ = r.handler.handle(ctx, d) }, // only scenarios fail packets
+			OnDelivery: func(d *client.Delivery) { _ = r.handler.handle(ctx, d) }, // the handler returns errors only with --scenario
 			OnSettled:  r.handler.onSettled,
 		})
 	}

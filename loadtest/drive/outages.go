@@ -39,7 +39,7 @@ type outageTracker struct {
 type outage struct {
 	description string
 	at          time.Duration
-	// missing has the partitions without a receipt. recovery is set once it is empty.
+	// missing holds the partitions without a receipt since the fault. The recovery time is recorded when the set becomes empty.
 	missing  map[int]bool
 	recovery time.Duration
 	// alone is set if no other fault overlapped with this one or its recovery.
@@ -131,7 +131,7 @@ func (o *outageTracker) countsByKind() string {
 	return strings.Join(parts, ", ")
 }
 
-// longest returns the longest recovery time of a kind of fault, and whether all have recovered.
+// longest returns the longest recovery time for a kind of fault, and whether the cluster recovered from every such fault.
 func (o *outageTracker) longest(kind string) (longest time.Duration, recovered bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -32,10 +32,10 @@ type publisher struct {
 	// rate in packets per second; 0 is a closed loop.
 	rate  float64
 	burst burst
-	// precise makes the publisher wake within about 0.05 ms of the time its packets are due, which works
-	// only in real time. A Go timer can be 2 ms late, which would be added to each packet's latency.
+	// precise selects an alarm that is accurate to about 0.05 ms, but does not work with a fake clock. A Go timer can be 2
+	// ms late, which would increase each packet's measured latency.
 	precise bool
-	alarm   *alarm.Alarm // set by run, if precise; closed when its context ends
+	alarm   *alarm.Alarm // nil unless precise is set; closed when the context of run ends
 	// together is the number of packets that are due at once; 0 means 1.
 	together int
 	withID   bool
@@ -115,8 +115,8 @@ func (p *publisher) run(ctx context.Context) error {
 // memory can be prefetched.
 const prefetchDistance = 4
 
-// sendAll sends one packet per free slot, after the n packets that were sent since begin. It returns the
-// number of slots used, which is smaller than len(free) if ctx ended or an error occurred.
+// sendAll sends one packet per free slot. The last two arguments are the load's start time and the number of packets
+// sent so far. It returns the number of slots used, which is smaller than len(free) if ctx ended or an error occurred.
 func (p *publisher) sendAll(ctx context.Context, free []*sendSlot, begin time.Duration, n int) (sent int, err error) {
 	ahead := prefetchDistance
 	if p.rate > 0 {

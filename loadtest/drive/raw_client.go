@@ -129,7 +129,7 @@ func (s *rawStream) send(packets []*waystationv1.CodePacket) bool {
 	return s.stream.Send(&waystationv1.PublishStreamRequest{Packets: packets}) == nil
 }
 
-// exchange sends a frame and waits for its results. It returns fewer if the stream ends.
+// exchange sends a frame and waits for one result per packet. It returns fewer results if the stream ends early.
 func (s *rawStream) exchange(packets ...*waystationv1.CodePacket) (results []*waystationv1.PublishResult) {
 	for open := s.send(packets); open && len(results) < len(packets); {
 		var some []*waystationv1.PublishResult

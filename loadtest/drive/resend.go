@@ -11,8 +11,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// resendQueue holds the packets that wait to be resent, and counts the unanswered resends. It has
-// room for every slot. A resend has the id or position of the first copy.
+// resendQueue holds the packets that wait to be resent, and counts the unanswered resends. A resend has the same id or
+// position as the original packet.
 type resendQueue struct {
 	queue   chan *sendSlot
 	pending atomic.Int64
@@ -23,7 +23,7 @@ type resendQueue struct {
 
 func newResendQueue(slots int) *resendQueue { return &resendQueue{queue: make(chan *sendSlot, slots)} }
 
-// enqueue never blocks.
+// enqueue adds a packet to resend. It never blocks, because the queue has room for every send slot.
 func (q *resendQueue) enqueue(s *sendSlot) {
 	q.pending.Add(1)
 	q.queue <- s
@@ -158,7 +158,7 @@ func (b *positionResender) runStream(ctx context.Context) {
 // collectFrame adds waiting packets to first, up to a full frame.
 func (b *positionResender) collectFrame(first *sendSlot) []*sendSlot {
 	frame := []*sendSlot{first}
-	for len(frame) < resendFramePackets && len(b.queue) > 0 { // no other goroutine receives
+	for len(frame) < resendFramePackets && len(b.queue) > 0 { // receiving cannot block, because only this goroutine reads the queue
 		frame = append(frame, <-b.queue)
 	}
 	return frame

@@ -36,7 +36,7 @@ type Config struct {
 	Credentials Credentials
 	// Fleet is the cluster that the test started, or nil with --target.
 	Fleet *fleet.Fleet
-	// Driver runs the client of --client. It is nil for the Go client.
+	// Driver runs the Python or TypeScript client that --client selects. It is nil for the Go client.
 	Driver *driver.Program
 	// Progress receives the progress lines. With Live, each line overwrites the previous one.
 	Progress io.Writer
@@ -80,7 +80,7 @@ type testRun struct {
 	namespace   string
 	// admin has the credentials of Config, for the calls that the load's key may not allow.
 	admin *rawClient
-	// sender is publishClient, unless Config has a Driver. Drivers use the httpTargets.
+	// sender is publishClient, or a driver process if Config.Driver is set. Driver processes connect to httpTargets.
 	sender        loadSender
 	driverWorkers []*driver.Worker
 	httpTargets   []string
@@ -167,7 +167,7 @@ func newTestRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (
 
 // setUpLoad creates the publisher and the parts that observe it.
 func (r *testRun) setUpLoad() {
-	o, now := r.o, func() time.Duration { return r.clock.now() } // the clock starts later
+	o, now := r.o, func() time.Duration { return r.clock.now() } // a closure, because r.clock is set later
 	window := o.Window
 	if o.Workload == options.Synthetic {
 		window = min(window, max(8, maxInFlightBytes/max(1, o.Size)))
@@ -242,7 +242,7 @@ func (r *testRun) dialSender(ctx context.Context) (*client.Client, error) {
 		client.WithConnections(r.o.Connections), client.WithWindow(2 * r.o.Window), client.WithWindowBytes(2 * maxInFlightBytes),
 		client.WithObserver(client.Observer{OnRefused: r.refusals.record}),
 	}
-	if r.cfg.Driver == nil { // otherwise the driver must get the name's first epoch
+	if r.cfg.Driver == nil { // a driver process uses this producer name itself, and needs its first epoch
 		opts = append(opts, client.WithProducer(r.names.producer()))
 	}
 	var refused error

@@ -14,7 +14,7 @@ type scenario interface {
 	evaluate(result *report.Scenario, t *verify.Totals)
 }
 
-// loadCompanion is a scenario that acts beside the normal load, until ctx ends.
+// loadCompanion is a scenario that runs concurrently with the normal load, until ctx ends.
 type loadCompanion interface {
 	runDuringLoad(ctx context.Context) error
 }

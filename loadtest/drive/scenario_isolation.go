@@ -35,8 +35,8 @@ type isolationScenario struct {
 	loadCtx context.Context
 	endLoad context.CancelFunc
 
-	// failures has a deliveryKey for each of the failing repository's deliveries whose settlement is not
-	// answered yet.
+	// failures holds the deliveries of the failing repository that wait for the response to their settlement. Its keys are
+	// of type deliveryKey.
 	failures sync.Map
 }
 

@@ -94,12 +94,12 @@ type weekendStep struct {
 func (w *weekendScenario) runSteps(ctx context.Context) error {
 	has, limit, linger := w.params.Has, w.r.o.Drain, w.r.o.Warmup
 	for _, s := range []weekendStep{
-		// Step "empty" is the baseline for the receipt latency of step "work". Its p99 needs thousands of receipts. Step
-		// "start" excludes the cluster's first seconds, in which leaders move.
+		// Step "start" is a warm-up, because leaders move during the cluster's first seconds. Step "empty" measures the
+		// baseline latency for step "work". It runs longer, because a p99 needs thousands of receipts.
 		{name: "start", chosen: has(options.Work), do: w.publishFor(2 * linger), limit: limit},
 		{name: "empty", chosen: has(options.Work), do: w.publishFor(5 * linger), limit: limit},
 		{name: "fill", chosen: true, do: w.fill, limit: limit},
-		// The latency of the fixed rate alone, beside the backlog.
+		// Step "steady" measures the latency at the fixed rate, with a full backlog and no other activity.
 		{name: "steady", chosen: true, limit: limit, linger: linger, do: func(context.Context) error { w.startLoad(ctx); return nil }},
 		{name: "return", chosen: has(options.Return), do: w.restartNode, limit: limit, linger: linger, hasReceiptGoal: true},
 		// The partitions that the lost node led wait for an election, whatever the backlog.
@@ -144,7 +144,7 @@ func (w *weekendScenario) runStep(ctx context.Context, s weekendStep) error {
 	return cmp.Or(ctx.Err(), err)
 }
 
-// publishFor returns a step that publishes at the fixed rate for d, and waits for the receipts.
+// publishFor returns a step that publishes at the fixed rate for the given time, and waits for the receipts.
 func (w *weekendScenario) publishFor(d time.Duration) func(context.Context) error {
 	return func(ctx context.Context) error {
 		r := w.r
@@ -208,7 +208,7 @@ func (w *weekendScenario) loseNode(ctx context.Context) error {
 	return w.awaitPartitions(ctx, func(p client.PartitionInfo) bool { return p.Leader != "" })
 }
 
-// replaceNode does what docs/operate/membership.md tells an operator to do for a lost node.
+// replaceNode replaces a lost node by the procedure in docs/operate/membership.md.
 func (w *weekendScenario) replaceNode(ctx context.Context) error {
 	if err := w.fleet.ReplaceLast(ctx); err != nil {
 		return err

@@ -37,7 +37,7 @@ type killableWorker struct {
 	id       int
 	dialer   killableDialer
 	scenario *workersDieScenario
-	// life ends when the worker is killed. ctx also ends when it is stopped.
+	// Both contexts end when the worker is killed. Only ctx also ends when the worker is stopped gracefully.
 	life, ctx    context.Context
 	kill, cancel context.CancelFunc
 }

@@ -13,27 +13,27 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// siteFault is one way to hit one site or link.
+// siteFault is one kind of fault at one site or link.
 type siteFault struct {
-	// name is like "kill a" or "cut a-b".
+	// name describes the fault, for example "kill a" or "cut a-b".
 	name string
-	// inject runs its callback once the fault is in effect, and returns when it is undone.
+	// inject starts the fault, runs the callback, and returns after the fault has been undone.
 	inject func(ctx context.Context, began func()) error
 }
 
-// episode is one fault and the recovery from it. It lasts until the next one begins.
+// episode is one fault and the recovery from it. An episode lasts until the next fault begins.
 type episode struct {
 	name        string
 	begin       time.Duration
 	longestWait time.Duration
-	// before and after are taken before the fault, and after the recovery.
+	// before and after hold the counters from before the fault and from after the recovery.
 	before, after siteCounts
-	// recovery counts from the end of the fault.
+	// The recovery times are measured from the end of the fault.
 	recovery
 }
 
-// repeat hits each site or link in turn, until ctx ends or fault.Times is reached. Like faultScheduler.repeat,
-// it uses the second context to complete a fault that has begun.
+// repeat injects the fault at each site or link in turn, until ctx ends or fault.Times is reached. A fault that has
+// begun runs under the second context, so that it completes even if ctx ends.
 func (s *sitesScenario) repeat(ctx, life context.Context, fault options.Fault) error {
 	turns := s.siteFaults(fault)
 	if fault.Kind == options.LinkCut {
@@ -92,7 +92,7 @@ func (s *sitesScenario) linkFaults(f options.Fault) (turns []siteFault) {
 	return turns
 }
 
-// cutLink cuts a link once, or as often as it flaps within the fault's length.
+// cutLink cuts a link for the fault's duration. If Flap is set, it cuts and restores the link repeatedly during that time.
 func (s *sitesScenario) cutLink(ctx context.Context, f *options.Fault, from, to int, way fleet.CutDirection, began func()) error {
 	if f.Flap == 0 {
 		return s.fleet.CutLink(ctx, from, to, way, f.For, began)
@@ -105,7 +105,7 @@ func (s *sitesScenario) cutLink(ctx context.Context, f *options.Fault, from, to 
 	}
 }
 
-// runEpisode injects a fault, waits until the cluster is as before, and fills in e.
+// runEpisode injects a fault, waits until the cluster has recovered, and records the results in e.
 func (s *sitesScenario) runEpisode(ctx context.Context, fault siteFault, e *episode) error {
 	r := s.r
 	e.name, e.before = fault.name, s.count()
@@ -134,7 +134,7 @@ func (s *sitesScenario) runEpisode(ctx context.Context, fault siteFault, e *epis
 
 const episodeRow = "%-12s %5s %14s %15s %9s %12s %9s %9s %7s %11s"
 
-// reportEpisodes adds a row for each site or link, and each way in which it was hit. The caller holds mu.
+// reportEpisodes adds a row for each kind of fault at each site or link. The caller holds mu.
 func (s *sitesScenario) reportEpisodes(result *report.Scenario) {
 	var names []string
 	for _, e := range s.episodes {

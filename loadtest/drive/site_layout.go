@@ -14,18 +14,18 @@ const (
 	describeTimeout = 3 * time.Second
 )
 
-// recovery is the result of a wait for the cluster.
+// recovery records how long the replicas and the leaders took to recover.
 type recovery struct {
-	// caughtUp is the time until all replicas were current, if current is set. leadersBack is the time
-	// until the leaders were in their places, if led is set.
+	// caughtUp is the time until all replicas were up to date. leadersBack is the time until the leaders were in their
+	// preferred sites. Each time is valid only if the matching flag below is true.
 	caughtUp, leadersBack time.Duration
 	current, led          bool
-	// problem is what was still wrong at the time limit, or "".
+	// problem describes why the cluster had not recovered at the time limit. It is empty after a recovery.
 	problem string
 }
 
-// awaitLayout waits until each partition has current replicas in as many sites as possible, and is
-// led in the first preferred site that has one of them.
+// awaitLayout waits until each partition has up-to-date replicas in as many sites as possible. Each leader must also
+// be in the most preferred site that has such a replica.
 func (s *sitesScenario) awaitLayout(ctx context.Context, limit time.Duration) (rest recovery) {
 	begin, whole := time.Now(), map[uint32]bool{}
 	for {
@@ -101,7 +101,7 @@ func firstIn(names []string, set map[string]bool) string {
 	return ""
 }
 
-// describe asks one node. After an error the next call asks another.
+// describe calls DescribeCluster on one node. After an error, the next call uses another node.
 func (d *rawClient) describe(ctx context.Context) (*waystationv1.DescribeClusterResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()

@@ -15,22 +15,21 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// sitesScenario is the part of a test that --sites adds. It measures the links and each repository's
-// receipts. site_faults.go injects the faults of sites and links, and site_layout.go waits for the
-// cluster after each.
+// sitesScenario is the part of a test that --sites adds. It measures the links and each repository's receipt latency.
+// site_faults.go injects the faults of sites and links. site_layout.go waits for the cluster to recover from each fault.
 type sitesScenario struct {
 	r     *testRun
 	sites *options.Sites
 	links []options.Link
 	fleet *fleet.Fleet
 
-	// before and after are taken at the ends of the measured period.
+	// before and after hold the counters at the start and at the end of the measured period.
 	before, after siteCounts
 	// last is the cluster's recovery after the end of the load.
 	last recovery
 
 	mu sync.Mutex
-	// receipts has each repository's waits in the measured period, and roundTrips each link's pings, in milliseconds.
+	// receipts holds the receipt latencies by repository, and roundTrips holds the ping times by link. Both are in milliseconds.
 	receipts   [][]float32
 	roundTrips [][]float64
 	episodes   []*episode
@@ -40,11 +39,11 @@ type sitesScenario struct {
 type siteCounts struct {
 	elections, transfers int
 	charged, redelivered int64
-	// bytes holds each link's traffic: from its first site, and to its first site.
+	// bytes holds each link's traffic in both directions: from site A to B, and from B to A.
 	bytes [][2]int64
 }
 
-// prepareSites sets the preferred zones, and waits until replicas and leaders are in their places.
+// prepareSites sets the preferred zones, and waits until the replicas and leaders have moved to the right sites.
 func prepareSites(ctx context.Context, r *testRun) (*sitesScenario, error) {
 	s := &sitesScenario{r: r, sites: &r.o.Sites, links: r.o.Sites.Links(), fleet: r.cfg.Fleet, receipts: make([][]float32, len(r.names.repos))}
 	s.roundTrips = make([][]float64, len(s.links))
@@ -64,7 +63,7 @@ func prepareSites(ctx context.Context, r *testRun) (*sitesScenario, error) {
 	return s, nil
 }
 
-// count ends the test if it cannot read the nodes' logs.
+// count returns the current counters. It fails the test if it cannot read the nodes' logs.
 func (s *sitesScenario) count() (c siteCounts) {
 	var err error
 	if c.elections, c.transfers, err = s.fleet.Elections(); err != nil {
@@ -77,7 +76,7 @@ func (s *sitesScenario) count() (c siteCounts) {
 	return c
 }
 
-// addSince adds the events between two counts.
+// addSince adds the difference between two readings to c.
 func (c *siteCounts) addSince(before, after siteCounts) {
 	c.elections += after.elections - before.elections
 	c.transfers += after.transfers - before.transfers
@@ -115,7 +114,7 @@ func (s *sitesScenario) measure(ctx context.Context) (stop func()) {
 	}
 }
 
-// recordReceipt records the wait of a packet. s may be nil.
+// recordReceipt records how long a packet waited for its receipt. It does nothing if s is nil.
 func (s *sitesScenario) recordReceipt(repo int, due, wait time.Duration) {
 	if s == nil {
 		return
@@ -170,7 +169,7 @@ func (c *siteCounts) setFigures(result *report.Scenario, prefix string) {
 	result.Set(prefix+"redelivered", float64(c.redelivered))
 }
 
-// maxLinkLateness is ten times what a link adds to its round trip on an idle machine.
+// maxLinkLateness is the excess round trip above which the report warns of a busy machine. An idle machine adds about 0.4 ms.
 const maxLinkLateness = 4 * time.Millisecond
 
 func (s *sitesScenario) reportLinks(result *report.Scenario) {
@@ -190,7 +189,7 @@ func (s *sitesScenario) reportLinks(result *report.Scenario) {
 	}
 }
 
-// minReceipts is the fewest receipts of a repository whose median is reported.
+// minReceipts is the number of receipts that a repository needs for its median latency to be reported.
 const minReceipts = 5
 
 func (s *sitesScenario) reportReceipts(result *report.Scenario) {

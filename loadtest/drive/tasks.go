@@ -15,7 +15,7 @@ func (r *testRun) spawn(wg *sync.WaitGroup, do func() error) {
 	})
 }
 
-// start runs each task in a goroutine, like spawn. stop ends the tasks' context and waits for them.
+// start runs each task in a goroutine. The returned function cancels the tasks and waits for them.
 func (r *testRun) start(ctx context.Context, tasks ...func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup

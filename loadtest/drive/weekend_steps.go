@@ -138,7 +138,7 @@ func (w *weekendScenario) evaluate(result *report.Scenario, t *verify.Totals) {
 // maxReceiptRatio limits the p99 receipt latency of step "work", as a multiple of the p99 of step "empty".
 const maxReceiptRatio = 3
 
-// compareReceipts checks maxReceiptRatio, if both steps have had receipts.
+// compareReceipts compares the p99 latencies of the steps "work" and "empty", if both steps have receipts.
 func compareReceipts(result *report.Scenario) {
 	empty, work := result.Figures["empty_receipt_p99_ms"], result.Figures["work_receipt_p99_ms"]
 	if empty == 0 || work == 0 {

@@ -49,7 +49,7 @@ func TestReceiptsBesideTheBacklogAreComparedWithThoseWithoutOne(t *testing.T) {
 			c.recordReceipt(0, 2*ms+20*time.Microsecond)
 			c.recordReceipt(time.Second, slowest)
 		}
-		c.recordReceipt(time.Second, time.Second) // above the p99
+		c.recordReceipt(time.Second, time.Second) // one outlier in 100 receipts must not affect the p99
 		var result report.Scenario
 		for _, s := range c.results() {
 			s.addTo(&result)

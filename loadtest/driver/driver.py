@@ -28,10 +28,10 @@ def write_messages() -> None:
 
 
 def read_messages() -> Iterator[Message]:
-    # Not sys.stdin: Python aborts if it exits while a daemon thread is reading that.
+    # Use a separate file object, because Python aborts at exit if a daemon thread is reading sys.stdin.
     with open(sys.stdin.fileno(), "rb", closefd=False) as lines:
         yield from map(json.loads, lines)
-    os._exit(1)  # the load test is gone
+    os._exit(1)  # the load test has closed the pipe
 
 
 def describe(error: BaseException | None) -> Message | None:
@@ -114,7 +114,7 @@ def work(options: Message, inbox: Iterator[Message]) -> None:
 
 
 def main() -> None:
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the load test acts on Ctrl-C
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent process handles Ctrl-C
     writer = threading.Thread(target=write_messages)
     writer.start()
     outbox.put({"op": "ready"})

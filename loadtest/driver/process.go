@@ -1,10 +1,9 @@
 // Package driver runs the Python and the TypeScript client for the load test, each in a small program
 // that uses only the client's public API: driver.py and driver.mjs. A process is either a Sender or
-// a Worker. It judges nothing, and reports all it observes.
+// a Worker. It only reports events, and the load test checks them.
 //
-// The load test and a process exchange lines of JSON over standard input and output; message has the
-// fields. A process gets its addresses, key and TLS settings from the WAYSTATION variables, and exits
-// when its standard input is closed.
+// The load test and a process exchange lines of JSON over standard input and output: see the type message. A process
+// gets its addresses, key and TLS settings from the WAYSTATION environment variables. It exits when its standard input is closed.
 package driver
 
 import (
@@ -28,9 +27,9 @@ import (
 type Program struct {
 	Client  options.Client
 	Command []string
-	// Env holds variables, as NAME=value, that replace those of this process.
+	// Env holds environment variables, as NAME=value, that override the inherited variables.
 	Env []string
-	// Log receives the processes' standard error, concurrently.
+	// Log receives the processes' standard error. It must be safe for concurrent use.
 	Log io.Writer
 }
 
@@ -122,7 +121,7 @@ func (p *Program) start(ctx context.Context, role string) (*process, error) {
 	return proc, nil
 }
 
-// receive passes each message to handle until the process exits. It returns nil for exit code 0.
+// receive passes each message to the callback until the process exits. It returns nil for exit code 0.
 func (p *process) receive(handle func(*message) error) error {
 	for {
 		var m message
@@ -147,7 +146,7 @@ func (p *process) wait(cause error) error {
 	return nil
 }
 
-// close ends the process, unless it has ended.
+// close stops the process if it is still running.
 func (p *process) close() {
 	p.kill()
 	_ = p.cmd.Wait()

@@ -41,15 +41,15 @@ func (p *Program) StartSender(ctx context.Context, o SendOptions) (*Sender, erro
 	return s, nil
 }
 
-// Run carries packets and receipts until ctx ends, and then ends the process. It returns an error if the
-// process ends earlier, or answers a packet twice.
+// Run sends packets to the process and reads their receipts. When ctx ends, it kills the process. It returns an error
+// if the process exits earlier, or answers a packet twice.
 func (s *Sender) Run(ctx context.Context) error {
 	writing, stop := context.WithCancel(ctx)
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	defer stop()
 	writer.Go(func() { s.write(writing) })
-	// Packets that are still queued count as unknown, so the process need not send them.
+	// Killing the process is safe, because the test counts the outcome of queued packets as unknown.
 	defer context.AfterFunc(ctx, s.proc.kill)()
 	err := s.proc.receive(s.recordReceipt)
 	switch {
@@ -61,7 +61,7 @@ func (s *Sender) Run(ctx context.Context) error {
 	return err
 }
 
-// write ignores errors: they mean that the process has exited, which Run reports.
+// write sends the queued messages to the process. It ignores write errors, because Run reports that the process has exited.
 func (s *Sender) write(ctx context.Context) {
 	pipe := bufio.NewWriterSize(s.proc.stdin, 64<<10)
 	lines := json.NewEncoder(pipe)
@@ -78,8 +78,8 @@ func (s *Sender) write(ctx context.Context) {
 	}
 }
 
-// PublishAsync is like the Go client's. It keeps the packet's content and metadata until it calls done,
-// and blocks only if more than Window packets wait for receipts.
+// PublishAsync is like client.Client.PublishAsync. It retains the packet's content and metadata until it runs the
+// callback. It blocks only if more than Window packets wait for receipts.
 func (s *Sender) PublishAsync(ctx context.Context, p *client.Packet, done func(client.Receipt, error)) error {
 	s.mu.Lock()
 	s.lastRef++
@@ -103,7 +103,7 @@ func (s *Sender) recordReceipt(m *message) error {
 		return fmt.Errorf("a second result for packet %d", m.Ref)
 	}
 	done(client.Receipt{Sequence: m.Sequence, Duplicate: m.Duplicate}, m.err())
-	s.forget(m.Ref) // only now, so that Flush waits for the callback
+	s.forget(m.Ref) // this follows the callback, so that Flush waits for the callback too
 	return nil
 }
 

@@ -17,24 +17,23 @@ type WorkOptions struct {
 	Concurrency int    `json:"concurrency"`
 	Credit      int    `json:"credit"`
 	LeaseMs     int64  `json:"lease_ms"`
-	// MaxBatch is 0 for an adaptive limit.
+	// MaxBatch limits the packets per lease; 0 selects an adaptive limit.
 	MaxBatch int `json:"max_batch"`
 }
 
-// Observer receives a worker's events, concurrently.
+// Observer receives a worker's events. Its functions may be called concurrently.
 type Observer struct {
-	// OnDelivery runs inside the driver's handler: the handler returns, and settles the packet as done,
-	// only after OnDelivery has returned. Without that wait, a repository's next packet could arrive
-	// first, through the pipe of another worker, and would look reordered.
+	// OnDelivery is called for each delivery. The driver settles the packet as done only after OnDelivery has returned.
+	// Otherwise another worker could report the repository's next packet first, and the packets would seem out of order.
 	OnDelivery func(d *client.Delivery)
-	// OnSettled is like the Go client's hook.
+	// OnSettled is called with the result of each settlement.
 	OnSettled func(repo string, sequence, token uint64, err error, at time.Time)
 }
 
 // Worker is a worker in a driver process.
 type Worker struct{ proc *process }
 
-// StartWorker starts a process that works once Run is called. The caller must call Close.
+// StartWorker starts a worker process, which stays idle until Run is called. The caller must call Close.
 func (p *Program) StartWorker(ctx context.Context) (*Worker, error) {
 	proc, err := p.start(ctx, "worker")
 	if err != nil {
@@ -46,11 +45,11 @@ func (p *Program) StartWorker(ctx context.Context) (*Worker, error) {
 // Close ends the process. It must not be called during Run.
 func (w *Worker) Close() { w.proc.close() }
 
-// Run reports the worker's events until ctx ends, and the worker has drained and exited. It returns an error
-// if the worker exits earlier, or does not exit cleanly.
+// Run reports the worker's events. When ctx ends, it waits for the worker to drain and exit. It returns an error if
+// the worker exits earlier, or does not exit cleanly.
 func (w *Worker) Run(ctx context.Context, work WorkOptions, o Observer) error {
 	outbox := make(chan *message, work.Concurrency)
-	_ = json.NewEncoder(w.proc.stdin).Encode(&message{Op: "work", Work: &work}) // see write
+	_ = json.NewEncoder(w.proc.stdin).Encode(&message{Op: "work", Work: &work}) // fails only if the process has exited, which is reported below
 	var handlers, writer sync.WaitGroup
 	writer.Go(func() { w.write(ctx, outbox) })
 	err := w.proc.receive(func(m *message) error {
@@ -75,8 +74,8 @@ func (w *Worker) Run(ctx context.Context, work WorkOptions, o Observer) error {
 	return err
 }
 
-// write sends the outbox until it is closed, and asks the worker to stop when ctx ends. It ignores errors:
-// they mean that the process has exited, which Run reports.
+// write sends the channel's messages to the process until the channel is closed. When ctx ends, it asks the worker to
+// stop. It ignores write errors, because Run reports that the process has exited.
 func (w *Worker) write(ctx context.Context, outbox <-chan *message) {
 	lines := json.NewEncoder(w.proc.stdin)
 	for ended := ctx.Done(); ; {

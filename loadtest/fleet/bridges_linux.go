@@ -8,9 +8,9 @@ import (
 	"github.com/waystation/waystation/loadtest/link"
 )
 
-// Each site has a bridge, to which its nodes are connected. This process has its address on the
-// bridge of the senders' site. With several sites, each bridge also has a tap, and this process
-// carries the frames from tap to tap over the lines. Traffic within a site stays in the kernel.
+// Each site's nodes are connected to one Linux bridge. This process has its address on the bridge of the senders'
+// site. With several sites, each bridge also has a tap device, and this process forwards Ethernet frames between the
+// taps over simulated links. Traffic within a site stays in the kernel.
 
 func bridgeOf(site int) string { return fmt.Sprintf("site%d", site) }
 
@@ -55,8 +55,8 @@ func (n *namespaceNetwork) connectSites() error {
 	return nil
 }
 
-// route returns the line and the destination tap for a frame, or nil to drop it. A tap also receives the
-// bridge's broadcasts and frames for unknown addresses.
+// route returns the line and the destination tap for a frame. It returns nil for frames that must be dropped, such as
+// broadcasts and frames for unknown addresses.
 func (n *namespaceNetwork) route(from, to net.HardwareAddr) (*link.Line, *link.Tap) {
 	source, ok1 := nodeWithMAC(from)
 	target, ok2 := nodeWithMAC(to)

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// Only raft's debug messages tell an election from a transfer of the leadership, since both raise
-// the term. The nodes' logs also survive a kill, and show when each election began.
+// Elections are counted from raft's debug messages, because a new term alone could also mean a leadership transfer.
+// The log files also survive when a node is killed, and show when each election began.
 const (
 	candidateMessage = "became candidate at term "
 	transferMessage  = "received MsgTimeoutNow"
@@ -54,8 +54,8 @@ func (h electionLog) WithGroup(name string) slog.Handler {
 	return electionLog{h.Handler.WithGroup(name)}
 }
 
-// Elections counts how often the raft groups' terms have increased. An increase that a leader requested counts
-// as a transfer. It needs nodes that log through LogElections.
+// Elections counts how often the raft groups' terms have increased. An increase that a leader requested counts as a
+// transfer. The nodes must log through LogElections.
 func (f *Fleet) Elections() (elections, transfers int, err error) {
 	type rise struct {
 		group string
@@ -72,7 +72,7 @@ func (f *Fleet) Elections() (elections, transfers int, err error) {
 	find := func(line *regexp.Regexp, ahead int) map[rise]bool {
 		found := map[rise]bool{}
 		for _, m := range line.FindAllSubmatch(logs, -1) {
-			term, _ := strconv.Atoi(string(m[2])) // digits
+			term, _ := strconv.Atoi(string(m[2])) // the regexp matches only digits here
 			found[rise{string(m[1]), term + ahead}] = true
 		}
 		return found

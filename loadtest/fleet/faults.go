@@ -53,8 +53,8 @@ func (f *Fleet) randomFreeNode() *Node {
 	return free[f.random.IntN(len(free))]
 }
 
-// reserve waits until pick returns a node that is not busy, and reserves it. It holds mu during pick.
-// It returns nil if ctx ends first.
+// reserve waits until the callback returns a node that is not busy, and reserves that node. The callback runs with mu
+// held. The result is nil if ctx ends first.
 func (f *Fleet) reserve(ctx context.Context, pick func() *Node) *Node {
 	for ctx.Err() == nil {
 		f.mu.Lock()

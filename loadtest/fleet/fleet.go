@@ -26,7 +26,7 @@ type Config struct {
 	Spec Spec
 	// Network connects the nodes. Stop closes it.
 	Network Network
-	// Geography is the one that Network was made with. It gives the nodes their zones.
+	// Geography determines the nodes' zones. It must be the value that was passed to NewNetwork.
 	Geography Geography
 	// Admin has the credentials that satisfy Spec.Security.
 	Admin credential.Config

@@ -29,12 +29,12 @@ type namespaceNetwork struct {
 	keyFile    string
 	geography  Geography
 	gate       *trafficGate
-	taps       []*link.Tap // by site
+	taps       []*link.Tap // indexed by site
 	forwarding sync.WaitGroup
 
 	mu    sync.Mutex
 	files map[int]*os.File // namespaces by node
-	// devices are those that Close removes from this process's namespace, so that another network can follow.
+	// devices lists the network devices that Close must remove, so that this process can create another network.
 	devices []string
 }
 
@@ -114,7 +114,7 @@ func (n *namespaceNetwork) allNeighbours(node int) (lines []string) {
 	return lines
 }
 
-// neighbour returns the command that makes a node use a MAC address for another one.
+// neighbour returns the command that sets the MAC address under which one node reaches another node.
 func (n *namespaceNetwork) neighbour(node, other int, mac string) string {
 	return "neigh replace " + ipOf(other) + " lladdr " + mac + " nud permanent dev " + n.deviceOf(node)
 }
@@ -193,7 +193,7 @@ func newNamespace() (file *os.File, err error) {
 	return file, nil
 }
 
-// startIn starts a process in a network namespace, or in the current one if file is nil.
+// startIn starts a process in the given network namespace. A nil file means the current namespace.
 func startIn(file *os.File, cmd *exec.Cmd) (err error) {
 	if file == nil {
 		return cmd.Start()

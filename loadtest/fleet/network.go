@@ -40,12 +40,12 @@ type Site struct {
 	GossipKeyFile string
 	// ProxyRoute is nil if the node connects to the others directly.
 	ProxyRoute *ProxyRoute
-	// namespace is the node's network namespace, or nil for that of this process.
+	// namespace is the node's network namespace. It is nil if the node shares this process's namespace.
 	namespace *os.File
 }
 
-// NewNetwork returns a network that can cut nodes off, and a description of it. It uses network
-// namespaces in a process that RunInNamespace started, and proxies otherwise. It keeps its files in dir.
+// NewNetwork returns a network that can cut nodes off, and a description of it. The network uses namespaces if
+// RunInNamespace started this process, and proxies otherwise. Its files are stored in the given folder.
 func NewNetwork(dir string, g Geography) (Network, string, error) {
 	if !InNamespace() {
 		n := newProxyNetwork()

@@ -31,10 +31,10 @@ type Node struct {
 	mu      sync.Mutex // held for the whole duration of a fault
 	process *process   // nil between a kill and the restart, and after Stop
 	leaving bool       // the node is being removed from the cluster, and may exit by itself
-	died    chan error // gets the reason of an unexpected exit, if it has room
+	died    chan error // receives the reason for an unexpected exit, unless the channel is full
 
 	usageMu    sync.Mutex   // guards the fields below; separate from mu, so that Usage works during a fault
-	usage      report.Usage // of the processes that have ended
+	usage      report.Usage // the resource use of the node's processes that have exited
 	runningPID int          // the process not yet included in usage, or 0
 }
 

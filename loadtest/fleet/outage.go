@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/internal/parallel"
 )
 
-// The methods of this file keep nodes down for as long as the caller wants. They must not
-// run beside each other, a fault or a resize.
+// The methods in this file keep nodes down for as long as the caller wants. They must not run concurrently with each
+// other, with a fault or with a resize.
 
 // KillLast kills the last node and returns its name. The node stays down until RestartLast or
 // ReplaceLast.

@@ -36,7 +36,7 @@ type Spec struct {
 	// MemoryLimit is the process's GOMEMLIMIT. If it is empty, the variable is inherited.
 	MemoryLimit string
 	Security    Security
-	// Flags are for a program that runs its nodes by their command line. The load test does not.
+	// Flags holds command-line flags, for programs that start their nodes through the command line. The load test does not use it.
 	Flags []string
 }
 

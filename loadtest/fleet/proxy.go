@@ -130,7 +130,7 @@ func (p *proxy) copyStream(w direction, out net.Conn, in io.Reader, back net.Con
 	if line := p.network.geography.line(w); line != nil {
 		far, err := line.Carry(p.network.ctx, in)
 		if err != nil {
-			_ = back.Close() // the node dials again
+			_ = back.Close() // the node will reconnect
 			return
 		}
 		defer far.Close()
@@ -169,7 +169,7 @@ func eachDatagram(u *net.UDPConn, do func(data []byte, at netip.AddrPort)) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err == nil { // an error may mean that an earlier datagram found no listener
+		if err == nil { // ignore other errors, which may only mean that an earlier datagram had no listener
 			do(b[:n], at)
 		}
 	}
@@ -186,7 +186,7 @@ func (p *proxy) forwardDatagram(data []byte, at netip.AddrPort) {
 	}
 }
 
-// sendDatagram drops the datagram if its direction is blocked. It does not keep data.
+// sendDatagram sends a datagram, or drops it if its direction is blocked. The caller may reuse the buffer.
 func (n *proxyNetwork) sendDatagram(w direction, u *net.UDPConn, data []byte, to netip.AddrPort) {
 	if open, _ := n.gate.isOpen(w); !open {
 		return

@@ -15,7 +15,7 @@ import (
 // and resume later, and UDP datagrams are lost. The kernel still accepts a new connection to a
 // proxy, but no data passes.
 type proxyNetwork struct {
-	ctx    context.Context // ends with Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 	gate   *trafficGate
 	wg     sync.WaitGroup
@@ -111,8 +111,8 @@ func (n *proxyNetwork) closeTracked(c io.Closer) {
 // portTries limits the search for a port that is free for both TCP and UDP.
 const portTries = 20
 
-// listenTCPAndUDP listens on one free loopback port with both protocols. A port from freeport may not be
-// free at once: a node that is being started holds a copy of the socket that tested it.
+// listenTCPAndUDP listens on one free loopback port with both protocols. A port from freeport may be busy for a
+// moment, because a starting child process can hold a copy of the socket with which freeport tested the port.
 func listenTCPAndUDP() (net.Listener, *net.UDPConn, error) {
 	for try := 1; ; try++ {
 		l, err := net.Listen("tcp", "127.0.0.1:0")

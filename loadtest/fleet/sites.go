@@ -10,11 +10,10 @@ import (
 	"github.com/waystation/waystation/loadtest/options"
 )
 
-// senders stands for this process in a Network. It is above any node's index.
+// senders is the index that represents this process in a Network. It is higher than any node's index.
 const senders = 253
 
-// Geography says in which site each node stands, and has the lines between the sites. The zero
-// value is one site.
+// Geography assigns each node to a site, and holds the simulated links between the sites. The zero value means a single site.
 type Geography struct {
 	options.Sites
 	Mesh *link.Mesh
@@ -27,7 +26,7 @@ func (g *Geography) siteOf(node int) int {
 	return g.Of(node)
 }
 
-// line returns the line that carries the traffic of a direction, or nil within a site.
+// line returns the line that carries the traffic in the given direction, or nil if both ends are in one site.
 func (g *Geography) line(w direction) *link.Line {
 	if g.Mesh == nil {
 		return nil
@@ -55,20 +54,20 @@ func (f *Fleet) KillSite(ctx context.Context, site int, d time.Duration, began f
 	return restartAll(ctx, f.nodesOf(site), d, began)
 }
 
-// CutSite cuts a site's nodes off from all other nodes, and from the senders. Senders in that site therefore
-// still reach the surviving sites, at the same distance as before.
+// CutSite cuts a site's nodes off from all other nodes, and from the senders. Senders in that site can still reach the
+// other sites, with the same delay as before.
 func (f *Fleet) CutSite(ctx context.Context, site int, d time.Duration, began func()) error {
 	inside, outside := f.split(site)
 	err := f.cut(inside, outside, BothWays)
-	began() // cutting off the senders takes a few milliseconds in their own site
+	began() // report the start now, because the next cut can take a few milliseconds
 	if err = errors.Join(err, f.cut([]int{senders}, inside, BothWays)); err == nil {
 		cadence.Sleep(ctx, d)
 	}
 	return errors.Join(err, f.heal(inside, append(outside, senders)))
 }
 
-// CutLink drops the traffic between two sites, that of the senders included. Outbound drops only
-// the traffic from the first site to the second.
+// CutLink drops all traffic between two sites, including the senders' traffic. With the direction Outbound, it drops
+// only the traffic from the first site to the second.
 func (f *Fleet) CutLink(ctx context.Context, from, to int, way CutDirection, d time.Duration, began func()) error {
 	near, far := f.endsIn(from), f.endsIn(to)
 	err := f.cut(near, far, way)
@@ -123,7 +122,7 @@ func (f *Fleet) nodesOf(site int) (nodes []*Node) {
 	return nodes
 }
 
-// PeakMemory returns the most resident bytes that a node of the site has had, or 0 if unknown.
+// PeakMemory returns the highest resident memory of any node in the site, in bytes, or 0 if unknown.
 func (f *Fleet) PeakMemory(site int) (most int64) {
 	for _, n := range f.nodesOf(site) {
 		most = max(most, n.Usage().RSSBytes)
@@ -131,6 +130,6 @@ func (f *Fleet) PeakMemory(site int) (most int64) {
 	return most
 }
 
-// Entrance returns the file that nsenter --net takes to run a command in a site, beside its first
-// node. It returns "" if the nodes have no network namespaces.
+// Entrance returns the path of the network namespace of a site's first node, for use with `nsenter --net`. It returns
+// "" if the nodes have no network namespaces.
 func (f *Fleet) Entrance(site int) string { return namespacePath(f.nodesOf(site)[0].spec.namespace) }

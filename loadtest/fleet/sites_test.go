@@ -18,7 +18,7 @@ func TestSitesThroughProxies(t *testing.T) { testkit.NoError(t, loseSites(t.Cont
 
 const siteRTT = 30 * time.Millisecond
 
-// loseSites checks who reaches whom while a link or a site is cut. Nodes 0 and 3 share the senders' site.
+// loseSites checks which nodes are reachable while a link or a site is cut. Nodes 0 and 3 are in the senders' site.
 func loseSites(ctx context.Context, dir string) error {
 	g := Geography{Sites: options.Sites{Names: []string{"a", "b", "c"}, RTT: []time.Duration{siteRTT}}}
 	g.Mesh = testkit.Must(link.NewMesh(g.Links(), 1))
@@ -55,7 +55,8 @@ func loseSites(ctx context.Context, dir string) error {
 	return errors.Join(errs...)
 }
 
-// checkReach also checks that an echo from another site takes a round trip. Proxies do not affect the senders.
+// checkReach checks that traffic passes in exactly the expected directions. An echo between sites must take at least the link's
+// round trip. With proxies, the senders are not checked, because their traffic bypasses the proxies.
 func checkReach(f *Fleet, want map[direction]bool) error {
 	var ways []direction
 	for w := range want {

@@ -8,8 +8,7 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// processUsage returns the resource use of a running process. A figure that cannot be read is unknown,
-// never guessed.
+// processUsage returns the resource use of a running process. Values that cannot be read are marked as unknown.
 func processUsage(pid int) report.Usage {
 	use, ok := host.ThisSystem().Process(pid)
 	if !ok {
@@ -18,8 +17,8 @@ func processUsage(pid int) report.Usage {
 	return report.Usage{RSSBytes: use.PeakResident, CPU: use.CPU, DiskBytes: use.Written}
 }
 
-// sumUsage adds the figures of processes that ran at the same time. A figure that is unknown for one is
-// unknown in the sum.
+// sumUsage adds up the resource use of processes that ran at the same time. If a value is unknown for any process, its
+// sum is unknown too.
 func sumUsage(all ...report.Usage) (sum report.Usage) {
 	for _, u := range all {
 		sum.RSSBytes, sum.CPU, sum.DiskBytes = addKnown(sum.RSSBytes, u.RSSBytes), addKnown(sum.CPU, u.CPU), addKnown(sum.DiskBytes, u.DiskBytes)
@@ -27,14 +26,14 @@ func sumUsage(all ...report.Usage) (sum report.Usage) {
 	return sum
 }
 
-// sumInTurn is sumUsage for processes that ran one after the other, whose memory does not add up.
+// sumInTurn is like sumUsage, for processes that ran one after the other. Their memory use is not added up.
 func sumInTurn(a, b report.Usage) report.Usage {
 	sum := sumUsage(a, b)
 	sum.RSSBytes = min(sum.RSSBytes, max(a.RSSBytes, b.RSSBytes))
 	return sum
 }
 
-// addKnown returns a+b, or -1 if either is negative and so unknown.
+// addKnown returns a+b, or -1 if either value is unknown (negative).
 func addKnown[T ~int64](a, b T) T {
 	if a < 0 || b < 0 {
 		return -1

@@ -1,8 +1,8 @@
 // Package link imitates the links between sites: their delay, loss and limited bandwidth.
 //
-// Start with line.go, which is one direction of one link. A Mesh has the lines between all sites.
-// tap_linux.go takes real Ethernet frames out of the kernel for a line to carry, and stream.go
-// delays a proxy's byte stream where there are no network namespaces.
+// Start with line.go. A Line is one direction of one link, and a Mesh has the lines between all sites. tap_linux.go
+// reads real Ethernet frames from the kernel and sends them over a line. Without network namespaces, stream.go delays
+// a proxy's byte stream instead.
 package link
 
 import (
@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// routerBuffer is the longest that a packet waits for a line's bandwidth. Later ones are dropped.
+	// routerBuffer is the longest time that a packet may wait for bandwidth. A packet that would wait longer is dropped.
 	routerBuffer = 100 * time.Millisecond
-	// maxInFlight limits the packets on a line. TCP's windows limit their bytes long before.
+	// maxInFlight limits the number of packets on a line. In practice, TCP's windows keep the number far lower.
 	maxInFlight = 1 << 16
 )
 
@@ -29,7 +29,7 @@ type Line struct {
 
 	mu     sync.Mutex
 	random *rand.Rand
-	// idleAt is when the line will have transmitted all that it has accepted.
+	// idleAt is the time at which the line will have transmitted all queued packets.
 	idleAt time.Time
 	bytes  int64
 }
@@ -39,8 +39,8 @@ type packet struct {
 	deliver func()
 }
 
-// Send carries a packet of size bytes, and calls deliver when it arrives, unless it is lost.
-// Neither Send nor deliver may block.
+// Send simulates sending a packet of the given size, and runs the callback when the packet arrives. A lost packet
+// causes no callback. Send does not block, and the callback must not block either.
 func (l *Line) Send(size int, deliver func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -86,7 +86,7 @@ func (l *Line) run(ctx context.Context, a *alarm.Alarm) {
 	}
 }
 
-// waitUntil uses an alarm because a Go timer can be 2 ms late, which is a tenth of a near link's round trip.
+// waitUntil sleeps until the given time. It uses an alarm, because a Go timer can be 2 ms late, which would distort short round trips.
 func waitUntil(a *alarm.Alarm, at time.Time) {
 	if d := time.Until(at); d > 0 && a.Set(d) == nil {
 		_ = a.Wait() // fails only when the alarm is closed

@@ -24,13 +24,13 @@ func newLine(t *testing.T, shape options.Link) *link.Line {
 	return m.Line(0, 1)
 }
 
-// send sends n packets at once, and returns the numbers of those that arrive and the time of the last arrival.
+// send sends n packets at once. It returns the indexes of the packets that arrived, and the time until the last arrival.
 func send(l *link.Line, n, size int) (arrived []int, took time.Duration) {
 	begin, done := time.Now(), make(chan struct{}, 1)
 	for i := range n {
 		l.Send(size, func() { arrived, took = append(arrived, i), time.Since(begin) })
 	}
-	for { // the marker may be lost too
+	for { // an empty packet marks the end; repeat it, because it may be lost too
 		l.Send(0, func() {
 			select {
 			case done <- struct{}{}:

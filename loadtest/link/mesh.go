@@ -36,7 +36,7 @@ func NewMesh(links []options.Link, seed uint64) (*Mesh, error) {
 	return m, nil
 }
 
-// Line returns the line from one site to another, or nil within a site.
+// Line returns the line from one site to another, or nil if both sites are the same.
 func (m *Mesh) Line(from, to int) *Line { return m.lines[[2]int{from, to}] }
 
 // Ping sends an empty packet from one site to another and back, queued with the other traffic. Unless the packet

@@ -12,7 +12,7 @@ import (
 
 const (
 	chunkSize = 64 << 10
-	// maxChunks is a stream's window.
+	// maxChunks limits the number of chunks that a stream buffers.
 	maxChunks = 1024
 )
 
@@ -23,7 +23,7 @@ type chunk struct {
 	arrival time.Time
 }
 
-// stream is a byte stream at the far end of a line.
+// stream is a reader whose bytes are delayed by a line.
 type stream struct {
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -45,7 +45,7 @@ func (l *Line) Carry(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	return s, nil
 }
 
-// fill reads until an error. It pauses where a router would drop packets.
+// fill queues chunks from the reader until a read fails. When the router's buffer is full, it pauses instead of dropping data.
 func (s *stream) fill(l *Line, in io.Reader) {
 	defer close(s.chunks)
 	b := make([]byte, chunkSize)

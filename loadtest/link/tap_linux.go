@@ -30,8 +30,8 @@ type Tap struct {
 	buffers sync.Pool
 }
 
-// OpenTap creates a device, which lasts until Close. With batch, one frame holds up to 64 KiB of
-// consecutive TCP packets. That is much cheaper, but they can only be lost together.
+// OpenTap creates a tap device, which exists until Close. If batch is true, one frame holds up to 64 KiB of
+// consecutive TCP packets. Batching is much cheaper, but dropping a frame then drops all its packets.
 func OpenTap(name string, batch bool) (*Tap, error) {
 	fd, err := unix.Open(TapDevice, unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -41,7 +41,7 @@ func OpenTap(name string, batch bool) (*Tap, error) {
 		_ = unix.Close(fd)
 		return nil, fmt.Errorf("make tap %s: %w", name, err)
 	}
-	// Go's poller accepts the file only once it is attached.
+	// Create the os.File last, because Go's poller accepts the descriptor only after it is attached to a device.
 	return &Tap{file: os.NewFile(uintptr(fd), name), buffers: sync.Pool{New: func() any { return new([maxFrame]byte) }}}, nil
 }
 
@@ -61,8 +61,8 @@ func attach(fd int, name string, batch bool) error {
 	return unix.IoctlSetInt(fd, unix.TUNSETOFFLOAD, offloads)
 }
 
-// Forward sends each frame over the line to the tap that route returns for it, until Close. It
-// drops the frame if the line is nil.
+// Forward reads frames until Close. The callback chooses each frame's line and destination tap. If it returns a nil
+// line, the frame is dropped.
 func (t *Tap) Forward(route func(from, to net.HardwareAddr) (*Line, *Tap)) {
 	for {
 		buffer := t.buffers.Get().(*[maxFrame]byte)
@@ -84,7 +84,7 @@ func (t *Tap) Forward(route func(from, to net.HardwareAddr) (*Line, *Tap)) {
 	}
 }
 
-// write ignores an error: a link may lose frames.
+// write passes a frame to the kernel. It ignores errors, because a link is allowed to lose frames.
 func (t *Tap) write(frame []byte) { _, _ = t.file.Write(frame) }
 
 // Close removes the device.

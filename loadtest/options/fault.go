@@ -23,9 +23,9 @@ const (
 	PowerLoss FaultKind = "powerloss"
 	// SlowDisk delays each fsync of a node.
 	SlowDisk FaultKind = "slowdisk"
-	// SiteLoss kills or cuts off all nodes of a site, of each site in turn.
+	// SiteLoss kills or cuts off all nodes of one site. Each repetition affects the next site.
 	SiteLoss FaultKind = "site"
-	// LinkCut cuts the link between two sites, each link in turn.
+	// LinkCut cuts the link between two sites. Each repetition affects the next link.
 	LinkCut FaultKind = "link"
 )
 
@@ -39,15 +39,15 @@ type Fault struct {
 	// Delay is what a slow disk adds to each sync.
 	Delay time.Duration
 
-	// By is how a site is lost: kill or cut. Empty means both in turn.
+	// By selects how a site is lost: "kill" or "cut". If it is empty, the test uses both methods in turn.
 	By string
-	// OneWay cuts one direction of a link, each in turn.
+	// OneWay cuts only one direction of a link at a time.
 	OneWay bool
 	// Flap, if set, makes a link alternate between down and up at this interval, for the duration in For.
 	Flap time.Duration
-	// Only names the one site or link that is hit. Empty means all.
+	// Only limits the fault to the site or link with this name. Empty means all sites or links.
 	Only string
-	// Times, if set, is how often each site or link is hit in each way. The load lasts until then.
+	// Times, if set, is how often each form of the fault is injected at each site or link. The load continues until all are done.
 	Times int
 }
 
@@ -56,7 +56,7 @@ func (f *Fault) HitsSites() bool { return f.Kind == SiteLoss || f.Kind == LinkCu
 
 const defaultDelay = 20 * time.Millisecond
 
-// defaultLengths has every kind of fault, with its length unless for= is given.
+// defaultLengths maps every kind of fault to its default duration, which for= overrides.
 var defaultLengths = map[FaultKind]time.Duration{
 	Kill: 0, Pause: time.Second, Partition: 3 * time.Second, PowerLoss: 0, SlowDisk: 2 * time.Second, SiteLoss: 5 * time.Second, LinkCut: 5 * time.Second,
 }
@@ -117,7 +117,7 @@ func (f *Fault) set(param string) error {
 	return nil
 }
 
-// maxTimes keeps a test within maxRunDuration, at the usual length of a fault.
+// maxTimes limits Fault.Times, so that a test with faults of the usual length ends within maxRunDuration.
 const maxTimes = 100
 
 func (f *Fault) setDuration(key, value string) error {

@@ -173,7 +173,7 @@ const maxContent = 8 << 20
 // rule reports a problem with the options unless ok is true.
 type rule func(ok bool, format string, args ...any)
 
-// about returns a rule whose problems begin with the name of a flag.
+// about returns a rule that prefixes each error message with the name of a flag.
 func (c rule) about(flag string) rule {
 	return func(ok bool, format string, args ...any) { c(ok, "%s: %s", flag, fmt.Sprintf(format, args...)) }
 }

@@ -64,8 +64,8 @@ type Scenario struct {
 	Tenants TenantsParams
 }
 
-// scenarios has each scenario's parameters with their defaults, and the flags whose defaults it changes.
-// weekend.go has more of both.
+// scenarios holds each scenario's default parameters and default flags. weekend.go has further defaults for the
+// weekend scenario.
 var scenarios = map[ScenarioName]struct{ params, flags string }{
 	WorkersDie:    {"every=3s", "rate=4000 repos=10000 duration=30s lease=2s"},
 	Isolation:     {"every=1s,hot=0.5", "rate=1000 repos=1000000 duration=48s"},
@@ -74,10 +74,10 @@ var scenarios = map[ScenarioName]struct{ params, flags string }{
 	Crowd:         {"connections=10000,kind=grpc", "rate=1000"},
 	Namespaces:    {"count=10000,idle=20s", "rate=1000"},
 	Soak:          {"", "rate=2000 duration=1h resend=0.05"},
-	// With fewer phases, random variation alone would exceed the goal of 10 %.
+	// The test is long because, with fewer phases, random variation alone would exceed the goal of 10 %.
 	Tenants: {"every=3s,capacity=0,wrong-keys=10000", "nodes=3 secure=keys rate=1000 duration=12m"},
-	// Each worker has 16 handlers. The steps decide how long the test takes: the duration only spaces the
-	// progress lines and samples.
+	// Each worker has 16 handlers. The test runs until all steps are done. The duration flag only determines the interval
+	// of the progress lines and samples.
 	Weekend: {"memory=0", "nodes=3 size=10240 rate=500 workers=4 drain=30m duration=1m"},
 }
 

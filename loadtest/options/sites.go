@@ -13,9 +13,9 @@ import (
 
 // Sites spreads the local nodes over sites with slow links between them. The zero value is one site.
 type Sites struct {
-	// Names are the nodes' zones.
+	// Names lists the sites' names, which are also used as the nodes' zones.
 	Names []string
-	// RTT, Loss and Bandwidth are as in Link. Each is empty, or has one value for all links, or one for each.
+	// RTT, Loss and Bandwidth set the fields of Link. Each list is empty, has one value for all links, or has one value per link.
 	RTT             []time.Duration
 	Loss, Bandwidth []float64
 	// Senders names the site of the senders and workers. Empty means the first.
@@ -28,7 +28,7 @@ type Sites struct {
 
 // Link connects two sites. Its values apply to each direction.
 type Link struct {
-	// A and B are indexes into Sites.Names. Name is like a-b.
+	// A and B are indexes into Sites.Names. Name joins the two sites' names, as in "a-b".
 	A, B int
 	Name string
 	RTT  time.Duration
@@ -41,7 +41,7 @@ type Link struct {
 // Given reports whether there are several sites.
 func (s *Sites) Given() bool { return len(s.Names) > 0 }
 
-// Of returns the site of a node. Both are counted from 0.
+// Of returns the index of a node's site. Nodes and sites are numbered from 0.
 func (s *Sites) Of(node int) int { return node % max(1, len(s.Names)) }
 
 // OfSenders returns the site of the senders and workers.
@@ -81,7 +81,7 @@ func (s *Sites) addFlags(fs *flag.FlagSet) {
 	fs.BoolVar(&s.Baseline, "baseline", false, "Run the test first through the same links without --rtt, and report the ratio of the throughputs.")
 }
 
-// listOf returns a flag's function that parses comma-separated values into list.
+// listOf returns a flag parser that stores comma-separated values in the given list.
 func listOf[T any](list *[]T, parse func(string) (T, error)) func(string) error {
 	return func(text string) error {
 		*list = nil
@@ -96,7 +96,7 @@ func listOf[T any](list *[]T, parse func(string) (T, error)) func(string) error 
 	}
 }
 
-// maxRTT lets a connection and a request fit into the second that the test gives a node to answer.
+// maxRTT is low enough that connecting and making a request fit into the test's timeout of one second.
 const maxRTT = 400 * time.Millisecond
 
 func parseRTT(text string) (time.Duration, error) {
@@ -125,7 +125,7 @@ func parseBandwidth(text string) (float64, error) {
 	return 0, errors.New("must be 1Mbit to 100Gbit, or 0 for no limit")
 }
 
-// numberWith parses a number that ends with a unit. 0 needs none.
+// numberWith parses a number that ends with the given unit. The unit is optional for 0.
 func numberWith(text, unit string) (float64, bool) {
 	number, has := strings.CutSuffix(text, unit)
 	x, err := strconv.ParseFloat(number, 64)

@@ -55,7 +55,7 @@ func TestSitesAreRefused(t *testing.T) {
 	}
 }
 
-// Accepted flags describe links that can exist.
+// If the parser accepts the flags, the settings of every link must be within their valid ranges.
 func FuzzSites(f *testing.F) {
 	f.Add(allSiteFlags)
 	f.Add("--sites a,b --rtt -1s --loss Inf% --bandwidth NaNGbit")

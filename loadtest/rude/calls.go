@@ -1,7 +1,7 @@
 package rude
 
-// These clients write gRPC's HTTP/2 frames themselves, so that a call can be cut off at any byte. A flood
-// also shares the cores with the nodes, and a gRPC client would cost more CPU than the nodes' refusals.
+// These clients write gRPC's HTTP/2 frames themselves, so that a call can be cut off at any byte. This also leaves
+// more CPU for the nodes: a gRPC client would use more CPU to send a flood than the nodes use to refuse it.
 
 import (
 	"bufio"
@@ -29,7 +29,7 @@ func DialHTTP2(ctx context.Context, dialer *net.Dialer, target string, config *t
 	return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext(ctx, "tcp", target)
 }
 
-// OpeningFrames returns what a client sends first on a connection.
+// OpeningFrames returns the bytes with which a client starts an HTTP/2 connection.
 func OpeningFrames() []byte {
 	return appendFrame([]byte(http2.ClientPreface), http2.FrameSettings, 0, 0, nil)
 }
@@ -68,7 +68,7 @@ func encodeHeaders(pairs ...string) (b []byte) {
 	return b
 }
 
-// Conn makes one small call at a time. It does no flow control, so it is good for 64 KiB in each direction.
+// Conn makes one small call at a time. It has no flow control, so it can transfer at most 64 KiB in each direction.
 type Conn struct {
 	net.Conn
 	in     *http2.Framer
@@ -76,7 +76,7 @@ type Conn struct {
 	stream uint32 // of the next call
 }
 
-// NewConn takes a connection on which nothing was sent yet.
+// NewConn wraps a connection on which nothing has been sent yet.
 func NewConn(conn net.Conn) *Conn {
 	const hpackTableBytes = 4096 // HTTP/2's default
 	in := http2.NewFramer(nil, bufio.NewReaderSize(conn, 1<<10))
@@ -84,7 +84,7 @@ func NewConn(conn net.Conn) *Conn {
 	return &Conn{Conn: conn, in: in, unsent: OpeningFrames(), stream: 1}
 }
 
-// Call sends one message, and returns the status with which the node ends the call. flags is that of AppendCall.
+// Call sends one message, and returns the call's status code. See AppendCall for the flags.
 func (c *Conn) Call(headers []byte, request proto.Message, flags http2.Flags) (codes.Code, error) {
 	message, err := proto.Marshal(request)
 	if err != nil {

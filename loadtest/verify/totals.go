@@ -4,8 +4,8 @@ import (
 	"github.com/waystation/waystation/internal/enum"
 )
 
-// Totals holds a test's packet counts and violations. The rare violations are not fields of the JSON
-// report: its verdict names them.
+// Totals holds a test's packet counts and violations. Rare kinds of violation have no field in the JSON report, and
+// appear only in its verdict.
 type Totals struct {
 	// Sent = Acked + Rejected + Unknown, in distinct packets.
 	Sent     int64 `json:"sent"`
@@ -100,8 +100,8 @@ func (r *packetRecord) addTo(t *Totals, worked bool) {
 	t.Dead += enum.Bit[int64](r.is(markDead))
 }
 
-// isLost reports whether the packet is acknowledged, but not settled or dead. Without workers, it must
-// have been read back instead.
+// isLost reports whether an acknowledged packet is neither settled nor dead. In a test without workers, an
+// acknowledged packet is lost if it was not read back.
 func (r *packetRecord) isLost(worked bool) bool {
 	if worked {
 		return r.is(markAcked) && !r.is(markSettled|markDead)

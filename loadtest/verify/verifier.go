@@ -62,7 +62,7 @@ func New(repos int) *Verifier {
 	return &Verifier{repos: make([]repoState, repos)}
 }
 
-// lock returns the state of repository r. The caller unlocks its mu.
+// lock locks and returns the state of a repository. The caller must unlock the state's mutex.
 func (v *Verifier) lock(r int) *repoState {
 	p := &v.repos[r]
 	p.mu.Lock()

@@ -36,7 +36,7 @@ type Stream interface {
 	Next(buf []byte) (Packet, error)
 }
 
-// MapRepos returns a stream with the packets of s, in which the given function replaces each packet's repository.
+// MapRepos wraps a stream, and replaces each packet's repository with the result of the given function.
 func MapRepos(s Stream, to func(repo int) int) Stream { return &mappedStream{s, to} }
 
 type mappedStream struct {

@@ -10,11 +10,11 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// derivation computes the value of a key from the message that declares it. request is nil unless the key is
-// in the outermost object of MarshalResponse.
+// derivation computes the value of a JSON key from the message that declares the key. The request is passed only by
+// MarshalResponse, and only for top-level keys. Otherwise it is nil.
 type derivation func(m any, request proto.Message) any
 
-// derivationOf returns how a key is computed, or nil if it has the value of its field.
+// derivationOf returns the function that computes a JSON key's value, or nil if the value is read from a field.
 func derivationOf(m protoreflect.MessageDescriptor, key string) derivation {
 	switch string(m.Name()) + "." + key {
 	case "Delivery.first_sequence", "DeadLetter.first_sequence":
@@ -43,7 +43,7 @@ func derivationOf(m protoreflect.MessageDescriptor, key string) derivation {
 	return nil
 }
 
-// from returns a derivation that needs only its message.
+// from turns a function of a message into a derivation that ignores the request.
 func from[M, V any](value func(M) V) derivation {
 	return func(m any, _ proto.Message) any {
 		x, _ := m.(M)

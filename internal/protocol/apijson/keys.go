@@ -14,7 +14,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The messages that are written as strings.
+// These message types are written as JSON strings instead of objects.
 const (
 	Timestamp protoreflect.FullName = "google.protobuf.Timestamp"
 	Duration  protoreflect.FullName = "google.protobuf.Duration"
@@ -23,9 +23,9 @@ const (
 // Key is one key of a message's JSON object. It is immutable.
 type Key struct {
 	Name string
-	// Via lists the inlined fields that lead from the object's message to the one that declares the key.
+	// Via is the path of inlined fields from the outer message to the message that declares the key.
 	Via []protoreflect.FieldDescriptor
-	// Either Field or Extra is set. Options is nil for a field without exceptions.
+	// Either Field or Extra is set. Options is nil if the field has no `json` option.
 	Field   protoreflect.FieldDescriptor
 	Extra   *waystationv1.JsonKey
 	Options *waystationv1.JsonField
@@ -38,7 +38,7 @@ type Key struct {
 	// fields via, index and onlyWith hold the struct field indexes of Via, Field and JsonField.only_with (0 if absent).
 	via             []int
 	index, onlyWith int
-	derive          derivation // replaces index, unless nil
+	derive          derivation // if not nil, computes the value instead of reading a field
 	// needsSet is how many leading fields of Via must be set for the key to be shown.
 	needsSet int
 	// otherwise is the fallback if this key is not shown: a later key with the same name.
@@ -56,7 +56,7 @@ func (k *Key) IgnoresNull() bool {
 	return k.Field != nil && proto.HasExtension(k.Field.ContainingMessage().Options(), waystationv1.E_JsonIgnoresNull)
 }
 
-// OptionsOf returns a field's option json, which may be nil.
+// OptionsOf returns a field's `json` option, or nil if it has none.
 func OptionsOf(f protoreflect.FieldDescriptor) *waystationv1.JsonField {
 	options, _ := proto.GetExtension(f.Options(), waystationv1.E_Json).(*waystationv1.JsonField)
 	return options
@@ -86,7 +86,7 @@ func ResponseKeys(m protoreflect.MessageDescriptor) []*Key {
 // RequestKeys returns the keys that a message may have in a request's body.
 func RequestKeys(m protoreflect.MessageDescriptor) []*Key { return listKeys(m, true) }
 
-// placedKeys holds the keys of one declaration. If they were moved, the field after names the key that precedes them.
+// placedKeys holds the JSON keys of one declaration, and optionally the name of the key that they must follow.
 type placedKeys struct {
 	keys  []*Key
 	after string
@@ -115,7 +115,7 @@ func listKeys(m protoreflect.MessageDescriptor, inRequest bool) []*Key {
 		}
 	}
 	for i := 0; inRequest && i < len(declared); i++ {
-		declared[i].after = "" // it may name a key that only responses have
+		declared[i].after = "" // ignore the order in requests, because the preceding key may exist only in responses
 	}
 	keys := place(nil, declared, "")
 	for _, d := range declared {
@@ -152,7 +152,7 @@ func withoutRepeats(keys, echoes []*Key) (out []*Key) {
 	return out
 }
 
-// keysOfField returns a field's key, or the keys of its message if that is inlined.
+// keysOfField returns a field's JSON key. For an inlined field, it returns the keys of the field's message.
 func keysOfField(f protoreflect.FieldDescriptor, inRequest bool) []*Key {
 	m, name, o := f.ContainingMessage(), string(f.Name()), OptionsOf(f)
 	var inner []*Key

@@ -1,9 +1,9 @@
 // Package apijson writes the API's messages in the JSON form of the HTTP interface and of `--output json`.
 //
-// The form is derived from waystation.proto, where JsonField describes the usual form and the options for
-// the exceptions. protojson would not do: it writes durations, optional fields and nested settings
-// differently from all released versions. keys.go turns a message's descriptor into a list of keys. The same
-// lists drive the node's reader of requests and the OpenAPI file. derived.go computes the few keys that no field has.
+// The form is derived from waystation.proto, where JsonField describes the default form and the options that change
+// it. We cannot use protojson, because it writes durations, optional fields and nested settings differently from all
+// released versions. keys.go turns a message's descriptor into a list of keys. The node's request parser and the
+// OpenAPI generator use the same lists. derived.go computes the values of the few keys without a field.
 package apijson
 
 import (
@@ -29,15 +29,15 @@ import (
 // written as an empty message. The result can be embedded in a value for encoding/json.
 func Marshal(m proto.Message) json.RawMessage { return Options{}.Append(nil, m) }
 
-// MarshalResponse is Marshal for a response that repeats a part of its request: those of cancel, erase, purge,
-// seek, redrive, discard, lookup and the deletions. For any other response it equals Marshal.
+// MarshalResponse is like Marshal, but also writes the keys that a response copies from its request. Only the
+// responses of cancel, erase, purge, seek, redrive, discard, lookup and the deletions have such keys.
 func MarshalResponse(request, response proto.Message) json.RawMessage {
 	return Options{Request: request}.Append(nil, response)
 }
 
-// Options changes the outermost object.
+// Options adds or removes keys of the top-level JSON object.
 type Options struct {
-	// Request is as in MarshalResponse.
+	// Request supplies the values that the response copies from its request.
 	Request proto.Message
 	// Without names keys to leave out.
 	Without []string
@@ -87,7 +87,7 @@ func (k *Key) valueIn(m reflect.Value, request proto.Message) (v reflect.Value, 
 	case k.derive != nil:
 		v = reflect.ValueOf(k.derive(m.Interface(), request))
 	case k.index == 0:
-		return v, false // only requests have a oneof
+		return v, false // the field is in a oneof, which no response has
 	default:
 		v = pointee(m).Field(k.index)
 	}
@@ -95,7 +95,7 @@ func (k *Key) valueIn(m reflect.Value, request proto.Message) (v reflect.Value, 
 	return v, !hidden
 }
 
-// pointee returns what p points to, or the zero value if p is nil.
+// pointee dereferences p. It returns the zero value if p is nil.
 func pointee(p reflect.Value) reflect.Value {
 	if p.IsNil() {
 		return reflect.Zero(p.Type().Elem())
@@ -173,7 +173,7 @@ func (k *Key) appendSlice(b []byte, v reflect.Value) []byte {
 	return append(b, ']')
 }
 
-// appendMap appends a map with strings as its keys, sorted by them.
+// appendMap appends a map with string keys, sorted by key.
 func (k *Key) appendMap(b []byte, v reflect.Value) []byte {
 	names := v.MapKeys()
 	slices.SortFunc(names, func(x, y reflect.Value) int { return strings.Compare(x.String(), y.String()) })

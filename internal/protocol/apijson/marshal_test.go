@@ -13,7 +13,7 @@ import (
 
 // The golden files of node/internal/httpapi have the form of each response.
 
-// A wrong option in waystation.proto panics.
+// Every message must marshal without a panic. A panic means that an option in waystation.proto is wrong.
 func TestEveryMessageHasAForm(t *testing.T) {
 	messages := waystationv1.File_waystation_v1_waystation_proto.Messages()
 	for i := range messages.Len() {

@@ -31,10 +31,10 @@ var (
 	periodWords = map[string]string{"sec": "s", "second": "s", "min": "m", "minute": "m", "hr": "h", "hour": "h", "day": "d"}
 )
 
-// maxRateChars bounds the work on one text.
+// maxRateChars limits the length of the input, so that parsing stays cheap.
 const maxRateChars = 100
 
-// parseRate returns the period 0 for a bare number.
+// parseRate parses a number and its period, such as 50/min. The period is 0 if the text has none.
 func parseRate(text string) (n *big.Rat, period time.Duration, err error) {
 	if len(text) > maxRateChars {
 		return nil, 0, errRate
@@ -55,11 +55,11 @@ func parseRate(text string) (n *big.Rat, period time.Duration, err error) {
 	case len(digits[2]) == 3 && len(digits[1]) <= 3 && strings.Trim(digits[1], "0") != "":
 		return nil, 0, errPoint
 	}
-	n, _ = new(big.Rat).SetString(strings.NewReplacer(",", "", "_", "", " ", "").Replace(parts[1])) // the pattern has checked it
+	n, _ = new(big.Rat).SetString(strings.NewReplacer(",", "", "_", "", " ", "").Replace(parts[1])) // the regexp has validated the number
 	return n.Mul(n, big.NewRat(factors[parts[2]], 1)), period, nil
 }
 
-// parsePeriod returns 0 for a wrong text.
+// parsePeriod parses the period of a rate. It returns 0 if the text is invalid.
 func parsePeriod(text string) time.Duration {
 	word := strings.TrimLeft(text, "0123456789 ")
 	if unit, ok := periodWords[strings.TrimSuffix(strings.ToLower(word), "s")]; ok {
@@ -74,7 +74,7 @@ func parsePeriod(text string) time.Duration {
 	return 0
 }
 
-// ParseCount reads a whole number such as 40000, 40,000 or 40k. The error says what is wanted.
+// ParseCount reads a whole number such as 40000, 40,000 or 40k. The error describes the expected format.
 func ParseCount(text string) (uint64, error) {
 	n, period, err := parseRate(text)
 	if err != nil || period != 0 || !n.IsInt() || !n.Num().IsUint64() {
@@ -96,7 +96,7 @@ func ParsePerSecond(text string) (float64, error) {
 	return rate, nil
 }
 
-// ParseWholePerSecond is ParsePerSecond for a limit that has neither a period nor a fraction.
+// ParseWholePerSecond is like ParsePerSecond, for limits that are stored as a whole number per second.
 func ParseWholePerSecond(text string) (uint64, error) {
 	if n, err := ParseCount(text); err == nil {
 		return n, nil
@@ -111,7 +111,7 @@ func ParseWholePerSecond(text string) (uint64, error) {
 	}
 }
 
-// roundUp returns the least whole number that is not below n, which must not be negative.
+// roundUp rounds a non-negative number up to a whole number.
 func roundUp(n *big.Rat) *big.Int {
 	sum := new(big.Int).Add(n.Num(), n.Denom())
 	return sum.Quo(sum.Sub(sum, big.NewInt(1)), n.Denom())

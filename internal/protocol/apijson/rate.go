@@ -18,9 +18,9 @@ func PeriodOf(f protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
 	return f.ContainingMessage().Fields().ByName(protoreflect.Name(OptionsOf(f).GetPeriod()))
 }
 
-// SetRate reads 50, 40k/min or 50/10s into the field f of m and into its period field. A plain whole
-// number leaves the period unchanged. A fraction becomes the next whole number in a longer period:
-// 0.5/s is 1/2s. SetRate does not check the limits. The error says what is wanted.
+// SetRate parses a rate such as 50, 40k/min or 50/10s, and stores it in the given field and in its period field. A
+// plain whole number leaves the period unchanged. A fraction is rounded up, and the period is extended to match: 0.5/s
+// becomes 1/2s. SetRate does not check the limits. The error describes the expected format.
 func SetRate(m protoreflect.Message, f protoreflect.FieldDescriptor, text string) error {
 	exact, period, err := parseRate(text)
 	if err != nil {

@@ -1,7 +1,7 @@
 // Package apispec reads the description of the API's calls from the options in waystation.proto: who may
 // make each call, and how it is reached over HTTP. Package apijson does the same for the JSON form of messages.
 //
-// The description is part of the program, so a fault in it is a panic, which the first test finds.
+// An invalid description causes a panic. The description is compiled into the program, so tests find such a mistake at once.
 package apispec
 
 import (
@@ -42,8 +42,8 @@ func (c *Call) AuditOutcome(response proto.Message) proto.Message {
 	return part.Interface()
 }
 
-// Calls returns the service's methods in the order of their declaration, and then the other calls. It leaves
-// out a method without a description.
+// Calls returns the service's methods in the order of their declaration, followed by the calls without a gRPC method.
+// It omits methods without a `call` option.
 func Calls() []*Call { return calls() }
 
 // Service returns the descriptor of the service.

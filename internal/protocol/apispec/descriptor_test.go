@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// wireDescriptor returns the messages of waystation.proto for the Python client. It leaves out the service
-// and the options, so the file changes only with the wire, and does not depend on descriptor.proto.
+// wireDescriptor returns the descriptor of waystation.proto for the Python client, without the service and the
+// options. The result therefore changes only when the wire format changes, and does not depend on descriptor.proto.
 func wireDescriptor() string {
 	file := protodesc.ToFileDescriptorProto(Service().ParentFile())
 	file.Service, file.Extension, file.Options = nil, nil, nil

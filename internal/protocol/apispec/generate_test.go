@@ -16,7 +16,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The generators stand in test files, so that no program links them.
+// The generators are in test files, so that they are not linked into any program.
 
 var update = flag.Bool("update", false, "write the OpenAPI file and the reference pages")
 
@@ -35,7 +35,7 @@ func TestGeneratedFilesAreCurrent(t *testing.T) {
 	}
 }
 
-// Without a description, nobody could make the call.
+// Every method needs a `call` option, because a node refuses calls to a method without it.
 func TestEveryMethodIsDescribed(t *testing.T) {
 	for i := range Service().Methods().Len() {
 		name := "/" + string(Service().FullName()) + "/" + string(Service().Methods().Get(i).Name())
@@ -45,8 +45,8 @@ func TestEveryMethodIsDescribed(t *testing.T) {
 	}
 }
 
-// comments has the comments of waystation.proto, by "Message" or "Message.member". The generated descriptors
-// leave them out. The file is formatted by buf, so its lines are enough to find them.
+// comments returns the comments of waystation.proto, keyed by "Message" or "Message.member". It reads the source file,
+// because the generated descriptors have no comments. Matching single lines is enough, because buf formats the file.
 var comments = sync.OnceValue(func() map[string]string {
 	outer, member := regexp.MustCompile(`^(?:message|enum|service) (\w+)`), regexp.MustCompile(`^ +(?:rpc (\w+)\(|(?:[\w.<>, ]+ )?(\w+) = \d+)`)
 	found, parent, comment, previous := map[string]string{}, "", "", ""
@@ -70,7 +70,8 @@ var comments = sync.OnceValue(func() map[string]string {
 	return found
 })
 
-// isAbout reports whether a comment begins with a list of names that has the field, as dead_group or DeadGroup.
+// isAbout reports whether a comment begins with a list of field names that includes the given field. Both spellings match:
+// dead_group and DeadGroup.
 func isAbout(comment, field string) bool {
 	return regexp.MustCompile(`(?i)^(\w+(, | and ))+` + strings.ReplaceAll(field, "_", "_?") + `\b`).MatchString(comment)
 }
@@ -108,7 +109,7 @@ func needs(c *Call) string {
 	return text
 }
 
-// audited describes what the audit records of a call that is admitted.
+// audited returns the text that explains how an admitted call is recorded in the audit.
 func audited(c *Call) string {
 	switch {
 	case c.Is(waystationv1.CallSpec_CHANGES):

@@ -15,7 +15,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// object is a JSON object that keeps its order: names and values in turn. Empty strings and nil are left out.
+// object is an ordered JSON object, stored as alternating names and values. Empty strings and nil values are not written.
 type object []any
 
 func (o object) MarshalJSON() ([]byte, error) {
@@ -54,12 +54,12 @@ const schemaPrefix = "#/components/schemas/"
 // openAPI is the description of the HTTP interface.
 type openAPI struct {
 	operations []operation
-	schemas    object // by name, in the order of their first use
+	schemas    object // the named schemas, in the order of their first use
 }
 
 // operation is one method of one path.
 type operation struct {
-	routes []*Route // more than one if a parameter selects among them
+	routes []*Route // several routes share an operation if a URL parameter selects among them
 	object
 }
 
@@ -136,7 +136,7 @@ func routeDoc(r *Route) string {
 var (
 	stringSchema = object{"type", "string"}
 
-	// parameterDocs describes the variables, and the parameters that set no field of their own.
+	// parameterDocs describes the path variables, and the URL parameters that do not correspond to one request field.
 	parameterDocs = map[string]string{
 		"{repo}":   "The repository's name. A slash may be written as it is, or as %2F.",
 		"{packet}": "The packet's id or sequence: see by.",
@@ -236,7 +236,7 @@ const protobufType, rawType = "application/x-protobuf", "application/octet-strea
 // rawBytes describes a body that is not JSON. OpenAPI 3.1 needs no schema for it, but generators do.
 var rawBytes = object{"schema", stringSchema.with("format", "binary")}
 
-// orProtobuf adds the encoded form of m to a body in JSON, if the route has both forms.
+// orProtobuf adds the protobuf content type to the description of a JSON body, if the route supports both.
 func orProtobuf(r *Route, m protoreflect.MessageDescriptor, body object) object {
 	if r.GetBody() != waystationv1.HttpRoute_JSON_OR_PROTOBUF {
 		return body
@@ -334,7 +334,7 @@ func (a *openAPI) eventResponses(r *Route) object {
 	}
 }
 
-// otherResponses describes the routes that are no methods of the service.
+// otherResponses describes the responses of routes without a gRPC method.
 func (a *openAPI) otherResponses(r *Route) object {
 	switch r.Call.Name {
 	case "health":
@@ -348,7 +348,8 @@ func (a *openAPI) otherResponses(r *Route) object {
 	return object{"200", object{"description", "The metrics.", "content", object{"text/plain", object{"schema", stringSchema}}}}
 }
 
-// stringsSchema describes an object of strings by their names and descriptions. Only the first is required.
+// stringsSchema returns the schema of an object with string properties. The arguments are pairs of a name and a description. Only
+// the first property is required.
 func stringsSchema(docs ...string) object {
 	var properties object
 	for pair := range slices.Chunk(docs, 2) {
@@ -363,7 +364,7 @@ func (a *openAPI) errorResponse() object {
 	return a.named("ErrorResponse", func() object { return a.objectSchema([]*apijson.Key{errorKey}, false) })
 }
 
-// named returns a reference to a schema, which it adds at its first use.
+// named returns a reference to a named schema. It adds the schema to the document at the first use.
 func (a *openAPI) named(name string, schema func() object) object {
 	if a.schemas.get(name) == nil {
 		at := len(a.schemas)
@@ -378,13 +379,13 @@ func (a *openAPI) messageSchema(m protoreflect.MessageDescriptor, inRequest bool
 	if inRequest {
 		return a.named(string(m.Name())+"Input", func() object { return a.objectSchema(apijson.RequestKeys(m), true).with("description", docOf(m)) })
 	}
-	if keys := apijson.ResponseKeys(m); m.Fields().Len() == 1 && len(keys) > 0 && len(keys[0].Via) > 0 { // only an inlined message
+	if keys := apijson.ResponseKeys(m); m.Fields().Len() == 1 && len(keys) > 0 && len(keys[0].Via) > 0 { // the message's only field is inlined
 		return a.messageSchema(m.Fields().Get(0).Message(), false)
 	}
 	return a.named(string(m.Name()), func() object { return a.objectSchema(apijson.ResponseKeys(m), false).with("description", docOf(m)) })
 }
 
-// objectSchema leaves the objects of answers open, because later versions may add keys.
+// objectSchema returns the schema of an object. Response schemas allow unknown keys, because later versions may add keys.
 func (a *openAPI) objectSchema(keys []*apijson.Key, inRequest bool) object {
 	properties, required := object{}, []string{}
 	for _, k := range keys {
@@ -466,8 +467,8 @@ func (a *openAPI) valueSchema(k *apijson.Key, f protoreflect.FieldDescriptor, in
 	}[f.Kind()]
 }
 
-// enumNames lists the names of an enum. Requests may also have the upper-case names of the answers, but those
-// are not listed: generators would derive the same constant from both.
+// enumNames lists the names of an enum's values. For requests it omits the upper-case spellings, although they are
+// accepted, because code generators would derive the same constant from both spellings.
 func enumNames(e protoreflect.EnumDescriptor, inRequest bool) (names []string) {
 	for i := range e.Values().Len() {
 		if name := string(e.Values().Get(i).Name()); !strings.HasSuffix(name, "_UNSPECIFIED") {

@@ -152,7 +152,7 @@ func grpcPage() string {
 	}
 	p.table([]string{"call", "messages", "permission", "audited", "description"}, rows)
 	p.paragraph("## Messages and enums")
-	for i := 0; i < len(types); i++ { // the fields add further types
+	for i := 0; i < len(types); i++ { // the list grows during the loop, because fields refer to further types
 		p.paragraph("### ", string(types[i].Name()))
 		p.paragraph(docOf(types[i]))
 		p.table([]string{"name", "number", "type", "description"}, memberRows(&types, types[i]))
@@ -160,7 +160,7 @@ func grpcPage() string {
 	return p.text()
 }
 
-// useType returns a link to a message or an enum, and adds that to the types that the page must describe.
+// useType returns a link to a message or enum type. It also adds the type to the list of types that the page must describe.
 func useType(types *[]protoreflect.Descriptor, d protoreflect.Descriptor) string {
 	if d.ParentFile() != Service().ParentFile() {
 		return string(d.FullName())

@@ -19,25 +19,25 @@ type Route struct {
 	Call *Call
 	// Name is unique among the routes.
 	Name string
-	// Method and Path are as in POST and /v1/groups/{group}/pull.
+	// Method and Path are the HTTP method and the path pattern, such as POST and /v1/groups/{group}/pull.
 	Method, Path string
-	// Variables are those of the path, and Parameters those of the URL's query.
+	// Variables lists the path variables. Parameters lists the query parameters.
 	Variables, Parameters []Parameter
 	// Request and Response are nil for a call without a gRPC method, unless the route names them.
 	Request, Response protoreflect.MessageDescriptor
-	// BodyKeys are the keys of a JSON body: those of the request that the URL does not set. A route without
-	// any takes no JSON.
+	// BodyKeys lists the keys of the JSON body, which are the request's fields that the URL does not set. If the list is
+	// empty, the route accepts no JSON body.
 	BodyKeys []*apijson.Key
 }
 
 // Parameter is a variable of a path, or a URL parameter.
 type Parameter struct {
 	Name string
-	// Value, unless empty, is the value with which the parameter selects its route.
+	// Value, if set, is the value that the parameter must have to select this route, as in erase=true.
 	Value string
 	// Field is the request's field that the parameter sets. It is nil if there is no such single field.
 	Field protoreflect.FieldDescriptor
-	// Options is the field's option json, or nil.
+	// Options is the field's `json` option, or nil.
 	Options *waystationv1.JsonField
 }
 
@@ -87,7 +87,7 @@ func (r *Route) isInURL(k *apijson.Key) bool {
 	return k.Field != nil && slices.ContainsFunc(slices.Concat(r.Variables, r.Parameters), func(p Parameter) bool { return p.Field == k.Field })
 }
 
-// field returns the request's field with this name in a URL, or nil.
+// field returns the request field that a URL parameter with the given name sets, or nil.
 func (r *Route) field(name string) protoreflect.FieldDescriptor {
 	for i := 0; r.Request != nil && i < r.Request.Fields().Len(); i++ {
 		f := r.Request.Fields().Get(i)

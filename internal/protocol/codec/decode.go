@@ -36,8 +36,8 @@ func DecodeError(msg any) error {
 	return nil
 }
 
-// Decode decodes a request that did not arrive over gRPC, with the checks of a server's codec. It does not keep
-// data. The error is a *wire.FieldError.
+// Decode decodes a request that did not arrive over gRPC, with the same checks as a server's codec. It keeps no
+// reference to the input. The error is a *wire.FieldError.
 func Decode(data []byte, m proto.Message) error {
 	if fault := tooManyElements(m, data); fault != nil {
 		return fault
@@ -109,8 +109,8 @@ func locateErrorInMessage(md protoreflect.MessageDescriptor, data []byte, path s
 	return nil
 }
 
-// consumeField parses the first field of data. fd is nil for a field that md lacks, and value is nil unless the
-// wire type is bytes. n is the field's size, or negative if data is malformed.
+// consumeField parses the first field of an encoded message. The descriptor is nil for an unknown field. The value is
+// nil unless the wire type is bytes. The last result is the field's size, or negative if the input is malformed.
 func consumeField(md protoreflect.MessageDescriptor, data []byte) (fd protoreflect.FieldDescriptor, value []byte, n int) {
 	number, kind, n := protowire.ConsumeField(data)
 	if n >= 0 && kind == protowire.BytesType {

@@ -28,7 +28,7 @@ type frameBuffers struct {
 	pool     *Pool
 	buf      *[]byte
 	packets  *[]wire.Packet
-	unpacked *[]byte // nil unless the frame has packed packets
+	unpacked *[]byte // the buffer for decompressed packets; nil if no packet was packed
 }
 
 // Bytes returns how much memory the frame holds, for charging to a budget. It includes the packet
@@ -45,8 +45,8 @@ func (f *PublishFrame) Bytes() int {
 	return n
 }
 
-// Unpack expands the frame's packed packets, as wire.Limits.UnpackFrame does. Call it at most once, before the frame
-// is passed on. Without it, they count as malformed.
+// Unpack decompresses the frame's packed packets: see wire.Limits.UnpackFrame. Call it at most once, before the frame
+// is passed on. Until then, packed packets are marked as malformed.
 func (f *PublishFrame) Unpack(limits *wire.Limits) {
 	h := f.buffers.Load()
 	limits.UnpackFrame(f.Packets, func(size int) []byte {
@@ -93,8 +93,8 @@ func (c *Codec) unmarshalFrame(data mem.BufferSlice, f *PublishFrame) error {
 	return nil
 }
 
-// ParseFrame parses buf in place into f, a new frame. It takes ownership of buf, which is from the codec's pool.
-// The error is a *wire.FieldError; f is then freed.
+// ParseFrame parses a buffer in place into a new frame. It takes ownership of the buffer, which must be from the
+// codec's pool. If parsing fails, it frees the frame and returns a *wire.FieldError.
 func (c *Codec) ParseFrame(buf *[]byte, f *PublishFrame) error {
 	h := &frameBuffers{pool: c.pool, buf: buf, packets: c.pool.getPackets()}
 	packets, err := c.limits.WalkFrame(*h.buf, (*h.packets)[:0])

@@ -13,9 +13,9 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// The receiver of a stream's packets announces in its gRPC metadata that it accepts packed ones (see
-// wire.Pack): a worker in the call's headers, and a node in the headers of its response to PublishStream.
-// Earlier versions and generated clients neither send nor read this key.
+// A receiver sends this gRPC metadata to announce that it accepts packed packets (see wire.Pack). A worker sends it in
+// the request headers. A node sends it in the response headers of PublishStream. Earlier versions and generated
+// clients neither send nor read this key.
 const acceptKey, acceptValue = "waystation-accept-packed", "s2"
 
 // AcceptPacked returns the context for a stream whose caller accepts packed deliveries.
@@ -44,13 +44,13 @@ func ServerAcceptsPacked(stream grpc.ClientStream) bool {
 // packing. When the allowance is used up, frames are sent unpacked. So a moderate load is packed completely,
 // but a high load on a fast network is not. When the network is the bottleneck, nearly all frames are packed.
 const (
-	// allowanceDivisor: the allowance grows by 1/n of the time that passes.
+	// The allowance grows by the elapsed time divided by allowanceDivisor.
 	allowanceDivisor = 4
 	// allowancePerWait is how much the allowance grows for each unit of time that the sender waits for the network.
 	allowancePerWait = 2
-	// allowancePerByte is how much the allowance shrinks for each byte sent. Without waits, it is used up from 250 MB/s on.
+	// allowancePerByte is subtracted for each byte sent. A sender that never waits for the network stops packing at 250 MB/s.
 	allowancePerByte = time.Nanosecond
-	// maxAllowance bounds the allowance and the debt. It is enough for a burst of some tens of MB.
+	// maxAllowance limits the allowance, both above and below zero. It is enough to pack a burst of some tens of MB.
 	maxAllowance = 100 * time.Millisecond
 )
 
@@ -76,15 +76,15 @@ func isRemote(stream grpc.ClientStream) bool {
 		return false
 	}
 	to, err := netip.ParseAddrPort(p.Addr.String())
-	from, _ := netip.ParseAddrPort(p.LocalAddr.String()) // an invalid address equals no valid one
+	from, _ := netip.ParseAddrPort(p.LocalAddr.String()) // if parsing fails, the two addresses compare as different
 	return err == nil && !to.Addr().IsLoopback() && to.Addr() != from.Addr()
 }
 
-// Remote reports whether the stream leaves this machine. If not, bandwidth is no limit, and Send never packs.
+// Remote reports whether the receiver is on another machine. Send never packs for a local receiver, because bandwidth is plentiful.
 func (s *FrameSender) Remote() bool { return s.remote }
 
-// Send sends frame, an encoded PublishStreamRequest, and blocks like SendMsg. It takes ownership of frame, which is
-// from the sender's pool. acceptsPacked says whether the receiver accepts packed packets.
+// Send sends an encoded PublishStreamRequest, and blocks like SendMsg. It takes ownership of the buffer, which must be
+// from the sender's pool. It packs packets only if acceptsPacked is true.
 func (s *FrameSender) Send(frame *[]byte, acceptsPacked bool) error {
 	if !s.remote || !acceptsPacked {
 		return s.send(frame)
@@ -98,7 +98,7 @@ func (s *FrameSender) Send(frame *[]byte, acceptsPacked bool) error {
 	return s.send(frame)
 }
 
-// account adds the regular allowance for the time since the last call, plus that time multiplied by the given weight.
+// account updates the allowance for the time since its last call. The weight is negative for time spent packing, and positive for waiting.
 func (s *FrameSender) account(weight int) {
 	now := time.Now()
 	passed := now.Sub(s.updated)
@@ -109,7 +109,7 @@ func (s *FrameSender) account(weight int) {
 // packingSlack is the room that packing needs beyond the size of the frame.
 const packingSlack = 64
 
-// pack returns frame or its packed form, and recycles the other.
+// pack returns the packed frame, or the original frame if no packet shrinks enough. It returns the unused buffer to the pool.
 func (s *FrameSender) pack(frame *[]byte) *[]byte {
 	buf := s.pool.Get(len(*frame) + packingSlack)
 	packed, ok := wire.PackFrame((*buf)[:0], *frame)

@@ -16,11 +16,11 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// pretendedStream has an address, but no connection.
+// pretendedStream is a fake gRPC stream with a peer address but no connection.
 type pretendedStream struct {
 	grpc.ClientStream
 	to    net.Addr
-	delay time.Duration // of each message
+	delay time.Duration // the time that sending one message takes
 	sent  int           // the size of the last message
 }
 
@@ -40,7 +40,7 @@ func (s *pretendedStream) SendMsg(m any) error {
 	return nil
 }
 
-// sender returns a function that sends a frame of text, and reports whether it left packed.
+// sender returns a function that sends a frame of text and reports whether the frame was packed.
 func (s *pretendedStream) sender() func(accepted bool) bool {
 	var text []byte
 	for i := range 20_000 {

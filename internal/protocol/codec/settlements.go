@@ -10,8 +10,8 @@ import (
 // settlementsPerBlock is the most settlements that share one allocation.
 const settlementsPerBlock = 64
 
-// unmarshal is proto.Unmarshal with a faster way for a WorkRequest. A busy worker's requests have
-// hundreds of plain settlements, and protobuf would allocate a struct and a string for each.
+// unmarshal is like proto.Unmarshal, but has a fast path for WorkRequest. A busy worker's request has hundreds of
+// settlements, and proto.Unmarshal would allocate a struct and a string for each.
 func unmarshal(data []byte, m proto.Message) error {
 	req, ok := m.(*waystationv1.WorkRequest)
 	if !ok {

@@ -29,7 +29,7 @@ func randomWorkRequest(r *rand.Rand) (b []byte) {
 
 func TestWorkRequestsDecodeAsWithProtobuf(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	got := new(waystationv1.WorkRequest) // reused: nothing of the previous request may stay
+	got := new(waystationv1.WorkRequest) // reused, to check that decoding clears the previous request
 	for range 2000 {
 		b := randomWorkRequest(r)
 		if len(b) > 0 && r.IntN(2) == 0 {

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// levelAlwaysAnswered is the feature level from which a node answers with each setting that it knows, even if that is 0.
+// Settings of feature level levelAlwaysAnswered or later are always in the response of a node that knows them, even if they are 0.
 const levelAlwaysAnswered = 11
 
 // Ignored returns the first of the given settings that the answering node is too old to know.
@@ -14,7 +14,7 @@ func Ignored(given, answer proto.Message) (s Setting, ok bool) {
 	for _, s := range Listed(given) {
 		switch {
 		case s.GetFeatureLevel() < levelAlwaysAnswered, s.IsZero(given), answer.ProtoReflect().Has(s.Field):
-		case s.IsPeriod(given) && AsDuration(s.In(given)).AsDuration() == time.Second: // what an older node assumes
+		case s.IsPeriod(given) && AsDuration(s.In(given)).AsDuration() == time.Second: // an older node uses a period of one second anyway
 		default:
 			return s, true
 		}

@@ -15,8 +15,8 @@ var (
 	inList = regexp.MustCompile(`^\[[^\[\]]*[,"'][^\[\]]*\]$`)
 )
 
-// CheckNewPatterns refuses a list in the syntax of a shell or of JSON, which is valid but would match nothing. It
-// also recognises a list that was split at the commas within that syntax. Stored lists are not checked.
+// CheckNewPatterns refuses patterns that are written as a shell or JSON list, because they would match nothing. It
+// also recognises such a list after it was split at its commas. Patterns that are already stored are not checked.
 func CheckNewPatterns(list []string) error {
 	switch text := strings.Join(list, ","); {
 	case braces.MatchString(text):

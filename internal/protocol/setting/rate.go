@@ -26,7 +26,7 @@ func (s Setting) Period(m proto.Message) time.Duration {
 // Rate returns a rate in m as users write it, such as 50/m.
 func (s Setting) Rate(m proto.Message) string { return apijson.Rate(s.In(m).Uint(), s.Period(m)) }
 
-// ParseCount reads a value of the type Count. A setting that is per second takes a rate too, such as 600/min.
+// ParseCount parses the value of a Count setting. A per-second setting also accepts a rate, such as 600/min.
 func (s Setting) ParseCount(text string) (uint64, error) {
 	if s.IsPerSecond() {
 		return apijson.ParseWholePerSecond(text)
@@ -34,7 +34,7 @@ func (s Setting) ParseCount(text string) (uint64, error) {
 	return apijson.ParseCount(text)
 }
 
-// IsPerSecond reports whether the setting is a count for each second, without a period of its own.
+// IsPerSecond reports whether the setting is a rate whose period is always one second.
 func (s Setting) IsPerSecond() bool {
 	return s.Type == Count && (strings.HasSuffix(s.Name(), "_per_second") || strings.HasSuffix(s.GetUnit(), " a second"))
 }

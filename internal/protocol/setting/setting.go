@@ -24,13 +24,13 @@ import (
 // Type is the type of a setting's value, or of the values in its list or map.
 type Type int
 
-// The types.
+// The types of setting values.
 const (
 	Text Type = iota
 	Switch
 	Count
 	Size
-	Percent // in hundredths
+	Percent // stored in hundredths of a percent
 	Duration
 )
 
@@ -58,7 +58,7 @@ func Of(f protoreflect.FieldDescriptor) (s Setting, ok bool) {
 	return Setting{option, f, typeOf(f)}, option != nil
 }
 
-// Listed is like Declared, but uses the order of the flags and of the rows in a table.
+// Listed is like Declared, but returns the settings in the order in which flags and table rows are shown.
 func Listed(m proto.Message) (list []Setting) {
 	for _, s := range Declared(m) {
 		at := len(list)
@@ -82,7 +82,7 @@ func Find(m proto.Message, name string) (s Setting, ok bool) {
 
 func typeOf(f protoreflect.FieldDescriptor) Type {
 	switch format := apijson.OptionsOf(f).GetFormat(); {
-	case f.Message() != nil: // also a map, whose values are durations
+	case f.Message() != nil: // this case includes maps, whose values are always durations
 		return Duration
 	case f.Kind() == protoreflect.StringKind:
 		return Text
@@ -96,7 +96,7 @@ func typeOf(f protoreflect.FieldDescriptor) Type {
 	return Count
 }
 
-// Name returns the name in the API, and in the file of `apply`.
+// Name returns the setting's name in the API and in files for `waystation apply`.
 func (s Setting) Name() string { return string(s.Field.Name()) }
 
 // FlagName returns the flag's name without its dashes, or "" if the setting has no flag.
@@ -110,7 +110,7 @@ func (s Setting) FlagName() string {
 // In returns the setting's value in m.
 func (s Setting) In(m proto.Message) protoreflect.Value { return m.ProtoReflect().Get(s.Field) }
 
-// Parse reads one value as users write it. It does not check the limits. The error says what is wanted.
+// Parse reads one value as users write it. It does not check the limits. The error describes the expected format.
 func (s Setting) Parse(text string) (protoreflect.Value, error) {
 	switch s.Type {
 	case Switch:
@@ -139,7 +139,7 @@ func unless(ok bool, complaint string) error {
 	return errors.New(complaint)
 }
 
-// Number returns n as a value of the setting's field, which is an integer.
+// Number converts n to the integer type of the setting's field.
 func (s Setting) Number(n uint64) protoreflect.Value {
 	if s.Field.Kind() == protoreflect.Uint32Kind {
 		return protoreflect.ValueOfUint32(uint32(n))
@@ -147,13 +147,13 @@ func (s Setting) Number(n uint64) protoreflect.Value {
 	return protoreflect.ValueOfUint64(n)
 }
 
-// AsDuration returns a value of the type Duration, which is nil if the field is absent.
+// AsDuration converts the value of a Duration setting. It returns nil if the field is absent.
 func AsDuration(v protoreflect.Value) *durationpb.Duration {
 	d, _ := v.Message().Interface().(*durationpb.Duration)
 	return d
 }
 
-// Format returns one value as Parse reads it, or "" if it is 0 or false.
+// Format returns a value in the syntax that Parse accepts. It returns "" for 0 and false.
 func (s Setting) Format(v protoreflect.Value) string {
 	switch {
 	case s.Type == Text || s.Type == Switch && v.Bool():

@@ -26,7 +26,7 @@ func TestEverySettingIsDescribed(t *testing.T) {
 			}
 			for _, limit := range []string{s.GetMin(), s.GetMax()} {
 				if s.Type == setting.Percent || s.Type == setting.Text {
-					s.Type = setting.Count // their limits are plain numbers
+					s.Type = setting.Count // the limits of percentages and texts are plain numbers
 				}
 				if limit != "" && testkit.ErrorOf(s.Parse(limit)) != nil {
 					t.Errorf("%s: the limit %q cannot be read", f.FullName(), limit)

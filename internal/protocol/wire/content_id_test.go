@@ -12,7 +12,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Stored results are found by this id, so its input must never change.
+// The way in which the id is computed must never change, because stored results are looked up by this id.
 func TestContentIDHasAFixedInput(t *testing.T) {
 	const one = "\x00\x00\x00\x00\x00\x00\x00\x01"
 	want := sha256.Sum256([]byte("\x02" + one + "k" + one + "c" + one + "a" + one + "1" + one + "b" + one + "2"))
@@ -27,7 +27,7 @@ func TestDerivedIDIgnoresHowThePacketWasEncoded(t *testing.T) {
 	testkit.NoError(t, p.DeriveID())
 	p.Depth = 0
 	p.Reencode()
-	testkit.NoError(t, p.DeriveID()) // accepts its own id
+	testkit.NoError(t, p.DeriveID()) // a packet that already has the derived id is accepted
 	var got waystationv1.CodePacket
 	testkit.NoError(t, proto.Unmarshal(p.Raw, &got))
 	want := &waystationv1.CodePacket{

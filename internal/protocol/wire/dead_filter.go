@@ -1,6 +1,6 @@
 package wire
 
-// NewFilterMark may precede the reason in a request about dead letters. A node that does not know the fields error_group,
-// error_text and letters refuses such a reason. Without the mark it would ignore them, and act on too many dead letters.
-// A newer node refuses the mark without one of these fields, because an older one may have dropped them on the way.
+// NewFilterMark is a prefix for the reason in a dead-letter request that uses error_group, error_text or letters. It
+// makes an older node refuse the request, instead of ignoring these fields and acting on too many dead letters. A newer
+// node refuses the prefix if none of these fields is set, because an older node may have dropped them while forwarding.
 const NewFilterMark = "+"

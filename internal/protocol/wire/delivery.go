@@ -16,7 +16,7 @@ type DeliveryView struct {
 	RedriveOf, FirstSequence uint64
 	// Suspect and Extra are as in Delivery.
 	Suspect, Extra bool
-	// Superseded is as in Delivery.
+	// Superseded is the number of packets that this packet replaces.
 	Superseded uint64
 	// SupersededMetadata stays encoded: AppendSupersededPair builds it, and EachSupersededMetadata reads it.
 	SupersededMetadata []byte
@@ -24,7 +24,7 @@ type DeliveryView struct {
 
 const supersededMetadataKey = 14<<3 | bytes
 
-// AppendSupersededPair appends one pair to b, a DeliveryView.SupersededMetadata.
+// AppendSupersededPair appends a metadata key and value to an encoded DeliveryView.SupersededMetadata.
 func AppendSupersededPair(b, k, v []byte) []byte {
 	b = appendLen(b, byte(supersededMetadataKey), sizeBytes(len(k))+sizeBytes(len(v)))
 	return appendBytes(appendBytes(b, 1<<3|byte(bytes), k), 2<<3|byte(bytes), v)

@@ -116,7 +116,7 @@ func FuzzViews(f *testing.F) {
 	f.Add(wire.AppendStoredPacket(nil, &wire.StoredView{Packet: fullPacket(), Sequence: 7, AcceptedMs: 5}))
 	f.Fuzz(func(t *testing.T, response []byte) {
 		var first, second wire.WorkResponseView
-		_ = first.Parse(response) // the deliveries before a fault count too
+		_ = first.Parse(response) // after an error, the deliveries parsed so far are still used
 		for _, element := range first.Deliveries {
 			var d, again wire.DeliveryView
 			if d.Parse(element) == nil {

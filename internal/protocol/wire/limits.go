@@ -4,8 +4,8 @@ import (
 	"github.com/waystation/waystation/internal/check"
 )
 
-// LevelCostly is the cluster's feature level for unordered packets, ids by content, next packets, limits and the
-// newest packet only. An older node skips these fields without an error, so a sender asks before it uses them.
+// LevelCostly is the feature level that adds unordered packets, ids by content, next packets, group limits and
+// newest_by. An older node silently ignores these fields, so a sender checks the cluster's level before it uses them.
 const LevelCostly = 11
 
 // Limits are the size limits for packets and frames. Sizes are in bytes.

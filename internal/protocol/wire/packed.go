@@ -19,15 +19,15 @@ import (
 //	     9     n  the content as an S2 block, which starts with the content's length
 //	   9+n        the other fields, unchanged
 //
-// So the other fields can be read without decoding, and more of them can be appended.
+// With this layout, the other fields can be read, and new fields appended, without decompressing the content.
 const packedHeader = 9
 
 const contentKey = 2<<3 | bytes
 
 const (
-	// minPackedContent is the size below which code repeats too little to be worth compressing.
+	// minPackedContent is the smallest content that is compressed. Shorter source code has too little repetition.
 	minPackedContent = 512
-	// minSavedDivisor: packing must save 1/n of the content, or decoding costs more than it saves.
+	// Packing must save at least 1/minSavedDivisor of the content. A smaller saving is not worth the time to decompress.
 	minSavedDivisor = 8
 )
 
@@ -54,12 +54,12 @@ func MayPack(content []byte) bool {
 	return bits.OnesCount64(seen[0])+bits.OnesCount64(seen[1])+bits.OnesCount64(seen[2])+bits.OnesCount64(seen[3]) <= maxValues
 }
 
-// Pack appends the packed form of packet, a CodePacket, to dst. If that would save too little, it
-// returns false and dst at its old length. Call MayPack first, which costs far less.
+// Pack appends the packed form of an encoded CodePacket to dst. If packing saves too little, it appends nothing and
+// returns false. Call MayPack first, because it is much cheaper.
 func Pack(dst, packet []byte) ([]byte, bool) {
 	from, to, content := findContent(packet)
 	room := s2.MaxEncodedLen(len(content))
-	if to-from != sizeLen(len(content)) || room < 0 { // Unpack could not restore an overlong key or length
+	if to-from != sizeLen(len(content)) || room < 0 { // Unpack cannot restore a key or length that was encoded with extra bytes
 		return dst, false
 	}
 	block := len(dst) + packedHeader
@@ -73,8 +73,8 @@ func Pack(dst, packet []byte) ([]byte, bool) {
 	return append(append(dst[:block+n], packet[:from]...), packet[to:]...), true
 }
 
-// findContent returns the content of a CodePacket, and the range of its field. The last occurrence
-// counts, as in Parse.
+// findContent returns the content of a CodePacket, and the byte range of that field. If the field is repeated, it uses
+// the last occurrence, as Parse does.
 func findContent(packet []byte) (from, to int, content []byte) {
 	for s, at := scan(packet), 0; s.next(); at = len(packet) - len(s.rest) {
 		if s.key == contentKey {
@@ -88,12 +88,11 @@ func findContent(packet []byte) (from, to int, content []byte) {
 type PackedView struct {
 	// Fields is the CodePacket without its content.
 	Fields []byte
-	// ContentSize is the length that the packet states for its content. Check it before Unpack, which
-	// allocates that much.
+	// ContentSize is the declared size of the decompressed content. Check it before calling Unpack, which allocates this many bytes.
 	ContentSize int
 
 	block     []byte
-	contentAt int // in Fields
+	contentAt int // the offset in Fields at which the content field belongs
 }
 
 // ParsePacked splits a packed packet without decoding it. The error is ErrPacked.

@@ -2,17 +2,17 @@ package wire
 
 import "slices"
 
-// Between programs that have agreed on it, a packed packet may take the place of a CodePacket in a frame or in a
-// delivery. Package codec negotiates this.
+// A frame or a delivery may contain a packed packet instead of a CodePacket, if the receiver accepts packed packets.
+// Package codec negotiates this.
 
 const packetsKey = 1<<3 | bytes
 
-// paddedLength is the size of a packed packet's length in a frame. The length is known only after packing,
-// and protobuf allows a varint to be longer than necessary.
+// paddedLength is the fixed size of a packed packet's length prefix. The space is reserved before packing, when the
+// length is still unknown. Protobuf allows a varint to be longer than necessary.
 const paddedLength = 4
 
-// PackFrame appends frame, a valid PublishStreamRequest, to dst, and packs each packet that shrinks enough.
-// Packets that are packed already and other fields stay as they are. If it packs none, it returns dst and false.
+// PackFrame appends a valid PublishStreamRequest to dst, and packs each packet that shrinks enough. All other bytes
+// are copied unchanged. If it packs no packet, it appends nothing and returns false.
 func PackFrame(dst, frame []byte) ([]byte, bool) {
 	b, copied, packed := dst, 0, false
 	for s, at := scan(frame), 0; s.next(); at = len(frame) - len(s.rest) {
@@ -35,7 +35,7 @@ func PackFrame(dst, frame []byte) ([]byte, bool) {
 	return append(b, frame[copied:]...), true
 }
 
-// mayPackPacket is MayPack for a packet, which may be packed already.
+// mayPackPacket is like MayPack, but takes a whole packet, which may already be packed.
 func mayPackPacket(packet []byte) bool {
 	if len(packet) < minPackedContent || IsPacked(packet) {
 		return false
@@ -57,9 +57,9 @@ func StatedSize(packets []Packet) (size int) {
 	return size
 }
 
-// UnpackFrame expands and parses the packed packets in a result of WalkFrame. It checks the sizes that
-// they state against l, and then calls allocate at most once, for the memory of the expanded packets.
-// A packet that is too large or does not expand to its stated size has Bad set.
+// UnpackFrame decompresses and parses the packed packets in a result of WalkFrame. It first checks their declared
+// sizes against the limits, and then calls allocate at most once. It sets Bad in each packet that is too large or does
+// not expand to its declared size.
 func (l *Limits) UnpackFrame(packets []Packet, allocate func(size int) []byte) {
 	plain, expanded := 0, 0
 	for i := range packets {
@@ -87,12 +87,12 @@ func (l *Limits) UnpackFrame(packets []Packet, allocate func(size int) []byte) {
 	}
 }
 
-// admitPacked checks the size that Raw states. It sets Packed and returns that size, or sets Bad and returns 0.
+// admitPacked checks a packed packet's declared size. On success it sets Packed and returns the size. Otherwise it sets Bad and returns 0.
 func (p *Packet) admitPacked(l *Limits) int {
 	v, err := ParsePacked(p.Raw)
 	switch {
 	case err != nil:
-		return 0 // WalkFrame has set Bad
+		return 0 // WalkFrame has already marked the packet as malformed
 	case v.ContentSize > l.Content:
 		_ = p.parse(v.Fields) // so that the refusal names the repository and the id
 		p.Bad = tooLong("content", v.ContentSize, l.Content)
@@ -105,7 +105,7 @@ func (p *Packet) admitPacked(l *Limits) int {
 // unpack expands Packed into the spare capacity of the given buffer, parses the result, and returns the remaining capacity.
 func (p *Packet) unpack(free []byte) []byte {
 	packed := p.Packed
-	v, _ := ParsePacked(packed) // admitPacked has checked it
+	v, _ := ParsePacked(packed) // admitPacked has already parsed these bytes
 	raw, err := v.Unpack(free)
 	if err != nil {
 		p.Packed, p.Bad = nil, fieldErrorf("content", "is packed, and does not expand to the %d bytes that it states: it was damaged on its way; send it again", v.ContentSize)
@@ -128,8 +128,7 @@ func UnpackedSize(b []byte) int {
 	return len(b)
 }
 
-// OtherFields returns a CodePacket that has the fields of b, but may lack the content. It aliases b, and
-// decodes nothing.
+// OtherFields returns a packed packet's fields without the content, and any other packet unchanged. The result aliases b.
 func OtherFields(b []byte) []byte {
 	if v, err := ParsePacked(b); err == nil {
 		return v.Fields
@@ -143,7 +142,7 @@ type Unpacker struct {
 	Room int
 }
 
-// Unpack returns the CodePacket in b, which is b itself unless b is packed.
+// Unpack decompresses a packed packet. It returns any other packet unchanged.
 func (u *Unpacker) Unpack(b []byte) ([]byte, error) {
 	if !IsPacked(b) {
 		return b, nil

@@ -22,7 +22,7 @@ func frameOfPackets(packets ...[]byte) (frame []byte) {
 	return frame
 }
 
-// receiveFrame parses and unpacks a frame as a node does. It also returns how many bytes that allocated.
+// receiveFrame parses and unpacks a frame as a node does. It also returns the number of bytes allocated for unpacking.
 func receiveFrame(l wire.Limits, frame []byte) (packets []wire.Packet, allocated int, err error) {
 	if packets, err = l.WalkFrame(frame, nil); err == nil && wire.StatedSize(packets) > 0 {
 		l.UnpackFrame(packets, func(size int) []byte {
@@ -91,13 +91,13 @@ func TestUnpackerStopsAtItsRoom(t *testing.T) {
 	testkit.Equal(t, "second is refused", testkit.ErrorOf(u.Unpack(mustPack(t, packet))) != nil, true)
 }
 
-// A node stores a sender's packed bytes only if every reader finds in them what the node has validated.
+// A node may keep a packet's packed form only if that form decodes to exactly the fields that the node has validated.
 func FuzzPackedFrame(f *testing.F) {
 	packed := mustPack(f, packetWith(code))
 	f.Add(frameOfPackets(packed, packetWith(code), packed))
-	f.Add(frameOfPackets(slices.Concat(packed, []byte{2<<3 | 2, 1, 'x'}))) // a second content replaces the packed one
+	f.Add(frameOfPackets(slices.Concat(packed, []byte{2<<3 | 2, 1, 'x'}))) // a second content field overrides the packed content
 	inField := slices.Concat(packed[:len(packed)-len(wire.OtherFields(packed))], protowire.AppendVarint([]byte{20<<3&0x7f | 0x82, 1}, uint64(3+len(code))))
-	binary.LittleEndian.PutUint32(inField[1:], 4) // the block expands inside an unknown field
+	binary.LittleEndian.PutUint32(inField[1:], 4) // this offset puts the content inside an unknown field
 	f.Add(frameOfPackets(inField))
 	l := wire.DefaultLimits()
 	l.Content, l.FrameBytes = 1<<16, 1<<17

@@ -64,8 +64,8 @@ func FuzzPacked(f *testing.F) {
 	f.Add(packet)
 	f.Add(mustPack(f, packet))
 	f.Add(slices.Concat(packet, packet))
-	f.Add(slices.Concat([]byte{0x92, 0}, binary.AppendUvarint(nil, uint64(len(code))), code)) // an overlong key
-	f.Add(slices.Concat([]byte{0x12, 0x80, 0x88, 0}, code[:1024]))                            // an overlong length
+	f.Add(slices.Concat([]byte{0x92, 0}, binary.AppendUvarint(nil, uint64(len(code))), code)) // the field's key is encoded with an extra byte
+	f.Add(slices.Concat([]byte{0x12, 0x80, 0x88, 0}, code[:1024]))                            // the field's length is encoded with an extra byte
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if packed, ok := wire.Pack(nil, b); ok {
 			if got, err := wire.Unpack(nil, packed); err != nil || !bytes.Equal(got, b) || len(packed) >= len(b) {

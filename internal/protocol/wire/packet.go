@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// This file names every field of a CodePacket: to read it in place, to limit its length, and to encode
-// it. A field above number 15 has a key of two bytes, so encode it with appendWideUint.
+// This file parses, checks and encodes every field of a CodePacket. Encode fields with a number above 15 with
+// appendWideUint, because their keys take two bytes.
 
 const (
 	costKey        = 16<<3 | varint
@@ -214,7 +214,7 @@ func (p *Packet) EachMetadata(visit func(k, v []byte) bool) {
 	}
 }
 
-// eachPair visits the entries of the map field of message that has the given key.
+// eachPair calls visit for each entry of a map field in an encoded message. The key argument is the field's protobuf tag.
 func eachPair(message []byte, key uint64, visit func(k, v []byte) bool) {
 	s := scan(message)
 	for s.next() {
@@ -277,7 +277,7 @@ type PacketFields struct {
 	HasCRC bool
 	// CRC is the CRC-32C of Content.
 	CRC uint32
-	// Webhook marks PacketID as the id that a webhook's sender gave.
+	// Webhook is true if PacketID was chosen by the sender of a webhook.
 	Webhook bool
 	// Unordered, IDByContent, Cost and Depth are as in CodePacket.
 	Unordered, IDByContent bool

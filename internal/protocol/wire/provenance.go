@@ -15,7 +15,7 @@ type Provenance struct {
 	Origin, Root         []byte
 }
 
-// ProvenanceOf reads raw, a CodePacket, and checks no other field. The result aliases raw.
+// ProvenanceOf reads the provenance fields of an encoded CodePacket. It checks no other field. The result aliases the input.
 func ProvenanceOf(raw []byte) (x Provenance) {
 	for s := scan(raw); s.next(); {
 		switch s.key {
@@ -43,7 +43,7 @@ func (x *Provenance) InheritedAge() string {
 	switch {
 	case len(x.Root) > 0:
 		return string(x.Root)
-	case x.Depth > 0: // an earlier version has published it
+	case x.Depth > 0: // earlier versions published next packets without a root
 		return UnknownRoot
 	}
 	return string(x.Origin)
@@ -55,12 +55,12 @@ type Place struct {
 	Seq     uint64
 }
 
-// FormatPlace returns an origin or a root. An empty cluster means the one that stores the packet.
+// FormatPlace formats an origin or a root. An empty cluster id means the cluster that stores the packet.
 func FormatPlace(cluster string, seq uint64) string {
 	return cluster + "/" + strconv.FormatUint(seq, 10)
 }
 
-// ParsePlace reads what FormatPlace wrote. Any other text gives the zero Place.
+// ParsePlace is the inverse of FormatPlace. It returns the zero Place for an invalid text.
 func ParsePlace(text string) Place {
 	cluster, digits, found := strings.Cut(text, "/")
 	if !found {
@@ -82,7 +82,7 @@ func (p Place) IsZero() bool { return p == Place{} }
 // Follows reports whether p is a later packet of the same cluster.
 func (p Place) Follows(q Place) bool { return p.Cluster == q.Cluster && p.Seq > q.Seq }
 
-// WithRoot returns a copy of packet, a valid CodePacket, with the given root and without an origin.
+// WithRoot returns a copy of a valid CodePacket, with the given root and without an origin.
 func WithRoot(packet []byte, root string) []byte {
 	out := make([]byte, 0, len(packet)+sizeWideBytes(root))
 	return appendWideBytes(appendWithout(out, packet, protowire.Number(originKey>>3), protowire.Number(rootKey>>3)), rootKey, root)

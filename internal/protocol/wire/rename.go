@@ -15,8 +15,8 @@ func WithRepoName(packet []byte, repo, sentAs string) []byte {
 	return appendBytes(out, 14<<3|byte(bytes), sentAs)
 }
 
-// Reencode replaces Raw by a copy that has the view's Repo, ID, SentAs, Depth and checksum, and parses that
-// copy. Call it after changing those fields of a packet that has parsed.
+// Reencode rebuilds Raw from the current Repo, ID, SentAs, Depth and checksum, and parses it again. Call it after
+// changing these fields in a successfully parsed packet.
 func (p *Packet) Reencode() {
 	out := make([]byte, 0, len(p.Raw)+sizeBytes(len(p.Repo))+sizeBytes(len(p.ID))+sizeFixed32+sizeWideUint(uint64(p.Depth)))
 	out = appendBytes(out, 1<<3|byte(bytes), p.Repo)

@@ -8,7 +8,7 @@ import (
 // An unordered packet is stored as a repository of its own. Its name is the sender's repository name, a marker,
 // and a hash of the packet's id. So a resend reaches the same partition, and finds the original there.
 const (
-	// UnorderedMarker follows the sender's name.
+	// UnorderedMarker separates the sender's repository name from the hash.
 	UnorderedMarker = "~unordered-"
 	unorderedDigits = 32
 	// UnorderedSuffixLen is how many bytes UnorderedRepo adds to a name.
@@ -39,8 +39,8 @@ func IsUnorderedRepo[T ~string | ~[]byte](name T) bool {
 	return true
 }
 
-// BaseRepo returns the sender's name for the repository of an unordered packet, and any other name
-// unchanged. Filters and keys match this name.
+// BaseRepo removes the suffix that UnorderedRepo adds, if the name has one. The patterns of filters and keys are
+// matched against the result.
 func BaseRepo[T ~string | ~[]byte](name T) T {
 	if IsUnorderedRepo(name) {
 		return name[:len(name)-UnorderedSuffixLen]

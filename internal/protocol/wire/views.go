@@ -2,7 +2,7 @@ package wire
 
 import "time"
 
-// Parse decodes message, a Delivery, into d. Packet aliases message. The error is a *FieldError.
+// Parse decodes an encoded Delivery into d. The Packet field aliases the input. The error is a *FieldError.
 func (d *DeliveryView) Parse(message []byte) error {
 	_, _, err := d.parse(message)
 	return err

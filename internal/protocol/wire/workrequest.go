@@ -11,7 +11,7 @@ const (
 	MaxNextPackets = 16
 	// MaxNextBytes limits the sum of their encoded sizes.
 	MaxNextBytes = 1 << 20
-	// MaxDepth is the depth of a packet that cannot have next packets.
+	// MaxDepth limits the length of a chain of next packets. A packet at this depth cannot have next packets.
 	MaxDepth = 16
 )
 
@@ -25,13 +25,13 @@ type SettlementFields struct {
 	Result       []byte
 	RetryAfterMs uint32
 	Uncharged    bool
-	// HasCost writes Cost, even if that is 0.
+	// HasCost makes the encoder write Cost, even if Cost is 0.
 	HasCost   bool
 	Cost      uint32
 	HoldGroup bool
-	// HasStarted writes Started, even if that is false.
+	// HasStarted makes the encoder write Started, even if Started is false.
 	HasStarted, Started bool
-	// Next has encoded CodePackets, as from AppendPacket.
+	// Next holds the packets to publish, each encoded by AppendPacket.
 	Next [][]byte
 }
 

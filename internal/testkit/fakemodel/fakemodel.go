@@ -12,7 +12,7 @@ import (
 type Response struct {
 	Status     int
 	Type, Body string
-	Reason     string // what the worker's error must contain
+	Reason     string // text that the worker's error must contain
 }
 
 // ServeHTTP implements http.Handler. Like a real provider, it answers HEAD even during an outage.
@@ -54,7 +54,7 @@ var Complete = map[string]Response{
 	"no stream":         {200, "", `{"error":"a verdict"}`, ""},
 }
 
-// FailedStreams has failures with the status 200.
+// FailedStreams has streamed responses that fail although their HTTP status is 200.
 var FailedStreams = map[string]Response{
 	"Anthropic":           {200, sse, message + "event: error\ndata: " + overloaded + "\n\n", "Overloaded"},
 	"OpenAI responses":    {200, sse, response + `data: {"type":"response.failed","response":{"error":{"code":"server_error"}}}` + "\n\n", "server_error"},
@@ -76,7 +76,7 @@ var FailedStreams = map[string]Response{
 	"only a comment":      {200, sse, ": keep-alive\n\n", cut},
 }
 
-// Outages has failures that every request gets.
+// Outages has error responses that do not depend on the request.
 var Outages = map[string]Response{
 	"Anthropic overload": {529, "", overloaded, "Overloaded"},
 	"Anthropic credit":   {400, "", `{"type":"error","error":{"type":"invalid_request_error","message":"Your credit balance is too low to access the Anthropic API."}}`, "credit balance"},
@@ -87,7 +87,7 @@ var Outages = map[string]Response{
 	"Ollama no model":    {404, "", `{"error":"model 'no' not found"}`, "not found"},
 }
 
-// TooLarge has the responses to requests that can never fit.
+// TooLarge has the responses to requests that are too large ever to succeed.
 var TooLarge = map[string]Response{
 	"OpenAI":          {429, "", `{"error":{"message":"Request too large for gpt-4o on tokens per min (TPM): Limit 30000, Requested 38324.","type":"tokens","code":"rate_limit_exceeded"}}`, "Requested 38324"},
 	"llama.cpp batch": {500, "", `{"error":{"code":500,"message":"input is too large to process. increase the physical batch size","type":"server_error"}}`, "batch size"},

@@ -18,12 +18,12 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Hang makes the node leave all calls unanswered. It is for bubbles.
+// Hang makes the node leave all calls unanswered. Use it only in a synctest bubble.
 func (n *Node) Hang(t *testing.T) {
 	n.BeforeCalls(func(context.Context, string) { <-t.Context().Done() })
 }
 
-// WorkLog is what a worker has sent to a Node.
+// WorkLog records the messages that a worker has sent to a Node.
 type WorkLog struct {
 	mu          sync.Mutex
 	open        *waystationv1.WorkOpen
@@ -70,7 +70,7 @@ func (n *Node) Deliver(repos ...string) *WorkLog {
 	return sent
 }
 
-// AnswerPackets makes the node refuse each published packet with refusal, or accept it if that is nil.
+// AnswerPackets makes the node refuse each published packet with the given error. With nil, the node accepts each packet.
 func (n *Node) AnswerPackets(refusal *waystationv1.Error) {
 	n.AnswerPacketsWith(func(_ *waystationv1.CodePacket, r *waystationv1.PublishResult) {
 		if refusal != nil {
@@ -79,7 +79,7 @@ func (n *Node) AnswerPackets(refusal *waystationv1.Error) {
 	})
 }
 
-// AnswerPacketsWith makes the node accept each published packet, and lets change alter the answer.
+// AnswerPacketsWith makes the node accept each published packet. The callback may modify each result before it is sent.
 func (n *Node) AnswerPacketsWith(change func(*waystationv1.CodePacket, *waystationv1.PublishResult)) {
 	n.ServeStream("PublishStream", func(stream grpc.ServerStream) error {
 		for index := uint64(0); ; {
@@ -100,7 +100,7 @@ func (n *Node) AnswerPacketsWith(change func(*waystationv1.CodePacket, *waystati
 	})
 }
 
-// WithMetrics is a cluster of two scripted nodes with the same metrics, and one that is down. Empty metrics fail.
+// WithMetrics fakes a cluster of three nodes, one of which is down. The returned function sets the metrics; "" makes scrapes fail.
 func WithMetrics(t *testing.T) (c *client.Client, set func(leader, metrics string)) {
 	t.Helper()
 	var text atomic.Value

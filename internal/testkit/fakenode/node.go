@@ -58,8 +58,8 @@ func Serve(t *testing.T, l net.Listener) *Node {
 	return n
 }
 
-// Script sets which call fails, from 1, and the answers: "Method" and a message in text format, or "Method !CODE message".
-// A method's last answer is repeated. A method without one gets an empty message.
+// Script sets the node's answers. Each line is "Method RESPONSE", in protobuf's text format, or "Method !CODE message". A method
+// repeats its last answer; the default is an empty message. The first argument is the number of the call that fails, or 0.
 func (n *Node) Script(fail int, lines ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -145,7 +145,7 @@ func (n *Node) serve(_ any, stream grpc.ServerStream) error {
 	return stream.SendMsg(out)
 }
 
-// InMemory starts a Node in a bubble. It returns a client of it, and the option with which gRPC dials it.
+// InMemory starts a Node for a synctest bubble. It also returns a connected client, and a gRPC option for further connections.
 func InMemory(t *testing.T) (*Node, *client.Client, grpc.DialOption) {
 	t.Helper()
 	l := bufconn.Listen(64 << 10)
@@ -154,7 +154,7 @@ func InMemory(t *testing.T) (*Node, *client.Client, grpc.DialOption) {
 	return n, c, option
 }
 
-// Dial returns a client that connects through dial, and the option with which gRPC does so.
+// Dial returns a client that connects with the given function, and a gRPC option that uses the same function.
 func Dial(t *testing.T, dial func(context.Context) (net.Conn, error)) (*client.Client, grpc.DialOption) {
 	t.Helper()
 	dialer := func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx) }

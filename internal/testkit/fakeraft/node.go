@@ -15,11 +15,11 @@ type Node struct {
 	index int
 }
 
-// Node returns the node with an index, from 0.
+// Node returns the node with the given zero-based index.
 func (f *Raft) Node(index int) *Node { return &Node{f, index} }
 
-// Attach makes p the node's state machine of its raft group. The nodes must attach theirs in the order
-// of their indexes, and before the group's first Lead.
+// Attach registers the node's state machine for one raft group. Call it in the order of the nodes' indexes, and before
+// the first call of Lead for that group.
 func (n *Node) Attach(p StateMachine) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -73,7 +73,7 @@ func (n *Node) ReadIndex(g storage.RaftGroupID, done func(uint64, error)) {
 	n.signal()
 }
 
-// Truncate lets the node spill a group's log up to index, and then truncates the log.
+// Truncate calls Spill on the node's state machine, and then truncates the raft group's log up to the given index.
 func (n *Node) Truncate(t testing.TB, g storage.RaftGroupID, index uint64) {
 	t.Helper()
 	p := n.machines[g][n.index]

@@ -22,10 +22,10 @@ var (
 // Raft holds the logs of a cluster. One goroutine applies the entries to the real partitions of every
 // node, in the order in which they were proposed.
 type Raft struct {
-	Deposed atomic.Bool // another node leads, and the leader does not know
+	Deposed atomic.Bool // simulates a leader that has been replaced and does not know it yet
 
 	mu        sync.Mutex
-	machines  map[storage.RaftGroupID][]StateMachine // by node
+	machines  map[storage.RaftGroupID][]StateMachine // each slice is indexed by node
 	logs      map[storage.RaftGroupID]*fakeLog
 	held      map[storage.RaftGroupID]bool // no entries are applied
 	allowed   map[storage.RaftGroupID]int  // entries that are applied although held
@@ -51,7 +51,7 @@ type StateMachine interface {
 const nobody = -1
 
 type fakeLog struct {
-	leader    int // or nobody
+	leader    int // the leading node's index, or -1
 	term      uint64
 	last      uint64
 	truncated uint64

@@ -19,7 +19,7 @@ type Link struct {
 	RoundTrip time.Duration
 	// Loss is the probability that a write is delayed by a retransmission. Each retransmission is lost with the same probability.
 	Loss float64
-	// IsCut reports whether nothing passes now. Connections stay open meanwhile.
+	// IsCut reports whether the link currently blocks all traffic. Connections stay open during a cut.
 	IsCut func() bool
 }
 
@@ -41,7 +41,7 @@ func (l Link) Dial(ctx context.Context, open func() (net.Conn, error)) (net.Conn
 	return near, nil
 }
 
-// delay returns the time for one direction, with retransmissions whose timeout doubles.
+// delay returns the one-way delay of a write, including any retransmissions. Their timeout doubles each time.
 func (l Link) delay() time.Duration {
 	d := l.RoundTrip / 2
 	for timeout := l.RoundTrip + minRetransmission; rand.Float64() < l.Loss; timeout *= 2 {
@@ -62,7 +62,7 @@ func (l Link) pass(ctx context.Context, due time.Time) bool {
 // lingerTime is how long the last bytes of a closed connection wait for a cut to end.
 const lingerTime = 20 * time.Second
 
-// carry copies one direction, in order, and then closes the writer.
+// carry copies the bytes of one direction in order, with the link's delay, and then closes the writer.
 func (l Link) carry(to io.WriteCloser, from io.Reader) {
 	type segment struct {
 		data []byte
@@ -75,7 +75,7 @@ func (l Link) carry(to io.WriteCloser, from io.Reader) {
 	writer.Go(func() {
 		for s := range segments {
 			if l.pass(ctx, s.due) && len(s.data) > 0 {
-				_, _ = to.Write(s.data) // the reader of the other direction notices a closed end
+				_, _ = to.Write(s.data) // if the connection is closed, the goroutine for the other direction notices it
 			}
 		}
 		_ = to.Close()

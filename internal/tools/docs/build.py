@@ -19,7 +19,7 @@ from dialect import from_github
 
 TOOLS = Path(__file__).resolve().parent
 SCRIPTS = {"iframe-worker": "shim/index.js", "@mermaid-js/tiny": "dist/mermaid.tiny.js"}
-COPIED = (".json", ".png", ".svg")  # browsers show these files themselves
+COPIED = (".json", ".png", ".svg")  # copied unchanged, because browsers can display these formats
 SOURCE_HEADER = "---\nsearch: {exclude: true}\nhide: [navigation, toc]\n---\n"
 CODE_OR_TARGET = re.compile(r"(`+)[\s\S]*?\1|\]\(([^):\s#]+)(?=[#)])")
 PAGE_LINK = re.compile(r"\[([^]]+)\]\(([^):#]+\.md)\)")
@@ -62,14 +62,14 @@ def markdown_of(root: Path, path: str) -> str:
     """Returns the page for a file or folder. Its links are relative to the parent of the path."""
     file = root / path
     if file.is_dir():
-        # Git's list leaves out what a working tree may also hold, such as keys and installed packages.
+        # List only tracked files, because a working tree may also contain keys and installed packages.
         names = subprocess.check_output(["git", "ls-files", ":!*_test.go", ":!*testdata/*"], cwd=file, text=True)
         links = "".join(f"- [`{name}`]({file.name}/{name})\n" for name in names.splitlines())
         return f"{SOURCE_HEADER}# `{path}`\n\n{links}"
     text = file.read_text("utf-8")
     if file.suffix != ".md":
         return f"{SOURCE_HEADER}# `{path}`\n\n``````{file.suffix[1:]}\n{text.rstrip()}\n``````\n"
-    if "```mermaid" in text:  # the script has megabytes, so only these pages load it
+    if "```mermaid" in text:  # only pages with a diagram load Mermaid, because it is large
         text += f'\n<script src="{relative("vendor/@mermaid-js/tiny/index.js", path)}"></script>\n'
     return from_github(text)
 
@@ -119,7 +119,7 @@ def build(root: Path) -> Path:
         command = [sys.executable, "-m", "zensical", "build", "--strict"]
         built = subprocess.run(command, cwd=project, capture_output=True, text=True, check=False)
         if built.returncode:
-            sys.exit(re.sub(r"\x1b\[[\d;]*m", "", built.stdout + built.stderr))  # it colours each letter, even in a log
+            sys.exit(re.sub(r"\x1b\[[\d;]*m", "", built.stdout + built.stderr))  # remove the colour codes
         shutil.rmtree(site, ignore_errors=True)
         shutil.copytree(project / "site", site)
     return site

@@ -17,7 +17,7 @@ def from_github(page: str) -> str:
         if text and not fenced:
             marker = LIST_MARKER.match(text)
             if marker and not items and lines and lines[-1] and marker[1] not in ("-", "1."):
-                marker = None  # a sentence ends with a number at the start of a line
+                marker = None  # not a list item: the number is the end of a wrapped sentence
             items = [column for column in items if column <= indent]
             if re.fullmatch(r"<!--.*-->", text):
                 continue

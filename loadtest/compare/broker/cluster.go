@@ -135,7 +135,7 @@ const retryDelay = 20 * time.Millisecond
 func (c *Cluster) Connect(ctx context.Context, name string) (*nats.Conn, error) {
 	name = cmp.Or(name, "n1")
 	for {
-		conn, err := nats.Connect(c.urls[name], nats.MaxReconnects(0), nats.Compression(true)) // only a WebSocket compresses
+		conn, err := nats.Connect(c.urls[name], nats.MaxReconnects(0), nats.Compression(true)) // the compression option affects only WebSocket connections
 		if err == nil {
 			return conn, nil
 		}

@@ -27,15 +27,15 @@ type job struct {
 	Publisher string `json:"publisher"`
 	Worker    string `json:"worker"`
 	Address   string `json:"address"`
-	// Queue names Waystation's group, JetStream's consumers, or RabbitMQ's queue of QueueType.
+	// Queue is the name of Waystation's group, JetStream's consumers or RabbitMQ's queue. QueueType applies only to RabbitMQ.
 	Queue     string `json:"queue"`
 	QueueType string `json:"queue_type"`
-	// Streams is the number of JetStream's streams, which share the repositories and the window.
+	// Streams is the number of JetStream streams. The repositories and the window are divided among them.
 	Streams int `json:"streams"`
-	// Cumulative selects Waystation's batch handler. The peers then acknowledge AckEvery messages at once.
+	// Cumulative selects Waystation's batch handler. JetStream and RabbitMQ then acknowledge AckEvery messages at once.
 	Cumulative bool `json:"cumulative"`
 	AckEvery   int  `json:"ack_every"`
-	// Publishing ends after Count packets or Seconds.
+	// Count and Seconds limit the number of packets and the publishing time. Publishing ends at the first limit reached.
 	Count   int     `json:"count"`
 	Seconds float64 `json:"seconds"`
 	Repos   int     `json:"repos"`
@@ -47,7 +47,7 @@ type job struct {
 // result is the output of contest.py and contest.mjs. Sent and Handled include the warm-up, and Timed does not.
 type result struct {
 	Sent, Handled, Timed int
-	// Publish and Work are in seconds. CPU is that of the client's process.
+	// Publish and Work hold each phase's elapsed time and the client's CPU time, in seconds.
 	Publish, Work struct{ Wall, CPU float64 }
 }
 
@@ -59,9 +59,9 @@ func (r result) workCPU() float64    { return r.Work.CPU * 1e6 / float64(r.Timed
 // contest is the state of one comparison.
 type contest struct {
 	options
-	// root is the checkout.
+	// root is the path of the checkout.
 	root string
-	// rabbit is started for its first row and then kept, because its start takes seconds.
+	// rabbit is the RabbitMQ server. All measurements share it, because it takes seconds to start.
 	rabbit *server
 }
 
@@ -115,7 +115,7 @@ func (c *contest) runClient(ctx context.Context, language string, j *job) (got r
 	return got, nil
 }
 
-// environment returns this process's variables, without the user's settings for the clients and servers.
+// environment returns this process's environment, without the variables that configure the clients and servers.
 func environment() (kept []string) {
 	for _, v := range os.Environ() {
 		if !strings.HasPrefix(v, "WAYSTATION_") && !strings.HasPrefix(v, "RABBITMQ_") {

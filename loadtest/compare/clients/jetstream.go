@@ -25,7 +25,7 @@ func startJetStream(fsync bool) func(*contest, context.Context, *job) (func(int)
 		var consumers []jetstream.Consumer
 		conn, err := cluster.Connect(ctx, "")
 		stop := func() error {
-			conn.Close() // accepts nil
+			conn.Close() // safe on a nil connection
 			return errors.Join(cluster.Stop(), s.stop())
 		}
 		if err == nil {

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// startRabbitMQ starts the server unless it runs. The clients declare their queue, and delete it when they
-// have checked that it is empty.
+// startRabbitMQ starts the server if it is not running yet. Each client declares its own queue. At the end, the client
+// checks that the queue is empty and deletes it.
 func startRabbitMQ(queueType string) func(*contest, context.Context, *job) (func(int) error, error) {
 	return func(c *contest, ctx context.Context, j *job) (_ func(int) error, err error) {
 		if c.rabbit == nil {
@@ -26,8 +26,8 @@ func startRabbitMQ(queueType string) func(*contest, context.Context, *job) (func
 	}
 }
 
-// bootRabbitMQ starts RabbitMQ with its default settings, except that all its files are in the server's folder and all its
-// ports on loopback. It starts Erlang's port mapper itself, because Erlang would leave one running.
+// bootRabbitMQ starts RabbitMQ with default settings, but in a temporary folder and on loopback ports. It also starts
+// Erlang's port mapper, because a mapper that Erlang starts would keep running afterwards.
 func bootRabbitMQ(ctx context.Context, s *server, bin string) error {
 	amqp, distribution, mapper := s.addresses[0], s.addresses[1], s.addresses[2]
 	port := func(address string) string { return address[strings.LastIndex(address, ":")+1:] }

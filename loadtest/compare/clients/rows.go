@@ -5,7 +5,6 @@ import (
 	"fmt"
 )
 
-// The languages.
 const (
 	python     = "Python"
 	typescript = "TypeScript"
@@ -16,12 +15,11 @@ type system struct {
 	product, variant string
 	// fsync says when a packet is safe from a power failure.
 	fsync string
-	// start readies a server for the job, and sets the job's address. finish checks the server's state
+	// start prepares a server for the job, and sets the job's address. The returned function checks the server's state
 	// after the job, and removes its data.
 	start func(c *contest, ctx context.Context, j *job) (finish func(sent int) error, err error)
 }
 
-// The products.
 const (
 	waystation = "Waystation"
 	jetStream  = "NATS JetStream"
@@ -30,7 +28,7 @@ const (
 
 const beforeReceipt = "before each receipt"
 
-// way is a client library, and how it is used.
+// way describes a client library and the functions that publish and work with it.
 type way struct {
 	library string
 	// publisher and worker are functions in the language's folder, as "module.function".

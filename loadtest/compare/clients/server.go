@@ -38,7 +38,7 @@ func newServer(ports int) (s *server, err error) {
 	return s, nil
 }
 
-// start starts a process with further variables.
+// start starts a process with additional environment variables.
 func (s *server) start(env []string, program string, args ...string) error {
 	cmd := exec.Command(program, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(environment(), env...), s.log, s.log
@@ -67,7 +67,7 @@ func (s *server) await(ctx context.Context, try func() error) error {
 func (s *server) stop() error {
 	for i := len(s.processes) - 1; i >= 0; i-- {
 		_ = s.processes[i].Process.Signal(syscall.SIGTERM)
-		_ = s.processes[i].Wait() // reports the signal
+		_ = s.processes[i].Wait() // the error only says that a signal ended the process
 	}
 	return errors.Join(s.log.Close(), os.RemoveAll(s.dir))
 }

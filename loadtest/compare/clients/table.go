@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// report returns the conditions, the ratios, and a line for each row that was measured.
+// report returns the results as Markdown: the test setup, the speed ratios, and a table of the measured rows.
 func (c *contest) report(all []*row, sync time.Duration) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Waystation %s and nats-server %s on %s: %d cores, %s/%s; a synced write of 4 KiB takes %.2f ms.\n",
@@ -56,7 +56,7 @@ func writeRatios(b *strings.Builder, all []*row) {
 	}
 }
 
-// against returns the cells with a peer's rate and the ratio.
+// against returns two table cells: the other product's rate, and the ratio of our rate to it.
 func against(ours, theirs float64) string {
 	if theirs == 0 {
 		return "– | –"

@@ -1,4 +1,4 @@
-// Package disk measures the disk that all rows share (speed.go), and keeps one row from slowing the next.
+// Package disk measures the disk's speed (speed.go), and waits for the disk to become idle between measurements.
 package disk
 
 import (
@@ -12,9 +12,8 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// SyncTimes returns the median and the longest time of some synced writes in the folder that both
-// systems use. They are near zero on a memory file system, where comparing fsync settings is
-// meaningless.
+// SyncTimes returns the median and the longest duration of several synced writes in the folder that both systems use.
+// Both durations are near zero on a memory file system, where comparing fsync settings is meaningless.
 func SyncTimes() (median, longest time.Duration, err error) {
 	f, err := os.CreateTemp("", "waystation-compare-")
 	if err != nil {

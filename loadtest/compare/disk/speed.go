@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Speed is what a disk can do.
+// Speed is a disk's measured throughput and sync latency.
 type Speed struct {
 	// Write and Read are bytes per second, for large sequential transfers.
 	Write, Read float64
@@ -17,7 +17,7 @@ type Speed struct {
 }
 
 const (
-	// The rates are measured with transfers of blockBytes, for rateTime or until rateBytes.
+	// A measurement transfers blocks of blockBytes. It ends after rateTime or rateBytes, whichever is reached first.
 	blockBytes = 16 << 20
 	rateBytes  = 512 << 20
 	rateTime   = time.Second
@@ -42,12 +42,12 @@ func rates() (write, read float64, err error) {
 	}
 	defer func() { err = errors.Join(err, f.Close(), os.Remove(f.Name())) }()
 	file := f
-	// Some file systems have no direct IO.
+	// Use direct IO if the file system supports it.
 	if uncached, err := os.OpenFile(f.Name(), os.O_RDWR|direct, 0); err == nil {
 		defer uncached.Close()
 		file = uncached
 	}
-	block := make([]byte, blockBytes) // a large allocation starts at a page, as direct IO requires
+	block := make([]byte, blockBytes) // a large allocation is page-aligned, as direct IO requires
 	_, _ = rand.Read(block)           // never fails
 	write, size, err := transfer(rateBytes, func(at int64) error {
 		_, err := file.WriteAt(block, at)

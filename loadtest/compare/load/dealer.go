@@ -14,12 +14,12 @@ import (
 // workload at its own pace, those with small files would send more than their share.
 type dealer struct {
 	run *testRun
-	// connOf is each repository's connection, and queues has each connection's next packets.
+	// connOf maps each repository to its connection. queues holds the packets that wait for each connection.
 	connOf []int
 	queues []chan dealt
 }
 
-// dealt is a packet to send. due is 0 in a closed loop.
+// dealt is a packet to send. Its due time is 0 if the load has no fixed rate.
 type dealt struct {
 	workload.Packet
 	due time.Duration
@@ -28,8 +28,8 @@ type dealt struct {
 // sampledPackets is how many packets are sampled to estimate each repository's share of a workload.
 const sampledPackets = 16384
 
-// newDealer assigns the repositories to the connections so that these get equal shares of the
-// packets, as they have equal shares of the window.
+// newDealer assigns the repositories to the connections. Each connection gets an equal share of the packets, because
+// each has an equal share of the publish window.
 func (r *testRun) newDealer() (*dealer, error) {
 	shares, busiestFirst := make([]int, r.Repos), make([]int, r.Repos)
 	for range sampledPackets {

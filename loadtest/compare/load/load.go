@@ -37,12 +37,12 @@ type Work struct {
 	Settings
 	// Packets is the workload. If it is nil, each connection generates incompressible packets.
 	Packets workload.Stream
-	// Rate is in packets per second, and needs Packets. 0 is a closed loop.
+	// Rate is in packets per second; 0 means as fast as possible. A fixed rate requires the Packets field.
 	Rate int
 	// Workers is set if workers consume the packets during the load.
 	Workers bool
 	Repos   int
-	// Size is the bytes of a packet, or their mean in Packets.
+	// Size is the size of a packet in bytes. If Packets is set, it is the mean size.
 	Size int
 	// Window limits the packets that wait for a receipt, over all connections.
 	Window           int
@@ -69,7 +69,7 @@ type Result struct {
 	Ack, Delivery report.Quantiles
 	// CPUMicros is the servers' CPU time per acknowledged packet, in µs; 0 if unknown.
 	CPUMicros float64
-	// Machine is the use of the whole machine in the measured period.
+	// Machine is the whole machine's CPU and disk use in the measured period.
 	Machine machine.Use
 }
 
@@ -78,7 +78,7 @@ type testRun struct {
 	Work
 	cluster *broker.Cluster
 	clock   clock
-	dealer  *dealer // nil without Packets
+	dealer  *dealer // nil if the connections generate their own packets
 	// conns holds the publishers' connections, then one per stream for its worker. Each connects to
 	// its stream's leader.
 	conns   []*nats.Conn

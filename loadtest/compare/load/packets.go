@@ -16,9 +16,9 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// markSize is the size of a packet's header: its send time, its repository, and its number in that
-// repository. It is the start of generated content. A workload's content stays unchanged, and its
-// header is the message id.
+// markSize is the size of a packet's header: its send time, its repository, and its number in that repository.
+// Generated content starts with this header. A workload's packets carry the header in the message id instead, so that
+// their content stays unchanged.
 const markSize = 8 + 4 + 4
 
 // mark is a packet's decoded header.
@@ -36,7 +36,7 @@ func (m mark) put(data []byte) {
 
 func (r *testRun) readMark(header nats.Header, data []byte) (mark, error) {
 	if r.dealer != nil {
-		data, _ = base64.RawURLEncoding.DecodeString(header.Get(nats.MsgIdHdr)) // an invalid id is too short
+		data, _ = base64.RawURLEncoding.DecodeString(header.Get(nats.MsgIdHdr)) // an invalid id fails the length check below
 	}
 	if len(data) < markSize {
 		return mark{}, errors.New("packet is too short for its header")
@@ -96,7 +96,7 @@ func (r *testRun) newMessages(n int) []*nats.Msg {
 	return all
 }
 
-// fill turns m into the next packet. It returns false if the workload has ended.
+// fill writes the next packet into m. It returns false if the workload has ended.
 func (p *packetSource) fill(m *nats.Msg) bool {
 	if p.queue != nil {
 		return p.fillFromQueue(m)
@@ -122,7 +122,7 @@ func (p *packetSource) fillFromQueue(m *nats.Msg) bool {
 	m.Header[nats.MsgIdHdr][0] = base64.RawURLEncoding.EncodeToString(id[:])
 	if p.run.Compression == InSender {
 		p.packed = s2.Encode(p.packed[:cap(p.packed)], next.Content)
-		// Fast ingest copies a message at once. The other methods keep it until its receipt.
+		// Only fast ingest copies a message at once. The other methods need a copy, because they keep the data until the receipt.
 		if m.Data = p.packed; p.run.Method != Fast {
 			m.Data = bytes.Clone(p.packed)
 		}

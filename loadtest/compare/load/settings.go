@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/size"
 )
 
-// Compression names the part that compresses. The empty value is none.
+// Compression says where packets are compressed. The empty value means no compression.
 type Compression string
 
 // The places where JetStream or its user can compress.
@@ -18,7 +18,7 @@ const (
 	InStream Compression = "stream"
 	// OnRoutes compresses the connections between servers with S2.
 	OnRoutes Compression = "route"
-	// OnWebSocket connects the clients by WebSocket with deflate, the only compression that they have.
+	// OnWebSocket connects the clients by WebSocket with deflate, which is the only compression that NATS clients support.
 	OnWebSocket Compression = "websocket"
 	// InSender makes the application compress each packet with S2, and its worker decompress it.
 	InSender Compression = "sender"
@@ -27,20 +27,20 @@ const (
 // Settings are the choices that affect JetStream's speed.
 type Settings struct {
 	Method Method
-	// Streams is the number of streams that share the repositories. It must divide the connections, so
-	// that each connection uses one stream and connects to its leader.
+	// Streams is the number of streams that share the repositories. The number of connections must be a multiple of it, so
+	// that each connection uses one stream and connects to that stream's leader.
 	Streams     int
 	Compression Compression
-	// AsyncPersist lets a stream with one replica acknowledge a message before it writes it to its file.
+	// AsyncPersist lets a stream with one replica acknowledge a message before the message is written to disk.
 	AsyncPersist bool
 	// AckEvery above 1 makes a worker send one cumulative acknowledgement for that many messages.
 	AckEvery int
-	// BatchBytes limits what one receipt covers, and PullBytes what a worker requests ahead. With 0
-	// they are as large as possible.
+	// BatchBytes limits the bytes that one receipt covers. PullBytes limits the bytes that a worker prefetches. For both,
+	// 0 means as many as possible.
 	BatchBytes, PullBytes int
 }
 
-// SettingsHelp lists what Change accepts.
+// SettingsHelp lists the settings that Change accepts.
 const SettingsHelp = "method=async|atomic|fast, streams=N, compress=none|stream|route|websocket|sender, persist=default|async, ack=N, batch=SIZE, pull=SIZE"
 
 // Change applies a list such as "method=fast,streams=2".

@@ -1,4 +1,4 @@
-// Package machine measures how busy the whole machine is, so that a result can name its bound. It
+// Package machine measures how busy the whole machine is, so that a result can name its bottleneck. It
 // needs no help from the measured programs, and includes the load generator and the kernel.
 package machine
 
@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/host"
 )
 
-// Use is the machine's use in a period. It is zero if unknown, as on systems other than Linux.
+// Use is the machine's CPU and disk use in a period. It is zero if unknown, as on systems other than Linux.
 type Use struct {
 	// Busy is the share of all cores' time that was not idle, from 0 to 1. It includes the time that
 	// a hypervisor took.
@@ -34,7 +34,7 @@ func Watch(ctx context.Context, from, to time.Time) Use {
 // Counters are the kernel's totals since the machine started.
 type Counters struct{ ticks, idleTicks, writtenKiB, readKiB float64 }
 
-// Read reads the counters from the proc folder in root.
+// Read reads the counters from the proc folder of the given file system.
 func Read(root fs.FS) (c Counters) {
 	// Skip the later columns, because they hold guest time, which the first columns already include.
 	const idle, ioWait, columns = 3, 4, 8
@@ -64,9 +64,9 @@ func (c Counters) Since(before Counters, elapsed time.Duration) Use {
 	}
 }
 
-// numbers returns the numbers in the line of a file that starts with name.
+// numbers finds the line of a file that starts with the given name, and returns the numbers in that line.
 func numbers(root fs.FS, file, name string) (all []float64) {
-	text, _ := fs.ReadFile(root, file) // a missing file has no numbers
+	text, _ := fs.ReadFile(root, file) // treat a missing file as empty
 	for line := range strings.Lines(string(text)) {
 		if rest, found := strings.CutPrefix(line, name+" "); found {
 			for field := range strings.FieldsSeq(rest) {

@@ -29,7 +29,7 @@ def subjects_of(load: Load) -> list[str]:
 
 
 async def publish_fast(load: Load) -> None:
-    """Fast ingest: one receipt covers all earlier messages."""
+    """Publish with JetStream's fast ingest, in which one receipt covers all earlier messages."""
     subjects = subjects_of(load)
 
     async def publish(context: nats.jetstream.JetStream, stream: int, window: int) -> None:
@@ -43,7 +43,7 @@ async def publish_fast(load: Load) -> None:
 
 
 async def publish_atomic(load: Load) -> None:
-    """Atomic batches: one receipt for each batch."""
+    """Publish in atomic batches, with one receipt for each batch."""
     subjects = subjects_of(load)
 
     async def publish(context: nats.jetstream.JetStream, stream: int, window: int) -> None:

@@ -1,4 +1,4 @@
-"""The load that every contestant gets: it makes the packets, checks their arrival and keeps the time."""
+"""The load for all contestants. It generates the packets, checks their arrival and measures the time."""
 
 import os
 import time
@@ -10,7 +10,7 @@ NUMBER_BYTES = 4
 
 @dataclass
 class Job:
-    """What to measure. contest.go describes the fields."""
+    """The parameters of one measurement. contest.go describes the fields."""
 
     publisher: str
     worker: str
@@ -41,7 +41,7 @@ class Load:
         self.began = self.ended = (0.0, 0.0)
 
     def begin(self, count: int = 0) -> None:
-        """Start the clock, and allow count more packets."""
+        """Start the clock, and allow the given number of additional packets."""
         self._limit = self.sent + count
         self.began = (time.perf_counter(), time.process_time())
 
@@ -65,7 +65,7 @@ class Load:
         return self._sweeps[stream] * len(range(stream, self.job.repos, self.job.streams))
 
     def handle(self, content: bytes) -> bool:
-        """Check that a packet is its repository's next one. Return whether it was the last of all."""
+        """Check that a packet arrives in its repository's order. Return whether all packets have now arrived."""
         number = int.from_bytes(content[:NUMBER_BYTES])
         repo = number % self.job.repos
         if number != self._expected[repo] or len(content) != self.job.size:

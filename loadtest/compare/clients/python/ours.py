@@ -10,7 +10,7 @@ from waystation import Client, Packet, Pending
 
 
 def publish_many(load: Load) -> None:
-    """One call for all packets. It checks the node's receipt for each of them."""
+    """Publish all packets with one call, which checks the receipt of each packet."""
     repos = [f"repo-{i}" for i in range(load.job.repos)]
     with Client(load.job.address, window=load.job.window) as relay:
         relay.publish_many((repos[repo], content) for repo, content in load.packets())
@@ -18,13 +18,13 @@ def publish_many(load: Load) -> None:
 
 
 def publish(load: Load) -> None:
-    """A call and a Receipt for each packet."""
+    """Publish each packet with a separate call, and get a Receipt for each."""
     repos = [f"repo-{i}" for i in range(load.job.repos)]
     with Client(load.job.address, window=load.job.window) as relay:
         pending: deque[Pending] = deque()
         for repo, content in load.packets():
             pending.append(relay.publish_nowait(repos[repo], content))
-            if len(pending) > 2 * load.job.window:  # the client's window is the limit; this only frees receipts
+            if len(pending) > 2 * load.job.window:  # only frees memory; the client itself enforces the window
                 pending.popleft().result()
         relay.flush()
         for packet in pending:

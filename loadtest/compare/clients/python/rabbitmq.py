@@ -8,7 +8,7 @@ from load import Load
 
 
 def run(load: Load, use: Callable[[Any], None]) -> None:
-    """Declare the queue and pass its channel to use. Return when the connection is closed."""
+    """Declare the queue and pass its channel to the callback. Return when the connection is closed."""
 
     def declare(channel: Any) -> None:
         arguments = {"x-queue-type": load.job.queue_type}
@@ -30,7 +30,7 @@ def run(load: Load, use: Callable[[Any], None]) -> None:
 def publish(load: Load) -> None:
     persistent = pika.BasicProperties(delivery_mode=2)
     packets = enumerate(load.packets(), start=1)
-    unconfirmed: dict[int, None] = {}  # by delivery tag, in order
+    unconfirmed: dict[int, None] = {}  # an ordered set of delivery tags
 
     def use(channel: Any) -> None:
         def fill() -> None:
@@ -65,12 +65,12 @@ def work(load: Load) -> None:
         if last or delivery.delivery_tag % every == 0:
             channel.basic_ack(delivery.delivery_tag, multiple=every > 1)
         if last:
-            # The answer follows the acknowledgements through the channel.
+            # The reply to this request shows that the server has received all earlier acknowledgements.
             channel.queue_declare(load.job.queue, passive=True, callback=lambda _: finish(channel))
 
     def finish(channel: Any) -> None:
         load.end()
-        channel.connection.close()  # returns what was not acknowledged
+        channel.connection.close()  # the server requeues any unacknowledged messages
 
     def use(channel: Any) -> None:
         channel.basic_qos(
